@@ -29,6 +29,9 @@ func (s *Service) GetStatus(_ context.Context, request *walbridgev1.GetStatusReq
 	}
 	if s.opts.Relay != nil {
 		r.Relay = s.opts.Relay.Status()
+		for _, p := range r.Relay.GetPeers() {
+			r.Healthy = r.Healthy && p.GetFallback() == "" && p.GetFollowerFallback() == ""
+		}
 		if request.GetTopics() {
 			r.Relay.Topics = s.opts.Relay.Topics()
 		}

@@ -25,8 +25,9 @@ func statusCommand() *cobra.Command {
 		Use:   "status",
 		Short: "Show the state of a running daemon",
 		Long: `Status shows the zones, writers and copies in flight of the daemon at --target, how followers fetch, and what that saves.
+It lists the busiest topics that this broker leads, each with its route (direct or relayed) and the reason.
 
-With --bootstrap-server it also shows how many bytes of each topic followers fetched from this broker through the store and
+With --bootstrap-server it also shows how many bytes of each relayed topic followers fetched from this broker through the store and
 from the leader. The daemon counts topics by id; status asks Kafka for their names.
 
 It exits with 1 if the daemon does not answer or is not healthy.`,
@@ -117,6 +118,7 @@ func printStatus(w io.Writer, s *walbridgev1.GetStatusResponse, output format) e
 	}
 	printSweep(row, s.GetSweep())
 	printRelay(row, s.GetRelay())
+	printRoutes(t, s.GetRelay().GetRoutes())
 	return t.Flush()
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/base64"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -35,7 +36,7 @@ func printRelay(row func(key, format string, args ...any), r *walbridgev1.RelayS
 		}
 	}
 	for _, p := range r.GetPeers() {
-		from := "through the store when that saves money"
+		from := "through the store, for relayed topics"
 		if p.GetDirectBecause() != "" {
 			from = "directly: " + p.GetDirectBecause()
 		}
@@ -44,12 +45,34 @@ func printRelay(row func(key, format string, args ...any), r *walbridgev1.RelayS
 				p.GetMeanRead().AsDuration().Round(10*time.Microsecond), p.GetReadsFailed())
 		}
 		row(fmt.Sprintf("broker %d", p.GetBrokerId()), "this broker fetches from it %s", from)
+		if p.GetFollowerFallback() != "" {
+			row("", "it fetches from this broker directly: %s", p.GetFollowerFallback())
+		}
 		if p.GetFetchers() > 0 || p.GetStoredBytes() > 0 || len(p.GetDirectBytes()) > 0 {
 			row("", "it fetched %s through the store, %v on average, and %s", size(p.GetStoredBytes()),
 				p.GetMeanWrite().AsDuration().Round(10*time.Microsecond), direct(p.GetDirectBytes()))
 		}
 	}
 	printTopics(row, r.GetTopics())
+}
+
+// printRoutes prints a table of the busiest topics with their routes. Cells are separated by tabs.
+func printRoutes(w io.Writer, routes []*walbridgev1.TopicRoute) {
+	if len(routes) == 0 {
+		return
+	}
+	const shown = 20
+	fmt.Fprintln(w, "\nTOPIC\tPRODUCED\tROUTE\tREASON")
+	for _, r := range routes[:min(len(routes), shown)] {
+		route := "direct"
+		if r.GetRelayed() {
+			route = "relayed"
+		}
+		fmt.Fprintf(w, "%s\t%.2f MB/s\t%s\t%s\n", r.GetTopic(), r.GetBytesPerSecond()/1e6, route, r.GetReason())
+	}
+	if len(routes) > shown {
+		fmt.Fprintf(w, "and %d more; see --output json\n", len(routes)-shown)
+	}
 }
 
 // printSavings prints what the relay keeps within zones, and what that is worth.
@@ -110,7 +133,7 @@ func nameTopics(ctx context.Context, topics []*walbridgev1.RelayTopic, bootstrap
 // reasons explains to operators why batches bypassed the store.
 var reasons = map[string]string{
 	"small": "too little to fill an object", "late": "the store was slow", "down": "no zone was available",
-	"catch_up": "it was catching up", "excluded": "remote.wal.storage.enable=false", "memory": "relay.max_bytes was reached",
+	"catch_up": "it was catching up", "excluded": "the topic was moving to the direct route", "memory": "relay.max_bytes was reached",
 	"unread": "it could not read the store", "unknown": "responses that could not be read", "rest": "parts of batches",
 }
 

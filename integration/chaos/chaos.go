@@ -69,7 +69,7 @@ func Run(ctx context.Context, cfg Config) (*Figures, error) {
 			"min.insync.replicas": minInSync, "transaction.state.log.min.isr": minInSync, "replica.lag.time.max.ms": "5000",
 		}},
 		// The load is small, and the machine may be busy; neither shall keep it from the store. Slow buckets take longer.
-		Relay: map[string]string{"object_bytes": "1KiB", "store_timeout": "250ms"},
+		RelayAll: true, Relay: map[string]string{"object_bytes": "1KiB", "store_timeout": "250ms"},
 	})
 	if err != nil {
 		return nil, err
@@ -178,7 +178,7 @@ func (r *rig) inSync(ctx context.Context) error {
 // enough is the share of replicated bytes that must go through the store when nothing is broken.
 const enough = 0.8
 
-// returned waits until followers replicate through the store again. Fetches are direct for half a minute after a path
+// returned waits until followers replicate through the store again. Fetches are direct during the cooldown after a path
 // has failed, and each daemon notices at another time.
 func (r *rig) returned(ctx context.Context) error {
 	began := time.Now()

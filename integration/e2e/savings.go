@@ -27,7 +27,7 @@ func savingsScenario(ctx context.Context, r *run) error {
 		return err
 	}
 	bed, err := testbed.Start(ctx, testbed.Config{
-		Dir: r.dir, Relay: map[string]string{"object_bytes": "8KiB", "prices": prices}, // The load is small, and shall go through the store.
+		Dir: r.dir, RelayAll: true, Relay: map[string]string{"object_bytes": "8KiB", "prices": prices}, // The load is small, and shall go through the store.
 	})
 	if err != nil {
 		return err

@@ -75,8 +75,8 @@ func Compare(ctx context.Context, cfg Config) (*Figures, error) {
 	}
 	bed, err := testbed.Start(ctx, testbed.Config{
 		Dir: cfg.Dir, Apart: true, Delay: delay, Append: appendTime, Read: readTime, Fast: cfg.Fast,
-		Kafka: kafka.Config{Heap: "1g"},
-		Relay: relay,
+		Kafka:    kafka.Config{Heap: "1g"},
+		RelayAll: true, Relay: relay,
 	})
 	if err != nil {
 		return nil, err

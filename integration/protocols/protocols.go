@@ -77,7 +77,7 @@ func (w way) run(ctx context.Context, dir, version string) error {
 	if err != nil {
 		return err
 	}
-	cfg := testbed.Config{Dir: dir, Zones: 2, Kafka: w.brokers(certificates), Daemons: w.daemons(certificates)}
+	cfg := testbed.Config{Dir: dir, Zones: 2, RelayAll: true, Kafka: w.brokers(certificates), Daemons: w.daemons(certificates)}
 	cfg.Kafka.Version, cfg.Kafka.Heap = version, "384m"
 	bed, err := testbed.Start(ctx, cfg)
 	if err != nil {

@@ -95,7 +95,7 @@ func keepOut(ctx context.Context, r *rig) error {
 		}
 		// The daemons learn it a moment later.
 		err = await.Until(ctx, noController, setting+" is "+value, func(ctx context.Context) error {
-			before, err := r.fetched(ctx)
+			before, err := r.storedOf(ctx, topic)
 			if err != nil {
 				return err
 			}
@@ -103,13 +103,12 @@ func keepOut(ctx context.Context, r *rig) error {
 				return err
 			}
 			sent += records
-			after, err := r.fetched(ctx)
+			after, err := r.storedOf(ctx, topic)
 			if err != nil {
 				return err
 			}
-			direct := after["excluded"] - before["excluded"]
-			if (direct >= 2*records*recordBytes) != (value == "false") {
-				return fmt.Errorf("two followers fetched %d bytes directly of %d", direct, records*recordBytes)
+			if stored := after - before; (stored == 0) != (value == "false") {
+				return fmt.Errorf("two followers fetched %d bytes through the store, of %d each", stored, records*recordBytes)
 			}
 			return nil
 		})

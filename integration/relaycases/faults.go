@@ -89,7 +89,7 @@ func pauseBroker(ctx context.Context, r *rig) error {
 	if err := errors.Join(await.Sleep(ctx, time.Second), broker.Resume()); err != nil {
 		return err
 	}
-	// A fetcher that was cut would be direct for half a minute. On a busy machine that happens, and counts as a stall only.
+	// A fetcher that was cut would be direct during its cooldown. On a busy machine that happens, and counts as a stall only.
 	timeout := 5 * time.Second
 	if !r.exact {
 		timeout = time.Minute

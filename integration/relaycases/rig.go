@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/walbridge/walbridge/integration/await"
 	"github.com/walbridge/walbridge/integration/cases"
@@ -99,7 +98,7 @@ func newRig(ctx context.Context, dir, version string) (*rig, error) {
 			"replica.fetch.max.bytes": fmt.Sprint(64 << 10),
 			"replica.selector.class":  "org.apache.kafka.common.replica.RackAwareReplicaSelector",
 		}},
-		Relay: map[string]string{"object_bytes": "1KiB"}, // The load is small, and shall go through the store.
+		RelayAll: true, Relay: map[string]string{"object_bytes": "1KiB"}, // The load is small, and shall go through the store.
 	})
 	if err != nil {
 		return nil, err
@@ -195,28 +194,10 @@ func (r *rig) inSync(ctx context.Context) error {
 	return errors.Join(r.bed.AwaitInSync(ctx, r.topic), r.bed.AwaitInSync(ctx, others))
 }
 
-// throughStore restarts the daemons that fetch directly after a fault, which they would do for half a minute, and waits
-// until the load goes through the store.
+// throughStore waits until any cooldown has expired and the load goes through the store.
 func (r *rig) throughStore(ctx context.Context) error {
 	if r.bed.Zones[leader].Daemon == nil {
 		return nil // It is uninstalled.
-	}
-	var direct []*testbed.Zone
-	for _, z := range r.bed.Zones {
-		status, err := z.Status(ctx)
-		if err != nil {
-			return err
-		}
-		if slices.ContainsFunc(status.GetRelay().GetPeers(), func(p *walbridgev1.RelayPeer) bool { return p.GetDirectBecause() != "" }) {
-			direct = append(direct, z)
-		}
-	}
-	var restarts errgroup.Group
-	for _, z := range direct {
-		restarts.Go(func() error { return restartDaemon(ctx, z) })
-	}
-	if err := restarts.Wait(); err != nil {
-		return err
 	}
 	if err := r.bed.AwaitRelayed(ctx); err != nil {
 		return err

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// New returns a directory that is removed when the test ends. Its path is short enough for sockets: a test's own may be too
-// long.
+// New returns a directory that is removed when the test passes, and kept with its logs otherwise. Its path is short enough
+// for sockets, unlike that of t.TempDir.
 func New(t testing.TB) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "wal")
@@ -17,6 +17,12 @@ func New(t testing.TB) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("logs are kept in %s", dir)
+			return
+		}
+		_ = os.RemoveAll(dir)
+	})
 	return dir
 }

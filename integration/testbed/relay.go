@@ -28,6 +28,11 @@ func (t *Testbed) Relay(ctx context.Context, on bool) error {
 	if on {
 		return t.AwaitRelayed(ctx)
 	}
+	return t.AwaitDirect(ctx)
+}
+
+// AwaitDirect waits until no replica fetcher is connected through a daemon.
+func (t *Testbed) AwaitDirect(ctx context.Context) error {
 	return await.Until(ctx, settled, "all followers fetch directly", func(ctx context.Context) error {
 		return t.fetchers(ctx, func(fetchers uint32) bool { return fetchers == 0 })
 	})
@@ -38,8 +43,8 @@ func (t *Testbed) AwaitRelayed(ctx context.Context) error {
 	return await.Until(ctx, settled, "all followers fetch through the store", t.Relayed)
 }
 
-// Relayed returns nil if every broker fetches from every other one through the store. Every broker must lead a partition
-// that has replicas on all others.
+// Relayed returns nil if every broker fetches from every other one through the store. Every broker must lead a relayed
+// partition that has replicas on all others.
 func (t *Testbed) Relayed(ctx context.Context) error {
 	return t.fetchers(ctx, func(fetchers uint32) bool { return fetchers > 0 })
 }

@@ -47,6 +47,8 @@ type Config struct {
 	Observe func(op string, took time.Duration)
 	// Relay are further keys of the daemons' relay section.
 	Relay map[string]string
+	// RelayAll selects every topic for the relay, whatever its volume and acks. Default: automatic routing.
+	RelayAll bool
 	// Daemons is added to the configuration of the daemons.
 	Daemons string
 	// Stock leaves out the daemons and the agent.
@@ -191,6 +193,9 @@ func (t *Testbed) newCluster(ctx context.Context) (*kafka.Cluster, error) {
 	cfg.Properties = maps.Clone(cfg.Properties)
 	if cfg.Properties == nil {
 		cfg.Properties = map[string]string{}
+	}
+	if t.cfg.RelayAll {
+		cfg.Properties["walbridge.topics.include"] = ".*"
 	}
 	// A broker that dies is missed soon.
 	cfg.Properties["broker.session.timeout.ms"] = cmp.Or(cfg.Properties["broker.session.timeout.ms"], "6000")

@@ -60,7 +60,7 @@ func (r *Relay) serves(h *relayv1.Hello) error {
 		return fmt.Errorf("broker %d speaks %s to other brokers, broker %d %s", h.GetFollower(), h.GetSecurityProtocol(),
 			r.opts.BrokerID, v.protocol)
 	}
-	if turned, ok := r.turnedAway.Load(h.GetFollower()); ok && time.Since(turned.(*turnedAwayError).at) < rest {
+	if turned, ok := r.turnedAway.Load(h.GetFollower()); ok && time.Since(turned.(*turnedAwayError).at) < retryDelay {
 		return turned.(*turnedAwayError)
 	}
 	return nil

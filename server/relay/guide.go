@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"net"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc"
@@ -22,10 +24,16 @@ func (r *Relay) Guide(stream grpc.BidiStreamingServer[walbridgev1.GuideRequest, 
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)
 	go func() { cancel(r.listen(stream)) }()
+	var sent map[int32]*walbridgev1.Routes
 	for beats := (rhythm{pulse: &r.pulse}); ; {
 		leaders, changed := r.paths.leaders()
 		next := beats.next(time.Now())
-		response := &walbridgev1.GuideResponse{Leaders: leaders, SilenceMillis: uint32((next + agentPatience).Milliseconds())}
+		response := &walbridgev1.GuideResponse{
+			Leaders: slices.Sorted(maps.Keys(leaders)), SilenceMillis: uint32((next + agentPatience).Milliseconds()),
+			Routes: maps.Clone(leaders), ReportTraffic: r.router.hasFollowers(time.Now()),
+		}
+		maps.DeleteFunc(response.Routes, func(leader int32, routes *walbridgev1.Routes) bool { return sent[leader] == routes })
+		sent = leaders
 		if err := stream.Send(response); err != nil {
 			return err
 		}
@@ -62,12 +70,13 @@ func (r *Relay) listen(stream grpc.BidiStreamingServer[walbridgev1.GuideRequest,
 				"agent of broker %d of cluster %q, this daemon serves broker %d of cluster %q",
 				m.GetBrokerId(), m.GetClusterId(), r.opts.BrokerID, r.opts.ClusterID)
 		}
-		v, err := newView(m, r.opts.TLS != nil)
-		if err != nil {
-			return status.Error(codes.InvalidArgument, err.Error())
+		last = newView(m, r.opts.TLS != nil)
+		r.view.Store(last)
+		if m.GetTraffic() != nil {
+			if err := r.router.update(time.Now(), last, m.GetTraffic()); err != nil {
+				return status.Error(codes.InvalidArgument, err.Error())
+			}
 		}
-		last = v
-		r.view.Store(v)
 		r.paths.changed()
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	relayv1 "github.com/walbridge/walbridge/proto/walbridge/relay/v1"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/recordbatch"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
 	"github.com/walbridge/walbridge/server/relay/fetchapi"
@@ -118,14 +119,19 @@ func welcome(h *relayv1.Hello, refused error) *relayv1.Welcome {
 // answerBeats is as patient as with a fetch: it is the follower's daemon that watches the path, and one that was held up for a
 // second must not find it broken.
 func (r *Relay) answerBeats(w *wire.Conn, h *relayv1.Hello) {
-	for {
+	var sent *walbridgev1.Routes
+	for response := welcome(h, r.serves(h)); ; {
 		_ = w.SetDeadline(time.Now().Add(requestTimeout))
-		if err := w.Send(wire.Welcome, welcome(h, r.serves(h))); err != nil {
+		var heartbeat relayv1.Heartbeat
+		if w.Send(wire.Welcome, response) != nil || w.Expect(wire.Beat, &heartbeat) != nil {
 			return
 		}
-		if kind, n, err := w.Next(); err != nil || kind != wire.Beat || n != 0 {
-			return
+		response = welcome(h, r.serves(h))
+		routes := r.router.heartbeat(time.Now(), h.GetFollower(), heartbeat.GetFallback())
+		if !proto.Equal(routes, sent) {
+			response.Routes = routes
 		}
+		sent = routes
 	}
 }
 
@@ -320,11 +326,10 @@ func (l *leaderSide) answer(ctx context.Context) error {
 	}
 	if err != nil {
 		l.totals.direct(l.follower, reasonOf(err), bytes)
-		err := l.to.SendRaw(l.last)
 		if !errors.Is(err, batchstore.ErrSmall) {
-			l.free() // The store may still read these bytes: they must not be written over.
+			defer l.free() // An upload may still read this buffer, so it must not be reused.
 		}
-		return err
+		return l.to.SendRaw(l.last)
 	}
 	b, err := proto.Marshal(pointer.Encode(l.last, pointers))
 	if err != nil {
@@ -344,13 +349,13 @@ func (l *leaderSide) answer(ctx context.Context) error {
 // sort returns the partitions whose batches may go to the store, and their bytes. The others count as direct. behind says that the
 // follower has more to fetch of one of them.
 func (l *leaderSide) sort(partitions []fetchapi.Partition) (wanted []fetchapi.Partition, bytes int64, behind bool) {
-	v, mostInRow := l.view.Load(), 0
+	routes, mostInRow := l.router.current(time.Now()).topics, 0
 	for _, p := range partitions {
 		n, inRow := int64(p.To-p.From), l.full.next(p, l.last, l.partitionBytes)
 		mostInRow = max(mostInRow, inRow)
 		first, ok := recordbatch.Parse(l.last[p.From:p.To])
 		switch {
-		case v != nil && v.excluded[p.TopicID]:
+		case !routes[p.TopicID].Relayed:
 			l.totals.direct(l.follower, reasonExcluded, n)
 		case ok && first.LastOffset < p.HighWatermark:
 			// The follower lacks what all in-sync replicas have, so it catches up. Nobody else needs these batches now.

@@ -5,18 +5,25 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	relayv1 "github.com/walbridge/walbridge/proto/walbridge/relay/v1"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/relay/wire"
 )
 
 // protocolVersion is the latest of the messages between daemons that this one speaks.
 const protocolVersion = 1
+
+const (
+	// maxRoutesBytes bounds a heartbeat response, and matches gRPC's default limit for the message to the agent.
+	maxRoutesBytes = 4 << 20
+	// maxCooldown is the agent's longest cooldown. An older link error cannot be the cause of a current fallback.
+	maxCooldown = time.Minute
+)
 
 // paths knows which leaders can be reached through their daemons. It asks each again and again.
 type paths struct {
@@ -36,6 +43,17 @@ type path struct {
 	// why the leader is not used, or nil; direct until then after a failure.
 	why    error
 	direct time.Time
+	// lastErr is the most recent non-nil value of why.
+	lastErr   error
+	lastErrAt time.Time
+	// routes is replaced, never modified, when the leader sends new routes.
+	routes *walbridgev1.Routes
+}
+
+func (p *path) setError(err error) {
+	if p.why = err; err != nil {
+		p.lastErr, p.lastErrAt = err, time.Now()
+	}
 }
 
 func newPaths(r *Relay) *paths {
@@ -54,20 +72,19 @@ func (p *paths) notify() {
 	p.change = make(chan struct{})
 }
 
-// leaders returns those whose fetches may go through the store, and what is closed when that may have changed.
-func (p *paths) leaders() ([]int32, <-chan struct{}) {
+// leaders returns the routes of each reachable leader, and a channel that is closed when they may have changed.
+func (p *paths) leaders() (map[int32]*walbridgev1.Routes, <-chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	var list []int32
+	routes := map[int32]*walbridgev1.Routes{}
 	if !p.relay.stopping.Load() {
 		for id, path := range p.known {
 			if path.why == nil {
-				list = append(list, id)
+				routes[id] = path.routes
 			}
 		}
 	}
-	slices.Sort(list)
-	return list, p.change
+	return routes, p.change
 }
 
 // why returns why fetches from the leader are direct, or nil.
@@ -83,6 +100,18 @@ func (p *paths) why(leader int32) error {
 	return errUnplugged
 }
 
+// fallback describes the agent's active cooldown for a leader, or returns "". The agent sees only a closed connection when
+// the link between the daemons fails, so a recent link error is appended.
+func (p *paths) fallback(leader int32) string {
+	cause := p.relay.view.Load().fallback(leader)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if path := p.known[leader]; cause != "" && path != nil && time.Since(path.lastErrAt) < maxCooldown {
+		return fmt.Sprintf("%s; last peer error: %v", cause, path.lastErr)
+	}
+	return cause
+}
+
 // broken reports whether the broker fetches directly from another one because of a fault, and not because the cluster is configured so.
 func (p *paths) broken() bool {
 	v := p.relay.view.Load()
@@ -90,7 +119,7 @@ func (p *paths) broken() bool {
 		return true
 	}
 	for id := range v.brokers {
-		if v.relayable(id) == nil && p.why(id) != nil {
+		if v.relayable(id) == nil && (p.why(id) != nil || v.fallback(id) != "") {
 			return true
 		}
 	}
@@ -103,7 +132,7 @@ func (p *paths) register(registerer prometheus.Registerer) {
 	}
 	registerer.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "walbridge_relay_broken",
-		Help: "1 if this broker fetches directly from another one because of a fault: there is no agent, or no way to the other daemon.",
+		Help: "1 if this broker fetches directly from another one because of a fault: no agent, an unreachable peer daemon, or a fallback cooldown.",
 	}, func() float64 {
 		if p.broken() {
 			return 1
@@ -131,7 +160,7 @@ func (p *paths) run(ctx context.Context) {
 			for id := range v.brokers {
 				if p.known[id] == nil && v.relayable(id) == nil {
 					watched, cancel := context.WithCancel(ctx)
-					path := &path{leader: id, cancel: cancel, why: errUnplugged}
+					path := &path{leader: id, cancel: cancel, why: errUnplugged, routes: &walbridgev1.Routes{}}
 					p.known[id] = path
 					watching.Go(func() { p.watch(watched, path) })
 				}
@@ -156,7 +185,7 @@ func (p *paths) watch(ctx context.Context, path *path) {
 		}
 		p.failed(path, err)
 		select {
-		case <-time.After(time.Second):
+		case <-time.After(retryDelay):
 		case <-ctx.Done():
 		}
 	}
@@ -179,12 +208,18 @@ func (p *paths) beat(ctx context.Context, path *path) error {
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
 	for beats := (rhythm{pulse: &p.relay.pulse}); ; {
 		_ = c.SetDeadline(time.Now().Add(p.relay.opts.Silence))
-		if err := c.SendBytes(wire.Beat, nil); err != nil {
+		if err := c.Send(wire.Beat, &relayv1.Heartbeat{Fallback: p.relay.view.Load().fallback(path.leader)}); err != nil {
 			return err
 		}
 		var w relayv1.Welcome
-		if err := c.Expect(wire.Welcome, &w); err != nil {
+		if err := c.ExpectUpTo(wire.Welcome, maxRoutesBytes, &w); err != nil {
 			return err
+		}
+		if w.GetRoutes() != nil {
+			p.mu.Lock()
+			path.routes = w.GetRoutes()
+			p.notify()
+			p.mu.Unlock()
 		}
 		if w.GetRefused() != "" {
 			p.set(path, &refusedError{w.GetRefused()})
@@ -207,7 +242,7 @@ func (p *paths) set(path *path, why error) {
 		return
 	}
 	before := path.why
-	path.why = why
+	path.setError(why)
 	if (before == nil) != (why == nil) {
 		p.log(path)
 		p.notify()
@@ -219,7 +254,7 @@ func (p *paths) failed(path *path, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	before := path.why
-	path.why = err
+	path.setError(err)
 	if refused := (*refusedError)(nil); errors.As(err, &refused) || errors.Is(before, errUnplugged) {
 		return // It has not worked yet.
 	}
@@ -229,7 +264,7 @@ func (p *paths) failed(path *path, err error) {
 		}
 	}
 	if before == nil {
-		path.direct = time.Now().Add(rest)
+		path.direct = time.Now().Add(retryDelay)
 		p.log(path)
 		p.notify()
 	}

@@ -5,6 +5,7 @@
 //
 //	follower.go  the follower's side of a fetcher's connection, and the port that the broker connects to
 //	leader.go    the leader's side, which decides for each response how it travels
+//	router.go    the leader's routing table, built from the agent's traffic reports
 //	full.go      whether a follower falls behind, pure
 //	paths.go     which leaders can be reached: beats
 //	pulse.go     how often they beat
@@ -43,8 +44,8 @@ import (
 const (
 	// defaultSilence lets direct fetches resume within half a second after a daemon hangs.
 	defaultSilence = 250 * time.Millisecond
-	// rest is how long fetches from a leader are direct after its path failed.
-	rest = 30 * time.Second
+	// retryDelay is how long a failed link to a peer stays down. The agent owns the longer, exponential cooldown.
+	retryDelay = time.Second
 	// requestTimeout is a little more than Kafka waits for an answer.
 	requestTimeout = 40 * time.Second
 	// idleTimeout is more than the ten minutes after which Kafka closes a connection that is not used.
@@ -92,6 +93,7 @@ type Relay struct {
 	fetches net.Listener
 	room    *semaphore.Weighted
 	paths   *paths
+	router  *router
 	tickets tickets
 	totals  totals
 	savings savings
@@ -128,6 +130,7 @@ func New(opts Options) (*Relay, error) {
 		return nil, fmt.Errorf("relay: listen for the broker: %w", err)
 	}
 	r.paths = newPaths(r)
+	r.router = newRouter(opts.Policy.MinRate(), opts.Logger)
 	r.totals.register(opts.Registerer)
 	r.savings.register(opts.Registerer)
 	r.paths.register(opts.Registerer)

@@ -208,9 +208,9 @@ func TestRecordsTravelAsTheyAre(t *testing.T) {
 			}
 		}
 	})
-	t.Run("of a topic that is kept out", func(t *testing.T) {
+	t.Run("of a topic that is not on the allow-list", func(t *testing.T) {
 		leader, _, f := one(t, mem.New(mem.Options{}))
-		leader.View.ExcludedTopicIds = [][]byte{append([]byte{1}, make([]byte, 15)...)}
+		leader.View.Traffic.Topics = nil
 		if err := leader.Report(); err != nil {
 			t.Fatal(err)
 		}
@@ -425,4 +425,41 @@ func TestDrain(t *testing.T) {
 	}
 	f.Close()
 	<-drained
+}
+
+func TestRoutesReachTheFollower(t *testing.T) {
+	c := start(t, 2, mem.New(mem.Options{}))
+	leader, follower := c.Hosts[0], c.Hosts[1]
+	expect := func(want ...*walbridgev1.RelayedTopic) {
+		t.Helper()
+		if err := errors.Join(leader.Report(), follower.Await(func(m *walbridgev1.GuideResponse) bool {
+			return proto.Equal(m.Routes[1], &walbridgev1.Routes{Topics: want})
+		})); err != nil {
+			t.Fatal(err)
+		}
+	}
+	topic := leader.View.Traffic.Topics[0]
+	expect(&walbridgev1.RelayedTopic{Name: relaytest.Topic})
+	topic.Followers[0].LaggingPartitions = make([]int32, 100_000) // Larger than a handshake message may be.
+	expect(&walbridgev1.RelayedTopic{Name: relaytest.Topic, LaggingPartitions: topic.Followers[0].LaggingPartitions})
+	topic.Rule = walbridgev1.TopicRule_TOPIC_RULE_TOPIC_DISABLED
+	expect()
+	topic.Rule, topic.Followers[0].LaggingPartitions = walbridgev1.TopicRule_TOPIC_RULE_INCLUDED, nil
+	expect(&walbridgev1.RelayedTopic{Name: relaytest.Topic})
+	leader.View.Traffic = nil // The last report expires.
+	expect()
+}
+
+func TestBothDaemonsReportAFallback(t *testing.T) {
+	leader, follower, _ := one(t, mem.New(mem.Options{}))
+	const cause = "fallback for 1 s: a fetch is overdue"
+	follower.View.Fallbacks = map[int32]string{1: cause}
+	if err := errors.Join(follower.Report(), leader.Await(func(*walbridgev1.GuideResponse) bool {
+		return leader.Relay.Status().Peers[0].FollowerFallback == cause
+	})); err != nil {
+		t.Fatal(err)
+	}
+	if p := follower.Relay.Status().Peers[0]; !p.Broken || !strings.HasPrefix(p.DirectBecause, cause) {
+		t.Errorf("the follower reports %v", p)
+	}
 }

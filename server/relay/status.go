@@ -14,7 +14,7 @@ import (
 
 // Status returns what status shows of the relay.
 func (r *Relay) Status() *walbridgev1.RelayStatus {
-	s := &walbridgev1.RelayStatus{Listen: r.peers.Addr().String()}
+	s := &walbridgev1.RelayStatus{Listen: r.peers.Addr().String(), Routes: r.router.status(time.Now())}
 	figures, all := map[int32]Peer{}, r.totals.all()
 	s.Savings = r.savingsStatus(all)
 	for _, p := range all {
@@ -39,6 +39,8 @@ func (r *Relay) Status() *walbridgev1.RelayStatus {
 		if v != nil {
 			peer.Rack = v.brokers[id].GetRack()
 		}
+		peer.Fallback, peer.FollowerFallback = r.paths.fallback(id), r.router.followerFallback(time.Now(), id)
+		peer.DirectBecause, peer.Broken = peer.Fallback, peer.Fallback != ""
 		if err := r.paths.why(id); err != nil {
 			peer.DirectBecause, peer.Broken = err.Error(), v.relayable(id) == nil
 		}

@@ -21,7 +21,7 @@ const (
 	reasonLate     = "late"     // the store did not take them in time
 	reasonDown     = "down"     // no zone takes batches
 	reasonCatchUp  = "catch_up" // the follower is not in sync
-	reasonExcluded = "excluded" // remote.wal.storage.enable=false
+	reasonExcluded = "excluded" // the topic is direct, and the follower has not moved it yet
 	reasonMemory   = "memory"   // there is no room to hold them
 	reasonUnread   = "unread"   // the follower could not read them from the store
 	reasonUnknown  = "unknown"  // the response could not be read

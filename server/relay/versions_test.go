@@ -83,12 +83,9 @@ func follow(t *testing.T, leader laterLeader) *Relay {
 	if err != nil {
 		t.Fatal(err)
 	}
-	v, err := newView(&walbridgev1.GuideRequest{BrokerId: 2, Enabled: true, Brokers: []*walbridgev1.BrokerEndpoint{
+	v := newView(&walbridgev1.GuideRequest{BrokerId: 2, Enabled: true, Brokers: []*walbridgev1.BrokerEndpoint{
 		{BrokerId: 1, Host: "127.0.0.1", Rack: "a"}, {BrokerId: 2, Host: "127.0.0.2", Rack: "b"},
 	}}, false)
-	if err != nil {
-		t.Fatal(err)
-	}
 	r.view.Store(v)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})

@@ -2,7 +2,6 @@ package relay
 
 import (
 	"errors"
-	"fmt"
 	"strings"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
@@ -16,26 +15,21 @@ type view struct {
 	certificates bool
 	protocol     string // between brokers
 	brokers      map[int32]*walbridgev1.BrokerEndpoint
-	excluded     map[[16]byte]bool
+	// fallbacks holds the cause of each active cooldown, by leader.
+	fallbacks map[int32]string
 }
 
 // newView returns what the request says. certificates reports whether this daemon can speak TLS.
-func newView(r *walbridgev1.GuideRequest, certificates bool) (*view, error) {
+func newView(r *walbridgev1.GuideRequest, certificates bool) *view {
 	v := &view{
 		enabled: r.GetEnabled(), protocol: r.GetSecurityProtocol(), certificates: certificates,
-		brokers: map[int32]*walbridgev1.BrokerEndpoint{}, excluded: map[[16]byte]bool{},
+		brokers: map[int32]*walbridgev1.BrokerEndpoint{}, fallbacks: r.GetFallbacks(),
 	}
 	for _, b := range r.GetBrokers() {
 		v.brokers[b.GetBrokerId()] = b
 	}
-	for _, id := range r.GetExcludedTopicIds() {
-		if len(id) != 16 {
-			return nil, fmt.Errorf("topic id of %d bytes, want 16", len(id))
-		}
-		v.excluded[[16]byte(id)] = true
-	}
 	v.me = v.brokers[r.GetBrokerId()]
-	return v, nil
+	return v
 }
 
 // tls reports whether brokers speak TLS to each other.
@@ -47,6 +41,14 @@ func (v *view) host(broker int32) string {
 		return ""
 	}
 	return v.brokers[broker].GetHost()
+}
+
+// fallback returns the cause of the agent's cooldown for a leader, or "" if there is none.
+func (v *view) fallback(leader int32) string {
+	if v.relayable(leader) != nil {
+		return ""
+	}
+	return v.fallbacks[leader]
 }
 
 // Why fetches from a leader do not go through the store.

@@ -25,6 +25,72 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// TopicRule is the configuration that applies to a topic.
+type TopicRule int32
+
+const (
+	// The broker's routing properties are invalid.
+	TopicRule_TOPIC_RULE_UNSPECIFIED TopicRule = 0
+	TopicRule_TOPIC_RULE_INTERNAL    TopicRule = 1
+	// remote.wal.storage.enable is false or true.
+	TopicRule_TOPIC_RULE_TOPIC_DISABLED TopicRule = 2
+	TopicRule_TOPIC_RULE_TOPIC_ENABLED  TopicRule = 3
+	// walbridge.topics.exclude or walbridge.topics.include matches.
+	TopicRule_TOPIC_RULE_EXCLUDED TopicRule = 4
+	TopicRule_TOPIC_RULE_INCLUDED TopicRule = 5
+	// The topic is routed automatically.
+	TopicRule_TOPIC_RULE_NONE TopicRule = 6
+)
+
+// Enum value maps for TopicRule.
+var (
+	TopicRule_name = map[int32]string{
+		0: "TOPIC_RULE_UNSPECIFIED",
+		1: "TOPIC_RULE_INTERNAL",
+		2: "TOPIC_RULE_TOPIC_DISABLED",
+		3: "TOPIC_RULE_TOPIC_ENABLED",
+		4: "TOPIC_RULE_EXCLUDED",
+		5: "TOPIC_RULE_INCLUDED",
+		6: "TOPIC_RULE_NONE",
+	}
+	TopicRule_value = map[string]int32{
+		"TOPIC_RULE_UNSPECIFIED":    0,
+		"TOPIC_RULE_INTERNAL":       1,
+		"TOPIC_RULE_TOPIC_DISABLED": 2,
+		"TOPIC_RULE_TOPIC_ENABLED":  3,
+		"TOPIC_RULE_EXCLUDED":       4,
+		"TOPIC_RULE_INCLUDED":       5,
+		"TOPIC_RULE_NONE":           6,
+	}
+)
+
+func (x TopicRule) Enum() *TopicRule {
+	p := new(TopicRule)
+	*p = x
+	return p
+}
+
+func (x TopicRule) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (TopicRule) Descriptor() protoreflect.EnumDescriptor {
+	return file_walbridge_v1_relay_proto_enumTypes[0].Descriptor()
+}
+
+func (TopicRule) Type() protoreflect.EnumType {
+	return &file_walbridge_v1_relay_proto_enumTypes[0]
+}
+
+func (x TopicRule) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use TopicRule.Descriptor instead.
+func (TopicRule) EnumDescriptor() ([]byte, []int) {
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{0}
+}
+
 // GuideRequest is the agent's whole view; each one replaces the last.
 type GuideRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -38,10 +104,13 @@ type GuideRequest struct {
 	SecurityProtocol string `protobuf:"bytes,4,opt,name=security_protocol,json=securityProtocol,proto3" json:"security_protocol,omitempty"`
 	// The cluster's brokers with their inter-broker endpoints, this one included.
 	Brokers []*BrokerEndpoint `protobuf:"bytes,5,rep,name=brokers,proto3" json:"brokers,omitempty"`
-	// Topics kept out of the store by remote.wal.storage.enable=false: 16 bytes each.
-	ExcludedTopicIds [][]byte `protobuf:"bytes,6,rep,name=excluded_topic_ids,json=excludedTopicIds,proto3" json:"excluded_topic_ids,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Sent twice a second while GuideResponse.report_traffic is set. If it is unset, the last report applies until it
+	// expires.
+	Traffic *TrafficReport `protobuf:"bytes,7,opt,name=traffic,proto3" json:"traffic,omitempty"`
+	// The leaders from which this broker fetches directly during a cooldown, by broker id, with the cause.
+	Fallbacks     map[int32]string `protobuf:"bytes,8,rep,name=fallbacks,proto3" json:"fallbacks,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GuideRequest) Reset() {
@@ -109,9 +178,317 @@ func (x *GuideRequest) GetBrokers() []*BrokerEndpoint {
 	return nil
 }
 
-func (x *GuideRequest) GetExcludedTopicIds() [][]byte {
+func (x *GuideRequest) GetTraffic() *TrafficReport {
 	if x != nil {
-		return x.ExcludedTopicIds
+		return x.Traffic
+	}
+	return nil
+}
+
+func (x *GuideRequest) GetFallbacks() map[int32]string {
+	if x != nil {
+		return x.Fallbacks
+	}
+	return nil
+}
+
+// TrafficReport describes the replicated partitions that a broker leads, since its previous report.
+type TrafficReport struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	IntervalMillis uint32                 `protobuf:"varint,1,opt,name=interval_millis,json=intervalMillis,proto3" json:"interval_millis,omitempty"`
+	// walbridge.relay.auto.routing.enable.
+	AutoRouting bool `protobuf:"varint,2,opt,name=auto_routing,json=autoRouting,proto3" json:"auto_routing,omitempty"`
+	// Includes idle topics. A topic that is not listed is direct.
+	Topics        []*TopicTraffic `protobuf:"bytes,3,rep,name=topics,proto3" json:"topics,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TrafficReport) Reset() {
+	*x = TrafficReport{}
+	mi := &file_walbridge_v1_relay_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TrafficReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TrafficReport) ProtoMessage() {}
+
+func (x *TrafficReport) ProtoReflect() protoreflect.Message {
+	mi := &file_walbridge_v1_relay_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TrafficReport.ProtoReflect.Descriptor instead.
+func (*TrafficReport) Descriptor() ([]byte, []int) {
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *TrafficReport) GetIntervalMillis() uint32 {
+	if x != nil {
+		return x.IntervalMillis
+	}
+	return 0
+}
+
+func (x *TrafficReport) GetAutoRouting() bool {
+	if x != nil {
+		return x.AutoRouting
+	}
+	return false
+}
+
+func (x *TrafficReport) GetTopics() []*TopicTraffic {
+	if x != nil {
+		return x.Topics
+	}
+	return nil
+}
+
+type TopicTraffic struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 16 bytes.
+	TopicId []byte    `protobuf:"bytes,1,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
+	Name    string    `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Rule    TopicRule `protobuf:"varint,3,opt,name=rule,proto3,enum=walbridge.v1.TopicRule" json:"rule,omitempty"`
+	// Bytes of record batches produced during the interval.
+	Bytes uint64 `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	// Whether any of them were produced with acks=all.
+	AcksAll       bool             `protobuf:"varint,5,opt,name=acks_all,json=acksAll,proto3" json:"acks_all,omitempty"`
+	Followers     []*TopicFollower `protobuf:"bytes,6,rep,name=followers,proto3" json:"followers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TopicTraffic) Reset() {
+	*x = TopicTraffic{}
+	mi := &file_walbridge_v1_relay_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TopicTraffic) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TopicTraffic) ProtoMessage() {}
+
+func (x *TopicTraffic) ProtoReflect() protoreflect.Message {
+	mi := &file_walbridge_v1_relay_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TopicTraffic.ProtoReflect.Descriptor instead.
+func (*TopicTraffic) Descriptor() ([]byte, []int) {
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *TopicTraffic) GetTopicId() []byte {
+	if x != nil {
+		return x.TopicId
+	}
+	return nil
+}
+
+func (x *TopicTraffic) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *TopicTraffic) GetRule() TopicRule {
+	if x != nil {
+		return x.Rule
+	}
+	return TopicRule_TOPIC_RULE_UNSPECIFIED
+}
+
+func (x *TopicTraffic) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *TopicTraffic) GetAcksAll() bool {
+	if x != nil {
+		return x.AcksAll
+	}
+	return false
+}
+
+func (x *TopicTraffic) GetFollowers() []*TopicFollower {
+	if x != nil {
+		return x.Followers
+	}
+	return nil
+}
+
+type TopicFollower struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	BrokerId int32                  `protobuf:"varint,1,opt,name=broker_id,json=brokerId,proto3" json:"broker_id,omitempty"`
+	// Partitions on which the follower fails Kafka's ISR check, evaluated with a fraction of replica.lag.time.max.ms.
+	LaggingPartitions []int32 `protobuf:"varint,2,rep,packed,name=lagging_partitions,json=laggingPartitions,proto3" json:"lagging_partitions,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
+}
+
+func (x *TopicFollower) Reset() {
+	*x = TopicFollower{}
+	mi := &file_walbridge_v1_relay_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TopicFollower) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TopicFollower) ProtoMessage() {}
+
+func (x *TopicFollower) ProtoReflect() protoreflect.Message {
+	mi := &file_walbridge_v1_relay_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TopicFollower.ProtoReflect.Descriptor instead.
+func (*TopicFollower) Descriptor() ([]byte, []int) {
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *TopicFollower) GetBrokerId() int32 {
+	if x != nil {
+		return x.BrokerId
+	}
+	return 0
+}
+
+func (x *TopicFollower) GetLaggingPartitions() []int32 {
+	if x != nil {
+		return x.LaggingPartitions
+	}
+	return nil
+}
+
+// Routes lists the topics that one follower fetches from one leader through the relay. All others are direct.
+type Routes struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Topics        []*RelayedTopic        `protobuf:"bytes,1,rep,name=topics,proto3" json:"topics,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Routes) Reset() {
+	*x = Routes{}
+	mi := &file_walbridge_v1_relay_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Routes) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Routes) ProtoMessage() {}
+
+func (x *Routes) ProtoReflect() protoreflect.Message {
+	mi := &file_walbridge_v1_relay_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Routes.ProtoReflect.Descriptor instead.
+func (*Routes) Descriptor() ([]byte, []int) {
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Routes) GetTopics() []*RelayedTopic {
+	if x != nil {
+		return x.Topics
+	}
+	return nil
+}
+
+type RelayedTopic struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// These partitions are direct until the follower has caught up.
+	LaggingPartitions []int32 `protobuf:"varint,2,rep,packed,name=lagging_partitions,json=laggingPartitions,proto3" json:"lagging_partitions,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
+}
+
+func (x *RelayedTopic) Reset() {
+	*x = RelayedTopic{}
+	mi := &file_walbridge_v1_relay_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RelayedTopic) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RelayedTopic) ProtoMessage() {}
+
+func (x *RelayedTopic) ProtoReflect() protoreflect.Message {
+	mi := &file_walbridge_v1_relay_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RelayedTopic.ProtoReflect.Descriptor instead.
+func (*RelayedTopic) Descriptor() ([]byte, []int) {
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *RelayedTopic) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *RelayedTopic) GetLaggingPartitions() []int32 {
+	if x != nil {
+		return x.LaggingPartitions
 	}
 	return nil
 }
@@ -129,7 +506,7 @@ type BrokerEndpoint struct {
 
 func (x *BrokerEndpoint) Reset() {
 	*x = BrokerEndpoint{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[1]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -141,7 +518,7 @@ func (x *BrokerEndpoint) String() string {
 func (*BrokerEndpoint) ProtoMessage() {}
 
 func (x *BrokerEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[1]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -154,7 +531,7 @@ func (x *BrokerEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrokerEndpoint.ProtoReflect.Descriptor instead.
 func (*BrokerEndpoint) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{1}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *BrokerEndpoint) GetBrokerId() int32 {
@@ -192,13 +569,17 @@ type GuideResponse struct {
 	Leaders []int32 `protobuf:"varint,1,rep,packed,name=leaders,proto3" json:"leaders,omitempty"`
 	// How long the agent waits for the next response before it takes the daemon for dead, in milliseconds.
 	SilenceMillis uint32 `protobuf:"varint,2,opt,name=silence_millis,json=silenceMillis,proto3" json:"silence_millis,omitempty"`
+	// By leader. A leader has an entry when it joins `leaders` and whenever its routes change.
+	Routes map[int32]*Routes `protobuf:"bytes,3,rep,name=routes,proto3" json:"routes,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Whether the agent should send traffic reports: a follower of this broker has the relay enabled.
+	ReportTraffic bool `protobuf:"varint,4,opt,name=report_traffic,json=reportTraffic,proto3" json:"report_traffic,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GuideResponse) Reset() {
 	*x = GuideResponse{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[2]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -210,7 +591,7 @@ func (x *GuideResponse) String() string {
 func (*GuideResponse) ProtoMessage() {}
 
 func (x *GuideResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[2]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -223,7 +604,7 @@ func (x *GuideResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GuideResponse.ProtoReflect.Descriptor instead.
 func (*GuideResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{2}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *GuideResponse) GetLeaders() []int32 {
@@ -238,6 +619,20 @@ func (x *GuideResponse) GetSilenceMillis() uint32 {
 		return x.SilenceMillis
 	}
 	return 0
+}
+
+func (x *GuideResponse) GetRoutes() map[int32]*Routes {
+	if x != nil {
+		return x.Routes
+	}
+	return nil
+}
+
+func (x *GuideResponse) GetReportTraffic() bool {
+	if x != nil {
+		return x.ReportTraffic
+	}
+	return false
 }
 
 type ConnectRequest struct {
@@ -255,7 +650,7 @@ type ConnectRequest struct {
 
 func (x *ConnectRequest) Reset() {
 	*x = ConnectRequest{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[3]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -267,7 +662,7 @@ func (x *ConnectRequest) String() string {
 func (*ConnectRequest) ProtoMessage() {}
 
 func (x *ConnectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[3]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -280,7 +675,7 @@ func (x *ConnectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectRequest.ProtoReflect.Descriptor instead.
 func (*ConnectRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{3}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ConnectRequest) GetLeader() int32 {
@@ -314,7 +709,7 @@ type ConnectResponse struct {
 
 func (x *ConnectResponse) Reset() {
 	*x = ConnectResponse{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[4]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -326,7 +721,7 @@ func (x *ConnectResponse) String() string {
 func (*ConnectResponse) ProtoMessage() {}
 
 func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[4]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -339,7 +734,7 @@ func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectResponse.ProtoReflect.Descriptor instead.
 func (*ConnectResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{4}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ConnectResponse) GetPort() uint32 {
@@ -360,14 +755,17 @@ type RelayStatus struct {
 	Agent   bool          `protobuf:"varint,4,opt,name=agent,proto3" json:"agent,omitempty"`
 	Savings *RelaySavings `protobuf:"bytes,5,opt,name=savings,proto3" json:"savings,omitempty"`
 	// The topics that other brokers fetched from this one, if the request asks for them.
-	Topics        []*RelayTopic `protobuf:"bytes,6,rep,name=topics,proto3" json:"topics,omitempty"`
+	Topics []*RelayTopic `protobuf:"bytes,6,rep,name=topics,proto3" json:"topics,omitempty"`
+	// The routes of the replicated topics that this broker leads: the 1,000 busiest, in descending order. Empty unless a
+	// follower has the relay enabled.
+	Routes        []*TopicRoute `protobuf:"bytes,7,rep,name=routes,proto3" json:"routes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RelayStatus) Reset() {
 	*x = RelayStatus{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[5]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -379,7 +777,7 @@ func (x *RelayStatus) String() string {
 func (*RelayStatus) ProtoMessage() {}
 
 func (x *RelayStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[5]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -392,7 +790,7 @@ func (x *RelayStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayStatus.ProtoReflect.Descriptor instead.
 func (*RelayStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{5}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RelayStatus) GetListen() string {
@@ -437,6 +835,83 @@ func (x *RelayStatus) GetTopics() []*RelayTopic {
 	return nil
 }
 
+func (x *RelayStatus) GetRoutes() []*TopicRoute {
+	if x != nil {
+		return x.Routes
+	}
+	return nil
+}
+
+// TopicRoute is the leader's routing decision for a topic. A follower that has fallen back fetches all topics directly.
+type TopicRoute struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Topic   string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	Relayed bool                   `protobuf:"varint,2,opt,name=relayed,proto3" json:"relayed,omitempty"`
+	Reason  string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The produce rate on this broker, averaged over a few seconds.
+	BytesPerSecond float64 `protobuf:"fixed64,4,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *TopicRoute) Reset() {
+	*x = TopicRoute{}
+	mi := &file_walbridge_v1_relay_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TopicRoute) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TopicRoute) ProtoMessage() {}
+
+func (x *TopicRoute) ProtoReflect() protoreflect.Message {
+	mi := &file_walbridge_v1_relay_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TopicRoute.ProtoReflect.Descriptor instead.
+func (*TopicRoute) Descriptor() ([]byte, []int) {
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *TopicRoute) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *TopicRoute) GetRelayed() bool {
+	if x != nil {
+		return x.Relayed
+	}
+	return false
+}
+
+func (x *TopicRoute) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *TopicRoute) GetBytesPerSecond() float64 {
+	if x != nil {
+		return x.BytesPerSecond
+	}
+	return 0
+}
+
 // RelaySavings is about what other brokers fetch from this one. Those of all daemons add up to the cluster's.
 type RelaySavings struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -455,7 +930,7 @@ type RelaySavings struct {
 
 func (x *RelaySavings) Reset() {
 	*x = RelaySavings{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[6]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -467,7 +942,7 @@ func (x *RelaySavings) String() string {
 func (*RelaySavings) ProtoMessage() {}
 
 func (x *RelaySavings) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[6]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -480,7 +955,7 @@ func (x *RelaySavings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelaySavings.ProtoReflect.Descriptor instead.
 func (*RelaySavings) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{6}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RelaySavings) GetKeptBytes() uint64 {
@@ -534,7 +1009,7 @@ type RelayTopic struct {
 
 func (x *RelayTopic) Reset() {
 	*x = RelayTopic{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[7]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -546,7 +1021,7 @@ func (x *RelayTopic) String() string {
 func (*RelayTopic) ProtoMessage() {}
 
 func (x *RelayTopic) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[7]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -559,7 +1034,7 @@ func (x *RelayTopic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayTopic.ProtoReflect.Descriptor instead.
 func (*RelayTopic) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{7}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RelayTopic) GetTopicId() string {
@@ -613,14 +1088,18 @@ type RelayPeer struct {
 	// All bytes that were exchanged with that broker's daemon for its fetches, in both directions: they cross zones.
 	WireBytes uint64 `protobuf:"varint,12,opt,name=wire_bytes,json=wireBytes,proto3" json:"wire_bytes,omitempty"`
 	// Whether direct_because is a fault, and not how the cluster is configured.
-	Broken        bool `protobuf:"varint,13,opt,name=broken,proto3" json:"broken,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Broken bool `protobuf:"varint,13,opt,name=broken,proto3" json:"broken,omitempty"`
+	// The cause, while this broker fetches directly from that leader during a cooldown.
+	Fallback string `protobuf:"bytes,14,opt,name=fallback,proto3" json:"fallback,omitempty"`
+	// The cause, while that broker fetches directly from this one during a cooldown.
+	FollowerFallback string `protobuf:"bytes,15,opt,name=follower_fallback,json=followerFallback,proto3" json:"follower_fallback,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *RelayPeer) Reset() {
 	*x = RelayPeer{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[8]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -632,7 +1111,7 @@ func (x *RelayPeer) String() string {
 func (*RelayPeer) ProtoMessage() {}
 
 func (x *RelayPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[8]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -645,7 +1124,7 @@ func (x *RelayPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayPeer.ProtoReflect.Descriptor instead.
 func (*RelayPeer) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{8}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RelayPeer) GetBrokerId() int32 {
@@ -739,6 +1218,20 @@ func (x *RelayPeer) GetBroken() bool {
 	return false
 }
 
+func (x *RelayPeer) GetFallback() string {
+	if x != nil {
+		return x.Fallback
+	}
+	return ""
+}
+
+func (x *RelayPeer) GetFollowerFallback() string {
+	if x != nil {
+		return x.FollowerFallback
+	}
+	return ""
+}
+
 // RelayZone is a zone that batches for followers go to. The first that works is used.
 type RelayZone struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -758,7 +1251,7 @@ type RelayZone struct {
 
 func (x *RelayZone) Reset() {
 	*x = RelayZone{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[9]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -770,7 +1263,7 @@ func (x *RelayZone) String() string {
 func (*RelayZone) ProtoMessage() {}
 
 func (x *RelayZone) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[9]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -783,7 +1276,7 @@ func (x *RelayZone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayZone.ProtoReflect.Descriptor instead.
 func (*RelayZone) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{9}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RelayZone) GetName() string {
@@ -839,37 +1332,72 @@ var File_walbridge_v1_relay_proto protoreflect.FileDescriptor
 
 const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\n" +
-	"\x18walbridge/v1/relay.proto\x12\fwalbridge.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf7\x01\n" +
+	"\x18walbridge/v1/relay.proto\x12\fwalbridge.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa1\x03\n" +
 	"\fGuideRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
 	"\tbroker_id\x18\x02 \x01(\x05R\bbrokerId\x12\x18\n" +
 	"\aenabled\x18\x03 \x01(\bR\aenabled\x12+\n" +
 	"\x11security_protocol\x18\x04 \x01(\tR\x10securityProtocol\x126\n" +
-	"\abrokers\x18\x05 \x03(\v2\x1c.walbridge.v1.BrokerEndpointR\abrokers\x12,\n" +
-	"\x12excluded_topic_ids\x18\x06 \x03(\fR\x10excludedTopicIds\"i\n" +
+	"\abrokers\x18\x05 \x03(\v2\x1c.walbridge.v1.BrokerEndpointR\abrokers\x125\n" +
+	"\atraffic\x18\a \x01(\v2\x1b.walbridge.v1.TrafficReportR\atraffic\x12G\n" +
+	"\tfallbacks\x18\b \x03(\v2).walbridge.v1.GuideRequest.FallbacksEntryR\tfallbacks\x1a<\n" +
+	"\x0eFallbacksEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\x05R\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\x06\x10\aR\x12excluded_topic_ids\"\x8f\x01\n" +
+	"\rTrafficReport\x12'\n" +
+	"\x0finterval_millis\x18\x01 \x01(\rR\x0eintervalMillis\x12!\n" +
+	"\fauto_routing\x18\x02 \x01(\bR\vautoRouting\x122\n" +
+	"\x06topics\x18\x03 \x03(\v2\x1a.walbridge.v1.TopicTrafficR\x06topics\"\xd6\x01\n" +
+	"\fTopicTraffic\x12\x19\n" +
+	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12+\n" +
+	"\x04rule\x18\x03 \x01(\x0e2\x17.walbridge.v1.TopicRuleR\x04rule\x12\x14\n" +
+	"\x05bytes\x18\x04 \x01(\x04R\x05bytes\x12\x19\n" +
+	"\backs_all\x18\x05 \x01(\bR\aacksAll\x129\n" +
+	"\tfollowers\x18\x06 \x03(\v2\x1b.walbridge.v1.TopicFollowerR\tfollowers\"[\n" +
+	"\rTopicFollower\x12\x1b\n" +
+	"\tbroker_id\x18\x01 \x01(\x05R\bbrokerId\x12-\n" +
+	"\x12lagging_partitions\x18\x02 \x03(\x05R\x11laggingPartitions\"<\n" +
+	"\x06Routes\x122\n" +
+	"\x06topics\x18\x01 \x03(\v2\x1a.walbridge.v1.RelayedTopicR\x06topics\"Q\n" +
+	"\fRelayedTopic\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12-\n" +
+	"\x12lagging_partitions\x18\x02 \x03(\x05R\x11laggingPartitions\"i\n" +
 	"\x0eBrokerEndpoint\x12\x1b\n" +
 	"\tbroker_id\x18\x01 \x01(\x05R\bbrokerId\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x12\n" +
 	"\x04port\x18\x03 \x01(\x05R\x04port\x12\x12\n" +
-	"\x04rack\x18\x04 \x01(\tR\x04rack\"P\n" +
+	"\x04rack\x18\x04 \x01(\tR\x04rack\"\x89\x02\n" +
 	"\rGuideResponse\x12\x18\n" +
 	"\aleaders\x18\x01 \x03(\x05R\aleaders\x12%\n" +
-	"\x0esilence_millis\x18\x02 \x01(\rR\rsilenceMillis\"_\n" +
+	"\x0esilence_millis\x18\x02 \x01(\rR\rsilenceMillis\x12?\n" +
+	"\x06routes\x18\x03 \x03(\v2'.walbridge.v1.GuideResponse.RoutesEntryR\x06routes\x12%\n" +
+	"\x0ereport_traffic\x18\x04 \x01(\bR\rreportTraffic\x1aO\n" +
+	"\vRoutesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\x05R\x03key\x12*\n" +
+	"\x05value\x18\x02 \x01(\v2\x14.walbridge.v1.RoutesR\x05value:\x028\x01\"_\n" +
 	"\x0eConnectRequest\x12\x16\n" +
 	"\x06leader\x18\x01 \x01(\x05R\x06leader\x12\x1f\n" +
 	"\vsource_port\x18\x02 \x01(\rR\n" +
 	"sourcePort\x12\x14\n" +
 	"\x05proof\x18\x03 \x01(\fR\x05proof\"%\n" +
 	"\x0fConnectResponse\x12\x12\n" +
-	"\x04port\x18\x01 \x01(\rR\x04port\"\x81\x02\n" +
+	"\x04port\x18\x01 \x01(\rR\x04port\"\xb3\x02\n" +
 	"\vRelayStatus\x12\x16\n" +
 	"\x06listen\x18\x01 \x01(\tR\x06listen\x12-\n" +
 	"\x05peers\x18\x02 \x03(\v2\x17.walbridge.v1.RelayPeerR\x05peers\x12-\n" +
 	"\x05zones\x18\x03 \x03(\v2\x17.walbridge.v1.RelayZoneR\x05zones\x12\x14\n" +
 	"\x05agent\x18\x04 \x01(\bR\x05agent\x124\n" +
 	"\asavings\x18\x05 \x01(\v2\x1a.walbridge.v1.RelaySavingsR\asavings\x120\n" +
-	"\x06topics\x18\x06 \x03(\v2\x18.walbridge.v1.RelayTopicR\x06topics\"\xe5\x01\n" +
+	"\x06topics\x18\x06 \x03(\v2\x18.walbridge.v1.RelayTopicR\x06topics\x120\n" +
+	"\x06routes\x18\a \x03(\v2\x18.walbridge.v1.TopicRouteR\x06routes\"~\n" +
+	"\n" +
+	"TopicRoute\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x18\n" +
+	"\arelayed\x18\x02 \x01(\bR\arelayed\x12\x16\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\x12(\n" +
+	"\x10bytes_per_second\x18\x04 \x01(\x01R\x0ebytesPerSecond\"\xe5\x01\n" +
 	"\fRelaySavings\x12\x1d\n" +
 	"\n" +
 	"kept_bytes\x18\x01 \x01(\x04R\tkeptBytes\x12#\n" +
@@ -883,7 +1411,7 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\btopic_id\x18\x01 \x01(\tR\atopicId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12!\n" +
 	"\fstored_bytes\x18\x03 \x01(\x04R\vstoredBytes\x12!\n" +
-	"\fdirect_bytes\x18\x04 \x01(\x04R\vdirectBytes\"\xb0\x04\n" +
+	"\fdirect_bytes\x18\x04 \x01(\x04R\vdirectBytes\"\xf9\x04\n" +
 	"\tRelayPeer\x12\x1b\n" +
 	"\tbroker_id\x18\x01 \x01(\x05R\bbrokerId\x12\x12\n" +
 	"\x04rack\x18\x02 \x01(\tR\x04rack\x12%\n" +
@@ -901,7 +1429,9 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\freads_failed\x18\v \x01(\x04R\vreadsFailed\x12\x1d\n" +
 	"\n" +
 	"wire_bytes\x18\f \x01(\x04R\twireBytes\x12\x16\n" +
-	"\x06broken\x18\r \x01(\bR\x06broken\x1a>\n" +
+	"\x06broken\x18\r \x01(\bR\x06broken\x12\x1a\n" +
+	"\bfallback\x18\x0e \x01(\tR\bfallback\x12+\n" +
+	"\x11follower_fallback\x18\x0f \x01(\tR\x10followerFallback\x1a>\n" +
 	"\x10DirectBytesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xce\x01\n" +
@@ -913,7 +1443,15 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\x05bytes\x18\x05 \x01(\x04R\x05bytes\x12\x14\n" +
 	"\x05reads\x18\x06 \x01(\x04R\x05reads\x12\x1d\n" +
 	"\n" +
-	"read_bytes\x18\a \x01(\x04R\treadBytes2\x9c\x01\n" +
+	"read_bytes\x18\a \x01(\x04R\treadBytes*\xc4\x01\n" +
+	"\tTopicRule\x12\x1a\n" +
+	"\x16TOPIC_RULE_UNSPECIFIED\x10\x00\x12\x17\n" +
+	"\x13TOPIC_RULE_INTERNAL\x10\x01\x12\x1d\n" +
+	"\x19TOPIC_RULE_TOPIC_DISABLED\x10\x02\x12\x1c\n" +
+	"\x18TOPIC_RULE_TOPIC_ENABLED\x10\x03\x12\x17\n" +
+	"\x13TOPIC_RULE_EXCLUDED\x10\x04\x12\x17\n" +
+	"\x13TOPIC_RULE_INCLUDED\x10\x05\x12\x13\n" +
+	"\x0fTOPIC_RULE_NONE\x10\x062\x9c\x01\n" +
 	"\fRelayService\x12D\n" +
 	"\x05Guide\x12\x1a.walbridge.v1.GuideRequest\x1a\x1b.walbridge.v1.GuideResponse(\x010\x01\x12F\n" +
 	"\aConnect\x12\x1c.walbridge.v1.ConnectRequest\x1a\x1d.walbridge.v1.ConnectResponseBX\n" +
@@ -931,41 +1469,60 @@ func file_walbridge_v1_relay_proto_rawDescGZIP() []byte {
 	return file_walbridge_v1_relay_proto_rawDescData
 }
 
-var file_walbridge_v1_relay_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_walbridge_v1_relay_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_walbridge_v1_relay_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_walbridge_v1_relay_proto_goTypes = []any{
-	(*GuideRequest)(nil),          // 0: walbridge.v1.GuideRequest
-	(*BrokerEndpoint)(nil),        // 1: walbridge.v1.BrokerEndpoint
-	(*GuideResponse)(nil),         // 2: walbridge.v1.GuideResponse
-	(*ConnectRequest)(nil),        // 3: walbridge.v1.ConnectRequest
-	(*ConnectResponse)(nil),       // 4: walbridge.v1.ConnectResponse
-	(*RelayStatus)(nil),           // 5: walbridge.v1.RelayStatus
-	(*RelaySavings)(nil),          // 6: walbridge.v1.RelaySavings
-	(*RelayTopic)(nil),            // 7: walbridge.v1.RelayTopic
-	(*RelayPeer)(nil),             // 8: walbridge.v1.RelayPeer
-	(*RelayZone)(nil),             // 9: walbridge.v1.RelayZone
-	nil,                           // 10: walbridge.v1.RelayPeer.DirectBytesEntry
-	(*durationpb.Duration)(nil),   // 11: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 12: google.protobuf.Timestamp
+	(TopicRule)(0),                // 0: walbridge.v1.TopicRule
+	(*GuideRequest)(nil),          // 1: walbridge.v1.GuideRequest
+	(*TrafficReport)(nil),         // 2: walbridge.v1.TrafficReport
+	(*TopicTraffic)(nil),          // 3: walbridge.v1.TopicTraffic
+	(*TopicFollower)(nil),         // 4: walbridge.v1.TopicFollower
+	(*Routes)(nil),                // 5: walbridge.v1.Routes
+	(*RelayedTopic)(nil),          // 6: walbridge.v1.RelayedTopic
+	(*BrokerEndpoint)(nil),        // 7: walbridge.v1.BrokerEndpoint
+	(*GuideResponse)(nil),         // 8: walbridge.v1.GuideResponse
+	(*ConnectRequest)(nil),        // 9: walbridge.v1.ConnectRequest
+	(*ConnectResponse)(nil),       // 10: walbridge.v1.ConnectResponse
+	(*RelayStatus)(nil),           // 11: walbridge.v1.RelayStatus
+	(*TopicRoute)(nil),            // 12: walbridge.v1.TopicRoute
+	(*RelaySavings)(nil),          // 13: walbridge.v1.RelaySavings
+	(*RelayTopic)(nil),            // 14: walbridge.v1.RelayTopic
+	(*RelayPeer)(nil),             // 15: walbridge.v1.RelayPeer
+	(*RelayZone)(nil),             // 16: walbridge.v1.RelayZone
+	nil,                           // 17: walbridge.v1.GuideRequest.FallbacksEntry
+	nil,                           // 18: walbridge.v1.GuideResponse.RoutesEntry
+	nil,                           // 19: walbridge.v1.RelayPeer.DirectBytesEntry
+	(*durationpb.Duration)(nil),   // 20: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 21: google.protobuf.Timestamp
 }
 var file_walbridge_v1_relay_proto_depIdxs = []int32{
-	1,  // 0: walbridge.v1.GuideRequest.brokers:type_name -> walbridge.v1.BrokerEndpoint
-	8,  // 1: walbridge.v1.RelayStatus.peers:type_name -> walbridge.v1.RelayPeer
-	9,  // 2: walbridge.v1.RelayStatus.zones:type_name -> walbridge.v1.RelayZone
-	6,  // 3: walbridge.v1.RelayStatus.savings:type_name -> walbridge.v1.RelaySavings
-	7,  // 4: walbridge.v1.RelayStatus.topics:type_name -> walbridge.v1.RelayTopic
-	10, // 5: walbridge.v1.RelayPeer.direct_bytes:type_name -> walbridge.v1.RelayPeer.DirectBytesEntry
-	11, // 6: walbridge.v1.RelayPeer.mean_write:type_name -> google.protobuf.Duration
-	11, // 7: walbridge.v1.RelayPeer.mean_read:type_name -> google.protobuf.Duration
-	12, // 8: walbridge.v1.RelayZone.since:type_name -> google.protobuf.Timestamp
-	0,  // 9: walbridge.v1.RelayService.Guide:input_type -> walbridge.v1.GuideRequest
-	3,  // 10: walbridge.v1.RelayService.Connect:input_type -> walbridge.v1.ConnectRequest
-	2,  // 11: walbridge.v1.RelayService.Guide:output_type -> walbridge.v1.GuideResponse
-	4,  // 12: walbridge.v1.RelayService.Connect:output_type -> walbridge.v1.ConnectResponse
-	11, // [11:13] is the sub-list for method output_type
-	9,  // [9:11] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	7,  // 0: walbridge.v1.GuideRequest.brokers:type_name -> walbridge.v1.BrokerEndpoint
+	2,  // 1: walbridge.v1.GuideRequest.traffic:type_name -> walbridge.v1.TrafficReport
+	17, // 2: walbridge.v1.GuideRequest.fallbacks:type_name -> walbridge.v1.GuideRequest.FallbacksEntry
+	3,  // 3: walbridge.v1.TrafficReport.topics:type_name -> walbridge.v1.TopicTraffic
+	0,  // 4: walbridge.v1.TopicTraffic.rule:type_name -> walbridge.v1.TopicRule
+	4,  // 5: walbridge.v1.TopicTraffic.followers:type_name -> walbridge.v1.TopicFollower
+	6,  // 6: walbridge.v1.Routes.topics:type_name -> walbridge.v1.RelayedTopic
+	18, // 7: walbridge.v1.GuideResponse.routes:type_name -> walbridge.v1.GuideResponse.RoutesEntry
+	15, // 8: walbridge.v1.RelayStatus.peers:type_name -> walbridge.v1.RelayPeer
+	16, // 9: walbridge.v1.RelayStatus.zones:type_name -> walbridge.v1.RelayZone
+	13, // 10: walbridge.v1.RelayStatus.savings:type_name -> walbridge.v1.RelaySavings
+	14, // 11: walbridge.v1.RelayStatus.topics:type_name -> walbridge.v1.RelayTopic
+	12, // 12: walbridge.v1.RelayStatus.routes:type_name -> walbridge.v1.TopicRoute
+	19, // 13: walbridge.v1.RelayPeer.direct_bytes:type_name -> walbridge.v1.RelayPeer.DirectBytesEntry
+	20, // 14: walbridge.v1.RelayPeer.mean_write:type_name -> google.protobuf.Duration
+	20, // 15: walbridge.v1.RelayPeer.mean_read:type_name -> google.protobuf.Duration
+	21, // 16: walbridge.v1.RelayZone.since:type_name -> google.protobuf.Timestamp
+	5,  // 17: walbridge.v1.GuideResponse.RoutesEntry.value:type_name -> walbridge.v1.Routes
+	1,  // 18: walbridge.v1.RelayService.Guide:input_type -> walbridge.v1.GuideRequest
+	9,  // 19: walbridge.v1.RelayService.Connect:input_type -> walbridge.v1.ConnectRequest
+	8,  // 20: walbridge.v1.RelayService.Guide:output_type -> walbridge.v1.GuideResponse
+	10, // 21: walbridge.v1.RelayService.Connect:output_type -> walbridge.v1.ConnectResponse
+	20, // [20:22] is the sub-list for method output_type
+	18, // [18:20] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_walbridge_v1_relay_proto_init() }
@@ -973,19 +1530,20 @@ func file_walbridge_v1_relay_proto_init() {
 	if File_walbridge_v1_relay_proto != nil {
 		return
 	}
-	file_walbridge_v1_relay_proto_msgTypes[6].OneofWrappers = []any{}
+	file_walbridge_v1_relay_proto_msgTypes[12].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_walbridge_v1_relay_proto_rawDesc), len(file_walbridge_v1_relay_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   11,
+			NumEnums:      1,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
 		GoTypes:           file_walbridge_v1_relay_proto_goTypes,
 		DependencyIndexes: file_walbridge_v1_relay_proto_depIdxs,
+		EnumInfos:         file_walbridge_v1_relay_proto_enumTypes,
 		MessageInfos:      file_walbridge_v1_relay_proto_msgTypes,
 	}.Build()
 	File_walbridge_v1_relay_proto = out.File

@@ -24,6 +24,14 @@ type Policy struct {
 	MaxWait time.Duration
 }
 
+// MinRate returns the rate, in bytes per second, from which objects fill in time and the store is used.
+func (p Policy) MinRate() float64 {
+	if p.MaxWait == 0 {
+		return float64(p.ObjectBytes) * p.Requests
+	}
+	return float64(p.ObjectBytes) / p.MaxWait.Seconds()
+}
+
 // Load is what the followers need.
 type Load struct {
 	// Rate is how many new bytes of record batches they fetch a second, each batch counted once.

@@ -12,6 +12,7 @@ import (
 	"log/slog"
 	"net"
 	"regexp"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -20,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/walbridge/walbridge/backends"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
@@ -32,6 +34,13 @@ import (
 
 // ClusterID is that of every cluster.
 const ClusterID = "relaytest"
+
+// Topic is the name of the only topic. It is relayed unless a test changes the leader's View.
+const Topic = "events"
+
+var topicID = [16]byte{1}
+
+const reportInterval = 500 * time.Millisecond
 
 // Options say what a cluster is like. All are required.
 type Options struct {
@@ -73,6 +82,9 @@ type Host struct {
 	stop    context.CancelFunc
 	done    sync.WaitGroup
 	close   []func()
+
+	sendMu   sync.Mutex
+	reported *walbridgev1.GuideRequest
 }
 
 // Start starts a cluster.
@@ -88,12 +100,14 @@ func Start(opts Options) (_ *Cluster, err error) {
 		return nil, err
 	}
 	var endpoints []*walbridgev1.BrokerEndpoint
+	var followers []*walbridgev1.TopicFollower
 	for i := range opts.Hosts {
 		h := &Host{ID: int32(i + 1), ip: fmt.Sprintf("127.0.0.%d", i+1)}
 		c.Hosts = append(c.Hosts, h)
 		if err := h.start(opts, port); err != nil {
 			return nil, err
 		}
+		followers = append(followers, &walbridgev1.TopicFollower{BrokerId: h.ID})
 		endpoints = append(endpoints, &walbridgev1.BrokerEndpoint{
 			BrokerId: h.ID, Host: h.ip, Port: int32(h.broker.Addr().(*net.TCPAddr).Port), Rack: "rack-" + h.ip,
 		})
@@ -105,6 +119,10 @@ func Start(opts Options) (_ *Cluster, err error) {
 	for _, h := range c.Hosts {
 		h.View = &walbridgev1.GuideRequest{
 			ClusterId: ClusterID, BrokerId: h.ID, Enabled: true, SecurityProtocol: protocol, Brokers: endpoints,
+			Traffic: &walbridgev1.TrafficReport{IntervalMillis: uint32(reportInterval.Milliseconds()), Topics: []*walbridgev1.TopicTraffic{{
+				TopicId: topicID[:], Name: Topic, Rule: walbridgev1.TopicRule_TOPIC_RULE_TOPIC_ENABLED,
+				Followers: slices.Delete(slices.Clone(followers), int(h.ID)-1, int(h.ID)),
+			}}},
 		}
 		if err := h.Report(); err != nil {
 			return nil, err
@@ -188,28 +206,52 @@ func (h *Host) Stop() {
 	h.done.Wait()
 }
 
-// Report says the View to the daemon.
+// Report sends the View to the daemon, and repeats it periodically, as the agent does.
 func (h *Host) Report() (err error) {
+	h.sendMu.Lock()
+	defer h.sendMu.Unlock()
+	h.reported = proto.CloneOf(h.View)
 	if h.guide == nil {
-		if h.guide, err = h.Agent.Guide(context.Background()); err != nil {
+		ctx, cancel := context.WithCancel(context.Background())
+		h.close = append(h.close, cancel)
+		if h.guide, err = h.Agent.Guide(ctx); err != nil {
 			return err
 		}
+		h.done.Go(func() { h.repeatReport(ctx) })
 	}
-	return h.guide.Send(h.View)
+	return h.guide.Send(h.reported)
+}
+
+func (h *Host) repeatReport(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(reportInterval):
+		}
+		h.sendMu.Lock()
+		_ = h.guide.Send(h.reported) // Await returns the stream's error.
+		h.sendMu.Unlock()
+	}
 }
 
 // AwaitLeaders waits until the daemon lists so many leaders, ten seconds at most.
 func (h *Host) AwaitLeaders(n int) error {
+	return h.Await(func(m *walbridgev1.GuideResponse) bool { return len(m.Leaders) == n })
+}
+
+// Await waits up to ten seconds for a matching message from the daemon.
+func (h *Host) Await(matches func(*walbridgev1.GuideResponse) bool) error {
 	for deadline := time.Now().Add(10 * time.Second); ; {
 		m, err := h.guide.Recv()
 		if err != nil {
 			return err
 		}
-		if len(m.Leaders) == n {
+		if matches(m) {
 			return nil
 		}
 		if time.Now().After(deadline) {
-			return fmt.Errorf("broker %d: the leaders are %v, want %d", h.ID, m.Leaders, n)
+			return fmt.Errorf("broker %d: timed out; the last message was %v", h.ID, m)
 		}
 	}
 }
@@ -316,7 +358,7 @@ func Response(highWatermark int64, partitions ...[]byte) []byte {
 	r := kmsg.NewPtrFetchResponse()
 	r.Version = fetchapi.LastVersion - 1
 	topic := kmsg.NewFetchResponseTopic()
-	topic.TopicID = [16]byte{1}
+	topic.TopicID = topicID
 	for i, b := range partitions {
 		if b == nil {
 			continue

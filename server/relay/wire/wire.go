@@ -21,7 +21,7 @@ type Kind byte
 const (
 	Hello    Kind = 1 // relayv1.Hello
 	Welcome  Kind = 2 // relayv1.Welcome
-	Beat     Kind = 3 // empty; answered with a Welcome
+	Beat     Kind = 3 // relayv1.Heartbeat; answered with a Welcome
 	Request  Kind = 4 // a request of Kafka's
 	Raw      Kind = 5 // a response of Kafka's
 	Pointers Kind = 6 // relayv1.Response
@@ -97,12 +97,17 @@ const maxGreeting = 64 << 10
 
 // Expect reads the next message, which must be short and of the kind, into m.
 func (c *Conn) Expect(want Kind, m proto.Message) error {
+	return c.ExpectUpTo(want, maxGreeting, m)
+}
+
+// ExpectUpTo is like Expect for a message of at most limit bytes.
+func (c *Conn) ExpectUpTo(want Kind, limit int, m proto.Message) error {
 	kind, length, err := c.Next()
 	if err != nil {
 		return err
 	}
-	if kind != want || length > maxGreeting {
-		return fmt.Errorf("message of kind %d and %d bytes, want kind %d and at most %d", kind, length, want, maxGreeting)
+	if kind != want || length > limit {
+		return fmt.Errorf("message of kind %d and %d bytes, want kind %d and at most %d", kind, length, want, limit)
 	}
 	return c.Message(kind, length, m)
 }

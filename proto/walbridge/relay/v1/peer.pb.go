@@ -10,6 +10,7 @@
 package relayv1
 
 import (
+	v1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
@@ -130,7 +131,9 @@ type Welcome struct {
 	Refused string `protobuf:"bytes,1,opt,name=refused,proto3" json:"refused,omitempty"`
 	// What both speak from now on: the latest version of the caller or of the leader's daemon, whichever is older. A caller
 	// that no longer speaks it hangs up.
-	Version       uint32 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
+	Version uint32 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
+	// The follower's routes. Set in the first heartbeat response and whenever they change.
+	Routes        *v1.Routes `protobuf:"bytes,3,opt,name=routes,proto3" json:"routes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -179,6 +182,59 @@ func (x *Welcome) GetVersion() uint32 {
 	return 0
 }
 
+func (x *Welcome) GetRoutes() *v1.Routes {
+	if x != nil {
+		return x.Routes
+	}
+	return nil
+}
+
+// Heartbeat is sent by the follower's daemon several times a second.
+type Heartbeat struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The cause, while the follower fetches directly from this leader during a cooldown.
+	Fallback      string `protobuf:"bytes,1,opt,name=fallback,proto3" json:"fallback,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Heartbeat) Reset() {
+	*x = Heartbeat{}
+	mi := &file_walbridge_relay_v1_peer_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Heartbeat) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Heartbeat) ProtoMessage() {}
+
+func (x *Heartbeat) ProtoReflect() protoreflect.Message {
+	mi := &file_walbridge_relay_v1_peer_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
+func (*Heartbeat) Descriptor() ([]byte, []int) {
+	return file_walbridge_relay_v1_peer_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Heartbeat) GetFallback() string {
+	if x != nil {
+		return x.Fallback
+	}
+	return ""
+}
+
 // Response is a response of Kafka's with pointers in place of the record batches that are in the store.
 type Response struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -197,7 +253,7 @@ type Response struct {
 
 func (x *Response) Reset() {
 	*x = Response{}
-	mi := &file_walbridge_relay_v1_peer_proto_msgTypes[2]
+	mi := &file_walbridge_relay_v1_peer_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -209,7 +265,7 @@ func (x *Response) String() string {
 func (*Response) ProtoMessage() {}
 
 func (x *Response) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_relay_v1_peer_proto_msgTypes[2]
+	mi := &file_walbridge_relay_v1_peer_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -222,7 +278,7 @@ func (x *Response) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Response.ProtoReflect.Descriptor instead.
 func (*Response) Descriptor() ([]byte, []int) {
-	return file_walbridge_relay_v1_peer_proto_rawDescGZIP(), []int{2}
+	return file_walbridge_relay_v1_peer_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Response) GetLength() uint32 {
@@ -273,7 +329,7 @@ type StoredObject struct {
 
 func (x *StoredObject) Reset() {
 	*x = StoredObject{}
-	mi := &file_walbridge_relay_v1_peer_proto_msgTypes[3]
+	mi := &file_walbridge_relay_v1_peer_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -285,7 +341,7 @@ func (x *StoredObject) String() string {
 func (*StoredObject) ProtoMessage() {}
 
 func (x *StoredObject) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_relay_v1_peer_proto_msgTypes[3]
+	mi := &file_walbridge_relay_v1_peer_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -298,7 +354,7 @@ func (x *StoredObject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredObject.ProtoReflect.Descriptor instead.
 func (*StoredObject) Descriptor() ([]byte, []int) {
-	return file_walbridge_relay_v1_peer_proto_rawDescGZIP(), []int{3}
+	return file_walbridge_relay_v1_peer_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *StoredObject) GetZone() string {
@@ -333,7 +389,7 @@ type Resend struct {
 
 func (x *Resend) Reset() {
 	*x = Resend{}
-	mi := &file_walbridge_relay_v1_peer_proto_msgTypes[4]
+	mi := &file_walbridge_relay_v1_peer_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -345,7 +401,7 @@ func (x *Resend) String() string {
 func (*Resend) ProtoMessage() {}
 
 func (x *Resend) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_relay_v1_peer_proto_msgTypes[4]
+	mi := &file_walbridge_relay_v1_peer_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -358,7 +414,7 @@ func (x *Resend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resend.ProtoReflect.Descriptor instead.
 func (*Resend) Descriptor() ([]byte, []int) {
-	return file_walbridge_relay_v1_peer_proto_rawDescGZIP(), []int{4}
+	return file_walbridge_relay_v1_peer_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Resend) GetZone() string {
@@ -379,7 +435,7 @@ var File_walbridge_relay_v1_peer_proto protoreflect.FileDescriptor
 
 const file_walbridge_relay_v1_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x1dwalbridge/relay/v1/peer.proto\x12\x12walbridge.relay.v1\"\xcd\x01\n" +
+	"\x1dwalbridge/relay/v1/peer.proto\x12\x12walbridge.relay.v1\x1a\x18walbridge/v1/relay.proto\"\xcd\x01\n" +
 	"\x05Hello\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x1d\n" +
 	"\n" +
@@ -388,10 +444,13 @@ const file_walbridge_relay_v1_peer_proto_rawDesc = "" +
 	"\x06leader\x18\x04 \x01(\x05R\x06leader\x12\x14\n" +
 	"\x05beats\x18\x05 \x01(\bR\x05beats\x12\x14\n" +
 	"\x05zones\x18\x06 \x03(\tR\x05zones\x12+\n" +
-	"\x11security_protocol\x18\a \x01(\tR\x10securityProtocol\"=\n" +
+	"\x11security_protocol\x18\a \x01(\tR\x10securityProtocol\"k\n" +
 	"\aWelcome\x12\x18\n" +
 	"\arefused\x18\x01 \x01(\tR\arefused\x12\x18\n" +
-	"\aversion\x18\x02 \x01(\rR\aversion\"\xa6\x01\n" +
+	"\aversion\x18\x02 \x01(\rR\aversion\x12,\n" +
+	"\x06routes\x18\x03 \x01(\v2\x14.walbridge.v1.RoutesR\x06routes\"'\n" +
+	"\tHeartbeat\x12\x1a\n" +
+	"\bfallback\x18\x01 \x01(\tR\bfallback\"\xa6\x01\n" +
 	"\bResponse\x12\x16\n" +
 	"\x06length\x18\x01 \x01(\rR\x06length\x12\x16\n" +
 	"\x06crc32c\x18\x02 \x01(\aR\x06crc32c\x12\x12\n" +
@@ -418,21 +477,24 @@ func file_walbridge_relay_v1_peer_proto_rawDescGZIP() []byte {
 	return file_walbridge_relay_v1_peer_proto_rawDescData
 }
 
-var file_walbridge_relay_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_walbridge_relay_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_walbridge_relay_v1_peer_proto_goTypes = []any{
 	(*Hello)(nil),        // 0: walbridge.relay.v1.Hello
 	(*Welcome)(nil),      // 1: walbridge.relay.v1.Welcome
-	(*Response)(nil),     // 2: walbridge.relay.v1.Response
-	(*StoredObject)(nil), // 3: walbridge.relay.v1.StoredObject
-	(*Resend)(nil),       // 4: walbridge.relay.v1.Resend
+	(*Heartbeat)(nil),    // 2: walbridge.relay.v1.Heartbeat
+	(*Response)(nil),     // 3: walbridge.relay.v1.Response
+	(*StoredObject)(nil), // 4: walbridge.relay.v1.StoredObject
+	(*Resend)(nil),       // 5: walbridge.relay.v1.Resend
+	(*v1.Routes)(nil),    // 6: walbridge.v1.Routes
 }
 var file_walbridge_relay_v1_peer_proto_depIdxs = []int32{
-	3, // 0: walbridge.relay.v1.Response.objects:type_name -> walbridge.relay.v1.StoredObject
-	1, // [1:1] is the sub-list for method output_type
-	1, // [1:1] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	6, // 0: walbridge.relay.v1.Welcome.routes:type_name -> walbridge.v1.Routes
+	4, // 1: walbridge.relay.v1.Response.objects:type_name -> walbridge.relay.v1.StoredObject
+	2, // [2:2] is the sub-list for method output_type
+	2, // [2:2] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_walbridge_relay_v1_peer_proto_init() }
@@ -446,7 +508,7 @@ func file_walbridge_relay_v1_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_walbridge_relay_v1_peer_proto_rawDesc), len(file_walbridge_relay_v1_peer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

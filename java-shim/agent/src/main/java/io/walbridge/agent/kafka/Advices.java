@@ -155,16 +155,50 @@ final class Advices {
         }
 
         @Advice.OnMethodExit(onThrowable = Throwable.class, suppress = Throwable.class)
-        static void exit(@Advice.Argument(0) AbstractRequest.Builder<?> request,
+        static void exit(@Advice.FieldValue("networkClient") NetworkClient client,
+                         @Advice.Argument(0) AbstractRequest.Builder<?> request,
                          @Advice.Return(readOnly = false) ClientResponse response,
                          @Advice.Thrown(readOnly = false) Throwable thrown) {
-            if (thrown != null) {
+            if (thrown == null) {
+                FetcherEvents.received(response);
+            } else if (client.active()) { // Otherwise Kafka is shutting the fetcher down.
                 ClientResponse instead = FetcherEvents.failed(request, thrown);
                 if (instead != null) {
                     response = instead;
                     thrown = null;
                 }
             }
+        }
+    }
+
+    /** For ReplicaFetcherThread.doWork. */
+    static final class BetweenFetches {
+        private BetweenFetches() {}
+
+        @Advice.OnMethodEnter(suppress = Throwable.class)
+        static void enter() {
+            FetcherEvents.betweenFetches();
+        }
+    }
+
+    /** For FetchRequest.Builder.forReplica. */
+    static final class BuildingFetch {
+        private BuildingFetch() {}
+
+        @Advice.OnMethodEnter(suppress = Throwable.class)
+        static void enter(@Advice.Argument(value = 3, readOnly = false) int maxWaitMs) {
+            maxWaitMs = FetcherEvents.maxWaitMs(maxWaitMs);
+        }
+    }
+
+    /** For Partition.appendRecordsToLeader. */
+    static final class Producing {
+        private Producing() {}
+
+        @Advice.OnMethodEnter(suppress = Throwable.class)
+        static void enter(@Advice.This Object partition, @Advice.Argument(0) Object records,
+                          @Advice.Argument(2) int requiredAcks) throws Throwable {
+            FetcherEvents.producing(partition, records, requiredAcks);
         }
     }
 

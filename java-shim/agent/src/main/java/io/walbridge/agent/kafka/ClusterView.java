@@ -3,13 +3,9 @@ package io.walbridge.agent.kafka;
 
 import io.walbridge.proto.v1.BrokerEndpoint;
 import io.walbridge.proto.v1.GuideRequest;
-import io.walbridge.shim.Translation;
 import org.apache.kafka.common.Node;
-import org.apache.kafka.common.Uuid;
-import org.apache.kafka.common.config.ConfigResource;
+import org.apache.kafka.common.config.AbstractConfig;
 
-import java.util.ArrayList;
-import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 
@@ -17,18 +13,18 @@ import java.util.Optional;
 public final class ClusterView {
     private final KafkaHooks hooks;
     private final KafkaHooks.ForRelay relay;
+    private final Object replicaManager;
     private final Object metadataCache;
     private final String listener;
     private final GuideRequest self;
     private GuideRequest last;
-    /** The images that it was read from. */
+    /** The image that it was read from. */
     private Object image;
-    private Object configs;
-    private List<String> excluded = List.of();
 
     ClusterView(KafkaHooks hooks, KafkaHooks.ForRelay relay, Object replicaManager, String clusterId, int brokerId) {
         this.hooks = hooks;
         this.relay = relay;
+        this.replicaManager = replicaManager;
         try {
             metadataCache = (Object) hooks.metadataCache.invokeExact(replicaManager);
             Object config = (Object) hooks.config.invokeExact(replicaManager);
@@ -40,6 +36,19 @@ public final class ClusterView {
         } catch (Throwable e) {
             throw HookCallException.rethrow(e);
         }
+    }
+
+    /** Returns the broker's parsed configuration, including defaults. */
+    public AbstractConfig config() {
+        return HookCallException.call(() -> (AbstractConfig) (Object) hooks.config.invokeExact(replicaManager));
+    }
+
+    public FetcherPool newFetcherPool() {
+        return new FetcherPool(relay, replicaManager);
+    }
+
+    public LeaderTraffic newLeaderTraffic() {
+        return new LeaderTraffic(hooks, relay, replicaManager);
     }
 
     /** Whether brokers log in to each other. */
@@ -71,32 +80,6 @@ public final class ClusterView {
                         .setPort(broker.port()).setRack(broker.hasRack() ? broker.rack() : ""));
             }
         }
-        Object topics = (Object) hooks.topics.invokeExact(newest);
-        for (String name : excluded((Object) relay.configs.invokeExact(newest))) {
-            Object topic = (Object) relay.topicByName.invokeExact(topics, (Object) name);
-            if (topic != null) {
-                view.addExcludedTopicIds(Translation.bytes((Uuid) (Object) relay.topicId.invokeExact(topic)));
-            }
-        }
         return view.build();
-    }
-
-    /** The names of the topics that are kept out of the store. Kafka makes a new image only if a setting has changed. */
-    private List<String> excluded(Object newest) throws Throwable {
-        if (newest != configs) {
-            List<String> names = new ArrayList<>();
-            for (var entry : ((Map<?, ?>) (Object) relay.resourceConfigs.invokeExact(newest)).entrySet()) {
-                ConfigResource resource = (ConfigResource) entry.getKey();
-                if (resource.type() == ConfigResource.Type.TOPIC) {
-                    Map<?, ?> settings = (Map<?, ?>) (Object) relay.configData.invokeExact((Object) entry.getValue());
-                    if ("false".equals(settings.get(FetcherEvents.RELAY_TOPIC))) {
-                        names.add(resource.name());
-                    }
-                }
-            }
-            excluded = names;
-            configs = newest;
-        }
-        return excluded;
     }
 }

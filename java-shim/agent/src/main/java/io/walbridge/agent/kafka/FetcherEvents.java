@@ -21,11 +21,9 @@ import java.util.Map;
 
 /** What the woven classes of replica fetchers call: public, since the calls come from Kafka's own packages. */
 public final class FetcherEvents {
-    /** The setting of a topic that keeps it out of the store; {@link #topicConfigsDefined} makes it known to Kafka. */
-    static final String RELAY_TOPIC = "remote.wal.storage.enable";
-
     /** Null while there is no relay. */
     private static volatile ReplicaFetchers fetchers;
+    private static volatile LeaderTraffic traffic;
     private static volatile boolean broken;
 
     private FetcherEvents() {}
@@ -66,6 +64,36 @@ public final class FetcherEvents {
         }
     }
 
+    /** A replica fetcher has received a response. */
+    public static void received(ClientResponse response) {
+        ReplicaFetchers now = fetchers;
+        if (now != null) {
+            now.afterResponse(response);
+        }
+    }
+
+    /** A replica fetcher has no request in flight and holds no lock. */
+    public static void betweenFetches() {
+        ReplicaFetchers now = fetchers;
+        if (now != null) {
+            now.betweenFetches();
+        }
+    }
+
+    /** Returns the maximum wait for the Fetch request that this thread is building. */
+    public static int maxWaitMs(int configuredMs) {
+        ReplicaFetchers now = fetchers;
+        return now == null ? configuredMs : now.maxWaitMs(configuredMs);
+    }
+
+    /** A leader is about to append records. */
+    public static void producing(Object partition, Object records, int requiredAcks) throws Throwable {
+        LeaderTraffic now = traffic;
+        if (now != null) {
+            now.record(partition, records, requiredAcks);
+        }
+    }
+
     /** A replica fetcher's request has failed; returns the response to go on with, or null if the failure stands. */
     public static ClientResponse failed(AbstractRequest.Builder<?> request, Throwable thrown) {
         ReplicaFetchers now = fetchers;
@@ -74,8 +102,10 @@ public final class FetcherEvents {
 
     /** Kafka has defined the settings of topics. One that it does not know it would refuse, or drop from its metadata. */
     public static void topicConfigsDefined(ConfigDef settings) {
-        settings.define(RELAY_TOPIC, ConfigDef.Type.BOOLEAN, true, ConfigDef.Importance.MEDIUM,
-                "Whether followers may get this topic's records through Walbridge's store.");
+        // Not a BOOLEAN: DescribeConfigs would then show true or false for a topic that is routed automatically.
+        settings.define(TopicRules.TOPIC_KEY, ConfigDef.Type.STRING, TopicRules.AUTO,
+                (name, value) -> TopicRules.parseSetting(value), ConfigDef.Importance.MEDIUM,
+                "Whether this topic replicates through Walbridge's object storage: true, false or auto.");
     }
 
     /** Half of the hooks would be worse than none. */
@@ -88,12 +118,17 @@ public final class FetcherEvents {
         return broken;
     }
 
-    /** Does nothing if a class could not be woven. All must have been loaded. */
-    public static void turnOn(ReplicaFetchers now) {
-        fetchers = broken ? null : now;
+    /** Returns false, and does nothing, if a class could not be woven. All must have been loaded. */
+    public static boolean turnOn(ReplicaFetchers replicaFetchers, LeaderTraffic leaderTraffic) {
+        if (!broken) {
+            fetchers = replicaFetchers;
+            traffic = leaderTraffic;
+        }
+        return !broken;
     }
 
     public static void turnOff() {
         fetchers = null;
+        traffic = null;
     }
 }

@@ -14,6 +14,9 @@ import java.util.List;
 import java.util.Map;
 import java.util.NavigableMap;
 import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.locks.Condition;
+import java.util.concurrent.locks.ReentrantLock;
 import java.util.concurrent.locks.ReentrantReadWriteLock;
 
 /**
@@ -194,6 +197,12 @@ final class KafkaHooks extends HookResolver {
                         Advices.Transport.class),
                 // It sends a request, which may fail.
                 new WovenMethod("kafka.server.BrokerBlockingSender", "sendRequest", Advices.Sending.class),
+                // It is between two fetches, and then builds the next one.
+                new WovenMethod("kafka.server.ReplicaFetcherThread", "doWork", Advices.BetweenFetches.class),
+                new WovenMethod("org.apache.kafka.common.requests.FetchRequest$Builder", "forReplica",
+                        Advices.BuildingFetch.class),
+                // A leader appends a produce request's records.
+                new WovenMethod("kafka.cluster.Partition", "appendRecordsToLeader", Advices.Producing.class),
                 // Kafka defines the settings of topics.
                 new WovenMethod("org.apache.kafka.storage.internals.log.LogConfig", "<clinit>", Advices.Defined.class));
 
@@ -209,17 +218,59 @@ final class KafkaHooks extends HookResolver {
         private final Class<?> clusterImage = type("org.apache.kafka.image.ClusterImage");
         private final Class<?> registration = type("org.apache.kafka.metadata.BrokerRegistration");
         private final Class<?> configsImage = type("org.apache.kafka.image.ConfigurationsImage");
-        private final Class<?> configImage = type("org.apache.kafka.image.ConfigurationImage");
         private final Class<?> topicImage = type("org.apache.kafka.image.TopicImage");
         final MethodHandle cluster = method(metadataImage, "cluster", clusterImage);
         final MethodHandle brokers = method(clusterImage, "brokers", Map.class);
         final MethodHandle node = method(registration, "node", Optional.class, String.class);
         final MethodHandle configs = method(metadataImage, "configs", configsImage);
-        final MethodHandle resourceConfigs = method(configsImage, "resourceData", Map.class);
-        final MethodHandle configData = method(configImage, "data", Map.class);
+        final MethodHandle resourceConfig = method(configsImage, "configMapForResource", Map.class,
+                type("org.apache.kafka.common.config.ConfigResource"));
         final MethodHandle topicByName =
                 method(type("org.apache.kafka.image.TopicsImage"), "getTopic", topicImage, String.class);
         final MethodHandle topicId = method(topicImage, "id", Uuid.class);
+
+        // Scala's collections.
+        private final Class<?> converters = type("scala.jdk.javaapi.CollectionConverters");
+        private final Class<?> scalaMap = type("scala.collection.mutable.Map");
+        private final Class<?> scalaSet = type("scala.collection.Set");
+        final MethodHandle asJavaMap = method(converters, "asJava", Map.class, scalaMap);
+        final MethodHandle asScalaSet = method(converters, "asScala", scalaSet, Set.class);
+        final MethodHandle iterator = method(type("scala.collection.IterableOnce"), "iterator", Object.class);
+
+        // Produce traffic and follower progress on a leader.
+        private final Class<?> replica = type("org.apache.kafka.server.replica.Replica", "kafka.cluster.Replica");
+        private final Class<?> state = type("org.apache.kafka.server.replica.ReplicaState", "kafka.cluster.ReplicaState");
+        final MethodHandle recordsSize = method(recordType("MemoryRecords"), "sizeInBytes", int.class);
+        final MethodHandle replicaId = method(replica, "brokerId", int.class);
+        final MethodHandle replicaState = method(replica, "stateSnapshot", state);
+        final MethodHandle isCaughtUp = method(state, "isCaughtUp", boolean.class, long.class, long.class, long.class);
+
+        // The pool of replica fetcher threads.
+        private final Class<?> manager = type("kafka.server.AbstractFetcherManager");
+        private final Class<?> key = type("kafka.server.BrokerIdAndFetcherId");
+        private final Class<?> fetcher = type("kafka.server.AbstractFetcherThread");
+        private final Class<?> endpoint = type("org.apache.kafka.server.network.BrokerEndPoint");
+        final MethodHandle fetcherManager = method(type(REPLICA_MANAGER), "replicaFetcherManager", manager);
+        final MethodHandle managerLock = getter(manager, "lock", Object.class);
+        final MethodHandle fetcherThreads = method(manager, "fetcherThreadMap", scalaMap);
+        final MethodHandle createFetcher = method(manager, "createFetcherThread", Thread.class, int.class, endpoint);
+        final MethodHandle fetcherKey = method(key, "apply", key, int.class, int.class);
+        final MethodHandle keyLeader = method(key, "brokerId", int.class);
+        final MethodHandle keyFetcherId = method(key, "fetcherId", int.class);
+
+        // One fetcher thread and its partitions.
+        private final Class<?> leader = type("org.apache.kafka.server.LeaderEndPoint", "kafka.server.LeaderEndPoint");
+        private final Class<?> fetchState =
+                type("org.apache.kafka.server.PartitionFetchState", "kafka.server.PartitionFetchState");
+        final MethodHandle fetcherLeader = method(fetcher, "leader", leader);
+        final MethodHandle brokerEndPoint = method(leader, "brokerEndPoint", endpoint);
+        final MethodHandle partitionLock = getter(fetcher, "partitionMapLock", ReentrantLock.class);
+        final MethodHandle partitionCondition = getter(fetcher, "partitionMapCond", Condition.class);
+        final MethodHandle partitionStates =
+                getter(fetcher, "partitionStates", type("org.apache.kafka.common.internals.PartitionStates"));
+        final MethodHandle removePartitions = method(fetcher, "removePartitions", Object.class, scalaSet);
+        final MethodHandle shutDownFetcher = method(fetcher, "shutdown", void.class);
+        final MethodHandle isReplicaInSync = method(fetchState, "isReplicaInSync", boolean.class);
 
         /** @throws HookMismatchException naming the first hook that is not as expected */
         ForRelay(ClassLoader loader) throws HookMismatchException {

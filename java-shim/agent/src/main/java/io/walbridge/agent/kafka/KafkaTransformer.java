@@ -30,9 +30,8 @@ public final class KafkaTransformer implements ClassFileTransformer {
         }
         String name = className.replace('/', '.');
         byte[] woven = off ? null : weave(loader, name, classFile);
-        if (woven == null) {
-            woven = weaveForRelay(loader, name, classFile);
-        }
+        byte[] forRelay = weaveForRelay(loader, name, woven == null ? classFile : woven);
+        woven = forRelay == null ? woven : forRelay;
         byte[] forAcks = weaveForAcks(loader, name, woven == null ? classFile : woven);
         return forAcks == null ? woven : forAcks;
     }

@@ -26,6 +26,15 @@ public interface ReplicaFetchers {
      */
     boolean endsAtDaemon(SocketChannel channel) throws IOException;
 
+    /** This thread has no request in flight and holds no lock. The call may block briefly. */
+    void betweenFetches();
+
+    /** Returns the maximum wait for this thread's next Fetch request. */
+    int maxWaitMs(int configuredMs);
+
+    /** This thread's request has succeeded. */
+    void afterResponse(ClientResponse response);
+
     /** This thread is about to send a request. */
     void beforeSend(NetworkClient client, Node leader, AbstractRequest.Builder<?> request);
 

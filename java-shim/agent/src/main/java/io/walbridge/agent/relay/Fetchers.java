@@ -9,6 +9,7 @@ import org.apache.kafka.common.Node;
 import org.apache.kafka.common.protocol.ApiKeys;
 import org.apache.kafka.common.protocol.Errors;
 import org.apache.kafka.common.requests.AbstractRequest;
+import org.apache.kafka.common.requests.FetchResponse;
 import org.apache.kafka.common.requests.RequestHeader;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -22,18 +23,20 @@ import java.nio.channels.SocketChannel;
 import java.security.MessageDigest;
 import java.security.SecureRandom;
 import java.time.Duration;
+import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.TreeSet;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicLong;
+import java.util.function.Predicate;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 
-/** The broker's replica fetchers: leads their connections to the daemon and back. Thread-safe. */
+/** The broker's replica fetchers: connects those of the relayed route to the daemon. Thread-safe. */
 final class Fetchers implements ReplicaFetchers {
-    private static final Pattern THREAD = Pattern.compile("ReplicaFetcherThread-\\d+-(\\d+)");
+    private static final Pattern THREAD = Pattern.compile("ReplicaFetcherThread-(-?\\d+)-(\\d+)");
     private static final byte[] LOOPBACK = {127, 0, 0, 1};
     private static final Duration ANNOUNCE_TIMEOUT = Duration.ofMillis(100);
     /** Longer, since it is an error if this takes too long. */
@@ -47,6 +50,10 @@ final class Fetchers implements ReplicaFetchers {
     private final boolean sasl;
     private final SecureRandom random = new SecureRandom();
     private final Runnable onRelayed;
+    private final Runnable betweenFetches;
+    private final Duration progressTimeout;
+    /** By leader and id of the direct fetcher. */
+    private final Map<List<Integer>, LongPoll> longPolls = new ConcurrentHashMap<>();
     private final Map<Thread, Fetcher> fetchers = new ConcurrentHashMap<>();
     /** The connections that lead to the daemon and were not cut. */
     private final Map<Thread, SocketChannel> relayed = new ConcurrentHashMap<>();
@@ -59,26 +66,30 @@ final class Fetchers implements ReplicaFetchers {
 
     /**
      * @param sasl whether brokers log in to each other
+     * @param progressTimeout how long a request through the daemon may take
      * @param onRelayed called when a connection leads to the daemon
+     * @param betweenFetches called by each fetcher thread between two fetches
      */
-    Fetchers(RelayClient daemon, Paths paths, boolean sasl, Runnable onRelayed) {
+    Fetchers(RelayClient daemon, Paths paths, boolean sasl, Duration progressTimeout, Runnable onRelayed,
+             Runnable betweenFetches) {
         this.daemon = daemon;
         this.paths = paths;
         this.sasl = sasl;
+        this.progressTimeout = progressTimeout;
         this.onRelayed = onRelayed;
+        this.betweenFetches = betweenFetches;
     }
 
     @Override
     public boolean connect(SocketChannel channel, InetSocketAddress leader) throws IOException {
         Thread thread = Thread.currentThread();
         Fetcher fetcher = fetcher(thread);
-        if (fetcher == null) {
+        if (fetcher == null || !fetcher.onRelayedRoute()) {
             return false;
         }
         relayed.remove(thread);
         fetcher.connectsDirectly();
-        Announced announced = fetcher.wantsRelay(paths.isOpen(fetcher.leader()), System.nanoTime())
-                ? announce(channel, leader, fetcher) : null;
+        Announced announced = paths.isOpen(fetcher.leader()) ? announce(channel, leader, fetcher) : null;
         report();
         if (announced == null) {
             return false;
@@ -104,10 +115,10 @@ final class Fetchers implements ReplicaFetchers {
             channel.bind(null); // It can still connect to any address.
             int source = ((InetSocketAddress) channel.getLocalAddress()).getPort();
             int port = daemon.connect(fetcher.leader(), source, proof, ANNOUNCE_TIMEOUT);
-            fetcher.connectsToDaemon(port, System.nanoTime());
+            fetcher.connectsToDaemon(port);
             return new Announced(new InetSocketAddress(host, port), proof);
         } catch (IOException | RuntimeException e) {
-            fetcher.fails("the daemon declined a connection: " + e.getMessage(), System.nanoTime());
+            paths.fallBack(fetcher.leader(), "the daemon declined a connection: " + e.getMessage());
             declined.incrementAndGet();
             return null;
         }
@@ -146,14 +157,39 @@ final class Fetchers implements ReplicaFetchers {
     @Override
     public void beforeSend(NetworkClient client, Node leader, AbstractRequest.Builder<?> request) {
         Fetcher fetcher = fetcher(Thread.currentThread());
+        if (fetcher == null || !fetcher.onRelayedRoute()) {
+            return;
+        }
+        if (request.apiKey() == ApiKeys.FETCH && request.latestAllowedVersion() < Fetcher.FENCED_FETCH) {
+            paths.fallBack(fetcher.leader(), "with this metadata.version fetches carry no broker epoch");
+        }
+        if (fetcher.relayed() != paths.isOpen(fetcher.leader())) {
+            client.close(leader.idString());
+        }
+        fetcher.requestSent(System.nanoTime());
+    }
+
+    @Override
+    public void betweenFetches() {
+        betweenFetches.run();
+    }
+
+    @Override
+    public int maxWaitMs(int configuredMs) {
+        Fetcher fetcher = fetcher(Thread.currentThread());
+        return fetcher == null || fetcher.onRelayedRoute() ? configuredMs
+                : fetcher.longPoll().maxWaitMs(configuredMs, System.nanoTime());
+    }
+
+    @Override
+    public void afterResponse(ClientResponse response) {
+        Fetcher fetcher = fetcher(Thread.currentThread());
         if (fetcher == null) {
             return;
         }
-        if (request.apiKey() == ApiKeys.FETCH) {
-            fetcher.fetches(request.latestAllowedVersion());
-        }
-        if (fetcher.moves(paths.isOpen(fetcher.leader()), System.nanoTime())) {
-            client.close(leader.idString());
+        fetcher.requestCompleted();
+        if (response.responseBody() instanceof FetchResponse fetch && !fetch.data().responses().isEmpty()) {
+            fetcher.longPoll().recordActivity(fetcher.onRelayedRoute(), System.nanoTime());
         }
     }
 
@@ -168,7 +204,8 @@ final class Fetchers implements ReplicaFetchers {
             return null;
         }
         long now = System.nanoTime();
-        fetcher.fails("the last one failed: " + thrown.getMessage(), now);
+        fetcher.requestCompleted();
+        paths.fallBack(fetcher.leader(), "a relayed request failed: " + thrown.getMessage());
         if (!(thrown instanceof IOException) || request.apiKey() != ApiKeys.FETCH || !fetcher.excuses(now)) {
             return null;
         }
@@ -179,9 +216,23 @@ final class Fetchers implements ReplicaFetchers {
                 null, request.build(version).getErrorResponse(0, Errors.INVALID_FETCH_SESSION_EPOCH.exception()));
     }
 
-    /** Takes all fetchers away from the daemon: each reads the end of its connection, even in the middle of a fetch. */
+    /** Disconnects all fetchers from the daemon, even in the middle of a fetch. */
     void cut() {
+        cut(fetcher -> true, "the daemon missed its heartbeat");
+    }
+
+    /** Disconnects the fetchers whose request has exceeded the progress timeout. */
+    void cutOverdue(long now) {
+        cut(fetcher -> fetcher.isOverdue(progressTimeout, now), "a fetch is overdue");
+    }
+
+    private void cut(Predicate<Fetcher> selected, String cause) {
         relayed.forEach((thread, channel) -> {
+            Fetcher fetcher = fetchers.get(thread);
+            if (!thread.isAlive() || !selected.test(fetcher)) {
+                return;
+            }
+            paths.fallBack(fetcher.leader(), cause);
             try {
                 // To close it from here would not wake the fetcher.
                 channel.shutdownInput();
@@ -236,8 +287,13 @@ final class Fetchers implements ReplicaFetchers {
             return known;
         }
         Matcher name = THREAD.matcher(thread.getName());
-        return name.matches()
-                ? fetchers.computeIfAbsent(thread, any -> new Fetcher(Integer.parseInt(name.group(1)))) : null;
+        if (!name.matches()) {
+            return null;
+        }
+        int id = Integer.parseInt(name.group(1));
+        int leader = Integer.parseInt(name.group(2));
+        LongPoll longPoll = longPolls.computeIfAbsent(List.of(leader, id < 0 ? -1 - id : id), any -> new LongPoll(System.nanoTime()));
+        return fetchers.computeIfAbsent(thread, any -> new Fetcher(leader, id < 0, longPoll));
     }
 
     private synchronized void report() {
@@ -245,13 +301,7 @@ final class Fetchers implements ReplicaFetchers {
         now.stream().filter(leader -> !reported.contains(leader)).forEach(leader ->
                 LOG.info("Fetches from broker {} go through the {}", leader, daemon));
         reported.stream().filter(leader -> !now.contains(leader)).forEach(leader ->
-                LOG.info("Fetches from broker {} no longer go through the daemon: {}", leader, whyNot(leader)));
+                LOG.info("Fetches from broker {} no longer go through the daemon: {}", leader, paths.whyDirect(leader)));
         reported = now;
-    }
-
-    private String whyNot(int leader) {
-        return fetchers.values().stream().filter(fetcher -> fetcher.leader() == leader).findAny()
-                .map(fetcher -> paths.isOpen(leader) ? fetcher.whyDirect() : paths.whyClosed())
-                .orElse("nothing is fetched from it");
     }
 }

@@ -7,11 +7,13 @@ import io.grpc.stub.StreamObserver;
 import io.walbridge.agent.worker.WorkerLoop;
 import io.walbridge.proto.v1.GuideRequest;
 import io.walbridge.proto.v1.GuideResponse;
+import io.walbridge.proto.v1.TrafficReport;
 import io.walbridge.shim.RelayClient;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 import java.time.Duration;
+import java.util.Optional;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Function;
@@ -31,6 +33,7 @@ final class Guide implements WorkerLoop.Step {
 
     private final RelayClient daemon;
     private final Function<Boolean, GuideRequest> view;
+    private final Function<Boolean, Optional<TrafficReport>> traffic;
     private final Paths paths;
     private final Fetchers fetchers;
     private final Semaphore woken;
@@ -39,17 +42,21 @@ final class Guide implements WorkerLoop.Step {
     private volatile Answers answers;
     private StreamObserver<GuideRequest> requests;
     private GuideRequest sent;
+    private volatile boolean reportTraffic;
     private volatile long openAgain = System.nanoTime();
     private volatile String trouble = "";
     private String reported = "";
 
     /**
      * @param view what to tell the daemon, by whether fetches may be relayed
+     * @param traffic see {@link TrafficReporter#poll}
      * @param woken a permit makes it look at once
      */
-    Guide(RelayClient daemon, Function<Boolean, GuideRequest> view, Paths paths, Fetchers fetchers, Semaphore woken) {
+    Guide(RelayClient daemon, Function<Boolean, GuideRequest> view, Function<Boolean, Optional<TrafficReport>> traffic,
+          Paths paths, Fetchers fetchers, Semaphore woken) {
         this.daemon = daemon;
         this.view = view;
+        this.traffic = traffic;
         this.paths = paths;
         this.fetchers = fetchers;
         this.woken = woken;
@@ -69,13 +76,17 @@ final class Guide implements WorkerLoop.Step {
             fetchers.cut();
         }
         fetchers.clean();
-        tell(view.apply(paths.enabled()));
+        fetchers.cutOverdue(System.nanoTime());
+        tell(view.apply(paths.enabled()).toBuilder().putAllFallbacks(paths.fallbacks()).build());
         report();
     }
 
     private long pause(long now) {
         if (fetchers.anyRelayed()) {
             return Math.max(heartbeat.nanosLeft(now), SHORTEST.toNanos());
+        }
+        if (reportTraffic) {
+            return TrafficReporter.INTERVAL.toNanos();
         }
         return paths.enabled() && answers == null ? IDLE.toNanos() / 2 : IDLE.toNanos();
     }
@@ -93,8 +104,16 @@ final class Guide implements WorkerLoop.Step {
             answers = new Answers();
             requests = daemon.guide(answers);
         }
-        if (answers != null && now != sent) {
-            requests.onNext(now);
+        if (answers == null) {
+            return;
+        }
+        // gRPC would buffer messages for a frozen daemon without limit.
+        if (sent != null && requests instanceof ClientCallStreamObserver<?> call && !call.isReady()) {
+            return;
+        }
+        Optional<TrafficReport> report = traffic.apply(reportTraffic);
+        if (report.isPresent() || !now.equals(sent)) {
+            requests.onNext(report.map(due -> now.toBuilder().setTraffic(due).build()).orElse(now));
             sent = now;
         }
     }
@@ -120,7 +139,11 @@ final class Guide implements WorkerLoop.Step {
         @Override
         public void onNext(GuideResponse response) {
             heartbeat.beats(System.nanoTime(), Duration.ofMillis(response.getSilenceMillis()));
-            paths.open(response.getLeadersList());
+            paths.update(response);
+            if (reportTraffic != response.getReportTraffic()) {
+                reportTraffic = response.getReportTraffic();
+                woken.release();
+            }
             trouble = "";
         }
 
@@ -144,6 +167,7 @@ final class Guide implements WorkerLoop.Step {
 
         private void end(String why, Duration pause) {
             paths.close(why);
+            reportTraffic = false;
             trouble = why;
             openAgain = System.nanoTime() + pause.toNanos();
             answers = null;

@@ -1,14 +1,32 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.relay;
 
-import java.util.Collection;
-import java.util.Set;
+import io.walbridge.proto.v1.GuideResponse;
+import io.walbridge.proto.v1.RelayedTopic;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 
-/** The leaders whose fetches may go through the daemon at this moment. Thread-safe. */
+import java.util.HashMap;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.stream.Collectors;
+
+/** The follower's routing state: the reachable leaders, their relayed topics, and cooldowns. Thread-safe. */
 final class Paths {
+    private static final Logger LOG = LoggerFactory.getLogger(Paths.class);
+
+    private final Runnable onChange;
+    private final Map<Integer, Map<String, Set<Integer>>> routes = new ConcurrentHashMap<>();
+    private final Map<Integer, Cooldown> cooldowns = new ConcurrentHashMap<>();
     private volatile boolean enabled;
     private volatile Set<Integer> leaders = Set.of();
     private volatile String closed = "the daemon has not answered yet";
+
+    /** @param onChange called after each change, except the end of a cooldown; must not block */
+    Paths(Runnable onChange) {
+        this.onChange = onChange;
+    }
 
     boolean enabled() {
         return enabled;
@@ -16,28 +34,68 @@ final class Paths {
 
     void enable(boolean enable) {
         enabled = enable;
+        onChange.run();
     }
 
-    /** The daemon leads to these leaders and no others. */
-    void open(Collection<Integer> now) {
-        if (now.size() != leaders.size() || !leaders.containsAll(now)) {
-            leaders = Set.copyOf(now);
-        }
+    /** Applies a message from the daemon, which lists all reachable leaders but only the routes that have changed. */
+    void update(GuideResponse response) {
+        Set<Integer> reachable = Set.copyOf(response.getLeadersList());
         closed = "the daemon has no path to it now";
+        if (reachable.equals(leaders) && response.getRoutesCount() == 0) {
+            return;
+        }
+        response.getRoutesMap().forEach((leader, changed) -> routes.put(leader, changed.getTopicsList().stream()
+                .collect(Collectors.toMap(RelayedTopic::getName, topic -> Set.copyOf(topic.getLaggingPartitionsList())))));
+        routes.keySet().retainAll(reachable);
+        leaders = reachable;
+        onChange.run();
     }
 
-    /** The daemon leads nowhere. */
+    /** Marks all leaders as unreachable until the next {@link #update}. */
     void close(String why) {
-        leaders = Set.of();
         closed = why;
+        if (!leaders.isEmpty()) {
+            leaders = Set.of();
+            onChange.run();
+        }
     }
 
+    /** Starts a cooldown for the leader, unless one is active. */
+    synchronized void fallBack(int leader, String cause) {
+        Cooldown next = Cooldown.after(cooldowns.get(leader), cause, System.nanoTime());
+        if (cooldowns.put(leader, next) != next) {
+            LOG.warn("Falling back to direct fetches from broker {} for {} s: {}", leader, next.length().toSeconds(), cause);
+            onChange.run();
+        }
+    }
+
+    /** Describes the active cooldowns, by leader. */
+    Map<Integer, String> fallbacks() {
+        Map<Integer, String> active = new HashMap<>();
+        cooldowns.forEach((leader, cooldown) -> {
+            if (cooldown.isActive(System.nanoTime())) {
+                active.put(leader, cooldown.describe());
+            }
+        });
+        return active;
+    }
+
+    /** Whether fetches from the leader may use the daemon. */
     boolean isOpen(int leader) {
-        return enabled && leaders.contains(leader);
+        Cooldown cooldown = cooldowns.get(leader);
+        return enabled && leaders.contains(leader) && (cooldown == null || !cooldown.isActive(System.nanoTime()));
     }
 
-    /** Why no path is open to a leader. */
-    String whyClosed() {
-        return enabled ? closed : Relay.ENABLE + " is not true";
+    /** Returns the leader's relayed topics, each with its lagging partitions. Empty unless the path is open. */
+    Map<String, Set<Integer>> relayedTopics(int leader) {
+        return isOpen(leader) ? routes.getOrDefault(leader, Map.of()) : Map.of();
+    }
+
+    /** Explains why no fetcher of the leader uses the daemon. */
+    String whyDirect(int leader) {
+        if (!enabled) {
+            return Relay.ENABLE + " is not true";
+        }
+        return isOpen(leader) ? "no partition is relayed" : fallbacks().getOrDefault(leader, closed);
     }
 }

@@ -3,6 +3,8 @@ package io.walbridge.agent.relay;
 
 import io.walbridge.agent.kafka.ClusterView;
 import io.walbridge.agent.kafka.FetcherEvents;
+import io.walbridge.agent.kafka.LeaderTraffic;
+import io.walbridge.agent.kafka.TopicRules;
 import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.agent.worker.WorkerLoop;
 import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
@@ -14,15 +16,16 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 import java.time.Duration;
+import java.util.HashMap;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.Semaphore;
 
 /**
- * Leads the connections of the broker's replica fetchers to the daemon while that has a path to their leaders, and back
- * when it has none. It is switched by the broker's configuration, which can be changed dynamically. The upload to the
- * WAL is independent of it.
+ * The broker's side of the relay. As a leader it reports traffic to the daemon, which routes the topics. As a follower it
+ * moves relayed partitions to separate fetcher threads and connects those to the daemon. Its configuration is dynamic and
+ * independent of the WAL upload.
  */
 public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
     public static final String ENABLE = "remote.log.wal.relay.enable";
@@ -34,12 +37,13 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
     private static final Logger LOG = LoggerFactory.getLogger(Relay.class);
 
     private final RelayClient daemon;
-    private final Paths paths = new Paths();
-    private final Semaphore woken = new Semaphore(0);
+    private final Semaphore guideWoken = new Semaphore(0);
+    private final Semaphore moverWoken = new Semaphore(0);
+    private final Paths paths = new Paths(this::wake);
+    private final TrafficReporter reporter;
     private final Fetchers fetchers;
     private final Guide guide;
-    private final WorkerLoop steps;
-    private final Thread thread;
+    private final Map<Thread, WorkerLoop> workers = new HashMap<>();
     private boolean reconfigured;
 
     /**
@@ -56,13 +60,39 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
         } catch (IllegalArgumentException e) {
             throw new ConfigException(TARGET, target, e.getMessage());
         }
-        fetchers = new Fetchers(daemon, paths, view.hasSasl(), woken::release);
-        guide = new Guide(daemon, view::now, paths, fetchers, woken);
-        steps = new WorkerLoop(guide, new LogThrottle(LOG_PERIOD));
-        thread = new Thread(steps, "walbridge-relay");
+        Duration progressTimeout = progressTimeout(view.config().getLong("replica.lag.time.max.ms"),
+                view.config().getInt("replica.fetch.wait.max.ms"));
+        LeaderTraffic traffic = view.newLeaderTraffic();
+        PartitionMover mover = new PartitionMover(view.newFetcherPool(), paths, moverWoken);
+        reporter = new TrafficReporter(traffic, progressTimeout);
+        fetchers = new Fetchers(daemon, paths, view.hasSasl(), progressTimeout, guideWoken::release, mover::pauseForHandoff);
+        guide = new Guide(daemon, view::now, reporter::poll, paths, fetchers, guideWoken);
+        if (FetcherEvents.turnOn(fetchers, traffic)) {
+            // Separate threads: the mover waits for the fetchers' locks, and the guide must be able to unblock a fetcher.
+            start("walbridge-relay", guide);
+            start("walbridge-partition-mover", mover);
+        }
+    }
+
+    /**
+     * Returns how long a relayed partition may lag, or a relayed fetch may take, before the follower falls back: the long
+     * poll plus a fifth of the remaining ISR timeout, but at most 2 s more. It is 2.5 s with Kafka's defaults.
+     */
+    static Duration progressTimeout(long maxLagMs, int fetchWaitMs) {
+        return Duration.ofMillis(fetchWaitMs + Math.min(2000, (maxLagMs - fetchWaitMs) / 5));
+    }
+
+    private void start(String name, WorkerLoop.Step step) {
+        WorkerLoop loop = new WorkerLoop(step, new LogThrottle(LOG_PERIOD));
+        Thread thread = new Thread(loop, name);
         thread.setDaemon(true);
         thread.start();
-        FetcherEvents.turnOn(fetchers);
+        workers.put(thread, loop);
+    }
+
+    private void wake() {
+        guideWoken.release();
+        moverWoken.release();
     }
 
     /** Takes the configuration that the broker has now, unless a change of it has come already. */
@@ -77,7 +107,7 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
 
     @Override
     public Set<String> reconfigurableConfigs() {
-        return Set.of(ENABLE);
+        return Set.of(ENABLE, TrafficReporter.AUTO_ROUTING, TopicRules.INCLUDE, TopicRules.EXCLUDE);
     }
 
     /** Refuses nothing: Kafka would then take over none of its own changes either that came with it, see ADR 5. */
@@ -91,23 +121,30 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
     }
 
     private void apply(Map<String, ?> properties) {
+        reporter.configure(properties);
         try {
-            Object value = Objects.requireNonNullElse(properties.get(ENABLE), false);
-            paths.enable((Boolean) ConfigDef.parseType(ENABLE, value, ConfigDef.Type.BOOLEAN));
-            woken.release();
+            paths.enable(parseBoolean(properties, ENABLE, false));
         } catch (ConfigException e) {
             LOG.error("The relay keeps its setting: {}", e.getMessage());
         }
+    }
+
+    /** @throws ConfigException if the value is not a boolean */
+    static boolean parseBoolean(Map<String, ?> properties, String key, boolean defaultValue) {
+        Object value = Objects.requireNonNullElse(properties.get(key), defaultValue);
+        return (Boolean) ConfigDef.parseType(key, value, ConfigDef.Type.BOOLEAN);
     }
 
     /** Leaves nothing behind. What is relayed at this moment stays so until its fetcher ends. */
     @Override
     public void close() {
         FetcherEvents.turnOff();
-        steps.stop();
-        thread.interrupt();
+        workers.values().forEach(WorkerLoop::stop);
+        wake();
         try {
-            thread.join(STOP.toMillis());
+            for (Thread thread : workers.keySet()) {
+                thread.join(STOP.toMillis());
+            }
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
         }

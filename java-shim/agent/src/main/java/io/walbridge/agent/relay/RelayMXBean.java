@@ -20,6 +20,6 @@ public interface RelayMXBean {
     /** Fetches that failed on their way through the daemon and were repeated without Kafka's back-off. */
     long getExcusedFailures();
 
-    /** Connections that were cut because the daemon had fallen silent. */
+    /** Connections that were cut because the daemon missed its heartbeat or a fetch was overdue. */
     long getCuts();
 }

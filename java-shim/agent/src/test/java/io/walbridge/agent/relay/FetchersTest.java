@@ -7,6 +7,7 @@ import static org.junit.jupiter.api.Assertions.assertNotNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import io.walbridge.proto.v1.GuideResponse;
 import io.walbridge.shim.RelayClient;
 import org.apache.kafka.common.requests.FetchRequest;
 import org.junit.jupiter.api.AfterEach;
@@ -20,12 +21,12 @@ import java.nio.ByteBuffer;
 import java.nio.channels.ServerSocketChannel;
 import java.nio.channels.SocketChannel;
 import java.time.Duration;
-import java.util.List;
 import java.util.Map;
 
 /** The test's thread is a replica fetcher, and the daemon has a path to its leader. */
 class FetchersTest {
     private final String name = Thread.currentThread().getName();
+    private final Paths paths = new Paths(() -> { });
     private ServerSocketChannel leader;
     private Daemon daemon;
     private Fetchers fetchers;
@@ -34,11 +35,10 @@ class FetchersTest {
     void start() throws IOException {
         leader = listen();
         daemon = new Daemon();
-        Paths paths = new Paths();
         paths.enable(true);
-        paths.open(List.of(2));
-        fetchers = new Fetchers(daemon, paths, true, () -> { });
-        Thread.currentThread().setName("ReplicaFetcherThread-0-2");
+        paths.update(GuideResponse.newBuilder().addLeaders(2).build());
+        fetchers = new Fetchers(daemon, paths, true, Duration.ofMinutes(1), () -> { }, () -> { });
+        Thread.currentThread().setName("ReplicaFetcherThread--1-2");
     }
 
     @AfterEach
@@ -94,6 +94,36 @@ class FetchersTest {
             fetchers.cut();
             assertEquals(-1, channel.read(ByteBuffer.allocate(1)));
             assertFalse(fetchers.anyRelayed());
+        }
+    }
+
+    @Test
+    void aDirectFetcherNeverConnectsToTheDaemon() throws IOException {
+        Thread.currentThread().setName("ReplicaFetcherThread-0-2");
+        try (SocketChannel channel = open()) {
+            assertFalse(fetchers.connect(channel, address(leader)));
+        }
+    }
+
+    @Test
+    void anOverdueFetchFallsBackDespiteHeartbeats() throws IOException {
+        try (SocketChannel channel = open()) {
+            assertTrue(fetchers.connect(channel, address(leader)));
+            fetchers.beforeSend(null, null, FetchRequest.Builder.forReplica(Fetcher.FENCED_FETCH, 1, 1, 500, 1, Map.of()));
+            fetchers.cutOverdue(System.nanoTime());
+            assertTrue(paths.isOpen(2));
+            fetchers.cutOverdue(System.nanoTime() + Duration.ofMinutes(1).toNanos());
+            assertEquals(Map.of(2, "fallback for 1 s: a fetch is overdue"), paths.fallbacks());
+            assertEquals(-1, channel.read(ByteBuffer.allocate(1)));
+        }
+    }
+
+    /** The leader could not fence such a fetch if a frozen daemon delivered it after the follower's restart. */
+    @Test
+    void fetchesWithoutABrokerEpochAreDirect() throws IOException {
+        try (SocketChannel channel = open()) {
+            fetchers.beforeSend(null, null, FetchRequest.Builder.forReplica((short) 14, 1, 1, 500, 1, Map.of()));
+            assertFalse(fetchers.connect(channel, address(leader)));
         }
     }
 

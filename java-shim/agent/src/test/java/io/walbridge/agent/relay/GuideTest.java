@@ -15,17 +15,19 @@ import io.walbridge.proto.v1.GuideResponse;
 import io.walbridge.shim.RelayClient;
 import org.junit.jupiter.api.Test;
 
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Optional;
 import java.util.concurrent.Semaphore;
 
 /** Agents and daemons are upgraded one after the other. */
 class GuideTest {
     private final Daemon daemon = new Daemon();
-    private final Paths paths = new Paths();
+    private final Paths paths = new Paths(() -> { });
     private final Semaphore woken = new Semaphore(0);
-    private final Guide guide = new Guide(daemon, GuideTest::view, paths,
-            new Fetchers(daemon, paths, false, () -> { }), woken);
+    private final Guide guide = new Guide(daemon, GuideTest::view, requested -> Optional.empty(), paths,
+            new Fetchers(daemon, paths, false, Duration.ofSeconds(1), () -> { }, () -> { }), woken);
 
     @Test
     void aDaemonWithoutTheServiceLeavesFetchesDirect() throws InterruptedException {
@@ -35,7 +37,7 @@ class GuideTest {
         daemon.streams.get(0).onError(Status.UNIMPLEMENTED.asRuntimeException());
         take();
         assertFalse(paths.isOpen(2));
-        assertEquals("the daemon has no relay.listen", paths.whyClosed());
+        assertEquals("the daemon has no relay.listen", paths.whyDirect(2));
         assertEquals(1, daemon.streams.size(), "it is asked again after a while only");
     }
 

@@ -1,0 +1,61 @@
+package relay_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/walbridge/walbridge/integration/await"
+	"github.com/walbridge/walbridge/integration/kafka"
+	"github.com/walbridge/walbridge/integration/load"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+)
+
+// A daemon that runs for 5 ms of every 100, as under a CPU limit, still answers heartbeats but cannot carry 20 MB/s.
+func TestSlowDaemon(t *testing.T) {
+	for zone, role := range []string{"leader", "follower"} {
+		t.Run(role, func(t *testing.T) {
+			c, ctx := startCluster(t, kafka.Newest), t.Context()
+			must(t, errors.Join(c.CreateTopicLedBy(ctx, "bulk", 1, 1), c.CreateTopicLedBy(ctx, "orders", 1, 1)))
+			bulk, orders := c.produce(t, "bulk", kgo.LeaderAck(), 100, 200_000), c.produce(t, "orders", kgo.AllISRAcks(), 20, 100)
+			c.awaitRoute(t, "bulk", true, "high volume")
+
+			slow, start := c.Zones[zone], time.Now()
+			unthrottle := repeat(t, func(int) error {
+				return errors.Join(slow.Daemon.Pause(), await.Sleep(ctx, 95*time.Millisecond),
+					slow.Daemon.Resume(), await.Sleep(ctx, 5*time.Millisecond))
+			})
+			for _, z := range c.Zones[:2] {
+				eventually(t, z.Name+" reports the fallback", func(ctx context.Context) error {
+					status, err := z.Status(ctx)
+					if err == nil && (status.GetHealthy() || !slices.ContainsFunc(status.GetRelay().GetPeers(), hasFallback)) {
+						err = fmt.Errorf("healthy=%t, %v", status.GetHealthy(), status.GetRelay())
+					}
+					return err
+				})
+			}
+			t.Logf("fallback reported after %v", time.Since(start))
+			// Kafka shrinks an ISR within 1.5 times replica.lag.time.max.ms. This period also spans several retries.
+			must(t, await.Sleep(ctx, time.Until(start.Add(24*time.Second))))
+			t.Logf("highest acks=all latency on the direct topic: %v", orders.Longest(start))
+			unthrottle()
+			c.awaitRoute(t, "bulk", true, "high volume")
+
+			for topic, steady := range map[string]*load.Steady{"bulk": bulk, "orders": orders} {
+				must(t, steady.Stop(ctx))
+				_, err := c.SameReplicas(ctx, topic)
+				must(t, errors.Join(err, steady.Verify(ctx)))
+			}
+			c.checkReplication(t)
+		})
+	}
+}
+
+func hasFallback(p *walbridgev1.RelayPeer) bool {
+	return p.GetFallback() != "" || p.GetFollowerFallback() != ""
+}

@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.relay;
+
+import io.walbridge.agent.kafka.FetcherPool;
+import io.walbridge.agent.kafka.FetcherPool.FetcherThread;
+import io.walbridge.agent.kafka.FetcherPool.PartitionFilter;
+import io.walbridge.agent.worker.WorkerLoop;
+
+import java.time.Duration;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Semaphore;
+import java.util.concurrent.TimeUnit;
+
+/**
+ * Reconciles the placement of partitions on direct and relayed fetchers with the routes. It keeps no state per partition:
+ * Kafka puts a partition on a direct fetcher after a leader change, a reassignment or a resize, and the next scan moves it.
+ */
+final class PartitionMover implements WorkerLoop.Step {
+    private static final Duration SCAN_INTERVAL = Duration.ofMillis(200);
+    /** Applies while the relay is disabled and no relayed fetcher is left. */
+    private static final Duration IDLE_INTERVAL = Duration.ofMinutes(1);
+    /** The longest that a fetcher pauses to receive partitions. After a timeout, the next scan retries. */
+    private static final Duration HANDOFF_TIMEOUT = Duration.ofMillis(25);
+
+    private final FetcherPool pool;
+    private final Paths paths;
+    private final Semaphore woken;
+    /** The threads that should pause before their next fetch, each with the source of its new partitions. */
+    private final Map<Thread, FetcherThread> awaited = new ConcurrentHashMap<>();
+    private final Map<Thread, Handoff> paused = new ConcurrentHashMap<>();
+    private Duration interval = SCAN_INTERVAL;
+
+    private record Handoff(FetcherThread source, CountDownLatch done) {}
+
+    /** @param woken a permit triggers a scan */
+    PartitionMover(FetcherPool pool, Paths paths, Semaphore woken) {
+        this.pool = pool;
+        this.paths = paths;
+        this.woken = woken;
+    }
+
+    /** Called by every replica fetcher thread between two fetches. */
+    void pauseForHandoff() {
+        Thread thread = Thread.currentThread();
+        FetcherThread source = awaited.remove(thread);
+        if (source == null) {
+            return;
+        }
+        Handoff handoff = new Handoff(source, new CountDownLatch(1));
+        paused.put(thread, handoff);
+        woken.release();
+        try {
+            handoff.done.await(HANDOFF_TIMEOUT.toNanos(), TimeUnit.NANOSECONDS);
+        } catch (InterruptedException e) {
+            thread.interrupt();
+        } finally {
+            paused.remove(thread);
+        }
+    }
+
+    @Override
+    public void take() throws InterruptedException {
+        woken.tryAcquire(interval.toNanos(), TimeUnit.NANOSECONDS);
+        woken.drainPermits();
+        awaited.keySet().removeIf(thread -> !thread.isAlive());
+        List<FetcherThread> fetchers = pool.fetchers();
+        if (!paths.enabled() && fetchers.stream().noneMatch(FetcherThread::isRelayed)) {
+            interval = IDLE_INTERVAL;
+            return;
+        }
+        interval = SCAN_INTERVAL;
+        for (FetcherThread source : fetchers) {
+            completeHandoffs(); // A paused fetcher must not wait for the whole scan.
+            move(source);
+        }
+        pool.shutDownIdle();
+    }
+
+    private void completeHandoffs() {
+        paused.forEach((thread, handoff) -> {
+            move(handoff.source);
+            paused.remove(thread, handoff);
+            handoff.done.countDown();
+        });
+    }
+
+    private void move(FetcherThread source) {
+        if (source.isRelayed() || !paths.relayedTopics(source.leader()).isEmpty()) {
+            pool.move(source, misplaced(paths, source), paused::containsKey).ifPresent(twin -> awaited.put(twin, source));
+        }
+    }
+
+    /** Selects the partitions that belong on the other route. A relayed partition that lags also starts a cooldown. */
+    static PartitionFilter misplaced(Paths paths, FetcherThread source) {
+        Map<String, Set<Integer>> topics = paths.relayedTopics(source.leader());
+        return (partition, atHighWatermark) -> {
+            Set<Integer> lagging = topics.get(partition.topic());
+            boolean lags = lagging != null && lagging.contains(partition.partition());
+            if (lags && source.isRelayed()) {
+                paths.fallBack(source.leader(), "partition " + partition + " is lagging");
+            }
+            return source.isRelayed() != (lagging != null && !lags && atHighWatermark);
+        };
+    }
+}

@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.relay;
+
+import io.walbridge.agent.kafka.LeaderTraffic;
+import io.walbridge.agent.kafka.TopicRules;
+import io.walbridge.proto.v1.TopicRule;
+import io.walbridge.proto.v1.TrafficReport;
+import org.apache.kafka.common.config.ConfigException;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+import java.time.Duration;
+import java.util.Map;
+import java.util.Optional;
+
+/** Builds the reports from which the leader's daemon routes topics. */
+final class TrafficReporter {
+    static final String AUTO_ROUTING = "walbridge.relay.auto.routing.enable";
+    static final Duration INTERVAL = Duration.ofMillis(500);
+
+    private static final Logger LOG = LoggerFactory.getLogger(TrafficReporter.class);
+
+    private final LeaderTraffic traffic;
+    private final Duration maxLag;
+    private volatile Config config = Config.INVALID;
+    private long reportedAt = System.nanoTime();
+
+    private record Config(TopicRules rules, boolean auto) {
+        static final Config INVALID = new Config(null, false);
+
+        TopicRule resolve(String topic, Object setting) {
+            return rules == null ? TopicRule.TOPIC_RULE_UNSPECIFIED : TopicRule.valueOf("TOPIC_RULE_" + rules.resolve(topic, setting));
+        }
+    }
+
+    TrafficReporter(LeaderTraffic traffic, Duration maxLag) {
+        this.traffic = traffic;
+        this.maxLag = maxLag;
+    }
+
+    /** Applies the broker's properties. An invalid value may be a mistyped exclusion, so it makes all topics direct. */
+    void configure(Map<String, ?> properties) {
+        try {
+            config = new Config(new TopicRules(properties), Relay.parseBoolean(properties, AUTO_ROUTING, true));
+        } catch (ConfigException e) {
+            config = Config.INVALID;
+            LOG.error("Invalid routing configuration; all topics that this broker leads are direct: {}", e.getMessage());
+        }
+    }
+
+    /** Returns a report if the daemon requests reports and one is due. For one thread. */
+    Optional<TrafficReport> poll(boolean requested) {
+        long now = System.nanoTime();
+        if (!requested) {
+            traffic.stop();
+            reportedAt = now - INTERVAL.toNanos();
+            return Optional.empty();
+        }
+        Duration elapsed = Duration.ofNanos(now - reportedAt);
+        if (elapsed.compareTo(INTERVAL) < 0) {
+            return Optional.empty();
+        }
+        reportedAt = now;
+        Config current = config;
+        return Optional.of(TrafficReport.newBuilder().setIntervalMillis((int) elapsed.toMillis()).setAutoRouting(current.auto)
+                .addAllTopics(traffic.sample(current::resolve, maxLag)).build());
+    }
+}

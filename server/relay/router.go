@@ -1,0 +1,150 @@
+package relay
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/relay/routing"
+)
+
+const (
+	// reportTTL is how long a traffic report applies. Without reports, opt-outs, acks=all producers and lagging followers
+	// would go unnoticed, so every topic becomes direct.
+	reportTTL = 3 * time.Second
+	// followerTTL is how long a follower counts as connected after its last heartbeat.
+	followerTTL = 5 * time.Second
+	// maxStatusRoutes bounds the size of the status response.
+	maxStatusRoutes = 1000
+)
+
+// router applies the routing policy to the agent's traffic reports and serves the result to followers. It is safe for
+// concurrent use.
+type router struct {
+	minRate float64
+	logger  *slog.Logger
+	table   atomic.Pointer[routingTable]
+
+	mu        sync.Mutex
+	followers map[int32]followerState
+}
+
+// routingTable is the result of one traffic report. It is immutable.
+type routingTable struct {
+	updated time.Time
+	report  *walbridgev1.TrafficReport
+	// topics is the allow-list for object storage.
+	topics     map[routing.TopicID]routing.Route
+	byFollower map[int32]*walbridgev1.Routes
+}
+
+type followerState struct {
+	lastHeartbeat time.Time
+	fallback      string
+}
+
+func newRouter(minRate float64, logger *slog.Logger) *router {
+	r := &router{minRate: minRate, logger: logger, followers: map[int32]followerState{}}
+	r.table.Store(&routingTable{})
+	return r
+}
+
+// current returns the routing table, which is empty if the last report has expired.
+func (r *router) current(now time.Time) *routingTable {
+	if t := r.table.Load(); now.Sub(t.updated) < reportTTL {
+		return t
+	}
+	return &routingTable{}
+}
+
+// update replaces the routing table. It returns an error if the report is malformed.
+func (r *router) update(now time.Time, v *view, report *walbridgev1.TrafficReport) error {
+	samples := make(map[routing.TopicID]routing.Sample, len(report.GetTopics()))
+	for _, t := range report.GetTopics() {
+		if n := len(t.GetTopicId()); n != len(routing.TopicID{}) {
+			return fmt.Errorf("topic %s: id of %d bytes, want 16", t.GetName(), n)
+		}
+		samples[routing.TopicID(t.GetTopicId())] = routing.Sample{
+			Rule: t.GetRule(), Bytes: t.GetBytes(), AcksAll: t.GetAcksAll(),
+			CrossAZ: slices.ContainsFunc(t.GetFollowers(), func(f *walbridgev1.TopicFollower) bool {
+				return v.connected(f.GetBrokerId()) == nil
+			}),
+		}
+	}
+	previous := r.current(now).topics
+	interval := time.Duration(max(1, report.GetIntervalMillis())) * time.Millisecond
+	next := &routingTable{
+		updated: now, report: report, byFollower: map[int32]*walbridgev1.Routes{},
+		topics: routing.Policy{Auto: report.GetAutoRouting(), MinRate: r.minRate}.Decide(previous, samples, interval),
+	}
+	for _, t := range report.GetTopics() {
+		id := routing.TopicID(t.GetTopicId())
+		route := next.topics[id]
+		if route.Relayed != previous[id].Relayed {
+			r.logger.Info("topic route changed", "topic", t.GetName(), "relayed", route.Relayed, "reason", route.Reason)
+		}
+		if !route.Relayed {
+			continue
+		}
+		for _, f := range t.GetFollowers() {
+			routes := next.routesOf(f.GetBrokerId())
+			routes.Topics = append(routes.Topics, &walbridgev1.RelayedTopic{Name: t.GetName(), LaggingPartitions: f.GetLaggingPartitions()})
+			next.byFollower[f.GetBrokerId()] = routes
+		}
+	}
+	r.table.Store(next)
+	return nil
+}
+
+func (t *routingTable) routesOf(follower int32) *walbridgev1.Routes {
+	return cmp.Or(t.byFollower[follower], &walbridgev1.Routes{})
+}
+
+// heartbeat records a follower's heartbeat and returns its routes.
+func (r *router) heartbeat(now time.Time, follower int32, fallback string) *walbridgev1.Routes {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.followers[follower] = followerState{now, fallback}
+	return r.current(now).routesOf(follower)
+}
+
+// hasFollowers reports whether any follower is connected, and so needs routes.
+func (r *router) hasFollowers(now time.Time) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, f := range r.followers {
+		if now.Sub(f.lastHeartbeat) < followerTTL {
+			return true
+		}
+	}
+	return false
+}
+
+// followerFallback returns the cause of a connected follower's cooldown, or "".
+func (r *router) followerFallback(now time.Time, follower int32) string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if f := r.followers[follower]; now.Sub(f.lastHeartbeat) < followerTTL {
+		return f.fallback
+	}
+	return ""
+}
+
+// status returns the routes of the busiest topics, in descending order of rate.
+func (r *router) status(now time.Time) []*walbridgev1.TopicRoute {
+	table := r.current(now)
+	var routes []*walbridgev1.TopicRoute
+	for _, t := range table.report.GetTopics() {
+		route := table.topics[routing.TopicID(t.GetTopicId())]
+		routes = append(routes, &walbridgev1.TopicRoute{
+			Topic: t.GetName(), Relayed: route.Relayed, Reason: route.Reason, BytesPerSecond: float64(int64(route.Rate)),
+		})
+	}
+	slices.SortStableFunc(routes, func(a, b *walbridgev1.TopicRoute) int { return cmp.Compare(b.BytesPerSecond, a.BytesPerSecond) })
+	return routes[:min(len(routes), maxStatusRoutes)]
+}

@@ -1,0 +1,126 @@
+package routing_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/relay/routing"
+)
+
+const interval = 500 * time.Millisecond
+
+// leader feeds samples to the policy and counts the route changes of the first topic.
+type leader struct {
+	policy  routing.Policy
+	routes  map[routing.TopicID]routing.Route
+	changes int
+}
+
+func newLeader() *leader { return &leader{policy: routing.Policy{Auto: true, MinRate: 6.4e6}} }
+
+// run repeats the samples for a duration and returns the first topic's route.
+func (l *leader) run(d time.Duration, topics ...routing.Sample) routing.Route {
+	samples := map[routing.TopicID]routing.Sample{}
+	for i, s := range topics {
+		samples[routing.TopicID{byte(i)}] = s
+	}
+	for range d / interval {
+		before := l.routes[routing.TopicID{}].Relayed
+		if l.routes = l.policy.Decide(l.routes, samples, interval); l.routes[routing.TopicID{}].Relayed != before {
+			l.changes++
+		}
+	}
+	return l.routes[routing.TopicID{}]
+}
+
+func acks1(mbPerSecond float64) routing.Sample {
+	return routing.Sample{Rule: walbridgev1.TopicRule_TOPIC_RULE_NONE, Bytes: uint64(mbPerSecond * 1e6 * interval.Seconds()), CrossAZ: true}
+}
+
+func acksAll(mbPerSecond float64) routing.Sample {
+	s := acks1(mbPerSecond)
+	s.AcksAll = true
+	return s
+}
+
+func with(rule string, s routing.Sample) routing.Sample {
+	s.Rule = walbridgev1.TopicRule(walbridgev1.TopicRule_value["TOPIC_RULE_"+rule])
+	return s
+}
+
+func expect(t *testing.T, got routing.Route, relayed bool, reason string) {
+	t.Helper()
+	if got.Relayed != relayed || !strings.Contains(got.Reason, reason) {
+		t.Errorf("got %+v, want relayed=%t because %q", got, relayed, reason)
+	}
+}
+
+func TestRouting(t *testing.T) {
+	for name, c := range map[string]struct {
+		topic, other routing.Sample
+		relayed      bool
+		reason       string
+	}{
+		"bulk":                    {acks1(20), acksAll(20), true, "high volume"},
+		"acks=all":                {acksAll(20), acks1(20), false, "acks=all"},
+		"topics share objects":    {acks1(4), acks1(4), true, "high volume"},
+		"opted-in topics count":   {acks1(1), with("INCLUDED", acksAll(20)), true, "high volume"},
+		"direct topics do not":    {acks1(4), acksAll(20), false, "total 4.00 MB/s, below 6.40"},
+		"small next to bulk":      {acks1(0.05), acks1(20), false, "below 0.1 MB/s"},
+		"enabled":                 {with("TOPIC_ENABLED", acksAll(0.01)), acks1(0), true, "enable=true"},
+		"included":                {with("INCLUDED", acks1(0)), acks1(0), true, "include"},
+		"disabled":                {with("TOPIC_DISABLED", acks1(20)), acks1(0), false, "enable=false"},
+		"excluded":                {with("EXCLUDED", acks1(20)), acks1(0), false, "exclude"},
+		"internal":                {with("INTERNAL", acks1(20)), acks1(0), false, "internal"},
+		"invalid configuration":   {with("UNSPECIFIED", acks1(20)), acks1(0), false, "invalid"},
+		"replicas in a single AZ": {with("TOPIC_ENABLED", routing.Sample{Bytes: 1e8}), acks1(0), false, "another rack"},
+	} {
+		t.Run(name, func(t *testing.T) { expect(t, newLeader().run(time.Minute, c.topic, c.other), c.relayed, c.reason) })
+	}
+	t.Run("automatic routing off", func(t *testing.T) {
+		l := newLeader()
+		l.run(time.Minute, acks1(20))
+		l.policy.Auto = false
+		expect(t, l.run(interval, acks1(20)), false, "auto.routing.enable=false")
+		expect(t, l.run(interval, with("TOPIC_ENABLED", acks1(20))), true, "")
+	})
+	t.Run("acks=all applies with the next report", func(t *testing.T) {
+		l := newLeader()
+		expect(t, l.run(2*time.Second, acks1(20)), false, "if this lasts 3s")
+		expect(t, l.run(2*time.Second, acks1(20)), true, "")
+		expect(t, l.run(interval, acksAll(20)), false, "acks=all")
+		expect(t, l.run(29*time.Second, acks1(20)), false, "acks=all")
+		expect(t, l.run(4*time.Second, acks1(20)), true, "")
+	})
+	t.Run("a periodic acks=all producer stops the flapping", func(t *testing.T) {
+		l := newLeader()
+		for range 100 {
+			l.run(interval, acksAll(20))
+			l.run(5*time.Minute, acks1(20))
+		}
+		if l.changes != 8 { // Holds of 30 s to 4 minutes expire; the next one does not.
+			t.Errorf("%d route changes, want 8", l.changes)
+		}
+	})
+	t.Run("hysteresis", func(t *testing.T) {
+		l := newLeader()
+		for range 20 {
+			l.run(time.Minute, acks1(7))
+			l.run(5*time.Second, acks1(0))
+			l.run(time.Minute, acks1(4))
+		}
+		if l.changes != 1 {
+			t.Errorf("%d route changes, want 1", l.changes)
+		}
+		expect(t, l.run(15*time.Second, acks1(2)), false, "low volume")
+	})
+	t.Run("an unreported topic is forgotten", func(t *testing.T) {
+		l := newLeader()
+		l.run(time.Minute, acks1(20))
+		if l.run(interval); len(l.routes) != 0 {
+			t.Errorf("routes: %v", l.routes)
+		}
+	})
+}
