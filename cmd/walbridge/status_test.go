@@ -31,8 +31,16 @@ func TestPrintStatus(t *testing.T) {
 			{BrokerId: 2, DirectBecause: "both brokers are in the same rack"},
 			{BrokerId: 3, StoredBytes: 50 << 20, DirectBytes: map[string]uint64{"late": 20 << 10, "small": 100}, Reads: 7, ReadBytes: 99},
 		}}}, []string{
-			"broker 2", "directly: both brokers are in the same rack", "through the store when that saves money; 99 bytes in 7 reads",
+			"broker 2", "directly: both brokers are in the same rack", "through the store, for relayed topics; 99 bytes in 7 reads",
 			"it fetched 50.0 MiB through the store", "20.0 KiB (the store was slow), 100 bytes (too little to fill an object) without it",
+		}},
+		{"routes", &walbridgev1.GetStatusResponse{Relay: &walbridgev1.RelayStatus{
+			Peers: []*walbridgev1.RelayPeer{{BrokerId: 2, FollowerFallback: "fallback for 4 s: a fetch is overdue"}},
+			Routes: []*walbridgev1.TopicRoute{
+				{Topic: "clicks", Relayed: true, Reason: "high volume", BytesPerSecond: 20e6}, {Topic: "orders", Reason: "acks=all"},
+			},
+		}}, []string{
+			"from this broker directly: fallback for 4 s", "clicks  20.00 MB/s  relayed  high volume", "orders  0.00 MB/s   direct   acks=all",
 		}},
 		{"savings", &walbridgev1.GetStatusResponse{Relay: &walbridgev1.RelayStatus{
 			Savings: &walbridgev1.RelaySavings{KeptBytes: 50 << 20, CrossedBytes: 20 << 10, DollarsPerHour: proto.Float64(0.384)},

@@ -26,9 +26,8 @@ const topicKey = "remote.wal.storage.enable"
 
 type cluster struct{ *testbed.Testbed }
 
-// startCluster starts a cluster with the relay enabled. Its ISR timeout is a third of Kafka's default, so that a stalled
-// partition shows sooner.
-func startCluster(t *testing.T, version string) cluster {
+// startCluster starts a cluster with the relay enabled. maxLag is its replica.lag.time.max.ms.
+func startCluster(t *testing.T, version string, maxLag time.Duration) cluster {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("runs real brokers")
@@ -36,7 +35,7 @@ func startCluster(t *testing.T, version string) cluster {
 	bed, err := testbed.Start(t.Context(), testbed.Config{
 		Dir: socketdir.New(t), Append: 5 * time.Millisecond, Read: 4 * time.Millisecond,
 		Kafka: kafka.Config{Version: version, Properties: map[string]string{
-			"remote.log.wal.relay.enable": "true", "replica.lag.time.max.ms": "10000",
+			"remote.log.wal.relay.enable": "true", "replica.lag.time.max.ms": fmt.Sprint(maxLag.Milliseconds()),
 		}},
 	})
 	must(t, err)

@@ -21,7 +21,7 @@ import (
 func TestRouting(t *testing.T) {
 	for _, version := range []string{kafka.Versions()[0], kafka.Newest} {
 		t.Run(version, func(t *testing.T) {
-			c := startCluster(t, version)
+			c := startCluster(t, version, 30*time.Second) // Kafka's default.
 			t.Run("automatic", c.testAutomaticRouting)
 			t.Run("configured", c.testConfiguredRouting)
 			t.Run("route_changes", c.testRouteChanges)

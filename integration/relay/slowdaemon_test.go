@@ -20,7 +20,7 @@ import (
 func TestSlowDaemon(t *testing.T) {
 	for zone, role := range []string{"leader", "follower"} {
 		t.Run(role, func(t *testing.T) {
-			c, ctx := startCluster(t, kafka.Newest), t.Context()
+			c, ctx := startCluster(t, kafka.Newest, 10*time.Second), t.Context()
 			must(t, errors.Join(c.CreateTopicLedBy(ctx, "bulk", 1, 1), c.CreateTopicLedBy(ctx, "orders", 1, 1)))
 			bulk, orders := c.produce(t, "bulk", kgo.LeaderAck(), 100, 200_000), c.produce(t, "orders", kgo.AllISRAcks(), 20, 100)
 			c.awaitRoute(t, "bulk", true, "high volume")

@@ -70,7 +70,7 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
         if (FetcherEvents.turnOn(fetchers, traffic)) {
             // Separate threads: the mover waits for the fetchers' locks, and the guide must be able to unblock a fetcher.
             start("walbridge-relay", guide);
-            start("walbridge-partition-mover", mover);
+            start("walbridge-relay-mover", mover);
         }
     }
 
