@@ -6,10 +6,15 @@ import (
 	"math/rand/v2"
 	"net"
 	"strconv"
+	"sync"
 )
 
+// reservations holds a UDP socket for each allocated TCP port until the process exits.
+var reservations sync.Map
+
 // FreePorts returns n ports that are free on every address. They are below the range for outgoing connections, so that
-// none is taken before its server listens.
+// none is taken before its server listens. No other call, in this or another process, returns the same port, even while its
+// server is down: each port is reserved by binding the UDP port of the same number.
 func FreePorts(n int) ([]int, error) {
 	const first, last, attempts = 20000, 31999, 1000
 	var ports []int
@@ -18,12 +23,16 @@ func FreePorts(n int) ([]int, error) {
 			return ports, nil
 		}
 		port := first + rand.IntN(last-first+1)
-		listener, err := net.Listen("tcp4", ":"+strconv.Itoa(port))
+		address := ":" + strconv.Itoa(port)
+		reservation, err := net.ListenPacket("udp4", address)
 		if err != nil {
 			continue
 		}
-		// Keep them open until all are found, so that none is found twice.
-		defer listener.Close()
+		reservations.Store(port, reservation)
+		listener, err := net.Listen("tcp4", address)
+		if err != nil || listener.Close() != nil {
+			continue
+		}
 		ports = append(ports, port)
 	}
 	return nil, fmt.Errorf("find %d free ports in %d-%d: %w", n, first, last, errors.New("too many are taken"))
