@@ -30,6 +30,7 @@ func build(ctx context.Context) (string, error) {
 	path := filepath.Join(root, "bin", "walbridge")
 	cmd := exec.CommandContext(ctx, "go", "build", "-o", path, "./cmd/walbridge")
 	cmd.Dir = root
+	cmd.Env = append(cmd.Environ(), "CGO_ENABLED=0") // As in `make build`, so an up-to-date binary is not rewritten.
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build walbridge: %w\n%s", err, out)
 	}
