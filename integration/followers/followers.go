@@ -181,28 +181,12 @@ func (l *loads) turn(ctx context.Context, relayed bool, d time.Duration) error {
 	return l.run(ctx, d, new(side))
 }
 
-// block adds a block to the side. One that a fault interrupted is repeated: if a machine is busy with something else for a
-// quarter of a second, followers fetch directly for half a minute.
+// block adds one measurement to the side. Traffic caused by a fallback counts.
 func (l *loads) block(ctx context.Context, relayed bool, d time.Duration, s *side) error {
-	const attempts = 5
-	var interrupted error
-	for range attempts {
-		if err := l.turn(ctx, relayed, settle); err != nil {
-			return err
-		}
-		before := *s
-		if err := l.run(ctx, d, s); err != nil {
-			return err
-		}
-		if !relayed {
-			return nil
-		}
-		if interrupted = l.bed.Relayed(ctx); interrupted == nil {
-			return nil
-		}
-		*s = before
+	if err := l.turn(ctx, relayed, settle); err != nil {
+		return err
 	}
-	return fmt.Errorf("each of %d blocks was interrupted: %w", attempts, interrupted)
+	return l.run(ctx, d, s)
 }
 
 // run adds what happens in the time d to the side.
