@@ -76,13 +76,15 @@ func TestNetwork(t *testing.T) {
 	}
 
 	const size = 64 << 20
-	// Of the connection before, an acknowledgement may be late.
 	for _, tc := range []struct {
 		name     string
-		from     *network.Host
+		zone     string
 		low, top int64
-	}{{"between zones", a, size, size * 11 / 10}, {"from a client", client, 0, 1000}} {
-		in, out := connect(t, tc.from, b)
+	}{{"between zones", "a", size, size * 11 / 10}, {"from a client", "", 0, 1000}} {
+		n := network.New(delay) // Late TCP acknowledgements of an earlier connection must not count.
+		defer n.Close()
+		b := add(t, n, "b")
+		in, out := connect(t, add(t, n, tc.zone), b)
 		before, began := n.Crossed(), time.Now()
 		nearBefore, farBefore := b.Received()
 		go func() {
@@ -96,7 +98,7 @@ func TestNetwork(t *testing.T) {
 		t.Logf("%s: %.0f MB/s", tc.name, size/1e6/time.Since(began).Seconds())
 		near, far := b.Received()
 		near, far = near-nearBefore, far-farBefore
-		if other := tc.from == a; other != (far >= size) || other != (near < size) {
+		if other := tc.zone == "a"; other != (far >= size) || other != (near < size) {
 			t.Errorf("%s: the host got %d bytes from its own zone and %d from others", tc.name, near, far)
 		}
 		if crossed < tc.low || crossed > tc.top {
