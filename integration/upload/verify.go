@@ -88,7 +88,7 @@ func verify(ctx context.Context, dir string, c *kafka.Cluster, b *kafka.Broker, 
 		return nil, fmt.Errorf("the verifier's answer: %w", errors.Join(ended, err))
 	}
 	if answer.Error != "" {
-		return nil, errors.New(answer.Error)
+		return nil, fmt.Errorf("wrong records: %s", answer.Error)
 	}
 	if ended != nil {
 		return nil, ended
