@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -38,22 +39,15 @@ func startCluster(t *testing.T, version string, maxLag time.Duration) cluster {
 			"remote.log.wal.relay.enable": "true", "replica.lag.time.max.ms": fmt.Sprint(maxLag.Milliseconds()),
 		}},
 	})
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(bed.Close)
 	return cluster{bed}
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // eventually polls for longer than the longest cooldown.
 func eventually(t *testing.T, condition string, check func(context.Context) error) {
 	t.Helper()
-	must(t, await.Until(t.Context(), 90*time.Second, condition, check))
+	require.NoError(t, await.Until(t.Context(), 90*time.Second, condition, check))
 }
 
 // repeat calls step in the background until it fails or stop is called. stop waits for the current step.
@@ -79,7 +73,7 @@ func (c cluster) produce(t *testing.T, topic string, acks kgo.Acks, perSecond fl
 	steady, err := load.StartSteady(load.SteadyConfig{
 		Client: c.Client(), Topic: topic, Partitions: 1, Producers: 2, Rate: perSecond, Bytes: recordBytes, Acks: acks,
 	})
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(steady.Close)
 	return steady
 }
@@ -117,11 +111,11 @@ func (c cluster) awaitRoute(t *testing.T, topic string, relayed bool, reason str
 // checkReplication fails if an ISR has ever shrunk, or a fetcher or the agent has failed. It logs the fallbacks.
 func (c cluster) checkReplication(t *testing.T) {
 	t.Helper()
-	must(t, c.Ended())
+	require.NoError(t, c.Ended())
 	failures := []string{"Shrinking ISR", "Offset mismatch", "Unexpected error occurred", "ERROR io.walbridge"}
 	for _, z := range c.Zones {
 		log, err := os.ReadFile(z.Broker.LogFile())
-		must(t, err)
+		require.NoError(t, err)
 		for line := range strings.Lines(string(log)) {
 			if slices.ContainsFunc(failures, func(text string) bool { return strings.Contains(line, text) }) {
 				t.Fatalf("broker %d: %s", z.Broker.ID, line)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -32,16 +33,16 @@ func TestRouting(t *testing.T) {
 
 func (c cluster) testAutomaticRouting(t *testing.T) {
 	ctx := t.Context()
-	must(t, errors.Join(c.CreateTopicLedBy(ctx, "bulk", 1, 1), c.CreateTopicLedBy(ctx, "orders", 1, 1)))
+	require.NoError(t, errors.Join(c.CreateTopicLedBy(ctx, "bulk", 1, 1), c.CreateTopicLedBy(ctx, "orders", 1, 1)))
 	c.produce(t, "orders", kgo.AllISRAcks(), 20, 100)
 	c.awaitRoute(t, "orders", false, "acks=all")
 	c.produce(t, "bulk", kgo.LeaderAck(), 50, 200_000)
 	c.awaitRoute(t, "bulk", true, "high volume")
 
 	const auto = "walbridge.relay.auto.routing.enable"
-	must(t, kafka.Configure(ctx, c.Admin(), []kadm.AlterConfig{setting(auto, "False")}))
+	require.NoError(t, kafka.Configure(ctx, c.Admin(), []kadm.AlterConfig{setting(auto, "False")}))
 	c.awaitRoute(t, "bulk", false, auto)
-	must(t, kafka.Configure(ctx, c.Admin(), []kadm.AlterConfig{setting(auto, "")}))
+	require.NoError(t, kafka.Configure(ctx, c.Admin(), []kadm.AlterConfig{setting(auto, "")}))
 	c.awaitRoute(t, "bulk", true, "high volume")
 
 	start := time.Now()
@@ -53,7 +54,7 @@ func (c cluster) testAutomaticRouting(t *testing.T) {
 	}
 
 	status, err := c.Zones[0].Daemon.Client().GetStatus(ctx, &walbridgev1.GetStatusRequest{Topics: true})
-	must(t, err)
+	require.NoError(t, err)
 	if topics := status.GetRelay().GetTopics(); len(topics) != 1 || topics[0].GetStoredBytes() == 0 {
 		t.Errorf("the daemon must store the bulk topic and see no other: %v", topics)
 	}
@@ -62,8 +63,8 @@ func (c cluster) testAutomaticRouting(t *testing.T) {
 func (c cluster) testConfiguredRouting(t *testing.T) {
 	const topic = "logs-pii"
 	ctx := t.Context()
-	must(t, errors.Join(c.CreateTopicLedBy(ctx, topic, 1, 1), c.CreateTopicLedBy(ctx, "__internal", 1, 1)))
-	must(t, kafka.ConfigureTopic(ctx, c.Admin(), "__internal", setting(topicKey, "true")))
+	require.NoError(t, errors.Join(c.CreateTopicLedBy(ctx, topic, 1, 1), c.CreateTopicLedBy(ctx, "__internal", 1, 1)))
+	require.NoError(t, kafka.ConfigureTopic(ctx, c.Admin(), "__internal", setting(topicKey, "true")))
 	c.produce(t, topic, kgo.AllISRAcks(), 20, 100)
 	for _, step := range []struct {
 		value, include, exclude string
@@ -76,8 +77,8 @@ func (c cluster) testConfiguredRouting(t *testing.T) {
 		{"TRUE", "", ".*-pii", true, topicKey + "=true"},
 		{"", "", "", false, "acks=all"},
 	} {
-		must(t, kafka.ConfigureTopic(ctx, c.Admin(), topic, setting(topicKey, step.value)))
-		must(t, kafka.Configure(ctx, c.Admin(), []kadm.AlterConfig{
+		require.NoError(t, kafka.ConfigureTopic(ctx, c.Admin(), topic, setting(topicKey, step.value)))
+		require.NoError(t, kafka.Configure(ctx, c.Admin(), []kadm.AlterConfig{
 			setting("walbridge.topics.include", step.include), setting("walbridge.topics.exclude", step.exclude),
 		}))
 		c.awaitRoute(t, topic, step.relayed, step.reason)
@@ -92,8 +93,8 @@ func (c cluster) testConfiguredRouting(t *testing.T) {
 func (c cluster) testRouteChanges(t *testing.T) {
 	const topic, partitions, changes = "moving", 1000, 100
 	ctx := t.Context()
-	must(t, c.CreateTopic(ctx, topic, partitions, map[string]string{"segment.index.bytes": "16384"}))
-	must(t, c.CreateTopic(ctx, "idle", 3, nil)) // Keeps some direct fetchers in a long poll.
+	require.NoError(t, c.CreateTopic(ctx, topic, partitions, map[string]string{"segment.index.bytes": "16384"}))
+	require.NoError(t, c.CreateTopic(ctx, "idle", 3, nil)) // Keeps some direct fetchers in a long poll.
 	verify := c.produceSequences(t, topic, partitions)
 	rounds := 0
 	stopChurn := repeat(t, func(round int) error {
@@ -102,18 +103,18 @@ func (c cluster) testRouteChanges(t *testing.T) {
 	})
 	for change := range changes {
 		relayed := change%2 == 0
-		must(t, kafka.ConfigureTopic(ctx, c.Admin(), topic, setting(topicKey, strconv.FormatBool(relayed))))
+		require.NoError(t, kafka.ConfigureTopic(ctx, c.Admin(), topic, setting(topicKey, strconv.FormatBool(relayed))))
 		if relayed {
-			must(t, c.AwaitRelayed(ctx))
+			require.NoError(t, c.AwaitRelayed(ctx))
 		} else {
-			must(t, c.AwaitDirect(ctx))
+			require.NoError(t, c.AwaitDirect(ctx))
 		}
 	}
 	stopChurn()
 	t.Logf("%d route changes during %d rounds of leader changes", changes, rounds)
 	verify()
 	_, err := c.SameReplicas(ctx, topic)
-	must(t, err)
+	require.NoError(t, err)
 }
 
 // churn moves the leaders of 60 partitions, removes or restores a replica of six, and resizes the fetcher pool.
@@ -139,7 +140,7 @@ func (c cluster) produceSequences(t *testing.T, topic string, partitions int) (v
 	ctx := t.Context()
 	producer, err := kgo.NewClient(append(c.Client(), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.MetadataMinAge(time.Second))...)
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(producer.Close)
 	sent, results := 0, kgo.AbortingFirstErrPromise(producer)
 	stop := repeat(t, func(int) error {
@@ -153,9 +154,9 @@ func (c cluster) produceSequences(t *testing.T, topic string, partitions int) (v
 	})
 	return func() {
 		stop()
-		must(t, results.Err())
+		require.NoError(t, results.Err())
 		read := 0
-		must(t, load.Read(ctx, c.Client(), load.Partitions(partitions, topic), func(r *kgo.Record) {
+		require.NoError(t, load.Read(ctx, c.Client(), load.Partitions(partitions, topic), func(r *kgo.Record) {
 			if read++; binary.BigEndian.Uint64(r.Value) != uint64(r.Offset) {
 				t.Fatalf("wrong records: partition %d has record %d at offset %d", r.Partition, binary.BigEndian.Uint64(r.Value), r.Offset)
 			}
@@ -164,7 +165,7 @@ func (c cluster) produceSequences(t *testing.T, topic string, partitions int) (v
 			t.Errorf("wrong records: read %d of %d", read, sent)
 		}
 		status, err := c.Zones[1].Status(ctx) // Broker 2 leads no other relayed topic.
-		must(t, err)
+		require.NoError(t, err)
 		kept := status.GetRelay().GetSavings().GetKeptBytes()
 		if t.Logf("%d records; followers of broker 2 read %d bytes from the store", sent, kept); kept == 0 {
 			t.Error("the store was never used")

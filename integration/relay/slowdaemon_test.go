@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/walbridge/walbridge/integration/await"
@@ -21,7 +22,7 @@ func TestSlowDaemon(t *testing.T) {
 	for zone, role := range []string{"leader", "follower"} {
 		t.Run(role, func(t *testing.T) {
 			c, ctx := startCluster(t, kafka.Newest, 10*time.Second), t.Context()
-			must(t, errors.Join(c.CreateTopicLedBy(ctx, "bulk", 1, 1), c.CreateTopicLedBy(ctx, "orders", 1, 1)))
+			require.NoError(t, errors.Join(c.CreateTopicLedBy(ctx, "bulk", 1, 1), c.CreateTopicLedBy(ctx, "orders", 1, 1)))
 			bulk, orders := c.produce(t, "bulk", kgo.LeaderAck(), 100, 200_000), c.produce(t, "orders", kgo.AllISRAcks(), 20, 100)
 			c.awaitRoute(t, "bulk", true, "high volume")
 
@@ -41,15 +42,15 @@ func TestSlowDaemon(t *testing.T) {
 			}
 			t.Logf("fallback reported after %v", time.Since(start))
 			// Kafka shrinks an ISR within 1.5 times replica.lag.time.max.ms. This period also spans several retries.
-			must(t, await.Sleep(ctx, time.Until(start.Add(24*time.Second))))
+			require.NoError(t, await.Sleep(ctx, time.Until(start.Add(24*time.Second))))
 			t.Logf("highest acks=all latency on the direct topic: %v", orders.Longest(start))
 			unthrottle()
 			c.awaitRoute(t, "bulk", true, "high volume")
 
 			for topic, steady := range map[string]*load.Steady{"bulk": bulk, "orders": orders} {
-				must(t, steady.Stop(ctx))
+				require.NoError(t, steady.Stop(ctx))
 				_, err := c.SameReplicas(ctx, topic)
-				must(t, errors.Join(err, steady.Verify(ctx)))
+				require.NoError(t, errors.Join(err, steady.Verify(ctx)))
 			}
 			c.checkReplication(t)
 		})

@@ -1,0 +1,99 @@
+// Package smoke_test is the only test of `make test` that starts brokers. It needs neither root nor external servers.
+package smoke_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/walbridge/walbridge/backends/s3/s3test"
+	"github.com/walbridge/walbridge/integration/await"
+	"github.com/walbridge/walbridge/integration/load"
+	"github.com/walbridge/walbridge/integration/socketdir"
+	"github.com/walbridge/walbridge/integration/testbed"
+	"github.com/walbridge/walbridge/integration/upload"
+)
+
+// TestSmoke runs a relayed topic and a direct, uploaded topic on three brokers with default daemon settings, through the
+// loss of a daemon and of a bucket.
+func TestSmoke(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs real brokers")
+	}
+	const partitions = 3
+	ctx, dir := t.Context(), socketdir.New(t)
+	bed, err := testbed.Start(ctx, testbed.Config{Dir: dir, Append: 5 * time.Millisecond, Read: 4 * time.Millisecond, Upload: "orders"})
+	require.NoError(t, err)
+	t.Cleanup(bed.Close)
+	leader := bed.Zones[0]
+
+	loads := map[string]*load.Steady{}
+	for _, cfg := range []load.SteadyConfig{
+		{Topic: "bulk", Acks: kgo.LeaderAck(), Rate: 50, Bytes: 200_000},
+		{Topic: "orders", Acks: kgo.AllISRAcks(), Rate: 20},
+	} {
+		require.NoError(t, bed.CreateTopicLedBy(ctx, cfg.Topic, partitions, 1))
+		cfg.Client, cfg.Partitions, cfg.Producers = bed.Client(), partitions, 2
+		loads[cfg.Topic], err = load.StartSteady(cfg)
+		require.NoError(t, err)
+		t.Cleanup(loads[cfg.Topic].Close)
+	}
+
+	require.NoError(t, bed.Switch(ctx, true))
+	awaitBucketReads(t, bed, "with the relay enabled")
+
+	leader.Daemon.Kill()
+	awaitIncrease(t, "followers fetch directly without the leader's daemon", 20e6, func(context.Context) (int64, error) {
+		return bed.Crossed(), nil
+	})
+	require.NoError(t, leader.Daemon.Start(ctx))
+	awaitBucketReads(t, bed, "after the daemon's restart")
+
+	leader.Bucket.Inject(s3test.Fault{Kind: s3test.Reset, Times: -1})
+	awaitBucketReads(t, bed, "without the leader's bucket")
+
+	for _, steady := range loads {
+		require.NoError(t, steady.Stop(ctx))
+	}
+	for topic, steady := range loads {
+		_, err := bed.SameReplicas(ctx, topic)
+		require.NoError(t, errors.Join(err, steady.Verify(ctx)))
+	}
+	require.NoError(t, upload.AwaitEnd(ctx, leader.Daemon, bed.Admin(), load.Partitions(partitions, "orders")))
+	verified, err := upload.Verify(ctx, dir, bed.Cluster, leader.Broker, leader.Daemon, []string{"orders"})
+	require.NoError(t, err)
+	require.Equal(t, loads["orders"].Acked(), verified.Records, "records read back through the shim")
+	require.NoError(t, bed.Ended())
+}
+
+// awaitBucketReads waits until each follower has read another 10 MB from the buckets.
+func awaitBucketReads(t *testing.T, bed *testbed.Testbed, when string) {
+	t.Helper()
+	for _, z := range bed.Zones[1:] {
+		awaitIncrease(t, z.Name+" reads from a bucket "+when, 10e6, func(ctx context.Context) (bytes int64, err error) {
+			status, err := z.Status(ctx)
+			for _, p := range status.GetRelay().GetPeers() {
+				bytes += int64(p.GetReadBytes())
+			}
+			return bytes, err
+		})
+	}
+}
+
+func awaitIncrease(t *testing.T, condition string, by int64, counter func(context.Context) (int64, error)) {
+	t.Helper()
+	before, err := counter(t.Context())
+	require.NoError(t, err)
+	require.NoError(t, await.Until(t.Context(), 90*time.Second, condition, func(ctx context.Context) error {
+		now, err := counter(ctx)
+		if err == nil && now-before < by {
+			err = fmt.Errorf("%d of %d bytes", now-before, by)
+		}
+		return err
+	}))
+}
