@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent;
 
-import io.walbridge.agent.kafka.AckEvents;
 import io.walbridge.agent.kafka.BrokerLifecycle;
 import io.walbridge.agent.kafka.KafkaTransformer;
 import io.walbridge.agent.upload.UploadSwitch;
@@ -40,16 +39,12 @@ final class AgentLifecycle implements BrokerLifecycle {
     }
 
     private static Optional<AgentRuntime> start(Object replicaManager, Object[] arguments) {
-        Optional<AgentRuntime> runtime = Optional.empty();
         try {
-            runtime = AgentRuntime.start(replicaManager, arguments);
+            return AgentRuntime.start(replicaManager, arguments);
         } catch (Throwable e) {
             LoggerFactory.getLogger(AgentLifecycle.class).error("Walbridge is off", e);
+            return Optional.empty();
         }
-        if (runtime.isEmpty()) {
-            AckEvents.turnOff();
-        }
-        return runtime;
     }
 
     /** What the logs hold is stored first; {@link UploadSwitch#close} says how long that takes at most. */

@@ -34,6 +34,7 @@ final class BrokerMetrics implements AutoCloseable {
             add("buffered-bytes", "Bytes that are read from the logs and not yet stored", upload::getBufferedBytes);
             add("lag-records", "Records of the logs that are not yet stored", upload::getLagRecords);
             add("partitions", "Partitions that go to the WAL", upload::getPartitions);
+            add("blocked-partitions", "Partitions with durable acks that reject records", upload::getBlockedPartitions);
             add("refused-topics", "Topics that are selected and refused", () -> upload.getRefusedTopics().size());
         } catch (RuntimeException | Error e) {
             close();

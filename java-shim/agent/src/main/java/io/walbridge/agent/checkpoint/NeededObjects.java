@@ -26,7 +26,6 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.TreeMap;
 import java.util.concurrent.TimeUnit;
-import java.util.stream.Collectors;
 
 /**
  * Which objects of the store may hold the only copy of something. Of a single replica that is uploaded the store has to
@@ -48,8 +47,8 @@ public final class NeededObjects {
     /** The first minute that is remembered, and the last. Null if there is none. */
     private StoreMinute first;
     private StoreMinute last;
-    /** Of logs that are not known and may lack something, the last minute when that was first asked. */
-    private final Map<TopicIdPartition, StoreMinute> unknown = new HashMap<>();
+    /** The last minute that an earlier process recorded. */
+    private StoreMinute lastAtStart = StoreMinute.UNKNOWN;
     private long updatedNanos = System.nanoTime();
 
     /** The upload of a partition, as far as it matters here. */
@@ -125,15 +124,15 @@ public final class NeededObjects {
      * Empty if any may: the broker may have died before anything was written down.
      */
     public synchronized ByteString beyond(List<LedPartition> logs) {
-        unknown.keySet().retainAll(logs.stream().map(LedPartition::id).collect(Collectors.toSet()));
         return logs.stream().map(this::beyond).min(Comparator.naturalOrder()).orElse(StoreMinute.UNKNOWN).extent();
     }
 
     private StoreMinute beyond(LedPartition led) {
         StoreMinute latest = last == null ? StoreMinute.UNKNOWN : last;
         Replica replica = replicas.get(led.id());
-        if (replica == null) { // What others store until the zones answer does not count.
-            return unknown.computeIfAbsent(led.id(), id -> latest);
+        if (replica == null) {
+            // A log with durable acks may have awaited recovery through several restarts, while other logs were uploaded.
+            return led.hadDurableAcks() ? StoreMinute.UNKNOWN : lastAtStart;
         }
         StoreMinute minute = replica.log.from(led.logEndOffset());
         return minute == null ? latest : minute;
@@ -157,7 +156,6 @@ public final class NeededObjects {
 
     /** The upload of a single replica begins at offset. */
     public synchronized void begin(LedPartition led, long offset) {
-        unknown.remove(led.id());
         Replica replica = replica(led);
         long logEnd = led.logEndOffset();
         replica.log.endsAt(logEnd >= replica.end ? logEnd : replica.end + 1); // A shorter log has lost something.
@@ -168,7 +166,6 @@ public final class NeededObjects {
 
     /** From offset on the log is stored as that of a replicated partition, also what is appended in place of the old. */
     public synchronized void beginReplicated(TopicIdPartition id, long offset) {
-        unknown.remove(id);
         Replica replica = replicas.get(id);
         if (replica != null) {
             replica.end = Math.min(replica.end, offset);
@@ -298,6 +295,7 @@ public final class NeededObjects {
             replica.log.mayHaveMore(minutes.get(minutes.size() - 1));
         }
         minutes.forEach(this::share);
+        lastAtStart = last == null ? StoreMinute.UNKNOWN : last;
         replicas.putAll(read);
     }
 }

@@ -11,6 +11,8 @@ import java.util.Arrays;
 public final class AckEvents {
     /** The broker's setting for {@link DurableAcks}. It counts from the start: until then Kafka has answered producers. */
     public static final String ENABLE = "remote.log.wal.durable.acks.enable";
+    /** The broker property that selects the topics to upload, and thereby those with durable acks. */
+    public static final String TOPICS = "remote.log.wal.topics";
 
     private static final Logger LOG = LoggerFactory.getLogger(AckEvents.class);
 
@@ -38,24 +40,28 @@ public final class AckEvents {
 
     /** The broker has made its ReplicaManager, and leads nothing yet. */
     static void created(Object replicaManager, Object[] arguments) {
-        if (broken || !isEnabled(arguments)) {
+        if (!isEnabled(arguments)) {
             return;
         }
         try {
-            acks = new DurableAcks(replicaManager);
-            if (broken) { // That has just loaded the last of Kafka's classes, and so had it woven.
-                turnOff();
+            KafkaHooks hooks = new KafkaHooks(replicaManager.getClass().getClassLoader());
+            acks = new DurableAcks(hooks, replicaManager, new BrokerMetadata(hooks, replicaManager));
+            if (broken) { // Resolving the hooks has loaded, and so woven, the last of Kafka's classes.
+                throw new IllegalStateException("cannot weave Kafka's classes");
             }
-        } catch (HookMismatchException e) {
-            LOG.error("acks=all means the same as without Walbridge: Kafka {} lacks the hook {} ({})", KafkaVersion.get(),
-                    e.getMessage(), e.getCause().toString());
+        } catch (HookMismatchException | RuntimeException | Error e) {
+            // Without the hooks appends cannot be rejected, and would reuse acknowledged offsets.
+            LOG.error("Durable acks are not supported on Kafka {}; halting the broker. Upgrade Walbridge or set {}=false",
+                    KafkaVersion.get(), ENABLE, e);
+            Runtime.getRuntime().halt(1);
         }
     }
 
-    private static boolean isEnabled(Object[] arguments) {
+    /** An invalid value counts as true, so that a typo does not silently disable durable acks. */
+    static boolean isEnabled(Object[] arguments) {
         return Arrays.stream(arguments).filter(AbstractConfig.class::isInstance)
                 .map(config -> ((AbstractConfig) config).originals().get(ENABLE))
-                .anyMatch(value -> value != null && Boolean.parseBoolean(value.toString().trim()));
+                .anyMatch(value -> value != null && !value.toString().trim().equalsIgnoreCase("false"));
     }
 
     /** Null if it is off. */
@@ -63,19 +69,9 @@ public final class AckEvents {
         return acks;
     }
 
-    /** Leaves acks to Kafka for good: there is no upload that could say what is stored. */
-    public static void turnOff() {
-        DurableAcks last = acks;
-        acks = null;
-        if (last != null) {
-            last.turn(false);
-        }
-    }
-
     /** Half of the hooks would be worse than none. */
     static void breakDown() {
         broken = true;
-        turnOff();
     }
 
     static boolean isBroken() {

@@ -17,10 +17,16 @@ public interface Broker {
     /** The KRaft epoch of this broker's registration; -1 before it has registered. */
     long epoch();
 
-    /** Grows whenever what is led may have changed, but for a log that moves to another directory. */
+    /**
+     * Whether this process has been unfenced at least once. Until then the broker may act on stale metadata, and may not have
+     * applied its dynamic configuration.
+     */
+    boolean hasStarted();
+
+    /** Grows whenever the led partitions or their selection may have changed, except when a log moves to another directory. */
     long leadershipVersion();
 
-    /** Has listener called whenever that has grown, on a thread that must not wait; there is one listener. */
+    /** Has listener called whenever leadership may have changed, on a thread that must not wait; there is one listener. */
     void onLeadershipChange(Runnable listener);
 
     /** Ends that, if listener is still the one. */
@@ -38,8 +44,11 @@ public interface Broker {
     /** Whether producers with acks=all wait for {@link LedPartition#stored}. */
     boolean hasDurableAcks();
 
-    /** Decides about acks from now on, or leaves those of all partitions to Kafka. Does nothing without durable acks. */
-    void turnDurableAcks(boolean on);
+    /** Sets whether the upload is running. While it is not, partitions that require durable acks reject records. */
+    void setUploading(boolean running);
+
+    /** The number of led partitions that reject records because they await recovery or durable acks are unavailable. */
+    int blockedPartitions();
 
     /** Producers to partitions whose records wait for the store. */
     enum Refused { NONE, ACKS_ALL, ALL }

@@ -20,8 +20,8 @@ public final class BrokerEvents {
 
     /** The broker has made its ReplicaManager, with these arguments. */
     public static synchronized void created(Object replicaManager, Object[] arguments) {
+        AckEvents.created(replicaManager, arguments);
         if (!off) {
-            AckEvents.created(replicaManager, arguments);
             lifecycle.created(replicaManager, arguments);
         }
     }
@@ -57,14 +57,9 @@ public final class BrokerEvents {
     static void turnOff(BrokerLifecycle listener) {
         lifecycle = listener;
         off = true;
-        Thread thread = new Thread(BrokerEvents::stop, "walbridge-stop");
+        Thread thread = new Thread(BrokerEvents::shuttingDown, "walbridge-stop");
         thread.setDaemon(true);
         thread.start();
-    }
-
-    private static synchronized void stop() {
-        AckEvents.turnOff(); // First: nothing else decides any more about what takes no records.
-        shuttingDown();
     }
 
     static boolean isOff() {

@@ -3,80 +3,149 @@ package io.walbridge.agent.kafka;
 
 import io.walbridge.agent.kafka.Broker.Refused;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.Uuid;
+import org.apache.kafka.common.config.AbstractConfig;
+import org.apache.kafka.common.config.TopicConfig;
 import org.apache.kafka.common.errors.NotEnoughReplicasException;
 import org.apache.kafka.common.errors.NotLeaderOrFollowerException;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 
+import java.io.File;
+import java.nio.file.Path;
 import java.util.Collections;
+import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.WeakHashMap;
-import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
+import java.util.concurrent.atomic.AtomicReference;
 import java.util.concurrent.locks.Lock;
 import java.util.concurrent.locks.LockSupport;
 import java.util.concurrent.locks.ReentrantReadWriteLock;
+import java.util.regex.Pattern;
 
 /**
- * Has producers with acks=all, and consumers, wait until records of single replicas are stored: Kafka's high watermark goes
- * no further than what is. Everything else follows from it, as it does from followers that lag. ADR 19 has the reasons.
+ * Limits the high watermark of RF=1 partitions to what the WAL holds, so that producers with acks=all and consumers wait for it.
+ * See ADR 19.
  *
- * <p>A single replica that nobody has decided about takes no records: its log may lack the end of what is stored. If only its
- * leader epoch is new, it does, but nobody sees them yet.
+ * <p>This class fails closed: it determines which logs require durable acks without the upload's help, and rejects their appends
+ * until they are recovered and while the upload is not running.
  */
 final class DurableAcks {
-    /** The limit of a log that has none. */
-    private static final Object NONE = new Object();
+    /** The limit of a log whose high watermark is not limited. */
+    private static final Object UNLIMITED = new Object();
     private static final short ACKS_ALL = -1;
     private static final long PAUSE_NANOS = 50_000_000;
+    private static final long LOG_PERIOD_NANOS = TimeUnit.SECONDS.toNanos(30);
+
+    private static final Logger LOG = LoggerFactory.getLogger(DurableAcks.class);
 
     private final KafkaHooks hooks;
     private final KafkaHooks.ForAcks forAcks;
     private final Object replicaManager;
-    /** The limit of a log that takes no records: its high watermark does not move. */
-    private final Object closed;
-    /** How far high watermarks may go, a LogOffsetMetadata, by UnifiedLog. */
-    private final Map<Object, Object> limits = new ConcurrentHashMap<>();
-    /** Logs that took records when this broker led them last. They lack nothing, as long as the process lives. */
-    private final Set<Object> opened = Collections.synchronizedSet(Collections.newSetFromMap(new WeakHashMap<>()));
-    private volatile boolean on = true;
+    private final BrokerMetadata metadata;
+    private final DurableTopics topics;
+    /** The limit of a log whose high watermark must not move. */
+    private final Object frozen;
+    /** By UnifiedLog. */
+    private final Map<Object, LogState> states = Collections.synchronizedMap(new WeakHashMap<>());
+    private volatile boolean uploading;
     private volatile Refused refused = Refused.NONE;
     private final AtomicLong pauseEnd = new AtomicLong(System.nanoTime());
+    private volatile long nextLogNanos = System.nanoTime();
 
-    /** @throws HookMismatchException naming the first hook that is not as expected */
-    DurableAcks(Object replicaManager) throws HookMismatchException {
-        ClassLoader loader = replicaManager.getClass().getClassLoader();
-        this.replicaManager = replicaManager;
-        hooks = new KafkaHooks(loader);
-        forAcks = new KafkaHooks.ForAcks(loader);
-        try {
-            closed = (Object) forAcks.unknownOffset.invokeExact();
-        } catch (Throwable e) {
-            throw HookCallException.rethrow(e);
+    /** Whether a log may lack records that an earlier process acknowledged. */
+    private enum RecoveryState {
+        /** The log has not been examined since the broker was unfenced. */
+        UNDECIDED,
+        PENDING,
+        /** The log was reconciled with the WAL. */
+        RECOVERED,
+        /** The log was created by this process, or did not have durable acks. */
+        NOT_REQUIRED
+    }
+
+    private static final class LogState {
+        final TopicPartition name;
+        final AtomicReference<RecoveryState> recovery = new AtomicReference<>(RecoveryState.UNDECIDED);
+        /** Whether the log has a {@link DurableMarker}. Changed under this object's lock. */
+        volatile boolean marked;
+        /** The limit that the upload set: a LogOffsetMetadata or UNLIMITED. Null if it does not track the log. */
+        volatile Object limit;
+        /** Whether the high watermark was held back since the last release. */
+        volatile boolean heldBack;
+
+        LogState(TopicPartition name, boolean marked) {
+            this.name = name;
+            this.marked = marked;
         }
     }
 
-    /** @param fromClient false for the markers that end transactions */
+    /** @throws HookMismatchException naming the first hook that is not as expected */
+    DurableAcks(KafkaHooks hooks, Object replicaManager, BrokerMetadata metadata) throws HookMismatchException {
+        this.hooks = hooks;
+        this.replicaManager = replicaManager;
+        this.metadata = metadata;
+        topics = new DurableTopics(metadata);
+        forAcks = new KafkaHooks.ForAcks(replicaManager.getClass().getClassLoader());
+        frozen = HookCallException.call(() -> (Object) forAcks.unknownOffset.invokeExact());
+    }
+
+    BrokerMetadata metadata() {
+        return metadata;
+    }
+
+    /** The patterns of the topics with durable acks, or null if they are unknown. */
+    List<Pattern> topics() {
+        return topics.patterns();
+    }
+
+    /**
+     * Returns the retriable error with which an append is rejected, or null.
+     *
+     * @param fromClient false for the markers that end transactions
+     */
     RuntimeException refusal(Object partition, boolean fromClient, int requiredAcks) {
         try {
-            Object log = (Object) hooks.leaderLogIfLocal.invokeExact(partition);
-            if (!(boolean) hooks.isDefined.invokeExact(log)) {
+            Object leaderLog = (Object) hooks.leaderLogIfLocal.invokeExact(partition);
+            if (!(boolean) hooks.isDefined.invokeExact(leaderLog)) {
                 // Kafka says so, too, unless it becomes the leader at this moment. Then it would append.
                 return new NotLeaderOrFollowerException("not the leader of " + hooks.topicPartition.invoke(partition));
             }
-            Object limit = limit((Object) hooks.get.invokeExact(log));
-            if (limit == closed) {
-                if (!fromClient) {
-                    slowDown();
+            Object log = (Object) hooks.get.invokeExact(leaderLog);
+            Object limit = limit(partition, log);
+            if (limit == frozen) {
+                if (isBlocked(partition, log)) {
+                    if (!fromClient) {
+                        slowDown();
+                    }
+                    return blockedError(state(log).name);
                 }
-                return new NotEnoughReplicasException(hooks.topicPartition.invoke(partition)
-                        + " takes no records until its log has all that is stored of it");
+                BrokerEvents.deltaApplied(); // The upload does not track this log yet.
             }
             boolean refuses = refused == Refused.ALL || refused == Refused.ACKS_ALL && requiredAcks == ACKS_ALL;
-            return limit != NONE && refuses && fromClient
+            return limit != UNLIMITED && refuses && fromClient
                     ? new NotEnoughReplicasException("too many records wait to be stored") : null;
         } catch (Throwable e) {
-            throw HookCallException.rethrow(e);
+            // The advice would suppress the exception and append.
+            return new NotEnoughReplicasException("Cannot determine whether durable acks apply", e);
         }
+    }
+
+    private RuntimeException blockedError(TopicPartition name) {
+        if (isAvailable()) {
+            return new NotEnoughReplicasException(name + " is being recovered from the WAL");
+        }
+        String reason = topics() == null ? AckEvents.TOPICS + " is invalid" : "the WAL upload is not running";
+        long now = System.nanoTime();
+        if (now - nextLogNanos >= 0) {
+            nextLogNanos = now + LOG_PERIOD_NANOS;
+            LOG.error("Durable acks are unavailable because {}; rejecting records for RF=1 partitions such as {} with "
+                    + "NOT_ENOUGH_REPLICAS. Enable the upload and correct its configuration", reason, name);
+        }
+        return new NotEnoughReplicasException("Durable acks for " + name + " are unavailable because " + reason);
     }
 
     /** The coordinator of transactions sends a refused marker again at once, hundreds of times a second. */
@@ -89,40 +158,110 @@ final class DurableAcks {
         }
     }
 
+    /** Returns how far the log's high watermark may rise. */
     Object limited(Object log, Object highWatermark) {
-        Object limit = limit(log);
         try {
-            return limit == NONE || (long) hooks.messageOffset.invokeExact(highWatermark)
-                    <= (long) hooks.messageOffset.invokeExact(limit) ? highWatermark : limit;
-        } catch (Throwable e) {
-            throw HookCallException.rethrow(e);
-        }
-    }
-
-    private Object limit(Object log) {
-        Object limit = limits.get(log);
-        if (limit == null) {
-            limit = limits.computeIfAbsent(log, this::first);
-        }
-        return on ? limit : NONE; // An upload that is still ending may set limits, which nobody would raise.
-    }
-
-    /** That of a log which nobody has decided about. */
-    private Object first(Object log) {
-        return HookCallException.call(() -> {
-            TopicPartition name = (TopicPartition) (Object) forAcks.logName.invokeExact(log);
-            Object partition = partition(name);
-            if (!on || name.topic().startsWith("__") || partition == null || inSync(partition) > 1) {
-                return NONE;
+            LogState state = state(log);
+            Object partition = partition(state.name);
+            Object limit = partition == null ? frozen : limit(partition, log);
+            if (limit == UNLIMITED || (long) hooks.messageOffset.invokeExact(highWatermark)
+                    <= (long) hooks.messageOffset.invokeExact(limit)) {
+                return highWatermark;
             }
-            BrokerEvents.deltaApplied(); // The upload is to decide soon.
-            return opened.contains(log)
-                    ? (Object) hooks.offsetMetadata.invokeExact(log, (long) hooks.highWatermark.invokeExact(log)) : closed;
-        });
+            state.heldBack = true;
+            return limit;
+        } catch (Throwable e) {
+            LOG.debug("Cannot determine the limit of a high watermark", e);
+            return frozen; // The advice would suppress the exception and raise the high watermark.
+        }
     }
 
-    private int inSync(Object partition) throws Throwable {
-        return (int) hooks.size.invokeExact((Object) hooks.inSyncReplicaIds.invokeExact(partition));
+    private Object limit(Object partition, Object log) throws Throwable {
+        if (needsRecovery(partition, log)) {
+            return frozen;
+        }
+        Object limit = state(log).limit;
+        if (limit != null && uploading) { // An upload that is stopping may still set limits.
+            return limit;
+        }
+        return mayBeRequired(partition, log) ? frozen : UNLIMITED;
+    }
+
+    /** Whether all appends are rejected. Records with acks=1 would reuse offsets, or pile up above the high watermark. */
+    boolean isBlocked(Object partition, Object log) throws Throwable {
+        return needsRecovery(partition, log) || !isAvailable() && limit(partition, log) == frozen;
+    }
+
+    private boolean isAvailable() {
+        return uploading && topics() != null;
+    }
+
+    /** See {@link LedPartition#requiresDurableAcks}. */
+    boolean isRequired(Object partition, Object log) throws Throwable {
+        return topics() != null && mayBeRequired(partition, log);
+    }
+
+    /** As isRequired, but every topic counts as selected while the selection is unknown. */
+    private boolean mayBeRequired(Object partition, Object log) throws Throwable {
+        LogState state = state(log);
+        String topic = state.name.topic();
+        if (topic.startsWith("__") || !isOnlyReplica(partition, state)) {
+            return false;
+        }
+        List<Pattern> patterns = topics();
+        return (patterns == null || patterns.stream().anyMatch(pattern -> pattern.matcher(topic).matches()))
+                && !((AbstractConfig) (Object) hooks.logConfig.invokeExact(log))
+                        .getList(TopicConfig.CLEANUP_POLICY_CONFIG).contains(TopicConfig.CLEANUP_POLICY_COMPACT);
+    }
+
+    /** Whether the partition has RF=1, or had durable acks and no added replica has joined the ISR yet. */
+    private boolean isOnlyReplica(Object partition, LogState state) throws Throwable {
+        return state.marked ? (int) hooks.size.invokeExact((Object) hooks.inSyncReplicaIds.invokeExact(partition)) <= 1
+                : (boolean) hooks.isEmpty.invokeExact((Object) hooks.remoteReplicas.invokeExact(partition));
+    }
+
+    /** See {@link LedPartition#needsRecovery}. */
+    boolean needsRecovery(Object partition, Object log) throws Throwable {
+        LogState state = state(log);
+        if (state.recovery.get() == RecoveryState.UNDECIDED) {
+            boolean started = metadata.hasStarted(); // First, so that a final decision uses no stale input.
+            boolean pending = state.marked ? isOnlyReplica(partition, state)
+                    : mayBeRequired(partition, log) && !isNew(partition, state);
+            if (!started) {
+                return pending;
+            }
+            state.recovery.compareAndSet(RecoveryState.UNDECIDED, pending ? RecoveryState.PENDING : RecoveryState.NOT_REQUIRED);
+        }
+        return state.recovery.get() == RecoveryState.PENDING;
+    }
+
+    /** The log itself cannot tell: a power failure may leave it empty, or remove its directory. */
+    private boolean isNew(Object partition, LogState state) throws Throwable {
+        Object topicId = (Object) hooks.topicId.invokeExact(partition);
+        return (boolean) hooks.isDefined.invokeExact(topicId)
+                && metadata.isAssignedAfterStart((Uuid) (Object) hooks.get.invokeExact(topicId), state.name.partition());
+    }
+
+    void markRecovered(Object log) throws Throwable {
+        state(log).recovery.set(RecoveryState.RECOVERED);
+    }
+
+    boolean isMarked(Object log) throws Throwable {
+        return state(log).marked;
+    }
+
+    private LogState state(Object log) throws Throwable {
+        LogState state = states.get(log);
+        if (state != null) {
+            return state;
+        }
+        LogState created =
+                new LogState((TopicPartition) (Object) forAcks.logName.invokeExact(log), DurableMarker.exists(directory(log)));
+        return states.computeIfAbsent(log, key -> created);
+    }
+
+    private Path directory(Object log) throws Throwable {
+        return ((File) (Object) forAcks.logDirectory.invokeExact(log)).toPath();
     }
 
     /** Null if the broker has none of that name. */
@@ -133,15 +272,41 @@ final class DurableAcks {
 
     /** Everything of the log below offset is stored. The caller must hold no lock of Kafka's and never be interrupted. */
     void stored(Object partition, Object log, long offset) throws Throwable {
-        limits.put(log, (Object) hooks.offsetMetadata.invokeExact(log, offset));
+        LogState state = state(log);
+        synchronized (state) {
+            if (!state.marked && offset > 0) {
+                DurableMarker.create(directory(log));
+                state.marked = true;
+            }
+        }
+        state.limit = (Object) hooks.offsetMetadata.invokeExact(log, offset);
         raise(partition, log);
     }
 
-    /** Leaves the log's acks to Kafka. The caller must hold no lock of Kafka's and never be interrupted. */
+    /** See {@link LedPartition#suspendDurableAcks}. */
+    void suspend(Object partition, Object log) throws Throwable {
+        state(log).limit = UNLIMITED;
+        raise(partition, log);
+    }
+
+    /** See {@link LedPartition#releaseAcks}. */
     void release(Object partition, Object log) throws Throwable {
-        Object before = limits.put(log, NONE);
-        if (before != null && before != NONE) {
+        LogState state = state(log);
+        boolean wasLimited = state.limit != null || state.heldBack;
+        state.limit = null;
+        if (!metadata.hasStarted() || limit(partition, log) != UNLIMITED) {
+            return;
+        }
+        if (wasLimited) {
+            state.heldBack = false;
             raise(partition, log);
+        }
+        synchronized (state) {
+            if (state.marked) {
+                forAcks.flush.invokeExact(log, false); // Acknowledged records no longer depend on recovery.
+                DurableMarker.delete(directory(log));
+                state.marked = false;
+            }
         }
     }
 
@@ -168,11 +333,6 @@ final class DurableAcks {
         return (boolean) hooks.isDefined.invokeExact(current) && (Object) hooks.get.invokeExact(current) == log;
     }
 
-    /** Whether the log takes no records. */
-    boolean isClosed(Object log) {
-        return limit(log) == closed;
-    }
-
     /** Something that is done to a log while its partition is led. */
     interface Change {
         void apply(KafkaHooks.ForAcks forAcks) throws Throwable;
@@ -189,6 +349,9 @@ final class DurableAcks {
                     if (!led.stillLed() || !isLogOf(partition, log)) {
                         throw new NotLeaderOrFollowerException(led + " is led no more");
                     }
+                    if (!needsRecovery(partition, log)) {
+                        throw new IllegalStateException(led + " is already recovered");
+                    }
                     change.apply(forAcks);
                 } finally {
                     lock.unlock();
@@ -203,14 +366,13 @@ final class DurableAcks {
         return ((ReentrantReadWriteLock) (Object) forAcks.leaderIsrUpdateLock.invokeExact(partition)).readLock();
     }
 
-    /** Drops what is known of all other logs. */
+    /** Drops the limits of all other logs, which may be truncated as followers. */
     void retain(Set<Object> logs) {
-        limits.forEach((log, limit) -> {
-            if (limit != closed && !logs.contains(log)) {
-                opened.add(log);
+        states.forEach((log, state) -> {
+            if (!logs.contains(log)) {
+                state.limit = null;
             }
         });
-        limits.keySet().retainAll(logs);
     }
 
     /** Has these producers try again later, since too much waits to be stored. */
@@ -218,19 +380,10 @@ final class DurableAcks {
         refused = producers;
     }
 
-    /** Decides about logs from now on, or leaves all of them to Kafka. */
-    void turn(boolean on) {
-        this.on = on;
+    /** See {@link Broker#setUploading}. */
+    void setUploading(boolean running) {
+        retain(Set.of());
         refused = Refused.NONE;
-        for (Object log : on ? Set.of() : limits.keySet()) {
-            try {
-                Object partition = partition((TopicPartition) (Object) forAcks.logName.invokeExact(log));
-                if (partition != null) {
-                    release(partition, log);
-                }
-            } catch (Throwable e) {
-                throw HookCallException.rethrow(e);
-            }
-        }
+        uploading = running;
     }
 }

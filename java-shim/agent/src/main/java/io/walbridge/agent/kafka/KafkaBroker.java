@@ -11,10 +11,9 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Path;
 import java.util.ArrayList;
-import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
-import java.util.Set;
+import java.util.stream.Collectors;
 
 /** The broker behind a kafka.server.ReplicaManager. */
 public final class KafkaBroker implements Broker {
@@ -25,10 +24,14 @@ public final class KafkaBroker implements Broker {
     private final Map<Uuid, Path> logDirectories;
     /** Null if Kafka alone decides about acks. */
     private final DurableAcks acks = AckEvents.acks();
+    private final BrokerMetadata metadata;
+    private Object seenDurableTopics;
+    private long configChanges;
 
     private KafkaBroker(KafkaHooks hooks, Object replicaManager) throws IOException {
         this.hooks = hooks;
         this.replicaManager = replicaManager;
+        metadata = acks == null ? new BrokerMetadata(hooks, replicaManager) : acks.metadata();
         Map<String, Object> properties = config();
         clusterId = MetaProperties.clusterId(properties);
         id = MetaProperties.brokerId(properties);
@@ -96,15 +99,22 @@ public final class KafkaBroker implements Broker {
 
     @Override
     public long epoch() {
-        return HookCallException.call(() -> {
-            Object supplier = (Object) hooks.brokerEpochSupplier.invokeExact(replicaManager);
-            return (Long) (Object) hooks.apply.invokeExact(supplier);
-        });
+        return metadata.epoch();
     }
 
     @Override
-    public long leadershipVersion() {
-        return BrokerEvents.deltasApplied();
+    public boolean hasStarted() {
+        return metadata.hasStarted();
+    }
+
+    @Override
+    public synchronized long leadershipVersion() {
+        Object durableTopics = acks == null ? null : acks.topics();
+        if (durableTopics != seenDurableTopics) {
+            seenDurableTopics = durableTopics;
+            configChanges++;
+        }
+        return BrokerEvents.deltasApplied() + configChanges;
     }
 
     @Override
@@ -119,20 +129,23 @@ public final class KafkaBroker implements Broker {
 
     @Override
     public List<LedPartition> led() {
+        List<KafkaLedPartition> led = leaders();
+        if (acks != null) {
+            acks.retain(led.stream().map(KafkaLedPartition::log).collect(Collectors.toSet()));
+        }
+        return List.copyOf(led);
+    }
+
+    private List<KafkaLedPartition> leaders() {
         return HookCallException.call(() -> {
-            List<LedPartition> led = new ArrayList<>();
-            Set<Object> logs = new HashSet<>();
+            List<KafkaLedPartition> led = new ArrayList<>();
             Object partitions = (Object) hooks.leaderPartitionsIterator.invokeExact(replicaManager);
             while ((boolean) hooks.hasNext.invokeExact(partitions)) {
                 Object partition = (Object) hooks.next.invokeExact(partitions);
                 KafkaLedPartition now = led(partition);
                 if (now != null) {
                     led.add(now);
-                    logs.add(now.log());
                 }
-            }
-            if (acks != null) {
-                acks.retain(logs);
             }
             return led;
         });
@@ -175,10 +188,20 @@ public final class KafkaBroker implements Broker {
     }
 
     @Override
-    public void turnDurableAcks(boolean on) {
-        if (acks != null) {
-            acks.turn(on);
+    public void setUploading(boolean running) {
+        if (acks == null) {
+            return;
         }
+        acks.setUploading(running);
+        if (!running) {
+            config(); // Waits for a reconfiguration in progress, which may deselect topics.
+            leaders().forEach(LedPartition::releaseAcks);
+        }
+    }
+
+    @Override
+    public int blockedPartitions() {
+        return acks == null ? 0 : (int) leaders().stream().filter(KafkaLedPartition::isBlocked).count();
     }
 
     @Override

@@ -7,6 +7,7 @@ import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.common.metrics.Metrics;
 
+import java.io.File;
 import java.lang.invoke.MethodHandle;
 import java.nio.ByteBuffer;
 import java.util.Collection;
@@ -26,7 +27,7 @@ import java.util.concurrent.locks.ReentrantReadWriteLock;
  *
  * <p>All of it is checked before anything is started: either this Kafka has every hook with the signature given here, or
  * the agent stays off. If only one of {@link ForRelay} is missing, the upload works and fetches are direct. If only one of
- * {@link ForAcks} is missing, Kafka alone decides about acks.
+ * {@link ForAcks} is missing, a broker with durable acks does not start.
  */
 final class KafkaHooks extends HookResolver {
     static final String REPLICA_MANAGER = "kafka.server.ReplicaManager";
@@ -65,6 +66,7 @@ final class KafkaHooks extends HookResolver {
     final MethodHandle config = method(replicaManager, "config", AbstractConfig.class);
     final MethodHandle dynamicConfig = method(kafkaConfig, "dynamicConfig", dynamicBrokerConfig);
     final MethodHandle currentConfig = method(dynamicBrokerConfig, "currentKafkaConfig", kafkaConfig);
+    final MethodHandle appliedConfig = getter(kafkaConfig, "currentConfig", kafkaConfig);
     final MethodHandle addReconfigurable = method(kafkaConfig, "addReconfigurable", void.class, Reconfigurable.class);
     final MethodHandle removeReconfigurable =
             method(kafkaConfig, "removeReconfigurable", void.class, Reconfigurable.class);
@@ -80,6 +82,16 @@ final class KafkaHooks extends HookResolver {
     final MethodHandle isEmptyImage = method(metadataImage, "isEmpty", boolean.class);
     final MethodHandle topics = method(metadataImage, "topics", topicsImage);
     final MethodHandle topicById = method(topicsImage, "getTopic", topicImage, Uuid.class);
+    final MethodHandle partitions = method(topicImage, "partitions", Map.class);
+    final MethodHandle replicas = getter(type("org.apache.kafka.metadata.PartitionRegistration"), "replicas", int[].class);
+
+    // This broker's registration.
+    private final Class<?> clusterImage = type("org.apache.kafka.image.ClusterImage");
+    private final Class<?> brokerRegistration = type("org.apache.kafka.metadata.BrokerRegistration");
+    final MethodHandle cluster = method(metadataImage, "cluster", clusterImage);
+    final MethodHandle registration = method(clusterImage, "broker", brokerRegistration, int.class);
+    final MethodHandle registrationEpoch = method(brokerRegistration, "epoch", long.class);
+    final MethodHandle isFenced = method(brokerRegistration, "fenced", boolean.class);
 
     // A partition and its replicas.
     private final Class<?> partition = type("kafka.cluster.Partition");
@@ -164,6 +176,8 @@ final class KafkaHooks extends HookResolver {
         private final Class<?> logOffset = type("org.apache.kafka.storage.internals.log.LogOffsetMetadata");
         final MethodHandle unknownOffset = getter(logOffset, "UNKNOWN_OFFSET_METADATA", logOffset);
         final MethodHandle logName = method(unifiedLog, "topicPartition", TopicPartition.class);
+        final MethodHandle logDirectory = method(unifiedLog, "dir", File.class);
+        final MethodHandle flush = method(unifiedLog, "flush", void.class, boolean.class);
         final MethodHandle onlinePartition =
                 method(type(REPLICA_MANAGER), "onlinePartition", type("scala.Option"), TopicPartition.class);
         final MethodHandle leaderIsrUpdateLock =

@@ -247,8 +247,40 @@ final class KafkaLedPartition implements LedPartition {
     }
 
     @Override
-    public boolean isClosed() {
-        return acks != null && acks.isClosed(log);
+    public void suspendDurableAcks() {
+        try {
+            acks.suspend(partition, log);
+        } catch (Throwable e) {
+            throw HookCallException.rethrow(e);
+        }
+    }
+
+    @Override
+    public boolean requiresDurableAcks() {
+        return acks != null && HookCallException.call(() -> acks.isRequired(partition, log));
+    }
+
+    @Override
+    public boolean hadDurableAcks() {
+        return acks != null && HookCallException.call(() -> acks.isMarked(log));
+    }
+
+    @Override
+    public boolean needsRecovery() {
+        return acks != null && HookCallException.call(() -> acks.needsRecovery(partition, log));
+    }
+
+    @Override
+    public void markRecovered() {
+        try {
+            acks.markRecovered(log);
+        } catch (Throwable e) {
+            throw HookCallException.rethrow(e);
+        }
+    }
+
+    boolean isBlocked() {
+        return HookCallException.call(() -> acks.isBlocked(partition, log));
     }
 
     @Override

@@ -77,7 +77,7 @@ public final class KafkaTransformer implements ClassFileTransformer {
         } catch (RuntimeException | Error e) {
             AckEvents.breakDown();
             LoggerFactory.getLogger(KafkaTransformer.class)
-                    .error("acks=all means the same as without Walbridge: cannot weave {}", name, e);
+                    .error("Durable acks are not supported: cannot weave {}", name, e);
             return null;
         }
     }

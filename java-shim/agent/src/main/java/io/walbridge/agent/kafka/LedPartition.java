@@ -75,14 +75,29 @@ public interface LedPartition {
      */
     void stored(long offset);
 
-    /** Leaves acks to Kafka again. The same holds for its thread. */
+    /**
+     * Removes the limit that {@link #stored} set, with the same restriction on the thread. The high watermark rises only if the log
+     * neither requires durable acks nor needs recovery. May flush the log.
+     */
     void releaseAcks();
 
-    /** Whether the log takes no records yet: with durable acks, that of a single replica does not before one of these calls. */
-    boolean isClosed();
+    /** Lets Kafka acknowledge records that are not stored, until the next call of {@link #stored}; on the same kind of thread. */
+    void suspendDurableAcks();
+
+    /** Whether durable acks are configured for the topic, and this is its only replica. */
+    boolean requiresDurableAcks();
+
+    /** Whether the log is known to have had durable acks, in this process or an earlier one, and was not released since. */
+    boolean hadDurableAcks();
+
+    /** Whether the log may lack acknowledged records that the WAL has. If so, it rejects appends until {@link #markRecovered}. */
+    boolean needsRecovery();
+
+    /** Records that the log was reconciled with the WAL. This holds for the life of the process. */
+    void markRecovered();
 
     /**
-     * Drops the records from offset on. Only of a closed log, on a thread that is never interrupted, as the two methods
+     * Drops the records from offset on. Only during recovery, on a thread that is never interrupted, as the two methods
      * below. They throw an exception if this broker does not lead the partition any more.
      */
     void truncate(long offset);

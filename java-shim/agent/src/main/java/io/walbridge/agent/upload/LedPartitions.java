@@ -114,8 +114,8 @@ final class LedPartitions {
 
     /** Asks the broker what it leads now. */
     synchronized void refresh() {
-        if (ended || broker.epoch() < 0) {
-            return; // Until it has registered anew it believes its old metadata and cannot say who it is.
+        if (ended || !broker.hasStarted()) {
+            return;
         }
         refreshed = System.nanoTime();
         long version = broker.leadershipVersion();
@@ -156,15 +156,18 @@ final class LedPartitions {
         if (known != null && !goesOn) {
             known.end(); // First: a copy of it that is under way must not decide about acks any more.
         }
+        if (led.needsRecovery()) { // Even if the topic is no longer selected.
+            if (!recovery.isWhole(led)) {
+                lacking.add(led);
+                return false;
+            }
+            led.markRecovered();
+        }
         if (!selected || replicated) {
             led.releaseAcks();
         }
         if (goesOn || !selected) {
             return goesOn;
-        }
-        if (led.isClosed() && !recovery.isWhole(led)) {
-            lacking.add(led);
-            return false;
         }
         return begin(led, replicated, known);
     }
@@ -182,7 +185,7 @@ final class LedPartitions {
      */
     private boolean replicated(LedPartition led, WalPartition known) {
         boolean wasSingle = known == null ? needed.knows(led.id()) : !known.replicated();
-        return led.hasReplicaInSync() || led.replicated() && !wasSingle;
+        return led.hasReplicaInSync() || led.replicated() && !wasSingle && !led.requiresDurableAcks();
     }
 
     private void check(WalPartition upload) {
@@ -276,6 +279,9 @@ final class LedPartitions {
 
     private boolean selected(LedPartition led, Map<String, String> refusals) {
         String topic = led.id().topic();
+        if (led.requiresDurableAcks()) {
+            return true; // The selection may be out of date, if another property is invalid.
+        }
         if (!selection.matches(topic)) {
             return false;
         }

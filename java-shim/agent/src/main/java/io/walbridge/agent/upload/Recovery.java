@@ -57,7 +57,7 @@ final class Recovery implements Runnable {
     }
 
     /**
-     * @param store null if it cannot say what it has
+     * @param store is used only with durable acks
      * @param executor runs this, on a thread that is never interrupted
      * @param recovered is told when logs are whole
      */
@@ -71,12 +71,11 @@ final class Recovery implements Runnable {
 
     /** Reports whether the log has all that is stored of it. */
     synchronized boolean isWhole(LedPartition led) {
-        return whole.containsKey(led) || store == null || led.leaderEpoch() == 0 && led.logEndOffset() == 0;
+        return whole.containsKey(led);
     }
 
     /**
-     * Returns up to where the store surely holds the log, from its start on; 0 if nobody knows. The upload begins now: if it
-     * begins once more, the log is to be recovered once more.
+     * Returns up to where the store surely holds the log, from its start on; 0 if nobody knows. Only the first call returns it.
      */
     synchronized long heldTo(LedPartition led) {
         Long held = whole.remove(led);
@@ -144,7 +143,7 @@ final class Recovery implements Runnable {
 
     private synchronized List<LedPartition> next() {
         waiting = new ArrayList<>(waiting);
-        waiting.removeIf(led -> !led.stillLed());
+        waiting.removeIf(led -> !led.stillLed() || !led.needsRecovery() || whole.containsKey(led));
         running = !waiting.isEmpty();
         return List.copyOf(waiting);
     }

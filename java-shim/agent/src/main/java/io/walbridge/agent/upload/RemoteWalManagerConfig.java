@@ -2,6 +2,7 @@
 package io.walbridge.agent.upload;
 
 import io.walbridge.agent.kafka.AckEvents;
+import io.walbridge.agent.kafka.TopicRules;
 import io.walbridge.agent.relay.Relay;
 import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.common.config.ConfigDef;
@@ -13,7 +14,6 @@ import org.apache.kafka.common.config.ConfigException;
 import java.util.List;
 import java.util.Map;
 import java.util.regex.Pattern;
-import java.util.regex.PatternSyntaxException;
 
 /** The agent's part of the broker's properties: the keys of KIP-1176, and a few that follow their naming. */
 final class RemoteWalManagerConfig extends AbstractConfig {
@@ -21,7 +21,7 @@ final class RemoteWalManagerConfig extends AbstractConfig {
     static final String CLASS_NAME = "remote.log.wal.storage.manager.class.name";
     static final String CLASS_PATH = "remote.log.wal.storage.manager.class.path";
     static final String IMPL_PREFIX = "remote.log.wal.storage.manager.impl.prefix";
-    static final String TOPICS = "remote.log.wal.topics";
+    static final String TOPICS = AckEvents.TOPICS;
     static final String THREADS = "remote.wal.log.manager.thread.pool.size";
     static final String COMBINER_THREADS = "remote.wal.log.manager.combiner.thread.pool.size";
     static final String COMBINER_QUEUE = "remote.wal.log.manager.combiner.queue.size";
@@ -90,7 +90,7 @@ final class RemoteWalManagerConfig extends AbstractConfig {
                 throw new ConfigException("Unknown configuration " + key);
             }
         }
-        topics = compiled(TOPICS);
+        topics = TopicRules.patterns(broker, TOPICS);
     }
 
     boolean enabled() {
@@ -109,17 +109,5 @@ final class RemoteWalManagerConfig extends AbstractConfig {
     /** The keys for the storage manager. */
     Map<String, Object> storageManagerConfig() {
         return originalsWithPrefix(getString(IMPL_PREFIX));
-    }
-
-    private List<Pattern> compiled(String key) {
-        return getList(key).stream().map(expression -> compiled(key, expression)).toList();
-    }
-
-    private static Pattern compiled(String key, String expression) {
-        try {
-            return Pattern.compile(expression);
-        } catch (PatternSyntaxException e) {
-            throw new ConfigException(key, expression, e.getMessage());
-        }
     }
 }

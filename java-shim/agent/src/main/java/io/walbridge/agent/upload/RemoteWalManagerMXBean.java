@@ -26,6 +26,9 @@ public interface RemoteWalManagerMXBean {
     /** The topics that are selected and do not go to the WAL all the same, each with the reason. */
     Map<String, String> getRefusedTopics();
 
+    /** RF=1 partitions that reject records because they await recovery or durable acks are unavailable; also while off. */
+    int getBlockedPartitions();
+
     /** Copies that were stored; each holds sections of one or many partitions. */
     long getCopies();
 

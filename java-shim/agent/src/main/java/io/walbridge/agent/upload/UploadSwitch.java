@@ -126,14 +126,14 @@ public final class UploadSwitch implements RemoteWalManagerMXBean, Reconfigurabl
         } catch (Exception | Error e) {
             LOG.error("Walbridge is off", e);
         } finally {
-            leaveAcks();
+            blockAcksIfOff();
         }
     }
 
-    /** Without an upload producers would wait for ever. */
-    private void leaveAcks() {
+    /** Without an upload, producers get a retriable error instead of a timeout. */
+    private void blockAcksIfOff() {
         if (manager == null) {
-            broker.turnDurableAcks(false);
+            broker.setUploading(false);
         }
     }
 
@@ -158,11 +158,11 @@ public final class UploadSwitch implements RemoteWalManagerMXBean, Reconfigurabl
         if (manager != null) {
             return;
         }
-        broker.turnDurableAcks(true);
         RemoteWalStorageManager storage = StorageManagerLoader.create(config, broker);
         RemoteWalManager starting = null;
         try {
             starting = new RemoteWalManager(config, broker, storage, metrics, storedEnds, needed);
+            broker.setUploading(true);
             starting.start();
             manager = starting;
         } finally {
@@ -206,7 +206,7 @@ public final class UploadSwitch implements RemoteWalManagerMXBean, Reconfigurabl
                         LOG.info("Walbridge uploads nothing: it was switched off over JMX");
                     }
                 } finally {
-                    leaveAcks();
+                    blockAcksIfOff();
                 }
                 return null;
             });
@@ -282,6 +282,11 @@ public final class UploadSwitch implements RemoteWalManagerMXBean, Reconfigurabl
     @Override
     public int getPartitions() {
         return ask(RemoteWalManager::getPartitions, 0);
+    }
+
+    @Override
+    public int getBlockedPartitions() {
+        return broker.blockedPartitions();
     }
 
     @Override

@@ -131,7 +131,7 @@ final class WalPartition implements NeededObjects.Upload {
             trustedEnd = led.logEndOffset();
         }
         if (acks != null && hasMuchUnstored(maxBacklog)) {
-            led.releaseAcks(); // It may take hours to store.
+            led.suspendDurableAcks(); // It may take hours to store.
         } else {
             holdAcks();
         }

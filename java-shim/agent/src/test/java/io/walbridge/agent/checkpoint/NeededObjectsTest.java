@@ -268,7 +268,10 @@ class NeededObjectsTest {
         store(200, 20);
         assertEquals(10, minute(needed.beyond(logs)));
         needed.beyond(List.of());
-        assertEquals(20, minute(needed.beyond(logs)), "it came later, so it has nothing older");
+        assertEquals(10, minute(needed.beyond(logs)), "a log that gets its leader late");
+        unknown.hadDurableAcks = true;
+        restart(needed.write());
+        assertEquals(ByteString.EMPTY, needed.beyond(logs), "a log that the previous process did not recover");
     }
 
     private record Upload(LedPartition led, long walEnd) implements NeededObjects.Upload {

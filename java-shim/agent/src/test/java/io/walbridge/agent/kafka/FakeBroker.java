@@ -30,6 +30,8 @@ public final class FakeBroker implements Broker {
     public final Set<Uuid> deletedTopics = ConcurrentHashMap.newKeySet();
     public volatile Map<Uuid, Path> logDirectories = Map.of();
     public volatile boolean durableAcks;
+    public volatile boolean started = true;
+    public volatile boolean uploading;
     public volatile Refused refused = Refused.NONE;
     public volatile long freeBytes = Long.MAX_VALUE;
 
@@ -99,10 +101,21 @@ public final class FakeBroker implements Broker {
     }
 
     @Override
-    public void turnDurableAcks(boolean on) {
-        if (!on) {
+    public boolean hasStarted() {
+        return started && epoch >= 0;
+    }
+
+    @Override
+    public void setUploading(boolean running) {
+        uploading = running;
+        if (!running) {
             led().forEach(LedPartition::releaseAcks);
         }
+    }
+
+    @Override
+    public int blockedPartitions() {
+        return 0;
     }
 
     @Override
@@ -142,8 +155,9 @@ public final class FakeBroker implements Broker {
         /** How far producers with acks=all have their answers; -1 if Kafka decides. */
         public volatile long acknowledged = -1;
         private long highWatermark;
-        /** Takes no records yet. */
-        public volatile boolean closed;
+        public volatile boolean needsRecovery;
+        public volatile boolean requiresDurableAcks;
+        public volatile boolean hadDurableAcks;
         /** How many batches it refuses that the store has. */
         public int refusals;
         public volatile long retentionMs = Duration.ofDays(7).toMillis();
@@ -204,7 +218,7 @@ public final class FakeBroker implements Broker {
             lineage.putIfAbsent(leaderEpoch, end());
             byte[] bytes = Batches.random(random, end(), leaderEpoch, maxPayload);
             log.add(new Batch(end(), end() + ByteBuffer.wrap(bytes).getInt(23), leaderEpoch, bytes));
-            if (acknowledged < 0 && !closed) {
+            if (acknowledged < 0 && !needsRecovery) {
                 highWatermark = end();
             }
             if (leader && onAppend != null) {
@@ -361,7 +375,6 @@ public final class FakeBroker implements Broker {
             synchronized (partition) {
                 partition.acknowledged = offset;
                 partition.highWatermark = Math.max(partition.highWatermark, Math.min(offset, partition.end()));
-                partition.closed = false;
             }
         }
 
@@ -370,13 +383,32 @@ public final class FakeBroker implements Broker {
             synchronized (partition) {
                 partition.acknowledged = -1;
                 partition.highWatermark = partition.end();
-                partition.closed = false;
             }
         }
 
         @Override
-        public boolean isClosed() {
-            return partition.closed;
+        public void suspendDurableAcks() {
+            releaseAcks();
+        }
+
+        @Override
+        public boolean requiresDurableAcks() {
+            return partition.requiresDurableAcks;
+        }
+
+        @Override
+        public boolean hadDurableAcks() {
+            return partition.hadDurableAcks;
+        }
+
+        @Override
+        public boolean needsRecovery() {
+            return partition.needsRecovery;
+        }
+
+        @Override
+        public void markRecovered() {
+            partition.needsRecovery = false;
         }
 
         @Override

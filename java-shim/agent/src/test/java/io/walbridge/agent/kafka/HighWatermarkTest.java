@@ -1,24 +1,33 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.kafka;
 
+import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertSame;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.junit.jupiter.api.Assumptions.assumeTrue;
 
 import net.bytebuddy.ByteBuddy;
-import net.bytebuddy.dynamic.DynamicType;
 import net.bytebuddy.dynamic.scaffold.subclass.ConstructorStrategy;
-import net.bytebuddy.implementation.FixedValue;
+import net.bytebuddy.implementation.InvocationHandlerAdapter;
 import net.bytebuddy.matcher.ElementMatchers;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.Uuid;
+import org.apache.kafka.common.config.AbstractConfig;
+import org.apache.kafka.common.config.ConfigDef;
+import org.apache.kafka.common.errors.NotEnoughReplicasException;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
 
 import java.io.IOException;
 import java.lang.reflect.Field;
 import java.net.URLClassLoader;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
@@ -28,25 +37,42 @@ import java.util.concurrent.locks.ReentrantReadWriteLock;
 class HighWatermarkTest {
     private static final TopicPartition NAME = new TopicPartition("t", 0);
 
+    private final Map<String, Object> partitionResults = new HashMap<>();
+    private final List<String> calls = new ArrayList<>();
+    @TempDir
+    private Path directory;
     private URLClassLoader loader;
     private Object stored;
     private Object logEnd;
+    private Object frozen;
     private Object log;
     private Object partition;
     private DurableAcks acks;
+    private AbstractConfig config = config(AckEvents.TOPICS, "t");
+    private boolean started = true;
+    private boolean assignedAfterStart;
 
     @BeforeEach
     void lead() throws Exception {
         List<StockKafka> cached = StockKafka.cached();
         assumeTrue(!cached.isEmpty(), "no Kafka in the cache");
         loader = cached.get(0).loader();
-        var offset = loader.loadClass("org.apache.kafka.storage.internals.log.LogOffsetMetadata").getConstructor(long.class);
-        stored = offset.newInstance(5);
-        logEnd = offset.newInstance(9);
-        log = log();
-        partition = partition(loader);
-        Object online = loader.loadClass("scala.Some").getConstructor(Object.class).newInstance(partition);
-        acks = new DurableAcks(made(loader, KafkaHooks.REPLICA_MANAGER, Map.of("onlinePartition", online)));
+        Class<?> offset = loader.loadClass("org.apache.kafka.storage.internals.log.LogOffsetMetadata");
+        stored = offset.getConstructor(long.class).newInstance(5);
+        logEnd = offset.getConstructor(long.class).newInstance(9);
+        frozen = offset.getField("UNKNOWN_OFFSET_METADATA").get(null);
+        Object logConfig = stub("org.apache.kafka.storage.internals.log.LogConfig", Map.of("getList", List.of("delete")));
+        log = stub("org.apache.kafka.storage.internals.log.UnifiedLog", Map.of("topicPartition", NAME,
+                "maybeConvertToOffsetMetadata", stored, "dir", directory.toFile(), "config", logConfig, "flush", "void"));
+        // Under min ISR, Kafka's maybeIncrementLeaderHW returns before it touches anything else.
+        partitionResults.putAll(Map.of("topicPartition", NAME, "leaderLogIfLocal", some(log), "topicId", some(Uuid.ONE_UUID),
+                "inSyncReplicaIds", set(1), "remoteReplicas", set(), "isUnderMinIsr", true, "trace", "void"));
+        partition = stub("kafka.cluster.Partition", partitionResults);
+        Field lock = partition.getClass().getSuperclass().getDeclaredField("leaderIsrUpdateLock");
+        lock.setAccessible(true);
+        lock.set(partition, new ReentrantReadWriteLock());
+        restart();
+        acks.setUploading(true);
     }
 
     @AfterEach
@@ -56,58 +82,172 @@ class HighWatermarkTest {
         }
     }
 
-    private Object log() throws ReflectiveOperationException {
-        return made(loader, "org.apache.kafka.storage.internals.log.UnifiedLog",
-                Map.of("topicPartition", NAME, "maybeConvertToOffsetMetadata", stored, "highWatermark", 5L));
-    }
-
-    /** Copies that were under way may still have something to say. */
     @Test
-    void isKafkasAloneOnceTheUploadIsOff() throws Throwable {
+    void onlyRecoveryUnblocksALog() throws Throwable {
+        acks.release(partition, log);
+        acks.suspend(partition, log);
         acks.stored(partition, log, 5);
-        assertSame(stored, acks.limited(log, logEnd));
-        acks.turn(false);
-        assertSame(logEnd, acks.limited(log, logEnd));
-        acks.stored(partition, log, 5);
-        assertSame(logEnd, acks.limited(log, logEnd));
+        assertBlocked();
+        acks.markRecovered(log);
+        assertAccepts(stored);
     }
 
-    /** A broker that was cut off for a moment leads in a new epoch, and has lost nothing. */
     @Test
-    void staysWhereItWasInTheNextLeaderEpoch() throws Throwable {
-        assertTrue(acks.isClosed(log));
-        acks.retain(Set.of());
-        assertTrue(acks.isClosed(log), "it has never taken records");
-        acks.stored(partition, log, 5);
-        acks.retain(Set.of());
-        assertFalse(acks.isClosed(log));
-        assertSame(stored, acks.limited(log, logEnd));
-        assertTrue(acks.isClosed(log()), "another log");
+    void aNewPartitionNeedsNoRecovery() {
+        assignedAfterStart = true;
+        assertAccepts(frozen);
     }
 
-    private static Object partition(ClassLoader loader) throws ReflectiveOperationException {
-        Object none = loader.loadClass("scala.None$").getField("MODULE$").get(null);
-        Object nobody = loader.loadClass("scala.collection.immutable.Set$EmptySet$").getField("MODULE$").get(null);
-        Object partition = made(loader, "kafka.cluster.Partition",
-                Map.of("topicPartition", NAME, "leaderLogIfLocal", none, "inSyncReplicaIds", nobody));
-        Field lock = partition.getClass().getSuperclass().getDeclaredField("leaderIsrUpdateLock");
-        lock.setAccessible(true);
-        lock.set(partition, new ReentrantReadWriteLock());
-        return partition;
+    @Test
+    void decidesNothingBeforeTheBrokerHasStarted() throws Throwable {
+        started = false;
+        config = config(AckEvents.TOPICS, "");
+        acks.limited(log, logEnd);
+        acks.release(partition, log);
+        config = config(AckEvents.TOPICS, "t");
+        started = true;
+        assertBlocked();
+    }
+
+    @Test
+    void blocksWhileTheUploadIsOff() throws Throwable {
+        acknowledge();
+        acks.setUploading(false);
+        acks.release(partition, log);
+        acks.suspend(partition, log); // By an upload that is still stopping.
+        assertBlocked();
+        acks.setUploading(true);
+        assertAccepts(frozen);
+    }
+
+    @Test
+    void staysRecoveredInTheNextLeaderEpoch() throws Throwable {
+        acknowledge();
+        acks.retain(Set.of());
+        assertAccepts(frozen);
+    }
+
+    @Test
+    void recoversADeselectedLogOnce() throws Throwable {
+        acknowledge();
+        config = config(AckEvents.TOPICS, "other");
+        restart();
+        acks.release(partition, log);
+        assertBlocked();
+        acks.markRecovered(log);
+        assertFalse(calls.contains("flush"));
+        acks.release(partition, log);
+        assertTrue(calls.contains("flush"));
+        restart();
+        assertAccepts(logEnd);
+    }
+
+    @Test
+    void ignoresAReplicatedPartitionWithOneReplicaInTheIsr() throws Exception {
+        partitionResults.put("remoteReplicas", set(2));
+        restart();
+        assertAccepts(logEnd);
+    }
+
+    @Test
+    void recoversALogWhoseAddedReplicaIsNotInTheIsr() throws Throwable {
+        acknowledge();
+        partitionResults.put("remoteReplicas", set(2));
+        restart();
+        assertBlocked();
+    }
+
+    @Test
+    void blocksAllTopicsOnlyUntilTheSelectionIsKnown() throws Throwable {
+        started = false;
+        config = config(AckEvents.TOPICS, "other");
+        acks.limited(log, logEnd);
+        config = config(AckEvents.TOPICS, "a(b");
+        started = true;
+        acks.markRecovered(log);
+        assertBlocked();
+        assertFalse(acks.isRequired(partition, log), "a topic that may not be selected is not uploaded");
+        config = config(AckEvents.TOPICS, "other");
+        assertAccepts(logEnd);
+        config = config(AckEvents.TOPICS, "a(b");
+        assertAccepts(logEnd);
+    }
+
+    @Test
+    void anInvalidValueDoesNotDisableDurableAcks() {
+        assertTrue(AckEvents.isEnabled(new Object[] {config(AckEvents.ENABLE, "yes")}));
+        assertFalse(AckEvents.isEnabled(new Object[] {config(AckEvents.ENABLE, " False ")}));
+        assertFalse(AckEvents.isEnabled(new Object[] {config}));
+    }
+
+    private void acknowledge() throws Throwable {
+        acks.markRecovered(log);
+        acks.stored(partition, log, 5);
+        assertAccepts(stored);
+    }
+
+    private void assertBlocked() {
+        for (int requiredAcks : List.of(-1, 1)) {
+            RuntimeException error = acks.refusal(partition, true, requiredAcks);
+            assertEquals(NotEnoughReplicasException.class, error.getClass());
+            assertNull(error.getCause());
+        }
+        assertSame(frozen, acks.limited(log, logEnd));
+    }
+
+    private void assertAccepts(Object limit) {
+        assertNull(acks.refusal(partition, true, -1));
+        assertSame(limit, acks.limited(log, logEnd));
+    }
+
+    /** Keeps only the state on disk. The upload is off afterwards. */
+    private void restart() throws Exception {
+        Object replicaManager = stub(KafkaHooks.REPLICA_MANAGER, Map.of("onlinePartition", some(partition)));
+        acks = new DurableAcks(new KafkaHooks(loader), replicaManager, new BrokerMetadata(null, null) {
+            @Override
+            AbstractConfig config() {
+                return config;
+            }
+
+            @Override
+            boolean hasStarted() {
+                return started;
+            }
+
+            @Override
+            boolean isAssignedAfterStart(Uuid topicId, int number) {
+                return assignedAfterStart;
+            }
+        });
+    }
+
+    private static AbstractConfig config(String key, String value) {
+        return new AbstractConfig(new ConfigDef(), Map.of(key, value), false);
+    }
+
+    private Object some(Object value) throws ReflectiveOperationException {
+        return loader.loadClass("scala.Some").getConstructor(Object.class).newInstance(value);
+    }
+
+    private Object set(Object... elements) throws ReflectiveOperationException {
+        Object set = loader.loadClass("scala.collection.immutable.Set$EmptySet$").getField("MODULE$").get(null);
+        for (Object element : elements) {
+            set = set.getClass().getMethod("incl", Object.class).invoke(set, element);
+        }
+        return set;
     }
 
     /** An object of a subclass whose methods of these names return these values. No constructor runs. */
-    private static Object made(ClassLoader loader, String type, Map<String, Object> answers)
-            throws ReflectiveOperationException {
-        DynamicType.Builder<?> subclass =
-                new ByteBuddy().subclass(loader.loadClass(type), ConstructorStrategy.Default.NO_CONSTRUCTORS);
-        for (var answer : answers.entrySet()) {
-            subclass = subclass.method(ElementMatchers.named(answer.getKey())).intercept(FixedValue.reference(answer.getValue()));
-        }
+    private Object stub(String type, Map<String, Object> results) throws ReflectiveOperationException {
+        Class<?> subclass = new ByteBuddy().subclass(loader.loadClass(type), ConstructorStrategy.Default.NO_CONSTRUCTORS)
+                .method(ElementMatchers.namedOneOf(results.keySet().toArray(String[]::new)))
+                .intercept(InvocationHandlerAdapter.of((self, method, arguments) -> {
+                    calls.add(method.getName());
+                    return results.get(method.getName());
+                })).make().load(loader).getLoaded();
         Class<?> unsafe = Class.forName("sun.misc.Unsafe");
         Field instance = unsafe.getDeclaredField("theUnsafe");
         instance.setAccessible(true);
-        return unsafe.getMethod("allocateInstance", Class.class)
-                .invoke(instance.get(null), subclass.make().load(loader).getLoaded());
+        return unsafe.getMethod("allocateInstance", Class.class).invoke(instance.get(null), subclass);
     }
 }

@@ -37,8 +37,11 @@ class LedPartitionsTest {
     private final Queue<Runnable> answers = new ArrayDeque<>();
     private final Resumption resumption =
             new Resumption(new FakeStorage(), Runnable::run, new LogThrottle(Duration.ZERO));
+    private final Queue<Runnable> recoveries = new ArrayDeque<>();
+    private final Recovery recovery =
+            new Recovery((oldest, logs, handler) -> { }, needed, recoveries::add, () -> { }, new LogThrottle(Duration.ZERO));
     private final LedPartitions partitions = new LedPartitions(broker, topics("t"), new GrownPartitions(), new StoredEnds(),
-            resumption, needed, new Recovery(null, null, null, null, null), this::answer, 1 << 30);
+            resumption, needed, recovery, this::answer, 1 << 30);
     private FakePartition partition;
     private boolean answersAtOnce;
     private boolean noThreads;
@@ -74,6 +77,23 @@ class LedPartitionsTest {
         for (Runnable answer = answers.poll(); answer != null; answer = answers.poll()) {
             answer.run();
         }
+    }
+
+    @Test
+    void recoversADeselectedLogOnceTheBrokerHasStarted() {
+        FakePartition deselected = broker.create("u", 0);
+        deselected.lead(0);
+        deselected.needsRecovery = true;
+        broker.started = false;
+        partitions.refresh();
+        assertTrue(recoveries.isEmpty());
+        broker.started = true;
+        partitions.refreshIfChanged();
+        assertTrue(deselected.needsRecovery, "the store has not responded yet");
+        recoveries.remove().run();
+        partitions.refresh();
+        assertFalse(deselected.needsRecovery);
+        assertEquals(1, partitions.current().size(), "the deselected log is not uploaded");
     }
 
     /** The whole log has to be stored again, for which producers do not wait. */
@@ -117,7 +137,7 @@ class LedPartitionsTest {
     @Test
     void anEndedUploadDoesNotOnceAllAreSwitchedOff() {
         partitions.end();
-        broker.turnDurableAcks(false);
+        broker.setUploading(false);
         answerAll();
         assertEquals(KAFKA_DECIDES, partition.acknowledged);
     }

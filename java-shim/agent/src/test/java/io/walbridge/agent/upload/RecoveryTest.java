@@ -62,6 +62,7 @@ class RecoveryTest {
         needed.stored(partition.led(), partition.end(), Optional.of(new CustomMetadata(Extents.in(1, 100))));
         partition.truncate(1 + random.nextInt(20));
         partition.lead(3);
+        partition.needsRecovery = true;
     }
 
     private void readTails(ByteString oldest, List<LocalLog> logs, Consumer<ReadTailsResponse> handler)
@@ -123,6 +124,20 @@ class RecoveryTest {
     }
 
     @Test
+    void doesNotAssumeThatAnEmptyLogIsNew() {
+        FakePartition empty = broker.create("u", 0);
+        empty.lead(0);
+        assertFalse(recovery.isWhole(empty.led()));
+    }
+
+    @Test
+    void skipsALogThatIsAlreadyRecovered() {
+        partition.led().markRecovered();
+        recovery.recover(List.of(partition.led()));
+        assertTrue(asked.isEmpty());
+    }
+
+    @Test
     void waitsForTheStore() {
         failures = 2;
         LedPartition led = partition.led();
@@ -137,6 +152,7 @@ class RecoveryTest {
     void bringsOtherLogsToTheirEndsIfOneTakesNothing() {
         FakePartition other = broker.create("u", 0);
         other.lead(3);
+        other.needsRecovery = true;
         other.append(random, 2000);
         LedPartition stubborn = partition.led();
         partition.refusals = 2;
