@@ -34,6 +34,11 @@ import java.util.function.Consumer;
  * these logs wait, and no others.
  */
 final class Recovery implements Runnable {
+    /** For other storage managers, which {@link StorageManagerLoader} accepts only without durable acks. */
+    static final Store UNSUPPORTED = (oldestExtent, logs, handler) -> {
+        throw new RemoteStorageException("the storage manager cannot recover logs");
+    };
+
     private static final Duration FIRST_PAUSE = Duration.ofMillis(200);
     private static final Duration LONGEST_PAUSE = Duration.ofSeconds(5);
 
@@ -57,7 +62,6 @@ final class Recovery implements Runnable {
     }
 
     /**
-     * @param store is used only with durable acks
      * @param executor runs this, on a thread that is never interrupted
      * @param recovered is told when logs are whole
      */

@@ -85,8 +85,8 @@ final class RemoteWalManager {
         this.broker = broker;
         resumers = onDemand(RESUME_THREADS, threadFactory("walbridge-resume-"));
         resumption = new Resumption(storage, resumers, throttle);
-        recovery = new Recovery(storage instanceof GrpcRemoteWalStorageManager daemon ? daemon::readTails : null, needed,
-                resumers, this::recovered, throttle);
+        recovery = new Recovery(storage instanceof GrpcRemoteWalStorageManager daemon ? daemon::readTails : Recovery.UNSUPPORTED,
+                needed, resumers, this::recovered, throttle);
         long maxBacklog = config.getLong(RemoteWalManagerConfig.MAX_BACKLOG_BYTES);
         partitions = new LedPartitions(broker, new TopicSelection(config.topics()), growth, remembered, resumption,
                 needed, recovery, answers(throttle), maxBacklog);

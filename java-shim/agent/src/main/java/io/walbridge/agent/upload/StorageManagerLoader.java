@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.upload;
 
+import io.walbridge.agent.kafka.AckEvents;
 import io.walbridge.agent.kafka.Broker;
+import io.walbridge.shim.GrpcRemoteWalStorageManager;
 import org.apache.kafka.common.config.ConfigException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
 import org.slf4j.Logger;
@@ -40,6 +42,10 @@ final class StorageManagerLoader extends URLClassLoader {
                 config.getString(RemoteWalManagerConfig.CLASS_PATH), StorageManagerLoader.class.getClassLoader());
         try {
             storage.configure(properties(config, broker));
+            if (broker.hasDurableAcks() && !(storage instanceof GrpcRemoteWalStorageManager)) {
+                throw new ConfigException(RemoteWalManagerConfig.CLASS_NAME, storage.getClass().getName(),
+                        "cannot recover logs, which " + AckEvents.ENABLE + "=true requires; use the built-in storage manager");
+            }
         } catch (RuntimeException | Error e) {
             close(storage);
             throw e;

@@ -134,6 +134,15 @@ class UploadSwitchTest {
         await(this::caughtUp);
     }
 
+    @Test
+    void rejectsDurableAcksWithAStorageManagerThatCannotRecover() {
+        broker.durableAcks = true;
+        upload.configureFirst(config);
+        Exception error = assertThrows(IllegalStateException.class, () -> upload.setEnabled(true));
+        assertTrue(error.getMessage().contains("cannot recover logs"), error.getMessage());
+        assertFalse(broker.uploading);
+    }
+
     /** A storage manager that neither answers nor lets itself be closed. */
     @Test
     void aMuteStorageHoldsUpTheEndForItsTimeOnly() throws InterruptedException {
