@@ -140,13 +140,15 @@ func printAgent(row func(key, format string, args ...any), a *walbridgev1.AgentS
 	row("agent", "%s in Kafka %s, reported at %s; leads %d selected partitions, %d records not stored yet",
 		r.GetAgentVersion(), r.GetKafkaVersion(), a.GetTime().AsTime().Format(time.RFC3339), r.GetPartitions(), r.GetLagRecords())
 	const shown = 20
-	if names := r.GetUnrestorable(); len(names) > 0 {
-		more := ""
+	list := func(label string, names []string) {
 		if len(names) > shown {
-			more = fmt.Sprintf(" and %d more", len(names)-shown)
+			row("", "%s: %s and %d more", label, strings.Join(names[:shown], ", "), len(names)-shown)
+		} else if len(names) > 0 {
+			row("", "%s: %s", label, strings.Join(names, ", "))
 		}
-		row("", "not restorable yet, as their logs are still being stored: %s%s", strings.Join(names[:min(len(names), shown)], ", "), more)
 	}
+	list("not restorable yet, as their logs are still being stored", r.GetUnrestorable())
+	list("conflict: excluded topics that are uploaded because they have durable acks", r.GetConflictingTopics())
 	for i, refusal := range r.GetRefusals() {
 		if i == shown {
 			row("", "and %d more; see --output json", len(r.GetRefusals())-shown)

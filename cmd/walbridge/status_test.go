@@ -27,6 +27,9 @@ func TestPrintStatus(t *testing.T) {
 		{"report", &walbridgev1.GetStatusResponse{Agent: &walbridgev1.AgentStatus{Report: &walbridgev1.AgentReport{
 			AgentVersion: "1.2", KafkaVersion: "4.0.2", Partitions: 12, LagRecords: 34, Refusals: refusals, Unrestorable: []string{"clicks-1", "clicks-2"},
 		}}}, []string{"still being stored: clicks-1, clicks-2", "1.2 in Kafka 4.0.2", "12 selected partitions, 34 records", "orders-0 is not uploaded: it is compacted", "and 5 more"}},
+		{"conflict", &walbridgev1.GetStatusResponse{Agent: &walbridgev1.AgentStatus{Report: &walbridgev1.AgentReport{
+			ConflictingTopics: []string{"orders"},
+		}}}, []string{"conflict: excluded topics", "durable acks: orders"}},
 		{"relay", &walbridgev1.GetStatusResponse{Relay: &walbridgev1.RelayStatus{Listen: "0.0.0.0:9478", Peers: []*walbridgev1.RelayPeer{
 			{BrokerId: 2, DirectBecause: "both brokers are in the same rack"},
 			{BrokerId: 3, StoredBytes: 50 << 20, DirectBytes: map[string]uint64{"late": 20 << 10, "small": 100}, Reads: 7, ReadBytes: 99},

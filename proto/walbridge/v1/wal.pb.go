@@ -946,9 +946,12 @@ type AgentReport struct {
 	Needed *Needed `protobuf:"bytes,7,opt,name=needed,proto3" json:"needed,omitempty"`
 	// Selected partitions with one replica, as topic-partition, of which the zones do not have the whole log yet. If the broker
 	// lost its disks now, walbridge restore could not bring back all of it. At most 1000 are named.
-	Unrestorable  []string `protobuf:"bytes,8,rep,name=unrestorable,proto3" json:"unrestorable,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Unrestorable []string `protobuf:"bytes,8,rep,name=unrestorable,proto3" json:"unrestorable,omitempty"`
+	// Topics that remote.wal.storage.enable=false or walbridge.topics.exclude excludes, but that are uploaded because they have
+	// durable acks. At most 1000 are named.
+	ConflictingTopics []string `protobuf:"bytes,9,rep,name=conflicting_topics,json=conflictingTopics,proto3" json:"conflicting_topics,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *AgentReport) Reset() {
@@ -1033,6 +1036,13 @@ func (x *AgentReport) GetNeeded() *Needed {
 func (x *AgentReport) GetUnrestorable() []string {
 	if x != nil {
 		return x.Unrestorable
+	}
+	return nil
+}
+
+func (x *AgentReport) GetConflictingTopics() []string {
+	if x != nil {
+		return x.ConflictingTopics
 	}
 	return nil
 }
@@ -2369,7 +2379,7 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
 	"\tbroker_id\x18\x02 \x01(\x05R\bbrokerId\x121\n" +
 	"\x06report\x18\x03 \x01(\v2\x19.walbridge.v1.AgentReportR\x06report\"\x15\n" +
-	"\x13ReportAgentResponse\"\xb8\x02\n" +
+	"\x13ReportAgentResponse\"\xe7\x02\n" +
 	"\vAgentReport\x12#\n" +
 	"\ragent_version\x18\x01 \x01(\tR\fagentVersion\x12#\n" +
 	"\rkafka_version\x18\x02 \x01(\tR\fkafkaVersion\x12\x19\n" +
@@ -2381,7 +2391,8 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"lagRecords\x121\n" +
 	"\brefusals\x18\x06 \x03(\v2\x15.walbridge.v1.RefusalR\brefusals\x12,\n" +
 	"\x06needed\x18\a \x01(\v2\x14.walbridge.v1.NeededR\x06needed\x12\"\n" +
-	"\funrestorable\x18\b \x03(\tR\funrestorable\"P\n" +
+	"\funrestorable\x18\b \x03(\tR\funrestorable\x12-\n" +
+	"\x12conflicting_topics\x18\t \x03(\tR\x11conflictingTopics\"P\n" +
 	"\x06Needed\x12#\n" +
 	"\roldest_extent\x18\x01 \x01(\fR\foldestExtent\x12!\n" +
 	"\ffirst_extent\x18\x02 \x01(\fR\vfirstExtent\"h\n" +

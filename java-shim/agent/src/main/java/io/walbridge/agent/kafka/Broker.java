@@ -38,6 +38,9 @@ public interface Broker {
     /** Whether the cluster's metadata has the topic, as far as this broker knows; true while it knows nothing. */
     boolean hasTopic(Uuid id);
 
+    /** The configuration that is set on the topic, unparsed and without defaults. */
+    Map<?, ?> topicConfig(String topic);
+
     /** The log directories, by their ids. */
     Map<Uuid, Path> logDirectories();
 

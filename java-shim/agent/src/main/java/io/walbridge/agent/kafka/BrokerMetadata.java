@@ -3,6 +3,7 @@ package io.walbridge.agent.kafka;
 
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.config.AbstractConfig;
+import org.apache.kafka.common.config.ConfigResource;
 
 import java.util.Arrays;
 import java.util.Map;
@@ -58,6 +59,17 @@ class BrokerMetadata {
             return state == null
                     || Arrays.stream((int[]) (Object) hooks.replicas.invokeExact(state)).noneMatch(id -> id == brokerId());
         });
+    }
+
+    /** The ConfigurationsImage. Kafka replaces it only when a topic's or broker's configuration changes. */
+    Object configs() {
+        return HookCallException.call(() -> (Object) hooks.configs.invokeExact(image()));
+    }
+
+    /** See {@link Broker#topicConfig}. */
+    Map<?, ?> topicConfig(String topic) {
+        Object resource = new ConfigResource(ConfigResource.Type.TOPIC, topic);
+        return HookCallException.call(() -> (Map<?, ?>) (Object) hooks.resourceConfig.invokeExact(configs(), resource));
     }
 
     private int brokerId() {

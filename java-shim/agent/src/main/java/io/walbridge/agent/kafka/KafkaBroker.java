@@ -26,6 +26,7 @@ public final class KafkaBroker implements Broker {
     private final DurableAcks acks = AckEvents.acks();
     private final BrokerMetadata metadata;
     private Object seenDurableTopics;
+    private Object seenConfigs;
     private long configChanges;
 
     private KafkaBroker(KafkaHooks hooks, Object replicaManager) throws IOException {
@@ -110,7 +111,9 @@ public final class KafkaBroker implements Broker {
     @Override
     public synchronized long leadershipVersion() {
         Object durableTopics = acks == null ? null : acks.topics();
-        if (durableTopics != seenDurableTopics) {
+        Object configs = metadata.configs();
+        if (configs != seenConfigs || durableTopics != seenDurableTopics) {
+            seenConfigs = configs;
             seenDurableTopics = durableTopics;
             configChanges++;
         }
@@ -175,6 +178,11 @@ public final class KafkaBroker implements Broker {
                     || (Object) hooks.topicById.invokeExact((Object) hooks.topics.invokeExact(image), (Object) topicId)
                             != null;
         });
+    }
+
+    @Override
+    public Map<?, ?> topicConfig(String topic) {
+        return metadata.topicConfig(topic);
     }
 
     @Override

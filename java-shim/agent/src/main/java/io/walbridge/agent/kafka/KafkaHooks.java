@@ -85,6 +85,12 @@ final class KafkaHooks extends HookResolver {
     final MethodHandle partitions = method(topicImage, "partitions", Map.class);
     final MethodHandle replicas = getter(type("org.apache.kafka.metadata.PartitionRegistration"), "replicas", int[].class);
 
+    // Topic configurations.
+    private final Class<?> configsImage = type("org.apache.kafka.image.ConfigurationsImage");
+    final MethodHandle configs = method(metadataImage, "configs", configsImage);
+    final MethodHandle resourceConfig =
+            method(configsImage, "configMapForResource", Map.class, type("org.apache.kafka.common.config.ConfigResource"));
+
     // This broker's registration.
     private final Class<?> clusterImage = type("org.apache.kafka.image.ClusterImage");
     private final Class<?> brokerRegistration = type("org.apache.kafka.metadata.BrokerRegistration");

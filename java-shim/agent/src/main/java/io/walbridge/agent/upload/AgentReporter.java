@@ -67,6 +67,7 @@ final class AgentReporter implements WorkerLoop.Step {
                 .map(refused -> Refusal.newBuilder().setTopic(refused.getKey()).setReason(refused.getValue()))
                 .forEach(report::addRefusals);
         manager.unrestorable().limit(MAX_NAMES).forEach(report::addUnrestorable);
+        manager.conflictingTopics().limit(MAX_NAMES).forEach(report::addConflictingTopics);
         manager.needed().ifPresent(report::setNeeded);
         AgentReport withoutLag = report.build();
         // After a failed copy the daemon may be another process, which has no report yet.

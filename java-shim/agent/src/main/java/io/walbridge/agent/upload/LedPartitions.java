@@ -9,6 +9,7 @@ import io.walbridge.agent.checkpoint.StoredEnds;
 import io.walbridge.agent.kafka.Broker;
 import io.walbridge.agent.kafka.Broker.Refused;
 import io.walbridge.agent.kafka.LedPartition;
+import io.walbridge.agent.kafka.TopicRules;
 import org.apache.kafka.common.TopicIdPartition;
 import org.apache.kafka.common.Uuid;
 import org.slf4j.Logger;
@@ -53,6 +54,7 @@ final class LedPartitions {
     private final Map<TopicIdPartition, WalPartition> uploads = new HashMap<>();
     private volatile List<WalPartition> current = List.of();
     private volatile Map<String, String> refused = Map.of();
+    private volatile Set<String> conflicts = Set.of();
     /** The refusals that are in the broker's log. */
     private final Map<String, String> loggedRefusals = new HashMap<>();
     private String loggedFailure;
@@ -84,6 +86,11 @@ final class LedPartitions {
     /** The topics that are selected and do not go to the WAL all the same, with the reasons. */
     Map<String, String> refused() {
         return refused;
+    }
+
+    /** The topics that are excluded, but are uploaded because they have durable acks. */
+    Set<String> conflicts() {
+        return conflicts;
     }
 
     /** Selects other topics, from the next refresh on. */
@@ -123,12 +130,13 @@ final class LedPartitions {
         refutedClaims = resumption.refuted();
         Set<TopicIdPartition> uploaded = new HashSet<>();
         Map<String, String> refusals = new HashMap<>();
+        Set<String> conflicting = new HashSet<>();
         List<LedPartition> lacking = new ArrayList<>();
         uploads.values().forEach(needed::reached);
         String failure = null;
         for (LedPartition led : broker.led()) {
             try {
-                if (follow(led, selected(led, refusals), lacking)) {
+                if (follow(led, selected(led, refusals, conflicting), lacking)) {
                     uploaded.add(led.id());
                 }
             } catch (RuntimeException e) {
@@ -137,6 +145,7 @@ final class LedPartitions {
         }
         retain(uploaded);
         refused = Map.copyOf(refusals);
+        conflicts = Set.copyOf(conflicting);
         // An append that nobody told of, whatever the reason, is found here at the latest.
         current.stream().filter(WalPartition::hasUnread).forEach(WalPartition::grew);
         current.forEach(this::check);
@@ -277,12 +286,17 @@ final class LedPartitions {
         }
     }
 
-    private boolean selected(LedPartition led, Map<String, String> refusals) {
+    private boolean selected(LedPartition led, Map<String, String> refusals, Set<String> conflicting) {
         String topic = led.id().topic();
+        boolean excluded = selection.excludes(topic, broker.topicConfig(topic));
         if (led.requiresDurableAcks()) {
+            if (excluded && conflicting.add(topic) && !conflicts.contains(topic)) {
+                LOG.warn("Topic {} is excluded by {} or {}, but its upload continues because it has durable acks. Remove it from {} "
+                        + "to stop both", topic, TopicRules.TOPIC_KEY, TopicRules.EXCLUDE, RemoteWalManagerConfig.TOPICS);
+            }
             return true; // The selection may be out of date, if another property is invalid.
         }
-        if (!selection.matches(topic)) {
+        if (excluded || !selection.matches(topic)) {
             return false;
         }
         Optional<String> refusal = TopicSelection.refusal(topic, led.compacted());

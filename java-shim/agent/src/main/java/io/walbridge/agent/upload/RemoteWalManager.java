@@ -88,7 +88,7 @@ final class RemoteWalManager {
         recovery = new Recovery(storage instanceof GrpcRemoteWalStorageManager daemon ? daemon::readTails : Recovery.UNSUPPORTED,
                 needed, resumers, this::recovered, throttle);
         long maxBacklog = config.getLong(RemoteWalManagerConfig.MAX_BACKLOG_BYTES);
-        partitions = new LedPartitions(broker, new TopicSelection(config.topics()), growth, remembered, resumption,
+        partitions = new LedPartitions(broker, config.selection(), growth, remembered, resumption,
                 needed, recovery, answers(throttle), maxBacklog);
         checkpointer = new Checkpointer(broker.logDirectories(), this::storedEnds, needed, this::updateNeeded,
                 throttle);
@@ -267,6 +267,10 @@ final class RemoteWalManager {
 
     Map<String, String> getRefusedTopics() {
         return partitions.refused();
+    }
+
+    Stream<String> conflictingTopics() {
+        return partitions.conflicts().stream().sorted();
     }
 
     private static String name(WalPartition partition) {

@@ -13,7 +13,6 @@ import org.apache.kafka.common.config.ConfigException;
 
 import java.util.List;
 import java.util.Map;
-import java.util.regex.Pattern;
 
 /** The agent's part of the broker's properties: the keys of KIP-1176, and a few that follow their naming. */
 final class RemoteWalManagerConfig extends AbstractConfig {
@@ -38,6 +37,9 @@ final class RemoteWalManagerConfig extends AbstractConfig {
             .define(TOPICS, Type.LIST, List.of(), Importance.HIGH,
                     "The topics that go to the WAL: regular expressions, one of which must match the whole name. "
                             + "Internal and compacted topics are refused.")
+            .define(TopicRules.EXCLUDE, Type.LIST, List.of(), Importance.MEDIUM,
+                    "Regular expressions for topics that are not uploaded, unless they set " + TopicRules.TOPIC_KEY
+                            + "=true or have durable acks.")
             .define(AckEvents.ENABLE, Type.BOOLEAN, false, Importance.MEDIUM,
                     "Whether acks=all means durable in a quorum of zones, for partitions of these topics that have a single "
                             + "replica. Takes a restart.")
@@ -75,7 +77,7 @@ final class RemoteWalManagerConfig extends AbstractConfig {
 
     private static final List<String> NAMESPACES = List.of("remote.log.wal.", "remote.wal.log.manager.");
 
-    private final List<Pattern> topics;
+    private final TopicSelection selection;
 
     /**
      * @param broker all of the broker's properties
@@ -90,18 +92,24 @@ final class RemoteWalManagerConfig extends AbstractConfig {
                 throw new ConfigException("Unknown configuration " + key);
             }
         }
-        topics = TopicRules.patterns(broker, TOPICS);
+        // The include patterns apply only to the relay, so an invalid one must not stop the upload.
+        selection = new TopicSelection(TopicRules.patterns(broker, TOPICS),
+                new TopicRules(Map.of(TopicRules.EXCLUDE, excludedTopics())));
     }
 
     boolean enabled() {
         return getBoolean(ENABLE);
     }
 
-    List<Pattern> topics() {
-        return topics;
+    TopicSelection selection() {
+        return selection;
     }
 
-    /** The same, as they were written. */
+    List<String> excludedTopics() {
+        return getList(TopicRules.EXCLUDE);
+    }
+
+    /** The patterns that select topics, as they were written. */
     List<String> topicNames() {
         return getList(TOPICS);
     }

@@ -1,16 +1,32 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.upload;
 
+import io.walbridge.agent.kafka.TopicRules;
+import io.walbridge.agent.kafka.TopicRules.Rule;
+
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.regex.Pattern;
 
-/** Which topics go to the WAL: those whose whole name one of the expressions matches, and that are not refused. */
+/** Which topics go to the WAL: those whose whole name one of the expressions matches, and that are not excluded or refused. */
 final class TopicSelection {
     private final List<Pattern> topics;
+    private final TopicRules rules;
 
     TopicSelection(List<Pattern> topics) {
+        this(topics, new TopicRules(Map.of()));
+    }
+
+    TopicSelection(List<Pattern> topics, TopicRules rules) {
         this.topics = List.copyOf(topics);
+        this.rules = rules;
+    }
+
+    /** Whether the topic's configuration or the broker's exclude patterns keep it out of object storage. */
+    boolean excludes(String topic, Map<?, ?> topicConfig) {
+        Rule rule = rules.resolve(topic, topicConfig.get(TopicRules.TOPIC_KEY));
+        return rule == Rule.TOPIC_DISABLED || rule == Rule.EXCLUDED;
     }
 
     boolean matches(String topic) {

@@ -118,7 +118,8 @@ public final class UploadSwitch implements RemoteWalManagerMXBean, Reconfigurabl
             config = new RemoteWalManagerConfig(properties);
             if (before == null || before.enabled() != config.enabled()) {
                 follow(config.enabled());
-            } else if (!before.topicNames().equals(config.topicNames())) {
+            } else if (!before.topicNames().equals(config.topicNames())
+                    || !before.excludedTopics().equals(config.excludedTopics())) {
                 select();
             }
         } catch (ConfigException e) {
@@ -148,8 +149,9 @@ public final class UploadSwitch implements RemoteWalManagerMXBean, Reconfigurabl
 
     private void select() {
         if (manager != null) {
-            manager.select(new TopicSelection(config.topics()));
-            LOG.info("Walbridge stores the topics {} in the WAL from now on", config.topicNames());
+            manager.select(config.selection());
+            LOG.info("Walbridge stores the topics {} in the WAL from now on, excluding {}", config.topicNames(),
+                    config.excludedTopics());
         }
     }
 

@@ -26,6 +26,7 @@ public final class FakeBroker implements Broker {
     private final List<FakePartition> partitions = new ArrayList<>();
     private final AtomicLong leadershipVersion = new AtomicLong();
     private final AtomicReference<Runnable> onLeadershipChange = new AtomicReference<>();
+    private final Map<String, Map<String, String>> topicConfigs = new ConcurrentHashMap<>();
     public volatile long epoch = 5;
     public final Set<Uuid> deletedTopics = ConcurrentHashMap.newKeySet();
     public volatile Map<Uuid, Path> logDirectories = Map.of();
@@ -88,6 +89,16 @@ public final class FakeBroker implements Broker {
     @Override
     public boolean hasTopic(Uuid id) {
         return !deletedTopics.contains(id);
+    }
+
+    @Override
+    public Map<?, ?> topicConfig(String topic) {
+        return topicConfigs.getOrDefault(topic, Map.of());
+    }
+
+    public void configureTopic(String topic, Map<String, String> config) {
+        topicConfigs.put(topic, config);
+        leadershipChanged();
     }
 
     @Override

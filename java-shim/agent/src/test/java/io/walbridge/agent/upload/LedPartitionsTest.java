@@ -15,6 +15,7 @@ import io.walbridge.agent.checkpoint.StoredEnd;
 import io.walbridge.agent.checkpoint.StoredEnds;
 import io.walbridge.agent.kafka.FakeBroker;
 import io.walbridge.agent.kafka.FakeBroker.FakePartition;
+import io.walbridge.agent.kafka.TopicRules;
 import io.walbridge.agent.worker.LogThrottle;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
@@ -22,8 +23,10 @@ import org.junit.jupiter.api.Test;
 import java.time.Duration;
 import java.util.ArrayDeque;
 import java.util.List;
+import java.util.Map;
 import java.util.Queue;
 import java.util.Random;
+import java.util.Set;
 import java.util.regex.Pattern;
 
 /** Who decides how far producers with acks=all have their answers, while uploads begin and end. */
@@ -94,6 +97,19 @@ class LedPartitionsTest {
         partitions.refresh();
         assertFalse(deselected.needsRecovery);
         assertEquals(1, partitions.current().size(), "the deselected log is not uploaded");
+    }
+
+    @Test
+    void uploadsAnExcludedTopicWithDurableAcksAndReportsTheConflict() {
+        List<WalPartition> before = partitions.current();
+        partition.requiresDurableAcks = true;
+        broker.configureTopic("t", Map.of(TopicRules.TOPIC_KEY, "false"));
+        partitions.refreshIfChanged();
+        assertEquals(before, partitions.current());
+        assertEquals(Set.of("t"), partitions.conflicts());
+        broker.configureTopic("t", Map.of());
+        partitions.refreshIfChanged();
+        assertEquals(Set.of(), partitions.conflicts());
     }
 
     /** The whole log has to be stored again, for which producers do not wait. */

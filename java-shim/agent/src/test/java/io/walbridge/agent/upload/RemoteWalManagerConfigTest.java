@@ -13,7 +13,6 @@ import org.junit.jupiter.params.provider.CsvSource;
 
 import java.util.List;
 import java.util.Map;
-import java.util.regex.Pattern;
 
 class RemoteWalManagerConfigTest {
     @Test
@@ -30,7 +29,8 @@ class RemoteWalManagerConfigTest {
                 "rwsm.config.target", "unix:///run/w.sock",
                 "log.dirs", "/var/lib/kafka"));
         assertTrue(config.enabled());
-        assertEquals(List.of("orders", "log-.*"), config.topics().stream().map(Pattern::pattern).toList());
+        assertEquals(List.of("orders", "log-.*"), config.topicNames());
+        assertTrue(config.selection().matches("log-web"));
         assertEquals(Map.of("target", "unix:///run/w.sock"), config.storageManagerConfig());
         assertEquals("io.walbridge.shim.GrpcRemoteWalStorageManager",
                 config.getString(RemoteWalManagerConfig.CLASS_NAME));
@@ -48,6 +48,7 @@ class RemoteWalManagerConfigTest {
     @CsvSource({
         "remote.log.wal.storage.system.enable, yes",
         "remote.log.wal.topics, a(b",
+        "walbridge.topics.exclude, a(b",
         "remote.log.wal.storage.manager.class.name, ''",
         "remote.wal.log.manager.thread.pool.size, 0",
         "remote.wal.log.manager.combiner.thread.pool.size, many",

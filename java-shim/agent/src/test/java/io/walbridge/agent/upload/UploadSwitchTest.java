@@ -9,6 +9,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import io.walbridge.agent.Seed;
 import io.walbridge.agent.kafka.FakeBroker;
 import io.walbridge.agent.kafka.FakeBroker.FakePartition;
+import io.walbridge.agent.kafka.TopicRules;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
@@ -109,6 +110,32 @@ class UploadSwitchTest {
         await(() -> upload.getPartitions() == 2 && upload.getLagRecords() == 0);
         assertEquals(partition.end() + other.end(), upload.getRecords(), "every record is stored once");
         assertEquals(1, SwitchedStorage.made());
+    }
+
+    @Test
+    void theTopicConfigStopsAndResumesTheUpload() {
+        upload.configureFirst(config);
+        await(this::caughtUp);
+        for (String value : List.of("false", "False", " FALSE ")) {
+            broker.configureTopic("t", Map.of(TopicRules.TOPIC_KEY, value));
+            await(() -> upload.getPartitions() == 0);
+            append(5);
+            broker.configureTopic("t", Map.of());
+            await(this::caughtUp);
+        }
+    }
+
+    @Test
+    void excludePatternsApplyToTopicsWithoutASetting() {
+        broker.create("unselected", 0).lead(1);
+        broker.configureTopic("unselected", Map.of(TopicRules.TOPIC_KEY, "true"));
+        upload.configureFirst(config);
+        await(this::caughtUp);
+        upload.reconfigure(configured(TopicRules.EXCLUDE, "a, t.*"));
+        await(() -> upload.getPartitions() == 0);
+        broker.configureTopic("t", Map.of(TopicRules.TOPIC_KEY, "true"));
+        await(this::caughtUp);
+        assertEquals(1, upload.getPartitions());
     }
 
     @Test
