@@ -71,7 +71,7 @@ public final class ClusterView {
 
     private GuideRequest read(Object newest, boolean enabled) throws Throwable {
         GuideRequest.Builder view = self.toBuilder().setEnabled(enabled);
-        Object cluster = (Object) relay.cluster.invokeExact(newest);
+        Object cluster = (Object) hooks.cluster.invokeExact(newest);
         for (Object registration : ((Map<?, ?>) (Object) relay.brokers.invokeExact(cluster)).values()) {
             Optional<?> endpoint = (Optional<?>) (Object) relay.node.invokeExact(registration, (Object) listener);
             if (endpoint.isPresent()) {

@@ -233,18 +233,12 @@ final class KafkaHooks extends HookResolver {
         final MethodHandle listenerValue = method(listener, "value", String.class);
         final MethodHandle securityProtocol = method(kafkaConfig, "interBrokerSecurityProtocol", Enum.class);
 
-        // The cluster's metadata: its brokers, and topics with a setting.
-        private final Class<?> metadataImage = type("org.apache.kafka.image.MetadataImage");
+        // The cluster's metadata: its brokers and topics.
         private final Class<?> clusterImage = type("org.apache.kafka.image.ClusterImage");
         private final Class<?> registration = type("org.apache.kafka.metadata.BrokerRegistration");
-        private final Class<?> configsImage = type("org.apache.kafka.image.ConfigurationsImage");
         private final Class<?> topicImage = type("org.apache.kafka.image.TopicImage");
-        final MethodHandle cluster = method(metadataImage, "cluster", clusterImage);
         final MethodHandle brokers = method(clusterImage, "brokers", Map.class);
         final MethodHandle node = method(registration, "node", Optional.class, String.class);
-        final MethodHandle configs = method(metadataImage, "configs", configsImage);
-        final MethodHandle resourceConfig = method(configsImage, "configMapForResource", Map.class,
-                type("org.apache.kafka.common.config.ConfigResource"));
         final MethodHandle topicByName =
                 method(type("org.apache.kafka.image.TopicsImage"), "getTopic", topicImage, String.class);
         final MethodHandle topicId = method(topicImage, "id", Uuid.class);

@@ -85,13 +85,13 @@ public final class LeaderTraffic {
 
             // The id and the setting come from one image, so a recreated topic cannot inherit its predecessor's rule.
             Object image = (Object) hooks.image.invokeExact((Object) hooks.metadataCache.invokeExact(replicaManager));
-            Object configs = (Object) relay.configs.invokeExact(image);
+            Object configs = (Object) hooks.configs.invokeExact(image);
             for (var entry : topics.entrySet()) {
                 String name = entry.getKey();
                 Object topic = (Object) relay.topicByName.invokeExact((Object) hooks.topics.invokeExact(image), (Object) name);
                 if (topic != null) {
                     Object resource = new ConfigResource(ConfigResource.Type.TOPIC, name);
-                    Map<?, ?> settings = (Map<?, ?>) (Object) relay.resourceConfig.invokeExact(configs, resource);
+                    Map<?, ?> settings = (Map<?, ?>) (Object) hooks.resourceConfig.invokeExact(configs, resource);
                     entry.getValue().traffic.setName(name).setRule(rules.apply(name, settings.get(TopicRules.TOPIC_KEY)))
                             .setTopicId(Translation.bytes((Uuid) (Object) relay.topicId.invokeExact(topic)));
                 }
