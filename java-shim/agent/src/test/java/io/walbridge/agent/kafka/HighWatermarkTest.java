@@ -6,7 +6,6 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertSame;
 import static org.junit.jupiter.api.Assertions.assertTrue;
-import static org.junit.jupiter.api.Assumptions.assumeTrue;
 
 import net.bytebuddy.ByteBuddy;
 import net.bytebuddy.dynamic.scaffold.subclass.ConstructorStrategy;
@@ -55,7 +54,6 @@ class HighWatermarkTest {
     @BeforeEach
     void lead() throws Exception {
         List<StockKafka> cached = StockKafka.cached();
-        assumeTrue(!cached.isEmpty(), "no Kafka in the cache");
         loader = cached.get(0).loader();
         Class<?> offset = loader.loadClass("org.apache.kafka.storage.internals.log.LogOffsetMetadata");
         stored = offset.getConstructor(long.class).newInstance(5);

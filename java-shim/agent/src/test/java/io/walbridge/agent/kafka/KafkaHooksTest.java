@@ -5,7 +5,6 @@ import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
-import static org.junit.jupiter.api.Assumptions.assumeTrue;
 
 import net.bytebuddy.ByteBuddy;
 import net.bytebuddy.description.modifier.Visibility;
@@ -28,7 +27,6 @@ class KafkaHooksTest {
     @TestFactory
     Stream<DynamicTest> everyCachedKafkaHasThem() {
         List<StockKafka> cached = StockKafka.cached();
-        assumeTrue(!cached.isEmpty(), "no Kafka in the cache");
         return cached.stream().map(kafka -> DynamicTest.dynamicTest(kafka.version(), () -> {
             try (var loader = kafka.loader()) {
                 assertDoesNotThrow(() -> new KafkaHooks(loader));
@@ -42,7 +40,6 @@ class KafkaHooksTest {
     @TestFactory
     Stream<DynamicTest> everyCachedKafkaCanBeWoven() {
         List<StockKafka> cached = StockKafka.cached();
-        assumeTrue(!cached.isEmpty(), "no Kafka in the cache");
         return cached.stream().map(kafka -> DynamicTest.dynamicTest(kafka.version(), () -> {
             try (var loader = kafka.loader()) {
                 for (WovenMethod method : concat(KafkaHooks.WOVEN, KafkaHooks.ForRelay.WOVEN)) {
@@ -70,7 +67,6 @@ class KafkaHooksTest {
     @Test
     void namesTheHookThatAVersionLacks() throws Exception {
         List<StockKafka> cached = StockKafka.cached();
-        assumeTrue(!cached.isEmpty(), "no Kafka in the cache");
         try (var loader = cached.get(0).loader()) {
             DynamicType.Unloaded<?> other = new ByteBuddy().subclass(Object.class).name(KafkaHooks.REPLICA_MANAGER)
                     .defineMethod("config", AbstractConfig.class, Visibility.PUBLIC)

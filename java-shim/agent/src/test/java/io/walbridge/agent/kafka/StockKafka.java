@@ -17,15 +17,12 @@ public record StockKafka(String version, Path libs) {
 
     /** What is in the cache, the newest version first. */
     public static List<StockKafka> cached() {
-        if (!Files.isDirectory(CACHE)) {
-            return List.of();
-        }
         try (Stream<Path> versions = Files.list(CACHE)) {
             return versions.filter(version -> Files.isDirectory(version.resolve("libs")))
                     .map(version -> new StockKafka(version.getFileName().toString(), version.resolve("libs")))
                     .sorted((a, b) -> b.version().compareTo(a.version())).toList();
         } catch (IOException e) {
-            throw new UncheckedIOException(e);
+            throw new UncheckedIOException("Kafka is not installed; run make kafka", e);
         }
     }
 
