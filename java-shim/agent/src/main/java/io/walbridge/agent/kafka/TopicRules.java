@@ -84,12 +84,31 @@ public final class TopicRules {
      */
     public static List<Pattern> patterns(Map<String, ?> broker, String key) {
         Object value = Objects.requireNonNullElse(broker.get(key), "");
+        if (value instanceof String text) {
+            value = stripBrackets(text.trim());
+        }
         try {
             return ((List<?>) ConfigDef.parseType(key, value, ConfigDef.Type.LIST)).stream()
                     .map(expression -> Pattern.compile(expression.toString())).toList();
         } catch (PatternSyntaxException e) {
             throw new ConfigException(key, e.getPattern(), "Expected a regular expression: " + e.getDescription());
         }
+    }
+
+    /**
+     * Accepts the list syntax of kafka-configs.sh, {@code [a,b]}, everywhere. As a regular expression it would be a character
+     * class, and an exclusion would silently not apply.
+     */
+    private static String stripBrackets(String list) {
+        int depth = 0;
+        for (int i = 0; list.startsWith("[") && i < list.length(); i++) {
+            if (list.charAt(i) == '[') {
+                depth++;
+            } else if (list.charAt(i) == ']' && --depth == 0) {
+                return i == list.length() - 1 ? list.substring(1, i) : list;
+            }
+        }
+        return list;
     }
 
     private static boolean matches(List<Pattern> patterns, String topic) {

@@ -24,6 +24,12 @@ class TopicRulesTest {
         assertEquals(expected, rules.resolve(topic, setting));
     }
 
+    @ParameterizedTest
+    @CsvSource({"[.*-pii]", "' [other, [a-z]-pii] '", "[a-z]-pi[a-z]"})
+    void acceptsTheListSyntaxOfKafkaConfigs(String exclude) {
+        assertEquals(TopicRules.Rule.EXCLUDED, new TopicRules(Map.of(TopicRules.EXCLUDE, exclude)).resolve("x-pii", null));
+    }
+
     @Test
     void errorsNameTheKeyAndTheValidValues() {
         assertTrue(assertThrows(ConfigException.class, () -> new TopicRules(Map.of(TopicRules.EXCLUDE, "*-pii")))
