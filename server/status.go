@@ -29,6 +29,7 @@ func (s *Service) GetStatus(_ context.Context, request *walbridgev1.GetStatusReq
 	}
 	if s.opts.Relay != nil {
 		r.Relay = s.opts.Relay.Status()
+		r.Healthy = r.Relay.GetRoutingConfig().GetError() == ""
 		for _, p := range r.Relay.GetPeers() {
 			r.Healthy = r.Healthy && p.GetFallback() == "" && p.GetFollowerFallback() == ""
 		}

@@ -14,6 +14,9 @@ func (e *examination) relay(r *walbridgev1.RelayStatus) {
 		e.fine("relay", "off, so followers fetch directly: relay.listen is not set")
 		return
 	}
+	if problem := r.GetRoutingConfig().GetError(); problem != "" {
+		e.warn("relay", "correct the broker property", "all topics are direct: %s", problem)
+	}
 	type reason struct {
 		text   string
 		broken bool

@@ -24,6 +24,12 @@ func printRelay(row func(key, format string, args ...any), r *walbridgev1.RelayS
 		return
 	}
 	row("relay", "on %s", r.GetListen())
+	if c := r.GetRoutingConfig(); c.GetInclude()+c.GetExclude() != "" {
+		row("routing", "walbridge.topics.include=%s walbridge.topics.exclude=%s", c.GetInclude(), c.GetExclude())
+	}
+	if problem := r.GetRoutingConfig().GetError(); problem != "" {
+		row("routing", "all topics are direct: %s", problem)
+	}
 	printSavings(row, r.GetSavings())
 	for _, z := range r.GetZones() {
 		if z.GetProblem() != "" {

@@ -38,11 +38,13 @@ func TestPrintStatus(t *testing.T) {
 			"it fetched 50.0 MiB through the store", "20.0 KiB (the store was slow), 100 bytes (too little to fill an object) without it",
 		}},
 		{"routes", &walbridgev1.GetStatusResponse{Relay: &walbridgev1.RelayStatus{
-			Peers: []*walbridgev1.RelayPeer{{BrokerId: 2, FollowerFallback: "fallback for 4 s: a fetch is overdue"}},
+			Peers:         []*walbridgev1.RelayPeer{{BrokerId: 2, FollowerFallback: "fallback for 4 s: a fetch is overdue"}},
+			RoutingConfig: &walbridgev1.RoutingConfig{Exclude: "*-pii", Error: "Invalid value"},
 			Routes: []*walbridgev1.TopicRoute{
 				{Topic: "clicks", Relayed: true, Reason: "high volume", BytesPerSecond: 20e6}, {Topic: "orders", Reason: "acks=all"},
 			},
 		}}, []string{
+			"walbridge.topics.exclude=*-pii", "all topics are direct: Invalid value",
 			"from this broker directly: fallback for 4 s", "clicks  20.00 MB/s  relayed  high volume", "orders  0.00 MB/s   direct   acks=all",
 		}},
 		{"savings", &walbridgev1.GetStatusResponse{Relay: &walbridgev1.RelayStatus{

@@ -17,20 +17,27 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
-// A daemon that runs for 5 ms of every 100, as under a CPU limit, still answers heartbeats but cannot carry 20 MB/s.
+// A daemon that runs for 5 ms of every 100, as under a CPU limit, still answers heartbeats. It cannot carry 20 MB/s, and
+// carries 3 MB/s only with a long delay.
 func TestSlowDaemon(t *testing.T) {
-	for zone, role := range []string{"leader", "follower"} {
-		t.Run(role, func(t *testing.T) {
+	for _, tc := range []struct {
+		name        string
+		zone        int
+		mbPerSecond int
+	}{{"leader", 0, 20}, {"follower", 1, 20}, {"leader_keeps_up", 0, 3}} {
+		t.Run(tc.name, func(t *testing.T) {
 			c, ctx := startCluster(t, kafka.Newest, 10*time.Second), t.Context()
 			require.NoError(t, errors.Join(c.CreateTopicLedBy(ctx, "bulk", 1, 1), c.CreateTopicLedBy(ctx, "orders", 1, 1)))
-			bulk, orders := c.produce(t, "bulk", kgo.LeaderAck(), 100, 200_000), c.produce(t, "orders", kgo.AllISRAcks(), 20, 100)
-			c.awaitRoute(t, "bulk", true, "high volume")
+			require.NoError(t, kafka.ConfigureTopic(ctx, c.Admin(), "bulk", setting(topicKey, "true")))
+			bulk, orders := c.produce(t, "bulk", kgo.LeaderAck(), 100, tc.mbPerSecond*10_000), c.produce(t, "orders", kgo.AllISRAcks(), 20, 100)
+			c.awaitRoute(t, "bulk", true, topicKey)
 
-			slow, start := c.Zones[zone], time.Now()
+			slow, start := c.Zones[tc.zone], time.Now()
 			unthrottle := repeat(t, func(int) error {
 				return errors.Join(slow.Daemon.Pause(), await.Sleep(ctx, 95*time.Millisecond),
 					slow.Daemon.Resume(), await.Sleep(ctx, 5*time.Millisecond))
 			})
+			defer unthrottle()
 			for _, z := range c.Zones[:2] {
 				eventually(t, z.Name+" reports the fallback", func(ctx context.Context) error {
 					status, err := z.Status(ctx)
@@ -45,7 +52,7 @@ func TestSlowDaemon(t *testing.T) {
 			require.NoError(t, await.Sleep(ctx, time.Until(start.Add(24*time.Second))))
 			t.Logf("highest acks=all latency on the direct topic: %v", orders.Longest(start))
 			unthrottle()
-			c.awaitRoute(t, "bulk", true, "high volume")
+			c.awaitRoute(t, "bulk", true, topicKey)
 
 			for topic, steady := range map[string]*load.Steady{"bulk": bulk, "orders": orders} {
 				require.NoError(t, steady.Stop(ctx))

@@ -73,7 +73,7 @@ func (r *Relay) listen(stream grpc.BidiStreamingServer[walbridgev1.GuideRequest,
 		last = newView(m, r.opts.TLS != nil)
 		r.view.Store(last)
 		if m.GetTraffic() != nil {
-			if err := r.router.update(time.Now(), last, m.GetTraffic()); err != nil {
+			if err := r.router.update(time.Now(), last, m.GetTraffic(), r.hasBucket()); err != nil {
 				return status.Error(codes.InvalidArgument, err.Error())
 			}
 		}

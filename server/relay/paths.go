@@ -107,7 +107,7 @@ func (p *paths) fallback(leader int32) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if path := p.known[leader]; cause != "" && path != nil && time.Since(path.lastErrAt) < maxCooldown {
-		return fmt.Sprintf("%s; last peer error: %v", cause, path.lastErr)
+		return fmt.Sprintf("%s; peer error %v ago: %v", cause, time.Since(path.lastErrAt).Round(time.Second), path.lastErr)
 	}
 	return cause
 }

@@ -26,6 +26,7 @@ import (
 	"log/slog"
 	"net"
 	"regexp"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -130,7 +131,7 @@ func New(opts Options) (*Relay, error) {
 		return nil, fmt.Errorf("relay: listen for the broker: %w", err)
 	}
 	r.paths = newPaths(r)
-	r.router = newRouter(opts.Policy.MinRate(), opts.Logger)
+	r.router = newRouter(opts, r.totals.hasFetchers)
 	r.totals.register(opts.Registerer)
 	r.savings.register(opts.Registerer)
 	r.paths.register(opts.Registerer)
@@ -150,6 +151,12 @@ func (r *Relay) Store(ctx context.Context, id frame.Identity) error {
 	defer r.store.Store(nil)
 	s.Run(ctx)
 	return nil
+}
+
+// hasBucket reports whether any bucket accepts batches.
+func (r *Relay) hasBucket() bool {
+	s := r.store.Load()
+	return s != nil && slices.ContainsFunc(s.Status(), func(z batchstore.ZoneStatus) bool { return z.Err == nil })
 }
 
 // Run serves until ctx ends, and returns when no connection is left.

@@ -463,3 +463,14 @@ func TestBothDaemonsReportAFallback(t *testing.T) {
 		t.Errorf("the follower reports %v", p)
 	}
 }
+
+func TestSustainedLagRequestsAFallback(t *testing.T) {
+	leader, follower, _ := one(t, mem.New(mem.Options{}))
+	leader.View.Traffic.IntervalMillis = 3000
+	leader.View.Traffic.Topics[0].Followers[0].LagMillis = 60_000
+	if err := errors.Join(leader.Report(), follower.Await(func(m *walbridgev1.GuideResponse) bool {
+		return strings.Contains(m.Routes[1].GetFallback(), "replication lag")
+	})); err != nil {
+		t.Fatal(err)
+	}
+}

@@ -27,8 +27,12 @@ const (
 // concurrent use.
 type router struct {
 	minRate float64
-	logger  *slog.Logger
-	table   atomic.Pointer[routingTable]
+	// expectedLag is the highest follower lag that the configured cadence and timeouts explain.
+	expectedLag time.Duration
+	// isRelaying reports whether a follower has a fetcher connected through this daemon.
+	isRelaying func(follower int32) bool
+	logger     *slog.Logger
+	table      atomic.Pointer[routingTable]
 
 	mu        sync.Mutex
 	followers map[int32]followerState
@@ -41,6 +45,7 @@ type routingTable struct {
 	// topics is the allow-list for object storage.
 	topics     map[routing.TopicID]routing.Route
 	byFollower map[int32]*walbridgev1.Routes
+	slowness   map[int32]routing.Slowness
 }
 
 type followerState struct {
@@ -48,8 +53,13 @@ type followerState struct {
 	fallback      string
 }
 
-func newRouter(minRate float64, logger *slog.Logger) *router {
-	r := &router{minRate: minRate, logger: logger, followers: map[int32]followerState{}}
+func newRouter(opts Options, isRelaying func(follower int32) bool) *router {
+	// A fetch waits for the next object, a write and a read. Kafka counts a follower as caught up one fetch later.
+	fetch := max(opts.Policy.MaxWait, time.Duration(float64(time.Second)/opts.Policy.Requests)) + 2*opts.Late
+	r := &router{
+		minRate: opts.Policy.MinRate(), expectedLag: 2 * fetch, isRelaying: isRelaying, logger: opts.Logger,
+		followers: map[int32]followerState{},
+	}
 	r.table.Store(&routingTable{})
 	return r
 }
@@ -63,7 +73,7 @@ func (r *router) current(now time.Time) *routingTable {
 }
 
 // update replaces the routing table. It returns an error if the report is malformed.
-func (r *router) update(now time.Time, v *view, report *walbridgev1.TrafficReport) error {
+func (r *router) update(now time.Time, v *view, report *walbridgev1.TrafficReport, hasBucket bool) error {
 	samples := make(map[routing.TopicID]routing.Sample, len(report.GetTopics()))
 	for _, t := range report.GetTopics() {
 		if n := len(t.GetTopicId()); n != len(routing.TopicID{}) {
@@ -76,16 +86,17 @@ func (r *router) update(now time.Time, v *view, report *walbridgev1.TrafficRepor
 			}),
 		}
 	}
-	previous := r.current(now).topics
+	previous := r.current(now)
 	interval := time.Duration(max(1, report.GetIntervalMillis())) * time.Millisecond
 	next := &routingTable{
-		updated: now, report: report, byFollower: map[int32]*walbridgev1.Routes{},
-		topics: routing.Policy{Auto: report.GetAutoRouting(), MinRate: r.minRate}.Decide(previous, samples, interval),
+		updated: now, report: report, byFollower: map[int32]*walbridgev1.Routes{}, slowness: map[int32]routing.Slowness{},
+		topics: routing.Policy{Auto: report.GetAutoRouting(), MinRate: r.minRate}.Decide(previous.topics, samples, interval),
 	}
+	lags := map[int32]time.Duration{}
 	for _, t := range report.GetTopics() {
 		id := routing.TopicID(t.GetTopicId())
 		route := next.topics[id]
-		if route.Relayed != previous[id].Relayed {
+		if route.Relayed != previous.topics[id].Relayed {
 			r.logger.Info("topic route changed", "topic", t.GetName(), "relayed", route.Relayed, "reason", route.Reason)
 		}
 		if !route.Relayed {
@@ -95,6 +106,17 @@ func (r *router) update(now time.Time, v *view, report *walbridgev1.TrafficRepor
 			routes := next.routesOf(f.GetBrokerId())
 			routes.Topics = append(routes.Topics, &walbridgev1.RelayedTopic{Name: t.GetName(), LaggingPartitions: f.GetLaggingPartitions()})
 			next.byFollower[f.GetBrokerId()] = routes
+			lags[f.GetBrokerId()] = max(lags[f.GetBrokerId()], time.Duration(f.GetLagMillis())*time.Millisecond)
+		}
+	}
+	for follower, lag := range lags {
+		slow, cause := lag > r.expectedLag, fmt.Sprintf("replication lag stays above %v", r.expectedLag)
+		if !hasBucket { // The relayed route then adds delay and saves nothing.
+			slow, cause = true, "the leader's daemon cannot write to any bucket in time"
+		}
+		slowness, fallBack := previous.slowness[follower].Observe(slow && r.isRelaying(follower), interval)
+		if next.slowness[follower] = slowness; fallBack {
+			next.byFollower[follower].Fallback = cause
 		}
 	}
 	r.table.Store(next)

@@ -23,6 +23,7 @@ func (r *Relay) Status() *walbridgev1.RelayStatus {
 	v := r.view.Load()
 	s.Agent = v != nil
 	if v != nil {
+		s.RoutingConfig = v.routingConfig
 		for id := range v.brokers {
 			if _, known := figures[id]; !known && id != r.opts.BrokerID {
 				figures[id] = Peer{Broker: id, Wire: new(atomic.Int64)}

@@ -132,6 +132,12 @@ func (t *totals) fetcher(follower int32) (done func()) {
 	}
 }
 
+func (t *totals) hasFetchers(follower int32) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.of(follower).Fetchers > 0
+}
+
 // followers returns who fetches from our broker now.
 func (t *totals) followers() (f batchstore.Followers) {
 	t.mu.Lock()

@@ -16,14 +16,15 @@ type view struct {
 	protocol     string // between brokers
 	brokers      map[int32]*walbridgev1.BrokerEndpoint
 	// fallbacks holds the cause of each active cooldown, by leader.
-	fallbacks map[int32]string
+	fallbacks     map[int32]string
+	routingConfig *walbridgev1.RoutingConfig
 }
 
 // newView returns what the request says. certificates reports whether this daemon can speak TLS.
 func newView(r *walbridgev1.GuideRequest, certificates bool) *view {
 	v := &view{
 		enabled: r.GetEnabled(), protocol: r.GetSecurityProtocol(), certificates: certificates,
-		brokers: map[int32]*walbridgev1.BrokerEndpoint{}, fallbacks: r.GetFallbacks(),
+		brokers: map[int32]*walbridgev1.BrokerEndpoint{}, fallbacks: r.GetFallbacks(), routingConfig: r.GetRoutingConfig(),
 	}
 	for _, b := range r.GetBrokers() {
 		v.brokers[b.GetBrokerId()] = b

@@ -109,6 +109,7 @@ type GuideRequest struct {
 	Traffic *TrafficReport `protobuf:"bytes,7,opt,name=traffic,proto3" json:"traffic,omitempty"`
 	// The leaders from which this broker fetches directly during a cooldown, by broker id, with the cause.
 	Fallbacks     map[int32]string `protobuf:"bytes,8,rep,name=fallbacks,proto3" json:"fallbacks,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	RoutingConfig *RoutingConfig   `protobuf:"bytes,9,opt,name=routing_config,json=routingConfig,proto3" json:"routing_config,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -192,6 +193,77 @@ func (x *GuideRequest) GetFallbacks() map[int32]string {
 	return nil
 }
 
+func (x *GuideRequest) GetRoutingConfig() *RoutingConfig {
+	if x != nil {
+		return x.RoutingConfig
+	}
+	return nil
+}
+
+// RoutingConfig holds the broker's routing properties for display. Kafka treats unknown properties as sensitive, so
+// DescribeConfigs does not return them.
+type RoutingConfig struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// walbridge.topics.include and walbridge.topics.exclude, unparsed.
+	Include string `protobuf:"bytes,1,opt,name=include,proto3" json:"include,omitempty"`
+	Exclude string `protobuf:"bytes,2,opt,name=exclude,proto3" json:"exclude,omitempty"`
+	// Set if a routing property is invalid. All topics are then direct.
+	Error         string `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RoutingConfig) Reset() {
+	*x = RoutingConfig{}
+	mi := &file_walbridge_v1_relay_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RoutingConfig) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RoutingConfig) ProtoMessage() {}
+
+func (x *RoutingConfig) ProtoReflect() protoreflect.Message {
+	mi := &file_walbridge_v1_relay_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RoutingConfig.ProtoReflect.Descriptor instead.
+func (*RoutingConfig) Descriptor() ([]byte, []int) {
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *RoutingConfig) GetInclude() string {
+	if x != nil {
+		return x.Include
+	}
+	return ""
+}
+
+func (x *RoutingConfig) GetExclude() string {
+	if x != nil {
+		return x.Exclude
+	}
+	return ""
+}
+
+func (x *RoutingConfig) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
 // TrafficReport describes the replicated partitions that a broker leads, since its previous report.
 type TrafficReport struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
@@ -206,7 +278,7 @@ type TrafficReport struct {
 
 func (x *TrafficReport) Reset() {
 	*x = TrafficReport{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[1]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -218,7 +290,7 @@ func (x *TrafficReport) String() string {
 func (*TrafficReport) ProtoMessage() {}
 
 func (x *TrafficReport) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[1]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -231,7 +303,7 @@ func (x *TrafficReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrafficReport.ProtoReflect.Descriptor instead.
 func (*TrafficReport) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{1}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *TrafficReport) GetIntervalMillis() uint32 {
@@ -272,7 +344,7 @@ type TopicTraffic struct {
 
 func (x *TopicTraffic) Reset() {
 	*x = TopicTraffic{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[2]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -284,7 +356,7 @@ func (x *TopicTraffic) String() string {
 func (*TopicTraffic) ProtoMessage() {}
 
 func (x *TopicTraffic) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[2]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -297,7 +369,7 @@ func (x *TopicTraffic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicTraffic.ProtoReflect.Descriptor instead.
 func (*TopicTraffic) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{2}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *TopicTraffic) GetTopicId() []byte {
@@ -347,13 +419,15 @@ type TopicFollower struct {
 	BrokerId int32                  `protobuf:"varint,1,opt,name=broker_id,json=brokerId,proto3" json:"broker_id,omitempty"`
 	// Partitions on which the follower fails Kafka's ISR check, evaluated with a fraction of replica.lag.time.max.ms.
 	LaggingPartitions []int32 `protobuf:"varint,2,rep,packed,name=lagging_partitions,json=laggingPartitions,proto3" json:"lagging_partitions,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// Over the other partitions, the longest time since the follower last caught up with the log end.
+	LagMillis     uint32 `protobuf:"varint,3,opt,name=lag_millis,json=lagMillis,proto3" json:"lag_millis,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TopicFollower) Reset() {
 	*x = TopicFollower{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[3]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -365,7 +439,7 @@ func (x *TopicFollower) String() string {
 func (*TopicFollower) ProtoMessage() {}
 
 func (x *TopicFollower) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[3]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -378,7 +452,7 @@ func (x *TopicFollower) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicFollower.ProtoReflect.Descriptor instead.
 func (*TopicFollower) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{3}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *TopicFollower) GetBrokerId() int32 {
@@ -395,17 +469,26 @@ func (x *TopicFollower) GetLaggingPartitions() []int32 {
 	return nil
 }
 
+func (x *TopicFollower) GetLagMillis() uint32 {
+	if x != nil {
+		return x.LagMillis
+	}
+	return 0
+}
+
 // Routes lists the topics that one follower fetches from one leader through the relay. All others are direct.
 type Routes struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Topics        []*RelayedTopic        `protobuf:"bytes,1,rep,name=topics,proto3" json:"topics,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Topics []*RelayedTopic        `protobuf:"bytes,1,rep,name=topics,proto3" json:"topics,omitempty"`
+	// If set, the follower starts a cooldown with this cause.
+	Fallback      string `protobuf:"bytes,2,opt,name=fallback,proto3" json:"fallback,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Routes) Reset() {
 	*x = Routes{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[4]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -417,7 +500,7 @@ func (x *Routes) String() string {
 func (*Routes) ProtoMessage() {}
 
 func (x *Routes) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[4]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -430,7 +513,7 @@ func (x *Routes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Routes.ProtoReflect.Descriptor instead.
 func (*Routes) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{4}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Routes) GetTopics() []*RelayedTopic {
@@ -438,6 +521,13 @@ func (x *Routes) GetTopics() []*RelayedTopic {
 		return x.Topics
 	}
 	return nil
+}
+
+func (x *Routes) GetFallback() string {
+	if x != nil {
+		return x.Fallback
+	}
+	return ""
 }
 
 type RelayedTopic struct {
@@ -451,7 +541,7 @@ type RelayedTopic struct {
 
 func (x *RelayedTopic) Reset() {
 	*x = RelayedTopic{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[5]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -463,7 +553,7 @@ func (x *RelayedTopic) String() string {
 func (*RelayedTopic) ProtoMessage() {}
 
 func (x *RelayedTopic) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[5]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -476,7 +566,7 @@ func (x *RelayedTopic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayedTopic.ProtoReflect.Descriptor instead.
 func (*RelayedTopic) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{5}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RelayedTopic) GetName() string {
@@ -506,7 +596,7 @@ type BrokerEndpoint struct {
 
 func (x *BrokerEndpoint) Reset() {
 	*x = BrokerEndpoint{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[6]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -518,7 +608,7 @@ func (x *BrokerEndpoint) String() string {
 func (*BrokerEndpoint) ProtoMessage() {}
 
 func (x *BrokerEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[6]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -531,7 +621,7 @@ func (x *BrokerEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrokerEndpoint.ProtoReflect.Descriptor instead.
 func (*BrokerEndpoint) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{6}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *BrokerEndpoint) GetBrokerId() int32 {
@@ -579,7 +669,7 @@ type GuideResponse struct {
 
 func (x *GuideResponse) Reset() {
 	*x = GuideResponse{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[7]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -591,7 +681,7 @@ func (x *GuideResponse) String() string {
 func (*GuideResponse) ProtoMessage() {}
 
 func (x *GuideResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[7]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -604,7 +694,7 @@ func (x *GuideResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GuideResponse.ProtoReflect.Descriptor instead.
 func (*GuideResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{7}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GuideResponse) GetLeaders() []int32 {
@@ -650,7 +740,7 @@ type ConnectRequest struct {
 
 func (x *ConnectRequest) Reset() {
 	*x = ConnectRequest{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[8]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -662,7 +752,7 @@ func (x *ConnectRequest) String() string {
 func (*ConnectRequest) ProtoMessage() {}
 
 func (x *ConnectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[8]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -675,7 +765,7 @@ func (x *ConnectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectRequest.ProtoReflect.Descriptor instead.
 func (*ConnectRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{8}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ConnectRequest) GetLeader() int32 {
@@ -709,7 +799,7 @@ type ConnectResponse struct {
 
 func (x *ConnectResponse) Reset() {
 	*x = ConnectResponse{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[9]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -721,7 +811,7 @@ func (x *ConnectResponse) String() string {
 func (*ConnectResponse) ProtoMessage() {}
 
 func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[9]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -734,7 +824,7 @@ func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectResponse.ProtoReflect.Descriptor instead.
 func (*ConnectResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{9}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ConnectResponse) GetPort() uint32 {
@@ -758,14 +848,15 @@ type RelayStatus struct {
 	Topics []*RelayTopic `protobuf:"bytes,6,rep,name=topics,proto3" json:"topics,omitempty"`
 	// The routes of the replicated topics that this broker leads: the 1,000 busiest, in descending order. Empty unless a
 	// follower has the relay enabled.
-	Routes        []*TopicRoute `protobuf:"bytes,7,rep,name=routes,proto3" json:"routes,omitempty"`
+	Routes        []*TopicRoute  `protobuf:"bytes,7,rep,name=routes,proto3" json:"routes,omitempty"`
+	RoutingConfig *RoutingConfig `protobuf:"bytes,8,opt,name=routing_config,json=routingConfig,proto3" json:"routing_config,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RelayStatus) Reset() {
 	*x = RelayStatus{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[10]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -777,7 +868,7 @@ func (x *RelayStatus) String() string {
 func (*RelayStatus) ProtoMessage() {}
 
 func (x *RelayStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[10]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -790,7 +881,7 @@ func (x *RelayStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayStatus.ProtoReflect.Descriptor instead.
 func (*RelayStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{10}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RelayStatus) GetListen() string {
@@ -842,6 +933,13 @@ func (x *RelayStatus) GetRoutes() []*TopicRoute {
 	return nil
 }
 
+func (x *RelayStatus) GetRoutingConfig() *RoutingConfig {
+	if x != nil {
+		return x.RoutingConfig
+	}
+	return nil
+}
+
 // TopicRoute is the leader's routing decision for a topic. A follower that has fallen back fetches all topics directly.
 type TopicRoute struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -856,7 +954,7 @@ type TopicRoute struct {
 
 func (x *TopicRoute) Reset() {
 	*x = TopicRoute{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[11]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -868,7 +966,7 @@ func (x *TopicRoute) String() string {
 func (*TopicRoute) ProtoMessage() {}
 
 func (x *TopicRoute) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[11]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -881,7 +979,7 @@ func (x *TopicRoute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicRoute.ProtoReflect.Descriptor instead.
 func (*TopicRoute) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{11}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *TopicRoute) GetTopic() string {
@@ -930,7 +1028,7 @@ type RelaySavings struct {
 
 func (x *RelaySavings) Reset() {
 	*x = RelaySavings{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[12]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -942,7 +1040,7 @@ func (x *RelaySavings) String() string {
 func (*RelaySavings) ProtoMessage() {}
 
 func (x *RelaySavings) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[12]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -955,7 +1053,7 @@ func (x *RelaySavings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelaySavings.ProtoReflect.Descriptor instead.
 func (*RelaySavings) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{12}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RelaySavings) GetKeptBytes() uint64 {
@@ -1009,7 +1107,7 @@ type RelayTopic struct {
 
 func (x *RelayTopic) Reset() {
 	*x = RelayTopic{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[13]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1021,7 +1119,7 @@ func (x *RelayTopic) String() string {
 func (*RelayTopic) ProtoMessage() {}
 
 func (x *RelayTopic) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[13]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1034,7 +1132,7 @@ func (x *RelayTopic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayTopic.ProtoReflect.Descriptor instead.
 func (*RelayTopic) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{13}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RelayTopic) GetTopicId() string {
@@ -1099,7 +1197,7 @@ type RelayPeer struct {
 
 func (x *RelayPeer) Reset() {
 	*x = RelayPeer{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[14]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1111,7 +1209,7 @@ func (x *RelayPeer) String() string {
 func (*RelayPeer) ProtoMessage() {}
 
 func (x *RelayPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[14]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1124,7 +1222,7 @@ func (x *RelayPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayPeer.ProtoReflect.Descriptor instead.
 func (*RelayPeer) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{14}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RelayPeer) GetBrokerId() int32 {
@@ -1251,7 +1349,7 @@ type RelayZone struct {
 
 func (x *RelayZone) Reset() {
 	*x = RelayZone{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[15]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1263,7 +1361,7 @@ func (x *RelayZone) String() string {
 func (*RelayZone) ProtoMessage() {}
 
 func (x *RelayZone) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[15]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1276,7 +1374,7 @@ func (x *RelayZone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayZone.ProtoReflect.Descriptor instead.
 func (*RelayZone) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{15}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RelayZone) GetName() string {
@@ -1332,7 +1430,7 @@ var File_walbridge_v1_relay_proto protoreflect.FileDescriptor
 
 const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\n" +
-	"\x18walbridge/v1/relay.proto\x12\fwalbridge.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa1\x03\n" +
+	"\x18walbridge/v1/relay.proto\x12\fwalbridge.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe5\x03\n" +
 	"\fGuideRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
@@ -1341,10 +1439,15 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\x11security_protocol\x18\x04 \x01(\tR\x10securityProtocol\x126\n" +
 	"\abrokers\x18\x05 \x03(\v2\x1c.walbridge.v1.BrokerEndpointR\abrokers\x125\n" +
 	"\atraffic\x18\a \x01(\v2\x1b.walbridge.v1.TrafficReportR\atraffic\x12G\n" +
-	"\tfallbacks\x18\b \x03(\v2).walbridge.v1.GuideRequest.FallbacksEntryR\tfallbacks\x1a<\n" +
+	"\tfallbacks\x18\b \x03(\v2).walbridge.v1.GuideRequest.FallbacksEntryR\tfallbacks\x12B\n" +
+	"\x0erouting_config\x18\t \x01(\v2\x1b.walbridge.v1.RoutingConfigR\rroutingConfig\x1a<\n" +
 	"\x0eFallbacksEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x05R\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\x06\x10\aR\x12excluded_topic_ids\"\x8f\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\x06\x10\aR\x12excluded_topic_ids\"Y\n" +
+	"\rRoutingConfig\x12\x18\n" +
+	"\ainclude\x18\x01 \x01(\tR\ainclude\x12\x18\n" +
+	"\aexclude\x18\x02 \x01(\tR\aexclude\x12\x14\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\"\x8f\x01\n" +
 	"\rTrafficReport\x12'\n" +
 	"\x0finterval_millis\x18\x01 \x01(\rR\x0eintervalMillis\x12!\n" +
 	"\fauto_routing\x18\x02 \x01(\bR\vautoRouting\x122\n" +
@@ -1355,12 +1458,15 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\x04rule\x18\x03 \x01(\x0e2\x17.walbridge.v1.TopicRuleR\x04rule\x12\x14\n" +
 	"\x05bytes\x18\x04 \x01(\x04R\x05bytes\x12\x19\n" +
 	"\backs_all\x18\x05 \x01(\bR\aacksAll\x129\n" +
-	"\tfollowers\x18\x06 \x03(\v2\x1b.walbridge.v1.TopicFollowerR\tfollowers\"[\n" +
+	"\tfollowers\x18\x06 \x03(\v2\x1b.walbridge.v1.TopicFollowerR\tfollowers\"z\n" +
 	"\rTopicFollower\x12\x1b\n" +
 	"\tbroker_id\x18\x01 \x01(\x05R\bbrokerId\x12-\n" +
-	"\x12lagging_partitions\x18\x02 \x03(\x05R\x11laggingPartitions\"<\n" +
+	"\x12lagging_partitions\x18\x02 \x03(\x05R\x11laggingPartitions\x12\x1d\n" +
+	"\n" +
+	"lag_millis\x18\x03 \x01(\rR\tlagMillis\"X\n" +
 	"\x06Routes\x122\n" +
-	"\x06topics\x18\x01 \x03(\v2\x1a.walbridge.v1.RelayedTopicR\x06topics\"Q\n" +
+	"\x06topics\x18\x01 \x03(\v2\x1a.walbridge.v1.RelayedTopicR\x06topics\x12\x1a\n" +
+	"\bfallback\x18\x02 \x01(\tR\bfallback\"Q\n" +
 	"\fRelayedTopic\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12-\n" +
 	"\x12lagging_partitions\x18\x02 \x03(\x05R\x11laggingPartitions\"i\n" +
@@ -1383,7 +1489,7 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"sourcePort\x12\x14\n" +
 	"\x05proof\x18\x03 \x01(\fR\x05proof\"%\n" +
 	"\x0fConnectResponse\x12\x12\n" +
-	"\x04port\x18\x01 \x01(\rR\x04port\"\xb3\x02\n" +
+	"\x04port\x18\x01 \x01(\rR\x04port\"\xf7\x02\n" +
 	"\vRelayStatus\x12\x16\n" +
 	"\x06listen\x18\x01 \x01(\tR\x06listen\x12-\n" +
 	"\x05peers\x18\x02 \x03(\v2\x17.walbridge.v1.RelayPeerR\x05peers\x12-\n" +
@@ -1391,7 +1497,8 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\x05agent\x18\x04 \x01(\bR\x05agent\x124\n" +
 	"\asavings\x18\x05 \x01(\v2\x1a.walbridge.v1.RelaySavingsR\asavings\x120\n" +
 	"\x06topics\x18\x06 \x03(\v2\x18.walbridge.v1.RelayTopicR\x06topics\x120\n" +
-	"\x06routes\x18\a \x03(\v2\x18.walbridge.v1.TopicRouteR\x06routes\"~\n" +
+	"\x06routes\x18\a \x03(\v2\x18.walbridge.v1.TopicRouteR\x06routes\x12B\n" +
+	"\x0erouting_config\x18\b \x01(\v2\x1b.walbridge.v1.RoutingConfigR\rroutingConfig\"~\n" +
 	"\n" +
 	"TopicRoute\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x18\n" +
@@ -1470,59 +1577,62 @@ func file_walbridge_v1_relay_proto_rawDescGZIP() []byte {
 }
 
 var file_walbridge_v1_relay_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_walbridge_v1_relay_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_walbridge_v1_relay_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_walbridge_v1_relay_proto_goTypes = []any{
 	(TopicRule)(0),                // 0: walbridge.v1.TopicRule
 	(*GuideRequest)(nil),          // 1: walbridge.v1.GuideRequest
-	(*TrafficReport)(nil),         // 2: walbridge.v1.TrafficReport
-	(*TopicTraffic)(nil),          // 3: walbridge.v1.TopicTraffic
-	(*TopicFollower)(nil),         // 4: walbridge.v1.TopicFollower
-	(*Routes)(nil),                // 5: walbridge.v1.Routes
-	(*RelayedTopic)(nil),          // 6: walbridge.v1.RelayedTopic
-	(*BrokerEndpoint)(nil),        // 7: walbridge.v1.BrokerEndpoint
-	(*GuideResponse)(nil),         // 8: walbridge.v1.GuideResponse
-	(*ConnectRequest)(nil),        // 9: walbridge.v1.ConnectRequest
-	(*ConnectResponse)(nil),       // 10: walbridge.v1.ConnectResponse
-	(*RelayStatus)(nil),           // 11: walbridge.v1.RelayStatus
-	(*TopicRoute)(nil),            // 12: walbridge.v1.TopicRoute
-	(*RelaySavings)(nil),          // 13: walbridge.v1.RelaySavings
-	(*RelayTopic)(nil),            // 14: walbridge.v1.RelayTopic
-	(*RelayPeer)(nil),             // 15: walbridge.v1.RelayPeer
-	(*RelayZone)(nil),             // 16: walbridge.v1.RelayZone
-	nil,                           // 17: walbridge.v1.GuideRequest.FallbacksEntry
-	nil,                           // 18: walbridge.v1.GuideResponse.RoutesEntry
-	nil,                           // 19: walbridge.v1.RelayPeer.DirectBytesEntry
-	(*durationpb.Duration)(nil),   // 20: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 21: google.protobuf.Timestamp
+	(*RoutingConfig)(nil),         // 2: walbridge.v1.RoutingConfig
+	(*TrafficReport)(nil),         // 3: walbridge.v1.TrafficReport
+	(*TopicTraffic)(nil),          // 4: walbridge.v1.TopicTraffic
+	(*TopicFollower)(nil),         // 5: walbridge.v1.TopicFollower
+	(*Routes)(nil),                // 6: walbridge.v1.Routes
+	(*RelayedTopic)(nil),          // 7: walbridge.v1.RelayedTopic
+	(*BrokerEndpoint)(nil),        // 8: walbridge.v1.BrokerEndpoint
+	(*GuideResponse)(nil),         // 9: walbridge.v1.GuideResponse
+	(*ConnectRequest)(nil),        // 10: walbridge.v1.ConnectRequest
+	(*ConnectResponse)(nil),       // 11: walbridge.v1.ConnectResponse
+	(*RelayStatus)(nil),           // 12: walbridge.v1.RelayStatus
+	(*TopicRoute)(nil),            // 13: walbridge.v1.TopicRoute
+	(*RelaySavings)(nil),          // 14: walbridge.v1.RelaySavings
+	(*RelayTopic)(nil),            // 15: walbridge.v1.RelayTopic
+	(*RelayPeer)(nil),             // 16: walbridge.v1.RelayPeer
+	(*RelayZone)(nil),             // 17: walbridge.v1.RelayZone
+	nil,                           // 18: walbridge.v1.GuideRequest.FallbacksEntry
+	nil,                           // 19: walbridge.v1.GuideResponse.RoutesEntry
+	nil,                           // 20: walbridge.v1.RelayPeer.DirectBytesEntry
+	(*durationpb.Duration)(nil),   // 21: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 22: google.protobuf.Timestamp
 }
 var file_walbridge_v1_relay_proto_depIdxs = []int32{
-	7,  // 0: walbridge.v1.GuideRequest.brokers:type_name -> walbridge.v1.BrokerEndpoint
-	2,  // 1: walbridge.v1.GuideRequest.traffic:type_name -> walbridge.v1.TrafficReport
-	17, // 2: walbridge.v1.GuideRequest.fallbacks:type_name -> walbridge.v1.GuideRequest.FallbacksEntry
-	3,  // 3: walbridge.v1.TrafficReport.topics:type_name -> walbridge.v1.TopicTraffic
-	0,  // 4: walbridge.v1.TopicTraffic.rule:type_name -> walbridge.v1.TopicRule
-	4,  // 5: walbridge.v1.TopicTraffic.followers:type_name -> walbridge.v1.TopicFollower
-	6,  // 6: walbridge.v1.Routes.topics:type_name -> walbridge.v1.RelayedTopic
-	18, // 7: walbridge.v1.GuideResponse.routes:type_name -> walbridge.v1.GuideResponse.RoutesEntry
-	15, // 8: walbridge.v1.RelayStatus.peers:type_name -> walbridge.v1.RelayPeer
-	16, // 9: walbridge.v1.RelayStatus.zones:type_name -> walbridge.v1.RelayZone
-	13, // 10: walbridge.v1.RelayStatus.savings:type_name -> walbridge.v1.RelaySavings
-	14, // 11: walbridge.v1.RelayStatus.topics:type_name -> walbridge.v1.RelayTopic
-	12, // 12: walbridge.v1.RelayStatus.routes:type_name -> walbridge.v1.TopicRoute
-	19, // 13: walbridge.v1.RelayPeer.direct_bytes:type_name -> walbridge.v1.RelayPeer.DirectBytesEntry
-	20, // 14: walbridge.v1.RelayPeer.mean_write:type_name -> google.protobuf.Duration
-	20, // 15: walbridge.v1.RelayPeer.mean_read:type_name -> google.protobuf.Duration
-	21, // 16: walbridge.v1.RelayZone.since:type_name -> google.protobuf.Timestamp
-	5,  // 17: walbridge.v1.GuideResponse.RoutesEntry.value:type_name -> walbridge.v1.Routes
-	1,  // 18: walbridge.v1.RelayService.Guide:input_type -> walbridge.v1.GuideRequest
-	9,  // 19: walbridge.v1.RelayService.Connect:input_type -> walbridge.v1.ConnectRequest
-	8,  // 20: walbridge.v1.RelayService.Guide:output_type -> walbridge.v1.GuideResponse
-	10, // 21: walbridge.v1.RelayService.Connect:output_type -> walbridge.v1.ConnectResponse
-	20, // [20:22] is the sub-list for method output_type
-	18, // [18:20] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	8,  // 0: walbridge.v1.GuideRequest.brokers:type_name -> walbridge.v1.BrokerEndpoint
+	3,  // 1: walbridge.v1.GuideRequest.traffic:type_name -> walbridge.v1.TrafficReport
+	18, // 2: walbridge.v1.GuideRequest.fallbacks:type_name -> walbridge.v1.GuideRequest.FallbacksEntry
+	2,  // 3: walbridge.v1.GuideRequest.routing_config:type_name -> walbridge.v1.RoutingConfig
+	4,  // 4: walbridge.v1.TrafficReport.topics:type_name -> walbridge.v1.TopicTraffic
+	0,  // 5: walbridge.v1.TopicTraffic.rule:type_name -> walbridge.v1.TopicRule
+	5,  // 6: walbridge.v1.TopicTraffic.followers:type_name -> walbridge.v1.TopicFollower
+	7,  // 7: walbridge.v1.Routes.topics:type_name -> walbridge.v1.RelayedTopic
+	19, // 8: walbridge.v1.GuideResponse.routes:type_name -> walbridge.v1.GuideResponse.RoutesEntry
+	16, // 9: walbridge.v1.RelayStatus.peers:type_name -> walbridge.v1.RelayPeer
+	17, // 10: walbridge.v1.RelayStatus.zones:type_name -> walbridge.v1.RelayZone
+	14, // 11: walbridge.v1.RelayStatus.savings:type_name -> walbridge.v1.RelaySavings
+	15, // 12: walbridge.v1.RelayStatus.topics:type_name -> walbridge.v1.RelayTopic
+	13, // 13: walbridge.v1.RelayStatus.routes:type_name -> walbridge.v1.TopicRoute
+	2,  // 14: walbridge.v1.RelayStatus.routing_config:type_name -> walbridge.v1.RoutingConfig
+	20, // 15: walbridge.v1.RelayPeer.direct_bytes:type_name -> walbridge.v1.RelayPeer.DirectBytesEntry
+	21, // 16: walbridge.v1.RelayPeer.mean_write:type_name -> google.protobuf.Duration
+	21, // 17: walbridge.v1.RelayPeer.mean_read:type_name -> google.protobuf.Duration
+	22, // 18: walbridge.v1.RelayZone.since:type_name -> google.protobuf.Timestamp
+	6,  // 19: walbridge.v1.GuideResponse.RoutesEntry.value:type_name -> walbridge.v1.Routes
+	1,  // 20: walbridge.v1.RelayService.Guide:input_type -> walbridge.v1.GuideRequest
+	10, // 21: walbridge.v1.RelayService.Connect:input_type -> walbridge.v1.ConnectRequest
+	9,  // 22: walbridge.v1.RelayService.Guide:output_type -> walbridge.v1.GuideResponse
+	11, // 23: walbridge.v1.RelayService.Connect:output_type -> walbridge.v1.ConnectResponse
+	22, // [22:24] is the sub-list for method output_type
+	20, // [20:22] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_walbridge_v1_relay_proto_init() }
@@ -1530,14 +1640,14 @@ func file_walbridge_v1_relay_proto_init() {
 	if File_walbridge_v1_relay_proto != nil {
 		return
 	}
-	file_walbridge_v1_relay_proto_msgTypes[12].OneofWrappers = []any{}
+	file_walbridge_v1_relay_proto_msgTypes[13].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_walbridge_v1_relay_proto_rawDesc), len(file_walbridge_v1_relay_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   19,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

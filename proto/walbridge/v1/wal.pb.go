@@ -1659,7 +1659,8 @@ type GetStatusResponse struct {
 	Incarnation uint32                 `protobuf:"varint,4,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	Started     *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=started,proto3" json:"started,omitempty"`
 	Uptime      *durationpb.Duration   `protobuf:"bytes,6,opt,name=uptime,proto3" json:"uptime,omitempty"`
-	// True if every zone takes part, the daemon waits for nothing, it refuses no broker, and no relay fallback is active.
+	// True if every zone takes part, the daemon waits for nothing, it refuses no broker, the routing configuration is
+	// valid, and no relay fallback is active.
 	Healthy bool          `protobuf:"varint,7,opt,name=healthy,proto3" json:"healthy,omitempty"`
 	Zones   []*ZoneStatus `protobuf:"bytes,8,rep,name=zones,proto3" json:"zones,omitempty"`
 	// How many zones must hold a frame before it is acknowledged.

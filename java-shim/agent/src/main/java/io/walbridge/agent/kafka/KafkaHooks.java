@@ -257,7 +257,8 @@ final class KafkaHooks extends HookResolver {
         final MethodHandle recordsSize = method(recordType("MemoryRecords"), "sizeInBytes", int.class);
         final MethodHandle replicaId = method(replica, "brokerId", int.class);
         final MethodHandle replicaState = method(replica, "stateSnapshot", state);
-        final MethodHandle isCaughtUp = method(state, "isCaughtUp", boolean.class, long.class, long.class, long.class);
+        final MethodHandle replicaLogEnd = method(state, "logEndOffset", long.class);
+        final MethodHandle lastCaughtUpMs = method(state, "lastCaughtUpTimeMs", long.class);
 
         // The pool of replica fetcher threads.
         private final Class<?> manager = type("kafka.server.AbstractFetcherManager");

@@ -12,9 +12,7 @@ import org.apache.kafka.common.config.ConfigResource;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
-import java.util.SortedSet;
 import java.util.TreeMap;
-import java.util.TreeSet;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicLong;
@@ -36,11 +34,10 @@ public final class LeaderTraffic {
 
     private static final class Topic {
         final TopicTraffic.Builder traffic = TopicTraffic.newBuilder();
-        final Map<Integer, SortedSet<Integer>> laggingByFollower = new TreeMap<>();
+        final Map<Integer, TopicFollower.Builder> followers = new TreeMap<>();
 
         TopicTraffic build() {
-            laggingByFollower.forEach((follower, lagging) ->
-                    traffic.addFollowers(TopicFollower.newBuilder().setBrokerId(follower).addAllLaggingPartitions(lagging)));
+            followers.values().forEach(traffic::addFollowers);
             return traffic.build();
         }
     }
@@ -117,10 +114,15 @@ public final class LeaderTraffic {
         long now = System.currentTimeMillis();
         while ((boolean) hooks.hasNext.invokeExact(replicas)) {
             Object replica = (Object) hooks.next.invokeExact(replicas);
-            var lagging = topic.laggingByFollower.computeIfAbsent((int) relay.replicaId.invokeExact(replica), any -> new TreeSet<>());
+            var follower = topic.followers.computeIfAbsent((int) relay.replicaId.invokeExact(replica),
+                    id -> TopicFollower.newBuilder().setBrokerId(id));
             Object state = (Object) relay.replicaState.invokeExact(replica);
-            if (!(boolean) relay.isCaughtUp.invokeExact(state, logEnd, now, maxLag.toMillis())) {
-                lagging.add(name.partition());
+            long lagMs = (long) relay.replicaLogEnd.invokeExact(state) >= logEnd ? 0
+                    : now - (long) relay.lastCaughtUpMs.invokeExact(state);
+            if (lagMs > maxLag.toMillis()) {
+                follower.addLaggingPartitions(name.partition());
+            } else {
+                follower.setLagMillis((int) Math.max(follower.getLagMillis(), lagMs));
             }
         }
     }

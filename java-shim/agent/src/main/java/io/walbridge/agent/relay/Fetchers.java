@@ -61,6 +61,7 @@ final class Fetchers implements ReplicaFetchers {
     private final AtomicLong declined = new AtomicLong();
     private final AtomicLong excused = new AtomicLong();
     private final AtomicLong cuts = new AtomicLong();
+    private boolean warmedUp;
     /** What the broker's log says. */
     private Set<Integer> reported = Set.of();
 
@@ -101,6 +102,28 @@ final class Fetchers implements ReplicaFetchers {
         return true;
     }
 
+    /**
+     * Loads the classes of the Connect call, once. On a busy host that takes longer than the call's timeout, which would
+     * stall the first relayed partitions and cause a fallback.
+     */
+    void warmUp() {
+        if (warmedUp) {
+            return;
+        }
+        warmedUp = true;
+        try {
+            daemon.connect(Node.noNode().id(), 1, newProof(), ANNOUNCE_TIMEOUT);
+        } catch (RuntimeException expected) {
+            LOG.debug("The daemon rejected the warm-up call", expected);
+        }
+    }
+
+    private byte[] newProof() {
+        byte[] proof = new byte[PROOF_BYTES];
+        random.nextBytes(proof);
+        return proof;
+    }
+
     /** A connection that the daemon waits for, and what it will send first. */
     private record Announced(InetSocketAddress daemon, byte[] proof) {}
 
@@ -110,15 +133,14 @@ final class Fetchers implements ReplicaFetchers {
             // Kerberos asks for a ticket to the host that the socket names. For SASL, Kafka looks for a name that is missing.
             String name = sasl ? leader.getAddress().getHostName() : leader.getHostString();
             InetAddress host = InetAddress.getByAddress(name, LOOPBACK);
-            byte[] proof = new byte[PROOF_BYTES];
-            random.nextBytes(proof);
+            byte[] proof = newProof();
             channel.bind(null); // It can still connect to any address.
             int source = ((InetSocketAddress) channel.getLocalAddress()).getPort();
             int port = daemon.connect(fetcher.leader(), source, proof, ANNOUNCE_TIMEOUT);
             fetcher.connectsToDaemon(port);
             return new Announced(new InetSocketAddress(host, port), proof);
         } catch (IOException | RuntimeException e) {
-            paths.fallBack(fetcher.leader(), "the daemon declined a connection: " + e.getMessage());
+            paths.fallBack(fetcher.leader(), "cannot connect through the local and the leader's daemon: " + e.getMessage());
             declined.incrementAndGet();
             return null;
         }

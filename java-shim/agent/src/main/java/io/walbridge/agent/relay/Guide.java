@@ -107,6 +107,9 @@ final class Guide implements WorkerLoop.Step {
         if (answers == null) {
             return;
         }
+        if (now.getEnabled()) {
+            fetchers.warmUp();
+        }
         // gRPC would buffer messages for a frozen daemon without limit.
         if (sent != null && requests instanceof ClientCallStreamObserver<?> call && !call.isReady()) {
             return;

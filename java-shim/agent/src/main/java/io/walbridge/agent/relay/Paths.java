@@ -48,6 +48,11 @@ final class Paths {
                 .collect(Collectors.toMap(RelayedTopic::getName, topic -> Set.copyOf(topic.getLaggingPartitionsList())))));
         routes.keySet().retainAll(reachable);
         leaders = reachable;
+        response.getRoutesMap().forEach((leader, changed) -> {
+            if (!changed.getFallback().isEmpty()) {
+                fallBack(leader, changed.getFallback());
+            }
+        });
         onChange.run();
     }
 

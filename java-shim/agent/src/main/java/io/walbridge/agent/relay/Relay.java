@@ -66,7 +66,8 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
         PartitionMover mover = new PartitionMover(view.newFetcherPool(), paths, moverWoken);
         reporter = new TrafficReporter(traffic, progressTimeout);
         fetchers = new Fetchers(daemon, paths, view.hasSasl(), progressTimeout, guideWoken::release, mover::pauseForHandoff);
-        guide = new Guide(daemon, view::now, reporter::poll, paths, fetchers, guideWoken);
+        guide = new Guide(daemon, enabled -> view.now(enabled).toBuilder().setRoutingConfig(reporter.routingConfig()).build(),
+                reporter::poll, paths, fetchers, guideWoken);
         if (FetcherEvents.turnOn(fetchers, traffic)) {
             // Separate threads: the mover waits for the fetchers' locks, and the guide must be able to unblock a fetcher.
             start("walbridge-relay", guide);

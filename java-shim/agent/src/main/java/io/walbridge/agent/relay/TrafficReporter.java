@@ -3,6 +3,7 @@ package io.walbridge.agent.relay;
 
 import io.walbridge.agent.kafka.LeaderTraffic;
 import io.walbridge.agent.kafka.TopicRules;
+import io.walbridge.proto.v1.RoutingConfig;
 import io.walbridge.proto.v1.TopicRule;
 import io.walbridge.proto.v1.TrafficReport;
 import org.apache.kafka.common.config.ConfigException;
@@ -11,6 +12,7 @@ import org.slf4j.LoggerFactory;
 
 import java.time.Duration;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Optional;
 
 /** Builds the reports from which the leader's daemon routes topics. */
@@ -22,12 +24,11 @@ final class TrafficReporter {
 
     private final LeaderTraffic traffic;
     private final Duration maxLag;
-    private volatile Config config = Config.INVALID;
+    private volatile Config config = new Config(null, false, RoutingConfig.getDefaultInstance());
     private long reportedAt = System.nanoTime();
 
-    private record Config(TopicRules rules, boolean auto) {
-        static final Config INVALID = new Config(null, false);
-
+    /** @param rules null if the properties are invalid */
+    private record Config(TopicRules rules, boolean auto, RoutingConfig display) {
         TopicRule resolve(String topic, Object setting) {
             return rules == null ? TopicRule.TOPIC_RULE_UNSPECIFIED : TopicRule.valueOf("TOPIC_RULE_" + rules.resolve(topic, setting));
         }
@@ -40,12 +41,19 @@ final class TrafficReporter {
 
     /** Applies the broker's properties. An invalid value may be a mistyped exclusion, so it makes all topics direct. */
     void configure(Map<String, ?> properties) {
+        RoutingConfig.Builder display = RoutingConfig.newBuilder()
+                .setInclude(Objects.toString(properties.get(TopicRules.INCLUDE), ""))
+                .setExclude(Objects.toString(properties.get(TopicRules.EXCLUDE), ""));
         try {
-            config = new Config(new TopicRules(properties), Relay.parseBoolean(properties, AUTO_ROUTING, true));
+            config = new Config(new TopicRules(properties), Relay.parseBoolean(properties, AUTO_ROUTING, true), display.build());
         } catch (ConfigException e) {
-            config = Config.INVALID;
+            config = new Config(null, false, display.setError(e.getMessage()).build());
             LOG.error("Invalid routing configuration; all topics that this broker leads are direct: {}", e.getMessage());
         }
+    }
+
+    RoutingConfig routingConfig() {
+        return config.display;
     }
 
     /** Returns a report if the daemon requests reports and one is due. For one thread. */
