@@ -32,7 +32,10 @@ func savingsCommand() *cobra.Command {
 		Short: "Estimate what Walbridge would save in a running cluster",
 		Long: `Savings measures how much a running cluster replicates between zones, and prints what that costs per month with stock Kafka
 and with Walbridge. It only reads, and you install nothing in the cluster. It needs the permission to Describe the cluster and
-its topics.
+its topics, and DescribeConfigs on the topics to exclude those with remote.wal.storage.enable=false.
+
+The saving is an upper bound: topics with acks=all producers (Kafka's default) stay direct and save nothing, unless they have
+remote.wal.storage.enable=true.
 
 Measure under the usual load: the report assumes that the whole month is like the measured time. Ctrl-C ends it early.
 
@@ -86,7 +89,7 @@ func (o *savingsOptions) run(ctx context.Context, terminal io.Writer) (*savings.
 	}
 	defer kafka.Close()
 	client := kadm.NewClient(kafka)
-	cluster, err := savings.Describe(ctx, client)
+	cluster, err := savings.Describe(ctx, kafka)
 	if err != nil {
 		return nil, fmt.Errorf("cluster at %s: %w", o.bootstrap, err)
 	}

@@ -20,7 +20,7 @@ func TestSavings(t *testing.T) {
 		code              int
 		want              string
 	}{
-		{name: "a report", racks: "us-east-1a us-east-1b us-east-1c", want: "Walbridge saves $"},
+		{name: "a report", racks: "us-east-1a us-east-1b us-east-1c", want: "Walbridge saves up to $"},
 		{name: "as a table", racks: "us-east-1a us-east-1b us-east-1c", args: "--output csv", want: "\norders,"},
 		{name: "on Azure", racks: "eastus-1 eastus-2 eastus-3", want: "Walbridge saves nothing here: traffic between zones costs nothing. The store can still back up topics with one replica"},
 		{name: "a price is unknown", racks: "us-central1-a us-central1-b us-central1-c", code: exitUsage,

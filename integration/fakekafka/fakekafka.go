@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -18,6 +19,10 @@ type Config struct {
 	// Topics get so many bytes a second, in records of 1,000 bytes. Each broker leads one of a topic's partitions, and the
 	// next two are its followers.
 	Topics map[string]float64
+	// TopicConfigs has the configuration overrides of each topic.
+	TopicConfigs map[string]map[string]string
+	// DeniedConfigs lists the topics for which DescribeConfigs fails authorization.
+	DeniedConfigs []string
 	// Secret is whether the brokers do not tell this client the sizes of logs.
 	Secret bool
 }
@@ -31,6 +36,7 @@ func Start(c Config, opts ...kfake.Opt) (*kfake.Cluster, error) {
 	f := fake{Config: c, cluster: cluster, start: time.Now()}
 	for key, answer := range map[int16]func(kmsg.Request) kmsg.Response{
 		kmsg.Metadata.Int16(): f.metadata, kmsg.ListOffsets.Int16(): f.ends, kmsg.DescribeLogDirs.Int16(): f.sizes,
+		kmsg.DescribeConfigs.Int16(): f.configs,
 	} {
 		cluster.ControlKey(key, func(r kmsg.Request) (kmsg.Response, error, bool) {
 			cluster.KeepControl()
@@ -85,6 +91,22 @@ func (f *fake) metadata(r kmsg.Request) kmsg.Response {
 			t.Partitions = append(t.Partitions, partition)
 		}
 		response.Topics = append(response.Topics, t)
+	}
+	return response
+}
+
+func (f *fake) configs(r kmsg.Request) kmsg.Response {
+	response := r.ResponseKind().(*kmsg.DescribeConfigsResponse)
+	for _, resource := range r.(*kmsg.DescribeConfigsRequest).Resources {
+		t := kmsg.NewDescribeConfigsResponseResource()
+		t.ResourceType, t.ResourceName = resource.ResourceType, resource.ResourceName
+		if slices.Contains(f.DeniedConfigs, t.ResourceName) {
+			t.ErrorCode = kerr.TopicAuthorizationFailed.Code
+		}
+		for name, value := range f.TopicConfigs[t.ResourceName] {
+			t.Configs = append(t.Configs, kmsg.DescribeConfigsResponseResourceConfig{Name: name, Value: &value})
+		}
+		response.Resources = append(response.Resources, t)
 	}
 	return response
 }

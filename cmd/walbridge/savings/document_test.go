@@ -28,7 +28,7 @@ var examples = []struct {
 	},
 	{
 		"Three brokers, 6 MB/s", "With the defaults, batches come too slowly to fill an object, and travel as they are. " +
-			"A slower cadence saves money, and `acks=all` takes longer.",
+			"A slower cadence saves money, and adds more latency.",
 		"us-east-1x", 3, map[string]float64{"clicks": 4e6, "orders": 2e6},
 	},
 	{
@@ -138,6 +138,32 @@ shows the 15 most expensive topics; ` + "`--output json`" + ` and ` + "`--output
 
 The command needs the permission to Describe the cluster and its topics. ` + "`--command-config`" + ` takes the ` + "`client.properties`" + ` of
 Kafka's own tools: PEM, JKS or PKCS12 for TLS; PLAIN, SCRAM or OAUTHBEARER for SASL.
+
+## Which topics save money
+
+Only relayed topics do. The admin protocol does not expose the producers' ` + "`acks`" + `, so the saving is an upper bound: subtract the topics
+that have ` + "`acks=all`" + ` producers, which is Kafka's default. The remaining topics must still have enough volume to fill objects.
+
+| topic | ` + "`routing`" + ` in JSON | route | counted in the saving |
+|---|---|---|---|
+| no setting, all producers use ` + "`acks=0`" + ` or ` + "`acks=1`" + ` | ` + "`automatic`" + ` | relayed | yes |
+| no setting, some producer uses ` + "`acks=all`" + ` | ` + "`automatic`" + ` | direct | yes, although it saves nothing |
+| ` + "`remote.wal.storage.enable=true`" + ` | ` + "`enabled`" + ` | relayed | yes |
+| ` + "`remote.wal.storage.enable=false`" + ` | ` + "`disabled`" + ` | direct | no |
+| internal | ` + "`internal`" + ` | direct | no |
+
+Reading the setting requires the DescribeConfigs permission on the topic. Without it, the routing is ` + "`unknown`" + `, the topic is counted,
+and the report has a note. The report ignores the brokers' include and exclude patterns.
+
+## Latency and throughput of relayed topics
+
+With default settings, consumers of a relayed topic receive records about 40 ms later. Producers with ` + "`acks=0`" + ` or ` + "`acks=1`" + ` do not wait
+for the store. A producer with ` + "`acks=all`" + ` waits about 40 ms longer **if it has one request in flight**. A broker processes one request
+per connection at a time, so a connection is limited to about 23 ` + "`acks=all`" + ` requests per second, and further requests queue. A default
+Java producer on one relayed partition reached 0.37 MB/s instead of 4.7 MB/s. Check this limit before you opt a topic in.
+
+The report extrapolates both figures from measurements with three brokers and a simulated bucket. A fetch round takes 22 ms or the
+interval between objects, whichever is longer. A record waits 1.8 rounds, and back-to-back requests take two rounds each.
 
 ## Do not use Walbridge
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 const (
@@ -17,10 +18,10 @@ const (
 )
 
 // Describe returns the cluster.
-func Describe(ctx context.Context, client *kadm.Client) (Cluster, error) {
+func Describe(ctx context.Context, client *kgo.Client) (Cluster, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	m, err := client.BrokerMetadata(ctx)
+	m, err := kadm.NewClient(client).Metadata(ctx)
 	if err != nil {
 		return Cluster{}, err
 	}
@@ -32,7 +33,8 @@ func Describe(ctx context.Context, client *kadm.Client) (Cluster, error) {
 		}
 		c.Brokers[b.NodeID] = broker
 	}
-	return c, nil
+	c.Routing, err = describeRouting(ctx, client, m.Topics)
+	return c, err
 }
 
 // Measure looks at the cluster's logs for the time d, or until ctx ends, and reports what it has found so far after each

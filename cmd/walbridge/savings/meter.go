@@ -10,6 +10,8 @@ import (
 type Cluster struct {
 	ID      string
 	Brokers map[int32]Broker
+	// Routing has the routing of each topic. A topic that is missing counts as RoutingAutomatic.
+	Routing map[string]Routing
 }
 
 // Broker is one of the cluster. Its rack is empty if it has none.

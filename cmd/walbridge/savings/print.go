@@ -19,6 +19,9 @@ import (
 // shown is how many topics the text has. The other formats have all.
 const shown = 15
 
+const latencyCaveat = "The added latency applies to consumers, and to acks=all with one request in flight. Above the request limit,\n" +
+	"an acks=all producer on a relayed topic queues and loses throughput."
+
 // Text prints the report for people.
 func (r *Report) Text(w io.Writer) error {
 	p := message.NewPrinter(language.English) // 1,000,000 is easier to read than 1000000.
@@ -32,19 +35,24 @@ func (r *Report) Text(w io.Writer) error {
 	}
 	p.Fprintf(w, "A month like the %v measured, in dollars before discounts:\n\n", time.Duration(r.Seconds*float64(time.Second)).Round(time.Second))
 	head, objects, added := []string{"GB across zones", "stock Kafka"}, []string{"", ""}, []string{"", ""}
+	limits := []string{"", ""}
 	for _, o := range r.Options {
 		head = append(head, fmt.Sprintf("every %.0f ms", o.EveryMS))
 		if o.ObjectBytes == 0 {
-			objects, added = append(objects, "none"), append(added, "0 ms")
+			objects, added, limits = append(objects, "none"), append(added, "0 ms"), append(limits, "no limit")
 			continue
 		}
 		objects, added = append(objects, size(float64(o.ObjectBytes))), append(added, fmt.Sprintf("%.0f ms", o.AddedMS))
+		limits = append(limits, fmt.Sprintf("%.0f/s", o.MaxRequests))
 	}
 	row("topic", head...)
 	topic := func(t Topic) {
 		cells := []string{number(t.MonthGB), number(t.Stock)}
 		for _, dollars := range t.Walbridge {
 			cells = append(cells, number(dollars))
+		}
+		if t.Routing.isDirect() {
+			t.Name += fmt.Sprintf(" (direct: %s)", t.Routing)
 		}
 		row(t.Name, cells...)
 	}
@@ -60,7 +68,8 @@ func (r *Report) Text(w io.Writer) error {
 	}
 	topic(r.Total)
 	row("mean size of an object", objects...)
-	row("added to acks=all", added...)
+	row("added latency of relayed topics", added...)
+	row("acks=all requests per connection", limits...)
 	if err := t.Flush(); err != nil {
 		return err
 	}
@@ -68,7 +77,7 @@ func (r *Report) Text(w io.Writer) error {
 	fmt.Fprintln(w)
 	if r.Use {
 		best := r.Options[r.Best]
-		p.Fprintf(w, "Walbridge saves $%.0f a month (%.0f %%) if each daemon writes an object every %.0f ms:\n"+
+		p.Fprintf(w, "Walbridge saves up to $%.0f a month (%.0f %%) if each daemon writes an object every %.0f ms:\n"+
 			"  relay: {requests_per_second: %.0f, max_wait: %dms}\n",
 			best.Saved, 100*best.Saved/r.Total.Stock, best.EveryMS, best.Requests, best.MaxWaitMS)
 	} else {
@@ -76,6 +85,9 @@ func (r *Report) Text(w io.Writer) error {
 	}
 	if r.BreakEven > 0 {
 		fmt.Fprintf(w, "Break-even: an object of %s costs as much as it saves.\n", size(float64(r.BreakEven)))
+	}
+	if r.Use {
+		fmt.Fprintf(w, "\n%s\n%s\n", scope, latencyCaveat)
 	}
 	for _, n := range r.Notes {
 		fmt.Fprintf(w, "Note: %s.\n", n)

@@ -21,7 +21,21 @@ const (
 	direct = 0.04
 	// StoreTime is what S3 Express takes to write an object and to read it.
 	StoreTime = 9 * time.Millisecond
+	// minFetchRound is the measured duration of a relayed fetch with default settings: StoreTime, plus the time spent in
+	// brokers, daemons and the network. A longer interval between objects lengthens the round to that interval.
+	minFetchRound = StoreTime + 13*time.Millisecond
+	// addedRounds is the added latency in fetch rounds: a record waits for the rest of the slowest follower's round, and
+	// then for its own. It is fitted to 40 ms measured at 100 objects/s and 181 ms at 10 objects/s.
+	addedRounds = 1.8
+	// requestRounds is the cost of each of a connection's back-to-back acks=all requests. The broker reads the next request
+	// after it has completed the previous one, so that request just misses a fetch.
+	requestRounds = 2
 )
+
+// scope qualifies every estimate, because the admin protocol does not expose the producers' acks.
+const scope = "Only relayed topics save money: those whose producers all use acks=0 or acks=1, and those with\n" +
+	routingConfig + "=true. Other topics with acks=all producers (Kafka's default) stay direct and save nothing.\n" +
+	"This report cannot see acks, so it assumes that every topic not marked as direct is relayed."
 
 // Settings are the cadences that a report compares, with what the daemon's configuration needs for them. The first one is
 // the default.
@@ -40,6 +54,8 @@ type Report struct {
 	// Use says whether Walbridge saves money, and Why not.
 	Use bool   `json:"use"`
 	Why string `json:"why_not,omitempty"`
+	// Scope states which topics the estimate applies to.
+	Scope string `json:"scope,omitempty"`
 	// Notes are about what the report could not take into account.
 	Notes  []string `json:"notes,omitempty"`
 	Topics []Topic  `json:"topics"`
@@ -56,6 +72,8 @@ type Report struct {
 // Topic is what replicating a topic costs.
 type Topic struct {
 	Name string `json:"topic"`
+	// Routing is empty for a sum of topics.
+	Routing Routing `json:"routing,omitempty"`
 	// CrossZone is how many bytes followers in other zones got while it was measured.
 	CrossZone int64 `json:"cross_zone_bytes"`
 	// MonthGB are those of a month, in 2^30 bytes as on the bill, and Stock is what they cost in dollars.
@@ -78,15 +96,17 @@ type Option struct {
 	Requests    float64 `json:"relay_requests_per_second"`
 	MaxWaitMS   int64   `json:"relay_max_wait_ms"`
 	ObjectBytes int64   `json:"mean_object_bytes"` // 0 if no broker has enough for the store
-	// AddedMS is how much longer acks=all takes on average.
+	// AddedMS is the median latency added on a relayed topic, for consumers and for acks=all with one request in flight.
 	AddedMS float64 `json:"acks_all_added_ms"`
-	Saved   float64 `json:"month_usd_saved"`
+	// MaxRequests is the limit of one connection's acks=all requests per second on a relayed topic; 0 if nothing is relayed.
+	MaxRequests float64 `json:"acks_all_max_requests_per_second"`
+	Saved       float64 `json:"month_usd_saved"`
 }
 
 // flow is what followers in other zones get of a partition.
 type flow struct {
 	topic  string
-	leader *leader
+	leader *leader // nil if the topic is always direct
 	// fresh are the new bytes, and crossing the same for each follower.
 	fresh, crossing float64
 }
@@ -123,6 +143,7 @@ func WhyNot(c Cluster, known price.List, prices price.Prices) string {
 // New computes the report. All prices must be known.
 func New(c Cluster, l Load, cloud price.Cloud) Report {
 	r := Report{Cluster: c.ID, Seconds: l.Took.Seconds(), Cloud: cloud.Name, Prices: cloud.Prices}
+	r.Scope = strings.ReplaceAll(scope, "\n", " ")
 	flows, leaders := flowsOf(c, l)
 	for _, s := range Settings {
 		r.Options = append(r.Options, option(s, leaders, l.Took))
@@ -133,7 +154,7 @@ func New(c Cluster, l Load, cloud price.Cloud) Report {
 	for _, f := range flows {
 		t := topics[f.topic]
 		if t == nil {
-			t = &Topic{Name: f.topic, Walbridge: make([]float64, len(Settings))}
+			t = &Topic{Name: f.topic, Routing: cmp.Or(c.Routing[f.topic], RoutingAutomatic), Walbridge: make([]float64, len(Settings))}
 			topics[f.topic] = t
 		}
 		t.CrossZone += int64(f.crossing)
@@ -170,6 +191,11 @@ func flowsOf(c Cluster, l Load) (flows []flow, leaders map[int32]*leader) {
 		if len(followers) == 0 || f.Bytes == 0 {
 			continue
 		}
+		crossing := f.Bytes * float64(len(followers))
+		if c.Routing[f.Topic].isDirect() {
+			flows = append(flows, flow{topic: f.Topic, fresh: f.Bytes, crossing: crossing})
+			continue
+		}
 		b := leaders[f.Leader]
 		if b == nil {
 			b = &leader{followers: map[int32]bool{}}
@@ -179,7 +205,7 @@ func flowsOf(c Cluster, l Load) (flows []flow, leaders map[int32]*leader) {
 		for _, id := range followers {
 			b.followers[id] = true
 		}
-		flows = append(flows, flow{topic: f.Topic, leader: b, fresh: f.Bytes, crossing: f.Bytes * float64(len(followers))})
+		flows = append(flows, flow{topic: f.Topic, leader: b, fresh: f.Bytes, crossing: crossing})
 	}
 	return flows, leaders
 }
@@ -200,20 +226,19 @@ func option(s breakeven.Policy, leaders map[int32]*leader, took time.Duration) O
 	}
 	if written > 0 {
 		o.ObjectBytes = int64(bytes / written)
-		// A record waits until its follower fetches again, half of a fetch on average, and then for that fetch.
-		o.AddedMS = 1.5 * float64((wait + StoreTime).Milliseconds())
+		round := max(wait, minFetchRound).Seconds()
+		o.AddedMS, o.MaxRequests = addedRounds*round*1000, 1/(requestRounds*round)
 	}
 	return o
 }
 
 // usage is what replicating the flow causes with one of the Settings.
 func (f flow) usage(setting int) price.Usage {
-	objects := f.leader.objects[setting]
-	if objects == 0 {
+	if f.leader == nil || f.leader.objects[setting] == 0 {
 		return price.Usage{price.CrossZone: f.crossing}
 	}
 	u := stored(f.fresh, f.crossing)
-	u[price.Writes] = objects * f.fresh / f.leader.fresh
+	u[price.Writes] = f.leader.objects[setting] * f.fresh / f.leader.fresh
 	u[price.Reads] = u[price.Writes] * float64(len(f.leader.followers))
 	return u
 }
@@ -230,6 +255,9 @@ func stored(fresh, crossing float64) price.Usage {
 func breakEven(flows []flow, prices price.Prices) int64 {
 	var fresh, crossing, reads float64
 	for _, f := range flows {
+		if f.leader == nil {
+			continue
+		}
 		fresh, crossing, reads = fresh+f.fresh, crossing+f.crossing, reads+f.fresh*float64(len(f.leader.followers))
 	}
 	saved := prices.Dollars(price.Usage{price.CrossZone: crossing}) - prices.Dollars(stored(fresh, crossing))
@@ -255,6 +283,8 @@ func (r *Report) judge(leaders map[int32]*leader) {
 	switch least := float64(last.ObjectBytes) / last.MaxWait.Seconds(); {
 	case most > 0:
 		r.Use = true
+	case len(leaders) == 0 && len(r.Topics) > 0:
+		r.Why = "all topics with cross-AZ traffic are internal or have " + routingConfig + "=false"
 	case busiest < least:
 		r.Why = fmt.Sprintf("the cluster is too quiet: no broker gets more than %s/s that other zones need, and it takes %s/s "+
 			"to fill objects that save money", size(busiest), size(least))
@@ -268,6 +298,16 @@ func (r *Report) note(c Cluster, l Load) {
 	if len(l.Unknown) > 0 {
 		r.Notes = append(r.Notes, fmt.Sprintf("topics that count as empty, because their logs only became shorter: %s; measure for longer",
 			strings.Join(l.Unknown, ", ")))
+	}
+	unknown := 0
+	for _, t := range r.Topics {
+		if t.Routing == RoutingUnknown {
+			unknown++
+		}
+	}
+	if unknown > 0 {
+		r.Notes = append(r.Notes, fmt.Sprintf("cannot read %s of %d of the topics, so they count as relayed; "+
+			"check the DescribeConfigs permission", routingConfig, unknown))
 	}
 	var without []string
 	for _, id := range slices.Sorted(maps.Keys(c.Brokers)) {

@@ -53,6 +53,36 @@ func TestOnlyOtherZones(t *testing.T) {
 	}
 }
 
+// Direct topics cost the same with Walbridge, and their volume does not help other topics to fill objects.
+func TestDirectTopicsSaveNothing(t *testing.T) {
+	for _, rate := range []float64{0, 6e6, 60e6} {
+		c, l := example("us-east-1x", 3, map[string]float64{"bulk": rate})
+		want := savings.New(c, l, aws(t))
+		c, l = example("us-east-1x", 3, map[string]float64{"bulk": rate, "orders": 50e6, "__consumer_offsets": 30e6})
+		c.Routing = map[string]savings.Routing{"orders": savings.RoutingDisabled, "__consumer_offsets": savings.RoutingInternal}
+		got := savings.New(c, l, aws(t))
+		if got.Use != want.Use {
+			t.Errorf("%g B/s: use = %t, want %t", rate, got.Use, want.Use)
+		}
+		for i, o := range got.Options {
+			if math.Abs(o.Saved-want.Options[i].Saved) > 0.01 {
+				t.Errorf("%g B/s, every %g ms: saved $%.2f, want $%.2f", rate, o.EveryMS, o.Saved, want.Options[i].Saved)
+			}
+		}
+		if report := text(t, c, l); !strings.Contains(report, "orders (direct: disabled)") {
+			t.Errorf("orders is not marked as direct:\n%s", report)
+		}
+	}
+}
+
+func TestLatencyMatchesMeasurements(t *testing.T) {
+	c, l := example("us-east-1x", 3, map[string]float64{"bulk": 60e6})
+	o := savings.New(c, l, aws(t)).Options[0]
+	if math.Round(o.AddedMS) != 40 || math.Round(o.MaxRequests) != 23 {
+		t.Errorf("defaults add %.1f ms and allow %.1f requests/s, want 40 and 23", o.AddedMS, o.MaxRequests)
+	}
+}
+
 // At the break-even, what is saved changes its sign.
 func TestBreakEven(t *testing.T) {
 	cloud := aws(t)

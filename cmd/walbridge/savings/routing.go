@@ -1,0 +1,73 @@
+package savings
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const routingConfig = "remote.wal.storage.enable"
+
+// Routing is the rule that selects a topic's route.
+type Routing string
+
+const (
+	RoutingAutomatic Routing = "automatic" // no setting: relayed unless a producer uses acks=all
+	RoutingEnabled   Routing = "enabled"   // remote.wal.storage.enable=true
+	RoutingDisabled  Routing = "disabled"  // remote.wal.storage.enable=false
+	RoutingInternal  Routing = "internal"  // always direct
+	RoutingUnknown   Routing = "unknown"   // the setting is unreadable
+)
+
+func (r Routing) isDirect() bool { return r == RoutingDisabled || r == RoutingInternal }
+
+// describeRouting returns the routing of the topics. It does not use kadm, which discards the rest of a response after the
+// first authorization failure.
+func describeRouting(ctx context.Context, client kmsg.Requestor, topics kadm.TopicDetails) (map[string]Routing, error) {
+	routing := map[string]Routing{}
+	request := kmsg.NewPtrDescribeConfigsRequest()
+	for name, t := range topics {
+		if t.IsInternal || strings.HasPrefix(name, "__") { // Kafka does not flag __remote_log_metadata as internal.
+			routing[name] = RoutingInternal
+			continue
+		}
+		request.Resources = append(request.Resources, kmsg.DescribeConfigsRequestResource{
+			ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name, ConfigNames: []string{routingConfig},
+		})
+	}
+	if len(request.Resources) == 0 {
+		return routing, nil
+	}
+	response, err := request.RequestWith(ctx, client)
+	if err != nil {
+		return nil, fmt.Errorf("describe topic configurations: %w", err)
+	}
+	for _, topic := range response.Resources {
+		routing[topic.ResourceName] = parseRouting(topic)
+	}
+	return routing, nil
+}
+
+func parseRouting(topic kmsg.DescribeConfigsResponseResource) Routing {
+	if topic.ErrorCode != 0 {
+		return RoutingUnknown
+	}
+	for _, c := range topic.Configs {
+		if c.Name != routingConfig || c.Source == kmsg.ConfigSourceDefaultConfig {
+			continue
+		}
+		if c.Value == nil { // A broker without the agent redacts the unknown key.
+			return RoutingUnknown
+		}
+		switch strings.ToLower(strings.TrimSpace(*c.Value)) {
+		case "true":
+			return RoutingEnabled
+		case "false":
+			return RoutingDisabled
+		}
+	}
+	return RoutingAutomatic
+}
