@@ -152,6 +152,9 @@ func startCluster(ctx context.Context, dir string, stock bool) (*cluster, error)
 	}
 	// Together the segments that retention leaves fit into memory.
 	small := map[string]string{"segment.bytes": "8388608", "retention.bytes": "8388608", "file.delete.delay.ms": "1000"}
+	if !stock { // The load uses acks=all, which is relayed only on request. Stock Kafka rejects the key.
+		small["remote.wal.storage.enable"] = "true"
+	}
 	err = c.bed.CreateTopic(ctx, steadyTopic, steadyPartitions, small)
 	if err == nil {
 		err = c.bed.CreateTopic(ctx, loneTopic, 1, small)
