@@ -31,6 +31,7 @@ help: ## print this
 	@sed -n 's/^\([a-z0-9]*\):.*## \(.*\)/  \1 \2/p' Makefile | awk '{n = $$1; $$1 = ""; printf "  %-9s%s\n", n, $$0}'
 	@echo "Variables: ONLY=<name> for bench, e2e and fuzz; FUZZTIME=30s; ZONES=azure, gcs or s3 for demo; KAFKA=4.0.2 or mixed for e2e;"
 	@echo "  MINUTES=60 and SEED=1 for e2e ONLY=chaos and ONLY=lifecycle; ROUNDS=50 for e2e ONLY=restore and ONLY=power-loss;"
+	@echo "  PAIRS=1 for bench ONLY=clients: a shortened run;"
 	@echo "  CASES=<regular expression> for e2e: only some cases of the scenario that ONLY names;"
 	@echo "  WALBRIDGE_VERSIONS=all for test: every supported Kafka, JDK and javaagent, not only the oldest and the newest."
 
@@ -69,11 +70,12 @@ check: ## what must hold before a test runs: format, vet, lint, generated code, 
 	@tools/stage generated tools/generated-fresh
 	@tools/stage vuln tools/vuln
 
-bench: ## measure against a baseline in the same run; ONLY=core, s3, gcs, broker, followers, lifecycle, restore or rf1
+bench: ## measure against a baseline in the same run; ONLY=core, s3, gcs, broker, followers, clients, lifecycle, restore or rf1
 	@tools/need go
-	@$(if $(filter-out broker followers rf1,$(ONLY)),,$(MAKE) --no-print-directory agent kafka)
+	@$(if $(filter-out broker followers clients rf1,$(ONLY)),,$(MAKE) --no-print-directory agent kafka)
+	@$(if $(filter-out clients,$(ONLY)),,bench/clients/install $(KAFKA))
 	@go build -o bin/bench ./bench
-	@bin/bench $(if $(ONLY),-only $(ONLY))
+	@bin/bench $(if $(ONLY),-only $(ONLY)) $(if $(PAIRS),-pairs $(PAIRS))
 
 e2e: ## run the end-to-end tests; ONLY=<scenario of integration/e2e> or a regular expression of test names
 	@tools/need go $(if $(filter $(WITHOUT_BROKER),$(ONLY)),,java javac mvn)

@@ -71,6 +71,7 @@ var groups = []struct {
 	{"gcs", gcsGroup},
 	{"broker", brokerGroup},
 	{"followers", followersGroup},
+	{"clients", clientsGroup},
 	{"lifecycle", lifecycleGroup},
 	{"restore", restoreGroup},
 	{"rf1", rf1Group},
@@ -177,6 +178,9 @@ func run(ctx context.Context, only string) error {
 			names = append(names, g.name)
 		}
 		return fmt.Errorf("nothing measured: -only %q, -row %q; the groups are %s", only, rowFilter, strings.Join(names, ", "))
+	}
+	if *clientPairs < defaultPairs {
+		return printTable(rows)
 	}
 	if err := merge(rows); err != nil {
 		return err

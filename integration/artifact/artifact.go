@@ -78,6 +78,11 @@ func KafkaLibs(version string) (string, error) {
 	return built("Kafka "+version, ".cache/kafka/"+version+"/libs", "integration/kafka/install "+version)
 }
 
+// KafkaTools returns the jar of Kafka's command-line tools, which also need KafkaLibs.
+func KafkaTools(version string) (string, error) {
+	return built("kafka-tools "+version, ".cache/kafka-tools/kafka-tools-"+version+".jar", "bench/clients/install "+version)
+}
+
 // Librdkafka is the Python that has librdkafka.
 func Librdkafka() (string, error) {
 	return built("librdkafka", ".cache/librdkafka/current/bin/python", "integration/zonereads/install")

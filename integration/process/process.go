@@ -24,6 +24,8 @@ type Spec struct {
 	Env []string
 	// Log is the file to append standard output and standard error to.
 	Log string
+	// Stdin, if set, is the standard input.
+	Stdin io.Reader
 	// Stdout, if set, gets the standard output instead.
 	Stdout io.Writer
 	// Enter, if set, is called on the thread that starts the process, to move it to another network namespace.
@@ -47,7 +49,7 @@ func Start(spec Spec) (*Process, error) {
 	defer log.Close()
 	cmd := exec.Command(spec.Path, spec.Args...)
 	cmd.Env = append(os.Environ(), spec.Env...)
-	cmd.Stdout, cmd.Stderr = log, log
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = spec.Stdin, log, log
 	if spec.Stdout != nil {
 		cmd.Stdout = spec.Stdout
 	}

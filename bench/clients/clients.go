@@ -1,0 +1,175 @@
+// Package clients measures how enabling Walbridge affects Kafka clients with default settings. README.md defines the
+// workloads and the results.
+package clients
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/walbridge/walbridge/integration/await"
+	"github.com/walbridge/walbridge/integration/kafka"
+	"github.com/walbridge/walbridge/integration/testbed"
+)
+
+const (
+	recordBytes   = 1000
+	routingConfig = "remote.wal.storage.enable"
+	// window is the target duration of a throughput or fixed-rate measurement.
+	window       = 2 * time.Second
+	roundTimeout = 10 * time.Minute
+)
+
+var partitionCounts = []int{1, 3, 12}
+
+// Kinds of workload. The result of throughput is in MB/s; the others return their median latency in milliseconds.
+const (
+	throughput        = "throughput"
+	produce           = "produce"
+	endToEnd          = "end-to-end"
+	offsetCommit      = "offset-commit"
+	transactionCommit = "transaction-commit"
+)
+
+// workload is count operations of one client, at rate operations per second if the kind is paced.
+type workload struct {
+	client, kind            string
+	partitions, count, rate int
+}
+
+func (w workload) String() string { return fmt.Sprintf("%s %s %dp", w.client, w.kind, w.partitions) }
+
+func (w workload) topic() string {
+	if w.kind == throughput {
+		return topicName("throughput", w.partitions)
+	}
+	return topicName("latency", w.partitions)
+}
+
+func topicName(prefix string, partitions int) string { return fmt.Sprintf("%s-%d", prefix, partitions) }
+
+// driver runs one workload at a time with one client library.
+type driver interface {
+	run(context.Context, workload) (float64, error)
+	close()
+}
+
+var libraries = []struct {
+	name      string
+	start     func(dir string, brokers []string) (driver, error)
+	fixedRate int // records per second
+}{{"java", startJava, 500}, {"librdkafka", startLibrdkafka, 200}, {"franz-go", startFranz, 200}}
+
+// step is a set of workloads that run concurrently.
+type step []workload
+
+func (s step) String() string {
+	if len(s) == 1 {
+		return s[0].String()
+	}
+	return fmt.Sprintf("%s %dp", s[0].kind, s[0].partitions)
+}
+
+// plan returns the steps of a round. EndToEndLatency runs alone, because its consumer polls in a busy loop.
+func plan() (latency, saturating []step) {
+	for _, n := range partitionCounts {
+		var records, offsets, transactions step
+		for _, l := range libraries {
+			records = append(records, workload{l.name, produce, n, l.fixedRate * int(window/time.Second), l.fixedRate})
+			offsets = append(offsets, workload{l.name, offsetCommit, n, 40, 40})
+			transactions = append(transactions, workload{l.name, transactionCommit, n, 15, 10})
+			saturating = append(saturating, step{{l.name, throughput, n, 5000, 0}}) // The warm-up calibrates the count.
+		}
+		latency = append(latency, records, step{{"java", endToEnd, n, 150, 0}}, offsets, transactions)
+	}
+	return latency, saturating
+}
+
+// benchmark is the state that all rounds share.
+type benchmark struct {
+	bed                 *testbed.Testbed
+	drivers             map[string]driver
+	latency, saturating []step
+	topicIDs            map[string]kadm.TopicID
+	results             Results
+}
+
+// Run measures the given number of pairs after one warm-up pair. The buckets take put and get for each request.
+func Run(ctx context.Context, pairs int, put, get time.Duration) (Results, error) {
+	dir, err := os.MkdirTemp(testbed.InMemory(), "walbridge-bench-")
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(dir)
+	b := &benchmark{drivers: map[string]driver{}, topicIDs: map[string]kadm.TopicID{}}
+	b.latency, b.saturating = plan()
+	b.bed, err = testbed.Start(ctx, testbed.Config{
+		Dir: dir, Append: put, Read: get, Fast: true,
+		Kafka: kafka.Config{Heap: "1g", Properties: map[string]string{
+			"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1",
+			// Retention bounds the memory that the logs use.
+			"log.segment.bytes": "16777216", "log.retention.bytes": "16777216", "log.segment.delete.delay.ms": "1000",
+			"log.retention.check.interval.ms": "1000", "log.initial.task.delay.ms": "1000",
+		}},
+	})
+	if err != nil {
+		return nil, err
+	}
+	defer b.bed.Close()
+	if err := b.createTopics(ctx); err != nil {
+		return nil, err
+	}
+	for _, l := range libraries {
+		if b.drivers[l.name], err = l.start(dir, b.bed.Cluster.Addresses()); err != nil {
+			return nil, err
+		}
+		defer b.drivers[l.name].close()
+	}
+	for i := range 2 * (pairs + 1) {
+		// The order is stock, Walbridge, Walbridge, stock, and so on, so that drift affects both sides equally.
+		r := &round{benchmark: b, relay: i%4 == 1 || i%4 == 2, warmUp: i < 2, bulkTopic: fmt.Sprintf("bulk-%d", i)}
+		name, start := fmt.Sprintf("pair %d of %d, relay=%t", i/2, pairs, r.relay), time.Now()
+		if err := errors.Join(r.run(ctx), b.bed.Ended()); err != nil {
+			return nil, fmt.Errorf("%s: %w", name, err)
+		}
+		fmt.Fprintf(os.Stderr, "bench: clients: %s took %v\n", name, time.Since(start).Round(time.Second))
+	}
+	return b.results, nil
+}
+
+// createTopics also creates the internal topics, so that the coordinators run on the bulk topic's leader.
+func (b *benchmark) createTopics(ctx context.Context) error {
+	for _, name := range []string{"__consumer_offsets", "__transaction_state"} {
+		if err := b.createTopic(ctx, name, 1, map[string]string{"cleanup.policy": "compact"}); err != nil {
+			return err
+		}
+	}
+	direct := map[string]string{routingConfig: "false"}
+	configs := map[string]map[string]string{"throughput": nil, "latency": direct, "reroute": direct}
+	for _, prefix := range slices.Sorted(maps.Keys(configs)) {
+		for _, n := range partitionCounts {
+			if err := b.createTopic(ctx, topicName(prefix, n), n, configs[prefix]); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// createTopic creates an RF=3 topic whose partitions are all led by broker 1.
+func (b *benchmark) createTopic(ctx context.Context, name string, partitions int, configs map[string]string) error {
+	if err := b.bed.CreateTopicOn(ctx, name, configs, slices.Repeat([][]int32{{1, 2, 3}}, partitions)...); err != nil {
+		return err
+	}
+	return await.Until(ctx, time.Minute, "the metadata of "+name+" has propagated", func(ctx context.Context) error {
+		topics, err := b.bed.Admin().ListTopicsWithInternal(ctx, name)
+		b.topicIDs[name] = topics[name].ID
+		return errors.Join(err, topics[name].Err)
+	})
+}

@@ -1,0 +1,140 @@
+package clients
+
+import (
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/walbridge/walbridge/integration/await"
+	"github.com/walbridge/walbridge/integration/kafka"
+	"github.com/walbridge/walbridge/integration/load"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+)
+
+const (
+	// routeTimeout exceeds the relay's longest cooldown.
+	routeTimeout = 90 * time.Second
+	// routeSettleTime exceeds replica.fetch.wait.max.ms, so a window includes a second follower that was in a long poll.
+	routeSettleTime = 600 * time.Millisecond
+)
+
+// enterRoute enables the relay in a Walbridge round, and measures the bulk topic's automatic change to the relayed route.
+func (r *round) enterRoute(ctx context.Context) error {
+	if err := r.awaitRoute(ctx, r.bulkTopic, false); err != nil || !r.relay {
+		return err
+	}
+	_, gap, err := r.consumeBulk(ctx, func() error {
+		if err := r.bed.Switch(ctx, true); err != nil {
+			return err
+		}
+		return r.awaitRoute(ctx, r.bulkTopic, true)
+	})
+	r.record(RouteStall, "bulk consumer, automatic to relayed", millis(gap))
+	return err
+}
+
+// leaveRoute measures the bulk topic's automatic change to the direct route when an acks=all producer appears.
+func (r *round) leaveRoute(ctx context.Context) error {
+	if err := r.awaitRoute(ctx, r.bulkTopic, true); err != nil {
+		return err
+	}
+	var longest time.Duration
+	_, gap, err := r.consumeBulk(ctx, func() error {
+		probe, err := r.startProbe(ctx, r.bulkTopic, bulkPartitions)
+		if err != nil {
+			return err
+		}
+		defer probe.Close()
+		err = r.awaitRoute(ctx, r.bulkTopic, false)
+		longest = probe.Longest(probe.Acks(time.Time{})[0].At) // The first record includes connecting.
+		return err
+	})
+	r.record(RouteStall, "bulk consumer, automatic to direct", millis(gap))
+	r.record(RouteStall, "acks=all producer, automatic to direct", millis(longest))
+	return err
+}
+
+// measureConfiguredChanges sets a topic's routing to true and back to false while an acks=all producer writes to it.
+func (r *round) measureConfiguredChanges(ctx context.Context, partitions int) error {
+	topic := topicName("reroute", partitions)
+	probe, err := r.startProbe(ctx, topic, partitions)
+	if err != nil {
+		return err
+	}
+	defer probe.Close()
+	for _, route := range []string{"relayed", "direct"} {
+		relayed, start := route == "relayed", time.Now()
+		change := kadm.AlterConfig{Name: routingConfig, Value: new(strconv.FormatBool(relayed))}
+		if err := kafka.ConfigureTopic(ctx, r.bed.Admin(), topic, change); err != nil {
+			return err
+		}
+		if err := r.awaitRoute(ctx, topic, relayed); err != nil {
+			return err
+		}
+		probe.Hold()() // Wait for the record in flight.
+		r.record(RouteStall, fmt.Sprintf("acks=all producer, configured to %s %dp", route, partitions), millis(probe.Longest(start)))
+	}
+	return nil
+}
+
+// startProbe starts an acks=all producer with one record in flight, and waits for its first acknowledgement.
+func (r *round) startProbe(ctx context.Context, topic string, partitions int) (*load.Steady, error) {
+	probe, err := load.StartSteady(load.SteadyConfig{
+		Client: r.bed.Client(), Topic: topic, Partitions: partitions, Rate: 100, Bytes: recordBytes,
+	})
+	if err != nil {
+		return nil, err
+	}
+	err = await.Until(ctx, routeTimeout, "the probe writes to "+topic, func(context.Context) error {
+		if probe.Acked() == 0 {
+			return errors.New("no record is acknowledged")
+		}
+		return nil
+	})
+	if err != nil {
+		probe.Close()
+		return nil, err
+	}
+	return probe, nil
+}
+
+// awaitRoute waits until the topic's traffic has started or stopped passing through the leader's daemon, and then for
+// routeSettleTime.
+func (r *round) awaitRoute(ctx context.Context, topic string, relayed bool) error {
+	err := await.Until(ctx, routeTimeout, fmt.Sprintf("%s has relayed=%t", topic, relayed), func(ctx context.Context) error {
+		before, err := r.relayCounters(ctx, topic)
+		if err = errors.Join(err, await.Sleep(ctx, 250*time.Millisecond)); err != nil {
+			return err
+		}
+		after, err := r.relayCounters(ctx, topic)
+		bytes := after.GetStoredBytes() + after.GetDirectBytes() - before.GetStoredBytes() - before.GetDirectBytes()
+		if err == nil && (bytes > 0) != relayed {
+			return fmt.Errorf("%d bytes passed through the daemon", bytes)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return await.Sleep(ctx, routeSettleTime)
+}
+
+// relayCounters returns the topic's counters in the leader's daemon, which are zero if it was never relayed.
+func (r *round) relayCounters(ctx context.Context, topic string) (*walbridgev1.RelayTopic, error) {
+	status, err := r.bed.Zones[0].Daemon.Client().GetStatus(ctx, &walbridgev1.GetStatusRequest{Topics: true})
+	if err != nil {
+		return nil, fmt.Errorf("status of the leader's daemon: %w", err)
+	}
+	id := r.topicIDs[topic]
+	for _, t := range status.GetRelay().GetTopics() {
+		if t.GetTopicId() == base64.RawURLEncoding.EncodeToString(id[:]) {
+			return t, nil
+		}
+	}
+	return &walbridgev1.RelayTopic{}, nil
+}

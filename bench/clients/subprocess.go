@@ -1,0 +1,83 @@
+package clients
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/walbridge/walbridge/integration/artifact"
+	"github.com/walbridge/walbridge/integration/kafka"
+	"github.com/walbridge/walbridge/integration/process"
+)
+
+// subprocess is a driver in another language. Its arguments are the brokers and the record size. For each input line
+// "kind topic partitions count rate" it runs that workload and prints the result on one line. It exits on any error.
+type subprocess struct {
+	process       *process.Process
+	stdin, stdout *os.File
+}
+
+func startJava(dir string, brokers []string) (driver, error) {
+	java, javaErr := artifact.Java()
+	libs, libsErr := artifact.KafkaLibs(kafka.Newest)
+	tools, toolsErr := artifact.KafkaTools(kafka.Newest)
+	if err := errors.Join(javaErr, libsErr, toolsErr); err != nil {
+		return nil, err
+	}
+	return startSubprocess(dir, brokers, "Driver.java", java, "-Xms512m", "-Xmx512m", "-cp", tools+":"+filepath.Join(libs, "*"))
+}
+
+func startLibrdkafka(dir string, brokers []string) (driver, error) {
+	python, err := artifact.Librdkafka()
+	if err != nil {
+		return nil, err
+	}
+	return startSubprocess(dir, brokers, "driver.py", python)
+}
+
+func startSubprocess(dir string, brokers []string, source, interpreter string, options ...string) (driver, error) {
+	root, err := artifact.Root()
+	if err != nil {
+		return nil, err
+	}
+	childIn, stdin, err := os.Pipe()
+	if err != nil {
+		return nil, err
+	}
+	defer childIn.Close()
+	stdout, childOut, err := os.Pipe()
+	if err != nil {
+		return nil, errors.Join(err, stdin.Close())
+	}
+	defer childOut.Close()
+	p, err := process.Start(process.Spec{
+		Name: source, Path: interpreter, Log: filepath.Join(dir, source+".log"), Stdin: childIn, Stdout: childOut,
+		Args: append(options, filepath.Join(root, "bench", "clients", source), strings.Join(brokers, ","), strconv.Itoa(recordBytes)),
+	})
+	if err != nil {
+		return nil, errors.Join(err, stdin.Close(), stdout.Close())
+	}
+	return &subprocess{p, stdin, stdout}, nil
+}
+
+func (s *subprocess) run(ctx context.Context, w workload) (result float64, err error) {
+	defer context.AfterFunc(ctx, s.process.Kill)()
+	if _, err = fmt.Fprintln(s.stdin, w.kind, w.topic(), w.partitions, w.count, w.rate); err == nil {
+		_, err = fmt.Fscanln(s.stdout, &result)
+	}
+	if err != nil {
+		s.process.Kill()
+		return 0, errors.Join(ctx.Err(), err, s.process.Ended())
+	}
+	return result, nil
+}
+
+func (s *subprocess) close() {
+	s.process.Kill()
+	s.stdin.Close()
+	s.stdout.Close()
+}
