@@ -101,14 +101,19 @@ func runTheDemo(t *testing.T) run {
 	if testing.Short() {
 		t.Skip("runs real brokers")
 	}
-	theDemo.Do(func() { theDemo.run = runDemo(t, "", "-phase", "6s") })
+	theDemo.Do(func() { theDemo.run = runDemo(t, "", "-phase", "10s") })
 	return theDemo.run
 }
 
 // Most of the traffic between zones is gone once followers replicate through the store, also while it loses a zone.
 func TestDemo(t *testing.T) {
 	r := runTheDemo(t)
-	r.check(t, 0, `demo: ok records=\d{4,} cross_zone_before=\d+\.\d\dMB/s cross_zone_after=\d+\.\d\dMB/s saved=[5-9]\d\.\d% lost=0`)
+	r.check(t, 0, `demo: (ok|low saving \(see above\)) records=\d{4,} cross_zone_before=\d+\.\d\dMB/s cross_zone_after=\d+\.\d\dMB/s saved=[5-9]\d\.\d% lost=0`)
+	for _, want := range []string{`clicks: relayed`, `orders: direct`, `Walbridge on +[\d.]+ MB/s( +[\d.]+ / \d+ ms){3}`} {
+		if !regexp.MustCompile(want).MatchString(r.output) {
+			t.Errorf("the output does not match %q", want)
+		}
+	}
 	root, err := artifact.Root()
 	if err != nil {
 		t.Fatal(err)

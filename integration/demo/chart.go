@@ -2,8 +2,8 @@ package main
 
 import (
 	"fmt"
+	"math"
 	"os"
-	"time"
 
 	"github.com/walbridge/walbridge/integration/chart"
 )
@@ -34,7 +34,8 @@ func (c *cluster) draw(paths ...string) error {
 func drawChart(store string, phases []phase) string {
 	all := samples(phases)
 	c := chart.New(chartHeight, sum(all).end.Seconds(), "Three Kafka brokers in three zones: Walbridge is switched on while they work",
-		fmt.Sprintf("Producers write %g MB/s with acks=all. Buckets: %s.", megabytes, store))
+		fmt.Sprintf("%s: %g MB/s with acks=1. %s: %d records/s with acks=all. Buckets: %s.",
+			bulkTopic, bulkMegabytes, ordersTopic, ordersRate, store))
 
 	traffic := points(all, func(s sample) float64 { return s.crossing() })
 	top := chart.Scale(traffic)
@@ -42,22 +43,33 @@ func drawChart(store string, phases []phase) string {
 	c.Curve("area", topFrom, topTo, top, traffic)
 	c.Curve("blue", topFrom, topTo, top, traffic)
 
-	p99 := points(all, func(s sample) float64 { return milliseconds(s.latency(0.99)) })
-	top = chart.Scale(p99)
-	c.Axis("Latency of acks=all, ms (thin: p99)", bottomFrom, bottomTo, top)
-	c.Curve("thin", bottomFrom, bottomTo, top, p99)
-	c.Curve("orange", bottomFrom, bottomTo, top, points(all, func(s sample) float64 { return milliseconds(s.latency(0.5)) }))
+	orders := points(all, func(s sample) float64 { return s.orders.quantile(0.5) })
+	bulk := points(all, func(s sample) float64 { return s.bulk.quantile(0.5) })
+	consumer := points(all, func(s sample) float64 { return s.consumer.quantile(0.5) })
+	top = chart.Scale(orders, bulk, consumer)
+	c.Axis("Median latency, ms", bottomFrom, bottomTo, top)
+	for i, curve := range []struct {
+		class, name string
+		points      []chart.Point
+	}{
+		{"green", ordersTopic + ": default Java producer", orders},
+		{"blue", bulkTopic + ": acks=1 producer", bulk},
+		{"orange", bulkTopic + ": consumer, end to end", consumer},
+	} {
+		c.Curve(curve.class, bottomFrom, bottomTo, top, curve.points)
+		c.Key(curve.class, float64(chart.Left+6+(i+1)*(chart.Right-chart.Left)/4), bottomFrom-8, curve.name)
+	}
 
 	markPhases(c, phases)
 	c.Seconds(bottomTo)
 	return c.String()
 }
 
-func milliseconds(d time.Duration) float64 { return d.Seconds() * 1000 }
-
 func points(all []sample, value func(sample) float64) (points []chart.Point) {
 	for _, s := range all {
-		points = append(points, chart.Point{At: (s.end - s.took/2).Seconds(), Value: value(s)})
+		if v := value(s); !math.IsNaN(v) {
+			points = append(points, chart.Point{At: (s.end - s.took/2).Seconds(), Value: v})
+		}
 	}
 	return points
 }

@@ -19,7 +19,7 @@ func TestChart(t *testing.T) {
 			at += sampled
 			next.samples = append(next.samples, sample{
 				end: at, took: sampled, crossed: int64(p.crossing) * 500_000, acked: 4e6,
-				latencies: []time.Duration{time.Duration(p.latency) * time.Millisecond},
+				consumer: latencies{time.Duration(p.latency) * time.Millisecond},
 			})
 		}
 		phases = append(phases, next)
@@ -28,7 +28,10 @@ func TestChart(t *testing.T) {
 	if err := xml.Unmarshal([]byte(drawn), new(struct{})); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"−91 %", "a &lt;bucket&gt; lost", "a store", "MB/s"} {
+	if strings.Contains(drawn, "NaN") {
+		t.Error("the chart plots samples without records")
+	}
+	for _, want := range []string{"−91 %", "a &lt;bucket&gt; lost", "a store", "MB/s", "default Java producer", "end to end"} {
 		if !strings.Contains(drawn, want) {
 			t.Errorf("the chart lacks %q", want)
 		}

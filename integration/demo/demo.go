@@ -4,11 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/walbridge/walbridge/integration/artifact"
 	"github.com/walbridge/walbridge/integration/kafka"
@@ -16,30 +17,38 @@ import (
 	"github.com/walbridge/walbridge/integration/testbed"
 )
 
-// The load fills objects of objectBytes: on S3 Express those of 38 KB and more cost less than the traffic that they save.
-// The daemon's default is larger, since a real broker has more to replicate.
 const (
-	topic       = "orders"
-	partitions  = 12
-	producers   = 24
-	recordBytes = 32_000
-	recordRate  = 250
-	objectBytes = "40KiB"
-	megabytes   = recordRate * recordBytes / 1e6 // a second
+	// leaderID leads all partitions, so that a small machine can give one broker enough volume for the default relay settings.
+	leaderID = 1
+
+	bulkTopic       = "clicks"
+	bulkPartitions  = 12
+	bulkRecordBytes = 60_000
+	bulkRate        = 200                              // records per second
+	bulkMegabytes   = bulkRate * bulkRecordBytes / 1e6 // per second
+
+	ordersTopic       = "orders"
+	ordersPartitions  = 3
+	ordersRecordBytes = 1000
+	ordersRate        = 50 // records per second
+
 	// warmUp is how long the load runs before anything is measured.
 	warmUp = 8 * time.Second
 )
 
 // cluster is what the demo runs.
 type cluster struct {
-	bed   *testbed.Testbed
-	store *store
-	load  *load.Steady
-	meter *meter
-	out   *progress
+	bed       *testbed.Testbed
+	store     *store
+	load      *load.Steady
+	consumer  *consumer
+	orders    *javaProducer
+	diagnosis diagnosis
+	meter     *meter
+	out       *progress
 }
 
-// demo runs all of it and returns the figures of the last line.
+// demo runs all of it and returns the verdict and the figures of the last line.
 func demo(ctx context.Context, opts options, out *progress) (summary string, err error) {
 	defer out.clear()
 	if err := findJars(); err != nil {
@@ -75,8 +84,16 @@ func demo(ctx context.Context, opts options, out *progress) (summary string, err
 		return "", err
 	}
 	before, after := beforeAfter(c.meter.phases)
-	return fmt.Sprintf("records=%d cross_zone_before=%.2fMB/s cross_zone_after=%.2fMB/s saved=%.1f%% lost=%d",
-		c.load.Acked(), before.crossing(), after.crossing(), 100*saved(before, after), lost), nil
+	verdict := "ok"
+	if saved(before, after) < lowSaving {
+		verdict = "low saving (see above)"
+		out.done("Walbridge saved less than %g %% of the cross-AZ traffic:", 100*lowSaving)
+		for _, line := range c.diagnosis.explain(after) {
+			out.done("  %s", line)
+		}
+	}
+	return fmt.Sprintf("%s records=%d cross_zone_before=%.2fMB/s cross_zone_after=%.2fMB/s saved=%.1f%% lost=%d",
+		verdict, c.ackedRecords(), before.crossing(), after.crossing(), 100*saved(before, after), lost), nil
 }
 
 // findJars fails if something is missing that the demo runs and did not build.
@@ -104,105 +121,111 @@ func start(ctx context.Context, dir, kind string, out *progress) (_ *cluster, er
 	if c.store, err = stores[kind](ctx, dir); err != nil {
 		return nil, err
 	}
-	relay := map[string]string{"object_bytes": objectBytes}
-	maps.Copy(relay, c.store.relay)
 	c.bed, err = testbed.Start(ctx, testbed.Config{
 		Dir: filepath.Join(dir, "run"), Append: 5 * time.Millisecond, Read: 4 * time.Millisecond,
-		Buckets: c.store.urls, Env: c.store.env, Relay: relay,
+		Buckets: c.store.urls, Env: c.store.env, Relay: c.store.relay,
 	})
 	if err != nil {
 		return nil, err
 	}
-	if err := c.bed.CreateTopic(ctx, topic, partitions, nil); err != nil {
+	if err := c.bed.CreateTopicLedBy(ctx, bulkTopic, bulkPartitions, leaderID); err != nil {
+		return nil, err
+	}
+	if err := c.bed.CreateTopicLedBy(ctx, ordersTopic, ordersPartitions, leaderID); err != nil {
 		return nil, err
 	}
 	out.done("three stock Kafka %s brokers run in three zones; buckets: %s", kafka.Newest, c.store.name)
+	if c.store.relay != nil {
+		out.done("this store is too slow for the default relay settings; using %v", c.store.relay)
+	}
+	if c.orders, err = startJavaProducer(ctx, filepath.Join(dir, "run"), c.bed); err != nil {
+		return nil, err
+	}
+	if c.consumer, err = startConsumer(c.bed); err != nil {
+		return nil, err
+	}
 	c.load, err = load.StartSteady(load.SteadyConfig{
-		Client: c.bed.Client(), Topic: topic, Partitions: partitions,
-		Producers: producers, Rate: recordRate, Bytes: recordBytes,
+		Client: c.bed.Client(), Topic: bulkTopic, Partitions: bulkPartitions,
+		Producers: bulkPartitions, Rate: bulkRate, Bytes: bulkRecordBytes, Acks: kgo.LeaderAck(),
 	})
 	if err != nil {
 		return nil, err
 	}
-	c.meter = newMeter(c.bed, c.load)
-	out.done("producers write %g MB/s with acks=all; the daemons store objects of %s or more, not 128KiB, the default",
-		megabytes, objectBytes)
+	c.meter = &meter{bed: c.bed, load: c.load, consumer: &c.consumer.recorder, orders: &c.orders.recorder}
+	out.done("%s: %g MB/s with acks=1; %s: %d records/s from a default Java producer (acks=all)",
+		bulkTopic, bulkMegabytes, ordersTopic, ordersRate)
 	return c, nil
 }
 
-// show runs the phases.
+// show runs the phases and prints a table row for each.
 func (c *cluster) show(ctx context.Context, length time.Duration) error {
-	last := c.bed.Zones[len(c.bed.Zones)-1]
-	if err := c.run(ctx, nil, warmUp); err != nil {
+	const row = "%-21s %10s %17s %17s %17s"
+	zone := c.bed.Zones[leaderID-1] // The leader's daemon writes to this zone's bucket.
+	if err := c.run(ctx, warmUp); err != nil {
 		return err
 	}
+	c.out.done(row, "latency: p50 / p99", "cross-AZ", ordersTopic+" producer", bulkTopic+" producer", bulkTopic+" consumer")
 	for i, phase := range []struct {
 		name  string
-		begin func(context.Context) error
+		begin func() error
 	}{
-		{"Walbridge off", nil},
-		{"Walbridge on", func(ctx context.Context) error { return c.bed.Relay(ctx, true) }},
-		{last.Name + "’s bucket lost", func(context.Context) error { return c.store.lose(last) }},
-		{"it is back", func(context.Context) error { return c.store.heal(last) }},
+		{"Walbridge off", func() error { return nil }},
+		{"Walbridge on", func() error { return c.bed.Switch(ctx, true) }},
+		{zone.Name + "’s bucket lost", func() error { return c.store.lose(zone) }},
+		{"bucket restored", func() error { return c.store.heal(zone) }},
 	} {
 		c.meter.begin(phase.name)
-		if err := c.run(ctx, phase.begin, length); err != nil {
+		if err := phase.begin(); err != nil {
+			return fmt.Errorf("%s: %w", phase.name, errors.Join(err, c.bed.Ended()))
+		}
+		if err := c.run(ctx, length); err != nil {
 			return fmt.Errorf("%s: %w", phase.name, err)
 		}
 		s := sum(c.meter.phases[i].samples)
-		c.out.done("%-21s %v, p99 %v", phase.name+":", s, round(s.latency(0.99)))
+		c.out.done(row, phase.name, fmt.Sprintf("%.1f MB/s", s.crossing()), s.orders, s.bulk, s.consumer)
 	}
+	c.out.done("%s; %s", c.diagnosis.route(bulkTopic), c.diagnosis.route(ordersTopic))
 	return nil
 }
 
-// run does something and then waits, while the load goes on and its figures are shown.
-func (c *cluster) run(ctx context.Context, do func(context.Context) error, length time.Duration) error {
-	began := make(chan error, 1)
-	go func() {
-		if do == nil {
-			began <- nil
-		} else {
-			began <- do(ctx)
-		}
-	}()
+// run samples the load for the given time.
+func (c *cluster) run(ctx context.Context, length time.Duration) error {
 	tick := time.NewTicker(sampled)
 	defer tick.Stop()
-	var end <-chan time.Time
-	for {
+	for range length / sampled {
 		select {
-		case err := <-began:
-			if err != nil {
-				return errors.Join(err, c.bed.Ended())
-			}
-			end = time.After(length)
 		case <-tick.C:
-			c.meter.sample()
-			c.out.now("%s", c.meter.line())
-			if end == nil {
-				continue // The testbed is in use.
-			}
-			if err := c.bed.Ended(); err != nil {
-				return err
-			}
-		case <-end:
-			return nil
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
+		s := c.meter.sample()
+		c.out.now("%s", c.meter.line())
+		if err := errors.Join(c.bed.Ended(), c.orders.process.Ended()); err != nil {
+			return err
+		}
+		if len(c.meter.phases) > 1 { // Walbridge is enabled.
+			c.pollStatus(ctx, s.took)
+		}
 	}
+	return nil
 }
 
 // check compares the replicas and returns how many acknowledged records are lost.
 func (c *cluster) check(ctx context.Context) (lost int, err error) {
 	c.out.now("comparing the replicas")
+	c.orders.process.Kill()
 	stop, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	if err := c.load.Stop(stop); err != nil {
 		return 0, fmt.Errorf("the last records are not acknowledged: %w", errors.Join(err, c.bed.Ended()))
 	}
-	size, err := c.bed.SameReplicas(ctx, topic)
-	if err != nil {
-		return 0, err
+	var size int64
+	for _, topic := range []string{bulkTopic, ordersTopic} {
+		bytes, err := c.bed.SameReplicas(ctx, topic)
+		if err != nil {
+			return 0, err
+		}
+		size += bytes
 	}
 	c.out.done("all three replicas have the same %d MB, byte for byte", size/1e6)
 	n, err := c.load.Count(ctx)
@@ -212,11 +235,22 @@ func (c *cluster) check(ctx context.Context) (lost int, err error) {
 	if len(n.Lost)+n.Twice > 0 {
 		return len(n.Lost), fmt.Errorf("wrong records: of %d acknowledged %v", c.load.Acked(), n)
 	}
-	c.out.done("all %d acknowledged records are there, once", c.load.Acked())
+	if err := c.orders.verify(ctx, c.bed); err != nil {
+		return 0, err
+	}
+	c.out.done("all %d acknowledged records are there, once", c.ackedRecords())
 	return 0, nil
 }
 
+func (c *cluster) ackedRecords() int { return c.load.Acked() + len(c.orders.ackedKeys) }
+
 func (c *cluster) close() {
+	if c.orders != nil {
+		c.orders.process.Kill()
+	}
+	if c.consumer != nil {
+		c.consumer.close()
+	}
 	if c.load != nil {
 		c.load.Close()
 	}

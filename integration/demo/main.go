@@ -1,7 +1,7 @@
-// Command demo shows on one machine what Walbridge is for: three stock Kafka brokers in three zones replicate a steady
-// load, first across the zones and then through the zones' buckets, of which one is lost and comes back. At the end every
-// replica is compared and every acknowledged record is looked for. The last line of its output is "demo: ok …", exit
-// status 0, or "demo: failed: …", exit status 1.
+// Command demo runs three stock Kafka brokers in three zones on one machine, with an acks=1 bulk topic next to a default Java
+// producer on another topic. It enables Walbridge, fails and restores a bucket, and reports cross-AZ traffic and latency. It
+// then verifies the replicas and every acknowledged record. The last line of its output is "demo: ok …" or
+// "demo: low saving …" with exit status 0, or "demo: failed: …" with exit status 1.
 package main
 
 import (
@@ -64,7 +64,7 @@ func run(args []string) int {
 	if err != nil {
 		return fail(err)
 	}
-	fmt.Println("demo: ok " + summary)
+	fmt.Println("demo: " + summary)
 	return 0
 }
 

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -19,26 +20,31 @@ type sample struct {
 	end, took time.Duration
 	// crossed are the bytes that went from zone to zone, acked those that were produced.
 	crossed, acked int64
-	// latencies are those of the acknowledged records, in order.
-	latencies []time.Duration
+	// orders and bulk are the producers' latencies; consumer is the bulk topic's end-to-end latency.
+	orders, bulk, consumer latencies
 }
 
 // crossing is the traffic between zones, in MB/s.
 func (s sample) crossing() float64 { return float64(s.crossed) / 1e6 / max(s.took.Seconds(), 1e-9) }
 
-// latency is the one that the share of the records had at most.
-func (s sample) latency(share float64) time.Duration {
-	if len(s.latencies) == 0 {
-		return 0
-	}
-	return s.latencies[int(share*float64(len(s.latencies)-1))]
-}
-
 func (s sample) String() string {
-	return fmt.Sprintf("%4.1f MB/s between zones, acks=all %v", s.crossing(), round(s.latency(0.5)))
+	return fmt.Sprintf("%4.1f MB/s cross-AZ, %s p50 %.1f ms", s.crossing(), ordersTopic, s.orders.quantile(0.5))
 }
 
-func round(d time.Duration) time.Duration { return d.Round(100 * time.Microsecond) }
+// latencies has one entry per record.
+type latencies []time.Duration
+
+// quantile returns the q-quantile in milliseconds, or NaN if there are no records.
+func (l latencies) quantile(q float64) float64 {
+	if len(l) == 0 {
+		return math.NaN()
+	}
+	return slices.Sorted(slices.Values(l))[int(q*float64(len(l)-1))].Seconds() * 1000
+}
+
+func (l latencies) String() string {
+	return fmt.Sprintf("%.1f / %.0f ms", l.quantile(0.5), l.quantile(0.99))
+}
 
 // saved is the share of the traffic that is gone, for the same number of bytes produced.
 func saved(before, after sample) float64 {
@@ -72,23 +78,23 @@ func sum(samples []sample) (all sample) {
 		all.took += s.took
 		all.crossed += s.crossed
 		all.acked += s.acked
-		all.latencies = append(all.latencies, s.latencies...)
+		all.orders = append(all.orders, s.orders...)
+		all.bulk = append(all.bulk, s.bulk...)
+		all.consumer = append(all.consumer, s.consumer...)
 	}
-	slices.Sort(all.latencies)
 	return all
 }
 
 // meter measures the load and what crosses zones because of it.
 type meter struct {
-	bed    *testbed.Testbed
-	load   *load.Steady
-	phases []phase
+	bed              *testbed.Testbed
+	load             *load.Steady
+	orders, consumer *recorder
+	phases           []phase
 
 	first, last time.Time
 	crossed     int64
 }
-
-func newMeter(bed *testbed.Testbed, load *load.Steady) *meter { return &meter{bed: bed, load: load} }
 
 // begin begins a phase. What was measured before the first one is dropped.
 func (m *meter) begin(name string) {
@@ -104,10 +110,10 @@ func (m *meter) sample() sample {
 	now, crossed := time.Now(), m.bed.Crossed()
 	s := sample{end: now.Sub(m.first), took: now.Sub(m.last), crossed: crossed - m.crossed}
 	for _, ack := range m.load.Acks(m.last) {
-		s.latencies = append(s.latencies, ack.Took)
+		s.bulk = append(s.bulk, ack.Took)
 	}
-	slices.Sort(s.latencies)
-	s.acked = int64(len(s.latencies)) * recordBytes
+	s.orders, s.consumer = m.orders.drain(), m.consumer.drain()
+	s.acked = int64(len(s.bulk)*bulkRecordBytes + len(s.orders)*ordersRecordBytes)
 	m.last, m.crossed = now, crossed
 	if l := len(m.phases); l > 0 {
 		m.phases[l-1].samples = append(m.phases[l-1].samples, s)

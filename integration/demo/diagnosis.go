@@ -1,0 +1,91 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+)
+
+// lowSaving is the share of the cross-AZ traffic below which the demo explains its result.
+const lowSaving = 0.7
+
+// diagnosis accumulates the daemons' status over the run, because a fallback may be over by the end.
+type diagnosis struct {
+	// durations has the time for which each route and each fallback was reported.
+	durations map[string]time.Duration
+	leader    *walbridgev1.RelayStatus
+}
+
+// pollStatus attributes the elapsed time to the current status of each daemon. An unresponsive daemon is reported but
+// does not fail the demo, because followers fall back to direct replication.
+func (c *cluster) pollStatus(ctx context.Context, elapsed time.Duration) {
+	for _, z := range c.bed.Zones {
+		status, err := z.Status(ctx)
+		if err != nil {
+			c.out.done("%v", err)
+			continue
+		}
+		c.diagnosis.observe(z.Broker.ID, status.GetRelay(), elapsed)
+	}
+}
+
+func (d *diagnosis) observe(broker int, status *walbridgev1.RelayStatus, elapsed time.Duration) {
+	if d.durations == nil {
+		d.durations = map[string]time.Duration{}
+	}
+	for _, p := range status.GetPeers() {
+		if reason := cmp.Or(p.GetFallback(), p.GetDirectBecause()); reason != "" && p.GetBrokerId() == leaderID {
+			d.durations[fmt.Sprintf("broker %d fetched directly (%s)", broker, reason)] += elapsed
+		}
+	}
+	if broker == leaderID {
+		d.leader = status
+		d.durations[d.route(bulkTopic)] += elapsed
+	}
+}
+
+// route describes the route that the leader last reported for the topic.
+func (d *diagnosis) route(topic string) string {
+	for _, r := range d.leader.GetRoutes() {
+		if r.GetTopic() != topic {
+			continue
+		}
+		if r.GetRelayed() {
+			return fmt.Sprintf("%s: relayed (%s)", topic, r.GetReason())
+		}
+		return fmt.Sprintf("%s: direct (%s)", topic, r.GetReason())
+	}
+	return topic + ": direct (not listed in the leader's status)"
+}
+
+// explain returns the evidence for a low saving, given the sum of the samples with Walbridge enabled.
+func (d *diagnosis) explain(after sample) []string {
+	rate := float64(len(after.bulk)) * bulkRecordBytes / 1e6 / after.took.Seconds()
+	lines := []string{fmt.Sprintf("the bulk producers achieved %.1f of %g MB/s", rate, bulkMegabytes)}
+	if rate < 0.9*bulkMegabytes {
+		lines[0] += "; the machine is probably overloaded"
+	}
+	for _, state := range slices.Sorted(maps.Keys(d.durations)) {
+		lines = append(lines, fmt.Sprintf("%s for %.1f of %.1f s", state, d.durations[state].Seconds(), after.took.Seconds()))
+	}
+	var stored uint64
+	inline := map[string]uint64{}
+	for _, p := range d.leader.GetPeers() {
+		stored += p.GetStoredBytes()
+		for reason, bytes := range p.GetDirectBytes() {
+			inline[reason] += bytes
+		}
+	}
+	lines = append(lines, fmt.Sprintf("followers fetched %.1f MB through the store", float64(stored)/1e6))
+	for _, reason := range slices.Sorted(maps.Keys(inline)) {
+		if inline[reason] > 0 {
+			lines = append(lines, fmt.Sprintf("the leader's daemon sent %.1f MB inline (reason: %s)", float64(inline[reason])/1e6, reason))
+		}
+	}
+	return lines
+}

@@ -1,0 +1,32 @@
+package main
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+)
+
+// The explanation includes routes and fallbacks that ended before the demo did.
+func TestExplainLowSaving(t *testing.T) {
+	var d diagnosis
+	d.observe(leaderID, &walbridgev1.RelayStatus{Routes: []*walbridgev1.TopicRoute{{Topic: bulkTopic, Reason: "low volume"}}}, 6*time.Second)
+	d.observe(2, &walbridgev1.RelayStatus{Peers: []*walbridgev1.RelayPeer{{BrokerId: leaderID, Fallback: "overdue"}}}, time.Second)
+	follower := &walbridgev1.RelayPeer{StoredBytes: 5e6, DirectBytes: map[string]uint64{"late": 2e6}}
+	d.observe(leaderID, &walbridgev1.RelayStatus{
+		Routes: []*walbridgev1.TopicRoute{{Topic: bulkTopic, Relayed: true, Reason: "automatic"}},
+		Peers:  []*walbridgev1.RelayPeer{follower, follower},
+	}, 4*time.Second)
+	want := []string{
+		"the bulk producers achieved 6.0 of 12 MB/s; the machine is probably overloaded",
+		"broker 2 fetched directly (overdue) for 1.0 of 10.0 s",
+		"clicks: direct (low volume) for 6.0 of 10.0 s",
+		"clicks: relayed (automatic) for 4.0 of 10.0 s",
+		"followers fetched 10.0 MB through the store",
+		"the leader's daemon sent 4.0 MB inline (reason: late)",
+	}
+	if got := d.explain(sample{took: 10 * time.Second, bulk: make(latencies, 1000)}); !slices.Equal(got, want) {
+		t.Errorf("got %q\nwant %q", got, want)
+	}
+}
