@@ -86,7 +86,7 @@ func plan() (latency, saturating []step) {
 			transactions = append(transactions, workload{l.name, transactionCommit, n, 15, 10})
 			saturating = append(saturating, step{{l.name, throughput, n, 5000, 0}}) // The warm-up calibrates the count.
 		}
-		latency = append(latency, records, step{{"java", endToEnd, n, 150, 0}}, offsets, transactions)
+		latency = append(latency, records, step{{"java", endToEnd, n, 250, 0}}, offsets, transactions)
 	}
 	return latency, saturating
 }
@@ -100,7 +100,7 @@ type benchmark struct {
 	results             Results
 }
 
-// Run measures the given number of pairs after one warm-up pair. The buckets take put and get for each request.
+// Run measures the given number of pairs after a warm-up. The buckets take put and get for each request.
 func Run(ctx context.Context, pairs int, put, get time.Duration) (Results, error) {
 	dir, err := os.MkdirTemp(testbed.InMemory(), "walbridge-bench-")
 	if err != nil {
@@ -131,10 +131,11 @@ func Run(ctx context.Context, pairs int, put, get time.Duration) (Results, error
 		}
 		defer b.drivers[l.name].close()
 	}
-	for i := range 2 * (pairs + 1) {
+	warmUpPairs := min(pairs, 2)
+	for i := range 2 * (warmUpPairs + pairs) {
 		// The order is stock, Walbridge, Walbridge, stock, and so on, so that drift affects both sides equally.
-		r := &round{benchmark: b, relay: i%4 == 1 || i%4 == 2, warmUp: i < 2, bulkTopic: fmt.Sprintf("bulk-%d", i)}
-		name, start := fmt.Sprintf("pair %d of %d, relay=%t", i/2, pairs, r.relay), time.Now()
+		r := &round{benchmark: b, relay: i%4 == 1 || i%4 == 2, warmUp: i/2 < warmUpPairs, bulkTopic: fmt.Sprintf("bulk-%d", i)}
+		name, start := fmt.Sprintf("pair %d of %d (warm-up=%t, relay=%t)", i/2+1, warmUpPairs+pairs, r.warmUp, r.relay), time.Now()
 		if err := errors.Join(r.run(ctx), b.bed.Ended()); err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}

@@ -64,7 +64,7 @@ func (r *round) measure(ctx context.Context) error {
 	if err := r.measureBulkLatency(ctx); err != nil {
 		return err
 	}
-	if err := r.runSteps(ctx, r.latency); err != nil {
+	if err := r.measureCPU(func() error { return r.runSteps(ctx, r.latency) }); err != nil {
 		return err
 	}
 	if r.relay {

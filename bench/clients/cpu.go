@@ -1,0 +1,46 @@
+package clients
+
+import (
+	"errors"
+	"os"
+	"time"
+
+	"github.com/walbridge/walbridge/integration/process"
+)
+
+// cpuTimes is the cumulative CPU time of the components that compete with the clients.
+type cpuTimes struct{ brokers, compilers, daemons, harness time.Duration }
+
+func (b *benchmark) cpuTimes() (t cpuTimes, err error) {
+	if t.brokers, t.daemons, err = b.bed.CPU(); err != nil {
+		return t, err
+	}
+	for _, z := range b.bed.Zones {
+		used, err := process.CompilerTime(z.Broker.PID())
+		if err != nil {
+			return t, err
+		}
+		t.compilers += used
+	}
+	t.harness, err = process.CPUTime(os.Getpid())
+	return t, err
+}
+
+// measureCPU records the CPU time per GB of bulk traffic while action runs.
+func (r *round) measureCPU(action func() error) error {
+	acked := r.bulk.Acked()
+	before, err := r.cpuTimes()
+	if err = errors.Join(err, action()); err != nil {
+		return err
+	}
+	after, err := r.cpuTimes()
+	gigabytes := float64(r.bulk.Acked()-acked) * bulkRecordBytes / 1e9
+	record := func(name string, used time.Duration) {
+		r.record(reference, "CPU-s/GB: "+name, used.Seconds()/gigabytes)
+	}
+	record("brokers", after.brokers-before.brokers)
+	record("brokers' JIT compilers", after.compilers-before.compilers)
+	record("daemons", after.daemons-before.daemons)
+	record("harness and simulated buckets", after.harness-before.harness)
+	return err
+}
