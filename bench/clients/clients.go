@@ -21,7 +21,7 @@ import (
 const (
 	recordBytes   = 1000
 	routingConfig = "remote.wal.storage.enable"
-	// window is the target duration of a throughput or fixed-rate measurement.
+	// window is the target duration of a throughput or bulk latency measurement.
 	window       = 2 * time.Second
 	roundTimeout = 10 * time.Minute
 )
@@ -76,17 +76,18 @@ func (s step) String() string {
 	return fmt.Sprintf("%s %dp", s[0].kind, s[0].partitions)
 }
 
-// plan returns the steps of a round. EndToEndLatency runs alone, because its consumer polls in a busy loop.
+// plan returns the steps of a round. Only commits run concurrently: the fixed-rate producers together saturate two cores, and
+// the consumer of EndToEndLatency polls in a busy loop.
 func plan() (latency, saturating []step) {
 	for _, n := range partitionCounts {
-		var records, offsets, transactions step
+		var offsets, transactions step
 		for _, l := range libraries {
-			records = append(records, workload{l.name, produce, n, l.fixedRate * int(window/time.Second), l.fixedRate})
+			latency = append(latency, step{{l.name, produce, n, l.fixedRate * 3 / 2, l.fixedRate}}) // 1.5 s
 			offsets = append(offsets, workload{l.name, offsetCommit, n, 40, 40})
 			transactions = append(transactions, workload{l.name, transactionCommit, n, 15, 10})
 			saturating = append(saturating, step{{l.name, throughput, n, 5000, 0}}) // The warm-up calibrates the count.
 		}
-		latency = append(latency, records, step{{"java", endToEnd, n, 250, 0}}, offsets, transactions)
+		latency = append(latency, step{{"java", endToEnd, n, 250, 0}}, offsets, transactions)
 	}
 	return latency, saturating
 }
