@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -140,6 +141,9 @@ func (f *followerSide) run(ctx context.Context) error {
 // withoutRecords is more than a response has to a fetch that found nothing: it names no partition.
 const withoutRecords = 64
 
+// buffers recycles the buffers of responses and ranged reads. Those of a failed read are not returned.
+var buffers = sync.Pool{New: func() any { return new([]byte) }}
+
 // answer gives the leader's response to the broker.
 func (f *followerSide) answer(ctx context.Context) error {
 	kind, n, err := f.from.Next()
@@ -156,8 +160,11 @@ func (f *followerSide) answer(ctx context.Context) error {
 	if err := f.from.Message(kind, n, &m); err != nil {
 		return err
 	}
-	response, zone, err := f.rebuild(ctx, &m)
+	buf := buffers.Get().(*[]byte)
+	response, zone, err := f.rebuild(ctx, &m, *buf)
 	if err == nil {
+		*buf = response
+		defer buffers.Put(buf)
 		if err := wire.WriteKafka(f.broker, response); err != nil {
 			return &brokerError{err}
 		}
@@ -209,9 +216,9 @@ func (b toBroker) Write(p []byte) (int, error) {
 
 // rebuild returns the response that the leader sent, every byte checked, or why that is impossible and which zone is to
 // blame.
-func (f *followerSide) rebuild(ctx context.Context, m *relayv1.Response) (response []byte, zone string, err error) {
+func (f *followerSide) rebuild(ctx context.Context, m *relayv1.Response, buf []byte) (response []byte, zone string, err error) {
 	start := time.Now()
-	response, pointers, err := pointer.Decode(m, f.leader, wire.MaxMessage)
+	response, pointers, err := pointer.Decode(m, f.leader, buf, wire.MaxMessage)
 	if err != nil {
 		return nil, "", err
 	}
@@ -274,18 +281,19 @@ func (f *followerSide) read(ctx context.Context, r pointer.Read, response []byte
 		if z.Name != r.Object.Zone {
 			continue
 		}
-		b := response[r.Pointers[0].At:][:r.Pointers[0].Length]
-		if len(r.Pointers) > 1 {
-			b = make([]byte, r.Length)
+		name := r.Object.ID.Name(f.opts.ClusterID)
+		if len(r.Pointers) == 1 {
+			return z.Bucket.ReadAt(ctx, name, response[r.Pointers[0].At:][:r.Pointers[0].Length], r.Position)
 		}
-		if err := z.Bucket.ReadAt(ctx, r.Object.ID.Name(f.opts.ClusterID), b, r.Position); err != nil {
+		buf := buffers.Get().(*[]byte)
+		*buf = slices.Grow((*buf)[:0], r.Length)[:r.Length]
+		if err := z.Bucket.ReadAt(ctx, name, *buf, r.Position); err != nil {
 			return err
 		}
-		if len(r.Pointers) > 1 {
-			for _, p := range r.Pointers {
-				copy(response[p.At:][:p.Length], b[p.Position-r.Position:])
-			}
+		for _, p := range r.Pointers {
+			copy(response[p.At:][:p.Length], (*buf)[p.Position-r.Position:])
 		}
+		buffers.Put(buf)
 		return nil
 	}
 	return fmt.Errorf("no zone is named %q here", r.Object.Zone)

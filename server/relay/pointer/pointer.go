@@ -53,7 +53,8 @@ func Encode(response []byte, pointers []Pointer) *relayv1.Response {
 
 // Decode returns a buffer of the response's length with all that is not in the store in its place, and the pointers
 // whose bytes are missing. leader is the broker whose daemon sent the message. Nothing longer than limit is allocated.
-func Decode(m *relayv1.Response, leader int32, limit int) ([]byte, []Pointer, error) {
+// The response reuses buf if that is large enough.
+func Decode(m *relayv1.Response, leader int32, buf []byte, limit int) ([]byte, []Pointer, error) {
 	length := int(m.GetLength())
 	if length > limit {
 		return nil, nil, fmt.Errorf("response of %d bytes, at most %d", length, limit)
@@ -71,7 +72,7 @@ func Decode(m *relayv1.Response, leader int32, limit int) ([]byte, []Pointer, er
 			return nil, nil, fmt.Errorf("object %d: %w", i, err)
 		}
 	}
-	response, rest, at := make([]byte, length), m.GetRest(), 0
+	response, rest, at := slices.Grow(buf[:0], length)[:length], m.GetRest(), 0
 	ends := make([]int64, len(objects))
 	pointers := make([]Pointer, 0, len(m.GetPointers())/4)
 	for v := range slices.Chunk(m.GetPointers(), 4) {

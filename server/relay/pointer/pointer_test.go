@@ -48,7 +48,7 @@ func TestRoundTrip(t *testing.T) {
 		if err := proto.Unmarshal(wire, &m); err != nil {
 			t.Fatal(err)
 		}
-		got, missing, err := Decode(&m, 3, len(response))
+		got, missing, err := Decode(&m, 3, bytes.Repeat([]byte{0xff}, len(response)), len(response))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -90,7 +90,7 @@ func FuzzDecode(f *testing.F) {
 		if proto.Unmarshal(b, &m) != nil {
 			return
 		}
-		response, pointers, err := Decode(&m, 1, 1<<20)
+		response, pointers, err := Decode(&m, 1, nil, 1<<20)
 		if err != nil {
 			return
 		}
