@@ -41,7 +41,7 @@ public final class NeededObjects {
     /** The most that counts between two calls of update: after a longer pause nobody knows what has happened. */
     static final Duration LONGEST_STEP = Duration.ofMinutes(1);
 
-    private static final int VERSION = 1;
+    private static final int VERSION = 2;
 
     private final Map<TopicIdPartition, Replica> replicas = new HashMap<>();
     /** The first minute that is remembered, and the last. Null if there is none. */
@@ -69,6 +69,8 @@ public final class NeededObjects {
         long end;
         /** What lies below was not needed when the log was last looked at, and may have been deleted. */
         long from;
+        /** The log end when this record was created. Earlier offsets may be in objects that it does not list. */
+        long untrackedEnd;
         /** How long it stays when it is not uploaded any more. */
         long keepMs;
         long deletedMs;
@@ -115,6 +117,11 @@ public final class NeededObjects {
         return first == null && replicas.isEmpty();
     }
 
+    /** Whether the daemon retains all objects of earlier processes, which it does if they left no record. */
+    public synchronized boolean retainsEarlierObjects() {
+        return lastAtStart.isUnknown();
+    }
+
     public synchronized boolean knows(TopicIdPartition id) {
         return replicas.containsKey(id);
     }
@@ -133,6 +140,9 @@ public final class NeededObjects {
         if (replica == null) {
             // A log with durable acks may have awaited recovery through several restarts, while other logs were uploaded.
             return led.hadDurableAcks() ? StoreMinute.UNKNOWN : lastAtStart;
+        }
+        if (led.logEndOffset() < replica.untrackedEnd) {
+            return StoreMinute.UNKNOWN;
         }
         StoreMinute minute = replica.log.from(led.logEndOffset());
         return minute == null ? latest : minute;
@@ -156,8 +166,12 @@ public final class NeededObjects {
 
     /** The upload of a single replica begins at offset. */
     public synchronized void begin(LedPartition led, long offset) {
+        boolean tracked = knows(led.id());
         Replica replica = replica(led);
         long logEnd = led.logEndOffset();
+        if (!tracked) {
+            replica.untrackedEnd = logEnd;
+        }
         replica.log.endsAt(logEnd >= replica.end ? logEnd : replica.end + 1); // A shorter log has lost something.
         replica.end = offset;
         replica.from = 0;
@@ -254,6 +268,7 @@ public final class NeededObjects {
             out.writeLong(one.getKey().topicId().getLeastSignificantBits());
             out.writeInt(one.getKey().partition());
             out.writeLong(replica.end);
+            out.writeLong(replica.untrackedEnd);
             out.writeLong(replica.keepMs / Duration.ofMinutes(1).toMillis() + 1);
             out.writeInt(replica.log.steps().size());
             for (Map.Entry<Long, StoreMinute> step : replica.log.steps().entrySet()) {
@@ -271,8 +286,8 @@ public final class NeededObjects {
     synchronized void read(byte[] written) throws IOException {
         DataInputStream in = new DataInputStream(new ByteArrayInputStream(written));
         int version = in.readInt();
-        if (version != VERSION) {
-            throw new IOException("it has version " + version + ", not " + VERSION);
+        if (version < 1 || version > VERSION) {
+            throw new IOException("it has version " + version + ", not 1 to " + VERSION);
         }
         List<StoreMinute> minutes = new ArrayList<>();
         for (int left = in.readInt(); left > 0; left--) {
@@ -286,8 +301,10 @@ public final class NeededObjects {
             String topic = in.readUTF();
             TopicIdPartition id = new TopicIdPartition(new Uuid(in.readLong(), in.readLong()), in.readInt(), topic);
             long end = in.readLong();
+            long untrackedEnd = version == 1 ? end : in.readLong();
             Replica replica = new Replica(TimeUnit.MINUTES.toMillis(in.readLong())); // At most Long.MAX_VALUE.
             replica.end = end;
+            replica.untrackedEnd = untrackedEnd;
             read.put(id, replica);
             for (int steps = in.readInt(); steps > 0; steps--) {
                 replica.log.add(in.readLong(), minutes.get(in.readInt()));

@@ -184,7 +184,7 @@ final class Recovery implements Runnable {
         } finally {
             tails.endLog();
         }
-        return tails.held;
+        return needed.retainsEarlierObjects() ? tails.held : Map.of(); // Unpinned objects must not replace an upload.
     }
 
     private static LocalLog describe(LedPartition led) {
