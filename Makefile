@@ -1,7 +1,7 @@
 # Walbridge. Bare `make` prints what it can do.
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
-.PHONY: help demo test check bench e2e fuzz build agent kafka package image vuln generate baseline tools clean
+.PHONY: help demo test test-integration check bench e2e fuzz build agent kafka package image vuln generate baseline tools clean
 
 GO_VERSION  := 1.26
 BUF_VERSION := 1.75.0
@@ -28,12 +28,12 @@ GOTEST := go test -p 2
 
 help: ## print this
 	@echo "make <target>:"
-	@sed -n 's/^\([a-z0-9]*\):.*## \(.*\)/  \1 \2/p' Makefile | awk '{n = $$1; $$1 = ""; printf "  %-9s%s\n", n, $$0}'
+	@sed -n 's/^\([a-z0-9-]*\):.*## \(.*\)/  \1 \2/p' Makefile | awk '{n = $$1; $$1 = ""; printf "  %-18s%s\n", n, $$0}'
 	@echo "Variables: ONLY=<name> for bench, e2e and fuzz; FUZZTIME=30s; ZONES=azure, gcs or s3 for demo; KAFKA=4.0.2 or mixed for e2e;"
 	@echo "  MINUTES=60 and SEED=1 for e2e ONLY=chaos and ONLY=lifecycle; ROUNDS=50 for e2e ONLY=restore and ONLY=power-loss;"
 	@echo "  PAIRS=1 for bench ONLY=clients: a shortened run;"
 	@echo "  CASES=<regular expression> for e2e: only some cases of the scenario that ONLY names;"
-	@echo "  WALBRIDGE_VERSIONS=all for test: every supported Kafka, JDK and javaagent, not only the oldest and the newest."
+	@echo "  WALBRIDGE_VERSIONS=all for test-integration: every supported Kafka, JDK and javaagent, not only the oldest and the newest."
 
 demo: ## switch Walbridge on under three stock Kafka brokers, and see their traffic between zones go
 	$(if $(filter-out $(STORES),$(ZONES)),$(error ZONES=$(ZONES): must be one of $(STORES)))
@@ -46,18 +46,27 @@ demo: ## switch Walbridge on under three stock Kafka brokers, and see their traf
 	@go build -o bin/demo ./integration/demo
 	@bin/demo $(if $(ZONES),-zones $(ZONES)) $(DEMO)
 
-test: ## run every test: Go with -race, Java, end to end
+test: ## run the Go and Java unit tests, and a smoke test on three brokers
+	@tools/need go gcc java javac mvn
+	@tools/stage unit $(GOTEST) -short -race $$(go list ./... | grep -v /integration)
+	@tools/stage kafka $(MAKE) --no-print-directory kafka
+	@tools/stage java tools/mvn -ntp verify
+	@tools/stage build $(MAKE) --no-print-directory build
+	@tools/stage smoke go test -count=1 ./integration/smoke
+
+# The packages that -short abbreviates: they also test against real S3 and Azure servers, or run more simulated schedules.
+LONG_UNIT = $(sort $(dir $(shell grep -rl --include='*_test.go' testing.Short ./backends ./bench ./cmd ./pool ./server)))
+
+test-integration: ## run the tests with real brokers, S3 and Azure servers, and packages
 	@tools/need go gcc java javac mvn npm curl dpkg-deb
 	@tools/stage tools $(MAKE) --no-print-directory tools
 	@tools/stage versitygw integration/versitygw/install
 	@tools/stage s3mock integration/s3mock/install
 	@tools/stage azurite integration/azurite/install
-	@tools/stage unit $(GOTEST) -race $$(go list ./... | grep -v /integration)
-	@tools/stage java tools/mvn -ntp verify
-	@tools/stage kafka $(MAKE) --no-print-directory kafka
-	@tools/stage build $(MAKE) --no-print-directory build
+	@tools/stage long-unit $(GOTEST) -race $(LONG_UNIT)
+	@tools/stage build $(MAKE) --no-print-directory build agent kafka
 	@tools/stage manifests go test -C tools ./manifests
-	@tools/stage end-to-end tools/end-to-end ./integration/...
+	@tools/stage end-to-end tools/end-to-end $$(go list ./integration/... | grep -v /smoke)
 
 check: ## what must hold before a test runs: format, vet, lint, generated code, compatibility
 	@tools/need go npm
