@@ -56,6 +56,9 @@ final class Listing {
         if (!frame.hasIndex()) {
             return;
         }
+        if (frame.getIndex().getEntriesList().stream().allMatch(Entry::getRelayed)) {
+            return; // The relay's frames are not part of the WAL and have no segment metadata.
+        }
         objects.add(frame.getObject());
         for (Entry entry : frame.getIndex().getEntriesList()) {
             entries.computeIfAbsent(new TopicPartition(entry.getTopic(), entry.getPartition()), p -> new ArrayList<>())
