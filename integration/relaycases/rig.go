@@ -140,7 +140,7 @@ func (r *rig) closeLoad() {
 	}
 }
 
-// begin starts the load of a case, and returns once it goes through the store.
+// begin starts the load of a case, and returns once it runs steadily through the store.
 func (r *rig) begin(ctx context.Context, name string) (err error) {
 	r.topic = strings.ReplaceAll(name, "_", "-")
 	if err := r.bed.CreateTopicLedBy(ctx, r.topic, partitions, 1); err != nil {
@@ -152,7 +152,8 @@ func (r *rig) begin(ctx context.Context, name string) (err error) {
 	if err != nil {
 		return err
 	}
-	if err = r.throughStore(ctx); err != nil {
+	// A follower that fetches a new topic before its leader has created it backs off for a second. That is not the case's stall.
+	if _, err = r.stall(ctx, func() error { return r.throughStore(ctx) }); err != nil {
 		r.closeLoad()
 	}
 	return err
