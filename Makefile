@@ -12,7 +12,7 @@ JARS        := java-shim/agent/target/walbridge-agent.jar java-shim/verify/targe
 export PATH := $(BIN):$(CACHE)/npm/node_modules/.bin:$(PATH)
 
 # What CI runs brokers of: the oldest, one between and the newest; WALBRIDGE_VERSIONS=all is every one that has a pom.
-KAFKAS      := $(sort $(patsubst integration/kafka/%/pom.xml,%,$(wildcard integration/kafka/*/pom.xml)))
+KAFKAS      := $(sort $(patsubst integration/harness/kafka/%/pom.xml,%,$(wildcard integration/harness/kafka/*/pom.xml)))
 TESTED      := $(if $(filter all,$(WALBRIDGE_VERSIONS)),$(KAFKAS),$(firstword $(KAFKAS)) $(word 3,$(KAFKAS)) $(lastword $(KAFKAS)) $(filter-out mixed,$(KAFKA)))
 
 # The scenarios that e2e knows by name.
@@ -40,9 +40,9 @@ demo: ## switch Walbridge on under three stock Kafka brokers, and see their traf
 	@tools/need go java javac mvn
 	@tools/stage build $(MAKE) --no-print-directory build
 	@tools/stage agent $(MAKE) --no-print-directory agent
-	@tools/stage kafka integration/kafka/install $(KAFKA)
-	@$(if $(filter s3,$(ZONES)),tools/stage versitygw integration/versitygw/install)
-	@$(if $(filter azure,$(ZONES)),tools/stage azurite integration/azurite/install)
+	@tools/stage kafka integration/harness/kafka/install $(KAFKA)
+	@$(if $(filter s3,$(ZONES)),tools/stage versitygw integration/harness/versitygw/install)
+	@$(if $(filter azure,$(ZONES)),tools/stage azurite integration/harness/azurite/install)
 	@go build -o bin/demo ./integration/demo
 	@bin/demo $(if $(ZONES),-zones $(ZONES)) $(DEMO)
 
@@ -60,9 +60,9 @@ LONG_UNIT = $(sort $(dir $(shell grep -rl --include='*_test.go' testing.Short ./
 test-integration: ## run the tests with real brokers, S3 and Azure servers, and packages
 	@tools/need go gcc java javac mvn npm curl dpkg-deb
 	@tools/stage tools $(MAKE) --no-print-directory tools
-	@tools/stage versitygw integration/versitygw/install
-	@tools/stage s3mock integration/s3mock/install
-	@tools/stage azurite integration/azurite/install
+	@tools/stage versitygw integration/harness/versitygw/install
+	@tools/stage s3mock integration/harness/s3mock/install
+	@tools/stage azurite integration/harness/azurite/install
 	@tools/stage long-unit $(GOTEST) -race $(LONG_UNIT)
 	@tools/stage build $(MAKE) --no-print-directory build agent kafka
 	@tools/stage manifests go test -C tools ./manifests
@@ -90,7 +90,7 @@ e2e: ## run the end-to-end tests; ONLY=<scenario of integration/e2e> or a regula
 	@tools/need go $(if $(filter $(WITHOUT_BROKER),$(ONLY)),,java javac mvn)
 	@$(if $(filter $(SCENARIOS),$(ONLY)),,tools/matches '$(ONLY)' $(SCENARIOS))
 	@$(MAKE) --no-print-directory build $(if $(filter $(WITHOUT_BROKER),$(ONLY)),,agent kafka) $(if $(filter package image,$(ONLY)),agent tools)
-	@$(if $(filter stock-versions,$(ONLY)),integration/kafka/install $(KAFKAS))
+	@$(if $(filter stock-versions,$(ONLY)),integration/harness/kafka/install $(KAFKAS))
 	@$(if $(filter zone-reads,$(ONLY)),integration/zonereads/install)
 	@$(if $(filter $(SCENARIOS),$(ONLY)),KAFKA=$(KAFKA) go run ./integration/e2e -only '$(ONLY)' -cases '$(CASES)', \
 	  KAFKA=$(KAFKA) go test -count=1 -timeout 30m -v ./integration/... $(if $(ONLY),-run '$(ONLY)'))
@@ -113,7 +113,7 @@ $(JARS) &: $(filter-out %.go,$(SOURCES))
 	@touch $(JARS)
 
 kafka: ## fetch the stock brokers that the tests use
-	@integration/kafka/install $(TESTED)
+	@integration/harness/kafka/install $(TESTED)
 
 package: tools ## build deb, rpm and tar for amd64 and arm64 into dist/
 	@$(MAKE) --no-print-directory agent

@@ -12,9 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/walbridge/walbridge/integration/kafka"
-	"github.com/walbridge/walbridge/integration/testbed"
-	"github.com/walbridge/walbridge/integration/upload"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
+	"github.com/walbridge/walbridge/integration/harness/testbed"
+	"github.com/walbridge/walbridge/integration/harness/upload"
 )
 
 // side is one of the two brokers that are compared.

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/walbridge/walbridge/integration/await"
+	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/pool"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )

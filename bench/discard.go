@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/backends"
-	"github.com/walbridge/walbridge/integration/await"
+	"github.com/walbridge/walbridge/integration/harness/await"
 )
 
 // discard is a zone that checks what it gets and keeps nothing: what is measured through it is the daemon, not a store.

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/walbridge/walbridge/backends"
-	"github.com/walbridge/walbridge/integration/daemon"
+	"github.com/walbridge/walbridge/integration/harness/daemon"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/source/sourcetest"

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/backends/s3/s3test"
-	"github.com/walbridge/walbridge/integration/kafka"
-	"github.com/walbridge/walbridge/integration/testbed"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
+	"github.com/walbridge/walbridge/integration/harness/testbed"
 )
 
 // The topics of rf1Group, both with one replica. acks=all means durable in the zones for one of them.

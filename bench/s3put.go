@@ -19,7 +19,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/s3"
-	"github.com/walbridge/walbridge/integration/versitygw"
+	"github.com/walbridge/walbridge/integration/harness/versitygw"
 )
 
 // barePut stores an object as the product does, with the SDK alone.

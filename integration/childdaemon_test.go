@@ -15,13 +15,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/walbridge/walbridge/integration/artifact"
-	"github.com/walbridge/walbridge/integration/await"
-	"github.com/walbridge/walbridge/integration/daemon"
-	"github.com/walbridge/walbridge/integration/kafka"
-	"github.com/walbridge/walbridge/integration/process"
+	"github.com/walbridge/walbridge/integration/harness/artifact"
+	"github.com/walbridge/walbridge/integration/harness/await"
+	"github.com/walbridge/walbridge/integration/harness/daemon"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
+	"github.com/walbridge/walbridge/integration/harness/process"
+	"github.com/walbridge/walbridge/integration/harness/socketdir"
 	"github.com/walbridge/walbridge/integration/protocols"
-	"github.com/walbridge/walbridge/integration/socketdir"
 )
 
 // A broker's agent starts the daemon, as in Strimzi's containers: the daemon learns from it which broker it serves and has its

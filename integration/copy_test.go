@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/walbridge/walbridge/backends"
-	"github.com/walbridge/walbridge/integration/daemon"
+	"github.com/walbridge/walbridge/integration/harness/daemon"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/source/sourcetest"

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/walbridge/walbridge/integration/artifact"
-	"github.com/walbridge/walbridge/integration/socketdir"
+	"github.com/walbridge/walbridge/integration/harness/artifact"
+	"github.com/walbridge/walbridge/integration/harness/socketdir"
 )
 
 // buildDemo builds the demo, once for all tests.

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/walbridge/walbridge/integration/artifact"
+	"github.com/walbridge/walbridge/integration/harness/artifact"
 )
 
 // documents are those whose shell commands must work as they stand. Every block of theirs that starts with ```sh says

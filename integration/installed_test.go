@@ -10,9 +10,9 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/walbridge/walbridge/integration/artifact"
+	"github.com/walbridge/walbridge/integration/harness/artifact"
+	"github.com/walbridge/walbridge/integration/harness/socketdir"
 	"github.com/walbridge/walbridge/integration/installed"
-	"github.com/walbridge/walbridge/integration/socketdir"
 )
 
 // A newcomer installs the deb, edits the example wrongly, and is told each time what is wrong and where.

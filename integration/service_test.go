@@ -13,9 +13,9 @@ import (
 	"google.golang.org/grpc/reflection/grpc_reflection_v1"
 	"google.golang.org/grpc/status"
 
-	"github.com/walbridge/walbridge/integration/await"
-	"github.com/walbridge/walbridge/integration/daemon"
-	"github.com/walbridge/walbridge/integration/socketdir"
+	"github.com/walbridge/walbridge/integration/harness/await"
+	"github.com/walbridge/walbridge/integration/harness/daemon"
+	"github.com/walbridge/walbridge/integration/harness/socketdir"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/walbridge/walbridge/integration/artifact"
+	"github.com/walbridge/walbridge/integration/harness/artifact"
 )
 
 // What `make check` says of known vulnerabilities: it fails where the database knows one that we call, as it does with

@@ -14,7 +14,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/azure"
 	"github.com/walbridge/walbridge/backends/backendtest"
-	"github.com/walbridge/walbridge/integration/azurite"
+	"github.com/walbridge/walbridge/integration/harness/azurite"
 )
 
 // errAny is an error without a sentinel that a caller could act on.

@@ -14,8 +14,8 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/backendtest"
 	"github.com/walbridge/walbridge/backends/s3"
-	"github.com/walbridge/walbridge/integration/s3mock"
-	"github.com/walbridge/walbridge/integration/versitygw"
+	"github.com/walbridge/walbridge/integration/harness/s3mock"
+	"github.com/walbridge/walbridge/integration/harness/versitygw"
 )
 
 // startVersitygw starts a real server for the test, and builds it if necessary.

@@ -5,7 +5,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/walbridge/walbridge/integration/process"
+	"github.com/walbridge/walbridge/integration/harness/process"
 )
 
 // cpuTimes is the cumulative CPU time of the components that compete with the clients.

@@ -9,9 +9,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/walbridge/walbridge/integration/artifact"
-	"github.com/walbridge/walbridge/integration/kafka"
-	"github.com/walbridge/walbridge/integration/process"
+	"github.com/walbridge/walbridge/integration/harness/artifact"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
+	"github.com/walbridge/walbridge/integration/harness/process"
 )
 
 // subprocess is a driver in another language. Its arguments are the brokers and the record size. For each input line

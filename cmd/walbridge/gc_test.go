@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/walbridge/walbridge/integration/await"
+	"github.com/walbridge/walbridge/integration/harness/await"
 )
 
 func TestGCOfAnotherBroker(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/cmd/walbridge/savings"
-	"github.com/walbridge/walbridge/integration/fakekafka"
+	"github.com/walbridge/walbridge/integration/harness/fakekafka"
 )
 
 func TestSavings(t *testing.T) {

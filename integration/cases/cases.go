@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/walbridge/walbridge/integration/socketdir"
+	"github.com/walbridge/walbridge/integration/harness/socketdir"
 )
 
 // ErrSkipped is the error of a case that this machine cannot run.

@@ -12,9 +12,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/walbridge/walbridge/integration/await"
-	"github.com/walbridge/walbridge/integration/kafka"
-	"github.com/walbridge/walbridge/integration/testbed"
+	"github.com/walbridge/walbridge/integration/harness/await"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
+	"github.com/walbridge/walbridge/integration/harness/testbed"
 )
 
 // Config describes a run. Dir must be set.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/integration/chaos"
-	"github.com/walbridge/walbridge/integration/socketdir"
+	"github.com/walbridge/walbridge/integration/harness/socketdir"
 )
 
 // One round of `make e2e ONLY=chaos`. A machine that runs other tests may take a daemon for dead now and then.

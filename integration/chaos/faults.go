@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/walbridge/walbridge/backends/s3/s3test"
-	"github.com/walbridge/walbridge/integration/testbed"
+	"github.com/walbridge/walbridge/integration/harness/testbed"
 )
 
 // fault is what can go wrong in a zone.

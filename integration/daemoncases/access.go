@@ -11,7 +11,7 @@ import (
 	"syscall"
 
 	"github.com/walbridge/walbridge/integration/cases"
-	"github.com/walbridge/walbridge/integration/process"
+	"github.com/walbridge/walbridge/integration/harness/process"
 )
 
 // nobody is the user that must not get in.

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/walbridge/walbridge/integration/cases"
-	"github.com/walbridge/walbridge/integration/daemon"
 	"github.com/walbridge/walbridge/integration/daemoncases"
+	"github.com/walbridge/walbridge/integration/harness/daemon"
 )
 
 func TestCases(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/integration/cases"
-	"github.com/walbridge/walbridge/integration/process"
+	"github.com/walbridge/walbridge/integration/harness/process"
 )
 
 // thing is a case: it must hold.

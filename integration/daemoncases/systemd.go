@@ -11,9 +11,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/walbridge/walbridge/integration/artifact"
 	"github.com/walbridge/walbridge/integration/cases"
-	"github.com/walbridge/walbridge/integration/process"
+	"github.com/walbridge/walbridge/integration/harness/artifact"
+	"github.com/walbridge/walbridge/integration/harness/process"
 )
 
 // systemdNotify: the daemon tells systemd that it is ready, alive, reloading and stopping; and when it hangs, it does not

@@ -22,7 +22,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
-	"github.com/walbridge/walbridge/integration/process"
+	"github.com/walbridge/walbridge/integration/harness/process"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 

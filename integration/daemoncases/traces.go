@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 
-	"github.com/walbridge/walbridge/integration/collector"
+	"github.com/walbridge/walbridge/integration/harness/collector"
 	"github.com/walbridge/walbridge/integration/hostile"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )

@@ -15,8 +15,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/walbridge/walbridge/integration/harness/process"
 	"github.com/walbridge/walbridge/integration/hostile"
-	"github.com/walbridge/walbridge/integration/process"
 )
 
 // watchdog: while lanes hang systemd and Kubernetes get no sign of life, although the process lives, and gets them again when they go

@@ -5,7 +5,7 @@ import (
 	"math"
 	"os"
 
-	"github.com/walbridge/walbridge/integration/chart"
+	"github.com/walbridge/walbridge/integration/harness/chart"
 )
 
 // Where the chart has what, from the top.

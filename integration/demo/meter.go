@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/walbridge/walbridge/integration/load"
-	"github.com/walbridge/walbridge/integration/testbed"
+	"github.com/walbridge/walbridge/integration/harness/load"
+	"github.com/walbridge/walbridge/integration/harness/testbed"
 )
 
 // sampled is how often the meter looks.

@@ -10,9 +10,9 @@ import (
 
 	"github.com/walbridge/walbridge/backends/gcs/gcstest"
 	"github.com/walbridge/walbridge/backends/s3/s3test"
-	"github.com/walbridge/walbridge/integration/azurite"
-	"github.com/walbridge/walbridge/integration/testbed"
-	"github.com/walbridge/walbridge/integration/versitygw"
+	"github.com/walbridge/walbridge/integration/harness/azurite"
+	"github.com/walbridge/walbridge/integration/harness/testbed"
+	"github.com/walbridge/walbridge/integration/harness/versitygw"
 )
 
 // zones are the names of the testbed's zones.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/walbridge/walbridge/integration/artifact"
+	"github.com/walbridge/walbridge/integration/harness/artifact"
 )
 
 // marker is the file that says that a directory is the demo's own and may be emptied. Whoever uses it holds its lock.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/integration/diskloss"
-	"github.com/walbridge/walbridge/integration/socketdir"
+	"github.com/walbridge/walbridge/integration/harness/socketdir"
 )
 
 // Some rounds of `make e2e ONLY=restore`, without an archive.

@@ -3,8 +3,8 @@ package main
 import (
 	"context"
 
-	"github.com/walbridge/walbridge/integration/daemon"
 	"github.com/walbridge/walbridge/integration/daemoncases"
+	"github.com/walbridge/walbridge/integration/harness/daemon"
 )
 
 // daemonScenario runs every case of daemoncases.

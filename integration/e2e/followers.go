@@ -8,8 +8,8 @@ import (
 
 	"github.com/walbridge/walbridge/integration/cases"
 	"github.com/walbridge/walbridge/integration/followers"
-	"github.com/walbridge/walbridge/integration/network"
-	"github.com/walbridge/walbridge/integration/testbed"
+	"github.com/walbridge/walbridge/integration/harness/netns"
+	"github.com/walbridge/walbridge/integration/harness/testbed"
 )
 
 // mostCrossing is the share of a stock cluster's traffic between zones that may be left.
@@ -18,8 +18,8 @@ const mostCrossing = 0.05
 // followersScenario compares a cluster whose followers replicate through the store with a stock one.
 func followersScenario(ctx context.Context, r *run) error {
 	r.try("compare", func() error {
-		if !network.Supported() {
-			return fmt.Errorf("%w: %w", cases.ErrSkipped, network.ErrUnsupported)
+		if !netns.Supported() {
+			return fmt.Errorf("%w: %w", cases.ErrSkipped, netns.ErrUnsupported)
 		}
 		dir := r.dir
 		if r.made {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/integration/cases"
-	"github.com/walbridge/walbridge/integration/kafka"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
 )
 
 // report is the last line.

@@ -12,10 +12,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/walbridge/walbridge/integration/await"
-	"github.com/walbridge/walbridge/integration/daemon"
-	"github.com/walbridge/walbridge/integration/load"
-	"github.com/walbridge/walbridge/integration/testbed"
+	"github.com/walbridge/walbridge/integration/harness/await"
+	"github.com/walbridge/walbridge/integration/harness/daemon"
+	"github.com/walbridge/walbridge/integration/harness/load"
+	"github.com/walbridge/walbridge/integration/harness/testbed"
 )
 
 // savingsScenario compares what the report says of a cluster, and then what `walbridge status` says that Walbridge saves, with

@@ -7,14 +7,14 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/integration/cases"
-	"github.com/walbridge/walbridge/integration/network"
+	"github.com/walbridge/walbridge/integration/harness/netns"
 	"github.com/walbridge/walbridge/integration/zonereads"
 )
 
 // zoneReadsScenario has three client libraries read, each in a zone of its own.
 func zoneReadsScenario(ctx context.Context, r *run) error {
-	if !network.Supported() {
-		r.try("local", func() error { return fmt.Errorf("%w: %w", cases.ErrSkipped, network.ErrUnsupported) })
+	if !netns.Supported() {
+		r.try("local", func() error { return fmt.Errorf("%w: %w", cases.ErrSkipped, netns.ErrUnsupported) })
 		return nil
 	}
 	rig, err := zonereads.Start(ctx, r.dir, os.Getenv("KAFKA"), zonereads.FranzGo, zonereads.Librdkafka, zonereads.Java)

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/integration/followers"
-	"github.com/walbridge/walbridge/integration/network"
-	"github.com/walbridge/walbridge/integration/socketdir"
+	"github.com/walbridge/walbridge/integration/harness/netns"
+	"github.com/walbridge/walbridge/integration/harness/socketdir"
 )
 
 // Hardly anything crosses zones while followers replicate through the store. Times are not looked at.
@@ -15,8 +15,8 @@ func TestCrossAZTraffic(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs real brokers")
 	}
-	if !network.Supported() {
-		t.Skip(network.ErrUnsupported)
+	if !netns.Supported() {
+		t.Skip(netns.ErrUnsupported)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()

@@ -17,7 +17,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
-	"github.com/walbridge/walbridge/integration/await"
+	"github.com/walbridge/walbridge/integration/harness/await"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 

@@ -3,7 +3,7 @@ package hostile
 import (
 	"context"
 
-	"github.com/walbridge/walbridge/integration/daemon"
+	"github.com/walbridge/walbridge/integration/harness/daemon"
 )
 
 // Start starts a daemon with the default limits in dir, whose path must be short, and returns when it serves.

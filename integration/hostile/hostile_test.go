@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/walbridge/walbridge/integration/harness/socketdir"
 	"github.com/walbridge/walbridge/integration/hostile"
-	"github.com/walbridge/walbridge/integration/socketdir"
 )
 
 // No attack makes an honest copy fail, or the daemon large. How long the copies take is measured by

@@ -11,7 +11,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/walbridge/walbridge/integration/process"
+	"github.com/walbridge/walbridge/integration/harness/process"
 )
 
 // Options say how an attack is measured.

@@ -15,10 +15,10 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/walbridge/walbridge/integration/artifact"
 	"github.com/walbridge/walbridge/integration/cases"
+	"github.com/walbridge/walbridge/integration/harness/artifact"
+	"github.com/walbridge/walbridge/integration/harness/process"
 	"github.com/walbridge/walbridge/integration/hostile"
-	"github.com/walbridge/walbridge/integration/process"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 

@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/walbridge/walbridge/integration/artifact"
+	"github.com/walbridge/walbridge/integration/harness/artifact"
 )
 
 // Build builds the packages for this machine into dist.

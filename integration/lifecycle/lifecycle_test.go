@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/walbridge/walbridge/integration/harness/socketdir"
 	"github.com/walbridge/walbridge/integration/lifecycle"
-	"github.com/walbridge/walbridge/integration/socketdir"
 )
 
 // `make e2e ONLY=lifecycle` in two zones, with the shortest retention and a load that is over before anything may go.

@@ -16,12 +16,12 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/walbridge/walbridge/backends/s3/s3test"
-	"github.com/walbridge/walbridge/integration/await"
-	"github.com/walbridge/walbridge/integration/chart"
-	"github.com/walbridge/walbridge/integration/daemon"
+	"github.com/walbridge/walbridge/integration/harness/await"
+	"github.com/walbridge/walbridge/integration/harness/chart"
+	"github.com/walbridge/walbridge/integration/harness/daemon"
+	"github.com/walbridge/walbridge/integration/harness/process"
+	"github.com/walbridge/walbridge/integration/harness/socketdir"
 	"github.com/walbridge/walbridge/integration/monitoring"
-	"github.com/walbridge/walbridge/integration/process"
-	"github.com/walbridge/walbridge/integration/socketdir"
 	"github.com/walbridge/walbridge/server/relay/relaytest"
 )
 

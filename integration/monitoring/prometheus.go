@@ -19,8 +19,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/walbridge/walbridge/integration/chart"
-	"github.com/walbridge/walbridge/integration/process"
+	"github.com/walbridge/walbridge/integration/harness/chart"
+	"github.com/walbridge/walbridge/integration/harness/process"
 )
 
 // Installed reports whether Prometheus and promtool are.

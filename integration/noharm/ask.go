@@ -13,9 +13,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/walbridge/walbridge/integration/artifact"
-	"github.com/walbridge/walbridge/integration/await"
-	"github.com/walbridge/walbridge/integration/kafka"
+	"github.com/walbridge/walbridge/integration/harness/artifact"
+	"github.com/walbridge/walbridge/integration/harness/await"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
 )
 
 // metrics are what the broker's metrics reporter was told of the agent, by name.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/walbridge/walbridge/integration/await"
+	"github.com/walbridge/walbridge/integration/harness/await"
 )
 
 // forHours is the variable that has no_leak go on for a time, such as 3h.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/walbridge/walbridge/integration/await"
+	"github.com/walbridge/walbridge/integration/harness/await"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 

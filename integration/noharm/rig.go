@@ -12,15 +12,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/walbridge/walbridge/integration/artifact"
-	"github.com/walbridge/walbridge/integration/await"
 	"github.com/walbridge/walbridge/integration/cases"
-	"github.com/walbridge/walbridge/integration/daemon"
-	"github.com/walbridge/walbridge/integration/kafka"
-	"github.com/walbridge/walbridge/integration/load"
+	"github.com/walbridge/walbridge/integration/harness/artifact"
+	"github.com/walbridge/walbridge/integration/harness/await"
+	"github.com/walbridge/walbridge/integration/harness/daemon"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
+	"github.com/walbridge/walbridge/integration/harness/load"
+	"github.com/walbridge/walbridge/integration/harness/testbed"
+	"github.com/walbridge/walbridge/integration/harness/upload"
 	"github.com/walbridge/walbridge/integration/protocols"
-	"github.com/walbridge/walbridge/integration/testbed"
-	"github.com/walbridge/walbridge/integration/upload"
 )
 
 // maxBacklog is how much may wait in the logs of replicated partitions before they skip ahead.

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/walbridge/walbridge/integration/harness/socketdir"
 	"github.com/walbridge/walbridge/integration/powerloss"
-	"github.com/walbridge/walbridge/integration/socketdir"
 )
 
 // One round of `make e2e ONLY=power-loss`.

@@ -13,9 +13,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/walbridge/walbridge/integration/await"
 	"github.com/walbridge/walbridge/integration/cases"
-	"github.com/walbridge/walbridge/integration/testbed"
+	"github.com/walbridge/walbridge/integration/harness/await"
+	"github.com/walbridge/walbridge/integration/harness/testbed"
 )
 
 // way is a case: how brokers speak to each other.

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"github.com/walbridge/walbridge/integration/kafka"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
 )
 
 // Brokers log in to each other as the user as whom clients do.

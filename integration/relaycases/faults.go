@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/backends/s3/s3test"
-	"github.com/walbridge/walbridge/integration/await"
-	"github.com/walbridge/walbridge/integration/testbed"
+	"github.com/walbridge/walbridge/integration/harness/await"
+	"github.com/walbridge/walbridge/integration/harness/testbed"
 )
 
 func offAndOn(ctx context.Context, r *rig) error {

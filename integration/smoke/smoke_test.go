@@ -12,11 +12,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/walbridge/walbridge/backends/s3/s3test"
-	"github.com/walbridge/walbridge/integration/await"
-	"github.com/walbridge/walbridge/integration/load"
-	"github.com/walbridge/walbridge/integration/socketdir"
-	"github.com/walbridge/walbridge/integration/testbed"
-	"github.com/walbridge/walbridge/integration/upload"
+	"github.com/walbridge/walbridge/integration/harness/await"
+	"github.com/walbridge/walbridge/integration/harness/load"
+	"github.com/walbridge/walbridge/integration/harness/socketdir"
+	"github.com/walbridge/walbridge/integration/harness/testbed"
+	"github.com/walbridge/walbridge/integration/harness/upload"
 )
 
 // TestSmoke runs a relayed topic and a direct, uploaded topic on three brokers with default daemon settings, through the

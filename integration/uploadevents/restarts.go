@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/walbridge/walbridge/integration/await"
+	"github.com/walbridge/walbridge/integration/harness/await"
 )
 
 // election has a broker die and others take over.

@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/walbridge/walbridge/integration/await"
-	"github.com/walbridge/walbridge/integration/load"
+	"github.com/walbridge/walbridge/integration/harness/await"
+	"github.com/walbridge/walbridge/integration/harness/load"
 )
 
 // more is how many records each partition of a topic gets before and after an event.

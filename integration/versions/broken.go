@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/walbridge/walbridge/integration/artifact"
-	"github.com/walbridge/walbridge/integration/kafka"
+	"github.com/walbridge/walbridge/integration/harness/artifact"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
 )
 
 // brokenJar runs a broker whose agent's jar lacks what the agent needs next, as to a JVM under which it was

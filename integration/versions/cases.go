@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/integration/cases"
-	"github.com/walbridge/walbridge/integration/kafka"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
 )
 
 // broker is a case. run gets an empty directory.

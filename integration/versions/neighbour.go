@@ -13,9 +13,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/walbridge/walbridge/integration/artifact"
-	"github.com/walbridge/walbridge/integration/await"
-	"github.com/walbridge/walbridge/integration/process"
+	"github.com/walbridge/walbridge/integration/harness/artifact"
+	"github.com/walbridge/walbridge/integration/harness/await"
+	"github.com/walbridge/walbridge/integration/harness/process"
 )
 
 // neighbour is a javaagent of other people in the command line of our agent's broker. It serves Prometheus metrics.
@@ -76,9 +76,9 @@ func (n *neighbour) options(ctx context.Context, dir, ours string) ([]string, er
 	if err != nil {
 		return nil, err
 	}
-	install := exec.CommandContext(ctx, filepath.Join(root, "integration", "javaagents", "install"))
+	install := exec.CommandContext(ctx, filepath.Join(root, "integration", "harness", "javaagents", "install"))
 	if out, err := install.CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("integration/javaagents/install: %w: %s", err, out)
+		return nil, fmt.Errorf("integration/harness/javaagents/install: %w: %s", err, out)
 	}
 	ports, err := process.FreePorts(1)
 	if err != nil {

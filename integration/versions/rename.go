@@ -11,7 +11,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/walbridge/walbridge/integration/artifact"
+	"github.com/walbridge/walbridge/integration/harness/artifact"
 )
 
 // renaming changes names in class files: what a constant of a class file becomes.

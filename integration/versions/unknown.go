@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/walbridge/walbridge/integration/kafka"
-	"github.com/walbridge/walbridge/integration/upload"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
+	"github.com/walbridge/walbridge/integration/harness/upload"
 )
 
 // unknown is a Kafka that no agent knows yet: the newest one with something renamed, wherever it occurs.

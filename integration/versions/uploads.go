@@ -8,11 +8,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/walbridge/walbridge/integration/artifact"
 	"github.com/walbridge/walbridge/integration/cases"
-	"github.com/walbridge/walbridge/integration/kafka"
-	"github.com/walbridge/walbridge/integration/load"
-	"github.com/walbridge/walbridge/integration/upload"
+	"github.com/walbridge/walbridge/integration/harness/artifact"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
+	"github.com/walbridge/walbridge/integration/harness/load"
+	"github.com/walbridge/walbridge/integration/harness/upload"
 )
 
 // uploads runs a broker of the version, on the JDK if one is named, under load, and compares its log with the WAL.

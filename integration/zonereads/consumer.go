@@ -12,10 +12,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/walbridge/walbridge/integration/artifact"
-	"github.com/walbridge/walbridge/integration/network"
-	"github.com/walbridge/walbridge/integration/process"
-	"github.com/walbridge/walbridge/integration/testbed"
+	"github.com/walbridge/walbridge/integration/harness/artifact"
+	"github.com/walbridge/walbridge/integration/harness/netns"
+	"github.com/walbridge/walbridge/integration/harness/process"
+	"github.com/walbridge/walbridge/integration/harness/testbed"
 )
 
 // programs are consumers in other languages.
@@ -40,7 +40,7 @@ var (
 type Consumer struct {
 	Client
 	zone *testbed.Zone
-	host *network.Host
+	host *netns.Host
 	read atomic.Int64 // records
 	// ended returns how it ended, or nil while it runs.
 	ended func() error

@@ -11,11 +11,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/walbridge/walbridge/integration/await"
-	"github.com/walbridge/walbridge/integration/kafka"
-	"github.com/walbridge/walbridge/integration/load"
-	"github.com/walbridge/walbridge/integration/testbed"
-	"github.com/walbridge/walbridge/integration/upload"
+	"github.com/walbridge/walbridge/integration/harness/await"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
+	"github.com/walbridge/walbridge/integration/harness/load"
+	"github.com/walbridge/walbridge/integration/harness/testbed"
+	"github.com/walbridge/walbridge/integration/harness/upload"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/walbridge/walbridge/integration/schedules"
+	"github.com/walbridge/walbridge/integration/harness/sim"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/recordbatch"
 	"github.com/walbridge/walbridge/server/source/sourcetest"
@@ -19,7 +19,7 @@ var began = time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC)
 // zones. The oracle is that of package storedlog.
 func TestTheLogIsTheSameFromTheArchive(t *testing.T) {
 	archived, joined := 0, 0
-	all := schedules.Run(t, 200, func(t *testing.T, seed uint64) {
+	all := sim.Run(t, 200, func(t *testing.T, seed uint64) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		r := newRig(t)
 		histories := [3]*storedlogtest.History{}

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/walbridge/walbridge/backends"
-	"github.com/walbridge/walbridge/integration/schedules"
+	"github.com/walbridge/walbridge/integration/harness/sim"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/storedlog"
 	"github.com/walbridge/walbridge/server/storedlog/storedlogtest"
@@ -33,7 +33,7 @@ func facts(sections []frame.Section) map[fact]bool {
 
 // Of all that is stored, in whatever order and however often, the archive gets every fact. The oracle looks at single offsets.
 func TestMissing(t *testing.T) {
-	schedules.Run(t, 100, func(t *testing.T, seed uint64) {
+	sim.Run(t, 100, func(t *testing.T, seed uint64) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		h := storedlogtest.New(random)
 		for range 100 {

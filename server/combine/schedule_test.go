@@ -12,7 +12,7 @@ import (
 	"github.com/walbridge/walbridge/backends/faulty"
 	"github.com/walbridge/walbridge/backends/mem"
 	"github.com/walbridge/walbridge/backends/quorum"
-	"github.com/walbridge/walbridge/integration/schedules"
+	"github.com/walbridge/walbridge/integration/harness/sim"
 	"github.com/walbridge/walbridge/pool"
 	"github.com/walbridge/walbridge/server/combine"
 	"github.com/walbridge/walbridge/server/fetch"
@@ -28,7 +28,7 @@ func TestAnySchedule(t *testing.T) {
 		n = 200
 	}
 	var acked, failed int
-	all := schedules.Run(t, n, func(t *testing.T, seed uint64) {
+	all := sim.Run(t, n, func(t *testing.T, seed uint64) {
 		s := newSchedule(t, seed)
 		s.run()
 		acked += len(s.acked)

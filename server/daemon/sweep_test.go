@@ -11,7 +11,7 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"github.com/walbridge/walbridge/backends"
-	"github.com/walbridge/walbridge/integration/await"
+	"github.com/walbridge/walbridge/integration/harness/await"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/daemon"
 	"github.com/walbridge/walbridge/server/frame"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/walbridge/walbridge/integration/schedules"
+	"github.com/walbridge/walbridge/integration/harness/sim"
 	"github.com/walbridge/walbridge/server/storedlog"
 	"github.com/walbridge/walbridge/server/storedlog/storedlogtest"
 )
@@ -14,7 +14,7 @@ import (
 // themselves, not at epochs.
 func TestTailOfRandomHistories(t *testing.T) {
 	longer, truncated, later := 0, 0, 0
-	all := schedules.Run(t, 3000, func(t *testing.T, seed uint64) {
+	all := sim.Run(t, 3000, func(t *testing.T, seed uint64) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		h := storedlogtest.New(random)
 		for range 10 + random.IntN(150) {

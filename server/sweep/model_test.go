@@ -17,7 +17,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
 	"github.com/walbridge/walbridge/backends/mem"
-	"github.com/walbridge/walbridge/integration/schedules"
+	"github.com/walbridge/walbridge/integration/harness/sim"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/incarnation"
 )
@@ -42,7 +42,7 @@ func TestAnySchedule(t *testing.T) {
 		n = 300
 	}
 	var written, deleted, needed int
-	all := schedules.Run(t, n, func(t *testing.T, seed uint64) {
+	all := sim.Run(t, n, func(t *testing.T, seed uint64) {
 		m := newModel(t, seed)
 		m.run()
 		written, deleted, needed = written+len(m.frames), deleted+m.deleted, needed+m.kept

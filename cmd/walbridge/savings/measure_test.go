@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/walbridge/walbridge/cmd/walbridge/savings"
-	"github.com/walbridge/walbridge/integration/fakekafka"
+	"github.com/walbridge/walbridge/integration/harness/fakekafka"
 )
 
 // in runs the test with a cluster whose time is the test's.

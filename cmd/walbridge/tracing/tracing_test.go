@@ -14,7 +14,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/backendtest"
 	"github.com/walbridge/walbridge/backends/mem"
-	"github.com/walbridge/walbridge/integration/collector"
+	"github.com/walbridge/walbridge/integration/harness/collector"
 )
 
 // A caller's trace continues in the daemon, and the zones' operations are in it, with object and zone.

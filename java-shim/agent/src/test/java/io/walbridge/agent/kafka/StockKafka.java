@@ -11,7 +11,7 @@ import java.nio.file.Path;
 import java.util.List;
 import java.util.stream.Stream;
 
-/** The jars of a stock Kafka, as the integration tests keep them; see integration/kafka. */
+/** The jars of a stock Kafka, as the integration tests keep them; see integration/harness/kafka. */
 public record StockKafka(String version, Path libs) {
     private static final Path CACHE = Path.of("..", "..", ".cache", "kafka");
 

@@ -1,0 +1,111 @@
+// Package azurite runs Azurite, Microsoft's emulator of Azure Storage, behind a proxy that makes requests fail.
+package azurite
+
+import (
+	"context"
+	"encoding/base64"
+	"fmt"
+	"net"
+	"net/url"
+	"os"
+	"path/filepath"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/bloberror"
+	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/container"
+
+	"github.com/walbridge/walbridge/integration/harness/artifact"
+	"github.com/walbridge/walbridge/integration/harness/process"
+)
+
+// Version is the one that install fetches.
+const Version = "3.37.0"
+
+// containerName is the one container of each account.
+const containerName = "wal"
+
+// Key is that of every account.
+var Key = base64.StdEncoding.EncodeToString([]byte("the key of an account in a test"))
+
+// Server is a running server.
+type Server struct {
+	*Proxy
+	process *process.Process
+}
+
+// Start starts a server with these accounts, whose data is in dir/azurite. It fetches nothing.
+func Start(ctx context.Context, dir string, accounts ...string) (*Server, error) {
+	main, err := artifact.Azurite(Version)
+	if err != nil {
+		return nil, err
+	}
+	node, err := artifact.Node()
+	if err != nil {
+		return nil, err
+	}
+	dir = filepath.Join(dir, "azurite")
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return nil, fmt.Errorf("azurite: %w", err)
+	}
+	address, err := process.FreeAddress()
+	if err != nil {
+		return nil, fmt.Errorf("azurite: %w", err)
+	}
+	_, port, _ := net.SplitHostPort(address)
+	s := &Server{}
+	keys := ""
+	for _, account := range accounts {
+		keys += account + ":" + Key + ";"
+	}
+	s.process, err = process.Start(process.Spec{
+		Name: "azurite", Path: node,
+		// The SDK is newer than the emulator.
+		Args: []string{main, "--blobPort", port, "--location", dir, "--silent", "--disableTelemetry", "--skipApiVersionCheck"},
+		Env:  []string{"AZURITE_ACCOUNTS=" + keys},
+		Log:  filepath.Join(dir, "azurite.log"),
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, account := range accounts {
+		err = s.process.Await(ctx, "it has its containers", func(ctx context.Context) error { return create(ctx, address, account) })
+		if err != nil {
+			s.process.Kill()
+			return nil, err
+		}
+	}
+	if s.Proxy, err = startProxy(address); err != nil {
+		s.process.Kill()
+		return nil, err
+	}
+	return s, nil
+}
+
+func create(ctx context.Context, address, account string) error {
+	key, err := container.NewSharedKeyCredential(account, Key)
+	if err != nil {
+		return err
+	}
+	c, err := container.NewClientWithSharedKeyCredential("http://"+address+"/"+account+"/"+containerName, key, nil)
+	if err != nil {
+		return err
+	}
+	_, err = c.Create(ctx, nil)
+	if bloberror.HasCode(err, bloberror.ContainerAlreadyExists) {
+		return nil // An earlier attempt did it.
+	}
+	return err
+}
+
+// Zone returns the URL of a zone in a directory of an account; dir may be empty.
+func (s *Server) Zone(account, dir string) string {
+	return fmt.Sprintf("azblob://%s/%s/%s?endpoint=%s", account, containerName, dir, url.QueryEscape(s.url+"/"+account))
+}
+
+// Environment is what a client's process needs to use the accounts.
+func Environment() []string { return []string{"AZURE_STORAGE_KEY=" + Key} }
+
+// Close ends the server.
+func (s *Server) Close() {
+	s.Proxy.close()
+	s.process.Kill()
+}

@@ -1,0 +1,184 @@
+// Package daemon runs the walbridge binary as a daemon on a unix socket, with directories as zones.
+package daemon
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/health/grpc_health_v1"
+
+	"github.com/walbridge/walbridge/integration/harness/process"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+)
+
+// Config configures a daemon. Dir and ClusterID are required.
+type Config struct {
+	// Dir has the configuration, socket and log, and a directory for each zone.
+	Dir       string
+	ClusterID string
+	BrokerID  int
+	// Zones are the zones' names. Default: zone-a, zone-b, zone-c.
+	Zones []string
+	// ZonesDir is the parent of the zones' directories, which daemons may share. Default: Dir.
+	ZonesDir string
+	// URLs maps names of zones that are not directories to their URLs.
+	URLs map[string]string
+	// Env is added to the environment.
+	Env []string
+	// Enter moves the calling thread into the daemon's network namespace. Default: our own.
+	Enter func() error
+	// YAML is appended to the configuration file.
+	YAML string
+}
+
+// Daemon is a daemon that can be started and stopped repeatedly. It is not safe for concurrent use.
+type Daemon struct {
+	cfg     Config
+	binary  string
+	process *process.Process
+	conn    *grpc.ClientConn
+}
+
+// New builds the binary and writes the configuration. It starts nothing.
+func New(ctx context.Context, cfg Config) (*Daemon, error) {
+	if len(cfg.Zones) == 0 {
+		cfg.Zones = []string{"zone-a", "zone-b", "zone-c"}
+	}
+	if cfg.ZonesDir == "" {
+		cfg.ZonesDir = cfg.Dir
+	}
+	binary, err := Build(ctx)
+	if err != nil {
+		return nil, err
+	}
+	d := &Daemon{cfg: cfg, binary: binary}
+	for _, zone := range cfg.Zones {
+		if err := os.MkdirAll(d.ZoneDir(zone), 0o755); err != nil {
+			return nil, fmt.Errorf("zone %s: %w", zone, err)
+		}
+	}
+	if err := os.WriteFile(d.configFile(), []byte(d.config()), 0o644); err != nil {
+		return nil, fmt.Errorf("configuration of the daemon: %w", err)
+	}
+	// The connection survives restarts of the daemon. It reconnects quickly, since tests wait for it.
+	d.conn, err = grpc.NewClient(d.Target(),
+		grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: time.Second}),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(64<<20)))
+	if err != nil {
+		return nil, fmt.Errorf("client of the daemon: %w", err)
+	}
+	return d, nil
+}
+
+// Start starts the daemon and returns when it is ready.
+func (d *Daemon) Start(ctx context.Context) error {
+	p, err := process.Start(process.Spec{
+		Name: "walbridge", Path: d.binary, Args: []string{"serve", "--config", d.configFile()}, Log: d.LogFile(),
+		Env: d.cfg.Env, Enter: d.cfg.Enter,
+	})
+	if err != nil {
+		return err
+	}
+	d.process = p
+	ctx, cancel := context.WithTimeoutCause(ctx, time.Minute, errors.New("not ready within a minute"))
+	defer cancel()
+	return p.Await(ctx, "it serves", func(ctx context.Context) error {
+		r, err := grpc_health_v1.NewHealthClient(d.conn).Check(ctx, &grpc_health_v1.HealthCheckRequest{
+			Service: walbridgev1.WalService_ServiceDesc.ServiceName,
+		})
+		if err == nil && r.Status != grpc_health_v1.HealthCheckResponse_SERVING {
+			err = fmt.Errorf("health: %v", r.Status)
+		}
+		return err
+	})
+}
+
+// Stop stops the daemon with SIGTERM, like systemd. If ctx ends first, Stop kills the daemon and fails.
+func (d *Daemon) Stop(ctx context.Context) error { return d.process.Stop(ctx) }
+
+// Kill kills the daemon, if it runs, and waits until it has ended.
+func (d *Daemon) Kill() {
+	if d.process != nil {
+		d.process.Kill()
+	}
+}
+
+// Close kills the daemon and closes the connection. The files stay.
+func (d *Daemon) Close() {
+	d.Kill()
+	_ = d.conn.Close() // nothing to be done about it
+}
+
+// Pause stops the daemon's process with SIGSTOP, until Resume.
+func (d *Daemon) Pause() error { return d.process.Pause() }
+
+// Resume continues a paused daemon.
+func (d *Daemon) Resume() error { return d.process.Resume() }
+
+// Run runs another command of the binary with this daemon's configuration, and returns what it prints. The daemon need not
+// run.
+func (d *Daemon) Run(ctx context.Context, args ...string) ([]byte, error) {
+	cmd := exec.CommandContext(ctx, d.binary, append(args, "--config", d.configFile())...)
+	cmd.Env = append(os.Environ(), d.cfg.Env...)
+	var problem bytes.Buffer
+	cmd.Stderr = &problem
+	out, err := cmd.Output()
+	if err != nil {
+		return out, fmt.Errorf("walbridge %s: %w: %s", strings.Join(args, " "), err, problem.Bytes())
+	}
+	return out, nil
+}
+
+// BrokerID returns the id of its broker.
+func (d *Daemon) BrokerID() int32 { return int32(d.cfg.BrokerID) }
+
+// PID returns the id of the last process.
+func (d *Daemon) PID() int { return d.process.PID() }
+
+// Ended returns nil while the daemon runs, and then how it ended, with the end of its log.
+func (d *Daemon) Ended() error { return d.process.Ended() }
+
+// Conn returns the connection to the daemon. It survives restarts.
+func (d *Daemon) Conn() *grpc.ClientConn { return d.conn }
+
+func (d *Daemon) Client() walbridgev1.WalServiceClient {
+	return walbridgev1.NewWalServiceClient(d.conn)
+}
+
+// Socket returns the path of the daemon's socket.
+func (d *Daemon) Socket() string { return filepath.Join(d.cfg.Dir, "walbridge.sock") }
+
+// Target returns the socket's address for gRPC.
+func (d *Daemon) Target() string { return "unix://" + d.Socket() }
+
+// ZoneDir returns the directory of a zone.
+func (d *Daemon) ZoneDir(zone string) string { return filepath.Join(d.cfg.ZonesDir, zone) }
+
+// LogFile returns the file with the daemon's output.
+func (d *Daemon) LogFile() string { return filepath.Join(d.cfg.Dir, "walbridge.log") }
+
+func (d *Daemon) adminSocket() string { return filepath.Join(d.cfg.Dir, "admin.sock") }
+
+func (d *Daemon) configFile() string { return filepath.Join(d.cfg.Dir, "walbridge.yaml") }
+
+func (d *Daemon) config() string {
+	var s strings.Builder
+	fmt.Fprintf(&s, "cluster_id: %q\nbroker_id: %d\nlisten: %s\nadmin_listen: unix://%s\nzones:\n", d.cfg.ClusterID,
+		d.cfg.BrokerID, d.Target(), d.adminSocket())
+	for _, zone := range d.cfg.Zones {
+		fmt.Fprintf(&s, "  - {name: %s, url: %q}\n", zone, cmp.Or(d.cfg.URLs[zone], "file://"+d.ZoneDir(zone)))
+	}
+	s.WriteString(d.cfg.YAML)
+	return s.String()
+}

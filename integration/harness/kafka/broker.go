@@ -1,0 +1,218 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/walbridge/walbridge/integration/harness/artifact"
+	"github.com/walbridge/walbridge/integration/harness/process"
+)
+
+// Broker is one combined node (broker and, for some, controller) of a cluster.
+type Broker struct {
+	ID int
+	// Version is that of the jars at the next Start.
+	Version string
+	LogDirs []string
+	// Properties are written to server.properties at the next Start.
+	Properties map[string]string
+	// Options are additional JVM options for the next Start, after the cluster's.
+	Options []string
+
+	cluster *Cluster
+	dir     string
+	place   Place
+	process *process.Process
+	// Ports for clients, for controllers and, if brokers reach each other by another address, for brokers.
+	port, controller, between int
+}
+
+func newBroker(c *Cluster, id int, ports [3]int) *Broker {
+	b := &Broker{ID: id, Version: c.cfg.Version, cluster: c, port: ports[0], controller: ports[1], between: ports[2]}
+	if b.Version == Mixed {
+		b.Version = mixed()[(id-1)%len(mixed())]
+	}
+	if len(c.cfg.Places) > 0 {
+		b.place = c.cfg.Places[id-1]
+	}
+	b.place.Host = cmp.Or(b.place.Host, "127.0.0.1")
+	b.dir = filepath.Join(c.cfg.Dir, fmt.Sprintf("broker-%d", id))
+	for i := range c.cfg.LogDirs {
+		b.LogDirs = append(b.LogDirs, filepath.Join(b.dir, fmt.Sprintf("log-%d", i)))
+	}
+	return b
+}
+
+// Replacement returns the same broker on another host, with empty log directories. Both may run.
+func (b *Broker) Replacement() (*Broker, error) {
+	ports, err := process.FreePorts(3)
+	if err != nil {
+		return nil, err
+	}
+	r := newBroker(b.cluster, b.ID, [3]int(ports))
+	r.Version, r.Properties, r.Options = b.Version, maps.Clone(b.Properties), slices.Clone(b.Options)
+	r.dir = b.dir + "-replaced"
+	for i, dir := range r.LogDirs {
+		r.LogDirs[i] = filepath.Join(r.dir, filepath.Base(dir))
+		if err := os.MkdirAll(r.LogDirs[i], 0o755); err != nil {
+			return nil, err
+		}
+	}
+	return r, writeFile(r.log4j(), log4jConfig)
+}
+
+// Address returns the broker's address for clients.
+func (b *Broker) Address() string { return b.at(b.port) }
+
+// Between returns the port that the other brokers connect to.
+func (b *Broker) Between() int {
+	if b.place.Via == "" {
+		return b.port
+	}
+	return b.between
+}
+
+// LogFile returns the file with the output of the broker's JVM.
+func (b *Broker) LogFile() string { return filepath.Join(b.dir, "broker.log") }
+
+// Start starts the broker and returns when it has joined the cluster.
+func (b *Broker) Start(ctx context.Context) error {
+	if err := b.launch(); err != nil {
+		return err
+	}
+	return b.ready(ctx, 1)
+}
+
+// Stop stops the broker cleanly with SIGTERM. If ctx ends first, Stop kills the broker and fails.
+func (b *Broker) Stop(ctx context.Context) error { return b.process.Stop(ctx) }
+
+// Kill kills the broker, if it runs, and waits until it has ended.
+func (b *Broker) Kill() {
+	if b.process != nil {
+		b.process.Kill()
+	}
+}
+
+// Pause stops the broker's process with SIGSTOP, until Resume.
+func (b *Broker) Pause() error { return b.process.Pause() }
+
+// Resume continues a paused broker.
+func (b *Broker) Resume() error { return b.process.Resume() }
+
+// PID returns the id of the last process.
+func (b *Broker) PID() int { return b.process.PID() }
+
+// Exited returns a channel that is closed when the last process has ended.
+func (b *Broker) Exited() <-chan struct{} { return b.process.Exited() }
+
+// Ended returns nil while the broker runs, and then how it ended, with the end of its log.
+func (b *Broker) Ended() error { return b.process.Ended() }
+
+func (b *Broker) format(ctx context.Context) error {
+	if err := b.writeProperties(); err != nil {
+		return err
+	}
+	if err := writeFile(b.log4j(), log4jConfig); err != nil {
+		return err
+	}
+	classPath, err := b.classPath()
+	if err != nil {
+		return err
+	}
+	spec := process.Spec{
+		Name: fmt.Sprintf("format of broker %d", b.ID),
+		Path: b.cluster.cfg.Java,
+		// This JVM runs for a second, so the optimizing compiler is not worth it.
+		Args: []string{"-Xmx128m", "-XX:TieredStopAtLevel=1", "-Dlog4j2.configurationFile=" + b.log4j(),
+			"-cp", classPath, "kafka.tools.StorageTool", "format", "--cluster-id", b.cluster.ID,
+			"--release-version", b.cluster.release(), "--config", b.propertiesFile()},
+		Log: b.LogFile(),
+	}
+	spec.Args = append(spec.Args, b.cluster.cfg.Format...)
+	p, err := process.Start(spec)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
+	defer cancel()
+	return p.Wait(ctx)
+}
+
+func (b *Broker) launch() error {
+	if err := b.writeProperties(); err != nil {
+		return err
+	}
+	classPath, err := b.classPath()
+	if err != nil {
+		return err
+	}
+	args := []string{"-Xmx" + b.cluster.cfg.Heap, "-Xms" + b.cluster.cfg.Heap, "-XX:+ExitOnOutOfMemoryError",
+		"-Djava.awt.headless=true", "-Dlog4j2.configurationFile=" + b.log4j()}
+	args = append(args, b.cluster.cfg.Options...)
+	args = append(args, b.Options...)
+	args = append(args, "-cp", classPath, "kafka.Kafka", b.propertiesFile())
+	p, err := process.Start(process.Spec{
+		Name: fmt.Sprintf("broker %d", b.ID), Path: b.cluster.cfg.Java, Args: args, Log: b.LogFile(), Enter: b.place.Enter,
+	})
+	if err != nil {
+		return err
+	}
+	b.process = p
+	return nil
+}
+
+// classPath is the libs of the distribution, as in Kafka's scripts, plus what the configuration adds.
+func (b *Broker) classPath() (string, error) {
+	libs, err := b.libs()
+	if err != nil {
+		return "", err
+	}
+	return strings.Join(append([]string{filepath.Join(libs, "*")}, b.cluster.cfg.ClassPath...), ":"), nil
+}
+
+func (b *Broker) libs() (string, error) {
+	if libs := b.cluster.cfg.Libs; libs != "" {
+		return libs, nil
+	}
+	return artifact.KafkaLibs(b.Version)
+}
+
+// ready waits until the broker itself reports at least want brokers in the cluster.
+func (b *Broker) ready(ctx context.Context, want int) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, 2*time.Minute, errors.New("not ready within two minutes"))
+	defer cancel()
+	client, err := NewClient([]string{b.Address()}, append(b.cluster.cfg.Client, kgo.MetadataMinAge(10*time.Millisecond))...)
+	if err != nil {
+		return fmt.Errorf("broker %d: client: %w", b.ID, err)
+	}
+	defer client.Close()
+	return b.process.Await(ctx, "it has joined the cluster", func(ctx context.Context) error {
+		brokers, err := kadm.NewClient(client).ListBrokers(ctx)
+		if err != nil {
+			return err
+		}
+		self := false
+		for _, id := range brokers.NodeIDs() {
+			self = self || int(id) == b.ID
+		}
+		if !self || len(brokers) < want {
+			return fmt.Errorf("it knows of %d of %d brokers", len(brokers), want)
+		}
+		return nil
+	})
+}
+
+func (b *Broker) at(port int) string { return net.JoinHostPort(b.place.Host, strconv.Itoa(port)) }

@@ -1,0 +1,92 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/walbridge/walbridge/integration/harness/await"
+)
+
+// NewClient returns a client of these brokers, any of which may be restarted meanwhile. By default a client takes a
+// connection that ends during its first request for a missing password, and gives up.
+func NewClient(brokers []string, opts ...kgo.Opt) (*kgo.Client, error) {
+	return kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(brokers...), kgo.AlwaysRetryEOF()}, opts...)...)
+}
+
+// AwaitLeaders waits until each partition has a leader. After a restore, the controller may have elected leaders before the broker told
+// it the new log directories. It does not do so again by itself, so it is asked to, as docs/operations.md says.
+func AwaitLeaders(ctx context.Context, admin *kadm.Client, partitions kadm.TopicsSet) error {
+	return await.Until(ctx, 2*time.Minute, "all partitions have a leader", func(ctx context.Context) error {
+		ends, err := admin.ListEndOffsets(ctx, partitions.Topics()...)
+		if err = errors.Join(err, ends.Error()); err == nil {
+			return nil
+		}
+		_, elect := admin.ElectLeaders(ctx, kadm.ElectLiveReplica, partitions)
+		return errors.Join(err, elect, await.Sleep(ctx, time.Second))
+	})
+}
+
+// Configure changes the dynamic configuration of a broker, or of all if none is named.
+func Configure(ctx context.Context, admin *kadm.Client, changes []kadm.AlterConfig, broker ...int32) error {
+	responses, err := admin.AlterBrokerConfigs(ctx, changes, broker...)
+	for _, response := range responses {
+		err = errors.Join(err, response.Err)
+	}
+	if err != nil {
+		return fmt.Errorf("change the brokers' configuration: %w", err)
+	}
+	return nil
+}
+
+// ConfigureTopic changes the configuration of a topic.
+func ConfigureTopic(ctx context.Context, admin *kadm.Client, topic string, changes ...kadm.AlterConfig) error {
+	responses, err := admin.AlterTopicConfigs(ctx, changes, topic)
+	for _, response := range responses {
+		err = errors.Join(err, response.Err)
+	}
+	if err != nil {
+		return fmt.Errorf("change the configuration of topic %s: %w", topic, err)
+	}
+	return nil
+}
+
+// CreateTopic creates a topic with a partition for each list of replicas, the leader first. It tries again until brokers take
+// the request, which they may not do while they start.
+func CreateTopic(ctx context.Context, client *kgo.Client, name string, configs map[string]string, replicas ...[]int32) error {
+	const created = 3 * time.Minute
+	topic := kmsg.NewCreateTopicsRequestTopic()
+	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, -1, -1
+	for id, brokers := range replicas {
+		a := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
+		a.Partition, a.Replicas = int32(id), brokers
+		topic.ReplicaAssignment = append(topic.ReplicaAssignment, a)
+	}
+	for key, value := range configs {
+		c := kmsg.NewCreateTopicsRequestTopicConfig()
+		c.Name, c.Value = key, &value
+		topic.Configs = append(topic.Configs, c)
+	}
+	request := kmsg.NewPtrCreateTopicsRequest()
+	request.TimeoutMillis = int32(created.Milliseconds())
+	request.Topics = append(request.Topics, topic)
+	unanswered := false
+	return await.Until(ctx, created, "topic "+name+" is created", func(ctx context.Context) error {
+		response, err := request.RequestWith(ctx, client)
+		if err != nil {
+			unanswered = true
+			return err
+		}
+		err = kerr.ErrorForCode(response.Topics[0].ErrorCode)
+		if unanswered && errors.Is(err, kerr.TopicAlreadyExists) {
+			return nil
+		}
+		return err
+	})
+}

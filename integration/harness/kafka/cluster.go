@@ -1,0 +1,180 @@
+// Package kafka runs real, stock Kafka brokers from the jars that ./install has downloaded: KRaft clusters of one or
+// more combined nodes on loopback. Each broker is a process that can be stopped, killed and restarted.
+package kafka
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/base64"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/walbridge/walbridge/integration/harness/artifact"
+	"github.com/walbridge/walbridge/integration/harness/process"
+)
+
+// Config configures a cluster. Only Dir is required.
+type Config struct {
+	// Dir has a directory for each broker, with its log directories and its log file.
+	Dir string
+	// Version is the Kafka version of all brokers, or Mixed. Default: Newest.
+	Version string
+	// Libs is the directory with the brokers' jars. Default: those of their versions from ./install.
+	Libs string
+	// Java is the java command. Default: the one in PATH.
+	Java string
+	// Brokers is the number of brokers; their ids are 1, 2, …. Default 1. The first three are also controllers, or only
+	// the last one if there are fewer than three.
+	Brokers int
+	// OneController has only the last broker be a controller, so that others can lose their disks.
+	OneController bool
+	// LogDirs is the number of log directories per broker. Default 1.
+	LogDirs int
+	// Tiered gives the brokers a remote storage, a directory, for topics with remote.storage.enable.
+	Tiered bool
+	// Places are the networks of the brokers. Default: this process's loopback.
+	Places []Place
+	// Options are additional JVM options, like KAFKA_OPTS of Kafka's scripts.
+	Options []string
+	// ClassPath is added to the brokers' class path.
+	ClassPath []string
+	// Protocol is the security protocol of the brokers' only listener, for clients and brokers. Default PLAINTEXT.
+	// Properties must configure the authentication.
+	Protocol string
+	// Client has the options that a client needs to authenticate.
+	Client []kgo.Opt
+	// Format has additional arguments for the command that formats the storage.
+	Format []string
+	// Heap is the JVM's -Xmx. Default 512m.
+	Heap string
+	// Properties are added to every broker's server.properties and override the defaults.
+	Properties map[string]string
+}
+
+// Place is the network of a broker.
+type Place struct {
+	// Host is the IP address that the broker listens on. Default 127.0.0.1.
+	Host string
+	// Via is an IP address that forwards to Host, used by the other brokers. Default: Host. Such a broker has a
+	// separate listener for them.
+	Via string
+	// Enter moves the calling thread into the broker's network namespace. Default: our own.
+	Enter func() error
+}
+
+// WeeksOld are JVM options for measuring brokers after minutes as if they had run for weeks: those of Kafka's own start
+// script, and a tenth of the usual threshold for the optimizing compiler. Otherwise the measurement shows compilation,
+// and code that is not compiled yet.
+var WeeksOld = []string{"-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35",
+	"-XX:+ExplicitGCInvokesConcurrent", "-XX:Tier4InvocationThreshold=500", "-XX:Tier4MinInvocationThreshold=60",
+	"-XX:Tier4CompileThreshold=1500"}
+
+// Cluster is a set of brokers. It is not safe for concurrent use.
+type Cluster struct {
+	ID      string
+	Brokers []*Broker
+
+	cfg Config
+}
+
+// New creates the cluster's files and formats its storage. It starts nothing.
+func New(ctx context.Context, cfg Config) (*Cluster, error) {
+	if cfg.Version == "" {
+		cfg.Version = Newest
+	}
+	if cfg.Protocol == "" {
+		cfg.Protocol = "PLAINTEXT"
+	}
+	if cfg.Heap == "" {
+		cfg.Heap = "512m"
+	}
+	cfg.Brokers = max(1, cfg.Brokers)
+	cfg.LogDirs = max(1, cfg.LogDirs)
+	if cfg.Java == "" {
+		var err error
+		if cfg.Java, err = artifact.Java(); err != nil {
+			return nil, err
+		}
+	}
+	c := &Cluster{ID: newClusterID(), cfg: cfg}
+	const each = 3
+	ports, err := process.FreePorts(each * cfg.Brokers)
+	if err != nil {
+		return nil, err
+	}
+	for i := range cfg.Brokers {
+		c.Brokers = append(c.Brokers, newBroker(c, i+1, [each]int(ports[each*i:])))
+	}
+	group, ctx := errgroup.WithContext(ctx)
+	for _, b := range c.Brokers {
+		group.Go(func() error { return b.format(ctx) })
+	}
+	return c, group.Wait()
+}
+
+// Start starts every broker and returns when all of them know each other.
+func (c *Cluster) Start(ctx context.Context) error {
+	for _, b := range c.Brokers {
+		if err := b.launch(); err != nil {
+			return err
+		}
+	}
+	for _, b := range c.Brokers {
+		if err := b.ready(ctx, len(c.Brokers)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Close kills the brokers that still run. The files stay.
+func (c *Cluster) Close() {
+	for _, b := range c.Brokers {
+		b.Kill()
+	}
+}
+
+// Addresses returns the bootstrap servers.
+func (c *Cluster) Addresses() []string {
+	var addrs []string
+	for _, b := range c.Brokers {
+		addrs = append(addrs, b.Address())
+	}
+	return addrs
+}
+
+// release is the release that all brokers support, such as 4.0. It sets the cluster's metadata.version.
+func (c *Cluster) release() string {
+	oldest := c.Brokers[0].Version
+	for _, b := range c.Brokers {
+		oldest = min(oldest, b.Version)
+	}
+	return oldest[:strings.LastIndex(oldest, ".")]
+}
+
+// newClusterID returns an id like Kafka's: 16 random bytes in base64url. It never starts with a dash, which Kafka's
+// tools would read as an option.
+func newClusterID() string {
+	var b [16]byte
+	for {
+		rand.Read(b[:])
+		if id := base64.RawURLEncoding.EncodeToString(b[:]); id[0] != '-' {
+			return id
+		}
+	}
+}
+
+func writeFile(path, content string) error {
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return fmt.Errorf("write %s: %w", path, err)
+	}
+	if err := os.WriteFile(path, []byte(content), 0o644); err != nil {
+		return fmt.Errorf("write %s: %w", path, err)
+	}
+	return nil
+}

@@ -1,0 +1,108 @@
+package netns_test
+
+import (
+	"errors"
+	"io"
+	"net"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/walbridge/walbridge/integration/harness/netns"
+)
+
+func add(t *testing.T, n *netns.Network, zone string) *netns.Host {
+	t.Helper()
+	h, err := n.Add(zone)
+	if errors.Is(err, netns.ErrUnsupported) {
+		t.Skip(err)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return h
+}
+
+// connect returns the two ends of a connection from one host to the other.
+func connect(t *testing.T, from, to *netns.Host) (client, server net.Conn) {
+	t.Helper()
+	l, err := to.Listen(0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	if client, err = from.Dial(t.Context(), "tcp", l.Addr().String()); err != nil {
+		t.Fatal(err)
+	}
+	if server, err = l.Accept(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { client.Close(); server.Close() })
+	return client, server
+}
+
+// roundTrip is the median time of a byte to the other host and back.
+func roundTrip(t *testing.T, from, to *netns.Host) time.Duration {
+	t.Helper()
+	client, server := connect(t, from, to)
+	go io.Copy(server, server)
+	var times []time.Duration
+	for range 101 {
+		sent := time.Now()
+		client.Write([]byte{1})
+		if _, err := io.ReadFull(client, make([]byte, 1)); err != nil {
+			t.Fatal(err)
+		}
+		times = append(times, time.Since(sent))
+	}
+	slices.Sort(times)
+	return times[len(times)/2]
+}
+
+func TestNetwork(t *testing.T) {
+	const delay = 2 * time.Millisecond
+	n := netns.New(delay)
+	defer n.Close()
+	a, b, client := add(t, n, "a"), add(t, n, "b"), add(t, n, "")
+
+	if a.Subnet() == b.Subnet() || a.Subnet() != add(t, n, "a").Subnet() {
+		t.Errorf("zones a and b have the subnets %s and %s", a.Subnet(), b.Subnet())
+	}
+
+	near, far := roundTrip(t, client, a), roundTrip(t, a, b)
+	t.Logf("round trip: %v next to each other, %v between zones of %v one way", near, far, delay)
+	if far < 2*delay || near > far {
+		t.Errorf("round trip %v between zones, %v next to each other, want at least %v and less", far, near, 2*delay)
+	}
+
+	const size = 64 << 20
+	for _, tc := range []struct {
+		name     string
+		zone     string
+		low, top int64
+	}{{"between zones", "a", size, size * 11 / 10}, {"from a client", "", 0, 1000}} {
+		n := netns.New(delay) // Late TCP acknowledgements of an earlier connection must not count.
+		defer n.Close()
+		b := add(t, n, "b")
+		in, out := connect(t, add(t, n, tc.zone), b)
+		before, began := n.Crossed(), time.Now()
+		nearBefore, farBefore := b.Received()
+		go func() {
+			in.Write(make([]byte, size))
+			in.Close()
+		}()
+		if got, err := io.Copy(io.Discard, out); got != size || err != nil {
+			t.Fatalf("%s: %d bytes arrived, %v", tc.name, got, err)
+		}
+		crossed := n.Crossed() - before
+		t.Logf("%s: %.0f MB/s", tc.name, size/1e6/time.Since(began).Seconds())
+		near, far := b.Received()
+		near, far = near-nearBefore, far-farBefore
+		if other := tc.zone == "a"; other != (far >= size) || other != (near < size) {
+			t.Errorf("%s: the host got %d bytes from its own zone and %d from others", tc.name, near, far)
+		}
+		if crossed < tc.low || crossed > tc.top {
+			t.Errorf("%s: %d bytes crossed, want %d to %d", tc.name, crossed, tc.low, tc.top)
+		}
+	}
+}

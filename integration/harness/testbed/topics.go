@@ -1,0 +1,200 @@
+package testbed
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/walbridge/walbridge/integration/harness/await"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
+)
+
+// settled is how long a cluster may take to get into order.
+const settled = 3 * time.Minute
+
+// CreateTopic creates a topic with a replica in each zone, and returns when all of them are in sync. Every broker leads as
+// many partitions.
+func (t *Testbed) CreateTopic(ctx context.Context, name string, partitions int, configs map[string]string) error {
+	var replicas [][]int32
+	for id := range partitions {
+		replicas = append(replicas, t.ledBy(id%len(t.Zones)))
+	}
+	return t.CreateTopicOn(ctx, name, configs, replicas...)
+}
+
+// CreateTopicLedBy is CreateTopic with one leader for all partitions.
+func (t *Testbed) CreateTopicLedBy(ctx context.Context, name string, partitions int, leader int32) error {
+	return t.CreateTopicOn(ctx, name, nil, slices.Repeat([][]int32{t.ledBy(int(leader) - 1)}, partitions)...)
+}
+
+// ledBy returns all brokers, that of the zone first.
+func (t *Testbed) ledBy(zone int) (replicas []int32) {
+	for i := range t.Zones {
+		replicas = append(replicas, int32(t.Zones[(zone+i)%len(t.Zones)].Broker.ID))
+	}
+	return replicas
+}
+
+// CreateTopicOn is CreateTopic with a partition for each list of replicas, the leader first.
+func (t *Testbed) CreateTopicOn(ctx context.Context, name string, configs map[string]string, replicas ...[]int32) error {
+	if err := kafka.CreateTopic(ctx, t.client, name, configs, replicas...); err != nil {
+		return err
+	}
+	return t.AwaitInSync(ctx, name)
+}
+
+// AwaitInSync waits until every replica of the topic is in sync, and its preferred leaders lead.
+func (t *Testbed) AwaitInSync(ctx context.Context, topic string) error {
+	return await.Until(ctx, settled, "the replicas of "+topic+" are in sync", func(ctx context.Context) error {
+		partitions, err := t.seen(ctx, topic)
+		if err != nil {
+			return err
+		}
+		elect := kadm.TopicsSet{}
+		for _, p := range partitions {
+			if len(p.ISR) != len(p.Replicas) {
+				return fmt.Errorf("%s-%d: in sync %v of %v", topic, p.Partition, p.ISR, p.Replicas)
+			}
+			if p.Leader != p.Replicas[0] {
+				elect.Add(topic, p.Partition)
+			}
+		}
+		if len(elect) == 0 {
+			return nil
+		}
+		if _, err := t.Admin().ElectLeaders(ctx, kadm.ElectPreferredReplica, elect); err != nil {
+			return err
+		}
+		return fmt.Errorf("%s has other leaders than the preferred ones", topic)
+	})
+}
+
+// Assign asks for other replicas of every partition of the topic, the preferred leader first, and does not wait for them.
+func (t *Testbed) Assign(ctx context.Context, topic string, replicas func(partition int32) []int32) error {
+	partitions, err := t.partitions(ctx, topic)
+	if err != nil {
+		return err
+	}
+	var request kadm.AlterPartitionAssignmentsReq
+	for _, p := range partitions {
+		request.Assign(topic, p.Partition, replicas(p.Partition))
+	}
+	responses, err := t.Admin().AlterPartitionAssignments(ctx, request)
+	if err = errors.Join(err, responses.Error()); err != nil {
+		return fmt.Errorf("move replicas of %s: %w", topic, err)
+	}
+	return nil
+}
+
+// Move gives every partition of the topic these replicas, the leader first, and returns when all of them are in sync.
+func (t *Testbed) Move(ctx context.Context, topic string, replicas ...int32) error {
+	if err := t.Assign(ctx, topic, func(int32) []int32 { return replicas }); err != nil {
+		return err
+	}
+	err := await.Until(ctx, settled, "the replicas of "+topic+" have moved", func(ctx context.Context) error {
+		partitions, err := t.seen(ctx, topic)
+		for _, p := range partitions {
+			if !slices.Equal(p.Replicas, replicas) {
+				return fmt.Errorf("those of %s-%d are %v", topic, p.Partition, p.Replicas)
+			}
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return t.AwaitInSync(ctx, topic)
+}
+
+// ElectUnclean has the broker lead every partition of the topic, although it was not in sync when the last leader died.
+func (t *Testbed) ElectUnclean(ctx context.Context, topic string, leader int32) error {
+	what := fmt.Sprintf("broker %d leads %s", leader, topic)
+	return await.Until(ctx, settled, what, func(ctx context.Context) error {
+		partitions, err := t.seen(ctx, topic)
+		if err != nil {
+			return err
+		}
+		elect := kadm.TopicsSet{}
+		for _, p := range partitions {
+			if p.Leader != leader {
+				elect.Add(topic, p.Partition)
+			}
+		}
+		if len(elect) == 0 {
+			return nil
+		}
+		results, err := t.Admin().ElectLeaders(ctx, kadm.ElectLiveReplica, elect)
+		return cmp.Or(err, fmt.Errorf("elections: %v", results))
+	})
+}
+
+// SwapLogDirs moves each of the topic's replicas on the zone's broker to another log directory, and returns when they are
+// there. The broker must have two.
+func (t *Testbed) SwapLogDirs(ctx context.Context, z *Zone, topic string) error {
+	broker, dirs := int32(z.Broker.ID), z.Broker.LogDirs
+	partitions, err := t.partitions(ctx, topic)
+	if err != nil {
+		return err
+	}
+	all := kadm.TopicsSet{}
+	for _, p := range partitions {
+		all.Add(topic, p.Partition)
+	}
+	before, err := t.Admin().DescribeBrokerLogDirs(ctx, broker, all)
+	if err != nil {
+		return fmt.Errorf("log directories of broker %d: %w", broker, err)
+	}
+	var request kadm.AlterReplicaLogDirsReq
+	wanted := map[int32]string{}
+	before.EachPartition(func(p kadm.DescribedLogDirPartition) {
+		to := dirs[0]
+		if p.Dir == to {
+			to = dirs[1]
+		}
+		wanted[p.Partition] = to
+		request.Add(to, kadm.TopicsSet{topic: {p.Partition: {}}})
+	})
+	responses, err := t.Admin().AlterBrokerReplicaLogDirs(ctx, broker, request)
+	responses.Each(func(r kadm.AlterReplicaLogDirsResponse) { err = errors.Join(err, r.Err) })
+	if err != nil {
+		return fmt.Errorf("move replicas of %s on broker %d: %w", topic, broker, err)
+	}
+	return await.Until(ctx, settled, "the replicas of "+topic+" are in other directories", func(ctx context.Context) error {
+		now, err := t.Admin().DescribeBrokerLogDirs(ctx, broker, all)
+		if err != nil {
+			return err
+		}
+		now.EachPartition(func(p kadm.DescribedLogDirPartition) {
+			if p.IsFuture || p.Dir != wanted[p.Partition] {
+				err = fmt.Errorf("%s-%d is in %s, future: %t", topic, p.Partition, p.Dir, p.IsFuture)
+			}
+		})
+		return err
+	})
+}
+
+// partitions returns those of the topic, once a broker that is asked knows it: brokers learn of a new topic one by one.
+func (t *Testbed) partitions(ctx context.Context, topic string) (partitions []kadm.PartitionDetail, err error) {
+	err = await.Until(ctx, settled, "a broker knows "+topic, func(ctx context.Context) (err error) {
+		partitions, err = t.seen(ctx, topic)
+		return err
+	})
+	return partitions, err
+}
+
+// seen returns the partitions of the topic as some broker sees them now.
+func (t *Testbed) seen(ctx context.Context, topic string) ([]kadm.PartitionDetail, error) {
+	topics, err := t.Admin().ListTopics(ctx, topic)
+	if err == nil {
+		err = topics[topic].Err
+	}
+	if err != nil {
+		return nil, fmt.Errorf("partitions of %s: %w", topic, err)
+	}
+	return topics[topic].Partitions.Sorted(), nil
+}

@@ -1,0 +1,97 @@
+package upload
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/walbridge/walbridge/integration/harness/await"
+	"github.com/walbridge/walbridge/integration/harness/daemon"
+	"github.com/walbridge/walbridge/integration/harness/load"
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/storedlog"
+)
+
+// timeout is how long the upload may take to reach the log ends.
+const timeout = time.Minute
+
+// AwaitEnd waits until everything in the partitions is uploaded. Nothing may be produced meanwhile. After a minute it
+// fails with what is missing.
+func AwaitEnd(ctx context.Context, d *daemon.Daemon, admin *kadm.Client, partitions []load.Partition) error {
+	return await.Until(ctx, timeout, "everything is uploaded", func(ctx context.Context) error {
+		if err := atEnd(ctx, d, admin, partitions); err != nil {
+			return errors.Join(err, d.Ended())
+		}
+		return nil
+	})
+}
+
+// atEnd compares the content of the zones with the broker's log ends.
+func atEnd(ctx context.Context, d *daemon.Daemon, admin *kadm.Client, partitions []load.Partition) error {
+	stored, err := Stored(ctx, d)
+	if err != nil {
+		return err
+	}
+	topics := load.Topics(partitions)
+	starts, err := admin.ListStartOffsets(ctx, topics...)
+	if err != nil {
+		return fmt.Errorf("log start offsets: %w", err)
+	}
+	ends, err := admin.ListEndOffsets(ctx, topics...)
+	if err != nil {
+		return fmt.Errorf("log end offsets: %w", err)
+	}
+	var behind []string
+	for _, partition := range partitions {
+		start, _ := starts.Lookup(partition.Topic, partition.ID)
+		end, _ := ends.Lookup(partition.Topic, partition.ID)
+		if err := errors.Join(start.Err, end.Err); err != nil {
+			return fmt.Errorf("offsets of %s-%d: %w", partition.Topic, partition.ID, err)
+		}
+		if walEnd := End(start.Offset, stored[partition]); walEnd != end.Offset {
+			behind = append(behind, fmt.Sprintf("%s-%d: WAL end %d, log end %d",
+				partition.Topic, partition.ID, walEnd, end.Offset))
+		}
+	}
+	if len(behind) > 0 {
+		return fmt.Errorf("%d partitions are not in the WAL to their log end, such as %s", len(behind), behind[0])
+	}
+	return nil
+}
+
+// End returns the first offset from start on that the entries, all of one partition and topic id, do not hold.
+func End(start int64, entries []*framev1.Entry) int64 {
+	var sections []storedlog.Section
+	for _, e := range entries {
+		if e.GetRestorable() {
+			sections = storedlog.Append(sections, e, "", 0)
+		}
+	}
+	log := storedlog.Of(sections)
+	return log.End(start)
+}
+
+// Stored returns the entries that the daemon's broker has stored, by partition. An object with a problem ends in an append
+// that was never acknowledged; if it was more than that, offsets are missing.
+func Stored(ctx context.Context, d *daemon.Daemon) (map[load.Partition][]*framev1.Entry, error) {
+	stored := map[load.Partition][]*framev1.Entry{}
+	broker := d.BrokerID()
+	stream, err := d.Client().ListCombinedSegments(ctx, &walbridgev1.ListCombinedSegmentsRequest{BrokerId: &broker})
+	for err == nil {
+		var r *walbridgev1.ListCombinedSegmentsResponse
+		r, err = stream.Recv()
+		for _, e := range r.GetIndex().GetEntries() {
+			partition := load.Partition{Topic: e.Topic, ID: e.Partition}
+			stored[partition] = append(stored[partition], e)
+		}
+	}
+	if !errors.Is(err, io.EOF) {
+		return nil, fmt.Errorf("list what is stored: %w", err)
+	}
+	return stored, nil
+}

@@ -1,0 +1,23 @@
+// Package upload helps integration tests with the agent: settings for the upload, waiting for its progress, and
+// comparing what is stored with the broker's log.
+package upload
+
+import (
+	"github.com/walbridge/walbridge/integration/harness/artifact"
+)
+
+// Settings returns broker properties that upload the topics, a list of regular expressions, to the daemon at target.
+func Settings(target, topics string) map[string]string {
+	return map[string]string{
+		"remote.log.wal.storage.system.enable":      "true",
+		"remote.log.wal.storage.manager.class.name": "io.walbridge.shim.GrpcRemoteWalStorageManager",
+		"rwsm.config.target":                        target,
+		"remote.log.wal.topics":                     topics,
+	}
+}
+
+// Option returns the JVM option that loads the agent.
+func Option() (string, error) {
+	jar, err := artifact.AgentJar()
+	return "-javaagent:" + jar, err
+}
