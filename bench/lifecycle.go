@@ -19,7 +19,7 @@ import (
 	"github.com/walbridge/walbridge/backends/s3"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/incarnation"
-	"github.com/walbridge/walbridge/server/sweep"
+	"github.com/walbridge/walbridge/server/lifecycle/gc"
 )
 
 // lifecycleGroup measures the sweep that deletes old data.
@@ -61,11 +61,11 @@ func (p past) last() string { return p.object(int(sweptBefore/time.Minute)-1, 0)
 // sweepOnce sweeps a bucket as the daemon does, but as fast as it can.
 func sweepOnce(ctx context.Context, b *s3.Bucket) (uint64, error) {
 	now := time.Now()
-	s := sweep.New(sweep.Options{
+	s := gc.New(gc.Options{
 		ClusterID: sweptCluster, BrokerID: 1, Zones: []backends.Zone{{Name: "a", Bucket: b}}, Quorum: 1,
 		Clock:     incarnation.NewClock(now),
 		Own:       map[uint32]incarnation.Kind{uint32(now.Sub(incarnation.Time(0)) / time.Second): incarnation.Replicated},
-		Retention: time.Hour, OpenFor: 3 * time.Minute, Needed: func() *sweep.Needed { return nil }, NamesPerSecond: 1e9,
+		Retention: time.Hour, OpenFor: 3 * time.Minute, Needed: func() *gc.Needed { return nil }, NamesPerSecond: 1e9,
 	})
 	_, err := s.Sweep(ctx)
 	return s.Status().Zones[0].Deleted, err

@@ -13,7 +13,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/source/sourcetest"
+	"github.com/walbridge/walbridge/server/segment/segmenttest"
 )
 
 // payload is one copy, ready to be sent many times: as messages, and as these are on the wire.
@@ -33,9 +33,9 @@ func newPayload(size, entries int) (payload, error) {
 	h := &walbridgev1.CopyHeader{ClusterId: clusterID, BrokerId: brokerID, CombinedSegmentId: id}
 	t := &walbridgev1.CopyTrailer{}
 	for i := range entries {
-		records := make([]byte, (i+1)*size/entries-i*size/entries-sourcetest.Overhead)
+		records := make([]byte, (i+1)*size/entries-i*size/entries-segmenttest.Overhead)
 		_, _ = rand.Read(records) // It never fails.
-		section := sourcetest.BatchOf(records, 100, 10, 3, 1)
+		section := segmenttest.BatchOf(records, 100, 10, 3, 1)
 		data = append(data, section...)
 		h.Entries = append(h.Entries, &framev1.Entry{
 			TopicId: id, Topic: "bench", Partition: int32(i), SegmentId: id, Restorable: true, LeaderEpoch: 3,

@@ -18,7 +18,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/daemon"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/frame"
-	"github.com/walbridge/walbridge/server/source/sourcetest"
+	"github.com/walbridge/walbridge/server/segment/segmenttest"
 )
 
 // restoreGroup measures how fast a lost broker gets its logs back.
@@ -107,11 +107,11 @@ func lostFrame(offset int64) ([]byte, error) {
 	for partition := range lostPartitions {
 		var section []byte
 		for i := range int64(lostBatches) {
-			records := make([]byte, lostBatch-sourcetest.Overhead)
+			records := make([]byte, lostBatch-segmenttest.Overhead)
 			for n := range records { // No disk shall find them all equal.
 				records[n] = byte(n * (partition + 7) >> 3)
 			}
-			section = append(section, sourcetest.BatchOf(records, offset+i, 1, 0, 1)...)
+			section = append(section, segmenttest.BatchOf(records, offset+i, 1, 0, 1)...)
 		}
 		sections = append(sections, frame.Section{Chunks: [][]byte{section}, Entry: &framev1.Entry{
 			TopicId: id, Topic: "lost", Partition: int32(partition), SegmentId: id, Restorable: true, Lineage: []*framev1.EpochStart{{}},

@@ -15,7 +15,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/daemon"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/source/sourcetest"
+	"github.com/walbridge/walbridge/server/segment/segmenttest"
 )
 
 const (
@@ -33,7 +33,7 @@ type section struct {
 func sections(rnd *rand.ChaCha8, n, length int) []section {
 	all := make([]section, n)
 	for i := range all {
-		b := sourcetest.BatchOf(random(rnd, length-sourcetest.Overhead), 10, 10, 3, -1)
+		b := segmenttest.BatchOf(random(rnd, length-segmenttest.Overhead), 10, 10, 3, -1)
 		all[i] = section{bytes: b, entry: &framev1.Entry{
 			TopicId: random(rnd, 16), Topic: "orders", Partition: int32(i), SegmentId: random(rnd, 16),
 			Restorable: true, BrokerEpoch: 1, LeaderEpoch: 3, Lineage: []*framev1.EpochStart{{Epoch: 3}},

@@ -124,7 +124,7 @@ func TestForbidden(t *testing.T) {
 		{"server/combine/lane.go", module + "/backends/file", false},
 		{"server/combine/lane_test.go", module + "/backends/mem", true},
 		{"server/combine/lane.go", module + "/backends", true},
-		{"server/copy.go", module + "/cmd/walbridge/config", false},
+		{"server/copy.go", module + "/server/config", false},
 		{"backends/file/file.go", module + "/backends/mem", false},
 		{"backends/file/file.go", module + "/server/frame", false},
 		{"backends/file/file.go", "google.golang.org/grpc/codes", false},

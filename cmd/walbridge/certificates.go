@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/grpc/credentials"
 
-	"github.com/walbridge/walbridge/cmd/walbridge/config"
+	"github.com/walbridge/walbridge/server/config"
 )
 
 // certificates are the daemon's own certificate and the CA for its clients. Open connections keep the old ones after a

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/walbridge/walbridge/cmd/walbridge/config"
+	"github.com/walbridge/walbridge/server/config"
 )
 
 // verdict is how bad a finding is.

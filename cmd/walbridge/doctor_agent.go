@@ -10,7 +10,7 @@ import (
 	"time"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/source"
+	"github.com/walbridge/walbridge/server/segment"
 )
 
 // silence is how long an agent may be silent before it is a finding. Agents report every 10 seconds.
@@ -41,7 +41,7 @@ func (e *examination) broker(s *walbridgev1.AgentStatus, connected bool) {
 	if v, err := jarVersion(e.agent); err == nil && v != report.GetAgentVersion() {
 		e.wrong("broker", "restart the broker", "it runs agent %s, %s is %s", report.GetAgentVersion(), e.agent, v)
 	}
-	logs := source.NewLogs(e.config.ClusterID, e.config.BrokerID)
+	logs := segment.NewLogs(e.config.ClusterID, e.config.BrokerID)
 	for _, dir := range report.GetLogDirs() {
 		if err := logs.Readable(dir); err != nil {
 			e.warn("broker", "add the daemon's user to Kafka's group, so that it can read log.dirs; the unit hides /home, /root and /tmp",

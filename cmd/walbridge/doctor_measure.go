@@ -16,8 +16,8 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"github.com/walbridge/walbridge/backends"
-	"github.com/walbridge/walbridge/cmd/walbridge/config"
-	"github.com/walbridge/walbridge/cmd/walbridge/savings"
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/savings"
+	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/relay/price"
 )
 

@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"github.com/walbridge/walbridge/backends"
-	"github.com/walbridge/walbridge/cmd/walbridge/config"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/fence"
 	"github.com/walbridge/walbridge/server/incarnation"
 )

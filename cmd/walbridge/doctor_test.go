@@ -17,9 +17,9 @@ import (
 
 	"github.com/walbridge/walbridge/backends/azure"
 	"github.com/walbridge/walbridge/backends/gcs"
-	"github.com/walbridge/walbridge/cmd/walbridge/config"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/source/sourcetest"
+	"github.com/walbridge/walbridge/server/config"
+	"github.com/walbridge/walbridge/server/segment/segmenttest"
 )
 
 // If two zones are swapped, doctor reports it on both brokers until it is corrected.
@@ -112,7 +112,7 @@ func TestDoctorReadsTheAgentsReport(t *testing.T) {
 		t.Fatal(err)
 	}
 	logs := t.TempDir()
-	if err := sourcetest.LogDir(logs, "c", 1); err != nil {
+	if err := segmenttest.LogDir(logs, "c", 1); err != nil {
 		t.Fatal(err)
 	}
 	report := func(version string, logDirs ...string) *walbridgev1.AgentStatus {

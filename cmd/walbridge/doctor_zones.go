@@ -15,8 +15,8 @@ import (
 	"github.com/walbridge/walbridge/backends/azure"
 	"github.com/walbridge/walbridge/backends/gcs"
 	"github.com/walbridge/walbridge/backends/s3"
-	"github.com/walbridge/walbridge/cmd/walbridge/config"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/config"
 )
 
 // zones checks every zone, using it like the daemon. status is that of the running daemon, or nil.

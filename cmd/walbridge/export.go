@@ -12,9 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/walbridge/walbridge/backends/quorum"
-	"github.com/walbridge/walbridge/cmd/walbridge/config"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
-	"github.com/walbridge/walbridge/server/archive"
+	"github.com/walbridge/walbridge/server/config"
+	"github.com/walbridge/walbridge/server/lifecycle/archive"
 	"github.com/walbridge/walbridge/server/restore"
 )
 

@@ -16,14 +16,14 @@ import (
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/restore"
-	"github.com/walbridge/walbridge/server/source/sourcetest"
+	"github.com/walbridge/walbridge/server/segment/segmenttest"
 )
 
 // zonesWithLogs returns the configuration of three file zones, two of which have ten records of orders-0 for each topic id.
 func zonesWithLogs(t *testing.T, ids ...byte) (config string, log []byte) {
 	t.Helper()
 	for i := range int64(5) {
-		log = append(log, sourcetest.Batch(2*i, 2, 0, 5)...)
+		log = append(log, segmenttest.Batch(2*i, 2, 0, 5)...)
 	}
 	config, zones, _ := zonesWithObject(t)
 	for _, topic := range ids {

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/sweep"
+	"github.com/walbridge/walbridge/server/lifecycle/gc"
 )
 
 // collection is what the command was asked for.
@@ -144,15 +144,15 @@ func (g *collection) ofBroker(ctx context.Context, w io.Writer) error {
 	} else { // Objects are named after the minute in which they were opened, and take frames later.
 		before = before.Add(-time.Duration(c.Pool.MaxItemAge + c.Combine.ObjectAge))
 	}
-	opts := sweep.Options{ClusterID: c.ClusterID, BrokerID: g.broker, Quorum: c.Quorum, Zones: openStores(c.Stores())}
+	opts := gc.Options{ClusterID: c.ClusterID, BrokerID: g.broker, Quorum: c.Quorum, Zones: openStores(c.Stores())}
 	for _, z := range opts.Zones {
 		defer z.Bucket.Close()
 	}
-	found, err := sweep.OfBroker(ctx, opts, before)
+	found, err := gc.OfBroker(ctx, opts, before)
 	if err != nil {
 		return err
 	}
-	alive := g.before.IsZero() && slices.ContainsFunc(found.Stored, func(s sweep.Stored) bool { return time.Since(s.Last) < aliveFor })
+	alive := g.before.IsZero() && slices.ContainsFunc(found.Stored, func(s gc.Stored) bool { return time.Since(s.Last) < aliveFor })
 	deletes := g.yes && !g.dryRun && !alive
 	if err := g.list(w, found.Stored, deletes); err != nil {
 		return err
@@ -167,7 +167,7 @@ func (g *collection) ofBroker(ctx context.Context, w io.Writer) error {
 }
 
 // list prints what was found, and whether it is deleted now.
-func (g *collection) list(w io.Writer, stored []sweep.Stored, deletes bool) error {
+func (g *collection) list(w io.Writer, stored []gc.Stored, deletes bool) error {
 	if g.output == "json" {
 		for _, s := range stored {
 			if err := json.NewEncoder(w).Encode(s); err != nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"github.com/walbridge/walbridge/cmd/walbridge/config"
+	"github.com/walbridge/walbridge/server/config"
 )
 
 // vitality is the watchdog of Kubernetes, which asks: it answers 503 if there was no sign of life for the limit.

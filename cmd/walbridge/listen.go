@@ -14,8 +14,8 @@ import (
 	"github.com/coreos/go-systemd/v22/activation"
 	"golang.org/x/sys/unix"
 
-	"github.com/walbridge/walbridge/cmd/walbridge/config"
-	"github.com/walbridge/walbridge/server/peer"
+	"github.com/walbridge/walbridge/server/config"
+	"github.com/walbridge/walbridge/server/daemon/peercred"
 )
 
 // listen returns the socket from systemd, or opens the configured one.
@@ -118,18 +118,18 @@ func removeStale(path string) error {
 }
 
 // allowed resolves the names of users and groups that may connect.
-func allowed(s config.Socket) (a peer.Allow, err error) {
+func allowed(s config.Socket) (a peercred.Allow, err error) {
 	for _, name := range s.AllowUsers {
 		id, err := userID(name)
 		if err != nil {
-			return peer.Allow{}, fmt.Errorf("socket.allow_users: %w", err)
+			return peercred.Allow{}, fmt.Errorf("socket.allow_users: %w", err)
 		}
 		a.UIDs = append(a.UIDs, id)
 	}
 	for _, name := range s.AllowGroups {
 		id, err := groupID(name)
 		if err != nil {
-			return peer.Allow{}, fmt.Errorf("socket.allow_groups: %w", err)
+			return peercred.Allow{}, fmt.Errorf("socket.allow_groups: %w", err)
 		}
 		a.GIDs = append(a.GIDs, id)
 	}

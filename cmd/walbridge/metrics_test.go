@@ -14,9 +14,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/walbridge/walbridge/cmd/walbridge/config"
+	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/daemon"
-	"github.com/walbridge/walbridge/server/peer"
+	"github.com/walbridge/walbridge/server/daemon/peercred"
 )
 
 // metricsReference is the path of docs/metrics.md; WALBRIDGE_WRITE=1 updates it.
@@ -72,7 +72,7 @@ func daemonRegistry(t *testing.T) *prometheus.Registry {
 	defer cancel()
 	o := daemonOptions(c)
 	o.Zones, o.URLs, o.Logger, o.Registerer, o.Ready = zones, urls, logger, registry, cancel
-	admitted := peer.Listen(l, peer.Options{Max: 2, Logger: logger, Registerer: registry})
+	admitted := peercred.Listen(l, peercred.Options{Max: 2, Logger: logger, Registerer: registry})
 	if err := daemon.Run(ctx, admitted, o); err != nil {
 		t.Fatal(err)
 	}

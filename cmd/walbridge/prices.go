@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"maps"
 
-	"github.com/walbridge/walbridge/cmd/walbridge/config"
+	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/relay/price"
 )
 

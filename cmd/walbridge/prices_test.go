@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/walbridge/walbridge/cmd/walbridge/config"
+	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/relay/price"
 )
 

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/walbridge/walbridge/cmd/walbridge/config"
-	"github.com/walbridge/walbridge/server/peer"
+	"github.com/walbridge/walbridge/server/config"
+	"github.com/walbridge/walbridge/server/daemon/peercred"
 )
 
 // reloader applies changes of the configuration file to the running daemon, where possible.
@@ -18,7 +18,7 @@ type reloader struct {
 	// running is the active configuration.
 	running      config.Config
 	level        *slog.LevelVar
-	listener     *peer.Listener
+	listener     *peercred.Listener
 	certificates *certificates // nil without TLS
 	logger       *slog.Logger
 }
@@ -56,14 +56,14 @@ func (r *reloader) reload() {
 		"certificates", r.certificates != nil)
 }
 
-func (r *reloader) read() (*config.Config, peer.Allow, error) {
+func (r *reloader) read() (*config.Config, peercred.Allow, error) {
 	c, err := config.Load(r.path, checkZone)
 	if err != nil {
-		return nil, peer.Allow{}, err
+		return nil, peercred.Allow{}, err
 	}
 	allow, err := allowed(c.Socket)
 	if err != nil {
-		return nil, peer.Allow{}, err
+		return nil, peercred.Allow{}, err
 	}
 	if r.certificates != nil {
 		err = r.certificates.reload()

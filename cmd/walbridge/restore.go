@@ -12,9 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/walbridge/walbridge/backends/quorum"
-	"github.com/walbridge/walbridge/cmd/walbridge/config"
-	"github.com/walbridge/walbridge/cmd/walbridge/kafkaclient"
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/kafkaclient"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/fence"
 	"github.com/walbridge/walbridge/server/incarnation"
 	"github.com/walbridge/walbridge/server/restore"

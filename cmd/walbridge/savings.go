@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/walbridge/walbridge/cmd/walbridge/kafkaclient"
-	"github.com/walbridge/walbridge/cmd/walbridge/savings"
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/kafkaclient"
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/savings"
 	"github.com/walbridge/walbridge/server/relay/price"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/walbridge/walbridge/cmd/walbridge/savings"
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/savings"
 	"github.com/walbridge/walbridge/integration/harness/fakekafka"
 )
 

@@ -20,15 +20,15 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/metered"
 	"github.com/walbridge/walbridge/backends/quorum"
-	"github.com/walbridge/walbridge/cmd/walbridge/config"
-	"github.com/walbridge/walbridge/cmd/walbridge/tracing"
 	"github.com/walbridge/walbridge/pool"
-	"github.com/walbridge/walbridge/server/archive"
 	"github.com/walbridge/walbridge/server/combine"
+	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/daemon"
+	"github.com/walbridge/walbridge/server/daemon/peercred"
+	"github.com/walbridge/walbridge/server/daemon/tracing"
 	"github.com/walbridge/walbridge/server/fence"
 	"github.com/walbridge/walbridge/server/fetch"
-	"github.com/walbridge/walbridge/server/peer"
+	"github.com/walbridge/walbridge/server/lifecycle/archive"
 	"github.com/walbridge/walbridge/server/relay"
 	"github.com/walbridge/walbridge/server/relay/breakeven"
 )
@@ -130,7 +130,7 @@ func serve(ctx context.Context, path string, c *config.Config) (err error) {
 	if err != nil {
 		return err
 	}
-	l := peer.Listen(inner, peer.Options{Allow: allow, Max: c.Limits.Connections, Logger: logger, Registerer: registry})
+	l := peercred.Listen(inner, peercred.Options{Allow: allow, Max: c.Limits.Connections, Logger: logger, Registerer: registry})
 	zones, urls := zonesOf(c, logger, registry, tracer)
 	reloads := &reloader{path: path, running: *c, level: level, listener: l, certificates: certs, logger: logger}
 	ctx, cancel := context.WithCancel(ctx)

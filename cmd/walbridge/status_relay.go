@@ -13,7 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/walbridge/walbridge/cmd/walbridge/kafkaclient"
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/kafkaclient"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 

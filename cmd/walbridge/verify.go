@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"github.com/walbridge/walbridge/cmd/walbridge/config"
-	"github.com/walbridge/walbridge/cmd/walbridge/kafkaclient"
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/kafkaclient"
+	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/verify"
 	"github.com/walbridge/walbridge/server/verify/topics"
 )

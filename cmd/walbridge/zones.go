@@ -15,7 +15,7 @@ import (
 	"github.com/walbridge/walbridge/backends/file"
 	"github.com/walbridge/walbridge/backends/gcs"
 	"github.com/walbridge/walbridge/backends/s3"
-	"github.com/walbridge/walbridge/cmd/walbridge/config"
+	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/relay/price"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/process"
 	"github.com/walbridge/walbridge/integration/hostile"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/source/sourcetest"
+	"github.com/walbridge/walbridge/server/segment/segmenttest"
 )
 
 // debugLines: at debug every copy has one line that tells where it lies; at info none has any.
@@ -129,7 +129,7 @@ func doctorOfBroker(ctx context.Context, r *rig) error {
 	report := &walbridgev1.ReportAgentRequest{
 		ClusterId: "cluster", BrokerId: 1, Report: &walbridgev1.AgentReport{LogDirs: []string{r.dir, r.path("hidden")}},
 	}
-	if err := sourcetest.LogDir(r.dir, "cluster", 1); err != nil {
+	if err := segmenttest.LogDir(r.dir, "cluster", 1); err != nil {
 		return err
 	}
 	client := walbridgev1.NewWalServiceClient(conn)

@@ -17,15 +17,15 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/quorum"
 	"github.com/walbridge/walbridge/pool"
-	"github.com/walbridge/walbridge/server"
 	"github.com/walbridge/walbridge/server/combine"
 	"github.com/walbridge/walbridge/server/fence"
 	"github.com/walbridge/walbridge/server/fetch"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/incarnation"
+	"github.com/walbridge/walbridge/server/lifecycle/gc"
+	"github.com/walbridge/walbridge/server/lifecycle/repair"
 	"github.com/walbridge/walbridge/server/relay"
-	"github.com/walbridge/walbridge/server/repair"
-	"github.com/walbridge/walbridge/server/sweep"
+	"github.com/walbridge/walbridge/server/rpc"
 )
 
 // Options configure a daemon. Run sets the fields of a part's Options that depend on other parts.
@@ -78,8 +78,8 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, zones.Close()) }()
-	stored := server.Stored(zones)
-	var archived *sweep.Archive
+	stored := rpc.Stored(zones)
+	var archived *gc.Archive
 	if opts.Archive != nil {
 		both, fill, err := newArchive(opts, zones)
 		if err != nil {
@@ -104,12 +104,12 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 	if err != nil {
 		return err
 	}
-	var relayed server.Relay
+	var relayed rpc.Relay
 	if followers != nil {
 		relayed = followers
 		running.start(followers.Run)
 	}
-	service := server.New(server.Options{
+	service := rpc.New(rpc.Options{
 		Relay:     relayed,
 		ClusterID: opts.ClusterID, BrokerID: opts.BrokerID, Version: opts.Version,
 		Frames: fetch.New(opts.Fetch), Stored: stored, Archive: archived != nil, URLs: opts.URLs,
@@ -151,7 +151,7 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 		return err
 	}
 	running.start(repairer.Run)
-	sweeper := newSweeper(opts, objects, replicated, single, func() *server.Needed {
+	sweeper := newSweeper(opts, objects, replicated, single, func() *rpc.Needed {
 		ctx, cancel := context.WithTimeout(ctx, rightfulTimeout)
 		defer cancel()
 		if !guard.Rightful(ctx) { // Its agent knows nothing of what is stored since the restore.
@@ -160,7 +160,7 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 		return service.Needed()
 	}, archived, repairer)
 	running.start(sweeper.Run)
-	service.Open(server.Store{
+	service.Open(rpc.Store{
 		Incarnation: single, Copier: copier, PoolStatus: copier.poolStatus, Sweeper: sweeper, Missing: repairer.Missing,
 	})
 	front.ready()
@@ -201,7 +201,7 @@ func newRelay(opts Options) (*relay.Relay, error) {
 
 // claim takes an incarnation as soon as a quorum of zones lets it. It fails only if ctx ends: a daemon often starts
 // before its network or its file systems are there.
-func claim(ctx context.Context, zones *quorum.Bucket, service *server.Service, opts Options, kind incarnation.Kind) (
+func claim(ctx context.Context, zones *quorum.Bucket, service *rpc.Service, opts Options, kind incarnation.Kind) (
 	uint32, error,
 ) {
 	owner := incarnation.Self(opts.Version)

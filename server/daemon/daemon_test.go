@@ -32,7 +32,7 @@ import (
 	"github.com/walbridge/walbridge/server/daemon"
 	"github.com/walbridge/walbridge/server/fetch"
 	"github.com/walbridge/walbridge/server/frame"
-	"github.com/walbridge/walbridge/server/source/sourcetest"
+	"github.com/walbridge/walbridge/server/segment/segmenttest"
 )
 
 const (
@@ -179,7 +179,7 @@ func (w heldWriter) Append(ctx context.Context, p []byte, crc uint32) error {
 
 // section returns a record batch of length bytes that matches the entries of header.
 func section(length int) []byte {
-	return sourcetest.BatchOf(bytes.Repeat([]byte("s"), length-sourcetest.Overhead), 100, 10, 4, 8888)
+	return segmenttest.BatchOf(bytes.Repeat([]byte("s"), length-segmenttest.Overhead), 100, 10, 4, 8888)
 }
 
 // header returns the header of a copy of sections with offsets 100 to 109 and leader epoch 4.
@@ -270,7 +270,7 @@ func wantError(t *testing.T, err error, code codes.Code, reason string) {
 
 func TestCopyAndFetch(t *testing.T) {
 	r := start(t, nil)
-	sections := [][]byte{section(300_000), section(sourcetest.Overhead), section(2000)}
+	sections := [][]byte{section(300_000), section(segmenttest.Overhead), section(2000)}
 	answer, err := r.copySections(t.Context(), header(sections...), 1000, sections...)
 	if err != nil {
 		t.Fatal(err)
@@ -617,7 +617,7 @@ func TestListPassesOverADamagedZone(t *testing.T) {
 		o.Combine.Lanes = 1
 		o.Combine.Rotation.Appends = 32
 	})
-	s := section(sourcetest.Overhead) // Short, so that most of the flipped bits are in headers and indexes.
+	s := section(segmenttest.Overhead) // Short, so that most of the flipped bits are in headers and indexes.
 	want := map[string]bool{}
 	r.plans[0].Set(faulty.Faults{Corrupt: 1}, faulty.Append)
 	for range 8 {

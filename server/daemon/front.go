@@ -11,21 +11,21 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server"
+	"github.com/walbridge/walbridge/server/rpc"
 )
 
 // front is the gRPC server. Its health service reports SERVING for the whole server while it answers (liveness), and
 // for the WalService while it accepts copies (readiness).
 type front struct {
 	opts    Options
-	service *server.Service
+	service *rpc.Service
 	grpc    *grpc.Server
 	health  *health.Server
 	served  chan error // the result of Serve
 }
 
 // listen starts to answer requests. It calls failed if it cannot.
-func listen(l net.Listener, service *server.Service, opts Options, failed func()) *front {
+func listen(l net.Listener, service *rpc.Service, opts Options, failed func()) *front {
 	f := &front{opts: opts, service: service, served: make(chan error, 1)}
 	f.grpc, f.health = service.GRPC()
 	f.report(grpc_health_v1.HealthCheckResponse_NOT_SERVING)

@@ -13,18 +13,18 @@ import (
 	"google.golang.org/grpc/codes"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/source/sourcetest"
+	"github.com/walbridge/walbridge/server/segment/segmenttest"
 )
 
 // inFile writes a log segment with b after another batch, and returns b's position.
 func inFile(t *testing.T, partition int, b []byte) *walbridgev1.Source {
 	t.Helper()
-	before := sourcetest.Batch(0, 100, 1, 5)
+	before := segmenttest.Batch(0, 100, 1, 5)
 	dir := t.TempDir()
-	if err := sourcetest.LogDir(dir, cluster, broker); err != nil {
+	if err := segmenttest.LogDir(dir, cluster, broker); err != nil {
 		t.Fatal(err)
 	}
-	path, err := sourcetest.Segment(dir, "orders", int32(partition), append(bytes.Clone(before), b...))
+	path, err := segmenttest.Segment(dir, "orders", int32(partition), append(bytes.Clone(before), b...))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,7 +33,7 @@ func inFile(t *testing.T, partition int, b []byte) *walbridgev1.Source {
 
 // batches returns the record batches of header's entries: offsets 100 to 109, leader epoch 4.
 func batches() []byte {
-	return append(sourcetest.Batch(100, 4, 4, 7777), sourcetest.Batch(104, 6, 4, 6666)...)
+	return append(segmenttest.Batch(100, 4, 4, 7777), segmenttest.Batch(104, 6, 4, 6666)...)
 }
 
 // Sections in files and sections in chunks, in any order, are stored in the same way.
@@ -109,10 +109,10 @@ func TestCopyRefusesOtherBatches(t *testing.T) {
 		want    string
 	}{
 		"noise":           {bytes.Repeat([]byte("noise"), 100), "has format v111"},
-		"other epoch":     {sourcetest.Batch(100, 10, 5, 1), "leader epoch 5"},
-		"older epoch":     {sourcetest.Batch(100, 10, 1, 1), "leader epoch 1"},
-		"other offsets":   {sourcetest.Batch(101, 9, 4, 1), "starts at offset 101, not 100"},
-		"fewer records":   {sourcetest.Batch(100, 9, 4, 1), "end at offset 108, not 109"},
+		"other epoch":     {segmenttest.Batch(100, 10, 5, 1), "leader epoch 5"},
+		"older epoch":     {segmenttest.Batch(100, 10, 1, 1), "leader epoch 1"},
+		"other offsets":   {segmenttest.Batch(101, 9, 4, 1), "starts at offset 101, not 100"},
+		"fewer records":   {segmenttest.Batch(100, 9, 4, 1), "end at offset 108, not 109"},
 		"half a batch":    {section(100)[:80], "says it has 100 bytes, but 80 are left"},
 		"a damaged batch": {damaged(section(100)), "its header says"},
 	} {
@@ -126,7 +126,7 @@ func TestCopyRefusesOtherBatches(t *testing.T) {
 		})
 	}
 	// Batches of an earlier leader are stored with the epoch that the lineage has for them.
-	old := sourcetest.Batch(30, 10, 1, 1)
+	old := segmenttest.Batch(30, 10, 1, 1)
 	h := header(old)
 	h.Entries[0].BaseOffset, h.Entries[0].LastOffset = 30, 39
 	if _, err := r.copySections(t.Context(), h, 30, old); err != nil {

@@ -6,12 +6,12 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
-	"github.com/walbridge/walbridge/server"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/incarnation"
+	"github.com/walbridge/walbridge/server/lifecycle/gc"
+	"github.com/walbridge/walbridge/server/lifecycle/repair"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
-	"github.com/walbridge/walbridge/server/repair"
-	"github.com/walbridge/walbridge/server/sweep"
+	"github.com/walbridge/walbridge/server/rpc"
 )
 
 // objectsOf are how long objects are open, for followers' batches as for copies.
@@ -28,14 +28,14 @@ func openFor(opts Options, objects batchstore.Objects) time.Duration {
 }
 
 // newSweeper returns what deletes old data, given the daemon's incarnations and what the agent has said.
-func newSweeper(opts Options, objects batchstore.Objects, replicated, single uint32, needed func() *server.Needed,
-	archive *sweep.Archive, repairer *repair.Repairer,
-) *sweep.Sweeper {
-	return sweep.New(sweep.Options{
+func newSweeper(opts Options, objects batchstore.Objects, replicated, single uint32, needed func() *rpc.Needed,
+	archive *gc.Archive, repairer *repair.Repairer,
+) *gc.Sweeper {
+	return gc.New(gc.Options{
 		ClusterID: opts.ClusterID, BrokerID: opts.BrokerID, Zones: opts.Zones, Quorum: cmp.Or(opts.Quorum.Quorum, len(opts.Zones)/2+1),
 		Clock: objects.Clock, Own: map[uint32]incarnation.Kind{replicated: incarnation.Replicated, single: incarnation.Single},
 		Retention: cmp.Or(opts.Retention, time.Hour), OpenFor: openFor(opts, objects),
-		Needed:  func() *sweep.Needed { return neededMinutes(needed(), objects.Clock, single) },
+		Needed:  func() *gc.Needed { return neededMinutes(needed(), objects.Clock, single) },
 		Stays:   func(minutes []string, away []bool) { repairer.Plan(repair.Plan{Minutes: minutes, Away: away}) },
 		Archive: archive, Logger: opts.Logger, Registerer: opts.Registerer,
 	})
@@ -43,11 +43,11 @@ func newSweeper(opts Options, objects batchstore.Objects, replicated, single uin
 
 // neededMinutes says the same of minutes. What the agent may not know of was stored by this daemon, in the incarnation of
 // single replicas.
-func neededMinutes(n *server.Needed, clock incarnation.Clock, single uint32) *sweep.Needed {
+func neededMinutes(n *rpc.Needed, clock incarnation.Clock, single uint32) *gc.Needed {
 	if n == nil {
 		return nil
 	}
-	m := &sweep.Needed{Oldest: sweep.Minute{Incarnation: single, Time: clock.At(n.AsOf)}}
+	m := &gc.Needed{Oldest: gc.Minute{Incarnation: single, Time: clock.At(n.AsOf)}}
 	if n.First != nil {
 		m.First = minuteOf(*n.First)
 	}
@@ -59,6 +59,6 @@ func neededMinutes(n *server.Needed, clock incarnation.Clock, single uint32) *sw
 	return m
 }
 
-func minuteOf(o frame.ObjectID) sweep.Minute {
-	return sweep.Minute{Incarnation: o.Incarnation, Time: ulid.Time(o.ULID.Time())}
+func minuteOf(o frame.ObjectID) gc.Minute {
+	return gc.Minute{Incarnation: o.Incarnation, Time: ulid.Time(o.ULID.Time())}
 }

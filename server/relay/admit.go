@@ -9,7 +9,7 @@ import (
 	"time"
 
 	relayv1 "github.com/walbridge/walbridge/proto/walbridge/relay/v1"
-	"github.com/walbridge/walbridge/server/relay/fetchapi"
+	"github.com/walbridge/walbridge/server/relay/kafkaproto"
 )
 
 // admit returns why the caller gets no records from this daemon, or nil. It lets in the brokers of the cluster only, from
@@ -67,15 +67,15 @@ func (r *Relay) serves(h *relayv1.Hello) error {
 }
 
 // allowed returns nil if a replica fetcher of the broker sends such a request.
-func allowed(r fetchapi.Request, broker int32) error {
+func allowed(r kafkaproto.Request, broker int32) error {
 	switch r.API {
-	case fetchapi.Fetch:
+	case kafkaproto.Fetch:
 		if r.Replica != broker {
 			return fmt.Errorf("fetch by replica %d over a connection of broker %d", r.Replica, broker)
 		}
 		return nil
-	case fetchapi.ListOffsets, fetchapi.SaslHandshake, fetchapi.ApiVersions, fetchapi.OffsetForLeaderEpoch,
-		fetchapi.SaslAuthenticate:
+	case kafkaproto.ListOffsets, kafkaproto.SaslHandshake, kafkaproto.ApiVersions, kafkaproto.OffsetForLeaderEpoch,
+		kafkaproto.SaslAuthenticate:
 		return nil
 	}
 	return fmt.Errorf("request with api key %d, which no replica fetcher sends", r.API)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	relayv1 "github.com/walbridge/walbridge/proto/walbridge/relay/v1"
-	"github.com/walbridge/walbridge/server/relay/fetchapi"
+	"github.com/walbridge/walbridge/server/relay/kafkaproto"
 	"github.com/walbridge/walbridge/server/relay/pointer"
 	"github.com/walbridge/walbridge/server/relay/wire"
 )
@@ -121,7 +121,7 @@ func (f *followerSide) run(ctx context.Context) error {
 		if request, err = wire.ReadKafka(f.in, request, maxRequest); err != nil {
 			return &brokerError{err}
 		}
-		r, err := fetchapi.ParseRequest(request)
+		r, err := kafkaproto.ParseRequest(request)
 		if err == nil {
 			err = allowed(r, f.opts.BrokerID)
 		}

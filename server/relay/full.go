@@ -2,7 +2,7 @@ package relay
 
 import (
 	"github.com/walbridge/walbridge/server/recordbatch"
-	"github.com/walbridge/walbridge/server/relay/fetchapi"
+	"github.com/walbridge/walbridge/server/relay/kafkaproto"
 )
 
 // mostFull is how many responses in a row may be full for a partition before the next ones have records only. A response by way of the
@@ -11,10 +11,10 @@ const mostFull = 3
 
 // full counts the responses in a row that had no room for all records of a partition. Kafka cuts off the last batch then, or sends only
 // one that is longer than the follower wants.
-type full map[fetchapi.PartitionID]int
+type full map[kafkaproto.PartitionID]int
 
 // next returns the count of a partition after one more response. The follower wants at most so many bytes of it.
-func (f full) next(p fetchapi.Partition, response []byte, most int) int {
+func (f full) next(p kafkaproto.Partition, response []byte, most int) int {
 	at := p.From
 	for batch := range recordbatch.All(response[p.From:p.To]) {
 		at += len(batch)

@@ -3,14 +3,14 @@ package relay
 import (
 	"testing"
 
-	"github.com/walbridge/walbridge/server/relay/fetchapi"
-	"github.com/walbridge/walbridge/server/source/sourcetest"
+	"github.com/walbridge/walbridge/server/relay/kafkaproto"
+	"github.com/walbridge/walbridge/server/segment/segmenttest"
 )
 
 func TestFullResponses(t *testing.T) {
 	const most = 1000
-	batch := sourcetest.BatchOf(make([]byte, 600-sourcetest.Overhead), 0, 1, 0, 0)
-	long := sourcetest.BatchOf(make([]byte, 2*most), 0, 1, 0, 0)
+	batch := segmenttest.BatchOf(make([]byte, 600-segmenttest.Overhead), 0, 1, 0, 0)
+	long := segmenttest.BatchOf(make([]byte, 2*most), 0, 1, 0, 0)
 	f := full{}
 	for i, c := range []struct {
 		records []byte
@@ -23,7 +23,7 @@ func TestFullResponses(t *testing.T) {
 		{batch, 0},
 		{long, 1},
 	} {
-		if got := f.next(fetchapi.Partition{To: len(c.records)}, c.records, most); got != c.want {
+		if got := f.next(kafkaproto.Partition{To: len(c.records)}, c.records, most); got != c.want {
 			t.Errorf("response %d: %d full ones in a row, want %d", i, got, c.want)
 		}
 	}

@@ -18,8 +18,8 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/recordbatch"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
-	"github.com/walbridge/walbridge/server/relay/fetchapi"
 	"github.com/walbridge/walbridge/server/relay/health"
+	"github.com/walbridge/walbridge/server/relay/kafkaproto"
 	"github.com/walbridge/walbridge/server/relay/pointer"
 	"github.com/walbridge/walbridge/server/relay/wire"
 )
@@ -231,7 +231,7 @@ func (l *leaderSide) resend(m *relayv1.Resend) error {
 
 // forward gives a request to the broker and its response to the follower.
 func (l *leaderSide) forward(ctx context.Context, request []byte) error {
-	r, err := fetchapi.ParseRequest(request)
+	r, err := kafkaproto.ParseRequest(request)
 	if err == nil {
 		err = allowed(r, l.follower)
 	}
@@ -254,8 +254,8 @@ func (l *leaderSide) forward(ctx context.Context, request []byte) error {
 	}
 	l.answered = true
 	_ = l.to.SetDeadline(time.Now().Add(requestTimeout))
-	if r.API != fetchapi.Fetch || n > wire.MaxMessage || !l.hold(n) {
-		if r.API == fetchapi.Fetch {
+	if r.API != kafkaproto.Fetch || n > wire.MaxMessage || !l.hold(n) {
+		if r.API == kafkaproto.Fetch {
 			l.totals.direct(l.follower, reasonMemory, int64(n))
 		}
 		return l.to.CopyRaw(l.in, n)
@@ -288,8 +288,8 @@ func (l *leaderSide) free() {
 
 // answer sends the last response, with pointers if its batches are in the store.
 func (l *leaderSide) answer(ctx context.Context) error {
-	partitions, err := fetchapi.ParseResponse(l.last)
-	if errors.Is(err, fetchapi.ErrUnauthorized) {
+	partitions, err := kafkaproto.ParseResponse(l.last)
+	if errors.Is(err, kafkaproto.ErrUnauthorized) {
 		return &turnedAwayError{err, time.Now()} // The follower would take it for the answer, and fall out of sync.
 	}
 	if err != nil {
@@ -348,7 +348,7 @@ func (l *leaderSide) answer(ctx context.Context) error {
 
 // sort returns the partitions whose batches may go to the store, and their bytes. The others count as direct. behind says that the
 // follower has more to fetch of one of them.
-func (l *leaderSide) sort(partitions []fetchapi.Partition) (wanted []fetchapi.Partition, bytes int64, behind bool) {
+func (l *leaderSide) sort(partitions []kafkaproto.Partition) (wanted []kafkaproto.Partition, bytes int64, behind bool) {
 	routes, mostInRow := l.router.current(time.Now()).topics, 0
 	for _, p := range partitions {
 		n, inRow := int64(p.To-p.From), l.full.next(p, l.last, l.partitionBytes)

@@ -23,7 +23,7 @@ import (
 	relayv1 "github.com/walbridge/walbridge/proto/walbridge/relay/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/relay/breakeven"
-	"github.com/walbridge/walbridge/server/relay/fetchapi"
+	"github.com/walbridge/walbridge/server/relay/kafkaproto"
 	"github.com/walbridge/walbridge/server/relay/relaytest"
 	"github.com/walbridge/walbridge/server/relay/wire"
 )
@@ -310,7 +310,7 @@ func TestStrangersGetNothing(t *testing.T) {
 func TestDaemonMayNotFetch(t *testing.T) {
 	leader, follower, f := one(t, mem.New(mem.Options{}))
 	response := kmsg.NewPtrFetchResponse()
-	response.Version = fetchapi.LastVersion
+	response.Version = kafkaproto.LastVersion
 	topic, partition := kmsg.NewFetchResponseTopic(), kmsg.NewFetchResponseTopicPartition()
 	partition.ErrorCode = kerr.TopicAuthorizationFailed.Code
 	topic.Partitions = append(topic.Partitions, partition)

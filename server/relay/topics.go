@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/relay/fetchapi"
+	"github.com/walbridge/walbridge/server/relay/kafkaproto"
 )
 
 // maxTopics is how many topics are counted. All others are counted as one, with the id 0.
@@ -20,16 +20,16 @@ type topics struct {
 type topic struct{ fetched, stored uint64 }
 
 // fetched counts what a response has.
-func (t *topics) fetched(response []fetchapi.Partition) {
+func (t *topics) fetched(response []kafkaproto.Partition) {
 	t.each(response, func(of *topic, bytes uint64) { of.fetched += bytes })
 }
 
 // stored counts what of that went by the store.
-func (t *topics) stored(partitions []fetchapi.Partition) {
+func (t *topics) stored(partitions []kafkaproto.Partition) {
 	t.each(partitions, func(of *topic, bytes uint64) { of.stored += bytes })
 }
 
-func (t *topics) each(partitions []fetchapi.Partition, add func(of *topic, bytes uint64)) {
+func (t *topics) each(partitions []kafkaproto.Partition, add func(of *topic, bytes uint64)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for i := 0; i < len(partitions); {

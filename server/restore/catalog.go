@@ -15,9 +15,9 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/catalog/storedlog"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/incarnation"
-	"github.com/walbridge/walbridge/server/storedlog"
 )
 
 // TopicID is Kafka's id of a topic. One that is created again has another.

@@ -13,9 +13,9 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/catalog/storedlog"
 	"github.com/walbridge/walbridge/server/frame"
-	"github.com/walbridge/walbridge/server/source"
-	"github.com/walbridge/walbridge/server/storedlog"
+	"github.com/walbridge/walbridge/server/segment"
 )
 
 // Frames yields the frames of an object, from any zone that has them. It ends before one that was never acknowledged: of that,
@@ -156,7 +156,7 @@ func check(s *storedlog.Section, p []byte) error {
 	for _, l := range s.Leader.Lineage {
 		e.Lineage = append(e.Lineage, &framev1.EpochStart{Epoch: l.Epoch, StartOffset: l.Start})
 	}
-	c := source.NewCheck(e)
+	c := segment.NewCheck(e)
 	c.Add(p)
 	crc, err := c.Finish()
 	if err == nil && crc != s.CRC32C {

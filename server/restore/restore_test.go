@@ -26,7 +26,7 @@ import (
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/recordbatch"
-	"github.com/walbridge/walbridge/server/source/sourcetest"
+	"github.com/walbridge/walbridge/server/segment/segmenttest"
 )
 
 const (
@@ -60,7 +60,7 @@ func newRig(t *testing.T) *rig {
 }
 
 // batch is a record batch of two records.
-func batch(epoch int32, offset int64) []byte { return sourcetest.Batch(offset, 2, epoch, 5) }
+func batch(epoch int32, offset int64) []byte { return segmenttest.Batch(offset, 2, epoch, 5) }
 
 // section stores batches of an epoch from an offset on, in an object of their own. change may change each zone's copy.
 func (r *rig) section(epoch int32, offset int64, batches int, change func(zone int, object []byte) []byte) {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/walbridge/walbridge/server/storedlog"
+	"github.com/walbridge/walbridge/server/catalog/storedlog"
 )
 
 const (

@@ -9,10 +9,10 @@ import (
 	"testing"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/server/catalog/storedlog"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/recordbatch"
-	"github.com/walbridge/walbridge/server/source/sourcetest"
-	"github.com/walbridge/walbridge/server/storedlog"
+	"github.com/walbridge/walbridge/server/segment/segmenttest"
 )
 
 func TestWhatIsReadAtOnce(t *testing.T) {
@@ -48,7 +48,7 @@ func TestWhatIsReadAtOnce(t *testing.T) {
 // The archive has sections that are longer than what may be in memory otherwise.
 func TestALongTail(t *testing.T) {
 	r := newRig(t)
-	r.store(sourcetest.BatchOf(make([]byte, tailMemory), 0, 1, 0, 5), 0, 0, nil)
+	r.store(segmenttest.BatchOf(make([]byte, tailMemory), 0, 1, 0, 5), 0, 0, nil)
 	r.section(0, 1, 1, nil)
 	_, logs := r.catalog()
 	if offsets, lost := r.tail(logs[0]); !slices.Equal(offsets, []int64{0, 1}) || len(lost) > 0 {

@@ -12,7 +12,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/frame"
-	"github.com/walbridge/walbridge/server/source"
+	"github.com/walbridge/walbridge/server/segment"
 )
 
 // An object may take frames for so long after it was opened, with room for clocks that differ. A zone that lacks a frame
@@ -178,7 +178,7 @@ func (c *copies) check(f *frame.Frame) error {
 }
 
 func checkEntry(e *framev1.Entry, bytes []byte) error {
-	check := source.NewCheck(e)
+	check := segment.NewCheck(e)
 	check.Add(bytes)
 	_, err := check.Finish()
 	return err

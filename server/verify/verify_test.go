@@ -17,7 +17,7 @@ import (
 	"github.com/walbridge/walbridge/backends/mem"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/frame"
-	"github.com/walbridge/walbridge/server/source/sourcetest"
+	"github.com/walbridge/walbridge/server/segment/segmenttest"
 	"github.com/walbridge/walbridge/server/verify"
 )
 
@@ -46,7 +46,7 @@ func object(broker int32, opened time.Time) frame.ObjectID {
 
 // encode makes a frame of two record batches from an offset on.
 func (r *rig) encode(id frame.ObjectID, offset int64, change func(*framev1.Entry)) []byte {
-	section := slices.Concat(sourcetest.Batch(offset, 3, 0, 5), sourcetest.Batch(offset+3, 2, 0, 6))
+	section := slices.Concat(segmenttest.Batch(offset, 3, 0, 5), segmenttest.Batch(offset+3, 2, 0, 6))
 	id16 := bytes.Repeat([]byte{1}, 16)
 	e := &framev1.Entry{
 		TopicId: id16, Topic: "orders", SegmentId: id16, Restorable: true, Lineage: []*framev1.EpochStart{{}},

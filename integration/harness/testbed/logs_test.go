@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/walbridge/walbridge/server/source/sourcetest"
+	"github.com/walbridge/walbridge/server/segment/segmenttest"
 )
 
 // Logs may have their segments begin at other offsets, but must have the same batches.
@@ -17,7 +17,7 @@ func TestCompareLogs(t *testing.T) {
 	const each = 10
 	var log [][]byte
 	for offset := int64(0); offset < 100*each; offset += each {
-		log = append(log, sourcetest.Batch(offset, each, 1, 5))
+		log = append(log, segmenttest.Batch(offset, each, 1, 5))
 	}
 	size := int64(len(slices.Concat(log...)))
 	flipped := slices.Clone(log)

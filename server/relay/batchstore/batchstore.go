@@ -20,7 +20,7 @@ import (
 	"github.com/walbridge/walbridge/server/incarnation"
 	"github.com/walbridge/walbridge/server/recordbatch"
 	"github.com/walbridge/walbridge/server/relay/breakeven"
-	"github.com/walbridge/walbridge/server/relay/fetchapi"
+	"github.com/walbridge/walbridge/server/relay/kafkaproto"
 	"github.com/walbridge/walbridge/server/relay/pointer"
 )
 
@@ -102,7 +102,7 @@ type Response struct {
 	Follower int32
 	Bytes    []byte
 	// Partitions are those whose batches shall go to the store.
-	Partitions []fetchapi.Partition
+	Partitions []kafkaproto.Partition
 	// Behind says that the follower has more to fetch, and must not wait for the budget. Its objects carry enough to pay.
 	Behind bool
 }
@@ -154,7 +154,7 @@ type found struct {
 	at, length int
 	place      place
 	// of is the partition of a batch that no upload has yet.
-	of *fetchapi.Partition
+	of *kafkaproto.Partition
 }
 
 // plan looks the batches up, decides whether they go to the store, and adds those that are not there yet to the next

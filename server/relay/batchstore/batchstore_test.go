@@ -15,7 +15,7 @@ import (
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
 	"github.com/walbridge/walbridge/server/relay/breakeven"
-	"github.com/walbridge/walbridge/server/relay/fetchapi"
+	"github.com/walbridge/walbridge/server/relay/kafkaproto"
 	"github.com/walbridge/walbridge/server/relay/pointer"
 	"github.com/walbridge/walbridge/server/relay/relaytest"
 )
@@ -48,7 +48,7 @@ func in(t *testing.T, objectBytes int64, buckets []backends.Bucket, f func(t *te
 }
 
 func put(t *testing.T, s *batchstore.Store, response []byte) ([]pointer.Pointer, error) {
-	partitions, err := fetchapi.ParseResponse(response)
+	partitions, err := kafkaproto.ParseResponse(response)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -91,7 +91,7 @@ func TestAFollowerThatIsBehindDoesNotWait(t *testing.T) {
 		start := time.Now()
 		for i := range int64(10) {
 			r := batchstore.Response{Bytes: response(i * 10), Behind: true}
-			r.Partitions, _ = fetchapi.ParseResponse(r.Bytes)
+			r.Partitions, _ = kafkaproto.ParseResponse(r.Bytes)
 			if _, err := s.Put(t.Context(), r, batchstore.Followers{Brokers: 2, Fetchers: 2}); err != nil {
 				t.Fatal(err)
 			}
@@ -118,7 +118,7 @@ func shareAFrame(t *testing.T, second int64) {
 			all.Go(func() {
 				time.Sleep(time.Duration(i) * time.Millisecond)
 				r := batchstore.Response{Bytes: response(second * int64(i))}
-				r.Partitions, _ = fetchapi.ParseResponse(r.Bytes)
+				r.Partitions, _ = kafkaproto.ParseResponse(r.Bytes)
 				if _, err := s.Put(t.Context(), r, batchstore.Followers{Brokers: 2, Fetchers: 2}); err != nil {
 					t.Error(err)
 				}
@@ -142,7 +142,7 @@ func TestLoneProducer(t *testing.T) {
 		stored := 0
 		for i := range int64(300) {
 			r := batchstore.Response{Bytes: response(i * 10)}
-			r.Partitions, _ = fetchapi.ParseResponse(r.Bytes)
+			r.Partitions, _ = kafkaproto.ParseResponse(r.Bytes)
 			start := time.Now()
 			var both sync.WaitGroup
 			var errs [2]error

@@ -11,7 +11,7 @@ import (
 	"github.com/walbridge/walbridge/backends/faulty"
 	"github.com/walbridge/walbridge/backends/mem"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
-	"github.com/walbridge/walbridge/server/relay/fetchapi"
+	"github.com/walbridge/walbridge/server/relay/kafkaproto"
 	"github.com/walbridge/walbridge/server/relay/pointer"
 	"github.com/walbridge/walbridge/server/relay/relaytest"
 )
@@ -99,7 +99,7 @@ func TestManyBrokers(t *testing.T) {
 								continue
 							}
 							r := batchstore.Response{Follower: int32(f), Bytes: relaytest.Response(0, response...)}
-							r.Partitions, _ = fetchapi.ParseResponse(r.Bytes)
+							r.Partitions, _ = kafkaproto.ParseResponse(r.Bytes)
 							began := time.Now()
 							pointers, err := s.Put(t.Context(), r, batchstore.Followers{Brokers: len(fetches), Fetchers: len(fetches)})
 							took := time.Since(began)

@@ -28,7 +28,7 @@ import (
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/relay"
 	"github.com/walbridge/walbridge/server/relay/breakeven"
-	"github.com/walbridge/walbridge/server/relay/fetchapi"
+	"github.com/walbridge/walbridge/server/relay/kafkaproto"
 	"github.com/walbridge/walbridge/server/relay/wire"
 )
 
@@ -270,7 +270,7 @@ func (h *Host) serveBroker() {
 				if err != nil {
 					return
 				}
-				r, err := fetchapi.ParseRequest(b)
+				r, err := kafkaproto.ParseRequest(b)
 				if err != nil || wire.WriteKafka(c, (*h.Answer.Load())(r.Replica)) != nil {
 					return
 				}
@@ -330,7 +330,7 @@ func Dial(from *net.TCPAddr, to string) (*Fetcher, error) {
 // Fetch fetches as the replica and returns the response without its length.
 func (f *Fetcher) Fetch(replica int32) ([]byte, error) {
 	r := kmsg.NewPtrFetchRequest()
-	r.Version, r.ReplicaState.ID = fetchapi.LastVersion-1, replica
+	r.Version, r.ReplicaState.ID = kafkaproto.LastVersion-1, replica
 	if err := f.SetDeadline(time.Now().Add(5 * time.Second)); err != nil {
 		return nil, err
 	}
@@ -356,7 +356,7 @@ func Batch(base int64, n int) []byte {
 // Response returns a response to a fetch with the batches of one topic's partitions; those that have none are left out.
 func Response(highWatermark int64, partitions ...[]byte) []byte {
 	r := kmsg.NewPtrFetchResponse()
-	r.Version = fetchapi.LastVersion - 1
+	r.Version = kafkaproto.LastVersion - 1
 	topic := kmsg.NewFetchResponseTopic()
 	topic.TopicID = topicID
 	for i, b := range partitions {

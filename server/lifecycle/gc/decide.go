@@ -1,0 +1,142 @@
+package gc
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/walbridge/walbridge/server/incarnation"
+)
+
+// Minute is a directory: the objects that one start of the daemon opened within a minute.
+type Minute struct {
+	Incarnation uint32
+	Time        time.Time
+}
+
+func (m Minute) end() time.Time { return m.Time.Add(time.Minute) }
+
+// Compare tells which minute was first. Two starts may have had different clocks, so their incarnations decide.
+func (m Minute) Compare(o Minute) int {
+	return cmp.Or(cmp.Compare(m.Incarnation, o.Incarnation), m.Time.Compare(o.Time))
+}
+
+// Needed says which minutes may hold the only copy of something: all from Oldest on, and all before First. The agent does not
+// remember what those were stored for.
+type Needed struct{ First, Oldest Minute }
+
+// Facts are what decides whether a minute may go.
+type Facts struct {
+	// Now and Started are the daemon's time and when it started, both by its own clock.
+	Now, Started time.Time
+	// Own are the daemon's incarnations.
+	Own []uint32
+	// Retention is how long data stays after it was written, and OpenFor how long after its opening an object may still take
+	// some.
+	Retention, OpenFor time.Duration
+	// Kinds are those of the incarnations. One that is missing is not known now.
+	Kinds map[uint32]incarnation.Kind
+	// Needed is what the broker's agent has said, nil if it has said nothing.
+	Needed *Needed
+	// Old has for each incarnation up to which minute it was older than the retention before. It still is, even if the minutes
+	// are gone that showed it.
+	Old map[uint32]time.Time
+}
+
+// Verdict says whether a minute may go.
+type Verdict struct {
+	Minute
+	Kind incarnation.Kind
+	// Old reports whether it is older than the retention. It may be needed all the same.
+	Old, Goes bool
+	// Archive reports whether it is to be in the archive, if there is one, and nowhere else.
+	Archive bool
+	Why     string
+}
+
+// Decide judges all minutes of a broker and returns them in their order.
+func Decide(f Facts, minutes []Minute) []Verdict {
+	verdicts := make([]Verdict, len(minutes))
+	past := map[incarnation.Kind]*history{}
+	minutes = slices.SortedFunc(slices.Values(minutes), Minute.Compare)
+	for i, m := range slices.Backward(minutes) {
+		kind := f.Kinds[m.Incarnation]
+		if past[kind] == nil {
+			past[kind] = &history{}
+		}
+		verdicts[i] = f.judge(m, kind, past[kind].age(f, m))
+	}
+	return verdicts
+}
+
+func (f Facts) judge(m Minute, kind incarnation.Kind, age time.Duration) Verdict {
+	v := Verdict{Minute: m, Kind: kind}
+	v.Old = kind != "" && (age >= f.Retention+f.OpenFor || !m.Time.After(f.Old[m.Incarnation]))
+	switch {
+	case m.Incarnation > slices.Max(f.Own):
+		v.Why = "a later start of the daemon wrote it"
+	case kind == "":
+		v.Why = "the claim of its incarnation cannot be read now, which says what it holds"
+	case !v.Old:
+		v.Why = fmt.Sprintf("some of it may be only %v old", max(age-f.OpenFor, 0).Round(time.Second))
+	case kind == incarnation.Replicated:
+		v.Goes, v.Why = true, "older than the retention"
+	case f.Needed == nil:
+		v.Why = "it may hold the only copy of something, and no agent has said what is still needed"
+	case (Minute{m.Incarnation, m.end()}).Compare(f.Needed.First) <= 0:
+		v.Why = "it may hold the only copy of something that the agent does not remember; only an operator can delete it"
+	case f.Needed.needs(m, f.OpenFor):
+		v.Why = "the agent needs it"
+	default:
+		v.Goes, v.Why = true, "older than the retention, and the agent does not need it"
+	}
+	v.Archive = v.Old && !v.Goes && m.Incarnation <= slices.Max(f.Own)
+	return v
+}
+
+// needs reports whether the agent needs something of the minute, or may do so soon: what was stored after the first that it
+// needs may lie in an object that was opened before that one.
+func (n *Needed) needs(m Minute, openFor time.Duration) bool {
+	return m.Incarnation > n.Oldest.Incarnation ||
+		m.Incarnation == n.Oldest.Incarnation && m.end().After(n.Oldest.Time.Add(-openFor))
+}
+
+// history walks back through the minutes of earlier starts and tells how old they are at least. Each start named its minutes
+// by a clock of its own. If one ended more than a minute before the next began, either no daemon ran or the clock was put
+// forward in between. Nobody can tell which, so that time does not count: data stays longer after an outage, and never goes
+// early.
+type history struct {
+	incarnation uint32
+	// began is when the incarnation began, by its own clock, and behind says that this was behind that of an earlier start.
+	began  time.Time
+	behind bool
+	// uncounted is the time since then that does not count.
+	uncounted time.Duration
+}
+
+func (h *history) age(f Facts, m Minute) time.Duration {
+	if slices.Contains(f.Own, m.Incarnation) {
+		return f.Now.Sub(m.end())
+	}
+	if h.incarnation != m.Incarnation {
+		next := h.began
+		if h.incarnation == 0 {
+			next = f.Started
+		}
+		switch {
+		case next.After(m.end()):
+			h.uncounted += next.Sub(m.end())
+		case h.behind && next.Before(m.Time):
+			h.uncounted = max(h.uncounted-m.Time.Sub(next), 0)
+		}
+		h.incarnation, h.began, h.behind = m.Incarnation, incarnation.Time(m.Incarnation), false
+	}
+	if !m.end().After(h.began) {
+		h.began, h.behind = m.Time, true
+	}
+	if m.Time.Sub(f.Now) > time.Minute { // Its clock was ahead. All that is known is that this daemon has started since.
+		return f.Now.Sub(f.Started)
+	}
+	return f.Now.Sub(m.end()) - h.uncounted
+}

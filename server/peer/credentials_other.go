@@ -1,8 +1,0 @@
-//go:build !linux
-
-package peer
-
-import "net"
-
-// local fails: without the kernel's credentials nobody is admitted.
-func local(*net.UnixConn) (Peer, error) { return Peer{}, errUnknown }

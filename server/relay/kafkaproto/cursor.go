@@ -1,0 +1,91 @@
+package kafkaproto
+
+import (
+	"encoding/binary"
+	"fmt"
+)
+
+// cursor reads the fields of a message one after the other. The first field that does not fit stops it: every later
+// read returns zero, and err says where it happened.
+type cursor struct {
+	b   []byte
+	at  int
+	err error
+}
+
+func (c *cursor) fail(what string) {
+	if c.err == nil {
+		c.err = fmt.Errorf("%s at byte %d of %d", what, c.at, len(c.b))
+	}
+	c.at = len(c.b)
+}
+
+// next returns the next n bytes, or nil.
+func (c *cursor) next(n int, what string) []byte {
+	if c.err != nil || n < 0 || n > len(c.b)-c.at {
+		c.fail(what + " is cut off")
+		return nil
+	}
+	b := c.b[c.at : c.at+n]
+	c.at += n
+	return b
+}
+
+func (c *cursor) skip(n int, what string) { c.next(n, what) }
+
+func (c *cursor) int16(what string) int16 {
+	if b := c.next(2, what); b != nil {
+		return int16(binary.BigEndian.Uint16(b))
+	}
+	return 0
+}
+
+func (c *cursor) int32(what string) int32 {
+	if b := c.next(4, what); b != nil {
+		return int32(binary.BigEndian.Uint32(b))
+	}
+	return 0
+}
+
+func (c *cursor) int64(what string) int64 {
+	if b := c.next(8, what); b != nil {
+		return int64(binary.BigEndian.Uint64(b))
+	}
+	return 0
+}
+
+// uvarint reads an unsigned varint of at most 32 bits, the longest that Kafka writes.
+func (c *cursor) uvarint(what string) int {
+	if c.err != nil {
+		return 0
+	}
+	v, n := binary.Uvarint(c.b[c.at:])
+	if n <= 0 || n > 5 || v > 1<<32-1 {
+		c.fail(what + " is no varint")
+		return 0
+	}
+	c.at += n
+	return int(v)
+}
+
+// count reads a compact array's length; null counts as empty. Each element takes at least min bytes, so a length that
+// cannot be true is refused before anyone loops over it.
+func (c *cursor) count(least int, what string) int {
+	n := max(c.uvarint(what)-1, 0)
+	if c.err == nil && n > (len(c.b)-c.at)/least {
+		c.fail(fmt.Sprintf("%s claims %d elements", what, n))
+		return 0
+	}
+	return n
+}
+
+// tags skips a buffer of tagged fields; field, if not nil, gets each.
+func (c *cursor) tags(field func(tag int, value []byte)) {
+	for n := c.uvarint("tagged fields"); n > 0 && c.err == nil; n-- {
+		tag := c.uvarint("tag")
+		value := c.next(c.uvarint("length of a tagged field"), "tagged field")
+		if field != nil && c.err == nil {
+			field(tag, value)
+		}
+	}
+}

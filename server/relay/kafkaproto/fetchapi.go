@@ -1,0 +1,155 @@
+// Package kafkaproto reads what the relay must know of Kafka's messages: who sends a request, and where in a Fetch
+// response the record batches are. Nothing else is decoded, and nothing is changed.
+package kafkaproto
+
+import (
+	"errors"
+	"fmt"
+)
+
+// The APIs that a replica fetcher uses.
+const (
+	Fetch                = 1
+	ListOffsets          = 2
+	SaslHandshake        = 17
+	ApiVersions          = 18
+	OffsetForLeaderEpoch = 23
+	SaslAuthenticate     = 36
+)
+
+// The versions of Fetch that the relay knows. From 15 on a request carries the follower's broker epoch, with which the
+// leader recognises a request from before the follower's last restart. Kafka's brokers use 15 or later among each other
+// from metadata version 3.5 on.
+const (
+	FirstVersion = 15
+	LastVersion  = 18
+)
+
+// ErrVersion is returned for a Fetch request of a version that the relay does not know.
+var ErrVersion = errors.New("unknown version of Fetch")
+
+// ErrUnauthorized is returned for a Fetch response that says that the follower may not fetch.
+var ErrUnauthorized = errors.New("a follower needs the permission ClusterAction")
+
+// topicAuthorizationFailed is the error that a leader gives each partition then.
+const topicAuthorizationFailed = 29
+
+// Request is what the relay knows of a request.
+type Request struct {
+	API, Version int16
+	// Replica is the broker that sends a Fetch request, -1 for a consumer. Of other requests it is -1.
+	Replica int32
+	// PartitionBytes is how much the follower wants of a partition at most. It is 0 if the request names no partition, since nothing has
+	// changed; then the last one counts.
+	PartitionBytes int32
+}
+
+// ParseRequest reads a request, without the length that precedes it.
+func ParseRequest(b []byte) (Request, error) {
+	c := cursor{b: b}
+	r := Request{API: c.int16("api key"), Version: c.int16("api version"), Replica: -1}
+	c.skip(4, "correlation id")
+	if c.err != nil || r.API != Fetch {
+		return r, c.err
+	}
+	if r.Version < FirstVersion || r.Version > LastVersion {
+		return r, fmt.Errorf("%w: %d, want %d to %d", ErrVersion, r.Version, FirstVersion, LastVersion)
+	}
+	if n := c.int16("length of the client id"); n > 0 {
+		c.skip(int(n), "client id")
+	}
+	c.tags(nil)
+	c.skip(4+4+4+1+4+4, "fetch settings")
+	for range c.count(16+1+1, "topics") {
+		c.skip(16, "topic id")
+		for range c.count(4+4+8+4+8+4+1, "partitions") {
+			c.skip(4+4+8+4+8, "partition")
+			r.PartitionBytes = c.int32("bytes of the partition")
+			c.tags(nil)
+		}
+		c.tags(nil)
+	}
+	for range c.count(16+1+1, "forgotten topics") {
+		c.skip(16, "topic id")
+		c.skip(4*c.count(4, "forgotten partitions"), "forgotten partitions")
+		c.tags(nil)
+	}
+	c.skip(max(c.uvarint("length of the rack id")-1, 0), "rack id")
+	c.tags(func(tag int, value []byte) {
+		if tag == 1 {
+			state := cursor{b: value}
+			r.Replica = state.int32("replica id")
+			state.skip(8, "replica epoch")
+			state.tags(nil)
+			if c.err == nil {
+				c.err = state.err
+			}
+		}
+	})
+	return r, c.end("request")
+}
+
+// PartitionID says which partition it is.
+type PartitionID struct {
+	TopicID   [16]byte
+	Partition int32
+}
+
+// Partition is a partition with records in a response.
+type Partition struct {
+	PartitionID
+	// HighWatermark is the leader's.
+	HighWatermark int64
+	// From and To are where in the response the records begin and end. The last batch may be cut off.
+	From, To int
+}
+
+// ParseResponse finds the records in a response to a Fetch request of a known version. b is without the length that
+// precedes a response.
+func ParseResponse(b []byte) ([]Partition, error) {
+	var found []Partition
+	unauthorized := false
+	c := cursor{b: b}
+	c.skip(4, "correlation id")
+	c.tags(nil)
+	c.skip(4+2+4, "throttle time, error and session")
+	for range c.count(16+1+1, "topics") {
+		var p Partition
+		copy(p.TopicID[:], c.next(16, "topic id"))
+		for range c.count(4+2+8+8+8+1+4+1+1, "partitions") {
+			p.Partition = c.int32("partition")
+			unauthorized = c.int16("error code") == topicAuthorizationFailed || unauthorized
+			p.HighWatermark = c.int64("high watermark")
+			c.skip(8+8, "last stable offset and log start offset")
+			for range c.count(8+8+1, "aborted transactions") {
+				c.skip(8+8, "aborted transaction")
+				c.tags(nil)
+			}
+			c.skip(4, "preferred read replica")
+			n := max(c.uvarint("length of the records")-1, 0)
+			p.From, p.To = c.at, c.at+n
+			c.skip(n, "records")
+			if n > 0 && c.err == nil {
+				found = append(found, p)
+			}
+			c.tags(nil)
+		}
+		c.tags(nil)
+	}
+	c.tags(nil)
+	if err := c.end("response"); err != nil || !unauthorized {
+		return found, err
+	}
+	return nil, ErrUnauthorized
+}
+
+// end returns what went wrong, bytes that are left over included.
+func (c *cursor) end(what string) error {
+	if c.err == nil && c.at != len(c.b) {
+		c.fail("bytes are left over")
+	}
+	if c.err != nil {
+		return fmt.Errorf("fetch %s: %w", what, c.err)
+	}
+	return nil
+}

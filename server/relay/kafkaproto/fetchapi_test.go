@@ -1,0 +1,125 @@
+package kafkaproto
+
+import (
+	"bytes"
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// request returns a request as Kafka sends it, without its length.
+func request(r kmsg.Request) []byte {
+	return kmsg.NewRequestFormatter(kmsg.FormatterClientID("broker-2-fetcher-0")).AppendRequest(nil, r, 7)[4:]
+}
+
+func followerFetch(version int16) *kmsg.FetchRequest {
+	r := kmsg.NewPtrFetchRequest()
+	r.Version = version
+	r.ReplicaState.ID, r.ReplicaState.Epoch = 2, 99
+	r.SessionID, r.SessionEpoch, r.Rack = 11, 3, "zone-b"
+	for i := range 3 {
+		t := kmsg.NewFetchRequestTopic()
+		t.TopicID = [16]byte{byte(i + 1)}
+		for p := range int32(3) {
+			q := kmsg.NewFetchRequestTopicPartition()
+			q.Partition, q.FetchOffset, q.PartitionMaxBytes, q.ReplicaDirectoryID = p, 1<<40, 1<<20, [16]byte{9}
+			t.Partitions = append(t.Partitions, q)
+		}
+		r.Topics = append(r.Topics, t)
+	}
+	f := kmsg.NewFetchRequestForgottenTopic()
+	f.TopicID, f.Partitions = [16]byte{8}, []int32{1, 2, 3}
+	r.ForgottenTopics = append(r.ForgottenTopics, f)
+	return r
+}
+
+func TestParseRequest(t *testing.T) {
+	for version := int16(FirstVersion); version <= LastVersion; version++ {
+		r, err := ParseRequest(request(followerFetch(version)))
+		if err != nil || r != (Request{API: Fetch, Version: version, Replica: 2, PartitionBytes: 1 << 20}) {
+			t.Errorf("version %d: %+v, %v", version, r, err)
+		}
+	}
+	consumer := followerFetch(17)
+	consumer.ReplicaState = kmsg.NewFetchRequestReplicaState()
+	if r, err := ParseRequest(request(consumer)); err != nil || r.Replica != -1 {
+		t.Errorf("consumer: %+v, %v", r, err)
+	}
+	if r, err := ParseRequest(request(kmsg.NewPtrApiVersionsRequest())); err != nil || r.API != ApiVersions {
+		t.Errorf("api versions: %+v, %v", r, err)
+	}
+	if _, err := ParseRequest(request(followerFetch(14))); !errors.Is(err, ErrVersion) {
+		t.Errorf("version 14: %v, want ErrVersion", err)
+	}
+	if _, err := ParseRequest([]byte{0, 1}); err == nil || !strings.Contains(err.Error(), "cut off") {
+		t.Errorf("two bytes: %v", err)
+	}
+}
+
+// response returns a response as Kafka sends it, without its length; records are those of its partitions in order.
+func response(records ...[]byte) []byte {
+	r := kmsg.NewPtrFetchResponse()
+	r.Version, r.SessionID = 17, 11
+	for i, b := range records {
+		t := kmsg.NewFetchResponseTopic()
+		t.TopicID = [16]byte{byte(i + 1)}
+		p := kmsg.NewFetchResponseTopicPartition()
+		p.Partition, p.HighWatermark, p.RecordBatches = int32(i), int64(100+i), b
+		p.AbortedTransactions = append(p.AbortedTransactions, kmsg.NewFetchResponseTopicPartitionAbortedTransaction())
+		t.Partitions = append(t.Partitions, kmsg.NewFetchResponseTopicPartition(), p)
+		r.Topics = append(r.Topics, t)
+	}
+	r.Brokers = append(r.Brokers, kmsg.FetchResponseBroker{NodeID: 1, Host: "broker-1", Port: 9092})
+	return r.AppendTo([]byte{0, 0, 0, 7, 0}) // correlation id, no tags
+}
+
+func TestParseResponse(t *testing.T) {
+	records := [][]byte{bytes.Repeat([]byte{1}, 300), nil, bytes.Repeat([]byte{3}, 70_000)}
+	b := response(records...)
+	found, err := ParseResponse(b)
+	if err != nil || len(found) != 2 {
+		t.Fatalf("%d partitions with records, %v", len(found), err)
+	}
+	for i, want := range []int{0, 2} {
+		p := found[i]
+		if p.TopicID != [16]byte{byte(want + 1)} || p.Partition != int32(want) || p.HighWatermark != int64(100+want) ||
+			!bytes.Equal(b[p.From:p.To], records[want]) {
+			t.Errorf("partition %d: %+v", want, p)
+		}
+	}
+	for cut := range len(b) {
+		if cut > 400 {
+			break
+		}
+		if _, err := ParseResponse(b[:cut]); err == nil {
+			t.Fatalf("cut off after %d bytes: no error", cut)
+		}
+	}
+	if _, err := ParseResponse(append(b, 0)); err == nil {
+		t.Error("a byte too many: no error")
+	}
+}
+
+func FuzzParseRequest(f *testing.F) {
+	f.Add(request(followerFetch(15)))
+	f.Add(request(followerFetch(18)))
+	f.Add(request(kmsg.NewPtrApiVersionsRequest()))
+	f.Fuzz(func(_ *testing.T, b []byte) { _, _ = ParseRequest(b) })
+}
+
+func FuzzParseResponse(f *testing.F) {
+	f.Add(response())
+	f.Add(response([]byte("some"), nil, []byte("records")))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		found, err := ParseResponse(b)
+		end := 0
+		for _, p := range found {
+			if p.From < end || p.To <= p.From || p.To > len(b) {
+				t.Fatalf("records from %d to %d of %d bytes, after %d (%v)", p.From, p.To, len(b), end, err)
+			}
+			end = p.To
+		}
+	})
+}

@@ -1,0 +1,97 @@
+package rpc
+
+import (
+	"fmt"
+
+	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/server/frame"
+	"github.com/walbridge/walbridge/server/segment"
+)
+
+// assembler splits the chunks of a copy into its sections, without copying them. It verifies each section against the
+// sender's checksum and its entry. It skips sections that already have bytes.
+type assembler struct {
+	sections []frame.Section
+	// chunked has the indices of the sections that come in chunks, and the checksums of complete ones.
+	chunked []int
+	crcs    []uint32
+	// current is the section of the next byte, as an index of chunked; missing is how many bytes it lacks.
+	current int
+	missing int64
+	check   *segment.Check
+	// wrong is the error of the first section that does not match its entry.
+	wrong error
+}
+
+func newAssembler(sections []frame.Section) *assembler {
+	a := &assembler{sections: sections}
+	for i, s := range sections {
+		if s.Chunks == nil {
+			a.chunked = append(a.chunked, i)
+		}
+	}
+	a.begin()
+	return a
+}
+
+// begin prepares for the first byte of the current section, if there is one.
+func (a *assembler) begin() {
+	if a.current < len(a.chunked) {
+		e := a.sections[a.chunked[a.current]].Entry
+		a.missing, a.check = int64(e.GetLength()), segment.NewCheck(e)
+	}
+}
+
+// end completes the current section.
+func (a *assembler) end() {
+	crc, err := a.check.Finish()
+	a.crcs = append(a.crcs, crc)
+	if err != nil && a.wrong == nil {
+		i := a.chunked[a.current]
+		e := a.sections[i].Entry
+		a.wrong = fmt.Errorf("%w: entry %d (%s-%d): %w", errInvalid, i, e.GetTopic(), e.GetPartition(), err)
+	}
+	a.current++
+	a.begin()
+}
+
+// add adds the next chunk, and keeps a reference to it.
+func (a *assembler) add(chunk []byte) error {
+	for len(chunk) > 0 {
+		if a.current == len(a.chunked) {
+			return fmt.Errorf("%w: %d bytes more than the header's entries say", errInvalid, len(chunk))
+		}
+		part := chunk[:min(int64(len(chunk)), a.missing)]
+		s := &a.sections[a.chunked[a.current]]
+		s.Chunks = append(s.Chunks, part)
+		a.check.Add(part)
+		chunk = chunk[len(part):]
+		if a.missing -= int64(len(part)); a.missing > 0 {
+			break
+		}
+		a.end()
+	}
+	return nil
+}
+
+// finish returns the sections if all bytes have arrived and are correct.
+func (a *assembler) finish(want []uint32) ([]frame.Section, error) {
+	if a.current < len(a.chunked) {
+		i := a.chunked[a.current]
+		return nil, fmt.Errorf("%w: truncated in entry %d, which lacks %d of its %d bytes", errInvalid, i, a.missing,
+			a.sections[i].Entry.GetLength())
+	}
+	if len(want) != len(a.chunked) {
+		return nil, fmt.Errorf("%w: trailer with %d checksums for %d entries in chunks", errInvalid, len(want), len(a.chunked))
+	}
+	for j, i := range a.chunked {
+		e := a.sections[i].Entry
+		if a.crcs[j] != want[j] {
+			return nil, fmt.Errorf("entry %d (%s-%d): received with CRC-32C %08x, sent with %08x: %w", i, e.GetTopic(),
+				e.GetPartition(), a.crcs[j], want[j], backends.ErrChecksum)
+		}
+		e.Crc32C = want[j]
+	}
+	// Checksums first: bytes that were damaged on the way are not the client's mistake.
+	return a.sections, a.wrong
+}

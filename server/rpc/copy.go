@@ -1,0 +1,251 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"time"
+
+	"github.com/grpc-ecosystem/go-grpc-middleware/v2/interceptors/logging"
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/trace"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/mem"
+	"google.golang.org/grpc/peer"
+
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/frame"
+	"github.com/walbridge/walbridge/server/segment"
+)
+
+type copyStream = grpc.ClientStreamingServer[walbridgev1.CopyLogSegmentDataRequest, walbridgev1.CopyLogSegmentDataResponse]
+
+// CopyLogSegmentData responds when a quorum has stored the copy durably.
+func (s *Service) CopyLogSegmentData(stream copyStream) error {
+	ctx, cancel := s.beforeCaller(stream.Context())
+	defer cancel()
+	ctx, evict := context.WithCancelCause(ctx)
+	defer evict(nil)
+	response, err := s.copy(ctx, stream, evict)
+	if err != nil {
+		s.copiesFailed.Add(1)
+		return toStatus(err)
+	}
+	return stream.SendAndClose(response)
+}
+
+// beforeCaller returns a context that ends at the copy's timeout, and shortly before the caller's deadline, so that the
+// caller still gets the reason, such as the zone that failed.
+func (s *Service) beforeCaller(ctx context.Context) (context.Context, context.CancelFunc) {
+	left := s.opts.CopyTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		const most = 500 * time.Millisecond
+		callers := time.Until(deadline)
+		left = min(left, callers-min(callers/10, most))
+	}
+	return context.WithTimeout(ctx, left)
+}
+
+func (s *Service) copy(ctx context.Context, stream copyStream, evict func(error)) (*walbridgev1.CopyLogSegmentDataResponse, error) {
+	in := make(chan received, 1)
+	// Recv knows only the client's deadline, so it has its own goroutine. That ends with the stream, at the latest when
+	// this method returns. If nobody takes the result, its reservation is released here.
+	go func() { in <- s.receive(stream, evict) }()
+	var r received
+	select {
+	case r = <-in:
+	case <-ctx.Done():
+		go func() { s.inflight.release((<-in).reserved) }()
+		return nil, fmt.Errorf("receive copy: %w", context.Cause(ctx))
+	}
+	defer s.inflight.release(r.reserved)
+	if r.err != nil {
+		return nil, r.err
+	}
+	s.inflight.arrive(r.reserved)
+	result, err := r.store.Copier.Copy(ctx, r.sections, r.waited)
+	if err != nil {
+		return nil, err
+	}
+	// The frame has its own copy of the bytes. After an error a lane may still read them, so then they are left to the
+	// garbage collector.
+	r.chunks.Free()
+	extent, err := result.Extent.AppendBinary(nil)
+	if err != nil {
+		return nil, err
+	}
+	s.trace(ctx, result.Extent, len(r.sections))
+	response := &walbridgev1.CopyLogSegmentDataResponse{CombinedSegmentId: r.id, Extent: extent}
+	for _, l := range result.Entries {
+		response.Entries = append(response.Entries, &walbridgev1.EntryLocation{Position: l.Position, Length: l.Length})
+	}
+	return response, nil
+}
+
+// trace adds the copy's object and position to its span and to its line of the debug log.
+func (s *Service) trace(ctx context.Context, x frame.Extent, entries int) {
+	span := trace.SpanFromContext(ctx)
+	debug := s.opts.Logger.Enabled(ctx, slog.LevelDebug)
+	if !span.IsRecording() && !debug {
+		return
+	}
+	object := x.Object.Name(s.opts.ClusterID)
+	span.SetAttributes(attribute.String("walbridge.object", object), attribute.Int64("walbridge.position", x.Position),
+		attribute.Int("walbridge.entries", entries))
+	if debug {
+		logging.AddFields(ctx, logging.Fields{"object", object, "position", x.Position, "entries", entries})
+	}
+}
+
+// received is a received copy, or the error; release reserved in both cases.
+type received struct {
+	store    *Store
+	id       []byte
+	sections []frame.Section
+	waited   time.Duration   // time spent at the broker
+	chunks   mem.BufferSlice // buffers of the sections' bytes
+	reserved *reservation
+	err      error
+}
+
+func (s *Service) receive(stream copyStream, evict func(error)) (r received) {
+	w, err := receiveNext(stream)
+	if err != nil {
+		r.err = err
+		return r
+	}
+	first, err := w.message()
+	if err != nil {
+		r.err = err
+		return r
+	}
+	header := first.GetHeader()
+	size, err := s.checkHeader(header)
+	if err != nil {
+		r.err = err
+		return r
+	}
+	if r.store = s.store.Load(); r.store == nil {
+		r.err = fmt.Errorf("%w for %s", errWaiting, *s.waitingFor.Load())
+		return r
+	}
+	r.reserved = s.inflight.reserve(connectionOf(stream.Context()), size, evict)
+	if r.reserved == nil {
+		r.err = fmt.Errorf("%w: %d of %d bytes in use, the copy has %d", errFull, s.inflight.used(), s.inflight.max, size)
+		return r
+	}
+	r.id = header.GetCombinedSegmentId()
+	r.waited = time.Duration(header.GetWaitedMs()) * time.Millisecond
+	sections, err := s.sections(stream.Context(), header)
+	if err != nil {
+		r.err = err
+		return r
+	}
+	a := newAssembler(sections)
+	for {
+		w, err := receiveNext(stream)
+		if err != nil {
+			r.err = err
+			return r
+		}
+		if pieces, ok := w.chunk(); ok {
+			r.chunks = append(r.chunks, w.data...)
+			for _, p := range pieces {
+				if r.err = a.add(p); r.err != nil {
+					return r
+				}
+			}
+			continue
+		}
+		m, err := w.message()
+		if err != nil {
+			r.err = err
+			return r
+		}
+		if m.GetTrailer() == nil {
+			r.err = fmt.Errorf("%w: expected a chunk or the trailer", errInvalid)
+			return r
+		}
+		r.sections, r.err = a.finish(m.GetTrailer().GetCrc32C())
+		return r
+	}
+}
+
+// sections returns the copy's sections. For those in the broker's files, it reads the bytes.
+func (s *Service) sections(ctx context.Context, h *walbridgev1.CopyHeader) ([]frame.Section, error) {
+	sections := make([]frame.Section, len(h.GetEntries()))
+	for i, e := range h.GetEntries() {
+		sections[i].Entry = e
+	}
+	files := s.logs.Reader()
+	defer files.Close()
+	for i, from := range h.GetSources() {
+		if from.GetPath() == "" {
+			continue
+		}
+		if !onThisHost(ctx) {
+			return nil, fmt.Errorf("%w: the client is not on a unix socket", segment.ErrSource)
+		}
+		if ctx.Err() != nil {
+			return nil, ctx.Err()
+		}
+		bytes, err := files.Read(from.GetPath(), from.GetPosition(), sections[i].Entry)
+		if err != nil {
+			return nil, err
+		}
+		s.sourceBytes.Add(float64(len(bytes)))
+		sections[i].Chunks = [][]byte{bytes}
+	}
+	return sections, nil
+}
+
+// onThisHost reports whether the client is on this host, and so sees the same files.
+func onThisHost(ctx context.Context) bool {
+	p, ok := peer.FromContext(ctx)
+	return ok && p.Addr.Network() == "unix"
+}
+
+// receiveNext returns the next request.
+func receiveNext(stream copyStream) (*wire, error) {
+	var w wire
+	if err := stream.RecvMsg(&w); err != nil {
+		if errors.Is(err, io.EOF) {
+			return nil, fmt.Errorf("%w: the stream ended before its trailer", errInvalid)
+		}
+		return nil, err
+	}
+	return &w, nil
+}
+
+// checkHeader validates the header and returns the size of the copy.
+func (s *Service) checkHeader(h *walbridgev1.CopyHeader) (size int64, err error) {
+	if h == nil {
+		return 0, fmt.Errorf("%w: a copy must start with a header", errInvalid)
+	}
+	if err := s.checkIdentity("copy", h.GetClusterId(), h.GetBrokerId()); err != nil {
+		return 0, err
+	}
+	switch {
+	case len(h.GetCombinedSegmentId()) != 16:
+		return 0, fmt.Errorf("%w: combined_segment_id has %d bytes, want 16", errInvalid, len(h.GetCombinedSegmentId()))
+	case len(h.GetEntries()) == 0:
+		return 0, fmt.Errorf("%w: a copy needs at least one entry", errInvalid)
+	case len(h.GetSources()) != 0 && len(h.GetSources()) != len(h.GetEntries()):
+		return 0, fmt.Errorf("%w: %d sources for %d entries", errInvalid, len(h.GetSources()), len(h.GetEntries()))
+	}
+	for i, e := range h.GetEntries() {
+		if err := frame.Validate(e); err != nil {
+			return 0, fmt.Errorf("%w: entry %d: %w", errInvalid, i, err)
+		}
+		if e.GetReplicated() != h.GetEntries()[0].GetReplicated() {
+			return 0, fmt.Errorf("%w: some entries are replicated and others are not; send one copy for each kind", errInvalid)
+		}
+		size += int64(e.GetLength())
+	}
+	if size > s.opts.MaxCopyBytes {
+		return 0, fmt.Errorf("%w: the copy has %d bytes, at most %d are allowed", errInvalid, size, s.opts.MaxCopyBytes)
+	}
+	return size, nil
+}

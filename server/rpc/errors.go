@@ -1,0 +1,84 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/server/combine"
+	"github.com/walbridge/walbridge/server/fence"
+	"github.com/walbridge/walbridge/server/fetch"
+	"github.com/walbridge/walbridge/server/frame"
+	"github.com/walbridge/walbridge/server/segment"
+)
+
+// Domain is the domain of the google.rpc.ErrorInfo in every error of the service.
+const Domain = "walbridge"
+
+// Errors of the service itself.
+var (
+	errInvalid  = errors.New("invalid request")
+	errIdentity = errors.New("wrong cluster or broker")
+	errFull     = errors.New("too many bytes in flight")
+	errStopping = errors.New("the daemon is stopping")
+	errWaiting  = errors.New("not ready: the daemon is waiting")
+)
+
+// mapping is the only place that maps errors to gRPC codes; java-shim's StatusMapping is its counterpart. The first
+// match counts. All other errors are UNAVAILABLE: the outcome is unknown.
+var mapping = []struct {
+	is     error
+	code   codes.Code
+	reason string
+}{
+	{errInvalid, codes.InvalidArgument, "INVALID"},
+	{fence.ErrFenced, codes.FailedPrecondition, "FENCED"},
+	{segment.ErrSource, codes.FailedPrecondition, "SOURCE"},
+	{errIdentity, codes.FailedPrecondition, "IDENTITY"},
+	{errStopping, codes.Unavailable, "UNAVAILABLE"},
+	{errWaiting, codes.Unavailable, "UNAVAILABLE"},
+	{errFull, codes.ResourceExhausted, "FULL"},
+	{fetch.ErrFull, codes.ResourceExhausted, "FULL"},
+	{combine.ErrFull, codes.ResourceExhausted, "FULL"},
+	{combine.ErrClosed, codes.Unavailable, "UNAVAILABLE"},
+	{context.DeadlineExceeded, codes.DeadlineExceeded, "UNAVAILABLE"},
+	{context.Canceled, codes.Canceled, "UNAVAILABLE"},
+	{fetch.ErrInvalid, codes.InvalidArgument, "INVALID"},
+	{backends.ErrChecksum, codes.DataLoss, "CHECKSUM"},
+	{backends.ErrNotFound, codes.NotFound, "NOT_FOUND"},
+	{backends.ErrRange, codes.OutOfRange, "RANGE"},
+	{backends.ErrDenied, codes.PermissionDenied, "DENIED"},
+	{backends.ErrThrottled, codes.ResourceExhausted, "THROTTLED"},
+	{backends.ErrTooLarge, codes.InvalidArgument, "INVALID"},
+}
+
+// toStatus converts err for the client: code, full message and reason.
+func toStatus(err error) error {
+	if err == nil {
+		return nil
+	}
+	if _, ok := status.FromError(err); ok {
+		return err
+	}
+	code, reason := codes.Unavailable, "UNAVAILABLE"
+	var corrupt *frame.CorruptError
+	if errors.As(err, &corrupt) {
+		code, reason = codes.DataLoss, "CHECKSUM"
+	} else {
+		for _, m := range mapping {
+			if errors.Is(err, m.is) {
+				code, reason = m.code, m.reason
+				break
+			}
+		}
+	}
+	st, detailsErr := status.New(code, err.Error()).WithDetails(&errdetails.ErrorInfo{Domain: Domain, Reason: reason})
+	if detailsErr != nil {
+		return status.Error(code, err.Error())
+	}
+	return st.Err()
+}

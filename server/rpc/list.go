@@ -1,0 +1,105 @@
+package rpc
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"google.golang.org/grpc"
+
+	"github.com/walbridge/walbridge/backends"
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/frame"
+	"github.com/walbridge/walbridge/server/restore"
+)
+
+type listStream = grpc.ServerStreamingServer[walbridgev1.ListCombinedSegmentsResponse]
+
+// ListCombinedSegments streams header and index of every frame in the zones, in the order of the objects' names. It
+// lists minute by minute, so that memory stays small however much is stored, and so that an interrupted listing can
+// resume.
+func (s *Service) ListCombinedSegments(r *walbridgev1.ListCombinedSegmentsRequest, stream listStream) error {
+	dir, below := s.opts.ClusterID, 3 // Brokers, incarnations, minutes.
+	if r.BrokerId != nil {
+		dir, below = frame.Dir(s.opts.ClusterID, r.GetBrokerId()), 2
+	}
+	return toStatus(s.listDir(dir, below, r, stream))
+}
+
+// listDir lists the objects in dir; the directories of minutes are this many levels below it.
+func (s *Service) listDir(dir string, below int, r *walbridgev1.ListCombinedSegmentsRequest, stream listStream) error {
+	if below == 0 {
+		return s.listMinute(dir, r, stream)
+	}
+	dirs, err := s.opts.Stored.Dirs(stream.Context(), dir)
+	if err != nil {
+		return err
+	}
+	for _, d := range dirs {
+		all := d + "/" // The common prefix of all its objects.
+		if all < r.GetStartAt() && !strings.HasPrefix(r.GetStartAt(), all) {
+			continue
+		}
+		if err := s.listDir(d, below-1, r, stream); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// listMinute lists the objects of one minute. Only one minute is listed at a time, for all clients: listings are for
+// operators and recovery, and must not slow down copies.
+func (s *Service) listMinute(dir string, r *walbridgev1.ListCombinedSegmentsRequest, stream listStream) error {
+	if err := take(stream.Context(), s.listing); err != nil {
+		return err
+	}
+	defer func() { <-s.listing }()
+	var objects []backends.Object
+	for object, err := range s.opts.Stored.List(stream.Context(), dir) {
+		if err != nil {
+			return fmt.Errorf("list %s: %w", dir, err)
+		}
+		if object.Name >= r.GetStartAt() {
+			objects = append(objects, object)
+		}
+	}
+	slices.SortFunc(objects, func(a, b backends.Object) int { return strings.Compare(a.Name, b.Name) })
+	for _, object := range objects {
+		_, id, err := frame.ParseName(object.Name)
+		if err != nil {
+			continue // Not one of our objects.
+		}
+		if err := s.listObject(object, id, r.GetTopic(), stream); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Service) listObject(object backends.Object, id frame.ObjectID, topic string, stream listStream) error {
+	for f, err := range restore.Frames(stream.Context(), s.opts.Stored, object, frame.IndexOnly) {
+		switch {
+		case errors.Is(err, backends.ErrNotFound):
+			return nil // Deleted since it was listed.
+		case errors.Is(err, backends.ErrChecksum):
+			return stream.Send(&walbridgev1.ListCombinedSegmentsResponse{Object: object.Name, Problem: err.Error()})
+		case err != nil:
+			return fmt.Errorf("read %s: %w", object.Name, err)
+		}
+		ofTopic := func(e *framev1.Entry) bool { return e.GetTopic() == topic }
+		if topic != "" && !slices.ContainsFunc(f.Index.GetEntries(), ofTopic) {
+			continue
+		}
+		extent, err := f.Extent(id, f.Position).AppendBinary(nil)
+		if err != nil {
+			return err
+		}
+		response := &walbridgev1.ListCombinedSegmentsResponse{Object: object.Name, Extent: extent, Index: f.Index}
+		if err := stream.Send(response); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,80 @@
+package rpc
+
+import (
+	"log/slog"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/oklog/ulid/v2"
+	"github.com/prometheus/client_golang/prometheus"
+
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/frame"
+)
+
+// What an agent said it needs holds until it says something else, and never for what was stored since the report before.
+func TestNeeded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := New(Options{ClusterID: "c", BrokerID: 7, Logger: slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry()})
+		report := func(n *walbridgev1.Needed) {
+			t.Helper()
+			_, err := s.ReportAgent(t.Context(), &walbridgev1.ReportAgentRequest{
+				ClusterId: "c", BrokerId: 7, Report: &walbridgev1.AgentReport{Needed: n},
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(10 * time.Second)
+		}
+		want := func(n *Needed) {
+			t.Helper()
+			if d := cmp.Diff(n, s.Needed()); d != "" {
+				t.Error(d)
+			}
+		}
+		first, oldest := objectOf(7, 1), objectOf(7, 2)
+		said := &walbridgev1.Needed{FirstExtent: extentOf(t, first), OldestExtent: extentOf(t, oldest)}
+
+		want(nil)
+		before := time.Now()
+		report(said)
+		want(nil) // The report may have been under way for any time.
+		report(said)
+		want(&Needed{First: &first, Oldest: &oldest, AsOf: before})
+		report(nil)
+		want(&Needed{First: &first, Oldest: &oldest, AsOf: before})
+		report(&walbridgev1.Needed{})
+		want(&Needed{AsOf: before.Add(20 * time.Second)})
+	})
+}
+
+func TestNeededRefuses(t *testing.T) {
+	s := New(Options{ClusterID: "c", BrokerID: 7, Logger: slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry()})
+	for name, n := range map[string]*walbridgev1.Needed{
+		"no extent":            {OldestExtent: []byte("no extent")},
+		"other broker":         {OldestExtent: extentOf(t, objectOf(8, 1))},
+		"other broker's first": {FirstExtent: extentOf(t, objectOf(8, 1))},
+	} {
+		_, err := s.ReportAgent(t.Context(), &walbridgev1.ReportAgentRequest{
+			ClusterId: "c", BrokerId: 7, Report: &walbridgev1.AgentReport{Needed: n},
+		})
+		if err == nil || s.agent.status() != nil {
+			t.Errorf("%s: %v; kept %v", name, err, s.agent.status())
+		}
+	}
+}
+
+func objectOf(broker int32, incarnation uint32) frame.ObjectID {
+	return frame.ObjectID{Broker: broker, Incarnation: incarnation, ULID: ulid.ULID{5: byte(incarnation)}}
+}
+
+func extentOf(t *testing.T, id frame.ObjectID) []byte {
+	t.Helper()
+	b, err := frame.Extent{Object: id, Length: 100}.AppendBinary(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
+}

@@ -1,0 +1,173 @@
+package rpc
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/stats"
+	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/tap"
+
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+)
+
+// Limits per connection. gRPC buffers each message before anyone knows what it is. Together with the limits on streams
+// and windows, these limit the memory of a connection that sends incomplete messages.
+const (
+	maxMessageBytes = 4 << 20
+	maxStreams      = 16
+	windowBytes     = 512 << 10
+	// maxReceiving is how many messages of streams are received at once; others wait in their flow control windows.
+	maxReceiving = 4
+	// maxUnary is how many unary requests run at once; others are rejected.
+	maxUnary = 4
+	// maxReads is how many reads hold a frame at once; others wait.
+	maxReads = 4
+	// readTimeout limits a read, even if its caller allows more: an abandoned stream holds a frame.
+	readTimeout = time.Minute
+	idleTimeout = 5 * time.Minute
+)
+
+// connection is the state of one client's connection. All resources of a client are limited per connection, and
+// listeners limit connections, so that one client cannot starve another.
+type connection struct {
+	receiving, reads chan struct{}
+	unary            atomic.Int32
+	// incoming has the copies that are still arriving, oldest first, and their total size; guarded by inflight's lock.
+	incoming      []*reservation
+	incomingBytes int64
+}
+
+func newConnection() *connection {
+	return &connection{receiving: make(chan struct{}, maxReceiving), reads: make(chan struct{}, maxReads)}
+}
+
+type connectionKey struct{}
+
+// connectionOf returns the connection of a request.
+func connectionOf(ctx context.Context) *connection {
+	if c, ok := ctx.Value(connectionKey{}).(*connection); ok {
+		return c
+	}
+	return newConnection()
+}
+
+// connections attaches its connection to every request. It implements stats.Handler.
+type connections struct{}
+
+func (connections) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context {
+	return context.WithValue(ctx, connectionKey{}, newConnection())
+}
+
+func (connections) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context { return ctx }
+func (connections) HandleRPC(context.Context, stats.RPCStats)                       {}
+func (connections) HandleConn(context.Context, stats.ConnStats)                     {}
+
+// admit rejects a unary request, before its message is received, if its connection has too many.
+func admit(ctx context.Context, info *tap.Info) (context.Context, error) {
+	if streaming(info.FullMethodName) || info.FullMethodName == walbridgev1.RelayService_Connect_FullMethodName {
+		return ctx, nil // All fetchers of a broker connect at once, and a request is small.
+	}
+	c := connectionOf(ctx)
+	if c.unary.Add(1) > maxUnary {
+		c.unary.Add(-1)
+		return nil, status.Errorf(codes.ResourceExhausted, "%s: %d requests of this connection run already",
+			info.FullMethodName, maxUnary)
+	}
+	context.AfterFunc(ctx, func() { c.unary.Add(-1) })
+	return ctx, nil
+}
+
+var streamingMethods = func() map[string]bool {
+	m := map[string]bool{}
+	for _, s := range walbridgev1.WalService_ServiceDesc.Streams {
+		m["/"+walbridgev1.WalService_ServiceDesc.ServiceName+"/"+s.StreamName] = true
+	}
+	return m
+}()
+
+// streaming reports whether a method's messages pass boundStream. Health's Watch and reflection are streams, too.
+func streaming(method string) bool {
+	return streamingMethods[method] || method == walbridgev1.RelayService_Guide_FullMethodName || strings.HasSuffix(method, "/Watch") || strings.HasPrefix(method, "/grpc.reflection.")
+}
+
+// errStalled ends a stream if the client does not read its messages.
+var errStalled = fmt.Errorf("the client read no message for %v: %w", readTimeout, context.DeadlineExceeded)
+
+// boundStream limits the received messages of streams, and fetches in progress. Other streams, such as a listing or
+// Health's Watch, may last as long as the client reads and the server is not stopping.
+func (s *Service) boundStream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+	bound := &boundedStream{ServerStream: stream, connection: connectionOf(stream.Context())}
+	if info.IsClientStream {
+		return handler(srv, bound)
+	}
+	// A handler that is blocked on a client that does not read cannot return; its stream ends when this function
+	// returns.
+	ctx, end := context.WithCancelCause(stream.Context())
+	defer end(nil)
+	fetches := info.FullMethod == walbridgev1.WalService_FetchLogSegment_FullMethodName // It holds a frame in memory.
+	if fetches {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, readTimeout)
+		defer cancel()
+	} else {
+		defer context.AfterFunc(s.stopping, func() { end(errStopping) })()
+	}
+	done := make(chan error, 1)
+	go func() {
+		if fetches {
+			if err := take(ctx, bound.connection.reads); err != nil {
+				done <- err
+				return
+			}
+			defer func() { <-bound.connection.reads }()
+		}
+		done <- handler(srv, &answer{bound, end})
+	}()
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return toStatus(context.Cause(ctx))
+	}
+}
+
+// answer is a response stream that ends if the client stops reading.
+type answer struct {
+	*boundedStream
+	end context.CancelCauseFunc
+}
+
+func (a *answer) SendMsg(m any) error {
+	stalled := time.AfterFunc(readTimeout, func() { a.end(errStalled) })
+	defer stalled.Stop()
+	return a.boundedStream.SendMsg(m)
+}
+
+type boundedStream struct {
+	grpc.ServerStream
+	connection *connection
+}
+
+func (s *boundedStream) RecvMsg(m any) error {
+	if err := take(s.Context(), s.connection.receiving); err != nil {
+		return err
+	}
+	defer func() { <-s.connection.receiving }()
+	return s.ServerStream.RecvMsg(m)
+}
+
+// take acquires one of the places.
+func take(ctx context.Context, places chan struct{}) error {
+	select {
+	case places <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return toStatus(ctx.Err())
+	}
+}

@@ -1,0 +1,68 @@
+package rpc
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+)
+
+// GetStatus answers from memory, without contacting the zones.
+func (s *Service) GetStatus(_ context.Context, request *walbridgev1.GetStatusRequest) (*walbridgev1.GetStatusResponse, error) {
+	zones := s.opts.Stored.Status()
+	r := &walbridgev1.GetStatusResponse{
+		Version:               s.opts.Version,
+		ClusterId:             s.opts.ClusterID,
+		BrokerId:              s.opts.BrokerID,
+		Started:               timestamppb.New(s.started),
+		Uptime:                durationpb.New(time.Since(s.started)),
+		Healthy:               true,
+		Quorum:                uint32(zones.Quorum),
+		InflightBytes:         uint64(s.inflight.used()),
+		MaxInflightBytes:      uint64(s.inflight.max),
+		CopiesFailed:          s.copiesFailed.Load(),
+		FramesUnderReplicated: zones.UnderReplicated,
+		Agent:                 s.agent.status(),
+	}
+	if s.opts.Relay != nil {
+		r.Relay = s.opts.Relay.Status()
+		r.Healthy = r.Relay.GetRoutingConfig().GetError() == ""
+		for _, p := range r.Relay.GetPeers() {
+			r.Healthy = r.Healthy && p.GetFallback() == "" && p.GetFollowerFallback() == ""
+		}
+		if request.GetTopics() {
+			r.Relay.Topics = s.opts.Relay.Topics()
+		}
+	}
+	if r.GetAgent().GetMismatch() != "" {
+		r.Healthy = false
+	}
+	missing := map[string]int{}
+	if store := s.store.Load(); store != nil {
+		missing = store.Missing()
+		lanes := store.Copier.Stats()
+		r.Incarnation, r.Pool = store.Incarnation, store.PoolStatus()
+		r.FramesWritten, r.BytesWritten = lanes.Frames, lanes.Bytes
+		r.Lanes = &walbridgev1.LaneStatus{Lanes: uint32(lanes.Lanes), Busy: uint32(lanes.Busy), Queued: uint32(lanes.Queued)}
+		r.Sweep = sweepStatus(store.Sweeper.Status())
+		r.Healthy = r.Healthy && r.Sweep.Halted == ""
+	} else {
+		r.WaitingFor, r.Healthy = *s.waitingFor.Load(), false
+	}
+	for _, z := range zones.Zones {
+		zone := &walbridgev1.ZoneStatus{Name: z.Name, Url: s.opts.URLs[z.Name], State: walbridgev1.ZoneState_ZONE_STATE_HEALTHY,
+			MissingObjects: uint64(missing[z.Name])}
+		if z.Down {
+			zone.State, r.Healthy = walbridgev1.ZoneState_ZONE_STATE_DOWN, false
+			zone.DownSince = timestamppb.New(z.DownSince)
+		}
+		if z.LastError != nil {
+			zone.LastError, zone.LastErrorTime = z.LastError.Error(), timestamppb.New(z.LastErrorTime)
+		}
+		r.Zones = append(r.Zones, zone)
+	}
+	return r, nil
+}

@@ -1,0 +1,57 @@
+package rpc
+
+import (
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/lifecycle/gc"
+)
+
+// Sweep deletes what is due, or says what is.
+func (s *Service) Sweep(r *walbridgev1.SweepRequest, stream grpc.ServerStreamingServer[walbridgev1.SweepResponse]) error {
+	store := s.store.Load()
+	if store == nil {
+		return toStatus(errWaiting)
+	}
+	do := store.Sweeper.Sweep
+	if r.GetDryRun() {
+		do = store.Sweeper.Plan
+	}
+	plan, failed := do(stream.Context())
+	if plan == nil {
+		return toStatus(failed)
+	}
+	for _, m := range plan.Minutes {
+		err := stream.Send(&walbridgev1.SweepResponse{
+			Incarnation: m.Incarnation, Minute: timestamppb.New(m.Time), Kind: string(m.Kind), Goes: m.Goes, Reason: m.Why,
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return toStatus(failed)
+}
+
+func sweepStatus(s gc.Status) *walbridgev1.SweepStatus {
+	st := &walbridgev1.SweepStatus{Retention: durationpb.New(s.Retention)}
+	st.Archive = &walbridgev1.ArchiveStatus{WaitingMinutes: uint32(s.Archive.Waiting)}
+	if s.Archive.Err != nil {
+		st.Archive.LastError = s.Archive.Err.Error()
+	}
+	if s.Problem != nil {
+		st.Halted = s.Problem.Error()
+	}
+	for _, z := range s.Zones {
+		zone := &walbridgev1.SweptZone{Name: z.Name, DeletedObjects: z.Deleted}
+		if !z.Swept.IsZero() {
+			zone.Last = timestamppb.New(z.Swept)
+		}
+		if z.Err != nil {
+			zone.LastError = z.Err.Error()
+		}
+		st.Zones = append(st.Zones, zone)
+	}
+	return st
+}

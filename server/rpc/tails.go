@@ -1,0 +1,147 @@
+package rpc
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/walbridge/walbridge/backends"
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/catalog/storedlog"
+	"github.com/walbridge/walbridge/server/restore"
+)
+
+type tailsStream = grpc.ServerStreamingServer[walbridgev1.ReadTailsResponse]
+
+// ReadTails streams what the broker's logs lack at their ends.
+func (s *Service) ReadTails(r *walbridgev1.ReadTailsRequest, stream tailsStream) error {
+	return toStatus(s.readTails(r, stream))
+}
+
+func (s *Service) readTails(r *walbridgev1.ReadTailsRequest, stream tailsStream) error {
+	if err := s.checkIdentity("read of tails", r.GetClusterId(), r.GetBrokerId()); err != nil {
+		return err
+	}
+	oldest, err := s.parseObject("oldest_extent", r.GetOldestExtent())
+	if err != nil {
+		return err
+	}
+	// What earlier starts stored stays if the agent remembers nothing of it.
+	stays := uint32(0)
+	if oldest == nil {
+		store := s.store.Load()
+		if store == nil {
+			return errWaiting // Or everything would be uploaded again.
+		}
+		stays = store.Incarnation
+	}
+	type partition struct {
+		topic  restore.TopicID
+		number int32
+	}
+	asked := map[partition]int{}
+	for i, l := range r.GetLogs() {
+		if len(l.GetTopicId()) != len(restore.TopicID{}) {
+			return fmt.Errorf("%w: logs[%d].topic_id has %d bytes, want 16", errInvalid, i, len(l.GetTopicId()))
+		}
+		asked[partition{restore.TopicID(l.GetTopicId()), l.GetPartition()}] = i
+	}
+	looked := looking(stream)
+	defer looked()
+	if err := take(stream.Context(), s.listing); err != nil {
+		return err
+	}
+	defer func() { <-s.listing }()
+	catalog := restore.NewCatalog(s.opts.ClusterID, s.opts.Stored, true, func(e *framev1.Entry) bool {
+		_, ok := asked[partition{restore.TopicID(e.GetTopicId()), e.GetPartition()}]
+		return ok
+	})
+	if err := catalog.ReadSince(stream.Context(), s.opts.BrokerID, oldest, s.opts.OpenFor); err != nil {
+		return err
+	}
+	if catalog.Corrupt > 0 {
+		s.opts.Logger.Warn("objects of partitions with one replica are corrupt in all zones; the ends of logs may be lost",
+			"objects", catalog.Corrupt, "first", catalog.Problems[0].Object, "err", catalog.Problems[0].Problem)
+	}
+	looked()
+	var problem error
+	inRow := 0
+	for _, l := range catalog.Logs() {
+		i := asked[partition{l.Of, l.ID}]
+		if inRow < maxUnreadTails {
+			err := s.sendTail(stream, i, r.GetLogs()[i], &l, stays)
+			if err == nil {
+				inRow = 0
+				continue
+			}
+			problem = fmt.Errorf("tail of %s: %w", l, err)
+			inRow++
+		}
+		if err := stream.Send(&walbridgev1.ReadTailsResponse{Log: uint32(i), Problem: problem.Error()}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// maxUnreadTails is how many logs in a row may be unreadable before no others are tried: each takes some seconds, and the zones may be the
+// reason.
+const maxUnreadTails = 10
+
+// lookingEvery is how often the agent hears that the daemon still looks for the tails.
+const lookingEvery = 10 * time.Second
+
+// looking says so until the returned function is called.
+func looking(stream tailsStream) (done func()) {
+	ctx, cancel := context.WithCancel(stream.Context())
+	var saying sync.WaitGroup
+	saying.Go(func() {
+		for {
+			select {
+			case <-time.After(lookingEvery):
+				_ = stream.Send(&walbridgev1.ReadTailsResponse{Looking: true}) // If that fails, the call ends.
+			case <-ctx.Done():
+				return
+			}
+		}
+	})
+	return func() {
+		cancel()
+		saying.Wait()
+	}
+}
+
+// sendTail sends what the i-th log lacks. It also says how much of the log needs no upload, if only incarnations before stays have stored
+// some of it.
+func (s *Service) sendTail(stream tailsStream, i int, local *walbridgev1.LocalLog, stored *restore.Log, stays uint32) error {
+	var lineage []storedlog.Epoch
+	for _, e := range local.GetLineage() {
+		lineage = append(lineage, storedlog.Epoch{Epoch: e.GetEpoch(), Start: e.GetStartOffset()})
+	}
+	from, parts, same := stored.Tail(lineage, local.GetEndOffset())
+	send := func(i int, chunk []byte) error {
+		return stream.Send(&walbridgev1.ReadTailsResponse{
+			Log: uint32(i), StartOffset: &from, Chunk: chunk, Crc32C: backends.Checksum(chunk),
+		})
+	}
+	if from < local.GetEndOffset() {
+		if err := send(i, nil); err != nil {
+			return err
+		}
+	}
+	err := stored.ReadTail(stream.Context(), s.opts.Stored, parts, func(m restore.Missing) {
+		s.opts.Logger.Error("records of a partition with one replica are lost: every copy is corrupt", "partition", stored.String(),
+			"first_offset", m.First, "last_offset", m.Last, "err", m.Why)
+	}, func(batches []byte) error { return inChunks(i, batches, send) })
+	if err != nil || !same {
+		return err
+	}
+	if to := stored.HeldTo(local.GetStartOffset(), stays); to > local.GetStartOffset() {
+		return stream.Send(&walbridgev1.ReadTailsResponse{Log: uint32(i), StartOffset: &from, HeldTo: to})
+	}
+	return nil
+}

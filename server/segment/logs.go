@@ -1,0 +1,113 @@
+package segment
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+)
+
+const (
+	// maxDirs limits the cached log directories.
+	maxDirs = 64
+	// trusted is how long a log directory is used before its meta.properties is read again.
+	trusted = 10 * time.Second
+)
+
+// Logs finds out which directories are the broker's log directories: those whose meta.properties name its cluster and
+// id. So a client of the socket cannot make the daemon read any other file, whatever path it sends.
+type Logs struct {
+	cluster string
+	broker  int32
+
+	mu    sync.Mutex
+	known map[string]logDir // by path
+}
+
+// logDir is a directory that belonged to the broker when it was last checked.
+type logDir struct {
+	identity os.FileInfo
+	until    time.Time
+}
+
+func NewLogs(cluster string, broker int32) *Logs {
+	return &Logs{cluster: cluster, broker: broker, known: map[string]logDir{}}
+}
+
+// openDir opens a log directory of the broker.
+func (l *Logs) openDir(path string) (*os.Root, error) {
+	dir, err := os.OpenRoot(path)
+	if err != nil {
+		return nil, err
+	}
+	if err := l.verify(path, dir); err != nil {
+		_ = dir.Close()
+		return nil, fmt.Errorf("%s is not a log directory of broker %d of cluster %s: %w", path, l.broker, l.cluster, err)
+	}
+	return dir, nil
+}
+
+func (l *Logs) verify(path string, dir *os.Root) error {
+	identity, err := dir.Stat(".")
+	if err != nil {
+		return err
+	}
+	if l.knows(path, identity) {
+		return nil
+	}
+	cluster, broker, err := owner(dir)
+	if err != nil {
+		return err
+	}
+	if cluster != l.cluster || broker != strconv.Itoa(int(l.broker)) {
+		return fmt.Errorf("its meta.properties names broker %.100q of cluster %.100q", broker, cluster)
+	}
+	l.remember(path, identity)
+	return nil
+}
+
+// knows reports whether the directory was recently checked. Another directory may be at its path now.
+func (l *Logs) knows(path string, identity os.FileInfo) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	known, ok := l.known[path]
+	return ok && time.Now().Before(known.until) && os.SameFile(known.identity, identity)
+}
+
+func (l *Logs) remember(path string, identity os.FileInfo) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.known) >= maxDirs {
+		clear(l.known)
+	}
+	l.known[path] = logDir{identity: identity, until: time.Now().Add(trusted)}
+}
+
+// owner returns the cluster and broker in the directory's meta.properties.
+func owner(dir *os.Root) (cluster, broker string, err error) {
+	f, err := dir.OpenFile("meta.properties", os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		return "", "", err
+	}
+	defer func() { _ = f.Close() }() // Nothing was written.
+	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
+		return "", "", errors.Join(errors.New("its meta.properties is not a regular file"), err)
+	}
+	const most = 64 << 10
+	lines := bufio.NewScanner(io.LimitReader(f, most))
+	for lines.Scan() {
+		switch key, value, _ := strings.Cut(lines.Text(), "="); strings.TrimSpace(key) {
+		case "cluster.id":
+			cluster = strings.TrimSpace(value)
+		case "node.id", "broker.id": // The latter in clusters that used ZooKeeper once.
+			broker = strings.TrimSpace(value)
+		}
+	}
+	return cluster, broker, lines.Err()
+}

@@ -1,0 +1,35 @@
+package segment
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestReadable(t *testing.T) {
+	logs := NewLogs(cluster, broker)
+	ours, others, looped := newLogDir(t, cluster, broker), newLogDir(t, cluster, broker+1), newLogDir(t, cluster, broker)
+	for _, dir := range []string{ours, looped} {
+		segmentIn(t, dir, "orders", 3, []byte("batches"))
+	}
+	if err := os.Mkdir(filepath.Join(ours, "empty-0"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	// Not even root can open a link to itself.
+	segment := segmentIn(t, looped, "clicks", 0)
+	if err := os.Remove(segment); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Symlink(filepath.Base(segment), segment); err != nil {
+		t.Fatal(err)
+	}
+	if err := logs.Readable(ours); err != nil {
+		t.Errorf("the broker's own: %v", err)
+	}
+	for dir, want := range map[string]string{others: "names broker", looped: "clicks-0/", "/nonexistent": "no such file"} {
+		if err := logs.Readable(dir); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %s", dir, err, want)
+		}
+	}
+}

@@ -1,0 +1,34 @@
+// Package segmenttest makes what a broker's log segments hold, for tests and benchmarks.
+package segmenttest
+
+import (
+	"bytes"
+	"encoding/binary"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/server/recordbatch"
+)
+
+// Overhead is the length of a record batch without its records.
+const Overhead = 61
+
+// Batch encodes a record batch of format v2, of as many records from an offset on.
+func Batch(offset int64, records, leaderEpoch int32, maxTimestamp int64) []byte {
+	return BatchOf(bytes.Repeat([]byte{byte(offset)}, 40), offset, records, leaderEpoch, maxTimestamp)
+}
+
+// BatchOf is Batch with the bytes that stand for the records: the daemon does not look into them, as they may be
+// compressed.
+func BatchOf(content []byte, offset int64, records, leaderEpoch int32, maxTimestamp int64) []byte {
+	b := kmsg.RecordBatch{
+		FirstOffset: offset, PartitionLeaderEpoch: leaderEpoch, Magic: 2, LastOffsetDelta: records - 1,
+		FirstTimestamp: 1, MaxTimestamp: maxTimestamp, ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1,
+		NumRecords: records, Records: content,
+	}
+	encoded := b.AppendTo(nil)
+	binary.BigEndian.PutUint32(encoded[recordbatch.LengthAt:], uint32(len(encoded)-recordbatch.LogOverhead))
+	binary.BigEndian.PutUint32(encoded[recordbatch.CRCAt:], backends.Checksum(encoded[recordbatch.AttributesAt:]))
+	return encoded
+}

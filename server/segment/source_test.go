@@ -1,0 +1,291 @@
+package segment
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/walbridge/walbridge/backends"
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/recordbatch"
+	"github.com/walbridge/walbridge/server/segment/segmenttest"
+)
+
+const epoch = 4
+
+// section returns three batches, with offsets 100 to 106, and their entry.
+func section() ([]byte, *framev1.Entry) {
+	b := bytes.Join([][]byte{segmenttest.Batch(100, 3, epoch, 70), segmenttest.Batch(103, 1, epoch, 90), segmenttest.Batch(104, 3, epoch, 80)}, nil)
+	return b, &framev1.Entry{
+		Topic: "orders", Partition: 3, Restorable: true, LeaderEpoch: epoch + 1,
+		Lineage: []*framev1.EpochStart{{Epoch: epoch}}, BaseOffset: 100, LastOffset: 106,
+		MaxTimestampMs: 12345, Length: uint32(len(b)),
+	}
+}
+
+const (
+	cluster = "5L6g3nShT-eMCtK--X86sw"
+	broker  = 7
+)
+
+// newLogDir returns a log directory of a broker.
+func newLogDir(t *testing.T, cluster string, broker int32) string {
+	t.Helper()
+	dir := filepath.Join(t.TempDir(), "kafka")
+	if err := segmenttest.LogDir(dir, cluster, broker); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// segment returns a segment file of the section's partition.
+func segment(t *testing.T, content ...[]byte) string {
+	t.Helper()
+	return segmentIn(t, newLogDir(t, cluster, broker), "orders", 3, content...)
+}
+
+func segmentIn(t *testing.T, dir, topic string, partition int32, content ...[]byte) string {
+	t.Helper()
+	path, err := segmenttest.Segment(dir, topic, partition, bytes.Join(content, nil))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// read reads a section like a copy.
+func read(path string, position uint64, entry *framev1.Entry) ([]byte, error) {
+	r := NewLogs(cluster, broker).Reader()
+	defer r.Close()
+	return r.Read(path, position, entry)
+}
+
+func TestRead(t *testing.T) {
+	want, entry := section()
+	before := segmenttest.Batch(0, 100, 1, 5)
+	path := segment(t, before, want, segmenttest.Batch(107, 1, epoch, 999))
+	got, err := read(path, uint64(len(before)), entry)
+	if err != nil || !bytes.Equal(got, want) {
+		t.Fatalf("got %d bytes, %v, want %d", len(got), err, len(want))
+	}
+	if entry.MaxTimestampMs != 90 || entry.Crc32C != backends.Checksum(want) {
+		t.Errorf("max_timestamp_ms %d, crc32c %08x, want those of the batches, 90 and %08x", entry.MaxTimestampMs,
+			entry.Crc32C, backends.Checksum(want))
+	}
+}
+
+// If any byte of a section is wrong, the section is rejected.
+func TestReadRefusesAnyWrongByte(t *testing.T) {
+	b, entry := section()
+	for i := range b {
+		for _, flip := range []byte{1, 0x80} {
+			wrong := bytes.Clone(b)
+			wrong[i] ^= flip
+			if _, err := read(segment(t, wrong), 0, proto.CloneOf(entry)); !errors.Is(err, ErrSource) {
+				t.Fatalf("byte %d ^ %#x: got %v, want ErrSource", i, flip, err)
+			}
+		}
+	}
+}
+
+func TestReadRefuses(t *testing.T) {
+	b, _ := section()
+	dir := filepath.Dir(segment(t))
+	pipe := filepath.Join(dir, "pipe.log")
+	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	directory := filepath.Join(dir, "directory.log")
+	if err := os.Mkdir(directory, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	whole := segment(t, b)
+	for _, tc := range []struct {
+		name, path string
+		position   uint64
+		change     func(*framev1.Entry)
+		want       string
+	}{
+		{"relative path", "00000000000000000000.log", 0, nil, "absolute"},
+		{"no segment", "/etc/passwd", 0, nil, "of a .log file"},
+		{"missing", filepath.Join(dir, "none.log"), 0, nil, "no such file"},
+		{"pipe", pipe, 0, nil, "not a regular file"},
+		{"directory", directory, 0, nil, "not a regular file"},
+		{"cut off", segment(t, b[:len(b)-1]), 0, nil, "has only"},
+		{"beyond the end", whole, 1 << 63, nil, "has only"},
+		{"not at a batch", whole, 1, func(e *framev1.Entry) { e.Length-- }, "record batch at byte 0"},
+		{"half a batch", whole, 0, func(e *framev1.Entry) { e.Length-- }, "says it has"},
+		{"half a header", whole, 0, func(e *framev1.Entry) { e.Length = recordbatch.AttributesAt - 1 }, "truncated"},
+		{"older epoch", whole, 0, func(e *framev1.Entry) { e.Lineage[0].Epoch++ }, "has leader epoch 4"},
+		{"before the lineage", whole, 0, func(e *framev1.Entry) { e.Lineage[0].StartOffset = 200 }, "has leader epoch 4"},
+		{"earlier start", whole, 0, func(e *framev1.Entry) { e.BaseOffset-- }, "starts at offset 100, not 99"},
+		{"later end", whole, 0, func(e *framev1.Entry) { e.LastOffset++ }, "end at offset 106, not 107"},
+		{"twice", segment(t, segmenttest.Batch(100, 3, epoch, 70), segmenttest.Batch(102, 5, epoch, 80)), 0,
+			func(e *framev1.Entry) { e.Length = uint32(2 * len(segmenttest.Batch(0, 1, 0, 0))) }, "starts at offset 102, not 103"},
+		{"not restorable", whole, 0, func(e *framev1.Entry) { e.Restorable = false }, "does not describe"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			_, entry := section()
+			if tc.change != nil {
+				tc.change(entry)
+			}
+			_, err := read(tc.path, tc.position, entry)
+			if !errors.Is(err, ErrSource) || !strings.Contains(err.Error(), tc.want) {
+				t.Errorf("got %v, want ErrSource with %q", err, tc.want)
+			}
+		})
+	}
+}
+
+// Only files of the entry's partition, in log directories of the broker, are read.
+func TestReadOnlyTheBrokersLogs(t *testing.T) {
+	b, entry := section()
+	right := newLogDir(t, cluster, broker)
+	segmentIn(t, right, "orders", 3, b)
+	elsewhere := filepath.Join(newLogDir(t, "another", broker), "orders-3")
+	linked := newLogDir(t, cluster, broker)
+	if err := os.Symlink(elsewhere, filepath.Join(linked, "orders-3")); err != nil {
+		t.Fatal(err)
+	}
+	linkedFile := newLogDir(t, cluster, broker)
+	other := segmentIn(t, newLogDir(t, "another", broker), "orders", 3, b)
+	if err := os.Mkdir(filepath.Join(linkedFile, "orders-3"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Symlink(other, filepath.Join(linkedFile, "orders-3", "0.log")); err != nil {
+		t.Fatal(err)
+	}
+	plain := filepath.Join(t.TempDir(), "kafka")
+	for _, tc := range []struct{ name, path, want string }{
+		{"another cluster", other, `names broker "7" of cluster "another"`},
+		{"another broker", segmentIn(t, newLogDir(t, cluster, 8), "orders", 3, b), `names broker "8"`},
+		{"no log directory", segmentIn(t, plain, "orders", 3, b), "meta.properties"},
+		{"another partition", segmentIn(t, right, "orders", 4, b), "the partition's directory is orders-3"},
+		{"another topic", segmentIn(t, right, "order", 3, b), "the partition's directory is orders-3"},
+		{"the log directory itself", filepath.Join(right, "0.log"), "the partition's directory is orders-3"},
+		{"a linked partition", filepath.Join(linked, "orders-3", "00000000000000000000.log"), "escapes"},
+		{"a linked file", filepath.Join(linkedFile, "orders-3", "0.log"), "escapes"},
+		{"a way out", right + "/orders-3/../../orders-3/0.log", "meta.properties"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			_, err := read(tc.path, 0, proto.CloneOf(entry))
+			if !errors.Is(err, ErrSource) || !strings.Contains(err.Error(), tc.want) {
+				t.Errorf("got %v, want ErrSource with %q", err, tc.want)
+			}
+		})
+	}
+}
+
+// A log directory is identified by itself, not by its path: a replacement is checked again.
+func TestReadAfterTheDirectoryChanged(t *testing.T) {
+	b, entry := section()
+	logs := NewLogs(cluster, broker)
+	path := segment(t, b)
+	attempt := func() error {
+		r := logs.Reader()
+		defer r.Close()
+		_, err := r.Read(path, 0, proto.CloneOf(entry))
+		return err
+	}
+	if err := attempt(); err != nil {
+		t.Fatal(err)
+	}
+	dir := filepath.Dir(filepath.Dir(path))
+	if err := os.Rename(dir, dir+".old"); err != nil {
+		t.Fatal(err)
+	}
+	other := newLogDir(t, "another", broker)
+	segmentIn(t, other, "orders", 3, b)
+	if err := os.Symlink(other, dir); err != nil {
+		t.Fatal(err)
+	}
+	if err := attempt(); !errors.Is(err, ErrSource) {
+		t.Errorf("another broker's directory in its place: %v", err)
+	}
+	if err := os.Remove(dir); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Symlink(dir+".old", dir); err != nil { // Log directories are often links.
+		t.Fatal(err)
+	}
+	if err := attempt(); err != nil {
+		t.Errorf("a log directory behind a link: %v", err)
+	}
+}
+
+// However the bytes are split, correct or not, the result of the check and the checksum are the same.
+func TestCheckAnyPieces(t *testing.T) {
+	for seed := range uint64(300) {
+		r := rand.New(rand.NewPCG(seed, 0))
+		b, entry := section()
+		if seed%2 == 1 {
+			b[r.IntN(len(b))] ^= 1 << r.IntN(8)
+		}
+		entry.Restorable = seed%5 > 0
+		whole := NewCheck(proto.CloneOf(entry))
+		whole.Add(b)
+		_, want := whole.Finish()
+		c := NewCheck(entry)
+		for rest := b; len(rest) > 0; {
+			n := 1 + r.IntN(min(len(rest), 50))
+			c.Add(rest[:n])
+			rest = rest[n:]
+		}
+		crc, err := c.Finish()
+		if crc != backends.Checksum(b) || fmt.Sprint(err) != fmt.Sprint(want) {
+			t.Fatalf("seed %d: %08x, %v; want %08x, %v", seed, crc, err, backends.Checksum(b), want)
+		}
+	}
+}
+
+// A topic that was compacted has gaps between its batches.
+func TestCheckTakesGaps(t *testing.T) {
+	b := slices.Concat(segmenttest.Batch(100, 1, epoch, 70), segmenttest.Batch(104, 3, epoch, 80))
+	_, entry := section()
+	entry.Length = uint32(len(b))
+	if _, err := read(segment(t, b), 0, entry); err != nil {
+		t.Error(err)
+	}
+}
+
+// FuzzCheck looks for bytes that the check accepts although they are not consecutive batches up to the last offset.
+func FuzzCheck(f *testing.F) {
+	f.Fuzz(func(t *testing.T, b []byte, seal bool) {
+		_, entry := section()
+		if seal && len(b) >= recordbatch.HeaderSize { // Reach what is behind the first batch's checksum.
+			binary.BigEndian.PutUint32(b[recordbatch.LengthAt:], uint32(len(b)-recordbatch.LogOverhead))
+			binary.BigEndian.PutUint32(b[recordbatch.CRCAt:], backends.Checksum(b[recordbatch.AttributesAt:]))
+		}
+		entry.Length = uint32(len(b))
+		if err := check(b, entry); err != nil {
+			return
+		}
+		next := entry.BaseOffset
+		for rest := b; len(rest) > 0; {
+			var batch kmsg.RecordBatch
+			size := recordbatch.LogOverhead + int(int32(binary.BigEndian.Uint32(rest[recordbatch.LengthAt:])))
+			if err := batch.ReadFrom(rest[:size]); err != nil {
+				t.Fatal(err)
+			}
+			if batch.FirstOffset < next || batch.PartitionLeaderEpoch != epoch {
+				t.Fatalf("offset %d of epoch %d, want %d", batch.FirstOffset, batch.PartitionLeaderEpoch, next)
+			}
+			next = batch.FirstOffset + int64(batch.LastOffsetDelta) + 1
+			rest = rest[size:]
+		}
+		if next != entry.LastOffset+1 {
+			t.Fatalf("taken up to offset %d, want %d", next-1, entry.LastOffset)
+		}
+	})
+}
