@@ -101,7 +101,7 @@ fuzz: ## fuzz everything that parses, FUZZTIME each (default 30s); ONLY=<FuzzTar
 
 build: ## build the daemon into bin/
 	@tools/need go
-	@CGO_ENABLED=0 go build -o bin/walbridge ./cmd/walbridge # static: it also runs on hosts with an older glibc
+	@CGO_ENABLED=0 go build -trimpath -buildvcs=false -o bin/walbridge ./cmd/walbridge # static: it also runs on hosts with an older glibc
 
 agent: $(JARS) ## build walbridge-agent.jar, without its tests
 

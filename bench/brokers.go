@@ -134,7 +134,7 @@ func (s *side) configure(ctx context.Context, name, value string) error {
 }
 
 // ended says whether something that ought to run does not.
-func (b *brokers) ended() error { return errors.Join(b.wal.broker.Ended(), b.stock.broker.Ended()) }
+func (b *brokers) ended() error { return errors.Join(b.wal.broker.ExitErr(), b.stock.broker.ExitErr()) }
 
 func (b *brokers) close() {
 	for _, s := range []*side{b.wal, b.stock} {

@@ -59,7 +59,7 @@ func followersGroup(ctx context.Context) ([]Row, error) {
 				}
 			}
 			rows, err = run(ctx, c)
-			return rows, errors.Join(err, c.relayed.bed.Ended(), c.stock.bed.Ended())
+			return rows, errors.Join(err, c.relayed.bed.ExitErr(), c.stock.bed.ExitErr())
 		}
 	}
 	cpu := func(l steadyLoad, name string) part {
@@ -141,7 +141,7 @@ func startCluster(ctx context.Context, dir string, stock bool) (*cluster, error)
 	c := &cluster{store: map[string][]float64{}}
 	var err error
 	c.bed, err = testbed.Start(ctx, testbed.Config{
-		Dir: dir, Apart: true, Delay: zoneDelay, Append: bucketPut, Read: bucketRead, Fast: true, Stock: stock,
+		Dir: dir, Namespaces: true, Delay: zoneDelay, Append: bucketPut, Read: bucketRead, Fast: true, Stock: stock,
 		Observe: c.observe,
 		Kafka:   kafka.Config{Heap: "1g", Properties: map[string]string{"log.retention.check.interval.ms": "5000"}},
 		// A busy producer alone fills this, and a lone one that sends now and then does not.

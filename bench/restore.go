@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/walbridge/walbridge/backends"
-	"github.com/walbridge/walbridge/integration/harness/daemon"
+	"github.com/walbridge/walbridge/integration/harness/artifact"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/segment/segmenttest"
@@ -28,7 +28,7 @@ func restoreGroup(ctx context.Context) ([]Row, error) {
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
-	binary, err := daemon.Build(ctx)
+	binary, err := artifact.Daemon()
 	if err != nil {
 		return nil, err
 	}

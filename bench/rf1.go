@@ -58,7 +58,7 @@ func rf1Group(ctx context.Context) (_ []Row, err error) {
 	c.mu.Lock()
 	clear(c.store)
 	c.mu.Unlock()
-	if err := errors.Join(interleave(minBlocks, durable, plain), c.bed.Ended()); err != nil {
+	if err := errors.Join(interleave(minBlocks, durable, plain), c.bed.ExitErr()); err != nil {
 		return nil, err
 	}
 	c.mu.Lock()

@@ -17,7 +17,6 @@ import (
 
 	"github.com/walbridge/walbridge/integration/harness/artifact"
 	"github.com/walbridge/walbridge/integration/harness/await"
-	"github.com/walbridge/walbridge/integration/harness/daemon"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/process"
 	"github.com/walbridge/walbridge/integration/harness/socketdir"
@@ -30,7 +29,7 @@ func TestAgentStartsDaemon(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs a broker")
 	}
-	binary, err := daemon.Build(t.Context())
+	binary, err := artifact.Daemon()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -137,7 +137,7 @@ func Run(ctx context.Context, pairs int, put, get time.Duration) (Results, error
 		// The order is stock, Walbridge, Walbridge, stock, and so on, so that drift affects both sides equally.
 		r := &round{benchmark: b, relay: i%4 == 1 || i%4 == 2, warmUp: i/2 < warmUpPairs, bulkTopic: fmt.Sprintf("bulk-%d", i)}
 		name, start := fmt.Sprintf("pair %d of %d (warm-up=%t, relay=%t)", i/2+1, warmUpPairs+pairs, r.warmUp, r.relay), time.Now()
-		if err := errors.Join(r.run(ctx), b.bed.Ended()); err != nil {
+		if err := errors.Join(r.run(ctx), b.bed.ExitErr()); err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
 		fmt.Fprintf(os.Stderr, "bench: clients: %s took %v\n", name, time.Since(start).Round(time.Second))

@@ -54,7 +54,7 @@ func (r *round) run(ctx context.Context) (err error) {
 		return err
 	}
 	_, err = r.bed.Admin().DeleteTopic(ctx, r.bulkTopic)
-	return errors.Join(err, r.bed.Switch(ctx, false))
+	return errors.Join(err, r.bed.SetRelay(ctx, false))
 }
 
 func (r *round) measure(ctx context.Context) error {

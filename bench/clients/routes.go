@@ -29,7 +29,7 @@ func (r *round) enterRoute(ctx context.Context) error {
 		return err
 	}
 	_, gap, err := r.consumeBulk(ctx, func() error {
-		if err := r.bed.Switch(ctx, true); err != nil {
+		if err := r.bed.SetRelay(ctx, true); err != nil {
 			return err
 		}
 		return r.awaitRoute(ctx, r.bulkTopic, true)

@@ -71,7 +71,7 @@ func (s *subprocess) run(ctx context.Context, w workload) (result float64, err e
 	}
 	if err != nil {
 		s.process.Kill()
-		return 0, errors.Join(ctx.Err(), err, s.process.Ended())
+		return 0, errors.Join(ctx.Err(), err, s.process.ExitErr())
 	}
 	return result, nil
 }

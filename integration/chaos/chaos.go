@@ -172,7 +172,7 @@ func (r *rig) inSync(ctx context.Context) error {
 			return err
 		}
 	}
-	return errors.Join(r.bed.AwaitInSync(ctx, "__transaction_state"), r.bed.Ended())
+	return errors.Join(r.bed.AwaitInSync(ctx, "__transaction_state"), r.bed.ExitErr())
 }
 
 // enough is the share of replicated bytes that must go through the store when nothing is broken.
@@ -291,7 +291,7 @@ func (r *rig) verify(ctx context.Context) error {
 		r.Log("%s: %d acknowledged, %d with an unknown outcome, the last error: %v", t.topic, ack, open, last)
 		r.figures.Acked += ack
 		r.figures.Unknown += open
-		_, err := r.bed.SameReplicas(ctx, t.topic)
+		_, err := r.bed.CompareReplicas(ctx, t.topic)
 		errs = append(errs, err, t.verify(ctx))
 	}
 	return errors.Join(errs...)

@@ -84,7 +84,7 @@ func cut(there, back bool) func(context.Context, *rig, int) (func(context.Contex
 			r.bed.Cut(b, a)
 		}
 		return func(context.Context) error {
-			r.bed.Mend()
+			r.bed.Heal()
 			return nil
 		}, nil
 	}

@@ -6,12 +6,12 @@ import (
 
 	"github.com/walbridge/walbridge/integration/cases"
 	"github.com/walbridge/walbridge/integration/daemoncases"
-	"github.com/walbridge/walbridge/integration/harness/daemon"
+	"github.com/walbridge/walbridge/integration/harness/artifact"
 )
 
 func TestCases(t *testing.T) {
 	cases.Test(t, func(ctx context.Context, dir string, try cases.Try) error {
-		binary, err := daemon.Build(ctx)
+		binary, err := artifact.Daemon()
 		if err != nil {
 			return err
 		}

@@ -79,7 +79,7 @@ func endsBySignal(ctx context.Context, r *rig) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	if err := p.Ended(); !strings.Contains(err.Error(), "signal: aborted") {
+	if err := p.ExitErr(); !strings.Contains(err.Error(), "signal: aborted") {
 		return err
 	}
 	return nil

@@ -79,7 +79,7 @@ func watchdog(ctx context.Context, r *rig) error {
 			return errors.New("a daemon whose lanes hang gives signs of life")
 		}
 	}
-	if err := p.Ended(); err != nil {
+	if err := p.ExitErr(); err != nil {
 		return err
 	}
 	if _, err := get(ctx, http.DefaultClient, "http://"+address+"/alive", http.StatusServiceUnavailable); err != nil {

@@ -170,13 +170,13 @@ func (c *cluster) show(ctx context.Context, length time.Duration) error {
 		begin func() error
 	}{
 		{"Walbridge off", func() error { return nil }},
-		{"Walbridge on", func() error { return c.bed.Switch(ctx, true) }},
+		{"Walbridge on", func() error { return c.bed.SetRelay(ctx, true) }},
 		{zone.Name + "’s bucket lost", func() error { return c.store.lose(zone) }},
 		{"bucket restored", func() error { return c.store.heal(zone) }},
 	} {
 		c.meter.begin(phase.name)
 		if err := phase.begin(); err != nil {
-			return fmt.Errorf("%s: %w", phase.name, errors.Join(err, c.bed.Ended()))
+			return fmt.Errorf("%s: %w", phase.name, errors.Join(err, c.bed.ExitErr()))
 		}
 		if err := c.run(ctx, length); err != nil {
 			return fmt.Errorf("%s: %w", phase.name, err)
@@ -200,7 +200,7 @@ func (c *cluster) run(ctx context.Context, length time.Duration) error {
 		}
 		s := c.meter.sample()
 		c.out.now("%s", c.meter.line())
-		if err := errors.Join(c.bed.Ended(), c.orders.process.Ended()); err != nil {
+		if err := errors.Join(c.bed.ExitErr(), c.orders.process.ExitErr()); err != nil {
 			return err
 		}
 		if len(c.meter.phases) > 1 { // Walbridge is enabled.
@@ -217,11 +217,11 @@ func (c *cluster) check(ctx context.Context) (lost int, err error) {
 	stop, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	if err := c.load.Stop(stop); err != nil {
-		return 0, fmt.Errorf("the last records are not acknowledged: %w", errors.Join(err, c.bed.Ended()))
+		return 0, fmt.Errorf("the last records are not acknowledged: %w", errors.Join(err, c.bed.ExitErr()))
 	}
 	var size int64
 	for _, topic := range []string{bulkTopic, ordersTopic} {
-		bytes, err := c.bed.SameReplicas(ctx, topic)
+		bytes, err := c.bed.CompareReplicas(ctx, topic)
 		if err != nil {
 			return 0, err
 		}

@@ -107,7 +107,7 @@ func (m *meter) begin(name string) {
 
 // sample measures what happened since the last sample.
 func (m *meter) sample() sample {
-	now, crossed := time.Now(), m.bed.Crossed()
+	now, crossed := time.Now(), m.bed.CrossAZBytes()
 	s := sample{end: now.Sub(m.first), took: now.Sub(m.last), crossed: crossed - m.crossed}
 	for _, ack := range m.load.Acks(m.last) {
 		s.bulk = append(s.bulk, ack.Took)

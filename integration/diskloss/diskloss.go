@@ -341,7 +341,7 @@ func (r *rig) count(ctx context.Context) error {
 		err = errors.New("wrong records: " + found)
 	}
 	r.Log("%s", found)
-	return errors.Join(err, r.bed.Ended())
+	return errors.Join(err, r.bed.ExitErr())
 }
 
 func all() []load.Partition { return load.Partitions(partitions, steady, mixed) }

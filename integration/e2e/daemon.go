@@ -4,12 +4,12 @@ import (
 	"context"
 
 	"github.com/walbridge/walbridge/integration/daemoncases"
-	"github.com/walbridge/walbridge/integration/harness/daemon"
+	"github.com/walbridge/walbridge/integration/harness/artifact"
 )
 
 // daemonScenario runs every case of daemoncases.
 func daemonScenario(ctx context.Context, r *run) error {
-	binary, err := daemon.Build(ctx)
+	binary, err := artifact.Daemon()
 	if err != nil {
 		return err
 	}

@@ -32,7 +32,7 @@ func hostileScenario(ctx context.Context, r *run) error {
 			r.measured(a.Name, got)
 			return judge(got)
 		})
-		if err := d.Ended(); err != nil {
+		if err := d.ExitErr(); err != nil {
 			return err
 		}
 	}

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/walbridge/walbridge/integration/harness/artifact"
 	"github.com/walbridge/walbridge/integration/harness/await"
-	"github.com/walbridge/walbridge/integration/harness/daemon"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 )
@@ -45,7 +45,7 @@ func savingsScenario(ctx context.Context, r *run) error {
 		return err
 	}
 	defer producers.Close()
-	binary, err := daemon.Build(ctx)
+	binary, err := artifact.Daemon()
 	if err != nil {
 		return err
 	}
@@ -65,11 +65,11 @@ func savingsScenario(ctx context.Context, r *run) error {
 		if err := walbridge(&report, "savings", "--cloud", "aws-us-east-1", "--for", "5s"); err != nil { // Until the load is steady.
 			return err
 		}
-		began, before, acked := time.Now(), bed.Crossed(), producers.Acked()
+		began, before, acked := time.Now(), bed.CrossAZBytes(), producers.Acked()
 		if err := walbridge(&report, "savings", "--cloud", "aws-us-east-1", "--for", "30s"); err != nil {
 			return err
 		}
-		crossed := float64(bed.Crossed() - before)
+		crossed := float64(bed.CrossAZBytes() - before)
 		direct = crossed / float64(producers.Acked()-acked)
 		counted, reported := crossed/time.Since(began).Seconds(), report.Total.CrossZone/report.Seconds
 		r.measured("reported_mb_s", reported/1e6)
@@ -103,7 +103,7 @@ func savingsScenario(ctx context.Context, r *run) error {
 					return sum, err
 				}
 				sum.Kept += s.Relay.Savings.Kept
-				sum.Crossed += s.Relay.Savings.Crossed
+				sum.CrossAZBytes += s.Relay.Savings.CrossAZBytes
 				sum.Dollars += s.Relay.Savings.Dollars
 				for _, t := range s.Relay.Topics {
 					if t.Name == topic {
@@ -116,7 +116,7 @@ func savingsScenario(ctx context.Context, r *run) error {
 		if err := await.Sleep(ctx, 5*time.Second); err != nil { // Until the load is steady.
 			return err
 		}
-		began, links, acked := time.Now(), bed.Crossed(), producers.Acked()
+		began, links, acked := time.Now(), bed.CrossAZBytes(), producers.Acked()
 		before, err := status()
 		if err != nil {
 			return err
@@ -124,12 +124,12 @@ func savingsScenario(ctx context.Context, r *run) error {
 		if err := await.Sleep(ctx, time.Minute); err != nil { // Dollars are those of the last minute.
 			return err
 		}
-		seconds, counted, records := time.Since(began).Seconds(), float64(bed.Crossed()-links)/1e6, float64(producers.Acked()-acked)
+		seconds, counted, records := time.Since(began).Seconds(), float64(bed.CrossAZBytes()-links)/1e6, float64(producers.Acked()-acked)
 		after, err := status()
 		if err != nil {
 			return err
 		}
-		crossed, kept := float64(after.Crossed-before.Crossed)/1e6, float64(after.Kept-before.Kept)/1e6
+		crossed, kept := float64(after.CrossAZBytes-before.CrossAZBytes)/1e6, float64(after.Kept-before.Kept)/1e6
 		r.measured("status_crossed_mb_s", crossed/seconds)
 		r.measured("status_kept_mb_s", kept/seconds)
 		r.measured("links_mb_s", counted/seconds)
@@ -143,7 +143,7 @@ func savingsScenario(ctx context.Context, r *run) error {
 			near("dollars an hour", after.Dollars, dollars),
 		)
 	})
-	return bed.Ended()
+	return bed.ExitErr()
 }
 
 // testPrices make each GB that does not cross zones save a dollar.
@@ -160,10 +160,10 @@ type savingsReport struct {
 
 // savingsStatus is what `walbridge status` prints of the savings, and the bytes of the topic that went through the store.
 type savingsStatus struct {
-	Kept    uint64  `json:"kept_bytes,string"`
-	Crossed uint64  `json:"crossed_bytes,string"`
-	Dollars float64 `json:"dollars_per_hour"`
-	stored  uint64
+	Kept         uint64  `json:"kept_bytes,string"`
+	CrossAZBytes uint64  `json:"crossed_bytes,string"`
+	Dollars      float64 `json:"dollars_per_hour"`
+	stored       uint64
 }
 
 // near fails if two figures differ by more than 5 %.

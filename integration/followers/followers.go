@@ -74,7 +74,7 @@ func Compare(ctx context.Context, cfg Config) (*Figures, error) {
 		relay["store_timeout"] = "1s" // Times do not matter, and the machine may be busy with other tests.
 	}
 	bed, err := testbed.Start(ctx, testbed.Config{
-		Dir: cfg.Dir, Apart: true, Delay: delay, Append: appendTime, Read: readTime, Fast: cfg.Fast,
+		Dir: cfg.Dir, Namespaces: true, Delay: delay, Append: appendTime, Read: readTime, Fast: cfg.Fast,
 		Kafka:    kafka.Config{Heap: "1g"},
 		RelayAll: true, Relay: relay,
 	})
@@ -99,7 +99,7 @@ func Compare(ctx context.Context, cfg Config) (*Figures, error) {
 			first, second = second, first
 		}
 		for _, s := range []*side{first, second} {
-			if err := errors.Join(loads.block(ctx, s == &relayed, cfg.Block, s), bed.Ended()); err != nil {
+			if err := errors.Join(loads.block(ctx, s == &relayed, cfg.Block, s), bed.ExitErr()); err != nil {
 				return nil, err
 			}
 		}
@@ -191,11 +191,11 @@ func (l *loads) block(ctx context.Context, relayed bool, d time.Duration, s *sid
 
 // run adds what happens in the time d to the side.
 func (l *loads) run(ctx context.Context, d time.Duration, s *side) error {
-	began, crossed := time.Now(), l.bed.Crossed()
+	began, crossed := time.Now(), l.bed.CrossAZBytes()
 	if err := await.Sleep(ctx, d); err != nil {
 		return err
 	}
-	s.crossed += float64(l.bed.Crossed() - crossed)
+	s.crossed += float64(l.bed.CrossAZBytes() - crossed)
 	for _, part := range []struct {
 		steady *load.Steady
 		bytes  int
@@ -221,7 +221,7 @@ func (l *loads) verify(ctx context.Context) error {
 		if err := part.steady.Stop(ctx); err != nil {
 			return err
 		}
-		if _, err := l.bed.SameReplicas(ctx, part.topic); err != nil {
+		if _, err := l.bed.CompareReplicas(ctx, part.topic); err != nil {
 			return err
 		}
 		if err := part.steady.Verify(ctx); err != nil {

@@ -236,7 +236,7 @@ func (r *rig) wake(ctx context.Context) error {
 		return err
 	}
 	err := await.Until(ctx, timeout, "the old host's daemon and broker end", func(context.Context) error {
-		if r.old.daemon.Ended() == nil || r.old.broker.Ended() == nil {
+		if r.old.daemon.ExitErr() == nil || r.old.broker.ExitErr() == nil {
 			return errors.New("one of them runs")
 		}
 		return nil
@@ -245,8 +245,8 @@ func (r *rig) wake(ctx context.Context) error {
 		return err
 	}
 	// systemd does not start a daemon again that has ended with this code.
-	if exit, ok := errors.AsType[*exec.ExitError](r.old.daemon.Ended()); !ok || exit.ExitCode() != 4 {
-		return r.old.daemon.Ended()
+	if exit, ok := errors.AsType[*exec.ExitError](r.old.daemon.ExitErr()); !ok || exit.ExitCode() != 4 {
+		return r.old.daemon.ExitErr()
 	}
 	r.Log("its daemon and its broker have ended after %v; they are started again", time.Since(woke).Round(time.Millisecond))
 	starting, cancel := context.WithTimeout(ctx, again)

@@ -162,7 +162,7 @@ func (r *rig) load(ctx context.Context) error {
 	if err == nil {
 		err = r.loads[0].Verify(ctx) // The other topic's first records were deleted.
 	}
-	return errors.Join(err, r.bed.Ended())
+	return errors.Join(err, r.bed.ExitErr())
 }
 
 // kill kills daemons at random until the load has lasted long enough. Half way it deletes the first records of the topic with
@@ -275,7 +275,7 @@ func (r *rig) restGoes(ctx context.Context) error {
 func (r *rig) goes(ctx context.Context, left func(context.Context) (int, error)) error {
 	began := time.Now()
 	err := await.Until(ctx, r.timeout(), "nothing is left", func(ctx context.Context) (err error) {
-		if err = r.bed.Ended(); err == nil && r.Short {
+		if err = r.bed.ExitErr(); err == nil && r.Short {
 			err = r.sweep(ctx)
 		}
 		if err != nil {

@@ -15,7 +15,7 @@ type thing struct {
 
 // on runs the case. It fails at once if the broker has died in an earlier one.
 func (c thing) on(ctx context.Context, r *rig) error {
-	if err := r.leader().Ended(); err != nil {
+	if err := r.leader().ExitErr(); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, longest, fmt.Errorf("not done within %v", longest))

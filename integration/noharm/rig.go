@@ -126,7 +126,7 @@ func (r *rig) produce(ctx context.Context, records int, topics ...string) error 
 		Brokers: r.bed.Cluster.Addresses(), Client: r.bed.Client(), Partitions: of(topics...), Records: records, Seed: r.seed,
 	})
 	if err != nil {
-		return errors.Join(err, r.leader().Ended())
+		return errors.Join(err, r.leader().ExitErr())
 	}
 	return nil
 }

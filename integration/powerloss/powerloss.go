@@ -195,7 +195,7 @@ func (r *rig) produce(ctx context.Context) error {
 		before := p.acknowledged()
 		err := await.Until(ctx, timeout, fmt.Sprintf("the %s producer goes on", p.kind), func(context.Context) error {
 			if n := p.acknowledged() - before; n < 200 {
-				return errors.Join(fmt.Errorf("%d records were acknowledged", n), r.broker().Ended(), r.daemon.Ended())
+				return errors.Join(fmt.Errorf("%d records were acknowledged", n), r.broker().ExitErr(), r.daemon.ExitErr())
 			}
 			return nil
 		})

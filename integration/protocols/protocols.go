@@ -94,7 +94,7 @@ func (w way) run(ctx context.Context, dir, version string) error {
 	defer client.Close()
 	for _, relayed := range []bool{true, false, true} {
 		if w.strangers {
-			err = errors.Join(bed.Switch(ctx, relayed), direct(ctx, bed))
+			err = errors.Join(bed.SetRelay(ctx, relayed), direct(ctx, bed))
 		} else {
 			err = bed.Relay(ctx, relayed)
 		}
@@ -110,8 +110,8 @@ func (w way) run(ctx context.Context, dir, version string) error {
 			return err
 		}
 	}
-	_, err = bed.SameReplicas(ctx, topic)
-	return errors.Join(err, bed.Ended())
+	_, err = bed.CompareReplicas(ctx, topic)
+	return errors.Join(err, bed.ExitErr())
 }
 
 // direct waits until fetches are direct, either because that is wanted or because the brokers take no daemon for a broker.

@@ -111,7 +111,7 @@ func (c cluster) awaitRoute(t *testing.T, topic string, relayed bool, reason str
 // checkReplication fails if an ISR has ever shrunk, or a fetcher or the agent has failed. It logs the fallbacks.
 func (c cluster) checkReplication(t *testing.T) {
 	t.Helper()
-	require.NoError(t, c.Ended())
+	require.NoError(t, c.ExitErr())
 	failures := []string{"Shrinking ISR", "Offset mismatch", "Unexpected error occurred", "ERROR io.walbridge"}
 	for _, z := range c.Zones {
 		log, err := os.ReadFile(z.Broker.LogFile())

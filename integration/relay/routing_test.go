@@ -113,7 +113,7 @@ func (c cluster) testRouteChanges(t *testing.T) {
 	stopChurn()
 	t.Logf("%d route changes during %d rounds of leader changes", changes, rounds)
 	verify()
-	_, err := c.SameReplicas(ctx, topic)
+	_, err := c.CompareReplicas(ctx, topic)
 	require.NoError(t, err)
 }
 

@@ -56,7 +56,7 @@ func TestSlowDaemon(t *testing.T) {
 
 			for topic, steady := range map[string]*load.Steady{"bulk": bulk, "orders": orders} {
 				require.NoError(t, steady.Stop(ctx))
-				_, err := c.SameReplicas(ctx, topic)
+				_, err := c.CompareReplicas(ctx, topic)
 				require.NoError(t, errors.Join(err, steady.Verify(ctx)))
 			}
 			c.checkReplication(t)

@@ -213,7 +213,7 @@ func keepBusy(ctx context.Context, r *rig) error {
 		return errors.Join(err, fmt.Errorf("the followers of a busy partition are %v behind, at most %v are wanted; bytes by their way "+
 			"before and after: %v, %v", lag, most, before, after))
 	}
-	_, err = r.bed.SameReplicas(ctx, topic)
+	_, err = r.bed.CompareReplicas(ctx, topic)
 	return err
 }
 
@@ -378,7 +378,7 @@ func createMany(ctx context.Context, r *rig) error {
 		}
 	}
 	for n := range topics {
-		if _, err := r.bed.SameReplicas(ctx, fmt.Sprintf("%s-%d", r.topic, n)); err != nil {
+		if _, err := r.bed.CompareReplicas(ctx, fmt.Sprintf("%s-%d", r.topic, n)); err != nil {
 			return err
 		}
 	}

@@ -66,7 +66,7 @@ func (r *rig) send(ctx context.Context, topic string, numbers []int, bytes int, 
 
 // has fails unless the topic has exactly the records with these numbers, and all its replicas are the same.
 func (r *rig) has(ctx context.Context, topic string, want []int, client ...kgo.Opt) error {
-	if _, err := r.bed.SameReplicas(ctx, topic); err != nil {
+	if _, err := r.bed.CompareReplicas(ctx, topic); err != nil {
 		return err
 	}
 	var got []int

@@ -91,7 +91,7 @@ func Run(ctx context.Context, dir, version string, exact bool, try cases.Try) (m
 // newRig starts the cluster, in zones that are apart if this process may do that.
 func newRig(ctx context.Context, dir, version string) (*rig, error) {
 	bed, err := testbed.Start(ctx, testbed.Config{
-		Dir: dir, Apart: testbed.CanBeApart(), Delay: time.Millisecond, Append: 5 * time.Millisecond, Read: 4 * time.Millisecond,
+		Dir: dir, Namespaces: testbed.NamespacesSupported(), Delay: time.Millisecond, Append: 5 * time.Millisecond, Read: 4 * time.Millisecond,
 		Kafka: kafka.Config{Version: version, LogDirs: 2, Tiered: true, Properties: map[string]string{
 			"num.replica.fetchers": "2",
 			// So that a few MB/s are more of a partition than fits into its responses.
@@ -166,8 +166,8 @@ func (r *rig) end(ctx context.Context) error {
 	if err := errors.Join(r.inSync(ctx), r.throughStore(ctx), r.steady.Stop(ctx)); err != nil {
 		return err
 	}
-	_, err := r.bed.SameReplicas(ctx, r.topic)
-	if err := errors.Join(err, r.steady.Verify(ctx), r.bed.Ended()); err != nil {
+	_, err := r.bed.CompareReplicas(ctx, r.topic)
+	if err := errors.Join(err, r.steady.Verify(ctx), r.bed.ExitErr()); err != nil {
 		return err
 	}
 	return r.deleteTopics(ctx)

@@ -44,12 +44,12 @@ func TestSmoke(t *testing.T) {
 		t.Cleanup(loads[cfg.Topic].Close)
 	}
 
-	require.NoError(t, bed.Switch(ctx, true))
+	require.NoError(t, bed.SetRelay(ctx, true))
 	awaitBucketReads(t, bed, "with the relay enabled")
 
 	leader.Daemon.Kill()
 	awaitIncrease(t, "followers fetch directly without the leader's daemon", 20e6, func(context.Context) (int64, error) {
-		return bed.Crossed(), nil
+		return bed.CrossAZBytes(), nil
 	})
 	require.NoError(t, leader.Daemon.Start(ctx))
 	awaitBucketReads(t, bed, "after the daemon's restart")
@@ -61,14 +61,14 @@ func TestSmoke(t *testing.T) {
 		require.NoError(t, steady.Stop(ctx))
 	}
 	for topic, steady := range loads {
-		_, err := bed.SameReplicas(ctx, topic)
+		_, err := bed.CompareReplicas(ctx, topic)
 		require.NoError(t, errors.Join(err, steady.Verify(ctx)))
 	}
 	require.NoError(t, upload.AwaitEnd(ctx, leader.Daemon, bed.Admin(), load.Partitions(partitions, "orders")))
 	verified, err := upload.Verify(ctx, dir, bed.Cluster, leader.Broker, leader.Daemon, []string{"orders"})
 	require.NoError(t, err)
 	require.Equal(t, loads["orders"].Acked(), verified.Records, "records read back through the shim")
-	require.NoError(t, bed.Ended())
+	require.NoError(t, bed.ExitErr())
 }
 
 // awaitBucketReads waits until each follower has read another 10 MB from the buckets.

@@ -23,7 +23,7 @@ func (c event) on(ctx context.Context, s *system) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*timeout)
 	defer cancel()
 	for _, b := range s.bed.Cluster.Brokers {
-		if b.Ended() == nil {
+		if b.ExitErr() == nil {
 			continue
 		}
 		if err := b.Start(ctx); err != nil {

@@ -103,7 +103,7 @@ func (c *Consumer) run(dir, path string, args ...string) error {
 	if err != nil {
 		return err
 	}
-	c.ended, c.close = p.Ended, p.Kill
+	c.ended, c.close = p.ExitErr, p.Kill
 	return nil
 }
 

@@ -52,7 +52,7 @@ func Start(ctx context.Context, dir, version string, clients ...Client) (_ *Rig,
 		}
 	}()
 	r.bed, err = testbed.Start(ctx, testbed.Config{
-		Dir: dir, Apart: true, Delay: time.Millisecond, Stock: true, ZoneReads: true,
+		Dir: dir, Namespaces: true, Delay: time.Millisecond, Stock: true, ZoneReads: true,
 		Kafka: kafka.Config{Version: version, Options: []string{agent}},
 	})
 	if err != nil {

@@ -63,6 +63,9 @@ func JDK(release int) (string, error) {
 	return "", &MissingError{What: fmt.Sprintf("a JDK %d", release), Command: "export " + variable + "=<its directory>"}
 }
 
+// Daemon returns the path of the walbridge binary.
+func Daemon() (string, error) { return built("the daemon", "bin/walbridge", "make build") }
+
 // AgentJar is the one jar that is installed at a broker.
 func AgentJar() (string, error) {
 	return built("the agent", "java-shim/agent/target/walbridge-agent.jar", "make agent")

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/health/grpc_health_v1"
 
+	"github.com/walbridge/walbridge/integration/harness/artifact"
 	"github.com/walbridge/walbridge/integration/harness/process"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
@@ -49,7 +50,7 @@ type Daemon struct {
 	conn    *grpc.ClientConn
 }
 
-// New builds the binary and writes the configuration. It starts nothing.
+// New writes the configuration. It starts nothing.
 func New(ctx context.Context, cfg Config) (*Daemon, error) {
 	if len(cfg.Zones) == 0 {
 		cfg.Zones = []string{"zone-a", "zone-b", "zone-c"}
@@ -57,7 +58,7 @@ func New(ctx context.Context, cfg Config) (*Daemon, error) {
 	if cfg.ZonesDir == "" {
 		cfg.ZonesDir = cfg.Dir
 	}
-	binary, err := Build(ctx)
+	binary, err := artifact.Daemon()
 	if err != nil {
 		return nil, err
 	}
@@ -146,8 +147,8 @@ func (d *Daemon) BrokerID() int32 { return int32(d.cfg.BrokerID) }
 // PID returns the id of the last process.
 func (d *Daemon) PID() int { return d.process.PID() }
 
-// Ended returns nil while the daemon runs, and then how it ended, with the end of its log.
-func (d *Daemon) Ended() error { return d.process.Ended() }
+// ExitErr returns nil while the daemon runs, and then how it ended, with the end of its log.
+func (d *Daemon) ExitErr() error { return d.process.ExitErr() }
 
 // Conn returns the connection to the daemon. It survives restarts.
 func (d *Daemon) Conn() *grpc.ClientConn { return d.conn }

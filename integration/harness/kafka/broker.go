@@ -118,8 +118,8 @@ func (b *Broker) PID() int { return b.process.PID() }
 // Exited returns a channel that is closed when the last process has ended.
 func (b *Broker) Exited() <-chan struct{} { return b.process.Exited() }
 
-// Ended returns nil while the broker runs, and then how it ended, with the end of its log.
-func (b *Broker) Ended() error { return b.process.Ended() }
+// ExitErr returns nil while the broker runs, and then how it ended, with the end of its log.
+func (b *Broker) ExitErr() error { return b.process.ExitErr() }
 
 func (b *Broker) format(ctx context.Context) error {
 	if err := b.writeProperties(); err != nil {

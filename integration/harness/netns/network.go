@@ -39,8 +39,8 @@ func New(delay time.Duration) *Network {
 	return n
 }
 
-// Crossed is how many bytes have gone from one zone to another, IP headers included.
-func (n *Network) Crossed() int64 { return n.crossed.Load() }
+// CrossAZBytes is how many bytes have gone from one zone to another, IP headers included.
+func (n *Network) CrossAZBytes() int64 { return n.crossed.Load() }
 
 // Close ends the network. Processes in it go on without one.
 func (n *Network) Close() {

@@ -85,7 +85,7 @@ func TestNetwork(t *testing.T) {
 		defer n.Close()
 		b := add(t, n, "b")
 		in, out := connect(t, add(t, n, tc.zone), b)
-		before, began := n.Crossed(), time.Now()
+		before, began := n.CrossAZBytes(), time.Now()
 		nearBefore, farBefore := b.Received()
 		go func() {
 			in.Write(make([]byte, size))
@@ -94,7 +94,7 @@ func TestNetwork(t *testing.T) {
 		if got, err := io.Copy(io.Discard, out); got != size || err != nil {
 			t.Fatalf("%s: %d bytes arrived, %v", tc.name, got, err)
 		}
-		crossed := n.Crossed() - before
+		crossed := n.CrossAZBytes() - before
 		t.Logf("%s: %.0f MB/s", tc.name, size/1e6/time.Since(began).Seconds())
 		near, far := b.Received()
 		near, far = near-nearBefore, far-farBefore

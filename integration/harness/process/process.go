@@ -86,8 +86,8 @@ func (p *Process) run(started chan<- error) {
 // Exited returns a channel that is closed when the process has ended.
 func (p *Process) Exited() <-chan struct{} { return p.exited }
 
-// Ended returns nil while the process runs, and then how it ended, with the end of its log.
-func (p *Process) Ended() error {
+// ExitErr returns nil while the process runs, and then how it ended, with the end of its log.
+func (p *Process) ExitErr() error {
 	select {
 	case <-p.exited:
 		return p.died()

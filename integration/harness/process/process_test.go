@@ -42,7 +42,7 @@ func TestDeathIsReportedWithTheEndOfTheLog(t *testing.T) {
 	if strings.Contains(err.Error(), "line 50\n") {
 		t.Errorf("error %q has more than the end of the log", err)
 	}
-	if p.Ended() == nil {
+	if p.ExitErr() == nil {
 		t.Error("Ended is nil after the end")
 	}
 }
@@ -56,7 +56,7 @@ func TestAwaitEndsWithItsContext(t *testing.T) {
 	if !errors.Is(err, context.DeadlineExceeded) || !errors.Is(err, notYet) {
 		t.Errorf("error = %v, want the context's and the last attempt's", err)
 	}
-	if p.Ended() != nil {
+	if p.ExitErr() != nil {
 		t.Error("the process was ended")
 	}
 }
@@ -75,7 +75,7 @@ func TestStopKillsWhatDoesNotStop(t *testing.T) {
 	if err := p.Stop(ctx); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("error = %v, want the deadline's", err)
 	}
-	if p.Ended() == nil {
+	if p.ExitErr() == nil {
 		t.Error("it still runs")
 	}
 }

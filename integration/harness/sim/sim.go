@@ -1,4 +1,4 @@
-// Package sim runs seeded simulations in bubbles of synctest.
+// Package sim runs seeded, reproducible simulations.
 package sim
 
 import (
@@ -9,30 +9,39 @@ import (
 	"testing/synctest"
 )
 
-// Run runs n simulations, each with a seed of its own, and names the seed of one that fails. If WALBRIDGE_SEED is set, it runs
-// that one alone, and returns false: a single simulation need not show everything.
-func Run(t *testing.T, n int, one func(t *testing.T, seed uint64)) (all bool) {
+const seedVariable = "WALBRIDGE_SEED"
+
+// Seed logs and returns the value of WALBRIDGE_SEED (make's SEED variable), or a random seed if it is not set.
+func Seed(t testing.TB) uint64 {
 	t.Helper()
-	if s := os.Getenv("WALBRIDGE_SEED"); s != "" {
-		seed, err := strconv.ParseUint(s, 10, 64)
-		if err != nil {
-			t.Fatal(err)
+	seed := rand.Uint64()
+	if value := os.Getenv(seedVariable); value != "" {
+		var err error
+		if seed, err = strconv.ParseUint(value, 10, 64); err != nil {
+			t.Fatalf("%s must be an unsigned integer: %v", seedVariable, err)
 		}
-		synctest.Test(t, func(t *testing.T) { one(t, seed) })
-		return false
 	}
-	base := rand.Uint64()
-	t.Logf("%d schedules from WALBRIDGE_SEED=%d on", n, base)
-	for i := range n {
-		seed := base + uint64(i)
+	t.Logf("%s=%d", seedVariable, seed)
+	return seed
+}
+
+// Run runs n simulations with consecutive seeds, each in its own synctest bubble, and stops at the first failure. If
+// WALBRIDGE_SEED is set, it runs only that seed and returns false, so that the caller can omit coverage assertions.
+func Run(t *testing.T, n int, simulate func(t *testing.T, seed uint64)) (ranAll bool) {
+	t.Helper()
+	if ranAll = os.Getenv(seedVariable) == ""; !ranAll {
+		n = 1
+	}
+	first := Seed(t)
+	for i := range uint64(n) {
 		synctest.Test(t, func(t *testing.T) {
-			defer func() { // The outer test ends with the first that fails.
+			defer func() {
 				if t.Failed() {
-					t.Logf("failed with WALBRIDGE_SEED=%d", seed)
+					t.Logf("replay with %s=%d", seedVariable, first+i)
 				}
 			}()
-			one(t, seed)
+			simulate(t, first+i)
 		})
 	}
-	return true
+	return ranAll
 }

@@ -14,15 +14,15 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
-// Switch sets remote.log.wal.relay.enable for all brokers.
-func (t *Testbed) Switch(ctx context.Context, on bool) error {
+// SetRelay sets remote.log.wal.relay.enable for all brokers.
+func (t *Testbed) SetRelay(ctx context.Context, on bool) error {
 	value := strconv.FormatBool(on)
 	return kafka.Configure(ctx, t.Admin(), []kadm.AlterConfig{{Name: "remote.log.wal.relay.enable", Value: &value}})
 }
 
 // Relay has followers replicate through the store, or directly, and returns when all of them do.
 func (t *Testbed) Relay(ctx context.Context, on bool) error {
-	if err := t.Switch(ctx, on); err != nil {
+	if err := t.SetRelay(ctx, on); err != nil {
 		return err
 	}
 	if on {
@@ -75,7 +75,7 @@ func (z *Zone) Status(ctx context.Context) (*walbridgev1.GetStatusResponse, erro
 	defer cancel()
 	status, err := z.Daemon.Client().GetStatus(ctx, &walbridgev1.GetStatusRequest{})
 	if err != nil {
-		return nil, fmt.Errorf("status of the daemon of %s: %w", z.Name, errors.Join(err, z.Daemon.Ended()))
+		return nil, fmt.Errorf("status of the daemon of %s: %w", z.Name, errors.Join(err, z.Daemon.ExitErr()))
 	}
 	return status, nil
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/await"
 )
 
-// SameReplicas waits until every replica of the topic is in sync and has the leader's log, byte for byte. It returns how
+// CompareReplicas waits until every replica of the topic is in sync and has the leader's log, byte for byte. It returns how
 // many bytes one replica of the topic has. Nothing may be produced meanwhile.
-func (t *Testbed) SameReplicas(ctx context.Context, topic string) (size int64, err error) {
+func (t *Testbed) CompareReplicas(ctx context.Context, topic string) (size int64, err error) {
 	if err := t.AwaitInSync(ctx, topic); err != nil {
 		return 0, err
 	}

@@ -31,9 +31,9 @@ type Config struct {
 	Zones int
 	// Kafka describes the brokers. Their number, directory and places are the testbed's.
 	Kafka kafka.Config
-	// Apart puts each zone into a network namespace of its own, which takes root. Otherwise the zones have loopback
+	// Namespaces puts each zone into a network namespace of its own, which takes root. Otherwise the zones have loopback
 	// addresses, and only what goes from broker to broker and from daemon to daemon counts as going from zone to zone.
-	Apart bool
+	Namespaces bool
 	// Delay is what a packet takes from one zone to another, if they are apart.
 	Delay time.Duration
 	// Append and Read are how long the buckets take.
@@ -72,8 +72,8 @@ func InMemory() string {
 	return os.TempDir()
 }
 
-// CanBeApart reports whether this process may put zones into network namespaces.
-func CanBeApart() bool { return netns.Supported() }
+// NamespacesSupported reports whether this process may put zones into network namespaces.
+func NamespacesSupported() bool { return netns.Supported() }
 
 // Testbed is a cluster and what belongs to it. Its methods are for one goroutine, but for Crossed.
 type Testbed struct {
@@ -147,7 +147,7 @@ func Start(ctx context.Context, cfg Config) (_ *Testbed, err error) {
 
 // place makes the zones and decides on their addresses.
 func (t *Testbed) place() error {
-	if t.cfg.Apart {
+	if t.cfg.Namespaces {
 		t.network = netns.New(t.cfg.Delay)
 		var err error
 		if t.clients, err = t.network.Add(""); err != nil {
@@ -162,7 +162,7 @@ func (t *Testbed) place() error {
 	for i := range t.cfg.Zones {
 		z := &Zone{Name: fmt.Sprintf("zone-%c", 'a'+i), testbed: t}
 		t.Zones = append(t.Zones, z)
-		if !t.cfg.Apart {
+		if !t.cfg.Namespaces {
 			z.place = kafka.Place{Host: fmt.Sprintf("127.0.%d.1", i+1), Via: fmt.Sprintf("127.0.%d.2", i+1)}
 			continue
 		}
@@ -205,7 +205,7 @@ func (t *Testbed) newCluster(ctx context.Context) (*kafka.Cluster, error) {
 
 // connect makes the ways from zone to zone that are counted, unless the network does that.
 func (t *Testbed) connect() error {
-	if t.cfg.Apart {
+	if t.cfg.Namespaces {
 		return nil
 	}
 	for _, z := range t.Zones {
@@ -229,10 +229,10 @@ func (t *Testbed) Host(z *Zone) (*netns.Host, error) { return t.network.Add(z.Na
 // Admin is a client for administration.
 func (t *Testbed) Admin() *kadm.Client { return kadm.NewClient(t.client) }
 
-// Crossed is how many bytes have gone from one zone to another so far.
-func (t *Testbed) Crossed() int64 {
+// CrossAZBytes is how many bytes have gone from one zone to another so far.
+func (t *Testbed) CrossAZBytes() int64 {
 	if t.network != nil {
-		return t.network.Crossed()
+		return t.network.CrossAZBytes()
 	}
 	return t.proxies.crossed.Load()
 }
@@ -241,16 +241,16 @@ func (t *Testbed) Crossed() int64 {
 // are still reached. The zones must not be apart.
 func (t *Testbed) Cut(from, to *Zone) { t.proxies.cut(way{byte(from.Broker.ID), byte(to.Broker.ID)}) }
 
-// Mend ends every Cut.
-func (t *Testbed) Mend() { t.proxies.mend() }
+// Heal ends every Cut.
+func (t *Testbed) Heal() { t.proxies.mend() }
 
-// Ended says whether something that ought to run does not.
-func (t *Testbed) Ended() error {
+// ExitErr says whether something that ought to run does not.
+func (t *Testbed) ExitErr() error {
 	var errs []error
 	for _, z := range t.Zones {
-		errs = append(errs, z.Broker.Ended())
+		errs = append(errs, z.Broker.ExitErr())
 		if z.Daemon != nil {
-			errs = append(errs, z.Daemon.Ended())
+			errs = append(errs, z.Daemon.ExitErr())
 		}
 	}
 	return errors.Join(errs...)

@@ -25,7 +25,7 @@ const timeout = time.Minute
 func AwaitEnd(ctx context.Context, d *daemon.Daemon, admin *kadm.Client, partitions []load.Partition) error {
 	return await.Until(ctx, timeout, "everything is uploaded", func(ctx context.Context) error {
 		if err := atEnd(ctx, d, admin, partitions); err != nil {
-			return errors.Join(err, d.Ended())
+			return errors.Join(err, d.ExitErr())
 		}
 		return nil
 	})
