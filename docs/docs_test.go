@@ -1,0 +1,162 @@
+// Package docs_test checks the documentation against the sources. It starts no processes; integration/packaging runs
+// the documented commands.
+package docs_test
+
+import (
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+var (
+	codeBlock   = regexp.MustCompile("(?ms)^ *```.*?^ *```")
+	codeSpan    = regexp.MustCompile("`([^`]+)`")
+	linkTarget  = regexp.MustCompile(`\]\(([^)\s]+)\)`)
+	heading     = regexp.MustCompile(`(?m)^#+ +(.+)$`)
+	htmlAnchor  = regexp.MustCompile(`<a (?:id|name)="([^"]+)"`)
+	punctuation = regexp.MustCompile(`\]\([^)]*\)|[^\pL\pN _-]`)
+
+	goWarning   = regexp.MustCompile(`\.(?:Warn|Error)\(\s*` + stringLiterals)
+	javaWarning = regexp.MustCompile(`\.(?:warn|error)\(\s*` + stringLiterals)
+	stringJoin  = regexp.MustCompile(`"\s*\+\s*"`)
+)
+
+// stringLiterals matches one string literal, or several joined with +.
+const stringLiterals = `("(?:[^"\\]|\\.)*"(?:\s*\+\s*"(?:[^"\\]|\\.)*")*)`
+
+func TestRelativeLinksResolve(t *testing.T) {
+	pages := readFiles(t, "..", ".md")
+	for path, text := range pages {
+		prose := codeSpan.ReplaceAllString(codeBlock.ReplaceAllString(text, ""), "")
+		for _, link := range captures(linkTarget, prose) {
+			if strings.Contains(link, ":") {
+				continue
+			}
+			file, anchor, _ := strings.Cut(link, "#")
+			target := path
+			if file != "" {
+				target = filepath.Join(filepath.Dir(path), file)
+			}
+			if _, err := os.Stat(target); err != nil {
+				t.Errorf("%s: broken link %s", path, link)
+			} else if page, ok := pages[target]; ok && anchor != "" && !slices.Contains(anchors(page), anchor) {
+				t.Errorf("%s: no heading matches the link %s", path, link)
+			}
+		}
+	}
+}
+
+// The runbook lists exactly the WARN and ERROR messages of the daemon and the agent, in tables whose first column is
+// titled "log line". In an entry, … replaces a Java {} placeholder; at the end it matches any suffix.
+func TestRunbookCoversLogMessages(t *testing.T) {
+	entries, messages := tableKeys(t, "log line"), loggedWarnings(t)
+	require.GreaterOrEqual(t, len(messages), 30, "the patterns no longer match the logging calls")
+	matches := func(entry, message string) bool {
+		prefix, isPrefix := strings.CutSuffix(entry, "…")
+		return message == entry || isPrefix && strings.HasPrefix(message, prefix)
+	}
+	for _, message := range messages {
+		if !slices.ContainsFunc(entries, func(entry string) bool { return matches(entry, message) }) {
+			t.Errorf("no runbook entry for the log message %q", message)
+		}
+	}
+	for _, entry := range entries {
+		if !slices.ContainsFunc(messages, func(message string) bool { return matches(entry, message) }) {
+			t.Errorf("runbook entry %q matches no log message", entry)
+		}
+	}
+}
+
+// Every alert has a promtool test case and a row in a table whose first column is titled "alert".
+func TestRunbookCoversAlerts(t *testing.T) {
+	rules := strings.Join(slices.Collect(maps.Values(readFiles(t, "../deploy/prometheus", ".yaml"))), "\n")
+	alerts := captures(regexp.MustCompile(`- alert: (\w+)`), rules)
+	require.NotEmpty(t, alerts)
+	assert.ElementsMatch(t, alerts, tableKeys(t, "alert"), "A: alert rules, B: runbook")
+	assert.Subset(t, captures(regexp.MustCompile(`alertname: (\w+)`), rules), alerts, "alert without a promtool test")
+}
+
+// anchors returns a page's explicit anchors and those that GitHub generates for its headings.
+func anchors(page string) []string {
+	all := captures(htmlAnchor, page)
+	for _, title := range captures(heading, codeBlock.ReplaceAllString(page, "")) {
+		slug := strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(title), ""), " ", "-")
+		anchor := slug
+		for n := 1; slices.Contains(all, anchor); n++ {
+			anchor = fmt.Sprintf("%s-%d", slug, n)
+		}
+		all = append(all, anchor)
+	}
+	return all
+}
+
+func loggedWarnings(t *testing.T) (messages []string) {
+	t.Helper()
+	for extension, call := range map[string]*regexp.Regexp{".go": goWarning, ".java": javaWarning} {
+		for _, dir := range []string{"../backends", "../cmd", "../pool", "../server", "../java-shim"} {
+			for path, source := range readFiles(t, dir, extension) {
+				if strings.HasSuffix(path, "_test.go") || strings.Contains(path, "test/") {
+					continue
+				}
+				for _, literal := range captures(call, source) {
+					message, err := strconv.Unquote(stringJoin.ReplaceAllString(literal, ""))
+					require.NoError(t, err, path)
+					messages = append(messages, strings.ReplaceAll(message, "{}", "…"))
+				}
+			}
+		}
+	}
+	return messages
+}
+
+// tableKeys returns the code spans in the first column of every table under docs/ where that column has the title.
+func tableKeys(t *testing.T, title string) (keys []string) {
+	t.Helper()
+	table := regexp.MustCompile(`(?im)^\| ` + title + ` \|.*\n\|[ :]*-.*\n((?:\|.*\n)+)`)
+	for _, page := range readFiles(t, "../docs", ".md") {
+		for row := range strings.Lines(strings.Join(captures(table, page), "")) {
+			cell, _, _ := strings.Cut(row, " | ")
+			keys = append(keys, captures(codeSpan, cell)...)
+		}
+	}
+	require.NotEmpty(t, keys, "no table has a first column titled %q", title)
+	return keys
+}
+
+// readFiles returns the contents, by path, of the files under root with the extension. It skips build output.
+func readFiles(t *testing.T, root, extension string) map[string]string {
+	t.Helper()
+	files := map[string]string{}
+	require.NoError(t, filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case d.IsDir() && slices.Contains([]string{".cache", ".git", ".terraform", "dist", "target"}, d.Name()):
+			return filepath.SkipDir
+		case filepath.Ext(path) != extension:
+			return nil
+		}
+		content, err := os.ReadFile(path)
+		files[path] = string(content)
+		return err
+	}))
+	return files
+}
+
+// captures returns the first group of every match.
+func captures(pattern *regexp.Regexp, text string) (groups []string) {
+	for _, match := range pattern.FindAllStringSubmatch(text, -1) {
+		groups = append(groups, match[1])
+	}
+	return groups
+}
