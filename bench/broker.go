@@ -172,7 +172,7 @@ func (b *brokers) fixedRate(ctx context.Context) ([]Row, error) {
 func (b *brokers) sending(ctx context.Context) ([]Row, error) {
 	// The upload takes the setting over when it is switched on.
 	for _, change := range [][2]string{
-		{"remote.wal.log.manager.copy.from.files", "false"},
+		{"walbridge.upload.copy.from.files", "false"},
 		{"remote.log.wal.storage.system.enable", "false"},
 		{"remote.log.wal.storage.system.enable", "true"},
 	} {

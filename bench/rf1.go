@@ -29,7 +29,7 @@ func rf1Group(ctx context.Context) (_ []Row, err error) {
 	c := &cluster{store: map[string][]float64{}}
 	c.bed, err = testbed.Start(ctx, testbed.Config{
 		Dir: dir, Append: bucketPut, Read: bucketRead, Fast: true, Observe: c.observe, Upload: durableTopic,
-		Kafka: kafka.Config{Heap: "512m", Properties: map[string]string{"remote.log.wal.durable.acks.enable": "true"}},
+		Kafka: kafka.Config{Heap: "512m", Properties: map[string]string{"walbridge.durable.acks.enable": "true"}},
 	})
 	if err != nil {
 		return nil, err

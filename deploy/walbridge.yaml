@@ -64,7 +64,7 @@ zones:
 #   load_concurrency: 16     # writers opened in parallel
 #   max_item_age: 2m         # an unused writer of this age is discarded
 
-# Followers replicate through the store if brokers are in different racks and remote.log.wal.relay.enable is true.
+# Followers replicate through the store if brokers are in different racks and walbridge.relay.enable is true.
 # relay:
 #   listen: tcp://0.0.0.0:9478   # for other brokers' daemons; same port on every host; off by default
 #   requests_per_second: 100 # store requests, counted in writes

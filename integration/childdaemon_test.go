@@ -59,7 +59,7 @@ func TestAgentStartsDaemon(t *testing.T) {
 	maps.Copy(cfg.Properties, map[string]string{
 		"broker.rack":                 "b",
 		"walbridge.daemon.command":    binary + " serve --config " + config,
-		"remote.log.wal.relay.enable": "true",
+		"walbridge.relay.enable": "true",
 		"rwsm.config.target":          "unix://" + socket,
 	})
 	cluster, err := kafka.New(t.Context(), cfg)

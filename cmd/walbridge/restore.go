@@ -43,7 +43,7 @@ It is for a broker that lost all its log.dirs. If one of several disks is left, 
 that are still there, and the broker does not start with two copies.
 
 It restores what the upload had stored. Records that were not stored yet when the host was lost are gone. Producers with acks=all
-waited for that only if the broker had remote.log.wal.durable.acks.enable=true.
+waited for that only if the broker had walbridge.durable.acks.enable=true.
 
 It first asks another broker, the --bootstrap-server, which partitions were lost, whether the broker is really gone, and whether it was
 a controller. It also refuses if a replicated partition has no leader: the broker would lead it with an empty log, and the other

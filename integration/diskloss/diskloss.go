@@ -97,7 +97,7 @@ func Run(ctx context.Context, cfg Config) (*Figures, error) {
 }
 
 func (r *rig) start(ctx context.Context) (err error) {
-	properties := map[string]string{"remote.log.wal.durable.acks.enable": "true"}
+	properties := map[string]string{"walbridge.durable.acks.enable": "true"}
 	daemons := ""
 	if r.Archive {
 		if err := os.Mkdir(r.archive(), 0o755); err != nil {

@@ -149,7 +149,7 @@ func (h *host) install(ctx context.Context, r *rig, name string) (err error) {
 	}
 	h.broker.Options = []string{agent}
 	h.broker.Properties = upload.Settings(h.daemon.Target(), free+","+stuck)
-	h.broker.Properties["remote.log.wal.durable.acks.enable"] = "true"
+	h.broker.Properties["walbridge.durable.acks.enable"] = "true"
 	return h.daemon.Start(ctx)
 }
 

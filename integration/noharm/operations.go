@@ -266,7 +266,7 @@ func switchByConfig(ctx context.Context, r *rig) error {
 
 // dynamicTopics selects a topic that was not, and takes that back.
 func dynamicTopics(ctx context.Context, r *rig) error {
-	const key, topic = "remote.log.wal.topics", "other"
+	const key, topic = "walbridge.upload.topics", "other"
 	if err := r.create(ctx, topic, nil, 1); err != nil {
 		return err
 	}
@@ -293,8 +293,8 @@ func dynamicTopics(ctx context.Context, r *rig) error {
 
 // invalidConfig wants a value that cannot be used ignored, with one line, and what came with it taken over by Kafka.
 func invalidConfig(ctx context.Context, r *rig) error {
-	const line = "Walbridge keeps its configuration: Invalid value a(b for configuration remote.log.wal.topics"
-	if err := r.configure(ctx, "remote.log.wal.topics=a(b", "log.cleaner.threads=2"); err != nil {
+	const line = "Walbridge keeps its configuration: Invalid value a(b for configuration walbridge.upload.topics"
+	if err := r.configure(ctx, "walbridge.upload.topics=a(b", "log.cleaner.threads=2"); err != nil {
 		return err
 	}
 	if err := await.Until(ctx, timeout, "the log says so", func(context.Context) error { return r.loggedOnce(line) }); err != nil {
@@ -312,7 +312,7 @@ func invalidConfig(ctx context.Context, r *rig) error {
 	if cleaners, err := threads(r.leader().PID(), "kafka-log-clean"); err != nil || len(cleaners) != 2 {
 		return fmt.Errorf("%d log cleaners: %w", len(cleaners), err)
 	}
-	return r.configure(ctx, "remote.log.wal.topics", "log.cleaner.threads")
+	return r.configure(ctx, "walbridge.upload.topics", "log.cleaner.threads")
 }
 
 // shutdownWhileMute stops the broker cleanly while the daemon takes everything and says nothing.

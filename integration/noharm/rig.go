@@ -82,8 +82,8 @@ func (r *rig) prepare(z *testbed.Zone) error {
 	r.daemon = z.Daemon
 	maps.Copy(z.Broker.Properties, upload.Settings(r.target.URL(), "wal-.*"))
 	maps.Copy(z.Broker.Properties, map[string]string{
-		"remote.wal.log.manager.max.backlog.bytes": fmt.Sprint(maxBacklog),
-		"remote.wal.log.manager.buffer.bytes":      fmt.Sprint(4 << 20),
+		"walbridge.upload.max.backlog.bytes": fmt.Sprint(maxBacklog),
+		"walbridge.upload.buffer.bytes":      fmt.Sprint(4 << 20),
 		"rwsm.config.copy.timeout.ms":              "2000",
 		"metric.reporters":                         "io.walbridge.verify.MetricsFile",
 		"verify.metrics.file":                      r.metricsFile(),

@@ -119,8 +119,8 @@ func (r *rig) start(ctx context.Context) error {
 		return err
 	}
 	properties := upload.Settings(r.daemon.Target(), ".*")
-	properties["remote.log.wal.durable.acks.enable"] = "true"
-	properties["remote.wal.log.manager.max.backlog.bytes"] = fmt.Sprint(maxBacklog)
+	properties["walbridge.durable.acks.enable"] = "true"
+	properties["walbridge.upload.max.backlog.bytes"] = fmt.Sprint(maxBacklog)
 	properties["broker.session.timeout.ms"], properties["broker.heartbeat.interval.ms"] = "1500", "300"
 	r.broker().Properties = maps.Clone(properties)
 	if err := r.cluster.Start(ctx); err != nil {

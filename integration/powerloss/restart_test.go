@@ -27,7 +27,7 @@ import (
 
 const (
 	enableKey = "remote.log.wal.storage.system.enable"
-	topicsKey = "remote.log.wal.topics"
+	topicsKey = "walbridge.upload.topics"
 	// acked is the number of records that each topic has when the power fails.
 	acked = 10
 )
@@ -79,7 +79,7 @@ func TestRecoveryAfterRestart(t *testing.T) {
 		n.checkRecovered(ctx, t, topics)
 	})
 	t.Run("invalid configuration and deselected topics", func(t *testing.T) {
-		const lingerKey = "remote.wal.log.manager.linger.ms"
+		const lingerKey = "walbridge.upload.linger.ms"
 		require.NoError(t, kafka.CreateTopic(ctx, n.client, "other", nil, []int32{1}))
 		topics := n.losePower(ctx, t, "durable-invalid")
 		n.broker.Properties[lingerKey] = "invalid"
@@ -138,7 +138,7 @@ func startNode(ctx context.Context, t *testing.T) *node {
 	require.NoError(t, d.Start(ctx))
 	b := cluster.Brokers[0]
 	b.Properties = upload.Settings(d.Target(), "durable-.*")
-	b.Properties["remote.log.wal.durable.acks.enable"] = "true"
+	b.Properties["walbridge.durable.acks.enable"] = "true"
 	b.Properties["broker.session.timeout.ms"], b.Properties["broker.heartbeat.interval.ms"] = "3000", "300"
 	require.NoError(t, cluster.Start(ctx))
 	client, err := kafka.NewClient(cluster.Addresses(), kgo.DisableIdempotentWrite(), kgo.ProducerLinger(0),

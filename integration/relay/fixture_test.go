@@ -36,7 +36,7 @@ func startCluster(t *testing.T, version string, maxLag time.Duration) cluster {
 	bed, err := testbed.Start(t.Context(), testbed.Config{
 		Dir: socketdir.New(t), Append: 5 * time.Millisecond, Read: 4 * time.Millisecond,
 		Kafka: kafka.Config{Version: version, Properties: map[string]string{
-			"remote.log.wal.relay.enable": "true", "replica.lag.time.max.ms": fmt.Sprint(maxLag.Milliseconds()),
+			"walbridge.relay.enable": "true", "replica.lag.time.max.ms": fmt.Sprint(maxLag.Milliseconds()),
 		}},
 	})
 	require.NoError(t, err)

@@ -17,7 +17,7 @@ var uninstalled = event{name: "uninstalled", most: 5 * time.Second, do: uninstal
 // uninstall removes Walbridge in the steps of docs/operations.md.
 func uninstall(ctx context.Context, r *rig) error {
 	// Only the agent knows this setting of topics.
-	const keptOut, enable = "remote.wal.storage.enable", "remote.log.wal.relay.enable"
+	const keptOut, enable = "remote.wal.storage.enable", "walbridge.relay.enable"
 	private := r.topic + "-private"
 	if err := r.bed.CreateTopic(ctx, private, 1, map[string]string{keptOut: "false"}); err != nil {
 		return err

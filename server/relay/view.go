@@ -55,7 +55,7 @@ func (v *view) fallback(leader int32) string {
 // Why fetches from a leader do not go through the store.
 var (
 	errNoAgent   = errors.New("the broker's agent has not reported")
-	errOff       = errors.New("remote.log.wal.relay.enable is false")
+	errOff       = errors.New("walbridge.relay.enable is false")
 	errTLS       = errors.New("brokers talk TLS to each other, and the daemon has no certificate: tls.certificate is not set")
 	errNoRack    = errors.New("broker.rack is not set on both brokers")
 	errSameRack  = errors.New("both brokers are in the same rack")

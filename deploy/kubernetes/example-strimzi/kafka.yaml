@@ -30,7 +30,7 @@ spec:
       # Everything below is Walbridge's.
       walbridge.daemon.command: sh /mnt/walbridge-config/start.sh
       rwsm.config.target: unix:///mnt/walbridge-run/walbridge.sock
-      remote.log.wal.relay.enable: true
+      walbridge.relay.enable: true
     template:
       kafkaContainer:
         env:

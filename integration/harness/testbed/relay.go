@@ -14,10 +14,10 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
-// SetRelay sets remote.log.wal.relay.enable for all brokers.
+// SetRelay sets walbridge.relay.enable for all brokers.
 func (t *Testbed) SetRelay(ctx context.Context, on bool) error {
 	value := strconv.FormatBool(on)
-	return kafka.Configure(ctx, t.Admin(), []kadm.AlterConfig{{Name: "remote.log.wal.relay.enable", Value: &value}})
+	return kafka.Configure(ctx, t.Admin(), []kadm.AlterConfig{{Name: "walbridge.relay.enable", Value: &value}})
 }
 
 // Relay has followers replicate through the store, or directly, and returns when all of them do.

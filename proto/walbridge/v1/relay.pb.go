@@ -97,7 +97,7 @@ type GuideRequest struct {
 	// Both must be what the daemon is configured for; otherwise FAILED_PRECONDITION.
 	ClusterId string `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	BrokerId  int32  `protobuf:"varint,2,opt,name=broker_id,json=brokerId,proto3" json:"broker_id,omitempty"`
-	// Whether this broker's fetchers may be relayed (remote.log.wal.relay.enable). Other brokers' fetchers may come
+	// Whether this broker's fetchers may be relayed (walbridge.relay.enable). Other brokers' fetchers may come
 	// through this daemon either way, as long as the agent is there.
 	Enabled bool `protobuf:"varint,3,opt,name=enabled,proto3" json:"enabled,omitempty"`
 	// PLAINTEXT, SASL_PLAINTEXT, SSL or SASL_SSL: the protocol of the inter-broker listener.

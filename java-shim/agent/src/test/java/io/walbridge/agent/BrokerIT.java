@@ -147,7 +147,7 @@ class BrokerIT {
     private StockBroker broker(Map<String, String> config) throws Exception {
         Map<String, String> all = new HashMap<>(Map.of(
                 "remote.log.wal.storage.system.enable", "true",
-                "remote.log.wal.topics", "it-.*",
+                "walbridge.upload.topics", "it-.*",
                 "remote.log.wal.storage.manager.class.name", FileStorage.class.getName(),
                 "remote.log.wal.storage.manager.class.path", Path.of("target", "test-classes").toAbsolutePath() + "/",
                 "rwsm.config.file", storedFile().toString()));

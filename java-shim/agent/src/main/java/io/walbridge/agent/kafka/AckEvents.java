@@ -10,9 +10,9 @@ import java.util.Arrays;
 /** What the woven appends of partitions call: public, since the calls come from Kafka's own packages. */
 public final class AckEvents {
     /** The broker's setting for {@link DurableAcks}. It counts from the start: until then Kafka has answered producers. */
-    public static final String ENABLE = "remote.log.wal.durable.acks.enable";
+    public static final String ENABLE = "walbridge.durable.acks.enable";
     /** The broker property that selects the topics to upload, and thereby those with durable acks. */
-    public static final String TOPICS = "remote.log.wal.topics";
+    public static final String TOPICS = "walbridge.upload.topics";
 
     private static final Logger LOG = LoggerFactory.getLogger(AckEvents.class);
 

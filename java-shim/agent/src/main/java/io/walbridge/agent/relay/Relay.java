@@ -28,7 +28,7 @@ import java.util.concurrent.Semaphore;
  * independent of the WAL upload.
  */
 public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
-    public static final String ENABLE = "remote.log.wal.relay.enable";
+    public static final String ENABLE = "walbridge.relay.enable";
     private static final String TARGET = "rwsm.config." + GrpcRemoteWalStorageManagerConfig.TARGET;
 
     private static final Duration LOG_PERIOD = Duration.ofSeconds(30);

@@ -5,7 +5,7 @@ import java.util.Set;
 
 /** How the broker's replica fetchers reach their leaders, as {@code walbridge:type=Relay}. */
 public interface RelayMXBean {
-    /** Whether fetches may go through the daemon: remote.log.wal.relay.enable. */
+    /** Whether fetches may go through the daemon: walbridge.relay.enable. */
     boolean isEnabled();
 
     /** The leaders whose fetches go through the daemon now. */

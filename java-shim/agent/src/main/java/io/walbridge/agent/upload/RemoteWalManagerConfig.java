@@ -3,7 +3,6 @@ package io.walbridge.agent.upload;
 
 import io.walbridge.agent.kafka.AckEvents;
 import io.walbridge.agent.kafka.TopicRules;
-import io.walbridge.agent.relay.Relay;
 import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.common.config.ConfigDef;
 import org.apache.kafka.common.config.ConfigDef.Importance;
@@ -24,12 +23,12 @@ final class RemoteWalManagerConfig extends AbstractConfig {
     static final String THREADS = "remote.wal.log.manager.thread.pool.size";
     static final String COMBINER_THREADS = "remote.wal.log.manager.combiner.thread.pool.size";
     static final String COMBINER_QUEUE = "remote.wal.log.manager.combiner.queue.size";
-    static final String COMBINER_MAX_BYTES = "remote.wal.log.manager.combiner.max.bytes";
-    static final String BUFFER_BYTES = "remote.wal.log.manager.buffer.bytes";
-    static final String MAX_BACKLOG_BYTES = "remote.wal.log.manager.max.backlog.bytes";
-    static final String COPY_FROM_FILES = "remote.wal.log.manager.copy.from.files";
-    static final String LINGER_MS = "remote.wal.log.manager.linger.ms";
-    static final String SHUTDOWN_TIMEOUT_MS = "remote.wal.log.manager.shutdown.timeout.ms";
+    static final String COMBINER_MAX_BYTES = "walbridge.upload.max.request.bytes";
+    static final String BUFFER_BYTES = "walbridge.upload.buffer.bytes";
+    static final String MAX_BACKLOG_BYTES = "walbridge.upload.max.backlog.bytes";
+    static final String COPY_FROM_FILES = "walbridge.upload.copy.from.files";
+    static final String LINGER_MS = "walbridge.upload.linger.ms";
+    static final String SHUTDOWN_TIMEOUT_MS = "walbridge.upload.shutdown.timeout.ms";
 
     static final ConfigDef DEFINITION = new ConfigDef()
             .define(ENABLE, Type.BOOLEAN, false, Importance.HIGH,
@@ -75,7 +74,8 @@ final class RemoteWalManagerConfig extends AbstractConfig {
                     "How long the broker's shutdown waits, at most, for what its logs hold to be stored. It waits for "
                             + "nothing while copies fail.");
 
-    private static final List<String> NAMESPACES = List.of("remote.log.wal.", "remote.wal.log.manager.");
+    private static final List<String> NAMESPACES =
+            List.of("remote.log.wal.", "remote.wal.log.manager.", "walbridge.upload.", "walbridge.durable.");
 
     private final TopicSelection selection;
 
@@ -88,7 +88,7 @@ final class RemoteWalManagerConfig extends AbstractConfig {
         String prefix = getString(IMPL_PREFIX);
         for (String key : broker.keySet()) {
             if (NAMESPACES.stream().anyMatch(key::startsWith) && !key.startsWith(prefix)
-                    && !DEFINITION.names().contains(key) && !key.equals(Relay.ENABLE)) {
+                    && !DEFINITION.names().contains(key)) {
                 throw new ConfigException("Unknown configuration " + key);
             }
         }

@@ -71,7 +71,7 @@ class DurableAcksTest extends UploadTest {
     /** The upload was off for hours: producers do not wait for what Kafka has acknowledged meanwhile. */
     @Test
     void areKafkasWhileTheUploadCatchesUp() {
-        config.put("remote.wal.log.manager.max.backlog.bytes", "1000000");
+        config.put("walbridge.upload.max.backlog.bytes", "1000000");
         FakePartition partition = lead(1).get(0);
         start();
         append(partition, random, 3);
@@ -106,7 +106,7 @@ class DurableAcksTest extends UploadTest {
     @Test
     void makeALogRestorableOnlyOnceTheyWait() {
         config.put("remote.wal.log.manager.combiner.thread.pool.size", "1");
-        config.put("remote.wal.log.manager.combiner.max.bytes", "100000");
+        config.put("walbridge.upload.max.request.bytes", "100000");
         storage.maxDelayMs = 5;
         FakePartition partition = lead(1).get(0);
         append(partition, random, 40, 100_000);
@@ -136,7 +136,7 @@ class DurableAcksTest extends UploadTest {
 
     @Test
     void areRefusedWhileTooMuchWaits() {
-        config.put("remote.wal.log.manager.max.backlog.bytes", "10000");
+        config.put("walbridge.upload.max.backlog.bytes", "10000");
         FakePartition partition = lead(1).get(0);
         start();
         await(() -> partition.acknowledged == 0);

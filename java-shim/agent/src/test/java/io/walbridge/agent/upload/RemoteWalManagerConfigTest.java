@@ -24,8 +24,8 @@ class RemoteWalManagerConfigTest {
     void readsTheKeysOfTheKip() {
         RemoteWalManagerConfig config = new RemoteWalManagerConfig(Map.of(
                 "remote.log.wal.storage.system.enable", "true",
-                "remote.log.wal.topics", "orders, log-.*",
-                "remote.log.wal.relay.enable", "the relay's own",
+                "walbridge.upload.topics", "orders, log-.*",
+                "walbridge.relay.enable", "the relay's own",
                 "rwsm.config.target", "unix:///run/w.sock",
                 "log.dirs", "/var/lib/kafka"));
         assertTrue(config.enabled());
@@ -47,17 +47,19 @@ class RemoteWalManagerConfigTest {
     @ParameterizedTest
     @CsvSource({
         "remote.log.wal.storage.system.enable, yes",
-        "remote.log.wal.topics, a(b",
+        "walbridge.upload.topics, a(b",
         "walbridge.topics.exclude, a(b",
         "remote.log.wal.storage.manager.class.name, ''",
         "remote.wal.log.manager.thread.pool.size, 0",
         "remote.wal.log.manager.combiner.thread.pool.size, many",
         "remote.wal.log.manager.combiner.queue.size, 0",
-        "remote.wal.log.manager.combiner.max.bytes, 0",
-        "remote.wal.log.manager.buffer.bytes, 1",
-        "remote.wal.log.manager.max.backlog.bytes, -1",
+        "walbridge.upload.max.request.bytes, 0",
+        "walbridge.upload.buffer.bytes, 1",
+        "walbridge.upload.max.backlog.bytes, -1",
         "remote.wal.log.manager.combiner.linger.ms, 5",
         "remote.log.wal.topic, orders",
+        "walbridge.upload.topic, orders",
+        "walbridge.durable.acks, true",
     })
     void refusesWhatItCannotUseAndNamesTheKey(String key, String value) {
         Exception refusal = assertThrows(ConfigException.class, () -> new RemoteWalManagerConfig(Map.of(key, value)));

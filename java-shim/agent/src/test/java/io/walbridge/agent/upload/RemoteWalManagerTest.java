@@ -95,7 +95,7 @@ class RemoteWalManagerTest extends UploadTest {
     /** As a client appends that waits for each answer. */
     @Test
     void aLoneAppendDoesNotWaitForTheLinger() {
-        config.put("remote.wal.log.manager.linger.ms", "1000");
+        config.put("walbridge.upload.linger.ms", "1000");
         Random random = Seed.random();
         FakePartition partition = lead(1).get(0);
         start();
@@ -111,7 +111,7 @@ class RemoteWalManagerTest extends UploadTest {
 
     @Test
     void readsWhereCopiesFromFilesAreNotWanted() {
-        config.put("remote.wal.log.manager.copy.from.files", "false");
+        config.put("walbridge.upload.copy.from.files", "false");
         Random random = Seed.random();
         FakePartition partition = lead(1).get(0);
         append(partition, random, 10);
@@ -137,8 +137,8 @@ class RemoteWalManagerTest extends UploadTest {
     @Test
     void memoryIsBoundedDuringAnOutage() {
         Random random = Seed.random();
-        config.put("remote.wal.log.manager.buffer.bytes", String.valueOf(4 << 20));
-        config.put("remote.wal.log.manager.combiner.max.bytes", String.valueOf(2 << 20));
+        config.put("walbridge.upload.buffer.bytes", String.valueOf(4 << 20));
+        config.put("walbridge.upload.max.request.bytes", String.valueOf(2 << 20));
         List<FakePartition> partitions = lead(8);
         storage.down = true;
         partitions.forEach(partition -> append(partition, random, 20, 300_000));
@@ -156,8 +156,8 @@ class RemoteWalManagerTest extends UploadTest {
     @Test
     void replicatedPartitionsSkipWhatIsTooMuch() {
         Random random = Seed.random();
-        config.put("remote.wal.log.manager.max.backlog.bytes", String.valueOf(4 << 20));
-        config.put("remote.wal.log.manager.buffer.bytes", String.valueOf(4 << 20));
+        config.put("walbridge.upload.max.backlog.bytes", String.valueOf(4 << 20));
+        config.put("walbridge.upload.buffer.bytes", String.valueOf(4 << 20));
         FakePartition single = lead(1).get(0);
         storage.down = true;
         start();
@@ -185,7 +185,7 @@ class RemoteWalManagerTest extends UploadTest {
     @Test
     void aBatchLargerThanEveryBoundIsStoredAllTheSame() {
         Random random = Seed.random();
-        config.put("remote.wal.log.manager.combiner.max.bytes", "1000");
+        config.put("walbridge.upload.max.request.bytes", "1000");
         FakePartition partition = lead(1).get(0);
         partition.append(random, 5 << 20);
         start();
@@ -299,7 +299,7 @@ class RemoteWalManagerTest extends UploadTest {
     @Test
     void countsWhatWasDeletedBeforeItWasStored() {
         Random random = Seed.random();
-        config.put("remote.wal.log.manager.buffer.bytes", String.valueOf(4 << 20));
+        config.put("walbridge.upload.buffer.bytes", String.valueOf(4 << 20));
         FakePartition partition = lead(1).get(0);
         storage.down = true;
         append(partition, random, 20, 400_000);

@@ -32,7 +32,7 @@ abstract class UploadTest {
 
     final FakeBroker broker = new FakeBroker();
     final FakeStorage storage = new FakeStorage();
-    final Map<String, String> config = new HashMap<>(Map.of("remote.log.wal.topics", "t.*"));
+    final Map<String, String> config = new HashMap<>(Map.of("walbridge.upload.topics", "t.*"));
     CopyMetrics metrics;
     RemoteWalManager manager;
     NeededObjects needed;
