@@ -57,10 +57,10 @@ func TestAgentStartsDaemon(t *testing.T) {
 	cfg.Places = []kafka.Place{{Host: "127.0.1.1"}} // The certificate is for this address.
 	cfg.Dir, cfg.Options = dir, []string{"-javaagent:" + jar}
 	maps.Copy(cfg.Properties, map[string]string{
-		"broker.rack":                 "b",
-		"walbridge.daemon.command":    binary + " serve --config " + config,
-		"walbridge.relay.enable": "true",
-		"rwsm.config.target":          "unix://" + socket,
+		"broker.rack":              "b",
+		"walbridge.daemon.command": binary + " serve --config " + config,
+		"walbridge.relay.enable":   "true",
+		"rwsm.config.target":       "unix://" + socket,
 	})
 	cluster, err := kafka.New(t.Context(), cfg)
 	if err != nil {

@@ -84,10 +84,10 @@ func (r *rig) prepare(z *testbed.Zone) error {
 	maps.Copy(z.Broker.Properties, map[string]string{
 		"walbridge.upload.max.backlog.bytes": fmt.Sprint(maxBacklog),
 		"walbridge.upload.buffer.bytes":      fmt.Sprint(4 << 20),
-		"rwsm.config.copy.timeout.ms":              "2000",
-		"metric.reporters":                         "io.walbridge.verify.MetricsFile",
-		"verify.metrics.file":                      r.metricsFile(),
-		"log.segment.delete.delay.ms":              "100",
+		"rwsm.config.copy.timeout.ms":        "2000",
+		"metric.reporters":                   "io.walbridge.verify.MetricsFile",
+		"verify.metrics.file":                r.metricsFile(),
+		"log.segment.delete.delay.ms":        "100",
 	})
 	return r.healthy()
 }

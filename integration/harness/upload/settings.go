@@ -12,7 +12,7 @@ func Settings(target, topics string) map[string]string {
 		"remote.log.wal.storage.system.enable":      "true",
 		"remote.log.wal.storage.manager.class.name": "io.walbridge.shim.GrpcRemoteWalStorageManager",
 		"rwsm.config.target":                        target,
-		"walbridge.upload.topics":                     topics,
+		"walbridge.upload.topics":                   topics,
 	}
 }
 

@@ -1,15 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.relay;
 
+import io.walbridge.agent.worker.Backoff;
+
+import java.math.BigDecimal;
 import java.time.Duration;
 
 /**
- * A period after a relay failure during which all fetches from one leader are direct. It starts at one second, doubles
- * with each failure up to a minute, and resets after a minute without failures. Times are those of System.nanoTime.
+ * A period after a relay failure during which all fetches from one leader are direct. Its length follows a backoff
+ * that resets after a minute without failures. Timestamps are System.nanoTime values.
  */
-record Cooldown(String cause, Duration length, long endsAt) {
-    private static final Duration MIN = Duration.ofSeconds(1);
-    private static final Duration MAX = Duration.ofSeconds(60);
+record Cooldown(String cause, int failures, Duration length, long endsAt) {
     private static final Duration RESET_AFTER = Duration.ofMinutes(1);
 
     /**
@@ -17,13 +18,14 @@ record Cooldown(String cause, Duration length, long endsAt) {
      *
      * @param previous null before the first failure
      */
-    static Cooldown after(Cooldown previous, String cause, long now) {
+    static Cooldown after(Cooldown previous, Backoff backoff, String cause, long now) {
         if (previous != null && previous.isActive(now)) {
             return previous;
         }
         boolean reset = previous == null || now - previous.endsAt >= RESET_AFTER.toNanos();
-        long nanos = reset ? MIN.toNanos() : Math.min(2 * previous.length.toNanos(), MAX.toNanos());
-        return new Cooldown(cause, Duration.ofNanos(nanos), now + nanos);
+        int failures = reset ? 1 : previous.failures + 1;
+        Duration length = backoff.delay(failures);
+        return new Cooldown(cause, failures, length, now + length.toNanos());
     }
 
     boolean isActive(long now) {
@@ -31,6 +33,11 @@ record Cooldown(String cause, Duration length, long endsAt) {
     }
 
     String describe() {
-        return "fallback for " + length.toSeconds() + " s: " + cause;
+        return "fallback for " + seconds() + " s: " + cause;
+    }
+
+    /** Formats the length in seconds, such as "60" or "0.25". */
+    String seconds() {
+        return BigDecimal.valueOf(length.toMillis(), 3).stripTrailingZeros().toPlainString();
     }
 }

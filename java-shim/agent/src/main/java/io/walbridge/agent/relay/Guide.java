@@ -125,7 +125,7 @@ final class Guide implements WorkerLoop.Step {
     private void report() {
         String now = paths.enabled() ? trouble : "";
         if (!now.equals(reported) && !now.isEmpty()) {
-            LOG.warn("Fetches are direct although {} is true: {}", Relay.ENABLE, now);
+            LOG.warn("Fetches are direct although {} is true: {}", RelayConfig.ENABLE, now);
         }
         reported = now;
     }

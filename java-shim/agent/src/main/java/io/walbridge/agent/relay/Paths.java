@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.relay;
 
+import io.walbridge.agent.worker.Backoff;
 import io.walbridge.proto.v1.GuideResponse;
 import io.walbridge.proto.v1.RelayedTopic;
 import org.slf4j.Logger;
@@ -19,6 +20,7 @@ final class Paths {
     private final Runnable onChange;
     private final Map<Integer, Map<String, Set<Integer>>> routes = new ConcurrentHashMap<>();
     private final Map<Integer, Cooldown> cooldowns = new ConcurrentHashMap<>();
+    private volatile Backoff backoff = RelayConfig.cooldown(Map.of());
     private volatile boolean enabled;
     private volatile Set<Integer> leaders = Set.of();
     private volatile String closed = "the daemon has not answered yet";
@@ -35,6 +37,11 @@ final class Paths {
     void enable(boolean enable) {
         enabled = enable;
         onChange.run();
+    }
+
+    /** Sets the length of future cooldowns. An active cooldown is not affected. */
+    void setCooldown(Backoff cooldown) {
+        backoff = cooldown;
     }
 
     /** Applies a message from the daemon, which lists all reachable leaders but only the routes that have changed. */
@@ -67,9 +74,9 @@ final class Paths {
 
     /** Starts a cooldown for the leader, unless one is active. */
     synchronized void fallBack(int leader, String cause) {
-        Cooldown next = Cooldown.after(cooldowns.get(leader), cause, System.nanoTime());
+        Cooldown next = Cooldown.after(cooldowns.get(leader), backoff, cause, System.nanoTime());
         if (cooldowns.put(leader, next) != next) {
-            LOG.warn("Falling back to direct fetches from broker {} for {} s: {}", leader, next.length().toSeconds(), cause);
+            LOG.warn("Falling back to direct fetches from broker {} for {} s: {}", leader, next.seconds(), cause);
             onChange.run();
         }
     }
@@ -99,7 +106,7 @@ final class Paths {
     /** Explains why no fetcher of the leader uses the daemon. */
     String whyDirect(int leader) {
         if (!enabled) {
-            return Relay.ENABLE + " is not true";
+            return RelayConfig.ENABLE + " is not true";
         }
         return isOpen(leader) ? "no partition is relayed" : fallbacks().getOrDefault(leader, closed);
     }

@@ -4,13 +4,11 @@ package io.walbridge.agent.relay;
 import io.walbridge.agent.kafka.ClusterView;
 import io.walbridge.agent.kafka.FetcherEvents;
 import io.walbridge.agent.kafka.LeaderTraffic;
-import io.walbridge.agent.kafka.TopicRules;
 import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.agent.worker.WorkerLoop;
 import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
 import io.walbridge.shim.RelayClient;
 import org.apache.kafka.common.Reconfigurable;
-import org.apache.kafka.common.config.ConfigDef;
 import org.apache.kafka.common.config.ConfigException;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -28,7 +26,6 @@ import java.util.concurrent.Semaphore;
  * independent of the WAL upload.
  */
 public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
-    public static final String ENABLE = "walbridge.relay.enable";
     private static final String TARGET = "rwsm.config." + GrpcRemoteWalStorageManagerConfig.TARGET;
 
     private static final Duration LOG_PERIOD = Duration.ofSeconds(30);
@@ -108,7 +105,7 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
 
     @Override
     public Set<String> reconfigurableConfigs() {
-        return Set.of(ENABLE, TrafficReporter.AUTO_ROUTING, TopicRules.INCLUDE, TopicRules.EXCLUDE);
+        return RelayConfig.DEFINITION.names();
     }
 
     /** Refuses nothing: Kafka would then take over none of its own changes either that came with it, see ADR 5. */
@@ -124,16 +121,12 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
     private void apply(Map<String, ?> properties) {
         reporter.configure(properties);
         try {
-            paths.enable(parseBoolean(properties, ENABLE, false));
+            paths.enable(RelayConfig.isEnabled(properties));
+            paths.setCooldown(RelayConfig.cooldown(properties));
+            RelayConfig.checkKeys(properties);
         } catch (ConfigException e) {
             LOG.error("The relay keeps its setting: {}", e.getMessage());
         }
-    }
-
-    /** @throws ConfigException if the value is not a boolean */
-    static boolean parseBoolean(Map<String, ?> properties, String key, boolean defaultValue) {
-        Object value = Objects.requireNonNullElse(properties.get(key), defaultValue);
-        return (Boolean) ConfigDef.parseType(key, value, ConfigDef.Type.BOOLEAN);
     }
 
     /** Leaves nothing behind. What is relayed at this moment stays so until its fetcher ends. */

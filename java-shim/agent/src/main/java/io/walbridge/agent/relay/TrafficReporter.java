@@ -17,7 +17,6 @@ import java.util.Optional;
 
 /** Builds the reports from which the leader's daemon routes topics. */
 final class TrafficReporter {
-    static final String AUTO_ROUTING = "walbridge.relay.auto.routing.enable";
     static final Duration INTERVAL = Duration.ofMillis(500);
 
     private static final Logger LOG = LoggerFactory.getLogger(TrafficReporter.class);
@@ -45,7 +44,7 @@ final class TrafficReporter {
                 .setInclude(Objects.toString(properties.get(TopicRules.INCLUDE), ""))
                 .setExclude(Objects.toString(properties.get(TopicRules.EXCLUDE), ""));
         try {
-            config = new Config(new TopicRules(properties), Relay.parseBoolean(properties, AUTO_ROUTING, true), display.build());
+            config = new Config(new TopicRules(properties), RelayConfig.isAutoRoutingEnabled(properties), display.build());
         } catch (ConfigException e) {
             config = new Config(null, false, display.setError(e.getMessage()).build());
             LOG.error("Invalid routing configuration; all topics that this broker leads are direct: {}", e.getMessage());

@@ -4,13 +4,16 @@ package io.walbridge.agent.relay;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertSame;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.agent.kafka.FetcherPool.FetcherThread;
+import io.walbridge.agent.worker.Backoff;
 import io.walbridge.proto.v1.GuideResponse;
 import io.walbridge.proto.v1.RelayedTopic;
 import io.walbridge.proto.v1.Routes;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.config.ConfigException;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 
@@ -63,15 +66,32 @@ class RoutingTest {
     @Test
     void theCooldownDoublesAndResetsAfterAHealthyMinute() {
         long now = -5 * SECOND; // System.nanoTime may be negative.
+        Backoff backoff = RelayConfig.cooldown(Map.of());
         Cooldown cooldown = null;
         for (int seconds : new int[] {1, 2, 4, 8, 16, 32, 60, 60}) {
-            cooldown = Cooldown.after(cooldown, "test", now);
+            cooldown = Cooldown.after(cooldown, backoff, "test", now);
             now += seconds * SECOND;
-            assertSame(cooldown, Cooldown.after(cooldown, "another fetcher", now - 1));
+            assertSame(cooldown, Cooldown.after(cooldown, backoff, "another fetcher", now - 1));
             assertFalse(cooldown.isActive(now));
             now += 60 * SECOND - 1;
         }
-        assertEquals(1, Cooldown.after(cooldown, "test", now + 1).length().toSeconds());
+        assertEquals(1, Cooldown.after(cooldown, backoff, "test", now + 1).length().toSeconds());
+    }
+
+    @Test
+    void cooldownIsConfigurable() {
+        Backoff backoff = RelayConfig.cooldown(Map.of(RelayConfig.COOLDOWN_MS, "250", RelayConfig.COOLDOWN_MAX_MS, "600"));
+        assertEquals("fallback for 0.25 s: test", Cooldown.after(null, backoff, "test", 0).describe());
+        assertEquals(500, backoff.delay(2).toMillis());
+        assertEquals(600, backoff.delay(Integer.MAX_VALUE).toMillis());
+    }
+
+    @Test
+    void invalidPropertiesAreRejectedIndividually() {
+        Map<String, String> properties = Map.of(RelayConfig.COOLDOWN_MS, "0", "walbridge.relay.enabled", "true");
+        assertThrows(ConfigException.class, () -> RelayConfig.cooldown(properties));
+        assertThrows(ConfigException.class, () -> RelayConfig.checkKeys(properties));
+        assertFalse(RelayConfig.isEnabled(properties));
     }
 
     @Test
