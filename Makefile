@@ -1,150 +1,180 @@
-# Walbridge. Bare `make` prints what it can do.
+# Walbridge. Run `make` to list the targets; CONTRIBUTING.md describes the test tiers.
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
-.PHONY: help demo test test-integration check bench e2e fuzz build agent kafka package image vuln generate baseline tools clean
+.PHONY: help demo test test-integration test-soak check format bench fuzz build agent package image vuln generate baseline \
+	tools ci-deps clean
+.NOTPARALLEL:
+MAKEFLAGS += --no-print-directory
 
-GO_VERSION  := 1.26
-BUF_VERSION := 1.75.0
-KAFKA       := 4.4.0
-CACHE       := $(CURDIR)/.cache
-BIN         := $(CACHE)/bin
-JARS        := java-shim/agent/target/walbridge-agent.jar java-shim/verify/target/walbridge-verify.jar
+# Pinned tools. Each is installed into .cache/ by the first target that needs it.
+buf                := @bufbuild/buf@1.75.0
+actionlint         := github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
+fake-gcs-server    := github.com/fsouza/fake-gcs-server@v1.56.1
+golangci-lint      := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
+gotestsum          := gotest.tools/gotestsum@v1.13.0
+govulncheck        := golang.org/x/vuln/cmd/govulncheck@v1.9.0
+grpcurl            := github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.4
+nfpm               := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.44.1
+protoc-gen-go      := google.golang.org/protobuf/cmd/protoc-gen-go@v1.36.12
+protoc-gen-go-grpc := google.golang.org/grpc/cmd/protoc-gen-go-grpc@v1.6.2
+
+CACHE   := $(CURDIR)/.cache
+BIN     := $(CACHE)/bin
+HARNESS := integration/harness
+JARS    := java-shim/agent/target/walbridge-agent.jar java-shim/verify/target/walbridge-verify.jar
 export PATH := $(BIN):$(CACHE)/npm/node_modules/.bin:$(PATH)
 
-# What CI runs brokers of: the oldest, one between and the newest; WALBRIDGE_VERSIONS=all is every one that has a pom.
-KAFKAS      := $(sort $(patsubst integration/harness/kafka/%/pom.xml,%,$(wildcard integration/harness/kafka/*/pom.xml)))
-TESTED      := $(if $(filter all,$(WALBRIDGE_VERSIONS)),$(KAFKAS),$(firstword $(KAFKAS)) $(word 3,$(KAFKAS)) $(lastword $(KAFKAS)) $(filter-out mixed,$(KAFKA)))
+# Everything except the race detector uses the release's flags (static, reproducible), and so shares one build cache.
+export CGO_ENABLED := 0
+export GOFLAGS += -trimpath -buildvcs=false
+RACE := env CGO_ENABLED=1
 
-# The scenarios that e2e knows by name.
-SCENARIOS := $(shell sed -n 's/^\t{"\([a-z0-9-]*\)", .*/\1/p' integration/e2e/scenarios.go)
-WITHOUT_BROKER := daemon hostile package image
+KAFKAS  := $(sort $(patsubst $(HARNESS)/kafka/%/pom.xml,%,$(wildcard $(HARNESS)/kafka/*/pom.xml)))
+KAFKA   := $(lastword $(KAFKAS))
+MINUTES := 60
+SUITES  := relay upload recovery daemon compat packaging backends
+# RUN is a regular expression: do not expand a `$` in it.
+export WALBRIDGE_RUN := $(value RUN)
+export WALBRIDGE_KAFKA := $(KAFKA)
+export WALBRIDGE_MINUTES := $(MINUTES)
+export WALBRIDGE_SEED := $(or $(SEED),$(WALBRIDGE_SEED))
+unexport RUN
 
-# The stores that the demo knows by name.
-STORES := $(shell sed -n 's/^\t"\([a-z0-9]*\)": *start.*/\1/p' integration/demo/stores.go)
+# $(call validate,VARIABLE,VALUES) stops make unless the variable is empty or has one of the values.
+validate = $(if $(filter-out $(2),$($(1))),$(error $(1)=$($(1)): must be one of $(2)))
+$(call validate,KAFKA,$(KAFKAS) mixed)
+$(call validate,SUITE,$(SUITES) smoke)
+$(call validate,ZONES,express s3 gcs azure)
 
-# Two heavy jobs at once is what a small machine carries. A cluster of three brokers is more than that: end-to-end tests run
-# one package after the other.
-GOTEST := go test -p 2
+# $(call selected,SUITES) is non-empty if one of the suites will run.
+selected = $(filter $(1),$(or $(SUITE),$(SUITES)))
+suite-packages = $(if $(filter backends,$(1)),./backends/s3 ./backends/azure,./integration/$(1))
+PACKAGES = $(foreach suite,$(or $(SUITE),$(SUITES)),$(call suite-packages,$(suite)))
 
-help: ## print this
+help: ## list the targets
 	@echo "make <target>:"
-	@sed -n 's/^\([a-z0-9-]*\):.*## \(.*\)/  \1 \2/p' Makefile | awk '{n = $$1; $$1 = ""; printf "  %-18s%s\n", n, $$0}'
-	@echo "Variables: ONLY=<name> for bench, e2e and fuzz; FUZZTIME=30s; ZONES=azure, gcs or s3 for demo; KAFKA=4.0.2 or mixed for e2e;"
-	@echo "  MINUTES=60 and SEED=1 for e2e ONLY=chaos and ONLY=lifecycle; ROUNDS=50 for e2e ONLY=restore and ONLY=power-loss;"
-	@echo "  PAIRS=1 for bench ONLY=clients: a shortened run;"
-	@echo "  CASES=<regular expression> for e2e: only some cases of the scenario that ONLY names;"
-	@echo "  WALBRIDGE_VERSIONS=all for test-integration: every supported Kafka, JDK and javaagent, not only the oldest and the newest."
+	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/\1 \2/p' Makefile | awk '{n = $$1; $$1 = ""; printf "  %-18s%s\n", n, $$0}'
+	@echo "SUITE: $(SUITES) smoke"
+	@echo "KAFKA: $(KAFKAS) mixed"
 
-demo: ## switch Walbridge on under three stock Kafka brokers, and see their traffic between zones go
-	$(if $(filter-out $(STORES),$(ZONES)),$(error ZONES=$(ZONES): must be one of $(STORES)))
+demo: ## enable Walbridge on three stock brokers and measure cross-AZ traffic [ZONES=s3|gcs|azure]
 	@tools/need go java javac mvn
-	@tools/stage build $(MAKE) --no-print-directory build
-	@tools/stage agent $(MAKE) --no-print-directory agent
-	@tools/stage kafka integration/harness/kafka/install $(KAFKA)
-	@$(if $(filter s3,$(ZONES)),tools/stage versitygw integration/harness/versitygw/install)
-	@$(if $(filter azure,$(ZONES)),tools/stage azurite integration/harness/azurite/install)
+	@tools/stage build $(MAKE) build
+	@tools/stage agent $(MAKE) agent
+	@tools/stage kafka $(HARNESS)/kafka/install $(lastword $(KAFKAS))
+	@$(if $(filter s3,$(ZONES)),tools/stage versitygw $(HARNESS)/versitygw/install)
+	@$(if $(filter azure,$(ZONES)),tools/stage azurite $(HARNESS)/azurite/install)
 	@go build -o bin/demo ./integration/demo
 	@bin/demo $(if $(ZONES),-zones $(ZONES)) $(DEMO)
 
-test: ## run the Go and Java unit tests, and a smoke test on three brokers
+test: ## run the Go and Java unit tests, and a smoke test on three brokers [RUN=regex: only these Go unit tests]
 	@tools/need go gcc java javac mvn
-	@tools/stage unit $(GOTEST) -short -race $$(go list ./... | grep -v /integration)
-	@tools/stage kafka $(MAKE) --no-print-directory kafka
+	@$(MAKE) -s $(BIN)/gotestsum $(BIN)/testgate
+	@tools/stage unit $(RACE) tools/gotest unit -short -race -p 4 ./...
+ifeq ($(WALBRIDGE_RUN),)
+	@tools/stage kafka $(HARNESS)/kafka/install
 	@tools/stage java tools/mvn -ntp verify
-	@tools/stage build $(MAKE) --no-print-directory build
-	@tools/stage smoke go test -count=1 ./integration/smoke
+	@tools/stage build $(MAKE) build
+	@tools/stage smoke tools/gotest smoke -tags integration ./integration/smoke
+endif
 
-# The packages that -short abbreviates: they also test against real S3 and Azure servers, or run more simulated schedules.
-LONG_UNIT = $(sort $(dir $(shell grep -rl --include='*_test.go' testing.Short ./backends ./bench ./cmd ./pool ./server)))
+.PHONY: suite-deps
+suite-deps: $(BIN)/gotestsum $(BIN)/testgate build agent
+	@$(HARNESS)/kafka/install
+	@$(if $(call selected,relay),$(HARNESS)/librdkafka/install)
+	@$(if $(call selected,daemon),tools/need prometheus promtool systemd-analyze systemd-socket-activate)
+	@$(if $(call selected,daemon packaging),tools/need curl dpkg-deb && $(MAKE) -s tools)
+	@$(if $(call selected,backends packaging),for server in versitygw s3mock azurite; do $(HARNESS)/$$server/install || exit; done)
 
-test-integration: ## run the tests with real brokers, S3 and Azure servers, and packages
-	@tools/need go gcc java javac mvn npm curl dpkg-deb
-	@tools/stage tools $(MAKE) --no-print-directory tools
-	@tools/stage versitygw integration/harness/versitygw/install
-	@tools/stage s3mock integration/harness/s3mock/install
-	@tools/stage azurite integration/harness/azurite/install
-	@tools/stage long-unit $(GOTEST) -race $(LONG_UNIT)
-	@tools/stage build $(MAKE) --no-print-directory build agent kafka
-	@tools/stage manifests go test -C tools ./manifests
-	@tools/stage end-to-end tools/end-to-end $$(go list ./integration/... | grep -v /smoke)
+test-integration: ## run the suites with real brokers and S3 and Azure servers [SUITE=relay] [RUN=regex] [KAFKA=4.0.2]
+	@tools/stage setup $(MAKE) suite-deps
+ifeq ($(WALBRIDGE_RUN),)
+	@$(if $(call selected,packaging),tools/stage tools-module env -C tools ./gotest tools ./...)
+	@$(if $(call selected,compat),tools/stage java tools/mvn -ntp -Pintegration -pl shim -am verify)
+endif
+	@tools/stage integration tools/gotest integration -tags integration -p 1 -timeout 40m $(PACKAGES)
 
-check: ## what must hold before a test runs: format, vet, lint, generated code, compatibility
-	@tools/need go npm
-	@tools/stage tools $(MAKE) --no-print-directory tools
-	@tools/stage format bash -c 'out=$$(gofmt -l $$(git ls-files "*.go")) && [ -z "$$out" ] || { echo "not gofmt-ed: $$out"; exit 1; }'
+test-soak: export WALBRIDGE_TIER := soak
+test-soak: $(BIN)/fake-gcs-server ## run full simulations, chaos, all versions, wall-clock bounds and fuzzing [RUN=regex] [MINUTES=60] [SEED=1]
+	@tools/stage setup $(MAKE) suite-deps
+	@tools/stage soak tools/gotest soak -tags integration,soak -p 1 -timeout 0 $(if $(SUITE),$(PACKAGES),./...)
+ifeq ($(WALBRIDGE_RUN)$(SUITE),)
+	@tools/stage race $(RACE) tools/gotest race -race -timeout 0 ./...
+	@tools/stage java tools/mvn -ntp -Pintegration verify
+	@tools/stage fuzz $(MAKE) fuzz
+endif
+
+check: ## check formatting, lint, generated code and protobuf compatibility
+	@tools/need go npm java mvn
+	@tools/stage tools $(MAKE) -s generators $(BIN)/golangci-lint $(BIN)/actionlint
 	@tools/stage tidy go mod tidy -diff
-	@tools/stage vet go vet ./...
-	@tools/stage staticcheck staticcheck ./...
+	@tools/stage golangci-lint golangci-lint run
+	@tools/stage spotless tools/mvn -q spotless:check
+	@tools/stage actionlint actionlint
 	@tools/stage buf bash -c 'buf lint && buf format -d --exit-code && buf breaking --against proto/baseline.json'
 	@tools/stage generated tools/generated-fresh
-	@tools/stage vuln tools/vuln
 
-bench: ## measure against a baseline in the same run; ONLY=core, s3, gcs, broker, followers, clients, lifecycle, restore or rf1
-	@tools/need go
-	@$(if $(filter-out broker followers clients rf1,$(ONLY)),,$(MAKE) --no-print-directory agent kafka)
-	@$(if $(filter-out clients,$(ONLY)),,bench/clients/install $(KAFKA))
+format: generators ## format the Go, Java and protobuf sources
+	@gofmt -w $$(git ls-files '*.go')
+	@tools/mvn -q spotless:apply
+	@buf format -w
+
+bench: build ## measure against a baseline [ONLY=core|s3|gcs|broker|followers|clients|lifecycle|restore|rf1] [PAIRS=1]
+	@$(if $(filter-out broker followers clients rf1,$(ONLY)),,$(MAKE) agent && $(HARNESS)/kafka/install $(lastword $(KAFKAS)))
+	@$(if $(filter-out clients,$(ONLY)),,bench/clients/install $(lastword $(KAFKAS)))
 	@go build -o bin/bench ./bench
 	@bin/bench $(if $(ONLY),-only $(ONLY)) $(if $(PAIRS),-pairs $(PAIRS))
 
-e2e: ## run the end-to-end tests; ONLY=<scenario of integration/e2e> or a regular expression of test names
-	@tools/need go $(if $(filter $(WITHOUT_BROKER),$(ONLY)),,java javac mvn)
-	@$(if $(filter $(SCENARIOS),$(ONLY)),,tools/matches '$(ONLY)' $(SCENARIOS))
-	@$(MAKE) --no-print-directory build $(if $(filter $(WITHOUT_BROKER),$(ONLY)),,agent kafka) $(if $(filter package image,$(ONLY)),agent tools)
-	@$(if $(filter stock-versions,$(ONLY)),integration/harness/kafka/install $(KAFKAS))
-	@$(if $(filter zone-reads,$(ONLY)),integration/zonereads/install)
-	@$(if $(filter $(SCENARIOS),$(ONLY)),KAFKA=$(KAFKA) go run ./integration/e2e -only '$(ONLY)' -cases '$(CASES)', \
-	  KAFKA=$(KAFKA) go test -count=1 -timeout 30m -v ./integration/... $(if $(ONLY),-run '$(ONLY)'))
-
-fuzz: ## fuzz everything that parses, FUZZTIME each (default 30s); ONLY=<FuzzTarget>
+fuzz: ## fuzz every parser [ONLY=FuzzScan] [FUZZTIME=30s]
 	@tools/need go
 	@tools/fuzz '$(or $(FUZZTIME),30s)' '$(ONLY)'
 
 build: ## build the daemon into bin/
 	@tools/need go
-	@CGO_ENABLED=0 go build -trimpath -buildvcs=false -o bin/walbridge ./cmd/walbridge # static: it also runs on hosts with an older glibc
+	@go build -o bin/walbridge ./cmd/walbridge
 
-agent: $(JARS) ## build walbridge-agent.jar, without its tests
+agent: $(JARS) ## build walbridge-agent.jar without running its tests
 
-# Only where a source is newer: the tests' brokers run from these, and a document's test may run this meanwhile.
+# Rebuild only when a source has changed: test brokers may be running from these jars.
 SOURCES := java-shim/pom.xml $(wildcard java-shim/*/pom.xml) $(shell find java-shim/*/src/main proto/walbridge -type f)
 $(JARS) &: $(filter-out %.go,$(SOURCES))
 	@tools/need java javac mvn
 	@tools/mvn -q package -DskipTests
 	@touch $(JARS)
 
-kafka: ## fetch the stock brokers that the tests use
-	@integration/harness/kafka/install $(TESTED)
-
-package: tools ## build deb, rpm and tar for amd64 and arm64 into dist/
-	@$(MAKE) --no-print-directory agent
+package: $(BIN)/nfpm agent ## build deb, rpm and tar packages for amd64 and arm64 into dist/
 	@tools/package dist amd64 arm64
 
-image: tools ## build container images for amd64 and arm64 into dist/, without Docker
-	@$(MAKE) --no-print-directory agent
+image: $(BIN)/ociarchive agent ## build container images for amd64 and arm64 into dist/, without Docker
 	@tools/image dist amd64 arm64
 
-vuln: tools ## look for known vulnerabilities in what the daemon uses
-	@tools/vuln
+vuln: $(BIN)/govulncheck ## scan the Go dependencies for known vulnerabilities; needs access to vuln.go.dev
+	@govulncheck ./...
 
-generate: tools ## generate the Go code of the .proto files
+generate: generators ## generate Go code from the .proto files
 	@buf generate
 
-baseline: tools ## accept the .proto files as the new baseline; takes an ADR
+baseline: generators ## accept the .proto files as the compatibility baseline; requires an ADR
 	@buf build --exclude-source-info -o proto/baseline.json
 
-tools: $(BIN)/staticcheck $(CACHE)/npm/node_modules/.bin/buf ## build the pinned tools into .cache/
+tools: $(BIN)/grpcurl $(BIN)/nfpm $(BIN)/ociarchive ## build grpcurl and the packaging tools into .cache/bin
 
-# Two builds at a time would be two of staticcheck's size; `tool` is every tool that tools/go.mod names.
-$(BIN)/staticcheck: tools/go.mod tools/go.sum
+ci-deps: ## install the Debian packages that all tiers need; requires root
+	@.ci/install
+
+clean: ## remove build output, but not .cache/
+	@rm -rf bin dist java-shim/*/target
+
+.PHONY: generators
+generators: $(BIN)/protoc-gen-go $(BIN)/protoc-gen-go-grpc $(CACHE)/npm/node_modules/.bin/buf
+
+# A tool is either pinned above or a directory of the tools module.
+$(BIN)/%: Makefile tools/go.mod $(wildcard tools/*/*.go)
 	@tools/need go
-	@mkdir -p $(BIN)
-	@go build -C tools -o $(BIN) tool
+	@GOBIN=$(BIN) go install -C tools $(or $($*),./$*)
 	@touch $@
 
 $(CACHE)/npm/node_modules/.bin/buf: Makefile
 	@tools/need npm
-	@npm install --silent --no-save --no-package-lock --prefix $(CACHE)/npm @bufbuild/buf@$(BUF_VERSION)
+	@npm install --silent --no-save --no-package-lock --prefix $(CACHE)/npm $(buf)
 	@touch $@
-
-clean: ## remove what was built, but not the caches
-	@rm -rf bin dist java-shim/*/target

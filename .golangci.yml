@@ -1,0 +1,71 @@
+version: "2"
+run:
+  build-tags: [integration, soak]
+formatters:
+  enable: [gofmt]
+issues:
+  max-issues-per-linter: 0
+  max-same-issues: 0
+linters:
+  default: standard # errcheck, govet, ineffassign, staticcheck, unused
+  enable: [depguard, errorlint, nilerr, nilnesserr, nolintlint]
+  exclusions:
+    rules:
+      - {linters: [govet], text: 'shadow: declaration of "(ctx|cancel|ok)"'}
+      - {linters: [errcheck], source: '^\s*defer .*(Close\(\)|os\.Remove)'}
+      - {linters: [errcheck], path: _test\.go, text: Close}
+  settings:
+    errcheck:
+      exclude-functions: [fmt.Fprint, fmt.Fprintf, fmt.Fprintln]
+    govet:
+      enable: [shadow]
+    nolintlint: {require-explanation: true, require-specific: true}
+    staticcheck:
+      checks: [all, -QF*, -ST1000, -ST1003, -ST1016, -ST1020, -ST1021, -ST1022]
+    depguard:
+      # Imports point one way: cmd -> server -> pool, backends. In lax mode, the longest matching prefix decides.
+      rules:
+        product:
+          list-mode: lax
+          files: ["${base-path}/cmd/**", "${base-path}/server/**", "!**/*test/*.go", "!$test"]
+          deny:
+            - {pkg: testing, desc: the binary contains no test code}
+            - {pkg: github.com/walbridge/walbridge/integration, desc: the binary contains no test code}
+            - {pkg: github.com/walbridge/walbridge/bench, desc: the binary contains no benchmarks}
+        server:
+          list-mode: lax
+          files: ["${base-path}/server/**", "!**/*test/*.go", "!$test"]
+          allow: [github.com/walbridge/walbridge/backends/quorum, github.com/walbridge/walbridge/backends/metered]
+          deny:
+            - {pkg: github.com/walbridge/walbridge/backends/, desc: the server depends on the Bucket interface; only cmd selects backends}
+        frame:
+          list-mode: lax
+          files: ["${base-path}/server/frame/**", "!$test"]
+          allow: [github.com/walbridge/walbridge/backends$, github.com/walbridge/walbridge/proto/walbridge/frame]
+          deny:
+            - {pkg: github.com/walbridge/walbridge, desc: the storage format is independent of the daemon}
+            - {pkg: google.golang.org/grpc, desc: the storage format does no I/O}
+            - {pkg: net, desc: the storage format does no I/O}
+            - {pkg: os, desc: the storage format does no I/O}
+        backends:
+          list-mode: lax
+          files: ["${base-path}/backends/**", "!**/backends/registry/**", "!**/gcsfake/**", "!$test"]
+          allow: [github.com/walbridge/walbridge/backends$, github.com/walbridge/walbridge/backends/internal]
+          deny:
+            - {pkg: github.com/walbridge/walbridge, desc: a backend or decorator depends only on the Bucket interface}
+        backend-metrics:
+          list-mode: lax
+          files: ["${base-path}/backends/**", "!**/backends/{metered,quorum,registry}/**", "!$test"]
+          deny:
+            - {pkg: github.com/prometheus, desc: use the metered decorator}
+        no-grpc:
+          list-mode: lax
+          files: ["${base-path}/{backends,pool}/**", "!**/backends/gcs/**", "!$test"]
+          deny:
+            - {pkg: google.golang.org/grpc, desc: return sentinel errors; server/rpc maps them to status codes}
+        leaves:
+          list-mode: lax
+          files: ["${base-path}/{pool,proto}/**", "!$test"]
+          allow: [github.com/walbridge/walbridge/proto]
+          deny:
+            - {pkg: github.com/walbridge/walbridge, desc: pool and proto are leaf packages}
