@@ -1,12 +1,10 @@
 package load
 
 import (
+	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"maps"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -16,192 +14,295 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/await"
 )
 
-// SteadyConfig configures a steady load. Topic, Partitions and Rate are required.
+// SteadyConfig configures a [Steady]. Client, Topic and Partitions are required.
 type SteadyConfig struct {
-	// Client has the options to connect to the brokers.
+	// Client holds the options of the producers and of the verifying consumer. They override the defaults.
 	Client []kgo.Opt
-	Topic  string
-	// Partitions is the topic's number of partitions, used round-robin.
+	// Topic must have no other producers if it is verified.
+	Topic string
+	// Partitions is the topic's number of partitions, which are used round-robin.
 	Partitions int
-	// Producers is the number of producers, each with its own connections and one record in flight. Default 1.
+	// Producers is the number of clients. Default 1.
 	Producers int
-	// Rate is the total number of records per second. A producer waits for each acknowledgement, so a stall lowers the
-	// rate.
+	// Rate is the total number of records per second. At zero, only [Steady.Send] produces.
 	Rate float64
-	// Bytes is the size of a record, and so roughly of a batch. Default 100.
+	// Bytes is the size of a record's value. The default and minimum is 100.
 	Bytes int
-	// Acks is the producers' acks setting. Default kgo.AllISRAcks.
+	// Burst is the number of records that a producer sends at once. Default 1.
+	Burst int
+	// Sticky sends all records of a burst to the same partition.
+	Sticky bool
+	// Pipelined sends a burst without waiting for the previous one. Otherwise a stall lowers the rate.
+	Pipelined bool
+	// Transactional sends each burst in a transaction and aborts every fourth. It overrides Pipelined.
+	Transactional bool
+	// Acks defaults to kgo.AllISRAcks.
 	Acks kgo.Acks
+	// NonIdempotent disables idempotence, so that retries may duplicate records. acks=1 implies it.
+	NonIdempotent bool
 }
 
-// Steady produces at a constant rate, whatever happens to the brokers, and records which records were acknowledged, and
-// their latencies. All methods are safe for concurrent use.
+// Steady is a verifying producer. It produces numbered records at a constant rate, continues after errors, and tracks
+// each record's outcome, offset and latency. Its methods are safe for concurrent use unless noted.
 type Steady struct {
 	cfg       SteadyConfig
+	payloads  *payloads
 	producers []*steadyProducer
 	stop      context.CancelFunc // stops sending new records
-	abort     context.CancelFunc // cancels the records in flight
+	abort     context.CancelFunc // closes the clients, which fails the records in flight
 	group     sync.WaitGroup
-	hold      sync.RWMutex // read-locked by each record in flight
-}
-
-// steadyProducer is one producer. Its records have its number and a sequence number.
-type steadyProducer struct {
-	number int
-	client *kgo.Client
-	value  []byte
+	hold      sync.RWMutex // read-locked by each burst in flight
 
 	mu      sync.Mutex
-	sent    int
-	failed  map[int]error
+	history [][]sentRecord // indexed by producer and sequence number
+	pending map[*kgo.Record]time.Time
 	acks    []Ack
-	pending time.Time // when the record in flight was sent
+	failed  int
+	lastErr error
 }
 
-// Ack is an acknowledged record.
+// steadyProducer is owned by one goroutine.
+type steadyProducer struct {
+	id, bursts int
+	client     *kgo.Client
+	connect    func() error // replaces client
+}
+
+// Ack is the time and the latency of a record's acknowledgement, or of the commit of its transaction.
 type Ack struct {
 	At   time.Time
 	Took time.Duration
 }
 
-// headerBytes is the length of the two numbers at the start of a record.
-const headerBytes = 16
-
-// StartSteady starts the load.
+// StartSteady starts the producers. The caller must call Close.
 func StartSteady(cfg SteadyConfig) (*Steady, error) {
-	cfg.Producers, cfg.Bytes = max(1, cfg.Producers), max(100, cfg.Bytes)
-	if cfg.Acks == (kgo.Acks{}) {
-		cfg.Acks = kgo.AllISRAcks()
+	cfg.Producers, cfg.Bytes, cfg.Burst = max(1, cfg.Producers), max(100, cfg.Bytes), max(1, cfg.Burst)
+	cfg.Acks = cmp.Or(cfg.Acks, kgo.AllISRAcks())
+	cfg.NonIdempotent = cfg.NonIdempotent || cfg.Acks != kgo.AllISRAcks()
+	ctx, abort := context.WithCancel(context.Background())
+	sending, stop := context.WithCancel(ctx)
+	s := &Steady{
+		cfg: cfg, payloads: newPayloads(cfg.Bytes), stop: stop, abort: abort,
+		history: make([][]sentRecord, cfg.Producers), pending: map[*kgo.Record]time.Time{},
 	}
-	sending, stop := context.WithCancel(context.Background())
-	waiting, abort := context.WithCancel(context.Background())
-	s := &Steady{cfg: cfg, stop: stop, abort: abort}
-	for number := range cfg.Producers {
-		client, err := kgo.NewClient(append(cfg.options(), cfg.Client...)...)
-		if err != nil {
-			s.Close()
-			return nil, fmt.Errorf("client of the load: %w", err)
+	for id := range cfg.Producers {
+		p := &steadyProducer{id: id}
+		closeClient := func() {}
+		p.connect = func() error {
+			closeClient()
+			client, err := kgo.NewClient(cfg.options(id)...)
+			if err != nil {
+				return fmt.Errorf("create a producer for %s: %w", cfg.Topic, err)
+			}
+			p.client, closeClient = client, sync.OnceFunc(client.Close)
+			context.AfterFunc(ctx, closeClient)
+			return nil
 		}
-		p := &steadyProducer{number: number, client: client, value: make([]byte, cfg.Bytes), failed: map[int]error{}}
-		_, _ = rand.NewChaCha8([32]byte{byte(number)}).Read(p.value) // This never fails.
+		if err := p.connect(); err != nil {
+			s.Close()
+			return nil, err
+		}
 		s.producers = append(s.producers, p)
-	}
-	for _, p := range s.producers {
-		s.group.Go(func() { s.run(sending, waiting, p) })
+		if cfg.Rate > 0 {
+			s.group.Go(func() { s.run(ctx, sending, p) })
+		}
 	}
 	return s, nil
 }
 
-func (cfg *SteadyConfig) options() []kgo.Opt {
+func (cfg *SteadyConfig) options(producer int) []kgo.Opt {
 	opts := []kgo.Opt{
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerBatchCompression(kgo.NoCompression()),
 		kgo.ProducerLinger(0),
+		kgo.MaxBufferedBytes(64 << 20),
 		kgo.RequiredAcks(cfg.Acks),
+		kgo.UnknownTopicRetries(-1), // A new topic reaches the brokers asynchronously.
 		// Find a new leader quickly.
 		kgo.MetadataMinAge(100 * time.Millisecond),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }),
 	}
-	if cfg.Acks != kgo.AllISRAcks() {
+	if cfg.NonIdempotent {
 		opts = append(opts, kgo.DisableIdempotentWrite())
 	}
-	return opts
+	if cfg.Transactional {
+		opts = append(opts, kgo.TransactionalID(fmt.Sprint(cfg.Topic, "-", producer)), kgo.TransactionTimeout(time.Minute))
+	}
+	return append(opts, cfg.Client...)
 }
 
-func (s *Steady) run(sending, waiting context.Context, p *steadyProducer) {
-	interval := time.Duration(float64(s.cfg.Producers) / s.cfg.Rate * float64(time.Second))
+func (s *Steady) run(ctx, sending context.Context, p *steadyProducer) {
+	interval := time.Duration(float64(s.cfg.Producers*s.cfg.Burst) / s.cfg.Rate * float64(time.Second))
 	// Spread the producers over the interval.
-	due := time.Now().Add(interval * time.Duration(p.number) / time.Duration(s.cfg.Producers))
-	for {
-		if await.Sleep(sending, time.Until(due)) != nil {
-			return
-		}
+	due := time.Now().Add(interval * time.Duration(p.id) / time.Duration(s.cfg.Producers))
+	for await.Sleep(sending, time.Until(due)) == nil && sending.Err() == nil {
 		s.hold.RLock()
-		p.send(waiting, s)
-		s.hold.RUnlock()
+		wait := s.send(ctx, p, s.cfg.Burst)
+		finish := func() {
+			defer s.hold.RUnlock()
+			_ = wait() // Reported by Err.
+		}
+		if s.cfg.Pipelined {
+			s.group.Go(finish)
+		} else {
+			finish()
+		}
 		if due = due.Add(interval); time.Until(due) < -interval {
 			due = time.Now()
 		}
 	}
 }
 
-// partition is where a producer's records go in turn.
-func (s *Steady) partition(p *steadyProducer, number int) int32 {
-	return int32((p.number + number*s.cfg.Producers) % s.cfg.Partitions)
+// Send produces one burst of n records and waits for the result. It requires Rate 0, and calls must not overlap. If ctx
+// ends first, the producer is closed.
+func (s *Steady) Send(ctx context.Context, n int) error {
+	defer context.AfterFunc(ctx, s.abort)()
+	return s.send(ctx, s.producers[0], n)()
 }
 
-func (p *steadyProducer) send(ctx context.Context, s *Steady) {
-	p.mu.Lock()
-	number := p.sent
-	p.sent++
-	sent := time.Now()
-	p.pending = sent
-	p.mu.Unlock()
-	binary.BigEndian.PutUint64(p.value, uint64(p.number))
-	binary.BigEndian.PutUint64(p.value[8:], uint64(number))
-	record := &kgo.Record{Topic: s.cfg.Topic, Partition: s.partition(p, number), Value: p.value}
-	err := p.client.ProduceSync(ctx, record).FirstErr()
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	now := time.Now()
-	p.pending = time.Time{}
-	if err != nil {
-		p.failed[number] = err
-		return
+// send starts a burst of n records. A transaction has already ended when it returns.
+func (s *Steady) send(ctx context.Context, p *steadyProducer, n int) (wait func() error) {
+	first, records := s.newBurst(p, n)
+	if s.cfg.Transactional {
+		result, err := p.transact(ctx, records)
+		if err != nil {
+			err = errors.Join(err, p.connect()) // The next producer epoch ends an open transaction.
+		}
+		for i, r := range records {
+			s.complete(p.id, first+i, r, result, err)
+		}
+		return func() error { return err }
 	}
-	p.acks = append(p.acks, Ack{At: now, Took: now.Sub(sent)})
+	errs := make(chan error, n)
+	for i, r := range records {
+		p.client.Produce(ctx, r, func(_ *kgo.Record, err error) {
+			result := acked
+			if err != nil {
+				result = indeterminate
+			}
+			s.complete(p.id, first+i, r, result, err)
+			errs <- err
+		})
+	}
+	return func() (err error) {
+		for range n {
+			err = cmp.Or(err, <-errs)
+		}
+		return err
+	}
 }
 
-// Hold waits for the records in flight, and stops sending until the returned function is called.
+// newBurst adds n records to the history, and returns them with the first one's sequence number.
+func (s *Steady) newBurst(p *steadyProducer, n int) (first int, records []*kgo.Record) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	first = len(s.history[p.id])
+	for sequence := first; sequence < first+n; sequence++ {
+		turn := p.id + sequence*s.cfg.Producers
+		if s.cfg.Sticky {
+			turn = p.id + p.bursts
+		} else if n > 1 {
+			turn = p.id + sequence
+		}
+		partition := int32(turn % s.cfg.Partitions)
+		r := &kgo.Record{Topic: s.cfg.Topic, Partition: partition, Value: s.payloads.encode(p.id, sequence)}
+		records = append(records, r)
+		s.history[p.id] = append(s.history[p.id], sentRecord{partition: partition, burst: p.bursts})
+		s.pending[r] = time.Now()
+	}
+	p.bursts++
+	return first, records
+}
+
+func (p *steadyProducer) transact(ctx context.Context, records []*kgo.Record) (outcome, error) {
+	if err := p.client.BeginTransaction(); err != nil {
+		return aborted, err
+	}
+	produceErr := p.client.ProduceSync(ctx, records...).FirstErr()
+	commit := produceErr == nil && p.bursts%4 != 0
+	err := p.client.EndTransaction(ctx, kgo.TransactionEndTry(commit))
+	switch {
+	case !commit:
+		return aborted, errors.Join(produceErr, err)
+	case err != nil:
+		return indeterminate, err
+	}
+	return acked, nil
+}
+
+func (s *Steady) complete(producer, sequence int, r *kgo.Record, result outcome, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := time.Now()
+	sent := &s.history[producer][sequence]
+	sent.outcome, sent.offset, sent.completed = result, r.Offset, now
+	if result == acked {
+		s.acks = append(s.acks, Ack{At: now, Took: now.Sub(s.pending[r])})
+		s.payloads.recycle(r.Value)
+	}
+	if err != nil {
+		s.failed++
+		s.lastErr = err
+	}
+	delete(s.pending, r)
+}
+
+// Hold waits for the records in flight, and stops sending until release is called.
 func (s *Steady) Hold() (release func()) {
 	s.hold.Lock()
 	return s.hold.Unlock
 }
 
-// Acks returns the acknowledged records since then, in no order.
+// Acks returns the acknowledgements after the given time, oldest first.
 func (s *Steady) Acks(since time.Time) []Ack {
-	var all []Ack
-	for _, p := range s.producers {
-		p.mu.Lock()
-		first := len(p.acks)
-		for first > 0 && p.acks[first-1].At.After(since) {
-			first--
-		}
-		all = append(all, p.acks[first:]...)
-		p.mu.Unlock()
-	}
-	return all
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	first, _ := slices.BinarySearchFunc(s.acks, since, func(a Ack, t time.Time) int { return a.At.Compare(t) })
+	return slices.Clone(s.acks[first:])
 }
 
 // Acked returns the number of acknowledged records.
 func (s *Steady) Acked() int {
-	n := 0
-	for _, p := range s.producers {
-		p.mu.Lock()
-		n += len(p.acks)
-		p.mu.Unlock()
-	}
-	return n
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.acks)
 }
 
-// Longest returns the highest latency of the records that were in flight at that time or later, including those that
-// still are.
-func (s *Steady) Longest(since time.Time) time.Duration {
-	var longest time.Duration
+// AwaitAcks waits up to two minutes for n more acknowledged records.
+func (s *Steady) AwaitAcks(ctx context.Context, n int) error {
+	before := s.Acked()
+	return await.Until(ctx, 2*time.Minute, "the producers of "+s.cfg.Topic+" make progress", func(context.Context) error {
+		if got := s.Acked() - before; got < n {
+			return errors.Join(fmt.Errorf("%d of %d records acknowledged", got, n), s.Err())
+		}
+		return nil
+	})
+}
+
+// Err returns nil unless a record has failed. Verify tolerates failed records.
+func (s *Steady) Err() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.failed == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s: %d records failed, the last with: %w", s.cfg.Topic, s.failed, s.lastErr)
+}
+
+// Longest returns the highest latency of the records that are in flight or were acknowledged after the given time.
+func (s *Steady) Longest(since time.Time) (longest time.Duration) {
+	s.mu.Lock()
+	for _, sent := range s.pending {
+		longest = max(longest, time.Since(sent))
+	}
+	s.mu.Unlock()
 	for _, ack := range s.Acks(since) {
 		longest = max(longest, ack.Took)
-	}
-	for _, p := range s.producers {
-		p.mu.Lock()
-		if !p.pending.IsZero() {
-			longest = max(longest, time.Since(p.pending))
-		}
-		p.mu.Unlock()
 	}
 	return longest
 }
 
-// Stop ends the load and waits for the records in flight, until ctx ends.
+// Stop stops sending and waits for the records in flight. It fails them if ctx ends first.
 func (s *Steady) Stop(ctx context.Context) error {
 	s.stop()
 	defer context.AfterFunc(ctx, s.abort)()
@@ -209,93 +310,33 @@ func (s *Steady) Stop(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// Close ends the load at once. A client gives up records that may be in a log only when it is closed.
+// Close stops sending and fails the records in flight.
 func (s *Steady) Close() {
-	s.stop()
 	s.abort()
-	for _, p := range s.producers {
-		p.client.Close()
-	}
 	s.group.Wait()
 }
 
-// Verify reads the topic. It fails if an acknowledged record is missing or, with acks=all, if one is there twice. Stop
-// the load first.
+// Verify is like Count, but also fails if an acknowledged record is lost or an idempotent producer's is duplicated.
 func (s *Steady) Verify(ctx context.Context) error {
 	n, err := s.Count(ctx)
 	if err != nil {
 		return err
 	}
-	if len(n.Lost) > 0 || n.Twice > 0 && s.cfg.Acks == kgo.AllISRAcks() {
-		return fmt.Errorf("wrong records: %s: of %d acknowledged records %v", s.cfg.Topic, s.Acked(), n)
-	}
-	return nil
+	return n.verify(s.cfg)
 }
 
-// Counted are acknowledged records that are missing, and how many are there more than once.
-type Counted struct {
-	Lost  []Lost
-	Twice int
-}
-
-// Lost is a record that is missing.
-type Lost struct {
-	Partition int32
-	Acked     time.Time
-}
-
-// String says when the missing records of each partition were acknowledged, to find out what happened then.
-func (c Counted) String() string {
-	s := fmt.Sprintf("%d are lost, and %d are there twice", len(c.Lost), c.Twice)
-	byPartition := map[int32][]time.Time{}
-	for _, l := range c.Lost {
-		byPartition[l.Partition] = append(byPartition[l.Partition], l.Acked)
+// Count consumes the topic and returns the lost and duplicated records. It fails if a record is corrupt, reordered, or
+// not at its acknowledged offset, or if a transaction is aborted or partial but visible. Call Stop or Hold first.
+func (s *Steady) Count(ctx context.Context) (Counted, error) {
+	s.mu.Lock()
+	c := newChecker(s.cfg, s.history)
+	s.mu.Unlock()
+	client := s.cfg.Client
+	if s.cfg.Transactional {
+		client = append(slices.Clone(client), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	}
-	for _, id := range slices.Sorted(maps.Keys(byPartition)) {
-		acked := byPartition[id]
-		slices.SortFunc(acked, time.Time.Compare)
-		s += fmt.Sprintf("; of partition %d %d that were acknowledged from %s to %s", id, len(acked),
-			acked[0].Format(time.StampMilli), acked[len(acked)-1].Format(time.StampMilli))
+	if err := Read(ctx, client, Partitions(s.cfg.Partitions, s.cfg.Topic), c.observe); err != nil {
+		return Counted{}, fmt.Errorf("read %s: %w", s.cfg.Topic, err)
 	}
-	return s
-}
-
-// Count reads the topic, and looks for every acknowledged record. Stop the load first.
-func (s *Steady) Count(ctx context.Context) (n Counted, err error) {
-	seen := make([][]int, len(s.producers))
-	for i, p := range s.producers {
-		seen[i] = make([]int, p.sent)
-	}
-	var unknown error
-	err = Read(ctx, s.cfg.Client, Partitions(s.cfg.Partitions, s.cfg.Topic), func(r *kgo.Record) {
-		if len(r.Value) < headerBytes {
-			unknown = fmt.Errorf("%s-%d: the record at %d is not of this load", r.Topic, r.Partition, r.Offset)
-			return
-		}
-		producer, number := binary.BigEndian.Uint64(r.Value), binary.BigEndian.Uint64(r.Value[8:])
-		if producer >= uint64(len(seen)) || number >= uint64(len(seen[producer])) {
-			unknown = fmt.Errorf("%s-%d: the record at %d was never sent", r.Topic, r.Partition, r.Offset)
-			return
-		}
-		seen[producer][number]++
-	})
-	if err = errors.Join(err, unknown); err != nil {
-		return n, fmt.Errorf("read %s: %w", s.cfg.Topic, err)
-	}
-	for i, p := range s.producers {
-		acks := p.acks
-		for number, times := range seen[i] {
-			if times > 1 {
-				n.Twice++
-			}
-			if p.failed[number] != nil || len(acks) == 0 {
-				continue
-			}
-			if times == 0 {
-				n.Lost = append(n.Lost, Lost{s.partition(p, number), acks[0].At})
-			}
-			acks = acks[1:]
-		}
-	}
-	return n, nil
+	return c.finish()
 }
