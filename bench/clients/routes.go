@@ -112,7 +112,7 @@ func (r *round) awaitRoute(ctx context.Context, topic string, relayed bool) erro
 			return err
 		}
 		after, err := r.relayCounters(ctx, topic)
-		bytes := after.GetStoredBytes() + after.GetDirectBytes() - before.GetStoredBytes() - before.GetDirectBytes()
+		bytes := after.GetStoredBytes() + after.GetInlineBytes() - before.GetStoredBytes() - before.GetInlineBytes()
 		if err == nil && (bytes > 0) != relayed {
 			return fmt.Errorf("%d bytes passed through the daemon", bytes)
 		}

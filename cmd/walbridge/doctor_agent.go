@@ -19,9 +19,9 @@ const silence = time.Minute
 // broker checks what the daemon knows about the broker on this host. An agent reports while it uploads; for the relay
 // it is connected in any case.
 func (e *examination) broker(s *walbridgev1.AgentStatus, connected bool) {
-	if s.GetMismatch() != "" {
+	if s.GetIdentityMismatch() != "" {
 		e.wrong("broker", "give the daemon the cluster.id and node.id from the broker's meta.properties, or the broker the "+
-			"address of its own daemon", "%s", s.GetMismatch())
+			"address of its own daemon", "%s", s.GetIdentityMismatch())
 	}
 	report := s.GetReport()
 	age := time.Since(s.GetTime().AsTime()).Round(time.Second)
@@ -30,7 +30,7 @@ func (e *examination) broker(s *walbridgev1.AgentStatus, connected bool) {
 		return
 	}
 	if report == nil {
-		if s.GetMismatch() == "" {
+		if s.GetIdentityMismatch() == "" {
 			e.warn("broker", "start the broker with the agent: KAFKA_OPTS=-javaagent:"+e.agent, "no agent has reported to the daemon")
 		}
 		return

@@ -54,7 +54,7 @@ func (e *examination) daemon(ctx context.Context) *walbridgev1.GetStatusResponse
 				"zone %s is down: %s", z.GetName(), z.GetLastError())
 		}
 	}
-	e.broker(s.GetAgent(), s.GetRelay().GetAgent())
+	e.broker(s.GetAgent(), s.GetRelay().GetAgentConnected())
 	e.relay(s.GetRelay())
 	return s
 }

@@ -24,7 +24,7 @@ func (e *examination) relay(r *walbridgev1.RelayStatus) {
 	var reasons []reason
 	leaders := map[reason][]string{}
 	for _, p := range r.GetPeers() {
-		why := reason{p.GetDirectBecause(), p.GetBroken()}
+		why := reason{p.GetFallbackReason(), p.GetFallbackActive()}
 		if !slices.Contains(reasons, why) {
 			reasons = append(reasons, why)
 		}
@@ -43,9 +43,9 @@ func (e *examination) relay(r *walbridgev1.RelayStatus) {
 		}
 	}
 	for _, z := range r.GetZones() {
-		if z.GetProblem() != "" {
+		if z.GetError() != "" {
 			e.warn("relay", "fix the zone below; the relay uses another one meanwhile",
-				"zone %s is not used for followers' batches: %s", z.GetName(), z.GetProblem())
+				"zone %s is not used for followers' batches: %s", z.GetName(), z.GetError())
 		}
 	}
 }

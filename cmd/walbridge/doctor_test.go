@@ -129,7 +129,7 @@ func TestDoctorReadsTheAgentsReport(t *testing.T) {
 	}{
 		{"as it should be", report("1.2.0", logs), ""},
 		{"no agent", nil, "warning: no agent has reported"},
-		{"another broker", &walbridgev1.AgentStatus{Mismatch: "broker 2 of cluster x"}, "problem: broker 2 of cluster x"},
+		{"another broker", &walbridgev1.AgentStatus{IdentityMismatch: "broker 2 of cluster x"}, "problem: broker 2 of cluster x"},
 		{"an old agent", report("1.1.0", logs), "problem: it runs agent 1.1.0, " + jar + " is 1.2.0"},
 		{"silent", late, "warning: its agent has not reported for 1h0m0s"},
 		{"no log directory", report("1.2.0", logs, "/nonexistent"), "/nonexistent: no such file"},
@@ -179,8 +179,8 @@ func TestDoctorKnowsAnAgentThatUploadsNothing(t *testing.T) {
 func TestDoctorLooksAtTheRelay(t *testing.T) {
 	var e examination
 	e.relay(&walbridgev1.RelayStatus{Peers: []*walbridgev1.RelayPeer{
-		{BrokerId: 2, DirectBecause: "brokers talk TLS"}, {BrokerId: 3, DirectBecause: "brokers talk TLS"},
-		{BrokerId: 4, DirectBecause: "connection refused", Broken: true}, {BrokerId: 5},
+		{BrokerId: 2, FallbackReason: "brokers talk TLS"}, {BrokerId: 3, FallbackReason: "brokers talk TLS"},
+		{BrokerId: 4, FallbackReason: "connection refused", FallbackActive: true}, {BrokerId: 5},
 	}})
 	var got []string
 	for _, f := range e.findings {

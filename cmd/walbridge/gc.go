@@ -92,15 +92,15 @@ func (g *collection) own(ctx context.Context, w io.Writer) error {
 		return err
 	}
 	defer conn.Close()
-	stream, err := walbridgev1.NewWalServiceClient(conn).Sweep(ctx, &walbridgev1.SweepRequest{DryRun: g.dryRun})
+	stream, err := walbridgev1.NewWalServiceClient(conn).RunGC(ctx, &walbridgev1.RunGCRequest{DryRun: g.dryRun})
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	minutes := map[string]int{} // by verdict
 	for err == nil {
-		var r *walbridgev1.SweepResponse
+		var r *walbridgev1.RunGCResponse
 		if r, err = stream.Recv(); err != nil {
 			break
 		}
-		m := minute{r.GetMinute().AsTime(), r.GetIncarnation(), r.GetKind(), r.GetGoes(), r.GetReason()}
+		m := minute{r.GetWindow().AsTime(), r.GetIncarnation(), r.GetKind(), r.GetExpired(), r.GetReason()}
 		verdict := "stays"
 		if m.Goes {
 			verdict = "goes"

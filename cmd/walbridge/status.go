@@ -94,14 +94,14 @@ func printStatus(w io.Writer, s *walbridgev1.GetStatusResponse, output format) e
 	if s.GetWaitingFor() != "" {
 		row("waiting for", "%s", s.GetWaitingFor())
 	}
-	printAgent(row, s.GetAgent(), s.GetRelay().GetAgent())
+	printAgent(row, s.GetAgent(), s.GetRelay().GetAgentConnected())
 	row("written", "%d frames, %d bytes; %d frames not in every zone; %d copies failed", s.GetFramesWritten(),
-		s.GetBytesWritten(), s.GetFramesUnderReplicated(), s.GetCopiesFailed())
+		s.GetBytesWritten(), s.GetFramesUnderReplicated(), s.GetUploadsFailed())
 	row("in flight", "%d of %d bytes", s.GetInflightBytes(), s.GetMaxInflightBytes())
-	row("lanes", "%d of %d busy, %d copies queued", s.GetLanes().GetBusy(), s.GetLanes().GetLanes(), s.GetLanes().GetQueued())
+	row("lanes", "%d of %d busy, %d copies queued", s.GetWriters().GetBusy(), s.GetWriters().GetWriters(), s.GetWriters().GetQueued())
 	p := s.GetPool()
 	row("pool", "%d of %d writers ready, %d loading; created %d, used %d, discarded %d, failed %d", p.GetReady(),
-		p.GetTarget(), p.GetLoading(), p.GetCreated(), p.GetUsed(), p.GetDiscarded(), p.GetFailed())
+		p.GetTarget(), p.GetLoading(), p.GetCreated(), p.GetAcquired(), p.GetDiscarded(), p.GetFailed())
 	row("quorum", "%d of %d zones", s.GetQuorum(), len(s.GetZones()))
 	for _, z := range s.GetZones() {
 		state := "healthy"
@@ -116,7 +116,7 @@ func printStatus(w io.Writer, s *walbridgev1.GetStatusResponse, output format) e
 			row("", "it lacks %d objects of partitions with one replica, and gets them when it answers", n)
 		}
 	}
-	printSweep(row, s.GetSweep())
+	printSweep(row, s.GetGc())
 	printRelay(row, s.GetRelay())
 	printRoutes(t, s.GetRelay().GetRoutes())
 	return t.Flush()
@@ -125,8 +125,8 @@ func printStatus(w io.Writer, s *walbridgev1.GetStatusResponse, output format) e
 // printAgent prints the agent's last report. An agent that uploads nothing sends none, but may be connected for the
 // relay.
 func printAgent(row func(key, format string, args ...any), a *walbridgev1.AgentStatus, connected bool) {
-	if a.GetMismatch() != "" {
-		row("rejected", "%s", a.GetMismatch())
+	if a.GetIdentityMismatch() != "" {
+		row("rejected", "%s", a.GetIdentityMismatch())
 	}
 	r := a.GetReport()
 	if r == nil && connected {
@@ -149,9 +149,9 @@ func printAgent(row func(key, format string, args ...any), a *walbridgev1.AgentS
 	}
 	list("not restorable yet, as their logs are still being stored", r.GetUnrestorable())
 	list("conflict: excluded topics that are uploaded because they have durable acks", r.GetConflictingTopics())
-	for i, refusal := range r.GetRefusals() {
+	for i, refusal := range r.GetIneligiblePartitions() {
 		if i == shown {
-			row("", "and %d more; see --output json", len(r.GetRefusals())-shown)
+			row("", "and %d more; see --output json", len(r.GetIneligiblePartitions())-shown)
 			break
 		}
 		name := refusal.GetTopic()
@@ -163,13 +163,13 @@ func printAgent(row func(key, format string, args ...any), a *walbridgev1.AgentS
 }
 
 // printSweep prints how old data is deleted.
-func printSweep(row func(key, format string, args ...any), s *walbridgev1.SweepStatus) {
+func printSweep(row func(key, format string, args ...any), s *walbridgev1.GCStatus) {
 	if s == nil {
 		return
 	}
 	row("retention", "%s", s.GetRetention().AsDuration())
-	if s.GetHalted() != "" {
-		row("", "nothing is deleted: %s", s.GetHalted())
+	if s.GetHaltReason() != "" {
+		row("", "nothing is deleted: %s", s.GetHaltReason())
 		return
 	}
 	for _, z := range s.GetZones() {
@@ -178,7 +178,7 @@ func printSweep(row func(key, format string, args ...any), s *walbridgev1.SweepS
 			row("", "zone %s: %s", z.GetName(), z.GetLastError())
 		}
 	}
-	if a := s.GetArchive(); a.GetWaitingMinutes() > 0 || a.GetLastError() != "" {
-		row("archive", "%d minutes of data are in the zones only; %s", a.GetWaitingMinutes(), cmp.Or(a.GetLastError(), "it takes them now"))
+	if a := s.GetArchive(); a.GetPendingWindows() > 0 || a.GetLastError() != "" {
+		row("archive", "%d minutes of data are in the zones only; %s", a.GetPendingWindows(), cmp.Or(a.GetLastError(), "it takes them now"))
 	}
 }

@@ -32,9 +32,9 @@ func printRelay(row func(key, format string, args ...any), r *walbridgev1.RelayS
 	}
 	printSavings(row, r.GetSavings())
 	for _, z := range r.GetZones() {
-		if z.GetProblem() != "" {
+		if z.GetError() != "" {
 			row("", "zone %s has not been used for followers' batches since %s: %s", z.GetName(),
-				z.GetSince().AsTime().Format(time.RFC3339), z.GetProblem())
+				z.GetSince().AsTime().Format(time.RFC3339), z.GetError())
 		}
 		if z.GetFrames()+z.GetReads() > 0 {
 			row("", "zone %s: %s written in %d requests, %s on average; %s read in %d requests", z.GetName(), size(z.GetBytes()),
@@ -43,20 +43,20 @@ func printRelay(row func(key, format string, args ...any), r *walbridgev1.RelayS
 	}
 	for _, p := range r.GetPeers() {
 		from := "through the store, for relayed topics"
-		if p.GetDirectBecause() != "" {
-			from = "directly: " + p.GetDirectBecause()
+		if p.GetFallbackReason() != "" {
+			from = "directly: " + p.GetFallbackReason()
 		}
 		if p.GetReads() > 0 {
 			from += fmt.Sprintf("; %s in %d reads, %v on average, %d failed", size(p.GetReadBytes()), p.GetReads(),
 				p.GetMeanRead().AsDuration().Round(10*time.Microsecond), p.GetReadsFailed())
 		}
 		row(fmt.Sprintf("broker %d", p.GetBrokerId()), "this broker fetches from it %s", from)
-		if p.GetFollowerFallback() != "" {
-			row("", "it fetches from this broker directly: %s", p.GetFollowerFallback())
+		if p.GetFollowerCooldownReason() != "" {
+			row("", "it fetches from this broker directly: %s", p.GetFollowerCooldownReason())
 		}
-		if p.GetFetchers() > 0 || p.GetStoredBytes() > 0 || len(p.GetDirectBytes()) > 0 {
+		if p.GetFetchers() > 0 || p.GetStoredBytes() > 0 || len(p.GetInlineBytes()) > 0 {
 			row("", "it fetched %s through the store, %v on average, and %s", size(p.GetStoredBytes()),
-				p.GetMeanWrite().AsDuration().Round(10*time.Microsecond), direct(p.GetDirectBytes()))
+				p.GetMeanWrite().AsDuration().Round(10*time.Microsecond), direct(p.GetInlineBytes()))
 		}
 	}
 	printTopics(row, r.GetTopics())
@@ -86,9 +86,9 @@ func printSavings(row func(key, format string, args ...any), s *walbridgev1.Rela
 	if s == nil {
 		return
 	}
-	row("saves", "%s did not cross zones, %s did", size(s.GetKeptBytes()), size(s.GetCrossedBytes()))
+	row("saves", "%s did not cross zones, %s did", size(s.GetAvoidedBytes()), size(s.GetCrossAzBytes()))
 	switch {
-	case s.GetNothingToSave():
+	case s.GetCrossAzFree():
 		row("", "no money: traffic between zones costs nothing here. Remove relay.listen; the zones serve topics with one replica")
 	case s.DollarsPerHour != nil:
 		row("", "$%.2f an hour in the last minute", s.GetDollarsPerHour())
@@ -106,7 +106,7 @@ func printTopics(row func(key, format string, args ...any), topics []*walbridgev
 			break
 		}
 		row("topic "+cmp.Or(t.GetName(), t.GetTopicId(), "all others"), "%s through the store, %s from the leader",
-			size(t.GetStoredBytes()), size(t.GetDirectBytes()))
+			size(t.GetStoredBytes()), size(t.GetInlineBytes()))
 	}
 }
 
@@ -130,7 +130,7 @@ func nameTopics(ctx context.Context, topics []*walbridgev1.RelayTopic, bootstrap
 		t.Name = names[t.GetTopicId()]
 	}
 	slices.SortFunc(topics, func(a, b *walbridgev1.RelayTopic) int {
-		return cmp.Or(cmp.Compare(b.GetStoredBytes()+b.GetDirectBytes(), a.GetStoredBytes()+a.GetDirectBytes()),
+		return cmp.Or(cmp.Compare(b.GetStoredBytes()+b.GetInlineBytes(), a.GetStoredBytes()+a.GetInlineBytes()),
 			cmp.Compare(a.GetTopicId(), b.GetTopicId()))
 	})
 	return nil

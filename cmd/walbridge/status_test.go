@@ -11,9 +11,9 @@ import (
 )
 
 func TestPrintStatus(t *testing.T) {
-	var refusals []*walbridgev1.Refusal
+	var refusals []*walbridgev1.IneligiblePartition
 	for i := range int32(25) {
-		refusals = append(refusals, &walbridgev1.Refusal{Topic: "orders", Partition: proto.Int32(i), Reason: "it is compacted"})
+		refusals = append(refusals, &walbridgev1.IneligiblePartition{Topic: "orders", Partition: proto.Int32(i), Reason: "it is compacted"})
 	}
 	for _, tc := range []struct {
 		name string
@@ -22,23 +22,23 @@ func TestPrintStatus(t *testing.T) {
 	}{
 		{"no report", &walbridgev1.GetStatusResponse{}, []string{"agent", "has not reported"}},
 		{"waiting", &walbridgev1.GetStatusResponse{WaitingFor: "a quorum of zones: zone a"}, []string{"waiting for", "a quorum of zones: zone a"}},
-		{"another broker", &walbridgev1.GetStatusResponse{Agent: &walbridgev1.AgentStatus{Mismatch: "copy from broker 2"}},
+		{"another broker", &walbridgev1.GetStatusResponse{Agent: &walbridgev1.AgentStatus{IdentityMismatch: "copy from broker 2"}},
 			[]string{"rejected", "copy from broker 2", "has not reported"}},
 		{"report", &walbridgev1.GetStatusResponse{Agent: &walbridgev1.AgentStatus{Report: &walbridgev1.AgentReport{
-			AgentVersion: "1.2", KafkaVersion: "4.0.2", Partitions: 12, LagRecords: 34, Refusals: refusals, Unrestorable: []string{"clicks-1", "clicks-2"},
+			AgentVersion: "1.2", KafkaVersion: "4.0.2", Partitions: 12, LagRecords: 34, IneligiblePartitions: refusals, Unrestorable: []string{"clicks-1", "clicks-2"},
 		}}}, []string{"still being stored: clicks-1, clicks-2", "1.2 in Kafka 4.0.2", "12 selected partitions, 34 records", "orders-0 is not uploaded: it is compacted", "and 5 more"}},
 		{"conflict", &walbridgev1.GetStatusResponse{Agent: &walbridgev1.AgentStatus{Report: &walbridgev1.AgentReport{
 			ConflictingTopics: []string{"orders"},
 		}}}, []string{"conflict: excluded topics", "durable acks: orders"}},
 		{"relay", &walbridgev1.GetStatusResponse{Relay: &walbridgev1.RelayStatus{Listen: "0.0.0.0:9478", Peers: []*walbridgev1.RelayPeer{
-			{BrokerId: 2, DirectBecause: "both brokers are in the same rack"},
-			{BrokerId: 3, StoredBytes: 50 << 20, DirectBytes: map[string]uint64{"late": 20 << 10, "small": 100}, Reads: 7, ReadBytes: 99},
+			{BrokerId: 2, FallbackReason: "both brokers are in the same rack"},
+			{BrokerId: 3, StoredBytes: 50 << 20, InlineBytes: map[string]uint64{"late": 20 << 10, "small": 100}, Reads: 7, ReadBytes: 99},
 		}}}, []string{
 			"broker 2", "directly: both brokers are in the same rack", "through the store, for relayed topics; 99 bytes in 7 reads",
 			"it fetched 50.0 MiB through the store", "20.0 KiB (the store was slow), 100 bytes (too little to fill an object) without it",
 		}},
 		{"routes", &walbridgev1.GetStatusResponse{Relay: &walbridgev1.RelayStatus{
-			Peers:         []*walbridgev1.RelayPeer{{BrokerId: 2, FollowerFallback: "fallback for 4 s: a fetch is overdue"}},
+			Peers:         []*walbridgev1.RelayPeer{{BrokerId: 2, FollowerCooldownReason: "fallback for 4 s: a fetch is overdue"}},
 			RoutingConfig: &walbridgev1.RoutingConfig{Exclude: "*-pii", Error: "Invalid value"},
 			Routes: []*walbridgev1.TopicRoute{
 				{Topic: "clicks", Relayed: true, Reason: "high volume", BytesPerSecond: 20e6}, {Topic: "orders", Reason: "acks=all"},
@@ -48,9 +48,9 @@ func TestPrintStatus(t *testing.T) {
 			"from this broker directly: fallback for 4 s", "clicks  20.00 MB/s  relayed  high volume", "orders  0.00 MB/s   direct   acks=all",
 		}},
 		{"savings", &walbridgev1.GetStatusResponse{Relay: &walbridgev1.RelayStatus{
-			Savings: &walbridgev1.RelaySavings{KeptBytes: 50 << 20, CrossedBytes: 20 << 10, DollarsPerHour: proto.Float64(0.384)},
+			Savings: &walbridgev1.RelaySavings{AvoidedBytes: 50 << 20, CrossAzBytes: 20 << 10, DollarsPerHour: proto.Float64(0.384)},
 			Zones:   []*walbridgev1.RelayZone{{Name: "a", Frames: 3, Bytes: 300 << 10, Reads: 7, ReadBytes: 20 << 20}},
-			Topics:  []*walbridgev1.RelayTopic{{TopicId: "x", Name: "orders", StoredBytes: 40 << 20, DirectBytes: 12}, {StoredBytes: 7}},
+			Topics:  []*walbridgev1.RelayTopic{{TopicId: "x", Name: "orders", StoredBytes: 40 << 20, InlineBytes: 12}, {StoredBytes: 7}},
 		}}, []string{
 			"50.0 MiB did not cross zones, 20.0 KiB did", "$0.38 an hour",
 			"zone a: 300.0 KiB written in 3 requests, 100.0 KiB on average; 20.0 MiB read in 7 requests",
@@ -60,7 +60,7 @@ func TestPrintStatus(t *testing.T) {
 			Savings: &walbridgev1.RelaySavings{UnknownPrices: []string{"write_1000", "read_gb"}},
 		}}, []string{"dollars unknown: put these prices into a file and set relay.prices to it: write_1000, read_gb"}},
 		{"on Azure", &walbridgev1.GetStatusResponse{Relay: &walbridgev1.RelayStatus{
-			Savings: &walbridgev1.RelaySavings{NothingToSave: true},
+			Savings: &walbridgev1.RelaySavings{CrossAzFree: true},
 		}}, []string{"no money: traffic between zones costs nothing here"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

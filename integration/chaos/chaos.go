@@ -212,7 +212,7 @@ func (r *rig) direct(ctx context.Context) map[string]uint64 {
 			continue // It only helps to explain a failure.
 		}
 		for _, p := range status.GetRelay().GetPeers() {
-			for reason, n := range p.GetDirectBytes() {
+			for reason, n := range p.GetInlineBytes() {
 				bytes[reason] += n
 			}
 		}
@@ -229,13 +229,13 @@ func (r *rig) why(ctx context.Context, before map[string]uint64) string {
 			return err.Error()
 		}
 		for _, p := range status.GetRelay().GetPeers() {
-			if why := p.GetDirectBecause(); why != "" {
+			if why := p.GetFallbackReason(); why != "" {
 				all = append(all, fmt.Sprintf("broker %d fetches from %d directly: %s", z.Broker.ID, p.GetBrokerId(), why))
 			}
 		}
 		for _, zone := range status.GetRelay().GetZones() {
-			if zone.GetProblem() != "" {
-				all = append(all, fmt.Sprintf("broker %d does not use %s: %s", z.Broker.ID, zone.GetName(), zone.GetProblem()))
+			if zone.GetError() != "" {
+				all = append(all, fmt.Sprintf("broker %d does not use %s: %s", z.Broker.ID, zone.GetName(), zone.GetError()))
 			}
 		}
 	}

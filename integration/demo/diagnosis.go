@@ -39,7 +39,7 @@ func (d *diagnosis) observe(broker int, status *walbridgev1.RelayStatus, elapsed
 		d.durations = map[string]time.Duration{}
 	}
 	for _, p := range status.GetPeers() {
-		if reason := cmp.Or(p.GetFallback(), p.GetDirectBecause()); reason != "" && p.GetBrokerId() == leaderID {
+		if reason := cmp.Or(p.GetCooldownReason(), p.GetFallbackReason()); reason != "" && p.GetBrokerId() == leaderID {
 			d.durations[fmt.Sprintf("broker %d fetched directly (%s)", broker, reason)] += elapsed
 		}
 	}
@@ -77,7 +77,7 @@ func (d *diagnosis) explain(after sample) []string {
 	inline := map[string]uint64{}
 	for _, p := range d.leader.GetPeers() {
 		stored += p.GetStoredBytes()
-		for reason, bytes := range p.GetDirectBytes() {
+		for reason, bytes := range p.GetInlineBytes() {
 			inline[reason] += bytes
 		}
 	}

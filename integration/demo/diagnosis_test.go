@@ -12,8 +12,8 @@ import (
 func TestExplainLowSaving(t *testing.T) {
 	var d diagnosis
 	d.observe(leaderID, &walbridgev1.RelayStatus{Routes: []*walbridgev1.TopicRoute{{Topic: bulkTopic, Reason: "low volume"}}}, 6*time.Second)
-	d.observe(2, &walbridgev1.RelayStatus{Peers: []*walbridgev1.RelayPeer{{BrokerId: leaderID, Fallback: "overdue"}}}, time.Second)
-	follower := &walbridgev1.RelayPeer{StoredBytes: 5e6, DirectBytes: map[string]uint64{"late": 2e6}}
+	d.observe(2, &walbridgev1.RelayStatus{Peers: []*walbridgev1.RelayPeer{{BrokerId: leaderID, CooldownReason: "overdue"}}}, time.Second)
+	follower := &walbridgev1.RelayPeer{StoredBytes: 5e6, InlineBytes: map[string]uint64{"late": 2e6}}
 	d.observe(leaderID, &walbridgev1.RelayStatus{
 		Routes: []*walbridgev1.TopicRoute{{Topic: bulkTopic, Relayed: true, Reason: "automatic"}},
 		Peers:  []*walbridgev1.RelayPeer{follower, follower},

@@ -136,7 +136,7 @@ func (r *rig) archive() string { return filepath.Join(r.Dir, "archive") }
 func (r *rig) archived(ctx context.Context) error {
 	for _, z := range r.bed.Zones {
 		for range 2 { // The second one deletes from the zones what the first one has archived.
-			sweep, err := z.Daemon.Client().Sweep(ctx, &walbridgev1.SweepRequest{})
+			sweep, err := z.Daemon.Client().RunGC(ctx, &walbridgev1.RunGCRequest{})
 			for err == nil {
 				_, err = sweep.Recv()
 			}

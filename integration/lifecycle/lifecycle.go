@@ -304,7 +304,7 @@ func (r *rig) explain(ctx context.Context) {
 // sweep has every daemon delete now what may go, as `walbridge gc` does.
 func (r *rig) sweep(ctx context.Context) error {
 	for _, z := range r.bed.Zones {
-		stream, err := z.Daemon.Client().Sweep(ctx, &walbridgev1.SweepRequest{})
+		stream, err := z.Daemon.Client().RunGC(ctx, &walbridgev1.RunGCRequest{})
 		for err == nil {
 			_, err = stream.Recv()
 		}

@@ -123,7 +123,7 @@ func direct(ctx context.Context, bed *testbed.Testbed) error {
 				return err
 			}
 			for _, p := range status.GetRelay().GetPeers() {
-				why := p.GetDirectBecause()
+				why := p.GetFallbackReason()
 				if !strings.Contains(why, "ClusterAction") && !strings.Contains(why, "relay.enable") {
 					return fmt.Errorf("broker %d fetches from broker %d directly because %q", z.Broker.ID, p.GetBrokerId(), why)
 				}

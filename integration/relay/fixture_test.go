@@ -99,7 +99,7 @@ func (c cluster) awaitRoute(t *testing.T, topic string, relayed bool, reason str
 			return r.GetTopic() == topic && r.GetRelayed() == relayed && strings.Contains(r.GetReason(), reason)
 		})
 		pending := slices.ContainsFunc(status.GetRelay().GetPeers(), func(p *walbridgev1.RelayPeer) bool {
-			return (p.GetFetchers() > 0) != relayed || p.GetFollowerFallback() != ""
+			return (p.GetFetchers() > 0) != relayed || p.GetFollowerCooldownReason() != ""
 		})
 		if !decided || pending {
 			return fmt.Errorf("status: %v", status.GetRelay())

@@ -166,7 +166,7 @@ func (c cluster) produceSequences(t *testing.T, topic string, partitions int) (v
 		}
 		status, err := c.Zones[1].Status(ctx) // Broker 2 leads no other relayed topic.
 		require.NoError(t, err)
-		kept := status.GetRelay().GetSavings().GetKeptBytes()
+		kept := status.GetRelay().GetSavings().GetAvoidedBytes()
 		if t.Logf("%d records; followers of broker 2 read %d bytes from the store", sent, kept); kept == 0 {
 			t.Error("the store was never used")
 		}

@@ -65,5 +65,5 @@ func TestSlowDaemon(t *testing.T) {
 }
 
 func hasFallback(p *walbridgev1.RelayPeer) bool {
-	return p.GetFallback() != "" || p.GetFollowerFallback() != ""
+	return p.GetCooldownReason() != "" || p.GetFollowerCooldownReason() != ""
 }

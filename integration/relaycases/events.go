@@ -294,7 +294,7 @@ func moveRack(ctx context.Context, r *rig) error {
 			return err
 		}
 		for _, p := range status.GetRelay().GetPeers() {
-			same, why := int(p.GetBrokerId()) == r.moving().ID, p.GetDirectBecause()
+			same, why := int(p.GetBrokerId()) == r.moving().ID, p.GetFallbackReason()
 			if same != (p.GetFetchers() == 0) || same != strings.Contains(why, "same rack") {
 				return fmt.Errorf("broker %d has %d fetchers, and fetches from it are direct because %q", p.GetBrokerId(),
 					p.GetFetchers(), why)

@@ -225,7 +225,7 @@ func (r *rig) fetched(ctx context.Context) (map[string]uint64, error) {
 	ways := map[string]uint64{}
 	for _, p := range status.GetRelay().GetPeers() {
 		ways[stored] += p.GetStoredBytes()
-		for why, bytes := range p.GetDirectBytes() {
+		for why, bytes := range p.GetInlineBytes() {
 			ways[why] += bytes
 		}
 	}

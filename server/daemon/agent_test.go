@@ -26,7 +26,7 @@ func TestAgentReports(t *testing.T) {
 	for n := range uint64(2) {
 		last = &walbridgev1.AgentReport{
 			AgentVersion: "1.2", KafkaVersion: "4.0.2", LogDirs: []string{"/var/lib/kafka"}, Partitions: 12, LagRecords: n,
-			Refusals: []*walbridgev1.Refusal{{Topic: "compacted", Reason: "is compacted"}}, Unrestorable: []string{"orders-1"},
+			IneligiblePartitions: []*walbridgev1.IneligiblePartition{{Topic: "compacted", Reason: "is compacted"}}, Unrestorable: []string{"orders-1"},
 		}
 		_, err := r.client.ReportAgent(t.Context(), &walbridgev1.ReportAgentRequest{ClusterId: cluster, BrokerId: broker, Report: last})
 		if err != nil {
@@ -79,7 +79,7 @@ func TestAnotherBrokerIsNotHealthy(t *testing.T) {
 				wantError(t, send(r, cluster, broker+1), codes.FailedPrecondition, "IDENTITY")
 			}
 			st := r.status(t)
-			if st.GetHealthy() || !strings.Contains(st.GetAgent().GetMismatch(), "broker 8 of cluster") || st.GetAgent().Report != nil {
+			if st.GetHealthy() || !strings.Contains(st.GetAgent().GetIdentityMismatch(), "broker 8 of cluster") || st.GetAgent().Report != nil {
 				t.Errorf("got %v", st)
 			}
 			if n := strings.Count(log.String(), "level=WARN msg=\"broker rejected"); n != 2 {

@@ -47,7 +47,7 @@ func TestAnExtentIsServedFromTheArchive(t *testing.T) {
 		t.Fatal(err)
 	}
 	err = await.Until(t.Context(), 10*time.Second, "the zones are empty", func(ctx context.Context) error {
-		sweeps, err := s.client.Sweep(ctx, &walbridgev1.SweepRequest{})
+		sweeps, err := s.client.RunGC(ctx, &walbridgev1.RunGCRequest{})
 		for err == nil {
 			_, err = sweeps.Recv()
 		}

@@ -637,7 +637,7 @@ func TestListPassesOverADamagedZone(t *testing.T) {
 		if errors.Is(err, io.EOF) {
 			break
 		}
-		if err != nil || m.GetProblem() != "" {
+		if err != nil || m.GetError() != "" {
 			t.Fatalf("%v, %v", m, err)
 		}
 		objects[m.GetObject()] = true

@@ -50,18 +50,18 @@ func TestSweep(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	stream, err := start.client.Sweep(t.Context(), &walbridgev1.SweepRequest{DryRun: true})
+	stream, err := start.client.RunGC(t.Context(), &walbridgev1.RunGCRequest{DryRun: true})
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{"some of it may be only", "the only copy", "some of it may be only"} {
-		if m, err := stream.Recv(); err != nil || m.GetGoes() || !strings.Contains(m.GetReason(), want) {
+		if m, err := stream.Recv(); err != nil || m.GetExpired() || !strings.Contains(m.GetReason(), want) {
 			t.Errorf("got %v, %v; want that it stays, since %q", m, err, want)
 		}
 	}
 	s, err := start.client.GetStatus(t.Context(), &walbridgev1.GetStatusRequest{})
-	if err != nil || len(s.GetSweep().GetZones()) != 3 || s.GetSweep().GetHalted() != "" {
-		t.Errorf("got %v, %v", s.GetSweep(), err)
+	if err != nil || len(s.GetGc().GetZones()) != 3 || s.GetGc().GetHaltReason() != "" {
+		t.Errorf("got %v, %v", s.GetGc(), err)
 	}
 }
 

@@ -36,7 +36,7 @@ func (r *running) tail(t *testing.T, oldest []byte, end int64) (got tail) {
 	for err == nil {
 		var m *walbridgev1.ReadTailsResponse
 		m, err = stream.Recv()
-		got.from, got.heldTo = max(got.from, m.GetStartOffset()), max(got.heldTo, m.GetHeldTo())
+		got.from, got.heldTo = max(got.from, m.GetStartOffset()), max(got.heldTo, m.GetDurableEndOffset())
 		got.batches = append(got.batches, m.GetChunk()...)
 	}
 	if !errors.Is(err, io.EOF) {
@@ -120,7 +120,7 @@ func TestATailThatCannotBeReadNow(t *testing.T) {
 			t.Fatal(err)
 		}
 		bytes[m.GetLog()] += len(m.GetChunk())
-		problems[m.GetLog()] += min(len(m.GetProblem()), 1)
+		problems[m.GetLog()] += min(len(m.GetError()), 1)
 	}
 	if bytes != [2]int{100, 0} || problems != [2]int{0, 1} {
 		t.Errorf("got %d bytes and %d problems", bytes, problems)

@@ -121,7 +121,7 @@ func (w *writers) poolStatus() *walbridgev1.PoolStatus {
 		st.Target += uint32(s.Target)
 		st.Loading += uint32(s.Loading)
 		st.Created += s.Loaded
-		st.Used += s.HandedOut
+		st.Acquired += s.HandedOut
 		st.Discarded += s.DiscardedAged + s.DiscardedClosed
 		st.Failed += s.LoadErrors
 	}

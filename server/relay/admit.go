@@ -14,7 +14,7 @@ import (
 
 // admit returns why the caller gets no records from this daemon, or nil. It lets in the brokers of the cluster only, from
 // their own hosts.
-func (r *Relay) admit(ctx context.Context, h *relayv1.Hello, c net.Conn) error {
+func (r *Relay) admit(ctx context.Context, h *relayv1.Handshake, c net.Conn) error {
 	switch {
 	case h.GetVersion() == 0:
 		return errors.New("the greeting names no version of the relay's protocol")
@@ -48,7 +48,7 @@ func (r *Relay) admit(ctx context.Context, h *relayv1.Hello, c net.Conn) error {
 }
 
 // serves returns why the caller's broker can fetch nothing from this one now, or nil.
-func (r *Relay) serves(h *relayv1.Hello) error {
+func (r *Relay) serves(h *relayv1.Handshake) error {
 	if r.stopping.Load() {
 		return errStopping
 	}

@@ -19,8 +19,8 @@ import (
 // agentPatience is how late a sign of life may be before the agent takes its fetchers back.
 const agentPatience = 200 * time.Millisecond
 
-// Guide implements walbridge.v1.RelayService.
-func (r *Relay) Guide(stream grpc.BidiStreamingServer[walbridgev1.GuideRequest, walbridgev1.GuideResponse]) error {
+// Session implements walbridge.v1.RelayService.
+func (r *Relay) Session(stream grpc.BidiStreamingServer[walbridgev1.SessionRequest, walbridgev1.SessionResponse]) error {
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)
 	go func() { cancel(r.listen(stream)) }()
@@ -28,8 +28,8 @@ func (r *Relay) Guide(stream grpc.BidiStreamingServer[walbridgev1.GuideRequest, 
 	for beats := (rhythm{pulse: &r.pulse}); ; {
 		leaders, changed := r.paths.leaders()
 		next := beats.next(time.Now())
-		response := &walbridgev1.GuideResponse{
-			Leaders: slices.Sorted(maps.Keys(leaders)), SilenceMillis: uint32((next + agentPatience).Milliseconds()),
+		response := &walbridgev1.SessionResponse{
+			Leaders: slices.Sorted(maps.Keys(leaders)), HeartbeatTimeoutMillis: uint32((next + agentPatience).Milliseconds()),
 			Routes: maps.Clone(leaders), ReportTraffic: r.router.hasFollowers(time.Now()),
 		}
 		maps.DeleteFunc(response.Routes, func(leader int32, routes *walbridgev1.Routes) bool { return sent[leader] == routes })
@@ -53,7 +53,7 @@ func (r *Relay) Guide(stream grpc.BidiStreamingServer[walbridgev1.GuideRequest, 
 
 // listen takes what the agent says until the stream ends. What it said last counts until then; afterwards this daemon
 // takes no fetches any more.
-func (r *Relay) listen(stream grpc.BidiStreamingServer[walbridgev1.GuideRequest, walbridgev1.GuideResponse]) error {
+func (r *Relay) listen(stream grpc.BidiStreamingServer[walbridgev1.SessionRequest, walbridgev1.SessionResponse]) error {
 	var last *view
 	defer func() {
 		if last != nil && r.view.CompareAndSwap(last, nil) {

@@ -39,7 +39,7 @@ func (r *Relay) serveLeader(ctx context.Context, c net.Conn) {
 		return
 	}
 	w := wire.New(c)
-	var hello relayv1.Hello
+	var hello relayv1.Handshake
 	if err := w.Expect(wire.Hello, &hello); err != nil {
 		r.opts.Logger.Debug("relay: a connection without a greeting", "from", c.RemoteAddr().String(), "err", err)
 		return
@@ -50,7 +50,7 @@ func (r *Relay) serveLeader(ctx context.Context, c net.Conn) {
 		return
 	}
 	w.Count = r.totals.wire(hello.GetFollower())
-	if hello.GetBeats() {
+	if hello.GetHeartbeats() {
 		r.answerBeats(w, &hello)
 		return
 	}
@@ -108,17 +108,17 @@ func (e *turnedAwayError) Error() string {
 func (e *turnedAwayError) Unwrap() error { return e.err }
 
 // welcome answers a greeting. refused says why nothing can be fetched now, or is nil.
-func welcome(h *relayv1.Hello, refused error) *relayv1.Welcome {
-	w := &relayv1.Welcome{Version: min(h.GetVersion(), protocolVersion)}
+func welcome(h *relayv1.Handshake, refused error) *relayv1.Ack {
+	w := &relayv1.Ack{Version: min(h.GetVersion(), protocolVersion)}
 	if refused != nil {
-		w.Refused = refused.Error()
+		w.Error = refused.Error()
 	}
 	return w
 }
 
 // answerBeats is as patient as with a fetch: it is the follower's daemon that watches the path, and one that was held up for a
 // second must not find it broken.
-func (r *Relay) answerBeats(w *wire.Conn, h *relayv1.Hello) {
+func (r *Relay) answerBeats(w *wire.Conn, h *relayv1.Handshake) {
 	var sent *walbridgev1.Routes
 	for response := welcome(h, r.serves(h)); ; {
 		_ = w.SetDeadline(time.Now().Add(requestTimeout))

@@ -75,14 +75,14 @@ func dialLeader(t *testing.T, leader *relaytest.Host) *wire.Conn {
 	t.Cleanup(func() { c.Close() })
 	_ = c.SetDeadline(time.Now().Add(10 * time.Second))
 	w := wire.New(c)
-	var welcome relayv1.Welcome
-	if err := w.Send(wire.Hello, &relayv1.Hello{
+	var welcome relayv1.Ack
+	if err := w.Send(wire.Hello, &relayv1.Handshake{
 		Version: 1, ClusterId: relaytest.ClusterID, Follower: 2, Leader: 1, Zones: []string{"a"},
 		SecurityProtocol: "PLAINTEXT",
 	}); err != nil {
 		t.Fatal(err)
 	}
-	if err := w.Expect(wire.Welcome, &welcome); err != nil || welcome.GetRefused() != "" {
+	if err := w.Expect(wire.Welcome, &welcome); err != nil || welcome.GetError() != "" {
 		t.Fatalf("%v, %v", &welcome, err)
 	}
 	return w
@@ -171,7 +171,7 @@ func TestPanic(t *testing.T) {
 			if err := follower.AwaitLeaders(0); err != nil {
 				t.Fatal(err)
 			}
-			if why := follower.Relay.Status().Peers[0].DirectBecause; !strings.Contains(why, "panic") {
+			if why := follower.Relay.Status().Peers[0].FallbackReason; !strings.Contains(why, "panic") {
 				t.Errorf("fetches are direct because: %q", why)
 			}
 		})
@@ -185,7 +185,7 @@ func TestAnotherProtocol(t *testing.T) {
 		why    string
 	}{
 		"a newer one": {func(c net.Conn) {
-			_ = wire.New(c).Send(wire.Welcome, &relayv1.Welcome{Refused: "version 1 of the relay's protocol, this daemon knows 2"})
+			_ = wire.New(c).Send(wire.Welcome, &relayv1.Ack{Error: "version 1 of the relay's protocol, this daemon knows 2"})
 		}, "this daemon knows 2"},
 		"something else": {func(c net.Conn) { _, _ = io.WriteString(c, "HTTP/1.1 400 Bad Request\r\n\r\n") }, "message of kind"},
 		"nothing":        {func(net.Conn) {}, "EOF"},
@@ -209,7 +209,7 @@ func TestAnotherProtocol(t *testing.T) {
 					if err != nil {
 						return
 					}
-					var hello relayv1.Hello
+					var hello relayv1.Handshake
 					if wire.New(c).Expect(wire.Hello, &hello) == nil {
 						tc.answer(c)
 					}
@@ -218,7 +218,7 @@ func TestAnotherProtocol(t *testing.T) {
 			}()
 			why := ""
 			for deadline := time.Now().Add(10 * time.Second); !strings.Contains(why, tc.why); time.Sleep(10 * time.Millisecond) {
-				if why = follower.Relay.Status().Peers[0].DirectBecause; time.Now().After(deadline) {
+				if why = follower.Relay.Status().Peers[0].FallbackReason; time.Now().After(deadline) {
 					t.Fatalf("fetches are direct because: %q", why)
 				}
 			}

@@ -211,7 +211,7 @@ func (p *paths) beat(ctx context.Context, path *path) error {
 		if err := c.Send(wire.Beat, &relayv1.Heartbeat{Fallback: p.relay.view.Load().fallback(path.leader)}); err != nil {
 			return err
 		}
-		var w relayv1.Welcome
+		var w relayv1.Ack
 		if err := c.ExpectUpTo(wire.Welcome, maxRoutesBytes, &w); err != nil {
 			return err
 		}
@@ -221,8 +221,8 @@ func (p *paths) beat(ctx context.Context, path *path) error {
 			p.notify()
 			p.mu.Unlock()
 		}
-		if w.GetRefused() != "" {
-			p.set(path, &refusedError{w.GetRefused()})
+		if w.GetError() != "" {
+			p.set(path, &refusedError{w.GetError()})
 		} else {
 			p.set(path, nil)
 		}
@@ -315,8 +315,8 @@ func (r *Relay) dial(ctx context.Context, leader int32, beats bool) (*wire.Conn,
 	if err != nil {
 		return nil, fmt.Errorf("daemon of broker %d: %w", leader, err)
 	}
-	hello := &relayv1.Hello{
-		Version: protocolVersion, ClusterId: r.opts.ClusterID, Follower: r.opts.BrokerID, Leader: leader, Beats: beats,
+	hello := &relayv1.Handshake{
+		Version: protocolVersion, ClusterId: r.opts.ClusterID, Follower: r.opts.BrokerID, Leader: leader, Heartbeats: beats,
 		SecurityProtocol: v.protocol,
 	}
 	for _, z := range r.opts.Zones {
@@ -334,12 +334,12 @@ func (r *Relay) dial(ctx context.Context, leader int32, beats bool) (*wire.Conn,
 	w := wire.New(secured)
 	deadline, _ := ctx.Deadline()
 	_ = c.SetDeadline(deadline)
-	var welcome relayv1.Welcome
+	var welcome relayv1.Ack
 	if err = w.Send(wire.Hello, hello); err == nil {
 		err = w.Expect(wire.Welcome, &welcome)
 	}
-	if err == nil && welcome.GetRefused() != "" {
-		err = &refusedError{welcome.GetRefused()}
+	if err == nil && welcome.GetError() != "" {
+		err = &refusedError{welcome.GetError()}
 	} else if v := welcome.GetVersion(); err == nil && v != protocolVersion {
 		err = fmt.Errorf("it speaks version %d of the relay's protocol, this daemon %d", v, protocolVersion)
 	}

@@ -51,7 +51,7 @@ func TestTheLastViewCounts(t *testing.T) {
 	defer func() { <-done }()
 	defer cancel()
 	say := func(enabled bool) {
-		v := newView(&walbridgev1.GuideRequest{BrokerId: 2, Enabled: enabled, Brokers: []*walbridgev1.BrokerEndpoint{
+		v := newView(&walbridgev1.SessionRequest{BrokerId: 2, Enabled: enabled, Brokers: []*walbridgev1.BrokerEndpoint{
 			{BrokerId: 1, Host: "127.0.0.1", Rack: "a"}, {BrokerId: 2, Host: "127.0.0.1", Rack: "b"},
 		}}, false)
 		r.view.Store(v)

@@ -103,7 +103,7 @@ func TestFollowersShareBatches(t *testing.T) {
 		t.Errorf("%d bytes stored for %d bytes of batches", stored, total)
 	}
 	for _, p := range c.Hosts[0].Relay.Status().Peers {
-		if p.StoredBytes < uint64(total) || len(p.DirectBytes) != 0 {
+		if p.StoredBytes < uint64(total) || len(p.InlineBytes) != 0 {
 			t.Errorf("%v", p)
 		}
 	}
@@ -132,7 +132,7 @@ func exchange(t *testing.T, leader *relaytest.Host, f *relaytest.Fetcher, base, 
 func way(h *relaytest.Host, reason string) (stored, direct uint64) {
 	for _, p := range h.Relay.Status().Peers {
 		stored += p.StoredBytes
-		direct += p.DirectBytes[reason]
+		direct += p.InlineBytes[reason]
 	}
 	return stored, direct
 }
@@ -146,17 +146,17 @@ func TestStatusSaysWhatIsKept(t *testing.T) {
 	}
 	exchange(t, leader, f, 1000, 2000) // The follower catches up, so this comes from the leader.
 	s := leader.Relay.Status().GetSavings()
-	if kept := s.GetKeptBytes(); kept > rounds*size || kept < rounds*size*95/100 {
+	if kept := s.GetAvoidedBytes(); kept > rounds*size || kept < rounds*size*95/100 {
 		t.Errorf("%d bytes kept of %d", kept, rounds*size)
 	}
-	if crossed := s.GetCrossedBytes(); crossed < size || crossed > 3*size {
+	if crossed := s.GetCrossAzBytes(); crossed < size || crossed > 3*size {
 		t.Errorf("%d bytes crossed, want %d and some overhead", crossed, size)
 	}
 	if s.DollarsPerHour != nil || len(s.GetUnknownPrices()) == 0 {
 		t.Errorf("without prices it saves $%v an hour", s.GetDollarsPerHour())
 	}
 	topics := leader.Relay.Topics()
-	if len(topics) != 1 || topics[0].GetStoredBytes() != rounds*size || topics[0].GetDirectBytes() != size ||
+	if len(topics) != 1 || topics[0].GetStoredBytes() != rounds*size || topics[0].GetInlineBytes() != size ||
 		topics[0].GetTopicId() != "AQAAAAAAAAAAAAAAAAAAAA" {
 		t.Errorf("%v", topics)
 	}
@@ -248,7 +248,7 @@ func TestAnotherZoneTakesOver(t *testing.T) {
 				t.Error("the second zone has no frame")
 			}
 			plan.Set(faulty.Faults{})
-			for deadline := time.Now().Add(10 * time.Second); leader.Relay.Status().Zones[0].Problem != ""; {
+			for deadline := time.Now().Add(10 * time.Second); leader.Relay.Status().Zones[0].Error != ""; {
 				if time.Now().After(deadline) {
 					t.Fatal("the first zone is not used again")
 				}
@@ -275,28 +275,28 @@ func TestStrangersGetNothing(t *testing.T) {
 	if b, err := stranger.Fetch(2); err == nil {
 		t.Errorf("a process that the agent did not announce got %d bytes", len(b))
 	}
-	for name, change := range map[string]func(*relayv1.Hello){
-		"cluster":           func(h *relayv1.Hello) { h.ClusterId = "other" },
-		"broker":            func(h *relayv1.Hello) { h.Follower = 9 },
-		"leader":            func(h *relayv1.Hello) { h.Leader = 2 },
-		"version":           func(h *relayv1.Hello) { h.Version = 0 },
-		"security protocol": func(h *relayv1.Hello) { h.SecurityProtocol = "SASL_SSL" },
-		"zones":             func(h *relayv1.Hello) { h.Zones = []string{"elsewhere"} },
+	for name, change := range map[string]func(*relayv1.Handshake){
+		"cluster":           func(h *relayv1.Handshake) { h.ClusterId = "other" },
+		"broker":            func(h *relayv1.Handshake) { h.Follower = 9 },
+		"leader":            func(h *relayv1.Handshake) { h.Leader = 2 },
+		"version":           func(h *relayv1.Handshake) { h.Version = 0 },
+		"security protocol": func(h *relayv1.Handshake) { h.SecurityProtocol = "SASL_SSL" },
+		"zones":             func(h *relayv1.Handshake) { h.Zones = []string{"elsewhere"} },
 	} {
 		c, err := net.Dial("tcp", leader.Relay.Status().Listen)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer c.Close()
-		hello := &relayv1.Hello{Version: 1, ClusterId: relaytest.ClusterID, Follower: 2, Leader: 1, Zones: []string{"a"},
+		hello := &relayv1.Handshake{Version: 1, ClusterId: relaytest.ClusterID, Follower: 2, Leader: 1, Zones: []string{"a"},
 			SecurityProtocol: "PLAINTEXT"}
 		change(hello)
 		w := wire.New(c)
-		var welcome relayv1.Welcome
+		var welcome relayv1.Ack
 		if err := w.Send(wire.Hello, hello); err != nil {
 			t.Fatal(err)
 		}
-		if err := w.Expect(wire.Welcome, &welcome); err != nil || welcome.Refused == "" {
+		if err := w.Expect(wire.Welcome, &welcome); err != nil || welcome.Error == "" {
 			t.Errorf("another %s: %v, %v", name, &welcome, err)
 		}
 	}
@@ -353,7 +353,7 @@ func awaitDirect(t *testing.T, follower *relaytest.Host, text string) {
 	for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(10 * time.Millisecond) {
 		why := ""
 		for _, p := range follower.Relay.Status().Peers {
-			why = p.DirectBecause
+			why = p.FallbackReason
 		}
 		if strings.Contains(why, text) {
 			return
@@ -374,16 +374,16 @@ func TestFollowerIsUpgradedFirst(t *testing.T) {
 	}
 	defer c.Close()
 	w := wire.New(c)
-	hello := &relayv1.Hello{
+	hello := &relayv1.Handshake{
 		Version: 9, ClusterId: relaytest.ClusterID, Follower: 2, Leader: 1, Zones: []string{"a", "new"},
 		SecurityProtocol: "PLAINTEXT",
 	}
 	hello.ProtoReflect().SetUnknown(protowire.AppendVarint(protowire.AppendTag(nil, 1000, protowire.VarintType), 1))
-	var welcome relayv1.Welcome
+	var welcome relayv1.Ack
 	if err := errors.Join(w.Send(wire.Hello, hello), w.Expect(wire.Welcome, &welcome)); err != nil {
 		t.Fatal(err)
 	}
-	if welcome.Refused != "" || welcome.Version != 1 {
+	if welcome.Error != "" || welcome.Version != 1 {
 		t.Errorf("welcomed with %v", &welcome)
 	}
 }
@@ -432,7 +432,7 @@ func TestRoutesReachTheFollower(t *testing.T) {
 	leader, follower := c.Hosts[0], c.Hosts[1]
 	expect := func(want ...*walbridgev1.RelayedTopic) {
 		t.Helper()
-		if err := errors.Join(leader.Report(), follower.Await(func(m *walbridgev1.GuideResponse) bool {
+		if err := errors.Join(leader.Report(), follower.Await(func(m *walbridgev1.SessionResponse) bool {
 			return proto.Equal(m.Routes[1], &walbridgev1.Routes{Topics: want})
 		})); err != nil {
 			t.Fatal(err)
@@ -454,12 +454,12 @@ func TestBothDaemonsReportAFallback(t *testing.T) {
 	leader, follower, _ := one(t, mem.New(mem.Options{}))
 	const cause = "fallback for 1 s: a fetch is overdue"
 	follower.View.Fallbacks = map[int32]string{1: cause}
-	if err := errors.Join(follower.Report(), leader.Await(func(*walbridgev1.GuideResponse) bool {
-		return leader.Relay.Status().Peers[0].FollowerFallback == cause
+	if err := errors.Join(follower.Report(), leader.Await(func(*walbridgev1.SessionResponse) bool {
+		return leader.Relay.Status().Peers[0].FollowerCooldownReason == cause
 	})); err != nil {
 		t.Fatal(err)
 	}
-	if p := follower.Relay.Status().Peers[0]; !p.Broken || !strings.HasPrefix(p.DirectBecause, cause) {
+	if p := follower.Relay.Status().Peers[0]; !p.FallbackActive || !strings.HasPrefix(p.FallbackReason, cause) {
 		t.Errorf("the follower reports %v", p)
 	}
 }
@@ -468,7 +468,7 @@ func TestSustainedLagRequestsAFallback(t *testing.T) {
 	leader, follower, _ := one(t, mem.New(mem.Options{}))
 	leader.View.Traffic.IntervalMillis = 3000
 	leader.View.Traffic.Topics[0].Followers[0].LagMillis = 60_000
-	if err := errors.Join(leader.Report(), follower.Await(func(m *walbridgev1.GuideResponse) bool {
+	if err := errors.Join(leader.Report(), follower.Await(func(m *walbridgev1.SessionResponse) bool {
 		return strings.Contains(m.Routes[1].GetFallback(), "replication lag")
 	})); err != nil {
 		t.Fatal(err)

@@ -104,11 +104,11 @@ func (r *Relay) used() used {
 func (r *Relay) savingsStatus(peers []Peer) *walbridgev1.RelaySavings {
 	s := &walbridgev1.RelaySavings{}
 	for _, p := range peers {
-		s.KeptBytes += uint64(max(p.Kept, 0))
-		s.CrossedBytes += uint64(p.Wire.Load())
+		s.AvoidedBytes += uint64(max(p.Kept, 0))
+		s.CrossAzBytes += uint64(p.Wire.Load())
 	}
 	if crossing, ok := r.opts.Prices[price.CrossZone]; ok && crossing.USD == 0 {
-		s.NothingToSave = true
+		s.CrossAzFree = true
 		return s
 	}
 	unknown := r.opts.Prices.Unknown()

@@ -40,7 +40,7 @@ func TestTopicsAreBounded(t *testing.T) {
 	all := r.Topics()
 	for _, topic := range all {
 		if topic.GetTopicId() == "" {
-			others = topic.GetDirectBytes()
+			others = topic.GetInlineBytes()
 		}
 	}
 	if len(all) != maxTopics+1 || others != extra*7 {

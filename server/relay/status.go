@@ -21,7 +21,7 @@ func (r *Relay) Status() *walbridgev1.RelayStatus {
 		figures[p.Broker] = p
 	}
 	v := r.view.Load()
-	s.Agent = v != nil
+	s.AgentConnected = v != nil
 	if v != nil {
 		s.RoutingConfig = v.routingConfig
 		for id := range v.brokers {
@@ -33,20 +33,20 @@ func (r *Relay) Status() *walbridgev1.RelayStatus {
 	for _, id := range slices.Sorted(maps.Keys(figures)) {
 		p := figures[id]
 		peer := &walbridgev1.RelayPeer{
-			BrokerId: id, Fetchers: uint32(p.Fetchers), WireBytes: uint64(p.Wire.Load()), StoredBytes: uint64(p.Stored), DirectBytes: map[string]uint64{},
+			BrokerId: id, Fetchers: uint32(p.Fetchers), WireBytes: uint64(p.Wire.Load()), StoredBytes: uint64(p.Stored), InlineBytes: map[string]uint64{},
 			MeanWrite: mean(p.StoreTime, p.Responses), Reads: uint64(p.Reads), ReadBytes: uint64(p.ReadBytes),
 			MeanRead: mean(p.ReadTime, p.Rebuilt), ReadsFailed: uint64(p.Unread),
 		}
 		if v != nil {
 			peer.Rack = v.brokers[id].GetRack()
 		}
-		peer.Fallback, peer.FollowerFallback = r.paths.fallback(id), r.router.followerFallback(time.Now(), id)
-		peer.DirectBecause, peer.Broken = peer.Fallback, peer.Fallback != ""
+		peer.CooldownReason, peer.FollowerCooldownReason = r.paths.fallback(id), r.router.followerFallback(time.Now(), id)
+		peer.FallbackReason, peer.FallbackActive = peer.CooldownReason, peer.CooldownReason != ""
 		if err := r.paths.why(id); err != nil {
-			peer.DirectBecause, peer.Broken = err.Error(), v.relayable(id) == nil
+			peer.FallbackReason, peer.FallbackActive = err.Error(), v.relayable(id) == nil
 		}
 		for reason, bytes := range p.Direct {
-			peer.DirectBytes[reason] = uint64(bytes)
+			peer.InlineBytes[reason] = uint64(bytes)
 		}
 		s.Peers = append(s.Peers, peer)
 	}
@@ -57,7 +57,7 @@ func (r *Relay) Status() *walbridgev1.RelayStatus {
 				Name: z.Name, Frames: z.Frames, Bytes: z.Bytes, Reads: uint64(reads.requests), ReadBytes: uint64(reads.bytes),
 			}
 			if z.Err != nil {
-				zone.Problem, zone.Since = z.Err.Error(), timestamppb.New(z.Since)
+				zone.Error, zone.Since = z.Err.Error(), timestamppb.New(z.Since)
 			}
 			s.Zones = append(s.Zones, zone)
 		}

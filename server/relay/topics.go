@@ -61,7 +61,7 @@ func (r *Relay) Topics() (all []*walbridgev1.RelayTopic) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for id, n := range t.byID {
-		topic := &walbridgev1.RelayTopic{StoredBytes: n.stored, DirectBytes: n.fetched - n.stored}
+		topic := &walbridgev1.RelayTopic{StoredBytes: n.stored, InlineBytes: n.fetched - n.stored}
 		if id != [16]byte{} {
 			topic.TopicId = base64.RawURLEncoding.EncodeToString(id[:])
 		}

@@ -42,8 +42,8 @@ func (d laterLeader) serve(l net.Listener) {
 		go func() {
 			defer c.Close()
 			w := wire.New(c)
-			var hello relayv1.Hello
-			if w.Expect(wire.Hello, &hello) != nil || w.Send(wire.Welcome, later(&relayv1.Welcome{Version: d.version})) != nil {
+			var hello relayv1.Handshake
+			if w.Expect(wire.Hello, &hello) != nil || w.Send(wire.Welcome, later(&relayv1.Ack{Version: d.version})) != nil {
 				return
 			}
 			for {
@@ -55,7 +55,7 @@ func (d laterLeader) serve(l net.Listener) {
 					return
 				}
 				if kind == wire.Beat {
-					err = w.Send(wire.Welcome, later(&relayv1.Welcome{Version: d.version}))
+					err = w.Send(wire.Welcome, later(&relayv1.Ack{Version: d.version}))
 				} else {
 					header := append([]byte{byte(d.kind)}, wire.KafkaLength(len(d.answer))...)
 					_, err = w.Write(append(header, d.answer...))
@@ -83,7 +83,7 @@ func follow(t *testing.T, leader laterLeader) *Relay {
 	if err != nil {
 		t.Fatal(err)
 	}
-	v := newView(&walbridgev1.GuideRequest{BrokerId: 2, Enabled: true, Brokers: []*walbridgev1.BrokerEndpoint{
+	v := newView(&walbridgev1.SessionRequest{BrokerId: 2, Enabled: true, Brokers: []*walbridgev1.BrokerEndpoint{
 		{BrokerId: 1, Host: "127.0.0.1", Rack: "a"}, {BrokerId: 2, Host: "127.0.0.2", Rack: "b"},
 	}}, false)
 	r.view.Store(v)
@@ -105,7 +105,7 @@ func await(t *testing.T, r *Relay, text string) {
 	t.Helper()
 	for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(time.Millisecond) {
 		why := r.Status().GetPeers()
-		if len(why) == 1 && strings.Contains(why[0].DirectBecause, text) && (text == "") == (why[0].DirectBecause == "") {
+		if len(why) == 1 && strings.Contains(why[0].FallbackReason, text) && (text == "") == (why[0].FallbackReason == "") {
 			return
 		}
 		if time.Now().After(deadline) {

@@ -21,7 +21,7 @@ type view struct {
 }
 
 // newView returns what the request says. certificates reports whether this daemon can speak TLS.
-func newView(r *walbridgev1.GuideRequest, certificates bool) *view {
+func newView(r *walbridgev1.SessionRequest, certificates bool) *view {
 	v := &view{
 		enabled: r.GetEnabled(), protocol: r.GetSecurityProtocol(), certificates: certificates,
 		brokers: map[int32]*walbridgev1.BrokerEndpoint{}, fallbacks: r.GetFallbacks(), routingConfig: r.GetRoutingConfig(),

@@ -43,7 +43,7 @@ func (s *Service) ReportAgent(_ context.Context, r *walbridgev1.ReportAgentReque
 	if r.GetReport() == nil {
 		return nil, toStatus(fmt.Errorf("%w: no report", errInvalid))
 	}
-	needed, err := s.parseNeeded(r.GetReport().GetNeeded())
+	needed, err := s.parseNeeded(r.GetReport().GetRetentionPins())
 	if err != nil {
 		return nil, toStatus(err)
 	}
@@ -74,8 +74,8 @@ func (a *agent) keep(r *walbridgev1.AgentReport, needed *Needed) {
 		needed.AsOf = a.reported
 		a.needed = needed
 	}
-	a.report, a.reported, a.refusals = r, time.Now(), len(r.GetRefusals())
-	r.Refusals = r.Refusals[:min(len(r.Refusals), maxRefusals)]
+	a.report, a.reported, a.refusals = r, time.Now(), len(r.GetIneligiblePartitions())
+	r.IneligiblePartitions = r.IneligiblePartitions[:min(len(r.IneligiblePartitions), maxRefusals)]
 }
 
 // refuse records a rejection, and reports whether it is the first of its kind for some time.
@@ -97,12 +97,12 @@ func (a *agent) status() *walbridgev1.AgentStatus {
 	st := &walbridgev1.AgentStatus{Report: a.report}
 	for _, t := range a.refused {
 		if time.Since(t) <= mismatchKept {
-			st.Mismatch = a.mismatch
+			st.IdentityMismatch = a.mismatch
 		}
 	}
 	if a.report != nil {
 		st.Time = timestamppb.New(a.reported)
-	} else if st.Mismatch == "" {
+	} else if st.IdentityMismatch == "" {
 		return nil
 	}
 	return st
@@ -135,7 +135,7 @@ func (a *agent) register(registerer prometheus.Registerer) {
 		return float64(a.reported.UnixMilli()) / 1000
 	}))
 	gauge("mismatch", "1 if a broker with another cluster id or broker id was rejected in the last minute.", func() float64 {
-		if a.status().GetMismatch() != "" {
+		if a.status().GetIdentityMismatch() != "" {
 			return 1
 		}
 		return 0

@@ -84,7 +84,7 @@ func (s *Service) listObject(object backends.Object, id frame.ObjectID, topic st
 		case errors.Is(err, backends.ErrNotFound):
 			return nil // Deleted since it was listed.
 		case errors.Is(err, backends.ErrChecksum):
-			return stream.Send(&walbridgev1.ListCombinedSegmentsResponse{Object: object.Name, Problem: err.Error()})
+			return stream.Send(&walbridgev1.ListCombinedSegmentsResponse{Object: object.Name, Error: err.Error()})
 		case err != nil:
 			return fmt.Errorf("read %s: %w", object.Name, err)
 		}

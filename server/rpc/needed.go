@@ -29,7 +29,7 @@ func (s *Service) Needed() *Needed {
 }
 
 // parseNeeded returns nil if the agent does not say what it needs.
-func (s *Service) parseNeeded(n *walbridgev1.Needed) (*Needed, error) {
+func (s *Service) parseNeeded(n *walbridgev1.RetentionPins) (*Needed, error) {
 	if n == nil {
 		return nil, nil
 	}

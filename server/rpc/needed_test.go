@@ -18,10 +18,10 @@ import (
 func TestNeeded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := New(Options{ClusterID: "c", BrokerID: 7, Logger: slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry()})
-		report := func(n *walbridgev1.Needed) {
+		report := func(n *walbridgev1.RetentionPins) {
 			t.Helper()
 			_, err := s.ReportAgent(t.Context(), &walbridgev1.ReportAgentRequest{
-				ClusterId: "c", BrokerId: 7, Report: &walbridgev1.AgentReport{Needed: n},
+				ClusterId: "c", BrokerId: 7, Report: &walbridgev1.AgentReport{RetentionPins: n},
 			})
 			if err != nil {
 				t.Fatal(err)
@@ -35,7 +35,7 @@ func TestNeeded(t *testing.T) {
 			}
 		}
 		first, oldest := objectOf(7, 1), objectOf(7, 2)
-		said := &walbridgev1.Needed{FirstExtent: extentOf(t, first), OldestExtent: extentOf(t, oldest)}
+		said := &walbridgev1.RetentionPins{FirstExtent: extentOf(t, first), OldestExtent: extentOf(t, oldest)}
 
 		want(nil)
 		before := time.Now()
@@ -45,20 +45,20 @@ func TestNeeded(t *testing.T) {
 		want(&Needed{First: &first, Oldest: &oldest, AsOf: before})
 		report(nil)
 		want(&Needed{First: &first, Oldest: &oldest, AsOf: before})
-		report(&walbridgev1.Needed{})
+		report(&walbridgev1.RetentionPins{})
 		want(&Needed{AsOf: before.Add(20 * time.Second)})
 	})
 }
 
 func TestNeededRefuses(t *testing.T) {
 	s := New(Options{ClusterID: "c", BrokerID: 7, Logger: slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry()})
-	for name, n := range map[string]*walbridgev1.Needed{
+	for name, n := range map[string]*walbridgev1.RetentionPins{
 		"no extent":            {OldestExtent: []byte("no extent")},
 		"other broker":         {OldestExtent: extentOf(t, objectOf(8, 1))},
 		"other broker's first": {FirstExtent: extentOf(t, objectOf(8, 1))},
 	} {
 		_, err := s.ReportAgent(t.Context(), &walbridgev1.ReportAgentRequest{
-			ClusterId: "c", BrokerId: 7, Report: &walbridgev1.AgentReport{Needed: n},
+			ClusterId: "c", BrokerId: 7, Report: &walbridgev1.AgentReport{RetentionPins: n},
 		})
 		if err == nil || s.agent.status() != nil {
 			t.Errorf("%s: %v; kept %v", name, err, s.agent.status())

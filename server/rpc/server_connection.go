@@ -93,7 +93,7 @@ var streamingMethods = func() map[string]bool {
 
 // streaming reports whether a method's messages pass boundStream. Health's Watch and reflection are streams, too.
 func streaming(method string) bool {
-	return streamingMethods[method] || method == walbridgev1.RelayService_Guide_FullMethodName || strings.HasSuffix(method, "/Watch") || strings.HasPrefix(method, "/grpc.reflection.")
+	return streamingMethods[method] || method == walbridgev1.RelayService_Session_FullMethodName || strings.HasSuffix(method, "/Watch") || strings.HasPrefix(method, "/grpc.reflection.")
 }
 
 // errStalled ends a stream if the client does not read its messages.

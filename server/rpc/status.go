@@ -23,7 +23,7 @@ func (s *Service) GetStatus(_ context.Context, request *walbridgev1.GetStatusReq
 		Quorum:                uint32(zones.Quorum),
 		InflightBytes:         uint64(s.inflight.used()),
 		MaxInflightBytes:      uint64(s.inflight.max),
-		CopiesFailed:          s.copiesFailed.Load(),
+		UploadsFailed:         s.copiesFailed.Load(),
 		FramesUnderReplicated: zones.UnderReplicated,
 		Agent:                 s.agent.status(),
 	}
@@ -31,13 +31,13 @@ func (s *Service) GetStatus(_ context.Context, request *walbridgev1.GetStatusReq
 		r.Relay = s.opts.Relay.Status()
 		r.Healthy = r.Relay.GetRoutingConfig().GetError() == ""
 		for _, p := range r.Relay.GetPeers() {
-			r.Healthy = r.Healthy && p.GetFallback() == "" && p.GetFollowerFallback() == ""
+			r.Healthy = r.Healthy && p.GetCooldownReason() == "" && p.GetFollowerCooldownReason() == ""
 		}
 		if request.GetTopics() {
 			r.Relay.Topics = s.opts.Relay.Topics()
 		}
 	}
-	if r.GetAgent().GetMismatch() != "" {
+	if r.GetAgent().GetIdentityMismatch() != "" {
 		r.Healthy = false
 	}
 	missing := map[string]int{}
@@ -46,9 +46,9 @@ func (s *Service) GetStatus(_ context.Context, request *walbridgev1.GetStatusReq
 		lanes := store.Copier.Stats()
 		r.Incarnation, r.Pool = store.Incarnation, store.PoolStatus()
 		r.FramesWritten, r.BytesWritten = lanes.Frames, lanes.Bytes
-		r.Lanes = &walbridgev1.LaneStatus{Lanes: uint32(lanes.Lanes), Busy: uint32(lanes.Busy), Queued: uint32(lanes.Queued)}
-		r.Sweep = sweepStatus(store.Sweeper.Status())
-		r.Healthy = r.Healthy && r.Sweep.Halted == ""
+		r.Writers = &walbridgev1.WriterStatus{Writers: uint32(lanes.Lanes), Busy: uint32(lanes.Busy), Queued: uint32(lanes.Queued)}
+		r.Gc = sweepStatus(store.Sweeper.Status())
+		r.Healthy = r.Healthy && r.Gc.HaltReason == ""
 	} else {
 		r.WaitingFor, r.Healthy = *s.waitingFor.Load(), false
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/walbridge/walbridge/server/lifecycle/gc"
 )
 
-// Sweep deletes what is due, or says what is.
-func (s *Service) Sweep(r *walbridgev1.SweepRequest, stream grpc.ServerStreamingServer[walbridgev1.SweepResponse]) error {
+// RunGC deletes what is due, or says what is.
+func (s *Service) RunGC(r *walbridgev1.RunGCRequest, stream grpc.ServerStreamingServer[walbridgev1.RunGCResponse]) error {
 	store := s.store.Load()
 	if store == nil {
 		return toStatus(errWaiting)
@@ -24,8 +24,8 @@ func (s *Service) Sweep(r *walbridgev1.SweepRequest, stream grpc.ServerStreaming
 		return toStatus(failed)
 	}
 	for _, m := range plan.Minutes {
-		err := stream.Send(&walbridgev1.SweepResponse{
-			Incarnation: m.Incarnation, Minute: timestamppb.New(m.Time), Kind: string(m.Kind), Goes: m.Goes, Reason: m.Why,
+		err := stream.Send(&walbridgev1.RunGCResponse{
+			Incarnation: m.Incarnation, Window: timestamppb.New(m.Time), Kind: string(m.Kind), Expired: m.Goes, Reason: m.Why,
 		})
 		if err != nil {
 			return err
@@ -34,19 +34,19 @@ func (s *Service) Sweep(r *walbridgev1.SweepRequest, stream grpc.ServerStreaming
 	return toStatus(failed)
 }
 
-func sweepStatus(s gc.Status) *walbridgev1.SweepStatus {
-	st := &walbridgev1.SweepStatus{Retention: durationpb.New(s.Retention)}
-	st.Archive = &walbridgev1.ArchiveStatus{WaitingMinutes: uint32(s.Archive.Waiting)}
+func sweepStatus(s gc.Status) *walbridgev1.GCStatus {
+	st := &walbridgev1.GCStatus{Retention: durationpb.New(s.Retention)}
+	st.Archive = &walbridgev1.ArchiveStatus{PendingWindows: uint32(s.Archive.Waiting)}
 	if s.Archive.Err != nil {
 		st.Archive.LastError = s.Archive.Err.Error()
 	}
 	if s.Problem != nil {
-		st.Halted = s.Problem.Error()
+		st.HaltReason = s.Problem.Error()
 	}
 	for _, z := range s.Zones {
-		zone := &walbridgev1.SweptZone{Name: z.Name, DeletedObjects: z.Deleted}
+		zone := &walbridgev1.GCZoneStatus{Name: z.Name, DeletedObjects: z.Deleted}
 		if !z.Swept.IsZero() {
-			zone.Last = timestamppb.New(z.Swept)
+			zone.LastSuccess = timestamppb.New(z.Swept)
 		}
 		if z.Err != nil {
 			zone.LastError = z.Err.Error()

@@ -81,7 +81,7 @@ func (s *Service) readTails(r *walbridgev1.ReadTailsRequest, stream tailsStream)
 			problem = fmt.Errorf("tail of %s: %w", l, err)
 			inRow++
 		}
-		if err := stream.Send(&walbridgev1.ReadTailsResponse{Log: uint32(i), Problem: problem.Error()}); err != nil {
+		if err := stream.Send(&walbridgev1.ReadTailsResponse{Log: uint32(i), Error: problem.Error()}); err != nil {
 			return err
 		}
 	}
@@ -103,7 +103,7 @@ func looking(stream tailsStream) (done func()) {
 		for {
 			select {
 			case <-time.After(lookingEvery):
-				_ = stream.Send(&walbridgev1.ReadTailsResponse{Looking: true}) // If that fails, the call ends.
+				_ = stream.Send(&walbridgev1.ReadTailsResponse{Keepalive: true}) // If that fails, the call ends.
 			case <-ctx.Done():
 				return
 			}
@@ -141,7 +141,7 @@ func (s *Service) sendTail(stream tailsStream, i int, local *walbridgev1.LocalLo
 		return err
 	}
 	if to := stored.HeldTo(local.GetStartOffset(), stays); to > local.GetStartOffset() {
-		return stream.Send(&walbridgev1.ReadTailsResponse{Log: uint32(i), StartOffset: &from, HeldTo: to})
+		return stream.Send(&walbridgev1.ReadTailsResponse{Log: uint32(i), StartOffset: &from, DurableEndOffset: to})
 	}
 	return nil
 }

@@ -19,7 +19,7 @@ type listener struct {
 func (l *listener) Context() context.Context { return l.ctx }
 
 func (l *listener) Send(m *walbridgev1.ReadTailsResponse) error {
-	if m.GetLooking() {
+	if m.GetKeepalive() {
 		l.heard++
 	}
 	return nil

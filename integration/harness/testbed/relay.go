@@ -62,7 +62,7 @@ func (t *Testbed) fetchers(ctx context.Context, right func(uint32) bool) error {
 		for _, p := range status.GetRelay().GetPeers() {
 			if !right(p.GetFetchers()) {
 				return fmt.Errorf("broker %d has %d relayed fetchers at broker %d; there fetches are direct because %q",
-					p.GetBrokerId(), p.GetFetchers(), z.Broker.ID, p.GetDirectBecause())
+					p.GetBrokerId(), p.GetFetchers(), z.Broker.ID, p.GetFallbackReason())
 			}
 		}
 	}

@@ -43,11 +43,11 @@ func Encode(response []byte, pointers []Pointer) *relayv1.Response {
 			})
 		}
 		m.Pointers = append(m.Pointers, int64(p.At-done), int64(i), p.Position-ends[i], int64(p.Length))
-		m.Rest = append(m.Rest, response[done:p.At]...)
+		m.Inline = append(m.Inline, response[done:p.At]...)
 		done = p.At + p.Length
 		ends[i] = p.Position + int64(p.Length)
 	}
-	m.Rest = append(m.Rest, response[done:]...)
+	m.Inline = append(m.Inline, response[done:]...)
 	return m
 }
 
@@ -72,7 +72,7 @@ func Decode(m *relayv1.Response, leader int32, buf []byte, limit int) ([]byte, [
 			return nil, nil, fmt.Errorf("object %d: %w", i, err)
 		}
 	}
-	response, rest, at := slices.Grow(buf[:0], length)[:length], m.GetRest(), 0
+	response, rest, at := slices.Grow(buf[:0], length)[:length], m.GetInline(), 0
 	ends := make([]int64, len(objects))
 	pointers := make([]Pointer, 0, len(m.GetPointers())/4)
 	for v := range slices.Chunk(m.GetPointers(), 4) {

@@ -71,20 +71,20 @@ type Host struct {
 	Relay *relay.Relay
 	// Agent is the daemon's service, as the agent calls it. View is what it last said.
 	Agent walbridgev1.RelayServiceClient
-	View  *walbridgev1.GuideRequest
+	View  *walbridgev1.SessionRequest
 	// Answer makes the broker's response to the fetches of a replica, without its length.
 	Answer atomic.Pointer[func(replica int32) []byte]
 
 	ip      string
 	broker  net.Listener
 	secured net.Listener // the same, with TLS if that is wanted
-	guide   grpc.BidiStreamingClient[walbridgev1.GuideRequest, walbridgev1.GuideResponse]
+	guide   grpc.BidiStreamingClient[walbridgev1.SessionRequest, walbridgev1.SessionResponse]
 	stop    context.CancelFunc
 	done    sync.WaitGroup
 	close   []func()
 
 	sendMu   sync.Mutex
-	reported *walbridgev1.GuideRequest
+	reported *walbridgev1.SessionRequest
 }
 
 // Start starts a cluster.
@@ -117,7 +117,7 @@ func Start(opts Options) (_ *Cluster, err error) {
 		protocol = "SSL"
 	}
 	for _, h := range c.Hosts {
-		h.View = &walbridgev1.GuideRequest{
+		h.View = &walbridgev1.SessionRequest{
 			ClusterId: ClusterID, BrokerId: h.ID, Enabled: true, SecurityProtocol: protocol, Brokers: endpoints,
 			Traffic: &walbridgev1.TrafficReport{IntervalMillis: uint32(reportInterval.Milliseconds()), Topics: []*walbridgev1.TopicTraffic{{
 				TopicId: topicID[:], Name: Topic, Rule: walbridgev1.TopicRule_TOPIC_RULE_TOPIC_ENABLED,
@@ -214,7 +214,7 @@ func (h *Host) Report() (err error) {
 	if h.guide == nil {
 		ctx, cancel := context.WithCancel(context.Background())
 		h.close = append(h.close, cancel)
-		if h.guide, err = h.Agent.Guide(ctx); err != nil {
+		if h.guide, err = h.Agent.Session(ctx); err != nil {
 			return err
 		}
 		h.done.Go(func() { h.repeatReport(ctx) })
@@ -237,11 +237,11 @@ func (h *Host) repeatReport(ctx context.Context) {
 
 // AwaitLeaders waits until the daemon lists so many leaders, ten seconds at most.
 func (h *Host) AwaitLeaders(n int) error {
-	return h.Await(func(m *walbridgev1.GuideResponse) bool { return len(m.Leaders) == n })
+	return h.Await(func(m *walbridgev1.SessionResponse) bool { return len(m.Leaders) == n })
 }
 
 // Await waits up to ten seconds for a matching message from the daemon.
-func (h *Host) Await(matches func(*walbridgev1.GuideResponse) bool) error {
+func (h *Host) Await(matches func(*walbridgev1.SessionResponse) bool) error {
 	for deadline := time.Now().Add(10 * time.Second); ; {
 		m, err := h.guide.Recv()
 		if err != nil {

@@ -27,12 +27,12 @@ func TestMessages(t *testing.T) {
 	}
 	long := bytes.Repeat([]byte("followers fetch "), 10_000)
 	go func() {
-		_ = from.Send(Hello, &relayv1.Hello{ClusterId: "c", Zones: []string{"a", "b"}})
+		_ = from.Send(Hello, &relayv1.Handshake{ClusterId: "c", Zones: []string{"a", "b"}})
 		_ = from.SendBytes(Request, long)
 		_ = from.SendRaw(long)
 		_ = from.CopyRaw(bytes.NewReader(long), len(long))
 	}()
-	var hello relayv1.Hello
+	var hello relayv1.Handshake
 	if err := to.Expect(Hello, &hello); err != nil || len(hello.Zones) != 2 {
 		t.Fatalf("%v, %v", &hello, err)
 	}

@@ -3,8 +3,8 @@ package io.walbridge.shim;
 import com.google.protobuf.ByteString;
 import io.grpc.stub.StreamObserver;
 import io.walbridge.proto.v1.ConnectRequest;
-import io.walbridge.proto.v1.GuideRequest;
-import io.walbridge.proto.v1.GuideResponse;
+import io.walbridge.proto.v1.SessionRequest;
+import io.walbridge.proto.v1.SessionResponse;
 import io.walbridge.proto.v1.RelayServiceGrpc;
 
 import java.nio.file.Files;
@@ -34,8 +34,8 @@ public class RelayClient implements AutoCloseable {
     }
 
     /** Opens the stream that {@code relay.proto} describes. {@code responses} is called on grpc's thread. */
-    public StreamObserver<GuideRequest> guide(StreamObserver<GuideResponse> responses) {
-        return RelayServiceGrpc.newStub(channel()).guide(responses);
+    public StreamObserver<SessionRequest> session(StreamObserver<SessionResponse> responses) {
+        return RelayServiceGrpc.newStub(channel()).session(responses);
     }
 
     /**

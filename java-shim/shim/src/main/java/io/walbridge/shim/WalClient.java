@@ -193,7 +193,7 @@ public final class WalClient implements AutoCloseable {
             if (Checksum.of(tail.getChunk()) != tail.getCrc32C()) {
                 throw new RemoteStorageException(what + ": CRC-32C mismatch between the daemon and here");
             }
-            if (!tail.getLooking()) {
+            if (!tail.getKeepalive()) {
                 handler.accept(tail);
             }
         });

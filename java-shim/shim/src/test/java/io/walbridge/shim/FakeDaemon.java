@@ -250,7 +250,7 @@ final class FakeDaemon implements AutoCloseable {
             }
             for (long left = faults.looks.toMillis(); left > 0; left -= 500) {
                 LockSupport.parkNanos(TimeUnit.MILLISECONDS.toNanos(500));
-                answer.onNext(ReadTailsResponse.newBuilder().setLooking(true).build());
+                answer.onNext(ReadTailsResponse.newBuilder().setKeepalive(true).build());
             }
             extents.values().forEach(tail -> answer.onNext(
                     ReadTailsResponse.newBuilder().setStartOffset(7).setChunk(tail).setCrc32C(crc(tail)).build()));

@@ -4,8 +4,8 @@ import io.grpc.Status;
 import io.grpc.StatusRuntimeException;
 import io.grpc.stub.ClientCallStreamObserver;
 import io.grpc.stub.StreamObserver;
-import io.walbridge.proto.v1.GuideRequest;
-import io.walbridge.proto.v1.GuideResponse;
+import io.walbridge.proto.v1.SessionRequest;
+import io.walbridge.proto.v1.SessionResponse;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
@@ -36,8 +36,8 @@ class RelayClientTest {
             mute.bind(UnixDomainSocketAddress.of(socket));
             RelayClient client = new RelayClient("unix://" + socket);
             assertTrue(client.isThere());
-            var requests = (ClientCallStreamObserver<GuideRequest>) client.guide(new Ignored());
-            requests.onNext(GuideRequest.getDefaultInstance());
+            var requests = (ClientCallStreamObserver<SessionRequest>) client.session(new Ignored());
+            requests.onNext(SessionRequest.getDefaultInstance());
             var late = assertThrows(StatusRuntimeException.class, () -> client.connect(1, 2, new byte[1], Duration.ofMillis(50)));
             assertEquals(Status.Code.DEADLINE_EXCEEDED, late.getStatus().getCode());
             requests.cancel("the test ends", null);
@@ -52,7 +52,7 @@ class RelayClientTest {
         try (var mute = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
             mute.bind(UnixDomainSocketAddress.of(socket));
             RelayClient client = new RelayClient("unix://" + socket);
-            var requests = (ClientCallStreamObserver<GuideRequest>) client.guide(new Ignored());
+            var requests = (ClientCallStreamObserver<SessionRequest>) client.session(new Ignored());
             Thread closing = new Thread(client::close);
             closing.start();
             while (closing.getState() != Thread.State.TIMED_WAITING) {
@@ -71,9 +71,9 @@ class RelayClientTest {
         assertThrows(IllegalArgumentException.class, () -> new RelayClient("localhost"));
     }
 
-    private static final class Ignored implements StreamObserver<GuideResponse> {
+    private static final class Ignored implements StreamObserver<SessionResponse> {
         @Override
-        public void onNext(GuideResponse response) { }
+        public void onNext(SessionResponse response) { }
 
         @Override
         public void onError(Throwable thrown) { }

@@ -4,7 +4,7 @@ package io.walbridge.agent.checkpoint;
 import com.google.protobuf.ByteString;
 import io.walbridge.agent.kafka.Broker;
 import io.walbridge.agent.kafka.LedPartition;
-import io.walbridge.proto.v1.Needed;
+import io.walbridge.proto.v1.RetentionPins;
 import org.apache.kafka.common.TopicIdPartition;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentMetadata.CustomMetadata;
@@ -229,13 +229,13 @@ public final class NeededObjects {
     }
 
     /** What the daemon is told; empty if nobody knows. */
-    public synchronized Optional<Needed> report() {
+    public synchronized Optional<RetentionPins> report() {
         StoreMinute oldest = replicas.values().stream().map(replica -> replica.log.oldest()).filter(Objects::nonNull)
                 .min(Comparator.naturalOrder()).orElse(null);
         if (first == null || oldest != null && oldest.isUnknown()) {
             return Optional.empty();
         }
-        Needed.Builder needed = Needed.newBuilder().setFirstExtent(first.extent());
+        RetentionPins.Builder needed = RetentionPins.newBuilder().setFirstExtent(first.extent());
         if (oldest != null) {
             needed.setOldestExtent(oldest.extent());
         }

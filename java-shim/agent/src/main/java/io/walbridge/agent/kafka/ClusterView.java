@@ -2,7 +2,7 @@
 package io.walbridge.agent.kafka;
 
 import io.walbridge.proto.v1.BrokerEndpoint;
-import io.walbridge.proto.v1.GuideRequest;
+import io.walbridge.proto.v1.SessionRequest;
 import org.apache.kafka.common.Node;
 import org.apache.kafka.common.config.AbstractConfig;
 
@@ -16,8 +16,8 @@ public final class ClusterView {
     private final Object replicaManager;
     private final Object metadataCache;
     private final String listener;
-    private final GuideRequest self;
-    private GuideRequest last;
+    private final SessionRequest self;
+    private SessionRequest last;
     /** The image that it was read from. */
     private Object image;
 
@@ -30,7 +30,7 @@ public final class ClusterView {
             Object config = (Object) hooks.config.invokeExact(replicaManager);
             Object listenerName = (Object) relay.listenerName.invokeExact(config);
             listener = (String) (Object) relay.listenerValue.invokeExact(listenerName);
-            self = GuideRequest.newBuilder().setClusterId(clusterId).setBrokerId(brokerId)
+            self = SessionRequest.newBuilder().setClusterId(clusterId).setBrokerId(brokerId)
                     .setSecurityProtocol(((Enum<?>) (Object) relay.securityProtocol.invokeExact(config)).name())
                     .build();
         } catch (Throwable e) {
@@ -57,11 +57,11 @@ public final class ClusterView {
     }
 
     /** The view now: the same object as last time if nothing has changed. There are no brokers before the first ones. */
-    public GuideRequest now(boolean enabled) {
+    public SessionRequest now(boolean enabled) {
         return HookCallException.call(() -> {
             Object newest = (Object) hooks.image.invokeExact(metadataCache);
             if (last == null || newest != image || enabled != last.getEnabled()) {
-                GuideRequest view = read(newest, enabled);
+                SessionRequest view = read(newest, enabled);
                 last = view.equals(last) ? last : view;
                 image = newest;
             }
@@ -69,8 +69,8 @@ public final class ClusterView {
         });
     }
 
-    private GuideRequest read(Object newest, boolean enabled) throws Throwable {
-        GuideRequest.Builder view = self.toBuilder().setEnabled(enabled);
+    private SessionRequest read(Object newest, boolean enabled) throws Throwable {
+        SessionRequest.Builder view = self.toBuilder().setEnabled(enabled);
         Object cluster = (Object) hooks.cluster.invokeExact(newest);
         for (Object registration : ((Map<?, ?>) (Object) relay.brokers.invokeExact(cluster)).values()) {
             Optional<?> endpoint = (Optional<?>) (Object) relay.node.invokeExact(registration, (Object) listener);

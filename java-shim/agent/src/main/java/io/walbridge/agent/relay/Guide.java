@@ -5,8 +5,8 @@ import io.grpc.Status;
 import io.grpc.stub.ClientCallStreamObserver;
 import io.grpc.stub.StreamObserver;
 import io.walbridge.agent.worker.WorkerLoop;
-import io.walbridge.proto.v1.GuideRequest;
-import io.walbridge.proto.v1.GuideResponse;
+import io.walbridge.proto.v1.SessionRequest;
+import io.walbridge.proto.v1.SessionResponse;
 import io.walbridge.proto.v1.TrafficReport;
 import io.walbridge.shim.RelayClient;
 import org.slf4j.Logger;
@@ -32,7 +32,7 @@ final class Guide implements WorkerLoop.Step {
     private static final Logger LOG = LoggerFactory.getLogger(Guide.class);
 
     private final RelayClient daemon;
-    private final Function<Boolean, GuideRequest> view;
+    private final Function<Boolean, SessionRequest> view;
     private final Function<Boolean, Optional<TrafficReport>> traffic;
     private final Paths paths;
     private final Fetchers fetchers;
@@ -40,8 +40,8 @@ final class Guide implements WorkerLoop.Step {
     private final Heartbeat heartbeat = new Heartbeat(System.nanoTime());
 
     private volatile Answers answers;
-    private StreamObserver<GuideRequest> requests;
-    private GuideRequest sent;
+    private StreamObserver<SessionRequest> requests;
+    private SessionRequest sent;
     private volatile boolean reportTraffic;
     private volatile long openAgain = System.nanoTime();
     private volatile String trouble = "";
@@ -52,7 +52,7 @@ final class Guide implements WorkerLoop.Step {
      * @param traffic see {@link TrafficReporter#poll}
      * @param woken a permit makes it look at once
      */
-    Guide(RelayClient daemon, Function<Boolean, GuideRequest> view, Function<Boolean, Optional<TrafficReport>> traffic,
+    Guide(RelayClient daemon, Function<Boolean, SessionRequest> view, Function<Boolean, Optional<TrafficReport>> traffic,
           Paths paths, Fetchers fetchers, Semaphore woken) {
         this.daemon = daemon;
         this.view = view;
@@ -91,7 +91,7 @@ final class Guide implements WorkerLoop.Step {
         return paths.enabled() && answers == null ? IDLE.toNanos() / 2 : IDLE.toNanos();
     }
 
-    private void tell(GuideRequest now) {
+    private void tell(SessionRequest now) {
         if (now.getBrokersCount() == 0) {
             return;
         }
@@ -102,7 +102,7 @@ final class Guide implements WorkerLoop.Step {
             }
             sent = null;
             answers = new Answers();
-            requests = daemon.guide(answers);
+            requests = daemon.session(answers);
         }
         if (answers == null) {
             return;
@@ -133,15 +133,15 @@ final class Guide implements WorkerLoop.Step {
     /** Ends the stream. For the thread that took the steps, or after it has ended. */
     void close() {
         if (answers != null) {
-            ((ClientCallStreamObserver<GuideRequest>) requests).cancel("the broker shuts down", null);
+            ((ClientCallStreamObserver<SessionRequest>) requests).cancel("the broker shuts down", null);
         }
     }
 
     /** What one stream brings, on grpc's thread. */
-    private final class Answers implements StreamObserver<GuideResponse> {
+    private final class Answers implements StreamObserver<SessionResponse> {
         @Override
-        public void onNext(GuideResponse response) {
-            heartbeat.beats(System.nanoTime(), Duration.ofMillis(response.getSilenceMillis()));
+        public void onNext(SessionResponse response) {
+            heartbeat.beats(System.nanoTime(), Duration.ofMillis(response.getHeartbeatTimeoutMillis()));
             paths.update(response);
             if (reportTraffic != response.getReportTraffic()) {
                 reportTraffic = response.getReportTraffic();

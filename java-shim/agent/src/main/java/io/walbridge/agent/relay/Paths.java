@@ -2,7 +2,7 @@
 package io.walbridge.agent.relay;
 
 import io.walbridge.agent.worker.Backoff;
-import io.walbridge.proto.v1.GuideResponse;
+import io.walbridge.proto.v1.SessionResponse;
 import io.walbridge.proto.v1.RelayedTopic;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -45,7 +45,7 @@ final class Paths {
     }
 
     /** Applies a message from the daemon, which lists all reachable leaders but only the routes that have changed. */
-    void update(GuideResponse response) {
+    void update(SessionResponse response) {
         Set<Integer> reachable = Set.copyOf(response.getLeadersList());
         closed = "the daemon has no path to it now";
         if (reachable.equals(leaders) && response.getRoutesCount() == 0) {

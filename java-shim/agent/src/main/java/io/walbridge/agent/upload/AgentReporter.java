@@ -5,7 +5,7 @@ import io.walbridge.agent.kafka.Broker;
 import io.walbridge.agent.kafka.KafkaVersion;
 import io.walbridge.agent.worker.WorkerLoop;
 import io.walbridge.proto.v1.AgentReport;
-import io.walbridge.proto.v1.Refusal;
+import io.walbridge.proto.v1.IneligiblePartition;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -64,11 +64,11 @@ final class AgentReporter implements WorkerLoop.Step {
     void look(long now) {
         AgentReport.Builder report = agent.toBuilder().setPartitions(manager.getPartitions());
         manager.getRefusedTopics().entrySet().stream().sorted(Map.Entry.comparingByKey()).limit(MAX_NAMES)
-                .map(refused -> Refusal.newBuilder().setTopic(refused.getKey()).setReason(refused.getValue()))
-                .forEach(report::addRefusals);
+                .map(refused -> IneligiblePartition.newBuilder().setTopic(refused.getKey()).setReason(refused.getValue()))
+                .forEach(report::addIneligiblePartitions);
         manager.unrestorable().limit(MAX_NAMES).forEach(report::addUnrestorable);
         manager.conflictingTopics().limit(MAX_NAMES).forEach(report::addConflictingTopics);
-        manager.needed().ifPresent(report::setNeeded);
+        manager.needed().ifPresent(report::setRetentionPins);
         AgentReport withoutLag = report.build();
         // After a failed copy the daemon may be another process, which has no report yet.
         long failed = metrics.failures();

@@ -219,8 +219,8 @@ final class Recovery implements Runnable {
         public void accept(ReadTailsResponse tail) {
             LedPartition led = logs.get(tail.getLog());
             try {
-                if (!tail.getProblem().isEmpty()) {
-                    throw new KafkaStorageException(tail.getProblem());
+                if (!tail.getError().isEmpty()) {
+                    throw new KafkaStorageException(tail.getError());
                 }
                 if (tail.hasStartOffset() && !failed.containsKey(led)) {
                     extend(led, tail);
@@ -232,8 +232,8 @@ final class Recovery implements Runnable {
         }
 
         private void extend(LedPartition led, ReadTailsResponse tail) {
-            if (tail.getHeldTo() > 0) {
-                held.put(led, tail.getHeldTo());
+            if (tail.getDurableEndOffset() > 0) {
+                held.put(led, tail.getDurableEndOffset());
                 return;
             }
             if (led != current) {

@@ -9,7 +9,7 @@ import io.walbridge.agent.checkpoint.StoredEnds;
 import io.walbridge.agent.kafka.Broker;
 import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.agent.worker.WorkerLoop;
-import io.walbridge.proto.v1.Needed;
+import io.walbridge.proto.v1.RetentionPins;
 import io.walbridge.shim.GrpcRemoteWalStorageManager;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
@@ -208,7 +208,7 @@ final class RemoteWalManager {
     }
 
     /** Which objects of the store are needed; empty if nobody knows. */
-    Optional<Needed> needed() {
+    Optional<RetentionPins> needed() {
         return needed.report();
     }
 

@@ -9,7 +9,7 @@ import com.google.protobuf.ByteString;
 import io.walbridge.agent.kafka.FakeBroker;
 import io.walbridge.agent.kafka.FakeBroker.FakePartition;
 import io.walbridge.agent.kafka.LedPartition;
-import io.walbridge.proto.v1.Needed;
+import io.walbridge.proto.v1.RetentionPins;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentMetadata.CustomMetadata;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
@@ -311,7 +311,7 @@ class NeededObjectsTest {
 
     private void assertNeeds(long minute) {
         needed.update(List.of(upload), broker, now);
-        Needed report = needed.report().orElseThrow();
+        RetentionPins report = needed.report().orElseThrow();
         assertEquals(minute, report.getOldestExtent().isEmpty() ? NONE : minute(report.getOldestExtent()));
     }
 

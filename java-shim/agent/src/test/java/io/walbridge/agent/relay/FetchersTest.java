@@ -7,7 +7,7 @@ import static org.junit.jupiter.api.Assertions.assertNotNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.walbridge.proto.v1.GuideResponse;
+import io.walbridge.proto.v1.SessionResponse;
 import io.walbridge.shim.RelayClient;
 import org.apache.kafka.common.requests.FetchRequest;
 import org.junit.jupiter.api.AfterEach;
@@ -36,7 +36,7 @@ class FetchersTest {
         leader = listen();
         daemon = new Daemon();
         paths.enable(true);
-        paths.update(GuideResponse.newBuilder().addLeaders(2).build());
+        paths.update(SessionResponse.newBuilder().addLeaders(2).build());
         fetchers = new Fetchers(daemon, paths, true, Duration.ofMinutes(1), () -> { }, () -> { });
         Thread.currentThread().setName("ReplicaFetcherThread--1-2");
     }

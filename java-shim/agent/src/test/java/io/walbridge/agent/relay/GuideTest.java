@@ -10,8 +10,8 @@ import com.google.protobuf.UnknownFieldSet;
 import io.grpc.Status;
 import io.grpc.stub.StreamObserver;
 import io.walbridge.proto.v1.BrokerEndpoint;
-import io.walbridge.proto.v1.GuideRequest;
-import io.walbridge.proto.v1.GuideResponse;
+import io.walbridge.proto.v1.SessionRequest;
+import io.walbridge.proto.v1.SessionResponse;
 import io.walbridge.shim.RelayClient;
 import org.junit.jupiter.api.Test;
 
@@ -33,7 +33,7 @@ class GuideTest {
     void aDaemonWithoutTheServiceLeavesFetchesDirect() throws InterruptedException {
         paths.enable(true);
         take();
-        daemon.streams.get(0).onNext(GuideResponse.newBuilder().addLeaders(2).build());
+        daemon.streams.get(0).onNext(SessionResponse.newBuilder().addLeaders(2).build());
         daemon.streams.get(0).onError(Status.UNIMPLEMENTED.asRuntimeException());
         take();
         assertFalse(paths.isOpen(2));
@@ -46,7 +46,7 @@ class GuideTest {
         paths.enable(true);
         take();
         var unknown = UnknownFieldSet.Field.newBuilder().addLengthDelimited(ByteString.copyFromUtf8("new")).build();
-        daemon.streams.get(0).onNext(GuideResponse.newBuilder().addLeaders(2)
+        daemon.streams.get(0).onNext(SessionResponse.newBuilder().addLeaders(2)
                 .setUnknownFields(UnknownFieldSet.newBuilder().addField(1000, unknown).build()).build());
         assertTrue(paths.isOpen(2));
     }
@@ -56,13 +56,13 @@ class GuideTest {
         guide.take();
     }
 
-    private static GuideRequest view(boolean enabled) {
-        return GuideRequest.newBuilder().setEnabled(enabled).addBrokers(BrokerEndpoint.newBuilder().setBrokerId(2)).build();
+    private static SessionRequest view(boolean enabled) {
+        return SessionRequest.newBuilder().setEnabled(enabled).addBrokers(BrokerEndpoint.newBuilder().setBrokerId(2)).build();
     }
 
     /** Keeps the streams that the agent opens. */
     private static final class Daemon extends RelayClient {
-        private final List<StreamObserver<GuideResponse>> streams = new ArrayList<>();
+        private final List<StreamObserver<SessionResponse>> streams = new ArrayList<>();
 
         private Daemon() {
             super("unix:///none");
@@ -74,11 +74,11 @@ class GuideTest {
         }
 
         @Override
-        public StreamObserver<GuideRequest> guide(StreamObserver<GuideResponse> responses) {
+        public StreamObserver<SessionRequest> session(StreamObserver<SessionResponse> responses) {
             streams.add(responses);
             return new StreamObserver<>() {
                 @Override
-                public void onNext(GuideRequest request) { }
+                public void onNext(SessionRequest request) { }
 
                 @Override
                 public void onError(Throwable thrown) { }

@@ -9,7 +9,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.agent.kafka.FetcherPool.FetcherThread;
 import io.walbridge.agent.worker.Backoff;
-import io.walbridge.proto.v1.GuideResponse;
+import io.walbridge.proto.v1.SessionResponse;
 import io.walbridge.proto.v1.RelayedTopic;
 import io.walbridge.proto.v1.Routes;
 import org.apache.kafka.common.TopicPartition;
@@ -31,7 +31,7 @@ class RoutingTest {
     @BeforeEach
     void receiveRoutes() {
         paths.enable(true);
-        paths.update(GuideResponse.newBuilder().addLeaders(2).putRoutes(2, Routes.newBuilder()
+        paths.update(SessionResponse.newBuilder().addLeaders(2).putRoutes(2, Routes.newBuilder()
                 .addTopics(RelayedTopic.newBuilder().setName("bulk").addLaggingPartitions(1)).build()).build());
     }
 
@@ -59,7 +59,7 @@ class RoutingTest {
     void routesSurviveAMissedHeartbeat() {
         paths.close("test");
         assertTrue(moves(RELAYED, "bulk", 0, true));
-        paths.update(GuideResponse.newBuilder().addLeaders(2).build());
+        paths.update(SessionResponse.newBuilder().addLeaders(2).build());
         assertTrue(moves(DIRECT, "bulk", 0, true));
     }
 

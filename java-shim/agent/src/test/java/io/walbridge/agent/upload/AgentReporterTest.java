@@ -53,8 +53,8 @@ class AgentReporterTest extends UploadTest {
         assertEquals(List.of(Path.of("logs").toAbsolutePath().toString()), report.getLogDirsList());
         assertEquals(1, report.getPartitions());
         assertEquals(partition.end(), report.getLagRecords());
-        assertEquals("t-compacted", report.getRefusals(0).getTopic());
-        assertTrue(report.getRefusals(0).getReason().contains("compacted"));
+        assertEquals("t-compacted", report.getIneligiblePartitions(0).getTopic());
+        assertTrue(report.getIneligiblePartitions(0).getReason().contains("compacted"));
         assertEquals(List.of(partition.id().topic() + "-" + partition.id().partition()), report.getUnrestorableList());
         storage.down = false;
         await(() -> manager.getLagRecords() == 0);

@@ -90,7 +90,7 @@ class RecoveryTest {
             at += size;
         }
         if (held > 0) {
-            handler.accept(ReadTailsResponse.newBuilder().setStartOffset(0).setHeldTo(held).build());
+            handler.accept(ReadTailsResponse.newBuilder().setStartOffset(0).setDurableEndOffset(held).build());
         }
     }
 

@@ -10,7 +10,7 @@ import io.walbridge.agent.checkpoint.Checkpoints;
 import io.walbridge.agent.checkpoint.Extents;
 import io.walbridge.agent.kafka.FakeBroker.Batch;
 import io.walbridge.agent.kafka.FakeBroker.FakePartition;
-import io.walbridge.proto.v1.Needed;
+import io.walbridge.proto.v1.RetentionPins;
 import org.apache.kafka.common.Uuid;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
@@ -189,7 +189,7 @@ class SingleReplicasTest extends UploadTest {
 
     /** Deletes what may go by the rules of docs/adr/0012-life-cycle.md, but for the retention. */
     private void sweep() {
-        Optional<Needed> report = manager.needed();
+        Optional<RetentionPins> report = manager.needed();
         int asOf = reported;
         reported = storage.minute.get();
         if (report.isEmpty()) {
