@@ -44,23 +44,23 @@ func newMetrics(reg prometheus.Registerer, stats func() Stats) *metrics {
 		auto.NewCounterFunc(prometheus.CounterOpts{Name: "walbridge_pool_" + name, Help: help, ConstLabels: labels},
 			func() float64 { return float64(value(stats())) })
 	}
-	gauge("depth", "Items ready.", func(s Stats) int { return s.Depth })
-	gauge("target", "Items that the pool wants to have ready or loading.", func(s Stats) int { return s.Target })
-	gauge("loading", "Items being loaded.", func(s Stats) int { return s.Loading })
-	gauge("waiting", "Gets waiting for an item.", func(s Stats) int { return s.Waiting })
-	counter("loaded_total", "Items loaded.", nil, func(s Stats) uint64 { return s.Loaded })
-	counter("handed_out_total", "Items handed out.", nil, func(s Stats) uint64 { return s.HandedOut })
-	counter("load_errors_total", "Failed loads.", nil, func(s Stats) uint64 { return s.LoadErrors })
-	const discarded, help = "discarded_total", "Items created but not used."
-	counter(discarded, help, prometheus.Labels{"reason": "aged"}, func(s Stats) uint64 { return s.DiscardedAged })
+	gauge("depth", "Idle object writers in the pool.", func(s Stats) int { return s.Depth })
+	gauge("target", "Target number of idle and opening object writers.", func(s Stats) int { return s.Target })
+	gauge("loading", "Object writers being opened.", func(s Stats) int { return s.Loading })
+	gauge("waiting", "Callers waiting for an object writer.", func(s Stats) int { return s.Waiting })
+	counter("loaded_total", "Object writers opened.", nil, func(s Stats) uint64 { return s.Loaded })
+	counter("acquired_total", "Object writers acquired.", nil, func(s Stats) uint64 { return s.HandedOut })
+	counter("load_errors_total", "Failures to open an object writer.", nil, func(s Stats) uint64 { return s.LoadErrors })
+	const discarded, help = "discarded_total", "Object writers discarded unused."
+	counter(discarded, help, prometheus.Labels{"reason": "expired"}, func(s Stats) uint64 { return s.DiscardedAged })
 	counter(discarded, help, prometheus.Labels{"reason": "closed"}, func(s Stats) uint64 { return s.DiscardedClosed })
 	seconds := []float64{.0001, .00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5}
 	return &metrics{
 		wait: auto.NewHistogram(prometheus.HistogramOpts{
-			Name: "walbridge_pool_wait_seconds", Help: "Time that a Get waited for an item.", Buckets: seconds,
+			Name: "walbridge_pool_wait_seconds", Help: "Time spent waiting for an object writer.", Buckets: seconds,
 		}),
 		load: auto.NewHistogram(prometheus.HistogramOpts{
-			Name: "walbridge_pool_load_seconds", Help: "Latency of a successful load.", Buckets: seconds,
+			Name: "walbridge_pool_load_seconds", Help: "Time to open an object writer.", Buckets: seconds,
 		}),
 	}
 }

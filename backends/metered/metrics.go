@@ -34,7 +34,7 @@ func newMetrics(reg prometheus.Registerer) metrics {
 	return metrics{
 		seconds: register(reg, prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Namespace: "walbridge", Subsystem: "backends", Name: "operation_seconds",
-			Help:                            "Latency of a zone's store by operation and result.",
+			Help:                            "Latency of bucket operations.",
 			Buckets:                         buckets,
 			NativeHistogramBucketFactor:     1.1,
 			NativeHistogramMaxBucketNumber:  160,
@@ -42,12 +42,12 @@ func newMetrics(reg prometheus.Registerer) metrics {
 		}, []string{"zone", "op", "result"})),
 		inFlight: register(reg, prometheus.NewGaugeVec(prometheus.GaugeOpts{
 			Namespace: "walbridge", Subsystem: "backends", Name: "operations_in_flight",
-			Help: "Operations that a zone's store has not answered yet.",
+			Help: "Bucket operations in progress.",
 		}, []string{"zone", "op"})),
-		appended: counter("appended_bytes_total", "Bytes that a zone's store confirmed as durable."),
-		read:     counter("read_bytes_total", "Bytes read from a zone's store."),
-		listed:   counter("listed_objects_total", "Objects returned by listings of a zone's store."),
-		deleted:  counter("deleted_objects_total", "Objects that a zone's store confirmed as deleted."),
+		appended: counter("appended_bytes_total", "Bytes durably written to the bucket."),
+		read:     counter("read_bytes_total", "Bytes read from the bucket."),
+		listed:   counter("listed_objects_total", "Objects returned by bucket listings."),
+		deleted:  counter("deleted_objects_total", "Objects deleted from the bucket."),
 	}
 }
 

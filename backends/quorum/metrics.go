@@ -24,20 +24,20 @@ func newMetrics(b *Bucket) *metrics {
 		return prometheus.NewCounterVec(prometheus.CounterOpts{Name: "walbridge_quorum_" + name, Help: help}, labels)
 	}
 	m := &metrics{
-		appends: counter("appends_total", "Appends by result: committed, lost, or abandoned by the caller.", "result"),
-		copies:  counter("abandoned_copies_total", "Objects that are missing or incomplete in a zone.", "zone", "reason"),
-		closes:  counter("closes_total", "Zone writers closed in the background.", "zone", "result"),
-		reads:   counter("reads_total", "Reads of zones.", "zone", "result"),
+		appends: counter("appends_total", "Appends by result: committed, lost (no quorum) or canceled.", "result"),
+		copies:  counter("abandoned_replicas_total", "Object replicas left missing or incomplete.", "zone", "reason"),
+		closes:  counter("closes_total", "Object writers closed in the background.", "zone", "result"),
+		reads:   counter("reads_total", "Bucket reads.", "zone", "result"),
 		hedges: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "walbridge_quorum_hedged_reads_total",
-			Help: "Reads sent to another zone because the first was slow.",
+			Help: "Reads sent to a second bucket because the first was slow.",
 		}),
 	}
 	m.collectors = []prometheus.Collector{
 		m.appends, m.copies, m.closes, m.reads, m.hedges,
 		prometheus.NewCounterFunc(prometheus.CounterOpts{
 			Name: "walbridge_quorum_under_replicated_frames_total",
-			Help: "Acknowledged frames that some zones lack.",
+			Help: "Acknowledged frames that are missing from at least one bucket.",
 		}, func() float64 { return float64(b.underReplicated.Load()) }),
 	}
 	return m
@@ -62,7 +62,7 @@ func (m *metrics) appended(ctx context.Context, err error) {
 	case err == nil:
 		m.appends.WithLabelValues("committed").Inc()
 	case ctx.Err() != nil && errors.Is(err, ctx.Err()):
-		m.appends.WithLabelValues("left").Inc()
+		m.appends.WithLabelValues("canceled").Inc()
 	default:
 		m.appends.WithLabelValues("lost").Inc()
 	}
@@ -104,17 +104,17 @@ func (m *metrics) ofZone(z *zone) *zoneMetrics {
 			Name: "walbridge_quorum_" + name, Help: help, ConstLabels: prometheus.Labels{"zone": z.name},
 		}, func() float64 { return value(z.status()) }))
 	}
-	gauge("breaker_open", "1 while the zone gets no writes because it failed too often.", func(s ZoneStatus) float64 {
+	gauge("breaker_open", "1 while the bucket's circuit breaker is open.", func(s ZoneStatus) float64 {
 		if s.Down {
 			return 1
 		}
 		return 0
 	})
-	gauge("late_bytes", "Bytes held by the zone's operations that continue after their caller has returned.",
+	gauge("straggler_bytes", "Memory held by straggler operations.",
 		func(s ZoneStatus) float64 { return float64(s.LateBytes) })
-	gauge("late_ops", "The zone's operations that continue after their caller has returned.",
+	gauge("straggler_ops", "Bucket operations still running after their caller has returned.",
 		func(s ZoneStatus) float64 { return float64(s.LateOps) })
-	gauge("stuck_ops", "The zone's operations that timed out and are still not answered.",
+	gauge("stuck_ops", "Bucket operations that timed out but have not returned.",
 		func(s ZoneStatus) float64 { return float64(s.StuckOps) })
 	return &zoneMetrics{
 		copies: curry(m.copies, reasons...),

@@ -207,6 +207,6 @@ func TestAppendChecksum(t *testing.T) {
 		wantError(t, appendTo(t.Context(), w, frame(1)), backends.ErrExists)
 		mustClose(t, w)
 		synctest.Wait() // two zones are enough, and the third one fails, too
-		z.wantMetric(3, "abandoned_copies_total", "a", "disagree")
+		z.wantMetric(3, "abandoned_replicas_total", "a", "disagree")
 	})
 }

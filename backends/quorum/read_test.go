@@ -99,12 +99,12 @@ func TestReadLoser(t *testing.T) {
 			t.Fatal(err)
 		}
 		clear(p)
-		z.wantMetric(float64(len(p)), "late_bytes", "a")
+		z.wantMetric(float64(len(p)), "straggler_bytes", "a")
 		time.Sleep(time.Second)
 		if !bytes.Equal(p, make([]byte, len(p))) {
 			t.Errorf("a slow zone wrote %q", p)
 		}
-		z.wantMetric(0, "late_bytes", "a")
+		z.wantMetric(0, "straggler_bytes", "a")
 	})
 }
 
@@ -138,7 +138,7 @@ func TestReadLeft(t *testing.T) {
 			return err
 		}), context.DeadlineExceeded)
 		synctest.Wait()
-		z.wantMetric(0, "late_bytes", "a") // reads that are no longer needed are canceled
+		z.wantMetric(0, "straggler_bytes", "a") // reads that are no longer needed are canceled
 		if err := z.Status().Zones[a].LastError; err != nil {
 			t.Errorf("the end of a caller's ctx counts against its zone: %v", err)
 		}

@@ -29,14 +29,14 @@ func TestAckAtQuorum(t *testing.T) {
 		z.wantStored(a, "x", 1)
 		z.wantStored(b, "x", 1)
 		z.wantStored(c, "x")
-		z.wantMetric(float64(len(frame(1))), "late_bytes", "c")
-		z.wantMetric(1, "late_ops", "c")
+		z.wantMetric(float64(len(frame(1))), "straggler_bytes", "c")
+		z.wantMetric(1, "straggler_ops", "c")
 		if err := took(t, 0, func() error { return w.Close(t.Context()) }); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(2 * time.Second)
 		z.wantStored(c, "x", 1)
-		z.wantMetric(0, "late_bytes", "c")
+		z.wantMetric(0, "straggler_bytes", "c")
 		z.wantMetric(0, "under_replicated_frames_total")
 		z.wantMetric(1, "appends_total", "committed")
 		z.wantMetric(1, "closes_total", "c", "ok")
@@ -80,11 +80,11 @@ func TestLostToDeaf(t *testing.T) {
 		wantPlain(t, took(t, 2250*ms, func() error { return appendTo(t.Context(), w, frame(1)) }))
 		mustClose(t, w)
 		z.wantMetric(1, "stuck_ops", "b")
-		z.wantMetric(1, "abandoned_copies_total", "a", "timeout")
-		z.wantMetric(1, "abandoned_copies_total", "b", "timeout")
+		z.wantMetric(1, "abandoned_replicas_total", "a", "timeout")
+		z.wantMetric(1, "abandoned_replicas_total", "b", "timeout")
 		time.Sleep(2 * time.Second)
 		z.wantMetric(0, "stuck_ops", "b")
-		z.wantMetric(0, "late_bytes", "b")
+		z.wantMetric(0, "straggler_bytes", "b")
 	})
 }
 
@@ -101,7 +101,7 @@ func TestAppendLeft(t *testing.T) {
 		mustClose(t, w)
 		time.Sleep(time.Second)
 		z.wantStored(a, "x", 1) // it was in progress
-		z.wantMetric(1, "appends_total", "left")
+		z.wantMetric(1, "appends_total", "canceled")
 		z.wantMetric(0, "under_replicated_frames_total")
 	})
 }
@@ -137,7 +137,7 @@ func TestLag(t *testing.T) {
 		z.wantStored(a, "x", 0, 1, 2)
 		z.wantStored(b, "x", 0, 1, 2)
 		z.wantStored(c, "x", 0)
-		z.wantMetric(1, "abandoned_copies_total", "c", "lag")
+		z.wantMetric(1, "abandoned_replicas_total", "c", "lag")
 		z.wantMetric(2, "under_replicated_frames_total") // its first one
 	})
 }
@@ -165,7 +165,7 @@ func TestMaxLag(t *testing.T) {
 		}
 		mustClose(t, w)
 		z.wantStored(c, "x", 0, 1)
-		z.wantMetric(1, "abandoned_copies_total", "c", "lag")
+		z.wantMetric(1, "abandoned_replicas_total", "c", "lag")
 	})
 }
 
@@ -234,7 +234,7 @@ func TestBreaker(t *testing.T) {
 		if n := z.plans[c].Count(faulty.Create) - before; n > 1 { // one may coincide with a probe
 			t.Errorf("a broken zone was asked to create %d times", n)
 		}
-		z.wantMetric(0, "late_bytes", "c")
+		z.wantMetric(0, "straggler_bytes", "c")
 		time.Sleep(10 * time.Second)
 		z.plans[c].Recover()
 		time.Sleep(3300 * ms) // a probe may have just started to hang: 2 s, the interval, and a probe
@@ -346,12 +346,12 @@ func TestBrokenSincePreWarmed(t *testing.T) {
 			z.put(fmt.Sprintf("dead/%d", i), frame(i))
 		}
 		z.plans[c].Recover()
-		appends, abandoned := z.plans[c].Count(faulty.Append), z.metric("abandoned_copies_total", "c", "breaker")
+		appends, abandoned := z.plans[c].Count(faulty.Append), z.metric("abandoned_replicas_total", "c", "breaker")
 		mustAppend(t, first, frame(1))
 		if n := z.plans[c].Count(faulty.Append); n != appends {
 			t.Errorf("a broken zone got an append")
 		}
-		z.wantMetric(abandoned+1, "abandoned_copies_total", "c", "breaker")
+		z.wantMetric(abandoned+1, "abandoned_replicas_total", "c", "breaker")
 		z.plans[a].Set(dead, faulty.Append)
 		mustAppend(t, second, frame(1)) // a fails, so c is asked
 		z.wantStored(c, "second", 1)
@@ -377,7 +377,7 @@ func TestDeafZone(t *testing.T) {
 		if s := z.Status().Zones[c]; s.StuckOps != limit || s.LateOps != limit {
 			t.Errorf("status %+v, want %d stuck", s, limit)
 		}
-		z.wantMetric(9*limit, "abandoned_copies_total", "c", "busy")
+		z.wantMetric(9*limit, "abandoned_replicas_total", "c", "busy")
 		z.plans[c].Set(takes(0))
 		time.Sleep(time.Minute)
 		z.put("back", frame(1))
@@ -426,15 +426,15 @@ func TestLateBytes(t *testing.T) {
 		if n := z.plans[c].Count(faulty.Append); n != limit/size {
 			t.Errorf("%d appends in zone c, want %d", n, limit/size)
 		}
-		z.wantMetric(50-limit/size, "abandoned_copies_total", "c", "late_bytes")
+		z.wantMetric(50-limit/size, "abandoned_replicas_total", "c", "straggler_bytes")
 		// If there is no other zone it is asked anyway, since an append whose caller waits is not late.
 		z.plans[a].Outage(dead)
 		z.plans[c].Set(takes(5*ms), faulty.Append)
 		z.put("needed", frame(1))
 		z.wantStored(c, "needed", 1)
 		time.Sleep(3 * time.Second)
-		z.wantMetric(0, "late_bytes", "c")
-		z.wantMetric(limit/size, "abandoned_copies_total", "c", "timeout")
+		z.wantMetric(0, "straggler_bytes", "c")
+		z.wantMetric(limit/size, "abandoned_replicas_total", "c", "timeout")
 		z.wantMetric(51, "under_replicated_frames_total") // the last one is missing in a
 	})
 }
@@ -455,8 +455,8 @@ func TestLateBytesCancel(t *testing.T) {
 			}
 		}
 		synctest.Wait()
-		z.wantMetric(100, "late_bytes", "c")
-		z.wantMetric(1, "abandoned_copies_total", "c", "late_bytes")
+		z.wantMetric(100, "straggler_bytes", "c")
+		z.wantMetric(1, "abandoned_replicas_total", "c", "straggler_bytes")
 		mustClose(t, first)
 		mustClose(t, second)
 	})

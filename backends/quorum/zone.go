@@ -43,13 +43,13 @@ func newZone(z backends.Zone, opts *Options, m *metrics) *zone {
 
 // Why an object is missing or incomplete in a zone.
 const (
-	reasonError     = "error"      // an operation failed
-	reasonTimeout   = "timeout"    // an operation took too long
-	reasonLag       = "lag"        // it was still busy with the previous frame
-	reasonDisagree  = "disagree"   // it has other content than this writer wrote
-	reasonLateBytes = "late_bytes" // it holds MaxLateBytes for late operations
-	reasonBusy      = "busy"       // it has MaxOps operations in progress
-	reasonBreaker   = "breaker"    // it is down
+	reasonError     = "error"           // an operation failed
+	reasonTimeout   = "timeout"         // an operation took too long
+	reasonLag       = "lag"             // it was still busy with the previous frame
+	reasonDisagree  = "disagree"        // it has other content than this writer wrote
+	reasonLateBytes = "straggler_bytes" // it holds MaxLateBytes for late operations
+	reasonBusy      = "busy"            // it has MaxOps operations in progress
+	reasonBreaker   = "breaker"         // it is down
 )
 
 var reasons = []string{

@@ -86,7 +86,7 @@ func TestGC(t *testing.T) {
 	if err := json.Unmarshal([]byte(strings.SplitN(stdout, "\n", 2)[0]), &m); err != nil {
 		t.Fatalf("%v: %s", err, stdout)
 	}
-	if m.Goes || m.Incarnation != 1 || m.Kind != "single" || !strings.Contains(m.Reason, "some of it may be only") {
+	if m.Goes || m.Incarnation != 1 || m.Kind != "unreplicated" || !strings.Contains(m.Reason, "some of it may be only") {
 		t.Errorf("got %+v", m)
 	}
 	if code, out, stderr := walbridge(t, "gc", "--target", "unix://"+socket); code != exitOK || !strings.Contains(out, "0 go") {

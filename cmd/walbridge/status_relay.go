@@ -138,9 +138,9 @@ func nameTopics(ctx context.Context, topics []*walbridgev1.RelayTopic, bootstrap
 
 // reasons explains to operators why batches bypassed the store.
 var reasons = map[string]string{
-	"small": "too little to fill an object", "late": "the store was slow", "down": "no zone was available",
-	"catch_up": "it was catching up", "excluded": "the topic was moving to the direct route", "memory": "relay.max_bytes was reached",
-	"unread": "it could not read the store", "unknown": "responses that could not be read", "rest": "parts of batches",
+	"below_min_size": "too little to fill an object", "store_timeout": "the store was slow", "store_unavailable": "no zone was available",
+	"catch_up": "it was catching up", "excluded": "the topic was moving to the direct route", "buffer_full": "relay.max_bytes was reached",
+	"read_failed": "it could not read the store", "parse_error": "responses that could not be read", "partial_batch": "parts of batches",
 }
 
 func direct(bytes map[string]uint64) string {

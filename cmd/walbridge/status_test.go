@@ -32,7 +32,7 @@ func TestPrintStatus(t *testing.T) {
 		}}}, []string{"conflict: excluded topics", "durable acks: orders"}},
 		{"relay", &walbridgev1.GetStatusResponse{Relay: &walbridgev1.RelayStatus{Listen: "0.0.0.0:9478", Peers: []*walbridgev1.RelayPeer{
 			{BrokerId: 2, FallbackReason: "both brokers are in the same rack"},
-			{BrokerId: 3, StoredBytes: 50 << 20, InlineBytes: map[string]uint64{"late": 20 << 10, "small": 100}, Reads: 7, ReadBytes: 99},
+			{BrokerId: 3, StoredBytes: 50 << 20, InlineBytes: map[string]uint64{"store_timeout": 20 << 10, "below_min_size": 100}, Reads: 7, ReadBytes: 99},
 		}}}, []string{
 			"broker 2", "directly: both brokers are in the same rack", "through the store, for relayed topics; 99 bytes in 7 reads",
 			"it fetched 50.0 MiB through the store", "20.0 KiB (the store was slow), 100 bytes (too little to fill an object) without it",

@@ -7,53 +7,53 @@ groups:
         expr: up{job="walbridge"} == 0
         for: 5m
         labels: {severity: warning}
-        annotations: {summary: "The Walbridge daemon at {{ $labels.instance }} does not answer"}
+        annotations: {summary: "The Walbridge daemon at {{ $labels.instance }} is unreachable"}
 
       - alert: WalbridgeZoneDown
         expr: walbridge_quorum_breaker_open == 1
         for: 5m
         labels: {severity: warning}
-        annotations: {summary: "{{ $labels.zone }} gets no writes from {{ $labels.instance }}"}
+        annotations: {summary: "{{ $labels.zone }} is unavailable for writes from {{ $labels.instance }}"}
 
-      - alert: WalbridgeBypassesStore
+      - alert: WalbridgeHighInlineRatio
         expr: |
-          sum(rate(walbridge_relay_record_bytes_total{way=~"late|down|unread|memory|unknown"}[10m]))
+          sum(rate(walbridge_relay_record_bytes_total{reason=~"store_timeout|store_unavailable|read_failed|buffer_full|parse_error"}[10m]))
             > 0.1 * sum(rate(walbridge_relay_record_bytes_total[10m]))
         for: 15m
         labels: {severity: warning}
-        annotations: {summary: "{{ $value | humanize }}B/s cross zones because the store is slow or down"}
+        annotations: {summary: "{{ $value | humanize }}B/s sent inline (cross-AZ) instead of through object storage"}
 
-      - alert: WalbridgeRelayBroken
-        expr: walbridge_relay_broken == 1
+      - alert: WalbridgeRelayFallback
+        expr: walbridge_relay_fallback_active == 1
         for: 30m
         labels: {severity: warning}
-        annotations: {summary: "The broker at {{ $labels.instance }} fetches directly from others, so its records cross zones"}
+        annotations: {summary: "The broker at {{ $labels.instance }} has fallen back to direct cross-AZ fetches"}
 
-      - alert: WalbridgeLosesMoney
+      - alert: WalbridgeNegativeSavings
         expr: -sum(walbridge_relay_saved_dollars_per_hour) > 0
         for: 1h
         labels: {severity: info}
-        annotations: {summary: "The store costs ${{ $value | humanize }} an hour more than it saves"}
+        annotations: {summary: "Object storage costs ${{ $value | humanize }} per hour more than it saves"}
 
-      - alert: WalbridgeUploadFails
-        expr: increase(walbridge_server_copies_failed_total[5m]) > 0
+      - alert: WalbridgeUploadFailures
+        expr: increase(walbridge_server_uploads_failed_total[5m]) > 0
         for: 10m
         labels: {severity: critical}
-        annotations: {summary: "{{ $labels.instance }} cannot store copies of log segments"}
+        annotations: {summary: "{{ $labels.instance }} is failing WAL uploads"}
 
-      - alert: WalbridgeDeletesNothing
-        expr: walbridge_sweep_halted == 1
+      - alert: WalbridgeGCStalled
+        expr: walbridge_gc_halted == 1
         for: 15m
         labels: {severity: warning}
-        annotations: {summary: "{{ $labels.instance }} deletes no old data from the zones"}
+        annotations: {summary: "{{ $labels.instance }} has stopped deleting expired objects"}
 
-      - alert: WalbridgeArchiveLags
-        expr: walbridge_sweep_archive_waiting_minutes > 60
+      - alert: WalbridgeArchiveBacklog
+        expr: walbridge_gc_archive_pending_windows > 60
         for: 1h
         labels: {severity: warning}
-        annotations: {summary: "{{ $labels.instance }} has {{ $value }} minutes of data in the zones that belong into the archive"}
+        annotations: {summary: "{{ $labels.instance }} has {{ $value }} minutes of data waiting to be archived"}
 
-      # Kafka's own, by the default names of the JMX exporter: without rules in its configuration.
+      # A Kafka metric, as named by a JMX exporter without rewrite rules.
       - alert: KafkaFailedPartitions
         expr: kafka_server_ReplicaFetcherManager_Value{name="FailedPartitionsCount"} > 0
         for: 5m

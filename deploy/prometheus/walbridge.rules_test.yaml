@@ -1,4 +1,4 @@
-# Every alert fires when it should. The series without a fault show that it does not fire otherwise.
+# Each alert must fire for its faulty series and not for the healthy one.
 rule_files: [walbridge.rules.yaml]
 evaluation_interval: 1m
 tests:
@@ -8,18 +8,18 @@ tests:
       - {series: 'up{job="walbridge", instance="b"}', values: '1x120'}
       - {series: 'walbridge_quorum_breaker_open{instance="a", zone="zone-a"}', values: '1x120'}
       - {series: 'walbridge_quorum_breaker_open{instance="a", zone="zone-b"}', values: '0x120'}
-      - {series: 'walbridge_relay_record_bytes_total{way="store"}', values: '0+48000x120'}
-      - {series: 'walbridge_relay_record_bytes_total{way="late"}', values: '0+12000x120'}
-      - {series: 'walbridge_relay_broken{instance="a"}', values: '1x120'}
-      - {series: 'walbridge_relay_broken{instance="b"}', values: '0x120'}
+      - {series: 'walbridge_relay_record_bytes_total{path="store"}', values: '0+48000x120'}
+      - {series: 'walbridge_relay_record_bytes_total{path="inline", reason="store_timeout"}', values: '0+12000x120'}
+      - {series: 'walbridge_relay_fallback_active{instance="a"}', values: '1x120'}
+      - {series: 'walbridge_relay_fallback_active{instance="b"}', values: '0x120'}
       - {series: 'walbridge_relay_saved_dollars_per_hour{instance="a"}', values: '1x120'}
       - {series: 'walbridge_relay_saved_dollars_per_hour{instance="b"}', values: '-3x120'}
-      - {series: 'walbridge_server_copies_failed_total{instance="a"}', values: '0+1x120'}
-      - {series: 'walbridge_server_copies_failed_total{instance="b"}', values: '7x120'}
-      - {series: 'walbridge_sweep_halted{instance="a"}', values: '1x120'}
-      - {series: 'walbridge_sweep_halted{instance="b"}', values: '0x120'}
-      - {series: 'walbridge_sweep_archive_waiting_minutes{instance="a"}', values: '1+1x120'}
-      - {series: 'walbridge_sweep_archive_waiting_minutes{instance="b"}', values: '2x120'}
+      - {series: 'walbridge_server_uploads_failed_total{instance="a"}', values: '0+1x120'}
+      - {series: 'walbridge_server_uploads_failed_total{instance="b"}', values: '7x120'}
+      - {series: 'walbridge_gc_halted{instance="a"}', values: '1x120'}
+      - {series: 'walbridge_gc_halted{instance="b"}', values: '0x120'}
+      - {series: 'walbridge_gc_archive_pending_windows{instance="a"}', values: '1+1x120'}
+      - {series: 'walbridge_gc_archive_pending_windows{instance="b"}', values: '2x120'}
       - {series: 'kafka_server_ReplicaFetcherManager_Value{instance="a", name="FailedPartitionsCount"}', values: '2x120'}
       - {series: 'kafka_server_ReplicaFetcherManager_Value{instance="a", name="MaxLag"}', values: '9x120'}
     alert_rule_test:
@@ -27,56 +27,56 @@ tests:
         eval_time: 2h
         exp_alerts:
           - exp_labels: {severity: warning, job: walbridge, instance: a}
-            exp_annotations: {summary: "The Walbridge daemon at a does not answer"}
+            exp_annotations: {summary: "The Walbridge daemon at a is unreachable"}
       - alertname: WalbridgeZoneDown
         eval_time: 2h
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, zone: zone-a}
-            exp_annotations: {summary: "zone-a gets no writes from a"}
-      - alertname: WalbridgeBypassesStore
+            exp_annotations: {summary: "zone-a is unavailable for writes from a"}
+      - alertname: WalbridgeHighInlineRatio
         eval_time: 2h
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "200B/s cross zones because the store is slow or down"}
-      - alertname: WalbridgeRelayBroken
+            exp_annotations: {summary: "200B/s sent inline (cross-AZ) instead of through object storage"}
+      - alertname: WalbridgeRelayFallback
         eval_time: 2h
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
-            exp_annotations: {summary: "The broker at a fetches directly from others, so its records cross zones"}
-      - alertname: WalbridgeLosesMoney
+            exp_annotations: {summary: "The broker at a has fallen back to direct cross-AZ fetches"}
+      - alertname: WalbridgeNegativeSavings
         eval_time: 2h
         exp_alerts:
           - exp_labels: {severity: info}
-            exp_annotations: {summary: "The store costs $2 an hour more than it saves"}
-      - alertname: WalbridgeUploadFails
+            exp_annotations: {summary: "Object storage costs $2 per hour more than it saves"}
+      - alertname: WalbridgeUploadFailures
         eval_time: 2h
         exp_alerts:
           - exp_labels: {severity: critical, instance: a}
-            exp_annotations: {summary: "a cannot store copies of log segments"}
-      - alertname: WalbridgeDeletesNothing
+            exp_annotations: {summary: "a is failing WAL uploads"}
+      - alertname: WalbridgeGCStalled
         eval_time: 2h
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
-            exp_annotations: {summary: "a deletes no old data from the zones"}
-      - alertname: WalbridgeArchiveLags
+            exp_annotations: {summary: "a has stopped deleting expired objects"}
+      - alertname: WalbridgeArchiveBacklog
         eval_time: 2h
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
-            exp_annotations: {summary: "a has 121 minutes of data in the zones that belong into the archive"}
+            exp_annotations: {summary: "a has 121 minutes of data waiting to be archived"}
       - alertname: KafkaFailedPartitions
         eval_time: 2h
         exp_alerts:
           - exp_labels: {severity: critical, instance: a, name: FailedPartitionsCount}
             exp_annotations: {summary: "a has stopped replicating 2 partitions"}
 
-  # A healthy cluster that bypasses the store while it is quiet, and whose follower catches up.
+  # No alerts for a short restart, or for inline records due to low traffic or catch-up.
   - interval: 1m
     input_series:
       - {series: 'up{job="walbridge", instance="a"}', values: '1 0 0 0 1x116'}
-      - {series: 'walbridge_relay_record_bytes_total{way="store"}', values: '0+60000x120'}
-      - {series: 'walbridge_relay_record_bytes_total{way="late"}', values: '0+600x120'}
-      - {series: 'walbridge_relay_record_bytes_total{way="small"}', values: '0+60000x120'}
-      - {series: 'walbridge_relay_record_bytes_total{way="catch_up"}', values: '0+60000x120'}
+      - {series: 'walbridge_relay_record_bytes_total{path="store"}', values: '0+60000x120'}
+      - {series: 'walbridge_relay_record_bytes_total{path="inline", reason="store_timeout"}', values: '0+600x120'}
+      - {series: 'walbridge_relay_record_bytes_total{path="inline", reason="below_min_size"}', values: '0+60000x120'}
+      - {series: 'walbridge_relay_record_bytes_total{path="inline", reason="catch_up"}', values: '0+60000x120'}
     alert_rule_test:
       - {alertname: WalbridgeDown, eval_time: 10m, exp_alerts: []}
-      - {alertname: WalbridgeBypassesStore, eval_time: 2h, exp_alerts: []}
+      - {alertname: WalbridgeHighInlineRatio, eval_time: 2h, exp_alerts: []}

@@ -13,7 +13,7 @@ func TestExplainLowSaving(t *testing.T) {
 	var d diagnosis
 	d.observe(leaderID, &walbridgev1.RelayStatus{Routes: []*walbridgev1.TopicRoute{{Topic: bulkTopic, Reason: "low volume"}}}, 6*time.Second)
 	d.observe(2, &walbridgev1.RelayStatus{Peers: []*walbridgev1.RelayPeer{{BrokerId: leaderID, CooldownReason: "overdue"}}}, time.Second)
-	follower := &walbridgev1.RelayPeer{StoredBytes: 5e6, InlineBytes: map[string]uint64{"late": 2e6}}
+	follower := &walbridgev1.RelayPeer{StoredBytes: 5e6, InlineBytes: map[string]uint64{"store_timeout": 2e6}}
 	d.observe(leaderID, &walbridgev1.RelayStatus{
 		Routes: []*walbridgev1.TopicRoute{{Topic: bulkTopic, Relayed: true, Reason: "automatic"}},
 		Peers:  []*walbridgev1.RelayPeer{follower, follower},
@@ -24,7 +24,7 @@ func TestExplainLowSaving(t *testing.T) {
 		"clicks: direct (low volume) for 6.0 of 10.0 s",
 		"clicks: relayed (automatic) for 4.0 of 10.0 s",
 		"followers fetched 10.0 MB through the store",
-		"the leader's daemon sent 4.0 MB inline (reason: late)",
+		"the leader's daemon sent 4.0 MB inline (reason: store_timeout)",
 	}
 	if got := d.explain(sample{took: 10 * time.Second, bulk: make(latencies, 1000)}); !slices.Equal(got, want) {
 		t.Errorf("got %q\nwant %q", got, want)

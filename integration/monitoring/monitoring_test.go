@@ -239,16 +239,16 @@ func drawDashboard(t *testing.T, g graphs) string {
 		factor       float64
 	}{
 		{"Saved per hour", "Saved, $ per hour", 1},
-		{"How followers replicate", "Replication, MB/s", 1e-6},
-		{"Bytes that bypass the store, by reason", "Bytes that bypass the store, MB/s", 1e-6},
-		{"Time of an append, p99", "Time of an append, p99, ms", 1e3},
+		{"Replication throughput", "Replication, MB/s", 1e-6},
+		{"Inline bytes, by reason", "Inline bytes, MB/s", 1e-6},
+		{"Append latency, p99", "Append latency, p99, ms", 1e3},
 	}
 	byTitle := map[string]monitoring.Panel{}
 	begin, end := 1e9, 0.
 	for _, p := range panels(t) {
 		byTitle[p.Title] = p
 	}
-	for _, target := range byTitle["How followers replicate"].Targets {
+	for _, target := range byTitle["Replication throughput"].Targets {
 		for _, s := range g[target.Expr] {
 			begin, end = min(begin, s.Points[0].At), max(end, s.Points[len(s.Points)-1].At)
 		}

@@ -331,10 +331,10 @@ func TestMetrics(t *testing.T) {
 			}
 		}
 		want := map[string]float64{
-			"walbridge_combine_frame_bytes": 1, "walbridge_combine_frame_copies": 1,
+			"walbridge_combine_frame_bytes": 1, "walbridge_combine_frame_uploads": 1,
 			"walbridge_combine_append_seconds ok": 1, "walbridge_combine_append_seconds error": 2,
 			"walbridge_combine_retries_total throttled": 1, "walbridge_combine_frames_failed_total denied": 1,
-			"walbridge_combine_lanes_busy": 0, "walbridge_combine_copies_queued": 0,
+			"walbridge_combine_writers_busy": 0, "walbridge_combine_uploads_queued": 0,
 		}
 		if !maps.Equal(got, want) {
 			t.Errorf("got  %v\nwant %v", got, want)

@@ -22,15 +22,15 @@ func newMetrics(reg prometheus.Registerer, stats func() Stats) *metrics {
 		auto.NewGaugeFunc(prometheus.GaugeOpts{Name: "walbridge_combine_" + name, Help: help},
 			func() float64 { return float64(value(stats())) })
 	}
-	gauge("lanes_busy", "Lanes that are writing a frame.", func(s Stats) int { return s.Busy })
-	gauge("copies_queued", "Copies waiting for a lane.", func(s Stats) int { return s.Queued })
+	gauge("writers_busy", "Writers that are appending a frame.", func(s Stats) int { return s.Busy })
+	gauge("uploads_queued", "Upload requests waiting for a writer.", func(s Stats) int { return s.Queued })
 	return &metrics{
 		frameBytes: auto.NewHistogram(prometheus.HistogramOpts{
 			Name: "walbridge_combine_frame_bytes", Help: "Size of a durable frame.",
 			Buckets: prometheus.ExponentialBuckets(1<<10, 4, 9),
 		}),
 		frameCopies: auto.NewHistogram(prometheus.HistogramOpts{
-			Name: "walbridge_combine_frame_copies", Help: "Copies in a durable frame.",
+			Name: "walbridge_combine_frame_uploads", Help: "Upload requests per durable frame.",
 			Buckets: prometheus.ExponentialBuckets(1, 2, 9),
 		}),
 		appendSeconds: auto.NewHistogramVec(prometheus.HistogramOpts{

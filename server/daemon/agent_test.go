@@ -45,7 +45,7 @@ func TestAgentReports(t *testing.T) {
 	for _, f := range families {
 		got[f.GetName()] = f.GetMetric()[0].GetGauge().GetValue()
 	}
-	for name, want := range map[string]float64{"partitions": 12, "lag_records": 1, "refusals": 1, "unrestorable_partitions": 1, "mismatch": 0} {
+	for name, want := range map[string]float64{"partitions": 12, "lag_records": 1, "ineligible_partitions": 1, "unrestorable_partitions": 1, "identity_mismatch": 0} {
 		if v, ok := got["walbridge_agent_"+name]; !ok || v != want {
 			t.Errorf("walbridge_agent_%s is %v, want %v", name, v, want)
 		}

@@ -46,7 +46,7 @@ func newWriters(opts Options, clock incarnation.Clock, zones *quorum.Bucket, rep
 
 func newWriter(opts Options, clock incarnation.Clock, zones *quorum.Bucket, kind incarnation.Kind, number uint32) (*writer, error) {
 	id := frame.Identity{ClusterID: opts.ClusterID, BrokerID: opts.BrokerID, Incarnation: number}
-	registerer := prometheus.WrapRegistererWith(prometheus.Labels{"kind": string(kind)}, opts.Registerer)
+	registerer := prometheus.WrapRegistererWith(prometheus.Labels{"kind": kind.Label()}, opts.Registerer)
 	opener := &combine.Opener{Bucket: zones, Identity: id, Clock: clock, Logger: opts.Logger}
 	p := opts.Pool
 	// Most brokers have one kind at most, and the other shall open nothing.

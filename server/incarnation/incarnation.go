@@ -38,6 +38,14 @@ const (
 	Single Kind = "single"
 )
 
+// Label returns the name of k in metrics and RPCs, which differs from the stored name for RF=1 data.
+func (k Kind) Label() string {
+	if k == Single {
+		return "unreplicated"
+	}
+	return string(k)
+}
+
 // Owner is what a claim holds: the kind, and for people who took the number.
 type Owner struct {
 	Kind    Kind   `json:"kind,omitempty"`

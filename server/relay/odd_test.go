@@ -130,7 +130,7 @@ func TestLongestBatch(t *testing.T) {
 	if err != nil || !bytes.Equal(got, want) {
 		t.Fatalf("got %d bytes of %d, %v", len(got), len(want), err)
 	}
-	if stored, direct := way(leader, "memory"); stored != 0 || direct != uint64(len(want)) {
+	if stored, direct := way(leader, "buffer_full"); stored != 0 || direct != uint64(len(want)) {
 		t.Errorf("%d bytes went through the store, and %d directly, want all %d", stored, direct, len(want))
 	}
 }

@@ -131,8 +131,8 @@ func (p *paths) register(registerer prometheus.Registerer) {
 		return
 	}
 	registerer.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "walbridge_relay_broken",
-		Help: "1 if this broker fetches directly from another one because of a fault: no agent, an unreachable peer daemon, or a fallback cooldown.",
+		Name: "walbridge_relay_fallback_active",
+		Help: "1 if fetches are direct because of a failure: no agent, an unreachable peer daemon, or a cooldown.",
 	}, func() float64 {
 		if p.broken() {
 			return 1

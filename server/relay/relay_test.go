@@ -230,7 +230,7 @@ func TestRecordsTravelAsTheyAre(t *testing.T) {
 
 // A zone that hangs costs one response a moment; then another zone takes over, until the first is well again.
 func TestAnotherZoneTakesOver(t *testing.T) {
-	for op, reason := range map[faulty.Op]string{faulty.Append: "late", faulty.Read: "unread"} {
+	for op, reason := range map[faulty.Op]string{faulty.Append: "store_timeout", faulty.Read: "read_failed"} {
 		t.Run(op.String(), func(t *testing.T) {
 			plan := faulty.NewPlan(1)
 			first, second := faulty.Wrap(mem.New(mem.Options{}), plan), mem.New(mem.Options{})

@@ -35,7 +35,7 @@ type used struct {
 func (s *savings) register(registerer prometheus.Registerer) {
 	s.dollars = prometheus.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "walbridge_relay_saved_dollars_per_hour",
-		Help: "What this daemon saved in the last minute, times 60. Missing if prices are unknown: see relay.prices.",
+		Help: "Net savings rate over the last minute. Absent if a price is unknown; see relay.prices.",
 	}, nil)
 	if registerer != nil {
 		registerer.MustRegister(s.dollars)

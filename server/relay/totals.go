@@ -17,15 +17,15 @@ import (
 
 // Why record batches travel as they are.
 const (
-	reasonSmall    = "small"    // the store would cost more than it saves
-	reasonLate     = "late"     // the store did not take them in time
-	reasonDown     = "down"     // no zone takes batches
-	reasonCatchUp  = "catch_up" // the follower is not in sync
-	reasonExcluded = "excluded" // the topic is direct, and the follower has not moved it yet
-	reasonMemory   = "memory"   // there is no room to hold them
-	reasonUnread   = "unread"   // the follower could not read them from the store
-	reasonUnknown  = "unknown"  // the response could not be read
-	reasonRest     = "rest"     // parts of batches, and batches of old formats
+	reasonSmall    = "below_min_size"    // the store would cost more than it saves
+	reasonLate     = "store_timeout"     // the store did not take them in time
+	reasonDown     = "store_unavailable" // no zone takes batches
+	reasonCatchUp  = "catch_up"          // the follower is not in sync
+	reasonExcluded = "excluded"          // the topic is direct, and the follower has not moved it yet
+	reasonMemory   = "buffer_full"       // there is no room to hold them
+	reasonUnread   = "read_failed"       // the follower could not read them from the store
+	reasonUnknown  = "parse_error"       // the response could not be read
+	reasonRest     = "partial_batch"     // parts of batches, and batches of old formats
 )
 
 func reasonOf(err error) string {
@@ -78,20 +78,20 @@ type totals struct {
 func (t *totals) register(registerer prometheus.Registerer) {
 	t.bytes = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "walbridge_relay_record_bytes_total",
-		Help: "Bytes of record batches that other brokers fetched from this one, by broker and way: store, or why not.",
-	}, []string{"follower", "way"})
+		Help: "Record bytes sent to followers, by path (store or inline) and, if inline, by reason.",
+	}, []string{"follower", "path", "reason"})
 	t.wires = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "walbridge_relay_wire_bytes_total",
-		Help: "Bytes exchanged with another broker's daemon for that broker's fetches. They cross zones.",
+		Help: "Cross-AZ bytes sent to and received from a follower's daemon.",
 	}, []string{"follower"})
 	buckets := prometheus.ExponentialBucketsRange(0.0005, 1, 20)
 	t.added = prometheus.NewHistogramVec(prometheus.HistogramOpts{
-		Name: "walbridge_relay_store_seconds", Help: "Time that the store added to a response, by step: write or read.",
+		Name: "walbridge_relay_store_seconds", Help: "Latency that object storage added to a Fetch response, by op: write or read.",
 		Buckets: buckets,
-	}, []string{"step"})
+	}, []string{"op"})
 	t.reads = prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "walbridge_relay_reads_total", Help: "Requests to read other leaders' batches from the store, by outcome.",
-	}, []string{"outcome"})
+		Name: "walbridge_relay_reads_total", Help: "Successful bucket reads of other leaders' batches (ok), and responses with a failed read (failed).",
+	}, []string{"result"})
 	if registerer != nil {
 		registerer.MustRegister(t.bytes, t.wires, t.added, t.reads)
 	}
@@ -158,7 +158,7 @@ func (t *totals) direct(follower int32, reason string, bytes int64) {
 	t.mu.Lock()
 	t.of(follower).Direct[reason] += bytes
 	t.mu.Unlock()
-	t.bytes.WithLabelValues(strconv.Itoa(int(follower)), reason).Add(float64(bytes))
+	t.bytes.WithLabelValues(strconv.Itoa(int(follower)), "inline", reason).Add(float64(bytes))
 }
 
 // stored counts a response that went by the store, with so many bytes of batches, and was shorter by those kept.
@@ -170,7 +170,7 @@ func (t *totals) stored(follower int32, bytes, kept int64, took time.Duration) {
 	p.Responses++
 	p.StoreTime += took
 	t.mu.Unlock()
-	t.bytes.WithLabelValues(strconv.Itoa(int(follower)), "store").Add(float64(bytes))
+	t.bytes.WithLabelValues(strconv.Itoa(int(follower)), "store", "").Add(float64(bytes))
 	t.added.WithLabelValues("write").Observe(took.Seconds())
 }
 

@@ -120,21 +120,21 @@ func (a *agent) register(registerer prometheus.Registerer) {
 			return value()
 		}
 	}
-	gauge("partitions", "Selected partitions that the broker leads, as its agent last reported.",
+	gauge("partitions", "Leader partitions selected for upload.",
 		locked(func() float64 { return float64(a.report.GetPartitions()) }))
-	gauge("lag_records", "Records of these partitions that are not stored yet, as the agent last reported.",
+	gauge("lag_records", "Records of the selected partitions that are not uploaded yet.",
 		locked(func() float64 { return float64(a.report.GetLagRecords()) }))
-	gauge("refusals", "Selected topics and partitions that the agent cannot upload, as it last reported.",
+	gauge("ineligible_partitions", "Selected topics and partitions that the agent cannot upload.",
 		locked(func() float64 { return float64(a.refusals) }))
-	gauge("unrestorable_partitions", "Partitions with one replica of which the zones do not have the whole log yet, as the agent last reported.",
+	gauge("unrestorable_partitions", "RF=1 partitions whose logs are not fully uploaded yet.",
 		locked(func() float64 { return float64(len(a.report.GetUnrestorable())) }))
-	gauge("last_report_timestamp_seconds", "When the agent last reported, 0 if it did not.", locked(func() float64 {
+	gauge("last_report_timestamp_seconds", "Unix time of the agent's last report, or 0.", locked(func() float64 {
 		if a.report == nil {
 			return 0
 		}
 		return float64(a.reported.UnixMilli()) / 1000
 	}))
-	gauge("mismatch", "1 if a broker with another cluster id or broker id was rejected in the last minute.", func() float64 {
+	gauge("identity_mismatch", "1 if a wrong cluster id or broker id was rejected in the last minute.", func() float64 {
 		if a.status().GetIdentityMismatch() != "" {
 			return 1
 		}

@@ -125,14 +125,14 @@ func New(opts Options) *Service {
 	s.stopping, s.stop = context.WithCancel(context.Background())
 	s.Wait("a quorum of zones")
 	s.sourceBytes = prometheus.NewCounter(prometheus.CounterOpts{
-		Name: "walbridge_server_source_bytes_total", Help: "Bytes of copies read from the broker's segment files.",
+		Name: "walbridge_server_source_bytes_total", Help: "Bytes uploaded directly from the broker's segment files.",
 	})
 	opts.Registerer.MustRegister(s.sourceBytes,
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "walbridge_server_inflight_bytes", Help: "Bytes of copies accepted and not yet answered.",
+			Name: "walbridge_server_inflight_bytes", Help: "Bytes of upload requests in progress.",
 		}, func() float64 { return float64(s.inflight.used()) }),
 		prometheus.NewCounterFunc(prometheus.CounterOpts{
-			Name: "walbridge_server_copies_failed_total", Help: "Copies answered with an error.",
+			Name: "walbridge_server_uploads_failed_total", Help: "Failed upload requests.",
 		}, func() float64 { return float64(s.copiesFailed.Load()) }),
 	)
 	s.agent.register(opts.Registerer)

@@ -25,7 +25,7 @@ func (s *Service) RunGC(r *walbridgev1.RunGCRequest, stream grpc.ServerStreaming
 	}
 	for _, m := range plan.Minutes {
 		err := stream.Send(&walbridgev1.RunGCResponse{
-			Incarnation: m.Incarnation, Window: timestamppb.New(m.Time), Kind: string(m.Kind), Expired: m.Goes, Reason: m.Why,
+			Incarnation: m.Incarnation, Window: timestamppb.New(m.Time), Kind: m.Kind.Label(), Expired: m.Goes, Reason: m.Why,
 		})
 		if err != nil {
 			return err

@@ -40,7 +40,7 @@ func Listen(l net.Listener, opts Options) *Listener {
 	p := &Listener{Listener: l, opts: opts, self: uint32(os.Getuid()), of: map[string]int{}}
 	p.SetAllow(opts.Allow)
 	p.refused = prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "walbridge_server_connections_refused_total", Help: "Connections rejected because the user may not connect or there are too many.",
+		Name: "walbridge_server_connections_rejected_total", Help: "Connections rejected as unauthorized or over the limit.",
 	}, []string{"reason"})
 	opts.Registerer.MustRegister(p.refused, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "walbridge_server_connections", Help: "Open client connections.",

@@ -78,27 +78,27 @@ func (s *Sweeper) register(r prometheus.Registerer) {
 		return
 	}
 	r.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "walbridge_sweep_halted",
-		Help: "1 if nothing is deleted: another daemon of this broker started later, or too few zones answer to know.",
+		Name: "walbridge_gc_halted",
+		Help: "1 if GC is halted: a newer incarnation exists, or too few buckets are reachable to rule that out.",
 	}, func() float64 {
 		if s.Status().Problem != nil {
 			return 1
 		}
 		return 0
 	}), prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "walbridge_sweep_archive_waiting_minutes",
-		Help: "Minutes of data that are to go to the archive, and that it has not taken yet.",
+		Name: "walbridge_gc_archive_pending_windows",
+		Help: "One-minute time windows that are due but not archived yet.",
 	}, func() float64 { return float64(s.archive.status().Waiting) }))
 	for _, z := range s.zones {
 		labels := prometheus.Labels{"zone": z.Name}
 		r.MustRegister(
 			prometheus.NewCounterFunc(prometheus.CounterOpts{
-				Name: "walbridge_sweep_deleted_objects_total", ConstLabels: labels,
-				Help: "Objects that were deleted after the retention.",
+				Name: "walbridge_gc_deleted_objects_total", ConstLabels: labels,
+				Help: "Expired objects deleted from the bucket.",
 			}, func() float64 { return float64(z.Status().Deleted) }),
 			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-				Name: "walbridge_sweep_last_success_timestamp_seconds", ConstLabels: labels,
-				Help: "When all that was due had been deleted from the zone last, 0 if never.",
+				Name: "walbridge_gc_last_success_timestamp_seconds", ConstLabels: labels,
+				Help: "Unix time of the bucket's last successful GC pass, or 0.",
 			}, func() float64 {
 				if t := z.Status().Swept; !t.IsZero() {
 					return float64(t.UnixMilli()) / 1000

@@ -53,7 +53,7 @@ type Options struct {
 	NamesPerSecond float64
 	// Logger gets what goes wrong. Default: nothing is logged.
 	Logger *slog.Logger
-	// Registerer gets the walbridge_sweep_* metrics. Default: none.
+	// Registerer gets the walbridge_gc_* metrics. Default: none.
 	Registerer prometheus.Registerer
 }
 

@@ -338,16 +338,16 @@ func (r *Repairer) Missing() map[string]int {
 func (r *Repairer) register(registerer prometheus.Registerer) {
 	auto := promauto.With(registerer)
 	r.copied = auto.NewCounterVec(prometheus.CounterOpts{
-		Name: "walbridge_repair_copied_bytes_total", Help: "Bytes of single replicas that the zone lacked and got from others.",
+		Name: "walbridge_repair_copied_bytes_total", Help: "Bytes of RF=1 data re-replicated to the bucket.",
 	}, []string{"zone"})
 	r.sampled = auto.NewCounterVec(prometheus.CounterOpts{
 		Name: "walbridge_repair_sampled_frames_total",
-		Help: "Frames of single replicas that were read back to check them, by result: ok, corrupt, or error if the zone did not answer.",
+		Help: "RF=1 frames read back for verification, by result: ok, corrupt or error.",
 	}, []string{"zone", "result"})
 	for _, name := range r.names {
 		auto.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "walbridge_repair_missing_objects", ConstLabels: prometheus.Labels{"zone": name},
-			Help: "Objects with frames of single replicas that the zone lacks, or may lack while it does not answer.",
+			Help: "RF=1 objects that are missing from the bucket, or may be while it is unreachable.",
 		}, func() float64 { return float64(r.Missing()[name]) })
 	}
 }
