@@ -88,7 +88,7 @@ func KafkaTools(version string) (string, error) {
 
 // Librdkafka is the Python that has librdkafka.
 func Librdkafka() (string, error) {
-	return built("librdkafka", ".cache/librdkafka/current/bin/python", "integration/zonereads/install")
+	return built("librdkafka", ".cache/librdkafka/current/bin/python", "integration/harness/librdkafka/install")
 }
 
 // Azurite is the main script of the emulator of Azure's blobs.
