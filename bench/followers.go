@@ -145,7 +145,7 @@ func startCluster(ctx context.Context, dir string, stock bool) (*cluster, error)
 		Observe: c.observe,
 		Kafka:   kafka.Config{Heap: "1g", Properties: map[string]string{"log.retention.check.interval.ms": "5000"}},
 		// A busy producer alone fills this, and a lone one that sends now and then does not.
-		Relay: map[string]string{"object_bytes": "4KiB"},
+		Relay: map[string]string{"min_object_size": "4KiB"},
 	})
 	if err != nil {
 		return nil, err

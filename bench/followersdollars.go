@@ -26,7 +26,7 @@ func followersDollars(ctx context.Context) ([]Row, error) {
 	bucket := faulty.Wrap(mem.New(mem.Options{Appends: 1, CreateOnAppend: true}), plan)
 	c, err := relaytest.Start(relaytest.Options{
 		Hosts: 3, Zones: []backends.Zone{{Name: "a", Bucket: bucket}}, Late: 50 * time.Millisecond,
-		// The defaults of relay.requests_per_second, object_bytes and max_wait.
+		// The defaults of relay.requests_per_second, min_object_size and linger.
 		Policy: breakeven.Policy{Requests: 100, ObjectBytes: 128 << 10, MaxWait: 20 * time.Millisecond},
 		Logger: slog.New(slog.DiscardHandler),
 	})

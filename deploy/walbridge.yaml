@@ -41,21 +41,21 @@ zones:
 # tls:
 #   certificate: /etc/walbridge/daemon.pem
 #   key: /etc/walbridge/daemon.key
-#   client_ca: /etc/walbridge/brokers.pem
+#   ca: /etc/walbridge/brokers.pem
 
 # limits:
 #   inflight_bytes: 128MiB   # copies accepted and not yet answered
 #   copy_bytes: 32MiB        # maximum size of a copy; at least the largest max.message.bytes
 #   cache_bytes: 64MiB       # cache for frames that were read
-#   late_bytes: 32MiB        # for each zone: frames still being written after the quorum has them
+#   straggler_bytes: 32MiB        # for each zone: frames still being written after the quorum has them
 #   connections: 32          # at most half of them for one user
 
 # combine:
 #   linger: 10ms             # how long a frame waits for more copies
 #   frame_bytes: 4MiB        # a frame of this size does not wait
 #   lanes: 4                 # frames written in parallel
-#   appends: 32              # frames per object, if every zone supports appends
-#   object_bytes: 64MiB      # an object of this size gets no more frames
+#   max_frames_per_object: 32              # frames per object, if every zone supports appends
+#   max_object_size: 64MiB   # an object of this size gets no more frames
 #   object_age: 1m           # nor does one of this age
 
 # pool:
@@ -68,22 +68,22 @@ zones:
 # relay:
 #   listen: tcp://0.0.0.0:9478   # for other brokers' daemons; same port on every host; off by default
 #   requests_per_second: 100 # store requests, counted in writes
-#   object_bytes: 128KiB     # minimum size of an object
-#   max_wait: 20ms           # how long a batch waits for others
+#   min_object_size: 128KiB     # minimum size of an object
+#   linger: 20ms           # how long a batch waits for others
 #   store_timeout: 50ms      # after that, batches bypass the store
-#   max_bytes: 128MiB        # responses held at a time
+#   buffer_size: 128MiB        # responses held at a time
 #   prices: /etc/walbridge/prices.yaml   # your own, to show what the relay saves; optional
 #   peer_subjects: "CN=broker-.*,OU=kafka,O=Example"   # whole subjects of other daemons' certificates; any by default
 
 # timeouts:
-#   zone: 2s                 # one create or append in one zone
+#   write: 2s                 # one create or append in one zone
 #   read: 1s                 # one read from one zone
 #   copy: 10s                # a whole copy
 #   drain: 20s               # how long a shutdown waits for accepted requests
 
 # tracing:
 #   endpoint: http://127.0.0.1:4317   # OTLP over gRPC; none by default
-#   sample: 0.01
+#   sample_ratio: 0.01
 
 # log:
 #   level: info              # debug, info, warn, error

@@ -67,7 +67,7 @@ func uploadOneRecord(ctx context.Context, t *testing.T, endpoint string) *daemon
 	bed, err := testbed.Start(ctx, testbed.Config{
 		Dir: dir, Zones: 1, ZonesDir: filepath.Join(dir, "zones"), Upload: "orders",
 		Kafka:   kafka.Config{Properties: map[string]string{"rwsm.config.trace.sample": "1"}},
-		Daemons: fmt.Sprintf("tracing: {endpoint: %q, sample: 0}\n", endpoint),
+		Daemons: fmt.Sprintf("tracing: {endpoint: %q, sample_ratio: 0}\n", endpoint),
 	})
 	if err != nil {
 		t.Fatal(err)

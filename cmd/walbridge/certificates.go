@@ -31,18 +31,18 @@ func (c *certificates) reload() error {
 	if err != nil {
 		return fmt.Errorf("tls.certificate, tls.key: %w", err)
 	}
-	pem, err := os.ReadFile(c.files.ClientCA)
+	pem, err := os.ReadFile(c.files.CA)
 	if err != nil {
-		return fmt.Errorf("tls.client_ca: %w", err)
+		return fmt.Errorf("tls.ca: %w", err)
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(pem) {
-		return fmt.Errorf("tls.client_ca: %s: %w", c.files.ClientCA, errors.New("contains no certificate"))
+		return fmt.Errorf("tls.ca: %s: %w", c.files.CA, errors.New("contains no certificate"))
 	}
 	c.current.Store(&tls.Config{
 		Certificates: []tls.Certificate{pair}, ClientCAs: pool, ClientAuth: tls.RequireAndVerifyClientCert,
 		MinVersion: tls.VersionTLS13, NextProtos: []string{"h2"},
-		// A session ticket would admit clients whose certificate the current client_ca no longer trusts.
+		// A session ticket would admit clients whose certificate the current ca no longer trusts.
 		SessionTicketsDisabled: true,
 	})
 	return nil

@@ -29,7 +29,7 @@ func (c *client) addFlags(command *cobra.Command) {
 	flags := command.Flags()
 	flags.StringVar(&c.ca, "cacert", "",
 		"for TLS: the CA of the daemon's certificate (PEM); default: the system's CAs")
-	flags.StringVar(&c.cert, "cert", "", "for TLS: a client certificate signed by tls.client_ca (PEM)")
+	flags.StringVar(&c.cert, "cert", "", "for TLS: a client certificate signed by tls.ca (PEM)")
 	flags.StringVar(&c.key, "key", "", "for TLS: the client certificate's private key (PEM)")
 }
 

@@ -28,7 +28,7 @@ type finding struct {
 	Check   string  `json:"check"`
 	Detail  string  `json:"detail"`
 	// Do is how to fix it; empty if there is nothing to fix.
-	Do string `json:"do,omitempty"`
+	Do string `json:"remedy,omitempty"`
 }
 
 // examination collects findings.

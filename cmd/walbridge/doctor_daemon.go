@@ -17,7 +17,7 @@ func (e *examination) daemon(ctx context.Context) *walbridgev1.GetStatusResponse
 		c.target = reachable(e.config.Listen)
 	}
 	if e.config.TLS.Enabled() && !c.tls() && !strings.HasPrefix(c.target, "unix:") { // On a unix socket, tls is for the relay.
-		e.warn("daemon", "pass --cacert, --cert and --key, with a certificate signed by tls.client_ca",
+		e.warn("daemon", "pass --cacert, --cert and --key, with a certificate signed by tls.ca",
 			"not checked: it listens on %s with TLS, and this command has no certificate", e.config.Listen)
 		return nil
 	}

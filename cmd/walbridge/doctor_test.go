@@ -156,7 +156,7 @@ func TestDoctorReadsTheAgentsReport(t *testing.T) {
 // The certificates are for the relay if the daemon listens on a unix socket, so doctor needs none to ask it.
 func TestDoctorNeedsNoCertificateForASocket(t *testing.T) {
 	e := examination{config: &config.Config{
-		Listen: "unix://" + filepath.Join(t.TempDir(), "none"), TLS: config.TLS{Certificate: "a.pem", Key: "a.key", ClientCA: "ca.pem"},
+		Listen: "unix://" + filepath.Join(t.TempDir(), "none"), TLS: config.TLS{Certificate: "a.pem", Key: "a.key", CA: "ca.pem"},
 	}}
 	e.daemon(t.Context())
 	if len(e.findings) != 1 || !strings.Contains(e.findings[0].Detail, "no answer at") {
@@ -245,7 +245,7 @@ func TestDoctorFindsAWrongPeerSubject(t *testing.T) {
 	}
 	for subjects, want := range map[string]verdict{"O=Acme.*": fine, "CN=broker-.*": warning} {
 		e := examination{config: &config.Config{
-			TLS:   config.TLS{Certificate: certificate, Key: certificate, ClientCA: certificate},
+			TLS:   config.TLS{Certificate: certificate, Key: certificate, CA: certificate},
 			Relay: config.Relay{PeerSubjects: subjects},
 		}}
 		if e.certificates(); e.findings[0].Verdict != want {

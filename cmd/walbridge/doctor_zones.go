@@ -88,7 +88,7 @@ func (e *examination) s3Zone(ctx context.Context, z config.Zone) bool {
 // store before.
 func (e *examination) zone(ctx context.Context, z config.Zone, opened func(backends.Bucket)) bool {
 	check := "zone " + z.Name
-	limit := time.Duration(e.config.Timeouts.Zone)
+	limit := time.Duration(e.config.Timeouts.Write)
 	b, err := openZone(ctx, z.URL, slog.New(slog.DiscardHandler))
 	if err != nil {
 		e.wrong(check, "make sure that the bucket or directory exists and that the daemon's user can read and write it",
@@ -117,7 +117,7 @@ func (e *examination) zone(ctx context.Context, z config.Zone, opened func(backe
 		slow = slow || took > limit
 	}
 	if slow {
-		e.warn(check, "find out why the store is slow, or raise timeouts.zone", "works, but takes longer than timeouts.zone, %v:%s", limit, times)
+		e.warn(check, "find out why the store is slow, or raise timeouts.write", "works, but takes longer than timeouts.write, %v:%s", limit, times)
 		return true
 	}
 	e.fine(check, "works:%s", times[:len(times)-1])

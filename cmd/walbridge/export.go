@@ -30,25 +30,25 @@ type exporting struct {
 func exportCommand() *cobra.Command {
 	var e exporting
 	c := &cobra.Command{
-		Use:   "export --topic TOPIC --out DIR",
+		Use:   "export --topic TOPIC --dir DIR",
 		Short: "Write what is stored of a topic as Kafka's segment files",
 		Long: `Export reads a topic's record batches back from the zones and the archive in --config, and writes each partition's log into a
-directory below --out, as Kafka has it. kafka-dump-log.sh can read the files. It needs no daemon and no broker, and a quorum of the zones is enough.
+directory below --dir, as Kafka has it. kafka-dump-log.sh can read the files. It needs no daemon and no broker, and a quorum of the zones is enough.
 
-It starts at the log start offset. With a lower --from, it also writes records that were deleted from the topic, if they are still
+It starts at the log start offset. With a lower --start-offset, it also writes records that were deleted from the topic, if they are still
 stored. Record batches are never split, so there may be some more records at both ends.
 
 It exits with 3 if records are missing or stored data is corrupt, and says which.`,
-		Example: `  walbridge export --topic orders --out /tmp/orders
-  walbridge export --topic orders --partition 3 --from 1000 --to 1999 --out /tmp/orders
+		Example: `  walbridge export --topic orders --dir /tmp/orders
+  walbridge export --topic orders --partition 3 --start-offset 1000 --end-offset 1999 --dir /tmp/orders
   kafka-dump-log.sh --print-data-log --files "$(ls /tmp/orders/orders-3/*.log | head -1)"`,
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
 			case e.topic == "" || e.to == "":
-				return coded{exitUsage, errors.New("--topic and --out are required, as in: walbridge export --topic orders --out /tmp/orders")}
+				return coded{exitUsage, errors.New("--topic and --dir are required, as in: walbridge export --topic orders --dir /tmp/orders")}
 			case e.last < e.first:
-				return coded{exitUsage, fmt.Errorf("--to %d is before --from %d", e.last, e.first)}
+				return coded{exitUsage, fmt.Errorf("--end-offset %d is before --start-offset %d", e.last, e.first)}
 			}
 			return e.run(cmd)
 		},
@@ -57,9 +57,9 @@ It exits with 3 if records are missing or stored data is corrupt, and says which
 	flags.StringVar(&e.topic, "topic", "", "the topic's name")
 	flags.StringVar(&e.topicID, "topic-id", "", "which of several topics that had the name")
 	flags.Int32Var(&e.partition, "partition", -1, "write only this partition; default: all")
-	flags.Int64Var(&e.first, "from", -1, "the first offset; default: the log start offset")
-	flags.Int64Var(&e.last, "to", math.MaxInt64-1, "the last offset; default: the last one stored")
-	flags.StringVar(&e.to, "out", "", "the directory to write to; it is created")
+	flags.Int64Var(&e.first, "start-offset", -1, "the first offset; default: the log start offset")
+	flags.Int64Var(&e.last, "end-offset", math.MaxInt64-1, "the last offset; default: the last one stored")
+	flags.StringVar(&e.to, "dir", "", "the directory to write to; it is created")
 	addRecoveryFlags(c, &e.config, &e.output)
 	return c
 }
@@ -96,7 +96,7 @@ func (e *exporting) run(cmd *cobra.Command) error {
 			logs[i].Within.First = e.first
 		}
 		if logs[i].Exists() {
-			return coded{exitUsage, fmt.Errorf("%s exists: remove it, or choose another --out", logs[i].Path())}
+			return coded{exitUsage, fmt.Errorf("%s exists: remove it, or choose another --dir", logs[i].Path())}
 		}
 	}
 	err = r.write(logs, func(w *restore.Writer) ([]restore.Written, error) { return w.Write(cmd.Context(), logs) })

@@ -54,7 +54,7 @@ func zonesWithLogs(t *testing.T, ids ...byte) (config string, log []byte) {
 func TestExport(t *testing.T) {
 	config, log := zonesWithLogs(t, 1)
 	out := filepath.Join(t.TempDir(), "out")
-	code, stdout, stderr := walbridge(t, "export", "--config", config, "--topic", "orders", "--from", "3", "--to", "6", "--out", out,
+	code, stdout, stderr := walbridge(t, "export", "--config", config, "--topic", "orders", "--start-offset", "3", "--end-offset", "6", "--dir", out,
 		"--output", "json")
 	var r recovery
 	if err := json.Unmarshal([]byte(stdout), &r); err != nil || code != exitOK || !r.OK || len(r.Partitions) != 1 {
@@ -65,7 +65,7 @@ func TestExport(t *testing.T) {
 	if err != nil || !bytes.Equal(got, log[batch:4*batch]) {
 		t.Errorf("%v, %d bytes", err, len(got))
 	}
-	code, _, stderr = walbridge(t, "export", "--config", config, "--topic", "orders", "--out", out)
+	code, _, stderr = walbridge(t, "export", "--config", config, "--topic", "orders", "--dir", out)
 	if code != exitUsage || !strings.Contains(stderr, "exists: remove it") {
 		t.Errorf("%d, %s", code, stderr)
 	}
@@ -74,12 +74,12 @@ func TestExport(t *testing.T) {
 func TestSeveralTopicsHadTheName(t *testing.T) {
 	config, _ := zonesWithLogs(t, 1, 2)
 	out := t.TempDir()
-	code, _, stderr := walbridge(t, "export", "--config", config, "--topic", "orders", "--out", out)
+	code, _, stderr := walbridge(t, "export", "--config", config, "--topic", "orders", "--dir", out)
 	const second = "AgICAgICAgICAgICAgICAg"
 	if code != exitUsage || !strings.Contains(stderr, "2 topics had the name orders") || !strings.Contains(stderr, "--topic-id "+second) {
 		t.Fatalf("%d, %s", code, stderr)
 	}
-	if code, stdout, stderr := walbridge(t, "export", "--config", config, "--topic", "orders", "--topic-id", second, "--out", out); code != exitOK {
+	if code, stdout, stderr := walbridge(t, "export", "--config", config, "--topic", "orders", "--topic-id", second, "--dir", out); code != exitOK {
 		t.Errorf("%d, %s%s", code, stdout, stderr)
 	}
 }
@@ -132,11 +132,11 @@ func TestTheArchiveIsRead(t *testing.T) {
 	}
 	out := filepath.Join(t.TempDir(), "out")
 	for _, tc := range []struct{ command, want string }{
-		{"export --topic orders --out " + out, "orders-0: offsets 0 to 9"},
+		{"export --topic orders --dir " + out, "orders-0: offsets 0 to 9"},
 		{"restore --only-broker --dry-run --log-dir " + t.TempDir(), "orders-0: offsets 0 to 9"},
 		{"restore --dry-run --log-dir " + t.TempDir(), "to restore, pass --bootstrap-server"},
 		{"verify", "1 minutes with 2 objects"},
-		{"gc --broker 2", "has nothing there"},
+		{"purge --broker 2", "has nothing there"},
 	} {
 		code, stdout, stderr := walbridge(t, append(strings.Fields(tc.command), "--config", config)...)
 		if code != exitOK || !strings.Contains(stdout+stderr, tc.want) {
@@ -161,9 +161,9 @@ func TestOpenTransactionsOfARestoredBrokerAreNotOK(t *testing.T) {
 func TestExportAndRestoreAreToldNonsense(t *testing.T) {
 	config, _, _ := zonesWithObject(t)
 	for _, tc := range []struct{ args, want string }{
-		{"export --out x", "--topic and --out are required"},
-		{"export --topic x --out x --from 5 --to 4", "is before --from"},
-		{"export --topic x --out x --output xml", "text or json"},
+		{"export --dir x", "--topic and --dir are required"},
+		{"export --topic x --dir x --start-offset 5 --end-offset 4", "is before --start-offset"},
+		{"export --topic x --dir x --output xml", "text or json"},
 		{"restore", "--log-dir is required"},
 		{"restore --log-dir /nowhere", "--bootstrap-server is required"},
 		{"restore --log-dir /nowhere --only-broker", "does not exist"},
@@ -174,7 +174,7 @@ func TestExportAndRestoreAreToldNonsense(t *testing.T) {
 			t.Errorf("%s: %d, %s", tc.args, code, stderr)
 		}
 	}
-	if code, _, stderr := walbridge(t, "export", "--config", config, "--topic", "orders", "--out", t.TempDir()); code != exitFailed ||
+	if code, _, stderr := walbridge(t, "export", "--config", config, "--topic", "orders", "--dir", t.TempDir()); code != exitFailed ||
 		!strings.Contains(stderr, "nothing is stored of topic orders") {
 		t.Errorf("%d, %s", code, stderr)
 	}

@@ -43,9 +43,9 @@ With --before, it deletes only older data, and also works for the broker on this
 because no agent says whether it is still needed: the upload was switched off, or the broker has lost its disks. If the broker was
 restored, this data can be the only copy of its records, until the topics' retention has deleted all that are older.`,
 		Example: `  walbridge gc --dry-run
-  walbridge gc --broker 7
-  walbridge gc --broker 7 --yes
-  walbridge gc --broker 1 --before 48h`,
+  walbridge purge --broker 7
+  walbridge purge --broker 7 --yes
+  walbridge purge --broker 1 --before 48h`,
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), g.timeout)

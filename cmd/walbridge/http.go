@@ -50,7 +50,7 @@ func serveHTTP(c *config.Config, registry *prometheus.Registry, alive http.Handl
 	}
 	metrics := http.NewServeMux()
 	metrics.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{Registry: registry}))
-	metrics.Handle("GET /alive", alive)
+	metrics.Handle("GET /livez", alive)
 	if c.MetricsListen != "" {
 		l, err := net.Listen("tcp", c.MetricsListen)
 		if err != nil {

@@ -51,7 +51,7 @@ no error. It exits with 3 if an object is corrupt or truncated.`,
 type objectReport struct {
 	Object  string        `json:"object"`
 	State   string        `json:"state"` // ok, empty, or corrupt
-	Problem string        `json:"problem,omitempty"`
+	Problem string        `json:"error,omitempty"`
 	Bytes   int64         `json:"bytes"`
 	Frames  []frameReport `json:"frames"`
 }

@@ -111,7 +111,7 @@ func serve(ctx context.Context, path string, c *config.Config) (err error) {
 	var tracer *tracing.Tracer
 	if c.Tracing.Endpoint != "" {
 		tracer, err = tracing.New(ctx, tracing.Options{
-			Endpoint: c.Tracing.Endpoint, Headers: c.Tracing.Headers, Sample: c.Tracing.Sample,
+			Endpoint: c.Tracing.Endpoint, Headers: c.Tracing.Headers, Sample: c.Tracing.SampleRatio,
 			Version: buildVersion(), Cluster: c.ClusterID, Broker: c.BrokerID,
 		})
 		if err != nil {
@@ -175,16 +175,16 @@ func daemonOptions(c *config.Config) daemon.Options {
 	return daemon.Options{
 		ClusterID: c.ClusterID, BrokerID: c.BrokerID,
 		Quorum: quorum.Options{
-			Quorum: c.Quorum, Local: c.LocalZone, ZoneTimeout: time.Duration(c.Timeouts.Zone),
-			ReadTimeout: time.Duration(c.Timeouts.Read), MaxLateBytes: int64(c.Limits.LateBytes),
+			Quorum: c.Quorum, Local: c.LocalZone, ZoneTimeout: time.Duration(c.Timeouts.Write),
+			ReadTimeout: time.Duration(c.Timeouts.Read), MaxLateBytes: int64(c.Limits.StragglerBytes),
 		},
 		Combine: combine.Options{
 			Lanes: c.Combine.Lanes, Linger: time.Duration(c.Combine.Linger), MaxFrameBytes: int64(c.Combine.FrameBytes),
 			MaxCopyBytes: int64(c.Limits.CopyBytes), FrameTimeout: time.Duration(c.Timeouts.Copy),
 			// A quorum decides within the zones' timeout; this is for a stuck one.
-			AttemptTimeout: time.Duration(c.Timeouts.Zone) * 3 / 2,
+			AttemptTimeout: time.Duration(c.Timeouts.Write) * 3 / 2,
 			Rotation: combine.Rotation{
-				Appends: c.Combine.Appends, Bytes: int64(c.Combine.ObjectBytes), Age: time.Duration(c.Combine.ObjectAge),
+				Appends: c.Combine.MaxFramesPerObject, Bytes: int64(c.Combine.MaxObjectSize), Age: time.Duration(c.Combine.ObjectAge),
 			},
 		},
 		Pool: pool.Options[combine.Object]{
@@ -194,8 +194,8 @@ func daemonOptions(c *config.Config) daemon.Options {
 		Fetch: fetchOptions(c), Retention: time.Duration(c.Retention),
 		Relay: relay.Options{
 			Listen: strings.TrimPrefix(c.Relay.Listen, "tcp://"), Late: time.Duration(c.Relay.StoreTimeout),
-			Subjects: subjects, MaxBytes: int64(c.Relay.MaxBytes), Policy: breakeven.Policy{
-				Requests: c.Relay.RequestsPerSecond, ObjectBytes: int64(c.Relay.ObjectBytes), MaxWait: time.Duration(c.Relay.MaxWait),
+			Subjects: subjects, MaxBytes: int64(c.Relay.BufferSize), Policy: breakeven.Policy{
+				Requests: c.Relay.RequestsPerSecond, ObjectBytes: int64(c.Relay.MinObjectSize), MaxWait: time.Duration(c.Relay.Linger),
 			},
 		},
 		MaxInflightBytes: int64(c.Limits.InflightBytes), MaxCopyBytes: int64(c.Limits.CopyBytes),
@@ -222,12 +222,12 @@ func limitMemory(c *config.Config) {
 	}
 	rest := int64(160 << 20)
 	if c.Relay.Listen != "" {
-		rest += int64(c.Relay.MaxBytes)
+		rest += int64(c.Relay.BufferSize)
 	}
 	if c.Archive != "" {
 		rest += archive.Memory
 	}
-	held := c.Limits.InflightBytes + c.Limits.CacheBytes + config.Bytes(len(c.Zones))*c.Limits.LateBytes
+	held := c.Limits.InflightBytes + c.Limits.CacheBytes + config.Bytes(len(c.Zones))*c.Limits.StragglerBytes
 	debug.SetMemoryLimit(int64(held) + rest)
 }
 
@@ -245,7 +245,7 @@ func zonesOf(c *config.Config, logger *slog.Logger, registry prometheus.Register
 ) {
 	urls = map[string]string{}
 	for _, z := range c.Zones {
-		zones = append(zones, backends.Zone{Name: z.Name, Bucket: watched(z, time.Duration(c.Timeouts.Zone), logger, registry, tracer)})
+		zones = append(zones, backends.Zone{Name: z.Name, Bucket: watched(z, time.Duration(c.Timeouts.Write), logger, registry, tracer)})
 		urls[z.Name] = config.Redact(z.URL)
 	}
 	return zones, urls

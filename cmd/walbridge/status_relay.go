@@ -139,7 +139,7 @@ func nameTopics(ctx context.Context, topics []*walbridgev1.RelayTopic, bootstrap
 // reasons explains to operators why batches bypassed the store.
 var reasons = map[string]string{
 	"below_min_size": "too little to fill an object", "store_timeout": "the store was slow", "store_unavailable": "no zone was available",
-	"catch_up": "it was catching up", "excluded": "the topic was moving to the direct route", "buffer_full": "relay.max_bytes was reached",
+	"catch_up": "it was catching up", "excluded": "the topic was moving to the direct route", "buffer_full": "relay.buffer_size was reached",
 	"read_failed": "it could not read the store", "parse_error": "responses that could not be read", "partial_batch": "parts of batches",
 }
 

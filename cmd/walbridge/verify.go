@@ -38,16 +38,16 @@ compares the zones with each other. It needs no daemon.
 
 With --bootstrap-server, it also compares the record batches with their topics, and looks for gaps: records that are not stored,
 although earlier and later ones are. This reads as much from the brokers as they have uploaded. If you verify everything (no
---from, --to or --broker), the records of partitions with one replica must be stored from the start of the log.
+--since, --until or --broker), the records of partitions with one replica must be stored from the start of the log.
 
 It exits with 0 if everything is correct, 3 if data is corrupt, different or missing, and 1 if some data could not be read.`,
-		Example: `  walbridge verify --from 30m
-  walbridge verify --from 2026-12-17T10:00:00Z --to 2026-12-17T11:00:00Z --rate 200MiB --output json
+		Example: `  walbridge verify --since 30m
+  walbridge verify --since 2026-12-17T10:00:00Z --until 2026-12-17T11:00:00Z --rate 200MiB --output json
   walbridge verify --bootstrap-server broker-1:9092 --command-config client.properties`,
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !v.from.IsZero() && !v.to.IsZero() && v.to.Before(v.from.Time) {
-				return coded{exitUsage, fmt.Errorf("--to %v is before --from %v", v.to, v.from)}
+				return coded{exitUsage, fmt.Errorf("--until %v is before --since %v", v.to, v.from)}
 			}
 			if v.client != "" && v.bootstrap == "" {
 				return coded{exitUsage, errors.New("--command-config is of no use without --bootstrap-server")}
@@ -58,8 +58,8 @@ It exits with 0 if everything is correct, 3 if data is corrupt, different or mis
 	flags := c.Flags()
 	flags.StringVar(&v.config, "config", "/etc/walbridge/walbridge.yaml", "the daemon's configuration file, for its zones")
 	flags.Int32Var(&v.broker, "broker", -1, "verify only the data of this broker; default: all brokers")
-	flags.Var(&v.from, "from", "verify only data stored since this time, or this long ago, such as 30m; default: everything")
-	flags.Var(&v.to, "to", "verify only data stored until this time; default: now")
+	flags.Var(&v.from, "since", "verify only data stored since this time, or this long ago, such as 30m; default: everything")
+	flags.Var(&v.to, "until", "verify only data stored until this time; default: now")
 	flags.Var(&v.rate, "rate", "how much to read per second, from all zones together; 0B: no limit")
 	flags.StringVar(&v.bootstrap, "bootstrap-server", "", "compare with the topics of this cluster: host:port,…")
 	flags.StringVar(&v.client, "command-config", "", "the client.properties of Kafka's own tools, for TLS and SASL")

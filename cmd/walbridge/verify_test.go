@@ -62,7 +62,7 @@ func TestVerify(t *testing.T) {
 			if tc.spoil != nil {
 				tc.spoil(t, zones, name)
 			}
-			code, stdout, stderr := walbridge(t, "verify", "--config", config, "--from", "10m")
+			code, stdout, stderr := walbridge(t, "verify", "--config", config, "--since", "10m")
 			if code != tc.code || !strings.Contains(stdout, tc.text) || !strings.Contains(stderr, tc.stderr) {
 				t.Errorf("%d, %s%s", code, stdout, stderr)
 			}
@@ -84,8 +84,8 @@ func TestVerifyIsToldNonsense(t *testing.T) {
 		args []string
 		want string
 	}{
-		{[]string{"--from", "yesterday"}, "must be a time, such as"},
-		{[]string{"--from", "1h", "--to", "2h"}, "is before --from"},
+		{[]string{"--since", "yesterday"}, "must be a time, such as"},
+		{[]string{"--since", "1h", "--until", "2h"}, "is before --since"},
 		{[]string{"--rate", "10"}, "is not a size"},
 		{[]string{"--output", "xml"}, "text or json"},
 		{[]string{"--command-config", "x"}, "--bootstrap-server"},

@@ -69,7 +69,7 @@ func Run(ctx context.Context, cfg Config) (*Figures, error) {
 			"min.insync.replicas": minInSync, "transaction.state.log.min.isr": minInSync, "replica.lag.time.max.ms": "5000",
 		}},
 		// The load is small, and the machine may be busy; neither shall keep it from the store. Slow buckets take longer.
-		RelayAll: true, Relay: map[string]string{"object_bytes": "1KiB", "store_timeout": "250ms"},
+		RelayAll: true, Relay: map[string]string{"min_object_size": "1KiB", "store_timeout": "250ms"},
 	})
 	if err != nil {
 		return nil, err

@@ -88,7 +88,7 @@ func reload(ctx context.Context, r *rig) error {
 // secretsStaySecret: what comes from the environment is in no log, status or finding, not even at debug.
 func secretsStaySecret(ctx context.Context, r *rig) error {
 	const secret = "hushhush"
-	p, err := r.start(ctx, r.configuration("log: {level: debug}\ntracing: {endpoint: \"http://127.0.0.1:9\", sample: 1}\n"),
+	p, err := r.start(ctx, r.configuration("log: {level: debug}\ntracing: {endpoint: \"http://127.0.0.1:9\", sample_ratio: 1}\n"),
 		"WALBRIDGE_TRACING_HEADERS=authorization="+secret,
 		"AWS_ACCESS_KEY_ID=AKIDEXAMPLE", "AWS_SECRET_ACCESS_KEY="+secret, "AWS_ENDPOINT_URL=http://127.0.0.1:9",
 		"WALBRIDGE_ZONE_C_URL=s3://walbridge-no-such-bucket?region=eu-west-1&role_arn=arn:aws:iam::123456789012:role/w&external_id="+secret)

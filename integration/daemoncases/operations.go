@@ -174,7 +174,7 @@ func secondDaemon(ctx context.Context, r *rig) error {
 // replacedZone: a zone whose folder goes is down, which status and its exit code say, and it is back when there is a
 // folder again, without a restart.
 func replacedZone(ctx context.Context, r *rig) error {
-	p, err := r.start(ctx, r.configuration("combine: {appends: 1}\n"))
+	p, err := r.start(ctx, r.configuration("combine: {max_frames_per_object: 1}\n"))
 	if err != nil {
 		return err
 	}

@@ -103,7 +103,7 @@ func ask(ctx context.Context, address string, trust *authority, own []tls.Certif
 	return <-seen, nil
 }
 
-// mutualTLS: TCP lets in who has a certificate that client_ca signed, and nobody else; new files are in force on SIGHUP,
+// mutualTLS: TCP lets in who has a certificate that ca signed, and nobody else; new files are in force on SIGHUP,
 // and files that do not belong together change nothing.
 func mutualTLS(ctx context.Context, r *rig) error {
 	server, err := newAuthority("servers")
@@ -138,7 +138,7 @@ func mutualTLS(ctx context.Context, r *rig) error {
 	if err != nil {
 		return err
 	}
-	text := strings.Replace(r.configuration(fmt.Sprintf("tls: {certificate: %s, key: %s, client_ca: %s}\n", r.path("d.pem"),
+	text := strings.Replace(r.configuration(fmt.Sprintf("tls: {certificate: %s, key: %s, ca: %s}\n", r.path("d.pem"),
 		r.path("d.key"), r.path("ca.pem"))), r.target(), "tcp://"+address, 1)
 	p, err := r.start(ctx, text)
 	if err != nil {

@@ -26,7 +26,7 @@ func traces(ctx context.Context, r *rig) error {
 		return err
 	}
 	defer spans.Close()
-	p, err := r.start(ctx, r.configuration(fmt.Sprintf("tracing: {endpoint: %q, sample: 0}\n", spans.Endpoint())))
+	p, err := r.start(ctx, r.configuration(fmt.Sprintf("tracing: {endpoint: %q, sample_ratio: 0}\n", spans.Endpoint())))
 	if err != nil {
 		return err
 	}

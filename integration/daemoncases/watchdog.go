@@ -41,7 +41,7 @@ func watchdog(ctx context.Context, r *rig) error {
 	if err != nil {
 		return err
 	}
-	settings := "timeouts: {zone: 500ms, copy: 1s}\ncombine: {appends: 1}\npool: {min_depth: 20}\nmetrics_listen: "
+	settings := "timeouts: {write: 500ms, copy: 1s}\ncombine: {max_frames_per_object: 1}\npool: {min_depth: 20}\nmetrics_listen: "
 	if err := r.configure(r.configuration(settings + address)); err != nil {
 		return err
 	}
@@ -65,7 +65,7 @@ func watchdog(ctx context.Context, r *rig) error {
 			return err
 		}
 	}
-	if _, err := get(ctx, http.DefaultClient, "http://"+address+"/alive", http.StatusOK); err != nil {
+	if _, err := get(ctx, http.DefaultClient, "http://"+address+"/livez", http.StatusOK); err != nil {
 		return err
 	}
 	stop := copyOnAndOn(ctx, r.target())
@@ -82,7 +82,7 @@ func watchdog(ctx context.Context, r *rig) error {
 	if err := p.ExitErr(); err != nil {
 		return err
 	}
-	if _, err := get(ctx, http.DefaultClient, "http://"+address+"/alive", http.StatusServiceUnavailable); err != nil {
+	if _, err := get(ctx, http.DefaultClient, "http://"+address+"/livez", http.StatusServiceUnavailable); err != nil {
 		return err
 	}
 	said := make(chan string, 1)

@@ -114,7 +114,7 @@ func startAzure(ctx context.Context, dir string) (*store, error) {
 	return &store{
 		name: "Azurite " + azurite.Version + ", an emulator of Azure Storage", urls: urls, env: azurite.Environment(),
 		// It is slower than the service: fewer requests, and more time for each.
-		relay: map[string]string{"requests_per_second": "20", "max_wait": "100ms", "store_timeout": "1s"},
+		relay: map[string]string{"requests_per_second": "20", "linger": "100ms", "store_timeout": "1s"},
 		lose:  func(z *testbed.Zone) error { server.Lose(account(z.Name)); return nil },
 		heal:  func(z *testbed.Zone) error { server.Heal(account(z.Name)); return nil },
 		close: server.Close,

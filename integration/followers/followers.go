@@ -69,7 +69,7 @@ type side struct {
 // Compare runs the load, alternates, and checks at the end that nothing is lost and all replicas are the same.
 func Compare(ctx context.Context, cfg Config) (*Figures, error) {
 	// Each leader has too little to fill objects that would save money in the cloud.
-	relay := map[string]string{"object_bytes": "8KiB"}
+	relay := map[string]string{"min_object_size": "8KiB"}
 	if !cfg.Fast {
 		relay["store_timeout"] = "1s" // Times do not matter, and the machine may be busy with other tests.
 	}

@@ -105,7 +105,7 @@ func (r *rig) start(ctx context.Context) error {
 		Dir: r.Dir, Zones: r.Zones, ZonesDir: dir, Kafka: kafka.Config{Version: r.Version},
 		Upload: replicated + "," + single,
 		// The load is small, and the machine may be busy; neither shall keep it from the store.
-		RelayAll: true, Relay: map[string]string{"object_bytes": "1KiB", "store_timeout": "250ms"}, Daemons: fmt.Sprintf(settings, r.Retention),
+		RelayAll: true, Relay: map[string]string{"min_object_size": "1KiB", "store_timeout": "250ms"}, Daemons: fmt.Sprintf(settings, r.Retention),
 	})
 	if err != nil {
 		return err

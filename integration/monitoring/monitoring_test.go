@@ -72,7 +72,7 @@ func watch(t *testing.T, length time.Duration) graphs {
 		d, err := daemon.New(t.Context(), daemon.Config{
 			Dir: home, ClusterID: relaytest.ClusterID, BrokerID: int(broker), Zones: names, URLs: urls,
 			Env:  []string{"AWS_ACCESS_KEY_ID=" + s3test.AccessKey, "AWS_SECRET_ACCESS_KEY=" + s3test.SecretKey},
-			YAML: fmt.Sprintf("local_zone: %s\nrelay: {listen: \"tcp://%s\", object_bytes: 64KiB}\n", names[broker-1], listen),
+			YAML: fmt.Sprintf("local_zone: %s\nrelay: {listen: \"tcp://%s\", min_object_size: 64KiB}\n", names[broker-1], listen),
 		})
 		if err != nil {
 			return nil, err

@@ -98,5 +98,5 @@ func (w way) daemons(certificates *certificates) string {
 	if w.strangers {
 		own = certificates.daemons
 	}
-	return fmt.Sprintf("tls:\n  certificate: %[1]s\n  key: %[1]s\n  client_ca: %[2]s\n", own, certificates.trust)
+	return fmt.Sprintf("tls:\n  certificate: %[1]s\n  key: %[1]s\n  ca: %[2]s\n", own, certificates.trust)
 }

@@ -98,7 +98,7 @@ func newRig(ctx context.Context, dir, version string) (*rig, error) {
 			"replica.fetch.max.bytes": fmt.Sprint(64 << 10),
 			"replica.selector.class":  "org.apache.kafka.common.replica.RackAwareReplicaSelector",
 		}},
-		RelayAll: true, Relay: map[string]string{"object_bytes": "1KiB"}, // The load is small, and shall go through the store.
+		RelayAll: true, Relay: map[string]string{"min_object_size": "1KiB"}, // The load is small, and shall go through the store.
 	})
 	if err != nil {
 		return nil, err

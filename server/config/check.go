@@ -62,10 +62,10 @@ func (ck *check) config(c *Config) {
 	ck.limits(c)
 	ck.combine(c)
 	ck.relay(c)
-	ck.that(c.Timeouts.Zone >= Duration(time.Millisecond), "$.timeouts.zone", c.Timeouts.Zone)
+	ck.that(c.Timeouts.Write >= Duration(time.Millisecond), "$.timeouts.write", c.Timeouts.Write)
 	ck.that(c.Timeouts.Read >= Duration(time.Millisecond), "$.timeouts.read", c.Timeouts.Read)
-	ck.that(c.Timeouts.Copy > c.Timeouts.Zone, "$.timeouts.copy", c.Timeouts.Copy,
-		fmt.Sprintf("more than timeouts.zone, %v, so that a failed append can be tried again", c.Timeouts.Zone))
+	ck.that(c.Timeouts.Copy > c.Timeouts.Write, "$.timeouts.copy", c.Timeouts.Copy,
+		fmt.Sprintf("more than timeouts.write, %v, so that a failed append can be tried again", c.Timeouts.Write))
 	ck.tracing(c.Tracing)
 	ck.that(slices.Contains([]string{"debug", "info", "warn", "error"}, c.Log.Level), "$.log.level", c.Log.Level)
 	ck.that(slices.Contains([]string{"text", "json"}, c.Log.Format), "$.log.format", c.Log.Format)
@@ -133,15 +133,15 @@ func (ck *check) listeners(c *Config) {
 	case err == nil && u.Scheme == "tcp":
 		ck.that(port(u.Host), "$.listen", c.Listen)
 		ck.that(c.TLS.Enabled() || loopback(u.Host), "$.listen", c.Listen,
-			"a loopback address such as tcp://127.0.0.1:9476, unless tls.certificate, tls.key and tls.client_ca are set")
+			"a loopback address such as tcp://127.0.0.1:9476, unless tls.certificate, tls.key and tls.ca are set")
 	default:
 		ck.that(false, "$.listen", c.Listen)
 	}
 	if c.TLS.Enabled() {
-		const all = "a PEM file: set certificate, key and client_ca together"
+		const all = "a PEM file: set certificate, key and ca together"
 		ck.that(c.TLS.Certificate != "", "$.tls.certificate", "", all)
 		ck.that(c.TLS.Key != "", "$.tls.key", "", all)
-		ck.that(c.TLS.ClientCA != "", "$.tls.client_ca", "", all)
+		ck.that(c.TLS.CA != "", "$.tls.ca", "", all)
 	}
 	ck.that(c.Socket.Mode&^0o770 == 0 && c.Socket.Mode&0o600 == 0o600, "$.socket.mode", c.Socket.Mode)
 	ck.that(c.MetricsListen == "" || port(c.MetricsListen), "$.metrics_listen", c.MetricsListen)
@@ -155,7 +155,7 @@ func (ck *check) limits(c *Config) {
 	ck.that(c.Limits.CopyBytes >= 64<<10 && c.Limits.CopyBytes <= most, "$.limits.copy_bytes", c.Limits.CopyBytes)
 	least := fmt.Sprintf("at least limits.copy_bytes, %v", c.Limits.CopyBytes)
 	ck.that(c.Limits.InflightBytes >= c.Limits.CopyBytes, "$.limits.inflight_bytes", c.Limits.InflightBytes, least)
-	ck.that(c.Limits.LateBytes >= c.Limits.CopyBytes, "$.limits.late_bytes", c.Limits.LateBytes, least)
+	ck.that(c.Limits.StragglerBytes >= c.Limits.CopyBytes, "$.limits.straggler_bytes", c.Limits.StragglerBytes, least)
 	ck.that(c.Limits.Connections >= 2 && c.Limits.Connections <= 1024, "$.limits.connections", c.Limits.Connections)
 	ck.that(c.Combine.FrameBytes >= 4<<10 && c.Combine.FrameBytes <= most, "$.combine.frame_bytes", c.Combine.FrameBytes)
 }
@@ -163,8 +163,8 @@ func (ck *check) limits(c *Config) {
 func (ck *check) combine(c *Config) {
 	ck.that(c.Combine.Lanes >= 1 && c.Combine.Lanes <= 256, "$.combine.lanes", c.Combine.Lanes)
 	ck.that(c.Combine.Linger <= Duration(time.Second), "$.combine.linger", c.Combine.Linger)
-	ck.that(c.Combine.Appends >= 1 && c.Combine.Appends <= 10000, "$.combine.appends", c.Combine.Appends)
-	ck.that(c.Combine.ObjectBytes >= c.Combine.FrameBytes, "$.combine.object_bytes", c.Combine.ObjectBytes,
+	ck.that(c.Combine.MaxFramesPerObject >= 1 && c.Combine.MaxFramesPerObject <= 10000, "$.combine.max_frames_per_object", c.Combine.MaxFramesPerObject)
+	ck.that(c.Combine.MaxObjectSize >= c.Combine.FrameBytes, "$.combine.max_object_size", c.Combine.MaxObjectSize,
 		fmt.Sprintf("at least combine.frame_bytes, %v", c.Combine.FrameBytes))
 	ck.that(c.Combine.ObjectAge >= Duration(time.Second), "$.combine.object_age", c.Combine.ObjectAge)
 	ck.that(c.Pool.MinDepth >= 1, "$.pool.min_depth", c.Pool.MinDepth)
@@ -182,17 +182,17 @@ func (ck *check) relay(c *Config) {
 	ck.that(r.Listen == "" || unixSocket(c.Listen), "$.relay.listen", r.Listen,
 		"omitted unless listen is a unix socket: the relay has to know which process is the broker")
 	ck.that(r.RequestsPerSecond >= 1 && r.RequestsPerSecond <= 10000, "$.relay.requests_per_second", r.RequestsPerSecond)
-	ck.that(r.ObjectBytes >= 1<<10 && r.ObjectBytes <= 64<<20, "$.relay.object_bytes", r.ObjectBytes)
-	ck.that(r.MaxWait <= Duration(time.Second), "$.relay.max_wait", r.MaxWait)
+	ck.that(r.MinObjectSize >= 1<<10 && r.MinObjectSize <= 64<<20, "$.relay.min_object_size", r.MinObjectSize)
+	ck.that(r.Linger <= Duration(time.Second), "$.relay.linger", r.Linger)
 	ck.that(r.StoreTimeout >= Duration(time.Millisecond) && r.StoreTimeout <= Duration(5*time.Second),
 		"$.relay.store_timeout", r.StoreTimeout)
-	ck.that(r.MaxBytes >= 16<<20, "$.relay.max_bytes", r.MaxBytes)
-	ck.that(r.ObjectBytes <= r.MaxBytes, "$.relay.object_bytes", r.ObjectBytes,
-		fmt.Sprintf("at most relay.max_bytes, %v: responses wait until an object is full", r.MaxBytes))
+	ck.that(r.BufferSize >= 16<<20, "$.relay.buffer_size", r.BufferSize)
+	ck.that(r.MinObjectSize <= r.BufferSize, "$.relay.min_object_size", r.MinObjectSize,
+		fmt.Sprintf("at most relay.buffer_size, %v: responses wait until an object is full", r.BufferSize))
 	_, err = r.Subjects()
 	ck.that(err == nil, "$.relay.peer_subjects", r.PeerSubjects, fmt.Sprintf("a regular expression (%v)", err))
 	ck.that(r.PeerSubjects == "" || c.TLS.Enabled(), "$.relay.peer_subjects", r.PeerSubjects,
-		"omitted unless tls.certificate, tls.key and tls.client_ca are set")
+		"omitted unless tls.certificate, tls.key and tls.ca are set")
 	if _, metrics, err := net.SplitHostPort(c.MetricsListen); err == nil && r.Listen != "" {
 		ck.that(u == nil || u.Port() != metrics, "$.relay.listen", r.Listen, "a different port than metrics_listen")
 	}
@@ -202,7 +202,7 @@ func (ck *check) tracing(t Tracing) {
 	u, err := url.Parse(t.Endpoint)
 	ck.that(t.Endpoint == "" || err == nil && (u.Scheme == "http" || u.Scheme == "https") && port(u.Host) &&
 		strings.Trim(u.Path, "/") == "", "$.tracing.endpoint", t.Endpoint)
-	ck.that(t.Sample >= 0 && t.Sample <= 1, "$.tracing.sample", t.Sample)
+	ck.that(t.SampleRatio >= 0 && t.SampleRatio <= 1, "$.tracing.sample_ratio", t.SampleRatio)
 	ck.that(headers.MatchString(t.Headers), "$.tracing.headers", "(secret)")
 }
 

@@ -61,7 +61,7 @@ type Socket struct {
 type TLS struct {
 	Certificate string `yaml:"certificate"`
 	Key         string `yaml:"key"`
-	ClientCA    string `yaml:"client_ca"`
+	CA          string `yaml:"ca"`
 }
 
 // Enabled reports whether TLS is configured.
@@ -69,21 +69,21 @@ func (t TLS) Enabled() bool { return t != TLS{} }
 
 // Limits limit the daemon's memory.
 type Limits struct {
-	InflightBytes Bytes `yaml:"inflight_bytes"`
-	CopyBytes     Bytes `yaml:"copy_bytes"`
-	CacheBytes    Bytes `yaml:"cache_bytes"`
-	LateBytes     Bytes `yaml:"late_bytes"`
-	Connections   int   `yaml:"connections"`
+	InflightBytes  Bytes `yaml:"inflight_bytes"`
+	CopyBytes      Bytes `yaml:"copy_bytes"`
+	CacheBytes     Bytes `yaml:"cache_bytes"`
+	StragglerBytes Bytes `yaml:"straggler_bytes"`
+	Connections    int   `yaml:"connections"`
 }
 
 // Combine configures how copies are combined into frames, and frames into objects.
 type Combine struct {
-	Lanes       int      `yaml:"lanes"`
-	Linger      Duration `yaml:"linger"`
-	FrameBytes  Bytes    `yaml:"frame_bytes"`
-	Appends     int      `yaml:"appends"`
-	ObjectBytes Bytes    `yaml:"object_bytes"`
-	ObjectAge   Duration `yaml:"object_age"`
+	Lanes              int      `yaml:"lanes"`
+	Linger             Duration `yaml:"linger"`
+	FrameBytes         Bytes    `yaml:"frame_bytes"`
+	MaxFramesPerObject int      `yaml:"max_frames_per_object"`
+	MaxObjectSize      Bytes    `yaml:"max_object_size"`
+	ObjectAge          Duration `yaml:"object_age"`
 }
 
 // Pool configures the pre-warmed writers.
@@ -98,10 +98,10 @@ type Pool struct {
 type Relay struct {
 	Listen            string   `yaml:"listen"`
 	RequestsPerSecond float64  `yaml:"requests_per_second"`
-	ObjectBytes       Bytes    `yaml:"object_bytes"`
-	MaxWait           Duration `yaml:"max_wait"`
+	MinObjectSize     Bytes    `yaml:"min_object_size"`
+	Linger            Duration `yaml:"linger"`
 	StoreTimeout      Duration `yaml:"store_timeout"`
-	MaxBytes          Bytes    `yaml:"max_bytes"`
+	BufferSize        Bytes    `yaml:"buffer_size"`
 	Prices            string   `yaml:"prices"`
 	PeerSubjects      string   `yaml:"peer_subjects"`
 }
@@ -116,7 +116,7 @@ func (r *Relay) Subjects() (*regexp.Regexp, error) {
 
 // Timeout has the timeouts.
 type Timeout struct {
-	Zone  Duration `yaml:"zone"`
+	Write Duration `yaml:"write"`
 	Read  Duration `yaml:"read"`
 	Copy  Duration `yaml:"copy"`
 	Drain Duration `yaml:"drain"`
@@ -124,9 +124,9 @@ type Timeout struct {
 
 // Tracing configures OpenTelemetry traces.
 type Tracing struct {
-	Endpoint string  `yaml:"endpoint"`
-	Sample   float64 `yaml:"sample"`
-	Headers  string  `yaml:"headers"`
+	Endpoint    string  `yaml:"endpoint"`
+	SampleRatio float64 `yaml:"sample_ratio"`
+	Headers     string  `yaml:"headers"`
 }
 
 // Log configures the log.

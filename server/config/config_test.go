@@ -40,7 +40,7 @@ func TestParse(t *testing.T) {
 	if c.Quorum != 2 || c.LocalZone != "a" || c.Combine.Linger != 0 || c.Limits.CopyBytes != 8<<20 || c.BrokerID != 1 {
 		t.Errorf("got %+v", c)
 	}
-	if c.Timeouts.Zone != Duration(2*time.Second) || c.Combine.Appends != 32 {
+	if c.Timeouts.Write != Duration(2*time.Second) || c.Combine.MaxFramesPerObject != 32 {
 		t.Errorf("defaults: got %+v", c)
 	}
 }
@@ -56,8 +56,8 @@ func TestParseTakesTheBrokerFromTheEnvironment(t *testing.T) {
 	if c.ClusterID != "other" || c.BrokerID != 7 || c.LocalZone != "b" {
 		t.Errorf("got %+v", c)
 	}
-	tls := []string{"WALBRIDGE_TLS_CERTIFICATE=c", "WALBRIDGE_TLS_KEY=k", "WALBRIDGE_TLS_CLIENT_CA=a"}
-	for more, want := range map[string]TLS{"": {}, "relay: {listen: \"tcp://:9478\"}": {Certificate: "c", Key: "k", ClientCA: "a"}} {
+	tls := []string{"WALBRIDGE_TLS_CERTIFICATE=c", "WALBRIDGE_TLS_KEY=k", "WALBRIDGE_TLS_CA=a"}
+	for more, want := range map[string]TLS{"": {}, "relay: {listen: \"tcp://:9478\"}": {Certificate: "c", Key: "k", CA: "a"}} {
 		if c, err := Parse("w.yaml", []byte(valid+more), tls, anyZone); err != nil || c.TLS != want {
 			t.Errorf("%q: got %+v, %v", more, c, err)
 		}
@@ -100,8 +100,8 @@ func TestParseRefuses(t *testing.T) {
 		{"an archive of no store", "broker_id: 1", "broker_id: 1\narchive: bad://x", []string{"w.yaml:3:10", "archive", "a bad scheme"}},
 		{"a zone with the archive's name", "  - name: b", "  - name: archive", []string{"w.yaml:7:11", "zones[1].name", "the archive has this one"}},
 		{"relay's port", "broker_id: 1", "broker_id: 1\nrelay: {listen: \"tcp://h:99999\"}", []string{"w.yaml:3:17", "relay.listen", "99999"}},
-		{"relay's objects", "broker_id: 1", "broker_id: 1\nrelay: {object_bytes: 64MiB, max_bytes: 16MiB}",
-			[]string{"w.yaml:3:", "relay.object_bytes", "at most relay.max_bytes, 16MiB"}},
+		{"relay's objects", "broker_id: 1", "broker_id: 1\nrelay: {min_object_size: 64MiB, buffer_size: 16MiB}",
+			[]string{"w.yaml:3:", "relay.min_object_size", "at most relay.buffer_size, 16MiB"}},
 		{"relay's port is taken", "broker_id: 1", "broker_id: 1\nmetrics_listen: 127.0.0.1:9480\nrelay: {listen: \"tcp://h:9480\"}",
 			[]string{"relay.listen", "metrics_listen"}},
 		{"relay's path", "broker_id: 1", "broker_id: 1\nrelay: {listen: \"tcp://h:1/x\"}", []string{"w.yaml:3:17", "relay.listen", "/x"}},
@@ -142,14 +142,14 @@ func TestParseRefuses(t *testing.T) {
 		{"listen off loopback", "unix:///tmp/w.sock", "tcp://0.0.0.0:1", []string{"w.yaml:3:9", "loopback"}},
 		{"listen without a port", "unix:///tmp/w.sock", "tcp://127.0.0.1", []string{"w.yaml:3:9", "tcp://host:port"}},
 		{"half of TLS", "unix:///tmp/w.sock", "tcp://0.0.0.0:1\ntls: {certificate: c.pem, key: k.pem}",
-			[]string{"tls.client_ca is missing", "together"}},
-		{"TLS on a socket", "broker_id: 1", "broker_id: 1\ntls: {certificate: c.pem, key: k, client_ca: a}",
+			[]string{"tls.ca is missing", "together"}},
+		{"TLS on a socket", "broker_id: 1", "broker_id: 1\ntls: {certificate: c.pem, key: k, ca: a}",
 			[]string{"w.yaml:3:20", "unix socket"}},
 		{"socket for everyone", "broker_id: 1", "broker_id: 1\nsocket: {mode: 0666}", []string{"w.yaml:3:16", "0666", "others"}},
 		{"socket mode in letters", "broker_id: 1", "broker_id: 1\nsocket: {mode: rw}", []string{"w.yaml:3:16", "octal"}},
 		{"admin over TCP", "broker_id: 1", "broker_id: 1\nadmin_listen: tcp://127.0.0.1:1", []string{"w.yaml:3:15", "unix:"}},
 		{"short retention", "broker_id: 1", "broker_id: 1\nretention: 10s", []string{"w.yaml:3:12", "retention", `"10s"`, "1m or more"}},
-		{"sample", "broker_id: 1", "broker_id: 1\ntracing: {sample: 2}", []string{"w.yaml:3:19", "tracing.sample", "0 to 1"}},
+		{"sample", "broker_id: 1", "broker_id: 1\ntracing: {sample: 2}", []string{"w.yaml:3:25", "tracing.sample_ratio", "0 to 1"}},
 		{"trace endpoint", "broker_id: 1", "broker_id: 1\ntracing: {endpoint: collector}",
 			[]string{"w.yaml:3:21", "tracing.endpoint", "http://host:port"}},
 		{"log level", "broker_id: 1", "broker_id: 1\nlog: {level: loud}", []string{"w.yaml:3:14", "log.level", "debug, info"}},

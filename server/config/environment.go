@@ -13,7 +13,7 @@ const (
 	envLocalZone   = "WALBRIDGE_LOCAL_ZONE"
 	envCertificate = "WALBRIDGE_TLS_CERTIFICATE"
 	envKey         = "WALBRIDGE_TLS_KEY"
-	envClientCA    = "WALBRIDGE_TLS_CLIENT_CA"
+	envCA          = "WALBRIDGE_TLS_CA"
 	envHeaders     = "WALBRIDGE_TRACING_HEADERS"
 	envArchive     = "WALBRIDGE_ARCHIVE_URL"
 	envZone        = "WALBRIDGE_ZONE_"
@@ -23,7 +23,7 @@ const (
 // fromEnvironment reads secrets, and what differs between brokers, so that one file can serve all of them. It reads
 // nothing else from the environment. An empty variable is as good as none: Kubernetes sets it so if a label is missing.
 func (c *Config) fromEnvironment(environ []string) error {
-	tls := map[string]*string{envCertificate: &c.TLS.Certificate, envKey: &c.TLS.Key, envClientCA: &c.TLS.ClientCA}
+	tls := map[string]*string{envCertificate: &c.TLS.Certificate, envKey: &c.TLS.Key, envCA: &c.TLS.CA}
 	for _, variable := range environ {
 		name, value, _ := strings.Cut(variable, "=")
 		switch {

@@ -72,7 +72,7 @@ var Keys = []Key{
 		Doc: "The daemon's certificate chain, for TCP listeners and for the relay. The relay needs one that is valid " +
 			"for the broker's host and that other brokers trust. Reloaded on SIGHUP."},
 	{Path: "tls.key", Env: envKey, Valid: "a PEM file", Doc: "The certificate's private key. Reloaded on SIGHUP."},
-	{Path: "tls.client_ca", Env: envClientCA, Valid: "a PEM file",
+	{Path: "tls.ca", Env: envCA, Valid: "a PEM file",
 		Doc: "The CA that signs the certificates of clients, of other brokers' daemons, and of brokers. Clients " +
 			"without such a certificate are rejected. Reloaded on SIGHUP."},
 
@@ -83,7 +83,7 @@ var Keys = []Key{
 		Doc: "The maximum size of a copy. Must be at least the largest `max.message.bytes` of any topic."},
 	{Path: "limits.cache_bytes", Default: "64MiB", Valid: "a size",
 		Doc: "The size of the cache for frames that were read."},
-	{Path: "limits.late_bytes", Default: "32MiB", Valid: "at least limits.copy_bytes",
+	{Path: "limits.straggler_bytes", Default: "32MiB", Valid: "at least limits.copy_bytes",
 		Doc: "For each zone, the maximum size of frames that are still being written although the quorum no longer " +
 			"waits for the zone."},
 	{Path: "limits.connections", Default: "32", Valid: "2 to 1024",
@@ -97,9 +97,9 @@ var Keys = []Key{
 		Doc: "A frame of this size is written without waiting for more."},
 	{Path: "combine.lanes", Default: "4", Valid: "1 to 256",
 		Doc: "How many frames are written in parallel, for replicated partitions and for single replicas each."},
-	{Path: "combine.appends", Default: "32", Valid: "1 to 10000",
+	{Path: "combine.max_frames_per_object", Default: "32", Valid: "1 to 10000",
 		Doc: "The maximum number of frames per object, if every zone supports appends."},
-	{Path: "combine.object_bytes", Default: "64MiB", Valid: "at least combine.frame_bytes",
+	{Path: "combine.max_object_size", Default: "64MiB", Valid: "at least combine.frame_bytes",
 		Doc: "An object of this size gets no more frames."},
 	{Path: "combine.object_age", Default: "1m", Valid: "1s or more", Doc: "An object of this age gets no more frames."},
 
@@ -117,15 +117,15 @@ var Keys = []Key{
 	{Path: "relay.requests_per_second", Default: "100", Valid: "1 to 10000",
 		Doc: "The maximum rate of store requests for followers' batches, counted in writes. 38 reads cost as much as " +
 			"one write."},
-	{Path: "relay.object_bytes", Default: "128KiB", Valid: "1KiB to 64MiB",
+	{Path: "relay.min_object_size", Default: "128KiB", Valid: "1KiB to 64MiB",
 		Doc: "The minimum size of an object for followers' batches. If batches arrive too slowly to fill it, they " +
 			"bypass the store. On S3 Express, an object saves money from 37KiB on."},
-	{Path: "relay.max_wait", Default: "20ms", Valid: "0s to 1s",
+	{Path: "relay.linger", Default: "20ms", Valid: "0s to 1s",
 		Doc: "The maximum time that a batch waits for others to fill an object."},
 	{Path: "relay.store_timeout", Default: "50ms", Valid: "1ms to 5s",
 		Doc: "How long a zone may take to write or read batches. After that they bypass the store, and another " +
 			"zone takes over. On S3, the first attempt gets half of the time."},
-	{Path: "relay.max_bytes", Default: "128MiB", Valid: "16MiB or more",
+	{Path: "relay.buffer_size", Default: "128MiB", Valid: "16MiB or more",
 		Doc: "The maximum size of responses to followers held at a time. Beyond it, responses bypass the store."},
 	{Path: "relay.prices", Valid: "a YAML file as for `walbridge savings --prices`, or empty",
 		Doc: "Your own prices, to show what the relay saves. The daemon knows the list prices of S3 Express in us-east-1."},
@@ -133,17 +133,17 @@ var Keys = []Key{
 		Doc: "The subjects of the certificates that other brokers' daemons may have, as Kafka prints them. Set it if other services " +
 			"on the brokers' hosts have certificates of the same authority."},
 
-	{Path: "timeouts.zone", Default: "2s", Valid: "1ms or more",
+	{Path: "timeouts.write", Default: "2s", Valid: "1ms or more",
 		Doc: "The timeout of one create or append in one zone."},
 	{Path: "timeouts.read", Default: "1s", Valid: "1ms or more", Doc: "The timeout of one read from one zone, plus a second for each 32 MiB."},
-	{Path: "timeouts.copy", Default: "10s", Valid: "more than timeouts.zone",
+	{Path: "timeouts.copy", Default: "10s", Valid: "more than timeouts.write",
 		Doc: "The timeout of a whole copy, even if the caller allows more."},
 	{Path: "timeouts.drain", Default: "20s", Valid: "a duration",
 		Doc: "How long a shutdown waits for accepted requests."},
 
 	{Path: "tracing.endpoint", Valid: "http://host:port or https://host:port, or empty to disable traces",
 		Doc: "The OpenTelemetry collector, by OTLP over gRPC. http means without TLS."},
-	{Path: "tracing.sample", Default: "0.01", Valid: "0 to 1",
+	{Path: "tracing.sample_ratio", Default: "0.01", Valid: "0 to 1",
 		Doc: "The share of requests to trace, if the caller has not decided."},
 	{Path: "tracing.headers", Env: envHeaders, Secret: true, Valid: "name=value pairs separated by commas",
 		Doc: "Headers sent with the traces, for example a token. Never shown."},

@@ -40,7 +40,7 @@ spec:
             - {name: relay, containerPort: 9478}
             - {name: daemon-metrics, containerPort: 9477}
           livenessProbe: # fails while a write hangs that only a restart can end, but not if a zone is down
-            httpGet: {path: /alive, port: daemon-metrics}
+            httpGet: {path: /livez, port: daemon-metrics}
             timeoutSeconds: 5
           resources:
             requests: {cpu: 500m, memory: 768Mi}

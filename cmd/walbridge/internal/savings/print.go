@@ -78,7 +78,7 @@ func (r *Report) Text(w io.Writer) error {
 	if r.Use {
 		best := r.Options[r.Best]
 		p.Fprintf(w, "Walbridge saves up to $%.0f a month (%.0f %%) if each daemon writes an object every %.0f ms:\n"+
-			"  relay: {requests_per_second: %.0f, max_wait: %dms}\n",
+			"  relay: {requests_per_second: %.0f, linger: %dms}\n",
 			best.Saved, 100*best.Saved/r.Total.Stock, best.EveryMS, best.Requests, best.MaxWaitMS)
 	} else {
 		fmt.Fprintf(w, "Walbridge saves nothing here: %s.\n", r.Why)

@@ -94,7 +94,7 @@ func (t *Topic) add(more Topic) {
 type Option struct {
 	EveryMS     float64 `json:"object_every_ms"`
 	Requests    float64 `json:"relay_requests_per_second"`
-	MaxWaitMS   int64   `json:"relay_max_wait_ms"`
+	MaxWaitMS   int64   `json:"relay_linger_ms"`
 	ObjectBytes int64   `json:"mean_object_bytes"` // 0 if no broker has enough for the store
 	// AddedMS is the median latency added on a relayed topic, for consumers and for acks=all with one request in flight.
 	AddedMS float64 `json:"acks_all_added_ms"`

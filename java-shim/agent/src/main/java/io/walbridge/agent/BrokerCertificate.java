@@ -17,7 +17,7 @@ final class BrokerCertificate {
     private static final Map<String, String> KEYS = Map.of(
             "WALBRIDGE_TLS_CERTIFICATE", "ssl.keystore.certificate.chain",
             "WALBRIDGE_TLS_KEY", "ssl.keystore.key",
-            "WALBRIDGE_TLS_CLIENT_CA", "ssl.truststore.certificates");
+            "WALBRIDGE_TLS_CA", "ssl.truststore.certificates");
 
     private BrokerCertificate() {}
 

@@ -22,7 +22,7 @@ class BrokerCertificateTest {
                 "ssl.truststore.certificates", "trusted"));
         assertEquals("for brokers", read(environment, "WALBRIDGE_TLS_KEY"));
         assertEquals("chain", read(environment, "WALBRIDGE_TLS_CERTIFICATE"));
-        assertEquals("trusted", read(environment, "WALBRIDGE_TLS_CLIENT_CA"));
+        assertEquals("trusted", read(environment, "WALBRIDGE_TLS_CA"));
         Path directory = Path.of(environment.get("WALBRIDGE_TLS_KEY")).getParent();
         assertEquals("rwx------", PosixFilePermissions.toString(Files.getPosixFilePermissions(directory)));
     }
