@@ -46,7 +46,7 @@ func configCommand() *cobra.Command {
 func loadConfig(path string) (*config.Config, error) {
 	c, err := config.Load(path, checkZone)
 	if err != nil {
-		return nil, coded{exitUsage, err}
+		return nil, exitError{exitUsage, err}
 	}
 	return c, nil
 }

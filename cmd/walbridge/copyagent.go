@@ -10,9 +10,6 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// agentJar is the path of the agent's jar in the packages and in the image walbridge-agent.
-const agentJar = "/usr/share/walbridge/walbridge-agent.jar"
-
 func copyAgentCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:     "copy-agent DIR",

@@ -5,11 +5,12 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"os"
 	"strings"
+	"syscall"
 
-	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
@@ -24,30 +25,21 @@ type client struct {
 	target, ca, cert, key string
 }
 
-// addFlags uses the same flag names as grpcurl.
-func (c *client) addFlags(command *cobra.Command) {
-	flags := command.Flags()
-	flags.StringVar(&c.ca, "cacert", "",
-		"for TLS: the CA of the daemon's certificate (PEM); default: the system's CAs")
-	flags.StringVar(&c.cert, "cert", "", "for TLS: a client certificate signed by tls.ca (PEM)")
-	flags.StringVar(&c.key, "key", "", "for TLS: the client certificate's private key (PEM)")
-}
-
 func (c *client) tls() bool { return c.ca != "" || c.cert != "" || c.key != "" }
 
 // dial returns a connection. The first call connects. Errors are usage errors.
 func (c *client) dial() (*grpc.ClientConn, error) {
 	creds, err := c.credentials()
 	if err != nil {
-		return nil, coded{exitUsage, err}
+		return nil, exitError{exitUsage, err}
 	}
 	target, err := c.address()
 	if err != nil {
-		return nil, coded{exitUsage, err}
+		return nil, exitError{exitUsage, err}
 	}
 	conn, err := grpc.NewClient(target, grpc.WithTransportCredentials(creds))
 	if err != nil {
-		return nil, coded{exitUsage, fmt.Errorf("--target %q: %w", c.target, err)}
+		return nil, usageErrorf("--target %q: %w", c.target, err)
 	}
 	return conn, nil
 }
@@ -94,6 +86,25 @@ func (c *client) credentials() (credentials.TransportCredentials, error) {
 		}
 	}
 	return credentials.NewTLS(t), nil
+}
+
+// explain converts the error of an RPC into a message for the operator.
+func (c *client) explain(err error) error {
+	if path, ok := strings.CutPrefix(c.target, "unix:"); ok && status.Code(err) == codes.Unavailable {
+		// gRPC does not wrap the dial error, so dial again to get the errno.
+		path = strings.TrimPrefix(path, "//")
+		switch conn, dialErr := net.Dial("unix", path); {
+		case dialErr == nil:
+			_ = conn.Close()
+		case errors.Is(dialErr, fs.ErrNotExist):
+			return fmt.Errorf("the daemon is not running: no socket at %s", path)
+		case errors.Is(dialErr, syscall.ECONNREFUSED):
+			return fmt.Errorf("the daemon is not running: connection refused at %s", path)
+		case errors.Is(dialErr, fs.ErrPermission):
+			return fmt.Errorf("cannot connect to %s: permission denied; run as a member of socket.group", path)
+		}
+	}
+	return fmt.Errorf("daemon at %s: %w%s", c.target, err, c.hint(err))
 }
 
 // hint returns advice for the error of a call. gRPC has no code for these cases, so the text decides: a daemon that

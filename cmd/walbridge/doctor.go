@@ -62,7 +62,7 @@ func (e *examination) problems() (n int) {
 
 func doctorCommand() *cobra.Command {
 	var path string
-	var output format
+	var output outputFormat
 	var e examination
 	var timeout time.Duration
 	var times bool
@@ -94,7 +94,7 @@ It exits with 0 if there is no problem, 1 if there is one, and 2 if the configur
 			}
 			switch n := e.problems(); {
 			case !configured:
-				return coded{exitUsage, fmt.Errorf("%s is not valid", path)}
+				return usageErrorf("%s is not valid", path)
 			case n > 0:
 				return fmt.Errorf("%d of %d findings are problems", n, len(e.findings))
 			}
@@ -104,8 +104,7 @@ It exits with 0 if there is no problem, 1 if there is one, and 2 if the configur
 	c.Flags().StringVar(&path, "config", "/etc/walbridge/walbridge.yaml", "the configuration file")
 	c.Flags().BoolVar(&times, "measure", false, "measure how long the zones take, instead of checking the setup")
 	c.Flags().StringVar(&e.agent, "agent", agentJar, "the jar of the brokers' agent")
-	c.Flags().StringVar(&e.client.target, "target", "", "the daemon's address; default: listen of the configuration")
-	e.client.addFlags(c)
+	addDaemonFlags(c, &e.client, "")
 	output.addFlag(c)
 	c.Flags().DurationVar(&timeout, "timeout", time.Minute, "timeout of all checks together")
 	return c
@@ -133,7 +132,7 @@ func (e *examination) all(ctx context.Context, path string) (configured bool) {
 	return true
 }
 
-func printFindings(w io.Writer, findings []finding, output format) error {
+func printFindings(w io.Writer, findings []finding, output outputFormat) error {
 	if output == "json" {
 		enc := json.NewEncoder(w)
 		enc.SetIndent("", "  ")

@@ -60,10 +60,10 @@ func latencyOf(times []time.Duration) latency {
 }
 
 // measure writes objects to every zone of the configuration, reads them, and prints how long that takes.
-func measure(ctx context.Context, path string, stdout, stderr io.Writer, output format) error {
+func measure(ctx context.Context, path string, stdout, stderr io.Writer, output outputFormat) error {
 	c, err := config.Load(path, checkZone)
 	if err != nil {
-		return coded{exitUsage, err}
+		return exitError{exitUsage, err}
 	}
 	prices, err := pricesOf(c)
 	if err != nil {
@@ -175,7 +175,7 @@ func timeObject(ctx context.Context, b backends.Bucket, name string, content []b
 	return appended, time.Since(began), nil
 }
 
-func printTimes(w io.Writer, all []zoneTimes, output format) error {
+func printTimes(w io.Writer, all []zoneTimes, output outputFormat) error {
 	if output == "json" {
 		enc := json.NewEncoder(w)
 		enc.SetIndent("", "  ")

@@ -21,7 +21,7 @@ import (
 // exporting is what the command was asked for.
 type exporting struct {
 	config             string
-	output             format
+	output             outputFormat
 	topic, topicID, to string
 	partition          int32
 	first, last        int64
@@ -46,9 +46,9 @@ It exits with 3 if records are missing or stored data is corrupt, and says which
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
 			case e.topic == "" || e.to == "":
-				return coded{exitUsage, errors.New("--topic and --dir are required, as in: walbridge export --topic orders --dir /tmp/orders")}
+				return usageErrorf("--topic and --dir are required, as in: walbridge export --topic orders --dir /tmp/orders")
 			case e.last < e.first:
-				return coded{exitUsage, fmt.Errorf("--end-offset %d is before --start-offset %d", e.last, e.first)}
+				return usageErrorf("--end-offset %d is before --start-offset %d", e.last, e.first)
 			}
 			return e.run(cmd)
 		},
@@ -64,7 +64,7 @@ It exits with 3 if records are missing or stored data is corrupt, and says which
 	return c
 }
 
-func addRecoveryFlags(c *cobra.Command, file *string, output *format) {
+func addRecoveryFlags(c *cobra.Command, file *string, output *outputFormat) {
 	c.Flags().StringVar(file, "config", "/etc/walbridge/walbridge.yaml", "the daemon's configuration file, for its zones")
 	output.addFlag(c)
 }
@@ -96,7 +96,7 @@ func (e *exporting) run(cmd *cobra.Command) error {
 			logs[i].Within.First = e.first
 		}
 		if logs[i].Exists() {
-			return coded{exitUsage, fmt.Errorf("%s exists: remove it, or choose another --dir", logs[i].Path())}
+			return usageErrorf("%s exists: remove it, or choose another --dir", logs[i].Path())
 		}
 	}
 	err = r.write(logs, func(w *restore.Writer) ([]restore.Written, error) { return w.Write(cmd.Context(), logs) })
@@ -122,9 +122,9 @@ func (e *exporting) choose(logs []restore.Log) (chosen []restore.Log, err error)
 	case len(logs) == 0:
 		return nil, fmt.Errorf("nothing is stored of topic %s", e.topic)
 	case len(chosen) == 0:
-		return nil, coded{exitUsage, fmt.Errorf("topic %s never had the id %s. There are:%s", e.topic, e.topicID, known)}
+		return nil, usageErrorf("topic %s never had the id %s. There are:%s", e.topic, e.topicID, known)
 	case e.topicID == "" && len(ids) > 1:
-		return nil, coded{exitUsage, fmt.Errorf("%d topics had the name %s. Choose one:%s", len(ids), e.topic, known)}
+		return nil, usageErrorf("%d topics had the name %s. Choose one:%s", len(ids), e.topic, known)
 	}
 	return chosen, nil
 }
@@ -187,7 +187,7 @@ func (r *recovery) write(logs []restore.Log, write func(*restore.Writer) ([]rest
 }
 
 // show prints the result, and returns the error that the command ends with.
-func (r *recovery) show(w io.Writer, output format, err error) error {
+func (r *recovery) show(w io.Writer, output outputFormat, err error) error {
 	missing := 0
 	for _, p := range r.Partitions {
 		missing += len(p.Missing)
@@ -204,7 +204,7 @@ func (r *recovery) show(w io.Writer, output format, err error) error {
 		r.print(w, err == nil)
 	}
 	if err == nil && !r.OK {
-		return coded{exitCorrupt, errors.New("records or the ends of transactions are missing, or stored data is corrupt: see above")}
+		return exitError{exitCorrupt, errors.New("records or the ends of transactions are missing, or stored data is corrupt: see above")}
 	}
 	return err
 }

@@ -136,7 +136,7 @@ func TestTheArchiveIsRead(t *testing.T) {
 		{"restore --only-broker --dry-run --log-dir " + t.TempDir(), "orders-0: offsets 0 to 9"},
 		{"restore --dry-run --log-dir " + t.TempDir(), "to restore, pass --bootstrap-server"},
 		{"verify", "1 minutes with 2 objects"},
-		{"purge --broker 2", "has nothing there"},
+		{"purge --broker 2", "No objects found"},
 	} {
 		code, stdout, stderr := walbridge(t, append(strings.Fields(tc.command), "--config", config)...)
 		if code != exitOK || !strings.Contains(stdout+stderr, tc.want) {
@@ -153,7 +153,7 @@ func TestOpenTransactionsOfARestoredBrokerAreNotOK(t *testing.T) {
 	r := recovery{Partitions: []restore.Written{{Open: []int64{17}}}, open: true}
 	var out strings.Builder
 	err := r.show(&out, "text", nil)
-	if c, ok := errors.AsType[coded](err); !ok || c.code != exitCorrupt || !strings.Contains(out.String(), "begins at 17") {
+	if c, ok := errors.AsType[exitError](err); !ok || c.code != exitCorrupt || !strings.Contains(out.String(), "begins at 17") {
 		t.Errorf("%v: %s", err, out.String())
 	}
 }

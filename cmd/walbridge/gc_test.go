@@ -14,7 +14,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/await"
 )
 
-func TestGCOfAnotherBroker(t *testing.T) {
+func TestPurge(t *testing.T) {
 	config, zones, name := zonesWithObject(t) // of broker 1
 	there := func() (n int) {
 		for _, z := range zones {
@@ -25,14 +25,14 @@ func TestGCOfAnotherBroker(t *testing.T) {
 		return n
 	}
 	soon := time.Now().Add(10 * time.Minute).Format(time.RFC3339)
-	gc := func(code, left int, want string, args ...string) {
+	purge := func(code, left int, want string, args ...string) {
 		t.Helper()
-		got, stdout, stderr := walbridge(t, append([]string{"gc", "--config", config}, args...)...)
+		got, stdout, stderr := walbridge(t, append([]string{"purge", "--config", config}, args...)...)
 		if got != code || there() != left || !strings.Contains(stdout+stderr, want) {
 			t.Errorf("%q: exit code %d, want %d; %d copies left, want %d; want %q in %s%s", args, got, code, there(), left, want, stdout, stderr)
 		}
 	}
-	gc(exitUsage, 3, "this host's own", "--broker", "1", "--yes")
+	purge(exitUsage, 3, "is the local broker", "--broker", "1", "--yes")
 	b, err := os.ReadFile(config)
 	if err != nil {
 		t.Fatal(err)
@@ -40,15 +40,14 @@ func TestGCOfAnotherBroker(t *testing.T) {
 	if err := os.WriteFile(config, []byte(strings.Replace(string(b), "broker_id: 1", "broker_id: 2", 1)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	gc(exitUsage, 3, "--yes and --before are for --broker only", "--yes")
-	gc(exitUsage, 3, "--config is for --broker only")
-	gc(exitOK, 3, "has nothing there", "--broker", "3", "--yes")
-	gc(exitFailed, 3, "stop its daemon first", "--broker", "1", "--yes")
-	gc(exitFailed, 3, "would be deleted\n", "--broker", "1", "--yes")
-	gc(exitOK, 3, "has nothing there", "--broker", "1", "--before", "1h", "--yes")
-	gc(exitOK, 3, "3 objects", "--broker", "1", "--before", soon)
-	gc(exitOK, 3, `"objects":3`, "--broker", "1", "--before", soon, "--output", "json")
-	gc(exitOK, 0, "is deleted now", "--broker", "1", "--before", soon, "--yes")
+	purge(exitUsage, 3, "--broker is required", "--yes")
+	purge(exitOK, 3, "No objects found", "--broker", "3", "--yes")
+	purge(exitFailed, 3, "stop its daemon first", "--broker", "1", "--yes")
+	purge(exitFailed, 3, "No objects were deleted.\n", "--broker", "1", "--yes")
+	purge(exitOK, 3, "No objects found", "--broker", "1", "--before", "1h", "--yes")
+	purge(exitOK, 3, "WARNING: purging RF=1 data", "--broker", "1", "--before", soon)
+	purge(exitOK, 3, `"objects":3`, "--broker", "1", "--before", soon, "--output", "json")
+	purge(exitOK, 0, "Deleting these objects", "--broker", "1", "--before", soon, "--yes")
 }
 
 // The daemon explains what it deletes, and what not.
@@ -82,14 +81,14 @@ func TestGC(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var m minute
+	var m gcWindow
 	if err := json.Unmarshal([]byte(strings.SplitN(stdout, "\n", 2)[0]), &m); err != nil {
 		t.Fatalf("%v: %s", err, stdout)
 	}
-	if m.Goes || m.Incarnation != 1 || m.Kind != "unreplicated" || !strings.Contains(m.Reason, "some of it may be only") {
+	if m.Expired || m.Incarnation != 1 || m.Kind != "unreplicated" || !strings.Contains(m.Reason, "some of it may be only") {
 		t.Errorf("got %+v", m)
 	}
-	if code, out, stderr := walbridge(t, "gc", "--target", "unix://"+socket); code != exitOK || !strings.Contains(out, "0 go") {
+	if code, out, stderr := walbridge(t, "gc", "--target", "unix://"+socket); code != exitOK || !strings.Contains(out, "0 expired") {
 		t.Errorf("exit code %d: %s%s", code, out, stderr)
 	}
 	if _, err := os.Stat(filepath.Join(zones[0], name)); err != nil {

@@ -20,7 +20,7 @@ import (
 )
 
 func inspectCommand() *cobra.Command {
-	var output format
+	var output outputFormat
 	var indexOnly bool
 	c := &cobra.Command{
 		Use:   "inspect ZONE-URL|OBJECT-URL",
@@ -83,10 +83,10 @@ type entryReport struct {
 	CRC32C         string `json:"crc32c"`
 }
 
-func inspect(ctx context.Context, w io.Writer, target string, output format, depth frame.Depth) error {
+func inspect(ctx context.Context, w io.Writer, target string, output outputFormat, depth frame.Depth) error {
 	zone, name, err := splitObject(target)
 	if err != nil {
-		return coded{exitUsage, err}
+		return exitError{exitUsage, err}
 	}
 	bucket, err := openZone(ctx, zone, slog.New(slog.DiscardHandler))
 	if err != nil {
@@ -141,7 +141,7 @@ func corruptError(corrupt bool, n int) error {
 	if !corrupt {
 		return nil
 	}
-	return coded{exitCorrupt, fmt.Errorf("%d corrupt objects", n)}
+	return exitError{exitCorrupt, fmt.Errorf("%d corrupt objects", n)}
 }
 
 // splitObject splits a target into a zone's URL and an object's name, which is empty if the path does not end in one.

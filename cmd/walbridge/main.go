@@ -8,15 +8,14 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"runtime/debug"
 	"syscall"
 
 	"github.com/spf13/cobra"
-	// Mozilla's certificate authorities, for container images that have none. Those of the system come first.
+	// Fall back to Mozilla's root CAs in container images without a system trust store.
 	_ "golang.org/x/crypto/x509roots/fallback"
 )
 
-// Exit codes, as in --help and docs/operations.md.
+// Exit codes are a stable interface. The systemd unit and the agent depend on them.
 const (
 	exitOK      = 0
 	exitFailed  = 1
@@ -25,16 +24,17 @@ const (
 	exitFenced  = 4
 )
 
-// version is set by the linker in a release; otherwise buildVersion returns the commit.
-var version = ""
-
-// coded is an error with its own exit code.
-type coded struct {
+// exitError is an error with a specific exit code.
+type exitError struct {
 	code int
 	error
 }
 
-func (c coded) Unwrap() error { return c.error }
+func (e exitError) Unwrap() error { return e.error }
+
+func usageErrorf(format string, args ...any) error {
+	return exitError{exitUsage, fmt.Errorf(format, args...)}
+}
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -42,31 +42,42 @@ func main() {
 	os.Exit(run(ctx, os.Args[1:], os.Stdout, os.Stderr))
 }
 
-func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+func rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "walbridge",
 		Short: "Replicate Kafka through zonal object storage",
-		Long: `Walbridge cuts the cost of a stock Apache Kafka cluster's replication between availability zones. A daemon beside each
-broker stores new records in zonal buckets, and followers read them there. It can also back up topics to a quorum of zones.
+		Long: `Walbridge reduces the cross-AZ replication cost of a stock Apache Kafka cluster. A daemon next to each
+broker writes new records to zonal buckets, and followers read them from there. Walbridge can also
+back up topics to a quorum of buckets.
 
-Exit codes: 0 success, 1 failure, 2 wrong usage or configuration, 3 corrupt or missing data found,
-4 the broker was restored on another host.`,
-		Example: `  walbridge serve --config /etc/walbridge/walbridge.yaml
-  walbridge inspect file:///srv/walbridge/zone-a`,
+Exit codes: 0 success, 1 failure, 2 invalid usage or configuration, 3 corrupt or missing data,
+4 fenced because the broker was restored on another host.`,
+		Example: `  walbridge savings --bootstrap-server broker-1:9092
+  walbridge status`,
 		Version:       buildVersion(),
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
 	// Cobra does not mark errors in the root's arguments as usage errors, so check them here.
-	root.Args = func(c *cobra.Command, args []string) error {
+	root.Args = func(_ *cobra.Command, args []string) error {
 		if len(args) > 0 {
-			return coded{exitUsage, fmt.Errorf("unknown command %q; see walbridge --help", args[0])}
+			return usageErrorf("unknown command %q; see walbridge --help", args[0])
 		}
 		return nil
 	}
 	root.RunE = func(c *cobra.Command, _ []string) error { return c.Help() }
-	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return coded{exitUsage, err} })
-	root.AddCommand(serveCommand(), inspectCommand(), verifyCommand(), exportCommand(), restoreCommand(), gcCommand(), savingsCommand(), statusCommand(), configCommand(), doctorCommand(), copyAgentCommand(), manCommand(root))
+	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return exitError{exitUsage, err} })
+	root.AddCommand(
+		serveCommand(), statusCommand(), doctorCommand(), configCommand(), savingsCommand(),
+		inspectCommand(), verifyCommand(), exportCommand(), restoreCommand(), gcCommand(), purgeCommand(),
+		versionCommand(), copyAgentCommand(), manCommand(root),
+	)
+	return root
+}
+
+// run executes a command line and returns its exit code.
+func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+	root := rootCommand()
 	root.SetArgs(args)
 	root.SetOut(stdout)
 	root.SetErr(stderr)
@@ -75,7 +86,7 @@ Exit codes: 0 success, 1 failure, 2 wrong usage or configuration, 3 corrupt or m
 		return exitOK
 	}
 	fmt.Fprintln(stderr, "walbridge:", err)
-	if c, ok := errors.AsType[coded](err); ok {
+	if c, ok := errors.AsType[exitError](err); ok {
 		return c.code
 	}
 	return exitFailed
@@ -85,22 +96,8 @@ Exit codes: 0 success, 1 failure, 2 wrong usage or configuration, 3 corrupt or m
 func exactArgs(n int) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		if err := cobra.ExactArgs(n)(c, args); err != nil {
-			return coded{exitUsage, fmt.Errorf("%w\nUsage: %s", err, c.UseLine())}
+			return usageErrorf("%w\nUsage: %s", err, c.UseLine())
 		}
 		return nil
 	}
-}
-
-func buildVersion() string {
-	if version != "" {
-		return version
-	}
-	if info, ok := debug.ReadBuildInfo(); ok {
-		for _, s := range info.Settings {
-			if s.Key == "vcs.revision" && len(s.Value) >= 12 {
-				return "dev-" + s.Value[:12]
-			}
-		}
-	}
-	return "dev"
 }

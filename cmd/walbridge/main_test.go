@@ -40,7 +40,8 @@ func TestUsage(t *testing.T) {
 		{"version", []string{"--version"}, exitOK, "walbridge version"},
 		{"unknown command", []string{"sevre"}, exitUsage, `unknown command "sevre"`},
 		{"unknown flag", []string{"serve", "--conf", "x"}, exitUsage, "unknown flag: --conf"},
-		{"serve without configuration", []string{"serve"}, exitUsage, "--config"},
+		{"version command", []string{"version", "--output", "json"}, exitOK, `"version":"dev`},
+		{"serve default config", []string{"serve", "--help"}, exitOK, `(default "` + defaultConfig},
 		{"serve with no file", []string{"serve", "--config", "/nonexistent.yaml"}, exitUsage, "/nonexistent.yaml"},
 		{"inspect nothing", []string{"inspect"}, exitUsage, "accepts 1 arg"},
 		{"inspect no URL", []string{"inspect", "zone-a"}, exitUsage, "file:///"},
@@ -52,7 +53,8 @@ func TestUsage(t *testing.T) {
 		{"status of a URL", []string{"status", "--target", "http://localhost:1/"}, exitUsage, "tcp://host:port"},
 		{"status of too long a path", []string{"status", "--target", "unix:///" + strings.Repeat("x", 107)}, exitUsage,
 			"at most 107 bytes, this one has 108"},
-		{"status, nobody there", []string{"status", "--target", "unix:///nonexistent.sock", "--timeout", "1s"}, exitFailed, "nonexistent.sock"},
+		{"status, nobody there", []string{"status", "--target", "unix:///nonexistent.sock", "--timeout", "1s"}, exitFailed,
+			"the daemon is not running: no socket at /nonexistent.sock"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			code, stdout, stderr := walbridge(t, tc.args...)

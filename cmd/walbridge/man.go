@@ -23,7 +23,7 @@ func manCommand(root *cobra.Command) *cobra.Command {
 			if epoch := os.Getenv("SOURCE_DATE_EPOCH"); epoch != "" {
 				var seconds int64
 				if _, err := fmt.Sscan(epoch, &seconds); err != nil {
-					return coded{exitUsage, fmt.Errorf("SOURCE_DATE_EPOCH %q: %w", epoch, err)}
+					return usageErrorf("SOURCE_DATE_EPOCH %q: %w", epoch, err)
 				}
 				*header.Date = time.Unix(seconds, 0).UTC()
 			}

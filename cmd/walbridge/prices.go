@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"maps"
 
 	"github.com/walbridge/walbridge/server/config"
@@ -15,7 +14,7 @@ func pricesOf(c *config.Config) (price.Prices, error) {
 	for _, z := range c.Zones {
 		zone, err := parseZone(z.URL)
 		if err != nil {
-			return nil, coded{exitUsage, err}
+			return nil, exitError{exitUsage, err}
 		}
 		clouds[zone.cloud.Name] = zone.cloud.Prices
 	}
@@ -27,7 +26,7 @@ func pricesOf(c *config.Config) (price.Prices, error) {
 	}
 	if c.Relay.Prices != "" {
 		if err := prices.Replace(c.Relay.Prices); err != nil {
-			return nil, coded{exitUsage, fmt.Errorf("relay.prices: %w", err)}
+			return nil, usageErrorf("relay.prices: %w", err)
 		}
 	}
 	return prices, nil

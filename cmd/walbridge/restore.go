@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -23,7 +22,7 @@ import (
 // restoring is what the command was asked for.
 type restoring struct {
 	config            string
-	output            format
+	output            outputFormat
 	dirs, partitions  []string
 	broker            int32
 	bootstrap, client string
@@ -60,12 +59,12 @@ Exit code 3 means that it has finished, but records or the ends of transactions 
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
 			case len(r.dirs) == 0:
-				return coded{exitUsage, errors.New("--log-dir is required: each directory in the broker's log.dirs")}
+				return usageErrorf("--log-dir is required: each directory in the broker's log.dirs")
 			case r.client != "" && r.bootstrap == "":
-				return coded{exitUsage, errors.New("--command-config is of no use without --bootstrap-server")}
+				return usageErrorf("--command-config is of no use without --bootstrap-server")
 			case r.bootstrap == "" && !r.only && !r.dryRun:
-				return coded{exitUsage, errors.New("--bootstrap-server is required: another broker knows whether healthy replicas would " +
-					"truncate their logs. If the cluster has no other broker, use --only-broker")}
+				return usageErrorf("--bootstrap-server is required: another broker knows whether healthy replicas would " +
+					"truncate their logs. If the cluster has no other broker, use --only-broker")
 			}
 			return r.run(cmd)
 		},
@@ -92,7 +91,7 @@ func (r *restoring) run(cmd *cobra.Command) error {
 		b.ID = r.broker
 	}
 	if err := b.Check(); err != nil {
-		return coded{exitUsage, err}
+		return exitError{exitUsage, err}
 	}
 	var client *kgo.Client
 	var assigned map[restore.Partition]bool
@@ -100,7 +99,7 @@ func (r *restoring) run(cmd *cobra.Command) error {
 	if r.bootstrap != "" {
 		client, err = kafkaclient.New(r.bootstrap, r.client)
 		if err != nil {
-			return coded{exitUsage, err}
+			return exitError{exitUsage, err}
 		}
 		defer client.Close()
 		if assigned, epoch, err = b.Assigned(cmd.Context(), client); err != nil {

@@ -50,11 +50,11 @@ Savings recognizes the cloud by the names of the racks, and uses list prices. A 
 			}[o.output]
 			switch {
 			case !ok:
-				return coded{exitUsage, fmt.Errorf("--output %q: must be text, json or csv", o.output)}
+				return usageErrorf("--output %q: must be text, json or csv", o.output)
 			case o.bootstrap == "":
-				return coded{exitUsage, errors.New("--bootstrap-server is missing: host:port of a broker")}
+				return usageErrorf("--bootstrap-server is missing: host:port of a broker")
 			case o.measure < time.Second:
-				return coded{exitUsage, fmt.Errorf("--for %v: must be 1s or more", o.measure)}
+				return usageErrorf("--for %v: must be 1s or more", o.measure)
 			}
 			report, err := o.run(cmd.Context(), cmd.ErrOrStderr())
 			if report == nil {
@@ -80,12 +80,12 @@ func (o *savingsOptions) run(ctx context.Context, terminal io.Writer) (*savings.
 	if o.cloud != "" {
 		var err error
 		if cloud, err = known.Cloud(o.cloud); err != nil {
-			return nil, coded{exitUsage, fmt.Errorf("--cloud %w", err)}
+			return nil, usageErrorf("--cloud %w", err)
 		}
 	}
 	kafka, err := kafkaclient.New(o.bootstrap, o.client)
 	if err != nil {
-		return nil, coded{exitUsage, err}
+		return nil, exitError{exitUsage, err}
 	}
 	defer kafka.Close()
 	client := kadm.NewClient(kafka)
@@ -98,14 +98,14 @@ func (o *savingsOptions) run(ctx context.Context, terminal io.Writer) (*savings.
 	}
 	if o.prices != "" {
 		if err := cloud.Prices.Replace(o.prices); err != nil {
-			return nil, coded{exitUsage, err}
+			return nil, exitError{exitUsage, err}
 		}
 	}
 	if why := savings.WhyNot(cluster, known, cloud.Prices); why != "" {
 		return &savings.Report{Cluster: cluster.ID, Why: why, Cloud: cloud.Name, Prices: cloud.Prices}, nil
 	}
 	if unknown := cloud.Prices.Unknown(); len(unknown) > 0 {
-		return nil, coded{exitUsage, ask(cluster, cloud, unknown)}
+		return nil, exitError{exitUsage, ask(cluster, cloud, unknown)}
 	}
 
 	var progress atomic.Value

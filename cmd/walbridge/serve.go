@@ -36,7 +36,7 @@ import (
 func serveCommand() *cobra.Command {
 	var path string
 	c := &cobra.Command{
-		Use:   "serve --config FILE",
+		Use:   "serve",
 		Short: "Run the daemon beside a broker",
 		Long: `Serve runs the daemon until SIGTERM or SIGINT. Then it finishes accepted copies, within timeouts.drain, and exits
 with 0. It exits with 2 if the configuration is wrong, and with 4 if the broker's logs were restored on another host. Until a
@@ -48,9 +48,6 @@ starts, which so ends with the broker.`,
 		Example: "  walbridge serve --config /etc/walbridge/walbridge.yaml",
 		Args:    exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if path == "" {
-				return coded{exitUsage, errors.New("serve needs --config FILE")}
-			}
 			c, err := loadConfig(path)
 			if err != nil {
 				return err
@@ -65,7 +62,7 @@ starts, which so ends with the broker.`,
 			return serve(ctx, path, c)
 		},
 	}
-	c.Flags().StringVar(&path, "config", "", "the configuration file")
+	addConfigFlag(c, &path)
 	return c
 }
 
@@ -96,13 +93,13 @@ func serve(ctx context.Context, path string, c *config.Config) (err error) {
 	}
 	allow, err := allowed(c.Socket)
 	if err != nil {
-		return coded{exitUsage, err}
+		return exitError{exitUsage, err}
 	}
 	var options []grpc.ServerOption
 	var certs *certificates
 	if c.TLS.Enabled() {
 		if certs, err = loadCertificates(c.TLS); err != nil {
-			return coded{exitUsage, err}
+			return exitError{exitUsage, err}
 		}
 		if !strings.HasPrefix(c.Listen, "unix:") {
 			options = append(options, grpc.Creds(certs.credentials()))
@@ -164,7 +161,7 @@ func serve(ctx context.Context, path string, c *config.Config) (err error) {
 	}
 	err = daemon.Run(ctx, l, o)
 	if errors.Is(err, fence.ErrFenced) {
-		return coded{exitFenced, err}
+		return exitError{exitFenced, err}
 	}
 	return err
 }

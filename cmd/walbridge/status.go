@@ -18,7 +18,7 @@ import (
 
 func statusCommand() *cobra.Command {
 	var daemon client
-	var output format
+	var output outputFormat
 	var bootstrap, properties string
 	var timeout time.Duration
 	c := &cobra.Command{
@@ -45,7 +45,7 @@ It exits with 1 if the daemon does not answer or is not healthy.`,
 			defer conn.Close()
 			status, err := walbridgev1.NewWalServiceClient(conn).GetStatus(ctx, &walbridgev1.GetStatusRequest{Topics: bootstrap != ""})
 			if err != nil {
-				return fmt.Errorf("daemon at %s: %w%s", daemon.target, err, daemon.hint(err))
+				return daemon.explain(err)
 			}
 			if bootstrap != "" {
 				if err := nameTopics(ctx, status.GetRelay().GetTopics(), bootstrap, properties); err != nil {
@@ -61,9 +61,7 @@ It exits with 1 if the daemon does not answer or is not healthy.`,
 			return nil
 		},
 	}
-	c.Flags().StringVar(&daemon.target, "target", "unix:///run/walbridge/walbridge.sock",
-		"the daemon's address: unix:///path or tcp://host:port")
-	daemon.addFlags(c)
+	addDaemonFlags(c, &daemon, defaultTarget)
 	c.Flags().StringVar(&bootstrap, "bootstrap-server", "", "also show topics, whose names this cluster has: host:port,…")
 	c.Flags().StringVar(&properties, "command-config", "", "the client.properties of Kafka's own tools, for TLS and SASL")
 	output.addFlag(c)
@@ -71,7 +69,7 @@ It exits with 1 if the daemon does not answer or is not healthy.`,
 	return c
 }
 
-func printStatus(w io.Writer, s *walbridgev1.GetStatusResponse, output format) error {
+func printStatus(w io.Writer, s *walbridgev1.GetStatusResponse, output outputFormat) error {
 	if output == "json" {
 		b, err := protojson.MarshalOptions{UseProtoNames: true, EmitUnpopulated: true}.Marshal(s)
 		if err != nil {

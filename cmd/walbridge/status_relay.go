@@ -115,7 +115,7 @@ func printTopics(row func(key, format string, args ...any), topics []*walbridgev
 func nameTopics(ctx context.Context, topics []*walbridgev1.RelayTopic, bootstrap, properties string) error {
 	kafka, err := kafkaclient.New(bootstrap, properties)
 	if err != nil {
-		return coded{exitUsage, err}
+		return exitError{exitUsage, err}
 	}
 	defer kafka.Close()
 	known, err := kadm.NewClient(kafka).ListTopicsWithInternal(ctx)

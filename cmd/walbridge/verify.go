@@ -1,16 +1,12 @@
 package main
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/kafkaclient"
 	"github.com/walbridge/walbridge/server/config"
@@ -22,10 +18,10 @@ import (
 type verification struct {
 	config            string
 	broker            int32
-	from, to          moment
+	from, to          timeFlag
 	rate              config.Bytes
 	bootstrap, client string
-	output            format
+	output            outputFormat
 }
 
 func verifyCommand() *cobra.Command {
@@ -47,10 +43,10 @@ It exits with 0 if everything is correct, 3 if data is corrupt, different or mis
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !v.from.IsZero() && !v.to.IsZero() && v.to.Before(v.from.Time) {
-				return coded{exitUsage, fmt.Errorf("--until %v is before --since %v", v.to, v.from)}
+				return usageErrorf("--until %v is before --since %v", v.to, v.from)
 			}
 			if v.client != "" && v.bootstrap == "" {
-				return coded{exitUsage, errors.New("--command-config is of no use without --bootstrap-server")}
+				return usageErrorf("--command-config is of no use without --bootstrap-server")
 			}
 			return v.run(cmd)
 		},
@@ -95,14 +91,14 @@ func (v *verification) run(cmd *cobra.Command) error {
 	if v.broker >= 0 {
 		opts.Broker = &v.broker
 	}
-	if !v.from.IsZero() { // Objects are named after the minute in which they were opened, and take frames later.
-		opts.From = v.from.Add(-time.Duration(c.Pool.MaxItemAge + c.Combine.ObjectAge))
+	if !v.from.IsZero() {
+		opts.From = v.from.Add(-c.MaxObjectOpenTime())
 	}
 	var comparison *topics.Comparison
 	if v.bootstrap != "" {
 		client, err := kafkaclient.New(v.bootstrap, v.client)
 		if err != nil {
-			return coded{exitUsage, err}
+			return exitError{exitUsage, err}
 		}
 		defer client.Close()
 		comparison = topics.New(client)
@@ -163,7 +159,7 @@ func (v *verification) show(w io.Writer, r verified, err error) error {
 	}
 	switch {
 	case wrong > 0:
-		return coded{exitCorrupt, errors.Join(errors.New("stored data is corrupt, different or missing"), err)}
+		return exitError{exitCorrupt, errors.Join(errors.New("stored data is corrupt, different or missing"), err)}
 	case err != nil:
 		return fmt.Errorf("not everything was read: %w", err)
 	}
@@ -213,56 +209,3 @@ func (r *verified) printTopics(p func(format string, args ...any)) {
 	p("%d partitions: %d offsets are missing, %d were skipped that have other replicas, %d are not stored yet",
 		len(r.Topics.Partitions), r.Topics.Missing, skipped, behind)
 }
-
-// showProgress keeps a line on a terminal up to date until hide is called.
-func showProgress(w io.Writer, line func() string) (hide func()) {
-	f, ok := w.(*os.File)
-	if !ok || !term.IsTerminal(int(f.Fd())) {
-		return func() {}
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		const clear = "\r\x1b[2K"
-		for tick := time.NewTicker(500 * time.Millisecond); ; {
-			select {
-			case <-ctx.Done():
-				tick.Stop()
-				fmt.Fprint(f, clear)
-				return
-			case <-tick.C:
-				fmt.Fprint(f, clear+line())
-			}
-		}
-	}()
-	return func() {
-		cancel()
-		<-done
-	}
-}
-
-// moment is a flag: a time, or how long ago it was.
-type moment struct{ time.Time }
-
-// Set reads the flag.
-func (m *moment) Set(text string) (err error) {
-	if ago, err := time.ParseDuration(text); err == nil && ago >= 0 {
-		m.Time = time.Now().Add(-ago)
-		return nil
-	}
-	if m.Time, err = time.Parse(time.RFC3339, text); err != nil {
-		return errors.New("must be a time, such as 2026-12-17T10:00:00Z, or how long ago, such as 30m")
-	}
-	return nil
-}
-
-func (m *moment) String() string {
-	if m.IsZero() {
-		return ""
-	}
-	return m.Format(time.RFC3339)
-}
-
-// Type is what --help calls it.
-func (m *moment) Type() string { return "time" }

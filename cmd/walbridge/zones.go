@@ -139,7 +139,7 @@ func checkZone(zoneURL string) error {
 func openZone(ctx context.Context, zoneURL string, logger *slog.Logger) (backends.Bucket, error) {
 	z, err := parseZone(zoneURL)
 	if err != nil {
-		return nil, coded{exitUsage, err}
+		return nil, exitError{exitUsage, err}
 	}
 	return z.open(ctx, logger)
 }

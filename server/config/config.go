@@ -6,6 +6,7 @@ package config
 import (
 	"regexp"
 	"slices"
+	"time"
 )
 
 // Config is the configuration file, with all defaults.
@@ -45,6 +46,12 @@ func (c *Config) Stores() []Zone {
 		return c.Zones
 	}
 	return append(slices.Clone(c.Zones), Zone{Name: archive, URL: c.Archive})
+}
+
+// MaxObjectOpenTime bounds the time from an object's creation to its last append. Objects are named after their
+// creation time, so an object can contain data that is this much newer than its name.
+func (c *Config) MaxObjectOpenTime() time.Duration {
+	return time.Duration(c.Pool.MaxItemAge + c.Combine.ObjectAge)
 }
 
 const archive = "archive"

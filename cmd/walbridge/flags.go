@@ -1,0 +1,106 @@
+package main
+
+import (
+	"errors"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/kafkaclient"
+)
+
+// Paths used by the deb and rpm packages and the container images.
+const (
+	defaultConfig = "/etc/walbridge/walbridge.yaml"
+	defaultTarget = "unix:///run/walbridge/walbridge.sock"
+	agentJar      = "/usr/share/walbridge/walbridge-agent.jar"
+)
+
+func addConfigFlag(cmd *cobra.Command, path *string) {
+	cmd.Flags().StringVar(path, "config", defaultConfig, "daemon configuration file")
+}
+
+// hideDefaults omits the defaults of numeric flags from the help, for sentinels such as -1.
+func hideDefaults(cmd *cobra.Command, names ...string) {
+	for _, name := range names {
+		cmd.Flags().Lookup(name).DefValue = "0"
+	}
+}
+
+// addDaemonFlags adds the flags for connecting to a daemon. The TLS flags are named as in grpcurl.
+func addDaemonFlags(cmd *cobra.Command, c *client, target string) {
+	flags := cmd.Flags()
+	flags.StringVar(&c.target, "target", target, "daemon address: unix:///path or tcp://host:port")
+	flags.StringVar(&c.ca, "cacert", "", "PEM file of the CA that signed the daemon's certificate (default: system CAs)")
+	flags.StringVar(&c.cert, "cert", "", "PEM file of the client certificate for mTLS, signed by tls.ca")
+	flags.StringVar(&c.key, "key", "", "PEM file of the client's private key")
+}
+
+// kafkaFlags are the connection flags of Kafka's own command-line tools.
+type kafkaFlags struct {
+	bootstrap, properties string
+}
+
+func (k *kafkaFlags) addFlags(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&k.bootstrap, "bootstrap-server", "", "Kafka brokers to connect to: host:port,...")
+	cmd.Flags().StringVar(&k.properties, "command-config", "", "Kafka client properties file, for TLS and SASL")
+	cmd.PreRunE = func(*cobra.Command, []string) error {
+		if k.properties != "" && k.bootstrap == "" {
+			return usageErrorf("--command-config requires --bootstrap-server")
+		}
+		return nil
+	}
+}
+
+func (k *kafkaFlags) newClient() (*kgo.Client, error) {
+	client, err := kafkaclient.New(k.bootstrap, k.properties)
+	if err != nil {
+		return nil, exitError{exitUsage, err}
+	}
+	return client, nil
+}
+
+// outputFormat is the value of --output. It implements pflag.Value.
+type outputFormat string
+
+func (f *outputFormat) addFlag(cmd *cobra.Command) {
+	*f = "text"
+	cmd.Flags().Var(f, "output", "output outputFormat: text or json")
+}
+
+func (f *outputFormat) Set(text string) error {
+	if text != "text" && text != "json" {
+		return errors.New("must be text or json")
+	}
+	*f = outputFormat(text)
+	return nil
+}
+
+func (f *outputFormat) String() string { return string(*f) }
+func (f *outputFormat) Type() string   { return "string" }
+
+// timeFlag is an RFC 3339 timestamp or a duration before now. It implements pflag.Value.
+type timeFlag struct{ time.Time }
+
+func (f *timeFlag) Set(text string) error {
+	if ago, err := time.ParseDuration(text); err == nil && ago >= 0 {
+		f.Time = time.Now().Add(-ago)
+		return nil
+	}
+	t, err := time.Parse(time.RFC3339, text)
+	if err != nil {
+		return errors.New("must be a time, such as 2026-12-17T10:00:00Z, or a duration before now, such as 30m")
+	}
+	f.Time = t
+	return nil
+}
+
+func (f *timeFlag) String() string {
+	if f.IsZero() {
+		return ""
+	}
+	return f.Format(time.RFC3339)
+}
+
+func (f *timeFlag) Type() string { return "time" }
