@@ -88,12 +88,12 @@ func doctor(ctx context.Context, r *rig) error {
 		return err
 	}
 	code, output := r.walbridge(ctx, append(look, "--output", "json")...)
-	var findings []struct{ Verdict, Check, Detail, Do string }
+	var findings []struct{ Verdict, Check, Detail, Remedy string }
 	if err := json.Unmarshal([]byte(output), &findings); err != nil || code != 0 {
 		return fmt.Errorf("doctor --output json: %d, %w: %s", code, err, output)
 	}
 	for _, f := range findings {
-		if f.Verdict != "ok" && f.Do == "" {
+		if f.Verdict != "ok" && f.Remedy == "" {
 			return fmt.Errorf("%s: %s: says not what to do", f.Check, f.Detail)
 		}
 	}
