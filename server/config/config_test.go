@@ -149,7 +149,7 @@ func TestParseRefuses(t *testing.T) {
 		{"socket mode in letters", "broker_id: 1", "broker_id: 1\nsocket: {mode: rw}", []string{"w.yaml:3:16", "octal"}},
 		{"admin over TCP", "broker_id: 1", "broker_id: 1\nadmin_listen: tcp://127.0.0.1:1", []string{"w.yaml:3:15", "unix:"}},
 		{"short retention", "broker_id: 1", "broker_id: 1\nretention: 10s", []string{"w.yaml:3:12", "retention", `"10s"`, "1m or more"}},
-		{"sample", "broker_id: 1", "broker_id: 1\ntracing: {sample: 2}", []string{"w.yaml:3:25", "tracing.sample_ratio", "0 to 1"}},
+		{"sample", "broker_id: 1", "broker_id: 1\ntracing: {sample_ratio: 2}", []string{"w.yaml:3:25", "tracing.sample_ratio", "0 to 1"}},
 		{"trace endpoint", "broker_id: 1", "broker_id: 1\ntracing: {endpoint: collector}",
 			[]string{"w.yaml:3:21", "tracing.endpoint", "http://host:port"}},
 		{"log level", "broker_id: 1", "broker_id: 1\nlog: {level: loud}", []string{"w.yaml:3:14", "log.level", "debug, info"}},
