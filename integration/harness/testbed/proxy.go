@@ -17,7 +17,8 @@ import (
 // proxies lead to the zones of a testbed whose zones are loopback addresses, and count what goes through them from
 // another zone. The zero value has none.
 type proxies struct {
-	crossed   atomic.Int64
+	crossed   atomic.Int64 // bytes between brokers
+	relayed   atomic.Int64 // bytes between daemons
 	listeners []net.Listener
 
 	mu     sync.Mutex
@@ -64,6 +65,7 @@ func (p *proxies) serve(client *net.TCPConn, host string, port int) {
 	source := client.RemoteAddr().(*net.TCPAddr).IP.To4()
 	there := way{from: source[2], to: net.ParseIP(host).To4()[2]}
 	if there.from != 0 {
+		counter = &p.relayed
 		dialer.LocalAddr = &net.TCPAddr{IP: net.IPv4(source[0], source[1], source[2], 2)}
 	} else {
 		there.from = brokerOf(from)

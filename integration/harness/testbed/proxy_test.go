@@ -88,7 +88,7 @@ func TestCut(t *testing.T) {
 			t.Errorf("after %v was mended: %v", w, err)
 		}
 	}
-	if p.crossed.Load() == 0 {
+	if p.crossed.Load()+p.relayed.Load() == 0 {
 		t.Error("nothing counts as going from zone to zone")
 	}
 }

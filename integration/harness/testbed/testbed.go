@@ -234,8 +234,11 @@ func (t *Testbed) CrossAZBytes() int64 {
 	if t.network != nil {
 		return t.network.CrossAZBytes()
 	}
-	return t.proxies.crossed.Load()
+	return t.proxies.crossed.Load() + t.RelayLinkBytes()
 }
+
+// RelayLinkBytes returns the part of CrossAZBytes that was exchanged between daemons. It is zero with Namespaces.
+func (t *Testbed) RelayLinkBytes() int64 { return t.proxies.relayed.Load() }
 
 // Cut has nothing pass from one zone's broker and daemon to the other's until Mend, while clients, controllers and buckets
 // are still reached. The zones must not be apart.
