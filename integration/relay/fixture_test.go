@@ -1,4 +1,6 @@
-// Package relay_test tests routing and fallback on three real brokers, with the daemons' default settings.
+//go:build integration
+
+// Package relay_test tests replication through object storage on real brokers.
 package relay_test
 
 import (
@@ -6,48 +8,66 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/walbridge/walbridge/integration/harness/await"
+	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
-	"github.com/walbridge/walbridge/integration/harness/socketdir"
+	"github.com/walbridge/walbridge/integration/harness/netns"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
-const topicKey = "remote.wal.storage.enable"
+const (
+	relayKey = "walbridge.relay.enable"
+	topicKey = "remote.wal.storage.enable"
 
-type cluster struct{ *testbed.Testbed }
+	fallbackMessage  = "Falling back to direct"
+	isrShrinkMessage = "Shrinking ISR"
+)
 
-// startCluster starts a cluster with the relay enabled. maxLag is its replica.lag.time.max.ms.
-func startCluster(t *testing.T, version string, maxLag time.Duration) cluster {
+type cluster struct{ *fixture.Cluster }
+
+// startCluster starts a cluster with the latencies of S3 Express One Zone and, in namespaces, of a cross-AZ link.
+func startCluster(t *testing.T, cfg testbed.Config) cluster {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("runs real brokers")
+	if cfg.Namespaces && !netns.Supported() {
+		t.Skip(netns.ErrUnsupported)
 	}
-	bed, err := testbed.Start(t.Context(), testbed.Config{
-		Dir: socketdir.New(t), Append: 5 * time.Millisecond, Read: 4 * time.Millisecond,
-		Kafka: kafka.Config{Version: version, Properties: map[string]string{
-			"walbridge.relay.enable": "true", "replica.lag.time.max.ms": fmt.Sprint(maxLag.Milliseconds()),
-		}},
-	})
-	require.NoError(t, err)
-	t.Cleanup(bed.Close)
-	return cluster{bed}
+	cfg.Delay, cfg.Append, cfg.Read = time.Millisecond, 5*time.Millisecond, 4*time.Millisecond
+	return cluster{fixture.Start(t, cfg)}
 }
 
-// eventually polls for longer than the longest cooldown.
-func eventually(t *testing.T, condition string, check func(context.Context) error) {
-	t.Helper()
-	require.NoError(t, await.Until(t.Context(), 90*time.Second, condition, check))
+// withShortCooldown caps the cooldown after a fallback, which would grow to a minute over consecutive faults.
+func withShortCooldown(properties map[string]string) map[string]string {
+	properties["walbridge.relay.cooldown.max.ms"] = "2000"
+	return properties
+}
+
+// byTier returns the value for the current test tier.
+func byTier[T any](integration, soak T) T {
+	if fixture.Soak() {
+		return soak
+	}
+	return integration
+}
+
+// forEachVersion runs a subtest for each Kafka version, or only for the one selected with make's KAFKA variable.
+func forEachVersion(t *testing.T, versions []string, test func(t *testing.T, version string)) {
+	if os.Getenv("WALBRIDGE_KAFKA") != "" {
+		versions = []string{fixture.KafkaVersion()}
+	}
+	for _, version := range versions {
+		t.Run(version, func(t *testing.T) { test(t, version) })
+	}
 }
 
 // repeat calls step in the background until it fails or stop is called. stop waits for the current step.
@@ -56,8 +76,7 @@ func repeat(t *testing.T, step func(round int) error) (stop func()) {
 	var running sync.WaitGroup
 	running.Go(func() {
 		for round := 0; ctx.Err() == nil; round++ {
-			if err := step(round); err != nil {
-				t.Error(err)
+			if !assert.NoError(t, step(round)) {
 				return
 			}
 		}
@@ -67,16 +86,99 @@ func repeat(t *testing.T, step func(round int) error) (stop func()) {
 	return stop
 }
 
-// produce starts a steady load on the only partition of a topic.
-func (c cluster) produce(t *testing.T, topic string, acks kgo.Acks, perSecond float64, recordBytes int) *load.Steady {
-	t.Helper()
-	steady, err := load.StartSteady(load.SteadyConfig{
-		Client: c.Client(), Topic: topic, Partitions: 1, Producers: 2, Rate: perSecond, Bytes: recordBytes, Acks: acks,
-	})
-	require.NoError(t, err)
-	t.Cleanup(steady.Close)
-	return steady
+// workload is a verifying producer on one topic.
+type workload struct {
+	*load.Steady
+	cluster cluster
+	topic   string
 }
+
+func (c cluster) produce(t *testing.T, cfg load.SteadyConfig) workload {
+	t.Helper()
+	return workload{c.Produce(t, cfg), c, cfg.Topic}
+}
+
+// send produces n records and waits for their acknowledgements. The workload must have no rate.
+func (w workload) send(t *testing.T, n int) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	require.NoError(t, w.Send(ctx, n), "produce to %s", w.topic)
+}
+
+// awaitAcks waits for n more acknowledgements, and then for the records in flight, so that no producer is stalled.
+func (w workload) awaitAcks(t *testing.T, n int) {
+	t.Helper()
+	require.NoError(t, w.AwaitAcks(t.Context(), n))
+	reached := time.Now()
+	fixture.Eventually(t, "no producer of "+w.topic+" is stalled", func(context.Context) error {
+		if now := time.Now(); w.Longest(now) > now.Sub(reached) {
+			return fmt.Errorf("a record has been in flight for %v", w.Longest(now))
+		}
+		return nil
+	})
+}
+
+// awaitHighWatermark waits until the acknowledged records are replicated, and returns the sum of the high watermarks.
+func (w workload) awaitHighWatermark(t *testing.T) (records int64) {
+	t.Helper()
+	acked := int64(w.Acked())
+	fixture.Eventually(t, w.topic+" is replicated", func(ctx context.Context) error {
+		ends, err := w.cluster.Admin().ListEndOffsets(ctx, w.topic)
+		records = 0
+		ends.Each(func(end kadm.ListedOffset) { records += end.Offset })
+		if err == nil && records < acked {
+			return fmt.Errorf("%d of %d records are below the high watermark", records, acked)
+		}
+		return err
+	})
+	return records
+}
+
+// stop stops producing and waits for the records in flight.
+func (w workload) stop(t *testing.T) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	require.NoError(t, w.Stop(ctx), "flush %s", w.topic)
+}
+
+// verify stops producing, and checks that the replicas are identical and contain every acknowledged record.
+func (w workload) verify(t *testing.T) {
+	t.Helper()
+	w.stop(t)
+	require.Positive(t, w.Acked(), "acknowledged records of %s", w.topic)
+	w.cluster.compareReplicas(t, w.topic)
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	require.NoError(t, w.Verify(ctx))
+	require.NoError(t, w.cluster.ExitErr())
+}
+
+func (c cluster) compareReplicas(t *testing.T, topic string) {
+	t.Helper()
+	_, err := c.CompareReplicas(t.Context(), topic)
+	require.NoError(t, err)
+}
+
+// createTopic creates an RF=3 topic that broker 1 leads, and deletes it when the test passes.
+func (c cluster) createTopic(t *testing.T, topic string, partitions int, configs map[string]string) {
+	t.Helper()
+	require.NoError(t, c.CreateTopicOn(t.Context(), topic, configs, slices.Repeat([][]int32{{1, 2, 3}}, partitions)...))
+	c.deleteOnCleanup(t, topic)
+}
+
+func (c cluster) deleteOnCleanup(t *testing.T, topic string) {
+	t.Cleanup(func() {
+		if !t.Failed() {
+			_, err := c.Admin().DeleteTopic(context.Background(), topic)
+			assert.NoError(t, err, "delete %s", topic)
+		}
+	})
+}
+
+// rotatedReplicas returns brokers 1, 2 and 3, rotated left by n.
+func rotatedReplicas(n int32) []int32 { return []int32{n%3 + 1, (n+1)%3 + 1, (n+2)%3 + 1} }
 
 // setting sets a configuration key, or deletes it if the value is empty.
 func setting(key, value string) kadm.AlterConfig {
@@ -86,43 +188,60 @@ func setting(key, value string) kadm.AlterConfig {
 	return kadm.AlterConfig{Name: key, Value: &value}
 }
 
-// awaitRoute waits until broker 1 reports the route for a topic and both followers use it. No other topic of broker 1 may
-// be relayed.
-func (c cluster) awaitRoute(t *testing.T, topic string, relayed bool, reason string) {
+func (c cluster) configureBrokers(t *testing.T, settings ...kadm.AlterConfig) {
 	t.Helper()
-	eventually(t, fmt.Sprintf("%s has relayed=%t because of %q", topic, relayed, reason), func(ctx context.Context) error {
-		status, err := c.Zones[0].Status(ctx)
-		if err != nil {
-			return err
-		}
-		decided := slices.ContainsFunc(status.GetRelay().GetRoutes(), func(r *walbridgev1.TopicRoute) bool {
-			return r.GetTopic() == topic && r.GetRelayed() == relayed && strings.Contains(r.GetReason(), reason)
-		})
-		pending := slices.ContainsFunc(status.GetRelay().GetPeers(), func(p *walbridgev1.RelayPeer) bool {
-			return (p.GetFetchers() > 0) != relayed || p.GetFollowerCooldownReason() != ""
-		})
-		if !decided || pending {
-			return fmt.Errorf("status: %v", status.GetRelay())
+	require.NoError(t, kafka.Configure(t.Context(), c.Admin(), settings))
+}
+
+func (c cluster) configureTopic(t *testing.T, topic, key, value string) {
+	t.Helper()
+	require.NoError(t, kafka.ConfigureTopic(t.Context(), c.Admin(), topic, setting(key, value)))
+}
+
+// relayStatus returns the status of a zone's daemon, including its per-topic counters.
+func relayStatus(t *testing.T, z *testbed.Zone) *walbridgev1.RelayStatus {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	status, err := z.Daemon.Client().GetStatus(ctx, &walbridgev1.GetStatusRequest{Topics: true})
+	require.NoError(t, err, "status of %s", z.Name)
+	return status.GetRelay()
+}
+
+// awaitPeers waits until the zone's daemon reports a status that matches for each of the other brokers.
+func (c cluster) awaitPeers(t *testing.T, z *testbed.Zone, condition string, matches func(*walbridgev1.RelayPeer) bool) {
+	t.Helper()
+	fixture.Eventually(t, condition, func(context.Context) error {
+		peers := relayStatus(t, z).GetPeers()
+		if len(peers) < len(c.Zones)-1 || len(slices.DeleteFunc(slices.Clone(peers), matches)) > 0 {
+			return fmt.Errorf("peers of %s: %v", z.Name, peers)
 		}
 		return nil
 	})
 }
 
-// checkReplication fails if an ISR has ever shrunk, or a fetcher or the agent has failed. It logs the fallbacks.
-func (c cluster) checkReplication(t *testing.T) {
+// brokerLogLines returns the lines of all brokers' logs that contain one of the messages.
+func (c cluster) brokerLogLines(t *testing.T, messages ...string) (lines []string) {
 	t.Helper()
-	require.NoError(t, c.ExitErr())
-	failures := []string{"Shrinking ISR", "Offset mismatch", "Unexpected error occurred", "ERROR io.walbridge"}
 	for _, z := range c.Zones {
 		log, err := os.ReadFile(z.Broker.LogFile())
 		require.NoError(t, err)
 		for line := range strings.Lines(string(log)) {
-			if slices.ContainsFunc(failures, func(text string) bool { return strings.Contains(line, text) }) {
-				t.Fatalf("broker %d: %s", z.Broker.ID, line)
-			}
-			if strings.Contains(line, "Falling back to direct") {
-				t.Logf("broker %d: %s", z.Broker.ID, line)
+			if slices.ContainsFunc(messages, func(message string) bool { return strings.Contains(line, message) }) {
+				lines = append(lines, fmt.Sprintf("broker %d: %s", z.Broker.ID, line))
 			}
 		}
 	}
+	return lines
+}
+
+// checkReplication fails if an ISR has ever shrunk, or a fetcher or the agent has failed. It logs the fallbacks.
+func (c cluster) checkReplication(t *testing.T) {
+	t.Helper()
+	fallbacks := c.brokerLogLines(t, fallbackMessage)
+	t.Attr("fallbacks", strconv.Itoa(len(fallbacks)))
+	t.Logf("%d fallbacks\n%s", len(fallbacks), strings.Join(fallbacks, ""))
+	require.NoError(t, c.ExitErr())
+	require.Empty(t, c.brokerLogLines(t,
+		isrShrinkMessage, "Offset mismatch", "Unexpected error occurred", "ERROR io.walbridge"))
 }

@@ -1,71 +1,109 @@
+//go:build integration
+
 package relay_test
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
+	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/walbridge/walbridge/integration/harness/await"
+	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
+	"github.com/walbridge/walbridge/integration/harness/testbed"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
+// TestRouting checks the per-topic choice between relayed and direct fetches, with default settings.
 func TestRouting(t *testing.T) {
-	for _, version := range []string{kafka.Versions()[0], kafka.Newest} {
-		t.Run(version, func(t *testing.T) {
-			c := startCluster(t, version, 30*time.Second) // Kafka's default.
-			t.Run("automatic", c.testAutomaticRouting)
-			t.Run("configured", c.testConfiguredRouting)
-			t.Run("route_changes", c.testRouteChanges)
-			c.checkReplication(t)
+	versions := append(byTier(nil, kafka.Versions()[:1:1]), kafka.Newest)
+	forEachVersion(t, versions, func(t *testing.T, version string) {
+		c := startCluster(t, testbed.Config{
+			Kafka: kafka.Config{Version: version, Properties: map[string]string{relayKey: "true"}},
 		})
-	}
+		t.Run("automatic", c.testAutomaticRouting)
+		t.Run("configured", c.testConfiguredRouting)
+		t.Run("route_changes", c.testRouteChanges)
+		c.checkReplication(t)
+	})
+}
+
+// produceBulk starts an acks=1 load on a topic with one partition.
+func (c cluster) produceBulk(t *testing.T, topic string, mbPerSecond int) workload {
+	return c.produce(t, load.SteadyConfig{
+		Topic: topic, Partitions: 1, Producers: 2, Rate: 100, Bytes: mbPerSecond * 10_000, Acks: kgo.LeaderAck(),
+	})
+}
+
+// produceAcksAll starts a light acks=all load on a topic with one partition.
+func (c cluster) produceAcksAll(t *testing.T, topic string) workload {
+	return c.produce(t, load.SteadyConfig{Topic: topic, Partitions: 1, Producers: 2, Rate: 20})
+}
+
+// awaitRoute waits until the leader reports the route for a topic and both followers use it. No other topic of that
+// leader may be relayed.
+func awaitRoute(t *testing.T, leader *testbed.Zone, topic string, relayed bool, reason string) {
+	t.Helper()
+	fixture.Eventually(t, fmt.Sprintf("%s has relayed=%t (%s)", topic, relayed, reason), func(context.Context) error {
+		status := relayStatus(t, leader)
+		decided := slices.ContainsFunc(status.GetRoutes(), func(r *walbridgev1.TopicRoute) bool {
+			return r.GetTopic() == topic && r.GetRelayed() == relayed && strings.Contains(r.GetReason(), reason)
+		})
+		pending := slices.ContainsFunc(status.GetPeers(), func(p *walbridgev1.RelayPeer) bool {
+			return (p.GetFetchers() > 0) != relayed || p.GetFollowerCooldownReason() != ""
+		})
+		if !decided || pending {
+			return fmt.Errorf("status: %v", status)
+		}
+		return nil
+	})
 }
 
 func (c cluster) testAutomaticRouting(t *testing.T) {
-	ctx := t.Context()
-	require.NoError(t, errors.Join(c.CreateTopicLedBy(ctx, "bulk", 1, 1), c.CreateTopicLedBy(ctx, "orders", 1, 1)))
-	c.produce(t, "orders", kgo.AllISRAcks(), 20, 100)
-	c.awaitRoute(t, "orders", false, "acks=all")
-	c.produce(t, "bulk", kgo.LeaderAck(), 50, 200_000)
-	c.awaitRoute(t, "bulk", true, "high volume")
+	leader := c.Zones[0]
+	c.createTopic(t, "bulk", 1, nil)
+	c.createTopic(t, "orders", 1, nil)
+	c.produceAcksAll(t, "orders")
+	awaitRoute(t, leader, "orders", false, "acks=all")
+	c.produceBulk(t, "bulk", 10)
+	awaitRoute(t, leader, "bulk", true, "high volume")
 
 	const auto = "walbridge.relay.auto.routing.enable"
-	require.NoError(t, kafka.Configure(ctx, c.Admin(), []kadm.AlterConfig{setting(auto, "False")}))
-	c.awaitRoute(t, "bulk", false, auto)
-	require.NoError(t, kafka.Configure(ctx, c.Admin(), []kadm.AlterConfig{setting(auto, "")}))
-	c.awaitRoute(t, "bulk", true, "high volume")
+	c.configureBrokers(t, setting(auto, "False"))
+	awaitRoute(t, leader, "bulk", false, auto)
+	c.configureBrokers(t, setting(auto, ""))
+	awaitRoute(t, leader, "bulk", true, "high volume")
+	fixture.Eventually(t, "the daemon stores the bulk topic", func(context.Context) error {
+		if topics := relayStatus(t, leader).GetTopics(); len(topics) == 0 || topics[0].GetStoredBytes() == 0 {
+			return fmt.Errorf("topics: %v", topics)
+		}
+		return nil
+	})
 
 	start := time.Now()
-	c.produce(t, "bulk", kgo.AllISRAcks(), 20, 100)
-	c.awaitRoute(t, "bulk", false, "acks=all")
-	took := time.Since(start)
-	if t.Logf("direct %v after an acks=all producer started", took); took > 2*time.Second {
-		t.Error("want at most 2 s")
-	}
-
-	status, err := c.Zones[0].Daemon.Client().GetStatus(ctx, &walbridgev1.GetStatusRequest{Topics: true})
-	require.NoError(t, err)
-	if topics := status.GetRelay().GetTopics(); len(topics) != 1 || topics[0].GetStoredBytes() == 0 {
-		t.Errorf("the daemon must store the bulk topic and see no other: %v", topics)
-	}
+	c.produceAcksAll(t, "bulk")
+	awaitRoute(t, leader, "bulk", false, "acks=all")
+	fixture.WallClockBound(t, "switch to direct fetches for an acks=all producer", time.Since(start), 2*time.Second)
+	assert.Len(t, relayStatus(t, leader).GetTopics(), 1, "direct topics must bypass the daemon")
 }
 
 func (c cluster) testConfiguredRouting(t *testing.T) {
 	const topic = "logs-pii"
-	ctx := t.Context()
-	require.NoError(t, errors.Join(c.CreateTopicLedBy(ctx, topic, 1, 1), c.CreateTopicLedBy(ctx, "__internal", 1, 1)))
-	require.NoError(t, kafka.ConfigureTopic(ctx, c.Admin(), "__internal", setting(topicKey, "true")))
-	c.produce(t, topic, kgo.AllISRAcks(), 20, 100)
+	c.createTopic(t, topic, 1, nil)
+	c.createTopic(t, "__internal", 1, map[string]string{topicKey: "true"})
+	c.produceAcksAll(t, topic)
 	for _, step := range []struct {
 		value, include, exclude string
 		relayed                 bool
@@ -77,25 +115,27 @@ func (c cluster) testConfiguredRouting(t *testing.T) {
 		{"TRUE", "", ".*-pii", true, topicKey + "=true"},
 		{"", "", "", false, "acks=all"},
 	} {
-		require.NoError(t, kafka.ConfigureTopic(ctx, c.Admin(), topic, setting(topicKey, step.value)))
-		require.NoError(t, kafka.Configure(ctx, c.Admin(), []kadm.AlterConfig{
-			setting("walbridge.topics.include", step.include), setting("walbridge.topics.exclude", step.exclude),
-		}))
-		c.awaitRoute(t, topic, step.relayed, step.reason)
+		c.configureTopic(t, topic, topicKey, step.value)
+		c.configureBrokers(t,
+			setting("walbridge.topics.include", step.include), setting("walbridge.topics.exclude", step.exclude))
+		awaitRoute(t, c.Zones[0], topic, step.relayed, step.reason)
 	}
-	c.awaitRoute(t, "__internal", false, "internal")
-	if err := kafka.ConfigureTopic(ctx, c.Admin(), topic, setting(topicKey, "no")); !errors.Is(err, kerr.InvalidConfig) {
-		t.Errorf("an invalid value: got %v, want %v", err, kerr.InvalidConfig)
-	}
+	awaitRoute(t, c.Zones[0], "__internal", false, "internal")
+	assert.ErrorIs(t, kafka.ConfigureTopic(t.Context(), c.Admin(), topic, setting(topicKey, "no")), kerr.InvalidConfig)
 }
 
-// testRouteChanges changes the route of 1,000 partitions 100 times during leader changes, reassignments and resizes.
+// testRouteChanges toggles the route of many partitions during leader changes, reassignments and fetcher pool resizes.
 func (c cluster) testRouteChanges(t *testing.T) {
-	const topic, partitions, changes = "moving", 1000, 100
+	const topic = "moving"
+	partitions, changes := byTier(200, 1000), byTier(30, 100)
 	ctx := t.Context()
 	require.NoError(t, c.CreateTopic(ctx, topic, partitions, map[string]string{"segment.index.bytes": "16384"}))
 	require.NoError(t, c.CreateTopic(ctx, "idle", 3, nil)) // Keeps some direct fetchers in a long poll.
-	verify := c.produceSequences(t, topic, partitions)
+	// Each leader's share of a burst fills an object of the default size.
+	w := c.produce(t, load.SteadyConfig{
+		Topic: topic, Partitions: partitions, Rate: 500, Bytes: 5000, Burst: 100, Pipelined: true,
+		Client: append(c.Client(), kgo.ProducerLinger(10*time.Millisecond), kgo.MetadataMinAge(time.Second)),
+	})
 	rounds := 0
 	stopChurn := repeat(t, func(round int) error {
 		rounds++
@@ -103,18 +143,21 @@ func (c cluster) testRouteChanges(t *testing.T) {
 	})
 	for change := range changes {
 		relayed := change%2 == 0
-		require.NoError(t, kafka.ConfigureTopic(ctx, c.Admin(), topic, setting(topicKey, strconv.FormatBool(relayed))))
+		c.configureTopic(t, topic, topicKey, strconv.FormatBool(relayed))
 		if relayed {
 			require.NoError(t, c.AwaitRelayed(ctx))
 		} else {
 			require.NoError(t, c.AwaitDirect(ctx))
 		}
 	}
+	c.configureTopic(t, topic, topicKey, "true")
+	c.awaitPeers(t, c.Zones[1], "followers have read from a bucket", func(p *walbridgev1.RelayPeer) bool {
+		return p.GetStoredBytes() > 0 // Broker 2 leads no other relayed topic.
+	})
 	stopChurn()
 	t.Logf("%d route changes during %d rounds of leader changes", changes, rounds)
-	verify()
-	_, err := c.CompareReplicas(ctx, topic)
-	require.NoError(t, err)
+	w.verify(t)
+	require.NoError(t, w.Err())
 }
 
 // churn moves the leaders of 60 partitions, removes or restores a replica of six, and resizes the fetcher pool.
@@ -124,7 +167,7 @@ func (c cluster) churn(ctx context.Context, topic string, round int) error {
 		if partition < 60 {
 			first += int32(round) + 1
 		}
-		replicas := []int32{first%3 + 1, (first+1)%3 + 1, (first+2)%3 + 1}
+		replicas := rotatedReplicas(first)
 		if partition < 6 && round%2 == 0 {
 			return replicas[:2]
 		}
@@ -132,43 +175,4 @@ func (c cluster) churn(ctx context.Context, topic string, round int) error {
 	})
 	resize := []kadm.AlterConfig{setting("num.replica.fetchers", strconv.Itoa(2-round%2))}
 	return errors.Join(err, kafka.Configure(ctx, c.Admin(), resize), c.AwaitInSync(ctx, topic))
-}
-
-// produceSequences runs a pipelined acks=all producer that numbers each partition's records from 0. verify stops it and
-// checks that every record's offset equals its number, which rules out loss, duplicates and reordering.
-func (c cluster) produceSequences(t *testing.T, topic string, partitions int) (verify func()) {
-	ctx := t.Context()
-	producer, err := kgo.NewClient(append(c.Client(), kgo.RecordPartitioner(kgo.ManualPartitioner()),
-		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.MetadataMinAge(time.Second))...)
-	require.NoError(t, err)
-	t.Cleanup(producer.Close)
-	sent, results := 0, kgo.AbortingFirstErrPromise(producer)
-	stop := repeat(t, func(int) error {
-		for range 100 { // Each leader's share of a burst fills an object of the default size.
-			value := make([]byte, 5000)
-			binary.BigEndian.PutUint64(value, uint64(sent/partitions))
-			producer.Produce(ctx, &kgo.Record{Topic: topic, Partition: int32(sent % partitions), Value: value}, results.Promise())
-			sent++
-		}
-		return await.Sleep(ctx, 200*time.Millisecond)
-	})
-	return func() {
-		stop()
-		require.NoError(t, results.Err())
-		read := 0
-		require.NoError(t, load.Read(ctx, c.Client(), load.Partitions(partitions, topic), func(r *kgo.Record) {
-			if read++; binary.BigEndian.Uint64(r.Value) != uint64(r.Offset) {
-				t.Fatalf("wrong records: partition %d has record %d at offset %d", r.Partition, binary.BigEndian.Uint64(r.Value), r.Offset)
-			}
-		}))
-		if read != sent {
-			t.Errorf("wrong records: read %d of %d", read, sent)
-		}
-		status, err := c.Zones[1].Status(ctx) // Broker 2 leads no other relayed topic.
-		require.NoError(t, err)
-		kept := status.GetRelay().GetSavings().GetAvoidedBytes()
-		if t.Logf("%d records; followers of broker 2 read %d bytes from the store", sent, kept); kept == 0 {
-			t.Error("the store was never used")
-		}
-	}
 }

@@ -1,3 +1,5 @@
+//go:build integration
+
 package relay_test
 
 import (
@@ -9,37 +11,44 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/walbridge/walbridge/integration/harness/await"
+	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
-	"github.com/walbridge/walbridge/integration/harness/load"
+	"github.com/walbridge/walbridge/integration/harness/testbed"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
-// A daemon that runs for 5 ms of every 100, as under a CPU limit, still answers heartbeats. It cannot carry 20 MB/s, and
-// carries 3 MB/s only with a long delay.
+// TestSlowDaemon lets a daemon run for 5 ms of every 100, as under a CPU limit. It still responds to heartbeats, but
+// cannot relay 20 MB/s, and relays 3 MB/s only with a long delay. Followers must fall back before the ISR shrinks.
 func TestSlowDaemon(t *testing.T) {
-	for _, tc := range []struct {
+	c := startCluster(t, testbed.Config{Kafka: kafka.Config{
+		Properties: map[string]string{relayKey: "true", "replica.lag.time.max.ms": "10000"},
+	}})
+	for i, tc := range []struct {
 		name        string
-		zone        int
+		slowReplica int
 		mbPerSecond int
 	}{{"leader", 0, 20}, {"follower", 1, 20}, {"leader_keeps_up", 0, 3}} {
 		t.Run(tc.name, func(t *testing.T) {
-			c, ctx := startCluster(t, kafka.Newest, 10*time.Second), t.Context()
-			require.NoError(t, errors.Join(c.CreateTopicLedBy(ctx, "bulk", 1, 1), c.CreateTopicLedBy(ctx, "orders", 1, 1)))
-			require.NoError(t, kafka.ConfigureTopic(ctx, c.Admin(), "bulk", setting(topicKey, "true")))
-			bulk, orders := c.produce(t, "bulk", kgo.LeaderAck(), 100, tc.mbPerSecond*10_000), c.produce(t, "orders", kgo.AllISRAcks(), 20, 100)
-			c.awaitRoute(t, "bulk", true, topicKey)
+			// Cooldowns grow per leader, so each case uses a different one.
+			ctx, replicas := t.Context(), rotatedReplicas(int32(i))
+			zones := []*testbed.Zone{c.Zones[replicas[0]-1], c.Zones[replicas[1]-1]}
+			for topic, configs := range map[string]map[string]string{"-bulk": {topicKey: "true"}, "-orders": nil} {
+				require.NoError(t, c.CreateTopicOn(ctx, tc.name+topic, configs, replicas))
+				c.deleteOnCleanup(t, tc.name+topic)
+			}
+			bulk, orders := c.produceBulk(t, tc.name+"-bulk", tc.mbPerSecond), c.produceAcksAll(t, tc.name+"-orders")
+			awaitRoute(t, zones[0], bulk.topic, true, topicKey)
 
-			slow, start := c.Zones[tc.zone], time.Now()
+			slow, start := zones[tc.slowReplica], time.Now()
 			unthrottle := repeat(t, func(int) error {
 				return errors.Join(slow.Daemon.Pause(), await.Sleep(ctx, 95*time.Millisecond),
 					slow.Daemon.Resume(), await.Sleep(ctx, 5*time.Millisecond))
 			})
 			defer unthrottle()
-			for _, z := range c.Zones[:2] {
-				eventually(t, z.Name+" reports the fallback", func(ctx context.Context) error {
+			for _, z := range zones {
+				fixture.Eventually(t, z.Name+" reports the fallback", func(ctx context.Context) error {
 					status, err := z.Status(ctx)
 					if err == nil && (status.GetHealthy() || !slices.ContainsFunc(status.GetRelay().GetPeers(), hasFallback)) {
 						err = fmt.Errorf("healthy=%t, %v", status.GetHealthy(), status.GetRelay())
@@ -52,16 +61,12 @@ func TestSlowDaemon(t *testing.T) {
 			require.NoError(t, await.Sleep(ctx, time.Until(start.Add(24*time.Second))))
 			t.Logf("highest acks=all latency on the direct topic: %v", orders.Longest(start))
 			unthrottle()
-			c.awaitRoute(t, "bulk", true, topicKey)
-
-			for topic, steady := range map[string]*load.Steady{"bulk": bulk, "orders": orders} {
-				require.NoError(t, steady.Stop(ctx))
-				_, err := c.CompareReplicas(ctx, topic)
-				require.NoError(t, errors.Join(err, steady.Verify(ctx)))
-			}
-			c.checkReplication(t)
+			awaitRoute(t, zones[0], bulk.topic, true, topicKey)
+			bulk.verify(t)
+			orders.verify(t)
 		})
 	}
+	c.checkReplication(t)
 }
 
 func hasFallback(p *walbridgev1.RelayPeer) bool {

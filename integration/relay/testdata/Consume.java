@@ -9,7 +9,7 @@ import java.util.function.IntSupplier;
 
 /** Reads a topic and prints how many records it has read so far: Consume.java BROKERS TOPIC. */
 class Consume {
-    private static final Duration MOST = Duration.ofMillis(100);
+    private static final Duration POLL_TIMEOUT = Duration.ofMillis(100);
 
     public static void main(String[] args) {
         IntSupplier poll = fromStart(args[0], args[1]);
@@ -23,6 +23,6 @@ class Consume {
         var consumer = new KafkaConsumer<>(Map.<String, Object>of("bootstrap.servers", brokers), bytes, bytes);
         consumer.assign(consumer.partitionsFor(topic).stream().map(p -> new TopicPartition(topic, p.partition())).toList());
         consumer.seekToBeginning(consumer.assignment());
-        return () -> consumer.poll(MOST).count();
+        return () -> consumer.poll(POLL_TIMEOUT).count();
     }
 }

@@ -1,0 +1,195 @@
+//go:build integration
+
+package relay_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/walbridge/walbridge/backends/s3/s3test"
+	"github.com/walbridge/walbridge/integration/harness/fixture"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
+	"github.com/walbridge/walbridge/integration/harness/load"
+	"github.com/walbridge/walbridge/integration/harness/sim"
+	"github.com/walbridge/walbridge/integration/harness/testbed"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+)
+
+var chaosLoads = []load.SteadyConfig{
+	{Topic: "small", Partitions: 6, Producers: 2, Rate: 280, Bytes: 1000, Pipelined: true},
+	{Topic: "large", Partitions: 3, Producers: 2, Rate: 50, Bytes: 10_000, Burst: 10, Sticky: true, Pipelined: true},
+	{Topic: "transactions", Partitions: 3, Producers: 2, Rate: 90, Bytes: 1000, Burst: 3, Transactional: true},
+}
+
+// kafkaFaults are injected one at a time and with a full ISR, so that min.insync.replicas=2 can always be met.
+var kafkaFaults = map[string]fault{
+	"broker killed":      killBroker,
+	"broker paused":      pauseBroker,
+	"broker stopped":     stopBroker,
+	zoneLost:             loseZone,
+	"outbound partition": partitionNetwork(true, false),
+	"inbound partition":  partitionNetwork(false, true),
+	"full partition":     partitionNetwork(true, true),
+	"leaders moved":      moveLeaders,
+	"replicas removed":   removeReplicas,
+}
+
+const zoneLost = "zone lost"
+
+// relayFaults overlap with the Kafka faults.
+var relayFaults = map[string]fault{
+	"daemon killed":       killDaemon,
+	"daemon paused":       pauseDaemon,
+	"daemon stopped":      stopDaemon,
+	"bucket down":         failBucket("", s3test.Reset),
+	"bucket hung":         failBucket("", s3test.Hang),
+	"bucket slow":         failBucket("", s3test.Slow),
+	"bucket read-only":    failBucket(s3test.PutObject, s3test.Internal),
+	"bucket corrupt":      failBucket(s3test.GetObject, s3test.Flipped),
+	"all buckets hung":    failAllBuckets("", s3test.Hang),
+	"all buckets slow":    failAllBuckets("", s3test.Slow),
+	"all buckets corrupt": failAllBuckets(s3test.GetObject, s3test.Flipped),
+}
+
+// TestChaos injects random pairs of faults under load. No acknowledged record may be lost, duplicated or reordered,
+// transactions must be atomic, and the relay must resume after each round of faults.
+func TestChaos(t *testing.T) {
+	plan := schedule{Rand: rand.New(rand.NewPCG(sim.Seed(t), 0))}
+	c := startCluster(t, testbed.Config{
+		RelayAll: true, Relay: map[string]string{"min_object_size": "1KiB", "store_timeout": "250ms"},
+		Kafka: kafka.Config{Properties: withShortCooldown(map[string]string{
+			"min.insync.replicas": "2", "transaction.state.log.min.isr": "2", "replica.lag.time.max.ms": "5000",
+		})},
+	})
+	var workloads []workload
+	for _, cfg := range chaosLoads {
+		require.NoError(t, c.CreateTopic(t.Context(), cfg.Topic, cfg.Partitions, nil))
+		cfg.Client = append(c.Client(), kgo.StopProducerOnDataLossDetected())
+		w := c.produce(t, cfg)
+		w.awaitAcks(t, 1)
+		workloads = append(workloads, w)
+	}
+	require.NoError(t, c.Relay(t.Context(), true))
+	defer func() { // Data loss is also the first thing to check after a failed round.
+		for _, w := range workloads {
+			t.Logf("%s: %d records acknowledged; produce error: %v", w.topic, w.Acked(), w.Err())
+			w.verify(t)
+		}
+	}()
+
+	began := time.Now()
+	for round := 0; round == 0 || fixture.Soak() && time.Since(began) < fixture.SoakDuration(t); round++ {
+		for range byTier(3, 4) {
+			start := time.Now()
+			plan.runStep(t, c)
+			require.NoError(t, c.AwaitInSync(t.Context(), "__transaction_state"))
+			for _, w := range workloads {
+				require.NoError(t, c.AwaitInSync(t.Context(), w.topic))
+				t.Logf("highest latency of %s: %v", w.topic, w.Longest(start).Round(time.Millisecond))
+			}
+			require.NoError(t, c.ExitErr())
+		}
+		c.awaitRelayRecovery(t)
+	}
+}
+
+// schedule generates the same steps for the same seed. It uses every fault once before it repeats any.
+type schedule struct {
+	*rand.Rand
+	kafkaDeck, relayDeck []string
+}
+
+func (s *schedule) draw(deck *[]string, faults map[string]fault) string {
+	if len(*deck) == 0 {
+		*deck = slices.Sorted(maps.Keys(faults))
+	}
+	i := s.IntN(len(*deck))
+	name := (*deck)[i]
+	*deck = slices.Delete(*deck, i, i+1)
+	return name
+}
+
+// runStep injects a Kafka fault and a relay fault in random order, and then repairs both.
+func (s *schedule) runStep(t *testing.T, c cluster) {
+	names := []string{s.draw(&s.kafkaDeck, kafkaFaults), s.draw(&s.relayDeck, relayFaults)}
+	faults, zones := []fault{kafkaFaults[names[0]], relayFaults[names[1]]}, []int{s.IntN(3), s.IntN(3)}
+	if names[0] == zoneLost && zones[0] == zones[1] {
+		zones[1] = (zones[0] + 1) % 3
+	}
+	var repairs []repair
+	maxDelays := []time.Duration{2 * time.Second, 12 * time.Second}
+	for position, i := range s.Perm(2) {
+		// Squaring favours short faults, which only some of the components detect.
+		x := s.Float64()
+		delay := 50*time.Millisecond + time.Duration(x*x*float64(maxDelays[position]))
+		z := c.Zones[zones[i]]
+		t.Logf("%s: %s in %s, waiting %v", time.Now().Format(time.TimeOnly), names[i], z.Name, delay)
+		repairs = append(repairs, faults[i](t, c, z))
+		time.Sleep(delay)
+	}
+	require.NoError(t, repairAll(t.Context(), repairs...))
+}
+
+// moveLeaders makes the zone's broker the leader of every partition.
+func moveLeaders(t *testing.T, c cluster, z *testbed.Zone) repair {
+	rebalance := c.reassignChaosTopics(t, rotatedReplicas(int32(z.Broker.ID-1)))
+	_, err := c.Admin().ElectLeaders(t.Context(), kadm.ElectPreferredReplica, nil)
+	require.NoError(t, err)
+	return rebalance
+}
+
+// removeReplicas deletes the zone's replicas, so that the repair rebuilds them from scratch.
+func removeReplicas(t *testing.T, c cluster, z *testbed.Zone) repair {
+	return c.reassignChaosTopics(t, rotatedReplicas(int32(z.Broker.ID))[:2])
+}
+
+func (c cluster) reassignChaosTopics(t *testing.T, replicas []int32) repair {
+	for _, cfg := range chaosLoads {
+		require.NoError(t, c.Assign(t.Context(), cfg.Topic, func(int32) []int32 { return replicas }))
+	}
+	return func(ctx context.Context) (err error) {
+		for _, cfg := range chaosLoads {
+			err = errors.Join(err, c.Assign(ctx, cfg.Topic, rotatedReplicas))
+		}
+		return err
+	}
+}
+
+// awaitRelayRecovery waits until 80% of the bytes replicated in five seconds pass through a bucket.
+func (c cluster) awaitRelayRecovery(t *testing.T) {
+	sample := func() (replicated, stored float64, statuses []*walbridgev1.RelayStatus) {
+		dirs, err := c.Admin().DescribeAllLogDirs(t.Context(), nil)
+		require.NoError(t, err)
+		for _, z := range c.Zones {
+			replicated += float64(dirs[int32(z.Broker.ID)].Size()) * 2 / 3 // Two of three replicas are followers.
+			status := relayStatus(t, z)
+			for _, p := range status.GetPeers() {
+				stored += float64(p.GetStoredBytes())
+			}
+			statuses = append(statuses, status)
+		}
+		return replicated, stored, statuses
+	}
+	start := time.Now()
+	fixture.Eventually(t, "the relay recovers", func(context.Context) error {
+		replicatedBefore, storedBefore, _ := sample()
+		time.Sleep(5 * time.Second)
+		replicated, stored, statuses := sample()
+		share := (stored - storedBefore) / max(1, replicated-replicatedBefore)
+		t.Logf("%.0f%% replicated through a bucket after %v", 100*share, time.Since(start).Round(time.Second))
+		if share < 0.8 {
+			return fmt.Errorf("statuses: %v", statuses)
+		}
+		return nil
+	})
+}

@@ -1,0 +1,255 @@
+//go:build integration
+
+package relay_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/walbridge/walbridge/integration/harness/fixture"
+	"github.com/walbridge/walbridge/integration/harness/load"
+	"github.com/walbridge/walbridge/integration/harness/process"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+)
+
+// sidePartitions is the partition count of the topics that a disruption creates next to the probe's.
+const sidePartitions = 3
+
+// fillTopic creates cfg.Topic on broker 1 and produces the given number of records.
+func (s *scenario) fillTopic(t *testing.T, records int, cfg load.SteadyConfig, configs map[string]string) workload {
+	cfg.Partitions = sidePartitions
+	s.createTopic(t, cfg.Topic, cfg.Partitions, configs)
+	w := s.produce(t, cfg)
+	w.send(t, records)
+	return w
+}
+
+func (s *scenario) reassign(t *testing.T, topic string, replicas ...int32) {
+	t.Helper()
+	require.NoError(t, s.Move(t.Context(), topic, replicas...))
+}
+
+func (s *scenario) electLeaders(t *testing.T) {
+	for n := range int32(3) {
+		s.reassign(t, s.probe.topic, rotatedReplicas(n+1)...)
+	}
+}
+
+// reassignReplicas removes a replica and adds it back. Catch-up traffic must bypass the bucket: no other follower
+// needs it, and it would delay in-sync partitions.
+func (s *scenario) reassignReplicas(t *testing.T) {
+	const records, size = 3000, 10_000
+	history := s.fillTopic(t, records, load.SteadyConfig{Topic: "history", Bytes: size}, nil)
+	s.reassign(t, history.topic, 1, 2)
+	s.reassign(t, s.probe.topic, 1, 2)
+	storedBytes := s.countStoredBytes(t, history.topic)
+	s.reassign(t, history.topic, 1, 2, 3)
+	s.reassign(t, s.probe.topic, 1, 2, 3)
+	assert.LessOrEqual(t, storedBytes(), records*size/10, "catch-up bytes replicated through a bucket")
+	history.verify(t)
+}
+
+func (s *scenario) moveLogDirs(t *testing.T) {
+	for _, zone := range []int{leaderZone, followerZone} {
+		require.NoError(t, s.SwapLogDirs(t.Context(), s.Zones[zone], s.probe.topic))
+	}
+}
+
+// recreateTopic reuses a topic name, so that different batches appear at the same offsets.
+func (s *scenario) recreateTopic(t *testing.T) {
+	for generation := range 3 {
+		t.Run(strconv.Itoa(generation), func(t *testing.T) {
+			s.fillTopic(t, 100, load.SteadyConfig{Topic: "recreated", Bytes: probeBytes + generation}, nil).verify(t)
+		})
+	}
+}
+
+func (s *scenario) excludeTopic(t *testing.T) {
+	w := s.fillTopic(t, 30, load.SteadyConfig{Topic: "excluded", Bytes: probeBytes}, nil)
+	for _, enabled := range []bool{false, true} {
+		s.configureTopic(t, w.topic, topicKey, strconv.FormatBool(enabled))
+		fixture.Eventually(t, fmt.Sprintf("%s=%t takes effect", topicKey, enabled), func(context.Context) error {
+			storedBytes := s.countStoredBytes(t, w.topic)
+			w.send(t, 30)
+			if n := storedBytes(); (n > 0) != enabled {
+				return fmt.Errorf("%d bytes were replicated through a bucket", n)
+			}
+			return nil
+		})
+	}
+	w.verify(t)
+}
+
+func (s *scenario) produceTransactions(t *testing.T) {
+	w := s.fillTopic(t, sidePartitions, load.SteadyConfig{Topic: "txn", Bytes: probeBytes, Transactional: true}, nil)
+	for range 20 {
+		w.send(t, sidePartitions)
+	}
+	w.verify(t)
+}
+
+// produceMaxSizeBatches fills batches up to max.message.bytes, at about its default and at 20 MiB.
+func (s *scenario) produceMaxSizeBatches(t *testing.T) {
+	const batchOverhead = 100
+	for limit, records := range map[int]int{1 << 20: 30, 20 << 20: 4} {
+		s.fillTopic(t, records, load.SteadyConfig{
+			Topic: fmt.Sprint("limit-", limit), Bytes: limit - batchOverhead,
+			Client: append(s.Client(), kgo.ProducerBatchMaxBytes(int32(limit)), kgo.FetchMaxBytes(64<<20)),
+		}, map[string]string{"max.message.bytes": strconv.Itoa(limit)}).verify(t)
+	}
+}
+
+// saturatePartition produces 6 MB/s to one partition, which is more than replica.fetch.max.bytes per bucket round
+// trip. The followers must keep up.
+func (s *scenario) saturatePartition(t *testing.T) {
+	s.createTopic(t, "hot", 1, nil)
+	w := s.produce(t, load.SteadyConfig{
+		Topic: "hot", Partitions: 1, Rate: 600, Bytes: 10_000, Burst: 6, Pipelined: true, Acks: kgo.LeaderAck(),
+		Client: append(s.Client(), kgo.ProducerBatchMaxBytes(16<<10)),
+	})
+	w.awaitAcks(t, 7200)
+	w.stop(t)
+	start := time.Now()
+	w.awaitHighWatermark(t)
+	fixture.WallClockBound(t, "replication lag", time.Since(start), 3*time.Second)
+	w.verify(t)
+}
+
+// fetchCounter is a client hook that counts the records fetched from one broker.
+type fetchCounter struct {
+	broker  int
+	records atomic.Int64
+}
+
+func (c *fetchCounter) OnFetchBatchRead(b kgo.BrokerMetadata, _ string, _ int32, m kgo.FetchBatchMetrics) {
+	if int(b.NodeID) == c.broker {
+		c.records.Add(int64(m.NumRecords))
+	}
+}
+
+// consumeFromFollower checks that KIP-392 works with a relayed follower.
+func (s *scenario) consumeFromFollower(t *testing.T) {
+	s.probe.awaitAcks(t, probeRate)
+	z := s.Zones[followerZone]
+	fromFollower, total := &fetchCounter{broker: z.Broker.ID}, int64(0)
+	client := append(s.Client(), kgo.Rack(z.Name), kgo.WithHooks(fromFollower))
+	partitions := load.Partitions(probePartitions, s.probe.topic)
+	require.NoError(t, load.Read(t.Context(), client, partitions, func(*kgo.Record) { total++ }))
+	assert.GreaterOrEqual(t, fromFollower.records.Load(), total*9/10, "records fetched from the follower")
+}
+
+// bootstrapFromTieredStorage adds a replica to a topic whose older segments exist only in remote storage (KIP-405).
+func (s *scenario) bootstrapFromTieredStorage(t *testing.T) {
+	const records = 1500
+	w := s.fillTopic(t, records, load.SteadyConfig{Topic: "tiered", Bytes: 10_000}, map[string]string{
+		"remote.storage.enable": "true", "segment.bytes": "1048576", "local.retention.bytes": "1",
+	})
+	fixture.Eventually(t, "local segments are deleted", func(ctx context.Context) error {
+		starts, err := s.Admin().ListLocalLogStartOffsets(ctx, w.topic)
+		for id := range int32(sidePartitions) {
+			if start, _ := starts.Lookup(w.topic, id); err == nil && start.Offset < records/sidePartitions/2 {
+				return fmt.Errorf("local log start: %+v", start)
+			}
+		}
+		return err
+	})
+	s.reassign(t, w.topic, 1, 2)
+	s.reassign(t, w.topic, 1, 2, 3)
+	w.verify(t)
+}
+
+// moveToLeaderRack restarts broker 3 in the leader's rack, where the relay would only add cost.
+func (s *scenario) moveToLeaderRack(t *testing.T) {
+	leader, moved := s.Zones[leaderZone], s.Zones[2]
+	restartIn := func(ctx context.Context, rack string) error {
+		moved.Broker.Properties["broker.rack"] = rack
+		return errors.Join(moved.Broker.Stop(ctx), moved.Broker.Start(ctx))
+	}
+	require.NoError(t, restartIn(t.Context(), leader.Name))
+	s.awaitPeers(t, leader, "only the cross-AZ follower is relayed", func(p *walbridgev1.RelayPeer) bool {
+		isLocal := int(p.GetBrokerId()) == moved.Broker.ID
+		return isLocal == (p.GetFetchers() == 0) && isLocal == strings.Contains(p.GetFallbackReason(), "same rack")
+	})
+	s.repair = func(ctx context.Context) error { return restartIn(ctx, moved.Name) }
+}
+
+// electUncleanLeader elects an out-of-sync replica. The old leader must truncate exactly the unreplicated records.
+func (s *scenario) electUncleanLeader(t *testing.T) {
+	ctx, oldLeader, newLeader := t.Context(), s.Zones[leaderZone].Broker, s.Zones[followerZone].Broker
+	const records = 100
+	// An idempotent producer would get sequence errors after the data loss.
+	w := s.fillTopic(t, records, load.SteadyConfig{Topic: "lossy", Bytes: probeBytes, NonIdempotent: true}, nil)
+	s.reassign(t, w.topic, 1, 2)
+	require.NoError(t, newLeader.Stop(ctx))
+	divergedAt := time.Now()
+	w.send(t, records)
+	oldLeader.Kill()
+	require.NoError(t, newLeader.Start(ctx))
+	require.NoError(t, s.ElectUnclean(ctx, w.topic, int32(newLeader.ID)))
+	electedAt := time.Now()
+	w.send(t, records)
+	require.NoError(t, oldLeader.Start(ctx))
+	s.compareReplicas(t, w.topic)
+
+	result, err := w.Count(ctx)
+	require.NoError(t, err)
+	assert.Zero(t, result.Twice, "duplicates")
+	assert.Len(t, result.Lost, records)
+	for _, lost := range result.Lost {
+		require.WithinRange(t, lost.Acked, divergedAt, electedAt, "a replicated record was lost")
+	}
+}
+
+// createManyPartitions produces to 5,000 partitions and checks the daemons' peak memory.
+func (s *scenario) createManyPartitions(t *testing.T) {
+	const topics, partitions = 10, 500
+	var workloads []workload
+	for n := range topics {
+		// Indexes of the default size would fill 20 GB of page cache.
+		topic, configs := fmt.Sprint("wide-", n), map[string]string{"segment.index.bytes": "16384"}
+		require.NoError(t, s.CreateTopic(t.Context(), topic, partitions, configs))
+		s.deleteOnCleanup(t, topic)
+		workloads = append(workloads, s.produce(t, load.SteadyConfig{Topic: topic, Partitions: partitions, Bytes: 2000}))
+	}
+	for range 10 {
+		var group errgroup.Group
+		for _, w := range workloads {
+			group.Go(func() error { return w.Send(t.Context(), partitions) })
+		}
+		require.NoError(t, group.Wait())
+	}
+	for _, w := range workloads {
+		w.verify(t)
+	}
+	for _, z := range s.Zones {
+		peak, err := process.PeakMemory(z.Daemon.PID())
+		require.NoError(t, err)
+		assert.LessOrEqual(t, int(peak>>20), 512, "peak memory of the daemon of %s, in MiB", z.Name)
+	}
+}
+
+// uninstall follows the documented procedure and leaves a stock cluster.
+func (s *scenario) uninstall(t *testing.T) {
+	const topic = "opted-out"
+	s.createTopic(t, topic, 1, map[string]string{topicKey: "false"})
+	require.NoError(t, s.Relay(t.Context(), false))
+	s.configureTopic(t, topic, topicKey, "")
+	for _, z := range s.Zones {
+		require.NoError(t, z.Uninstall(t.Context()))
+		s.awaitFullISR(t)
+	}
+	s.configureBrokers(t, setting(relayKey, ""))
+	// Stock brokers would reject this if the topic still had a key that only the agent defines.
+	s.configureTopic(t, topic, "retention.ms", "604800000")
+}

@@ -1,0 +1,106 @@
+//go:build integration
+
+package relay_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/walbridge/walbridge/integration/harness/fixture"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
+	"github.com/walbridge/walbridge/integration/harness/load"
+	"github.com/walbridge/walbridge/integration/harness/testbed"
+)
+
+// TestCrossAZTraffic compares the bytes on the cross-AZ links with the relay enabled and disabled. Every measured
+// interval counts, including the traffic caused by fallbacks.
+func TestCrossAZTraffic(t *testing.T) {
+	var (
+		partitions, bytesPerSecond = byTier(30, 500), byTier(500e3, 750e3) // per topic
+		rounds, interval           = byTier(1, 3), byTier(10*time.Second, 12*time.Second)
+		maxRatio                   = byTier(0.2, 0.05)
+	)
+	cfg := testbed.Config{
+		Namespaces: true, Fast: fixture.Soak(), Kafka: kafka.Config{Heap: "1g"},
+		RelayAll: true, Relay: map[string]string{"min_object_size": "8KiB"}, // The load is below the break-even volume.
+	}
+	if fixture.Soak() {
+		t.Setenv("TMPDIR", testbed.InMemory()) // Keeps disk write-back out of the latencies.
+	} else {
+		cfg.Relay["store_timeout"] = "1s" // The buckets share the CPU with other suites.
+	}
+	c := startCluster(t, cfg)
+	workloads := map[workload]int{} // to record size
+	for _, l := range []load.SteadyConfig{
+		{Topic: "acks-1", Acks: kgo.LeaderAck(), Bytes: 16 << 10},
+		{Topic: "acks-all", Acks: kgo.AllISRAcks(), Bytes: 4 << 10},
+	} {
+		l.Partitions, l.Producers, l.Rate = partitions, 16, bytesPerSecond/float64(l.Bytes)
+		require.NoError(t, c.CreateTopic(t.Context(), l.Topic, partitions, nil))
+		workloads[c.produce(t, l)] = l.Bytes
+	}
+
+	type measurement struct {
+		isRelayed         bool
+		crossAZ, produced float64
+		latencies         map[string][]time.Duration
+	}
+	direct, relayed := &measurement{}, &measurement{isRelayed: true}
+	order := []*measurement{relayed, direct}
+	for _, m := range order {
+		m.latencies = map[string][]time.Duration{}
+		require.NoError(t, c.Relay(t.Context(), m.isRelayed))
+		time.Sleep(byTier(2*time.Second, 40*time.Second)) // JVM warm-up.
+	}
+	// snapshot reads the counter while no record is in flight, so that the intervals contain whole records.
+	snapshot := func() (time.Time, int64) {
+		for w := range workloads {
+			defer w.Hold()()
+		}
+		for w := range workloads {
+			w.awaitHighWatermark(t)
+		}
+		return time.Now(), c.CrossAZBytes()
+	}
+	for range rounds {
+		slices.Reverse(order) // Drift affects both modes equally.
+		for _, m := range order {
+			require.NoError(t, c.Relay(t.Context(), m.isRelayed))
+			time.Sleep(2 * time.Second) // The new fetch sessions are established.
+			start, before := snapshot()
+			time.Sleep(interval)
+			end, after := snapshot()
+			m.crossAZ += float64(after - before)
+			for w, size := range workloads {
+				acks := slices.DeleteFunc(w.Acks(start), func(ack load.Ack) bool { return ack.At.After(end) })
+				require.NotEmpty(t, acks, "acknowledgements of %s", w.topic)
+				m.produced += float64(len(acks) * size)
+				for _, ack := range acks {
+					m.latencies[w.topic] = append(m.latencies[w.topic], ack.Took)
+				}
+			}
+		}
+	}
+	for w := range workloads {
+		w.verify(t)
+	}
+	c.checkReplication(t)
+
+	for _, m := range order {
+		t.Logf("relayed=%t: %.3f cross-AZ bytes per produced byte", m.isRelayed, m.crossAZ/m.produced)
+		for topic, l := range m.latencies {
+			slices.Sort(l)
+			t.Logf("relayed=%t: %s latency p50 %v, p99 %v", m.isRelayed, topic, l[len(l)/2], l[len(l)*99/100])
+		}
+	}
+	ratio := (relayed.crossAZ / relayed.produced) / (direct.crossAZ / direct.produced)
+	t.Attr("cross_az_ratio", fmt.Sprintf("%.3f", ratio))
+	assert.GreaterOrEqual(t, direct.crossAZ/direct.produced, 2.0, "direct replication sends each byte to two zones")
+	assert.LessOrEqual(t, ratio, maxRatio, "remaining share of the cross-AZ traffic")
+}
