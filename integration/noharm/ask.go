@@ -52,15 +52,15 @@ func is(want float64) func(float64) bool { return func(got float64) bool { retur
 
 // beans are the attributes of the agent's MBean.
 type beans struct {
-	Enabled        bool
-	Topics         []string
-	RefusedTopics  map[string]string
-	Records        int64
-	SkippedRecords int64
-	LagRecords     int64
-	Partitions     int64
-	WalStarts      map[string]int64
-	WalEnds        map[string]int64
+	Enabled          bool
+	Topics           []string
+	IneligibleTopics map[string]string
+	Records          int64
+	SkippedRecords   int64
+	LagRecords       int64
+	Partitions       int64
+	WalStarts        map[string]int64
+	WalEnds          map[string]int64
 }
 
 // jmx asks the agent over JMX; with a word, true or false, it switches the upload before.

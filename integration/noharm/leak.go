@@ -41,7 +41,7 @@ func noLeak(ctx context.Context, r *rig) error {
 			return fmt.Errorf("round %d: %w", n, err)
 		}
 	}
-	if err := r.neverLogged("continues after an unexpected error"); err != nil {
+	if err := r.neverLogged("Unexpected error in thread"); err != nil {
 		return err
 	}
 	return await.Until(ctx, timeout, "nothing has leaked", func(context.Context) error {

@@ -134,15 +134,15 @@ func refusedTopics(ctx context.Context, r *rig) error {
 	if err := r.create(ctx, topic, map[string]string{"cleanup.policy": "compact"}, 1); err != nil {
 		return err
 	}
-	if err := r.metric(ctx, "refused-topics", is(1)); err != nil {
+	if err := r.metric(ctx, "ineligible-topics", is(1)); err != nil {
 		return err
 	}
 	asked, err := r.jmx(ctx)
 	if err != nil {
 		return err
 	}
-	if !strings.Contains(asked.RefusedTopics[topic], "compacted") {
-		return fmt.Errorf("refused topics: %v", asked.RefusedTopics)
+	if !strings.Contains(asked.IneligibleTopics[topic], "compacted") {
+		return fmt.Errorf("refused topics: %v", asked.IneligibleTopics)
 	}
 	return r.loggedOnce("Topic " + topic + " is not uploaded")
 }
@@ -293,7 +293,7 @@ func dynamicTopics(ctx context.Context, r *rig) error {
 
 // invalidConfig wants a value that cannot be used ignored, with one line, and what came with it taken over by Kafka.
 func invalidConfig(ctx context.Context, r *rig) error {
-	const line = "Walbridge keeps its configuration: Invalid value a(b for configuration walbridge.upload.topics"
+	const line = "keeping the previous one: Invalid value a(b for configuration walbridge.upload.topics"
 	if err := r.configure(ctx, "walbridge.upload.topics=a(b", "log.cleaner.threads=2"); err != nil {
 		return err
 	}
@@ -326,7 +326,7 @@ func shutdownWhileMute(ctx context.Context, r *rig) error {
 	if err := r.leader().Stop(ctx); err != nil {
 		return err
 	}
-	if err := r.neverLogged("Walbridge is still stopping"); err != nil {
+	if err := r.neverLogged("Timed out waiting for the WAL upload to stop"); err != nil {
 		return err
 	}
 	if err := r.healthy(); err != nil {

@@ -48,7 +48,7 @@ func daemonRestartsUnderLoad(ctx context.Context, r *rig) error {
 			return err
 		}
 		r.daemon.Kill()
-		const failed = "failed-copies-total"
+		const failed = "failed-upload-requests-total"
 		if err := r.metric(ctx, failed, func(now float64) bool { return now > before[failed] }); err != nil {
 			return err
 		}
@@ -117,7 +117,7 @@ func brokerRestartsWithoutDaemon(ctx context.Context, r *rig) error {
 	}); err != nil {
 		return err
 	}
-	const recovered = "Copies to the WAL work again"
+	const recovered = "WAL upload has recovered"
 	told, err := r.logged(recovered)
 	if err != nil {
 		return err

@@ -35,7 +35,7 @@ func brokenJar(ctx context.Context, dir string) error {
 		return err
 	}
 	lines, err := s.agentSays()
-	const want = "Walbridge is off: its agent failed with java.lang.NoClassDefFoundError; "
+	const want = "Walbridge is disabled: the agent failed with java.lang.NoClassDefFoundError; "
 	said := 0
 	for _, line := range lines {
 		if strings.HasPrefix(line, want) {

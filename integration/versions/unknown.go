@@ -58,7 +58,7 @@ func (u unknown) runsAsStock(ctx context.Context, dir string) error {
 	if err == nil && len(stored) > 0 {
 		err = fmt.Errorf("entries of %d partitions are stored", len(stored))
 	}
-	return errors.Join(err, s.saysOnly("Walbridge is off: Kafka "+kafka.Newest+" lacks the hook "+u.hook))
+	return errors.Join(err, s.saysOnly("Walbridge is disabled: Kafka "+kafka.Newest+" lacks the hook "+u.hook))
 }
 
 // saysOnly fails unless the agent's only line contains want.

@@ -82,7 +82,7 @@ func (s *system) uploadsAll(ctx context.Context, with *neighbour) error {
 func (s *system) hookThatDiffers() error {
 	lines, err := s.agentSays()
 	for _, line := range lines {
-		if strings.Contains(line, "Walbridge is off") {
+		if strings.Contains(line, "Walbridge is disabled") {
 			err = errors.Join(err, errors.New(line))
 		}
 	}
@@ -92,9 +92,9 @@ func (s *system) hookThatDiffers() error {
 // nothingWentWrong fails if the agent warned of something. One copy may have timed out on a busy machine.
 func (s *system) nothingWentWrong() error {
 	lines, err := s.agentSays()
-	again := slices.ContainsFunc(lines, func(line string) bool { return strings.Contains(line, "Copies to the WAL work again") })
+	again := slices.ContainsFunc(lines, func(line string) bool { return strings.Contains(line, "WAL upload has recovered") })
 	for _, line := range lines {
-		if again && strings.Contains(line, "Cannot copy") {
+		if again && strings.Contains(line, "Cannot upload") {
 			continue
 		}
 		if strings.Contains(line, " ERROR ") || strings.Contains(line, " WARN ") {

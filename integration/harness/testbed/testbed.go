@@ -112,8 +112,8 @@ func Start(ctx context.Context, cfg Config) (_ *Testbed, err error) {
 		z.Broker = t.Cluster.Brokers[i]
 		z.Broker.Properties = map[string]string{"broker.rack": z.Name}
 		if cfg.ZoneReads {
-			z.Broker.Properties["replica.selector.class"] = "io.walbridge.reads.ZoneReplicaSelector"
-			z.Broker.Properties["walbridge.reads.subnets"] = strings.Join(t.subnets, ",")
+			z.Broker.Properties["replica.selector.class"] = "io.walbridge.agent.selector.ZoneReplicaSelector"
+			z.Broker.Properties["walbridge.selector.subnets"] = strings.Join(t.subnets, ",")
 		}
 	}
 	if err := t.connect(); err != nil {

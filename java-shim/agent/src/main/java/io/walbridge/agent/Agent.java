@@ -31,8 +31,8 @@ public final class Agent {
      * loaded any more: this needs none but what is loaded already, and no logger.
      */
     static void reportOff(Throwable why) {
-        System.err.println("Walbridge is off: its agent failed with " + why.getClass().getName()
-                + (why instanceof LinkageError ? "; was its jar overwritten, not replaced, under this JVM?" : ""));
+        System.err.println("Walbridge is disabled: the agent failed with " + why.getClass().getName()
+                + (why instanceof LinkageError ? "; the jar may have been overwritten in place" : ""));
     }
 
     /** @param command the main class and its arguments */

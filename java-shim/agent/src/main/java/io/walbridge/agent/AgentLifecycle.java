@@ -42,7 +42,7 @@ final class AgentLifecycle implements BrokerLifecycle {
         try {
             return AgentRuntime.start(replicaManager, arguments);
         } catch (Throwable e) {
-            LoggerFactory.getLogger(AgentLifecycle.class).error("Walbridge is off", e);
+            LoggerFactory.getLogger(AgentLifecycle.class).error("Walbridge is disabled: the agent failed to start", e);
             return Optional.empty();
         }
     }

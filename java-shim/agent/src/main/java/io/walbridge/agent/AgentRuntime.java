@@ -67,7 +67,7 @@ final class AgentRuntime {
     static Optional<AgentRuntime> start(Object replicaManager, Object[] arguments) throws Exception {
         try {
             if (shippedByKafka()) {
-                LOG.error("Walbridge is off: Kafka {} has KIP-1176's classes itself", KafkaVersion.get());
+                LOG.error("Walbridge is disabled: Kafka {} ships its own KIP-1176 classes", KafkaVersion.get());
                 return Optional.empty();
             }
             Metrics metrics = Arrays.stream(arguments).filter(Metrics.class::isInstance).map(Metrics.class::cast)
@@ -79,7 +79,7 @@ final class AgentRuntime {
             runtime.relay();
             return Optional.of(runtime);
         } catch (HookMismatchException e) {
-            LOG.error("Walbridge is off: Kafka {} lacks the hook {} ({})", KafkaVersion.get(), e.getMessage(),
+            LOG.error("Walbridge is disabled: Kafka {} lacks the hook {} ({})", KafkaVersion.get(), e.getMessage(),
                     e.getCause().toString());
             return Optional.empty();
         }
@@ -96,7 +96,7 @@ final class AgentRuntime {
         try {
             environment.putAll(BrokerCertificate.write(properties));
         } catch (IOException e) {
-            LOG.error("The daemon has no certificate for other brokers, so fetches may stay direct", e);
+            LOG.error("Cannot export the broker's TLS certificate for the daemon; fetches may stay direct", e);
         }
         environment.put("WALBRIDGE_CLUSTER_ID", broker.clusterId());
         environment.put("WALBRIDGE_BROKER_ID", String.valueOf(broker.id()));
@@ -113,12 +113,12 @@ final class AgentRuntime {
             tie(relay, RELAY_MBEAN);
             relay.configureFirst(broker.config());
         } catch (HookMismatchException e) {
-            LOG.error("Fetches stay direct: Kafka {} lacks the hook {} ({})", KafkaVersion.get(), e.getMessage(),
+            LOG.error("The relay is disabled: Kafka {} lacks the hook {} ({})", KafkaVersion.get(), e.getMessage(),
                     e.getCause().toString());
         } catch (ConfigException e) {
-            LOG.error("Fetches stay direct: {}", e.getMessage());
+            LOG.error("The relay is disabled: {}", e.getMessage());
         } catch (JMException | RuntimeException | Error e) {
-            LOG.error("Fetches stay direct", e);
+            LOG.error("The relay is disabled: it failed to start", e);
         }
     }
 
@@ -145,7 +145,7 @@ final class AgentRuntime {
             try {
                 undo.pop().run();
             } catch (JMException | RuntimeException e) {
-                LOG.warn("Walbridge cannot undo all its changes to the broker", e);
+                LOG.warn("Cannot unregister a Walbridge component from the broker", e);
             }
         }
     }

@@ -23,19 +23,19 @@ final class BrokerMetrics implements AutoCloseable {
     BrokerMetrics(Metrics registry, RemoteWalManagerMXBean upload) {
         this.registry = registry;
         try {
-            add("enabled", "1 while the upload to the WAL is on", () -> upload.isEnabled() ? 1 : 0);
-            add("copies-total", "Copies that were stored", upload::getCopies);
-            add("failed-copies-total", "Copies that failed and were tried again", upload::getFailedCopies);
-            add("sections-total", "Sections of partitions that were stored", upload::getSections);
-            add("records-total", "Records that were stored", upload::getRecords);
-            add("bytes-total", "Bytes of record batches that were stored", upload::getBytes);
-            add("skipped-records-total", "Records that the WAL lacks", upload::getSkippedRecords);
-            add("skipped-bytes-total", "Bytes that the WAL lacks", upload::getSkippedBytes);
-            add("buffered-bytes", "Bytes that are read from the logs and not yet stored", upload::getBufferedBytes);
-            add("lag-records", "Records of the logs that are not yet stored", upload::getLagRecords);
-            add("partitions", "Partitions that go to the WAL", upload::getPartitions);
+            add("enabled", "1 if the WAL upload is running, otherwise 0", () -> upload.isEnabled() ? 1 : 0);
+            add("upload-requests-total", "Successful upload requests", upload::getUploadRequests);
+            add("failed-upload-requests-total", "Failed upload requests", upload::getFailedUploadRequests);
+            add("sections-total", "Sections uploaded", upload::getSections);
+            add("records-total", "Records uploaded", upload::getRecords);
+            add("bytes-total", "Bytes of record batches uploaded", upload::getBytes);
+            add("skipped-records-total", "Records skipped and missing from the WAL", upload::getSkippedRecords);
+            add("skipped-bytes-total", "Bytes skipped and missing from the WAL", upload::getSkippedBytes);
+            add("buffered-bytes", "Bytes read from the logs but not yet uploaded", upload::getBufferedBytes);
+            add("lag-records", "Records not yet uploaded", upload::getLagRecords);
+            add("partitions", "Partitions being uploaded", upload::getPartitions);
             add("blocked-partitions", "Partitions with durable acks that reject records", upload::getBlockedPartitions);
-            add("refused-topics", "Topics that are selected and refused", () -> upload.getRefusedTopics().size());
+            add("ineligible-topics", "Selected topics that cannot be uploaded", () -> upload.getIneligibleTopics().size());
         } catch (RuntimeException | Error e) {
             close();
             throw e;

@@ -55,7 +55,7 @@ final class DaemonProcess implements AutoCloseable {
                 if (System.nanoTime() - began > LONGEST_PAUSE.toNanos()) {
                     pause = firstPause;
                 }
-                LOG.warn("The daemon {}; starting it again in {} ms", ended, pause.toMillis());
+                LOG.warn("The daemon {}; restarting it in {} ms", ended, pause.toMillis());
                 pause = pause.multipliedBy(2).compareTo(LONGEST_PAUSE) < 0 ? pause.multipliedBy(2) : LONGEST_PAUSE;
             } while (!closed.await(pause.toMillis(), TimeUnit.MILLISECONDS));
         } catch (InterruptedException e) {
@@ -67,9 +67,9 @@ final class DaemonProcess implements AutoCloseable {
     private String runOnce() throws InterruptedException {
         try {
             Process started = start();
-            return started == null ? "was not started" : "ended with exit code " + started.waitFor();
+            return started == null ? "was not started" : "exited with code " + started.waitFor();
         } catch (IOException e) {
-            return "cannot be started: " + e.getMessage();
+            return "failed to start: " + e.getMessage();
         }
     }
 
@@ -95,7 +95,7 @@ final class DaemonProcess implements AutoCloseable {
             }
             thread.join(STOP.toMillis());
         } catch (IOException e) {
-            LOG.debug("The daemon had ended already", e);
+            LOG.debug("The daemon has already exited", e);
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
         }

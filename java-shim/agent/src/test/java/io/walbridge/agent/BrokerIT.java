@@ -101,19 +101,19 @@ class BrokerIT {
     @Test
     void isOffByDefault() throws Exception {
         assertOff(Map.of("remote.log.wal.storage.system.enable", "false"),
-                "Walbridge uploads nothing: remote.log.wal.storage.system.enable is not true");
+                "WAL upload is disabled: remote.log.wal.storage.system.enable is not true");
     }
 
     @Test
     void aWrongValueTurnsItOff() throws Exception {
         assertOff(Map.of("remote.wal.log.manager.thread.pool.size", "none"),
-                "Walbridge is off: Invalid value none for configuration remote.wal.log.manager.thread.pool.size");
+                "the upload is disabled: Invalid value none for configuration remote.wal.log.manager.thread.pool.size");
     }
 
     @Test
     void aStorageThatCannotBeLoadedTurnsItOff() throws Exception {
         assertOff(Map.of("remote.log.wal.storage.manager.class.name", "no.such.Storage"),
-                "Walbridge is off: Invalid value no.such.Storage for configuration");
+                "the upload is disabled: Invalid value no.such.Storage for configuration");
     }
 
     @Test
@@ -122,7 +122,7 @@ class BrokerIT {
             Path patch = directory.resolve("patch");
             withoutMethod("org.apache.kafka.storage.internals.epoch.LeaderEpochFileCache", "epochWithOffsets", patch);
             broker.patch(patch);
-            assertOff(broker, "Walbridge is off: Kafka " + kafka.version() + " lacks the hook "
+            assertOff(broker, "Walbridge is disabled: Kafka " + kafka.version() + " lacks the hook "
                     + "org.apache.kafka.storage.internals.epoch.LeaderEpochFileCache.epochWithOffsets()");
         }
     }

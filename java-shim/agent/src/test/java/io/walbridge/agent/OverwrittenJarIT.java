@@ -64,8 +64,8 @@ class OverwrittenJarIT {
     }
 
     private static void assertReported(List<String> lines) {
-        assertEquals(List.of("Walbridge is off: its agent failed with java.lang.NoClassDefFoundError; "
-                + "was its jar overwritten, not replaced, under this JVM?"), lines);
+        assertEquals(List.of("Walbridge is disabled: the agent failed with java.lang.NoClassDefFoundError; "
+                + "the jar may have been overwritten in place"), lines);
     }
 
     /** Runs the broker's stand-in, which must serve whatever the jar is, and returns what the agent says on stderr. */

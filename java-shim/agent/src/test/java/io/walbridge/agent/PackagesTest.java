@@ -26,9 +26,10 @@ class PackagesTest {
     private static final Map<String, Set<String>> IMPORTS = Map.of(
             "kafka", Set.of(),
             "worker", Set.of(),
+            "selector", Set.of(),
             "checkpoint", Set.of("kafka", "worker"),
             "relay", Set.of("kafka", "worker"),
-            "upload", Set.of("kafka", "worker", "checkpoint", "relay"),
+            "upload", Set.of("kafka", "worker", "checkpoint"),
             "agent", Set.of("kafka", "relay", "upload"));
 
     @Test

@@ -106,7 +106,7 @@ final class BlockingCall<Q, R> implements AutoCloseable {
             while (end == null && replies.isEmpty()) {
                 long left = deadline - System.nanoTime();
                 if (left <= 0) {
-                    throw Status.DEADLINE_EXCEEDED.withDescription("nothing came for " + silence).asException();
+                    throw Status.DEADLINE_EXCEEDED.withDescription("no response for " + silence).asException();
                 }
                 TimeUnit.NANOSECONDS.timedWait(this, left);
             }
@@ -122,7 +122,7 @@ final class BlockingCall<Q, R> implements AutoCloseable {
         }
         throwIfFailed();
         if (replies.size() > 1) {
-            throw Status.INTERNAL.withDescription("more than one reply").asException();
+            throw Status.INTERNAL.withDescription("more than one response").asException();
         }
         return replies.poll();
     }

@@ -117,7 +117,7 @@ final class BrokerRecords {
             try {
                 return Class.forName("org.apache.kafka.common.record.internal." + name, false, loader);
             } catch (ClassNotFoundException e) {
-                throw new LinkageError("this Kafka has no " + name + " where 4.0 to 4.4 have it", e);
+                throw new LinkageError("unsupported Kafka version: class " + name + " not found", e);
             }
         }
     }
@@ -127,7 +127,7 @@ final class BrokerRecords {
             return MethodHandles.publicLookup().findVirtual(type, name, signature)
                     .asType(signature.insertParameterTypes(0, Object.class));
         } catch (ReflectiveOperationException e) {
-            throw new LinkageError("this Kafka's " + type.getName() + " differs from 4.0 to 4.4", e);
+            throw new LinkageError("unsupported Kafka version: " + type.getName() + " differs from 4.0 to 4.4", e);
         }
     }
 

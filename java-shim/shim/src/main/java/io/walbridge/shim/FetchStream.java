@@ -111,15 +111,15 @@ final class FetchStream extends InputStream {
         }
         if (reply == null) {
             ended = missing == 0;
-            return ended ? null : new RemoteStorageException(what + ": the answer is " + missing + " bytes short");
+            return ended ? null : new RemoteStorageException(what + ": the response is " + missing + " bytes short");
         }
         chunk = reply.getChunk().asReadOnlyByteBuffer();
         missing -= chunk.remaining();
         if (missing < 0) {
-            return new RemoteStorageException(what + ": the answer is longer than what was asked for");
+            return new RemoteStorageException(what + ": the response is longer than the requested range");
         }
         if (Checksum.of(reply.getChunk()) != reply.getCrc32C()) {
-            return new RemoteStorageException(what + ": CRC-32C mismatch between the daemon and here");
+            return new RemoteStorageException(what + ": CRC-32C mismatch in the daemon's response");
         }
         return null;
     }

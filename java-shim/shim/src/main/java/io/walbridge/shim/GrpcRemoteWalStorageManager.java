@@ -82,7 +82,7 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
             var id = combined.remoteLogSegmentMetadataEntries().get(i).remoteLogSegmentId();
             if (!id.equals(segments.get(i).remoteLogSegmentId())) {
                 throw new IllegalArgumentException("copy of " + combined.combinedSegmentId() + ": entry " + i + " is "
-                        + id + " and its segment " + segments.get(i).remoteLogSegmentId());
+                        + id + " but its segment is " + segments.get(i).remoteLogSegmentId());
             }
             entries.add(Translation.entry(segments.get(i), sections.get(i).sizeInBytes(), combined.replicated()));
         }

@@ -34,21 +34,18 @@ public final class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
                     ConfigDef.LambdaValidator.with(GrpcRemoteWalStorageManagerConfig::checkTarget,
                             () -> Target.FORMS),
                     Importance.HIGH,
-                    "Where the daemon listens: " + Target.FORMS + ". The connection is not encrypted.")
+                    "The daemon's `listen` address: " + Target.FORMS + ". The connection is not encrypted.")
             .define(COPY_TIMEOUT_MS, Type.LONG, 10_000L, ConfigDef.Range.between(1, 3_600_000), Importance.MEDIUM,
-                    "How long one copy may take, from its first byte to the acknowledgement by a quorum of zones.")
+                    "The timeout of an upload request, from its first byte to the acknowledgement by a quorum of buckets.")
             .define(FETCH_TIMEOUT_MS, Type.LONG, 30_000L, ConfigDef.Range.between(1, 3_600_000), Importance.MEDIUM,
-                    "How long one fetch may take until its last byte has been read. A stream that nobody reads or "
-                            + "closes any more is given up after this time.")
+                    "The timeout of a fetch, until its last byte is read. It also cancels abandoned streams.")
             .define(CHUNK_BYTES, Type.INT, 256 * 1024, ConfigDef.Range.between(4096, 1 << 30), Importance.LOW,
-                    "How many bytes of records go into one message to the daemon.")
+                    "The maximum number of record bytes in one gRPC message to the daemon.")
             .define(MAX_MESSAGE_BYTES, Type.INT, 4 * 1024 * 1024, ConfigDef.Range.between(8192, 1 << 30),
                     Importance.LOW,
-                    "The largest message to and from the daemon, which must allow at least as much. The header of a "
-                            + "copy is one message, with about 200 bytes for each partition.")
+                    "The maximum gRPC message size, which must not exceed the daemon's limit. The header of an upload request is one message, with about 200 bytes per partition.")
             .define(TRACE_SAMPLE, Type.DOUBLE, 0.0, ConfigDef.Range.between(0, 1), Importance.LOW,
-                    "The share of copies and fetches that begin a trace, which the daemon and the zones go on with. "
-                            + "An error of such a call names its trace.")
+                    "The fraction of uploads and fetches that are traced. Their errors include the trace id.")
             .define(CLUSTER_ID, Type.STRING, ConfigDef.NO_DEFAULT_VALUE, new ConfigDef.NonEmptyString(),
                     Importance.HIGH, "The cluster's id. The broker sets it.")
             .define(BROKER_ID, Type.INT, ConfigDef.NO_DEFAULT_VALUE, ConfigDef.Range.atLeast(0),
@@ -60,7 +57,7 @@ public final class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
         TreeSet<String> unknown = new TreeSet<>(originals.keySet());
         unknown.removeAll(CONFIG.names());
         if (!unknown.isEmpty()) {
-            throw new ConfigException("Unknown settings " + unknown + "; there are " + new TreeSet<>(CONFIG.names()));
+            throw new ConfigException("Unknown settings " + unknown + "; valid settings are " + new TreeSet<>(CONFIG.names()));
         }
         if (chunkBytes() > maxMessageBytes() - CHUNK_OVERHEAD) {
             throw new ConfigException(CHUNK_BYTES, chunkBytes(), "does not fit into " + MAX_MESSAGE_BYTES + " = "

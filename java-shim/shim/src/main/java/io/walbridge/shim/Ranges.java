@@ -18,7 +18,7 @@ final class Ranges {
         long start = range.getStartPosition();
         long end = Math.min(range.getEndPosition(), entry - 1);
         if (start < 0 || end < start) {
-            throw new IllegalArgumentException("no bytes from " + start + " to " + range.getEndPosition()
+            throw new IllegalArgumentException("invalid range " + start + " to " + range.getEndPosition()
                     + " in an entry of " + entry + " bytes");
         }
         return Math.toIntExact(end - start + 1);

@@ -109,7 +109,7 @@ final class StatusMapping {
                     .findConstructor(type, MethodType.methodType(void.class, String.class, Throwable.class))
                     .asType(MethodType.methodType(RemoteStorageException.class, String.class, Throwable.class));
         } catch (ReflectiveOperationException e) {
-            throw new LinkageError("this Kafka's " + type.getName() + " differs from 4.0 to 4.4", e);
+            throw new LinkageError("unsupported Kafka version: " + type.getName() + " differs from 4.0 to 4.4", e);
         }
     }
 }

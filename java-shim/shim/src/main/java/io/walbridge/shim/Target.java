@@ -26,7 +26,7 @@ record Target(String path, String dns) {
                 throw new IllegalArgumentException("the socket's path must be absolute: " + FORMS);
             }
             if (path.getBytes(StandardCharsets.UTF_8).length > MAX_PATH) {
-                throw new IllegalArgumentException("a socket's path has at most " + MAX_PATH + " bytes");
+                throw new IllegalArgumentException("the socket path must be at most " + MAX_PATH + " bytes");
             }
             return new Target(path, null);
         }
@@ -40,11 +40,11 @@ record Target(String path, String dns) {
                     return new Target(null, dns);
                 }
             } catch (URISyntaxException e) {
-                throw new IllegalArgumentException("no host and port in it: " + FORMS, e);
+                throw new IllegalArgumentException("invalid host or port; expected " + FORMS, e);
             }
-            throw new IllegalArgumentException("no host and port in it: " + FORMS);
+            throw new IllegalArgumentException("invalid host or port; expected " + FORMS);
         }
-        throw new IllegalArgumentException("it must be " + FORMS);
+        throw new IllegalArgumentException("expected " + FORMS);
     }
 
     boolean isUnix() {

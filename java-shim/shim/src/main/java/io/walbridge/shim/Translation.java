@@ -85,8 +85,8 @@ public final class Translation {
         int extent = response.getExtent().size();
         if (!response.getCombinedSegmentId().equals(bytes(copied.combinedSegmentId()))
                 || response.getEntriesCount() != entries.size() || extent == 0 || extent > MAX_EXTENT) {
-            throw new RemoteStorageException(what + ": the daemon answered for " + response.getEntriesCount()
-                    + " entries of another copy, with an extent of " + extent + " bytes");
+            throw new RemoteStorageException(what + ": the response does not match the request: it has " + response.getEntriesCount()
+                    + " entries and an extent of " + extent + " bytes");
         }
         List<RemoteLogSegmentMetadataEntry> places = new ArrayList<>(entries.size());
         for (int i = 0; i < entries.size(); i++) {
@@ -135,7 +135,7 @@ public final class Translation {
 
     private static int unsigned(long value, RemoteWalLogSegmentMetadata segment) throws RemoteStorageException {
         if (value > 0xffff_ffffL) {
-            throw new RemoteStorageException("fetch of " + segment.remoteLogSegmentId() + ": no frame has " + value
+            throw new RemoteStorageException("fetch of " + segment.remoteLogSegmentId() + ": position or length exceeds the frame size limit: " + value
                     + " bytes");
         }
         return (int) value;

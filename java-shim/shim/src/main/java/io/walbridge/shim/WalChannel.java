@@ -45,7 +45,7 @@ final class WalChannel extends Channel implements AutoCloseable {
         if (target.isUnix()) {
             if (!Epoll.isAvailable()) {
                 throw new ConfigException(GrpcRemoteWalStorageManagerConfig.TARGET, target,
-                        "a unix socket needs Linux, and a java.io.tmpdir from which libraries can be loaded: "
+                        "a Unix socket requires Linux and a java.io.tmpdir that is not mounted noexec: "
                                 + Epoll.unavailabilityCause());
             }
             thread = new MultiThreadIoEventLoopGroup(1, threads, EpollIoHandler.newFactory());

@@ -122,8 +122,8 @@ public final class WalClient implements AutoCloseable {
             }
             CopyLogSegmentDataResponse response = call.only();
             if (!sent || response == null) {
-                throw new RemoteStorageException(copying(header, trace) + ": it ended the call "
-                        + (sent ? "without an answer" : "before it had everything"));
+                throw new RemoteStorageException(copying(header, trace) + ": the daemon closed the call "
+                        + (sent ? "without a response" : "before the request was complete"));
             }
             return response;
         }
@@ -133,8 +133,7 @@ public final class WalClient implements AutoCloseable {
         long now = System.nanoTime();
         long last = refusalLogged.get();
         if (now - last >= REFUSAL_LOG_PERIOD.toNanos() && refusalLogged.compareAndSet(last, now)) {
-            LOG.warn("The {} cannot read a log segment of this broker, and gets the bytes instead, which takes the "
-                    + "broker more CPU time: {}", daemon, refusal.getStatus().getDescription());
+            LOG.warn("The {} cannot read a log segment of this broker; sending the records over the socket instead, which uses more broker CPU: {}", daemon, refusal.getStatus().getDescription());
         }
     }
 
@@ -188,10 +187,10 @@ public final class WalClient implements AutoCloseable {
      */
     public void tails(ReadTailsRequest request, Duration silence, Consumer<ReadTailsResponse> handler)
             throws RemoteStorageException {
-        String what = daemon + ": read of the ends of " + request.getLogsCount() + " logs";
+        String what = daemon + ": read of the tails of " + request.getLogsCount() + " logs";
         each(what, WalServiceGrpc.getReadTailsMethod(), request, silence, tail -> {
             if (Checksum.of(tail.getChunk()) != tail.getCrc32C()) {
-                throw new RemoteStorageException(what + ": CRC-32C mismatch between the daemon and here");
+                throw new RemoteStorageException(what + ": CRC-32C mismatch in the daemon's response");
             }
             if (!tail.getKeepalive()) {
                 handler.accept(tail);
@@ -241,7 +240,7 @@ public final class WalClient implements AutoCloseable {
         try (var call = start(method, request, timeout, Trace.NONE)) {
             R answer = call.only();
             if (answer == null) {
-                throw new RemoteStorageException(what + ": it ended the call without an answer");
+                throw new RemoteStorageException(what + ": the daemon closed the call without a response");
             }
             return answer;
         } catch (StatusException e) {
@@ -265,7 +264,7 @@ public final class WalClient implements AutoCloseable {
         for (int i = 0; i < sections.size(); i++) {
             int size = sections.get(i).sizeInBytes();
             if (size <= 0 || header.getEntries(i).getLength() != size) {
-                throw new IllegalArgumentException("section " + i + " has " + size + " bytes and its entry says "
+                throw new IllegalArgumentException("section " + i + " has " + size + " bytes but its entry declares "
                         + Integer.toUnsignedLong(header.getEntries(i).getLength()));
             }
         }

@@ -71,7 +71,7 @@ class FetchTest extends DaemonTest {
     @Test
     void longAnswerIsAnError() throws Exception {
         daemon.faults.longByOne = true;
-        assertFails("longer than what was asked for", SIZE);
+        assertFails("longer than the requested range", SIZE);
     }
 
     @Test

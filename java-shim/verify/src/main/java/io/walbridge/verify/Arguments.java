@@ -38,8 +38,8 @@ record Arguments(String target, String clusterId, int brokerId, List<Path> logDi
         Set<String> other = new TreeSet<>(given.keySet());
         other.removeAll(OPTIONS);
         if (args.length != 2 * given.size() || !missing.isEmpty() || other.size() != 1 || !WHAT.containsAll(other)) {
-            throw new IllegalArgumentException("needs each of " + OPTIONS + " and one of " + WHAT
-                    + ", with a value, not " + Arrays.toString(args));
+            throw new IllegalArgumentException("expected all of " + OPTIONS + " and one of " + WHAT
+                    + ", each with a value; got " + Arrays.toString(args));
         }
         return new Arguments(given.get("--target"), given.get("--cluster-id"),
                 Integer.parseInt(given.get("--broker-id")),

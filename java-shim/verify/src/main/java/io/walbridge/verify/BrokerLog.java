@@ -47,7 +47,7 @@ final class BrokerLog implements Closeable {
         }
         long first = Long.parseLong(files.get(0).getFileName().toString().substring(0, 20));
         if (startOffset >= 0 && startOffset < first) {
-            throw new IOException(dir + " has no segment of the log start " + startOffset);
+            throw new IOException(dir + " has no segment containing the log start offset " + startOffset);
         }
         start = Math.max(first, startOffset);
         for (Path file : files) {

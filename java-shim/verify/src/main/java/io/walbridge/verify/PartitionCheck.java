@@ -63,7 +63,7 @@ final class PartitionCheck {
             boolean written = log.epochs().higherEntry(epoch.getKey()) == null ? start < log.end()
                     : start < log.epochs().higherEntry(epoch.getKey()).getValue();
             if (written && start > log.start() && (stored == null || stored != start)) {
-                throw new MismatchException("%s: the WAL says that leader epoch %d starts at %s, but the log says %d",
+                throw new MismatchException("%s: leader epoch %d starts at %s in the WAL, but at %d in the log",
                         log, epoch.getKey(), stored, start);
             }
         }
@@ -104,7 +104,7 @@ final class PartitionCheck {
         }
         int at = stored.flip().mismatch(own);
         if (at >= 0) {
-            throw new MismatchException("wrong records: %s: byte %d of the batch of offset %d is not the log's", log, at,
+            throw new MismatchException("wrong records: %s: byte %d of the batch of offset %d differs from the log", log, at,
                     batch.baseOffset());
         }
     }

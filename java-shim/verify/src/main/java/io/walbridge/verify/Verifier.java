@@ -51,7 +51,7 @@ final class Verifier {
     Figures partitions(List<Path> logDirs, Map<String, Long> starts) throws Exception {
         Map<TopicPartition, Path> logs = find(logDirs, partition -> starts.containsKey(partition.toString()));
         if (logs.size() != starts.size()) {
-            throw new MismatchException("the broker has logs of %s only, not of %s", logs.keySet(), starts.keySet());
+            throw new MismatchException("the broker has logs for %s, expected %s", logs.keySet(), starts.keySet());
         }
         return run(logs, starts);
     }

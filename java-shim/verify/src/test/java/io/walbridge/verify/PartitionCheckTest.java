@@ -110,7 +110,7 @@ class PartitionCheckTest {
     @Test
     void findsATailThatOnlyADeposedLeaderStored() {
         store(0, 0, 7, batch(0, 0, 3), batch(3, 0, 2), batch(5, 0, 3));
-        assertMismatch("of the batch of offset 5 is not the log's");
+        assertMismatch("of the batch of offset 5 differs from the log");
     }
 
     @Test
@@ -176,7 +176,7 @@ class PartitionCheckTest {
         Files.writeString(dir.resolve("leader-epoch-checkpoint"), "0\n2\n0 0\n1 4\n");
         store(0, 0, 4, batch(0, 0, 3), batch(3, 0, 2));
         store(1, 5, 5, commit(5, 1));
-        assertMismatch("the WAL says that leader epoch 1 starts at 5, but the log says 4");
+        assertMismatch("leader epoch 1 starts at 5 in the WAL, but at 4 in the log");
     }
 
     private void assertMismatch(String part) {

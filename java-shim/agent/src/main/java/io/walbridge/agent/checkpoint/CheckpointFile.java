@@ -44,7 +44,7 @@ final class CheckpointFile {
         try (DataInputStream in = new DataInputStream(new ByteArrayInputStream(bytes))) {
             int version = in.readInt();
             if (version != VERSION) {
-                throw new IOException(file + " has version " + version + ", not " + VERSION);
+                throw new IOException(file + " has unsupported version " + version + ", expected " + VERSION);
             }
             List<StoredEnd> ends = new ArrayList<>();
             for (int left = in.readInt(); left > 0; left--) {
@@ -52,7 +52,7 @@ final class CheckpointFile {
             }
             return ends;
         } catch (IllegalArgumentException e) {
-            throw new IOException(file + " holds what cannot be: " + e.getMessage(), e);
+            throw new IOException(file + " has an invalid entry: " + e.getMessage(), e);
         }
     }
 

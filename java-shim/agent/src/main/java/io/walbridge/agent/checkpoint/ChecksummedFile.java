@@ -33,7 +33,7 @@ final class ChecksummedFile {
         try {
             long size = Files.size(path);
             if (size > MAX_BYTES) {
-                throw new IOException(path + " has " + size + " bytes, at most " + MAX_BYTES + " are possible");
+                throw new IOException(path + " has " + size + " bytes, which exceeds the limit of " + MAX_BYTES + " bytes");
             }
             bytes = Files.readAllBytes(path);
         } catch (NoSuchFileException e) {
@@ -41,7 +41,7 @@ final class ChecksummedFile {
         }
         int length = bytes.length - Integer.BYTES;
         if (length < 0 || ByteBuffer.wrap(bytes).getInt(length) != crc(bytes, length)) {
-            throw new IOException(path + " is damaged: its CRC-32C is not that of its " + bytes.length + " bytes");
+            throw new IOException(path + " is corrupt: CRC-32C mismatch over " + bytes.length + " bytes");
         }
         return Arrays.copyOf(bytes, length);
     }

@@ -46,7 +46,7 @@ final class NeededFiles {
                     number = latest.getLong();
                 }
             } catch (IOException | RuntimeException e) {
-                LOG.warn("Ignoring what an earlier start needed of the WAL: {}", e.toString());
+                LOG.warn("Ignoring an unreadable retention pin file: {}", e.toString());
             }
         }
         if (latest == null || !needed.isEmpty()) {
@@ -55,8 +55,7 @@ final class NeededFiles {
         try {
             needed.read(Arrays.copyOfRange(latest.array(), latest.position(), latest.limit()));
         } catch (IOException | RuntimeException e) {
-            LOG.warn("The WAL keeps all that earlier starts stored of single replicas, since nobody can read what is needed: "
-                    + "{}", e.toString());
+            LOG.warn("Cannot parse the retention pins; GC will retain all RF=1 objects from before this restart: {}", e.toString());
         }
     }
 
@@ -73,7 +72,7 @@ final class NeededFiles {
                 write(file, content, now);
             }
         } catch (IOException e) {
-            LOG.debug("Nothing is written but to memory", e);
+            LOG.debug("Cannot serialize the retention pins", e);
         }
     }
 
@@ -84,7 +83,7 @@ final class NeededFiles {
         } catch (IOException | RuntimeException e) {
             file.setValue(new byte[0]);
             if (throttle.allows(file.getKey())) {
-                LOG.warn("Cannot write what is needed of the WAL to {}; trying again: {}", file.getKey(), e.toString());
+                LOG.warn("Cannot write the retention pins to {}; retrying: {}", file.getKey(), e.toString());
             }
         }
     }

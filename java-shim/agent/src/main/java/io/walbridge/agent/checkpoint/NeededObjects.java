@@ -287,7 +287,7 @@ public final class NeededObjects {
         DataInputStream in = new DataInputStream(new ByteArrayInputStream(written));
         int version = in.readInt();
         if (version < 1 || version > VERSION) {
-            throw new IOException("it has version " + version + ", not 1 to " + VERSION);
+            throw new IOException("unsupported version " + version + ", expected 1 to " + VERSION);
         }
         List<StoreMinute> minutes = new ArrayList<>();
         for (int left = in.readInt(); left > 0; left--) {

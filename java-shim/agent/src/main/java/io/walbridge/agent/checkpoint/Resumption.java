@@ -95,7 +95,7 @@ public final class Resumption {
             } else if (holds) {
                 claim.settle(true);
             } else {
-                LOG.warn("The last stored section of {} is missing from the WAL; uploading its log from the start", led);
+                LOG.warn("The last uploaded section of {} is missing from the WAL or differs from the log; re-uploading the log from its start", led);
                 claims.remove(led.id(), claim);
                 claim.settle(false);
                 refuted.incrementAndGet();
@@ -103,8 +103,8 @@ public final class Resumption {
         } catch (IOException | RemoteStorageException | RuntimeException | Error e) {
             claim.reopen();
             if (throttle.allows(Resumption.class)) {
-                LOG.warn("Cannot check the last stored section of {}; retrying: {}", led, e.toString());
-                LOG.debug("The reason", e);
+                LOG.warn("Cannot verify the upload checkpoint of {}; retrying: {}", led, e.toString());
+                LOG.debug("Checkpoint verification failed", e);
             }
         }
     }

@@ -47,7 +47,7 @@ public final class AckEvents {
             KafkaHooks hooks = new KafkaHooks(replicaManager.getClass().getClassLoader());
             acks = new DurableAcks(hooks, replicaManager, new BrokerMetadata(hooks, replicaManager));
             if (broken) { // Resolving the hooks has loaded, and so woven, the last of Kafka's classes.
-                throw new IllegalStateException("cannot weave Kafka's classes");
+                throw new IllegalStateException("cannot instrument Kafka's classes");
             }
         } catch (HookMismatchException | RuntimeException | Error e) {
             // Without the hooks appends cannot be rejected, and would reuse acknowledged offsets.

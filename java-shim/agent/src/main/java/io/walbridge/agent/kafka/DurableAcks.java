@@ -127,7 +127,7 @@ final class DurableAcks {
             }
             boolean refuses = refused == Refused.ALL || refused == Refused.ACKS_ALL && requiredAcks == ACKS_ALL;
             return limit != UNLIMITED && refuses && fromClient
-                    ? new NotEnoughReplicasException("too many records wait to be stored") : null;
+                    ? new NotEnoughReplicasException("The WAL upload backlog is too large") : null;
         } catch (Throwable e) {
             // The advice would suppress the exception and append.
             return new NotEnoughReplicasException("Cannot determine whether durable acks apply", e);
@@ -347,7 +347,7 @@ final class DurableAcks {
                 lock.lock();
                 try {
                     if (!led.stillLed() || !isLogOf(partition, log)) {
-                        throw new NotLeaderOrFollowerException(led + " is led no more");
+                        throw new NotLeaderOrFollowerException(led + " is no longer led by this broker");
                     }
                     if (!needsRecovery(partition, log)) {
                         throw new IllegalStateException(led + " is already recovered");

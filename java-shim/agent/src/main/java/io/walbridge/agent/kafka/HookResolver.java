@@ -64,7 +64,7 @@ class HookResolver {
             boolean named = !woven.name().startsWith("<"); // Every class has the others.
             if (named && Arrays.stream(owner.getDeclaredMethods()).noneMatch(m -> m.getName().equals(woven.name()))) {
                 throw new HookMismatchException(owner.getName() + "." + woven.name(),
-                        new NoSuchMethodException("of any signature"));
+                        new NoSuchMethodException("no method has this name"));
             }
         }
     }
@@ -74,7 +74,7 @@ class HookResolver {
         for (Constructor<?> constructor : owner.getDeclaredConstructors()) {
             if (!List.of(constructor.getParameterTypes()).contains(parameter)) {
                 throw new HookMismatchException(owner.getName() + "(…, " + parameter.getTypeName() + ", …)",
-                        new NoSuchMethodException("there is " + constructor));
+                        new NoSuchMethodException("found " + constructor));
             }
         }
     }

@@ -50,7 +50,7 @@ public final class KafkaTransformer implements ClassFileTransformer {
         } catch (RuntimeException | Error e) {
             off = true;
             lifecycle.failed(e); // Before anything that may throw: the JVM drops that.
-            LoggerFactory.getLogger(KafkaTransformer.class).error("Walbridge is off: cannot weave {}", name, e);
+            LoggerFactory.getLogger(KafkaTransformer.class).error("Walbridge is disabled: cannot instrument {}", name, e);
             BrokerEvents.turnOff(lifecycle);
             return null;
         }
@@ -64,7 +64,7 @@ public final class KafkaTransformer implements ClassFileTransformer {
                     : Weaver.weave(loader, name, classFile, methods);
         } catch (RuntimeException | Error e) {
             FetcherEvents.breakDown();
-            LoggerFactory.getLogger(KafkaTransformer.class).error("Fetches stay direct: cannot weave {}", name, e);
+            LoggerFactory.getLogger(KafkaTransformer.class).error("The relay is disabled: cannot instrument {}", name, e);
             return null;
         }
     }
@@ -77,7 +77,7 @@ public final class KafkaTransformer implements ClassFileTransformer {
         } catch (RuntimeException | Error e) {
             AckEvents.breakDown();
             LoggerFactory.getLogger(KafkaTransformer.class)
-                    .error("Durable acks are not supported: cannot weave {}", name, e);
+                    .error("Durable acks are not supported: cannot instrument {}", name, e);
             return null;
         }
     }
@@ -85,7 +85,7 @@ public final class KafkaTransformer implements ClassFileTransformer {
     /** Where this Kafka has no such class, nothing else of the agent is ever called, and nothing else could tell. */
     private static void checkReplicaManager(ClassLoader loader) {
         if (loader.getResource(KafkaHooks.REPLICA_MANAGER.replace('.', '/').concat(".class")) == null) {
-            LoggerFactory.getLogger(KafkaTransformer.class).error("Walbridge is off: Kafka {} lacks the hook class {}",
+            LoggerFactory.getLogger(KafkaTransformer.class).error("Walbridge is disabled: Kafka {} lacks the hook class {}",
                     KafkaVersion.get(), KafkaHooks.REPLICA_MANAGER);
         }
     }

@@ -140,7 +140,7 @@ final class Fetchers implements ReplicaFetchers {
             fetcher.connectsToDaemon(port);
             return new Announced(new InetSocketAddress(host, port), proof);
         } catch (IOException | RuntimeException e) {
-            paths.fallBack(fetcher.leader(), "cannot connect through the local and the leader's daemon: " + e.getMessage());
+            paths.fallBack(fetcher.leader(), "cannot open a relayed connection: " + e.getMessage());
             declined.incrementAndGet();
             return null;
         }
@@ -155,7 +155,7 @@ final class Fetchers implements ReplicaFetchers {
             socket.setSoTimeout(CONNECT_TIMEOUT_MS);
             byte[] first = socket.getInputStream().readNBytes(announced.proof.length);
             if (!MessageDigest.isEqual(announced.proof, first)) {
-                throw new IOException("whoever listens there is not the daemon");
+                throw new IOException("the listener failed to authenticate as the daemon");
             }
             channel.configureBlocking(false);
         } catch (IOException | RuntimeException e) {
@@ -183,7 +183,7 @@ final class Fetchers implements ReplicaFetchers {
             return;
         }
         if (request.apiKey() == ApiKeys.FETCH && request.latestAllowedVersion() < Fetcher.FENCED_FETCH) {
-            paths.fallBack(fetcher.leader(), "with this metadata.version fetches carry no broker epoch");
+            paths.fallBack(fetcher.leader(), "metadata.version is too old: fetches carry no broker epoch");
         }
         if (fetcher.relayed() != paths.isOpen(fetcher.leader())) {
             client.close(leader.idString());
@@ -262,7 +262,7 @@ final class Fetchers implements ReplicaFetchers {
             } catch (NotYetConnectedException e) {
                 return; // It is cut the next time, unless the daemon answers again.
             } catch (IOException e) {
-                LOG.debug("The connection of {} has ended already", thread.getName(), e);
+                LOG.debug("The connection of {} is already closed", thread.getName(), e);
             }
             relayed.remove(thread, channel);
         });

@@ -71,7 +71,7 @@ final class Guide implements WorkerLoop.Step {
         woken.drainPermits();
         if (heartbeat.isSilent(due, System.nanoTime())) {
             if (answers != null) {
-                paths.close("the daemon does not answer");
+                paths.close("the daemon missed its heartbeat");
             }
             fetchers.cut();
         }
@@ -97,7 +97,7 @@ final class Guide implements WorkerLoop.Step {
         }
         if (answers == null && System.nanoTime() - openAgain >= 0) {
             if (!daemon.isThere()) {
-                trouble = "there is no unix socket of the " + daemon;
+                trouble = "cannot find the Unix socket of the " + daemon;
                 return;
             }
             sent = null;
@@ -133,7 +133,7 @@ final class Guide implements WorkerLoop.Step {
     /** Ends the stream. For the thread that took the steps, or after it has ended. */
     void close() {
         if (answers != null) {
-            ((ClientCallStreamObserver<SessionRequest>) requests).cancel("the broker shuts down", null);
+            ((ClientCallStreamObserver<SessionRequest>) requests).cancel("the broker is shutting down", null);
         }
     }
 
@@ -165,7 +165,7 @@ final class Guide implements WorkerLoop.Step {
 
         @Override
         public void onCompleted() {
-            end(daemon + " has ended the stream", Duration.ZERO);
+            end(daemon + " closed the session", Duration.ZERO);
         }
 
         private void end(String why, Duration pause) {

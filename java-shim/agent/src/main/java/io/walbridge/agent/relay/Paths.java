@@ -23,7 +23,7 @@ final class Paths {
     private volatile Backoff backoff = RelayConfig.cooldown(Map.of());
     private volatile boolean enabled;
     private volatile Set<Integer> leaders = Set.of();
-    private volatile String closed = "the daemon has not answered yet";
+    private volatile String closed = "the daemon has not responded yet";
 
     /** @param onChange called after each change, except the end of a cooldown; must not block */
     Paths(Runnable onChange) {
@@ -47,7 +47,7 @@ final class Paths {
     /** Applies a message from the daemon, which lists all reachable leaders but only the routes that have changed. */
     void update(SessionResponse response) {
         Set<Integer> reachable = Set.copyOf(response.getLeadersList());
-        closed = "the daemon has no path to it now";
+        closed = "the daemon has no healthy peer link to the leader";
         if (reachable.equals(leaders) && response.getRoutesCount() == 0) {
             return;
         }

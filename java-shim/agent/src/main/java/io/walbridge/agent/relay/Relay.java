@@ -125,7 +125,7 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
             paths.setCooldown(RelayConfig.cooldown(properties));
             RelayConfig.checkKeys(properties);
         } catch (ConfigException e) {
-            LOG.error("The relay keeps its setting: {}", e.getMessage());
+            LOG.error("Ignoring invalid relay configuration: {}", e.getMessage());
         }
     }
 
@@ -157,22 +157,22 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
     }
 
     @Override
-    public long getRedirectedConnections() {
+    public long getRelayedConnections() {
         return fetchers.redirected();
     }
 
     @Override
-    public long getDeclinedConnections() {
+    public long getRejectedConnections() {
         return fetchers.declined();
     }
 
     @Override
-    public long getExcusedFailures() {
+    public long getImmediateRetries() {
         return fetchers.excused();
     }
 
     @Override
-    public long getCuts() {
+    public long getAbortedConnections() {
         return fetchers.cuts();
     }
 }

@@ -12,14 +12,14 @@ public interface RelayMXBean {
     Set<Integer> getRelayedLeaders();
 
     /** Connections that were led to the daemon. */
-    long getRedirectedConnections();
+    long getRelayedConnections();
 
     /** Connections that went to the leader because the daemon declined them, or did not answer in time. */
-    long getDeclinedConnections();
+    long getRejectedConnections();
 
     /** Fetches that failed on their way through the daemon and were repeated without Kafka's back-off. */
-    long getExcusedFailures();
+    long getImmediateRetries();
 
     /** Connections that were cut because the daemon missed its heartbeat or a fetch was overdue. */
-    long getCuts();
+    long getAbortedConnections();
 }

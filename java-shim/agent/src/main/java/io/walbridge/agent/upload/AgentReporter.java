@@ -63,7 +63,7 @@ final class AgentReporter implements WorkerLoop.Step {
     /** Reports if it is time to. */
     void look(long now) {
         AgentReport.Builder report = agent.toBuilder().setPartitions(manager.getPartitions());
-        manager.getRefusedTopics().entrySet().stream().sorted(Map.Entry.comparingByKey()).limit(MAX_NAMES)
+        manager.getIneligibleTopics().entrySet().stream().sorted(Map.Entry.comparingByKey()).limit(MAX_NAMES)
                 .map(refused -> IneligiblePartition.newBuilder().setTopic(refused.getKey()).setReason(refused.getValue()))
                 .forEach(report::addIneligiblePartitions);
         manager.unrestorable().limit(MAX_NAMES).forEach(report::addUnrestorable);
@@ -82,7 +82,7 @@ final class AgentReporter implements WorkerLoop.Step {
             reported = withoutLag;
             reportedNanos = now;
         } catch (RemoteStorageException e) {
-            LOG.debug("The daemon took no report", e);
+            LOG.debug("Cannot send the agent report to the daemon", e);
         }
     }
 }

@@ -125,7 +125,7 @@ final class CombinedCopy {
                     && place.endFilePosition() - place.startFilePosition() + 1 == copied.get(i).sizeInBytes();
         }
         if (!same) {
-            throw new RemoteStorageException("The answer does not fit what was copied: " + update);
+            throw new RemoteStorageException("The storage manager's response does not match the upload request: " + update);
         }
     }
 

@@ -26,9 +26,9 @@ final class CopyFailureLog {
         if (throttle.allows(Status.fromThrowable(failure).getCode())) {
             WalSection first = sections.get(0);
             failing.set(first.partition());
-            LOG.warn("Cannot copy {} sections to the WAL, including {} from offset {}; retrying: {}",
+            LOG.warn("Cannot upload {} sections to the WAL, including {} from offset {}; retrying: {}",
                     sections.size(), first.partition(), first.from(), failure.toString());
-            LOG.debug("The reason", failure);
+            LOG.debug("Upload request failed", failure);
         }
     }
 
@@ -36,7 +36,7 @@ final class CopyFailureLog {
         WalPartition failed = failing.get();
         if (failed != null && (!failed.led().stillLed() || contains(sections, failed))
                 && failing.compareAndSet(failed, null)) {
-            LOG.info("Copies to the WAL work again");
+            LOG.info("WAL upload has recovered");
         }
     }
 

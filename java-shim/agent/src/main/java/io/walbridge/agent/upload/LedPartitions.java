@@ -151,7 +151,7 @@ final class LedPartitions {
         current.forEach(this::check);
         recovery.recover(lacking);
         if (failure != null && !failure.equals(loggedFailure)) {
-            LOG.warn("Some partitions cannot be uploaded; trying again. One is {}", failure);
+            LOG.warn("Cannot start the WAL upload of some partitions; retrying. Last error: {}", failure);
         }
         loggedFailure = failure;
         seen = version;
@@ -264,7 +264,7 @@ final class LedPartitions {
             try {
                 waiting.merge(upload.led().logDirId(), upload.unacknowledgedBytes(), Long::sum);
             } catch (RuntimeException e) {
-                LOG.debug("Cannot tell how much of {} waits", upload, e); // Reading it will say why.
+                LOG.debug("Cannot measure the upload backlog of {}", upload, e); // Reading it will say why.
             }
         }
         long all = waiting.values().stream().mapToLong(Long::longValue).sum();
@@ -278,11 +278,9 @@ final class LedPartitions {
         refusedProducers = producers;
         broker.refuse(producers);
         switch (producers) {
-            case NONE -> LOG.info("The WAL has caught up: producers can go on");
-            case ACKS_ALL -> LOG.warn("The WAL is too far behind: {} bytes of single replicas wait for it. Producers with acks=all "
-                    + "get NOT_ENOUGH_REPLICAS until it has caught up", all);
-            case ALL -> LOG.warn("The WAL is so far behind that a disk may get full: {} bytes of single replicas wait for it. All "
-                    + "their producers get NOT_ENOUGH_REPLICAS until it has caught up", all);
+            case NONE -> LOG.info("WAL upload has caught up; accepting produce requests again");
+            case ACKS_ALL -> LOG.warn("WAL upload backlog of RF=1 partitions ({} bytes) exceeds the limit; rejecting acks=all produce requests with NOT_ENOUGH_REPLICAS until it catches up", all);
+            case ALL -> LOG.warn("WAL upload backlog of RF=1 partitions ({} bytes) exceeds the free disk space; rejecting all their produce requests with NOT_ENOUGH_REPLICAS until it catches up", all);
         }
     }
 

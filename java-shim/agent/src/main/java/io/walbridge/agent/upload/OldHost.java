@@ -16,8 +16,7 @@ final class OldHost {
      * would wait for minutes for the controllers, which do not know this start any more.
      */
     static void leave(Throwable why) {
-        LOG.error("Ending this broker, which was restored on another host. If it is started again, the controllers "
-                + "refuse it while the other one runs: {}", why.getMessage());
+        LOG.error("This broker is fenced because it was restored on another host; halting. Do not restart it on this host: {}", why.getMessage());
         Runtime.getRuntime().halt(1);
     }
 }

@@ -123,15 +123,14 @@ final class PartitionScanner implements WorkerLoop.Step {
             try {
                 measure(partition).ifPresent(measured::add);
             } catch (RuntimeException e) {
-                LOG.debug("Cannot tell how much of {} is unread", partition, e); // Reading it will say why.
+                LOG.debug("Cannot measure the upload backlog of {}", partition, e); // Reading it will say why.
             }
         }
         for (SkipAhead.Unread skip : SkipAhead.choose(measured, maxBacklog)) {
             long records = skip.partition().skipTo(skip.end());
             metrics.skipped(records, skip.bytes());
             if (throttle.allows(SkipAhead.class)) {
-                LOG.warn("The WAL is too far behind: {} skips {} bytes of its log, up to offset {}, and others may do "
-                        + "so; SkippedRecords counts them", skip.partition(), skip.bytes(), skip.end());
+                LOG.warn("WAL gap: the upload backlog exceeds the limit, so {} skipped {} bytes up to offset {}. These records exist only on Kafka's replicas; SkippedRecords has the total for all partitions", skip.partition(), skip.bytes(), skip.end());
             }
         }
     }

@@ -72,7 +72,7 @@ final class RLMWalTask implements Runnable {
                 add(WalSection.of(partition, partition.next(), inFile, since));
             }
         } catch (RuntimeException | Error e) {
-            LOG.debug("Cannot tell where {} has grown", partition, e); // Reading it will say why.
+            LOG.debug("Cannot locate the appended records of {}", partition, e); // Reading it will say why.
             return false;
         }
         partition.readerReturned();
@@ -106,7 +106,7 @@ final class RLMWalTask implements Runnable {
             readSections(partition);
         } catch (OffsetOutOfRangeException e) {
             // Retention or truncation moved the log under the read; the next one begins at the new log start.
-            LOG.debug("{} is not in the log of {} any more", partition.next(), partition, e);
+            LOG.debug("Offset {} is no longer in the log of {}", partition.next(), partition, e);
         } catch (IOException | RuntimeException | Error e) {
             partition.rest(REST_AFTER_ERROR);
             if (throttle.allows(partition.led().id())) {
@@ -132,7 +132,7 @@ final class RLMWalTask implements Runnable {
                 return; // The log may have been truncated under the read.
             }
             if (runs.isEmpty() && read.hasRemaining()) {
-                throw new IOException("the record batch at offset " + from + " is cut off");
+                throw new IOException("the record batch at offset " + from + " is truncated");
             }
             buffered.adjust(read.capacity() - held);
             held = read.capacity();
@@ -155,8 +155,7 @@ final class RLMWalTask implements Runnable {
         long lost = partition.logStart(from);
         metrics.skipped(lost, 0);
         if (lost > 0 && throttle.allows(led.id())) {
-            LOG.warn("{} records of {}, up to offset {}, were deleted from the log or moved to its remote tier before they "
-                    + "were uploaded", lost, partition, from);
+            LOG.warn("WAL gap, possible data loss: {} records of {} below offset {} were deleted from the log or moved to tiered storage before they were uploaded, and cannot be restored from the WAL", lost, partition, from);
         }
     }
 

@@ -134,9 +134,8 @@ final class Recovery implements Runnable {
             }
             if (throttle.allows(Recovery.class)) {
                 Map.Entry<LedPartition, Throwable> first = failed.entrySet().iterator().next();
-                LOG.warn("{} partitions such as {} take no records until they have what the WAL has of them; retrying: "
-                        + "{}", failed.size(), first.getKey(), first.getValue().toString());
-                LOG.debug("The reason", first.getValue());
+                LOG.warn("WAL recovery failed for {} partitions (first: {}); rejecting their produce requests until it succeeds: {}", failed.size(), first.getKey(), first.getValue().toString());
+                LOG.debug("WAL recovery failed", first.getValue());
             }
             if (isStoppedAfter(pause)) {
                 return;
@@ -260,7 +259,7 @@ final class Recovery implements Runnable {
             }
             try {
                 led.beginEpoch();
-                LOG.info("The log of {} ended at offset {}, and now ends at {}, as the WAL has it", led, end, led.logEndOffset());
+                LOG.info("Recovered {} from the WAL: the log end offset moved from {} to {}", led, end, led.logEndOffset());
             } catch (RuntimeException e) {
                 failed.put(led, e);
             }

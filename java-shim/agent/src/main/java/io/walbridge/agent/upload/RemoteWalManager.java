@@ -127,7 +127,7 @@ final class RemoteWalManager {
                 answer.run();
             } catch (RuntimeException | Error e) {
                 if (throttle.allows(WalPartition.class)) {
-                    LOG.warn("Cannot answer producers with acks=all; trying again after the next copy", e);
+                    LOG.warn("Cannot advance the high watermark for durable acks; retrying after the next upload", e);
                 }
             }
         });
@@ -164,7 +164,7 @@ final class RemoteWalManager {
     void close(Duration flush, Duration stop) throws InterruptedException {
         try {
             if (!flushed(flush)) {
-                LOG.warn("Stopping with {} records not yet uploaded", getLagRecords());
+                LOG.warn("Stopping with {} records not yet uploaded; RF=1 partitions risk data loss if this broker's disk fails before the upload resumes", getLagRecords());
             }
         } finally {
             stop(stop);
@@ -197,7 +197,7 @@ final class RemoteWalManager {
             checkpointer.stop();
             join(checkpointThread, deadline);
         } catch (InterruptedException e) {
-            LOG.debug("Nobody interrupts this thread", e);
+            LOG.debug("Interrupted while stopping the upload", e);
         } finally {
             StorageManagerLoader.close(storage);
         }
@@ -265,7 +265,7 @@ final class RemoteWalManager {
                 .mapToLong(WalPartition::walEnd).findAny().orElse(-1);
     }
 
-    Map<String, String> getRefusedTopics() {
+    Map<String, String> getIneligibleTopics() {
         return partitions.refused();
     }
 

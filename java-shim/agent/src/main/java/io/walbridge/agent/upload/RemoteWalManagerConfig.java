@@ -32,47 +32,38 @@ final class RemoteWalManagerConfig extends AbstractConfig {
 
     static final ConfigDef DEFINITION = new ConfigDef()
             .define(ENABLE, Type.BOOLEAN, false, Importance.HIGH,
-                    "Whether this broker stores active log segments in the WAL.")
+                    "Whether this broker uploads active log segments to the WAL.")
             .define(TOPICS, Type.LIST, List.of(), Importance.HIGH,
-                    "The topics that go to the WAL: regular expressions, one of which must match the whole name. "
-                            + "Internal and compacted topics are refused.")
+                    "The topics to upload: regular expressions that match whole names. Internal and compacted topics are ineligible.")
             .define(TopicRules.EXCLUDE, Type.LIST, List.of(), Importance.MEDIUM,
-                    "Regular expressions for topics that are not uploaded, unless they set " + TopicRules.TOPIC_KEY
-                            + "=true or have durable acks.")
+                    "Topics that are not uploaded unless they set `" + TopicRules.TOPIC_KEY
+                            + "=true` or have durable acks: regular expressions that match whole names.")
             .define(AckEvents.ENABLE, Type.BOOLEAN, false, Importance.MEDIUM,
-                    "Whether acks=all means durable in a quorum of zones, for partitions of these topics that have a single "
-                            + "replica. Takes a restart.")
+                    "Experimental. Whether `acks=all` on uploaded RF=1 partitions waits until the records are durable in a quorum of buckets.")
             .define(CLASS_NAME, Type.STRING, "io.walbridge.shim.GrpcRemoteWalStorageManager",
-                    new ConfigDef.NonEmptyString(), Importance.MEDIUM, "The RemoteWalStorageManager implementation.")
+                    new ConfigDef.NonEmptyString(), Importance.MEDIUM, "The RemoteWalStorageManager implementation. Durable acks require the default, because no other can recover logs.")
             .define(CLASS_PATH, Type.STRING, "", Importance.MEDIUM,
-                    "Where that class and what it needs are: jars and directories, with a wildcard as in java -cp. "
-                            + "Empty where the agent's jar or the broker's class path has them.")
+                    "The class path of the storage manager: jars, directories and wildcards, as for `java -cp`. Leave it empty if the class is in the agent's jar or on the broker's class path.")
             .define(IMPL_PREFIX, Type.STRING, "rwsm.config.", new ConfigDef.NonEmptyString(), Importance.MEDIUM,
-                    "The prefix of the keys that are passed to that class, without it.")
+                    "Properties with this prefix are passed to the storage manager, with the prefix removed.")
             .define(THREADS, Type.INT, 2, Range.between(1, 64), Importance.MEDIUM,
-                    "Threads that read logs (RLMWalTask).")
+                    "The number of threads that read logs (RLMWalTask).")
             .define(COMBINER_THREADS, Type.INT, 8, Range.between(1, 256), Importance.MEDIUM,
-                    "Threads that copy to the WAL (RLMWalCombinerTask): the most copies in flight.")
+                    "The number of upload threads (RLMWalCombinerTask), which limits the requests in flight.")
             .define(COMBINER_QUEUE, Type.INT, 10_000, Range.atLeast(1), Importance.LOW,
-                    "Sections that may wait for a combiner.")
+                    "The maximum number of sections queued for upload.")
             .define(COMBINER_MAX_BYTES, Type.INT, 4 * 1024 * 1024, Range.atLeast(1), Importance.MEDIUM,
-                    "The most bytes of one copy; a section that is larger goes alone.")
+                    "The maximum size of an upload request. A larger section is uploaded on its own.")
             .define(BUFFER_BYTES, Type.LONG, 64L * 1024 * 1024, Range.atLeast(4L * RLMWalTask.READ_BYTES),
-                    Importance.MEDIUM, "The most bytes in memory: read from logs and not yet stored. Beyond it nothing "
-                            + "is read, and waits in the log.")
+                    Importance.MEDIUM, "The memory for records that were read from the logs but are not yet uploaded. Reading pauses when it is full.")
             .define(MAX_BACKLOG_BYTES, Type.LONG, 1024L * 1024 * 1024, Range.atLeast(0), Importance.MEDIUM,
-                    "The most bytes that wait in the logs of replicated partitions, of all together. Beyond it those "
-                            + "with most skip ahead to their log's end. Also the most that wait in those of single replicas "
-                            + "with durable acks. Beyond it producers with acks=all have to try again.")
+                    "The maximum upload backlog, applied separately to the total of all replicated partitions and to the total of those with durable acks. Above it, the replicated partitions with the largest backlog skip to their log end, leaving a gap in the WAL; partitions with durable acks reject `acks=all` requests with NOT_ENOUGH_REPLICAS.")
             .define(COPY_FROM_FILES, Type.BOOLEAN, true, Importance.MEDIUM,
-                    "Whether the daemon reads what logs get from their files itself, which saves the broker most of "
-                            + "the work. If it cannot, the broker reads and sends the bytes of that copy.")
+                    "Whether the daemon reads new records directly from the segment files, which saves broker CPU. If it cannot, the broker sends them over the socket.")
             .define(LINGER_MS, Type.LONG, 10L, Range.between(1, 1_000), Importance.MEDIUM,
-                    "How often the logs that grow are read: what they got meanwhile goes as one copy. It counts "
-                            + "towards the daemon's linger.")
+                    "How long to collect appends into one upload request. It counts towards the daemon's `combine.linger`. An append does not linger if the upload is idle.")
             .define(SHUTDOWN_TIMEOUT_MS, Type.LONG, 3_000L, Range.between(0, 60_000), Importance.LOW,
-                    "How long the broker's shutdown waits, at most, for what its logs hold to be stored. It waits for "
-                            + "nothing while copies fail.");
+                    "How long broker shutdown waits for the upload to catch up. It does not wait while upload requests are failing.");
 
     private static final List<String> NAMESPACES =
             List.of("remote.log.wal.", "remote.wal.log.manager.", "walbridge.upload.", "walbridge.durable.");

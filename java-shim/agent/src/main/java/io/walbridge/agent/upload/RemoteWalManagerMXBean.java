@@ -24,16 +24,16 @@ public interface RemoteWalManagerMXBean {
     List<String> getTopics();
 
     /** The topics that are selected and do not go to the WAL all the same, each with the reason. */
-    Map<String, String> getRefusedTopics();
+    Map<String, String> getIneligibleTopics();
 
     /** RF=1 partitions that reject records because they await recovery or durable acks are unavailable; also while off. */
     int getBlockedPartitions();
 
     /** Copies that were stored; each holds sections of one or many partitions. */
-    long getCopies();
+    long getUploadRequests();
 
     /** Copies that failed and were tried again. */
-    long getFailedCopies();
+    long getFailedUploadRequests();
 
     /** Sections of partitions that were stored. */
     long getSections();

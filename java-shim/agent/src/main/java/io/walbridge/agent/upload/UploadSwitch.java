@@ -85,7 +85,7 @@ public final class UploadSwitch implements RemoteWalManagerMXBean, Reconfigurabl
             thread.shutdown();
         }
         if (!thread.awaitTermination(flush.plus(STOP).plus(STOP).toMillis(), TimeUnit.MILLISECONDS)) {
-            LOG.warn("Walbridge is still stopping; the broker does not wait for it");
+            LOG.warn("Timed out waiting for the WAL upload to stop; continuing the broker's shutdown");
         }
     }
 
@@ -123,9 +123,9 @@ public final class UploadSwitch implements RemoteWalManagerMXBean, Reconfigurabl
                 select();
             }
         } catch (ConfigException e) {
-            LOG.error("Walbridge {}: {}", manager == null ? "is off" : "keeps its configuration", e.getMessage());
+            LOG.error("Invalid WAL upload configuration; {}: {}", manager == null ? "the upload is disabled" : "keeping the previous one", e.getMessage());
         } catch (Exception | Error e) {
-            LOG.error("Walbridge is off", e);
+            LOG.error("Cannot apply the WAL upload configuration", e);
         } finally {
             blockAcksIfOff();
         }
@@ -143,14 +143,14 @@ public final class UploadSwitch implements RemoteWalManagerMXBean, Reconfigurabl
             switchOn();
         } else {
             switchOff(Duration.ZERO);
-            LOG.info("Walbridge uploads nothing: {} is not true", RemoteWalManagerConfig.ENABLE);
+            LOG.info("WAL upload is disabled: {} is not true", RemoteWalManagerConfig.ENABLE);
         }
     }
 
     private void select() {
         if (manager != null) {
             manager.select(config.selection());
-            LOG.info("Walbridge stores the topics {} in the WAL from now on, excluding {}", config.topicNames(),
+            LOG.info("WAL upload topics changed to {}, excluding {}", config.topicNames(),
                     config.excludedTopics());
         }
     }
@@ -174,7 +174,7 @@ public final class UploadSwitch implements RemoteWalManagerMXBean, Reconfigurabl
                 StorageManagerLoader.close(storage);
             }
         }
-        LOG.info("Walbridge stores the topics {} of cluster {} in the WAL, through {}", config.topicNames(),
+        LOG.info("WAL upload started for topics {} of cluster {}, using {}", config.topicNames(),
                 broker.clusterId(), storage.getClass().getName());
     }
 
@@ -205,7 +205,7 @@ public final class UploadSwitch implements RemoteWalManagerMXBean, Reconfigurabl
                         switchOn();
                     } else {
                         switchOff(Duration.ZERO);
-                        LOG.info("Walbridge uploads nothing: it was switched off over JMX");
+                        LOG.info("WAL upload is disabled over JMX");
                     }
                 } finally {
                     blockAcksIfOff();
@@ -213,10 +213,10 @@ public final class UploadSwitch implements RemoteWalManagerMXBean, Reconfigurabl
                 return null;
             });
         } catch (ExecutionException e) {
-            LOG.error("Walbridge cannot be switched over JMX", e.getCause());
-            throw new IllegalStateException("Walbridge cannot be switched: " + e.getCause());
+            LOG.error("Cannot enable or disable the WAL upload over JMX", e.getCause());
+            throw new IllegalStateException("Cannot enable or disable the WAL upload: " + e.getCause());
         } catch (TimeoutException e) {
-            throw new IllegalStateException("Walbridge is still being switched after " + JMX_WAIT);
+            throw new IllegalStateException("The WAL upload is still starting or stopping after " + JMX_WAIT);
         } catch (RejectedExecutionException e) {
             throw new IllegalStateException("the broker is shutting down");
         } catch (InterruptedException e) {
@@ -237,17 +237,17 @@ public final class UploadSwitch implements RemoteWalManagerMXBean, Reconfigurabl
     }
 
     @Override
-    public Map<String, String> getRefusedTopics() {
-        return ask(RemoteWalManager::getRefusedTopics, Map.of());
+    public Map<String, String> getIneligibleTopics() {
+        return ask(RemoteWalManager::getIneligibleTopics, Map.of());
     }
 
     @Override
-    public long getCopies() {
+    public long getUploadRequests() {
         return metrics.copies();
     }
 
     @Override
-    public long getFailedCopies() {
+    public long getFailedUploadRequests() {
         return metrics.failures();
     }
 

@@ -51,7 +51,7 @@ public final class WorkerLoop implements Runnable {
     private void report(Throwable thrown) {
         try {
             if (throttle.allows(step.getClass())) {
-                LOG.error("{} continues after an unexpected error", Thread.currentThread().getName(), thrown);
+                LOG.error("Unexpected error in thread {}; continuing", Thread.currentThread().getName(), thrown);
             }
         } catch (Throwable again) {
             // Most likely there is no memory left, and nothing to be said.

@@ -63,7 +63,7 @@ class CheckpointFileTest {
         CRC32C crc = new CRC32C();
         crc.update(bytes.array(), 0, bytes.capacity() - 4);
         bytes.putInt(bytes.capacity() - 4, (int) crc.getValue());
-        assertTrue(assertRefused(bytes.array()).getMessage().contains("has version 2, not 1"));
+        assertTrue(assertRefused(bytes.array()).getMessage().contains("unsupported version 2, expected 1"));
     }
 
     /** Only the oldest epochs are left out: what the later ones prove stays as it was. */

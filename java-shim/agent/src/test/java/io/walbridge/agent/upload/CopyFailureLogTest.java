@@ -65,7 +65,7 @@ class CopyFailureLogTest {
         log.stored(List.of(other, refused));
         log.stored(List.of(other, refused));
         assertEquals(2, lines().size());
-        assertTrue(lines().get(1).contains("work again"), lines().get(1));
+        assertTrue(lines().get(1).contains("has recovered"), lines().get(1));
     }
 
     /** Another broker has it now, so it will never be stored here. */

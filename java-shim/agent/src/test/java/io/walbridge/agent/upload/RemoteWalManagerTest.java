@@ -241,11 +241,11 @@ class RemoteWalManagerTest extends UploadTest {
         lead(1);
         start();
         await(() -> manager.getPartitions() == 1);
-        assertEquals(Set.of("t-compacted"), manager.getRefusedTopics().keySet());
-        assertTrue(manager.getRefusedTopics().get("t-compacted").contains("compacted"));
+        assertEquals(Set.of("t-compacted"), manager.getIneligibleTopics().keySet());
+        assertTrue(manager.getIneligibleTopics().get("t-compacted").contains("compacted"));
         manager.select(new TopicSelection(List.of(Pattern.compile("other"))));
         await(() -> manager.getPartitions() == 0);
-        assertEquals(Map.of(), manager.getRefusedTopics());
+        assertEquals(Map.of(), manager.getIneligibleTopics());
     }
 
     @Test

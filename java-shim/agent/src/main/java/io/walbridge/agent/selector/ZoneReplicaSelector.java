@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-package io.walbridge.reads;
+package io.walbridge.agent.selector;
 
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.config.AbstractConfig;
@@ -24,7 +24,7 @@ import java.util.function.BooleanSupplier;
  * are in sync and have the offset that the consumer wants.
  */
 public final class ZoneReplicaSelector implements ReplicaSelector {
-    static final String SUBNETS = "walbridge.reads.subnets";
+    static final String SUBNETS = "walbridge.selector.subnets";
 
     private static final ConfigDef DEFINITION = new ConfigDef().define(SUBNETS, Type.LIST, List.of(), Importance.HIGH,
             "The racks of consumers that do not set client.rack: " + Subnets.FORM + ". The longest prefix wins.");
@@ -56,7 +56,7 @@ public final class ZoneReplicaSelector implements ReplicaSelector {
             subnets = new Subnets(entries);
         } catch (IllegalArgumentException e) {
             throw new ConfigException(SUBNETS, String.join(",", entries),
-                    e.getMessage() + "; valid are " + Subnets.FORM);
+                    e.getMessage() + "; expected " + Subnets.FORM);
         }
     }
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-package io.walbridge.reads;
+package io.walbridge.agent.selector;
 
 import java.net.InetAddress;
 import java.net.UnknownHostException;
@@ -13,7 +13,7 @@ import java.util.regex.Pattern;
 
 /** The racks of subnets. */
 final class Subnets {
-    static final String FORM = "subnets with their racks, such as 10.0.0.0/20=zone-a,2001:db8:1::/48=zone-b";
+    static final String FORM = "a list of SUBNET=RACK, such as 10.0.0.0/20=zone-a,2001:db8:1::/48=zone-b";
 
     private static final Pattern ENTRY = Pattern.compile("([^/=]+)/(\\d{1,3})=(.+)");
 
@@ -26,7 +26,7 @@ final class Subnets {
         Set<String> seen = new HashSet<>();
         for (Subnet subnet : longestFirst) {
             if (!seen.add(subnet.name())) {
-                throw new IllegalArgumentException(subnet.name() + " is there twice");
+                throw new IllegalArgumentException(subnet.name() + " is listed twice");
             }
         }
     }
@@ -67,7 +67,7 @@ final class Subnets {
             }
             Subnet subnet = new Subnet(masked(address, prefix), prefix, parts.group(3));
             if (!Arrays.equals(address, subnet.first)) {
-                throw new IllegalArgumentException("\"" + entry + "\" begins in the middle of " + subnet.name());
+                throw new IllegalArgumentException("\"" + entry + "\" has host bits set; the subnet is " + subnet.name());
             }
             return subnet;
         }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-package io.walbridge.reads;
+package io.walbridge.agent.selector;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
@@ -32,7 +32,7 @@ class ZoneReplicaSelectorTest {
 
     @BeforeEach
     void configure() {
-        selector.configure(Map.of("walbridge.reads.subnets", "10.0.0.0/20=a, 10.0.16.0/20=b, 10.0.32.0/20=c",
+        selector.configure(Map.of("walbridge.selector.subnets", "10.0.0.0/20=a, 10.0.16.0/20=b, 10.0.32.0/20=c",
                 "broker.rack", "a"));
     }
 
@@ -80,7 +80,7 @@ class ZoneReplicaSelectorTest {
         sending = false;
         assertEquals(leader, selected("", IN_B, leader, follower));
         ZoneReplicaSelector real = new ZoneReplicaSelector();
-        real.configure(Map.of("walbridge.reads.subnets", "10.0.16.0/20=b"));
+        real.configure(Map.of("walbridge.selector.subnets", "10.0.16.0/20=b"));
         long end = System.nanoTime() + 20_000_000_000L;
         boolean toLeader = false;
         boolean toFollower = false;
@@ -110,9 +110,9 @@ class ZoneReplicaSelectorTest {
     @Test
     void aBadValueNamesKeyAndValueAndWhatIsValid() {
         Exception e = assertThrows(ConfigException.class,
-                () -> selector.configure(Map.of("walbridge.reads.subnets", "10.0.0.0/20=a,10.0.17.0/20=b")));
-        assertEquals("Invalid value 10.0.0.0/20=a,10.0.17.0/20=b for configuration walbridge.reads.subnets: "
-                + "\"10.0.17.0/20=b\" begins in the middle of 10.0.16.0/20; valid are subnets with their racks, such as "
+                () -> selector.configure(Map.of("walbridge.selector.subnets", "10.0.0.0/20=a,10.0.17.0/20=b")));
+        assertEquals("Invalid value 10.0.0.0/20=a,10.0.17.0/20=b for configuration walbridge.selector.subnets: "
+                + "\"10.0.17.0/20=b\" has host bits set; the subnet is 10.0.16.0/20; expected a list of SUBNET=RACK, such as "
                 + "10.0.0.0/20=zone-a,2001:db8:1::/48=zone-b", e.getMessage());
     }
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-package io.walbridge.reads;
+package io.walbridge.agent.selector;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
@@ -43,8 +43,8 @@ class SubnetsTest {
         "10.0.0.256/20=a,             \"10.0.0.256\" is not an IP address",
         "localhost/20=a,              \"localhost\" is not an IP address",
         "x::1/20=a,                   \"x::1\" is not an IP address",
-        "10.0.17.0/20=a,              begins in the middle of 10.0.16.0/20",
-        "10.0.0.0/20=a;10.0.0.0/20=b, 10.0.0.0/20 is there twice"})
+        "10.0.17.0/20=a,              has host bits set; the subnet is 10.0.16.0/20",
+        "10.0.0.0/20=a;10.0.0.0/20=b, 10.0.0.0/20 is listed twice"})
     void saysWhatIsWrong(String entries, String why) {
         Exception e = assertThrows(IllegalArgumentException.class, () -> new Subnets(List.of(entries.split(";"))));
         assertTrue(e.getMessage().contains(why), e.getMessage());
