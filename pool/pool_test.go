@@ -613,7 +613,7 @@ func TestMetrics(t *testing.T) {
 			"walbridge_pool_depth": 0, "walbridge_pool_target": 0, "walbridge_pool_loading": 0, "walbridge_pool_waiting": 0,
 			"walbridge_pool_loaded_total": loaded, "walbridge_pool_load_seconds": loaded,
 			"walbridge_pool_acquired_total": 1, "walbridge_pool_wait_seconds": 1, "walbridge_pool_load_errors_total": 0,
-			"walbridge_pool_discarded_total aged": 4, "walbridge_pool_discarded_total closed": loaded - 5,
+			"walbridge_pool_discarded_total expired": 4, "walbridge_pool_discarded_total closed": loaded - 5,
 		}
 		if !maps.Equal(got, want) {
 			t.Errorf("got  %v\nwant %v", got, want)
