@@ -12,8 +12,8 @@ import (
 	"github.com/walbridge/walbridge/server/relay/kafkaproto"
 )
 
-// admit returns why the caller gets no records from this daemon, or nil. It lets in the brokers of the cluster only, from
-// their own hosts.
+// authenticate validates a handshake. It accepts only the cluster's brokers, connecting from their advertised hosts
+// and, with mTLS, presenting a certificate for that host.
 func (r *Relay) admit(ctx context.Context, h *relayv1.Handshake, c net.Conn) error {
 	switch {
 	case h.GetVersion() == 0:
@@ -47,7 +47,7 @@ func (r *Relay) admit(ctx context.Context, h *relayv1.Handshake, c net.Conn) err
 	return nil
 }
 
-// serves returns why the caller's broker can fetch nothing from this one now, or nil.
+// checkFollower returns an error if the follower's fetches cannot currently be served.
 func (r *Relay) serves(h *relayv1.Handshake) error {
 	if r.stopping.Load() {
 		return errStopping
@@ -66,7 +66,7 @@ func (r *Relay) serves(h *relayv1.Handshake) error {
 	return nil
 }
 
-// allowed returns nil if a replica fetcher of the broker sends such a request.
+// authorize rejects any request that the given broker's replica fetcher would not send.
 func allowed(r kafkaproto.Request, broker int32) error {
 	switch r.API {
 	case kafkaproto.Fetch:

@@ -17,10 +17,10 @@ import (
 	"github.com/walbridge/walbridge/server/relay/wire"
 )
 
-// ticketLife is how long the daemon waits for a connection that the agent announced.
+// ticketTTL is how long the daemon waits for a connection that the agent announced.
 const ticketLife = time.Second
 
-// ticket is a connection to a leader's daemon that waits for its replica fetcher.
+// ticket is a connection to a leader's daemon, reserved for an announced replica fetcher.
 type ticket struct {
 	leader int32
 	proof  []byte // what the agent wants to see first
@@ -28,8 +28,8 @@ type ticket struct {
 	expiry *time.Timer
 }
 
-// tickets are kept by the fetcher's local port. Whoever connects from another port is turned away, so that no other
-// process of this host can fetch through the daemon.
+// tickets is keyed by the fetcher's source port. Connections from other ports are rejected, so that no other local
+// process can fetch through the daemon.
 type tickets struct {
 	mu     sync.Mutex
 	byPort map[int]*ticket
@@ -66,7 +66,7 @@ func (t *tickets) take(port int) *ticket {
 	return found
 }
 
-// serveFollower carries the requests of this host's broker to a leader's daemon.
+// serveFollower serves a connection from one of the local broker's replica fetchers.
 func (r *Relay) serveFollower(ctx context.Context, broker net.Conn) {
 	defer r.conns.add(broker, true)()
 	t := r.tickets.take(broker.RemoteAddr().(*net.TCPAddr).Port)
@@ -79,7 +79,7 @@ func (r *Relay) serveFollower(ctx context.Context, broker net.Conn) {
 	if _, err := broker.Write(t.proof); err != nil {
 		return
 	}
-	// Closed together: the fetcher notices within a moment that the path has failed.
+	// A link failure closes both connections, which interrupts the fetch in progress.
 	release, err := r.paths.use(t.leader, broker, t.conn)
 	if err != nil {
 		return
@@ -99,7 +99,7 @@ func (r *Relay) serveFollower(ctx context.Context, broker net.Conn) {
 
 var errPanicked = errors.New("panic; the log says more")
 
-// followerSide carries one replica fetcher's requests to the leader's daemon.
+// followerSide forwards one replica fetcher's requests to the leader's daemon.
 type followerSide struct {
 	*Relay
 	leader int32
@@ -108,12 +108,12 @@ type followerSide struct {
 	from   *wire.Conn
 }
 
-// brokerError is an error of the connection to this host's own broker. It says nothing of the path to the leader.
+// brokerError is a failure of the connection to the local broker. It does not count against the link.
 type brokerError struct{ err error }
 
 func (e *brokerError) Error() string { return "broker: " + e.err.Error() }
 
-// run carries requests until a connection ends, and returns why.
+// run forwards requests until either connection fails.
 func (f *followerSide) run(ctx context.Context) error {
 	var request []byte
 	var err error
@@ -138,13 +138,13 @@ func (f *followerSide) run(ctx context.Context) error {
 	}
 }
 
-// withoutRecords is more than a response has to a fetch that found nothing: it names no partition.
+// maxEmptyResponse is an upper bound on the bytes of a Fetch response without partitions.
 const withoutRecords = 64
 
 // buffers recycles the buffers of responses and ranged reads. Those of a failed read are not returned.
 var buffers = sync.Pool{New: func() any { return new([]byte) }}
 
-// answer gives the leader's response to the broker.
+// respond delivers the leader's next response to the broker. If it cannot be rebuilt, respond requests it inline.
 func (f *followerSide) answer(ctx context.Context) error {
 	kind, n, err := f.from.Next()
 	if err != nil {
@@ -181,7 +181,7 @@ func (f *followerSide) answer(ctx context.Context) error {
 	return f.pass(kind, n)
 }
 
-// pass gives a response to the broker as it comes.
+// forwardInline copies an inline response of n bytes to the broker.
 func (f *followerSide) pass(kind wire.Kind, n int) error {
 	if kind != wire.Raw {
 		return fmt.Errorf("message of kind %d, want a response", kind)
@@ -203,7 +203,7 @@ func (f *followerSide) pass(kind wire.Kind, n int) error {
 	return f.from.CopyTo(toBroker{f.broker}, n)
 }
 
-// toBroker says which of two connections failed.
+// brokerWriter wraps write errors in brokerError, to distinguish them from read errors during a copy.
 type toBroker struct{ net.Conn }
 
 func (b toBroker) Write(p []byte) (int, error) {
@@ -214,8 +214,8 @@ func (b toBroker) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// rebuild returns the response that the leader sent, every byte checked, or why that is impossible and which zone is to
-// blame.
+// rebuild reconstructs the leader's response and verifies its checksum. On failure, zone names the suspect bucket, if
+// any.
 func (f *followerSide) rebuild(ctx context.Context, m *relayv1.Response, buf []byte) (response []byte, zone string, err error) {
 	start := time.Now()
 	response, pointers, err := pointer.Decode(m, f.leader, buf, wire.MaxMessage)
@@ -275,7 +275,7 @@ func (f *followerSide) rebuild(ctx context.Context, m *relayv1.Response, buf []b
 	return response, "", nil
 }
 
-// read puts the bytes of a range into their places in the response.
+// read performs one ranged read and copies its batches into response.
 func (f *followerSide) read(ctx context.Context, r pointer.Read, response []byte) error {
 	for _, z := range f.opts.Zones {
 		if z.Name != r.Object.Zone {

@@ -5,15 +5,16 @@ import (
 	"github.com/walbridge/walbridge/server/relay/kafkaproto"
 )
 
-// mostFull is how many responses in a row may be full for a partition before the next ones have records only. A response by way of the
-// store takes ten times as long, and Kafka takes a follower that does not reach the log's end for 30 seconds for out of sync.
+// maxFullStreak is the number of consecutive full responses for a partition after which records are sent inline. Object
+// storage makes a fetch about ten times slower, and a follower that does not reach the log end offset within
+// replica.lag.time.max.ms is removed from the ISR.
 const mostFull = 3
 
-// full counts the responses in a row that had no room for all records of a partition. Kafka cuts off the last batch then, or sends only
-// one that is longer than the follower wants.
+// fullStreaks counts, by partition, consecutive responses that reached the fetch size limit. Such a response ends in a
+// partial batch or has at least partition_max_bytes.
 type full map[kafkaproto.PartitionID]int
 
-// next returns the count of a partition after one more response. The follower wants at most so many bytes of it.
+// observe records a response and returns the partition's streak. maxBytes is the follower's partition_max_bytes.
 func (f full) next(p kafkaproto.Partition, response []byte, most int) int {
 	at := p.From
 	for batch := range recordbatch.All(response[p.From:p.To]) {

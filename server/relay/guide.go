@@ -16,7 +16,7 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
-// agentPatience is how late a sign of life may be before the agent takes its fetchers back.
+// agentGracePeriod is how long a heartbeat may be overdue before the agent falls back to direct fetches.
 const agentPatience = 200 * time.Millisecond
 
 // Session implements walbridge.v1.RelayService.
@@ -51,8 +51,8 @@ func (r *Relay) Session(stream grpc.BidiStreamingServer[walbridgev1.SessionReque
 	}
 }
 
-// listen takes what the agent says until the stream ends. What it said last counts until then; afterwards this daemon
-// takes no fetches any more.
+// receiveMetadata applies the agent's updates until the stream ends. It then clears the metadata, so that the daemon
+// rejects new fetchers.
 func (r *Relay) listen(stream grpc.BidiStreamingServer[walbridgev1.SessionRequest, walbridgev1.SessionResponse]) error {
 	var last *view
 	defer func() {
@@ -81,10 +81,10 @@ func (r *Relay) listen(stream grpc.BidiStreamingServer[walbridgev1.SessionReques
 	}
 }
 
-// maxProof is the longest proof that an agent may want.
+// maxProof bounds ConnectRequest.proof, in bytes.
 const maxProof = 64
 
-// Connect implements walbridge.v1.RelayService. It makes the whole path, up to the leader's broker, before it answers.
+// Connect implements walbridge.v1.RelayService. It returns once the leader's daemon has connected to its broker.
 func (r *Relay) Connect(ctx context.Context, m *walbridgev1.ConnectRequest) (*walbridgev1.ConnectResponse, error) {
 	if port := m.GetSourcePort(); port == 0 || port > 65535 {
 		return nil, status.Errorf(codes.InvalidArgument, "source_port %d: must be 1 to 65535", port)

@@ -24,11 +24,11 @@ import (
 	"github.com/walbridge/walbridge/server/relay/wire"
 )
 
-// maxRequest is the longest request of a follower's that is taken: Kafka's own limit is socket.request.max.bytes, 100 MiB,
-// but a Fetch for 100,000 partitions has 5 MB.
+// maxRequest bounds a follower's request, in bytes. Kafka's socket.request.max.bytes defaults to 100 MiB, but a Fetch
+// request for 100,000 partitions takes only 5 MB.
 const maxRequest = 32 << 20
 
-// serveLeader answers another broker's daemon.
+// serveLeader serves a connection from a follower's daemon.
 func (r *Relay) serveLeader(ctx context.Context, c net.Conn) {
 	defer r.conns.add(c, false)()
 	endWhenLost(c)
@@ -81,8 +81,8 @@ func (r *Relay) serveLeader(ctx context.Context, c net.Conn) {
 	}
 }
 
-// endWhenLost ends a connection soon after the other host has lost its power. TCP would wait a quarter of an hour, and every object for
-// batches that this follower shares.
+// setUserTimeout makes TCP detect a dead peer host within requestTimeout instead of about 15 minutes. Until then, every
+// write would linger for that host's fetchers.
 func endWhenLost(c net.Conn) {
 	tcp, ok := c.(*net.TCPConn)
 	if !ok {
@@ -95,8 +95,8 @@ func endWhenLost(c net.Conn) {
 	}
 }
 
-// turnedAwayError is why this daemon's broker answers no fetches that come through the daemons. Directly it may answer them:
-// it may know the follower by its certificate, and sees this daemon's instead.
+// brokerRejectedError reports that the local broker does not serve relayed fetches. Direct fetches may still work: with
+// mTLS, the broker sees this daemon's principal instead of the follower's.
 type turnedAwayError struct {
 	err error
 	at  time.Time
@@ -107,7 +107,7 @@ func (e *turnedAwayError) Error() string {
 }
 func (e *turnedAwayError) Unwrap() error { return e.err }
 
-// welcome answers a greeting. refused says why nothing can be fetched now, or is nil.
+// newAck returns the response to a handshake or heartbeat. A non-nil rejection refuses the follower's fetches.
 func welcome(h *relayv1.Handshake, refused error) *relayv1.Ack {
 	w := &relayv1.Ack{Version: min(h.GetVersion(), protocolVersion)}
 	if refused != nil {
@@ -116,8 +116,8 @@ func welcome(h *relayv1.Handshake, refused error) *relayv1.Ack {
 	return w
 }
 
-// answerBeats is as patient as with a fetch: it is the follower's daemon that watches the path, and one that was held up for a
-// second must not find it broken.
+// serveHeartbeats acknowledges heartbeats until the connection fails. Failure detection is the follower's job, so the
+// long requestTimeout applies: a follower that stalls briefly must not lose its link.
 func (r *Relay) answerBeats(w *wire.Conn, h *relayv1.Handshake) {
 	var sent *walbridgev1.Routes
 	for response := welcome(h, r.serves(h)); ; {
@@ -159,30 +159,27 @@ func (r *Relay) dialBroker(ctx context.Context) (net.Conn, error) {
 	return secured, nil
 }
 
-// leaderSide carries one replica fetcher's requests to the broker and decides how each response travels.
+// leaderSide forwards one replica fetcher's requests to the broker, and sends each response inline or as pointers.
 type leaderSide struct {
 	*Relay
 	follower int32
 	to       *wire.Conn
 	broker   net.Conn
 	in       *bufio.Reader
-	// last is the last response that was held. The follower's daemon may ask for it until it sends the next request.
+	// response is the latest buffered response. The follower may request a resend until its next request.
 	last []byte
 	held int64 // of room
-	// reads is how well the follower reads from the store. While that is bad it gets records, until readsAgain.
+	// readBreaker tracks the follower's bucket reads. While it is open, records are sent inline until retryReadsAt.
 	reads      health.Health
 	readsAgain time.Time
-	// full counts the responses in a row that had no room for all records of a partition.
-	full full
-	// partitionBytes is how much the follower wants of a partition at most.
+	full       full
+	// partitionMaxBytes is the follower's latest partition_max_bytes.
 	partitionBytes int
-	// answered is set once the broker has answered a request.
-	answered bool
-	// odd is set once a response could not be read, so that it is logged once.
-	odd bool
+	answered       bool
+	odd            bool
 }
 
-// run carries requests until a connection ends, and returns why.
+// run forwards requests until either connection fails.
 func (l *leaderSide) run(ctx context.Context) error {
 	for {
 		_ = l.to.SetDeadline(time.Now().Add(idleTimeout))
@@ -229,7 +226,7 @@ func (l *leaderSide) resend(m *relayv1.Resend) error {
 	return l.to.SendRaw(l.last)
 }
 
-// forward gives a request to the broker and its response to the follower.
+// forward sends a request to the broker and its response to the follower.
 func (l *leaderSide) forward(ctx context.Context, request []byte) error {
 	r, err := kafkaproto.ParseRequest(request)
 	if err == nil {
@@ -266,7 +263,7 @@ func (l *leaderSide) forward(ctx context.Context, request []byte) error {
 	return l.answer(ctx)
 }
 
-// hold makes last a buffer of n bytes. It reports false if there is no room for it.
+// reserve resizes the response buffer to n bytes. It reports false if the memory budget is exhausted.
 func (l *leaderSide) hold(n int) bool {
 	if cap(l.last) >= n && cap(l.last) <= max(1<<20, 8*n) {
 		l.last = l.last[:n]
@@ -286,7 +283,7 @@ func (l *leaderSide) free() {
 	l.last, l.held = nil, 0
 }
 
-// answer sends the last response, with pointers if its batches are in the store.
+// respond sends the buffered response, as pointers if its batches can be stored and inline otherwise.
 func (l *leaderSide) answer(ctx context.Context) error {
 	partitions, err := kafkaproto.ParseResponse(l.last)
 	if errors.Is(err, kafkaproto.ErrUnauthorized) {
@@ -346,8 +343,8 @@ func (l *leaderSide) answer(ctx context.Context) error {
 	return l.to.SendBytes(wire.Pointers, b)
 }
 
-// sort returns the partitions whose batches may go to the store, and their bytes. The others count as direct. behind says that the
-// follower has more to fetch of one of them.
+// selectPartitions returns the partitions that are eligible for object storage and their record bytes, and counts the
+// others as inline. behind reports whether the fetch size limit was reached for an eligible partition.
 func (l *leaderSide) sort(partitions []kafkaproto.Partition) (wanted []kafkaproto.Partition, bytes int64, behind bool) {
 	routes, mostInRow := l.router.current(time.Now()).topics, 0
 	for _, p := range partitions {
@@ -358,7 +355,7 @@ func (l *leaderSide) sort(partitions []kafkaproto.Partition) (wanted []kafkaprot
 		case !routes[p.TopicID].Relayed:
 			l.totals.direct(l.follower, reasonExcluded, n)
 		case ok && first.LastOffset < p.HighWatermark:
-			// The follower lacks what all in-sync replicas have, so it catches up. Nobody else needs these batches now.
+			// The follower is below the high watermark. The ISR has these batches, so no other follower shares them.
 			l.totals.direct(l.follower, reasonCatchUp, n)
 		default:
 			wanted = append(wanted, p)

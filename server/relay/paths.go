@@ -15,7 +15,7 @@ import (
 	"github.com/walbridge/walbridge/server/relay/wire"
 )
 
-// protocolVersion is the latest of the messages between daemons that this one speaks.
+// protocolVersion is the highest supported version of the protocol between daemons.
 const protocolVersion = 1
 
 const (
@@ -25,25 +25,25 @@ const (
 	maxCooldown = time.Minute
 )
 
-// paths knows which leaders can be reached through their daemons. It asks each again and again.
+// linkSet uses heartbeats to track which leaders are reachable through their daemons.
 type paths struct {
 	relay *Relay
-	// change is closed, and made anew, whenever the list of leaders may have changed.
+	// change is closed and replaced whenever the reachable leaders may have changed.
 	mu     sync.Mutex
 	change chan struct{}
 	known  map[int32]*path
-	// fetches are the connections of fetchers and their leaders. They are closed when the path fails, so that the fetchers notice at once.
+	// fetchConns maps fetcher connections to their leaders. A link failure closes them to trigger the fallback.
 	fetches map[net.Conn]int32
 }
 
-// path is the way to one leader.
+// link is the state of the connection to one leader's daemon. It is guarded by linkSet.mu.
 type path struct {
 	leader int32
 	cancel context.CancelFunc
-	// why the leader is not used, or nil; direct until then after a failure.
+	// err is nil while the link is usable. After a failure, it stays set at least until retryAt.
 	why    error
 	direct time.Time
-	// lastErr is the most recent non-nil value of why.
+	// lastErr is the most recent non-nil value of err.
 	lastErr   error
 	lastErrAt time.Time
 	// routes is replaced, never modified, when the leader sends new routes.
@@ -60,7 +60,7 @@ func newPaths(r *Relay) *paths {
 	return &paths{relay: r, change: make(chan struct{}), known: map[int32]*path{}, fetches: map[net.Conn]int32{}}
 }
 
-// changed wakes everyone who waits for a change.
+// notify wakes all goroutines that wait for a change.
 func (p *paths) changed() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -87,7 +87,7 @@ func (p *paths) leaders() (map[int32]*walbridgev1.Routes, <-chan struct{}) {
 	return routes, p.change
 }
 
-// why returns why fetches from the leader are direct, or nil.
+// check returns the reason why fetches from the leader must be direct, or nil.
 func (p *paths) why(leader int32) error {
 	if err := p.relay.view.Load().relayable(leader); err != nil {
 		return err
@@ -112,7 +112,7 @@ func (p *paths) fallback(leader int32) string {
 	return cause
 }
 
-// broken reports whether the broker fetches directly from another one because of a fault, and not because the cluster is configured so.
+// fallbackActive reports whether a failure, rather than the configuration, forces direct fetches from any leader.
 func (p *paths) broken() bool {
 	v := p.relay.view.Load()
 	if v == nil {
@@ -141,13 +141,13 @@ func (p *paths) register(registerer prometheus.Registerer) {
 	}))
 }
 
-// run watches every leader that the configuration lets be relayed, until ctx ends.
+// run maintains a link to every relayable leader until ctx is done.
 func (p *paths) run(ctx context.Context) {
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	for {
 		p.mu.Lock()
-		// Not before: what the agent says later closes the channel that is taken below.
+		// Load under the lock, so that any later update closes the channel read below.
 		v := p.relay.view.Load()
 		for id, path := range p.known {
 			if v.relayable(id) != nil {
@@ -176,7 +176,7 @@ func (p *paths) run(ctx context.Context) {
 	}
 }
 
-// watch beats on the path until ctx ends.
+// monitor sends heartbeats and reconnects after failures until ctx is done.
 func (p *paths) watch(ctx context.Context, path *path) {
 	for ctx.Err() == nil {
 		err := p.beat(ctx, path)
@@ -191,12 +191,12 @@ func (p *paths) watch(ctx context.Context, path *path) {
 	}
 }
 
-// refusedError is what a daemon says that takes no fetches now. The path to it works.
+// peerRejectedError reports that the leader's daemon is reachable but currently rejects fetches.
 type refusedError struct{ why string }
 
 func (e *refusedError) Error() string { return "refused: " + e.why }
 
-// beat asks the leader's daemon again and again, and returns why that ended.
+// sendHeartbeats connects to the leader's daemon and exchanges heartbeats until one fails.
 func (p *paths) beat(ctx context.Context, path *path) error {
 	dial, cancel := context.WithTimeout(ctx, p.relay.opts.Silence)
 	c, err := p.relay.dial(dial, path.leader, true)
@@ -234,7 +234,7 @@ func (p *paths) beat(ctx context.Context, path *path) error {
 	}
 }
 
-// set notes why the path is not used, or that it is. After a failure it is not for some time.
+// update records the result of a heartbeat. Successes before retryAt are ignored.
 func (p *paths) set(path *path, why error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -249,7 +249,7 @@ func (p *paths) set(path *path, why error) {
 	}
 }
 
-// failed ends the path's connections and keeps fetches direct for a while.
+// fail marks the link as down for at least retryDelay and closes its fetcher connections.
 func (p *paths) failed(path *path, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -278,7 +278,7 @@ func (p *paths) log(path *path) {
 	p.relay.opts.Logger.Warn("fetches from the leader are direct", "leader", path.leader, "err", path.why)
 }
 
-// use notes the connections of a fetcher over the path, until the returned function is called with how it ended.
+// attach registers a fetcher's connections with a usable link. Calling release with an error fails the link.
 func (p *paths) use(leader int32, conns ...net.Conn) (release func(err error), err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -304,7 +304,7 @@ func (p *paths) use(leader int32, conns ...net.Conn) (release func(err error), e
 	}, nil
 }
 
-// dial connects to the leader's daemon.
+// dialPeer connects to the leader's daemon and completes the handshake.
 func (r *Relay) dial(ctx context.Context, leader int32, beats bool) (*wire.Conn, error) {
 	v := r.view.Load()
 	if err := v.relayable(leader); err != nil {

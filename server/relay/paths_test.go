@@ -13,7 +13,7 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
-// A fetcher that keeps its connection while the relay is switched off and on is still watched.
+// A connection that stays open while the relay is disabled and re-enabled is closed when the new link fails.
 func TestFetchersOutliveAPath(t *testing.T) {
 	r := &Relay{opts: Options{Logger: slog.New(slog.DiscardHandler)}}
 	r.paths = newPaths(r)
@@ -37,8 +37,8 @@ func TestFetchersOutliveAPath(t *testing.T) {
 	}
 }
 
-// What the agent says last counts, however soon after the last change it comes. A daemon that was frozen while its broker
-// started reads all of it at once, and then left that broker's fetches direct for good.
+// Back-to-back metadata updates, as after a daemon stall, must not lose the last one. This test cannot use synctest,
+// because run has to block on a mutex.
 func TestTheLastViewCounts(t *testing.T) {
 	r := &Relay{port: "1", opts: Options{BrokerID: 2, Silence: time.Second, Logger: slog.New(slog.DiscardHandler)}}
 	r.paths = newPaths(r)

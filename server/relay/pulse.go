@@ -6,29 +6,29 @@ import (
 )
 
 const (
-	// beatPeriod is how often the daemons ask each other, and an agent hears from its own, while records pass.
+	// activeHeartbeatInterval applies between daemons, and from daemon to agent, while records are being relayed.
 	beatPeriod = 100 * time.Millisecond
-	// idlePeriod is the same while none do. If a daemon hangs then, the first record that is produced waits for this time and
-	// defaultSilence together at most: still less than half a second.
+	// idleHeartbeatInterval applies otherwise. Its sum with heartbeatTimeout must stay below the documented fallback
+	// bound of half a second.
 	idlePeriod = 200 * time.Millisecond
 )
 
-// pulse counts the responses with records that have passed, so that beats are seldom while there are none: to wake up is
-// most of what an idle host does.
+// activity counts relayed responses that contain records. Heartbeats slow down without them, because wakeups dominate
+// an idle daemon's CPU use.
 type pulse struct{ records atomic.Int64 }
 
-// rhythm is when to beat next, for one that beats.
+// heartbeatTimer schedules one sender's heartbeats.
 type rhythm struct {
 	*pulse
 	seen int64
 }
 
-// next returns how long to wait for the next beat.
+// next returns the delay until the next heartbeat.
 func (r *rhythm) next(now time.Time) time.Duration {
 	if n := r.records.Load(); n != r.seen {
 		r.seen = n
 		return beatPeriod
 	}
-	// All of a host's beats that are due at the same moment wake it once.
+	// Align idle heartbeats so that all senders share one wakeup.
 	return now.Truncate(idlePeriod).Add(idlePeriod).Sub(now)
 }

@@ -1,21 +1,12 @@
-// Package relay lets followers replicate through the store. The follower's broker fetches through its own daemon, that
-// one from the leader's daemon, which fetches from the leader's broker. On the way the leader's daemon puts the record
-// batches of a response into the store and sends pointers in their place; the follower's daemon reads the batches there,
-// and its broker gets exactly the bytes that the leader sent. Kafka's replication protocol is not touched.
+// Package relay replicates Kafka partitions through object storage to avoid cross-AZ traffic.
 //
-//	follower.go  the follower's side of a fetcher's connection, and the port that the broker connects to
-//	leader.go    the leader's side, which decides for each response how it travels
-//	router.go    the leader's routing table, built from the agent's traffic reports
-//	full.go      whether a follower falls behind, pure
-//	paths.go     which leaders can be reached: beats
-//	pulse.go     how often they beat
-//	guide.go     what the agent and the daemon tell each other
-//	view.go      what the agent says of the cluster, pure
-//	tls.go       certificates between daemons, and to brokers
-//	totals.go    figures by broker, topics.go those by topic; status.go shows them
-//	savings.go   what that saves
+// A replica fetcher connects to its local daemon, which forwards requests through the leader's daemon to the leader.
+// The leader's daemon writes the record batches of each Fetch response to a bucket and sends pointers instead. The
+// follower's daemon reads the batches from the bucket and rebuilds the response byte for byte, so Kafka's replication
+// protocol is unchanged.
 //
-// Whatever fails, the connection ends, and the agent lets the broker fetch directly.
+// If object storage is too slow or too expensive for a response, its records are sent inline between the daemons. Any
+// other failure closes the connection, and the agent falls back to direct fetches, which bypass the daemons.
 package relay
 
 import (
@@ -47,44 +38,44 @@ const (
 	defaultSilence = 250 * time.Millisecond
 	// retryDelay is how long a failed link to a peer stays down. The agent owns the longer, exponential cooldown.
 	retryDelay = time.Second
-	// requestTimeout is a little more than Kafka waits for an answer.
+	// requestTimeout exceeds Kafka's default replica.socket.timeout.ms of 30 s.
 	requestTimeout = 40 * time.Second
-	// idleTimeout is more than the ten minutes after which Kafka closes a connection that is not used.
+	// idleTimeout exceeds Kafka's default connections.max.idle.ms of 10 minutes.
 	idleTimeout = 15 * time.Minute
 )
 
-// Options say how a Relay works. All are required, but for those that name a default.
+// Options configures a Relay. Fields without a documented default are required.
 type Options struct {
 	ClusterID string
 	BrokerID  int32
-	// Listen is where other brokers' daemons connect. Outgoing connections go to the same port, and come from the same
-	// address if it is a specific one.
+	// Listen is the host:port for peer daemons, which must all use the same port. A specific IP address is also the
+	// source address of outgoing connections.
 	Listen string
-	// Zones are the stores, in the order in which they are preferred.
+	// Zones lists the buckets in order of preference, the local one first.
 	Zones   []backends.Zone
 	Objects batchstore.Objects
-	// Policy says what the store may cost.
+	// Policy limits the cost of bucket requests.
 	Policy breakeven.Policy
-	// Late is how long the store may take to write a frame, and to read a range, before records travel as they are.
+	// StoreTimeout bounds each bucket write and read. On timeout, records are sent inline.
 	Late time.Duration
 	// Silence is how long another daemon may take to answer before fetches from its broker are direct. Default 250 ms.
 	Silence time.Duration
-	// TLS returns the daemon's certificate and, as ClientCAs, who signs those of the other daemons and of the brokers. It is
-	// asked for each connection. Default: daemons and brokers talk without TLS.
+	// TLS is called for each connection. It returns the daemon's certificate and, in ClientCAs, the CAs of peer daemons
+	// and brokers. Default: plaintext.
 	TLS func() *tls.Config
-	// Subjects match those of the other daemons' certificates. Default: any.
+	// Subjects must match the subject of each peer daemon's certificate. Default: any subject.
 	Subjects *regexp.Regexp
-	// Prices are those of the zones' stores. What the relay saves is not known if some are missing.
+	// Prices is used to estimate savings. There is no estimate if a price is missing.
 	Prices price.Prices
-	// Retention is how long the zones keep, and bill, what is written.
+	// Retention is how long objects are stored, for the savings estimate.
 	Retention time.Duration
-	// MaxBytes bounds the responses that are held at a time; further ones pass through unlooked at.
+	// BufferSize bounds the bytes of buffered responses on the leader. Responses that do not fit are streamed inline.
 	MaxBytes   int64
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
 }
 
-// Relay is both sides: of followers on this host, and of leaders.
+// Relay serves both the follower side and the leader side of one broker. It is safe for concurrent use.
 type Relay struct {
 	walbridgev1.UnimplementedRelayServiceServer
 	opts    Options
@@ -98,7 +89,7 @@ type Relay struct {
 	tickets tickets
 	totals  totals
 	savings savings
-	// turnedAway has the last *turnedAwayError by follower.
+	// rejections maps each follower's id to its latest *brokerRejectedError.
 	turnedAway sync.Map
 	pulse      pulse
 
@@ -110,7 +101,7 @@ type Relay struct {
 	conns    conns
 }
 
-// New listens, and serves when Run is called.
+// New opens the listeners. Call Run to serve and eventually close them.
 func New(opts Options) (*Relay, error) {
 	if opts.Silence == 0 {
 		opts.Silence = defaultSilence
@@ -138,8 +129,7 @@ func New(opts Options) (*Relay, error) {
 	return r, nil
 }
 
-// Store puts batches into the store until ctx ends, in objects of the identity. While it does not run they travel as they
-// are.
+// RunStore writes batches to objects owned by id until ctx is done. While it is not running, records are sent inline.
 func (r *Relay) Store(ctx context.Context, id frame.Identity) error {
 	s, err := batchstore.New(batchstore.Options{
 		Identity: id, Objects: r.opts.Objects, Zones: r.opts.Zones, Policy: r.opts.Policy, Late: r.opts.Late, Logger: r.opts.Logger,
@@ -159,7 +149,7 @@ func (r *Relay) hasBucket() bool {
 	return s != nil && slices.ContainsFunc(s.Status(), func(z batchstore.ZoneStatus) bool { return z.Err == nil })
 }
 
-// Run serves until ctx ends, and returns when no connection is left.
+// Run serves until ctx is done, and returns once all connections are closed.
 func (r *Relay) Run(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -177,8 +167,8 @@ func (r *Relay) Run(ctx context.Context) {
 	parts.Wait()
 }
 
-// Drain asks all fetchers to move to direct connections, and waits until they have or ctx ends. A planned restart then
-// interrupts nobody. The agent is let go afterwards. It is called once.
+// Drain prepares a graceful shutdown. It moves all fetchers to direct connections, waits until they have disconnected
+// or ctx is done, and then closes the agent's session. It must be called at most once.
 func (r *Relay) Drain(ctx context.Context) {
 	defer close(r.drained)
 	r.stopping.Store(true)
@@ -220,14 +210,14 @@ func (r *Relay) accept(ctx context.Context, l net.Listener, serve func(context.C
 	}
 }
 
-// conns are the open connections.
+// connSet tracks open connections for Drain and shutdown.
 type conns struct {
 	mu     sync.Mutex
 	open   map[net.Conn]bool // whether a replica fetcher uses it
 	closed bool
 }
 
-// add notes c until the returned function is called. It closes c if everything is being closed.
+// add tracks conn until remove is called. After closeAll, it closes conn immediately.
 func (c *conns) add(conn net.Conn, fetches bool) (remove func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -14,11 +14,11 @@ import (
 
 const (
 	month = 730 * time.Hour
-	// What is saved an hour is measured over the last minute, in steps.
+	// The savings rate is measured over a sliding window of one minute.
 	savingsStep, savingsSteps = 10 * time.Second, 6
 )
 
-// savings remember what the relay used in the last minute.
+// savings holds the usage samples of the last minute.
 type savings struct {
 	dollars *prometheus.GaugeVec // has no value if a price is unknown
 
@@ -26,7 +26,7 @@ type savings struct {
 	past []used
 }
 
-// used is what the relay has used since its start. The bytes that it kept within zones count as negative.
+// usageSample is the cumulative billable usage since startup. Avoided cross-AZ bytes count as negative usage.
 type used struct {
 	at    time.Time
 	usage price.Usage
@@ -42,7 +42,7 @@ func (s *savings) register(registerer prometheus.Registerer) {
 	}
 }
 
-// perHour returns the dollars that were saved since the oldest of the past, as if it had been an hour.
+// perHour returns the savings rate since the oldest sample, in dollars per hour.
 func (s *savings) perHour(prices price.Prices, now used) float64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -61,7 +61,7 @@ func (s *savings) remember(now used) {
 	s.past = s.past[max(0, len(s.past)-savingsSteps):]
 }
 
-// measureSavings keeps the savings and their metric up to date until ctx ends.
+// measureSavings samples the usage and updates the savings metric until ctx is done.
 func (r *Relay) measureSavings(ctx context.Context) {
 	for tick := time.NewTicker(savingsStep); ; {
 		now := r.used()

@@ -14,7 +14,7 @@ func TestSavedPerHourIsOfTheLastMinute(t *testing.T) {
 	if got := s.perHour(prices, used{at: time.Now()}); got != 0 {
 		t.Errorf("$%v an hour before anything was measured", got)
 	}
-	// Nothing for an hour, then 100 GB a minute are kept with 1,000 writes.
+	// One idle hour, then 100 GB avoided and 1,000 writes per minute.
 	at, usage := time.Now(), price.Usage{}
 	for minute := time.Duration(0); minute < 2*time.Hour; minute += savingsStep {
 		s.remember(used{at.Add(minute), usage})
@@ -29,7 +29,7 @@ func TestSavedPerHourIsOfTheLastMinute(t *testing.T) {
 	}
 }
 
-// However many topics there are, the daemon's memory is bounded, and the bytes add up.
+// Topics beyond the limit are aggregated, not dropped.
 func TestTopicsAreBounded(t *testing.T) {
 	var r Relay
 	const extra = 5

@@ -12,7 +12,7 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
-// Status returns what status shows of the relay.
+// Status returns a snapshot of the relay's peers, buckets, routes and savings.
 func (r *Relay) Status() *walbridgev1.RelayStatus {
 	s := &walbridgev1.RelayStatus{Listen: r.peers.Addr().String(), Routes: r.router.status(time.Now())}
 	figures, all := map[int32]Peer{}, r.totals.all()

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// What Java prints of the same subject.
+// The expected string is Java's rendering of the same subject.
 func TestSubjectsAreAsKafkaPrintsThem(t *testing.T) {
 	domain := asn1.ObjectIdentifier{0, 9, 2342, 19200300, 100, 1, 25}
 	raw, err := asn1.Marshal(pkix.RDNSequence{

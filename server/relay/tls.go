@@ -14,7 +14,7 @@ import (
 	"strings"
 )
 
-// secure makes c a connection with TLS to the host, if this daemon has certificates. Its own says which broker's daemon it is.
+// clientTLS performs the client side of an mTLS handshake with host. Without TLS, it returns c.
 func (r *Relay) secure(ctx context.Context, c net.Conn, host string) (net.Conn, error) {
 	if r.opts.TLS == nil {
 		return c, nil
@@ -28,8 +28,8 @@ func (r *Relay) secure(ctx context.Context, c net.Conn, host string) (net.Conn, 
 	return secured, nil
 }
 
-// accepted makes c a connection with TLS, if this daemon has certificates, to whoever has one that the same authority
-// signed. Whose it is admit asks.
+// serverTLS performs the server side of an mTLS handshake. It verifies only the certificate chain; authenticate checks
+// the identity. Without TLS, it returns c.
 func (r *Relay) accepted(ctx context.Context, c net.Conn) (net.Conn, error) {
 	if r.opts.TLS == nil {
 		return c, nil
@@ -43,8 +43,8 @@ func (r *Relay) accepted(ctx context.Context, c net.Conn) (net.Conn, error) {
 	return secured, nil
 }
 
-// certified returns nil if the peer's certificate is valid for the host, and of one of the subjects, unless they are nil. One of the same
-// authority is not enough: it may have signed any client's, and those of other services on the host.
+// verifyPeer checks that a TLS peer's certificate is valid for host and matches subjects, if set. A valid chain is not
+// enough, because the CA may also sign for clients and for other services on the same host.
 func certified(c net.Conn, host string, subjects *regexp.Regexp) error {
 	secured, ok := c.(*tls.Conn)
 	if !ok {
@@ -66,10 +66,10 @@ func certified(c net.Conn, host string, subjects *regexp.Regexp) error {
 	return peers[0].VerifyHostname(host)
 }
 
-// kafkasNames are the attributes that Kafka prints by name, and pkix by number.
+// attributeNames lists the attributes that Kafka formats by name but pkix by OID.
 var kafkasNames = map[string]string{"0.9.2342.19200300.100.1.25": "DC", "0.9.2342.19200300.100.1.1": "UID"}
 
-// Subject returns a certificate's subject as Kafka prints it. Certificate.Subject has an order of its own.
+// Subject formats a certificate's subject as Kafka does. Unlike Certificate.Subject, it does not reorder attributes.
 func Subject(c *x509.Certificate) (string, error) {
 	var subject pkix.RDNSequence
 	if _, err := asn1.Unmarshal(c.RawSubject, &subject); err != nil {

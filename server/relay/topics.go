@@ -8,10 +8,10 @@ import (
 	"github.com/walbridge/walbridge/server/relay/kafkaproto"
 )
 
-// maxTopics is how many topics are counted. All others are counted as one, with the id 0.
+// maxTopics bounds the per-topic counters. Further topics are aggregated under the zero id.
 const maxTopics = 10_000
 
-// topics count the bytes of record batches that followers fetch, by topic. Responses have the ids of topics, not their names.
+// topicStats counts fetched record bytes by topic id. Fetch responses do not contain topic names.
 type topics struct {
 	mu   sync.Mutex
 	byID map[[16]byte]*topic
@@ -19,12 +19,12 @@ type topics struct {
 
 type topic struct{ fetched, stored uint64 }
 
-// fetched counts what a response has.
+// addFetched counts all records of a response.
 func (t *topics) fetched(response []kafkaproto.Partition) {
 	t.each(response, func(of *topic, bytes uint64) { of.fetched += bytes })
 }
 
-// stored counts what of that went by the store.
+// addStored counts the subset that was sent through object storage.
 func (t *topics) stored(partitions []kafkaproto.Partition) {
 	t.each(partitions, func(of *topic, bytes uint64) { of.stored += bytes })
 }
@@ -41,7 +41,7 @@ func (t *topics) each(partitions []kafkaproto.Partition, add func(of *topic, byt
 	}
 }
 
-// of returns the figures of a topic. The caller holds mu.
+// get returns a topic's counters, creating them if needed. The caller holds mu.
 func (t *topics) of(id [16]byte) *topic {
 	if t.byID == nil {
 		t.byID = map[[16]byte]*topic{}
@@ -55,7 +55,7 @@ func (t *topics) of(id [16]byte) *topic {
 	return t.byID[id]
 }
 
-// Topics returns how the topics were fetched from this broker, in any order.
+// Topics returns the bytes that followers fetched from each topic, in unspecified order.
 func (r *Relay) Topics() (all []*walbridgev1.RelayTopic) {
 	t := &r.totals.topics
 	t.mu.Lock()

@@ -7,11 +7,11 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
-// view is what the agent said last of its broker and the cluster. It is not changed once it is made.
+// clusterMetadata is an immutable snapshot of the agent's state. It is nil while no agent is connected.
 type view struct {
 	me      *walbridgev1.BrokerEndpoint
 	enabled bool
-	// certificates reports whether this daemon can speak TLS.
+	// hasCertificate reports whether this daemon is configured for TLS.
 	certificates bool
 	protocol     string // between brokers
 	brokers      map[int32]*walbridgev1.BrokerEndpoint
@@ -20,7 +20,6 @@ type view struct {
 	routingConfig *walbridgev1.RoutingConfig
 }
 
-// newView returns what the request says. certificates reports whether this daemon can speak TLS.
 func newView(r *walbridgev1.SessionRequest, certificates bool) *view {
 	v := &view{
 		enabled: r.GetEnabled(), protocol: r.GetSecurityProtocol(), certificates: certificates,
@@ -33,10 +32,10 @@ func newView(r *walbridgev1.SessionRequest, certificates bool) *view {
 	return v
 }
 
-// tls reports whether brokers speak TLS to each other.
+// usesTLS reports whether the inter-broker listener uses TLS.
 func (v *view) tls() bool { return strings.HasSuffix(v.protocol, "SSL") }
 
-// host is that of a broker, or empty.
+// host returns a broker's advertised host, or "" if it is unknown.
 func (v *view) host(broker int32) string {
 	if v == nil {
 		return ""
@@ -52,7 +51,7 @@ func (v *view) fallback(leader int32) string {
 	return v.fallbacks[leader]
 }
 
-// Why fetches from a leader do not go through the store.
+// Reasons for direct fetches, as shown in the status.
 var (
 	errNoAgent   = errors.New("the broker's agent has not reported")
 	errOff       = errors.New("walbridge.relay.enable is false")
@@ -64,7 +63,7 @@ var (
 	errUnplugged = errors.New("no beat was answered yet")
 )
 
-// relayable returns nil if fetches from the leader may go through the store, as far as the cluster's configuration says.
+// checkLeader returns nil if the configuration allows relayed fetches from the leader.
 func (v *view) relayable(leader int32) error {
 	switch {
 	case v == nil:
@@ -75,7 +74,7 @@ func (v *view) relayable(leader int32) error {
 	return v.connected(leader)
 }
 
-// connected returns nil if this broker and the other one may exchange fetches through their daemons.
+// checkPeer returns nil if the configuration allows relayed fetches between this broker and the other one.
 func (v *view) connected(other int32) error {
 	if v == nil || v.me == nil {
 		return errNoAgent

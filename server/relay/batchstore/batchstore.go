@@ -1,9 +1,9 @@
-// Package batchstore puts the record batches of followers' responses into the store: each batch once, however many
-// followers fetch it, and in one zone, since replicated partitions are safe by their replicas. Responses that are ready
-// at the same time share an object's frame.
+// Package batchstore writes the record batches of Fetch responses to object storage. Each batch is written once for all
+// followers, and to a single bucket, because Kafka's replication provides the durability. Concurrent responses share a
+// frame.
 //
-// If a zone fails or is late, the response that notices travels as it is, and the next ones use another zone if there is
-// one. A zone that goes on failing is used again once a probe has been written to it and read back in time.
+// If a write fails or times out, its responses are sent inline and later ones prefer another bucket. Repeated failures
+// open the bucket's circuit breaker until a probe is written and read back in time.
 package batchstore
 
 import (
@@ -24,36 +24,36 @@ import (
 	"github.com/walbridge/walbridge/server/relay/pointer"
 )
 
-// Why batches travel as they are.
+// Errors returned by Put. After any of them, the caller sends the response inline.
 var (
-	// ErrSmall is returned if the store would cost more than it saves.
+	// ErrBelowMinSize means that object storage would cost more than it saves.
 	ErrSmall = errors.New("too little to fill an object")
-	// ErrLate is returned if the store did not answer in time, or failed.
+	// ErrWriteFailed means that the write failed or timed out.
 	ErrLate = errors.New("the store is late")
-	// ErrDown is returned if no zone works.
+	// ErrUnavailable means that the circuit breakers of all buckets are open.
 	ErrDown = errors.New("no zone takes batches")
 )
 
-// Objects say how objects are named and how long they are open. The zero value of a field is the default of its package.
+// Objects configures object naming and rotation. Zero values select the defaults of packages pool and combine.
 type Objects struct {
 	Clock incarnation.Clock
-	// MaxItemAge is how long an object waits to be used, and Age how long it is then used.
+	// MaxItemAge bounds an object's idle time in the pool, and Age the time for which it is then appended to.
 	MaxItemAge, Age time.Duration
 }
 
-// Options say how a Store works. All are required.
+// Options configures a Store. All fields are required.
 type Options struct {
 	Identity frame.Identity
 	Objects  Objects
-	// Zones are in the order in which they are preferred. The followers' daemons can read them, too. The caller closes them.
+	// Zones lists the buckets in order of preference. Followers must be able to read them. The caller closes them.
 	Zones  []backends.Zone
 	Policy breakeven.Policy
-	// Late is how long a zone may take to store a frame.
+	// WriteTimeout bounds the write of one frame.
 	Late   time.Duration
 	Logger *slog.Logger
 }
 
-// Store puts batches into the store. All methods are safe for concurrent use.
+// Store deduplicates and writes record batches. It is safe for concurrent use.
 type Store struct {
 	opts  Options
 	zones []*zone
@@ -63,16 +63,16 @@ type Store struct {
 	meter    breakeven.Meter
 	stored   bool // whether the last batches went to the store
 	neighbor neighbors
-	// objects and reads are how many are written, and how often followers read from them.
+	// The rates of writes and of the follower reads that they cause.
 	objects, reads breakeven.Meter
-	// next takes batches until it is written; nil if there are none to write. The one before was written at the time last.
+	// pending is the group that accepts new batches, or nil.
 	next *upload
 	last time.Time
-	// waiting is how many responses wait for uploads. A follower fetches again only when it has its response.
+	// waiting counts the responses blocked in Put. Each fetcher has at most one.
 	waiting int
 }
 
-// New returns a Store that works while Run runs.
+// New returns a Store. Writes succeed only while Run is running.
 func New(opts Options) (*Store, error) {
 	s := &Store{opts: opts}
 	for _, z := range opts.Zones {
@@ -85,7 +85,7 @@ func New(opts Options) (*Store, error) {
 	return s, nil
 }
 
-// Run writes until ctx ends.
+// Run writes frames and probes buckets until ctx is done.
 func (s *Store) Run(ctx context.Context) {
 	var zones sync.WaitGroup
 	for _, z := range s.zones {
@@ -94,21 +94,22 @@ func (s *Store) Run(ctx context.Context) {
 	zones.Wait()
 }
 
-// Followers are those that fetch from this broker now: so many brokers, with so many connections.
+// Followers counts the connected follower brokers and their replica fetchers.
 type Followers struct{ Brokers, Fetchers int }
 
-// Response is a response to a follower.
+// Response is a Fetch response for a follower.
 type Response struct {
 	Follower int32
 	Bytes    []byte
-	// Partitions are those whose batches shall go to the store.
+	// Partitions selects the records to store.
 	Partitions []kafkaproto.Partition
-	// Behind says that the follower has more to fetch, and must not wait for the budget. Its objects carry enough to pay.
+	// Behind marks a response that reached the fetch size limit. It bypasses the request budget: the follower must
+	// catch up, and the write is large enough to pay for itself.
 	Behind bool
 }
 
-// Put returns pointers to the batches of a response, once the store has them. It returns ErrSmall, ErrLate or ErrDown if the
-// response must travel as it is; after ErrLate the response's bytes must not be changed any more.
+// Put stores the response's batches and returns pointers to them. It fails with ErrBelowMinSize, ErrUnavailable or
+// ErrWriteFailed. After ErrWriteFailed, a write may still be reading r.Bytes, so the caller must not modify it.
 func (s *Store) Put(ctx context.Context, r Response, followers Followers) ([]pointer.Pointer, error) {
 	now := time.Now()
 	found, begun, err := s.plan(now, r, followers)
@@ -137,7 +138,7 @@ func (s *Store) Put(ctx context.Context, r Response, followers Followers) ([]poi
 	return pointers, nil
 }
 
-// join adds p to pointers, as a part of the last one if it goes on there, in the response and in the object.
+// appendPointer appends p, or extends the last pointer if p is contiguous with it in both response and object.
 func join(pointers []pointer.Pointer, p pointer.Pointer) []pointer.Pointer {
 	if l := len(pointers) - 1; l >= 0 {
 		last := &pointers[l]
@@ -149,16 +150,16 @@ func join(pointers []pointer.Pointer, p pointer.Pointer) []pointer.Pointer {
 	return append(pointers, p)
 }
 
-// found is a batch of a response and where it is stored.
+// batchRef maps a batch in a response to its stored location.
 type found struct {
 	at, length int
 	place      place
-	// of is the partition of a batch that no upload has yet.
+	// partition is set only if the batch still has to be written.
 	of *kafkaproto.Partition
 }
 
-// plan looks the batches up, decides whether they go to the store, and adds those that are not there yet to the next
-// upload. The caller must write that one if it is returned.
+// plan looks up the batches, applies the cost policy, and adds the missing ones to the pending group. If it creates
+// that group, it returns it, and the caller must write it.
 func (s *Store) plan(now time.Time, r Response, followers Followers) (all []found, begun *upload, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -214,7 +215,7 @@ func (s *Store) plan(now time.Time, r Response, followers Followers) (all []foun
 	return all, begun, nil
 }
 
-// add puts the batches that are missing into the next upload, which it returns if it has begun it. The caller holds mu.
+// add adds the missing batches to the pending group, and returns the group if it is new. The caller holds mu.
 func (s *Store) add(now time.Time, zone *zone, cadence breakeven.Cadence, response []byte, all []found) (begun *upload) {
 	if s.next != nil && (s.next.zone != zone || s.next.bytes >= maxUpload) {
 		s.next.hurry()
@@ -235,7 +236,7 @@ func (s *Store) add(now time.Time, zone *zone, cadence breakeven.Cadence, respon
 	return begun
 }
 
-// write writes the upload when it is due. Nothing can be added to it from then on.
+// write waits until the group is due, seals it and writes it.
 func (s *Store) write(ctx context.Context, u *upload) {
 	u.due(ctx)
 	s.mu.Lock()
@@ -256,7 +257,7 @@ func (s *Store) leave() {
 	s.waiting--
 }
 
-// choose returns the first zone that works, one without recent failures if possible. The caller holds mu.
+// chooseZone returns the first healthy zone, preferring those without recent failures, or nil. The caller holds mu.
 func (s *Store) choose(now time.Time) (best *zone) {
 	for _, z := range s.zones {
 		h := z.state()
@@ -270,7 +271,8 @@ func (s *Store) choose(now time.Time) (best *zone) {
 	return best
 }
 
-// Unreadable says that a follower cannot read from a zone. The zone is probed, since it may be the follower's fault.
+// ReportReadFailure reports that a follower could not read the named zone's bucket. The follower may be at fault, so
+// this triggers a probe instead of counting as a failure.
 func (s *Store) Unreadable(name string) {
 	for _, z := range s.zones {
 		if z.name == name {
@@ -279,17 +281,17 @@ func (s *Store) Unreadable(name string) {
 	}
 }
 
-// ZoneStatus is how a zone is.
+// ZoneStatus holds a bucket's health and write counters.
 type ZoneStatus struct {
 	Name string
-	// Err is why the zone takes no batches now, since when; nil if it does.
+	// Err and Since are set while the circuit breaker is open.
 	Err   error
 	Since time.Time
-	// Frames were written, with Bytes in all.
+	// Frames and Bytes count successful writes.
 	Frames, Bytes uint64
 }
 
-// Status returns how the zones are, in the order in which they are preferred.
+// Status returns the status of each bucket, in order of preference.
 func (s *Store) Status() []ZoneStatus {
 	var all []ZoneStatus
 	for _, z := range s.zones {

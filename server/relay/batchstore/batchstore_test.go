@@ -22,7 +22,7 @@ import (
 
 const late = 50 * time.Millisecond
 
-// in runs f with a store of the buckets that writes an object every 10 ms at most, in a bubble of its own time.
+// withStore runs f in a synctest bubble, with a Store that writes at most every 10 ms.
 func in(t *testing.T, objectBytes int64, buckets []backends.Bucket, f func(t *testing.T, s *batchstore.Store)) {
 	synctest.Test(t, func(t *testing.T) {
 		o := batchstore.Options{
@@ -85,7 +85,7 @@ func TestCadence(t *testing.T) {
 	})
 }
 
-// The budget must not make a follower fall out of sync.
+// The request budget must not push a follower out of the ISR.
 func TestAFollowerThatIsBehindDoesNotWait(t *testing.T) {
 	in(t, 1, []backends.Bucket{mem.New(mem.Options{})}, func(t *testing.T, s *batchstore.Store) {
 		start := time.Now()
@@ -102,8 +102,7 @@ func TestAFollowerThatIsBehindDoesNotWait(t *testing.T) {
 	})
 }
 
-// Followers that fetch almost at the same time share a frame, and wait no longer than for each other, whether the second one
-// brings another batch or not.
+// Nearly simultaneous fetches share a frame and wait only for each other, whether or not their batches are the same.
 func TestFollowersShareAFrame(t *testing.T) {
 	for _, second := range []int64{0, 10} {
 		shareAFrame(t, second)
@@ -131,8 +130,8 @@ func shareAFrame(t *testing.T, second int64) {
 	})
 }
 
-// A producer that sends one record at a time waits for one write of each, to the microsecond: to wait for others would
-// bring none, since it sends nothing meanwhile, and would only make it slower and the objects seem harder to fill.
+// A synchronous producer waits for exactly one write per record. Lingering cannot fill the object, because the producer
+// is blocked; it would only lower the measured rate.
 func TestLoneProducer(t *testing.T) {
 	const write, read, apart = 5 * time.Millisecond, 7 * time.Millisecond, 100 * time.Microsecond
 	plan := faulty.NewPlan(1)
@@ -174,7 +173,7 @@ func TestEachBatchOnce(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// Another follower's response has the same batch beside another.
+		// Another follower fetches the same batch and a new one.
 		two, err := put(t, s, relaytest.Response(0, append(relaytest.Batch(0, 4096), relaytest.Batch(5, 1000)...)))
 		if err != nil || len(two) != 2 || two[0].Object != one[0].Object || two[0].Position != one[0].Position {
 			t.Errorf("%+v then %+v, %v", one, two, err)
@@ -182,7 +181,7 @@ func TestEachBatchOnce(t *testing.T) {
 	})
 }
 
-// A follower that comes back after the others is not led to an object that may have been deleted meanwhile.
+// A late follower must not get a pointer to an object that GC may have deleted.
 func TestOldBatchesAreForgotten(t *testing.T) {
 	in(t, 1, []backends.Bucket{mem.New(mem.Options{})}, func(t *testing.T, s *batchstore.Store) {
 		before, err := put(t, s, response(0))
@@ -219,7 +218,7 @@ func TestSmallBatchesStayOut(t *testing.T) {
 	})
 }
 
-// slow takes long for frames, but not for probes.
+// slowBucket times out on real frames but passes probes.
 type slow struct{ backends.Bucket }
 
 type slowWriter struct{ backends.Writer }

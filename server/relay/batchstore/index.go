@@ -6,7 +6,7 @@ import (
 	"github.com/walbridge/walbridge/server/recordbatch"
 )
 
-// key identifies a record batch: followers fetch the same batches, but not in the same responses.
+// key identifies a record batch across the responses of different followers.
 type key struct {
 	topic      [16]byte
 	partition  int32
@@ -20,22 +20,21 @@ func keyOf(topic [16]byte, partition int32, h recordbatch.Header, part int) key 
 	return key{topic: topic, partition: partition, epoch: h.LeaderEpoch, base: h.BaseOffset, crc: h.CRC, size: h.Size, part: part}
 }
 
-// place is where a batch is, or will be: in a section of an upload. The upload is nil if the batch went to a follower
-// as it is.
+// location is a batch's position in a write group. group is nil if the batch was sent inline.
 type place struct {
 	upload  *upload
 	section int
 	offset  int
 }
 
-// index knows the batches of the last seconds. Followers that are in sync fetch a batch within moments of each other. It must
-// know none that is older than half of the retention, which is a minute or more: the batch may be deleted before it is read.
+// index holds recent batches in two generations; in-sync followers fetch a batch at almost the same time. Entries must
+// expire within half of the minimum retention of one minute, or GC could delete a batch before it is read.
 type index struct {
 	recent, old map[key]place
 	turned      time.Time
 }
 
-// remember is the least time that the index knows a batch. It knows none for more than four times as long.
+// indexTTL is the minimum lifetime of an index entry. The maximum is four times as long.
 const remember = 5 * time.Second
 
 func (x *index) find(k key) (place, bool) {

@@ -7,14 +7,15 @@ import (
 	"github.com/walbridge/walbridge/server/relay/kafkaproto"
 )
 
-// neighbors knows which two followers fetched each partition last. Batches that the same two need are put next to each
-// other, so that in a cluster of many brokers each reads a few ranges of an object and not all of it.
+// followerPairs holds the last two followers that fetched each partition. Storing batches with the same followers
+// adjacently lets each follower of a large cluster read a few ranges instead of the whole object.
 type neighbors map[kafkaproto.PartitionID][2]int32
 
-// maxNeighbors is more partitions than a broker leads. Those that it does not lead any more are forgotten with the others.
+// maxFollowerPairs exceeds the number of partitions that a broker leads. Beyond it, the map is reset to drop stale
+// entries.
 const maxNeighbors = 200_000
 
-// sort returns the partitions that a follower fetches in the order of the other follower that needs them.
+// sort returns the follower's partitions, ordered by their other follower.
 func (n *neighbors) sort(follower int32, all []kafkaproto.Partition) []kafkaproto.Partition {
 	if *n == nil || len(*n) > maxNeighbors {
 		*n = neighbors{}

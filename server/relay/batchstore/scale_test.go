@@ -16,9 +16,8 @@ import (
 	"github.com/walbridge/walbridge/server/relay/relaytest"
 )
 
-// followersOf returns the followers of the partitions that broker 0 leads: three replicas in three racks, placed as
-// Kafka's StripedReplicaPlacer does for one topic after the other. Within a topic each rack's brokers take turns, from
-// another one of a shuffled list in each topic.
+// followersOf returns the followers of broker 0's partitions with RF=3 in three racks. Like Kafka's
+// StripedReplicaPlacer, it shuffles each rack's brokers for every topic and assigns them round-robin.
 func followersOf(random *rand.Rand, brokers, topics, partitions int) (followers [][2]int) {
 	const racks = 3
 	for range topics {
@@ -43,8 +42,7 @@ func followersOf(random *rand.Rand, brokers, topics, partitions int) (followers 
 	return followers
 }
 
-// In a large cluster each follower reads what it needs and little more, and the store costs less than a third of the
-// traffic that it saves. All of it is computed with the code that runs, in time of its own.
+// In a large cluster, read amplification stays low and the cost stays below 30 % of stock Kafka's cross-AZ traffic.
 func TestManyBrokers(t *testing.T) {
 	const (
 		rate    = 30e6 // bytes per second that the broker's producers write

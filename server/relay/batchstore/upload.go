@@ -11,22 +11,20 @@ import (
 	"github.com/walbridge/walbridge/server/relay/breakeven"
 )
 
-// gatherTime is how long an upload waits for followers that are about to fetch. They fetch the same batches, and a producer
-// waits until all of them have its batch: one that comes a moment too late would have to wait for the next object.
+// gatherTime is how long a group waits for the remaining fetchers. A follower that just misses a write has to wait for
+// the next one, and an acks=all producer waits for the slowest follower.
 const gatherTime = 2 * time.Millisecond
 
-// maxUpload is the size from which on an upload takes no further response.
+// maxGroupBytes is the size at which a group stops accepting responses.
 const maxUpload = 4 << 20
 
-// upload is what is written to a zone at once: the batches of the responses that are ready at the same time. The store's mu
-// guards it until it is written.
+// writeGroup collects the batches of concurrent responses for one frame. Store.mu guards it until it is sealed.
 type upload struct {
 	zone     *zone
 	sections []frame.Section
 	bytes    int
 	end      int // where in the present response the last section ends
-	// It is written between earliest and latest, as soon as nobody can add to it any more; complete says so. It is written at once if
-	// a follower is behind.
+	// The write starts between earliest and latest, once complete is signaled, or immediately if behind is signaled.
 	earliest, latest time.Time
 	complete, behind chan struct{}
 	// done is closed once result and err are set.
@@ -35,7 +33,7 @@ type upload struct {
 	err    error
 }
 
-// newUpload returns an upload into the zone. The one before was written at the time last.
+// newWriteGroup returns an empty group, scheduled relative to the previous write.
 func newUpload(z *zone, now, last time.Time, cadence breakeven.Cadence) *upload {
 	u := &upload{
 		zone: z, earliest: last.Add(cadence.Least), latest: last.Add(cadence.Most),
@@ -47,10 +45,10 @@ func newUpload(z *zone, now, last time.Time, cadence breakeven.Cadence) *upload 
 	return u
 }
 
-// hurry says that nobody can add to the upload any more.
+// markComplete signals that no more responses can join the group.
 func (u *upload) hurry() { signal(u.complete) }
 
-// overdue says that a follower is behind.
+// flush makes the group due immediately.
 func (u *upload) overdue() { signal(u.behind) }
 
 func signal(c chan struct{}) {
@@ -60,7 +58,6 @@ func signal(c chan struct{}) {
 	}
 }
 
-// due waits until the upload is to be written.
 func (u *upload) due(ctx context.Context) {
 	select {
 	case <-u.complete:
@@ -78,7 +75,7 @@ func (u *upload) due(ctx context.Context) {
 	}
 }
 
-// add puts a batch of the response into the upload, into the last section if it goes on there.
+// add appends a batch, extending the last section if possible.
 func (u *upload) add(f found, h recordbatch.Header, response []byte) place {
 	begin, end := f.at, f.at+f.length
 	u.bytes += f.length
@@ -102,13 +99,13 @@ func (u *upload) add(f found, h recordbatch.Header, response []byte) place {
 	return place{upload: u, section: len(u.sections) - 1}
 }
 
-// finish says how the upload ended. It keeps no bytes: the index knows it for some seconds more.
+// finish publishes the result. It releases the record bytes, because the index retains the group for seconds.
 func (u *upload) finish(result combine.Result, err error) {
 	u.result, u.err, u.sections = result, err, nil
 	close(u.done)
 }
 
-// await returns how the upload ended, or an error if its zone is late.
+// await returns the write's error, or context.DeadlineExceeded if it is overdue by more than timeout.
 func (u *upload) await(ctx context.Context, late time.Duration) error {
 	select {
 	case <-u.done:
@@ -125,7 +122,7 @@ func (u *upload) await(ctx context.Context, late time.Duration) error {
 	}
 }
 
-// usable reports whether a follower can be led to the place.
+// usable reports whether the batch is stored, or being written, in a healthy bucket.
 func (p place) usable() bool {
 	if p.upload == nil || p.upload.zone.state().Bad() {
 		return false

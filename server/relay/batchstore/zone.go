@@ -46,16 +46,16 @@ func newZone(z backends.Zone, opts *Options) (*zone, error) {
 	var err error
 	out.combiner, err = combine.New(combine.Options{
 		Identity: opts.Identity, Objects: out.objects, Caps: z.Bucket.Caps(),
-		// A frame that is late is of no use: its followers have the bytes by then.
+		// Retrying for longer is pointless: the records have been sent inline by then.
 		AttemptTimeout: opts.Late, FrameTimeout: 2 * opts.Late,
 		Rotation: combine.Rotation{Appends: 64, Age: opts.Objects.Age}, Logger: out.logger,
 	})
 	return out, err
 }
 
-// run writes, and probes the zone when there is doubt, until ctx ends.
+// run writes frames and probes the bucket on request until ctx is done.
 func (z *zone) run(ctx context.Context) {
-	// The lanes end before the pool that they take objects from.
+	// The combiner must stop before the pool that it uses.
 	filling, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var parts sync.WaitGroup
 	parts.Go(func() { z.objects.Run(filling) })
@@ -84,7 +84,7 @@ func (z *zone) run(ctx context.Context) {
 	}
 }
 
-// store writes an upload.
+// write stores the group as one frame.
 func (z *zone) store(ctx context.Context, u *upload) {
 	for _, s := range u.sections {
 		s.Entry.Crc32C = backends.Checksum(s.Chunks[0])
@@ -96,7 +96,7 @@ func (z *zone) store(ctx context.Context, u *upload) {
 	u.finish(result, err)
 }
 
-// probe writes a frame and reads it back, both in time.
+// probe writes a frame and reads it back, within twice the write timeout.
 func (z *zone) probe(ctx context.Context) error {
 	written := []byte("probe")
 	ctx, cancel := context.WithTimeout(ctx, 2*z.late)
@@ -132,7 +132,7 @@ func (z *zone) state() health.Health {
 	return z.health
 }
 
-// doubt has the zone probed, and others preferred meanwhile.
+// markSuspect requests a probe and deprioritizes the zone meanwhile.
 func (z *zone) doubt() {
 	z.mu.Lock()
 	z.health = z.health.Doubted(time.Now())
@@ -147,7 +147,6 @@ func (z *zone) wake() {
 	}
 }
 
-// stored notes how an upload ended.
 func (z *zone) stored(err error) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
@@ -158,7 +157,6 @@ func (z *zone) stored(err error) {
 	z.set(z.health.Failed(time.Now()), err)
 }
 
-// probed notes how a probe ended.
 func (z *zone) probed(ctx context.Context, err error) {
 	if ctx.Err() != nil {
 		return // It says nothing.
@@ -172,7 +170,7 @@ func (z *zone) probed(ctx context.Context, err error) {
 	}
 }
 
-// set changes the health. The caller holds mu.
+// setBreaker updates the breaker and logs transitions. The caller holds mu.
 func (z *zone) set(h health.Health, err error) {
 	was := z.health.Bad()
 	z.health, z.lastErr = h, err

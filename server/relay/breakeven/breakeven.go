@@ -1,7 +1,3 @@
-// Package breakeven decides when the store is worth its requests, and how often one is made. It has no clock and no lock:
-// every decision is a function of values.
-//
-// On S3 Express an object has to carry some 40 KB of new batches to pay for its requests. Batches that come too slowly to fill one go to the followers as they are.
 package breakeven
 
 import (
@@ -12,19 +8,17 @@ import (
 // readsPerWrite is how many reads cost as much as one write on S3 Express.
 const readsPerWrite = 38
 
-// Policy says what the store may cost.
+// Policy limits the cost of bucket requests.
 type Policy struct {
-	// Requests is how many requests a second the objects of this daemon may cause, in writes: followers' reads are counted
-	// by their price.
+	// Requests is the daemon's budget in writes per second. Followers' reads count in proportion to their price.
 	Requests float64
-	// ObjectBytes is the least that an object should carry.
+	// MinObjectSize is the number of bytes that justifies a write.
 	ObjectBytes int64
-	// MaxWait is the longest time between two objects while the store is used, and so the longest that a batch waits for
-	// others.
+	// Linger is the longest time that a batch waits for an object to fill.
 	MaxWait time.Duration
 }
 
-// MinRate returns the rate, in bytes per second, from which objects fill in time and the store is used.
+// MinRate returns the rate, in bytes per second, at which an object fills within the linger time.
 func (p Policy) MinRate() float64 {
 	if p.MaxWait == 0 {
 		return float64(p.ObjectBytes) * p.Requests
@@ -32,23 +26,23 @@ func (p Policy) MinRate() float64 {
 	return float64(p.ObjectBytes) / p.MaxWait.Seconds()
 }
 
-// Load is what the followers need.
+// Load describes the current replication traffic.
 type Load struct {
-	// Rate is how many new bytes of record batches they fetch a second, each batch counted once.
+	// Rate is the fetched record bytes per second, counting each batch once.
 	Rate float64
-	// Ready is how many new bytes are ready to be stored now.
+	// Ready is the number of bytes waiting to be stored.
 	Ready int64
-	// Reads is how many requests followers make to read one object, all together.
+	// Reads is the number of read requests per object, over all followers.
 	Reads float64
-	// Stored says whether the last batches went to the store. It takes half of the load to go on.
+	// Stored reports whether the previous batches were stored. If so, half the rate suffices, to prevent flapping.
 	Stored bool
 }
 
-// Cadence is how long after the last object the next one starts: not before Least, which the budget asks for, and not after
-// Most, which it takes to fill an object. Between them it starts once no follower can bring anything more.
+// Cadence bounds the interval between writes. Min enforces the request budget, and Max is the time to fill an object.
+// Between the two, a write starts as soon as all fetchers are waiting.
 type Cadence struct{ Least, Most time.Duration }
 
-// Cadence returns when the next object starts. It reports false if the batches should travel as they are.
+// Cadence returns the write interval for a load. It reports false if the batches should be sent inline.
 func (p Policy) Cadence(l Load) (Cadence, bool) {
 	budget := seconds((1 + l.Reads/readsPerWrite) / p.Requests)
 	if l.Ready >= p.ObjectBytes {
@@ -69,7 +63,7 @@ func seconds(s float64) time.Duration {
 	return time.Duration(min(s*float64(time.Second), math.MaxInt64/2))
 }
 
-// Meter measures a rate, weighting what is older less: after a second without bytes a third of the rate is left.
+// Meter is an exponentially weighted rate with a time constant of one second. The zero value is ready to use.
 type Meter struct {
 	rate float64
 	at   time.Time

@@ -1,22 +1,22 @@
-// Package health decides whether something that fails now and then is still used: a zone, or a follower's way to the
-// store. It has no clock and no lock.
+// Package breaker implements the relay's circuit breaker for bucket writes and follower reads. It is a pure state
+// machine: callers provide the clock and the locking.
 package health
 
 import "time"
 
 const (
-	// tolerated failures without successes between them make it bad. One late request in a hundred is normal.
+	// failureThreshold is the decayed failure count that opens the breaker. It tolerates a 1 % timeout rate.
 	tolerated = 3
-	// forgiven is what a success leaves of earlier failures.
+	// failureDecay scales the failure count after each success.
 	forgiven = 0.9
-	// doubt is how long something else is preferred after one failure.
+	// suspectPeriod is how long alternatives are preferred after a failure.
 	doubt = time.Second
-	// It is left alone for leastRest when it goes bad, twice as long after each probe that fails, and at most for mostRest.
+	// The backoff doubles after each failed probe.
 	leastRest = 100 * time.Millisecond
 	mostRest  = 30 * time.Second
 )
 
-// Health is how well something works. The zero value is well. Its methods return the health after an event.
+// State is an immutable circuit breaker state; transitions return the next one. The zero value is closed.
 type Health struct {
 	failures float64
 	last     time.Time // of the last failure
@@ -25,16 +25,16 @@ type Health struct {
 	since    time.Time // when it was last well again
 }
 
-// Bad reports whether it must not be used before a probe succeeds.
+// IsOpen reports whether requests must wait for a successful probe.
 func (h Health) Bad() bool { return h.bad }
 
-// Doubtful reports whether something else is to be preferred.
+// IsSuspect reports whether the breaker is open or saw a recent failure, so that alternatives should be preferred.
 func (h Health) Doubtful(now time.Time) bool { return h.bad || now.Sub(h.last) < doubt }
 
-// Rest is how long to wait before the next probe.
+// Backoff returns the delay before the next probe.
 func (h Health) Rest() time.Duration { return h.rest }
 
-// Failed is the health after a failure.
+// RecordFailure counts a failure and opens the breaker at the threshold.
 func (h Health) Failed(now time.Time) Health {
 	if h.bad {
 		return h
@@ -46,19 +46,19 @@ func (h Health) Failed(now time.Time) Health {
 	return h
 }
 
-// Doubted is the health after a sign that something may be wrong.
+// MarkSuspect starts a suspect period without counting a failure.
 func (h Health) Doubted(now time.Time) Health {
 	h.last = now
 	return h
 }
 
-// Succeeded is the health after a success.
+// RecordSuccess decays the failure count.
 func (h Health) Succeeded() Health {
 	h.failures *= forgiven
 	return h
 }
 
-// Broken is the health after a failure that leaves no doubt.
+// Trip opens the breaker. The backoff doubles if it was already open or had only just closed.
 func (h Health) Broken(now time.Time) Health {
 	rest := leastRest
 	if h.bad || now.Sub(h.since) < 10*h.rest { // It was well only for a moment.
@@ -67,5 +67,5 @@ func (h Health) Broken(now time.Time) Health {
 	return Health{bad: true, rest: rest, last: now}
 }
 
-// Recovered is the health after a probe that succeeded.
+// Reset closes the breaker after a successful probe.
 func (h Health) Recovered(now time.Time) Health { return Health{rest: h.rest, since: now} }

@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// cursor reads the fields of a message one after the other. The first field that does not fit stops it: every later
-// read returns zero, and err says where it happened.
+// cursor decodes fields sequentially. After the first error, which records the field and position, all reads return
+// zero.
 type cursor struct {
 	b   []byte
 	at  int
@@ -68,8 +68,8 @@ func (c *cursor) uvarint(what string) int {
 	return int(v)
 }
 
-// count reads a compact array's length; null counts as empty. Each element takes at least min bytes, so a length that
-// cannot be true is refused before anyone loops over it.
+// count reads a compact array's length; null counts as empty. It rejects a length that cannot fit in the remaining
+// bytes, given that each element takes at least minSize.
 func (c *cursor) count(least int, what string) int {
 	n := max(c.uvarint(what)-1, 0)
 	if c.err == nil && n > (len(c.b)-c.at)/least {
@@ -79,7 +79,7 @@ func (c *cursor) count(least int, what string) int {
 	return n
 }
 
-// tags skips a buffer of tagged fields; field, if not nil, gets each.
+// tags reads tagged fields and calls visit, if not nil, for each.
 func (c *cursor) tags(field func(tag int, value []byte)) {
 	for n := c.uvarint("tagged fields"); n > 0 && c.err == nil; n-- {
 		tag := c.uvarint("tag")

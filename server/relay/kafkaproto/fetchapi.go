@@ -1,5 +1,5 @@
-// Package kafkaproto reads what the relay must know of Kafka's messages: who sends a request, and where in a Fetch
-// response the record batches are. Nothing else is decoded, and nothing is changed.
+// Package kafkaproto parses the parts of the Kafka protocol that the relay needs: the sender of a request, and the
+// positions of the record batches in a Fetch response. It never modifies a message.
 package kafkaproto
 
 import (
@@ -17,34 +17,32 @@ const (
 	SaslAuthenticate     = 36
 )
 
-// The versions of Fetch that the relay knows. From 15 on a request carries the follower's broker epoch, with which the
-// leader recognises a request from before the follower's last restart. Kafka's brokers use 15 or later among each other
-// from metadata version 3.5 on.
+// The supported Fetch versions. Version 15 (KIP-903) added the follower's broker epoch, which lets the leader detect
+// requests from before a follower's restart. Brokers use it from metadata version 3.5.
 const (
 	FirstVersion = 15
 	LastVersion  = 18
 )
 
-// ErrVersion is returned for a Fetch request of a version that the relay does not know.
+// ErrVersion is returned for a Fetch request with an unsupported version.
 var ErrVersion = errors.New("unknown version of Fetch")
 
-// ErrUnauthorized is returned for a Fetch response that says that the follower may not fetch.
+// ErrUnauthorized is returned for a Fetch response with an authorization error.
 var ErrUnauthorized = errors.New("a follower needs the permission ClusterAction")
 
-// topicAuthorizationFailed is the error that a leader gives each partition then.
+// topicAuthorizationFailed is the error code that an unauthorized follower receives for every partition.
 const topicAuthorizationFailed = 29
 
-// Request is what the relay knows of a request.
+// Request holds the parsed fields of a request.
 type Request struct {
 	API, Version int16
-	// Replica is the broker that sends a Fetch request, -1 for a consumer. Of other requests it is -1.
+	// Replica is the broker id in a follower's Fetch request, and -1 otherwise.
 	Replica int32
-	// PartitionBytes is how much the follower wants of a partition at most. It is 0 if the request names no partition, since nothing has
-	// changed; then the last one counts.
+	// PartitionMaxBytes is the last partition's partition_max_bytes, or 0 for an incremental fetch without partitions.
 	PartitionBytes int32
 }
 
-// ParseRequest reads a request, without the length that precedes it.
+// ParseRequest parses a request without its length prefix.
 func ParseRequest(b []byte) (Request, error) {
 	c := cursor{b: b}
 	r := Request{API: c.int16("api key"), Version: c.int16("api version"), Replica: -1}
@@ -89,7 +87,7 @@ func ParseRequest(b []byte) (Request, error) {
 	return r, c.end("request")
 }
 
-// PartitionID says which partition it is.
+// PartitionID identifies a partition.
 type PartitionID struct {
 	TopicID   [16]byte
 	Partition int32
@@ -98,14 +96,13 @@ type PartitionID struct {
 // Partition is a partition with records in a response.
 type Partition struct {
 	PartitionID
-	// HighWatermark is the leader's.
 	HighWatermark int64
-	// From and To are where in the response the records begin and end. The last batch may be cut off.
+	// The records are response[From:To]. The last batch may be partial.
 	From, To int
 }
 
-// ParseResponse finds the records in a response to a Fetch request of a known version. b is without the length that
-// precedes a response.
+// ParseResponse returns the partitions with records in a Fetch response. b must be of a supported version and exclude
+// the length prefix.
 func ParseResponse(b []byte) ([]Partition, error) {
 	var found []Partition
 	unauthorized := false
@@ -143,7 +140,7 @@ func ParseResponse(b []byte) ([]Partition, error) {
 	return nil, ErrUnauthorized
 }
 
-// end returns what went wrong, bytes that are left over included.
+// finish returns the first decoding error. Trailing bytes are an error.
 func (c *cursor) end(what string) error {
 	if c.err == nil && c.at != len(c.b) {
 		c.fail("bytes are left over")

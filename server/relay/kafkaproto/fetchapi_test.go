@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// request returns a request as Kafka sends it, without its length.
+// request serializes r without its length prefix.
 func request(r kmsg.Request) []byte {
 	return kmsg.NewRequestFormatter(kmsg.FormatterClientID("broker-2-fetcher-0")).AppendRequest(nil, r, 7)[4:]
 }
@@ -58,7 +58,7 @@ func TestParseRequest(t *testing.T) {
 	}
 }
 
-// response returns a response as Kafka sends it, without its length; records are those of its partitions in order.
+// response serializes a Fetch response, without its length prefix, with one topic for each element of records.
 func response(records ...[]byte) []byte {
 	r := kmsg.NewPtrFetchResponse()
 	r.Version, r.SessionID = 17, 11

@@ -1,5 +1,3 @@
-// Package pointer puts pointers in place of the record batches of a response that are in the store, and takes them back
-// out: Encode on the leader's side, Decode on the follower's. batchstore.Store.Put stores the batches and returns their pointers.
 package pointer
 
 import (
@@ -11,20 +9,20 @@ import (
 	"github.com/walbridge/walbridge/server/frame"
 )
 
-// Object is an object in one zone.
+// Object identifies an object in one zone's bucket.
 type Object struct {
 	Zone string
 	ID   frame.ObjectID
 }
 
-// Pointer says that Length bytes of a response, from At on, are in the store too.
+// Pointer locates the bytes [At, At+Length) of a response in an object.
 type Pointer struct {
 	At, Length int
 	Object     Object
 	Position   int64 // of the first byte in the object
 }
 
-// Encode returns the response with the pointers in place of their bytes. The pointers are ascending and do not overlap.
+// EncodeResponse replaces ranges of response with pointers, which must be ascending and must not overlap.
 func Encode(response []byte, pointers []Pointer) *relayv1.Response {
 	m := &relayv1.Response{Length: uint32(len(response)), Crc32C: backends.Checksum(response)}
 	m.Pointers = make([]int64, 0, 4*len(pointers))
@@ -51,9 +49,9 @@ func Encode(response []byte, pointers []Pointer) *relayv1.Response {
 	return m
 }
 
-// Decode returns a buffer of the response's length with all that is not in the store in its place, and the pointers
-// whose bytes are missing. leader is the broker whose daemon sent the message. Nothing longer than limit is allocated.
-// The response reuses buf if that is large enough.
+// DecodeResponse returns the response with only its inline bytes filled in, and pointers to the others. The caller must
+// read those and verify m's checksum. leader is the sender's broker id. It reuses buf if possible, and fails if m is
+// malformed or the response exceeds limit bytes.
 func Decode(m *relayv1.Response, leader int32, buf []byte, limit int) ([]byte, []Pointer, error) {
 	length := int(m.GetLength())
 	if length > limit {
@@ -98,7 +96,7 @@ func Decode(m *relayv1.Response, leader int32, buf []byte, limit int) ([]byte, [
 	return response, pointers, nil
 }
 
-// Read is one request to the store: a range that holds the bytes of one or more pointers.
+// RangedRead is one bucket read that covers one or more pointers.
 type Read struct {
 	Object   Object
 	Position int64
@@ -106,14 +104,14 @@ type Read struct {
 	Pointers []Pointer
 }
 
-// maxGap is how many bytes that nobody needs are read to save a request: for S3 Express they cost the same. They are at
-// most a fifth of what is read, since they cost the network and the processor, too.
+// Reads are coalesced across gaps of up to maxGap bytes, which cost as much as one request on S3 Express. Gaps also
+// cost bandwidth and CPU, so they may make up at most 1/maxWaste of a read.
 const (
 	maxGap   = 48 << 10
 	maxWaste = 5
 )
 
-// Reads groups pointers into as few requests as are worth it.
+// CoalesceReads groups nearby pointers into ranged reads.
 func Reads(pointers []Pointer) []Read {
 	sorted := slices.Clone(pointers)
 	slices.SortStableFunc(sorted, func(a, b Pointer) int {

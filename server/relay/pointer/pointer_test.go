@@ -16,7 +16,7 @@ func object(zone string, n byte) Object {
 	return Object{Zone: zone, ID: frame.ObjectID{Broker: 3, Incarnation: 7, ULID: [16]byte{15: n}}}
 }
 
-// Whatever the pointers are, the follower's side gets the same bytes back from the store.
+// Any set of pointers reconstructs the original response.
 func TestRoundTrip(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)

@@ -1,5 +1,7 @@
-// Package price knows what clouds charge for replication between zones, and for doing it through a store. The figures are
-// in prices.yaml, each with its source and date.
+// Package cost holds cloud prices and the policy that chooses between inline records and object storage.
+//
+// On S3 Express, an object needs about 40 KB of new batches to pay for its requests; [Policy] sends slower traffic
+// inline. The prices are in prices.yaml, each with its source and date.
 package price
 
 import (
@@ -13,10 +15,10 @@ import (
 	"github.com/goccy/go-yaml"
 )
 
-// Item is something that a cloud bills.
+// Item is a billable quantity.
 type Item int
 
-// What Walbridge causes, or saves. Requests are counted, all else is in bytes.
+// Writes and Reads are request counts; all other items are in bytes.
 const (
 	CrossZone       Item = iota // from a broker to one in another zone
 	Writes                      // requests that write an object
@@ -30,7 +32,7 @@ const (
 
 const gigabyte = 1 << 30 // as on the bills
 
-// units are the items as prices.yaml has them: the name of each, how many it is the price of, and what it is for.
+// units holds each item's key in prices.yaml, the quantity that its price applies to, and its description.
 var units = [items]struct {
 	name string
 	of   float64
@@ -45,36 +47,36 @@ var units = [items]struct {
 	StoredMonth:     {"stored_gb_month", gigabyte, "a GB kept for a month"},
 }
 
-// Doc says what the price is for.
+// Doc describes the item's billing unit.
 func (i Item) Doc() string { return units[i].doc }
 
-// String is the item's name in prices.yaml.
+// String returns the item's key in prices.yaml.
 func (i Item) String() string { return units[i].name }
 
-// MarshalText returns the name, for JSON.
+// MarshalText implements encoding.TextMarshaler.
 func (i Item) MarshalText() ([]byte, error) { return []byte(i.String()), nil }
 
-// UnmarshalText reads what MarshalText writes.
+// UnmarshalText implements encoding.TextUnmarshaler.
 func (i *Item) UnmarshalText(name []byte) (err error) {
 	*i, err = itemOf(string(name))
 	return err
 }
 
-// Usage is how much there was of each item.
+// Usage holds the quantity of each Item.
 type Usage [items]float64
 
-// Price is what an item costs, in dollars for its unit.
+// Price is an item's price in US dollars per billing unit.
 type Price struct {
 	USD float64 `json:"usd"`
-	// Date is when Source had the price.
+	// Date is the day on which Source listed the price, as YYYY-MM-DD.
 	Date   string `json:"date,omitempty"`
 	Source string `json:"source"`
 }
 
-// Prices are those of one cloud. An item that is not there has an unknown price.
+// Prices holds one cloud's prices. Unknown prices are absent.
 type Prices map[Item]Price
 
-// Dollars is what the usage costs. All items of it must have a price.
+// Dollars returns the cost of u. Items with an unknown price count as free; see Unknown.
 func (p Prices) Dollars(u Usage) (sum float64) {
 	for i, n := range u {
 		sum += n / units[i].of * p[Item(i)].USD
@@ -92,7 +94,7 @@ func (p Prices) Unknown() (unknown []Item) {
 	return unknown
 }
 
-// Replace replaces the prices that are in a file, such as "cross_zone_gb: 0.015".
+// Replace overrides prices from a YAML file with lines like "cross_zone_gb: 0.015". On error, p may be partly updated.
 func (p Prices) Replace(file string) error {
 	b, err := os.ReadFile(file)
 	if err != nil {
@@ -126,14 +128,14 @@ func itemOf(name string) (Item, error) {
 	return 0, fmt.Errorf("%q: must be one of %s", name, strings.Join(names, ", "))
 }
 
-// Cloud is where a cluster runs, and what that costs.
+// Cloud is a provider or region with its prices.
 type Cloud struct {
 	Name   string
 	Prices Prices
 	racks  *regexp.Regexp
 }
 
-// Service is a managed one: nobody can install anything in its brokers.
+// Service is a managed Kafka service, where the agent cannot be installed.
 type Service struct {
 	Name, Source string
 	hosts        *regexp.Regexp
@@ -142,13 +144,13 @@ type Service struct {
 //go:embed prices.yaml
 var figures []byte
 
-// List is what we know.
+// List holds the known clouds and managed services.
 type List struct {
 	Clouds   []Cloud
 	Services []Service
 }
 
-// Known returns what prices.yaml has.
+// Known returns a new copy of the built-in price list.
 func Known() List {
 	var file struct {
 		Clouds []struct {
@@ -179,7 +181,7 @@ func Known() List {
 	return l
 }
 
-// Cloud returns the one with that name.
+// Cloud returns the named cloud, or an error that lists the valid names.
 func (l List) Cloud(name string) (Cloud, error) {
 	var names []string
 	for _, c := range l.Clouds {
@@ -191,7 +193,7 @@ func (l List) Cloud(name string) (Cloud, error) {
 	return Cloud{}, fmt.Errorf("%q: must be one of %s", name, strings.Join(names, ", "))
 }
 
-// Of returns the cloud whose zones have names like these racks, if there is one.
+// Detect returns the first cloud whose AZ naming scheme matches all racks.
 func (l List) Of(racks []string) (Cloud, bool) {
 	i := slices.IndexFunc(l.Clouds, func(c Cloud) bool {
 		return len(racks) > 0 && !slices.ContainsFunc(racks, func(r string) bool { return !c.racks.MatchString(r) })
@@ -202,7 +204,7 @@ func (l List) Of(racks []string) (Cloud, bool) {
 	return l.Clouds[i], true
 }
 
-// Managed returns the service that a broker with this host name belongs to, if there is one.
+// Managed returns the managed service, if any, that a broker's host name belongs to.
 func (l List) Managed(host string) (Service, bool) {
 	for _, s := range l.Services {
 		if s.hosts.MatchString(host) {

@@ -11,7 +11,6 @@ import (
 	"github.com/walbridge/walbridge/server/relay/price"
 )
 
-// Each figure can be checked: it has a source, and the day on which that had it.
 func TestEveryPriceHasASource(t *testing.T) {
 	known := price.Known()
 	for _, c := range known.Clouds {
@@ -28,7 +27,7 @@ func TestEveryPriceHasASource(t *testing.T) {
 	}
 }
 
-// The example of Amazon's own FAQ: 1,000,000 writes and 9,000,000 reads of 10 KB, and 10 GB kept for a month.
+// The example from the S3 FAQ: 1,000,000 writes and 9,000,000 reads of 10 KB, and 10 GB stored for a month.
 func TestDollars(t *testing.T) {
 	aws, err := price.Known().Cloud("aws-us-east-1")
 	if err != nil {

@@ -1,5 +1,7 @@
-// Package wire is how two daemons exchange messages: a kind, a length, and the bytes. Requests and responses of Kafka are
-// among them as they are; other messages are protobuf, compressed if that pays.
+// Package wire implements the protocol between daemons: message framing, and Fetch responses encoded with pointers.
+//
+// A message is a one-byte kind, a four-byte big-endian length and a payload. The payload is a Kafka request or
+// response, or a protobuf message, and may be compressed with S2.
 package wire
 
 import (
@@ -14,24 +16,24 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Kind says what a message is.
+// Kind is a message type.
 type Kind byte
 
-// The kinds of messages.
+// Message kinds and their payloads.
 const (
-	Hello    Kind = 1 // relayv1.Hello
-	Welcome  Kind = 2 // relayv1.Welcome
-	Beat     Kind = 3 // relayv1.Heartbeat; answered with a Welcome
-	Request  Kind = 4 // a request of Kafka's
-	Raw      Kind = 5 // a response of Kafka's
+	Hello    Kind = 1 // relayv1.Handshake
+	Welcome  Kind = 2 // relayv1.Ack
+	Beat     Kind = 3 // relayv1.Heartbeat; the response is a KindAck
+	Request  Kind = 4 // a Kafka request
+	Raw      Kind = 5 // a Kafka response
 	Pointers Kind = 6 // relayv1.Response
-	Resend   Kind = 7 // relayv1.Resend; answered with Raw
+	Resend   Kind = 7 // relayv1.Resend; the response is a KindInline
 )
 
-// compressed is set in the kind of a message that S2 has made shorter.
+// compressed is the bit in Kind that marks an S2-compressed payload.
 const compressed = 0x80
 
-// MaxMessage is the longest message that is held in memory, and MaxRaw the longest response.
+// Payload limits in bytes: MaxMessage for buffered messages, MaxInline for inline responses, which can be streamed.
 const (
 	MaxMessage = 64 << 20
 	MaxRaw     = 1 << 31
@@ -42,7 +44,7 @@ const headerSize = 5
 // Conn reads and writes messages. One goroutine may read while another writes.
 type Conn struct {
 	net.Conn
-	// Count, if set, is told how many bytes are sent or received.
+	// Count, if set, is called with the size of each message sent or received, including its header.
 	Count   func(bytes int)
 	in      *bufio.Reader
 	scratch []byte
@@ -57,8 +59,8 @@ func (c *Conn) count(n int) {
 // New returns a Conn that uses c.
 func New(c net.Conn) *Conn { return &Conn{Conn: c, in: bufio.NewReaderSize(c, 64<<10)} }
 
-// Next returns the kind and the length of the next message. Its bytes must be read before the next call: by Bytes, by
-// Message, or by CopyTo.
+// Next reads a message header. The caller must consume the payload, with ReadPayload, ReadDecompressed, ReadMessage or
+// CopyTo, before calling Next again.
 func (c *Conn) Next() (kind Kind, length int, err error) {
 	var h [headerSize]byte
 	if _, err := io.ReadFull(c.in, h[:]); err != nil {
@@ -76,7 +78,7 @@ func (c *Conn) Next() (kind Kind, length int, err error) {
 	return kind, length, nil
 }
 
-// Bytes reads the bytes of a message that Next has announced. They are valid until the next call.
+// ReadPayload reads the current payload. The result is valid until the next read.
 func (c *Conn) Bytes(length int) ([]byte, error) {
 	if cap(c.scratch) < length || cap(c.scratch) > 1<<20 && length < cap(c.scratch)/8 {
 		c.scratch = make([]byte, length)
@@ -86,16 +88,16 @@ func (c *Conn) Bytes(length int) ([]byte, error) {
 	return b, err
 }
 
-// CopyTo passes the bytes of a message that Next has announced on to w.
+// CopyTo streams the current payload to w.
 func (c *Conn) CopyTo(w io.Writer, length int) error {
 	_, err := io.CopyN(w, c.in, int64(length))
 	return err
 }
 
-// maxGreeting is the longest message that Expect takes: the sender may be anyone.
+// maxHandshake is small because the sender may be unauthenticated.
 const maxGreeting = 64 << 10
 
-// Expect reads the next message, which must be short and of the kind, into m.
+// Expect reads the next message into m. It must be of the given kind, uncompressed and at most 64 KiB.
 func (c *Conn) Expect(want Kind, m proto.Message) error {
 	return c.ExpectUpTo(want, maxGreeting, m)
 }
@@ -112,7 +114,7 @@ func (c *Conn) ExpectUpTo(want Kind, limit int, m proto.Message) error {
 	return c.Message(kind, length, m)
 }
 
-// Message reads a message that Next has announced into m.
+// ReadMessage unmarshals the current payload into m.
 func (c *Conn) Message(kind Kind, length int, m proto.Message) error {
 	b, err := c.Plain(kind, length)
 	if err != nil {
@@ -121,7 +123,7 @@ func (c *Conn) Message(kind Kind, length int, m proto.Message) error {
 	return proto.Unmarshal(b, m)
 }
 
-// Plain is Bytes of a message that may be compressed.
+// ReadDecompressed is like ReadPayload, but decompresses the payload if needed.
 func (c *Conn) Plain(kind Kind, length int) ([]byte, error) {
 	b, err := c.Bytes(length)
 	if err != nil || kind&compressed == 0 {
@@ -139,7 +141,7 @@ var errTooLong = fmt.Errorf("at most %d are taken", MaxMessage)
 // Is reports whether kind is k, compressed or not.
 func (kind Kind) Is(k Kind) bool { return kind&^compressed == k }
 
-// Send writes a message.
+// Send writes a protobuf message, uncompressed.
 func (c *Conn) Send(kind Kind, m proto.Message) error {
 	b, err := proto.Marshal(m)
 	if err != nil {
@@ -148,7 +150,7 @@ func (c *Conn) Send(kind Kind, m proto.Message) error {
 	return c.send(kind, b)
 }
 
-// SendBytes writes a message, compressed if that makes it shorter.
+// SendBytes writes a message, compressed if that saves more than 10 %.
 func (c *Conn) SendBytes(kind Kind, b []byte) error {
 	const worthIt, longest = 256, 1 << 20 // What is longer carries records, which producers compress.
 	if len(b) >= worthIt && len(b) <= longest {
@@ -159,7 +161,7 @@ func (c *Conn) SendBytes(kind Kind, b []byte) error {
 	return c.send(kind, b)
 }
 
-// SendRaw writes a response of Kafka's as it is.
+// SendInline writes an unmodified Kafka response.
 func (c *Conn) SendRaw(b []byte) error { return c.send(Raw, b) }
 
 func (c *Conn) send(kind Kind, b []byte) error {
@@ -167,7 +169,7 @@ func (c *Conn) send(kind Kind, b []byte) error {
 	return write(c.Conn, header(kind, len(b)), b)
 }
 
-// CopyRaw writes a response of length bytes that r is about to yield.
+// CopyInline streams a Kafka response of the given length from r.
 func (c *Conn) CopyRaw(r io.Reader, length int) error {
 	c.count(headerSize + length)
 	if _, err := c.Write(header(Raw, length)); err != nil {
@@ -181,7 +183,7 @@ func header(kind Kind, length int) []byte {
 	return binary.BigEndian.AppendUint32([]byte{byte(kind)}, uint32(length))
 }
 
-// ReadKafka reads a message of Kafka's, without the length that precedes it, into buf or a larger buffer.
+// ReadKafka reads a Kafka message of at most limit bytes and strips its length prefix. It reuses buf if possible.
 func ReadKafka(r *bufio.Reader, buf []byte, limit int) ([]byte, error) {
 	n, err := ReadKafkaLength(r)
 	if err != nil {
@@ -197,7 +199,7 @@ func ReadKafka(r *bufio.Reader, buf []byte, limit int) ([]byte, error) {
 	return buf[:n], err
 }
 
-// ReadKafkaLength reads the length of the next message of Kafka's.
+// ReadKafkaLength reads the length prefix of a Kafka message.
 func ReadKafkaLength(r *bufio.Reader) (int, error) {
 	var h [4]byte
 	if _, err := io.ReadFull(r, h[:]); err != nil {
@@ -210,16 +212,16 @@ func ReadKafkaLength(r *bufio.Reader) (int, error) {
 	return int(n), nil
 }
 
-// WriteKafka writes a message of Kafka's with its length.
+// WriteKafka writes a Kafka message with its length prefix.
 func WriteKafka(w io.Writer, b []byte) error {
 	return write(w, KafkaLength(len(b)), b)
 }
 
-// KafkaLength returns what precedes a message of Kafka's with n bytes.
+// KafkaLength returns the length prefix for a Kafka message of n bytes.
 func KafkaLength(n int) []byte { return binary.BigEndian.AppendUint32(nil, uint32(n)) }
 
-// write writes a header and what follows at once: by one system call over TCP, and as one record over TLS unless it is
-// long.
+// write sends header and payload together: with writev over TCP, and otherwise in one Write if the payload is small,
+// which avoids a separate TLS record for the header.
 func write(w io.Writer, header, b []byte) error {
 	const long = 64 << 10
 	if _, ok := w.(*net.TCPConn); !ok && len(b) < long {

@@ -10,7 +10,7 @@ import (
 	relayv1 "github.com/walbridge/walbridge/proto/walbridge/relay/v1"
 )
 
-// reader is a connection that yields b.
+// reader is a read-only net.Conn.
 type reader struct {
 	net.Conn
 	io.Reader
