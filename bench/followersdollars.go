@@ -25,9 +25,9 @@ func followersDollars(ctx context.Context) ([]Row, error) {
 	plan.Set(faulty.Faults{Latency: faulty.LogNormal(4*time.Millisecond, 12*time.Millisecond)}, faulty.Read)
 	bucket := faulty.Wrap(mem.New(mem.Options{Appends: 1, CreateOnAppend: true}), plan)
 	c, err := relaytest.Start(relaytest.Options{
-		Hosts: 3, Zones: []backends.Zone{{Name: "a", Bucket: bucket}}, Late: 50 * time.Millisecond,
+		Hosts: 3, Zones: []backends.Zone{{Name: "a", Bucket: bucket}}, StoreTimeout: 50 * time.Millisecond,
 		// The defaults of relay.requests_per_second, min_object_size and linger.
-		Policy: breakeven.Policy{Requests: 100, ObjectBytes: 128 << 10, MaxWait: 20 * time.Millisecond},
+		Policy: breakeven.Policy{Requests: 100, MinObjectSize: 128 << 10, Linger: 20 * time.Millisecond},
 		Logger: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
@@ -37,7 +37,7 @@ func followersDollars(ctx context.Context) ([]Row, error) {
 	log := &syntheticLog{start: time.Now(), rate: rate / batch, partitions: partitions, size: batch}
 	log.template = relaytest.Batch(0, batch)
 	read := log.read
-	c.Hosts[0].Answer.Store(&read)
+	c.Hosts[0].Respond.Store(&read)
 
 	end := time.Now().Add(seconds * time.Second)
 	errs := make(chan error, 2)

@@ -93,7 +93,7 @@ func (o *savingsOptions) run(ctx context.Context, terminal io.Writer) (*savings.
 	if err != nil {
 		return nil, fmt.Errorf("cluster at %s: %w", o.bootstrap, err)
 	}
-	if found, ok := known.Of(cluster.Racks()); ok && o.cloud == "" {
+	if found, ok := known.Detect(cluster.Racks()); ok && o.cloud == "" {
 		cloud = found
 	}
 	if o.prices != "" {

@@ -84,7 +84,7 @@ func TestSavingsKnowsTheDefaults(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := savings.Settings[0]
-	if s.Requests != c.Relay.RequestsPerSecond || s.ObjectBytes != int64(c.Relay.MinObjectSize) || s.MaxWait != time.Duration(c.Relay.Linger) {
+	if s.Requests != c.Relay.RequestsPerSecond || s.MinObjectSize != int64(c.Relay.MinObjectSize) || s.Linger != time.Duration(c.Relay.Linger) {
 		t.Errorf("%+v, %+v", s, c.Relay)
 	}
 }

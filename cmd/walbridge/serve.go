@@ -190,9 +190,9 @@ func daemonOptions(c *config.Config) daemon.Options {
 		},
 		Fetch: fetchOptions(c), Retention: time.Duration(c.Retention),
 		Relay: relay.Options{
-			Listen: strings.TrimPrefix(c.Relay.Listen, "tcp://"), Late: time.Duration(c.Relay.StoreTimeout),
-			Subjects: subjects, MaxBytes: int64(c.Relay.BufferSize), Policy: breakeven.Policy{
-				Requests: c.Relay.RequestsPerSecond, ObjectBytes: int64(c.Relay.MinObjectSize), MaxWait: time.Duration(c.Relay.Linger),
+			Listen: strings.TrimPrefix(c.Relay.Listen, "tcp://"), StoreTimeout: time.Duration(c.Relay.StoreTimeout),
+			Subjects: subjects, BufferSize: int64(c.Relay.BufferSize), Policy: breakeven.Policy{
+				Requests: c.Relay.RequestsPerSecond, MinObjectSize: int64(c.Relay.MinObjectSize), Linger: time.Duration(c.Relay.Linger),
 			},
 		},
 		MaxInflightBytes: int64(c.Limits.InflightBytes), MaxCopyBytes: int64(c.Limits.CopyBytes),

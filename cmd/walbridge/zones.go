@@ -62,7 +62,7 @@ func fileZone(zoneURL string) (closedZone, error) {
 
 func s3Zone(zoneURL string) (closedZone, error) {
 	o, err := s3.ParseURL(zoneURL)
-	cloud, _ := price.Known().Of([]string{o.ZoneID()})
+	cloud, _ := price.Known().Detect([]string{o.ZoneID()})
 	return closedZone{
 		caps:  backends.Caps{Appends: 1, MaxAppend: maxAppend},
 		cloud: cloud,

@@ -98,7 +98,7 @@ func watch(t *testing.T, length time.Duration) graphs {
 		time.Sleep(time.Until(next))
 		return relaytest.Response(0, relaytest.Batch(next.UnixMilli(), size))
 	}
-	cluster.Hosts[0].Answer.Store(&log)
+	cluster.Hosts[0].Respond.Store(&log)
 	ctx, cancel := context.WithCancel(t.Context())
 	var followers sync.WaitGroup
 	defer followers.Wait()

@@ -167,7 +167,7 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 	if followers != nil {
 		id := frame.Identity{ClusterID: opts.ClusterID, BrokerID: opts.BrokerID, Incarnation: replicated}
 		running.start(func(ctx context.Context) {
-			if err := followers.Store(ctx, id); err != nil {
+			if err := followers.RunStore(ctx, id); err != nil {
 				opts.Logger.Error("relay: cannot open the store; followers get their records from the leader's daemon", "err", err)
 			}
 		})

@@ -16,7 +16,7 @@ import (
 func TestRelayIsNoSecondDaemon(t *testing.T) {
 	r := start(t, func(o *daemon.Options) {
 		o.Relay = relay.Options{
-			Listen: "127.0.0.1:0", Late: time.Second, MaxBytes: 1 << 20, Policy: breakeven.Policy{Requests: 1, ObjectBytes: 1},
+			Listen: "127.0.0.1:0", StoreTimeout: time.Second, BufferSize: 1 << 20, Policy: breakeven.Policy{Requests: 1, MinObjectSize: 1},
 		}
 	})
 	status, err := r.client.GetStatus(t.Context(), &walbridgev1.GetStatusRequest{})

@@ -18,12 +18,12 @@ import (
 )
 
 // ticketTTL is how long the daemon waits for a connection that the agent announced.
-const ticketLife = time.Second
+const ticketTTL = time.Second
 
 // ticket is a connection to a leader's daemon, reserved for an announced replica fetcher.
 type ticket struct {
 	leader int32
-	proof  []byte // what the agent wants to see first
+	proof  []byte // the agent's nonce, sent first
 	conn   *wire.Conn
 	expiry *time.Timer
 }
@@ -35,7 +35,7 @@ type tickets struct {
 	byPort map[int]*ticket
 }
 
-func (t *tickets) add(port int, new *ticket) {
+func (t *tickets) add(port int, added *ticket) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.byPort == nil {
@@ -44,15 +44,15 @@ func (t *tickets) add(port int, new *ticket) {
 	if old := t.byPort[port]; old != nil {
 		_ = old.conn.Close()
 	}
-	new.expiry = time.AfterFunc(ticketLife, func() {
+	added.expiry = time.AfterFunc(ticketTTL, func() {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		if t.byPort[port] == new {
+		if t.byPort[port] == added {
 			delete(t.byPort, port)
-			_ = new.conn.Close()
+			_ = added.conn.Close()
 		}
 	})
-	t.byPort[port] = new
+	t.byPort[port] = added
 }
 
 func (t *tickets) take(port int) *ticket {
@@ -71,7 +71,7 @@ func (r *Relay) serveFollower(ctx context.Context, broker net.Conn) {
 	defer r.conns.add(broker, true)()
 	t := r.tickets.take(broker.RemoteAddr().(*net.TCPAddr).Port)
 	if t == nil {
-		r.opts.Logger.Warn("relay: a connection that the agent did not announce", "from", broker.RemoteAddr().String())
+		r.opts.Logger.Warn("relay: rejected an unannounced local connection", "from", broker.RemoteAddr().String())
 		return
 	}
 	defer t.conn.Close()
@@ -80,24 +80,24 @@ func (r *Relay) serveFollower(ctx context.Context, broker net.Conn) {
 		return
 	}
 	// A link failure closes both connections, which interrupts the fetch in progress.
-	release, err := r.paths.use(t.leader, broker, t.conn)
+	release, err := r.links.attach(t.leader, broker, t.conn)
 	if err != nil {
 		return
 	}
-	err = errPanicked // Unless run returns. Without a pause the fetcher would come back to the same at once.
+	err = errPanicked // If run panics, fail the link so that the fetcher does not retry immediately.
 	defer func() {
-		var brokers *brokerError
-		if errors.As(err, &brokers) || ctx.Err() != nil || r.stopping.Load() {
+		var brokerErr *brokerError
+		if errors.As(err, &brokerErr) || ctx.Err() != nil || r.stopping.Load() {
 			release(nil)
 			return
 		}
 		release(fmt.Errorf("fetch from broker %d: %w", t.leader, err))
 	}()
-	f := &followerSide{Relay: r, leader: t.leader, broker: broker, in: bufio.NewReaderSize(broker, 16<<10), from: t.conn}
+	f := &followerSide{Relay: r, leader: t.leader, broker: broker, in: bufio.NewReaderSize(broker, 16<<10), peer: t.conn}
 	err = f.run(ctx)
 }
 
-var errPanicked = errors.New("panic; the log says more")
+var errPanicked = errors.New("panic; see the daemon's log")
 
 // followerSide forwards one replica fetcher's requests to the leader's daemon.
 type followerSide struct {
@@ -105,7 +105,7 @@ type followerSide struct {
 	leader int32
 	broker net.Conn
 	in     *bufio.Reader
-	from   *wire.Conn
+	peer   *wire.Conn
 }
 
 // brokerError is a failure of the connection to the local broker. It does not count against the link.
@@ -123,41 +123,41 @@ func (f *followerSide) run(ctx context.Context) error {
 		}
 		r, err := kafkaproto.ParseRequest(request)
 		if err == nil {
-			err = allowed(r, f.opts.BrokerID)
+			err = authorize(r, f.opts.BrokerID)
 		}
 		if err != nil {
 			return err
 		}
-		_ = f.from.SetDeadline(time.Now().Add(requestTimeout))
-		if err := f.from.SendBytes(wire.Request, request); err != nil {
+		_ = f.peer.SetDeadline(time.Now().Add(requestTimeout))
+		if err := f.peer.SendBytes(wire.KindRequest, request); err != nil {
 			return err
 		}
-		if err := f.answer(ctx); err != nil {
+		if err := f.respond(ctx); err != nil {
 			return err
 		}
 	}
 }
 
 // maxEmptyResponse is an upper bound on the bytes of a Fetch response without partitions.
-const withoutRecords = 64
+const maxEmptyResponse = 64
 
 // buffers recycles the buffers of responses and ranged reads. Those of a failed read are not returned.
 var buffers = sync.Pool{New: func() any { return new([]byte) }}
 
 // respond delivers the leader's next response to the broker. If it cannot be rebuilt, respond requests it inline.
-func (f *followerSide) answer(ctx context.Context) error {
-	kind, n, err := f.from.Next()
+func (f *followerSide) respond(ctx context.Context) error {
+	kind, n, err := f.peer.Next()
 	if err != nil {
 		return err
 	}
-	if n > withoutRecords {
-		f.pulse.records.Add(1)
+	if n > maxEmptyResponse {
+		f.activity.responses.Add(1)
 	}
-	if !kind.Is(wire.Pointers) {
-		return f.pass(kind, n)
+	if !kind.Is(wire.KindPointers) {
+		return f.forwardInline(kind, n)
 	}
 	var m relayv1.Response
-	if err := f.from.Message(kind, n, &m); err != nil {
+	if err := f.peer.ReadMessage(kind, n, &m); err != nil {
 		return err
 	}
 	buf := buffers.Get().(*[]byte)
@@ -170,25 +170,25 @@ func (f *followerSide) answer(ctx context.Context) error {
 		}
 		return nil
 	}
-	f.totals.unread(f.leader)
-	f.opts.Logger.Warn("relay: records come from the leader's daemon instead", "leader", f.leader, "zone", zone, "err", err)
-	if err := f.from.Send(wire.Resend, &relayv1.Resend{Zone: zone, Reason: err.Error()}); err != nil {
+	f.stats.addReadFailure(f.leader)
+	f.opts.Logger.Warn("relay: bucket read failed; requesting the records inline", "leader", f.leader, "zone", zone, "err", err)
+	if err := f.peer.Send(wire.KindResend, &relayv1.Resend{Zone: zone, Reason: err.Error()}); err != nil {
 		return err
 	}
-	if kind, n, err = f.from.Next(); err != nil {
+	if kind, n, err = f.peer.Next(); err != nil {
 		return err
 	}
-	return f.pass(kind, n)
+	return f.forwardInline(kind, n)
 }
 
 // forwardInline copies an inline response of n bytes to the broker.
-func (f *followerSide) pass(kind wire.Kind, n int) error {
-	if kind != wire.Raw {
+func (f *followerSide) forwardInline(kind wire.Kind, n int) error {
+	if kind != wire.KindInline {
 		return fmt.Errorf("message of kind %d, want a response", kind)
 	}
-	const short = 1 << 20
-	if n <= short { // One write wakes the broker once.
-		b, err := f.from.Bytes(n)
+	const maxBuffered = 1 << 20
+	if n <= maxBuffered { // One write wakes the broker once.
+		b, err := f.peer.ReadPayload(n)
 		if err != nil {
 			return err
 		}
@@ -200,13 +200,13 @@ func (f *followerSide) pass(kind wire.Kind, n int) error {
 	if _, err := f.broker.Write(wire.KafkaLength(n)); err != nil {
 		return &brokerError{err}
 	}
-	return f.from.CopyTo(toBroker{f.broker}, n)
+	return f.peer.CopyTo(brokerWriter{f.broker}, n)
 }
 
 // brokerWriter wraps write errors in brokerError, to distinguish them from read errors during a copy.
-type toBroker struct{ net.Conn }
+type brokerWriter struct{ net.Conn }
 
-func (b toBroker) Write(p []byte) (int, error) {
+func (b brokerWriter) Write(p []byte) (int, error) {
 	n, err := b.Conn.Write(p)
 	if err != nil {
 		err = &brokerError{err}
@@ -218,11 +218,11 @@ func (b toBroker) Write(p []byte) (int, error) {
 // any.
 func (f *followerSide) rebuild(ctx context.Context, m *relayv1.Response, buf []byte) (response []byte, zone string, err error) {
 	start := time.Now()
-	response, pointers, err := pointer.Decode(m, f.leader, buf, wire.MaxMessage)
+	response, pointers, err := pointer.DecodeResponse(m, f.leader, buf, wire.MaxMessage)
 	if err != nil {
 		return nil, "", err
 	}
-	reads := pointer.Reads(pointers)
+	reads := pointer.CoalesceReads(pointers)
 	total := 0
 	for _, r := range reads {
 		total += r.Length
@@ -230,27 +230,27 @@ func (f *followerSide) rebuild(ctx context.Context, m *relayv1.Response, buf []b
 	if total > 4*wire.MaxMessage {
 		return nil, "", fmt.Errorf("%d bytes to read for a response of %d", total, len(response))
 	}
-	ctx, cancel := context.WithTimeout(ctx, f.opts.Late)
+	ctx, cancel := context.WithTimeout(ctx, f.opts.StoreTimeout)
 	defer cancel()
 	type failure struct {
 		zone string
 		err  error
 	}
 	failed := make(chan failure, len(reads))
-	read := func(r pointer.Read) {
+	read := func(r pointer.RangedRead) {
 		if err := f.read(ctx, r, response); err != nil {
 			failed <- failure{r.Object.Zone, err}
 			cancel()
 		}
 	}
-	var others sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, r := range reads {
 		if i == len(reads)-1 {
-			read(r) // On this goroutine: mostly there is only one.
+			read(r) // Avoids a goroutine in the common case of a single read.
 		} else {
-			others.Go(func() {
+			wg.Go(func() {
 				defer func() {
-					if p := recover(); p != nil { // Nobody else would: the daemon would end.
+					if p := recover(); p != nil { // The recover in accept does not cover this goroutine.
 						failed <- failure{r.Object.Zone, fmt.Errorf("panic: %v", p)}
 					}
 				}()
@@ -258,7 +258,7 @@ func (f *followerSide) rebuild(ctx context.Context, m *relayv1.Response, buf []b
 			})
 		}
 	}
-	others.Wait()
+	wg.Wait()
 	select {
 	case first := <-failed:
 		return nil, first.zone, first.err
@@ -271,12 +271,12 @@ func (f *followerSide) rebuild(ctx context.Context, m *relayv1.Response, buf []b
 		return nil, zone, fmt.Errorf("response of %d bytes: CRC-32C %08x, want %08x: %w", len(response), got, m.GetCrc32C(),
 			backends.ErrChecksum)
 	}
-	f.totals.read(f.leader, reads, time.Since(start))
+	f.stats.addReads(f.leader, reads, time.Since(start))
 	return response, "", nil
 }
 
 // read performs one ranged read and copies its batches into response.
-func (f *followerSide) read(ctx context.Context, r pointer.Read, response []byte) error {
+func (f *followerSide) read(ctx context.Context, r pointer.RangedRead, response []byte) error {
 	for _, z := range f.opts.Zones {
 		if z.Name != r.Object.Zone {
 			continue
@@ -296,5 +296,5 @@ func (f *followerSide) read(ctx context.Context, r pointer.Read, response []byte
 		buffers.Put(buf)
 		return nil
 	}
-	return fmt.Errorf("no zone is named %q here", r.Object.Zone)
+	return fmt.Errorf("zone %q is not configured on the follower", r.Object.Zone)
 }

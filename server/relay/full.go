@@ -8,19 +8,19 @@ import (
 // maxFullStreak is the number of consecutive full responses for a partition after which records are sent inline. Object
 // storage makes a fetch about ten times slower, and a follower that does not reach the log end offset within
 // replica.lag.time.max.ms is removed from the ISR.
-const mostFull = 3
+const maxFullStreak = 3
 
 // fullStreaks counts, by partition, consecutive responses that reached the fetch size limit. Such a response ends in a
 // partial batch or has at least partition_max_bytes.
-type full map[kafkaproto.PartitionID]int
+type fullStreaks map[kafkaproto.PartitionID]int
 
 // observe records a response and returns the partition's streak. maxBytes is the follower's partition_max_bytes.
-func (f full) next(p kafkaproto.Partition, response []byte, most int) int {
+func (f fullStreaks) observe(p kafkaproto.Partition, response []byte, maxBytes int) int {
 	at := p.From
 	for batch := range recordbatch.All(response[p.From:p.To]) {
 		at += len(batch)
 	}
-	if at == p.To && at-p.From < most {
+	if at == p.To && at-p.From < maxBytes {
 		delete(f, p.PartitionID)
 		return 0
 	}

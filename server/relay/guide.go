@@ -17,19 +17,19 @@ import (
 )
 
 // agentGracePeriod is how long a heartbeat may be overdue before the agent falls back to direct fetches.
-const agentPatience = 200 * time.Millisecond
+const agentGracePeriod = 200 * time.Millisecond
 
 // Session implements walbridge.v1.RelayService.
 func (r *Relay) Session(stream grpc.BidiStreamingServer[walbridgev1.SessionRequest, walbridgev1.SessionResponse]) error {
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)
-	go func() { cancel(r.listen(stream)) }()
+	go func() { cancel(r.receiveMetadata(stream)) }()
 	var sent map[int32]*walbridgev1.Routes
-	for beats := (rhythm{pulse: &r.pulse}); ; {
-		leaders, changed := r.paths.leaders()
-		next := beats.next(time.Now())
+	for timer := (heartbeatTimer{activity: &r.activity}); ; {
+		leaders, changed := r.links.leaders()
+		next := timer.next(time.Now())
 		response := &walbridgev1.SessionResponse{
-			Leaders: slices.Sorted(maps.Keys(leaders)), HeartbeatTimeoutMillis: uint32((next + agentPatience).Milliseconds()),
+			Leaders: slices.Sorted(maps.Keys(leaders)), HeartbeatTimeoutMillis: uint32((next + agentGracePeriod).Milliseconds()),
 			Routes: maps.Clone(leaders), ReportTraffic: r.router.hasFollowers(time.Now()),
 		}
 		maps.DeleteFunc(response.Routes, func(leader int32, routes *walbridgev1.Routes) bool { return sent[leader] == routes })
@@ -53,11 +53,11 @@ func (r *Relay) Session(stream grpc.BidiStreamingServer[walbridgev1.SessionReque
 
 // receiveMetadata applies the agent's updates until the stream ends. It then clears the metadata, so that the daemon
 // rejects new fetchers.
-func (r *Relay) listen(stream grpc.BidiStreamingServer[walbridgev1.SessionRequest, walbridgev1.SessionResponse]) error {
-	var last *view
+func (r *Relay) receiveMetadata(stream grpc.BidiStreamingServer[walbridgev1.SessionRequest, walbridgev1.SessionResponse]) error {
+	var last *clusterMetadata
 	defer func() {
-		if last != nil && r.view.CompareAndSwap(last, nil) {
-			r.paths.changed()
+		if last != nil && r.metadata.CompareAndSwap(last, nil) {
+			r.links.notify()
 		}
 	}()
 	for {
@@ -67,17 +67,17 @@ func (r *Relay) listen(stream grpc.BidiStreamingServer[walbridgev1.SessionReques
 		}
 		if m.GetClusterId() != r.opts.ClusterID || m.GetBrokerId() != r.opts.BrokerID {
 			return status.Errorf(codes.FailedPrecondition,
-				"agent of broker %d of cluster %q, this daemon serves broker %d of cluster %q",
+				"identity mismatch: the agent is broker %d of cluster %q, but this daemon serves broker %d of cluster %q",
 				m.GetBrokerId(), m.GetClusterId(), r.opts.BrokerID, r.opts.ClusterID)
 		}
-		last = newView(m, r.opts.TLS != nil)
-		r.view.Store(last)
+		last = newClusterMetadata(m, r.opts.TLS != nil)
+		r.metadata.Store(last)
 		if m.GetTraffic() != nil {
 			if err := r.router.update(time.Now(), last, m.GetTraffic(), r.hasBucket()); err != nil {
 				return status.Error(codes.InvalidArgument, err.Error())
 			}
 		}
-		r.paths.changed()
+		r.links.notify()
 	}
 }
 
@@ -92,15 +92,15 @@ func (r *Relay) Connect(ctx context.Context, m *walbridgev1.ConnectRequest) (*wa
 	if n := len(m.GetProof()); n > maxProof {
 		return nil, status.Errorf(codes.InvalidArgument, "proof of %d bytes: must be at most %d", n, maxProof)
 	}
-	if err := r.paths.why(m.GetLeader()); err != nil {
+	if err := r.links.check(m.GetLeader()); err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.opts.Silence)
 	defer cancel()
-	c, err := r.dial(ctx, m.GetLeader(), false)
+	c, err := r.dialPeer(ctx, m.GetLeader(), false)
 	if err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
 	r.tickets.add(int(m.GetSourcePort()), &ticket{leader: m.GetLeader(), proof: m.GetProof(), conn: c})
-	return &walbridgev1.ConnectResponse{Port: uint32(r.fetches.Addr().(*net.TCPAddr).Port)}, nil
+	return &walbridgev1.ConnectResponse{Port: uint32(r.fetcherListener.Addr().(*net.TCPAddr).Port)}, nil
 }

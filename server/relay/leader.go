@@ -31,59 +31,59 @@ const maxRequest = 32 << 20
 // serveLeader serves a connection from a follower's daemon.
 func (r *Relay) serveLeader(ctx context.Context, c net.Conn) {
 	defer r.conns.add(c, false)()
-	endWhenLost(c)
+	setUserTimeout(c)
 	_ = c.SetDeadline(time.Now().Add(time.Second))
-	c, err := r.accepted(ctx, c)
+	c, err := r.serverTLS(ctx, c)
 	if err != nil {
-		r.opts.Logger.Debug("relay: refused", "err", err)
+		r.opts.Logger.Debug("relay: rejected a peer connection", "err", err)
 		return
 	}
 	w := wire.New(c)
-	var hello relayv1.Handshake
-	if err := w.Expect(wire.Hello, &hello); err != nil {
-		r.opts.Logger.Debug("relay: a connection without a greeting", "from", c.RemoteAddr().String(), "err", err)
+	var handshake relayv1.Handshake
+	if err := w.Expect(wire.KindHandshake, &handshake); err != nil {
+		r.opts.Logger.Debug("relay: handshake failed", "from", c.RemoteAddr().String(), "err", err)
 		return
 	}
-	if err := r.admit(ctx, &hello, c); err != nil {
-		r.opts.Logger.Debug("relay: refused", "follower", hello.GetFollower(), "from", c.RemoteAddr().String(), "err", err)
-		_ = w.Send(wire.Welcome, welcome(&hello, err))
+	if err := r.authenticate(ctx, &handshake, c); err != nil {
+		r.opts.Logger.Debug("relay: rejected a peer connection", "follower", handshake.GetFollower(), "from", c.RemoteAddr().String(), "err", err)
+		_ = w.Send(wire.KindAck, newAck(&handshake, err))
 		return
 	}
-	w.Count = r.totals.wire(hello.GetFollower())
-	if hello.GetHeartbeats() {
-		r.answerBeats(w, &hello)
+	w.Count = r.stats.wireCounter(handshake.GetFollower())
+	if handshake.GetHeartbeats() {
+		r.serveHeartbeats(w, &handshake)
 		return
 	}
 	broker, err := r.dialBroker(ctx)
 	if err != nil {
-		r.turnedAway.Store(hello.GetFollower(), &turnedAwayError{err, time.Now()}) // Or it would try again all the time.
-		_ = w.Send(wire.Welcome, welcome(&hello, err))
+		r.rejections.Store(handshake.GetFollower(), &brokerRejectedError{err, time.Now()}) // Prevents a reconnect loop.
+		_ = w.Send(wire.KindAck, newAck(&handshake, err))
 		return
 	}
 	defer broker.Close()
 	defer r.conns.add(broker, true)()
-	if err := w.Send(wire.Welcome, welcome(&hello, nil)); err != nil {
+	if err := w.Send(wire.KindAck, newAck(&handshake, nil)); err != nil {
 		return
 	}
 	_ = c.SetDeadline(time.Time{})
 	l := &leaderSide{
-		Relay: r, follower: hello.GetFollower(), to: w, broker: broker, in: bufio.NewReaderSize(broker, 64<<10), full: full{},
-		partitionBytes: math.MaxInt,
+		Relay: r, follower: handshake.GetFollower(), peer: w, broker: broker, in: bufio.NewReaderSize(broker, 64<<10), streaks: fullStreaks{},
+		partitionMaxBytes: math.MaxInt,
 	}
-	defer r.totals.fetcher(l.follower)()
+	defer r.stats.addFetcher(l.follower)()
 	defer l.free()
 	err = l.run(ctx)
-	if turned := (*turnedAwayError)(nil); errors.As(err, &turned) && ctx.Err() == nil {
-		r.turnedAway.Store(l.follower, turned)
+	if rejected := (*brokerRejectedError)(nil); errors.As(err, &rejected) && ctx.Err() == nil {
+		r.rejections.Store(l.follower, rejected)
 	}
 	if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) {
-		r.opts.Logger.Warn("relay: a follower's connection ended", "follower", l.follower, "err", err)
+		r.opts.Logger.Warn("relay: follower connection failed", "follower", l.follower, "err", err)
 	}
 }
 
 // setUserTimeout makes TCP detect a dead peer host within requestTimeout instead of about 15 minutes. Until then, every
 // write would linger for that host's fetchers.
-func endWhenLost(c net.Conn) {
+func setUserTimeout(c net.Conn) {
 	tcp, ok := c.(*net.TCPConn)
 	if !ok {
 		return
@@ -97,36 +97,36 @@ func endWhenLost(c net.Conn) {
 
 // brokerRejectedError reports that the local broker does not serve relayed fetches. Direct fetches may still work: with
 // mTLS, the broker sees this daemon's principal instead of the follower's.
-type turnedAwayError struct {
+type brokerRejectedError struct {
 	err error
 	at  time.Time
 }
 
-func (e *turnedAwayError) Error() string {
-	return "the leader's broker turns away what comes through its daemon: " + e.err.Error()
+func (e *brokerRejectedError) Error() string {
+	return "leader rejected the relayed connection: " + e.err.Error()
 }
-func (e *turnedAwayError) Unwrap() error { return e.err }
+func (e *brokerRejectedError) Unwrap() error { return e.err }
 
 // newAck returns the response to a handshake or heartbeat. A non-nil rejection refuses the follower's fetches.
-func welcome(h *relayv1.Handshake, refused error) *relayv1.Ack {
-	w := &relayv1.Ack{Version: min(h.GetVersion(), protocolVersion)}
-	if refused != nil {
-		w.Error = refused.Error()
+func newAck(h *relayv1.Handshake, rejection error) *relayv1.Ack {
+	ack := &relayv1.Ack{Version: min(h.GetVersion(), protocolVersion)}
+	if rejection != nil {
+		ack.Error = rejection.Error()
 	}
-	return w
+	return ack
 }
 
 // serveHeartbeats acknowledges heartbeats until the connection fails. Failure detection is the follower's job, so the
 // long requestTimeout applies: a follower that stalls briefly must not lose its link.
-func (r *Relay) answerBeats(w *wire.Conn, h *relayv1.Handshake) {
+func (r *Relay) serveHeartbeats(w *wire.Conn, h *relayv1.Handshake) {
 	var sent *walbridgev1.Routes
-	for response := welcome(h, r.serves(h)); ; {
+	for response := newAck(h, r.checkFollower(h)); ; {
 		_ = w.SetDeadline(time.Now().Add(requestTimeout))
 		var heartbeat relayv1.Heartbeat
-		if w.Send(wire.Welcome, response) != nil || w.Expect(wire.Beat, &heartbeat) != nil {
+		if w.Send(wire.KindAck, response) != nil || w.Expect(wire.KindHeartbeat, &heartbeat) != nil {
 			return
 		}
-		response = welcome(h, r.serves(h))
+		response = newAck(h, r.checkFollower(h))
 		routes := r.router.heartbeat(time.Now(), h.GetFollower(), heartbeat.GetFallback())
 		if !proto.Equal(routes, sent) {
 			response.Routes = routes
@@ -137,66 +137,66 @@ func (r *Relay) answerBeats(w *wire.Conn, h *relayv1.Handshake) {
 
 // dialBroker connects to the inter-broker listener of this daemon's own broker.
 func (r *Relay) dialBroker(ctx context.Context) (net.Conn, error) {
-	v := r.view.Load()
-	if v == nil || v.me == nil {
+	md := r.metadata.Load()
+	if md == nil || md.self == nil {
 		return nil, errNoAgent
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.opts.Silence)
 	defer cancel()
-	address := net.JoinHostPort(v.me.GetHost(), strconv.Itoa(int(v.me.GetPort())))
+	address := net.JoinHostPort(md.self.GetHost(), strconv.Itoa(int(md.self.GetPort())))
 	c, err := (&net.Dialer{LocalAddr: r.source}).DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil, fmt.Errorf("broker %d: %w", r.opts.BrokerID, err)
 	}
-	if !v.tls() {
+	if !md.usesTLS() {
 		return c, nil
 	}
-	secured, err := r.secure(ctx, c, v.me.GetHost())
+	tlsConn, err := r.clientTLS(ctx, c, md.self.GetHost())
 	if err != nil {
 		_ = c.Close()
 		return nil, fmt.Errorf("broker %d: %w", r.opts.BrokerID, err)
 	}
-	return secured, nil
+	return tlsConn, nil
 }
 
 // leaderSide forwards one replica fetcher's requests to the broker, and sends each response inline or as pointers.
 type leaderSide struct {
 	*Relay
 	follower int32
-	to       *wire.Conn
+	peer     *wire.Conn
 	broker   net.Conn
 	in       *bufio.Reader
 	// response is the latest buffered response. The follower may request a resend until its next request.
-	last []byte
-	held int64 // of room
+	response []byte
+	reserved int64 // bytes acquired from Relay.memory
 	// readBreaker tracks the follower's bucket reads. While it is open, records are sent inline until retryReadsAt.
-	reads      health.Health
-	readsAgain time.Time
-	full       full
+	readBreaker  health.State
+	retryReadsAt time.Time
+	streaks      fullStreaks
 	// partitionMaxBytes is the follower's latest partition_max_bytes.
-	partitionBytes int
-	answered       bool
-	odd            bool
+	partitionMaxBytes int
+	brokerResponded   bool
+	loggedParseError  bool
 }
 
 // run forwards requests until either connection fails.
 func (l *leaderSide) run(ctx context.Context) error {
 	for {
-		_ = l.to.SetDeadline(time.Now().Add(idleTimeout))
-		kind, n, err := l.to.Next()
+		_ = l.peer.SetDeadline(time.Now().Add(idleTimeout))
+		kind, n, err := l.peer.Next()
 		switch {
 		case err != nil:
 			return err
-		case kind.Is(wire.Resend):
+		case kind.Is(wire.KindResend):
 			var m relayv1.Resend
-			if err := l.to.Message(kind, n, &m); err != nil {
+			if err := l.peer.ReadMessage(kind, n, &m); err != nil {
 				return err
 			}
 			if err := l.resend(&m); err != nil {
 				return err
 			}
-		case kind.Is(wire.Request) && n <= maxRequest:
-			request, err := l.to.Plain(kind, n)
+		case kind.Is(wire.KindRequest) && n <= maxRequest:
+			request, err := l.peer.ReadDecompressed(kind, n)
 			if err != nil {
 				return err
 			}
@@ -210,125 +210,125 @@ func (l *leaderSide) run(ctx context.Context) error {
 }
 
 func (l *leaderSide) resend(m *relayv1.Resend) error {
-	if l.last == nil {
-		return errors.New("asked again for a response that is gone")
+	if l.response == nil {
+		return errors.New("resend requested, but no response is buffered")
 	}
-	l.totals.resent(l.follower, int64(len(l.last)))
+	l.stats.addResend(l.follower, int64(len(l.response)))
 	if s := l.store.Load(); s != nil {
-		s.Unreadable(m.GetZone())
+		s.ReportReadFailure(m.GetZone())
 	}
-	l.reads = l.reads.Failed(time.Now())
-	if l.reads.Bad() {
-		l.opts.Logger.Warn("relay: a follower cannot read from the store; it gets records for a while",
-			"follower", l.follower, "zone", m.GetZone(), "err", m.GetReason(), "for", l.reads.Rest())
-		l.readsAgain = time.Now().Add(l.reads.Rest())
+	l.readBreaker = l.readBreaker.RecordFailure(time.Now())
+	if l.readBreaker.IsOpen() {
+		l.opts.Logger.Warn("relay: follower cannot read the bucket; sending records inline",
+			"follower", l.follower, "zone", m.GetZone(), "err", m.GetReason(), "backoff", l.readBreaker.Backoff())
+		l.retryReadsAt = time.Now().Add(l.readBreaker.Backoff())
 	}
-	return l.to.SendRaw(l.last)
+	return l.peer.SendInline(l.response)
 }
 
 // forward sends a request to the broker and its response to the follower.
 func (l *leaderSide) forward(ctx context.Context, request []byte) error {
 	r, err := kafkaproto.ParseRequest(request)
 	if err == nil {
-		err = allowed(r, l.follower)
+		err = authorize(r, l.follower)
 	}
 	if err != nil {
 		return err
 	}
-	if r.PartitionBytes > 0 {
-		l.partitionBytes = int(r.PartitionBytes)
+	if r.PartitionMaxBytes > 0 {
+		l.partitionMaxBytes = int(r.PartitionMaxBytes)
 	}
 	_ = l.broker.SetDeadline(time.Now().Add(requestTimeout))
 	if err := wire.WriteKafka(l.broker, request); err != nil {
 		return fmt.Errorf("broker: %w", err)
 	}
 	n, err := wire.ReadKafkaLength(l.in)
-	if err != nil && !l.answered { // TLS 1.3 says only now that the certificate is not taken.
-		return &turnedAwayError{err, time.Now()}
+	if err != nil && !l.brokerResponded { // TLS 1.3 reports a rejected client certificate on the first read.
+		return &brokerRejectedError{err, time.Now()}
 	}
 	if err != nil {
 		return fmt.Errorf("broker: %w", err)
 	}
-	l.answered = true
-	_ = l.to.SetDeadline(time.Now().Add(requestTimeout))
-	if r.API != kafkaproto.Fetch || n > wire.MaxMessage || !l.hold(n) {
+	l.brokerResponded = true
+	_ = l.peer.SetDeadline(time.Now().Add(requestTimeout))
+	if r.API != kafkaproto.Fetch || n > wire.MaxMessage || !l.reserve(n) {
 		if r.API == kafkaproto.Fetch {
-			l.totals.direct(l.follower, reasonMemory, int64(n))
+			l.stats.addInline(l.follower, reasonBufferFull, int64(n))
 		}
-		return l.to.CopyRaw(l.in, n)
+		return l.peer.CopyInline(l.in, n)
 	}
-	if _, err := io.ReadFull(l.in, l.last); err != nil {
+	if _, err := io.ReadFull(l.in, l.response); err != nil {
 		return fmt.Errorf("broker: %w", err)
 	}
-	return l.answer(ctx)
+	return l.respond(ctx)
 }
 
 // reserve resizes the response buffer to n bytes. It reports false if the memory budget is exhausted.
-func (l *leaderSide) hold(n int) bool {
-	if cap(l.last) >= n && cap(l.last) <= max(1<<20, 8*n) {
-		l.last = l.last[:n]
+func (l *leaderSide) reserve(n int) bool {
+	if cap(l.response) >= n && cap(l.response) <= max(1<<20, 8*n) {
+		l.response = l.response[:n]
 		return true
 	}
 	size := max(n+n/4, 16<<10)
 	l.free()
-	if !l.room.TryAcquire(int64(size)) {
+	if !l.memory.TryAcquire(int64(size)) {
 		return false
 	}
-	l.last, l.held = make([]byte, n, size), int64(size)
+	l.response, l.reserved = make([]byte, n, size), int64(size)
 	return true
 }
 
 func (l *leaderSide) free() {
-	l.room.Release(l.held)
-	l.last, l.held = nil, 0
+	l.memory.Release(l.reserved)
+	l.response, l.reserved = nil, 0
 }
 
 // respond sends the buffered response, as pointers if its batches can be stored and inline otherwise.
-func (l *leaderSide) answer(ctx context.Context) error {
-	partitions, err := kafkaproto.ParseResponse(l.last)
+func (l *leaderSide) respond(ctx context.Context) error {
+	partitions, err := kafkaproto.ParseResponse(l.response)
 	if errors.Is(err, kafkaproto.ErrUnauthorized) {
-		return &turnedAwayError{err, time.Now()} // The follower would take it for the answer, and fall out of sync.
+		return &brokerRejectedError{err, time.Now()} // Forwarding the error would push the follower out of the ISR.
 	}
 	if err != nil {
-		if !l.odd {
-			l.odd = true
-			l.opts.Logger.Warn("relay: responses that cannot be read travel as they are", "follower", l.follower, "err", err)
+		if !l.loggedParseError {
+			l.loggedParseError = true
+			l.opts.Logger.Warn("relay: cannot parse Fetch response; forwarding it unmodified", "follower", l.follower, "err", err)
 		}
-		l.totals.direct(l.follower, reasonUnknown, int64(len(l.last)))
-		return l.to.SendRaw(l.last)
+		l.stats.addInline(l.follower, reasonParseError, int64(len(l.response)))
+		return l.peer.SendInline(l.response)
 	}
 	if len(partitions) == 0 {
-		return l.to.SendRaw(l.last)
+		return l.peer.SendInline(l.response)
 	}
-	l.pulse.records.Add(1)
-	l.totals.topics.fetched(partitions)
+	l.activity.responses.Add(1)
+	l.stats.topics.addFetched(partitions)
 	start := time.Now()
-	wanted, bytes, behind := l.sort(partitions)
-	if len(wanted) == 0 {
-		return l.to.SendRaw(l.last)
+	eligible, bytes, behind := l.selectPartitions(partitions)
+	if len(eligible) == 0 {
+		return l.peer.SendInline(l.response)
 	}
-	if l.reads.Bad() {
-		if start.Before(l.readsAgain) {
-			l.totals.direct(l.follower, reasonUnread, bytes)
-			return l.to.SendRaw(l.last)
+	if l.readBreaker.IsOpen() {
+		if start.Before(l.retryReadsAt) {
+			l.stats.addInline(l.follower, reasonReadFailed, bytes)
+			return l.peer.SendInline(l.response)
 		}
-		l.reads = l.reads.Recovered(start)
+		l.readBreaker = l.readBreaker.Reset(start)
 	}
 	store := l.store.Load()
 	var pointers []pointer.Pointer
-	if err = batchstore.ErrDown; store != nil {
+	if err = batchstore.ErrUnavailable; store != nil {
 		pointers, err = store.Put(ctx, batchstore.Response{
-			Follower: l.follower, Bytes: l.last, Partitions: wanted, Behind: behind,
-		}, l.totals.followers())
+			Follower: l.follower, Bytes: l.response, Partitions: eligible, Behind: behind,
+		}, l.stats.followers())
 	}
 	if err != nil {
-		l.totals.direct(l.follower, reasonOf(err), bytes)
-		if !errors.Is(err, batchstore.ErrSmall) {
-			defer l.free() // An upload may still read this buffer, so it must not be reused.
+		l.stats.addInline(l.follower, inlineReason(err), bytes)
+		if !errors.Is(err, batchstore.ErrBelowMinSize) {
+			defer l.free() // A write may still read this buffer, so it must not be reused.
 		}
-		return l.to.SendRaw(l.last)
+		return l.peer.SendInline(l.response)
 	}
-	b, err := proto.Marshal(pointer.Encode(l.last, pointers))
+	b, err := proto.Marshal(pointer.EncodeResponse(l.response, pointers))
 	if err != nil {
 		return err
 	}
@@ -336,36 +336,36 @@ func (l *leaderSide) answer(ctx context.Context) error {
 	for _, p := range pointers {
 		stored += int64(p.Length)
 	}
-	l.reads = l.reads.Succeeded() // As far as is known: a failure counts more.
-	l.totals.topics.stored(wanted)
-	l.totals.stored(l.follower, stored, int64(len(l.last)-len(b)), time.Since(start))
-	l.totals.direct(l.follower, reasonRest, bytes-stored)
-	return l.to.SendBytes(wire.Pointers, b)
+	l.readBreaker = l.readBreaker.RecordSuccess() // Assumed; a later resend request outweighs it.
+	l.stats.topics.addStored(eligible)
+	l.stats.addStored(l.follower, stored, int64(len(l.response)-len(b)), time.Since(start))
+	l.stats.addInline(l.follower, reasonPartialBatch, bytes-stored)
+	return l.peer.SendBytes(wire.KindPointers, b)
 }
 
 // selectPartitions returns the partitions that are eligible for object storage and their record bytes, and counts the
 // others as inline. behind reports whether the fetch size limit was reached for an eligible partition.
-func (l *leaderSide) sort(partitions []kafkaproto.Partition) (wanted []kafkaproto.Partition, bytes int64, behind bool) {
-	routes, mostInRow := l.router.current(time.Now()).topics, 0
+func (l *leaderSide) selectPartitions(partitions []kafkaproto.Partition) (eligible []kafkaproto.Partition, bytes int64, behind bool) {
+	routes, longestStreak := l.router.current(time.Now()).topics, 0
 	for _, p := range partitions {
-		n, inRow := int64(p.To-p.From), l.full.next(p, l.last, l.partitionBytes)
-		mostInRow = max(mostInRow, inRow)
-		first, ok := recordbatch.Parse(l.last[p.From:p.To])
+		n, streak := int64(p.To-p.From), l.streaks.observe(p, l.response, l.partitionMaxBytes)
+		longestStreak = max(longestStreak, streak)
+		first, ok := recordbatch.Parse(l.response[p.From:p.To])
 		switch {
 		case !routes[p.TopicID].Relayed:
-			l.totals.direct(l.follower, reasonExcluded, n)
+			l.stats.addInline(l.follower, reasonExcluded, n)
 		case ok && first.LastOffset < p.HighWatermark:
 			// The follower is below the high watermark. The ISR has these batches, so no other follower shares them.
-			l.totals.direct(l.follower, reasonCatchUp, n)
+			l.stats.addInline(l.follower, reasonCatchUp, n)
 		default:
-			wanted = append(wanted, p)
+			eligible = append(eligible, p)
 			bytes += n
-			behind = behind || inRow > 0
+			behind = behind || streak > 0
 		}
 	}
-	if mostInRow > mostFull { // One batch that goes to the store would hold up all others, also those that do not.
-		l.totals.direct(l.follower, reasonCatchUp, bytes)
+	if longestStreak > maxFullStreak { // Storing even one batch would delay the whole response.
+		l.stats.addInline(l.follower, reasonCatchUp, bytes)
 		return nil, 0, true
 	}
-	return wanted, bytes, behind
+	return eligible, bytes, behind
 }

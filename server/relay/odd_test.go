@@ -41,7 +41,7 @@ func TestOnlyReplicaFetchersAreServed(t *testing.T) {
 				asked.Add(1)
 				return relaytest.Response(0)
 			}
-			leader.Answer.Store(&count)
+			leader.Respond.Store(&count)
 			message := kmsg.NewRequestFormatter().AppendRequest(nil, request, 7)
 			if _, err := f.Write(message); err != nil {
 				t.Fatal(err)
@@ -52,7 +52,7 @@ func TestOnlyReplicaFetchersAreServed(t *testing.T) {
 			}
 
 			w := dialLeader(t, leader)
-			if err := w.SendBytes(wire.Request, message[4:]); err != nil {
+			if err := w.SendBytes(wire.KindRequest, message[4:]); err != nil {
 				t.Fatal(err)
 			}
 			if kind, n, err := w.Next(); err == nil {
@@ -76,13 +76,13 @@ func dialLeader(t *testing.T, leader *relaytest.Host) *wire.Conn {
 	_ = c.SetDeadline(time.Now().Add(10 * time.Second))
 	w := wire.New(c)
 	var welcome relayv1.Ack
-	if err := w.Send(wire.Hello, &relayv1.Handshake{
+	if err := w.Send(wire.KindHandshake, &relayv1.Handshake{
 		Version: 1, ClusterId: relaytest.ClusterID, Follower: 2, Leader: 1, Zones: []string{"a"},
 		SecurityProtocol: "PLAINTEXT",
 	}); err != nil {
 		t.Fatal(err)
 	}
-	if err := w.Expect(wire.Welcome, &welcome); err != nil || welcome.GetError() != "" {
+	if err := w.Expect(wire.KindAck, &welcome); err != nil || welcome.GetError() != "" {
 		t.Fatalf("%v, %v", &welcome, err)
 	}
 	return w
@@ -185,7 +185,7 @@ func TestAnotherProtocol(t *testing.T) {
 		why    string
 	}{
 		"a newer one": {func(c net.Conn) {
-			_ = wire.New(c).Send(wire.Welcome, &relayv1.Ack{Error: "version 1 of the relay's protocol, this daemon knows 2"})
+			_ = wire.New(c).Send(wire.KindAck, &relayv1.Ack{Error: "version 1 of the relay's protocol, this daemon knows 2"})
 		}, "this daemon knows 2"},
 		"something else": {func(c net.Conn) { _, _ = io.WriteString(c, "HTTP/1.1 400 Bad Request\r\n\r\n") }, "message of kind"},
 		"nothing":        {func(net.Conn) {}, "EOF"},
@@ -210,7 +210,7 @@ func TestAnotherProtocol(t *testing.T) {
 						return
 					}
 					var hello relayv1.Handshake
-					if wire.New(c).Expect(wire.Hello, &hello) == nil {
+					if wire.New(c).Expect(wire.KindHandshake, &hello) == nil {
 						tc.answer(c)
 					}
 					c.Close()

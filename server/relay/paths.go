@@ -26,23 +26,23 @@ const (
 )
 
 // linkSet uses heartbeats to track which leaders are reachable through their daemons.
-type paths struct {
+type linkSet struct {
 	relay *Relay
 	// change is closed and replaced whenever the reachable leaders may have changed.
-	mu     sync.Mutex
-	change chan struct{}
-	known  map[int32]*path
+	mu       sync.Mutex
+	change   chan struct{}
+	byLeader map[int32]*link
 	// fetchConns maps fetcher connections to their leaders. A link failure closes them to trigger the fallback.
-	fetches map[net.Conn]int32
+	fetchConns map[net.Conn]int32
 }
 
 // link is the state of the connection to one leader's daemon. It is guarded by linkSet.mu.
-type path struct {
+type link struct {
 	leader int32
 	cancel context.CancelFunc
 	// err is nil while the link is usable. After a failure, it stays set at least until retryAt.
-	why    error
-	direct time.Time
+	err     error
+	retryAt time.Time
 	// lastErr is the most recent non-nil value of err.
 	lastErr   error
 	lastErrAt time.Time
@@ -50,83 +50,83 @@ type path struct {
 	routes *walbridgev1.Routes
 }
 
-func (p *path) setError(err error) {
-	if p.why = err; err != nil {
-		p.lastErr, p.lastErrAt = err, time.Now()
+func (l *link) setError(err error) {
+	if l.err = err; err != nil {
+		l.lastErr, l.lastErrAt = err, time.Now()
 	}
 }
 
-func newPaths(r *Relay) *paths {
-	return &paths{relay: r, change: make(chan struct{}), known: map[int32]*path{}, fetches: map[net.Conn]int32{}}
+func newLinkSet(r *Relay) *linkSet {
+	return &linkSet{relay: r, change: make(chan struct{}), byLeader: map[int32]*link{}, fetchConns: map[net.Conn]int32{}}
 }
 
 // notify wakes all goroutines that wait for a change.
-func (p *paths) changed() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.notify()
+func (s *linkSet) notify() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.notifyLocked()
 }
 
-func (p *paths) notify() {
-	close(p.change)
-	p.change = make(chan struct{})
+func (s *linkSet) notifyLocked() {
+	close(s.change)
+	s.change = make(chan struct{})
 }
 
 // leaders returns the routes of each reachable leader, and a channel that is closed when they may have changed.
-func (p *paths) leaders() (map[int32]*walbridgev1.Routes, <-chan struct{}) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (s *linkSet) leaders() (map[int32]*walbridgev1.Routes, <-chan struct{}) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	routes := map[int32]*walbridgev1.Routes{}
-	if !p.relay.stopping.Load() {
-		for id, path := range p.known {
-			if path.why == nil {
-				routes[id] = path.routes
+	if !s.relay.stopping.Load() {
+		for id, l := range s.byLeader {
+			if l.err == nil {
+				routes[id] = l.routes
 			}
 		}
 	}
-	return routes, p.change
+	return routes, s.change
 }
 
 // check returns the reason why fetches from the leader must be direct, or nil.
-func (p *paths) why(leader int32) error {
-	if err := p.relay.view.Load().relayable(leader); err != nil {
+func (s *linkSet) check(leader int32) error {
+	if err := s.relay.metadata.Load().checkLeader(leader); err != nil {
 		return err
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if path := p.known[leader]; path != nil {
-		return path.why
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if l := s.byLeader[leader]; l != nil {
+		return l.err
 	}
-	return errUnplugged
+	return errNotConnected
 }
 
 // fallback describes the agent's active cooldown for a leader, or returns "". The agent sees only a closed connection when
 // the link between the daemons fails, so a recent link error is appended.
-func (p *paths) fallback(leader int32) string {
-	cause := p.relay.view.Load().fallback(leader)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if path := p.known[leader]; cause != "" && path != nil && time.Since(path.lastErrAt) < maxCooldown {
-		return fmt.Sprintf("%s; peer error %v ago: %v", cause, time.Since(path.lastErrAt).Round(time.Second), path.lastErr)
+func (s *linkSet) fallback(leader int32) string {
+	cause := s.relay.metadata.Load().fallback(leader)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if l := s.byLeader[leader]; cause != "" && l != nil && time.Since(l.lastErrAt) < maxCooldown {
+		return fmt.Sprintf("%s; peer error %v ago: %v", cause, time.Since(l.lastErrAt).Round(time.Second), l.lastErr)
 	}
 	return cause
 }
 
 // fallbackActive reports whether a failure, rather than the configuration, forces direct fetches from any leader.
-func (p *paths) broken() bool {
-	v := p.relay.view.Load()
-	if v == nil {
+func (s *linkSet) fallbackActive() bool {
+	md := s.relay.metadata.Load()
+	if md == nil {
 		return true
 	}
-	for id := range v.brokers {
-		if v.relayable(id) == nil && (p.why(id) != nil || v.fallback(id) != "") {
+	for id := range md.brokers {
+		if md.checkLeader(id) == nil && (s.check(id) != nil || md.fallback(id) != "") {
 			return true
 		}
 	}
 	return false
 }
 
-func (p *paths) register(registerer prometheus.Registerer) {
+func (s *linkSet) register(registerer prometheus.Registerer) {
 	if registerer == nil {
 		return
 	}
@@ -134,7 +134,7 @@ func (p *paths) register(registerer prometheus.Registerer) {
 		Name: "walbridge_relay_fallback_active",
 		Help: "1 if fetches are direct because of a failure: no agent, an unreachable peer daemon, or a cooldown.",
 	}, func() float64 {
-		if p.broken() {
+		if s.fallbackActive() {
 			return 1
 		}
 		return 0
@@ -142,32 +142,32 @@ func (p *paths) register(registerer prometheus.Registerer) {
 }
 
 // run maintains a link to every relayable leader until ctx is done.
-func (p *paths) run(ctx context.Context) {
-	var watching sync.WaitGroup
-	defer watching.Wait()
+func (s *linkSet) run(ctx context.Context) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
 	for {
-		p.mu.Lock()
+		s.mu.Lock()
 		// Load under the lock, so that any later update closes the channel read below.
-		v := p.relay.view.Load()
-		for id, path := range p.known {
-			if v.relayable(id) != nil {
-				path.cancel()
-				delete(p.known, id)
-				p.notify()
+		md := s.relay.metadata.Load()
+		for id, l := range s.byLeader {
+			if md.checkLeader(id) != nil {
+				l.cancel()
+				delete(s.byLeader, id)
+				s.notifyLocked()
 			}
 		}
-		if v != nil {
-			for id := range v.brokers {
-				if p.known[id] == nil && v.relayable(id) == nil {
-					watched, cancel := context.WithCancel(ctx)
-					path := &path{leader: id, cancel: cancel, why: errUnplugged, routes: &walbridgev1.Routes{}}
-					p.known[id] = path
-					watching.Go(func() { p.watch(watched, path) })
+		if md != nil {
+			for id := range md.brokers {
+				if s.byLeader[id] == nil && md.checkLeader(id) == nil {
+					linkCtx, cancel := context.WithCancel(ctx)
+					l := &link{leader: id, cancel: cancel, err: errNotConnected, routes: &walbridgev1.Routes{}}
+					s.byLeader[id] = l
+					wg.Go(func() { s.monitor(linkCtx, l) })
 				}
 			}
 		}
-		change := p.change
-		p.mu.Unlock()
+		change := s.change
+		s.mu.Unlock()
 		select {
 		case <-change:
 		case <-ctx.Done():
@@ -177,13 +177,13 @@ func (p *paths) run(ctx context.Context) {
 }
 
 // monitor sends heartbeats and reconnects after failures until ctx is done.
-func (p *paths) watch(ctx context.Context, path *path) {
+func (s *linkSet) monitor(ctx context.Context, l *link) {
 	for ctx.Err() == nil {
-		err := p.beat(ctx, path)
+		err := s.sendHeartbeats(ctx, l)
 		if ctx.Err() != nil {
 			return
 		}
-		p.failed(path, err)
+		s.fail(l, err)
 		select {
 		case <-time.After(retryDelay):
 		case <-ctx.Done():
@@ -192,42 +192,42 @@ func (p *paths) watch(ctx context.Context, path *path) {
 }
 
 // peerRejectedError reports that the leader's daemon is reachable but currently rejects fetches.
-type refusedError struct{ why string }
+type peerRejectedError struct{ reason string }
 
-func (e *refusedError) Error() string { return "refused: " + e.why }
+func (e *peerRejectedError) Error() string { return "rejected by peer: " + e.reason }
 
 // sendHeartbeats connects to the leader's daemon and exchanges heartbeats until one fails.
-func (p *paths) beat(ctx context.Context, path *path) error {
-	dial, cancel := context.WithTimeout(ctx, p.relay.opts.Silence)
-	c, err := p.relay.dial(dial, path.leader, true)
+func (s *linkSet) sendHeartbeats(ctx context.Context, l *link) error {
+	dialCtx, cancel := context.WithTimeout(ctx, s.relay.opts.Silence)
+	c, err := s.relay.dialPeer(dialCtx, l.leader, true)
 	cancel()
 	if err != nil {
 		return err
 	}
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
-	for beats := (rhythm{pulse: &p.relay.pulse}); ; {
-		_ = c.SetDeadline(time.Now().Add(p.relay.opts.Silence))
-		if err := c.Send(wire.Beat, &relayv1.Heartbeat{Fallback: p.relay.view.Load().fallback(path.leader)}); err != nil {
+	for timer := (heartbeatTimer{activity: &s.relay.activity}); ; {
+		_ = c.SetDeadline(time.Now().Add(s.relay.opts.Silence))
+		if err := c.Send(wire.KindHeartbeat, &relayv1.Heartbeat{Fallback: s.relay.metadata.Load().fallback(l.leader)}); err != nil {
 			return err
 		}
-		var w relayv1.Ack
-		if err := c.ExpectUpTo(wire.Welcome, maxRoutesBytes, &w); err != nil {
+		var ack relayv1.Ack
+		if err := c.ExpectUpTo(wire.KindAck, maxRoutesBytes, &ack); err != nil {
 			return err
 		}
-		if w.GetRoutes() != nil {
-			p.mu.Lock()
-			path.routes = w.GetRoutes()
-			p.notify()
-			p.mu.Unlock()
+		if ack.GetRoutes() != nil {
+			s.mu.Lock()
+			l.routes = ack.GetRoutes()
+			s.notifyLocked()
+			s.mu.Unlock()
 		}
-		if w.GetError() != "" {
-			p.set(path, &refusedError{w.GetError()})
+		if ack.GetError() != "" {
+			s.update(l, &peerRejectedError{ack.GetError()})
 		} else {
-			p.set(path, nil)
+			s.update(l, nil)
 		}
 		select {
-		case <-time.After(beats.next(time.Now())):
+		case <-time.After(timer.next(time.Now())):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -235,97 +235,97 @@ func (p *paths) beat(ctx context.Context, path *path) error {
 }
 
 // update records the result of a heartbeat. Successes before retryAt are ignored.
-func (p *paths) set(path *path, why error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if why == nil && time.Now().Before(path.direct) {
+func (s *linkSet) update(l *link, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err == nil && time.Now().Before(l.retryAt) {
 		return
 	}
-	before := path.why
-	path.setError(why)
-	if (before == nil) != (why == nil) {
-		p.log(path)
-		p.notify()
+	before := l.err
+	l.setError(err)
+	if (before == nil) != (err == nil) {
+		s.log(l)
+		s.notifyLocked()
 	}
 }
 
 // fail marks the link as down for at least retryDelay and closes its fetcher connections.
-func (p *paths) failed(path *path, err error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	before := path.why
-	path.setError(err)
-	if refused := (*refusedError)(nil); errors.As(err, &refused) || errors.Is(before, errUnplugged) {
-		return // It has not worked yet.
+func (s *linkSet) fail(l *link, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	before := l.err
+	l.setError(err)
+	if rejected := (*peerRejectedError)(nil); errors.As(err, &rejected) || errors.Is(before, errNotConnected) {
+		return // The link was not established.
 	}
-	for c, leader := range p.fetches {
-		if leader == path.leader {
+	for c, leader := range s.fetchConns {
+		if leader == l.leader {
 			_ = c.Close()
 		}
 	}
 	if before == nil {
-		path.direct = time.Now().Add(retryDelay)
-		p.log(path)
-		p.notify()
+		l.retryAt = time.Now().Add(retryDelay)
+		s.log(l)
+		s.notifyLocked()
 	}
 }
 
-func (p *paths) log(path *path) {
-	if path.why == nil {
-		p.relay.opts.Logger.Info("fetches from the leader may go through the store", "leader", path.leader)
+func (s *linkSet) log(l *link) {
+	if l.err == nil {
+		s.relay.opts.Logger.Info("relay: peer link is up", "leader", l.leader)
 		return
 	}
-	p.relay.opts.Logger.Warn("fetches from the leader are direct", "leader", path.leader, "err", path.why)
+	s.relay.opts.Logger.Warn("relay: peer link is down; falling back to direct fetches", "leader", l.leader, "err", l.err)
 }
 
 // attach registers a fetcher's connections with a usable link. Calling release with an error fails the link.
-func (p *paths) use(leader int32, conns ...net.Conn) (release func(err error), err error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	path := p.known[leader]
+func (s *linkSet) attach(leader int32, conns ...net.Conn) (release func(err error), err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	l := s.byLeader[leader]
 	switch {
-	case path == nil:
-		return nil, errUnplugged
-	case path.why != nil:
-		return nil, path.why
+	case l == nil:
+		return nil, errNotConnected
+	case l.err != nil:
+		return nil, l.err
 	}
 	for _, c := range conns {
-		p.fetches[c] = leader
+		s.fetchConns[c] = leader
 	}
 	return func(err error) {
-		p.mu.Lock()
+		s.mu.Lock()
 		for _, c := range conns {
-			delete(p.fetches, c)
+			delete(s.fetchConns, c)
 		}
-		p.mu.Unlock()
+		s.mu.Unlock()
 		if err != nil {
-			p.failed(path, err)
+			s.fail(l, err)
 		}
 	}, nil
 }
 
 // dialPeer connects to the leader's daemon and completes the handshake.
-func (r *Relay) dial(ctx context.Context, leader int32, beats bool) (*wire.Conn, error) {
-	v := r.view.Load()
-	if err := v.relayable(leader); err != nil {
+func (r *Relay) dialPeer(ctx context.Context, leader int32, heartbeats bool) (*wire.Conn, error) {
+	md := r.metadata.Load()
+	if err := md.checkLeader(leader); err != nil {
 		return nil, err
 	}
-	address := net.JoinHostPort(v.brokers[leader].GetHost(), r.port)
+	address := net.JoinHostPort(md.brokers[leader].GetHost(), r.port)
 	c, err := (&net.Dialer{LocalAddr: r.source}).DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil, fmt.Errorf("daemon of broker %d: %w", leader, err)
 	}
-	hello := &relayv1.Handshake{
-		Version: protocolVersion, ClusterId: r.opts.ClusterID, Follower: r.opts.BrokerID, Leader: leader, Heartbeats: beats,
-		SecurityProtocol: v.protocol,
+	handshake := &relayv1.Handshake{
+		Version: protocolVersion, ClusterId: r.opts.ClusterID, Follower: r.opts.BrokerID, Leader: leader, Heartbeats: heartbeats,
+		SecurityProtocol: md.protocol,
 	}
 	for _, z := range r.opts.Zones {
-		hello.Zones = append(hello.Zones, z.Name)
+		handshake.Zones = append(handshake.Zones, z.Name)
 	}
-	host := v.brokers[leader].GetHost()
-	secured, err := r.secure(ctx, c, host)
+	host := md.brokers[leader].GetHost()
+	secured, err := r.clientTLS(ctx, c, host)
 	if err == nil {
-		err = certified(secured, host, r.opts.Subjects)
+		err = verifyPeer(secured, host, r.opts.Subjects)
 	}
 	if err != nil {
 		_ = c.Close()
@@ -334,14 +334,14 @@ func (r *Relay) dial(ctx context.Context, leader int32, beats bool) (*wire.Conn,
 	w := wire.New(secured)
 	deadline, _ := ctx.Deadline()
 	_ = c.SetDeadline(deadline)
-	var welcome relayv1.Ack
-	if err = w.Send(wire.Hello, hello); err == nil {
-		err = w.Expect(wire.Welcome, &welcome)
+	var ack relayv1.Ack
+	if err = w.Send(wire.KindHandshake, handshake); err == nil {
+		err = w.Expect(wire.KindAck, &ack)
 	}
-	if err == nil && welcome.GetError() != "" {
-		err = &refusedError{welcome.GetError()}
-	} else if v := welcome.GetVersion(); err == nil && v != protocolVersion {
-		err = fmt.Errorf("it speaks version %d of the relay's protocol, this daemon %d", v, protocolVersion)
+	if err == nil && ack.GetError() != "" {
+		err = &peerRejectedError{ack.GetError()}
+	} else if md := ack.GetVersion(); err == nil && md != protocolVersion {
+		err = fmt.Errorf("unsupported relay protocol version %d, want %d", md, protocolVersion)
 	}
 	if err != nil {
 		_ = c.Close()

@@ -34,8 +34,8 @@ import (
 )
 
 const (
-	// defaultSilence lets direct fetches resume within half a second after a daemon hangs.
-	defaultSilence = 250 * time.Millisecond
+	// heartbeatTimeout lets direct fetches resume within half a second after a daemon hangs.
+	heartbeatTimeout = 250 * time.Millisecond
 	// retryDelay is how long a failed link to a peer stays down. The agent owns the longer, exponential cooldown.
 	retryDelay = time.Second
 	// requestTimeout exceeds Kafka's default replica.socket.timeout.ms of 30 s.
@@ -57,7 +57,7 @@ type Options struct {
 	// Policy limits the cost of bucket requests.
 	Policy breakeven.Policy
 	// StoreTimeout bounds each bucket write and read. On timeout, records are sent inline.
-	Late time.Duration
+	StoreTimeout time.Duration
 	// Silence is how long another daemon may take to answer before fetches from its broker are direct. Default 250 ms.
 	Silence time.Duration
 	// TLS is called for each connection. It returns the daemon's certificate and, in ClientCAs, the CAs of peer daemons
@@ -70,7 +70,7 @@ type Options struct {
 	// Retention is how long objects are stored, for the savings estimate.
 	Retention time.Duration
 	// BufferSize bounds the bytes of buffered responses on the leader. Responses that do not fit are streamed inline.
-	MaxBytes   int64
+	BufferSize int64
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
 }
@@ -78,61 +78,61 @@ type Options struct {
 // Relay serves both the follower side and the leader side of one broker. It is safe for concurrent use.
 type Relay struct {
 	walbridgev1.UnimplementedRelayServiceServer
-	opts    Options
-	port    string
-	source  net.Addr // of outgoing connections; nil if any
-	peers   net.Listener
-	fetches net.Listener
-	room    *semaphore.Weighted
-	paths   *paths
-	router  *router
-	tickets tickets
-	totals  totals
-	savings savings
+	opts            Options
+	port            string
+	source          net.Addr // source address of outgoing connections, or nil
+	peerListener    net.Listener
+	fetcherListener net.Listener
+	memory          *semaphore.Weighted
+	links           *linkSet
+	router          *router
+	tickets         tickets
+	stats           stats
+	savings         savings
 	// rejections maps each follower's id to its latest *brokerRejectedError.
-	turnedAway sync.Map
-	pulse      pulse
+	rejections sync.Map
+	activity   activity
 
-	view  atomic.Pointer[view]
-	store atomic.Pointer[batchstore.Store]
+	metadata atomic.Pointer[clusterMetadata]
+	store    atomic.Pointer[batchstore.Store]
 
 	stopping atomic.Bool
 	drained  chan struct{} // closed when Drain is done
-	conns    conns
+	conns    connSet
 }
 
 // New opens the listeners. Call Run to serve and eventually close them.
 func New(opts Options) (*Relay, error) {
 	if opts.Silence == 0 {
-		opts.Silence = defaultSilence
+		opts.Silence = heartbeatTimeout
 	}
 	host, port, err := net.SplitHostPort(opts.Listen)
 	if err != nil {
 		return nil, fmt.Errorf("relay: %w", err)
 	}
-	r := &Relay{opts: opts, port: port, room: semaphore.NewWeighted(opts.MaxBytes), drained: make(chan struct{})}
+	r := &Relay{opts: opts, port: port, memory: semaphore.NewWeighted(opts.BufferSize), drained: make(chan struct{})}
 	if ip := net.ParseIP(host); ip != nil && !ip.IsUnspecified() {
 		r.source = &net.TCPAddr{IP: ip}
 	}
-	if r.peers, err = net.Listen("tcp", opts.Listen); err != nil {
-		return nil, fmt.Errorf("relay: listen for other daemons: %w", err)
+	if r.peerListener, err = net.Listen("tcp", opts.Listen); err != nil {
+		return nil, fmt.Errorf("relay: listen for peer daemons: %w", err)
 	}
-	if r.fetches, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
-		_ = r.peers.Close()
+	if r.fetcherListener, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
+		_ = r.peerListener.Close()
 		return nil, fmt.Errorf("relay: listen for the broker: %w", err)
 	}
-	r.paths = newPaths(r)
-	r.router = newRouter(opts, r.totals.hasFetchers)
-	r.totals.register(opts.Registerer)
+	r.links = newLinkSet(r)
+	r.router = newRouter(opts, r.stats.hasFetchers)
+	r.stats.register(opts.Registerer)
 	r.savings.register(opts.Registerer)
-	r.paths.register(opts.Registerer)
+	r.links.register(opts.Registerer)
 	return r, nil
 }
 
 // RunStore writes batches to objects owned by id until ctx is done. While it is not running, records are sent inline.
-func (r *Relay) Store(ctx context.Context, id frame.Identity) error {
+func (r *Relay) RunStore(ctx context.Context, id frame.Identity) error {
 	s, err := batchstore.New(batchstore.Options{
-		Identity: id, Objects: r.opts.Objects, Zones: r.opts.Zones, Policy: r.opts.Policy, Late: r.opts.Late, Logger: r.opts.Logger,
+		Identity: id, Objects: r.opts.Objects, Zones: r.opts.Zones, Policy: r.opts.Policy, WriteTimeout: r.opts.StoreTimeout, Logger: r.opts.Logger,
 	})
 	if err != nil {
 		return fmt.Errorf("relay: %w", err)
@@ -154,17 +154,17 @@ func (r *Relay) Run(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() {
-		_ = r.peers.Close()
-		_ = r.fetches.Close()
+		_ = r.peerListener.Close()
+		_ = r.fetcherListener.Close()
 		r.conns.closeAll()
 	})
 	defer stop()
-	var parts sync.WaitGroup
-	parts.Go(func() { r.paths.run(ctx) })
-	parts.Go(func() { r.measureSavings(ctx) })
-	parts.Go(func() { r.accept(ctx, r.peers, r.serveLeader) })
-	parts.Go(func() { r.accept(ctx, r.fetches, r.serveFollower) })
-	parts.Wait()
+	var wg sync.WaitGroup
+	wg.Go(func() { r.links.run(ctx) })
+	wg.Go(func() { r.measureSavings(ctx) })
+	wg.Go(func() { r.accept(ctx, r.peerListener, r.serveLeader) })
+	wg.Go(func() { r.accept(ctx, r.fetcherListener, r.serveFollower) })
+	wg.Wait()
 }
 
 // Drain prepares a graceful shutdown. It moves all fetchers to direct connections, waits until they have disconnected
@@ -172,8 +172,8 @@ func (r *Relay) Run(ctx context.Context) {
 func (r *Relay) Drain(ctx context.Context) {
 	defer close(r.drained)
 	r.stopping.Store(true)
-	r.paths.changed()
-	for tick := time.NewTicker(5 * time.Millisecond); r.conns.fetching() > 0; {
+	r.links.notify()
+	for tick := time.NewTicker(5 * time.Millisecond); r.conns.fetcherCount() > 0; {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -183,8 +183,8 @@ func (r *Relay) Drain(ctx context.Context) {
 }
 
 func (r *Relay) accept(ctx context.Context, l net.Listener, serve func(context.Context, net.Conn)) {
-	var running sync.WaitGroup
-	defer running.Wait()
+	var wg sync.WaitGroup
+	defer wg.Wait()
 	for {
 		c, err := l.Accept()
 		if ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
@@ -193,16 +193,16 @@ func (r *Relay) accept(ctx context.Context, l net.Listener, serve func(context.C
 			}
 			return
 		}
-		if err != nil { // Too many open files, for one.
+		if err != nil { // For example, EMFILE.
 			r.opts.Logger.Warn("relay: accept failed", "err", err)
 			time.Sleep(100 * time.Millisecond)
 			continue
 		}
-		running.Go(func() {
+		wg.Go(func() {
 			defer func() {
 				_ = c.Close()
 				if p := recover(); p != nil {
-					r.opts.Logger.Error("relay: panic; this connection ends", "err", fmt.Sprint(p))
+					r.opts.Logger.Error("relay: panic; closing the connection", "err", fmt.Sprint(p))
 				}
 			}()
 			serve(ctx, c)
@@ -211,14 +211,14 @@ func (r *Relay) accept(ctx context.Context, l net.Listener, serve func(context.C
 }
 
 // connSet tracks open connections for Drain and shutdown.
-type conns struct {
+type connSet struct {
 	mu     sync.Mutex
 	open   map[net.Conn]bool // whether a replica fetcher uses it
 	closed bool
 }
 
 // add tracks conn until remove is called. After closeAll, it closes conn immediately.
-func (c *conns) add(conn net.Conn, fetches bool) (remove func()) {
+func (c *connSet) add(conn net.Conn, isFetcher bool) (remove func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed {
@@ -227,7 +227,7 @@ func (c *conns) add(conn net.Conn, fetches bool) (remove func()) {
 	if c.open == nil {
 		c.open = map[net.Conn]bool{}
 	}
-	c.open[conn] = fetches
+	c.open[conn] = isFetcher
 	return func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -235,18 +235,18 @@ func (c *conns) add(conn net.Conn, fetches bool) (remove func()) {
 	}
 }
 
-func (c *conns) fetching() (n int) {
+func (c *connSet) fetcherCount() (n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, fetches := range c.open {
-		if fetches {
+	for _, isFetcher := range c.open {
+		if isFetcher {
 			n++
 		}
 	}
 	return n
 }
 
-func (c *conns) closeAll() {
+func (c *connSet) closeAll() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closed = true

@@ -39,8 +39,8 @@ func startTLS(t *testing.T, n int, certificates func(ip string) *tls.Config, buc
 		zones = append(zones, backends.Zone{Name: string(rune('a' + i)), Bucket: b})
 	}
 	c, err := relaytest.Start(relaytest.Options{
-		Hosts: n, Zones: zones, Policy: breakeven.Policy{Requests: 1000, ObjectBytes: 1, MaxWait: time.Second},
-		Late: time.Second, TLS: certificates, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
+		Hosts: n, Zones: zones, Policy: breakeven.Policy{Requests: 1000, MinObjectSize: 1, Linger: time.Second},
+		StoreTimeout: time.Second, TLS: certificates, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -65,7 +65,7 @@ func connect(t *testing.T, h *relaytest.Host, leaders int) *relaytest.Fetcher {
 // answer has the broker answer every fetch with b.
 func answer(h *relaytest.Host, b []byte) {
 	f := func(int32) []byte { return b }
-	h.Answer.Store(&f)
+	h.Respond.Store(&f)
 }
 
 // Two followers get exactly the leader's bytes, and each batch is stored once.
@@ -210,7 +210,7 @@ func TestRecordsTravelAsTheyAre(t *testing.T) {
 	})
 	t.Run("of a topic that is not on the allow-list", func(t *testing.T) {
 		leader, _, f := one(t, mem.New(mem.Options{}))
-		leader.View.Traffic.Topics = nil
+		leader.Metadata.Traffic.Topics = nil
 		if err := leader.Report(); err != nil {
 			t.Fatal(err)
 		}
@@ -293,10 +293,10 @@ func TestStrangersGetNothing(t *testing.T) {
 		change(hello)
 		w := wire.New(c)
 		var welcome relayv1.Ack
-		if err := w.Send(wire.Hello, hello); err != nil {
+		if err := w.Send(wire.KindHandshake, hello); err != nil {
 			t.Fatal(err)
 		}
-		if err := w.Expect(wire.Welcome, &welcome); err != nil || welcome.Error == "" {
+		if err := w.Expect(wire.KindAck, &welcome); err != nil || welcome.Error == "" {
 			t.Errorf("another %s: %v, %v", name, &welcome, err)
 		}
 	}
@@ -310,7 +310,7 @@ func TestStrangersGetNothing(t *testing.T) {
 func TestDaemonMayNotFetch(t *testing.T) {
 	leader, follower, f := one(t, mem.New(mem.Options{}))
 	response := kmsg.NewPtrFetchResponse()
-	response.Version = kafkaproto.LastVersion
+	response.Version = kafkaproto.MaxFetchVersion
 	topic, partition := kmsg.NewFetchResponseTopic(), kmsg.NewFetchResponseTopicPartition()
 	partition.ErrorCode = kerr.TopicAuthorizationFailed.Code
 	topic.Partitions = append(topic.Partitions, partition)
@@ -329,10 +329,10 @@ func TestTheLeadersBrokerCannotBeReached(t *testing.T) {
 	if err := follower.AwaitLeaders(1); err != nil {
 		t.Fatal(err)
 	}
-	leader.View.Brokers = slices.Clone(leader.View.Brokers)
-	unreachable := proto.CloneOf(leader.View.Brokers[0])
+	leader.Metadata.Brokers = slices.Clone(leader.Metadata.Brokers)
+	unreachable := proto.CloneOf(leader.Metadata.Brokers[0])
 	unreachable.Port = 1
-	leader.View.Brokers[0] = unreachable
+	leader.Metadata.Brokers[0] = unreachable
 	if err := leader.Report(); err != nil {
 		t.Fatal(err)
 	}
@@ -380,7 +380,7 @@ func TestFollowerIsUpgradedFirst(t *testing.T) {
 	}
 	hello.ProtoReflect().SetUnknown(protowire.AppendVarint(protowire.AppendTag(nil, 1000, protowire.VarintType), 1))
 	var welcome relayv1.Ack
-	if err := errors.Join(w.Send(wire.Hello, hello), w.Expect(wire.Welcome, &welcome)); err != nil {
+	if err := errors.Join(w.Send(wire.KindHandshake, hello), w.Expect(wire.KindAck, &welcome)); err != nil {
 		t.Fatal(err)
 	}
 	if welcome.Error != "" || welcome.Version != 1 {
@@ -438,7 +438,7 @@ func TestRoutesReachTheFollower(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	topic := leader.View.Traffic.Topics[0]
+	topic := leader.Metadata.Traffic.Topics[0]
 	expect(&walbridgev1.RelayedTopic{Name: relaytest.Topic})
 	topic.Followers[0].LaggingPartitions = make([]int32, 100_000) // Larger than a handshake message may be.
 	expect(&walbridgev1.RelayedTopic{Name: relaytest.Topic, LaggingPartitions: topic.Followers[0].LaggingPartitions})
@@ -446,14 +446,14 @@ func TestRoutesReachTheFollower(t *testing.T) {
 	expect()
 	topic.Rule, topic.Followers[0].LaggingPartitions = walbridgev1.TopicRule_TOPIC_RULE_INCLUDED, nil
 	expect(&walbridgev1.RelayedTopic{Name: relaytest.Topic})
-	leader.View.Traffic = nil // The last report expires.
+	leader.Metadata.Traffic = nil // The last report expires.
 	expect()
 }
 
 func TestBothDaemonsReportAFallback(t *testing.T) {
 	leader, follower, _ := one(t, mem.New(mem.Options{}))
 	const cause = "fallback for 1 s: a fetch is overdue"
-	follower.View.Fallbacks = map[int32]string{1: cause}
+	follower.Metadata.Fallbacks = map[int32]string{1: cause}
 	if err := errors.Join(follower.Report(), leader.Await(func(*walbridgev1.SessionResponse) bool {
 		return leader.Relay.Status().Peers[0].FollowerCooldownReason == cause
 	})); err != nil {
@@ -466,8 +466,8 @@ func TestBothDaemonsReportAFallback(t *testing.T) {
 
 func TestSustainedLagRequestsAFallback(t *testing.T) {
 	leader, follower, _ := one(t, mem.New(mem.Options{}))
-	leader.View.Traffic.IntervalMillis = 3000
-	leader.View.Traffic.Topics[0].Followers[0].LagMillis = 60_000
+	leader.Metadata.Traffic.IntervalMillis = 3000
+	leader.Metadata.Traffic.Topics[0].Followers[0].LagMillis = 60_000
 	if err := errors.Join(leader.Report(), follower.Await(func(m *walbridgev1.SessionResponse) bool {
 		return strings.Contains(m.Routes[1].GetFallback(), "replication lag")
 	})); err != nil {

@@ -55,7 +55,7 @@ type followerState struct {
 
 func newRouter(opts Options, isRelaying func(follower int32) bool) *router {
 	// A fetch waits for the next object, a write and a read. Kafka counts a follower as caught up one fetch later.
-	fetch := max(opts.Policy.MaxWait, time.Duration(float64(time.Second)/opts.Policy.Requests)) + 2*opts.Late
+	fetch := max(opts.Policy.Linger, time.Duration(float64(time.Second)/opts.Policy.Requests)) + 2*opts.StoreTimeout
 	r := &router{
 		minRate: opts.Policy.MinRate(), expectedLag: 2 * fetch, isRelaying: isRelaying, logger: opts.Logger,
 		followers: map[int32]followerState{},
@@ -73,7 +73,7 @@ func (r *router) current(now time.Time) *routingTable {
 }
 
 // update replaces the routing table. It returns an error if the report is malformed.
-func (r *router) update(now time.Time, v *view, report *walbridgev1.TrafficReport, hasBucket bool) error {
+func (r *router) update(now time.Time, md *clusterMetadata, report *walbridgev1.TrafficReport, hasBucket bool) error {
 	samples := make(map[routing.TopicID]routing.Sample, len(report.GetTopics()))
 	for _, t := range report.GetTopics() {
 		if n := len(t.GetTopicId()); n != len(routing.TopicID{}) {
@@ -82,7 +82,7 @@ func (r *router) update(now time.Time, v *view, report *walbridgev1.TrafficRepor
 		samples[routing.TopicID(t.GetTopicId())] = routing.Sample{
 			Rule: t.GetRule(), Bytes: t.GetBytes(), AcksAll: t.GetAcksAll(),
 			CrossAZ: slices.ContainsFunc(t.GetFollowers(), func(f *walbridgev1.TopicFollower) bool {
-				return v.connected(f.GetBrokerId()) == nil
+				return md.checkPeer(f.GetBrokerId()) == nil
 			}),
 		}
 	}

@@ -22,12 +22,12 @@ const (
 type savings struct {
 	dollars *prometheus.GaugeVec // has no value if a price is unknown
 
-	mu   sync.Mutex
-	past []used
+	mu      sync.Mutex
+	samples []usageSample
 }
 
 // usageSample is the cumulative billable usage since startup. Avoided cross-AZ bytes count as negative usage.
-type used struct {
+type usageSample struct {
 	at    time.Time
 	usage price.Usage
 }
@@ -43,32 +43,32 @@ func (s *savings) register(registerer prometheus.Registerer) {
 }
 
 // perHour returns the savings rate since the oldest sample, in dollars per hour.
-func (s *savings) perHour(prices price.Prices, now used) float64 {
+func (s *savings) perHour(prices price.Prices, now usageSample) float64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.past) == 0 {
+	if len(s.samples) == 0 {
 		return 0
 	}
-	then := s.past[0]
-	hours := max(now.at.Sub(then.at), time.Second).Hours()
-	return (prices.Dollars(then.usage) - prices.Dollars(now.usage)) / hours
+	oldest := s.samples[0]
+	hours := max(now.at.Sub(oldest.at), time.Second).Hours()
+	return (prices.Dollars(oldest.usage) - prices.Dollars(now.usage)) / hours
 }
 
-func (s *savings) remember(now used) {
+func (s *savings) record(now usageSample) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.past = append(s.past, now)
-	s.past = s.past[max(0, len(s.past)-savingsSteps):]
+	s.samples = append(s.samples, now)
+	s.samples = s.samples[max(0, len(s.samples)-savingsSteps):]
 }
 
 // measureSavings samples the usage and updates the savings metric until ctx is done.
 func (r *Relay) measureSavings(ctx context.Context) {
 	for tick := time.NewTicker(savingsStep); ; {
-		now := r.used()
+		now := r.sampleUsage()
 		if len(r.opts.Prices.Unknown()) == 0 {
 			r.savings.dollars.WithLabelValues().Set(r.savings.perHour(r.opts.Prices, now))
 		}
-		r.savings.remember(now)
+		r.savings.record(now)
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -78,16 +78,16 @@ func (r *Relay) measureSavings(ctx context.Context) {
 	}
 }
 
-func (r *Relay) used() used {
-	u := used{at: time.Now()}
-	for _, p := range r.totals.all() {
+func (r *Relay) sampleUsage() usageSample {
+	u := usageSample{at: time.Now()}
+	for _, p := range r.stats.snapshot() {
 		u.usage[price.CrossZone] -= float64(p.Kept)
 	}
 	for i, z := range r.opts.Zones {
-		reads := r.totals.readFrom(z.Name)
+		reads := r.stats.readsFrom(z.Name)
 		u.usage[price.Reads] += float64(reads.requests)
 		u.usage[price.Read] += float64(reads.bytes)
-		if i > 0 { // The first is this host's own.
+		if i > 0 { // Only the first bucket is in this AZ.
 			u.usage[price.BucketCrossZone] += float64(reads.bytes)
 		}
 	}
@@ -101,13 +101,13 @@ func (r *Relay) used() used {
 	return u
 }
 
-func (r *Relay) savingsStatus(peers []Peer) *walbridgev1.RelaySavings {
+func (r *Relay) savingsStatus(peers []peerStats) *walbridgev1.RelaySavings {
 	s := &walbridgev1.RelaySavings{}
 	for _, p := range peers {
 		s.AvoidedBytes += uint64(max(p.Kept, 0))
 		s.CrossAzBytes += uint64(p.Wire.Load())
 	}
-	if crossing, ok := r.opts.Prices[price.CrossZone]; ok && crossing.USD == 0 {
+	if crossAZ, ok := r.opts.Prices[price.CrossZone]; ok && crossAZ.USD == 0 {
 		s.CrossAzFree = true
 		return s
 	}
@@ -116,7 +116,7 @@ func (r *Relay) savingsStatus(peers []Peer) *walbridgev1.RelaySavings {
 		s.UnknownPrices = append(s.UnknownPrices, item.String())
 	}
 	if len(unknown) == 0 {
-		s.DollarsPerHour = proto.Float64(r.savings.perHour(r.opts.Prices, r.used()))
+		s.DollarsPerHour = proto.Float64(r.savings.perHour(r.opts.Prices, r.sampleUsage()))
 	}
 	return s
 }

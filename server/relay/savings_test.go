@@ -8,22 +8,22 @@ import (
 	"github.com/walbridge/walbridge/server/relay/price"
 )
 
-func TestSavedPerHourIsOfTheLastMinute(t *testing.T) {
+func TestSavingsRateCoversLastMinute(t *testing.T) {
 	prices := price.Prices{price.CrossZone: {USD: 0.02}, price.Writes: {USD: 0.001}}
 	var s savings
-	if got := s.perHour(prices, used{at: time.Now()}); got != 0 {
+	if got := s.perHour(prices, usageSample{at: time.Now()}); got != 0 {
 		t.Errorf("$%v an hour before anything was measured", got)
 	}
 	// One idle hour, then 100 GB avoided and 1,000 writes per minute.
 	at, usage := time.Now(), price.Usage{}
 	for minute := time.Duration(0); minute < 2*time.Hour; minute += savingsStep {
-		s.remember(used{at.Add(minute), usage})
+		s.record(usageSample{at.Add(minute), usage})
 		if minute >= time.Hour {
 			usage[price.CrossZone] -= 100 << 30 * savingsStep.Minutes()
 			usage[price.Writes] += 1000 * savingsStep.Minutes()
 		}
 	}
-	got, want := s.perHour(prices, used{at.Add(2 * time.Hour), usage}), 60*(100*0.02-0.001)
+	got, want := s.perHour(prices, usageSample{at.Add(2 * time.Hour), usage}), 60*(100*0.02-0.001)
 	if math.Abs(got-want) > 1e-6 {
 		t.Errorf("$%v an hour, want %v", got, want)
 	}
@@ -34,7 +34,7 @@ func TestTopicsAreBounded(t *testing.T) {
 	var r Relay
 	const extra = 5
 	for i := range maxTopics + extra {
-		r.totals.topics.of([16]byte{1, byte(i), byte(i >> 8)}).fetched += 7
+		r.stats.topics.get([16]byte{1, byte(i), byte(i >> 8)}).fetched += 7
 	}
 	var others uint64
 	all := r.Topics()
@@ -44,6 +44,6 @@ func TestTopicsAreBounded(t *testing.T) {
 		}
 	}
 	if len(all) != maxTopics+1 || others != extra*7 {
-		t.Errorf("%d topics, %d bytes of others", len(all), others)
+		t.Errorf("%d topics, %d aggregated bytes", len(all), others)
 	}
 }

@@ -14,19 +14,19 @@ import (
 
 // Status returns a snapshot of the relay's peers, buckets, routes and savings.
 func (r *Relay) Status() *walbridgev1.RelayStatus {
-	s := &walbridgev1.RelayStatus{Listen: r.peers.Addr().String(), Routes: r.router.status(time.Now())}
-	figures, all := map[int32]Peer{}, r.totals.all()
+	s := &walbridgev1.RelayStatus{Listen: r.peerListener.Addr().String(), Routes: r.router.status(time.Now())}
+	figures, all := map[int32]peerStats{}, r.stats.snapshot()
 	s.Savings = r.savingsStatus(all)
 	for _, p := range all {
 		figures[p.Broker] = p
 	}
-	v := r.view.Load()
-	s.AgentConnected = v != nil
-	if v != nil {
-		s.RoutingConfig = v.routingConfig
-		for id := range v.brokers {
+	md := r.metadata.Load()
+	s.AgentConnected = md != nil
+	if md != nil {
+		s.RoutingConfig = md.routingConfig
+		for id := range md.brokers {
 			if _, known := figures[id]; !known && id != r.opts.BrokerID {
-				figures[id] = Peer{Broker: id, Wire: new(atomic.Int64)}
+				figures[id] = peerStats{Broker: id, Wire: new(atomic.Int64)}
 			}
 		}
 	}
@@ -37,13 +37,13 @@ func (r *Relay) Status() *walbridgev1.RelayStatus {
 			MeanWrite: mean(p.StoreTime, p.Responses), Reads: uint64(p.Reads), ReadBytes: uint64(p.ReadBytes),
 			MeanRead: mean(p.ReadTime, p.Rebuilt), ReadsFailed: uint64(p.Unread),
 		}
-		if v != nil {
-			peer.Rack = v.brokers[id].GetRack()
+		if md != nil {
+			peer.Rack = md.brokers[id].GetRack()
 		}
-		peer.CooldownReason, peer.FollowerCooldownReason = r.paths.fallback(id), r.router.followerFallback(time.Now(), id)
+		peer.CooldownReason, peer.FollowerCooldownReason = r.links.fallback(id), r.router.followerFallback(time.Now(), id)
 		peer.FallbackReason, peer.FallbackActive = peer.CooldownReason, peer.CooldownReason != ""
-		if err := r.paths.why(id); err != nil {
-			peer.FallbackReason, peer.FallbackActive = err.Error(), v.relayable(id) == nil
+		if err := r.links.check(id); err != nil {
+			peer.FallbackReason, peer.FallbackActive = err.Error(), md.checkLeader(id) == nil
 		}
 		for reason, bytes := range p.Direct {
 			peer.InlineBytes[reason] = uint64(bytes)
@@ -52,7 +52,7 @@ func (r *Relay) Status() *walbridgev1.RelayStatus {
 	}
 	if store := r.store.Load(); store != nil {
 		for _, z := range store.Status() {
-			reads := r.totals.readFrom(z.Name)
+			reads := r.stats.readsFrom(z.Name)
 			zone := &walbridgev1.RelayZone{
 				Name: z.Name, Frames: z.Frames, Bytes: z.Bytes, Reads: uint64(reads.requests), ReadBytes: uint64(reads.bytes),
 			}

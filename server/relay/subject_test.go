@@ -8,7 +8,7 @@ import (
 )
 
 // The expected string is Java's rendering of the same subject.
-func TestSubjectsAreAsKafkaPrintsThem(t *testing.T) {
+func TestSubjectMatchesKafkaFormat(t *testing.T) {
 	domain := asn1.ObjectIdentifier{0, 9, 2342, 19200300, 100, 1, 25}
 	raw, err := asn1.Marshal(pkix.RDNSequence{
 		{{Type: domain, Value: "com"}}, {{Type: domain, Value: "a,b"}},

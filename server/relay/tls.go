@@ -15,42 +15,42 @@ import (
 )
 
 // clientTLS performs the client side of an mTLS handshake with host. Without TLS, it returns c.
-func (r *Relay) secure(ctx context.Context, c net.Conn, host string) (net.Conn, error) {
+func (r *Relay) clientTLS(ctx context.Context, c net.Conn, host string) (net.Conn, error) {
 	if r.opts.TLS == nil {
 		return c, nil
 	}
 	t := r.opts.TLS().Clone()
 	t.ServerName, t.RootCAs = host, t.ClientCAs
-	secured := tls.Client(c, t)
-	if err := secured.HandshakeContext(ctx); err != nil {
-		return nil, fmt.Errorf("TLS with %s: %w", host, err)
+	tlsConn := tls.Client(c, t)
+	if err := tlsConn.HandshakeContext(ctx); err != nil {
+		return nil, fmt.Errorf("TLS handshake with %s: %w", host, err)
 	}
-	return secured, nil
+	return tlsConn, nil
 }
 
 // serverTLS performs the server side of an mTLS handshake. It verifies only the certificate chain; authenticate checks
 // the identity. Without TLS, it returns c.
-func (r *Relay) accepted(ctx context.Context, c net.Conn) (net.Conn, error) {
+func (r *Relay) serverTLS(ctx context.Context, c net.Conn) (net.Conn, error) {
 	if r.opts.TLS == nil {
 		return c, nil
 	}
 	t := r.opts.TLS().Clone()
 	t.ClientAuth = tls.RequireAndVerifyClientCert
-	secured := tls.Server(c, t)
-	if err := secured.HandshakeContext(ctx); err != nil {
-		return nil, fmt.Errorf("TLS: %w", err)
+	tlsConn := tls.Server(c, t)
+	if err := tlsConn.HandshakeContext(ctx); err != nil {
+		return nil, fmt.Errorf("TLS handshake: %w", err)
 	}
-	return secured, nil
+	return tlsConn, nil
 }
 
 // verifyPeer checks that a TLS peer's certificate is valid for host and matches subjects, if set. A valid chain is not
 // enough, because the CA may also sign for clients and for other services on the same host.
-func certified(c net.Conn, host string, subjects *regexp.Regexp) error {
-	secured, ok := c.(*tls.Conn)
+func verifyPeer(c net.Conn, host string, subjects *regexp.Regexp) error {
+	tlsConn, ok := c.(*tls.Conn)
 	if !ok {
 		return nil
 	}
-	peers := secured.ConnectionState().PeerCertificates
+	peers := tlsConn.ConnectionState().PeerCertificates
 	if len(peers) == 0 {
 		return errors.New("no certificate")
 	}
@@ -60,14 +60,14 @@ func certified(c net.Conn, host string, subjects *regexp.Regexp) error {
 			return err
 		}
 		if !subjects.MatchString(subject) {
-			return fmt.Errorf("its subject is %q, relay.peer_subjects wants %s", subject, subjects)
+			return fmt.Errorf("certificate subject %q does not match relay.peer_subjects %s", subject, subjects)
 		}
 	}
 	return peers[0].VerifyHostname(host)
 }
 
 // attributeNames lists the attributes that Kafka formats by name but pkix by OID.
-var kafkasNames = map[string]string{"0.9.2342.19200300.100.1.25": "DC", "0.9.2342.19200300.100.1.1": "UID"}
+var attributeNames = map[string]string{"0.9.2342.19200300.100.1.25": "DC", "0.9.2342.19200300.100.1.1": "UID"}
 
 // Subject formats a certificate's subject as Kafka does. Unlike Certificate.Subject, it does not reorder attributes.
 func Subject(c *x509.Certificate) (string, error) {
@@ -79,7 +79,7 @@ func Subject(c *x509.Certificate) (string, error) {
 	for _, part := range slices.Backward(subject) {
 		var values []string
 		for _, v := range part {
-			name := kafkasNames[v.Type.String()]
+			name := attributeNames[v.Type.String()]
 			if name == "" {
 				values = append(values, pkix.RDNSequence{{v}}.String())
 				continue

@@ -12,52 +12,52 @@ import (
 const maxTopics = 10_000
 
 // topicStats counts fetched record bytes by topic id. Fetch responses do not contain topic names.
-type topics struct {
+type topicStats struct {
 	mu   sync.Mutex
-	byID map[[16]byte]*topic
+	byID map[[16]byte]*topicCounters
 }
 
-type topic struct{ fetched, stored uint64 }
+type topicCounters struct{ fetched, stored uint64 }
 
 // addFetched counts all records of a response.
-func (t *topics) fetched(response []kafkaproto.Partition) {
-	t.each(response, func(of *topic, bytes uint64) { of.fetched += bytes })
+func (t *topicStats) addFetched(response []kafkaproto.Partition) {
+	t.update(response, func(c *topicCounters, bytes uint64) { c.fetched += bytes })
 }
 
 // addStored counts the subset that was sent through object storage.
-func (t *topics) stored(partitions []kafkaproto.Partition) {
-	t.each(partitions, func(of *topic, bytes uint64) { of.stored += bytes })
+func (t *topicStats) addStored(partitions []kafkaproto.Partition) {
+	t.update(partitions, func(c *topicCounters, bytes uint64) { c.stored += bytes })
 }
 
-func (t *topics) each(partitions []kafkaproto.Partition, add func(of *topic, bytes uint64)) {
+func (t *topicStats) update(partitions []kafkaproto.Partition, add func(c *topicCounters, bytes uint64)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for i := 0; i < len(partitions); {
 		id, bytes := partitions[i].TopicID, 0
-		for ; i < len(partitions) && partitions[i].TopicID == id; i++ { // A response has a topic's partitions together.
+		for ; i < len(partitions) && partitions[i].TopicID == id; i++ { // Partitions are grouped by topic.
 			bytes += partitions[i].To - partitions[i].From
 		}
-		add(t.of(id), uint64(bytes))
+		add(t.get(id), uint64(bytes))
 	}
 }
 
 // get returns a topic's counters, creating them if needed. The caller holds mu.
-func (t *topics) of(id [16]byte) *topic {
+func (t *topicStats) get(id [16]byte) *topicCounters {
 	if t.byID == nil {
-		t.byID = map[[16]byte]*topic{}
+		t.byID = map[[16]byte]*topicCounters{}
 	}
 	if t.byID[id] == nil && len(t.byID) >= maxTopics {
 		id = [16]byte{}
 	}
 	if t.byID[id] == nil {
-		t.byID[id] = &topic{}
+		t.byID[id] = &topicCounters{}
 	}
 	return t.byID[id]
 }
 
 // Topics returns the bytes that followers fetched from each topic, in unspecified order.
 func (r *Relay) Topics() (all []*walbridgev1.RelayTopic) {
-	t := &r.totals.topics
+	t := &r.stats.topics
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for id, n := range t.byID {

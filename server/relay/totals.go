@@ -17,29 +17,29 @@ import (
 
 // Why record batches travel as they are.
 const (
-	reasonSmall    = "below_min_size"    // the store would cost more than it saves
-	reasonLate     = "store_timeout"     // the store did not take them in time
-	reasonDown     = "store_unavailable" // no zone takes batches
-	reasonCatchUp  = "catch_up"          // the follower is not in sync
-	reasonExcluded = "excluded"          // the topic is direct, and the follower has not moved it yet
-	reasonMemory   = "buffer_full"       // there is no room to hold them
-	reasonUnread   = "read_failed"       // the follower could not read them from the store
-	reasonUnknown  = "parse_error"       // the response could not be read
-	reasonRest     = "partial_batch"     // parts of batches, and batches of old formats
+	reasonBelowMinSize     = "below_min_size"    // the store would cost more than it saves
+	reasonStoreTimeout     = "store_timeout"     // the store did not take them in time
+	reasonStoreUnavailable = "store_unavailable" // no zone takes batches
+	reasonCatchUp          = "catch_up"          // the follower is not in sync
+	reasonExcluded         = "excluded"          // the topic is direct, and the follower has not moved it yet
+	reasonBufferFull       = "buffer_full"       // there is no room to hold them
+	reasonReadFailed       = "read_failed"       // the follower could not read them from the store
+	reasonParseError       = "parse_error"       // the response could not be read
+	reasonPartialBatch     = "partial_batch"     // parts of batches, and batches of old formats
 )
 
-func reasonOf(err error) string {
+func inlineReason(err error) string {
 	switch {
-	case errors.Is(err, batchstore.ErrSmall):
-		return reasonSmall
-	case errors.Is(err, batchstore.ErrDown):
-		return reasonDown
+	case errors.Is(err, batchstore.ErrBelowMinSize):
+		return reasonBelowMinSize
+	case errors.Is(err, batchstore.ErrUnavailable):
+		return reasonStoreUnavailable
 	}
-	return reasonLate
+	return reasonStoreTimeout
 }
 
-// Peer is what the relay did with one other broker since the start.
-type Peer struct {
+// peerStats is what the relay did with one other broker since the start.
+type peerStats struct {
 	Broker int32
 	// Fetchers of that broker that fetch from ours now.
 	Fetchers int
@@ -61,12 +61,12 @@ type Peer struct {
 // zoneReads are the requests that read other leaders' batches from a zone.
 type zoneReads struct{ requests, bytes int64 }
 
-// totals are the figures by peer, zone and topic.
-type totals struct {
-	topics topics
+// stats are the figures by peer, zone and topic.
+type stats struct {
+	topics topicStats
 
 	mu    sync.Mutex
-	peers map[int32]*Peer
+	peers map[int32]*peerStats
 	zones map[string]zoneReads
 
 	bytes *prometheus.CounterVec
@@ -75,7 +75,7 @@ type totals struct {
 	reads *prometheus.CounterVec
 }
 
-func (t *totals) register(registerer prometheus.Registerer) {
+func (t *stats) register(registerer prometheus.Registerer) {
 	t.bytes = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "walbridge_relay_record_bytes_total",
 		Help: "Record bytes sent to followers, by path (store or inline) and, if inline, by reason.",
@@ -97,49 +97,49 @@ func (t *totals) register(registerer prometheus.Registerer) {
 	}
 }
 
-// of returns the figures of a broker. The caller holds mu.
-func (t *totals) of(broker int32) *Peer {
+// peer returns the figures of a broker. The caller holds mu.
+func (t *stats) peer(broker int32) *peerStats {
 	p := t.peers[broker]
 	if p == nil {
 		if t.peers == nil {
-			t.peers = map[int32]*Peer{}
+			t.peers = map[int32]*peerStats{}
 		}
-		p = &Peer{Broker: broker, Direct: map[string]int64{}, Wire: new(atomic.Int64)}
+		p = &peerStats{Broker: broker, Direct: map[string]int64{}, Wire: new(atomic.Int64)}
 		t.peers[broker] = p
 	}
 	return p
 }
 
-// wire returns what counts the bytes that are exchanged with a follower's daemon.
-func (t *totals) wire(follower int32) func(bytes int) {
+// wireCounter returns what counts the bytes that are exchanged with a follower's daemon.
+func (t *stats) wireCounter(follower int32) func(bytes int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	total, counter := t.of(follower).Wire, t.wires.WithLabelValues(strconv.Itoa(int(follower)))
+	total, counter := t.peer(follower).Wire, t.wires.WithLabelValues(strconv.Itoa(int(follower)))
 	return func(bytes int) {
 		total.Add(int64(bytes))
 		counter.Add(float64(bytes))
 	}
 }
 
-func (t *totals) fetcher(follower int32) (done func()) {
+func (t *stats) addFetcher(follower int32) (done func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.of(follower).Fetchers++
+	t.peer(follower).Fetchers++
 	return func() {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		t.of(follower).Fetchers--
+		t.peer(follower).Fetchers--
 	}
 }
 
-func (t *totals) hasFetchers(follower int32) bool {
+func (t *stats) hasFetchers(follower int32) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.of(follower).Fetchers > 0
+	return t.peer(follower).Fetchers > 0
 }
 
 // followers returns who fetches from our broker now.
-func (t *totals) followers() (f batchstore.Followers) {
+func (t *stats) followers() (f batchstore.Followers) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, p := range t.peers {
@@ -151,20 +151,20 @@ func (t *totals) followers() (f batchstore.Followers) {
 	return f
 }
 
-func (t *totals) direct(follower int32, reason string, bytes int64) {
+func (t *stats) addInline(follower int32, reason string, bytes int64) {
 	if bytes == 0 {
 		return
 	}
 	t.mu.Lock()
-	t.of(follower).Direct[reason] += bytes
+	t.peer(follower).Direct[reason] += bytes
 	t.mu.Unlock()
 	t.bytes.WithLabelValues(strconv.Itoa(int(follower)), "inline", reason).Add(float64(bytes))
 }
 
-// stored counts a response that went by the store, with so many bytes of batches, and was shorter by those kept.
-func (t *totals) stored(follower int32, bytes, kept int64, took time.Duration) {
+// addStored counts a response that went by the store, with so many bytes of batches, and was shorter by those kept.
+func (t *stats) addStored(follower int32, bytes, kept int64, took time.Duration) {
 	t.mu.Lock()
-	p := t.of(follower)
+	p := t.peer(follower)
 	p.Stored += bytes
 	p.Kept += kept
 	p.Responses++
@@ -174,17 +174,17 @@ func (t *totals) stored(follower int32, bytes, kept int64, took time.Duration) {
 	t.added.WithLabelValues("write").Observe(took.Seconds())
 }
 
-// resent counts a response that went by the store in vain, and then as it is.
-func (t *totals) resent(follower int32, bytes int64) {
+// addResend counts a response that went by the store in vain, and then as it is.
+func (t *stats) addResend(follower int32, bytes int64) {
 	t.mu.Lock()
-	t.of(follower).Kept -= bytes
+	t.peer(follower).Kept -= bytes
 	t.mu.Unlock()
-	t.direct(follower, reasonUnread, bytes)
+	t.addInline(follower, reasonReadFailed, bytes)
 }
 
-func (t *totals) read(leader int32, reads []pointer.Read, took time.Duration) {
+func (t *stats) addReads(leader int32, reads []pointer.RangedRead, took time.Duration) {
 	t.mu.Lock()
-	p := t.of(leader)
+	p := t.peer(leader)
 	p.Rebuilt++
 	p.ReadTime += took
 	for _, r := range reads {
@@ -201,25 +201,25 @@ func (t *totals) read(leader int32, reads []pointer.Read, took time.Duration) {
 	t.added.WithLabelValues("read").Observe(took.Seconds())
 }
 
-func (t *totals) unread(leader int32) {
+func (t *stats) addReadFailure(leader int32) {
 	t.mu.Lock()
-	t.of(leader).Unread++
+	t.peer(leader).Unread++
 	t.mu.Unlock()
 	t.reads.WithLabelValues("failed").Inc()
 }
 
-// readFrom returns what was read from a zone.
-func (t *totals) readFrom(zone string) zoneReads {
+// readsFrom returns what was read from a zone.
+func (t *stats) readsFrom(zone string) zoneReads {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.zones[zone]
 }
 
-// all returns a copy of the figures, ordered by broker.
-func (t *totals) all() []Peer {
+// snapshot returns a copy of the figures, ordered by broker.
+func (t *stats) snapshot() []peerStats {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	var list []Peer
+	var list []peerStats
 	for _, id := range slices.Sorted(maps.Keys(t.peers)) {
 		p := *t.peers[id]
 		p.Direct = maps.Clone(p.Direct)

@@ -43,7 +43,7 @@ func (d laterLeader) serve(l net.Listener) {
 			defer c.Close()
 			w := wire.New(c)
 			var hello relayv1.Handshake
-			if w.Expect(wire.Hello, &hello) != nil || w.Send(wire.Welcome, later(&relayv1.Ack{Version: d.version})) != nil {
+			if w.Expect(wire.KindHandshake, &hello) != nil || w.Send(wire.KindAck, later(&relayv1.Ack{Version: d.version})) != nil {
 				return
 			}
 			for {
@@ -51,11 +51,11 @@ func (d laterLeader) serve(l net.Listener) {
 				if err != nil {
 					return
 				}
-				if _, err := w.Bytes(n); err != nil {
+				if _, err := w.ReadPayload(n); err != nil {
 					return
 				}
-				if kind == wire.Beat {
-					err = w.Send(wire.Welcome, later(&relayv1.Ack{Version: d.version}))
+				if kind == wire.KindHeartbeat {
+					err = w.Send(wire.KindAck, later(&relayv1.Ack{Version: d.version}))
 				} else {
 					header := append([]byte{byte(d.kind)}, wire.KafkaLength(len(d.answer))...)
 					_, err = w.Write(append(header, d.answer...))
@@ -77,16 +77,16 @@ func follow(t *testing.T, leader laterLeader) *Relay {
 	t.Cleanup(func() { l.Close() })
 	go leader.serve(l)
 	r, err := New(Options{
-		ClusterID: "c", BrokerID: 2, Listen: fmt.Sprintf("127.0.0.2:%d", l.Addr().(*net.TCPAddr).Port), MaxBytes: 1 << 20,
+		ClusterID: "c", BrokerID: 2, Listen: fmt.Sprintf("127.0.0.2:%d", l.Addr().(*net.TCPAddr).Port), BufferSize: 1 << 20,
 		Silence: 10 * time.Second, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	v := newView(&walbridgev1.SessionRequest{BrokerId: 2, Enabled: true, Brokers: []*walbridgev1.BrokerEndpoint{
+	v := newClusterMetadata(&walbridgev1.SessionRequest{BrokerId: 2, Enabled: true, Brokers: []*walbridgev1.BrokerEndpoint{
 		{BrokerId: 1, Host: "127.0.0.1", Rack: "a"}, {BrokerId: 2, Host: "127.0.0.2", Rack: "b"},
 	}}, false)
-	r.view.Store(v)
+	r.metadata.Store(v)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() {
@@ -145,7 +145,7 @@ func fetch(t *testing.T, r *Relay) ([]byte, error) {
 // Daemons are upgraded one after the other. A later one speaks the older version with those that know no other.
 func TestLeaderIsUpgradedFirst(t *testing.T) {
 	response := []byte("a response")
-	r := follow(t, laterLeader{version: 1, kind: wire.Raw, answer: response})
+	r := follow(t, laterLeader{version: 1, kind: wire.KindInline, answer: response})
 	await(t, r, "")
 	if got, err := fetch(t, r); err != nil || !bytes.HasSuffix(got, response) {
 		t.Errorf("got %q, %v", got, err)

@@ -27,11 +27,11 @@ import (
 // Errors returned by Put. After any of them, the caller sends the response inline.
 var (
 	// ErrBelowMinSize means that object storage would cost more than it saves.
-	ErrSmall = errors.New("too little to fill an object")
+	ErrBelowMinSize = errors.New("below the minimum object size")
 	// ErrWriteFailed means that the write failed or timed out.
-	ErrLate = errors.New("the store is late")
+	ErrWriteFailed = errors.New("bucket write failed")
 	// ErrUnavailable means that the circuit breakers of all buckets are open.
-	ErrDown = errors.New("no zone takes batches")
+	ErrUnavailable = errors.New("no bucket is available")
 )
 
 // Objects configures object naming and rotation. Zero values select the defaults of packages pool and combine.
@@ -49,8 +49,8 @@ type Options struct {
 	Zones  []backends.Zone
 	Policy breakeven.Policy
 	// WriteTimeout bounds the write of one frame.
-	Late   time.Duration
-	Logger *slog.Logger
+	WriteTimeout time.Duration
+	Logger       *slog.Logger
 }
 
 // Store deduplicates and writes record batches. It is safe for concurrent use.
@@ -60,14 +60,14 @@ type Store struct {
 
 	mu       sync.Mutex
 	index    index
-	meter    breakeven.Meter
-	stored   bool // whether the last batches went to the store
-	neighbor neighbors
+	newBytes breakeven.Meter
+	stored   bool // whether the previous batches were stored
+	pairs    followerPairs
 	// The rates of writes and of the follower reads that they cause.
-	objects, reads breakeven.Meter
+	writes, reads breakeven.Meter
 	// pending is the group that accepts new batches, or nil.
-	next *upload
-	last time.Time
+	pending   *writeGroup
+	lastWrite time.Time
 	// waiting counts the responses blocked in Put. Each fetcher has at most one.
 	waiting int
 }
@@ -112,34 +112,34 @@ type Response struct {
 // ErrWriteFailed. After ErrWriteFailed, a write may still be reading r.Bytes, so the caller must not modify it.
 func (s *Store) Put(ctx context.Context, r Response, followers Followers) ([]pointer.Pointer, error) {
 	now := time.Now()
-	found, begun, err := s.plan(now, r, followers)
+	batches, created, err := s.plan(now, r, followers)
 	if err != nil {
 		return nil, err
 	}
-	defer s.leave()
-	if begun != nil {
-		s.write(ctx, begun)
+	defer s.doneWaiting()
+	if created != nil {
+		s.write(ctx, created)
 	}
-	pointers := make([]pointer.Pointer, 0, len(found))
-	for _, f := range found {
-		u := f.place.upload
-		if err := u.await(ctx, s.opts.Late); err != nil {
-			return nil, fmt.Errorf("%w: zone %s: %w", ErrLate, u.zone.name, err)
+	pointers := make([]pointer.Pointer, 0, len(batches))
+	for _, batch := range batches {
+		g := batch.location.group
+		if err := g.await(ctx, s.opts.WriteTimeout); err != nil {
+			return nil, fmt.Errorf("%w: zone %s: %w", ErrWriteFailed, g.zone.name, err)
 		}
-		x := u.result.Extent
-		pointers = join(pointers, pointer.Pointer{
-			At: f.at, Length: f.length, Object: pointer.Object{Zone: u.zone.name, ID: x.Object},
-			Position: x.Position + int64(u.result.Entries[f.place.section].Position) + int64(f.place.offset),
+		x := g.result.Extent
+		pointers = appendPointer(pointers, pointer.Pointer{
+			At: batch.at, Length: batch.length, Object: pointer.Object{Zone: g.zone.name, ID: x.Object},
+			Position: x.Position + int64(g.result.Entries[batch.location.section].Position) + int64(batch.location.offset),
 		})
 	}
 	s.mu.Lock()
-	s.reads = s.reads.Add(now, int64(len(pointer.Reads(pointers))))
+	s.reads = s.reads.Add(now, int64(len(pointer.CoalesceReads(pointers))))
 	s.mu.Unlock()
 	return pointers, nil
 }
 
 // appendPointer appends p, or extends the last pointer if p is contiguous with it in both response and object.
-func join(pointers []pointer.Pointer, p pointer.Pointer) []pointer.Pointer {
+func appendPointer(pointers []pointer.Pointer, p pointer.Pointer) []pointer.Pointer {
 	if l := len(pointers) - 1; l >= 0 {
 		last := &pointers[l]
 		if last.Object == p.Object && last.At+last.Length == p.At && last.Position+int64(last.Length) == p.Position {
@@ -151,120 +151,120 @@ func join(pointers []pointer.Pointer, p pointer.Pointer) []pointer.Pointer {
 }
 
 // batchRef maps a batch in a response to its stored location.
-type found struct {
+type batchRef struct {
 	at, length int
-	place      place
+	location   location
 	// partition is set only if the batch still has to be written.
-	of *kafkaproto.Partition
+	partition *kafkaproto.Partition
 }
 
 // plan looks up the batches, applies the cost policy, and adds the missing ones to the pending group. If it creates
 // that group, it returns it, and the caller must write it.
-func (s *Store) plan(now time.Time, r Response, followers Followers) (all []found, begun *upload, err error) {
+func (s *Store) plan(now time.Time, r Response, followers Followers) (batches []batchRef, created *writeGroup, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.index.turn(now)
+	s.index.rotate(now)
 	var fresh, missing int64
 	partitions := r.Partitions
 	if followers.Brokers > 2 {
-		partitions = s.neighbor.sort(r.Follower, partitions)
-		defer func() { slices.SortFunc(all, func(a, b found) int { return a.at - b.at }) }()
+		partitions = s.pairs.sort(r.Follower, partitions)
+		defer func() { slices.SortFunc(batches, func(a, b batchRef) int { return a.at - b.at }) }()
 	}
 	for i, p := range partitions {
 		for at := p.From; at < p.To; {
 			h, ok := recordbatch.Parse(r.Bytes[at:p.To])
 			if !ok {
-				break // A header that is cut off, or batches of an old format. They travel as they are.
+				break // Partial headers and pre-v2 batches are sent inline.
 			}
-			f := found{at: at, length: min(h.Size, p.To-at)}
-			k := keyOf(p.TopicID, p.Partition, h, f.length)
+			batch := batchRef{at: at, length: min(h.Size, p.To-at)}
+			k := keyOf(p.TopicID, p.Partition, h, batch.length)
 			var known bool
-			if f.place, known = s.index.find(k); !known {
-				fresh += int64(f.length)
-				s.index.put(k, place{})
+			if batch.location, known = s.index.find(k); !known {
+				fresh += int64(batch.length)
+				s.index.put(k, location{})
 			}
-			if !f.place.usable() {
-				missing += int64(f.length)
-				f.of = &partitions[i]
+			if !batch.location.usable() {
+				missing += int64(batch.length)
+				batch.partition = &partitions[i]
 			}
-			all = append(all, f)
-			at += f.length
+			batches = append(batches, batch)
+			at += batch.length
 		}
 	}
-	s.meter = s.meter.Add(now, fresh)
-	cadence, pays := s.opts.Policy.Cadence(breakeven.Load{
-		Rate: s.meter.Rate(now), Ready: missing, Reads: s.reads.Rate(now) / max(s.objects.Rate(now), 1), Stored: s.stored,
+	s.newBytes = s.newBytes.Add(now, fresh)
+	cadence, worthwhile := s.opts.Policy.Cadence(breakeven.Load{
+		Rate: s.newBytes.Rate(now), Ready: missing, Reads: s.reads.Rate(now) / max(s.writes.Rate(now), 1), Stored: s.stored,
 	})
-	zone := s.choose(now)
-	s.stored = pays && zone != nil
+	zone := s.chooseZone(now)
+	s.stored = worthwhile && zone != nil
 	switch {
 	case zone == nil:
-		return nil, nil, ErrDown
-	case !pays && missing > 0:
-		return nil, nil, ErrSmall
+		return nil, nil, ErrUnavailable
+	case !worthwhile && missing > 0:
+		return nil, nil, ErrBelowMinSize
 	case missing > 0:
-		begun = s.add(now, zone, cadence, r.Bytes, all)
+		created = s.add(now, zone, cadence, r.Bytes, batches)
 	}
 	s.waiting++
-	if s.next != nil && s.waiting >= followers.Fetchers {
-		s.next.hurry()
+	if s.pending != nil && s.waiting >= followers.Fetchers {
+		s.pending.markComplete()
 	}
-	if s.next != nil && r.Behind && slices.ContainsFunc(all, func(f found) bool { return f.place.upload == s.next }) {
-		s.next.overdue()
+	if s.pending != nil && r.Behind && slices.ContainsFunc(batches, func(batch batchRef) bool { return batch.location.group == s.pending }) {
+		s.pending.flush()
 	}
-	return all, begun, nil
+	return batches, created, nil
 }
 
 // add adds the missing batches to the pending group, and returns the group if it is new. The caller holds mu.
-func (s *Store) add(now time.Time, zone *zone, cadence breakeven.Cadence, response []byte, all []found) (begun *upload) {
-	if s.next != nil && (s.next.zone != zone || s.next.bytes >= maxUpload) {
-		s.next.hurry()
-		s.next = nil
+func (s *Store) add(now time.Time, zone *zone, cadence breakeven.Cadence, response []byte, batches []batchRef) (created *writeGroup) {
+	if s.pending != nil && (s.pending.zone != zone || s.pending.bytes >= maxGroupBytes) {
+		s.pending.markComplete()
+		s.pending = nil
 	}
-	if s.next == nil {
-		s.next = newUpload(zone, now, s.last, cadence)
-		begun = s.next
+	if s.pending == nil {
+		s.pending = newWriteGroup(zone, now, s.lastWrite, cadence)
+		created = s.pending
 	}
-	s.next.end = 0
-	for i, f := range all {
-		if f.of != nil {
-			h, _ := recordbatch.Parse(response[f.at:])
-			all[i].place = s.next.add(f, h, response)
-			s.index.put(keyOf(f.of.TopicID, f.of.Partition, h, f.length), all[i].place)
+	s.pending.end = 0
+	for i, batch := range batches {
+		if batch.partition != nil {
+			h, _ := recordbatch.Parse(response[batch.at:])
+			batches[i].location = s.pending.add(batch, h, response)
+			s.index.put(keyOf(batch.partition.TopicID, batch.partition.Partition, h, batch.length), batches[i].location)
 		}
 	}
-	return begun
+	return created
 }
 
 // write waits until the group is due, seals it and writes it.
-func (s *Store) write(ctx context.Context, u *upload) {
-	u.due(ctx)
+func (s *Store) write(ctx context.Context, g *writeGroup) {
+	g.waitUntilDue(ctx)
 	s.mu.Lock()
-	if s.next == u {
-		s.next = nil
+	if s.pending == g {
+		s.pending = nil
 	}
-	s.last = time.Now()
-	s.objects = s.objects.Add(s.last, 1)
+	s.lastWrite = time.Now()
+	s.writes = s.writes.Add(s.lastWrite, 1)
 	s.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, s.opts.Late)
+	ctx, cancel := context.WithTimeout(ctx, s.opts.WriteTimeout)
 	defer cancel()
-	u.zone.store(ctx, u)
+	g.zone.write(ctx, g)
 }
 
-func (s *Store) leave() {
+func (s *Store) doneWaiting() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.waiting--
 }
 
 // chooseZone returns the first healthy zone, preferring those without recent failures, or nil. The caller holds mu.
-func (s *Store) choose(now time.Time) (best *zone) {
+func (s *Store) chooseZone(now time.Time) (best *zone) {
 	for _, z := range s.zones {
-		h := z.state()
-		if !h.Doubtful(now) {
+		state := z.state()
+		if !state.IsSuspect(now) {
 			return z
 		}
-		if best == nil && !h.Bad() {
+		if best == nil && !state.IsOpen() {
 			best = z
 		}
 	}
@@ -273,10 +273,10 @@ func (s *Store) choose(now time.Time) (best *zone) {
 
 // ReportReadFailure reports that a follower could not read the named zone's bucket. The follower may be at fault, so
 // this triggers a probe instead of counting as a failure.
-func (s *Store) Unreadable(name string) {
+func (s *Store) ReportReadFailure(name string) {
 	for _, z := range s.zones {
 		if z.name == name {
-			z.doubt()
+			z.markSuspect()
 		}
 	}
 }

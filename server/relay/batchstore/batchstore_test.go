@@ -20,14 +20,14 @@ import (
 	"github.com/walbridge/walbridge/server/relay/relaytest"
 )
 
-const late = 50 * time.Millisecond
+const writeTimeout = 50 * time.Millisecond
 
 // withStore runs f in a synctest bubble, with a Store that writes at most every 10 ms.
-func in(t *testing.T, objectBytes int64, buckets []backends.Bucket, f func(t *testing.T, s *batchstore.Store)) {
+func withStore(t *testing.T, minObjectSize int64, buckets []backends.Bucket, f func(t *testing.T, s *batchstore.Store)) {
 	synctest.Test(t, func(t *testing.T) {
 		o := batchstore.Options{
-			Identity: frame.Identity{ClusterID: "c", BrokerID: 1, Incarnation: 1}, Late: late,
-			Policy: breakeven.Policy{Requests: 100, ObjectBytes: objectBytes, MaxWait: 20 * time.Millisecond},
+			Identity: frame.Identity{ClusterID: "c", BrokerID: 1, Incarnation: 1}, WriteTimeout: writeTimeout,
+			Policy: breakeven.Policy{Requests: 100, MinObjectSize: minObjectSize, Linger: 20 * time.Millisecond},
 			Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 		}
 		for i, b := range buckets {
@@ -65,29 +65,29 @@ func frames(s *batchstore.Store) (n uint64) {
 }
 
 func TestCadence(t *testing.T) {
-	in(t, 1, []backends.Bucket{mem.New(mem.Options{})}, func(t *testing.T, s *batchstore.Store) {
+	withStore(t, 1, []backends.Bucket{mem.New(mem.Options{})}, func(t *testing.T, s *batchstore.Store) {
 		start := time.Now()
 		if _, err := put(t, s, response(0)); err != nil || time.Since(start) != 0 {
-			t.Fatalf("after a pause it took %v, %v", time.Since(start), err)
+			t.Fatalf("first Put took %v, %v", time.Since(start), err)
 		}
-		var all sync.WaitGroup
+		var wg sync.WaitGroup
 		for i := range 20 {
-			all.Go(func() {
+			wg.Go(func() {
 				if _, err := put(t, s, response(int64(i+1)*10)); err != nil {
 					t.Error(err)
 				}
 			})
 		}
-		all.Wait()
+		wg.Wait()
 		if took := time.Since(start); took < 10*time.Millisecond || took > 11*time.Millisecond || frames(s) != 2 {
-			t.Errorf("20 responses at once took %v and %d frames, want some 10ms and 2", took, frames(s))
+			t.Errorf("20 concurrent responses took %v and %d frames, want about 10ms and 2", took, frames(s))
 		}
 	})
 }
 
 // The request budget must not push a follower out of the ISR.
-func TestAFollowerThatIsBehindDoesNotWait(t *testing.T) {
-	in(t, 1, []backends.Bucket{mem.New(mem.Options{})}, func(t *testing.T, s *batchstore.Store) {
+func TestLaggingFollowerBypassesBudget(t *testing.T) {
+	withStore(t, 1, []backends.Bucket{mem.New(mem.Options{})}, func(t *testing.T, s *batchstore.Store) {
 		start := time.Now()
 		for i := range int64(10) {
 			r := batchstore.Response{Bytes: response(i * 10), Behind: true}
@@ -105,16 +105,16 @@ func TestAFollowerThatIsBehindDoesNotWait(t *testing.T) {
 // Nearly simultaneous fetches share a frame and wait only for each other, whether or not their batches are the same.
 func TestFollowersShareAFrame(t *testing.T) {
 	for _, second := range []int64{0, 10} {
-		shareAFrame(t, second)
+		testSharedFrame(t, second)
 	}
 }
 
-func shareAFrame(t *testing.T, second int64) {
-	in(t, 1, []backends.Bucket{mem.New(mem.Options{})}, func(t *testing.T, s *batchstore.Store) {
-		var all sync.WaitGroup
+func testSharedFrame(t *testing.T, second int64) {
+	withStore(t, 1, []backends.Bucket{mem.New(mem.Options{})}, func(t *testing.T, s *batchstore.Store) {
+		var wg sync.WaitGroup
 		start := time.Now()
 		for i := range 2 {
-			all.Go(func() {
+			wg.Go(func() {
 				time.Sleep(time.Duration(i) * time.Millisecond)
 				r := batchstore.Response{Bytes: response(second * int64(i))}
 				r.Partitions, _ = kafkaproto.ParseResponse(r.Bytes)
@@ -123,35 +123,35 @@ func shareAFrame(t *testing.T, second int64) {
 				}
 			})
 		}
-		all.Wait()
+		wg.Wait()
 		if took := time.Since(start); took > 1500*time.Microsecond || frames(s) != 1 {
-			t.Errorf("took %v and %d frames, want little more than 1ms and 1", took, frames(s))
+			t.Errorf("took %v and %d frames, want about 1ms and 1", took, frames(s))
 		}
 	})
 }
 
 // A synchronous producer waits for exactly one write per record. Lingering cannot fill the object, because the producer
 // is blocked; it would only lower the measured rate.
-func TestLoneProducer(t *testing.T) {
+func TestSynchronousProducer(t *testing.T) {
 	const write, read, apart = 5 * time.Millisecond, 7 * time.Millisecond, 100 * time.Microsecond
 	plan := faulty.NewPlan(1)
 	plan.Set(faulty.Faults{Latency: faulty.Constant(write)}, faulty.Append)
 	bucket := faulty.Wrap(mem.New(mem.Options{}), plan)
-	in(t, 5000, []backends.Bucket{bucket}, func(t *testing.T, s *batchstore.Store) { // Its batches have 4,096 bytes.
+	withStore(t, 5000, []backends.Bucket{bucket}, func(t *testing.T, s *batchstore.Store) { // More than one batch.
 		stored := 0
 		for i := range int64(300) {
 			r := batchstore.Response{Bytes: response(i * 10)}
 			r.Partitions, _ = kafkaproto.ParseResponse(r.Bytes)
 			start := time.Now()
-			var both sync.WaitGroup
+			var wg sync.WaitGroup
 			var errs [2]error
 			for f := range errs {
-				both.Go(func() {
+				wg.Go(func() {
 					time.Sleep(time.Duration(f) * apart)
 					_, errs[f] = s.Put(t.Context(), r, batchstore.Followers{Brokers: 2, Fetchers: 2})
 				})
 			}
-			both.Wait()
+			wg.Wait()
 			took := time.Since(start)
 			if errs == [2]error{} {
 				stored++
@@ -161,14 +161,14 @@ func TestLoneProducer(t *testing.T) {
 			}
 			time.Sleep(read)
 		}
-		if stored < 200 { // It takes a while to see that it pays.
-			t.Errorf("%d of 300 records went to the store", stored)
+		if stored < 200 { // The rate estimate needs time to converge.
+			t.Errorf("%d of 300 records were stored", stored)
 		}
 	})
 }
 
-func TestEachBatchOnce(t *testing.T) {
-	in(t, 1, []backends.Bucket{mem.New(mem.Options{})}, func(t *testing.T, s *batchstore.Store) {
+func TestDeduplication(t *testing.T) {
+	withStore(t, 1, []backends.Bucket{mem.New(mem.Options{})}, func(t *testing.T, s *batchstore.Store) {
 		one, err := put(t, s, response(0))
 		if err != nil {
 			t.Fatal(err)
@@ -182,8 +182,8 @@ func TestEachBatchOnce(t *testing.T) {
 }
 
 // A late follower must not get a pointer to an object that GC may have deleted.
-func TestOldBatchesAreForgotten(t *testing.T) {
-	in(t, 1, []backends.Bucket{mem.New(mem.Options{})}, func(t *testing.T, s *batchstore.Store) {
+func TestIndexEntriesExpire(t *testing.T) {
+	withStore(t, 1, []backends.Bucket{mem.New(mem.Options{})}, func(t *testing.T, s *batchstore.Store) {
 		before, err := put(t, s, response(0))
 		if err != nil {
 			t.Fatal(err)
@@ -195,16 +195,16 @@ func TestOldBatchesAreForgotten(t *testing.T) {
 	})
 }
 
-func TestSmallBatchesStayOut(t *testing.T) {
-	in(t, 128<<10, []backends.Bucket{mem.New(mem.Options{})}, func(t *testing.T, s *batchstore.Store) {
+func TestLowRateIsNotStored(t *testing.T) {
+	withStore(t, 128<<10, []backends.Bucket{mem.New(mem.Options{})}, func(t *testing.T, s *batchstore.Store) {
 		for i := range int64(100) { // 400 KB/s
-			if _, err := put(t, s, response(i*10)); !errors.Is(err, batchstore.ErrSmall) {
-				t.Fatalf("batch %d: %v, want ErrSmall", i, err)
+			if _, err := put(t, s, response(i*10)); !errors.Is(err, batchstore.ErrBelowMinSize) {
+				t.Fatalf("batch %d: %v, want ErrBelowMinSize", i, err)
 			}
 			time.Sleep(10 * time.Millisecond)
 		}
 		stored, last := 0, time.Now()
-		for i := range int64(2000) { // 20 MB/s: each response has what came since the last.
+		for i := range int64(2000) { // 20 MB/s
 			time.Sleep(time.Millisecond)
 			n := int(20_000 * time.Since(last).Milliseconds())
 			last = time.Now()
@@ -212,18 +212,18 @@ func TestSmallBatchesStayOut(t *testing.T) {
 				stored++
 			}
 		}
-		if stored < 1500 { // It takes half a second to see that it pays.
-			t.Errorf("at 20 MB/s %d of 2000 responses went to the store", stored)
+		if stored < 1500 { // The rate estimate converges in half a second.
+			t.Errorf("at 20 MB/s %d of 2000 responses were stored", stored)
 		}
 	})
 }
 
 // slowBucket times out on real frames but passes probes.
-type slow struct{ backends.Bucket }
+type slowBucket struct{ backends.Bucket }
 
 type slowWriter struct{ backends.Writer }
 
-func (b slow) Create(ctx context.Context, name string) (backends.Writer, error) {
+func (b slowBucket) Create(ctx context.Context, name string) (backends.Writer, error) {
 	w, err := b.Bucket.Create(ctx, name)
 	return slowWriter{w}, err
 }
@@ -231,7 +231,7 @@ func (b slow) Create(ctx context.Context, name string) (backends.Writer, error) 
 func (w slowWriter) Append(ctx context.Context, p []byte, crc uint32) error {
 	if len(p) > 1000 {
 		select {
-		case <-time.After(late + 10*time.Millisecond):
+		case <-time.After(writeTimeout + 10*time.Millisecond):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -239,29 +239,29 @@ func (w slowWriter) Append(ctx context.Context, p []byte, crc uint32) error {
 	return w.Writer.Append(ctx, p, crc)
 }
 
-func TestAZoneThatOnlyProbesFindFast(t *testing.T) {
-	in(t, 1, []backends.Bucket{slow{mem.New(mem.Options{})}}, func(t *testing.T, s *batchstore.Store) {
-		tooLate := 0
+func TestBackoffWhenOnlyProbesSucceed(t *testing.T) {
+	withStore(t, 1, []backends.Bucket{slowBucket{mem.New(mem.Options{})}}, func(t *testing.T, s *batchstore.Store) {
+		timeouts := 0
 		for i := range int64(1000) {
-			if _, err := put(t, s, response(10*i)); errors.Is(err, batchstore.ErrLate) {
-				tooLate++
+			if _, err := put(t, s, response(10*i)); errors.Is(err, batchstore.ErrWriteFailed) {
+				timeouts++
 			}
 			time.Sleep(20 * time.Millisecond)
 		}
-		if tooLate > 50 {
-			t.Errorf("%d of 1000 responses waited for the zone in vain", tooLate)
+		if timeouts > 50 {
+			t.Errorf("%d of 1000 responses timed out", timeouts)
 		}
 	})
 }
 
-func TestLateZone(t *testing.T) {
+func TestFailoverOnWriteTimeout(t *testing.T) {
 	plan := faulty.NewPlan(1)
 	buckets := []backends.Bucket{faulty.Wrap(mem.New(mem.Options{}), plan), mem.New(mem.Options{})}
-	in(t, 1, buckets, func(t *testing.T, s *batchstore.Store) {
+	withStore(t, 1, buckets, func(t *testing.T, s *batchstore.Store) {
 		plan.Set(faulty.Faults{Hang: 1}, faulty.Append)
 		start := time.Now()
-		if _, err := put(t, s, response(0)); !errors.Is(err, batchstore.ErrLate) || time.Since(start) != late {
-			t.Errorf("%v after %v, want ErrLate after %v", err, time.Since(start), late)
+		if _, err := put(t, s, response(0)); !errors.Is(err, batchstore.ErrWriteFailed) || time.Since(start) != writeTimeout {
+			t.Errorf("%v after %v, want ErrWriteFailed after %v", err, time.Since(start), writeTimeout)
 		}
 		pointers, err := put(t, s, response(0))
 		if err != nil || pointers[0].Object.Zone != "b" {

@@ -9,16 +9,16 @@ import (
 
 // followerPairs holds the last two followers that fetched each partition. Storing batches with the same followers
 // adjacently lets each follower of a large cluster read a few ranges instead of the whole object.
-type neighbors map[kafkaproto.PartitionID][2]int32
+type followerPairs map[kafkaproto.PartitionID][2]int32
 
 // maxFollowerPairs exceeds the number of partitions that a broker leads. Beyond it, the map is reset to drop stale
 // entries.
-const maxNeighbors = 200_000
+const maxFollowerPairs = 200_000
 
 // sort returns the follower's partitions, ordered by their other follower.
-func (n *neighbors) sort(follower int32, all []kafkaproto.Partition) []kafkaproto.Partition {
-	if *n == nil || len(*n) > maxNeighbors {
-		*n = neighbors{}
+func (n *followerPairs) sort(follower int32, all []kafkaproto.Partition) []kafkaproto.Partition {
+	if *n == nil || len(*n) > maxFollowerPairs {
+		*n = followerPairs{}
 	}
 	type ordered struct {
 		other int32

@@ -54,7 +54,7 @@ func TestManyBrokers(t *testing.T) {
 			plan := faulty.NewPlan(1)
 			plan.Set(faulty.Faults{Latency: faulty.LogNormal(5*time.Millisecond, 15*time.Millisecond)}, faulty.Append)
 			bucket := faulty.Wrap(mem.New(mem.Options{Appends: 1, CreateOnAppend: true}), plan)
-			in(t, 128<<10, []backends.Bucket{bucket}, func(t *testing.T, s *batchstore.Store) {
+			withStore(t, 128<<10, []backends.Bucket{bucket}, func(t *testing.T, s *batchstore.Store) {
 				random := rand.New(rand.NewPCG(1, uint64(brokers)))
 				assigned := followersOf(random, brokers, 100, 60)
 				fetches := map[int][]int{} // the partitions by follower
@@ -65,7 +65,7 @@ func TestManyBrokers(t *testing.T) {
 				}
 				perPartition := rate / float64(len(assigned))
 				var mu sync.Mutex
-				var needed, read, reads, direct, responses float64
+				var needed, read, reads, inline, responses float64
 				var waited time.Duration
 				start := time.Now()
 				var framesBefore, bytesBefore uint64
@@ -73,13 +73,13 @@ func TestManyBrokers(t *testing.T) {
 					z := s.Status()[0]
 					return z.Frames, z.Bytes
 				}
-				var all sync.WaitGroup
-				all.Go(func() {
+				var wg sync.WaitGroup
+				wg.Go(func() {
 					time.Sleep(warm)
 					framesBefore, bytesBefore = count()
 				})
 				for f, partitions := range fetches {
-					all.Go(func() {
+					wg.Go(func() {
 						next := make([]int, len(assigned)) // the next batch, of 2,000 bytes
 						for time.Since(start) < warm+measure {
 							response := make([][]byte, len(assigned))
@@ -101,37 +101,37 @@ func TestManyBrokers(t *testing.T) {
 							began := time.Now()
 							pointers, err := s.Put(t.Context(), r, batchstore.Followers{Brokers: len(fetches), Fetchers: len(fetches)})
 							took := time.Since(began)
-							time.Sleep(4 * time.Millisecond) // It reads, and fetches again.
+							time.Sleep(4 * time.Millisecond) // The follower's read latency.
 							if began.Sub(start) < warm {
 								continue
 							}
 							mu.Lock()
 							needed, responses, waited = needed+float64(n), responses+1, waited+took
 							if err != nil {
-								direct += float64(n)
+								inline += float64(n)
 							}
-							for _, r := range pointer.Reads(pointers) {
+							for _, r := range pointer.CoalesceReads(pointers) {
 								reads, read = reads+1, read+float64(r.Length)
 							}
 							mu.Unlock()
 						}
 					})
 				}
-				all.Wait()
+				wg.Wait()
 				frames, bytes := count()
 				seconds := measure.Seconds()
 				writes, written := float64(frames-framesBefore), float64(bytes-bytesBefore)
-				dollars := writes*1.13e-6 + reads*0.03e-6 + (written*0.0032+read*0.0006+direct*0.02)/1e9
+				dollars := writes*1.13e-6 + reads*0.03e-6 + (written*0.0032+read*0.0006+inline*0.02)/1e9
 				produced := rate * seconds / 1e9
-				amplification := read / (needed - direct)
-				t.Logf("%d followers: %.2f bytes read for each that is needed, %.0f writes and %.0f reads a second, $%.4f per GB; "+
-					"the store adds %v to a response, %.1f %% went directly", len(fetches), amplification, writes/seconds, reads/seconds,
-					dollars/produced, (waited / time.Duration(responses)).Round(100*time.Microsecond), 100*direct/needed)
+				amplification := read / (needed - inline)
+				t.Logf("%d followers: read amplification %.2f, %.0f writes and %.0f reads a second, $%.4f per GB; "+
+					"the store adds %v to a response, %.1f %% sent inline", len(fetches), amplification, writes/seconds, reads/seconds,
+					dollars/produced, (waited / time.Duration(responses)).Round(100*time.Microsecond), 100*inline/needed)
 				if amplification > 1.25 {
-					t.Errorf("%.2f bytes are read for each that is needed, want 1.25 at most", amplification)
+					t.Errorf("read amplification = %.2f, want 1.25 at most", amplification)
 				}
 				if ratio := dollars / produced / 0.04; ratio > 0.3 {
-					t.Errorf("it costs %.2f of stock Kafka's traffic, want 0.3 at most", ratio)
+					t.Errorf("cost relative to stock Kafka = %.2f, want 0.3 at most", ratio)
 				}
 			})
 		})

@@ -16,14 +16,14 @@ import (
 const gatherTime = 2 * time.Millisecond
 
 // maxGroupBytes is the size at which a group stops accepting responses.
-const maxUpload = 4 << 20
+const maxGroupBytes = 4 << 20
 
 // writeGroup collects the batches of concurrent responses for one frame. Store.mu guards it until it is sealed.
-type upload struct {
+type writeGroup struct {
 	zone     *zone
 	sections []frame.Section
 	bytes    int
-	end      int // where in the present response the last section ends
+	end      int // end of the last section in the current response
 	// The write starts between earliest and latest, once complete is signaled, or immediately if behind is signaled.
 	earliest, latest time.Time
 	complete, behind chan struct{}
@@ -34,41 +34,41 @@ type upload struct {
 }
 
 // newWriteGroup returns an empty group, scheduled relative to the previous write.
-func newUpload(z *zone, now, last time.Time, cadence breakeven.Cadence) *upload {
-	u := &upload{
-		zone: z, earliest: last.Add(cadence.Least), latest: last.Add(cadence.Most),
+func newWriteGroup(z *zone, now, lastWrite time.Time, cadence breakeven.Cadence) *writeGroup {
+	g := &writeGroup{
+		zone: z, earliest: lastWrite.Add(cadence.Min), latest: lastWrite.Add(cadence.Max),
 		complete: make(chan struct{}, 1), behind: make(chan struct{}, 1), done: make(chan struct{}),
 	}
-	if gathered := now.Add(gatherTime); u.latest.Before(gathered) {
-		u.latest = gathered
+	if gathered := now.Add(gatherTime); g.latest.Before(gathered) {
+		g.latest = gathered
 	}
-	return u
+	return g
 }
 
 // markComplete signals that no more responses can join the group.
-func (u *upload) hurry() { signal(u.complete) }
+func (g *writeGroup) markComplete() { signal(g.complete) }
 
 // flush makes the group due immediately.
-func (u *upload) overdue() { signal(u.behind) }
+func (g *writeGroup) flush() { signal(g.behind) }
 
 func signal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
-	default: // It is known.
+	default: // Already signaled.
 	}
 }
 
-func (u *upload) due(ctx context.Context) {
+func (g *writeGroup) waitUntilDue(ctx context.Context) {
 	select {
-	case <-u.complete:
-	case <-u.behind:
+	case <-g.complete:
+	case <-g.behind:
 		return
-	case <-time.After(time.Until(u.latest)):
+	case <-time.After(time.Until(g.latest)):
 	case <-ctx.Done():
 	}
-	if left := time.Until(u.earliest); left > 0 {
+	if left := time.Until(g.earliest); left > 0 {
 		select {
-		case <-u.behind:
+		case <-g.behind:
 		case <-time.After(left):
 		case <-ctx.Done():
 		}
@@ -76,46 +76,46 @@ func (u *upload) due(ctx context.Context) {
 }
 
 // add appends a batch, extending the last section if possible.
-func (u *upload) add(f found, h recordbatch.Header, response []byte) place {
-	begin, end := f.at, f.at+f.length
-	u.bytes += f.length
-	if l := len(u.sections) - 1; l >= 0 && u.end == begin { // Nothing lies between batches of one partition.
-		if last := &u.sections[l]; last.Entry.LeaderEpoch == h.LeaderEpoch && last.Entry.LastOffset < h.BaseOffset {
+func (g *writeGroup) add(batch batchRef, h recordbatch.Header, response []byte) location {
+	begin, end := batch.at, batch.at+batch.length
+	g.bytes += batch.length
+	if l := len(g.sections) - 1; l >= 0 && g.end == begin { // Adjacent batches belong to the same partition.
+		if last := &g.sections[l]; last.Entry.LeaderEpoch == h.LeaderEpoch && last.Entry.LastOffset < h.BaseOffset {
 			offset := int(last.Entry.Length)
 			last.Chunks[0] = response[begin-offset : end]
-			last.Entry.LastOffset, last.Entry.Length = h.LastOffset, uint32(offset+f.length)
-			u.end = end
-			return place{upload: u, section: l, offset: offset}
+			last.Entry.LastOffset, last.Entry.Length = h.LastOffset, uint32(offset+batch.length)
+			g.end = end
+			return location{group: g, section: l, offset: offset}
 		}
 	}
-	u.sections = append(u.sections, frame.Section{
+	g.sections = append(g.sections, frame.Section{
 		Entry: &framev1.Entry{
-			TopicId: f.of.TopicID[:], Partition: f.of.Partition, Relayed: true, LeaderEpoch: h.LeaderEpoch,
-			BaseOffset: h.BaseOffset, LastOffset: h.LastOffset, Length: uint32(f.length),
+			TopicId: batch.partition.TopicID[:], Partition: batch.partition.Partition, Relayed: true, LeaderEpoch: h.LeaderEpoch,
+			BaseOffset: h.BaseOffset, LastOffset: h.LastOffset, Length: uint32(batch.length),
 		},
 		Chunks: [][]byte{response[begin:end]},
 	})
-	u.end = end
-	return place{upload: u, section: len(u.sections) - 1}
+	g.end = end
+	return location{group: g, section: len(g.sections) - 1}
 }
 
 // finish publishes the result. It releases the record bytes, because the index retains the group for seconds.
-func (u *upload) finish(result combine.Result, err error) {
-	u.result, u.err, u.sections = result, err, nil
-	close(u.done)
+func (g *writeGroup) finish(result combine.Result, err error) {
+	g.result, g.err, g.sections = result, err, nil
+	close(g.done)
 }
 
 // await returns the write's error, or context.DeadlineExceeded if it is overdue by more than timeout.
-func (u *upload) await(ctx context.Context, late time.Duration) error {
+func (g *writeGroup) await(ctx context.Context, timeout time.Duration) error {
 	select {
-	case <-u.done:
-		return u.err
+	case <-g.done:
+		return g.err
 	default:
 	}
 	select {
-	case <-u.done:
-		return u.err
-	case <-time.After(time.Until(u.latest) + late):
+	case <-g.done:
+		return g.err
+	case <-time.After(time.Until(g.latest) + timeout):
 		return context.DeadlineExceeded
 	case <-ctx.Done():
 		return ctx.Err()
@@ -123,13 +123,13 @@ func (u *upload) await(ctx context.Context, late time.Duration) error {
 }
 
 // usable reports whether the batch is stored, or being written, in a healthy bucket.
-func (p place) usable() bool {
-	if p.upload == nil || p.upload.zone.state().Bad() {
+func (p location) usable() bool {
+	if p.group == nil || p.group.zone.state().IsOpen() {
 		return false
 	}
 	select {
-	case <-p.upload.done:
-		return p.upload.err == nil
+	case <-p.group.done:
+		return p.group.err == nil
 	default:
 		return true
 	}

@@ -22,22 +22,22 @@ type zone struct {
 	name     string
 	bucket   backends.Bucket
 	cluster  string
-	late     time.Duration
+	timeout  time.Duration
 	logger   *slog.Logger
 	objects  *pool.LoadingQueue[combine.Object]
 	combiner *combine.Combiner
-	doubted  chan struct{} // wakes run to probe the zone
+	probeNow chan struct{} // wakes run to probe the zone
 
-	mu      sync.Mutex
-	health  health.Health
-	lastErr error
-	since   time.Time // when the zone went bad
+	mu       sync.Mutex
+	breaker  health.State
+	lastErr  error
+	openedAt time.Time
 }
 
 func newZone(z backends.Zone, opts *Options) (*zone, error) {
 	out := &zone{
-		name: z.Name, bucket: z.Bucket, cluster: opts.Identity.ClusterID, late: opts.Late,
-		logger: opts.Logger.With("zone", z.Name), doubted: make(chan struct{}, 1),
+		name: z.Name, bucket: z.Bucket, cluster: opts.Identity.ClusterID, timeout: opts.WriteTimeout,
+		logger: opts.Logger.With("zone", z.Name), probeNow: make(chan struct{}, 1),
 	}
 	opener := &combine.Opener{Bucket: z.Bucket, Identity: opts.Identity, Clock: opts.Objects.Clock, Logger: out.logger}
 	out.objects = pool.New(pool.Options[combine.Object]{
@@ -47,7 +47,7 @@ func newZone(z backends.Zone, opts *Options) (*zone, error) {
 	out.combiner, err = combine.New(combine.Options{
 		Identity: opts.Identity, Objects: out.objects, Caps: z.Bucket.Caps(),
 		// Retrying for longer is pointless: the records have been sent inline by then.
-		AttemptTimeout: opts.Late, FrameTimeout: 2 * opts.Late,
+		AttemptTimeout: opts.WriteTimeout, FrameTimeout: 2 * opts.WriteTimeout,
 		Rotation: combine.Rotation{Appends: 64, Age: opts.Objects.Age}, Logger: out.logger,
 	})
 	return out, err
@@ -56,50 +56,50 @@ func newZone(z backends.Zone, opts *Options) (*zone, error) {
 // run writes frames and probes the bucket on request until ctx is done.
 func (z *zone) run(ctx context.Context) {
 	// The combiner must stop before the pool that it uses.
-	filling, stop := context.WithCancel(context.WithoutCancel(ctx))
-	var parts sync.WaitGroup
-	parts.Go(func() { z.objects.Run(filling) })
-	defer parts.Wait()
+	poolCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
+	var poolDone sync.WaitGroup
+	poolDone.Go(func() { z.objects.Run(poolCtx) })
+	defer poolDone.Wait()
 	defer stop()
-	var lanes sync.WaitGroup
-	lanes.Go(func() { z.combiner.Run(ctx) })
-	defer lanes.Wait()
+	var combinerDone sync.WaitGroup
+	combinerDone.Go(func() { z.combiner.Run(ctx) })
+	defer combinerDone.Wait()
 	for {
 		select {
-		case <-z.doubted:
+		case <-z.probeNow:
 		case <-ctx.Done():
 			return
 		}
-		if !z.state().Bad() {
-			z.probed(ctx, z.probe(ctx))
+		if !z.state().IsOpen() {
+			z.recordProbe(ctx, z.probe(ctx))
 		}
-		for z.state().Bad() { // A probe is short. If only real frames are late, the rest grows each time.
+		for z.state().IsOpen() { // Always back off first: small probes may succeed while real frames time out.
 			select {
-			case <-time.After(z.state().Rest()):
+			case <-time.After(z.state().Backoff()):
 			case <-ctx.Done():
 				return
 			}
-			z.probed(ctx, z.probe(ctx))
+			z.recordProbe(ctx, z.probe(ctx))
 		}
 	}
 }
 
 // write stores the group as one frame.
-func (z *zone) store(ctx context.Context, u *upload) {
-	for _, s := range u.sections {
+func (z *zone) write(ctx context.Context, g *writeGroup) {
+	for _, s := range g.sections {
 		s.Entry.Crc32C = backends.Checksum(s.Chunks[0])
 	}
-	result, err := z.combiner.Copy(ctx, u.sections, 0)
+	result, err := z.combiner.Copy(ctx, g.sections, 0)
 	if !errors.Is(err, context.Canceled) && !errors.Is(err, combine.ErrClosed) {
-		z.stored(err)
+		z.recordWrite(err)
 	}
-	u.finish(result, err)
+	g.finish(result, err)
 }
 
 // probe writes a frame and reads it back, within twice the write timeout.
 func (z *zone) probe(ctx context.Context) error {
 	written := []byte("probe")
-	ctx, cancel := context.WithTimeout(ctx, 2*z.late)
+	ctx, cancel := context.WithTimeout(ctx, 2*z.timeout)
 	defer cancel()
 	start := time.Now()
 	result, err := z.combiner.Copy(ctx, []frame.Section{{
@@ -120,67 +120,67 @@ func (z *zone) probe(ctx context.Context) error {
 	if !bytes.Equal(read, written) {
 		return fmt.Errorf("probe: read: %w", backends.ErrChecksum)
 	}
-	if took := time.Since(start); took > 2*z.late {
+	if took := time.Since(start); took > 2*z.timeout {
 		return fmt.Errorf("probe: took %v", took)
 	}
 	return nil
 }
 
-func (z *zone) state() health.Health {
+func (z *zone) state() health.State {
 	z.mu.Lock()
 	defer z.mu.Unlock()
-	return z.health
+	return z.breaker
 }
 
 // markSuspect requests a probe and deprioritizes the zone meanwhile.
-func (z *zone) doubt() {
+func (z *zone) markSuspect() {
 	z.mu.Lock()
-	z.health = z.health.Doubted(time.Now())
+	z.breaker = z.breaker.MarkSuspect(time.Now())
 	z.mu.Unlock()
-	z.wake()
+	z.requestProbe()
 }
 
-func (z *zone) wake() {
+func (z *zone) requestProbe() {
 	select {
-	case z.doubted <- struct{}{}:
-	default: // It is about to be.
+	case z.probeNow <- struct{}{}:
+	default: // Already requested.
 	}
 }
 
-func (z *zone) stored(err error) {
+func (z *zone) recordWrite(err error) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	if err == nil {
-		z.health = z.health.Succeeded()
+		z.breaker = z.breaker.RecordSuccess()
 		return
 	}
-	z.set(z.health.Failed(time.Now()), err)
+	z.setBreaker(z.breaker.RecordFailure(time.Now()), err)
 }
 
-func (z *zone) probed(ctx context.Context, err error) {
+func (z *zone) recordProbe(ctx context.Context, err error) {
 	if ctx.Err() != nil {
-		return // It says nothing.
+		return // Shutdown interrupted the probe.
 	}
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	if err == nil {
-		z.set(z.health.Recovered(time.Now()), nil)
+		z.setBreaker(z.breaker.Reset(time.Now()), nil)
 	} else {
-		z.set(z.health.Broken(time.Now()), err)
+		z.setBreaker(z.breaker.Trip(time.Now()), err)
 	}
 }
 
 // setBreaker updates the breaker and logs transitions. The caller holds mu.
-func (z *zone) set(h health.Health, err error) {
-	was := z.health.Bad()
-	z.health, z.lastErr = h, err
+func (z *zone) setBreaker(state health.State, err error) {
+	wasOpen := z.breaker.IsOpen()
+	z.breaker, z.lastErr = state, err
 	switch {
-	case !was && h.Bad():
-		z.since = time.Now()
-		z.logger.Warn("followers' batches go to another zone, or directly", "err", err)
-		z.wake()
-	case was && !h.Bad():
-		z.logger.Info("followers' batches may go to this zone again")
+	case !wasOpen && state.IsOpen():
+		z.openedAt = time.Now()
+		z.logger.Warn("relay: bucket is unhealthy; using another bucket or sending records inline", "err", err)
+		z.requestProbe()
+	case wasOpen && !state.IsOpen():
+		z.logger.Info("relay: bucket recovered")
 	}
 }
 
@@ -189,8 +189,8 @@ func (z *zone) status() ZoneStatus {
 	defer z.mu.Unlock()
 	written := z.combiner.Stats()
 	s := ZoneStatus{Name: z.name, Frames: written.Frames, Bytes: written.Bytes}
-	if z.health.Bad() {
-		s.Err, s.Since = z.lastErr, z.since
+	if z.breaker.IsOpen() {
+		s.Err, s.Since = z.lastErr, z.openedAt
 	}
 	return s
 }

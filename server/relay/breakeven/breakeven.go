@@ -13,17 +13,17 @@ type Policy struct {
 	// Requests is the daemon's budget in writes per second. Followers' reads count in proportion to their price.
 	Requests float64
 	// MinObjectSize is the number of bytes that justifies a write.
-	ObjectBytes int64
+	MinObjectSize int64
 	// Linger is the longest time that a batch waits for an object to fill.
-	MaxWait time.Duration
+	Linger time.Duration
 }
 
 // MinRate returns the rate, in bytes per second, at which an object fills within the linger time.
 func (p Policy) MinRate() float64 {
-	if p.MaxWait == 0 {
-		return float64(p.ObjectBytes) * p.Requests
+	if p.Linger == 0 {
+		return float64(p.MinObjectSize) * p.Requests
 	}
-	return float64(p.ObjectBytes) / p.MaxWait.Seconds()
+	return float64(p.MinObjectSize) / p.Linger.Seconds()
 }
 
 // Load describes the current replication traffic.
@@ -40,23 +40,23 @@ type Load struct {
 
 // Cadence bounds the interval between writes. Min enforces the request budget, and Max is the time to fill an object.
 // Between the two, a write starts as soon as all fetchers are waiting.
-type Cadence struct{ Least, Most time.Duration }
+type Cadence struct{ Min, Max time.Duration }
 
 // Cadence returns the write interval for a load. It reports false if the batches should be sent inline.
 func (p Policy) Cadence(l Load) (Cadence, bool) {
 	budget := seconds((1 + l.Reads/readsPerWrite) / p.Requests)
-	if l.Ready >= p.ObjectBytes {
+	if l.Ready >= p.MinObjectSize {
 		return Cadence{budget, budget}, true
 	}
-	fill := seconds(float64(p.ObjectBytes) / l.Rate)
-	limit := p.MaxWait
+	fill := seconds(float64(p.MinObjectSize) / l.Rate)
+	limit := p.Linger
 	if l.Stored {
 		limit *= 2
 	}
 	if fill > limit {
 		return Cadence{}, false
 	}
-	return Cadence{budget, max(budget, min(fill, p.MaxWait))}, true
+	return Cadence{budget, max(budget, min(fill, p.Linger))}, true
 }
 
 func seconds(s float64) time.Duration {

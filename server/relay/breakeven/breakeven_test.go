@@ -7,7 +7,7 @@ import (
 
 func TestCadence(t *testing.T) {
 	const budget = 10526315 * time.Nanosecond // two reads for each write
-	p := Policy{Requests: 100, ObjectBytes: 128 << 10, MaxWait: 20 * time.Millisecond}
+	p := Policy{Requests: 100, MinObjectSize: 128 << 10, Linger: 20 * time.Millisecond}
 	for _, c := range []struct {
 		name string
 		load Load
@@ -15,11 +15,11 @@ func TestCadence(t *testing.T) {
 		use  bool
 	}{
 		{"idle", Load{Reads: 2}, Cadence{}, false},
-		{"a lone record", Load{Rate: 1000, Ready: 1000, Reads: 2}, Cadence{}, false},
-		{"a lone large batch pays by itself", Load{Rate: 1 << 20, Ready: 1 << 20, Reads: 2}, Cadence{budget, budget}, true},
-		{"30 MB/s: the budget decides", Load{Rate: 30e6, Ready: 1000, Reads: 2}, Cadence{budget, budget}, true},
+		{"one small record", Load{Rate: 1000, Ready: 1000, Reads: 2}, Cadence{}, false},
+		{"one large batch", Load{Rate: 1 << 20, Ready: 1 << 20, Reads: 2}, Cadence{budget, budget}, true},
+		{"limited by the request budget", Load{Rate: 30e6, Ready: 1000, Reads: 2}, Cadence{budget, budget}, true},
 		{"too slow to fill an object", Load{Rate: 5e6, Reads: 2}, Cadence{}, false},
-		{"but fast enough to go on", Load{Rate: 5e6, Reads: 2, Stored: true}, Cadence{budget, 20 * time.Millisecond}, true},
+		{"hysteresis", Load{Rate: 5e6, Reads: 2, Stored: true}, Cadence{budget, 20 * time.Millisecond}, true},
 		{"many readers: fewer objects", Load{Rate: 100e6, Reads: 29}, Cadence{17631578, 17631578}, true},
 	} {
 		got, use := p.Cadence(c.load)

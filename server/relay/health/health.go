@@ -6,66 +6,66 @@ import "time"
 
 const (
 	// failureThreshold is the decayed failure count that opens the breaker. It tolerates a 1 % timeout rate.
-	tolerated = 3
+	failureThreshold = 3
 	// failureDecay scales the failure count after each success.
-	forgiven = 0.9
+	failureDecay = 0.9
 	// suspectPeriod is how long alternatives are preferred after a failure.
-	doubt = time.Second
+	suspectPeriod = time.Second
 	// The backoff doubles after each failed probe.
-	leastRest = 100 * time.Millisecond
-	mostRest  = 30 * time.Second
+	minBackoff = 100 * time.Millisecond
+	maxBackoff = 30 * time.Second
 )
 
 // State is an immutable circuit breaker state; transitions return the next one. The zero value is closed.
-type Health struct {
+type State struct {
 	failures float64
-	last     time.Time // of the last failure
-	bad      bool
-	rest     time.Duration
-	since    time.Time // when it was last well again
+	failedAt time.Time
+	open     bool
+	backoff  time.Duration
+	closedAt time.Time
 }
 
 // IsOpen reports whether requests must wait for a successful probe.
-func (h Health) Bad() bool { return h.bad }
+func (s State) IsOpen() bool { return s.open }
 
 // IsSuspect reports whether the breaker is open or saw a recent failure, so that alternatives should be preferred.
-func (h Health) Doubtful(now time.Time) bool { return h.bad || now.Sub(h.last) < doubt }
+func (s State) IsSuspect(now time.Time) bool { return s.open || now.Sub(s.failedAt) < suspectPeriod }
 
 // Backoff returns the delay before the next probe.
-func (h Health) Rest() time.Duration { return h.rest }
+func (s State) Backoff() time.Duration { return s.backoff }
 
 // RecordFailure counts a failure and opens the breaker at the threshold.
-func (h Health) Failed(now time.Time) Health {
-	if h.bad {
-		return h
+func (s State) RecordFailure(now time.Time) State {
+	if s.open {
+		return s
 	}
-	h.failures, h.last = h.failures+1, now
-	if h.failures >= tolerated {
-		return h.Broken(now)
+	s.failures, s.failedAt = s.failures+1, now
+	if s.failures >= failureThreshold {
+		return s.Trip(now)
 	}
-	return h
+	return s
 }
 
 // MarkSuspect starts a suspect period without counting a failure.
-func (h Health) Doubted(now time.Time) Health {
-	h.last = now
-	return h
+func (s State) MarkSuspect(now time.Time) State {
+	s.failedAt = now
+	return s
 }
 
 // RecordSuccess decays the failure count.
-func (h Health) Succeeded() Health {
-	h.failures *= forgiven
-	return h
+func (s State) RecordSuccess() State {
+	s.failures *= failureDecay
+	return s
 }
 
 // Trip opens the breaker. The backoff doubles if it was already open or had only just closed.
-func (h Health) Broken(now time.Time) Health {
-	rest := leastRest
-	if h.bad || now.Sub(h.since) < 10*h.rest { // It was well only for a moment.
-		rest = min(2*h.rest, mostRest)
+func (s State) Trip(now time.Time) State {
+	backoff := minBackoff
+	if s.open || now.Sub(s.closedAt) < 10*s.backoff {
+		backoff = min(2*s.backoff, maxBackoff)
 	}
-	return Health{bad: true, rest: rest, last: now}
+	return State{open: true, backoff: backoff, failedAt: now}
 }
 
 // Reset closes the breaker after a successful probe.
-func (h Health) Recovered(now time.Time) Health { return Health{rest: h.rest, since: now} }
+func (s State) Reset(now time.Time) State { return State{backoff: s.backoff, closedAt: now} }

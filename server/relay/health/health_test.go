@@ -5,42 +5,42 @@ import (
 	"time"
 )
 
-func TestHealth(t *testing.T) {
+func TestTransitions(t *testing.T) {
 	now := time.Unix(1000, 0)
-	h := Health{}.Failed(now)
-	if h.Bad() || !h.Doubtful(now) || h.Doubtful(now.Add(2*time.Second)) {
-		t.Errorf("after one failure: %+v", h)
+	s := State{}.RecordFailure(now)
+	if s.IsOpen() || !s.IsSuspect(now) || s.IsSuspect(now.Add(2*time.Second)) {
+		t.Errorf("after one failure: %+v", s)
 	}
 	for range 10_000 { // One in a hundred fails.
 		for range 99 {
-			h = h.Succeeded()
+			s = s.RecordSuccess()
 		}
-		h = h.Failed(now)
+		s = s.RecordFailure(now)
 	}
-	if h.Bad() {
-		t.Error("bad although 99 % succeed")
+	if s.IsOpen() {
+		t.Error("open at a 1 % failure rate")
 	}
-	h = h.Failed(now).Failed(now)
-	if !h.Bad() || h.Rest() != leastRest {
-		t.Fatalf("after failures only: %+v", h)
+	s = s.RecordFailure(now).RecordFailure(now)
+	if !s.IsOpen() || s.Backoff() != minBackoff {
+		t.Fatalf("after consecutive failures: %+v", s)
 	}
-	if h.Failed(now) != h {
-		t.Error("others that fail at the same time prolong the rest")
+	if s.RecordFailure(now) != s {
+		t.Error("a failure changed an open breaker")
 	}
 	for range 20 {
-		h = h.Broken(now)
+		s = s.Trip(now)
 	}
-	if h.Rest() != mostRest {
-		t.Errorf("after 20 failed probes it rests for %v", h.Rest())
+	if s.Backoff() != maxBackoff {
+		t.Errorf("backoff after 20 failed probes = %v", s.Backoff())
 	}
-	h = h.Recovered(now)
-	if h.Bad() || h.Doubtful(now) {
-		t.Error("it is not well after it recovered")
+	s = s.Reset(now)
+	if s.IsOpen() || s.IsSuspect(now) {
+		t.Error("open or suspect after Reset")
 	}
-	if soon := h.Broken(now.Add(time.Second)); soon.Rest() != mostRest {
-		t.Errorf("it breaks again at once and rests for %v", soon.Rest())
+	if soon := s.Trip(now.Add(time.Second)); soon.Backoff() != maxBackoff {
+		t.Errorf("backoff after reopening immediately = %v", soon.Backoff())
 	}
-	if later := h.Broken(now.Add(time.Hour)); later.Rest() != leastRest {
-		t.Errorf("it breaks an hour later and rests for %v", later.Rest())
+	if later := s.Trip(now.Add(time.Hour)); later.Backoff() != minBackoff {
+		t.Errorf("backoff after reopening an hour later = %v", later.Backoff())
 	}
 }

@@ -9,83 +9,83 @@ import (
 // zero.
 type cursor struct {
 	b   []byte
-	at  int
+	pos int
 	err error
 }
 
-func (c *cursor) fail(what string) {
+func (c *cursor) fail(reason string) {
 	if c.err == nil {
-		c.err = fmt.Errorf("%s at byte %d of %d", what, c.at, len(c.b))
+		c.err = fmt.Errorf("%s at byte %d of %d", reason, c.pos, len(c.b))
 	}
-	c.at = len(c.b)
+	c.pos = len(c.b)
 }
 
 // next returns the next n bytes, or nil.
-func (c *cursor) next(n int, what string) []byte {
-	if c.err != nil || n < 0 || n > len(c.b)-c.at {
-		c.fail(what + " is cut off")
+func (c *cursor) next(n int, field string) []byte {
+	if c.err != nil || n < 0 || n > len(c.b)-c.pos {
+		c.fail(field + " is truncated")
 		return nil
 	}
-	b := c.b[c.at : c.at+n]
-	c.at += n
+	b := c.b[c.pos : c.pos+n]
+	c.pos += n
 	return b
 }
 
-func (c *cursor) skip(n int, what string) { c.next(n, what) }
+func (c *cursor) skip(n int, field string) { c.next(n, field) }
 
-func (c *cursor) int16(what string) int16 {
-	if b := c.next(2, what); b != nil {
+func (c *cursor) int16(field string) int16 {
+	if b := c.next(2, field); b != nil {
 		return int16(binary.BigEndian.Uint16(b))
 	}
 	return 0
 }
 
-func (c *cursor) int32(what string) int32 {
-	if b := c.next(4, what); b != nil {
+func (c *cursor) int32(field string) int32 {
+	if b := c.next(4, field); b != nil {
 		return int32(binary.BigEndian.Uint32(b))
 	}
 	return 0
 }
 
-func (c *cursor) int64(what string) int64 {
-	if b := c.next(8, what); b != nil {
+func (c *cursor) int64(field string) int64 {
+	if b := c.next(8, field); b != nil {
 		return int64(binary.BigEndian.Uint64(b))
 	}
 	return 0
 }
 
 // uvarint reads an unsigned varint of at most 32 bits, the longest that Kafka writes.
-func (c *cursor) uvarint(what string) int {
+func (c *cursor) uvarint(field string) int {
 	if c.err != nil {
 		return 0
 	}
-	v, n := binary.Uvarint(c.b[c.at:])
+	v, n := binary.Uvarint(c.b[c.pos:])
 	if n <= 0 || n > 5 || v > 1<<32-1 {
-		c.fail(what + " is no varint")
+		c.fail(field + " is not a valid varint")
 		return 0
 	}
-	c.at += n
+	c.pos += n
 	return int(v)
 }
 
 // count reads a compact array's length; null counts as empty. It rejects a length that cannot fit in the remaining
 // bytes, given that each element takes at least minSize.
-func (c *cursor) count(least int, what string) int {
-	n := max(c.uvarint(what)-1, 0)
-	if c.err == nil && n > (len(c.b)-c.at)/least {
-		c.fail(fmt.Sprintf("%s claims %d elements", what, n))
+func (c *cursor) count(minSize int, field string) int {
+	n := max(c.uvarint(field)-1, 0)
+	if c.err == nil && n > (len(c.b)-c.pos)/minSize {
+		c.fail(fmt.Sprintf("%s claims %d elements", field, n))
 		return 0
 	}
 	return n
 }
 
 // tags reads tagged fields and calls visit, if not nil, for each.
-func (c *cursor) tags(field func(tag int, value []byte)) {
+func (c *cursor) tags(visit func(tag int, value []byte)) {
 	for n := c.uvarint("tagged fields"); n > 0 && c.err == nil; n-- {
 		tag := c.uvarint("tag")
 		value := c.next(c.uvarint("length of a tagged field"), "tagged field")
-		if field != nil && c.err == nil {
-			field(tag, value)
+		if visit != nil && c.err == nil {
+			visit(tag, value)
 		}
 	}
 }

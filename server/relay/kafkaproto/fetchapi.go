@@ -20,15 +20,15 @@ const (
 // The supported Fetch versions. Version 15 (KIP-903) added the follower's broker epoch, which lets the leader detect
 // requests from before a follower's restart. Brokers use it from metadata version 3.5.
 const (
-	FirstVersion = 15
-	LastVersion  = 18
+	MinFetchVersion = 15
+	MaxFetchVersion = 18
 )
 
 // ErrVersion is returned for a Fetch request with an unsupported version.
-var ErrVersion = errors.New("unknown version of Fetch")
+var ErrVersion = errors.New("unsupported Fetch version")
 
 // ErrUnauthorized is returned for a Fetch response with an authorization error.
-var ErrUnauthorized = errors.New("a follower needs the permission ClusterAction")
+var ErrUnauthorized = errors.New("not authorized: replica fetches require the ClusterAction permission")
 
 // topicAuthorizationFailed is the error code that an unauthorized follower receives for every partition.
 const topicAuthorizationFailed = 29
@@ -39,7 +39,7 @@ type Request struct {
 	// Replica is the broker id in a follower's Fetch request, and -1 otherwise.
 	Replica int32
 	// PartitionMaxBytes is the last partition's partition_max_bytes, or 0 for an incremental fetch without partitions.
-	PartitionBytes int32
+	PartitionMaxBytes int32
 }
 
 // ParseRequest parses a request without its length prefix.
@@ -50,8 +50,8 @@ func ParseRequest(b []byte) (Request, error) {
 	if c.err != nil || r.API != Fetch {
 		return r, c.err
 	}
-	if r.Version < FirstVersion || r.Version > LastVersion {
-		return r, fmt.Errorf("%w: %d, want %d to %d", ErrVersion, r.Version, FirstVersion, LastVersion)
+	if r.Version < MinFetchVersion || r.Version > MaxFetchVersion {
+		return r, fmt.Errorf("%w: %d, want %d to %d", ErrVersion, r.Version, MinFetchVersion, MaxFetchVersion)
 	}
 	if n := c.int16("length of the client id"); n > 0 {
 		c.skip(int(n), "client id")
@@ -62,7 +62,7 @@ func ParseRequest(b []byte) (Request, error) {
 		c.skip(16, "topic id")
 		for range c.count(4+4+8+4+8+4+1, "partitions") {
 			c.skip(4+4+8+4+8, "partition")
-			r.PartitionBytes = c.int32("bytes of the partition")
+			r.PartitionMaxBytes = c.int32("partition max bytes")
 			c.tags(nil)
 		}
 		c.tags(nil)
@@ -84,7 +84,7 @@ func ParseRequest(b []byte) (Request, error) {
 			}
 		}
 	})
-	return r, c.end("request")
+	return r, c.finish("request")
 }
 
 // PartitionID identifies a partition.
@@ -124,7 +124,7 @@ func ParseResponse(b []byte) ([]Partition, error) {
 			}
 			c.skip(4, "preferred read replica")
 			n := max(c.uvarint("length of the records")-1, 0)
-			p.From, p.To = c.at, c.at+n
+			p.From, p.To = c.pos, c.pos+n
 			c.skip(n, "records")
 			if n > 0 && c.err == nil {
 				found = append(found, p)
@@ -134,19 +134,19 @@ func ParseResponse(b []byte) ([]Partition, error) {
 		c.tags(nil)
 	}
 	c.tags(nil)
-	if err := c.end("response"); err != nil || !unauthorized {
+	if err := c.finish("response"); err != nil || !unauthorized {
 		return found, err
 	}
 	return nil, ErrUnauthorized
 }
 
 // finish returns the first decoding error. Trailing bytes are an error.
-func (c *cursor) end(what string) error {
-	if c.err == nil && c.at != len(c.b) {
-		c.fail("bytes are left over")
+func (c *cursor) finish(message string) error {
+	if c.err == nil && c.pos != len(c.b) {
+		c.fail("trailing bytes")
 	}
 	if c.err != nil {
-		return fmt.Errorf("fetch %s: %w", what, c.err)
+		return fmt.Errorf("fetch %s: %w", message, c.err)
 	}
 	return nil
 }

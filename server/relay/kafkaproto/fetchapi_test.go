@@ -36,9 +36,9 @@ func followerFetch(version int16) *kmsg.FetchRequest {
 }
 
 func TestParseRequest(t *testing.T) {
-	for version := int16(FirstVersion); version <= LastVersion; version++ {
+	for version := int16(MinFetchVersion); version <= MaxFetchVersion; version++ {
 		r, err := ParseRequest(request(followerFetch(version)))
-		if err != nil || r != (Request{API: Fetch, Version: version, Replica: 2, PartitionBytes: 1 << 20}) {
+		if err != nil || r != (Request{API: Fetch, Version: version, Replica: 2, PartitionMaxBytes: 1 << 20}) {
 			t.Errorf("version %d: %+v, %v", version, r, err)
 		}
 	}
@@ -53,7 +53,7 @@ func TestParseRequest(t *testing.T) {
 	if _, err := ParseRequest(request(followerFetch(14))); !errors.Is(err, ErrVersion) {
 		t.Errorf("version 14: %v, want ErrVersion", err)
 	}
-	if _, err := ParseRequest([]byte{0, 1}); err == nil || !strings.Contains(err.Error(), "cut off") {
+	if _, err := ParseRequest([]byte{0, 1}); err == nil || !strings.Contains(err.Error(), "truncated") {
 		t.Errorf("two bytes: %v", err)
 	}
 }
@@ -94,11 +94,11 @@ func TestParseResponse(t *testing.T) {
 			break
 		}
 		if _, err := ParseResponse(b[:cut]); err == nil {
-			t.Fatalf("cut off after %d bytes: no error", cut)
+			t.Fatalf("truncated after %d bytes: no error", cut)
 		}
 	}
 	if _, err := ParseResponse(append(b, 0)); err == nil {
-		t.Error("a byte too many: no error")
+		t.Error("trailing byte: no error")
 	}
 }
 

@@ -23,7 +23,7 @@ type Pointer struct {
 }
 
 // EncodeResponse replaces ranges of response with pointers, which must be ascending and must not overlap.
-func Encode(response []byte, pointers []Pointer) *relayv1.Response {
+func EncodeResponse(response []byte, pointers []Pointer) *relayv1.Response {
 	m := &relayv1.Response{Length: uint32(len(response)), Crc32C: backends.Checksum(response)}
 	m.Pointers = make([]int64, 0, 4*len(pointers))
 	objects := map[Object]int{}
@@ -52,13 +52,13 @@ func Encode(response []byte, pointers []Pointer) *relayv1.Response {
 // DecodeResponse returns the response with only its inline bytes filled in, and pointers to the others. The caller must
 // read those and verify m's checksum. leader is the sender's broker id. It reuses buf if possible, and fails if m is
 // malformed or the response exceeds limit bytes.
-func Decode(m *relayv1.Response, leader int32, buf []byte, limit int) ([]byte, []Pointer, error) {
+func DecodeResponse(m *relayv1.Response, leader int32, buf []byte, limit int) ([]byte, []Pointer, error) {
 	length := int(m.GetLength())
 	if length > limit {
-		return nil, nil, fmt.Errorf("response of %d bytes, at most %d", length, limit)
+		return nil, nil, fmt.Errorf("response of %d bytes exceeds the limit of %d", length, limit)
 	}
 	if len(m.GetPointers())%4 != 0 {
-		return nil, nil, fmt.Errorf("%d numbers for pointers, want a multiple of 4", len(m.GetPointers()))
+		return nil, nil, fmt.Errorf("pointer list of length %d, want a multiple of 4", len(m.GetPointers()))
 	}
 	objects := make([]Object, len(m.GetObjects()))
 	for i, o := range m.GetObjects() {
@@ -70,34 +70,34 @@ func Decode(m *relayv1.Response, leader int32, buf []byte, limit int) ([]byte, [
 			return nil, nil, fmt.Errorf("object %d: %w", i, err)
 		}
 	}
-	response, rest, at := slices.Grow(buf[:0], length)[:length], m.GetInline(), 0
+	response, inline, at := slices.Grow(buf[:0], length)[:length], m.GetInline(), 0
 	ends := make([]int64, len(objects))
 	pointers := make([]Pointer, 0, len(m.GetPointers())/4)
 	for v := range slices.Chunk(m.GetPointers(), 4) {
 		before, object, n := v[0], v[1], v[3]
-		if before < 0 || before > int64(len(rest)) || object < 0 || object >= int64(len(objects)) || n <= 0 ||
+		if before < 0 || before > int64(len(inline)) || object < 0 || object >= int64(len(objects)) || n <= 0 ||
 			before+n > int64(length-at) {
-			return nil, nil, fmt.Errorf("pointer %d at byte %d of %d is impossible: %d", len(pointers), at, length, v)
+			return nil, nil, fmt.Errorf("pointer %d at byte %d of %d is out of range: %d", len(pointers), at, length, v)
 		}
-		at += copy(response[at:], rest[:before])
-		rest = rest[before:]
+		at += copy(response[at:], inline[:before])
+		inline = inline[before:]
 		p := Pointer{At: at, Length: int(n), Object: objects[object], Position: ends[object] + v[2]}
 		ends[object] = p.Position + n
 		if p.Position < 0 || ends[object] < 0 {
-			return nil, nil, fmt.Errorf("pointer %d leads to position %d", len(pointers), p.Position)
+			return nil, nil, fmt.Errorf("pointer %d has invalid position %d", len(pointers), p.Position)
 		}
 		pointers = append(pointers, p)
 		at += p.Length
 	}
-	if len(rest) != length-at {
-		return nil, nil, fmt.Errorf("%d bytes at the end, want %d", len(rest), length-at)
+	if len(inline) != length-at {
+		return nil, nil, fmt.Errorf("%d trailing inline bytes, want %d", len(inline), length-at)
 	}
-	copy(response[at:], rest)
+	copy(response[at:], inline)
 	return response, pointers, nil
 }
 
 // RangedRead is one bucket read that covers one or more pointers.
-type Read struct {
+type RangedRead struct {
 	Object   Object
 	Position int64
 	Length   int
@@ -112,7 +112,7 @@ const (
 )
 
 // CoalesceReads groups nearby pointers into ranged reads.
-func Reads(pointers []Pointer) []Read {
+func CoalesceReads(pointers []Pointer) []RangedRead {
 	sorted := slices.Clone(pointers)
 	slices.SortStableFunc(sorted, func(a, b Pointer) int {
 		if a.Object != b.Object {
@@ -123,7 +123,7 @@ func Reads(pointers []Pointer) []Read {
 		}
 		return int(min(max(a.Position-b.Position, -1), 1))
 	})
-	var reads []Read
+	var reads []RangedRead
 	waste := 0 // of the last read
 	for i, p := range sorted {
 		end := p.Position + int64(p.Length)
@@ -138,7 +138,7 @@ func Reads(pointers []Pointer) []Read {
 			}
 		}
 		waste = 0
-		reads = append(reads, Read{Object: p.Object, Position: p.Position, Length: p.Length, Pointers: sorted[i : i+1]})
+		reads = append(reads, RangedRead{Object: p.Object, Position: p.Position, Length: p.Length, Pointers: sorted[i : i+1]})
 	}
 	return reads
 }

@@ -17,7 +17,7 @@ func object(zone string, n byte) Object {
 }
 
 // Any set of pointers reconstructs the original response.
-func TestRoundTrip(t *testing.T) {
+func TestResponseRoundTrip(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	random := rand.New(rand.NewPCG(seed, 0))
@@ -40,20 +40,20 @@ func TestRoundTrip(t *testing.T) {
 			store[o] = append(store[o], response[at:at+n]...)
 			at += n
 		}
-		wire, err := proto.Marshal(Encode(response, pointers))
+		encoded, err := proto.Marshal(EncodeResponse(response, pointers))
 		if err != nil {
 			t.Fatal(err)
 		}
 		var m relayv1.Response
-		if err := proto.Unmarshal(wire, &m); err != nil {
+		if err := proto.Unmarshal(encoded, &m); err != nil {
 			t.Fatal(err)
 		}
-		got, missing, err := Decode(&m, 3, bytes.Repeat([]byte{0xff}, len(response)), len(response))
+		got, missing, err := DecodeResponse(&m, 3, bytes.Repeat([]byte{0xff}, len(response)), len(response))
 		if err != nil {
 			t.Fatal(err)
 		}
 		total := 0
-		for _, r := range Reads(missing) {
+		for _, r := range CoalesceReads(missing) {
 			b := store[r.Object][r.Position:][:r.Length]
 			for _, p := range r.Pointers {
 				copy(got[p.At:][:p.Length], b[p.Position-r.Position:])
@@ -66,11 +66,11 @@ func TestRoundTrip(t *testing.T) {
 	}
 }
 
-func TestReadsShareARequest(t *testing.T) {
+func TestCoalesceReads(t *testing.T) {
 	at := func(o Object, position int64, n int) Pointer {
 		return Pointer{Object: o, Position: position, Length: n}
 	}
-	reads := Reads([]Pointer{
+	reads := CoalesceReads([]Pointer{
 		at(object("a", 1), 500_000, 10), at(object("a", 1), 0, 4000), at(object("a", 2), 0, 5),
 		at(object("a", 1), 5000, 1000), at(object("a", 1), 7000, 100), at(object("b", 1), 100, 5),
 	})
@@ -81,20 +81,20 @@ func TestReadsShareARequest(t *testing.T) {
 
 func FuzzDecode(f *testing.F) {
 	response := []byte("a response with some batches in it")
-	wire, _ := proto.Marshal(Encode(response, []Pointer{
+	encoded, _ := proto.Marshal(EncodeResponse(response, []Pointer{
 		{At: 2, Length: 8, Object: object("a", 1), Position: 100}, {At: 16, Length: 4, Object: object("a", 1), Position: 7},
 	}))
-	f.Add(wire)
+	f.Add(encoded)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var m relayv1.Response
 		if proto.Unmarshal(b, &m) != nil {
 			return
 		}
-		response, pointers, err := Decode(&m, 1, nil, 1<<20)
+		response, pointers, err := DecodeResponse(&m, 1, nil, 1<<20)
 		if err != nil {
 			return
 		}
-		for _, r := range Reads(pointers) {
+		for _, r := range CoalesceReads(pointers) {
 			for _, p := range r.Pointers {
 				_ = response[p.At:][:p.Length]
 				if p.Position < r.Position || p.Position+int64(p.Length) > r.Position+int64(r.Length) {

@@ -20,7 +20,7 @@ type Item int
 
 // Writes and Reads are request counts; all other items are in bytes.
 const (
-	CrossZone       Item = iota // from a broker to one in another zone
+	CrossZone       Item = iota // cross-AZ bytes between brokers
 	Writes                      // requests that write an object
 	Reads                       // requests that read from one
 	Written                     // bytes written to a bucket
@@ -30,21 +30,21 @@ const (
 	items
 )
 
-const gigabyte = 1 << 30 // as on the bills
+const gigabyte = 1 << 30 // cloud providers bill in GiB
 
 // units holds each item's key in prices.yaml, the quantity that its price applies to, and its description.
 var units = [items]struct {
-	name string
-	of   float64
-	doc  string
+	name     string
+	quantity float64
+	doc      string
 }{
-	CrossZone:       {"cross_zone_gb", gigabyte, "a GB from a broker to one in another zone, all that is billed for it together"},
-	Writes:          {"write_1000", 1000, "1,000 requests that write to a zonal bucket"},
-	Reads:           {"read_1000", 1000, "1,000 requests that read from it"},
-	Written:         {"written_gb", gigabyte, "a GB written, besides the requests"},
-	Read:            {"read_gb", gigabyte, "a GB read, besides the requests"},
-	BucketCrossZone: {"bucket_cross_zone_gb", gigabyte, "a GB read from another zone, besides all that"},
-	StoredMonth:     {"stored_gb_month", gigabyte, "a GB kept for a month"},
+	CrossZone:       {"cross_zone_gb", gigabyte, "1 GB of cross-AZ traffic, egress plus ingress"},
+	Writes:          {"write_1000", 1000, "1,000 write requests to a zonal bucket"},
+	Reads:           {"read_1000", 1000, "1,000 read requests to a zonal bucket"},
+	Written:         {"written_gb", gigabyte, "1 GB written, excluding request charges"},
+	Read:            {"read_gb", gigabyte, "1 GB read, excluding request charges"},
+	BucketCrossZone: {"bucket_cross_zone_gb", gigabyte, "the surcharge for 1 GB read from another AZ"},
+	StoredMonth:     {"stored_gb_month", gigabyte, "1 GB stored for a month"},
 }
 
 // Doc describes the item's billing unit.
@@ -58,7 +58,7 @@ func (i Item) MarshalText() ([]byte, error) { return []byte(i.String()), nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (i *Item) UnmarshalText(name []byte) (err error) {
-	*i, err = itemOf(string(name))
+	*i, err = parseItem(string(name))
 	return err
 }
 
@@ -79,7 +79,7 @@ type Prices map[Item]Price
 // Dollars returns the cost of u. Items with an unknown price count as free; see Unknown.
 func (p Prices) Dollars(u Usage) (sum float64) {
 	for i, n := range u {
-		sum += n / units[i].of * p[Item(i)].USD
+		sum += n / units[i].quantity * p[Item(i)].USD
 	}
 	return sum
 }
@@ -100,12 +100,12 @@ func (p Prices) Replace(file string) error {
 	if err != nil {
 		return err
 	}
-	var own map[string]*float64
-	if err := yaml.Unmarshal(b, &own); err != nil {
+	var overrides map[string]*float64
+	if err := yaml.Unmarshal(b, &overrides); err != nil {
 		return fmt.Errorf("%s: %w", file, err)
 	}
-	for name, usd := range own {
-		item, err := itemOf(name)
+	for name, usd := range overrides {
+		item, err := parseItem(name)
 		if err != nil {
 			return fmt.Errorf("%s: %w", file, err)
 		}
@@ -117,7 +117,7 @@ func (p Prices) Replace(file string) error {
 	return nil
 }
 
-func itemOf(name string) (Item, error) {
+func parseItem(name string) (Item, error) {
 	var names []string
 	for i, u := range units {
 		if u.name == name {
@@ -142,7 +142,7 @@ type Service struct {
 }
 
 //go:embed prices.yaml
-var figures []byte
+var pricesYAML []byte
 
 // List holds the known clouds and managed services.
 type List struct {
@@ -159,15 +159,15 @@ func Known() List {
 		}
 		Managed []struct{ Name, Hosts, Source string }
 	}
-	if err := yaml.UnmarshalWithOptions(figures, &file, yaml.Strict()); err != nil {
-		panic(err) // It is part of the program.
+	if err := yaml.UnmarshalWithOptions(pricesYAML, &file, yaml.Strict()); err != nil {
+		panic(err) // The file is embedded, so this is a bug.
 	}
 	var l List
-	whole := func(expression string) *regexp.Regexp { return regexp.MustCompile("^(?:" + expression + ")$") }
+	anchored := func(expression string) *regexp.Regexp { return regexp.MustCompile("^(?:" + expression + ")$") }
 	for _, c := range file.Clouds {
-		cloud := Cloud{Name: c.Name, Prices: Prices{}, racks: whole(c.Racks)}
+		cloud := Cloud{Name: c.Name, Prices: Prices{}, racks: anchored(c.Racks)}
 		for name, price := range c.Prices {
-			item, err := itemOf(name)
+			item, err := parseItem(name)
 			if err != nil {
 				panic(err)
 			}
@@ -176,7 +176,7 @@ func Known() List {
 		l.Clouds = append(l.Clouds, cloud)
 	}
 	for _, m := range file.Managed {
-		l.Services = append(l.Services, Service{Name: m.Name, Source: m.Source, hosts: whole(m.Hosts)})
+		l.Services = append(l.Services, Service{Name: m.Name, Source: m.Source, hosts: anchored(m.Hosts)})
 	}
 	return l
 }
@@ -194,7 +194,7 @@ func (l List) Cloud(name string) (Cloud, error) {
 }
 
 // Detect returns the first cloud whose AZ naming scheme matches all racks.
-func (l List) Of(racks []string) (Cloud, bool) {
+func (l List) Detect(racks []string) (Cloud, bool) {
 	i := slices.IndexFunc(l.Clouds, func(c Cloud) bool {
 		return len(racks) > 0 && !slices.ContainsFunc(racks, func(r string) bool { return !c.racks.MatchString(r) })
 	})

@@ -44,14 +44,14 @@ func TestDollars(t *testing.T) {
 	}
 }
 
-func TestWhere(t *testing.T) {
+func TestDetect(t *testing.T) {
 	known := price.Known()
 	for _, tc := range []struct{ racks, want string }{
 		{"us-east-1a us-east-1b us-east-1f", "aws-us-east-1"},
 		{"use1-az4 use1-az6", "aws-us-east-1"},
 		{"eu-west-1a eu-west-1b", "aws"},
 		{"ap-northeast-1a ap-northeast-1c", "aws"},
-		{"us-gov-west-1a us-gov-west-1b", ""}, // Its prices are others.
+		{"us-gov-west-1a us-gov-west-1b", ""}, // GovCloud has different prices.
 		{"apne1-az1 euw1-az2", "aws"},
 		{"us-central1-a us-central1-f", "gcp"},
 		{"europe-west4-a", "gcp"},
@@ -63,7 +63,7 @@ func TestWhere(t *testing.T) {
 		{"1 2 3", ""},
 		{"", ""},
 	} {
-		got, found := known.Of(strings.Fields(tc.racks))
+		got, found := known.Detect(strings.Fields(tc.racks))
 		if got.Name != tc.want || found != (tc.want != "") {
 			t.Errorf("%s: %q, %v, want %q", tc.racks, got.Name, found, tc.want)
 		}

@@ -46,10 +46,10 @@ const reportInterval = 500 * time.Millisecond
 type Options struct {
 	Hosts int
 	// Zones are shared by all hosts.
-	Zones  []backends.Zone
-	Policy breakeven.Policy
-	Late   time.Duration
-	Logger *slog.Logger
+	Zones        []backends.Zone
+	Policy       breakeven.Policy
+	StoreTimeout time.Duration
+	Logger       *slog.Logger
 	// TLS returns the certificate of the host with the address, and who signs all. With it brokers talk TLS to each other.
 	// Default: none does.
 	TLS func(ip string) *tls.Config
@@ -70,15 +70,15 @@ type Host struct {
 	ID    int32
 	Relay *relay.Relay
 	// Agent is the daemon's service, as the agent calls it. View is what it last said.
-	Agent walbridgev1.RelayServiceClient
-	View  *walbridgev1.SessionRequest
-	// Answer makes the broker's response to the fetches of a replica, without its length.
-	Answer atomic.Pointer[func(replica int32) []byte]
+	Agent    walbridgev1.RelayServiceClient
+	Metadata *walbridgev1.SessionRequest
+	// Respond makes the broker's response to the fetches of a replica, without its length.
+	Respond atomic.Pointer[func(replica int32) []byte]
 
 	ip      string
 	broker  net.Listener
 	secured net.Listener // the same, with TLS if that is wanted
-	guide   grpc.BidiStreamingClient[walbridgev1.SessionRequest, walbridgev1.SessionResponse]
+	session grpc.BidiStreamingClient[walbridgev1.SessionRequest, walbridgev1.SessionResponse]
 	stop    context.CancelFunc
 	done    sync.WaitGroup
 	close   []func()
@@ -117,7 +117,7 @@ func Start(opts Options) (_ *Cluster, err error) {
 		protocol = "SSL"
 	}
 	for _, h := range c.Hosts {
-		h.View = &walbridgev1.SessionRequest{
+		h.Metadata = &walbridgev1.SessionRequest{
 			ClusterId: ClusterID, BrokerId: h.ID, Enabled: true, SecurityProtocol: protocol, Brokers: endpoints,
 			Traffic: &walbridgev1.TrafficReport{IntervalMillis: uint32(reportInterval.Milliseconds()), Topics: []*walbridgev1.TopicTraffic{{
 				TopicId: topicID[:], Name: Topic, Rule: walbridgev1.TopicRule_TOPIC_RULE_TOPIC_ENABLED,
@@ -162,7 +162,7 @@ func (h *Host) start(opts Options, port string) (err error) {
 	}
 	h.Relay, err = relay.New(relay.Options{
 		ClusterID: ClusterID, BrokerID: h.ID, Listen: net.JoinHostPort(h.ip, port), Zones: opts.Zones,
-		Policy: opts.Policy, Late: opts.Late, MaxBytes: 256 << 20, Logger: opts.Logger,
+		Policy: opts.Policy, StoreTimeout: opts.StoreTimeout, BufferSize: 256 << 20, Logger: opts.Logger,
 		TLS: certificates, Subjects: opts.Subjects,
 		Silence: 10 * time.Second, // A busy machine is no fault.
 	})
@@ -173,7 +173,7 @@ func (h *Host) start(opts Options, port string) (err error) {
 	h.stop = cancel
 	h.done.Go(func() { h.Relay.Run(ctx) })
 	h.done.Go(func() {
-		if err := h.Relay.Store(ctx, frame.Identity{ClusterID: ClusterID, BrokerID: h.ID, Incarnation: 1}); err != nil {
+		if err := h.Relay.RunStore(ctx, frame.Identity{ClusterID: ClusterID, BrokerID: h.ID, Incarnation: 1}); err != nil {
 			opts.Logger.Error("no store", "err", err)
 		}
 	})
@@ -210,16 +210,16 @@ func (h *Host) Stop() {
 func (h *Host) Report() (err error) {
 	h.sendMu.Lock()
 	defer h.sendMu.Unlock()
-	h.reported = proto.CloneOf(h.View)
-	if h.guide == nil {
+	h.reported = proto.CloneOf(h.Metadata)
+	if h.session == nil {
 		ctx, cancel := context.WithCancel(context.Background())
 		h.close = append(h.close, cancel)
-		if h.guide, err = h.Agent.Session(ctx); err != nil {
+		if h.session, err = h.Agent.Session(ctx); err != nil {
 			return err
 		}
 		h.done.Go(func() { h.repeatReport(ctx) })
 	}
-	return h.guide.Send(h.reported)
+	return h.session.Send(h.reported)
 }
 
 func (h *Host) repeatReport(ctx context.Context) {
@@ -230,7 +230,7 @@ func (h *Host) repeatReport(ctx context.Context) {
 		case <-time.After(reportInterval):
 		}
 		h.sendMu.Lock()
-		_ = h.guide.Send(h.reported) // Await returns the stream's error.
+		_ = h.session.Send(h.reported) // Await returns the stream's error.
 		h.sendMu.Unlock()
 	}
 }
@@ -243,7 +243,7 @@ func (h *Host) AwaitLeaders(n int) error {
 // Await waits up to ten seconds for a matching message from the daemon.
 func (h *Host) Await(matches func(*walbridgev1.SessionResponse) bool) error {
 	for deadline := time.Now().Add(10 * time.Second); ; {
-		m, err := h.guide.Recv()
+		m, err := h.session.Recv()
 		if err != nil {
 			return err
 		}
@@ -271,7 +271,7 @@ func (h *Host) serveBroker() {
 					return
 				}
 				r, err := kafkaproto.ParseRequest(b)
-				if err != nil || wire.WriteKafka(c, (*h.Answer.Load())(r.Replica)) != nil {
+				if err != nil || wire.WriteKafka(c, (*h.Respond.Load())(r.Replica)) != nil {
 					return
 				}
 			}
@@ -330,14 +330,14 @@ func Dial(from *net.TCPAddr, to string) (*Fetcher, error) {
 // Fetch fetches as the replica and returns the response without its length.
 func (f *Fetcher) Fetch(replica int32) ([]byte, error) {
 	r := kmsg.NewPtrFetchRequest()
-	r.Version, r.ReplicaState.ID = kafkaproto.LastVersion-1, replica
+	r.Version, r.ReplicaState.ID = kafkaproto.MaxFetchVersion-1, replica
 	if err := f.SetDeadline(time.Now().Add(5 * time.Second)); err != nil {
 		return nil, err
 	}
 	if _, err := f.Write(kmsg.NewRequestFormatter().AppendRequest(nil, r, 7)); err != nil {
 		return nil, err
 	}
-	return wire.ReadKafka(f.in, nil, wire.MaxRaw)
+	return wire.ReadKafka(f.in, nil, wire.MaxInline)
 }
 
 // Batch returns a record batch of n bytes with five records.
@@ -356,7 +356,7 @@ func Batch(base int64, n int) []byte {
 // Response returns a response to a fetch with the batches of one topic's partitions; those that have none are left out.
 func Response(highWatermark int64, partitions ...[]byte) []byte {
 	r := kmsg.NewPtrFetchResponse()
-	r.Version = kafkaproto.LastVersion - 1
+	r.Version = kafkaproto.MaxFetchVersion - 1
 	topic := kmsg.NewFetchResponseTopic()
 	topic.TopicID = topicID
 	for i, b := range partitions {

@@ -21,13 +21,13 @@ type Kind byte
 
 // Message kinds and their payloads.
 const (
-	Hello    Kind = 1 // relayv1.Handshake
-	Welcome  Kind = 2 // relayv1.Ack
-	Beat     Kind = 3 // relayv1.Heartbeat; the response is a KindAck
-	Request  Kind = 4 // a Kafka request
-	Raw      Kind = 5 // a Kafka response
-	Pointers Kind = 6 // relayv1.Response
-	Resend   Kind = 7 // relayv1.Resend; the response is a KindInline
+	KindHandshake Kind = 1 // relayv1.Handshake
+	KindAck       Kind = 2 // relayv1.Ack
+	KindHeartbeat Kind = 3 // relayv1.Heartbeat; the response is a KindAck
+	KindRequest   Kind = 4 // a Kafka request
+	KindInline    Kind = 5 // a Kafka response
+	KindPointers  Kind = 6 // relayv1.Response
+	KindResend    Kind = 7 // relayv1.Resend; the response is a KindInline
 )
 
 // compressed is the bit in Kind that marks an S2-compressed payload.
@@ -36,7 +36,7 @@ const compressed = 0x80
 // Payload limits in bytes: MaxMessage for buffered messages, MaxInline for inline responses, which can be streamed.
 const (
 	MaxMessage = 64 << 20
-	MaxRaw     = 1 << 31
+	MaxInline  = 1 << 31
 )
 
 const headerSize = 5
@@ -68,18 +68,18 @@ func (c *Conn) Next() (kind Kind, length int, err error) {
 	}
 	kind, length = Kind(h[0]), int(binary.BigEndian.Uint32(h[1:]))
 	limit := MaxMessage
-	if kind == Raw {
-		limit = MaxRaw
+	if kind == KindInline {
+		limit = MaxInline
 	}
-	if k := kind &^ compressed; k < Hello || k > Resend || length > limit {
-		return 0, 0, fmt.Errorf("message of kind %d and %d bytes", kind, length)
+	if k := kind &^ compressed; k < KindHandshake || k > KindResend || length > limit {
+		return 0, 0, fmt.Errorf("invalid message of kind %d and %d bytes", kind, length)
 	}
 	c.count(headerSize + length)
 	return kind, length, nil
 }
 
 // ReadPayload reads the current payload. The result is valid until the next read.
-func (c *Conn) Bytes(length int) ([]byte, error) {
+func (c *Conn) ReadPayload(length int) ([]byte, error) {
 	if cap(c.scratch) < length || cap(c.scratch) > 1<<20 && length < cap(c.scratch)/8 {
 		c.scratch = make([]byte, length)
 	}
@@ -95,11 +95,11 @@ func (c *Conn) CopyTo(w io.Writer, length int) error {
 }
 
 // maxHandshake is small because the sender may be unauthenticated.
-const maxGreeting = 64 << 10
+const maxHandshake = 64 << 10
 
 // Expect reads the next message into m. It must be of the given kind, uncompressed and at most 64 KiB.
 func (c *Conn) Expect(want Kind, m proto.Message) error {
-	return c.ExpectUpTo(want, maxGreeting, m)
+	return c.ExpectUpTo(want, maxHandshake, m)
 }
 
 // ExpectUpTo is like Expect for a message of at most limit bytes.
@@ -111,12 +111,12 @@ func (c *Conn) ExpectUpTo(want Kind, limit int, m proto.Message) error {
 	if kind != want || length > limit {
 		return fmt.Errorf("message of kind %d and %d bytes, want kind %d and at most %d", kind, length, want, limit)
 	}
-	return c.Message(kind, length, m)
+	return c.ReadMessage(kind, length, m)
 }
 
 // ReadMessage unmarshals the current payload into m.
-func (c *Conn) Message(kind Kind, length int, m proto.Message) error {
-	b, err := c.Plain(kind, length)
+func (c *Conn) ReadMessage(kind Kind, length int, m proto.Message) error {
+	b, err := c.ReadDecompressed(kind, length)
 	if err != nil {
 		return err
 	}
@@ -124,8 +124,8 @@ func (c *Conn) Message(kind Kind, length int, m proto.Message) error {
 }
 
 // ReadDecompressed is like ReadPayload, but decompresses the payload if needed.
-func (c *Conn) Plain(kind Kind, length int) ([]byte, error) {
-	b, err := c.Bytes(length)
+func (c *Conn) ReadDecompressed(kind Kind, length int) ([]byte, error) {
+	b, err := c.ReadPayload(length)
 	if err != nil || kind&compressed == 0 {
 		return b, err
 	}
@@ -136,7 +136,7 @@ func (c *Conn) Plain(kind Kind, length int) ([]byte, error) {
 	return s2.Decode(nil, b)
 }
 
-var errTooLong = fmt.Errorf("at most %d are taken", MaxMessage)
+var errTooLong = fmt.Errorf("limit is %d bytes", MaxMessage)
 
 // Is reports whether kind is k, compressed or not.
 func (kind Kind) Is(k Kind) bool { return kind&^compressed == k }
@@ -152,17 +152,17 @@ func (c *Conn) Send(kind Kind, m proto.Message) error {
 
 // SendBytes writes a message, compressed if that saves more than 10 %.
 func (c *Conn) SendBytes(kind Kind, b []byte) error {
-	const worthIt, longest = 256, 1 << 20 // What is longer carries records, which producers compress.
-	if len(b) >= worthIt && len(b) <= longest {
-		if short := s2.Encode(nil, b); len(short) < len(b)*9/10 {
-			kind, b = kind|compressed, short
+	const minSize, maxSize = 256, 1 << 20 // Larger payloads are mostly records, which producers compress.
+	if len(b) >= minSize && len(b) <= maxSize {
+		if encoded := s2.Encode(nil, b); len(encoded) < len(b)*9/10 {
+			kind, b = kind|compressed, encoded
 		}
 	}
 	return c.send(kind, b)
 }
 
 // SendInline writes an unmodified Kafka response.
-func (c *Conn) SendRaw(b []byte) error { return c.send(Raw, b) }
+func (c *Conn) SendInline(b []byte) error { return c.send(KindInline, b) }
 
 func (c *Conn) send(kind Kind, b []byte) error {
 	c.count(headerSize + len(b))
@@ -170,9 +170,9 @@ func (c *Conn) send(kind Kind, b []byte) error {
 }
 
 // CopyInline streams a Kafka response of the given length from r.
-func (c *Conn) CopyRaw(r io.Reader, length int) error {
+func (c *Conn) CopyInline(r io.Reader, length int) error {
 	c.count(headerSize + length)
-	if _, err := c.Write(header(Raw, length)); err != nil {
+	if _, err := c.Write(header(KindInline, length)); err != nil {
 		return err
 	}
 	_, err := io.CopyN(c.Conn, r, int64(length))
@@ -190,7 +190,7 @@ func ReadKafka(r *bufio.Reader, buf []byte, limit int) ([]byte, error) {
 		return nil, err
 	}
 	if n > limit {
-		return nil, fmt.Errorf("request of %d bytes, at most %d", n, limit)
+		return nil, fmt.Errorf("request of %d bytes exceeds the limit of %d", n, limit)
 	}
 	if cap(buf) < n {
 		buf = make([]byte, n, n+n/4)
@@ -207,7 +207,7 @@ func ReadKafkaLength(r *bufio.Reader) (int, error) {
 	}
 	n := int32(binary.BigEndian.Uint32(h[:]))
 	if n < 0 {
-		return 0, fmt.Errorf("message of %d bytes", n)
+		return 0, fmt.Errorf("invalid Kafka message length %d", n)
 	}
 	return int(n), nil
 }
@@ -223,8 +223,8 @@ func KafkaLength(n int) []byte { return binary.BigEndian.AppendUint32(nil, uint3
 // write sends header and payload together: with writev over TCP, and otherwise in one Write if the payload is small,
 // which avoids a separate TLS record for the header.
 func write(w io.Writer, header, b []byte) error {
-	const long = 64 << 10
-	if _, ok := w.(*net.TCPConn); !ok && len(b) < long {
+	const maxCopy = 64 << 10
+	if _, ok := w.(*net.TCPConn); !ok && len(b) < maxCopy {
 		_, err := w.Write(append(header, b...))
 		return err
 	}

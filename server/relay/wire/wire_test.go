@@ -27,20 +27,20 @@ func TestMessages(t *testing.T) {
 	}
 	long := bytes.Repeat([]byte("followers fetch "), 10_000)
 	go func() {
-		_ = from.Send(Hello, &relayv1.Handshake{ClusterId: "c", Zones: []string{"a", "b"}})
-		_ = from.SendBytes(Request, long)
-		_ = from.SendRaw(long)
-		_ = from.CopyRaw(bytes.NewReader(long), len(long))
+		_ = from.Send(KindHandshake, &relayv1.Handshake{ClusterId: "c", Zones: []string{"a", "b"}})
+		_ = from.SendBytes(KindRequest, long)
+		_ = from.SendInline(long)
+		_ = from.CopyInline(bytes.NewReader(long), len(long))
 	}()
-	var hello relayv1.Handshake
-	if err := to.Expect(Hello, &hello); err != nil || len(hello.Zones) != 2 {
-		t.Fatalf("%v, %v", &hello, err)
+	var handshake relayv1.Handshake
+	if err := to.Expect(KindHandshake, &handshake); err != nil || len(handshake.Zones) != 2 {
+		t.Fatalf("%v, %v", &handshake, err)
 	}
 	kind, n, err := to.Next()
-	if err != nil || !kind.Is(Request) || n > len(long)/10 {
+	if err != nil || !kind.Is(KindRequest) || n > len(long)/10 {
 		t.Fatalf("kind %d, %d bytes, %v: want a request that is compressed", kind, n, err)
 	}
-	if got, err := to.Plain(kind, n); err != nil || !bytes.Equal(got, long) {
+	if got, err := to.ReadDecompressed(kind, n); err != nil || !bytes.Equal(got, long) {
 		t.Fatalf("%d bytes, %v", len(got), err)
 	}
 	for range 2 {
@@ -49,16 +49,16 @@ func TestMessages(t *testing.T) {
 		if err == nil {
 			err = to.CopyTo(&got, n)
 		}
-		if err != nil || kind != Raw || !bytes.Equal(got.Bytes(), long) {
+		if err != nil || kind != KindInline || !bytes.Equal(got.Bytes(), long) {
 			t.Fatalf("kind %d, %d bytes, %v", kind, got.Len(), err)
 		}
 	}
 }
 
 func FuzzNext(f *testing.F) {
-	f.Add([]byte{byte(Beat), 0, 0, 0, 0, byte(Request), 0, 0, 0, 2, 'h', 'i'})
-	f.Add([]byte{byte(Pointers) | compressed, 0, 0, 0, 4, 3, 8, 'a', 'b'})
-	f.Add([]byte{byte(Request), 0x7f, 0xff, 0xff, 0xff})
+	f.Add([]byte{byte(KindHeartbeat), 0, 0, 0, 0, byte(KindRequest), 0, 0, 0, 2, 'h', 'i'})
+	f.Add([]byte{byte(KindPointers) | compressed, 0, 0, 0, 4, 3, 8, 'a', 'b'})
+	f.Add([]byte{byte(KindRequest), 0x7f, 0xff, 0xff, 0xff})
 	f.Fuzz(func(_ *testing.T, b []byte) {
 		c := New(reader{Reader: bytes.NewReader(b)})
 		for {
@@ -66,7 +66,7 @@ func FuzzNext(f *testing.F) {
 			if err != nil || n > len(b) {
 				return
 			}
-			if _, err := c.Plain(kind, n); err != nil {
+			if _, err := c.ReadDecompressed(kind, n); err != nil {
 				return
 			}
 		}

@@ -69,7 +69,7 @@ func example(zones string, brokers int32, rates map[string]float64) (savings.Clu
 // text is the report as the command prints it.
 func text(t *testing.T, c savings.Cluster, l savings.Load) string {
 	t.Helper()
-	cloud, ok := price.Known().Of(c.Racks())
+	cloud, ok := price.Known().Detect(c.Racks())
 	if !ok {
 		t.Fatalf("%v: which cloud?", c.Racks())
 	}

@@ -40,10 +40,10 @@ const scope = "Only relayed topics save money: those whose producers all use ack
 // Settings are the cadences that a report compares, with what the daemon's configuration needs for them. The first one is
 // the default.
 var Settings = []breakeven.Policy{
-	{Requests: 100, ObjectBytes: 128 << 10, MaxWait: 20 * time.Millisecond},
-	{Requests: 50, ObjectBytes: 128 << 10, MaxWait: 40 * time.Millisecond},
-	{Requests: 20, ObjectBytes: 128 << 10, MaxWait: 100 * time.Millisecond},
-	{Requests: 10, ObjectBytes: 128 << 10, MaxWait: 200 * time.Millisecond},
+	{Requests: 100, MinObjectSize: 128 << 10, Linger: 20 * time.Millisecond},
+	{Requests: 50, MinObjectSize: 128 << 10, Linger: 40 * time.Millisecond},
+	{Requests: 20, MinObjectSize: 128 << 10, Linger: 100 * time.Millisecond},
+	{Requests: 10, MinObjectSize: 128 << 10, Linger: 200 * time.Millisecond},
 }
 
 // Report is what a cluster's replication costs in a month like the time in which it was measured. Its fields in JSON are only
@@ -212,15 +212,15 @@ func flowsOf(c Cluster, l Load) (flows []flow, leaders map[int32]*leader) {
 
 // option paces the leaders' daemons as the daemon itself does.
 func option(s breakeven.Policy, leaders map[int32]*leader, took time.Duration) Option {
-	o := Option{EveryMS: 1000 / s.Requests, Requests: s.Requests, MaxWaitMS: s.MaxWait.Milliseconds()}
+	o := Option{EveryMS: 1000 / s.Requests, Requests: s.Requests, MaxWaitMS: s.Linger.Milliseconds()}
 	var bytes, written float64
 	var wait time.Duration
 	for _, b := range leaders {
 		cadence, stores := s.Cadence(breakeven.Load{Rate: b.fresh / took.Seconds(), Reads: float64(len(b.followers))})
 		objects := 0.0
 		if stores {
-			objects = took.Seconds() / cadence.Least.Seconds()
-			bytes, written, wait = bytes+b.fresh, written+objects, max(wait, cadence.Most)
+			objects = took.Seconds() / cadence.Min.Seconds()
+			bytes, written, wait = bytes+b.fresh, written+objects, max(wait, cadence.Max)
 		}
 		b.objects = append(b.objects, objects)
 	}
@@ -280,7 +280,7 @@ func (r *Report) judge(leaders map[int32]*leader) {
 		busiest = max(busiest, b.fresh/r.Seconds)
 	}
 	last := Settings[len(Settings)-1]
-	switch least := float64(last.ObjectBytes) / last.MaxWait.Seconds(); {
+	switch least := float64(last.MinObjectSize) / last.Linger.Seconds(); {
 	case most > 0:
 		r.Use = true
 	case len(leaders) == 0 && len(r.Topics) > 0:

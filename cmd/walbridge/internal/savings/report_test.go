@@ -131,7 +131,7 @@ func TestDoNotUseIt(t *testing.T) {
 		{"a good case", zones("us-east-1a", "us-east-1b"), ""},
 		{"an unknown cloud", zones("here", "there"), ""},
 	} {
-		cloud, _ := known.Of(tc.cluster.Racks())
+		cloud, _ := known.Detect(tc.cluster.Racks())
 		if got := savings.WhyNot(tc.cluster, known, cloud.Prices); !strings.Contains(got, tc.want) || (got == "") != (tc.want == "") {
 			t.Errorf("%s: %q, want %q", tc.name, got, tc.want)
 		}
