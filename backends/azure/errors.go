@@ -1,6 +1,7 @@
 package azure
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -9,38 +10,38 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/bloberror"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/internal/retry"
 )
 
-// verdict is what the failure of one attempt means for the next.
-type verdict int
-
-const (
-	final  verdict = iota // another attempt would fail, too
-	again                 // another attempt may succeed
-	slower                // as again, but the service throttles
-)
-
-var statuses = map[int]verdict{
-	http.StatusRequestTimeout:      again,
-	http.StatusTooManyRequests:     slower,
-	http.StatusInternalServerError: again,
-	http.StatusBadGateway:          again,
-	http.StatusServiceUnavailable:  slower,
-	http.StatusGatewayTimeout:      again,
+// do runs op with retries, and maps its error to a sentinel.
+func do(ctx context.Context, op func(context.Context) error) error {
+	return retry.Do(ctx, func(ctx context.Context) (retry.Class, error) {
+		err := op(ctx)
+		return retryClass(err), classify(err)
+	})
 }
 
-func judge(err error) verdict {
+var statuses = map[int]retry.Class{
+	http.StatusRequestTimeout:      retry.Transient,
+	http.StatusTooManyRequests:     retry.Throttled,
+	http.StatusInternalServerError: retry.Transient,
+	http.StatusBadGateway:          retry.Transient,
+	http.StatusServiceUnavailable:  retry.Throttled,
+	http.StatusGatewayTimeout:      retry.Transient,
+}
+
+func retryClass(err error) retry.Class {
 	if s := status(err); s != 0 {
-		return statuses[s] // final if the status is not in the map
+		return statuses[s] // retry.Permanent if the status is not in the map
 	}
 	// The SDK and its credentials mark what is hopeless.
 	if _, hopeless := errors.AsType[interface {
 		error
 		NonRetriable()
 	}](err); hopeless || errors.Is(err, backends.ErrRange) {
-		return final
+		return retry.Permanent
 	}
-	return again // The response is missing, or not whole.
+	return retry.Transient // The response is missing, or not whole.
 }
 
 // errNoContainer is not ErrNotFound, which is about objects.

@@ -11,6 +11,7 @@ import (
 	"github.com/aws/smithy-go"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/internal/retry"
 )
 
 // deleteBatch is the maximum number of keys per request.
@@ -74,7 +75,7 @@ func (d *deletion) attempt(ctx context.Context) error {
 	}
 	var worst error
 	for _, e := range out.Errors {
-		if err := d.failed(e); err != nil && (worst == nil || judge(err, d.bucket.express) == slower) {
+		if err := d.failed(e); err != nil && (worst == nil || retryClass(err, d.bucket.express) == retry.Throttled) {
 			worst = err
 		}
 	}
@@ -115,7 +116,7 @@ func (d *deletion) failed(e types.Error) error {
 	if e.Message != nil {
 		err.Message = *e.Message
 	}
-	if judge(err, d.bucket.express) != final {
+	if retryClass(err, d.bucket.express) != retry.Permanent {
 		return err
 	}
 	if name, ok := d.left[*e.Key]; ok {

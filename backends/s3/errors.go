@@ -14,70 +14,61 @@ import (
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/internal/retry"
 )
 
 // errShort is returned for a body that is shorter than its Content-Length.
 var errShort = errors.New("the response was truncated")
 
-// verdict is what the failure of one attempt means for the next.
-type verdict int
-
-const (
-	final  verdict = iota // another attempt would fail, too
-	again                 // another attempt may succeed
-	slower                // as again, but the store throttles
-	renew                 // another attempt may succeed with new credentials
-)
-
 // codes are S3 error codes that say more than the status. Responses to HEAD have no body and so no code.
-var codes = map[string]verdict{
-	"RequestTimeout":       again, // 400: the body arrived too slowly
-	"IncompleteBody":       again, // 400
-	"InternalError":        again,
-	"SlowDown":             slower,
-	"ServiceUnavailable":   slower,
-	"ThrottlingException":  slower,
-	"RequestLimitExceeded": slower,
-	"ExpiredToken":         renew, // 400
-	"InvalidToken":         renew,
-	"TokenRefreshRequired": renew,
-	"InvalidAccessKeyId":   renew, // 403: the keys were rotated
-	"RequestExpired":       renew,
-	"BadRequest":           renew, // 400 of a HEAD, also for an expired token
+var codes = map[string]retry.Class{
+	"RequestTimeout":       retry.Transient, // 400: the body arrived too slowly
+	"IncompleteBody":       retry.Transient, // 400
+	"InternalError":        retry.Transient,
+	"SlowDown":             retry.Throttled,
+	"ServiceUnavailable":   retry.Throttled,
+	"ThrottlingException":  retry.Throttled,
+	"RequestLimitExceeded": retry.Throttled,
+	"ExpiredToken":         retry.StaleCredentials, // 400
+	"InvalidToken":         retry.StaleCredentials,
+	"TokenRefreshRequired": retry.StaleCredentials,
+	"InvalidAccessKeyId":   retry.StaleCredentials, // 403: the keys were rotated
+	"RequestExpired":       retry.StaleCredentials,
+	"BadRequest":           retry.StaleCredentials, // 400 of a HEAD, also for an expired token
 }
 
-var statuses = map[int]verdict{
-	http.StatusRequestTimeout:      again,
-	http.StatusConflict:            again, // another conditional write of the key is in progress
-	http.StatusTooManyRequests:     slower,
-	http.StatusInternalServerError: again,
-	http.StatusBadGateway:          again,
-	http.StatusServiceUnavailable:  slower,
-	http.StatusGatewayTimeout:      again,
-	http.StatusUnauthorized:        renew,
+var statuses = map[int]retry.Class{
+	http.StatusRequestTimeout:      retry.Transient,
+	http.StatusConflict:            retry.Transient, // another conditional write of the key is in progress
+	http.StatusTooManyRequests:     retry.Throttled,
+	http.StatusInternalServerError: retry.Transient,
+	http.StatusBadGateway:          retry.Transient,
+	http.StatusServiceUnavailable:  retry.Throttled,
+	http.StatusGatewayTimeout:      retry.Transient,
+	http.StatusUnauthorized:        retry.StaleCredentials,
 }
 
-// judge decides whether to try again. A directory bucket may reject a request because of its session, so it is worth
+// retryClass decides whether to try again. A directory bucket may reject a request because of its session, so it is worth
 // renewing. Elsewhere, a missing permission must not evict credentials that other requests use.
-func judge(err error, express bool) verdict {
+func retryClass(err error, express bool) retry.Class {
 	if v, ok := codes[code(err)]; ok {
 		return v
 	}
 	s := status(err)
 	if express && s == http.StatusForbidden {
-		return renew
+		return retry.StaleCredentials
 	}
 	if s >= http.StatusBadRequest {
-		return statuses[s] // final if the status is not in the map
+		return statuses[s] // retry.Permanent if the status is not in the map
 	}
 	_, sending := errors.AsType[*smithyhttp.RequestSendError](err)
 	_, garbled := errors.AsType[*smithy.DeserializationError](err)
 	_, network := errors.AsType[net.Error](err)
 	lost := errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, errShort) || errors.Is(err, context.DeadlineExceeded)
 	if sending || garbled || network || lost {
-		return again
+		return retry.Transient
 	}
-	return final
+	return retry.Permanent
 }
 
 // The sentinels of package backends for S3's errors, by code, otherwise by status.

@@ -4,11 +4,12 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"sync"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+
+	"github.com/walbridge/walbridge/backends/internal/retry"
 )
 
 const (
@@ -123,7 +124,7 @@ func (k *keeper) run(ctx context.Context) {
 			continue
 		}
 		k.failed(err)
-		pause(ctx, backoff/2+rand.N(backoff/2))
+		retry.Sleep(ctx, retry.Jitter(backoff))
 		backoff = min(2*backoff, fetchPause)
 	}
 }
@@ -171,7 +172,7 @@ func (k *keeper) next() {
 
 // awaitRenewal waits for half of the lifetime or for an eviction, but at least for fetchPause.
 func (k *keeper) awaitRenewal(ctx context.Context, lifetime time.Duration) {
-	pause(ctx, fetchPause)
+	retry.Sleep(ctx, fetchPause)
 	var half <-chan time.Time // nil if the lifetime is unlimited
 	if lifetime > 0 {
 		half = time.After(lifetime/2 - fetchPause)
@@ -179,14 +180,6 @@ func (k *keeper) awaitRenewal(ctx context.Context, lifetime time.Duration) {
 	select {
 	case <-half:
 	case <-k.wake:
-	case <-ctx.Done():
-	}
-}
-
-// pause waits for d or the end of ctx.
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
 	case <-ctx.Done():
 	}
 }

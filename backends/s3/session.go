@@ -9,6 +9,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	awsmiddleware "github.com/aws/aws-sdk-go-v2/aws/middleware"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"github.com/walbridge/walbridge/backends/internal/retry"
 )
 
 // createSession creates a session for the directory bucket; its credentials sign object requests.
@@ -22,7 +24,7 @@ func (b *Bucket) createSession(ctx context.Context) (grant, error) {
 	if b.clock.learn(err) {
 		out, err = b.client.CreateSession(ctx, in)
 	}
-	if err != nil && judge(err, false) == renew {
+	if err != nil && retryClass(err, false) == retry.StaleCredentials {
 		b.base.evict(base) // they have been rotated
 	}
 	if err != nil {

@@ -5,6 +5,8 @@ import (
 	"sync"
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"github.com/walbridge/walbridge/backends/internal/retry"
 )
 
 // warmInterval is how often each kept connection is used, so that the servers do not close it as idle.
@@ -23,6 +25,6 @@ func (b *Bucket) keepWarm(ctx context.Context) {
 			})
 		}
 		group.Wait()
-		pause(ctx, warmInterval)
+		retry.Sleep(ctx, warmInterval)
 	}
 }

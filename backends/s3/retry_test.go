@@ -16,6 +16,7 @@ import (
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/internal/retry"
 )
 
 // answered returns the SDK's error for a response; code is "" if the response has no body.
@@ -33,46 +34,46 @@ func TestJudgeAndClassify(t *testing.T) {
 	for _, tc := range []struct {
 		name     string
 		err      error
-		plain    verdict
-		express  verdict
+		plain    retry.Class
+		express  retry.Class
 		sentinel error
 	}{
-		{"slow down", answered(503, "SlowDown"), slower, slower, backends.ErrThrottled},
-		{"503 of a HEAD", answered(503, ""), slower, slower, backends.ErrThrottled},
-		{"429", answered(429, ""), slower, slower, backends.ErrThrottled},
-		{"internal error", answered(500, "InternalError"), again, again, nil},
-		{"bad gateway", answered(502, ""), again, again, nil},
-		{"gateway timeout", answered(504, ""), again, again, nil},
-		{"slow body", answered(400, "RequestTimeout"), again, again, nil},
-		{"cut body", answered(400, "IncompleteBody"), again, again, nil},
-		{"conditional conflict", answered(409, "ConditionalRequestConflict"), again, again, nil},
-		{"aborted", answered(409, "OperationAborted"), again, again, nil},
-		{"409 of a HEAD", answered(409, "Conflict"), again, again, nil},
-		{"400 of a HEAD", answered(400, "BadRequest"), renew, renew, nil},
-		{"exists", answered(412, "PreconditionFailed"), final, final, backends.ErrExists},
-		{"no key", answered(404, "NoSuchKey"), final, final, backends.ErrNotFound},
-		{"404 of a HEAD", answered(404, ""), final, final, backends.ErrNotFound},
-		{"no bucket", answered(404, "NoSuchBucket"), final, final, nil},
-		{"range", answered(416, "InvalidRange"), final, final, backends.ErrRange},
-		{"digest", answered(400, "BadDigest"), final, final, backends.ErrChecksum},
-		{"denied", answered(403, "AccessDenied"), final, renew, backends.ErrDenied},
-		{"403 of a HEAD", answered(403, ""), final, renew, backends.ErrDenied},
-		{"expired", answered(400, "ExpiredToken"), renew, renew, backends.ErrDenied},
-		{"rotated", answered(403, "InvalidAccessKeyId"), renew, renew, backends.ErrDenied},
-		{"skewed", answered(403, "RequestTimeTooSkewed"), final, renew, backends.ErrDenied},
-		{"not implemented", answered(501, "NotImplemented"), final, final, nil},
-		{"moved", answered(301, "PermanentRedirect"), final, final, nil},
-		{"connection", &smithyhttp.RequestSendError{Err: errors.New("refused")}, again, again, nil},
-		{"garbled", &smithy.DeserializationError{Err: errors.New("EOF")}, again, again, nil},
-		{"cut off", io.ErrUnexpectedEOF, again, again, nil},
-		{"attempt's deadline", context.DeadlineExceeded, again, again, nil},
-		{"a mistake of ours", errors.New("bad parameter"), final, final, nil},
-		{"out of range", backends.ErrRange, final, final, backends.ErrRange},
+		{"slow down", answered(503, "SlowDown"), retry.Throttled, retry.Throttled, backends.ErrThrottled},
+		{"503 of a HEAD", answered(503, ""), retry.Throttled, retry.Throttled, backends.ErrThrottled},
+		{"429", answered(429, ""), retry.Throttled, retry.Throttled, backends.ErrThrottled},
+		{"internal error", answered(500, "InternalError"), retry.Transient, retry.Transient, nil},
+		{"bad gateway", answered(502, ""), retry.Transient, retry.Transient, nil},
+		{"gateway timeout", answered(504, ""), retry.Transient, retry.Transient, nil},
+		{"slow body", answered(400, "RequestTimeout"), retry.Transient, retry.Transient, nil},
+		{"cut body", answered(400, "IncompleteBody"), retry.Transient, retry.Transient, nil},
+		{"conditional conflict", answered(409, "ConditionalRequestConflict"), retry.Transient, retry.Transient, nil},
+		{"aborted", answered(409, "OperationAborted"), retry.Transient, retry.Transient, nil},
+		{"409 of a HEAD", answered(409, "Conflict"), retry.Transient, retry.Transient, nil},
+		{"400 of a HEAD", answered(400, "BadRequest"), retry.StaleCredentials, retry.StaleCredentials, nil},
+		{"exists", answered(412, "PreconditionFailed"), retry.Permanent, retry.Permanent, backends.ErrExists},
+		{"no key", answered(404, "NoSuchKey"), retry.Permanent, retry.Permanent, backends.ErrNotFound},
+		{"404 of a HEAD", answered(404, ""), retry.Permanent, retry.Permanent, backends.ErrNotFound},
+		{"no bucket", answered(404, "NoSuchBucket"), retry.Permanent, retry.Permanent, nil},
+		{"range", answered(416, "InvalidRange"), retry.Permanent, retry.Permanent, backends.ErrRange},
+		{"digest", answered(400, "BadDigest"), retry.Permanent, retry.Permanent, backends.ErrChecksum},
+		{"denied", answered(403, "AccessDenied"), retry.Permanent, retry.StaleCredentials, backends.ErrDenied},
+		{"403 of a HEAD", answered(403, ""), retry.Permanent, retry.StaleCredentials, backends.ErrDenied},
+		{"expired", answered(400, "ExpiredToken"), retry.StaleCredentials, retry.StaleCredentials, backends.ErrDenied},
+		{"rotated", answered(403, "InvalidAccessKeyId"), retry.StaleCredentials, retry.StaleCredentials, backends.ErrDenied},
+		{"skewed", answered(403, "RequestTimeTooSkewed"), retry.Permanent, retry.StaleCredentials, backends.ErrDenied},
+		{"not implemented", answered(501, "NotImplemented"), retry.Permanent, retry.Permanent, nil},
+		{"moved", answered(301, "PermanentRedirect"), retry.Permanent, retry.Permanent, nil},
+		{"connection", &smithyhttp.RequestSendError{Err: errors.New("refused")}, retry.Transient, retry.Transient, nil},
+		{"garbled", &smithy.DeserializationError{Err: errors.New("EOF")}, retry.Transient, retry.Transient, nil},
+		{"cut off", io.ErrUnexpectedEOF, retry.Transient, retry.Transient, nil},
+		{"attempt's deadline", context.DeadlineExceeded, retry.Transient, retry.Transient, nil},
+		{"a mistake of ours", errors.New("bad parameter"), retry.Permanent, retry.Permanent, nil},
+		{"out of range", backends.ErrRange, retry.Permanent, retry.Permanent, backends.ErrRange},
 	} {
-		if got := judge(tc.err, false); got != tc.plain {
+		if got := retryClass(tc.err, false); got != tc.plain {
 			t.Errorf("%s: verdict %d, want %d", tc.name, got, tc.plain)
 		}
-		if got := judge(tc.err, true); got != tc.express {
+		if got := retryClass(tc.err, true); got != tc.express {
 			t.Errorf("%s, with a directory bucket: verdict %d, want %d", tc.name, got, tc.express)
 		}
 		err := classify(tc.err)
@@ -146,7 +147,7 @@ func TestDoWithoutDeadline(t *testing.T) {
 	trying(t, func(t *testing.T, b *Bucket) {
 		start := time.Now()
 		err := b.do(t.Context(), func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() })
-		if err == nil || time.Since(start) > maxDuration {
+		if err == nil || time.Since(start) > retry.MaxDuration {
 			t.Errorf("%v after %v", err, time.Since(start))
 		}
 	})

@@ -1,0 +1,80 @@
+// Package retry is the retry loop of the S3 and Azure backends. It replaces the SDKs' retryers, which cannot split the
+// caller's deadline between attempts.
+package retry
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"time"
+)
+
+// MaxDuration limits an operation, including all its attempts.
+const MaxDuration = time.Minute
+
+const (
+	minBackoff          = 10 * time.Millisecond
+	minThrottledBackoff = 50 * time.Millisecond
+	maxBackoff          = time.Second
+)
+
+// Class is the kind of failure of one attempt.
+type Class int
+
+const (
+	// Permanent failures are not retried.
+	Permanent Class = iota
+	// Transient failures are retried with exponential backoff.
+	Transient
+	// Throttled failures are retried with a longer initial backoff.
+	Throttled
+	// StaleCredentials is retried once, immediately. The attempt must arrange for new credentials.
+	StaleCredentials
+)
+
+// Do calls attempt until it succeeds or fails permanently, or until ctx leaves no time for another attempt. It returns
+// the last attempt's error, joined with ctx's error if ctx is done.
+//
+// The first attempt gets half of the time, so that a hung request can be retried. Later attempts get all the rest,
+// because more requests do not help a slow service. The service may still execute an attempt that timed out.
+func Do(ctx context.Context, attempt func(context.Context) (Class, error)) error {
+	ctx, cancel := context.WithTimeout(ctx, MaxDuration)
+	defer cancel()
+	deadline, _ := ctx.Deadline()
+	attemptCtx, cancelFirst := context.WithTimeout(ctx, time.Until(deadline)/2)
+	defer cancelFirst()
+
+	for backoff, refreshed := minBackoff, false; ; attemptCtx = ctx {
+		class, err := attempt(attemptCtx)
+		switch {
+		case err == nil:
+			return nil
+		case ctx.Err() != nil:
+			return fmt.Errorf("%w; last attempt: %w", ctx.Err(), err)
+		case class == StaleCredentials && !refreshed:
+			refreshed = true
+			continue
+		case class == Permanent || class == StaleCredentials:
+			return err
+		case class == Throttled:
+			backoff = max(backoff, minThrottledBackoff)
+		}
+		delay := Jitter(backoff)
+		if time.Until(deadline) < delay {
+			return fmt.Errorf("deadline too close to retry: %w", err)
+		}
+		Sleep(ctx, delay)
+		backoff = min(2*backoff, maxBackoff)
+	}
+}
+
+// Jitter returns a random duration in [d/2, d), so that requests that failed together do not retry together.
+func Jitter(d time.Duration) time.Duration { return d/2 + rand.N(d/2) }
+
+// Sleep returns after d, or when ctx is done.
+func Sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+}

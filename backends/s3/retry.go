@@ -1,0 +1,31 @@
+package s3
+
+import (
+	"context"
+
+	"github.com/walbridge/walbridge/backends/internal/retry"
+)
+
+// do runs op with retries, and maps its error to a sentinel. op's input must not change until do returns.
+func (b *Bucket) do(ctx context.Context, op func(context.Context) error) error {
+	evicted := false
+	return retry.Do(ctx, func(ctx context.Context) (retry.Class, error) {
+		// Retrieve the credentials here, because the SDK drops the error chain of a credentials provider.
+		credentials, err := b.credentials.Retrieve(ctx)
+		if err == nil {
+			err = op(ctx)
+		}
+		if err == nil {
+			return 0, nil
+		}
+		class := retryClass(err, b.express)
+		if b.clock.learn(err) {
+			class = retry.Transient
+		}
+		if class == retry.StaleCredentials && !evicted {
+			evicted = true
+			b.credentials.evict(credentials)
+		}
+		return class, classify(err)
+	})
+}
