@@ -1,6 +1,6 @@
 version: "2"
 run:
-  build-tags: [integration, soak]
+  build-tags: [integration, soak, testbench]
 formatters:
   enable: [gofmt]
 issues:

@@ -1,3 +1,5 @@
+//go:build integration
+
 package azure_test
 
 import (
@@ -30,9 +32,6 @@ type suite struct {
 }
 
 func TestAzurite(t *testing.T) {
-	if testing.Short() {
-		t.Skip("an emulator is not for -short")
-	}
 	t.Setenv("AZURE_STORAGE_KEY", azurite.Key)
 	server, err := azurite.Start(within(t, time.Minute), t.TempDir(), "zonea")
 	if err != nil {

@@ -1,9 +1,14 @@
+//go:build soak
+
 package gcs_test
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"net/http"
-	"os"
+	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -11,22 +16,34 @@ import (
 	"cloud.google.com/go/storage"
 	"google.golang.org/api/option"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/backendtest"
 	"github.com/walbridge/walbridge/backends/gcs"
+	"github.com/walbridge/walbridge/integration/harness/process"
+	"github.com/walbridge/walbridge/integration/harness/socketdir"
 )
 
-// A fake that is not ours, for what both of the SDK's clients have in common: conditions, ranges, listings. Start it
-// with
-//
-//	fake-gcs-server -scheme http -host 127.0.0.1 -port 4443 -backend memory
-//
-// and set WALBRIDGE_FAKE_GCS=http://127.0.0.1:4443.
+// TestConformanceOverJSON checks preconditions, ranges and listings against fake-gcs-server, an independent
+// implementation of the JSON API. `make test-soak` installs it.
 func TestConformanceOverJSON(t *testing.T) {
-	url := os.Getenv("WALBRIDGE_FAKE_GCS")
-	if url == "" {
-		t.Skip("WALBRIDGE_FAKE_GCS names no fake-gcs-server")
-	}
+	ports, err := process.FreePorts(1)
+	require.NoError(t, err)
+	url := fmt.Sprintf("http://127.0.0.1:%d", ports[0])
+	server, err := process.Start(process.Spec{
+		Name: "fake-gcs-server", Path: "fake-gcs-server", Log: filepath.Join(socketdir.New(t), "server.log"),
+		Args: []string{"-scheme", "http", "-host", "127.0.0.1", "-port", fmt.Sprint(ports[0]), "-backend", "memory", "-external-url", url},
+	})
+	require.NoError(t, err)
+	t.Cleanup(server.Kill)
+	require.NoError(t, server.Await(deadline(t), "the port is open", func(context.Context) error {
+		conn, err := net.Dial("tcp", strings.TrimPrefix(url, "http://"))
+		if err != nil {
+			return err
+		}
+		return conn.Close()
+	}))
 	start, n := time.Now().Unix(), atomic.Int64{}
 	transport := new(http.Transport)
 	defer transport.CloseIdleConnections()

@@ -1,3 +1,5 @@
+//go:build testbench
+
 package gcs_test
 
 import (
@@ -15,17 +17,16 @@ import (
 	"github.com/walbridge/walbridge/backends/gcs/gcstest"
 )
 
-// Google's own fake, which its client libraries are tested with (github.com/googleapis/storage-testbench). Have it take
-// more streams than two at a time (_GRPC_SERVER_THREAD_COUNT = 100 in testbench/grpc_server.py), start it with
+// TestConformanceOfTestbench runs against github.com/googleapis/storage-testbench. No package registry has that
+// server, so this test belongs to no tier. Set _GRPC_SERVER_THREAD_COUNT = 100 in testbench/grpc_server.py, then:
 //
 //	python3 testbench_run.py localhost 9000 10
 //	curl 'http://localhost:9000/start_grpc?port=8888'
-//
-// and set WALBRIDGE_STORAGE_TESTBENCH=localhost:8888.
+//	WALBRIDGE_STORAGE_TESTBENCH=localhost:8888 go test -tags testbench ./backends/gcs
 func TestConformanceOfTestbench(t *testing.T) {
 	address := os.Getenv("WALBRIDGE_STORAGE_TESTBENCH")
 	if address == "" {
-		t.Skip("WALBRIDGE_STORAGE_TESTBENCH names no storage-testbench")
+		t.Fatal("set WALBRIDGE_STORAGE_TESTBENCH to the server's gRPC address")
 	}
 	options := gcstest.ClientOptions(address)
 	client, err := storage.NewGRPCClient(t.Context(), append(options, storage.WithDisabledClientMetrics())...)

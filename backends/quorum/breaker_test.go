@@ -4,6 +4,8 @@ import (
 	"math/rand/v2"
 	"testing"
 	"time"
+
+	"github.com/walbridge/walbridge/integration/harness/sim"
 )
 
 var rule = breakerRule{failures: 3, interval: time.Second}
@@ -45,7 +47,7 @@ func TestBreakerStates(t *testing.T) {
 // For any sequence of events: a breaker is closed if and only if there were fewer consecutive failures than the rule
 // says; it is open at most for the interval; and failures while it is open do not prolong that.
 func TestBreakerRandom(t *testing.T) {
-	seed := testSeed(t)
+	seed := sim.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	now, since := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), 0
 	var b breaker

@@ -3,11 +3,13 @@ package quorum
 import (
 	"math/rand/v2"
 	"testing"
+
+	"github.com/walbridge/walbridge/integration/harness/sim"
 )
 
 // After any sequence of operations, the load is the sum of those in progress.
 func TestLoadRandom(t *testing.T) {
-	r := rand.New(rand.NewPCG(testSeed(t), 0))
+	r := rand.New(rand.NewPCG(sim.Seed(t), 0))
 	type op struct {
 		bytes       int64
 		late, stuck bool

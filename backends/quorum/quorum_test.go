@@ -16,6 +16,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
 	"github.com/walbridge/walbridge/backends/mem"
+	"github.com/walbridge/walbridge/integration/harness/sim"
 )
 
 func zonesOf(names ...string) []backends.Zone {
@@ -84,7 +85,7 @@ func TestNew(t *testing.T) {
 // Many daemons compete for one name, through zones that are slow and lose responses. At most one gets it, and a quorum
 // of zones has its bytes.
 func TestCreateExcludes(t *testing.T) {
-	seed := testSeed(t)
+	seed := sim.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	won := 0
 	for round := range 500 {

@@ -15,6 +15,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
 	"github.com/walbridge/walbridge/backends/mem"
+	"github.com/walbridge/walbridge/integration/harness/sim"
 )
 
 // TestSchedules runs thousands of short simulations, each with its own zones, options, latencies, faults, outages and
@@ -26,7 +27,7 @@ import (
 //   - every acknowledged frame had W successful appends at that moment;
 //   - nobody waits longer than the timeouts allow, and nothing is left running.
 func TestSchedules(t *testing.T) {
-	seed, schedules := testSeed(t), uint64(2000)
+	seed, schedules := sim.Seed(t), uint64(2000)
 	if testing.Short() {
 		schedules = 300
 	}

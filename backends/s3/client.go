@@ -49,6 +49,9 @@ func newBucket(ctx context.Context, o Options) (*Bucket, error) {
 		return nil, err
 	}
 	b := &Bucket{options: o, config: cfg, http: newHTTPClient(cfg), clock: newClock()}
+	if o.dial != nil {
+		b.http.Transport.(*http.Transport).DialContext = o.dial
+	}
 	_, b.express = zoneID(o.Bucket)
 	b.base = newKeeper("credentials", fetchFrom(cfg.Credentials), o.Logger)
 	b.credentials = b.base

@@ -2,15 +2,11 @@ package s3_test
 
 import (
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/credentials"
-	sdk "github.com/aws/aws-sdk-go-v2/service/s3"
-	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/walbridge/walbridge/backends/s3"
 	"github.com/walbridge/walbridge/backends/s3/s3test"
@@ -81,7 +77,7 @@ func TestDiagnoseExpress(t *testing.T) {
 			severity: s3.Fact, want: "lifecycle: not looked at",
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
+		runVirtual(t, name, func(t *testing.T) {
 			server := startExpress(t, tc.server)
 			if tc.fault.Kind != s3test.None {
 				tc.fault.Times = -1
@@ -123,57 +119,30 @@ func TestDiagnoseDenied(t *testing.T) {
 	for method, action := range map[string]string{
 		http.MethodHead: "s3:ListBucket", http.MethodPut: "s3:PutObject", http.MethodGet: "s3:GetObject",
 	} {
-		store := map[string]bool{}
-		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			switch {
-			case r.Method == method:
-				w.WriteHeader(http.StatusForbidden)
-			case r.Method == http.MethodPut && store[r.URL.Path]:
-				w.WriteHeader(http.StatusPreconditionFailed)
-			case r.Method == http.MethodPut:
-				store[r.URL.Path] = true
+		runVirtual(t, method, func(t *testing.T) {
+			network := bufconn.Listen(256 << 10)
+			store := map[string]bool{}
+			server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				switch {
+				case r.Method == method:
+					w.WriteHeader(http.StatusForbidden)
+				case r.Method == http.MethodPut && store[r.URL.Path]:
+					w.WriteHeader(http.StatusPreconditionFailed)
+				case r.Method == http.MethodPut:
+					store[r.URL.Path] = true
+				}
+			})}
+			go func() { _ = server.Serve(network) }()
+			defer server.Close()
+			o := s3.Options{Bucket: "b", Endpoint: "http://127.0.0.1", WarmConnections: -1}
+			o.SetDialer(network.DialContext)
+			found := false
+			for _, f := range s3.Diagnose(within(t, 10*time.Second), o, 0) {
+				found = found || f.Severity == s3.Problem && strings.Contains(f.Detail, action+" is missing")
 			}
-		}))
-		defer server.Close()
-		o := s3.Options{Bucket: "b", Endpoint: server.URL, WarmConnections: -1}
-		found := false
-		for _, f := range s3.Diagnose(within(t, 10*time.Second), o, 0) {
-			found = found || f.Severity == s3.Problem && strings.Contains(f.Detail, action+" is missing")
-		}
-		if !found {
-			t.Errorf("a %s that is refused: no finding that names %s", method, action)
-		}
+			if !found {
+				t.Errorf("a %s that is refused: no finding that names %s", method, action)
+			}
+		})
 	}
-}
-
-// A real server, with versioning and a rule.
-func TestDiagnoseS3Mock(t *testing.T) {
-	server := startS3Mock(t, "zone-b")
-	o := parse(t, zoneURL("zone-b", "wal", server.URL()))
-	findings := s3.Diagnose(within(t, time.Minute), o, time.Hour)
-	wantFinding(t, findings, s3.Fact, "conditional writes: a name that is taken is refused")
-	wantFinding(t, findings, s3.Fact, "versioning: it is off")
-
-	client := sdk.New(sdk.Options{
-		BaseEndpoint: aws.String(server.URL()), UsePathStyle: true, Region: "us-east-1",
-		Credentials: credentials.NewStaticCredentialsProvider("any", "any", ""),
-	})
-	if _, err := client.PutBucketVersioning(t.Context(), &sdk.PutBucketVersioningInput{
-		Bucket:                  aws.String("zone-b"),
-		VersioningConfiguration: &types.VersioningConfiguration{Status: types.BucketVersioningStatusEnabled},
-	}); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := client.PutBucketLifecycleConfiguration(t.Context(), &sdk.PutBucketLifecycleConfigurationInput{
-		Bucket: aws.String("zone-b"),
-		LifecycleConfiguration: &types.BucketLifecycleConfiguration{Rules: []types.LifecycleRule{{
-			ID: aws.String("tidy"), Status: types.ExpirationStatusEnabled,
-			Filter:     &types.LifecycleRuleFilter{Prefix: aws.String("")},
-			Expiration: &types.LifecycleExpiration{Days: aws.Int32(1)},
-		}}},
-	}); err != nil {
-		t.Fatal(err)
-	}
-	wantFinding(t, s3.Diagnose(within(t, time.Minute), o, time.Hour), s3.Warning, "versioning: it is on")
-	wantFinding(t, s3.Diagnose(within(t, time.Minute), o, 48*time.Hour), s3.Problem, `lifecycle: rule "tidy"`)
 }

@@ -9,13 +9,11 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net/http"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -23,6 +21,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/s3"
 	"github.com/walbridge/walbridge/backends/s3/s3test"
+	"github.com/walbridge/walbridge/integration/harness/sim"
 )
 
 // soon is the deadline of an operation. An attempt that hangs takes half of it.
@@ -72,8 +71,6 @@ var transient = map[string]s3test.Kind{
 // If something fails once or twice, an Append still succeeds, and the object has the appended bytes: after a lost
 // response, the object is not mistaken for another writer's.
 func TestAppendGetsOverFaults(t *testing.T) {
-	server := startExpress(t, s3test.Options{})
-	b := openExpress(t, server)
 	faults := map[string]s3test.Kind{"conflict": s3test.Conflict, "sent twice": s3test.SentTwice}
 	for name, kind := range transient {
 		faults[name] = kind
@@ -83,7 +80,9 @@ func TestAppendGetsOverFaults(t *testing.T) {
 			if times > 1 && (kind == s3test.SessionEnds || kind == s3test.Hang || kind == s3test.LostThenHang) {
 				continue // a session is renewed once, and the second attempt gets all the remaining time
 			}
-			t.Run(fmt.Sprint(name, times), func(t *testing.T) {
+			runVirtual(t, fmt.Sprint(name, times), func(t *testing.T) {
+				server := startExpress(t, s3test.Options{})
+				b := openExpress(t, server)
 				object := fmt.Sprintf("faults/%d/%d", kind, times)
 				want := []byte(object + strings.Repeat("x", 100_000))
 				server.Inject(s3test.Fault{Op: s3test.PutObject, Kind: kind, Times: times})
@@ -103,11 +102,11 @@ func TestAppendGetsOverFaults(t *testing.T) {
 
 // The same for operations that only read or delete.
 func TestOthersGetOverFaults(t *testing.T) {
-	server := startExpress(t, s3test.Options{PageSize: 2})
-	b := openExpress(t, server)
 	want := bytes.Repeat([]byte("content"), 10_000)
 	for name, kind := range transient {
-		t.Run(name, func(t *testing.T) {
+		runVirtual(t, name, func(t *testing.T) {
+			server := startExpress(t, s3test.Options{PageSize: 2})
+			b := openExpress(t, server)
 			for i := range 5 {
 				mustPut(t, b, fmt.Sprintf("dir/%d", i), want)
 			}
@@ -136,44 +135,39 @@ func TestOthersGetOverFaults(t *testing.T) {
 // Random faults in random operations: Append is right about what is stored and what belongs to another writer, and
 // nothing is stored twice or torn.
 func TestRandomFaults(t *testing.T) {
-	seed := uint64(time.Now().UnixNano())
-	if s, err := strconv.ParseUint(os.Getenv("WALBRIDGE_SEED"), 10, 64); err == nil {
-		seed = s
-	}
-	t.Logf("WALBRIDGE_SEED=%d", seed)
-	r := rand.New(rand.NewPCG(seed, 0))
-	server := startExpress(t, s3test.Options{})
-	b := openExpress(t, server)
-	kinds := []s3test.Kind{
-		s3test.SlowDown, s3test.Internal, s3test.BadGateway, s3test.Conflict, s3test.Aborted, s3test.Reset, s3test.Lost,
-		s3test.SentTwice,
-	}
-	for i := range 60 {
-		name := fmt.Sprintf("random/%d/%d", i%3, i)
-		want := [2][]byte{bytes.Repeat([]byte("a"), r.IntN(300_000)), bytes.Repeat([]byte("b"), r.IntN(300_000))}
-		for range r.IntN(4) {
-			op := []string{"", s3test.PutObject, s3test.HeadObject}[r.IntN(3)]
-			server.Inject(s3test.Fault{Op: op, Kind: kinds[r.IntN(len(kinds))], Times: 1 + r.IntN(2)})
+	synctest.Test(t, func(t *testing.T) {
+		r := rand.New(rand.NewPCG(sim.Seed(t), 0))
+		server := startExpress(t, s3test.Options{})
+		b := openExpress(t, server)
+		kinds := []s3test.Kind{
+			s3test.SlowDown, s3test.Internal, s3test.BadGateway, s3test.Conflict, s3test.Aborted, s3test.Reset, s3test.Lost,
+			s3test.SentTwice,
 		}
-		var errs [2]error
-		var group sync.WaitGroup
-		for j := range errs {
-			group.Go(func() { errs[j] = backends.Write(within(t, soon), b, name, want[j]) })
+		for i := range 60 {
+			name := fmt.Sprintf("random/%d/%d", i%3, i)
+			want := [2][]byte{bytes.Repeat([]byte("a"), r.IntN(300_000)), bytes.Repeat([]byte("b"), r.IntN(300_000))}
+			for range r.IntN(4) {
+				op := []string{"", s3test.PutObject, s3test.HeadObject}[r.IntN(3)]
+				server.Inject(s3test.Fault{Op: op, Kind: kinds[r.IntN(len(kinds))], Times: 1 + r.IntN(2)})
+			}
+			var errs [2]error
+			var group sync.WaitGroup
+			for j := range errs {
+				group.Go(func() { errs[j] = backends.Write(within(t, soon), b, name, want[j]) })
+			}
+			group.Wait()
+			server.Heal()
+			winner := slices.Index(errs[:], nil)
+			if winner < 0 || !errors.Is(errs[1-winner], backends.ErrExists) {
+				t.Fatalf("%s: two creators got %v", name, errs)
+			}
+			wantContent(t, b, name, want[winner])
 		}
-		group.Wait()
-		server.Heal()
-		winner := slices.Index(errs[:], nil)
-		if winner < 0 || !errors.Is(errs[1-winner], backends.ErrExists) {
-			t.Fatalf("%s: two creators got %v", name, errs)
-		}
-		wantContent(t, b, name, want[winner])
-	}
+	})
 }
 
 // A permanent fault makes the operation fail soon after ctx ends, with the reason.
 func TestPermanentFaults(t *testing.T) {
-	server := startExpress(t, s3test.Options{})
-	b := openExpress(t, server)
 	for _, tc := range []struct {
 		name string
 		kind s3test.Kind
@@ -184,7 +178,9 @@ func TestPermanentFaults(t *testing.T) {
 		{"hang", s3test.Hang, context.DeadlineExceeded},
 		{"denied", s3test.Denied, backends.ErrDenied},
 	} {
-		t.Run(tc.name, func(t *testing.T) {
+		runVirtual(t, tc.name, func(t *testing.T) {
+			server := startExpress(t, s3test.Options{})
+			b := openExpress(t, server)
 			server.Inject(s3test.Fault{Op: s3test.PutObject, Kind: tc.kind, Times: -1})
 			defer server.Heal()
 			const allowed = time.Second
@@ -196,8 +192,7 @@ func TestPermanentFaults(t *testing.T) {
 			if !strings.Contains(err.Error(), "permanent/") {
 				t.Errorf("%v does not name the object", err)
 			}
-			// Ten times the limit allows for a busy machine; a missing limit would take forever.
-			if d := time.Since(start); d > 10*allowed {
+			if d := time.Since(start); d > allowed {
 				t.Errorf("took %v", d)
 			}
 			if n := server.Calls(s3test.PutObject) - before; n > 10 {
@@ -209,10 +204,7 @@ func TestPermanentFaults(t *testing.T) {
 
 // Wrong bytes are never returned as the object's.
 func TestReadFaults(t *testing.T) {
-	server := startExpress(t, s3test.Options{})
-	b := openExpress(t, server)
 	want := bytes.Repeat([]byte("0123456789"), 10_000)
-	mustPut(t, b, "a/whole", want)
 	for name, tc := range map[string]struct {
 		kind  s3test.Kind
 		times int
@@ -225,7 +217,10 @@ func TestReadFaults(t *testing.T) {
 		"a store without ranges":    {s3test.NoRange, 1, errUnknown},
 		"a server error in between": {s3test.Internal, 1, nil},
 	} {
-		t.Run(name, func(t *testing.T) {
+		runVirtual(t, name, func(t *testing.T) {
+			server := startExpress(t, s3test.Options{})
+			b := openExpress(t, server)
+			mustPut(t, b, "a/whole", want)
 			server.Inject(s3test.Fault{Op: s3test.GetObject, Kind: tc.kind, Times: tc.times})
 			defer server.Heal()
 			p := make([]byte, len(want))
@@ -264,7 +259,7 @@ func TestDeleteProgress(t *testing.T) {
 		"denied keys":        {s3test.Fault{Kind: s3test.SomeDenied, Times: 1}, n / 2, backends.ErrDenied},
 		"throttled for good": {s3test.Fault{Kind: s3test.SlowDown, Times: -1}, 0, backends.ErrThrottled},
 	} {
-		t.Run(name, func(t *testing.T) {
+		runVirtual(t, name, func(t *testing.T) {
 			server := startExpress(t, s3test.Options{})
 			b := openExpress(t, server)
 			all := make([]string, n)
@@ -294,34 +289,37 @@ func TestDeleteProgress(t *testing.T) {
 // Sessions: one for any number of concurrent first requests, two in each lifetime, and a new one after they were
 // revoked.
 func TestSessions(t *testing.T) {
-	const life = 2 * time.Second
-	server := startExpress(t, s3test.Options{SessionLife: life})
-	o := options(server)
-	o.WarmConnections = -1
-	b := open(t, o)
-	defer b.Close()
-	var group sync.WaitGroup
-	for i := range 64 {
-		group.Go(func() {
-			if err := backends.Write(within(t, soon), b, fmt.Sprintf("cold/%d", i), []byte("x")); err != nil {
-				t.Error(err)
-			}
-		})
-	}
-	group.Wait()
-	if n := server.Calls(s3test.CreateSession); n != 1 {
-		t.Errorf("%d sessions for 64 cold writes, want 1", n)
-	}
-	i, start := 0, time.Now()
-	for ; time.Since(start) < 3*life; i++ {
-		mustPut(t, b, fmt.Sprintf("steady/%d", i), []byte("x"))
-	}
-	most := 1 + 2*int(time.Since(start)/life+1) // On a busy machine the loop takes longer.
-	if n := server.Calls(s3test.CreateSession); n < 2 || n > most {
-		t.Errorf("%d sessions in %v, %d writes and lifetimes of %v; want 2 to %d", n, time.Since(start), i, life, most)
-	}
-	server.RevokeSessions()
-	mustPut(t, b, "revoked", []byte("x"))
+	synctest.Test(t, func(t *testing.T) {
+		const life = 2 * time.Second
+		server := startExpress(t, s3test.Options{SessionLife: life})
+		o := options(server)
+		o.WarmConnections = -1
+		b := open(t, o)
+		defer b.Close()
+		var group sync.WaitGroup
+		for i := range 64 {
+			group.Go(func() {
+				if err := backends.Write(within(t, soon), b, fmt.Sprintf("cold/%d", i), []byte("x")); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		group.Wait()
+		if n := server.Calls(s3test.CreateSession); n != 1 {
+			t.Errorf("%d sessions for 64 cold writes, want 1", n)
+		}
+		i, start := 0, time.Now()
+		for ; time.Since(start) < 3*life; i++ {
+			mustPut(t, b, fmt.Sprintf("steady/%d", i), []byte("x"))
+			time.Sleep(life / 20)
+		}
+		most := 1 + 2*int(time.Since(start)/life+1)
+		if n := server.Calls(s3test.CreateSession); n < 2 || n > most {
+			t.Errorf("%d sessions in %v, %d writes and lifetimes of %v; want 2 to %d", n, time.Since(start), i, life, most)
+		}
+		server.RevokeSessions()
+		mustPut(t, b, "revoked", []byte("x"))
+	})
 }
 
 // A clock that is an hour off costs one request, not the zone.
@@ -336,75 +334,60 @@ func TestClockSkew(t *testing.T) {
 
 // If a zone rejects sessions, the error says so, also for a pool that opens writers.
 func TestSessionDenied(t *testing.T) {
-	server := startExpress(t, s3test.Options{SessionLife: time.Second})
-	server.Inject(s3test.Fault{Op: s3test.CreateSession, Kind: s3test.Denied, Times: -1})
-	if _, err := s3.Open(within(t, 5*time.Second), options(server)); !errors.Is(err, backends.ErrDenied) {
-		t.Errorf("Open: %v, want ErrDenied", err)
-	}
-	server.Heal()
-	b := openExpress(t, server)
-	server.Inject(s3test.Fault{Op: s3test.CreateSession, Kind: s3test.Denied, Times: -1})
-	server.RevokeSessions()
-	if err := backends.Write(within(t, 5*time.Second), b, "denied", []byte("x")); !errors.Is(err, backends.ErrDenied) {
-		t.Errorf("Append: %v, want ErrDenied", err)
-	}
-	if _, err := b.Create(within(t, 5*time.Second), "denied"); !errors.Is(err, backends.ErrDenied) {
-		t.Errorf("Create: %v, want ErrDenied", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		server := startExpress(t, s3test.Options{SessionLife: time.Second})
+		server.Inject(s3test.Fault{Op: s3test.CreateSession, Kind: s3test.Denied, Times: -1})
+		if _, err := s3.Open(within(t, 5*time.Second), options(server)); !errors.Is(err, backends.ErrDenied) {
+			t.Errorf("Open: %v, want ErrDenied", err)
+		}
+		server.Heal()
+		b := openExpress(t, server)
+		server.Inject(s3test.Fault{Op: s3test.CreateSession, Kind: s3test.Denied, Times: -1})
+		server.RevokeSessions()
+		if err := backends.Write(within(t, 5*time.Second), b, "denied", []byte("x")); !errors.Is(err, backends.ErrDenied) {
+			t.Errorf("Append: %v, want ErrDenied", err)
+		}
+		if _, err := b.Create(within(t, 5*time.Second), "denied"); !errors.Is(err, backends.ErrDenied) {
+			t.Errorf("Create: %v, want ErrDenied", err)
+		}
+	})
 }
 
 // Connections exist before the first write, and a burst uses them.
 func TestWarmConnections(t *testing.T) {
-	// Delay each HEAD, so that all of them overlap.
-	var heads atomic.Int32
-	server := startExpress(t, s3test.Options{
-		Latency: map[string]time.Duration{s3test.HeadBucket: 100 * time.Millisecond},
-		Observe: func(op string, _, _ time.Time) {
-			if op == s3test.HeadBucket {
-				heads.Add(1)
-			}
-		},
-	})
-	o := options(server)
-	o.WarmConnections = 8
-	b := open(t, o)
-	defer b.Close()
-	// Connections of the warm-up, and of Open. The reads also give the last connection time to become idle.
-	for ctx, left := within(t, soon), true; left; {
-		left = heads.Load() < 9
-		if ctx.Err() != nil {
-			t.Fatalf("%d connections, %d HEADs", server.Connections(), heads.Load())
-		}
-		mustHead(t, b)
-	}
-	before := server.Connections()
-	var group sync.WaitGroup
-	for i := range 8 {
-		group.Go(func() {
-			if err := backends.Write(within(t, soon), b, fmt.Sprintf("burst/%d", i), []byte("x")); err != nil {
-				t.Error(err)
-			}
+	synctest.Test(t, func(t *testing.T) {
+		// Delay each HEAD, so that all of them overlap.
+		server := startExpress(t, s3test.Options{
+			Latency: map[string]time.Duration{s3test.HeadBucket: 100 * time.Millisecond},
 		})
-	}
-	group.Wait()
-	// The one used by the loop above may be the ninth.
-	if made := server.Connections() - before; made > 1 {
-		t.Errorf("a burst of 8 writes made %d connections", made)
-	}
-}
-
-func mustHead(t *testing.T, b *s3.Bucket) {
-	t.Helper()
-	if err := b.ReadAt(within(t, soon), "none", nil, 0); !errors.Is(err, backends.ErrNotFound) {
-		t.Fatal(err)
-	}
+		o := options(server)
+		o.WarmConnections = 8
+		b := open(t, o)
+		defer b.Close()
+		time.Sleep(time.Second)
+		before := server.Connections()
+		var group sync.WaitGroup
+		for i := range 8 {
+			group.Go(func() {
+				if err := backends.Write(within(t, soon), b, fmt.Sprintf("burst/%d", i), []byte("x")); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		group.Wait()
+		if made := server.Connections() - before; made > 0 {
+			t.Errorf("a burst of 8 writes made %d connections", made)
+		}
+	})
 }
 
 // Objects have the metadata from the URL and the store's own; keys that are not valid names are not listed.
 func TestMetadataAndForeignKeys(t *testing.T) {
 	server := startExpress(t, s3test.Options{})
-	b := open(t, parse(t, fmt.Sprintf("s3://%s/wal/test/?region=%s&endpoint=%s&meta.cluster=c1&meta.broker=7",
-		server.Bucket(), s3test.Region, server.URL())))
+	o := parse(t, fmt.Sprintf("s3://%s/wal/test/?region=%s&endpoint=http://127.0.0.1&meta.cluster=c1&meta.broker=7",
+		server.Bucket(), s3test.Region))
+	o.SetDialer(server.network.DialContext)
+	b := open(t, o)
 	defer b.Close()
 	mustPut(t, b, "dir/object", []byte("x"))
 	for _, key := range []string{"wal/test/dir/", "wal/test/dir/.hidden", "wal/testing/dir/object", "dir/object"} {
@@ -449,11 +432,7 @@ func TestIdentityIsLogged(t *testing.T) {
 // Close ends everything.
 func TestCloseLeavesNothing(t *testing.T) {
 	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
-	environment(t, s3test.AccessKey, s3test.SecretKey)
-	server, err := s3test.Start(s3test.Options{Complain: t.Errorf})
-	if err != nil {
-		t.Fatal(err)
-	}
+	server := startExpress(t, s3test.Options{})
 	b := open(t, options(server))
 	mustPut(t, b, "a", []byte("x"))
 	if err := b.Close(); err != nil {

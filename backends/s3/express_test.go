@@ -2,6 +2,10 @@ package s3_test
 
 import (
 	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/backendtest"
@@ -9,18 +13,27 @@ import (
 	"github.com/walbridge/walbridge/backends/s3/s3test"
 )
 
-// startExpress starts a directory bucket that fails the test for a request that is not right, and puts the credentials
-// where the SDK looks for them.
-func startExpress(t *testing.T, o s3test.Options) *s3test.Server {
+// fake is a directory bucket on an in-memory network, so that it also works under synctest.
+type fake struct {
+	*s3test.Server
+	network *bufconn.Listener
+}
+
+// startExpress starts a directory bucket that fails the test on an invalid request, and exports its credentials.
+func startExpress(t *testing.T, o s3test.Options) fake {
 	t.Helper()
 	environment(t, s3test.AccessKey, s3test.SecretKey)
-	o.Complain = t.Errorf
+	network := bufconn.Listen(256 << 10)
+	o.Complain, o.Listener = t.Errorf, network
 	s, err := s3test.Start(o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(s.Close)
-	return s
+	return fake{s, network}
+}
+
+// runVirtual runs a subtest in virtual time.
+func runVirtual(t *testing.T, name string, test func(*testing.T)) {
+	t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
 }
 
 // environment hides the machine's own configuration.
@@ -35,8 +48,10 @@ func environment(t *testing.T, accessKey, secretKey string) {
 	}
 }
 
-func options(s *s3test.Server) s3.Options {
-	return s3.Options{Bucket: s.Bucket(), Endpoint: s.URL(), Region: s3test.Region, Prefix: "wal/test"}
+func options(s fake) s3.Options {
+	o := s3.Options{Bucket: s.Bucket(), Endpoint: "http://127.0.0.1", Region: s3test.Region, Prefix: "wal/test"}
+	o.SetDialer(s.network.DialContext)
+	return o
 }
 
 func open(t *testing.T, o s3.Options) *s3.Bucket {
@@ -48,7 +63,7 @@ func open(t *testing.T, o s3.Options) *s3.Bucket {
 	return b
 }
 
-func openExpress(t *testing.T, s *s3test.Server) *s3.Bucket {
+func openExpress(t *testing.T, s fake) *s3.Bucket {
 	t.Helper()
 	b := open(t, options(s))
 	t.Cleanup(func() { b.Close() })
@@ -65,4 +80,13 @@ func TestConformanceExpress(t *testing.T) {
 			})
 		})
 	}
+}
+
+func parse(t *testing.T, zone string) s3.Options {
+	t.Helper()
+	o, err := s3.ParseURL(zone)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return o
 }

@@ -21,6 +21,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
 	"path"
 	"sync"
@@ -62,6 +63,9 @@ type Options struct {
 	WarmConnections int
 	// Logger gets the identity once, and a line when credentials cannot be renewed. Default: no log.
 	Logger *slog.Logger
+
+	// dial replaces the TCP dialer in tests, which use an in-memory network under synctest.
+	dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
 // Bucket is a bucket, or a directory in one, see Open.

@@ -1,3 +1,5 @@
+//go:build integration
+
 package s3_test
 
 import (
@@ -11,6 +13,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/credentials"
+	sdk "github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/backendtest"
 	"github.com/walbridge/walbridge/backends/s3"
@@ -21,9 +28,6 @@ import (
 // startVersitygw starts a real server for the test, and builds it if necessary.
 func startVersitygw(t *testing.T, buckets ...string) *versitygw.Server {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("a real server is not for -short")
-	}
 	environment(t, versitygw.AccessKey, versitygw.SecretKey)
 	// The first build takes minutes, so only the test binary's own timeout applies.
 	if _, err := versitygw.Install(t.Context()); err != nil {
@@ -43,15 +47,6 @@ func zoneURL(bucket, prefix, endpoint string) string {
 	return fmt.Sprintf("s3://%s/%s?endpoint=%s", bucket, prefix, url.QueryEscape(endpoint))
 }
 
-func parse(t *testing.T, zone string) s3.Options {
-	t.Helper()
-	o, err := s3.ParseURL(zone)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return o
-}
-
 func TestConformanceVersitygw(t *testing.T) {
 	server := startVersitygw(t, "zone-a")
 	conformance(t, server.URL(), "zone-a", func(b backends.Bucket) backends.Bucket { return b })
@@ -62,9 +57,6 @@ func TestConformanceVersitygw(t *testing.T) {
 
 func startS3Mock(t *testing.T, bucket string) *s3mock.Server {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("a real server is not for -short")
-	}
 	environment(t, "any", "any")
 	if _, err := s3mock.Install(t.Context()); err != nil {
 		t.Fatal(err)
@@ -141,4 +133,36 @@ func TestOpenRefuses(t *testing.T) {
 	if !errors.Is(err, backends.ErrDenied) {
 		t.Errorf("a wrong secret: %v, want ErrDenied", err)
 	}
+}
+
+// A real server, with versioning and a rule.
+func TestDiagnoseS3Mock(t *testing.T) {
+	server := startS3Mock(t, "zone-b")
+	o := parse(t, zoneURL("zone-b", "wal", server.URL()))
+	findings := s3.Diagnose(within(t, time.Minute), o, time.Hour)
+	wantFinding(t, findings, s3.Fact, "conditional writes: a name that is taken is refused")
+	wantFinding(t, findings, s3.Fact, "versioning: it is off")
+
+	client := sdk.New(sdk.Options{
+		BaseEndpoint: aws.String(server.URL()), UsePathStyle: true, Region: "us-east-1",
+		Credentials: credentials.NewStaticCredentialsProvider("any", "any", ""),
+	})
+	if _, err := client.PutBucketVersioning(t.Context(), &sdk.PutBucketVersioningInput{
+		Bucket:                  aws.String("zone-b"),
+		VersioningConfiguration: &types.VersioningConfiguration{Status: types.BucketVersioningStatusEnabled},
+	}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := client.PutBucketLifecycleConfiguration(t.Context(), &sdk.PutBucketLifecycleConfigurationInput{
+		Bucket: aws.String("zone-b"),
+		LifecycleConfiguration: &types.BucketLifecycleConfiguration{Rules: []types.LifecycleRule{{
+			ID: aws.String("tidy"), Status: types.ExpirationStatusEnabled,
+			Filter:     &types.LifecycleRuleFilter{Prefix: aws.String("")},
+			Expiration: &types.LifecycleExpiration{Days: aws.Int32(1)},
+		}}},
+	}); err != nil {
+		t.Fatal(err)
+	}
+	wantFinding(t, s3.Diagnose(within(t, time.Minute), o, time.Hour), s3.Warning, "versioning: it is on")
+	wantFinding(t, s3.Diagnose(within(t, time.Minute), o, 48*time.Hour), s3.Problem, `lifecycle: rule "tidy"`)
 }

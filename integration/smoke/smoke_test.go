@@ -1,3 +1,5 @@
+//go:build integration
+
 // Package smoke_test is the only test of `make test` that starts brokers. It needs neither root nor external servers.
 package smoke_test
 
@@ -12,9 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/walbridge/walbridge/backends/s3/s3test"
-	"github.com/walbridge/walbridge/integration/harness/await"
+	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/load"
-	"github.com/walbridge/walbridge/integration/harness/socketdir"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 	"github.com/walbridge/walbridge/integration/harness/upload"
 )
@@ -22,14 +23,9 @@ import (
 // TestSmoke runs a relayed topic and a direct, uploaded topic on three brokers with default daemon settings, through the
 // loss of a daemon and of a bucket.
 func TestSmoke(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs real brokers")
-	}
 	const partitions = 3
-	ctx, dir := t.Context(), socketdir.New(t)
-	bed, err := testbed.Start(ctx, testbed.Config{Dir: dir, Append: 5 * time.Millisecond, Read: 4 * time.Millisecond, Upload: "orders"})
-	require.NoError(t, err)
-	t.Cleanup(bed.Close)
+	ctx := t.Context()
+	bed := fixture.Start(t, testbed.Config{Append: 5 * time.Millisecond, Read: 4 * time.Millisecond, Upload: "orders"})
 	leader := bed.Zones[0]
 
 	loads := map[string]*load.Steady{}
@@ -38,10 +34,8 @@ func TestSmoke(t *testing.T) {
 		{Topic: "orders", Acks: kgo.AllISRAcks(), Rate: 20},
 	} {
 		require.NoError(t, bed.CreateTopicLedBy(ctx, cfg.Topic, partitions, 1))
-		cfg.Client, cfg.Partitions, cfg.Producers = bed.Client(), partitions, 2
-		loads[cfg.Topic], err = load.StartSteady(cfg)
-		require.NoError(t, err)
-		t.Cleanup(loads[cfg.Topic].Close)
+		cfg.Partitions, cfg.Producers = partitions, 2
+		loads[cfg.Topic] = bed.Produce(t, cfg)
 	}
 
 	require.NoError(t, bed.SetRelay(ctx, true))
@@ -65,14 +59,14 @@ func TestSmoke(t *testing.T) {
 		require.NoError(t, errors.Join(err, steady.Verify(ctx)))
 	}
 	require.NoError(t, upload.AwaitEnd(ctx, leader.Daemon, bed.Admin(), load.Partitions(partitions, "orders")))
-	verified, err := upload.Verify(ctx, dir, bed.Cluster, leader.Broker, leader.Daemon, []string{"orders"})
+	verified, err := upload.Verify(ctx, bed.Dir, bed.Cluster, leader.Broker, leader.Daemon, []string{"orders"})
 	require.NoError(t, err)
 	require.Equal(t, loads["orders"].Acked(), verified.Records, "records read back through the shim")
 	require.NoError(t, bed.ExitErr())
 }
 
 // awaitBucketReads waits until each follower has read another 10 MB from the buckets.
-func awaitBucketReads(t *testing.T, bed *testbed.Testbed, when string) {
+func awaitBucketReads(t *testing.T, bed *fixture.Cluster, when string) {
 	t.Helper()
 	for _, z := range bed.Zones[1:] {
 		awaitIncrease(t, z.Name+" reads from a bucket "+when, 10e6, func(ctx context.Context) (bytes int64, err error) {
@@ -89,11 +83,11 @@ func awaitIncrease(t *testing.T, condition string, by int64, counter func(contex
 	t.Helper()
 	before, err := counter(t.Context())
 	require.NoError(t, err)
-	require.NoError(t, await.Until(t.Context(), 90*time.Second, condition, func(ctx context.Context) error {
+	fixture.Eventually(t, condition, func(ctx context.Context) error {
 		now, err := counter(ctx)
 		if err == nil && now-before < by {
 			err = fmt.Errorf("%d of %d bytes", now-before, by)
 		}
 		return err
-	}))
+	})
 }
