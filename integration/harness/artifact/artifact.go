@@ -63,8 +63,13 @@ func JDK(release int) (string, error) {
 	return "", &MissingError{What: fmt.Sprintf("a JDK %d", release), Command: "export " + variable + "=<its directory>"}
 }
 
-// Daemon returns the path of the walbridge binary.
-func Daemon() (string, error) { return built("the daemon", "bin/walbridge", "make build") }
+// Daemon returns the path of the walbridge binary: $TEST_DAEMON if set, otherwise the output of `make build`.
+func Daemon() (string, error) {
+	if path := os.Getenv("TEST_DAEMON"); path != "" {
+		return path, nil
+	}
+	return built("the daemon", "bin/walbridge", "make build")
+}
 
 // AgentJar is the one jar that is installed at a broker.
 func AgentJar() (string, error) {

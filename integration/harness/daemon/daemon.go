@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -68,7 +69,7 @@ func New(ctx context.Context, cfg Config) (*Daemon, error) {
 			return nil, fmt.Errorf("zone %s: %w", zone, err)
 		}
 	}
-	if err := os.WriteFile(d.configFile(), []byte(d.config()), 0o644); err != nil {
+	if err := os.WriteFile(d.ConfigFile(), []byte(d.config()), 0o644); err != nil {
 		return nil, fmt.Errorf("configuration of the daemon: %w", err)
 	}
 	// The connection survives restarts of the daemon. It reconnects quickly, since tests wait for it.
@@ -82,19 +83,26 @@ func New(ctx context.Context, cfg Config) (*Daemon, error) {
 	return d, nil
 }
 
+// Launch starts the daemon without waiting for it to become ready. wrapper is an optional command prefix.
+func (d *Daemon) Launch(wrapper ...string) error {
+	command := slices.Concat(wrapper, []string{d.binary, "serve", "--config", d.ConfigFile()})
+	p, err := process.Start(process.Spec{
+		Name: "walbridge", Path: command[0], Args: command[1:], Log: d.LogFile(), Env: d.cfg.Env, Enter: d.cfg.Enter,
+	})
+	if err == nil {
+		d.process = p
+	}
+	return err
+}
+
 // Start starts the daemon and returns when it is ready.
 func (d *Daemon) Start(ctx context.Context) error {
-	p, err := process.Start(process.Spec{
-		Name: "walbridge", Path: d.binary, Args: []string{"serve", "--config", d.configFile()}, Log: d.LogFile(),
-		Env: d.cfg.Env, Enter: d.cfg.Enter,
-	})
-	if err != nil {
+	if err := d.Launch(); err != nil {
 		return err
 	}
-	d.process = p
 	ctx, cancel := context.WithTimeoutCause(ctx, time.Minute, errors.New("not ready within a minute"))
 	defer cancel()
-	return p.Await(ctx, "it serves", func(ctx context.Context) error {
+	return d.process.Await(ctx, "it serves", func(ctx context.Context) error {
 		r, err := grpc_health_v1.NewHealthClient(d.conn).Check(ctx, &grpc_health_v1.HealthCheckRequest{
 			Service: walbridgev1.WalService_ServiceDesc.ServiceName,
 		})
@@ -130,7 +138,7 @@ func (d *Daemon) Resume() error { return d.process.Resume() }
 // Run runs another command of the binary with this daemon's configuration, and returns what it prints. The daemon need not
 // run.
 func (d *Daemon) Run(ctx context.Context, args ...string) ([]byte, error) {
-	cmd := exec.CommandContext(ctx, d.binary, append(args, "--config", d.configFile())...)
+	cmd := exec.CommandContext(ctx, d.binary, append(args, "--config", d.ConfigFile())...)
 	cmd.Env = append(os.Environ(), d.cfg.Env...)
 	var problem bytes.Buffer
 	cmd.Stderr = &problem
@@ -169,14 +177,16 @@ func (d *Daemon) ZoneDir(zone string) string { return filepath.Join(d.cfg.ZonesD
 // LogFile returns the file with the daemon's output.
 func (d *Daemon) LogFile() string { return filepath.Join(d.cfg.Dir, "walbridge.log") }
 
-func (d *Daemon) adminSocket() string { return filepath.Join(d.cfg.Dir, "admin.sock") }
+// AdminSocket returns the path of the socket that serves metrics and profiles.
+func (d *Daemon) AdminSocket() string { return filepath.Join(d.cfg.Dir, "admin.sock") }
 
-func (d *Daemon) configFile() string { return filepath.Join(d.cfg.Dir, "walbridge.yaml") }
+// ConfigFile returns the path of the configuration file.
+func (d *Daemon) ConfigFile() string { return filepath.Join(d.cfg.Dir, "walbridge.yaml") }
 
 func (d *Daemon) config() string {
 	var s strings.Builder
 	fmt.Fprintf(&s, "cluster_id: %q\nbroker_id: %d\nlisten: %s\nadmin_listen: unix://%s\nzones:\n", d.cfg.ClusterID,
-		d.cfg.BrokerID, d.Target(), d.adminSocket())
+		d.cfg.BrokerID, d.Target(), d.AdminSocket())
 	for _, zone := range d.cfg.Zones {
 		fmt.Fprintf(&s, "  - {name: %s, url: %q}\n", zone, cmp.Or(d.cfg.URLs[zone], "file://"+d.ZoneDir(zone)))
 	}

@@ -16,7 +16,7 @@ func (d *Daemon) Metric(ctx context.Context, name string) (float64, error) {
 	client := http.Client{Transport: &http.Transport{
 		DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "unix", d.adminSocket())
+			return new(net.Dialer).DialContext(ctx, "unix", d.AdminSocket())
 		},
 	}}
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://admin/metrics", nil)
