@@ -1,0 +1,223 @@
+//go:build integration
+
+package upload_test
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/walbridge/walbridge/integration/harness/fixture"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
+	"github.com/walbridge/walbridge/integration/harness/load"
+	"github.com/walbridge/walbridge/integration/harness/sim"
+	"github.com/walbridge/walbridge/integration/harness/socketdir"
+	"github.com/walbridge/walbridge/integration/harness/testbed"
+	"github.com/walbridge/walbridge/integration/harness/upload"
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+)
+
+// eventSuite is the state shared by the subtests of [TestUploadEvents]: three brokers with two log directories each.
+type eventSuite struct {
+	*fixture.Cluster
+	stream *load.Stream
+}
+
+func startEventSuite(t *testing.T, version string) *eventSuite {
+	dir := socketdir.New(t)
+	c := fixture.Start(t, testbed.Config{
+		Dir: dir, ZonesDir: filepath.Join(dir, "zones"), Upload: `events\..*`,
+		Kafka: kafka.Config{Version: version, LogDirs: 2, Heap: "320m", Properties: map[string]string{
+			"broker.heartbeat.interval.ms":    "500",
+			"auto.leader.rebalance.enable":    "false",
+			"log.initial.task.delay.ms":       "500",
+			"log.retention.check.interval.ms": "500",
+		}},
+	})
+	stream, err := load.StartStream(c.Cluster.Addresses(), sim.Seed(t))
+	require.NoError(t, err)
+	t.Cleanup(stream.Close)
+	return &eventSuite{Cluster: c, stream: stream}
+}
+
+func (s *eventSuite) broker(id int32) *kafka.Broker { return s.Zones[id-1].Broker }
+
+// startTopic creates a topic with one partition for each replica list, and starts producing to it.
+func (s *eventSuite) startTopic(t *testing.T, topic string, configs map[string]string, replicas ...[]int32) {
+	t.Helper()
+	require.NoError(t, s.CreateTopicOn(t.Context(), topic, configs, replicas...))
+	s.stream.Add(load.Partitions(len(replicas), topic)...)
+	s.awaitProgress(t, topic)
+}
+
+func (s *eventSuite) stopLoad(t *testing.T, topics ...string) {
+	t.Helper()
+	fixture.Eventually(t, "no record is in flight", func(ctx context.Context) error {
+		return s.stream.Remove(ctx, topics...)
+	})
+}
+
+// awaitProgress waits for 50 more acknowledged records in each partition of the topics.
+func (s *eventSuite) awaitProgress(t *testing.T, topics ...string) {
+	t.Helper()
+	targets := map[load.Partition]int64{}
+	for _, p := range s.describe(t, topics...) {
+		targets[p.Partition] = s.stream.Acked(p.Partition) + 50
+	}
+	for p, target := range targets {
+		fixture.Eventually(t, "more records are acknowledged", func(context.Context) error {
+			n := s.stream.Acked(p)
+			return errorUnless(n >= target, "%v: %d records, want %d", p, n, target)
+		})
+	}
+}
+
+// produceMiB writes large batches to partition 0, and returns an offset in the middle of one.
+func (s *eventSuite) produceMiB(t *testing.T, topic string, mebibytes int) (midBatchOffset int64) {
+	t.Helper()
+	producer, err := kgo.NewClient(append(s.Client(), kgo.MetadataMinAge(100*time.Millisecond),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()),
+		kgo.UnknownTopicRetries(-1), kgo.RecordDeliveryTimeout(time.Minute))...)
+	require.NoError(t, err)
+	defer producer.Close()
+	value := randomBytes(32 << 10)
+	for range mebibytes {
+		records := make([]*kgo.Record, 32)
+		for i := range records {
+			records[i] = &kgo.Record{Topic: topic, Value: value}
+		}
+		require.NoError(t, producer.ProduceSync(t.Context(), records...).FirstErr())
+		midBatchOffset = records[len(records)/2].Offset
+	}
+	return midBatchOffset
+}
+
+func (s *eventSuite) reassign(t *testing.T, topic string, replicas ...int32) {
+	t.Helper()
+	require.NoError(t, s.Move(t.Context(), topic, replicas...))
+	s.awaitProgress(t, topic)
+}
+
+// rejoin starts a broker and waits until the topics have a full ISR, their preferred leaders, and new records.
+func (s *eventSuite) rejoin(t *testing.T, broker int32, topics ...string) {
+	t.Helper()
+	require.NoError(t, s.broker(broker).Start(t.Context()))
+	for _, topic := range topics {
+		require.NoError(t, s.AwaitInSync(t.Context(), topic))
+	}
+	s.awaitProgress(t, topics...)
+}
+
+// awaitSoleLeader waits until the broker is the leader of partition 0 and the only member of its ISR.
+func (s *eventSuite) awaitSoleLeader(t *testing.T, topic string, broker int32) {
+	t.Helper()
+	fixture.Eventually(t, "the ISR shrinks", func(ctx context.Context) error {
+		metadata, err := s.Admin().Metadata(ctx, topic)
+		p := metadata.Topics[topic].Partitions[0]
+		return cmp.Or(err, errorUnless(p.Leader == broker && len(p.ISR) == 1, "leader %d, ISR %v", p.Leader, p.ISR))
+	})
+}
+
+type partitionState struct {
+	load.Partition
+	topicID                 kadm.TopicID
+	leader                  int32
+	logStart, highWatermark int64
+}
+
+// describe returns the state of the topics' partitions once all of them have a leader.
+func (s *eventSuite) describe(t *testing.T, topics ...string) (states []partitionState) {
+	t.Helper()
+	fixture.Eventually(t, "every partition has a leader", func(ctx context.Context) error {
+		starts := listOffsets(t, s.Admin().ListStartOffsets, topics...)
+		ends := listOffsets(t, s.Admin().ListEndOffsets, topics...)
+		metadata, err := s.Admin().Metadata(ctx, topics...)
+		states = nil
+		metadata.Topics.EachPartition(func(p kadm.PartitionDetail) {
+			start, hasStart := starts.Lookup(p.Topic, p.Partition)
+			end, hasEnd := ends.Lookup(p.Topic, p.Partition)
+			err = errors.Join(err, p.Err, errorUnless(p.Leader > 0 && hasStart && hasEnd, "offline: %+v", p))
+			states = append(states, partitionState{
+				Partition: load.Partition{Topic: p.Topic, ID: p.Partition}, topicID: metadata.Topics[p.Topic].ID,
+				leader: p.Leader, logStart: start.Offset, highWatermark: end.Offset,
+			})
+		})
+		return errors.Join(err, metadata.Topics.Error())
+	})
+	return states
+}
+
+// walIndex holds the index entries of all sections that one broker has uploaded.
+type walIndex = map[load.Partition][]*framev1.Entry
+
+func (s *eventSuite) listWAL(t *testing.T, broker int32) walIndex {
+	t.Helper()
+	index, err := upload.Stored(t.Context(), s.Zones[broker-1].Daemon)
+	require.NoError(t, err)
+	return index
+}
+
+// entries returns the partition's entries, excluding those of deleted topics with the same name.
+func (p partitionState) entries(index walIndex) []*framev1.Entry {
+	return slices.DeleteFunc(slices.Clone(index[p.Partition]), func(e *framev1.Entry) bool {
+		return kadm.TopicID(e.TopicId) != p.topicID
+	})
+}
+
+// awaitUploaded waits until a single-partition topic is uploaded up to its current high watermark. It returns that
+// offset and the leader's broker epoch.
+func (s *eventSuite) awaitUploaded(t *testing.T, topic string) (offset, brokerEpoch int64) {
+	t.Helper()
+	p := s.describe(t, topic)[0]
+	var entries []*framev1.Entry
+	fixture.Eventually(t, "the WAL reaches the high watermark", func(context.Context) error {
+		entries = p.entries(s.listWAL(t, p.leader))
+		end := upload.End(p.logStart, entries)
+		return errorUnless(end >= p.highWatermark, "WAL end %d: %+v", end, p)
+	})
+	return p.highWatermark, entries[0].BrokerEpoch
+}
+
+// requireWALEqualsLog stops producing to the topics, waits for the upload, and compares each leader's WAL with its log
+// byte for byte. It returns the number of uploaded batches that were later truncated from the logs.
+func (s *eventSuite) requireWALEqualsLog(t *testing.T, topics ...string) (truncatedBatches int64) {
+	t.Helper()
+	s.stopLoad(t, topics...)
+	var logStarts map[int32]map[string]int64 // by leader and partition name
+	fixture.Eventually(t, "the upload catches up", func(context.Context) error {
+		logStarts = map[int32]map[string]int64{}
+		indexes := map[int32]walIndex{}
+		for _, p := range s.describe(t, topics...) {
+			if indexes[p.leader] == nil {
+				indexes[p.leader], logStarts[p.leader] = s.listWAL(t, p.leader), map[string]int64{}
+			}
+			if end := upload.End(p.logStart, p.entries(indexes[p.leader])); end != p.highWatermark {
+				return fmt.Errorf("WAL end %d: %+v", end, p)
+			}
+			logStarts[p.leader][partitionName(p.Topic, p.ID)] = p.logStart
+		}
+		return nil
+	})
+	require.NotEmpty(t, logStarts)
+	for leader, starts := range logStarts {
+		v, err := s.runVerifier(t, leader, starts)
+		require.NoError(t, err, "WAL of broker %d", leader)
+		t.Logf("broker %d: verified %d partitions, %d records, %d bytes", leader, v.Partitions, v.Records, v.LogBytes)
+		truncatedBatches += v.TruncatedBatches
+	}
+	return truncatedBatches
+}
+
+func (s *eventSuite) runVerifier(t *testing.T, broker int32, logStarts map[string]int64) (*upload.Verified, error) {
+	z := s.Zones[broker-1]
+	return upload.VerifyPartitions(t.Context(), s.Dir, s.Testbed.Cluster, z.Broker, z.Daemon, logStarts)
+}

@@ -1,0 +1,293 @@
+//go:build integration
+
+package upload_test
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/walbridge/walbridge/integration/harness/fixture"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
+	"github.com/walbridge/walbridge/integration/harness/load"
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+)
+
+// TestUploadEvents changes leaders and logs under load. After each event, the leader's WAL must equal its log.
+func TestUploadEvents(t *testing.T) {
+	t.Parallel()
+	if !fixture.Soak() {
+		testUploadEvents(t, fixture.KafkaVersion())
+		return
+	}
+	for _, version := range kafka.Versions() {
+		t.Run(version, func(t *testing.T) { testUploadEvents(t, version) })
+	}
+}
+
+func testUploadEvents(t *testing.T, version string) {
+	s := startEventSuite(t, version)
+	run := func(name string, test func(t *testing.T, topic string)) {
+		t.Run(name, func(t *testing.T) {
+			for _, z := range s.Zones {
+				if z.Broker.ExitErr() != nil {
+					require.NoError(t, z.Broker.Start(t.Context()))
+				}
+			}
+			test(t, "events."+name)
+		})
+	}
+	run("preferred_leader_election", s.testPreferredLeaderElection)
+	run("reassignment", s.testReassignment)
+	run("segment_roll", s.testSegmentRoll)
+	run("log_retention", s.testLogRetention)
+	run("delete_records", s.testDeleteRecords)
+	run("recreated_topic", s.testRecreatedTopic)
+	run("partition_increase", s.testPartitionIncrease)
+	run("log_dir_move", s.testLogDirMove)
+	run("leader_failover", s.testLeaderFailover)
+	run("clean_restart", func(t *testing.T, topic string) { s.testRestart(t, topic, false) })
+	run("crash_restart", func(t *testing.T, topic string) { s.testRestart(t, topic, true) })
+	run("unclean_leader_election", s.testUncleanLeaderElection)
+	run("all_topics", s.testAllTopics)
+	// These two destroy data, so they come last.
+	run("verifier_detects_corruption", s.testVerifierDetectsCorruption)
+	run("verifier_detects_gap", s.testVerifierDetectsGap)
+}
+
+// smallSegments sets Kafka's minimum segment size.
+var smallSegments = map[string]string{"segment.bytes": "1048576"}
+
+func (s *eventSuite) testPreferredLeaderElection(t *testing.T, topic string) {
+	s.startTopic(t, topic, nil, []int32{1, 2}, []int32{1, 2})
+	s.reassign(t, topic, 2, 1)
+	s.reassign(t, topic, 1, 2)
+	s.reassign(t, topic, 2, 1)
+	s.requireWALEqualsLog(t, topic)
+}
+
+func (s *eventSuite) testReassignment(t *testing.T, topic string) {
+	s.startTopic(t, topic, nil, []int32{1, 2})
+	s.reassign(t, topic, 3)
+	s.reassign(t, topic, 1, 3)
+	s.requireWALEqualsLog(t, topic)
+}
+
+func (s *eventSuite) testSegmentRoll(t *testing.T, topic string) {
+	s.startTopic(t, topic, smallSegments, []int32{1, 3})
+	s.produceMiB(t, topic, 4)
+	s.requireWALEqualsLog(t, topic)
+	require.GreaterOrEqual(t, len(segmentFiles(t, s.broker(1), topic, 0)), 4, "log segments")
+}
+
+func (s *eventSuite) testLogRetention(t *testing.T, topic string) {
+	const retentionBytes = 1 << 20
+	// Kafka deletes the oldest segment while the others hold at least retention.bytes.
+	retentionApplied := func(context.Context) error {
+		var size int64
+		for _, path := range segmentFiles(t, s.broker(2), topic, 0)[1:] {
+			info, err := os.Stat(path)
+			if err != nil {
+				return err
+			}
+			size += info.Size()
+		}
+		return errorUnless(size < retentionBytes, "%d bytes follow the oldest segment", size)
+	}
+	s.startTopic(t, topic, smallSegments, []int32{2, 3})
+	s.produceMiB(t, topic, 3)
+	require.NoError(t, kafka.ConfigureTopic(t.Context(), s.Admin(), topic,
+		kadm.AlterConfig{Name: "retention.bytes", Value: new(strconv.Itoa(retentionBytes))}))
+	fixture.Eventually(t, "old segments are deleted", retentionApplied)
+	require.Positive(t, s.describe(t, topic)[0].logStart)
+	s.produceMiB(t, topic, 2)
+	s.stopLoad(t, topic)
+	fixture.Eventually(t, "the log start offset is final", retentionApplied)
+	s.requireWALEqualsLog(t, topic)
+}
+
+// testDeleteRecords moves the log start offset into a batch, and then makes a new leader upload from there.
+func (s *eventSuite) testDeleteRecords(t *testing.T, topic string) {
+	s.startTopic(t, topic, nil, []int32{3, 1})
+	for range 2 {
+		s.awaitProgress(t, topic)
+		offset := s.produceMiB(t, topic, 1)
+		deleteRecords(t, s.Cluster, kadm.OffsetsList{{Topic: topic, At: offset}}.Offsets())
+		require.Equal(t, offset, s.describe(t, topic)[0].logStart)
+	}
+	s.reassign(t, topic, 1, 3)
+	s.requireWALEqualsLog(t, topic)
+}
+
+func (s *eventSuite) testRecreatedTopic(t *testing.T, topic string) {
+	for range 2 {
+		s.startTopic(t, topic, nil, []int32{1, 2})
+		s.stopLoad(t, topic)
+		_, err := s.Admin().DeleteTopic(t.Context(), topic)
+		require.NoError(t, err)
+	}
+	s.startTopic(t, topic, nil, []int32{2, 1})
+	s.requireWALEqualsLog(t, topic)
+}
+
+func (s *eventSuite) testPartitionIncrease(t *testing.T, topic string) {
+	s.startTopic(t, topic, nil, []int32{1, 2})
+	responses, err := s.Admin().CreatePartitions(t.Context(), 3, topic)
+	require.NoError(t, errors.Join(err, responses.Error()))
+	fixture.Eventually(t, "the new partitions exist", func(context.Context) error {
+		n := len(s.describe(t, topic))
+		return errorUnless(n == 4, "%d partitions", n)
+	})
+	s.stream.Add(load.Partitions(4, topic)...)
+	s.awaitProgress(t, topic)
+	s.requireWALEqualsLog(t, topic)
+}
+
+func (s *eventSuite) testLogDirMove(t *testing.T, topic string) {
+	const leader = 2
+	s.startTopic(t, topic, nil, []int32{leader, 3})
+	for range 2 {
+		s.produceMiB(t, topic, 1)
+		require.NoError(t, s.SwapLogDirs(t.Context(), s.Zones[leader-1], topic))
+		s.awaitProgress(t, topic)
+	}
+	s.requireWALEqualsLog(t, topic)
+}
+
+func (s *eventSuite) testLeaderFailover(t *testing.T, topic string) {
+	s.startTopic(t, topic, nil, []int32{3, 1}, []int32{3, 2})
+	s.broker(3).Kill()
+	s.awaitSoleLeader(t, topic, 1)
+	s.awaitProgress(t, topic)
+	s.requireWALEqualsLog(t, topic)
+}
+
+// testRestart requires the upload to resume from its checkpoint, both for an RF=1 partition and for one that had another
+// leader during the restart.
+func (s *eventSuite) testRestart(t *testing.T, prefix string, crash bool) {
+	const id = 2
+	unreplicated, replicated := prefix+".rf1", prefix+".rf2"
+	topics := []string{unreplicated, replicated}
+	s.startTopic(t, unreplicated, nil, []int32{id})
+	s.startTopic(t, replicated, nil, []int32{id, 1})
+	uploadedEnd, oldEpoch := map[string]int64{}, int64(0)
+	for _, topic := range topics {
+		s.produceMiB(t, topic, 4)
+		uploadedEnd[topic], oldEpoch = s.awaitUploaded(t, topic)
+	}
+
+	if crash {
+		// The first checkpoint may have been in progress already.
+		awaitCheckpoint(t, s.broker(id), topics)
+		awaitCheckpoint(t, s.broker(id), topics)
+		s.broker(id).Kill()
+	} else {
+		stopBroker(t, s.broker(id))
+	}
+	s.awaitSoleLeader(t, replicated, 1)
+	s.awaitProgress(t, replicated)
+	s.rejoin(t, id, topics...)
+	s.requireWALEqualsLog(t, topics...)
+
+	for _, p := range s.describe(t, topics...) {
+		var uploadedBytes int64
+		for _, e := range p.entries(s.listWAL(t, id)) {
+			if e.BrokerEpoch > oldEpoch {
+				require.GreaterOrEqual(t, e.LastOffset, uploadedEnd[p.Topic], "%s: section uploaded twice", p.Topic)
+				uploadedBytes += int64(e.Length)
+			}
+		}
+		require.Positive(t, uploadedBytes, "%s: bytes uploaded after the restart", p.Topic)
+		t.Logf("%s: %d bytes uploaded after the restart", p.Topic, uploadedBytes)
+	}
+}
+
+// awaitCheckpoint waits for the agent's next checkpoint in each log directory that holds one of the topics.
+func awaitCheckpoint(t *testing.T, b *kafka.Broker, topics []string) {
+	start := time.Now()
+	for _, topic := range topics {
+		logDir := filepath.Dir(filepath.Dir(segmentFiles(t, b, topic, 0)[0]))
+		fixture.Eventually(t, "the agent writes a checkpoint", func(context.Context) error {
+			info, err := os.Stat(filepath.Join(logDir, "walbridge-checkpoint"))
+			if err != nil {
+				return err
+			}
+			return errorUnless(info.ModTime().After(start), "last written at %v", info.ModTime())
+		})
+	}
+}
+
+// testUncleanLeaderElection makes a broker truncate records that it has uploaded, and then become leader again.
+func (s *eventSuite) testUncleanLeaderElection(t *testing.T, topic string) {
+	const leader, follower = 1, 2
+	configs := map[string]string{"unclean.leader.election.enable": "true", "min.insync.replicas": "1"}
+	s.startTopic(t, topic, configs, []int32{leader, follower})
+	s.broker(follower).Kill()
+	s.awaitSoleLeader(t, topic, leader)
+	s.awaitProgress(t, topic)
+	s.awaitUploaded(t, topic)
+
+	s.broker(leader).Kill()
+	require.NoError(t, s.broker(follower).Start(t.Context()))
+	require.NoError(t, s.ElectUnclean(t.Context(), topic, follower))
+	s.awaitProgress(t, topic)
+	s.rejoin(t, leader, topic)
+	require.Positive(t, s.requireWALEqualsLog(t, topic), "uploaded batches that the election truncated")
+}
+
+// testAllTopics verifies the topics of earlier subtests again, after all restarts and elections.
+func (s *eventSuite) testAllTopics(t *testing.T, topic string) {
+	s.startTopic(t, topic, nil, []int32{1, 2, 3})
+	topics, err := s.Admin().ListTopics(t.Context())
+	require.NoError(t, err)
+	s.requireWALEqualsLog(t, topics.Names()...)
+}
+
+func (s *eventSuite) testVerifierDetectsCorruption(t *testing.T, topic string) {
+	s.startTopic(t, topic, nil, []int32{1, 2})
+	s.requireWALEqualsLog(t, topic)
+
+	path := segmentFiles(t, s.broker(1), topic, 0)[0]
+	content := readFile(t, path)
+	middle := len(content) / 2
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	require.NoError(t, err)
+	_, err = f.WriteAt([]byte{content[middle] ^ 1}, int64(middle))
+	require.NoError(t, errors.Join(err, f.Close()))
+
+	_, err = s.runVerifier(t, 1, map[string]int64{topic + "-0": 0})
+	require.ErrorContains(t, err, topic+"-0: ")
+}
+
+func (s *eventSuite) testVerifierDetectsGap(t *testing.T, topic string) {
+	s.startTopic(t, topic, nil, []int32{1, 2})
+	s.requireWALEqualsLog(t, topic)
+
+	d := s.Zones[0].Daemon
+	frames, err := d.Client().ListCombinedSegments(t.Context(),
+		&walbridgev1.ListCombinedSegmentsRequest{BrokerId: new(d.BrokerID()), Topic: topic})
+	require.NoError(t, err)
+	isFirstSection := func(e *framev1.Entry) bool { return e.Topic == topic && e.BaseOffset == 0 }
+	var listed *walbridgev1.ListCombinedSegmentsResponse
+	for !slices.ContainsFunc(listed.GetIndex().GetEntries(), isFirstSection) {
+		listed, err = frames.Recv()
+		require.NoError(t, err)
+	}
+	d.Kill() // The daemon may have the object open.
+	for _, path := range glob(t, d.ZoneDir("*"), listed.Object) {
+		require.NoError(t, os.Remove(path))
+	}
+	require.NoError(t, d.Start(t.Context()))
+
+	_, err = s.runVerifier(t, 1, map[string]int64{topic + "-0": 0})
+	require.ErrorContains(t, err, topic+"-0: ")
+}

@@ -1,0 +1,180 @@
+//go:build integration
+
+package upload_test
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/walbridge/walbridge/integration/harness/artifact"
+	"github.com/walbridge/walbridge/integration/harness/daemon"
+	"github.com/walbridge/walbridge/integration/harness/fixture"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
+	"github.com/walbridge/walbridge/integration/harness/load"
+	"github.com/walbridge/walbridge/integration/harness/socketdir"
+	"github.com/walbridge/walbridge/integration/harness/testbed"
+	"github.com/walbridge/walbridge/integration/harness/upload"
+)
+
+const (
+	rf1Topic = "wal-rf1"
+	rf2Topic = "wal-rf2"
+	// maxBacklogBytes is the backlog above which replicated partitions skip ahead.
+	maxBacklogBytes = 4 << 20
+)
+
+// noHarmSuite is the state shared by the subtests of [TestNoHarm]: two brokers that require SASL, for which the agent has
+// no credentials. Broker 1 leads and uploads all topics.
+type noHarmSuite struct {
+	*fixture.Cluster
+	leader      *kafka.Broker
+	daemon      *daemon.Daemon
+	socket      daemonSocket
+	metricsFile string
+	// baseline is the state of the idle agent before the current subtest.
+	baseline mbean
+}
+
+func startNoHarmSuite(t *testing.T) *noHarmSuite {
+	dir := socketdir.New(t)
+	s := &noHarmSuite{
+		socket: daemonSocket{path: filepath.Join(dir, "proxy.sock")}, metricsFile: filepath.Join(dir, "metrics"),
+	}
+	t.Cleanup(s.socket.close)
+	reporterJar, err := artifact.VerifyJar()
+	require.NoError(t, err)
+	brokers := fixture.Security{Mechanism: "PLAIN"}.Kafka(t)
+	brokers.Heap, brokers.ClassPath = "384m", []string{reporterJar}
+	s.Cluster = fixture.Start(t, testbed.Config{
+		Dir: dir, Zones: 2, ZonesDir: filepath.Join(dir, "zones"), Kafka: brokers,
+		Prepare: func(z *testbed.Zone) error {
+			if z.Broker.ID != 1 {
+				return nil
+			}
+			s.leader, s.daemon = z.Broker, z.Daemon
+			s.connectDaemon(t)
+			maps.Copy(z.Broker.Properties, upload.Settings("unix://"+s.socket.path, "wal-.*"))
+			maps.Copy(z.Broker.Properties, map[string]string{
+				"walbridge.upload.max.backlog.bytes": strconv.Itoa(maxBacklogBytes),
+				"walbridge.upload.buffer.bytes":      strconv.Itoa(4 << 20),
+				"rwsm.config.copy.timeout.ms":        "2000",
+				"metric.reporters":                   "io.walbridge.verify.MetricsFile",
+				"verify.metrics.file":                s.metricsFile,
+				"log.segment.delete.delay.ms":        "100",
+			})
+			return nil
+		},
+	})
+	createTopic(t, s.Cluster, rf1Topic, nil, 1)
+	createTopic(t, s.Cluster, rf2Topic, nil, 1, 2)
+	produce(t, s.Cluster, rf1Topic, rf2Topic)
+	s.awaitRecovery(t)
+	return s
+}
+
+// run runs a subtest, and then requires the upload to recover from it.
+func (s *noHarmSuite) run(t *testing.T, name string, test func(*testing.T)) {
+	t.Run(name, func(t *testing.T) {
+		require.NoError(t, s.ExitErr())
+		defer s.awaitRecovery(t)
+		test(t)
+	})
+}
+
+func (s *noHarmSuite) connectDaemon(t *testing.T) { s.socket.serve(t, proxyTo(s.daemon.Socket(), 0)) }
+
+// awaitRecovery connects the real daemon, and waits until no partition lags and the RF=1 topic has no gap in the WAL.
+func (s *noHarmSuite) awaitRecovery(t *testing.T) {
+	s.connectDaemon(t)
+	require.NoError(t, s.AwaitInSync(t.Context(), rf2Topic))
+	s.awaitMetric(t, "lag-records", equals(0))
+	s.baseline = awaitIdle(t, s.Cluster, rf1Topic, rf2Topic)
+	s.awaitUploaded(t, rf1Topic)
+}
+
+func (s *noHarmSuite) awaitUploaded(t *testing.T, topics ...string) {
+	t.Helper()
+	require.NoError(t, upload.AwaitEnd(t.Context(), s.daemon, s.Admin(), load.Partitions(partitionsPerTopic, topics...)))
+}
+
+// requireServes produces to both topics and requires a consumer to receive exactly that many records.
+func (s *noHarmSuite) requireServes(t *testing.T, records int) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	starts := listOffsets(t, s.Admin().ListEndOffsets, rf1Topic, rf2Topic).KOffsets()
+	require.NoError(t, load.Run(ctx, mixedLoad(s.Cluster, records, rf1Topic, rf2Topic)))
+	consumer, err := kgo.NewClient(append(s.Client(), kgo.ConsumePartitions(starts),
+		kgo.FetchMaxWait(100*time.Millisecond))...)
+	require.NoError(t, err)
+	defer consumer.Close()
+	consumed := 0
+	for consumed < records {
+		fetches := consumer.PollFetches(ctx)
+		require.NoError(t, fetches.Err(), "after %d of %d records", consumed, records)
+		consumed += fetches.NumRecords()
+	}
+	require.Equal(t, records, consumed)
+}
+
+// appendedRecords returns how much the RF=1 topic has grown in this subtest, including transaction markers.
+func (s *noHarmSuite) appendedRecords(t *testing.T) (n int64) {
+	listOffsets(t, s.Admin().ListEndOffsets, rf1Topic).Each(func(o kadm.ListedOffset) {
+		n += o.Offset - s.baseline.WalEnds[partitionName(o.Topic, o.Partition)]
+	})
+	return n
+}
+
+// metric returns an agent metric as last written by the broker's metrics reporter.
+func (s *noHarmSuite) metric(t *testing.T, name string) (value float64) {
+	t.Helper()
+	fixture.Eventually(t, "the reporter writes "+name, func(context.Context) error {
+		content, err := os.ReadFile(s.metricsFile)
+		if err != nil {
+			return err
+		}
+		_, rest, _ := strings.Cut("\n"+string(content), "\n"+name+" ")
+		_, err = fmt.Sscan(rest, &value)
+		return err
+	})
+	return value
+}
+
+func (s *noHarmSuite) awaitMetric(t *testing.T, name string, matches func(float64) bool) {
+	t.Helper()
+	fixture.Eventually(t, name+" has the expected value", func(context.Context) error {
+		value := s.metric(t, name)
+		return errorUnless(matches(value), "%s is %v", name, value)
+	})
+}
+
+func equals[N int | int64](want N) func(float64) bool {
+	return func(got float64) bool { return got == float64(want) }
+}
+
+func exceeds(bound float64) func(float64) bool { return func(got float64) bool { return got > bound } }
+
+// alterConfig changes the leader's dynamic configuration: "key=value" sets a key, and "key" deletes it.
+func (s *noHarmSuite) alterConfig(t *testing.T, entries ...string) {
+	t.Helper()
+	var changes []kadm.AlterConfig
+	for _, entry := range entries {
+		change := kadm.AlterConfig{Op: kadm.DeleteConfig, Name: entry}
+		if key, value, ok := strings.Cut(entry, "="); ok {
+			change = kadm.AlterConfig{Op: kadm.SetConfig, Name: key, Value: &value}
+		}
+		changes = append(changes, change)
+	}
+	require.NoError(t, kafka.Configure(t.Context(), s.Admin(), changes, int32(s.leader.ID)))
+}

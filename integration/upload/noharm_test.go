@@ -1,0 +1,243 @@
+//go:build integration
+
+package upload_test
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/walbridge/walbridge/integration/harness/await"
+	"github.com/walbridge/walbridge/integration/harness/fixture"
+	"github.com/walbridge/walbridge/integration/harness/load"
+	"github.com/walbridge/walbridge/integration/harness/upload"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+)
+
+// TestNoHarm checks that a broker keeps serving clients however its daemon fails, and that the upload can be disabled,
+// reconfigured and monitored at run time.
+func TestNoHarm(t *testing.T) {
+	t.Parallel()
+	s := startNoHarmSuite(t)
+	s.run(t, "healthy_daemon", func(t *testing.T) { s.requireServes(t, recordsPerLoad) })
+	for _, fault := range []struct {
+		name   string
+		server server
+	}{
+		{"no_daemon", func(l net.Listener) { _ = l.Close() }},
+		{"no_handshake", rawServer(discardInput)},
+		{"garbage_handshake", rawServer(sendGarbage)},
+		{"hung_rpc", grpcServer(hang)},
+		{"resource_exhausted", grpcServer(rejectAsFull)},
+		{"invalid_response", grpcServer(ackInvalid)},
+		{"empty_response", grpcServer(ackEmpty)},
+		{"unimplemented_rpc", grpcServer(walbridgev1.UnimplementedWalServiceServer{}.CopyLogSegmentData)},
+	} {
+		s.run(t, fault.name, func(t *testing.T) {
+			failures := s.metric(t, failedUploadsMetric)
+			s.socket.serve(t, fault.server)
+			s.requireServes(t, recordsPerLoad)
+			s.awaitMetric(t, failedUploadsMetric, exceeds(failures))
+			require.Equal(t, s.baseline.Records, readMBean(t, s.leader).Records, "records counted as uploaded")
+		})
+	}
+	s.run(t, "slow_daemon", s.testSlowDaemon)
+	s.run(t, "daemon_restart_loop", s.testDaemonRestartLoop)
+	s.run(t, "skip_ahead", s.testSkipAhead)
+	s.run(t, "metrics_reporter", s.testMetricsReporter)
+	s.run(t, "compacted_topic", s.testCompactedTopic)
+	s.run(t, "sasl_listener", s.testSASLListener)
+	s.run(t, "toggle_by_jmx", s.testToggleByJMX)
+	s.run(t, "toggle_by_config", s.testToggleByConfig)
+	s.run(t, "dynamic_topics", s.testDynamicTopics)
+	s.run(t, "invalid_config", s.testInvalidConfig)
+	s.run(t, "no_leak", s.testNoLeak)
+	s.run(t, "daemon_crash_under_load", s.testDaemonCrashUnderLoad)
+	s.run(t, "shutdown_with_hung_daemon", s.testShutdownWithHungDaemon)
+	s.run(t, "broker_restart_without_daemon", s.testBrokerRestartWithoutDaemon)
+}
+
+const (
+	enableKey           = "remote.log.wal.storage.system.enable"
+	topicsKey           = "walbridge.upload.topics"
+	failedUploadsMetric = "failed-copies-total"
+)
+
+func (s *noHarmSuite) testSlowDaemon(t *testing.T) {
+	s.socket.serve(t, proxyTo(s.daemon.Socket(), 300*time.Millisecond))
+	s.requireServes(t, recordsPerLoad)
+	s.awaitMetric(t, "records-total", exceeds(float64(s.baseline.Records)))
+}
+
+func (s *noHarmSuite) testDaemonRestartLoop(t *testing.T) {
+	var restarts sync.WaitGroup
+	defer restarts.Wait()
+	restarts.Go(func() {
+		for range 2 {
+			assert.NoError(t, s.daemon.Stop(t.Context()))
+			assert.NoError(t, s.daemon.Start(t.Context()))
+			s.daemon.Kill()
+			assert.NoError(t, s.daemon.Start(t.Context()))
+		}
+	})
+	s.requireServes(t, 3*recordsPerLoad)
+}
+
+// testSkipAhead exceeds the backlog limit. Only replicated partitions may skip records, and the offset ranges that the
+// agent reports must exclude the gap.
+func (s *noHarmSuite) testSkipAhead(t *testing.T) {
+	skippedBytes := s.metric(t, "skipped-bytes-total")
+	s.socket.close()
+	for loads := 0; s.metric(t, "skipped-records-total") <= float64(s.baseline.SkippedRecords); loads++ {
+		require.Less(t, loads, 20, "the backlog is unbounded")
+		produce(t, s.Cluster, rf2Topic)
+	}
+	produce(t, s.Cluster, rf1Topic)
+	s.awaitMetric(t, "skipped-bytes-total", exceeds(skippedBytes+maxBacklogBytes/partitionsPerTopic))
+	s.connectDaemon(t)
+	produce(t, s.Cluster, rf2Topic)
+
+	reported := awaitIdle(t, s.Cluster, rf1Topic, rf2Topic)
+	index, err := upload.Stored(t.Context(), s.daemon)
+	require.NoError(t, err)
+	skipped := false
+	for _, p := range load.Partitions(partitionsPerTopic, rf2Topic) {
+		name := partitionName(p.Topic, p.ID)
+		require.Equal(t, reported.WalEnds[name], upload.End(reported.WalStarts[name], index[p]), "WAL end of %s", name)
+		skipped = skipped || reported.WalStarts[name] > s.baseline.WalStarts[name]
+	}
+	require.True(t, skipped, "no WAL start offset advanced")
+}
+
+func (s *noHarmSuite) testMetricsReporter(t *testing.T) {
+	require.Positive(t, s.baseline.Records)
+	s.awaitMetric(t, "records-total", equals(s.baseline.Records))
+	s.awaitMetric(t, "skipped-records-total", equals(s.baseline.SkippedRecords))
+	s.awaitMetric(t, "enabled", equals(1))
+}
+
+func (s *noHarmSuite) testCompactedTopic(t *testing.T) {
+	const topic = "wal-compacted"
+	createTopic(t, s.Cluster, topic, map[string]string{"cleanup.policy": "compact"}, 1)
+	s.awaitMetric(t, "refused-topics", equals(1))
+	require.Contains(t, readMBean(t, s.leader).RefusedTopics[topic], "compacted")
+	require.Len(t, logLines(t, s.leader, "Topic "+topic+" is not uploaded"), 1)
+}
+
+// testSASLListener shows that the agent needs no Kafka credentials to upload the exact log.
+func (s *noHarmSuite) testSASLListener(t *testing.T) {
+	_, err := upload.Verify(t.Context(), s.Dir, s.Testbed.Cluster, s.leader, s.daemon, []string{rf1Topic})
+	require.NoError(t, err)
+}
+
+func (s *noHarmSuite) testToggleByJMX(t *testing.T) {
+	disabled := readMBean(t, s.leader, "false")
+	require.False(t, disabled.Enabled)
+	require.Equal(t, s.baseline.Records, disabled.Records)
+	s.awaitUploadReleased(t)
+	produce(t, s.Cluster, rf1Topic)
+	readMBean(t, s.leader, "true")
+	awaitMBean(t, s.leader, "each new record is uploaded exactly once", func(m mbean) bool {
+		return m.LagRecords == 0 && m.Records-s.baseline.Records == s.appendedRecords(t)
+	})
+}
+
+func (s *noHarmSuite) testToggleByConfig(t *testing.T) {
+	s.alterConfig(t, enableKey+"=false")
+	s.awaitMetric(t, "enabled", equals(0))
+	produce(t, s.Cluster, rf1Topic)
+	s.alterConfig(t, enableKey)
+	s.awaitMetric(t, "enabled", equals(1))
+}
+
+func (s *noHarmSuite) testDynamicTopics(t *testing.T) {
+	const topic = "other"
+	createTopic(t, s.Cluster, topic, nil, 1)
+	produce(t, s.Cluster, topic)
+	s.alterConfig(t, topicsKey+"=wal-.*,"+topic)
+	s.awaitUploaded(t, topic, rf1Topic)
+	s.alterConfig(t, topicsKey)
+	require.Equal(t, []string{"wal-.*"}, awaitIdle(t, s.Cluster, rf1Topic, rf2Topic).Topics)
+}
+
+// testInvalidConfig requires the agent to ignore an invalid value, and Kafka to apply the rest of the same request.
+func (s *noHarmSuite) testInvalidConfig(t *testing.T) {
+	const message = "Walbridge keeps its configuration: Invalid value a(b for configuration " + topicsKey
+	s.alterConfig(t, topicsKey+"=a(b", "log.cleaner.threads=2")
+	defer s.alterConfig(t, topicsKey, "log.cleaner.threads")
+	awaitLogLines(t, s.leader, message, 1)
+	produce(t, s.Cluster, rf1Topic)
+	s.awaitUploaded(t, rf1Topic)
+	require.Len(t, logLines(t, s.leader, message), 1)
+	require.Empty(t, logLines(t, s.leader, "could not be applied"))
+	fixture.Eventually(t, "Kafka runs two log cleaners", func(context.Context) error {
+		cleaners := s.threads(t, "kafka-log-clean")
+		return errorUnless(len(cleaners) == 2, "threads: %q", cleaners)
+	})
+}
+
+// resumeTimeout is the deadline for the upload to resume once the daemon is reachable.
+const resumeTimeout = 30 * time.Second
+
+// testDaemonCrashUnderLoad requires the restarted daemon to read the segment files again. The agent must not keep
+// streaming the bytes as a fallback.
+func (s *noHarmSuite) testDaemonCrashUnderLoad(t *testing.T) {
+	var stop atomic.Bool
+	var producer sync.WaitGroup
+	defer producer.Wait()
+	defer stop.Store(true)
+	producer.Go(func() {
+		for !stop.Load() && !t.Failed() {
+			assert.NoError(t, load.Run(t.Context(), mixedLoad(s.Cluster, recordsPerLoad, rf1Topic, rf2Topic)))
+		}
+	})
+	awaitFileReads := func() {
+		const metric = "walbridge_server_source_bytes_total"
+		before, err := s.daemon.Metric(t.Context(), metric)
+		require.NoError(t, err)
+		require.NoError(t, await.Until(t.Context(), resumeTimeout, metric+" grows", func(ctx context.Context) error {
+			now, scrapeErr := s.daemon.Metric(ctx, metric)
+			return cmp.Or(scrapeErr, errorUnless(now > before, "still %v", now))
+		}))
+	}
+	awaitFileReads()
+	failures := s.metric(t, failedUploadsMetric)
+	s.daemon.Kill()
+	s.awaitMetric(t, failedUploadsMetric, exceeds(failures))
+	require.NoError(t, s.daemon.Start(t.Context()))
+	awaitFileReads()
+}
+
+func (s *noHarmSuite) testShutdownWithHungDaemon(t *testing.T) {
+	s.socket.serve(t, rawServer(discardInput))
+	produce(t, s.Cluster, rf1Topic)
+	stopBroker(t, s.leader)
+	assert.Empty(t, logLines(t, s.leader, "Walbridge is still stopping"))
+	s.connectDaemon(t)
+	require.NoError(t, s.leader.Start(t.Context()))
+}
+
+func (s *noHarmSuite) testBrokerRestartWithoutDaemon(t *testing.T) {
+	s.socket.close()
+	stopBroker(t, s.leader)
+	require.NoError(t, s.leader.Start(t.Context()))
+	produce(t, s.Cluster, rf1Topic)
+	awaitMBean(t, s.leader, "all new records are reported as lag", func(m mbean) bool {
+		return m.Partitions >= partitionsPerTopic && m.LagRecords >= s.appendedRecords(t)
+	})
+
+	const recovered = "Copies to the WAL work again"
+	recoveries := len(logLines(t, s.leader, recovered))
+	s.connectDaemon(t)
+	require.NoError(t, await.Until(t.Context(), resumeTimeout, "the upload resumes", func(context.Context) error {
+		return errorUnless(s.metric(t, "records-total") > 0, "no record was uploaded")
+	}))
+	awaitLogLines(t, s.leader, recovered, recoveries+1)
+}

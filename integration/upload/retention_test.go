@@ -1,0 +1,236 @@
+//go:build integration
+
+package upload_test
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/walbridge/walbridge/integration/harness/fixture"
+	"github.com/walbridge/walbridge/integration/harness/load"
+	"github.com/walbridge/walbridge/integration/harness/sim"
+	"github.com/walbridge/walbridge/integration/harness/testbed"
+	"github.com/walbridge/walbridge/server/frame"
+)
+
+const (
+	gcInterval = time.Minute
+	// maxOpenTime is how long an object can accept appends: the sum of the three durations in retentionYAML.
+	maxOpenTime   = 15 * time.Second
+	retentionYAML = `retention: %v
+pool:
+  max_item_age: 5s
+combine:
+  object_age: 5s
+timeouts:
+  copy: 5s
+`
+)
+
+// TestRetention kills daemons at random under load. GC must bound the size of the buckets, retain RF=1 data while it is
+// in the log, and eventually delete everything else.
+//
+// The integration tier uses the minimum retention and triggers GC itself. Only the soak tier relies on periodic GC, and
+// runs long enough to reach the size bound.
+func TestRetention(t *testing.T) {
+	t.Parallel()
+	const replicated, unreplicated, partitions = "replicated", "unreplicated", 3
+	zones, retention, duration := 2, time.Minute, 30*time.Second
+	if fixture.Soak() {
+		zones, retention, duration = 3, 2*time.Minute, fixture.SoakDuration(t)
+	}
+	buckets, err := os.MkdirTemp(testbed.InMemory(), "retention")
+	require.NoError(t, err)
+	t.Cleanup(func() { assert.NoError(t, os.RemoveAll(buckets)) })
+	c := fixture.Start(t, testbed.Config{
+		Zones: zones, ZonesDir: buckets, Upload: replicated + "," + unreplicated,
+		Daemons: fmt.Sprintf(retentionYAML, retention),
+		// Make the relay write objects too, despite the low volume.
+		RelayAll: true, Relay: map[string]string{"min_object_size": "1KiB", "store_timeout": "250ms"},
+	})
+	require.NoError(t, c.CreateTopic(t.Context(), replicated, partitions, nil))
+	require.NoError(t, c.CreateTopicOn(t.Context(), unreplicated, nil, []int32{1}, []int32{2}, []int32{int32(zones)}))
+	require.NoError(t, c.Relay(t.Context(), true))
+	deleteOldest := func(percent int64) {
+		var offsets kadm.Offsets
+		listOffsets(t, c.Admin().ListEndOffsets, unreplicated).Each(func(o kadm.ListedOffset) {
+			offsets.AddOffset(o.Topic, o.Partition, o.Offset*percent/100, -1)
+		})
+		deleteRecords(t, c, offsets)
+	}
+
+	producers := []*load.Steady{
+		c.Produce(t, load.SteadyConfig{Topic: replicated, Partitions: partitions, Rate: 60, Bytes: 4000, Producers: 4}),
+		c.Produce(t, load.SteadyConfig{Topic: unreplicated, Partitions: partitions, Rate: 5}),
+	}
+	usage := bucketUsage{dir: buckets, maxAge: retention + 2*gcInterval}
+	random := rand.New(rand.NewPCG(sim.Seed(t), 0))
+	killDaemons := func(d time.Duration) {
+		for end := time.Now().Add(d); time.Now().Before(end); {
+			usage.sampleFor(t, min(time.Until(end), time.Duration(1000+random.IntN(14_000))*time.Millisecond))
+			victim := c.Zones[random.IntN(zones)].Daemon
+			victim.Kill()
+			usage.sampleFor(t, time.Duration(random.IntN(2000))*time.Millisecond)
+			require.NoError(t, victim.Start(t.Context()))
+		}
+	}
+	killDaemons(duration / 2)
+	deleteOldest(50) // Advances the retention pins.
+	killDaemons(duration / 2)
+	for _, p := range producers {
+		require.NoError(t, p.Stop(t.Context()))
+		require.Positive(t, p.Acked())
+	}
+	loadEnd := time.Now()
+	require.NoError(t, producers[0].Verify(t.Context()))
+	t.Attr("peak_bytes", fmt.Sprint(usage.peakBytes))
+	t.Attr("peak_over_bound", fmt.Sprintf("%.2f", usage.peakRatio))
+	require.Positive(t, usage.peakBytes)
+	require.LessOrEqual(t, usage.peakRatio, 1.2, "stored bytes / bytes written in the last %v", usage.maxAge)
+
+	// An object expires relative to the end of its one-minute window.
+	timeout := time.Minute + maxOpenTime + retention + 2*gcInterval
+	awaitDeletion(t, c, timeout, func() []string {
+		return slices.DeleteFunc(objectsOpenedBefore(t, buckets, loadEnd), func(name string) bool {
+			return !isReplicatedData(t, buckets, name)
+		})
+	})
+	// The RF=1 data is now older than the retention too.
+	requireFullyStored(t, c, unreplicated, partitions)
+	deleteOldest(100)
+	awaitDeletion(t, c, timeout, func() []string { return objectsOpenedBefore(t, buckets, loadEnd) })
+}
+
+// awaitDeletion waits until GC has deleted all objects that remaining returns.
+func awaitDeletion(t *testing.T, c *fixture.Cluster, timeout time.Duration, remaining func() []string) {
+	t.Helper()
+	require.NotEmpty(t, remaining())
+	start := time.Now()
+	for len(remaining()) > 0 && time.Since(start) < timeout {
+		time.Sleep(2 * time.Second)
+		require.NoError(t, c.ExitErr())
+		if !fixture.Soak() {
+			runGC(t, c)
+		}
+	}
+	require.Empty(t, remaining(), "objects left after %v:\n%s", timeout, runGC(t, c, "--dry-run"))
+	t.Logf("objects deleted after %v", time.Since(start).Round(time.Second))
+}
+
+func runGC(t *testing.T, c *fixture.Cluster, flags ...string) (output string) {
+	for _, z := range c.Zones {
+		out, err := z.Daemon.Run(t.Context(), append([]string{"gc"}, flags...)...)
+		require.NoError(t, err, "%s", out)
+		output += string(out)
+	}
+	return output
+}
+
+// requireFullyStored requires `walbridge verify` to find every record of the topic in a quorum of buckets.
+func requireFullyStored(t *testing.T, c *fixture.Cluster, topic string, partitions int) {
+	out, err := c.Zones[0].Daemon.Run(t.Context(), "verify", "--output", "json", "--rate", "0B",
+		"--bootstrap-server", strings.Join(c.Cluster.Addresses(), ","))
+	require.NoError(t, err, "%s", out)
+	var report struct {
+		Topics struct {
+			Missing    int64
+			Partitions []struct {
+				Topic    string
+				LogEnd   int64 `json:"log_end"`
+				StoredTo int64 `json:"stored_to"`
+			}
+		}
+	}
+	require.NoError(t, json.Unmarshal(out, &report))
+	require.Zero(t, report.Topics.Missing, "%s", out)
+	complete := 0
+	for _, p := range report.Topics.Partitions {
+		if p.Topic == topic && p.StoredTo == p.LogEnd-1 {
+			complete++
+		}
+	}
+	require.Equal(t, partitions, complete, "partitions stored up to the log end: %s", out)
+}
+
+// bucketUsage compares the total size of file:// buckets with the bytes written to them in the last maxAge.
+type bucketUsage struct {
+	dir    string
+	maxAge time.Duration
+
+	sizes     map[string]int64
+	writes    []bucketWrite
+	peakBytes int64
+	peakRatio float64
+}
+
+type bucketWrite struct {
+	at    time.Time
+	bytes int64
+}
+
+// sampleFor takes a sample every second for d.
+func (u *bucketUsage) sampleFor(t *testing.T, d time.Duration) {
+	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(min(time.Second, time.Until(end))) {
+		var total, written, recent int64
+		sizes := fileSizes(t, u.dir)
+		for path, size := range sizes {
+			total += size
+			written += size - u.sizes[path]
+		}
+		u.sizes, u.writes = sizes, append(u.writes, bucketWrite{time.Now(), written})
+		u.writes = slices.DeleteFunc(u.writes, func(w bucketWrite) bool { return time.Since(w.at) >= u.maxAge })
+		for _, w := range u.writes {
+			recent += w.bytes
+		}
+		u.peakBytes = max(u.peakBytes, total)
+		u.peakRatio = max(u.peakRatio, float64(total)/float64(max(1, recent)))
+	}
+}
+
+// fileSizes returns the size of each file by "<bucket>/<name>". It tolerates concurrent deletions.
+func fileSizes(t *testing.T, buckets string) map[string]int64 {
+	sizes := map[string]int64{}
+	require.NoError(t, filepath.Walk(buckets, func(path string, info fs.FileInfo, err error) error {
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		if err == nil && !info.IsDir() {
+			sizes[strings.TrimPrefix(path, buckets+"/")] = info.Size()
+		}
+		return err
+	}))
+	return sizes
+}
+
+func objectsOpenedBefore(t *testing.T, buckets string, cutoff time.Time) (names []string) {
+	for path := range fileSizes(t, buckets) {
+		_, name, _ := strings.Cut(path, "/")
+		if _, id, err := frame.ParseName(name); err == nil && ulid.Time(id.ULID.Time()).Before(cutoff) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// isReplicatedData reports whether the object's incarnation was claimed for partitions with RF>1.
+func isReplicatedData(t *testing.T, buckets, object string) bool {
+	broker, incarnation := filepath.Split(filepath.Dir(filepath.Dir(object)))
+	return slices.ContainsFunc(glob(t, buckets, "*", broker, "incarnations", incarnation), func(path string) bool {
+		claim, err := os.ReadFile(path)
+		return err == nil && strings.Contains(string(claim), `"kind":"replicated"`)
+	})
+}
