@@ -102,15 +102,15 @@ func runJDKTool(t *testing.T, name string, args ...string) []byte {
 
 // mbean holds attributes of the agent's RemoteWalManager MBean.
 type mbean struct {
-	Enabled        bool
-	Topics         []string
-	RefusedTopics  map[string]string
-	Records        int64
-	SkippedRecords int64
-	LagRecords     int64
-	Partitions     int64
-	WalStarts      map[string]int64
-	WalEnds        map[string]int64
+	Enabled          bool
+	Topics           []string
+	IneligibleTopics map[string]string
+	Records          int64
+	SkippedRecords   int64
+	LagRecords       int64
+	Partitions       int64
+	WalStarts        map[string]int64
+	WalEnds          map[string]int64
 }
 
 // readMBean reads the agent's MBean. With an argument, "true" or "false", it first sets the Enabled attribute.

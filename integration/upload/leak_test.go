@@ -45,7 +45,7 @@ func (s *noHarmSuite) testNoLeak(t *testing.T) {
 	for round := 1; round < 3 || time.Now().Before(deadline); round++ {
 		s.churn(t, round)
 	}
-	require.Empty(t, logLines(t, s.leader, "continues after an unexpected error"))
+	require.Empty(t, logLines(t, s.leader, "Unexpected error in thread"))
 	fixture.Eventually(t, "the broker releases its resources", func(context.Context) (err error) {
 		for kind, n := range s.resources(t) {
 			err = errors.Join(err, errorUnless(n <= limits[kind], "%s: %d, limit %d", kind, n, limits[kind]))

@@ -67,7 +67,7 @@ func TestNoHarm(t *testing.T) {
 const (
 	enableKey           = "remote.log.wal.storage.system.enable"
 	topicsKey           = "walbridge.upload.topics"
-	failedUploadsMetric = "failed-copies-total"
+	failedUploadsMetric = "failed-upload-requests-total"
 )
 
 func (s *noHarmSuite) testSlowDaemon(t *testing.T) {
@@ -126,8 +126,8 @@ func (s *noHarmSuite) testMetricsReporter(t *testing.T) {
 func (s *noHarmSuite) testCompactedTopic(t *testing.T) {
 	const topic = "wal-compacted"
 	createTopic(t, s.Cluster, topic, map[string]string{"cleanup.policy": "compact"}, 1)
-	s.awaitMetric(t, "refused-topics", equals(1))
-	require.Contains(t, readMBean(t, s.leader).RefusedTopics[topic], "compacted")
+	s.awaitMetric(t, "ineligible-topics", equals(1))
+	require.Contains(t, readMBean(t, s.leader).IneligibleTopics[topic], "compacted")
 	require.Len(t, logLines(t, s.leader, "Topic "+topic+" is not uploaded"), 1)
 }
 
@@ -169,7 +169,7 @@ func (s *noHarmSuite) testDynamicTopics(t *testing.T) {
 
 // testInvalidConfig requires the agent to ignore an invalid value, and Kafka to apply the rest of the same request.
 func (s *noHarmSuite) testInvalidConfig(t *testing.T) {
-	const message = "Walbridge keeps its configuration: Invalid value a(b for configuration " + topicsKey
+	const message = "keeping the previous one: Invalid value a(b for configuration " + topicsKey
 	s.alterConfig(t, topicsKey+"=a(b", "log.cleaner.threads=2")
 	defer s.alterConfig(t, topicsKey, "log.cleaner.threads")
 	awaitLogLines(t, s.leader, message, 1)
@@ -219,7 +219,7 @@ func (s *noHarmSuite) testShutdownWithHungDaemon(t *testing.T) {
 	s.socket.serve(t, rawServer(discardInput))
 	produce(t, s.Cluster, rf1Topic)
 	stopBroker(t, s.leader)
-	assert.Empty(t, logLines(t, s.leader, "Walbridge is still stopping"))
+	assert.Empty(t, logLines(t, s.leader, "Timed out waiting for the WAL upload to stop"))
 	s.connectDaemon(t)
 	require.NoError(t, s.leader.Start(t.Context()))
 }
@@ -233,7 +233,7 @@ func (s *noHarmSuite) testBrokerRestartWithoutDaemon(t *testing.T) {
 		return m.Partitions >= partitionsPerTopic && m.LagRecords >= s.appendedRecords(t)
 	})
 
-	const recovered = "Copies to the WAL work again"
+	const recovered = "WAL upload has recovered"
 	recoveries := len(logLines(t, s.leader, recovered))
 	s.connectDaemon(t)
 	require.NoError(t, await.Until(t.Context(), resumeTimeout, "the upload resumes", func(context.Context) error {

@@ -76,9 +76,9 @@ func TestThirdPartyStorageManager(t *testing.T) {
 
 	const poolSizeKey = "remote.wal.log.manager.thread.pool.size"
 	for _, tc := range []struct{ name, key, value, message string }{
-		{"disabled_by_default", enableKey, "", "Walbridge uploads nothing: " + enableKey + " is not true"},
-		{"invalid_config", poolSizeKey, "none", "Walbridge is off: Invalid value none for configuration " + poolSizeKey},
-		{"class_not_found", classNameKey, "no.such.Storage", "Walbridge is off: Invalid value no.such.Storage"},
+		{"disabled_by_default", enableKey, "", "WAL upload is disabled: " + enableKey + " is not true"},
+		{"invalid_config", poolSizeKey, "none", "upload is disabled: Invalid value none for configuration " + poolSizeKey},
+		{"class_not_found", classNameKey, "no.such.Storage", "upload is disabled: Invalid value no.such.Storage"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			broker.Kill()
