@@ -63,11 +63,11 @@ func sweepOnce(ctx context.Context, b *s3.Bucket) (uint64, error) {
 	now := time.Now()
 	s := gc.New(gc.Options{
 		ClusterID: sweptCluster, BrokerID: 1, Zones: []backends.Zone{{Name: "a", Bucket: b}}, Quorum: 1,
-		Clock:     incarnation.NewClock(now),
-		Own:       map[uint32]incarnation.Kind{uint32(now.Sub(incarnation.Time(0)) / time.Second): incarnation.Replicated},
-		Retention: time.Hour, OpenFor: 3 * time.Minute, Needed: func() *gc.Needed { return nil }, NamesPerSecond: 1e9,
+		Clock:        incarnation.NewClock(now),
+		Incarnations: map[uint32]incarnation.Kind{uint32(now.Sub(incarnation.Time(0)) / time.Second): incarnation.Replicated},
+		Retention:    time.Hour, MaxOpenTime: 3 * time.Minute, Pins: func() *gc.RetentionPins { return nil }, DeletesPerSecond: 1e9,
 	})
-	_, err := s.Sweep(ctx)
+	_, err := s.Collect(ctx)
 	return s.Status().Zones[0].Deleted, err
 }
 

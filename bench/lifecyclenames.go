@@ -152,7 +152,7 @@ func (m manyObjects) list(dir string, dirs bool, token string) (l listed) {
 		}
 		l.CommonPrefixes = append(l.CommonPrefixes, prefix{path.Dir(m.last()) + "/"})
 	default:
-		minute, _ := frame.ParseMinuteDir(dir)
+		minute, _ := frame.ParseWindowDir(dir)
 		from, _ := strconv.Atoi(token)
 		for i := range namesPerPage {
 			l.Contents = append(l.Contents, key{m.object(int(minute.Sub(m.began)/time.Minute), from+i), 0})

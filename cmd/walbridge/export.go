@@ -91,15 +91,15 @@ func (e *exporting) run(cmd *cobra.Command) error {
 		return err
 	}
 	for i := range logs {
-		logs[i].Dir, logs[i].Within.Last = e.to, e.last
+		logs[i].Dir, logs[i].Offsets.Last = e.to, e.last
 		if e.first >= 0 {
-			logs[i].Within.First = e.first
+			logs[i].Offsets.First = e.first
 		}
 		if logs[i].Exists() {
 			return usageErrorf("%s exists: remove it, or choose another --dir", logs[i].Path())
 		}
 	}
-	err = r.write(logs, func(w *restore.Writer) ([]restore.Written, error) { return w.Write(cmd.Context(), logs) })
+	err = r.write(logs, func(w *restore.Writer) ([]restore.Result, error) { return w.Write(cmd.Context(), logs) })
 	return r.show(cmd.OutOrStdout(), e.output, err)
 }
 
@@ -107,11 +107,11 @@ func (e *exporting) run(cmd *cobra.Command) error {
 func (e *exporting) choose(logs []restore.Log) (chosen []restore.Log, err error) {
 	ids := map[restore.TopicID]string{}
 	for _, l := range logs {
-		if e.topicID == "" || e.topicID == l.Of.String() {
+		if e.topicID == "" || e.topicID == l.TopicID.String() {
 			chosen = append(chosen, l)
 		}
-		if stored := l.StoredAt().Format(time.RFC3339); stored > ids[l.Of] {
-			ids[l.Of] = stored
+		if stored := l.StoredAt().Format(time.RFC3339); stored > ids[l.TopicID] {
+			ids[l.TopicID] = stored
 		}
 	}
 	known := ""
@@ -140,15 +140,15 @@ func openStored(c *config.Config) (restore.Store, error) {
 		return zones, err
 	}
 	archived, err := quorum.New(stores[len(c.Zones):], options)
-	return &archive.Both{Bucket: zones, Archive: archived}, err
+	return &archive.TieredBucket{Bucket: zones, Archive: archived}, err
 }
 
 // recovery reads logs back from the zones. Its exported part is the JSON output, whose fields are only ever added to.
 type recovery struct {
 	OK bool `json:"ok"`
 	// DryRun means that nothing was written.
-	DryRun     bool              `json:"dry_run,omitempty"`
-	Partitions []restore.Written `json:"partitions"`
+	DryRun     bool             `json:"dry_run,omitempty"`
+	Partitions []restore.Result `json:"partitions"`
 	// NotStored are partitions that the broker had, but of which the zones have nothing.
 	NotStored []string `json:"not_stored,omitempty"`
 	// Corrupt counts objects that could not be read to their end, and Problems has the first of them.
@@ -172,7 +172,7 @@ func (r *recovery) read(ctx context.Context, c *restore.Catalog) error {
 	return nil
 }
 
-func (r *recovery) write(logs []restore.Log, write func(*restore.Writer) ([]restore.Written, error)) (err error) {
+func (r *recovery) write(logs []restore.Log, write func(*restore.Writer) ([]restore.Result, error)) (err error) {
 	total := int64(0)
 	for _, l := range logs {
 		total += l.Plan().Bytes
@@ -211,7 +211,7 @@ func (r *recovery) show(w io.Writer, output outputFormat, err error) error {
 
 func (r *recovery) print(w io.Writer, whole bool) {
 	for _, p := range r.Problems {
-		fmt.Fprintf(w, "%s: %s\n", p.Object, p.Problem)
+		fmt.Fprintf(w, "%s: %s\n", p.Object, p.Error)
 	}
 	if !whole {
 		return
@@ -221,9 +221,9 @@ func (r *recovery) print(w io.Writer, whole bool) {
 		bytes += p.Bytes
 		fmt.Fprintf(w, "%s: offsets %d to %d, %s\n", p.Dir, p.First, p.Next-1, size(p.Bytes))
 		for _, m := range p.Missing {
-			fmt.Fprintf(w, "  %d to %d are missing: %s\n", m.First, m.Last, m.Why)
+			fmt.Fprintf(w, "  %d to %d are missing: %s\n", m.First, m.Last, m.Reason)
 		}
-		for _, offset := range p.Open {
+		for _, offset := range p.OpenTransactions {
 			fmt.Fprintf(w, "  the transaction that begins at %d has no end\n", offset)
 		}
 	}

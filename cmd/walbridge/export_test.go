@@ -150,7 +150,7 @@ func TestTheArchiveIsRead(t *testing.T) {
 }
 
 func TestOpenTransactionsOfARestoredBrokerAreNotOK(t *testing.T) {
-	r := recovery{Partitions: []restore.Written{{Open: []int64{17}}}, open: true}
+	r := recovery{Partitions: []restore.Result{{OpenTransactions: []int64{17}}}, open: true}
 	var out strings.Builder
 	err := r.show(&out, "text", nil)
 	if c, ok := errors.AsType[exitError](err); !ok || c.code != exitCorrupt || !strings.Contains(out.String(), "begins at 17") {

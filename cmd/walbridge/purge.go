@@ -77,25 +77,25 @@ func (o *purgeOptions) run(ctx context.Context, w io.Writer) error {
 	for _, z := range opts.Zones {
 		defer z.Bucket.Close()
 	}
-	found, err := gc.OfBroker(ctx, opts, before)
+	found, err := gc.PlanPurge(ctx, opts, before)
 	if err != nil {
 		return err
 	}
 	active := o.before.IsZero() &&
-		slices.ContainsFunc(found.Stored, func(s gc.Stored) bool { return time.Since(s.Last) < activeWindow })
-	if err := o.print(w, found.Stored, active); err != nil {
+		slices.ContainsFunc(found.Usage, func(s gc.Usage) bool { return time.Since(s.Last) < activeWindow })
+	if err := o.print(w, found.Usage, active); err != nil {
 		return err
 	}
 	if active {
 		return fmt.Errorf("broker %d wrote objects within the last %v: stop its daemon first", o.broker, activeWindow)
 	}
-	if len(found.Stored) == 0 || !o.yes {
+	if len(found.Usage) == 0 || !o.yes {
 		return nil
 	}
 	return found.Delete(ctx)
 }
 
-func (o *purgeOptions) print(w io.Writer, stored []gc.Stored, active bool) error {
+func (o *purgeOptions) print(w io.Writer, stored []gc.Usage, active bool) error {
 	if o.output == "json" {
 		for _, s := range stored {
 			if err := printJSON(w, s); err != nil {

@@ -102,7 +102,7 @@ func (r *restoring) run(cmd *cobra.Command) error {
 			return exitError{exitUsage, err}
 		}
 		defer client.Close()
-		if assigned, epoch, err = b.Assigned(cmd.Context(), client); err != nil {
+		if assigned, epoch, err = b.LostPartitions(cmd.Context(), client); err != nil {
 			return err
 		}
 	}
@@ -122,7 +122,7 @@ func (r *restoring) run(cmd *cobra.Command) error {
 	}
 	topics := map[string]bool{}
 	catalog := restore.NewCatalog(c.ClusterID, zones, true, func(e *framev1.Entry) bool {
-		p := restore.Partition{Topic: e.GetTopic(), ID: e.GetPartition(), Of: restore.TopicID(e.GetTopicId())}
+		p := restore.Partition{Topic: e.GetTopic(), ID: e.GetPartition(), TopicID: restore.TopicID(e.GetTopicId())}
 		if !wanted(p) {
 			return false
 		}
@@ -133,7 +133,7 @@ func (r *restoring) run(cmd *cobra.Command) error {
 		return err
 	}
 	if client != nil {
-		if err := restore.Describable(cmd.Context(), client, slices.Sorted(maps.Keys(topics))); err != nil {
+		if err := restore.CheckDescribeAccess(cmd.Context(), client, slices.Sorted(maps.Keys(topics))); err != nil {
 			return err
 		}
 	}
@@ -145,9 +145,9 @@ func (r *restoring) run(cmd *cobra.Command) error {
 	slices.Sort(result.NotStored)
 	logs := catalog.Logs()
 	if assigned == nil {
-		logs = b.Led(logs)
+		logs = b.LastLedLogs(logs)
 	}
-	b.Spread(logs)
+	b.AssignDirs(logs)
 	if r.dryRun {
 		if client == nil && !r.only {
 			fmt.Fprintln(cmd.ErrOrStderr(), "no other broker was asked, so some of these partitions may not be lost; to restore, pass --bootstrap-server")
@@ -156,10 +156,10 @@ func (r *restoring) run(cmd *cobra.Command) error {
 			result.Partitions = append(result.Partitions, l.Plan())
 		}
 	} else {
-		err = result.write(logs, func(w *restore.Writer) ([]restore.Written, error) { return b.Restore(cmd.Context(), w, logs) })
+		err = result.write(logs, func(w *restore.Writer) ([]restore.Result, error) { return b.Restore(cmd.Context(), w, logs) })
 	}
 	for _, p := range result.Partitions {
-		result.open = result.open || len(p.Open) > 0
+		result.open = result.open || len(p.OpenTransactions) > 0
 	}
 	return result.show(cmd.OutOrStdout(), r.output, err)
 }
@@ -172,7 +172,7 @@ func endStarts(ctx context.Context, c *config.Config, broker int32, epoch int64)
 	if err != nil {
 		return err
 	}
-	err = fence.Broker{Zones: zones, Cluster: c.ClusterID, ID: broker}.Raise(ctx, epoch, incarnation.Self(buildVersion()))
+	err = fence.Broker{Zones: zones, Cluster: c.ClusterID, ID: broker}.Fence(ctx, epoch, incarnation.Self(buildVersion()))
 	go zones.Close() // A zone that does not answer is not needed, and would hold up the restore.
 	return err
 }

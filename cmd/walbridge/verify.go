@@ -102,7 +102,7 @@ func (v *verification) run(cmd *cobra.Command) error {
 		}
 		defer client.Close()
 		comparison = topics.New(client)
-		opts.Frame = comparison.Frame
+		opts.OnFrame = comparison.CompareFrame
 	}
 	var result verified
 	result.Report, err = verifyStores(cmd, opts)
@@ -124,7 +124,7 @@ func verifyStores(cmd *cobra.Command, opts verify.Options) (verify.Report, error
 	verifier := verify.New(opts)
 	hide := showProgress(cmd.ErrOrStderr(), func() string {
 		p := verifier.Progress()
-		return fmt.Sprintf("%d of %d minutes, %s read, %d problems", p.Minutes, p.Of, size(p.Bytes), p.Corrupt)
+		return fmt.Sprintf("%d of %d minutes, %s read, %d problems", p.Windows, p.TotalWindows, size(p.Bytes), p.Corrupt)
 	})
 	defer hide()
 	return verifier.Run(cmd.Context())
@@ -137,7 +137,7 @@ func (v *verification) show(w io.Writer, r verified, err error) error {
 		wrong += int64(r.Archive.Corrupt)
 	}
 	if r.Topics != nil {
-		wrong += r.Topics.Different + r.Topics.Missing
+		wrong += r.Topics.Mismatched + r.Topics.Missing
 	}
 	r.OK = err == nil && wrong == 0
 	if err != nil {
@@ -171,7 +171,7 @@ func printStores(p func(format string, args ...any), r verify.Report) {
 		if f.Zone != "" {
 			f.Zone += ": "
 		}
-		p("%s%s: %s", f.Zone, f.Object, f.Problem)
+		p("%s%s: %s", f.Zone, f.Object, f.Error)
 	}
 	if more := r.Corrupt - len(r.Problems); more > 0 {
 		p("and %d more", more)
@@ -179,12 +179,12 @@ func printStores(p func(format string, args ...any), r verify.Report) {
 	for _, z := range r.Zones {
 		p("zone %s: %d objects", z.Name, z.Objects)
 	}
-	p("%d minutes with %d objects, %d frames and %d entries: %d are corrupt", r.Minutes, r.Objects, r.Frames, r.Entries, r.Corrupt)
+	p("%d minutes with %d objects, %d frames and %d entries: %d are corrupt", r.Windows, r.Objects, r.Frames, r.Entries, r.Corrupt)
 	if r.BelowQuorum > 0 {
 		p("%d frames are in too few zones: they were never acknowledged, or copies were lost", r.BelowQuorum)
 	}
-	if r.Unfinished > 0 {
-		p("%d copies end within a frame, as after a daemon was killed", r.Unfinished)
+	if r.Truncated > 0 {
+		p("%d copies end within a frame, as after a daemon was killed", r.Truncated)
 	}
 	p("%s read", size(r.Bytes))
 }
@@ -204,8 +204,8 @@ func (r *verified) printTopics(p func(format string, args ...any)) {
 			p("%s-%d: the offsets %d to %d are not stored", t.Topic, t.Partition, m.First, m.Last)
 		}
 	}
-	p("%d record batches are as the leaders have them, %d are different, %d are not in the topics any more", r.Topics.Same,
-		r.Topics.Different, r.Topics.Gone)
+	p("%d record batches are as the leaders have them, %d are different, %d are not in the topics any more", r.Topics.Matched,
+		r.Topics.Mismatched, r.Topics.NotInLog)
 	p("%d partitions: %d offsets are missing, %d were skipped that have other replicas, %d are not stored yet",
 		len(r.Topics.Partitions), r.Topics.Missing, skipped, behind)
 }

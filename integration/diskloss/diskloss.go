@@ -301,7 +301,7 @@ func (r *rig) restore(ctx context.Context, z *testbed.Zone) (gaps map[string]boo
 		Error      string
 		NotStored  []string `json:"not_stored"`
 		Problems   []restore.Problem
-		Partitions []restore.Written
+		Partitions []restore.Result
 	}
 	if err := json.Unmarshal(out, &result); err != nil || result.Error != "" || len(result.NotStored) > 0 {
 		return nil, errors.Join(err, fmt.Errorf("restore: %s", out))

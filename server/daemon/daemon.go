@@ -78,7 +78,7 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, zones.Close()) }()
-	stored := rpc.Stored(zones)
+	stored := rpc.Bucket(zones)
 	var archived *gc.Archive
 	if opts.Archive != nil {
 		both, fill, err := newArchive(opts, zones)
@@ -112,9 +112,9 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 	service := rpc.New(rpc.Options{
 		Relay:     relayed,
 		ClusterID: opts.ClusterID, BrokerID: opts.BrokerID, Version: opts.Version,
-		Frames: fetch.New(opts.Fetch), Stored: stored, Archive: archived != nil, URLs: opts.URLs,
+		Frames: fetch.New(opts.Fetch), Bucket: stored, HasArchive: archived != nil, URLs: opts.URLs,
 		MaxInflightBytes: opts.MaxInflightBytes, MaxCopyBytes: opts.MaxCopyBytes, CopyTimeout: opts.CopyTimeout,
-		OpenFor: openFor(opts, objects), GRPC: opts.GRPC, Logger: opts.Logger, Registerer: opts.Registerer,
+		MaxOpenTime: openFor(opts, objects), GRPC: opts.GRPC, Logger: opts.Logger, Registerer: opts.Registerer,
 	})
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -133,7 +133,7 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 	if err != nil {
 		return nil // It was stopped while it waited.
 	}
-	single, err := claim(ctx, zones, service, opts, incarnation.Single)
+	single, err := claim(ctx, zones, service, opts, incarnation.Unreplicated)
 	if err != nil {
 		return nil
 	}
@@ -151,17 +151,17 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 		return err
 	}
 	running.start(repairer.Run)
-	sweeper := newSweeper(opts, objects, replicated, single, func() *rpc.Needed {
+	sweeper := newSweeper(opts, objects, replicated, single, func() *rpc.RetentionPins {
 		ctx, cancel := context.WithTimeout(ctx, rightfulTimeout)
 		defer cancel()
-		if !guard.Rightful(ctx) { // Its agent knows nothing of what is stored since the restore.
+		if !guard.IsCurrent(ctx) { // Its agent knows nothing of what is stored since the restore.
 			return nil
 		}
-		return service.Needed()
+		return service.RetentionPins()
 	}, archived, repairer)
 	running.start(sweeper.Run)
 	service.Open(rpc.Store{
-		Incarnation: single, Copier: copier, PoolStatus: copier.poolStatus, Sweeper: sweeper, Missing: repairer.Missing,
+		Incarnation: single, Copier: copier, PoolStatus: copier.poolStatus, GC: sweeper, Missing: repairer.Missing,
 	})
 	front.ready()
 	if followers != nil {
@@ -223,7 +223,7 @@ func claim(ctx context.Context, zones *quorum.Bucket, service *rpc.Service, opts
 		if ctx.Err() != nil {
 			return 0, ctx.Err()
 		}
-		service.Wait(fmt.Sprintf("a quorum of zones: %v", err))
+		service.SetWaitReason(fmt.Sprintf("a quorum of zones: %v", err))
 		if time.Since(logged) >= logInterval {
 			logged = time.Now()
 			opts.Logger.Warn("waiting for a quorum of zones; copies are rejected until then", "err", err)

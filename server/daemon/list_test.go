@@ -58,7 +58,7 @@ func TestListByMinute(t *testing.T) {
 		}
 	}
 	broker := int32(7)
-	minute := frame.MinuteDir(cluster, 7, 12, began.Add(time.Minute))
+	minute := frame.WindowDir(cluster, 7, 12, began.Add(time.Minute))
 	if got := r.list(t, &walbridgev1.ListCombinedSegmentsRequest{BrokerId: &broker, StartAt: minute}); !slices.Equal(got, names[14:]) {
 		t.Errorf("from %s on: got %q, want %q", minute, got, names[14:])
 	}

@@ -28,26 +28,26 @@ func openFor(opts Options, objects batchstore.Objects) time.Duration {
 }
 
 // newSweeper returns what deletes old data, given the daemon's incarnations and what the agent has said.
-func newSweeper(opts Options, objects batchstore.Objects, replicated, single uint32, needed func() *rpc.Needed,
+func newSweeper(opts Options, objects batchstore.Objects, replicated, single uint32, needed func() *rpc.RetentionPins,
 	archive *gc.Archive, repairer *repair.Repairer,
-) *gc.Sweeper {
+) *gc.Collector {
 	return gc.New(gc.Options{
 		ClusterID: opts.ClusterID, BrokerID: opts.BrokerID, Zones: opts.Zones, Quorum: cmp.Or(opts.Quorum.Quorum, len(opts.Zones)/2+1),
-		Clock: objects.Clock, Own: map[uint32]incarnation.Kind{replicated: incarnation.Replicated, single: incarnation.Single},
-		Retention: cmp.Or(opts.Retention, time.Hour), OpenFor: openFor(opts, objects),
-		Needed:  func() *gc.Needed { return neededMinutes(needed(), objects.Clock, single) },
-		Stays:   func(minutes []string, away []bool) { repairer.Plan(repair.Plan{Minutes: minutes, Away: away}) },
-		Archive: archive, Logger: opts.Logger, Registerer: opts.Registerer,
+		Clock: objects.Clock, Incarnations: map[uint32]incarnation.Kind{replicated: incarnation.Replicated, single: incarnation.Unreplicated},
+		Retention: cmp.Or(opts.Retention, time.Hour), MaxOpenTime: openFor(opts, objects),
+		Pins:       func() *gc.RetentionPins { return neededMinutes(needed(), objects.Clock, single) },
+		OnRetained: func(minutes []string, away []bool) { repairer.Submit(repair.Plan{Windows: minutes, Unreachable: away}) },
+		Archive:    archive, Logger: opts.Logger, Registerer: opts.Registerer,
 	})
 }
 
 // neededMinutes says the same of minutes. What the agent may not know of was stored by this daemon, in the incarnation of
 // single replicas.
-func neededMinutes(n *rpc.Needed, clock incarnation.Clock, single uint32) *gc.Needed {
+func neededMinutes(n *rpc.RetentionPins, clock incarnation.Clock, single uint32) *gc.RetentionPins {
 	if n == nil {
 		return nil
 	}
-	m := &gc.Needed{Oldest: gc.Minute{Incarnation: single, Time: clock.At(n.AsOf)}}
+	m := &gc.RetentionPins{Oldest: gc.Window{Incarnation: single, Time: clock.At(n.AsOf)}}
 	if n.First != nil {
 		m.First = minuteOf(*n.First)
 	}
@@ -59,6 +59,6 @@ func neededMinutes(n *rpc.Needed, clock incarnation.Clock, single uint32) *gc.Ne
 	return m
 }
 
-func minuteOf(o frame.ObjectID) gc.Minute {
-	return gc.Minute{Incarnation: o.Incarnation, Time: ulid.Time(o.ULID.Time())}
+func minuteOf(o frame.ObjectID) gc.Window {
+	return gc.Window{Incarnation: o.Incarnation, Time: ulid.Time(o.ULID.Time())}
 }

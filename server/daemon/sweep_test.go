@@ -27,7 +27,7 @@ func TestSweep(t *testing.T) {
 		for _, z := range o.Zones {
 			r.zones = append(r.zones, z.Bucket)
 		}
-		for i, kind := range []incarnation.Kind{incarnation.Replicated, incarnation.Single} {
+		for i, kind := range []incarnation.Kind{incarnation.Replicated, incarnation.Unreplicated} {
 			id := frame.ObjectID{Broker: broker, Incarnation: uint32(began.Sub(incarnation.Time(0)).Seconds()) + uint32(i)}
 			claim := incarnation.ClaimName(cluster, broker, id.Incarnation)
 			for _, z := range r.zones {

@@ -37,7 +37,7 @@ func newWriters(opts Options, clock incarnation.Clock, zones *quorum.Bucket, rep
 	if err != nil {
 		return nil, err
 	}
-	s, err := newWriter(opts, clock, zones, incarnation.Single, single)
+	s, err := newWriter(opts, clock, zones, incarnation.Unreplicated, single)
 	if err != nil {
 		return nil, err
 	}

@@ -22,7 +22,7 @@ func TestKindsAreKeptApart(t *testing.T) {
 	s := section(100)
 	kinds := map[incarnation.Kind]uint32{}
 	for range 3 {
-		for _, kind := range []incarnation.Kind{incarnation.Replicated, incarnation.Single} {
+		for _, kind := range []incarnation.Kind{incarnation.Replicated, incarnation.Unreplicated} {
 			h := header(s)
 			h.Entries[0].Replicated = kind == incarnation.Replicated
 			answer, err := r.copySections(t.Context(), h, 100, s)
@@ -112,7 +112,7 @@ func TestDaemonOfARestoredBrokerStops(t *testing.T) {
 		t.Fatal(err)
 	}
 	by := incarnation.Owner{Host: "new-host"}
-	if err := (fence.Broker{Zones: other, Cluster: cluster, ID: broker}).Raise(t.Context(), 8, by); err != nil {
+	if err := (fence.Broker{Zones: other, Cluster: cluster, ID: broker}).Fence(t.Context(), 8, by); err != nil {
 		t.Fatal(err)
 	}
 	h.Entries[0].Replicated = true

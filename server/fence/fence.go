@@ -84,9 +84,9 @@ func (b Broker) marksIn(ctx context.Context, in backends.Bucket) (m marks, err e
 // last returns the epoch of the last restore, 0 if there was none.
 func (m marks) last() int64 { return slices.Max(append(m.restores, 0)) }
 
-// Raise ends every start of the broker with an epoch below this one. What was acknowledged to them is durable when Raise
+// Fence ends every start of the broker with an epoch below this one. What was acknowledged to them is durable when Raise
 // returns, and nothing more is. After an error, raise it again, with an epoch that is no lower.
-func (b Broker) Raise(ctx context.Context, epoch int64, by incarnation.Owner) error {
+func (b Broker) Fence(ctx context.Context, epoch int64, by incarnation.Owner) error {
 	who, err := json.Marshal(by)
 	if err != nil {
 		return err
@@ -115,20 +115,20 @@ var ErrFenced = errors.New("the broker was restored on another host")
 type Error struct {
 	Broker int32
 	// Epoch is the start's, and By who restored the logs, as far as that is known.
-	Epoch int64
-	By    incarnation.Owner
+	Epoch      int64
+	RestoredBy incarnation.Owner
 }
 
 func (e *Error) Error() string {
 	return fmt.Sprintf("broker %d was restored on host %q at %s, and this is an earlier start of it (broker epoch %d)", e.Broker,
-		e.By.Host, e.By.Started, e.Epoch)
+		e.RestoredBy.Host, e.RestoredBy.Started, e.Epoch)
 }
 
 func (e *Error) Unwrap() error { return ErrFenced }
 
 // over returns an *Error for a start, which a restore has marked.
 func (b Broker) over(ctx context.Context, epoch int64, mark string) error {
-	return &Error{Broker: b.ID, Epoch: epoch, By: b.who(ctx, b.Zones, mark)}
+	return &Error{Broker: b.ID, Epoch: epoch, RestoredBy: b.who(ctx, b.Zones, mark)}
 }
 
 // who returns what a mark says of the restore that made it. It is only shown.

@@ -100,7 +100,7 @@ func TestARestoreFindsAllThatIsAcknowledged(t *testing.T) {
 				w.plans[w.random.IntN(3)].Set(faulty.Faults{Fail: 1})
 			}
 			restore := w.broker()
-			if err := restore.Raise(t.Context(), 8, incarnation.Owner{Host: "new"}); err != nil {
+			if err := restore.Fence(t.Context(), 8, incarnation.Owner{Host: "new"}); err != nil {
 				t.Fatal(err)
 			}
 			found := map[string]bool{}
@@ -133,14 +133,14 @@ func TestGuard(t *testing.T) {
 			if errors.Is(err, fence.ErrFenced) != fenced || !fenced && err != nil {
 				t.Errorf("a copy from broker epoch %d: %v", epoch, err)
 			}
-			if g.Rightful(t.Context()) == fenced {
+			if g.IsCurrent(t.Context()) == fenced {
 				t.Errorf("after a copy from broker epoch %d: rightful is %t", epoch, fenced)
 			}
 		}
 		want(old, 5, false)
 		want(old, 9, false) // The broker was restarted.
 		for _, epoch := range []int64{12, 20} {
-			if err := w.broker().Raise(t.Context(), epoch, incarnation.Owner{Host: "new", Started: "today"}); err != nil {
+			if err := w.broker().Fence(t.Context(), epoch, incarnation.Owner{Host: "new", Started: "today"}); err != nil {
 				t.Fatal(err)
 			}
 			want(old, epoch-3, true)

@@ -102,9 +102,9 @@ func (g *Guard) share(ctx context.Context, key string, f func(context.Context) e
 	}
 }
 
-// Rightful reports whether the broker beside this daemon is known to be the one that was restored last, or was never restored. It
+// IsCurrent reports whether the broker beside this daemon is known to be the one that was restored last, or was never restored. It
 // is not known after a restore until the broker has stored something.
-func (g *Guard) Rightful(ctx context.Context) bool {
+func (g *Guard) IsCurrent(ctx context.Context) bool {
 	m, err := g.marks(ctx)
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -32,7 +32,7 @@ type ObjectID struct {
 // Name returns the object's name within a bucket: <cluster>/<broker>/<incarnation, 10 digits>/<yyyymmddThhmm, UTC, of
 // the ULID>/<ulid>. It is valid if CheckCluster accepts cluster and the id comes from ParseName or ParseExtent.
 func (id ObjectID) Name(cluster string) string {
-	return MinuteDir(cluster, id.Broker, id.Incarnation, ulid.Time(id.ULID.Time())) + "/" + id.ULID.String()
+	return WindowDir(cluster, id.Broker, id.Incarnation, ulid.Time(id.ULID.Time())) + "/" + id.ULID.String()
 }
 
 // Validate returns nil or an *InvalidError.
@@ -56,13 +56,13 @@ func IncarnationDir(cluster string, broker int32, incarnation uint32) string {
 	return fmt.Sprintf("%s/%010d", Dir(cluster, broker), incarnation)
 }
 
-// MinuteDir returns the directory of the objects that were opened in the minute of t.
-func MinuteDir(cluster string, broker int32, incarnation uint32, t time.Time) string {
+// WindowDir returns the directory of the objects that were opened in the minute of t.
+func WindowDir(cluster string, broker int32, incarnation uint32, t time.Time) string {
 	return IncarnationDir(cluster, broker, incarnation) + "/" + t.UTC().Format(minuteLayout)
 }
 
-// ParseMinuteDir returns the minute of a directory from MinuteDir.
-func ParseMinuteDir(dir string) (time.Time, error) {
+// ParseWindowDir returns the minute of a directory from MinuteDir.
+func ParseWindowDir(dir string) (time.Time, error) {
 	return time.Parse(minuteLayout, dir[strings.LastIndexByte(dir, '/')+1:])
 }
 

@@ -46,8 +46,8 @@ func TestDirectoriesAreThoseOfTheName(t *testing.T) {
 	for _, dir := range []string{
 		Dir(cluster, 1),
 		IncarnationDir(cluster, 1, 7),
-		MinuteDir(cluster, 1, 7, minute),
-		MinuteDir(cluster, 1, 7, elsewhere),
+		WindowDir(cluster, 1, 7, minute),
+		WindowDir(cluster, 1, 7, elsewhere),
 	} {
 		if !strings.HasPrefix(sampleName, dir+"/") {
 			t.Errorf("%q is not a directory of %q", dir, sampleName)

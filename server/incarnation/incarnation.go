@@ -33,14 +33,14 @@ type Kind string
 const (
 	// Replicated is what other replicas have, too: it goes after the retention.
 	Replicated Kind = "replicated"
-	// Single may be the only copy of something: it also stays as long as the broker's agent needs it. A claim that does not
+	// Unreplicated may be the only copy of something: it also stays as long as the broker's agent needs it. A claim that does not
 	// say its kind is treated as one of this.
-	Single Kind = "single"
+	Unreplicated Kind = "single"
 )
 
 // Label returns the name of k in metrics and RPCs, which differs from the stored name for RF=1 data.
 func (k Kind) Label() string {
-	if k == Single {
+	if k == Unreplicated {
 		return "unreplicated"
 	}
 	return string(k)

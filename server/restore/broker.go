@@ -88,8 +88,8 @@ func (b *Broker) check(dir string, unfinished bool) error {
 	return nil
 }
 
-// Led returns the logs that the broker led last.
-func (b *Broker) Led(logs []Log) []Log {
+// LastLedLogs returns the logs that the broker led last.
+func (b *Broker) LastLedLogs(logs []Log) []Log {
 	newest := map[string]Log{} // Of topics with the same name, one exists at most.
 	for _, l := range logs {
 		if other, there := newest[l.String()]; !there || l.StoredAt().After(other.StoredAt()) {
@@ -106,8 +106,8 @@ func (b *Broker) Led(logs []Log) []Log {
 	return lost
 }
 
-// Spread says in which directory each log goes: all get about as many bytes. What an interrupted restore has begun stays.
-func (b *Broker) Spread(logs []Log) {
+// AssignDirs says in which directory each log goes: all get about as many bytes. What an interrupted restore has begun stays.
+func (b *Broker) AssignDirs(logs []Log) {
 	bytes := map[*Log]int64{}
 	for i := range logs {
 		bytes[&logs[i]] = logs[i].Plan().Bytes
@@ -129,7 +129,7 @@ func (b *Broker) Spread(logs []Log) {
 }
 
 // Restore writes the logs, and then what makes the directories the broker's. After an error the same call goes on.
-func (b *Broker) Restore(ctx context.Context, w *Writer, logs []Log) ([]Written, error) {
+func (b *Broker) Restore(ctx context.Context, w *Writer, logs []Log) ([]Result, error) {
 	for _, dir := range b.Dirs {
 		err := os.Rename(filepath.Join(dir, meta), filepath.Join(dir, marker)) // The last run may have finished this one.
 		if errors.Is(err, os.ErrNotExist) {
@@ -155,7 +155,7 @@ func (b *Broker) Restore(ctx context.Context, w *Writer, logs []Log) ([]Written,
 }
 
 // finish adds what a log directory has beside its partitions and meta.properties.
-func finish(dir string, written []Written) error {
+func finish(dir string, written []Result) error {
 	var starts, highWatermarks strings.Builder
 	there := 0
 	for _, l := range written {

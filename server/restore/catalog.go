@@ -28,9 +28,9 @@ func (id TopicID) String() string { return base64.RawURLEncoding.EncodeToString(
 
 // Partition identifies a partition, and not that of another topic which had the name before.
 type Partition struct {
-	Topic string
-	ID    int32
-	Of    TopicID
+	Topic   string
+	ID      int32
+	TopicID TopicID
 }
 
 // String returns the name of the partition's directory.
@@ -42,8 +42,8 @@ func partitionOf(e *framev1.Entry) Partition {
 
 // Problem is an object of which something cannot be used.
 type Problem struct {
-	Object  string `json:"object"`
-	Problem string `json:"problem"`
+	Object string `json:"object"`
+	Error  string `json:"error"`
 }
 
 const (
@@ -229,7 +229,7 @@ func (c *Catalog) add(object backends.Object, f frame.Scanned) {
 		}
 		p := partitionOf(e)
 		sections := storedlog.Append(c.Sections[p], e, object.Name, f.Position)
-		sections[len(sections)-1].Held = f.Position+f.Size() <= object.Held
+		sections[len(sections)-1].Durable = f.Position+f.Size() <= object.Held
 		c.Sections[p] = sections
 	}
 }

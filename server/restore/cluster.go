@@ -12,10 +12,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Assigned asks the cluster which partitions have the broker as their only replica. It fails if the broker must not come back
+// LostPartitions asks the cluster which partitions have the broker as their only replica. It fails if the broker must not come back
 // with nothing else: if it still runs, if it is also a controller, whose metadata log nobody stores, or if it was the last
 // one in sync of a partition with several replicas. It also returns a broker epoch above those of all starts of brokers so far.
-func (b *Broker) Assigned(ctx context.Context, client *kgo.Client) (_ map[Partition]bool, epoch int64, err error) {
+func (b *Broker) LostPartitions(ctx context.Context, client *kgo.Client) (_ map[Partition]bool, epoch int64, err error) {
 	topics, err := kadm.NewClient(client).Metadata(ctx)
 	if err != nil {
 		return nil, 0, fmt.Errorf("ask the cluster for its topics: %w", err)
@@ -43,9 +43,9 @@ func (b *Broker) Assigned(ctx context.Context, client *kgo.Client) (_ map[Partit
 	return assigned, epoch, err
 }
 
-// Describable fails if the client may not describe one of the topics. Kafka leaves those out when it lists all topics, so Assigned
+// CheckDescribeAccess fails if the client may not describe one of the topics. Kafka leaves those out when it lists all topics, so Assigned
 // does not know their partitions.
-func Describable(ctx context.Context, client *kgo.Client, topics []string) error {
+func CheckDescribeAccess(ctx context.Context, client *kgo.Client, topics []string) error {
 	request := kmsg.NewPtrMetadataRequest()
 	request.Topics = []kmsg.MetadataRequestTopic{} // nil would be all.
 	for _, name := range topics {

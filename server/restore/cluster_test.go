@@ -37,10 +37,10 @@ func TestHiddenTopicsAreNoDeletedOnes(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	if err := Describable(t.Context(), client, []string{"deleted"}); err != nil {
+	if err := CheckDescribeAccess(t.Context(), client, []string{"deleted"}); err != nil {
 		t.Error(err)
 	}
-	if err := Describable(t.Context(), client, []string{"deleted", "hidden"}); err == nil || !strings.Contains(err.Error(), "topic hidden") {
+	if err := CheckDescribeAccess(t.Context(), client, []string{"deleted", "hidden"}); err == nil || !strings.Contains(err.Error(), "topic hidden") {
 		t.Errorf("%v", err)
 	}
 }

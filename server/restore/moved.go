@@ -26,9 +26,9 @@ func storedIn(ctx context.Context, zones Store, object string, want func(*framev
 	return all, err
 }
 
-// Batches returns record batches of a partition that were stored in an object, wherever they are now: those with certain offsets,
+// FindBatches returns record batches of a partition that were stored in an object, wherever they are now: those with certain offsets,
 // which are so many bytes. It fails with backends.ErrNotFound if they are nowhere.
-func Batches(ctx context.Context, zones Store, object string, topic TopicID, partition int32, of storedlog.Range,
+func FindBatches(ctx context.Context, zones Store, object string, topic TopicID, partition int32, of storedlog.Range,
 	length int64,
 ) ([]byte, error) {
 	candidates, err := storedIn(ctx, zones, object, func(e *framev1.Entry) bool {

@@ -33,8 +33,8 @@ type Log struct {
 	storedlog.Log
 	// Dir is the log directory that gets the partition's.
 	Dir string
-	// Within are the offsets that are wanted. Batches are never split.
-	Within storedlog.Range
+	// Offsets are the offsets that are wanted. Batches are never split.
+	Offsets storedlog.Range
 
 	sections []storedlog.Section
 }
@@ -43,8 +43,8 @@ type Log struct {
 func (c *Catalog) Logs() []Log {
 	var logs []Log
 	for p, sections := range c.Sections {
-		l := Log{Partition: p, Log: storedlog.Of(sections), sections: sections}
-		l.Within = storedlog.Range{First: l.Start, Last: math.MaxInt64 - 1}
+		l := Log{Partition: p, Log: storedlog.Build(sections), sections: sections}
+		l.Offsets = storedlog.Range{First: l.Start, Last: math.MaxInt64 - 1}
 		logs = append(logs, l)
 	}
 	sortLogs(logs)
@@ -53,7 +53,7 @@ func (c *Catalog) Logs() []Log {
 
 func sortLogs(logs []Log) {
 	slices.SortFunc(logs, func(a, b Log) int {
-		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.ID, b.ID), slices.Compare(a.Of[:], b.Of[:]))
+		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.ID, b.ID), slices.Compare(a.TopicID[:], b.TopicID[:]))
 	})
 }
 
@@ -72,8 +72,8 @@ func (l *Log) object() frame.ObjectID {
 // StoredAt is when the log was stored last.
 func (l *Log) StoredAt() time.Time { return ulid.Time(l.object().ULID.Time()) }
 
-// Written says what became of a partition. Its fields are only ever added to.
-type Written struct {
+// Result says what became of a partition. Its fields are only ever added to.
+type Result struct {
 	Topic     string `json:"topic"`
 	TopicID   string `json:"topic_id"`
 	Partition int32  `json:"partition"`
@@ -84,24 +84,24 @@ type Written struct {
 	First int64 `json:"first_offset"`
 	Next  int64 `json:"next_offset"`
 	// Bytes are those of the record batches.
-	Bytes   int64     `json:"bytes"`
-	Missing []Missing `json:"missing"`
-	// Open are the first offsets of transactions whose end is not in the log.
-	Open []int64 `json:"open_transactions,omitempty"`
+	Bytes   int64 `json:"bytes"`
+	Missing []Gap `json:"missing"`
+	// OpenTransactions are the first offsets of transactions whose end is not in the log.
+	OpenTransactions []int64 `json:"open_transactions,omitempty"`
 	// highWatermark is the offset after the last one that a quorum of zones has: others were never acknowledged.
 	highWatermark int64
 }
 
-// Missing are offsets before Next that could not be had.
-type Missing struct {
+// Gap are offsets before Next that could not be had.
+type Gap struct {
 	storedlog.Range
-	Why string `json:"why"`
+	Reason string `json:"reason"`
 }
 
 // wanted returns the parts of a log that are wanted, from the offset next on.
 func (l *Log) wanted(log storedlog.Log, next int64) (parts []storedlog.Part) {
 	for _, p := range log.Parts {
-		p.First, p.Last = max(p.First, l.Within.First, next), min(p.Last, l.Within.Last)
+		p.First, p.Last = max(p.First, l.Offsets.First, next), min(p.Last, l.Offsets.Last)
 		if p.First <= p.Last {
 			parts = append(parts, p)
 		}
@@ -110,7 +110,7 @@ func (l *Log) wanted(log storedlog.Log, next int64) (parts []storedlog.Part) {
 }
 
 // Plan says what Write would do, if all sections can be read.
-func (l *Log) Plan() Written {
+func (l *Log) Plan() Result {
 	w := l.result(l.Stored(), nil)
 	for _, p := range l.wanted(l.Log, 0) {
 		w.Bytes += int64(float64(p.Section.Length) * float64(p.Last-p.First+1) / float64(p.Section.Last-p.Section.First+1))
@@ -119,10 +119,10 @@ func (l *Log) Plan() Written {
 }
 
 // result compares the offsets that there are with those that there should be.
-func (l *Log) result(have storedlog.Ranges, lost []Missing) Written {
-	w := Written{
-		Topic: l.Topic, TopicID: l.Of.String(), Partition: l.ID, Dir: l.Path(), LogStart: l.Start,
-		First: l.Within.First, Next: l.Within.First, Missing: []Missing{},
+func (l *Log) result(have storedlog.Ranges, lost []Gap) Result {
+	w := Result{
+		Topic: l.Topic, TopicID: l.TopicID.String(), Partition: l.ID, Dir: l.Path(), LogStart: l.Start,
+		First: l.Offsets.First, Next: l.Offsets.First, Missing: []Gap{},
 	}
 	if len(have) > 0 {
 		w.First = max(w.First, have[0].First)
@@ -132,14 +132,14 @@ func (l *Log) result(have storedlog.Ranges, lost []Missing) Written {
 		return w
 	}
 	w.Next = parts[len(parts)-1].Last + 1
-	for _, s := range l.Contradictory {
-		lost = append(lost, Missing{storedlog.Range{First: s.First, Last: s.Last}, s.Object + ": stored twice with different bytes"})
+	for _, s := range l.Conflicting {
+		lost = append(lost, Gap{storedlog.Range{First: s.First, Last: s.Last}, s.Object + ": stored twice with different bytes"})
 	}
-	for _, gap := range have.Gaps(storedlog.Range{First: l.Within.First, Last: w.Next - 1}) {
-		m := Missing{gap, "no zone that answers has them"}
+	for _, gap := range have.Gaps(storedlog.Range{First: l.Offsets.First, Last: w.Next - 1}) {
+		m := Gap{gap, "no zone that answers has them"}
 		for _, s := range lost {
 			if s.First <= gap.Last && s.Last >= gap.First {
-				m.Why = s.Why
+				m.Reason = s.Reason
 			}
 		}
 		w.Missing = append(w.Missing, m)
@@ -173,8 +173,8 @@ func (w *Writer) Bytes() int64 { return w.bytes.Load() }
 const together = 256
 
 // Write writes the partitions. Sections that are lost are missing in the results, and no error.
-func (w *Writer) Write(ctx context.Context, logs []Log) ([]Written, error) {
-	written := make([]Written, len(logs))
+func (w *Writer) Write(ctx context.Context, logs []Log) ([]Result, error) {
+	written := make([]Result, len(logs))
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error {
 		for first := 0; first < len(logs); first += together {
@@ -189,7 +189,7 @@ func (w *Writer) Write(ctx context.Context, logs []Log) ([]Written, error) {
 }
 
 // some writes partitions that are read together. It returns when they are read, so that the next ones are read while the disk syncs these.
-func (w *Writer) some(ctx context.Context, writing *errgroup.Group, logs []Log, written []Written) error {
+func (w *Writer) some(ctx context.Context, writing *errgroup.Group, logs []Log, written []Result) error {
 	dirs, outs, parts := make([]string, len(logs)), make([]*segments, len(logs)), make([][]storedlog.Part, len(logs))
 	opening := errgroup.Group{}
 	opening.SetLimit(parallel)
@@ -259,7 +259,7 @@ func (w *Writer) open(l *Log) (string, *segments, error) {
 }
 
 // finish has the disk keep the partition, and gives the directory its name.
-func (l *Log) finish(dir string, out *segments, lost []Missing) (Written, error) {
+func (l *Log) finish(dir string, out *segments, lost []Gap) (Result, error) {
 	if whole := l.Path(); dir != whole {
 		err := out.finish()
 		if err == nil {
@@ -269,14 +269,14 @@ func (l *Log) finish(dir string, out *segments, lost []Missing) (Written, error)
 			err = os.Rename(dir, whole)
 		}
 		if err != nil {
-			return Written{}, err
+			return Result{}, err
 		}
 	}
 	result := l.result(out.written, lost)
-	result.Next, result.Bytes = max(out.next, l.Within.First), out.bytes
-	result.Open = slices.Sorted(maps.Values(out.open))
+	result.Next, result.Bytes = max(out.next, l.Offsets.First), out.bytes
+	result.OpenTransactions = slices.Sorted(maps.Values(out.open))
 	for _, s := range l.sections {
-		if s.Held && s.Last < result.Next {
+		if s.Durable && s.Last < result.Next {
 			result.highWatermark = max(result.highWatermark, s.Last+1)
 		}
 	}
@@ -291,7 +291,7 @@ func (l *Log) lacks(have storedlog.Ranges, next int64) bool {
 }
 
 // copy writes the record batches of a log's parts. If one is lost, others may have the same batches.
-func (w *Writer) copy(ctx context.Context, l *Log, out *segments, parts iter.Seq[found]) (lost []Missing, err error) {
+func (w *Writer) copy(ctx context.Context, l *Log, out *segments, parts iter.Seq[found]) (lost []Gap, err error) {
 	log, sections := l.Log, l.sections
 	again := map[string]bool{} // The minutes that were looked at again.
 	for ; ; parts = w.sections.all(ctx, l.wanted(log, out.next))[0] {
@@ -314,7 +314,7 @@ func (w *Writer) copy(ctx context.Context, l *Log, out *segments, parts iter.Seq
 			log = log.With(sections)
 			continue
 		}
-		lost = append(lost, Missing{storedlog.Range{First: s.First, Last: s.Last}, s.Object + ": " + err.Error()})
+		lost = append(lost, Gap{storedlog.Range{First: s.First, Last: s.Last}, s.Object + ": " + err.Error()})
 		sections = without(sections, bad)
 		log = log.With(sections)
 	}
@@ -361,13 +361,13 @@ func (l *Log) complete(dir string, out *segments) error {
 			return err
 		}
 	}
-	epochs := fmt.Sprintf("0\n%d\n", len(l.Lineage))
-	for _, e := range l.Lineage {
+	epochs := fmt.Sprintf("0\n%d\n", len(l.Epochs))
+	for _, e := range l.Epochs {
 		epochs += fmt.Sprintf("%d %d\n", e.Epoch, e.Start)
 	}
 	return errors.Join(
 		writeFile(filepath.Join(dir, "leader-epoch-checkpoint"), epochs),
-		writeFile(filepath.Join(dir, "partition.metadata"), fmt.Sprintf("version: 0\ntopic_id: %s", l.Of)),
+		writeFile(filepath.Join(dir, "partition.metadata"), fmt.Sprintf("version: 0\ntopic_id: %s", l.TopicID)),
 		syncDir(dir),
 	)
 }

@@ -153,7 +153,7 @@ func (r *sections) read(ctx context.Context, s *storedlog.Section) (b []byte, er
 // check verifies that the bytes are the record batches that the section's entry describes.
 func check(s *storedlog.Section, p []byte) error {
 	e := &framev1.Entry{Restorable: true, BaseOffset: s.First, LastOffset: s.Last, Length: s.Length}
-	for _, l := range s.Leader.Lineage {
+	for _, l := range s.Leader.Epochs {
 		e.Lineage = append(e.Lineage, &framev1.EpochStart{Epoch: l.Epoch, StartOffset: l.Start})
 	}
 	c := segment.NewCheck(e)

@@ -141,15 +141,15 @@ func (r *rig) catalog() (*Catalog, []Log) {
 }
 
 // restore restores broker 1 into an empty directory.
-func (r *rig) restore(dir string) ([]Written, []Problem, error) {
+func (r *rig) restore(dir string) ([]Result, []Problem, error) {
 	r.t.Helper()
 	b := Broker{Cluster: cluster, ID: 1, Dirs: []string{dir}}
 	if err := b.Check(); err != nil {
 		r.t.Fatal(err)
 	}
 	c, logs := r.catalog()
-	logs = b.Led(logs)
-	b.Spread(logs)
+	logs = b.LastLedLogs(logs)
+	b.AssignDirs(logs)
 	written, err := b.Restore(r.t.Context(), NewWriter(r.quorum()), logs)
 	return written, c.Problems, err
 }
@@ -252,12 +252,12 @@ func TestWhatIsLostIsNamed(t *testing.T) {
 	r.section(0, 16, 1, func(int, []byte) []byte { return []byte{} })         // It was never used.
 	r.put(1, "c/1/0000000007/20261201T1200/README", []byte("not ours"))
 	written, problems, err := r.restore(t.TempDir())
-	if err != nil || len(written) != 1 || len(problems) != 1 || !strings.Contains(problems[0].Problem, "corrupt") {
+	if err != nil || len(written) != 1 || len(problems) != 1 || !strings.Contains(problems[0].Error, "corrupt") {
 		t.Fatalf("%+v, %v, %v", written, problems, err)
 	}
 	why := ""
 	for _, m := range written[0].Missing {
-		why += fmt.Sprintf("%d-%d %s\n", m.First, m.Last, m.Why)
+		why += fmt.Sprintf("%d-%d %s\n", m.First, m.Last, m.Reason)
 	}
 	if strings.Count(why, "\n") != 2 || !strings.Contains(why, "2-3 c/1/") || !strings.Contains(why, "6-9 ") ||
 		!strings.Contains(why, "CRC-32C") {
@@ -361,7 +361,7 @@ func TestTransactionsWithoutAnEndAreNamed(t *testing.T) {
 	}
 	r.store(log, 0, 11, nil)
 	written, _, err := r.restore(t.TempDir())
-	if err != nil || len(written) != 1 || !slices.Equal(written[0].Open, []int64{2}) {
+	if err != nil || len(written) != 1 || !slices.Equal(written[0].OpenTransactions, []int64{2}) {
 		t.Errorf("%+v, %v", written, err)
 	}
 }
@@ -397,7 +397,7 @@ func TestItGoesOn(t *testing.T) {
 	}
 	b := Broker{Cluster: cluster, ID: 1, Dirs: []string{dir}}
 	_, logs := r.catalog()
-	b.Spread(logs)
+	b.AssignDirs(logs)
 	// Some sections are written, and then the disk is full.
 	out, err := openSegments(logs[0].Path()+partial, 500)
 	if err != nil {
@@ -462,7 +462,7 @@ func TestDirectoriesAreFinishedTogether(t *testing.T) {
 			return err
 		}
 		_, logs := r.catalog()
-		b.Spread(logs)
+		b.AssignDirs(logs)
 		_, err := b.Restore(t.Context(), NewWriter(r.quorum()), logs)
 		return err
 	}
@@ -595,7 +595,7 @@ func TestHeldTo(t *testing.T) {
 	held := func(from int64, before uint32, want int64) {
 		t.Helper()
 		_, logs := r.catalog()
-		if got := logs[0].HeldTo(from, before); got != want {
+		if got := logs[0].DurableEnd(from, before); got != want {
 			t.Errorf("held from %d to %d, want %d", from, got, want)
 		}
 	}

@@ -59,7 +59,7 @@ func TestALongTail(t *testing.T) {
 // tail returns the offsets of all record batches that can be read of a log, and what is lost.
 func (r *rig) tail(l Log) (offsets []int64, lost []storedlog.Range) {
 	r.t.Helper()
-	err := l.ReadTail(r.t.Context(), r.quorum(), l.Parts, func(m Missing) { lost = append(lost, m.Range) }, func(b []byte) error {
+	err := l.ReadTail(r.t.Context(), r.quorum(), l.Parts, func(m Gap) { lost = append(lost, m.Range) }, func(b []byte) error {
 		for _, h := range recordbatch.All(b) {
 			offsets = append(offsets, h.BaseOffset)
 		}

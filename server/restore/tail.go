@@ -39,14 +39,14 @@ const tailMemory = 16 << 20
 // ReadTail calls yield for the record batches of the parts of a log, a section's at a time, until it fails. The bytes are valid until it
 // returns. It ends before what was never acknowledged. If all copies of a section are corrupt, and no other section has the same records, it
 // calls lost and goes on after them.
-func (l *Log) ReadTail(ctx context.Context, zones Store, parts []storedlog.Part, lost func(Missing), yield func([]byte) error) error {
+func (l *Log) ReadTail(ctx context.Context, zones Store, parts []storedlog.Part, lost func(Gap), yield func([]byte) error) error {
 	sections := l.sections
 	for len(parts) > 0 {
 		bad, err := readTail(ctx, zones, parts, yield)
 		if bad == nil {
 			return err
 		}
-		wanted, last, held := storedlog.Range{First: bad.First, Last: bad.Last}, parts[len(parts)-1].Last, bad.Section.Held
+		wanted, last, held := storedlog.Range{First: bad.First, Last: bad.Last}, parts[len(parts)-1].Last, bad.Section.Durable
 		why := bad.Section.Object + ": " + err.Error()
 		sections, parts = without(sections, bad.Section), nil
 		var there storedlog.Ranges
@@ -59,7 +59,7 @@ func (l *Log) ReadTail(ctx context.Context, zones Store, parts []storedlog.Part,
 		for _, gap := range there.Gaps(wanted) {
 			switch {
 			case errors.Is(err, backends.ErrChecksum):
-				lost(Missing{gap, why})
+				lost(Gap{gap, why})
 			case held:
 				return err
 			default: // No quorum has it, so nothing after it was acknowledged, either.
@@ -92,9 +92,9 @@ func readTail(ctx context.Context, zones Store, parts []storedlog.Part, yield fu
 	return nil, ctx.Err()
 }
 
-// HeldTo returns up to where a quorum of zones has the log, from an offset on. It is from if not only incarnations before that one have
+// DurableEnd returns up to where a quorum of zones has the log, from an offset on. It is from if not only incarnations before that one have
 // stored some of the log.
-func (l *Log) HeldTo(from int64, before uint32) int64 {
+func (l *Log) DurableEnd(from int64, before uint32) int64 {
 	var held []storedlog.Section
 	last := ""
 	for _, s := range l.sections {
@@ -104,7 +104,7 @@ func (l *Log) HeldTo(from int64, before uint32) int64 {
 				return from
 			}
 		}
-		if s.Held {
+		if s.Durable {
 			held = append(held, s)
 		}
 	}

@@ -25,7 +25,7 @@ type agent struct {
 	report   *walbridgev1.AgentReport
 	reported time.Time
 	refusals int
-	needed   *Needed
+	needed   *RetentionPins
 	// mismatch describes the last rejection of another broker.
 	mismatch string
 	// refused has the time of the last rejection by kind.
@@ -66,7 +66,7 @@ func (s *Service) checkIdentity(what, cluster string, broker int32) error {
 	return err
 }
 
-func (a *agent) keep(r *walbridgev1.AgentReport, needed *Needed) {
+func (a *agent) keep(r *walbridgev1.AgentReport, needed *RetentionPins) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	// The agent made this report after it had sent the one before. Without that nobody knows how old it is.

@@ -33,7 +33,7 @@ func (s *Service) listDir(dir string, below int, r *walbridgev1.ListCombinedSegm
 	if below == 0 {
 		return s.listMinute(dir, r, stream)
 	}
-	dirs, err := s.opts.Stored.Dirs(stream.Context(), dir)
+	dirs, err := s.opts.Bucket.Dirs(stream.Context(), dir)
 	if err != nil {
 		return err
 	}
@@ -57,7 +57,7 @@ func (s *Service) listMinute(dir string, r *walbridgev1.ListCombinedSegmentsRequ
 	}
 	defer func() { <-s.listing }()
 	var objects []backends.Object
-	for object, err := range s.opts.Stored.List(stream.Context(), dir) {
+	for object, err := range s.opts.Bucket.List(stream.Context(), dir) {
 		if err != nil {
 			return fmt.Errorf("list %s: %w", dir, err)
 		}
@@ -79,7 +79,7 @@ func (s *Service) listMinute(dir string, r *walbridgev1.ListCombinedSegmentsRequ
 }
 
 func (s *Service) listObject(object backends.Object, id frame.ObjectID, topic string, stream listStream) error {
-	for f, err := range restore.Frames(stream.Context(), s.opts.Stored, object, frame.IndexOnly) {
+	for f, err := range restore.Frames(stream.Context(), s.opts.Bucket, object, frame.IndexOnly) {
 		switch {
 		case errors.Is(err, backends.ErrNotFound):
 			return nil // Deleted since it was listed.

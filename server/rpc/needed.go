@@ -8,9 +8,9 @@ import (
 	"github.com/walbridge/walbridge/server/frame"
 )
 
-// Needed is what the broker's agent said last of the objects that may hold the only copy of something. Objects are compared
+// RetentionPins is what the broker's agent said last of the objects that may hold the only copy of something. Objects are compared
 // by incarnation and minute.
-type Needed struct {
+type RetentionPins struct {
 	// First is the first object that the agent remembers, nil if it remembers all. What is older was stored from disks that
 	// the broker no longer has, and only an operator may delete it.
 	First *frame.ObjectID
@@ -21,15 +21,15 @@ type Needed struct {
 	AsOf time.Time
 }
 
-// Needed returns nil until the agent has said what it needs. What it said stays in force until it says something else.
-func (s *Service) Needed() *Needed {
+// RetentionPins returns nil until the agent has said what it needs. What it said stays in force until it says something else.
+func (s *Service) RetentionPins() *RetentionPins {
 	s.agent.mu.Lock()
 	defer s.agent.mu.Unlock()
 	return s.agent.needed
 }
 
 // parseNeeded returns nil if the agent does not say what it needs.
-func (s *Service) parseNeeded(n *walbridgev1.RetentionPins) (*Needed, error) {
+func (s *Service) parseNeeded(n *walbridgev1.RetentionPins) (*RetentionPins, error) {
 	if n == nil {
 		return nil, nil
 	}
@@ -41,7 +41,7 @@ func (s *Service) parseNeeded(n *walbridgev1.RetentionPins) (*Needed, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Needed{First: first, Oldest: oldest}, nil
+	return &RetentionPins{First: first, Oldest: oldest}, nil
 }
 
 func (s *Service) parseObject(field string, extent []byte) (*frame.ObjectID, error) {

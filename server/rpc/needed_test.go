@@ -28,9 +28,9 @@ func TestNeeded(t *testing.T) {
 			}
 			time.Sleep(10 * time.Second)
 		}
-		want := func(n *Needed) {
+		want := func(n *RetentionPins) {
 			t.Helper()
-			if d := cmp.Diff(n, s.Needed()); d != "" {
+			if d := cmp.Diff(n, s.RetentionPins()); d != "" {
 				t.Error(d)
 			}
 		}
@@ -42,11 +42,11 @@ func TestNeeded(t *testing.T) {
 		report(said)
 		want(nil) // The report may have been under way for any time.
 		report(said)
-		want(&Needed{First: &first, Oldest: &oldest, AsOf: before})
+		want(&RetentionPins{First: &first, Oldest: &oldest, AsOf: before})
 		report(nil)
-		want(&Needed{First: &first, Oldest: &oldest, AsOf: before})
+		want(&RetentionPins{First: &first, Oldest: &oldest, AsOf: before})
 		report(&walbridgev1.RetentionPins{})
-		want(&Needed{AsOf: before.Add(20 * time.Second)})
+		want(&RetentionPins{AsOf: before.Add(20 * time.Second)})
 	})
 }
 

@@ -28,7 +28,7 @@ func (s *Service) FetchLogSegment(r *walbridgev1.FetchLogSegmentRequest,
 		return stream.Send(&walbridgev1.FetchLogSegmentResponse{Chunk: chunk, Crc32C: backends.Checksum(chunk)})
 	}
 	err := s.read(stream.Context(), r.GetExtent(), r.GetRange(), send)
-	if errors.Is(err, backends.ErrNotFound) && s.opts.Archive && len(r.GetRange().GetTopicId()) == len(restore.TopicID{}) {
+	if errors.Is(err, backends.ErrNotFound) && s.opts.HasArchive && len(r.GetRange().GetTopicId()) == len(restore.TopicID{}) {
 		err = s.readArchived(stream.Context(), r, send)
 	}
 	return toStatus(err)
@@ -46,7 +46,7 @@ func (s *Service) readArchived(ctx context.Context, r *walbridgev1.FetchLogSegme
 		return err
 	}
 	e := r.GetRange()
-	b, err := restore.Batches(ctx, s.opts.Stored, x.Object.Name(s.opts.ClusterID), restore.TopicID(e.GetTopicId()), e.GetPartition(),
+	b, err := restore.FindBatches(ctx, s.opts.Bucket, x.Object.Name(s.opts.ClusterID), restore.TopicID(e.GetTopicId()), e.GetPartition(),
 		storedlog.Range{First: e.GetBaseOffset(), Last: e.GetLastOffset()}, int64(e.GetEntry().GetLength()))
 	if err != nil {
 		return err

@@ -45,8 +45,8 @@ type Frames interface {
 	Frame(ctx context.Context, x frame.Extent) (*frame.Frame, error)
 }
 
-// Stored is what is stored, and the health of the zones; a *quorum.Bucket, or an *archive.Both.
-type Stored interface {
+// Bucket is what is stored, and the health of the zones; a *quorum.Bucket, or an *archive.Both.
+type Bucket interface {
 	restore.Store
 	Status() quorum.Status
 }
@@ -64,11 +64,11 @@ type Options struct {
 	BrokerID  int32
 	Version   string
 	Frames    Frames
-	Stored    Stored
-	// Archive reports whether some of what is stored may have gone to an archive.
-	Archive bool
-	// OpenFor is how long after its opening an object may still take frames.
-	OpenFor time.Duration
+	Bucket    Bucket
+	// HasArchive reports whether some of what is stored may have gone to an archive.
+	HasArchive bool
+	// MaxOpenTime is how long after its opening an object may still take frames.
+	MaxOpenTime time.Duration
 	// Relay carries followers' fetches; nil if it is off.
 	Relay Relay
 	// URLs maps zones to their addresses, without secrets.
@@ -89,8 +89,8 @@ type Store struct {
 	Copier      Copier
 	// PoolStatus describes the pre-warmed writers.
 	PoolStatus func() *walbridgev1.PoolStatus
-	// Sweeper deletes old data.
-	Sweeper *gc.Sweeper
+	// GC deletes old data.
+	GC *gc.Collector
 	// Missing returns how many objects of single replicas each zone lacks.
 	Missing func() map[string]int
 }
@@ -123,7 +123,7 @@ func New(opts Options) *Service {
 		logs:     segment.NewLogs(opts.ClusterID, opts.BrokerID),
 	}
 	s.stopping, s.stop = context.WithCancel(context.Background())
-	s.Wait("a quorum of zones")
+	s.SetWaitReason("a quorum of zones")
 	s.sourceBytes = prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "walbridge_server_source_bytes_total", Help: "Bytes uploaded directly from the broker's segment files.",
 	})
@@ -139,8 +139,8 @@ func New(opts Options) *Service {
 	return s
 }
 
-// Wait sets what the service is waiting for until Open is called.
-func (s *Service) Wait(reason string) { s.waitingFor.Store(&reason) }
+// SetWaitReason sets what the service is waiting for until Open is called.
+func (s *Service) SetWaitReason(reason string) { s.waitingFor.Store(&reason) }
 
 // Open makes the service accept copies.
 func (s *Service) Open(store Store) { s.store.Store(&store) }

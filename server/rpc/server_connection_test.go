@@ -22,7 +22,7 @@ import (
 
 // slowZones answer when the test lets them.
 type slowZones struct {
-	Stored
+	Bucket
 	asked, answer chan struct{}
 }
 
@@ -36,7 +36,7 @@ func (z slowZones) Status() quorum.Status {
 func TestUnaryRequestsAreBoundedByConnection(t *testing.T) {
 	zones := slowZones{asked: make(chan struct{}, 100), answer: make(chan struct{})}
 	s := New(Options{
-		Stored: zones, Logger: slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry(),
+		Bucket: zones, Logger: slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry(),
 	})
 	g, _ := s.GRPC()
 	l, err := net.Listen("unix", filepath.Join(t.TempDir(), "s"))

@@ -12,7 +12,7 @@ import (
 
 // GetStatus answers from memory, without contacting the zones.
 func (s *Service) GetStatus(_ context.Context, request *walbridgev1.GetStatusRequest) (*walbridgev1.GetStatusResponse, error) {
-	zones := s.opts.Stored.Status()
+	zones := s.opts.Bucket.Status()
 	r := &walbridgev1.GetStatusResponse{
 		Version:               s.opts.Version,
 		ClusterId:             s.opts.ClusterID,
@@ -47,7 +47,7 @@ func (s *Service) GetStatus(_ context.Context, request *walbridgev1.GetStatusReq
 		r.Incarnation, r.Pool = store.Incarnation, store.PoolStatus()
 		r.FramesWritten, r.BytesWritten = lanes.Frames, lanes.Bytes
 		r.Writers = &walbridgev1.WriterStatus{Writers: uint32(lanes.Lanes), Busy: uint32(lanes.Busy), Queued: uint32(lanes.Queued)}
-		r.Gc = sweepStatus(store.Sweeper.Status())
+		r.Gc = sweepStatus(store.GC.Status())
 		r.Healthy = r.Healthy && r.Gc.HaltReason == ""
 	} else {
 		r.WaitingFor, r.Healthy = *s.waitingFor.Load(), false

@@ -15,17 +15,17 @@ func (s *Service) RunGC(r *walbridgev1.RunGCRequest, stream grpc.ServerStreaming
 	if store == nil {
 		return toStatus(errWaiting)
 	}
-	do := store.Sweeper.Sweep
+	do := store.GC.Collect
 	if r.GetDryRun() {
-		do = store.Sweeper.Plan
+		do = store.GC.Plan
 	}
 	plan, failed := do(stream.Context())
 	if plan == nil {
 		return toStatus(failed)
 	}
-	for _, m := range plan.Minutes {
+	for _, m := range plan.Windows {
 		err := stream.Send(&walbridgev1.RunGCResponse{
-			Incarnation: m.Incarnation, Window: timestamppb.New(m.Time), Kind: m.Kind.Label(), Expired: m.Goes, Reason: m.Why,
+			Incarnation: m.Incarnation, Window: timestamppb.New(m.Time), Kind: m.Kind.Label(), Expired: m.Expired, Reason: m.Reason,
 		})
 		if err != nil {
 			return err
@@ -36,17 +36,17 @@ func (s *Service) RunGC(r *walbridgev1.RunGCRequest, stream grpc.ServerStreaming
 
 func sweepStatus(s gc.Status) *walbridgev1.GCStatus {
 	st := &walbridgev1.GCStatus{Retention: durationpb.New(s.Retention)}
-	st.Archive = &walbridgev1.ArchiveStatus{PendingWindows: uint32(s.Archive.Waiting)}
+	st.Archive = &walbridgev1.ArchiveStatus{PendingWindows: uint32(s.Archive.PendingWindows)}
 	if s.Archive.Err != nil {
 		st.Archive.LastError = s.Archive.Err.Error()
 	}
-	if s.Problem != nil {
-		st.HaltReason = s.Problem.Error()
+	if s.HaltErr != nil {
+		st.HaltReason = s.HaltErr.Error()
 	}
 	for _, z := range s.Zones {
 		zone := &walbridgev1.GCZoneStatus{Name: z.Name, DeletedObjects: z.Deleted}
-		if !z.Swept.IsZero() {
-			zone.LastSuccess = timestamppb.New(z.Swept)
+		if !z.LastSuccess.IsZero() {
+			zone.LastSuccess = timestamppb.New(z.LastSuccess)
 		}
 		if z.Err != nil {
 			zone.LastError = z.Err.Error()

@@ -56,22 +56,22 @@ func (s *Service) readTails(r *walbridgev1.ReadTailsRequest, stream tailsStream)
 		return err
 	}
 	defer func() { <-s.listing }()
-	catalog := restore.NewCatalog(s.opts.ClusterID, s.opts.Stored, true, func(e *framev1.Entry) bool {
+	catalog := restore.NewCatalog(s.opts.ClusterID, s.opts.Bucket, true, func(e *framev1.Entry) bool {
 		_, ok := asked[partition{restore.TopicID(e.GetTopicId()), e.GetPartition()}]
 		return ok
 	})
-	if err := catalog.ReadSince(stream.Context(), s.opts.BrokerID, oldest, s.opts.OpenFor); err != nil {
+	if err := catalog.ReadSince(stream.Context(), s.opts.BrokerID, oldest, s.opts.MaxOpenTime); err != nil {
 		return err
 	}
 	if catalog.Corrupt > 0 {
 		s.opts.Logger.Warn("objects of partitions with one replica are corrupt in all zones; the ends of logs may be lost",
-			"objects", catalog.Corrupt, "first", catalog.Problems[0].Object, "err", catalog.Problems[0].Problem)
+			"objects", catalog.Corrupt, "first", catalog.Problems[0].Object, "err", catalog.Problems[0].Error)
 	}
 	looked()
 	var problem error
 	inRow := 0
 	for _, l := range catalog.Logs() {
-		i := asked[partition{l.Of, l.ID}]
+		i := asked[partition{l.TopicID, l.ID}]
 		if inRow < maxUnreadTails {
 			err := s.sendTail(stream, i, r.GetLogs()[i], &l, stays)
 			if err == nil {
@@ -133,14 +133,14 @@ func (s *Service) sendTail(stream tailsStream, i int, local *walbridgev1.LocalLo
 			return err
 		}
 	}
-	err := stored.ReadTail(stream.Context(), s.opts.Stored, parts, func(m restore.Missing) {
+	err := stored.ReadTail(stream.Context(), s.opts.Bucket, parts, func(m restore.Gap) {
 		s.opts.Logger.Error("records of a partition with one replica are lost: every copy is corrupt", "partition", stored.String(),
-			"first_offset", m.First, "last_offset", m.Last, "err", m.Why)
+			"first_offset", m.First, "last_offset", m.Last, "err", m.Reason)
 	}, func(batches []byte) error { return inChunks(i, batches, send) })
 	if err != nil || !same {
 		return err
 	}
-	if to := stored.HeldTo(local.GetStartOffset(), stays); to > local.GetStartOffset() {
+	if to := stored.DurableEnd(local.GetStartOffset(), stays); to > local.GetStartOffset() {
 		return stream.Send(&walbridgev1.ReadTailsResponse{Log: uint32(i), StartOffset: &from, DurableEndOffset: to})
 	}
 	return nil

@@ -81,7 +81,7 @@ func (c *copies) next(ctx context.Context, position int64) (*frame.Frame, error)
 	}
 	problem := c.check(f)
 	if problem != nil {
-		c.v.wrong(Problem{Object: c.name, Problem: fmt.Sprintf("frame at %d: %v", position, problem)})
+		c.v.wrong(Problem{Object: c.name, Error: fmt.Sprintf("frame at %d: %v", position, problem)})
 	}
 	c.v.count(func(r *Report) {
 		r.Frames++
@@ -90,8 +90,8 @@ func (c *copies) next(ctx context.Context, position int64) (*frame.Frame, error)
 			r.BelowQuorum++
 		}
 	})
-	if c.v.opts.Frame != nil && problem == nil {
-		return f, c.v.opts.Frame(ctx, f, have >= c.v.opts.Quorum)
+	if c.v.opts.OnFrame != nil && problem == nil {
+		return f, c.v.opts.OnFrame(ctx, f, have >= c.v.opts.Quorum)
 	}
 	return f, nil
 }
@@ -134,9 +134,9 @@ func (c *copies) failed(ctx context.Context, z *zone, err error) {
 	corrupt, ok := errors.AsType[*frame.CorruptError](err)
 	switch {
 	case ok && corrupt.Truncated:
-		c.v.count(func(r *Report) { r.Unfinished++ })
+		c.v.count(func(r *Report) { r.Truncated++ })
 	case ok, errors.Is(err, frame.ErrVersion):
-		c.v.wrong(Problem{Zone: z.Name, Object: c.name, Problem: strings.TrimPrefix(err.Error(), "object "+c.name+" is ")})
+		c.v.wrong(Problem{Zone: z.Name, Object: c.name, Error: strings.TrimPrefix(err.Error(), "object "+c.name+" is ")})
 	case errors.Is(err, backends.ErrNotFound):
 		c.gone = true
 	default:
@@ -154,7 +154,7 @@ func (c *copies) compare(position int64, frames []*frame.Frame) (f *frame.Frame,
 		case f == nil:
 			f, first = other, c.v.zones[i].Name
 		case other.CRC32C != f.CRC32C || other.Size() != f.Size():
-			c.v.wrong(Problem{Object: c.name, Problem: fmt.Sprintf("%s and %s have different frames at %d", first,
+			c.v.wrong(Problem{Object: c.name, Error: fmt.Sprintf("%s and %s have different frames at %d", first,
 				c.v.zones[i].Name, position)})
 			return f, have, false
 		}

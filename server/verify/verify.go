@@ -32,12 +32,12 @@ type Options struct {
 	BytesPerSecond int64
 	// Frame, if set, gets every frame that is as it should be, and whether a quorum of zones has it. It is called by several
 	// goroutines at once, and its error ends the run.
-	Frame func(ctx context.Context, f *frame.Frame, quorum bool) error
+	OnFrame func(ctx context.Context, f *frame.Frame, quorum bool) error
 }
 
 // Report is what was found. Its fields are only ever added to.
 type Report struct {
-	Minutes int `json:"minutes"`
+	Windows int `json:"windows"`
 	Objects int `json:"objects"`
 	Frames  int `json:"frames"`
 	Entries int `json:"entries"`
@@ -46,8 +46,8 @@ type Report struct {
 	Zones []ZoneReport `json:"zones"`
 	// BelowQuorum are frames that too few zones have. Each was never acknowledged, or has lost copies.
 	BelowQuorum int `json:"frames_below_quorum"`
-	// Unfinished counts copies of objects that end within a frame, as after a daemon was killed.
-	Unfinished int `json:"unfinished_copies"`
+	// Truncated counts copies of objects that end within a frame, as after a daemon was killed.
+	Truncated int `json:"truncated_replicas"`
 	// Corrupt counts what is wrong, and Problems has the first of it.
 	Corrupt  int       `json:"corrupt"`
 	Problems []Problem `json:"problems"`
@@ -64,9 +64,9 @@ type ZoneReport struct {
 // Problem is something that must not be.
 type Problem struct {
 	// Zone is empty if it is the same in every zone, or between them.
-	Zone    string `json:"zone,omitempty"`
-	Object  string `json:"object"`
-	Problem string `json:"problem"`
+	Zone   string `json:"zone,omitempty"`
+	Object string `json:"object"`
+	Error  string `json:"error"`
 }
 
 const (
@@ -80,9 +80,9 @@ const (
 
 // Progress is how far a run is.
 type Progress struct {
-	Minutes, Of int64
-	Bytes       int64
-	Corrupt     int64
+	Windows, TotalWindows int64
+	Bytes                 int64
+	Corrupt               int64
 }
 
 // Verifier is one run.
@@ -111,7 +111,7 @@ func New(opts Options) *Verifier {
 
 // Progress may be called while Run runs.
 func (v *Verifier) Progress() Progress {
-	return Progress{Minutes: v.minutes.Load(), Of: v.of.Load(), Bytes: v.bytes.Load(), Corrupt: v.corrupt.Load()}
+	return Progress{Windows: v.minutes.Load(), TotalWindows: v.of.Load(), Bytes: v.bytes.Load(), Corrupt: v.corrupt.Load()}
 }
 
 // Run reads minute by minute, the oldest first. What is wrong with stored data is in the report; an error means that not all
@@ -141,7 +141,7 @@ func (v *Verifier) run(ctx context.Context) error {
 			return err
 		}
 		v.minutes.Add(1)
-		v.count(func(r *Report) { r.Minutes++ })
+		v.count(func(r *Report) { r.Windows++ })
 	}
 	return ctx.Err()
 }

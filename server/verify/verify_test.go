@@ -146,12 +146,12 @@ func TestWhatIsWrongIsFound(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if report.Objects != 1 || report.Frames != tc.frames || report.BelowQuorum != tc.below || report.Unfinished != tc.unfinished {
+			if report.Objects != 1 || report.Frames != tc.frames || report.BelowQuorum != tc.below || report.Truncated != tc.unfinished {
 				t.Errorf("%+v", report)
 			}
 			problem := ""
 			for _, p := range report.Problems {
-				problem += p.Zone + ": " + p.Problem
+				problem += p.Zone + ": " + p.Error
 			}
 			if report.Corrupt != len(report.Problems) || (tc.problem == "") != (problem == "") || !strings.Contains(problem, tc.problem) {
 				t.Errorf("problems %+v, want %q", report.Problems, tc.problem)
@@ -247,11 +247,11 @@ func TestFramesArePassedOn(t *testing.T) {
 		got = append(got, quorum)
 		return nil
 	}
-	if _, err := r.run(verify.Options{Frame: see}); err != nil || !slices.Equal(got, []bool{true, false}) {
+	if _, err := r.run(verify.Options{OnFrame: see}); err != nil || !slices.Equal(got, []bool{true, false}) {
 		t.Errorf("%v, %v", got, err)
 	}
 	enough := errors.New("enough")
-	if _, err := r.run(verify.Options{Frame: func(context.Context, *frame.Frame, bool) error { return enough }}); !errors.Is(err, enough) {
+	if _, err := r.run(verify.Options{OnFrame: func(context.Context, *frame.Frame, bool) error { return enough }}); !errors.Is(err, enough) {
 		t.Errorf("error %v", err)
 	}
 }

@@ -64,10 +64,10 @@ func (v *Verifier) list(ctx context.Context) []string {
 func (v *Verifier) levels() []func(name string) bool {
 	from, to := "", "~"
 	if !v.opts.From.IsZero() {
-		from = path.Base(frame.MinuteDir("", 0, 0, v.opts.From))
+		from = path.Base(frame.WindowDir("", 0, 0, v.opts.From))
 	}
 	if !v.opts.To.IsZero() {
-		to = path.Base(frame.MinuteDir("", 0, 0, v.opts.To))
+		to = path.Base(frame.WindowDir("", 0, 0, v.opts.To))
 	}
 	return []func(string) bool{
 		func(name string) bool {

@@ -72,7 +72,7 @@ func End(start int64, entries []*framev1.Entry) int64 {
 			sections = storedlog.Append(sections, e, "", 0)
 		}
 	}
-	log := storedlog.Of(sections)
+	log := storedlog.Build(sections)
 	return log.End(start)
 }
 

@@ -24,7 +24,7 @@ func TestRandomHistories(t *testing.T) {
 			return
 		}
 		real := h.Last()
-		log := storedlog.Of(slices.Clone(h.Sections))
+		log := storedlog.Build(slices.Clone(h.Sections))
 		var got []storedlogtest.Batch
 		for _, p := range log.Parts {
 			for _, b := range h.Content[p.Section.Leader] {
@@ -38,7 +38,7 @@ func TestRandomHistories(t *testing.T) {
 			}
 		}
 		want := h.Stored(log.Start)
-		if !slices.Equal(got, want) || len(log.Contradictory) > 0 {
+		if !slices.Equal(got, want) || len(log.Conflicting) > 0 {
 			t.Fatalf("the log from %d on\n got %+v\nwant %+v\nfrom %+v", log.Start, got, want, log)
 		}
 		switch {

@@ -19,8 +19,8 @@ type Epoch struct {
 // Leader is what a leader knew of the partition when it stored a section.
 type Leader struct {
 	Epoch int32
-	// Lineage are the leader epochs of its log, ascending. There is at least one.
-	Lineage  []Epoch
+	// Epochs are the leader epochs of its log, ascending. There is at least one.
+	Epochs   []Epoch
 	LogStart int64
 	// SegmentBytes is the topic's segment.bytes.
 	SegmentBytes int32
@@ -35,8 +35,8 @@ type Section struct {
 	Length, CRC32C uint32
 	Object         string
 	Position       int64
-	// Held reports whether a quorum of zones has it.
-	Held bool
+	// Durable reports whether a quorum of zones has it.
+	Durable bool
 }
 
 // Append adds the section that a restorable entry describes, in a frame at that position of the object. It takes about 60
@@ -44,11 +44,11 @@ type Section struct {
 func Append(sections []Section, e *framev1.Entry, object string, frame int64) []Section {
 	leader := &Leader{Epoch: e.GetLeaderEpoch(), LogStart: e.GetLogStartOffset(), SegmentBytes: e.GetSegmentBytes()}
 	for _, l := range e.GetLineage() {
-		leader.Lineage = append(leader.Lineage, Epoch{l.GetEpoch(), l.GetStartOffset()})
+		leader.Epochs = append(leader.Epochs, Epoch{l.GetEpoch(), l.GetStartOffset()})
 	}
 	if n := len(sections); n > 0 {
 		if last := sections[n-1].Leader; last.Epoch == leader.Epoch && last.LogStart == leader.LogStart &&
-			last.SegmentBytes == leader.SegmentBytes && slices.Equal(last.Lineage, leader.Lineage) {
+			last.SegmentBytes == leader.SegmentBytes && slices.Equal(last.Epochs, leader.Epochs) {
 			leader = last
 		}
 	}
@@ -61,7 +61,7 @@ func Append(sections []Section, e *framev1.Entry, object string, frame int64) []
 // epoch is the one in which the batches were written, or -1 if they lie before the lineage.
 func (s *Section) epoch() int32 {
 	epoch := int32(-1)
-	for _, l := range s.Leader.Lineage {
+	for _, l := range s.Leader.Epochs {
 		if l.Start <= s.First {
 			epoch = l.Epoch
 		}
@@ -81,17 +81,17 @@ type Log struct {
 	Newest Section
 	// Start is the log start offset. Earlier records were deleted, but may still be stored.
 	Start int64
-	// Lineage are the log's leader epochs, ascending.
-	Lineage []Epoch
+	// Epochs are the log's leader epochs, ascending.
+	Epochs []Epoch
 	// Parts are ascending and do not overlap.
 	Parts []Part
-	// Contradictory are sections with the same offsets and epoch, but other bytes. None of them is used.
-	Contradictory []*Section
+	// Conflicting are sections with the same offsets and epoch, but other bytes. None of them is used.
+	Conflicting []*Section
 }
 
-// Of returns the log that the stored sections are, which it sorts. All must be restorable, of one partition, and of one topic
+// Build returns the log that the stored sections are, which it sorts. All must be restorable, of one partition, and of one topic
 // id. They may be of any broker and incarnation: duplicates, overlaps, and what Kafka has truncated since.
-func Of(sections []Section) Log {
+func Build(sections []Section) Log {
 	if len(sections) == 0 {
 		return Log{}
 	}
@@ -100,7 +100,7 @@ func Of(sections []Section) Log {
 
 // With returns the same log made of other sections, which it sorts. What belongs to the log does not change with them.
 func (l Log) With(sections []Section) Log {
-	l.Parts, l.Contradictory = nil, nil
+	l.Parts, l.Conflicting = nil, nil
 	slices.SortFunc(sections, compare)
 	next := int64(0)
 	for len(sections) > 0 {
@@ -117,7 +117,7 @@ func (l Log) With(sections []Section) Log {
 		}
 		if slices.ContainsFunc(copies, func(c Section) bool { return c.Length != s.Length || c.CRC32C != s.CRC32C }) {
 			for i := range copies {
-				l.Contradictory = append(l.Contradictory, &copies[i])
+				l.Conflicting = append(l.Conflicting, &copies[i])
 			}
 			continue
 		}
@@ -138,9 +138,9 @@ func newest(sections []Section) Log {
 			log.Start = max(log.Start, s.Leader.LogStart)
 		}
 	}
-	log.Lineage = last.Lineage
+	log.Epochs = last.Epochs
 	for longer := true; longer; {
-		log.Lineage, longer = extend(log.Lineage, sections)
+		log.Epochs, longer = extend(log.Epochs, sections)
 	}
 	return log
 }
@@ -154,9 +154,9 @@ func extend(lineage []Epoch, sections []Section) (_ []Epoch, longer bool) {
 			continue
 		}
 		seen = s.Leader
-		i := slices.IndexFunc(seen.Lineage, func(e Epoch) bool { return e.Epoch == lineage[0].Epoch })
-		if i > 0 || i == 0 && seen.Lineage[0].Start < lineage[0].Start {
-			lineage, longer = slices.Concat(seen.Lineage[:i+1], lineage[1:]), true
+		i := slices.IndexFunc(seen.Epochs, func(e Epoch) bool { return e.Epoch == lineage[0].Epoch })
+		if i > 0 || i == 0 && seen.Epochs[0].Start < lineage[0].Start {
+			lineage, longer = slices.Concat(seen.Epochs[:i+1], lineage[1:]), true
 		}
 	}
 	return lineage, longer
@@ -190,13 +190,13 @@ func compare(a, b Section) int {
 // truncated the rest.
 func (l *Log) within(s *Section) Part {
 	epoch := s.epoch()
-	for i, e := range l.Lineage {
+	for i, e := range l.Epochs {
 		if e.Epoch != epoch {
 			continue
 		}
 		end := int64(math.MaxInt64)
-		if i+1 < len(l.Lineage) {
-			end = l.Lineage[i+1].Start
+		if i+1 < len(l.Epochs) {
+			end = l.Epochs[i+1].Start
 		}
 		return Part{s, max(s.First, e.Start), min(s.Last, end-1)}
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 func section(epoch int32, first, last int64, lineage ...Epoch) Section {
-	return Section{First: first, Last: last, Leader: &Leader{Epoch: epoch, Lineage: lineage}}
+	return Section{First: first, Last: last, Leader: &Leader{Epoch: epoch, Epochs: lineage}}
 }
 
 func TestOf(t *testing.T) {
@@ -46,7 +46,7 @@ func TestOf(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			for range 2 { // They come in any order.
-				log := Of(slices.Clone(tt.sections))
+				log := Build(slices.Clone(tt.sections))
 				if got := log.End(tt.start); got != tt.end {
 					t.Errorf("stored up to %d, want %d: %+v", got, tt.end, log)
 				}

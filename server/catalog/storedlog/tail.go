@@ -30,15 +30,15 @@ func (l *Log) Tail(lineage []Epoch, end int64) (from int64, parts []Part, same b
 // common returns up to where another log is the same, and whether the stored one decides what follows. Two logs that both have records
 // of a leader epoch agree on everything up to where the first of them ends that epoch.
 func (l *Log) common(lineage []Epoch, end int64) (same int64, older bool) {
-	if len(lineage) == 0 || len(l.Lineage) == 0 {
-		return end, len(l.Lineage) > 0
+	if len(lineage) == 0 || len(l.Epochs) == 0 {
+		return end, len(l.Epochs) > 0
 	}
-	if lineage[len(lineage)-1].Epoch > l.Lineage[len(l.Lineage)-1].Epoch {
+	if lineage[len(lineage)-1].Epoch > l.Epochs[len(l.Epochs)-1].Epoch {
 		return end, false
 	}
 	for i, e := range slices.Backward(lineage) {
-		if j := slices.IndexFunc(l.Lineage, func(o Epoch) bool { return o.Epoch == e.Epoch }); j >= 0 {
-			return min(endOf(lineage, i, end), endOf(l.Lineage, j, math.MaxInt64)), true
+		if j := slices.IndexFunc(l.Epochs, func(o Epoch) bool { return o.Epoch == e.Epoch }); j >= 0 {
+			return min(endOf(lineage, i, end), endOf(l.Epochs, j, math.MaxInt64)), true
 		}
 	}
 	return end, false
@@ -47,8 +47,8 @@ func (l *Log) common(lineage []Epoch, end int64) (same int64, older bool) {
 // Truncated reports whether Kafka has truncated something of a log with these leader epochs that ends there.
 func (l *Log) Truncated(lineage []Epoch, end int64) bool {
 	for i, e := range lineage {
-		j := slices.IndexFunc(l.Lineage, func(o Epoch) bool { return o.Epoch == e.Epoch })
-		if j < 0 || endOf(lineage, i, end) > endOf(l.Lineage, j, math.MaxInt64) {
+		j := slices.IndexFunc(l.Epochs, func(o Epoch) bool { return o.Epoch == e.Epoch })
+		if j < 0 || endOf(lineage, i, end) > endOf(l.Epochs, j, math.MaxInt64) {
 			return true
 		}
 	}

@@ -23,7 +23,7 @@ func TestTailOfRandomHistories(t *testing.T) {
 		if len(h.Sections) == 0 {
 			return
 		}
-		log := storedlog.Of(slices.Clone(h.Sections))
+		log := storedlog.Build(slices.Clone(h.Sections))
 		for i := range 3 {
 			local, lineage, logStart := h.Replica(i)
 			start := max(logStart, log.Start)
@@ -41,9 +41,9 @@ func TestTailOfRandomHistories(t *testing.T) {
 			lineage = slices.DeleteFunc(slices.Clone(lineage), func(e storedlog.Epoch) bool { return e.Start >= end })
 			from, parts, same := log.Tail(lineage, end)
 			common := slices.ContainsFunc(lineage, func(e storedlog.Epoch) bool {
-				return slices.ContainsFunc(log.Lineage, func(o storedlog.Epoch) bool { return o.Epoch == e.Epoch })
+				return slices.ContainsFunc(log.Epochs, func(o storedlog.Epoch) bool { return o.Epoch == e.Epoch })
 			})
-			if len(lineage) > 0 && (!common || local[len(local)-1].Epoch > log.Lineage[len(log.Lineage)-1].Epoch) {
+			if len(lineage) > 0 && (!common || local[len(local)-1].Epoch > log.Epochs[len(log.Epochs)-1].Epoch) {
 				if later++; from != end || parts != nil || same {
 					t.Fatalf("a log with later records, or others, is changed from %d on, by %+v", from, parts)
 				}

@@ -55,8 +55,8 @@ func New(zones []backends.Zone, local string, archive *quorum.Bucket) (*Archiver
 	return &Archiver{zones: from, archive: archive, frameBytes: frameBytes}, err
 }
 
-// Written is how many bytes the archive has got.
-func (a *Archiver) Written() uint64 { return a.written.Load() }
+// BytesWritten is how many bytes the archive has got.
+func (a *Archiver) BytesWritten() uint64 { return a.written.Load() }
 
 // Store copies a minute of data, given its directory, to which no daemon writes any more. If it returns nil, all that was ever
 // acknowledged of it can be read from the archive.
@@ -110,8 +110,8 @@ func size(objects []backends.Object) (bytes int64) {
 }
 
 // held reads what the archive has of a minute already.
-func (a *Archiver) held(ctx context.Context, minute string) (Held, error) {
-	held := Held{}
+func (a *Archiver) held(ctx context.Context, minute string) (Inventory, error) {
+	held := Inventory{}
 	objects, err := list(ctx, a.archive, minute)
 	for _, o := range objects {
 		if err == nil {
@@ -122,7 +122,7 @@ func (a *Archiver) held(ctx context.Context, minute string) (Held, error) {
 }
 
 // check reads an object back from the archive, and notes what it has. What is corrupt does not count.
-func (a *Archiver) check(ctx context.Context, o backends.Object, held Held) error {
+func (a *Archiver) check(ctx context.Context, o backends.Object, held Inventory) error {
 	for f, err := range restore.Frames(ctx, a.archive, o, frame.Whole) {
 		if errors.Is(err, backends.ErrChecksum) || errors.Is(err, frame.ErrVersion) || errors.Is(err, backends.ErrNotFound) {
 			return nil
@@ -138,7 +138,7 @@ func (a *Archiver) check(ctx context.Context, o backends.Object, held Held) erro
 }
 
 // copy copies what the archive lacks of some objects, and reads it back.
-func (a *Archiver) copy(ctx context.Context, objects []backends.Object, held Held) error {
+func (a *Archiver) copy(ctx context.Context, objects []backends.Object, held Inventory) error {
 	sections, err := a.read(ctx, objects)
 	if err != nil {
 		return err
@@ -189,7 +189,7 @@ func (a *Archiver) read(ctx context.Context, objects []backends.Object) ([]frame
 }
 
 // write stores a frame in an object of its own, beside the one of that name, and reads it back.
-func (a *Archiver) write(ctx context.Context, beside string, sections []frame.Section, held Held) error {
+func (a *Archiver) write(ctx context.Context, beside string, sections []frame.Section, held Inventory) error {
 	cluster, id, err := frame.ParseName(beside)
 	if err != nil {
 		return err

@@ -41,7 +41,7 @@ func TestTheLogIsTheSameFromTheArchive(t *testing.T) {
 				if random.IntN(5) == 0 { // The answer was lost, so it was sent again.
 					r.put(7, opened, random.IntN(6), frames...)
 				}
-				minutes[frame.MinuteDir(cluster, broker, 7, opened)] += len(frames)
+				minutes[frame.WindowDir(cluster, broker, 7, opened)] += len(frames)
 				frames = nil
 			}
 		}

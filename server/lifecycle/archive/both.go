@@ -11,16 +11,16 @@ import (
 	"github.com/walbridge/walbridge/backends/quorum"
 )
 
-// Both are the zones and the archive, read as one store. What is written or deleted is in the zones.
+// TieredBucket are the zones and the archive, read as one store. What is written or deleted is in the zones.
 //
 // It reads the zones first: what has gone from there in the meantime was in the archive before.
-type Both struct {
+type TieredBucket struct {
 	*quorum.Bucket
 	Archive *quorum.Bucket
 }
 
 // Dirs implements backends.Bucket.
-func (b *Both) Dirs(ctx context.Context, dir string) ([]string, error) {
+func (b *TieredBucket) Dirs(ctx context.Context, dir string) ([]string, error) {
 	zones, err := b.Bucket.Dirs(ctx, dir)
 	if err != nil {
 		return nil, err
@@ -30,7 +30,7 @@ func (b *Both) Dirs(ctx context.Context, dir string) ([]string, error) {
 }
 
 // List implements backends.Bucket.
-func (b *Both) List(ctx context.Context, dir string) iter.Seq2[backends.Object, error] {
+func (b *TieredBucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object, error] {
 	return func(yield func(backends.Object, error) bool) {
 		for _, store := range []*quorum.Bucket{b.Bucket, b.Archive} {
 			for o, err := range store.List(ctx, dir) {
@@ -43,14 +43,14 @@ func (b *Both) List(ctx context.Context, dir string) iter.Seq2[backends.Object, 
 }
 
 // ReadAt implements backends.Bucket.
-func (b *Both) ReadAt(ctx context.Context, name string, p []byte, off int64) error {
+func (b *TieredBucket) ReadAt(ctx context.Context, name string, p []byte, off int64) error {
 	got, err := b.ReadValid(ctx, name, len(p), off, nil)
 	copy(p, got)
 	return err
 }
 
 // ReadValid is that of the store that has the object. No name is in both.
-func (b *Both) ReadValid(ctx context.Context, name string, length int, off int64, valid func([]byte) error) ([]byte, error) {
+func (b *TieredBucket) ReadValid(ctx context.Context, name string, length int, off int64, valid func([]byte) error) ([]byte, error) {
 	got, err := b.Bucket.ReadValid(ctx, name, length, off, valid)
 	if errors.Is(err, backends.ErrNotFound) {
 		archived, failed := b.Archive.ReadValid(ctx, name, length, off, valid)
@@ -62,4 +62,4 @@ func (b *Both) ReadValid(ctx context.Context, name string, length int, off int64
 }
 
 // Close closes both.
-func (b *Both) Close() error { return cmp.Or(b.Bucket.Close(), b.Archive.Close()) }
+func (b *TieredBucket) Close() error { return cmp.Or(b.Bucket.Close(), b.Archive.Close()) }

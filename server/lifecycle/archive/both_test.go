@@ -20,14 +20,14 @@ func TestConformance(t *testing.T) {
 
 // moving is a store whose data goes to the archive after a minute was listed, and before it is read.
 type moving struct {
-	*Both
+	*TieredBucket
 	move func()
 }
 
 func (m *moving) List(ctx context.Context, dir string) iter.Seq2[backends.Object, error] {
 	return func(yield func(backends.Object, error) bool) {
 		var listed []backends.Object
-		for o, err := range m.Both.List(ctx, dir) {
+		for o, err := range m.TieredBucket.List(ctx, dir) {
 			if err != nil {
 				yield(o, err)
 				return
@@ -47,11 +47,11 @@ func (m *moving) List(ctx context.Context, dir string) iter.Seq2[backends.Object
 
 func TestACatalogHasWhatIsMovedMeanwhile(t *testing.T) {
 	r := newRig(t)
-	leads := &storedlog.Leader{Lineage: []storedlog.Epoch{{}}}
+	leads := &storedlog.Leader{Epochs: []storedlog.Epoch{{}}}
 	r.put(7, began, 3, section(1, storedlog.Section{Last: 4, Leader: leads}, []storedlogtest.Batch{{Last: 4}}))
 	both := r.open(bare)
-	m := &moving{Both: both, move: func() {
-		minute := frame.MinuteDir(cluster, broker, 7, began)
+	m := &moving{TieredBucket: both, move: func() {
+		minute := frame.WindowDir(cluster, broker, 7, began)
 		if err := r.archiver(bare).Store(t.Context(), minute); err != nil {
 			t.Error(err)
 		}

@@ -14,26 +14,28 @@ import (
 	"github.com/walbridge/walbridge/server/frame"
 )
 
-// Held are the offsets that the archive has, by the leader that stored them and what it knew of the partition.
-type Held map[string]storedlog.Ranges
+// Inventory are the offsets that the archive has, by the leader that stored them and what it knew of the partition.
+type Inventory map[string]storedlog.Ranges
 
 // Add notes a section that the archive has.
-func (h Held) Add(e *framev1.Entry) { h.add(leader(e), e) }
+func (h Inventory) Add(e *framev1.Entry) { h.add(leader(e), e) }
 
-func (h Held) add(leader string, e *framev1.Entry) { h[leader] = h[leader].Add(offsets(e)) }
+func (h Inventory) add(leader string, e *framev1.Entry) { h[leader] = h[leader].Add(offsets(e)) }
 
-func (h Held) has(leader string, e *framev1.Entry) bool { return len(h[leader].Gaps(offsets(e))) == 0 }
+func (h Inventory) has(leader string, e *framev1.Entry) bool {
+	return len(h[leader].Gaps(offsets(e))) == 0
+}
 
 // Missing returns what the archive lacks of these sections, sorted by partition and offset. Sections in a row become one, of at
 // most the given length. If nothing is missing, the sections may be deleted elsewhere. It fails if two leaders' sections
 // contradict each other: nobody knows which one is right.
-func (h Held) Missing(sections []frame.Section, longest int64) ([]frame.Section, error) {
+func (h Inventory) Missing(sections []frame.Section, longest int64) ([]frame.Section, error) {
 	sections = slices.SortedFunc(slices.Values(sections), func(a, b frame.Section) int {
 		return cmp.Or(bytes.Compare(a.Entry.GetTopicId(), b.Entry.GetTopicId()), cmp.Compare(a.Entry.GetPartition(), b.Entry.GetPartition()),
 			cmp.Compare(a.Entry.GetBaseOffset(), b.Entry.GetBaseOffset()), cmp.Compare(b.Entry.GetLastOffset(), a.Entry.GetLastOffset()))
 	})
 	var missing []frame.Section
-	seen, last := Held{}, ""
+	seen, last := Inventory{}, ""
 	for i, s := range sections {
 		by := leader(s.Entry)
 		if i > 0 && contradict(sections[i-1].Entry, s.Entry) {

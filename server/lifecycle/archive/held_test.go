@@ -43,7 +43,7 @@ func TestMissing(t *testing.T) {
 		for _, s := range h.Sections {
 			stored = append(stored, section(1, s, h.Content[s.Leader]))
 		}
-		held, longest := Held{}, 100+random.Int64N(1000)
+		held, longest := Inventory{}, 100+random.Int64N(1000)
 		for range 10 {
 			var some []frame.Section
 			for range random.IntN(2 * len(stored)) {
@@ -73,7 +73,7 @@ func TestMissing(t *testing.T) {
 }
 
 func TestSectionsInARowBecomeOne(t *testing.T) {
-	leads := &storedlog.Leader{Epoch: 4, Lineage: []storedlog.Epoch{{Epoch: 1}, {Epoch: 4, Start: 6}}}
+	leads := &storedlog.Leader{Epoch: 4, Epochs: []storedlog.Epoch{{Epoch: 1}, {Epoch: 4, Start: 6}}}
 	made := func(first, last int64) frame.Section {
 		epoch := int32(1)
 		if first >= 6 {
@@ -90,7 +90,7 @@ func TestSectionsInARowBecomeOne(t *testing.T) {
 		}
 		return ranges
 	}
-	got, err := Held{}.Missing(row, 1000)
+	got, err := Inventory{}.Missing(row, 1000)
 	if want := []storedlog.Range{{First: 0, Last: 5}, {First: 6, Last: 13}, {First: 2, Last: 3}}; err != nil || !slices.Equal(show(got), want) {
 		t.Errorf("got %v, %v; want %v", show(got), err, want)
 	}
@@ -99,7 +99,7 @@ func TestSectionsInARowBecomeOne(t *testing.T) {
 	}
 	wrong := made(2, 3)
 	wrong.Entry.Crc32C++
-	if _, err := (Held{}).Missing(append(row, wrong), 1000); err == nil || !strings.Contains(err.Error(), "2 to 3 of topic-1-0 are stored twice") {
+	if _, err := (Inventory{}).Missing(append(row, wrong), 1000); err == nil || !strings.Contains(err.Error(), "2 to 3 of topic-1-0 are stored twice") {
 		t.Errorf("two different sections: %v", err)
 	}
 }

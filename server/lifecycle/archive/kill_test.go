@@ -167,7 +167,7 @@ func TestTheLastCopyStays(t *testing.T) {
 			}
 			return b
 		}).Store
-		if err := store(t.Context(), frame.MinuteDir(cluster, broker, k.own, began)); err == nil {
+		if err := store(t.Context(), frame.WindowDir(cluster, broker, k.own, began)); err == nil {
 			t.Error("the archive says that it has everything")
 		}
 	})
@@ -192,7 +192,7 @@ type kill struct {
 	*rig
 	clock  incarnation.Clock
 	own    uint32
-	needed gc.Minute
+	needed gc.Window
 	want   map[string][]recordbatch.Header
 }
 
@@ -206,7 +206,7 @@ func newKill(t *testing.T) *kill {
 			store(t, zone, incarnation.ClaimName(cluster, broker, k.own), []byte(`{"kind":"single"}`))
 		}
 	}
-	leads := &storedlog.Leader{Lineage: []storedlog.Epoch{{}}}
+	leads := &storedlog.Leader{Epochs: []storedlog.Epoch{{}}}
 	for n := range int64(2 * minutes) {
 		opened := began.Add(time.Duration(n) * 30 * time.Second)
 		for topic := range byte(2) {
@@ -214,7 +214,7 @@ func newKill(t *testing.T) *kill {
 			k.put(k.own, opened, int(n)%4, section(topic+1, s, []storedlogtest.Batch{{First: 2 * n, Last: 2*n + 1, ID: uint32(n)}}))
 		}
 	}
-	k.needed = gc.Minute{Incarnation: k.own, Time: began}
+	k.needed = gc.Window{Incarnation: k.own, Time: began}
 	_, k.want = k.logs(k.open(bare))
 	time.Sleep(time.Hour + (minutes-1)*time.Minute) // The last minute is too young.
 	return k
@@ -223,8 +223,8 @@ func newKill(t *testing.T) *kill {
 // sweep is a daemon's sweeps, until it is killed or has nothing left to do.
 func (k *kill) sweep(wrap func(backends.Bucket) backends.Bucket) {
 	opts := gc.Options{
-		ClusterID: cluster, BrokerID: broker, Quorum: 2, Clock: k.clock, Own: map[uint32]incarnation.Kind{k.own: incarnation.Single},
-		Retention: time.Hour, Needed: func() *gc.Needed { return &gc.Needed{Oldest: k.needed} },
+		ClusterID: cluster, BrokerID: broker, Quorum: 2, Clock: k.clock, Incarnations: map[uint32]incarnation.Kind{k.own: incarnation.Unreplicated},
+		Retention: time.Hour, Pins: func() *gc.RetentionPins { return &gc.RetentionPins{Oldest: k.needed} },
 		Archive: &gc.Archive{Zone: backends.Zone{Name: "archive", Bucket: wrap(k.stores[3])}, Store: k.archiver(wrap).Store},
 	}
 	for i, z := range k.stores[:3] {
@@ -232,7 +232,7 @@ func (k *kill) sweep(wrap func(backends.Bucket) backends.Bucket) {
 	}
 	s := gc.New(opts)
 	for range 3 {
-		_, _ = s.Sweep(k.t.Context()) // What fails is found by the next daemon.
+		_, _ = s.Collect(k.t.Context()) // What fails is found by the next daemon.
 	}
 }
 

@@ -59,7 +59,7 @@ func (r *rig) archiver(wrap func(backends.Bucket) backends.Bucket) *Archiver {
 }
 
 // open returns the zones and the archive together.
-func (r *rig) open(wrap func(backends.Bucket) backends.Bucket) *Both {
+func (r *rig) open(wrap func(backends.Bucket) backends.Bucket) *TieredBucket {
 	r.t.Helper()
 	zones := r.zones(wrap)
 	both, err := quorum.New(zones[:3], quorum.Options{})
@@ -67,7 +67,7 @@ func (r *rig) open(wrap func(backends.Bucket) backends.Bucket) *Both {
 	if err != nil || err2 != nil {
 		r.t.Fatal(err, err2)
 	}
-	return &Both{both, archive}
+	return &TieredBucket{both, archive}
 }
 
 func bare(b backends.Bucket) backends.Bucket { return b }
@@ -106,7 +106,7 @@ func section(topic byte, s storedlog.Section, batches []storedlogtest.Batch) fra
 		TopicId: id, Topic: name(topic), SegmentId: id, Restorable: true, LeaderEpoch: s.Leader.Epoch, BaseOffset: s.First,
 		LastOffset: s.Last, LogStartOffset: s.Leader.LogStart, LogDirId: id, SegmentBytes: 1 << 20,
 	}
-	for _, l := range s.Leader.Lineage {
+	for _, l := range s.Leader.Epochs {
 		e.Lineage = append(e.Lineage, &framev1.EpochStart{Epoch: l.Epoch, StartOffset: l.Start})
 	}
 	var bytes []byte
@@ -119,7 +119,7 @@ func section(topic byte, s storedlog.Section, batches []storedlogtest.Batch) fra
 }
 
 // logs returns the record batches of each log as it is restored, with what belongs to each.
-func (r *rig) logs(from *Both) (logs map[string]restore.Log, batches map[string][]recordbatch.Header) {
+func (r *rig) logs(from *TieredBucket) (logs map[string]restore.Log, batches map[string][]recordbatch.Header) {
 	r.t.Helper()
 	c := restore.NewCatalog(cluster, from, true, func(*framev1.Entry) bool { return true })
 	if err := c.Read(r.t.Context()); err != nil {
@@ -147,7 +147,7 @@ func (r *rig) logs(from *Both) (logs map[string]restore.Log, batches map[string]
 }
 
 // frames returns those that the archive has of a minute.
-func (r *rig) frames(both *Both, minute string) (all []*frame.Frame) {
+func (r *rig) frames(both *TieredBucket, minute string) (all []*frame.Frame) {
 	r.t.Helper()
 	for o, err := range r.stores[3].List(r.t.Context(), minute) {
 		for f, err2 := range restore.Frames(r.t.Context(), both.Archive, o, frame.Whole) {
@@ -161,7 +161,7 @@ func (r *rig) frames(both *Both, minute string) (all []*frame.Frame) {
 }
 
 // empty deletes a minute from the zones.
-func (r *rig) empty(both *Both, minute string) {
+func (r *rig) empty(both *TieredBucket, minute string) {
 	r.t.Helper()
 	for o, err := range both.Bucket.List(r.t.Context(), minute) {
 		if err == nil {

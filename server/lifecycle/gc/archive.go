@@ -29,9 +29,9 @@ type archiving struct {
 	mu sync.Mutex
 	// stored are the minutes that the archive has and that a zone may still have. After a restart they are stored again, which
 	// finds that nothing is missing.
-	stored map[Minute]bool
+	stored map[Window]bool
 	// failed are those of which something is corrupt in all zones.
-	failed  map[Minute]failure
+	failed  map[Window]failure
 	waiting int
 	err     error
 }
@@ -45,7 +45,7 @@ type failure struct {
 
 const longestPause = time.Hour
 
-func (a *archiving) has(m Minute) bool {
+func (a *archiving) has(m Window) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.stored[m]
@@ -53,7 +53,7 @@ func (a *archiving) has(m Minute) bool {
 
 // forget forgets minutes that no zone has any more.
 func (a *archiving) forget(zones []look) {
-	left := map[Minute]bool{}
+	left := map[Window]bool{}
 	for _, l := range zones {
 		if l.err != nil {
 			return
@@ -64,12 +64,12 @@ func (a *archiving) forget(zones []look) {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	maps.DeleteFunc(a.stored, func(m Minute, _ bool) bool { return !left[m] })
-	maps.DeleteFunc(a.failed, func(m Minute, _ failure) bool { return !left[m] })
+	maps.DeleteFunc(a.stored, func(m Window, _ bool) bool { return !left[m] })
+	maps.DeleteFunc(a.failed, func(m Window, _ failure) bool { return !left[m] })
 }
 
 // rests returns why a minute is not to be archived now, or nil.
-func (a *archiving) rests(m Minute) error {
+func (a *archiving) rests(m Window) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if f := a.failed[m]; time.Now().Before(f.until) {
@@ -81,10 +81,10 @@ func (a *archiving) rests(m Minute) error {
 func (a *archiving) status() ArchiveStatus {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return ArchiveStatus{Waiting: a.waiting, Err: a.err}
+	return ArchiveStatus{PendingWindows: a.waiting, Err: a.err}
 }
 
-func (a *archiving) note(m Minute, err error) {
+func (a *archiving) note(m Window, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if errors.Is(err, backends.ErrChecksum) {
@@ -100,27 +100,27 @@ func (a *archiving) note(m Minute, err error) {
 }
 
 // fill has the archive take what belongs there, the oldest first. If a minute fails, it goes on with the next.
-func (s *Sweeper) fill(ctx context.Context, plan *Plan) error {
+func (s *Collector) fill(ctx context.Context, plan *Plan) error {
 	a := &s.archive
 	a.mu.Lock()
 	a.waiting = len(plan.archive)
 	a.mu.Unlock()
 	began := time.Now()
 	var failed error
-	for _, v := range plan.Minutes {
-		if !plan.archive[v.Minute] || time.Since(began) > sweepTimeout { // The next plan has what is left.
+	for _, v := range plan.Windows {
+		if !plan.archive[v.Window] || time.Since(began) > sweepTimeout { // The next plan has what is left.
 			continue
 		}
-		err := a.rests(v.Minute)
+		err := a.rests(v.Window)
 		if err == nil {
-			err = s.opts.Archive.Store(ctx, s.dir(v.Minute))
+			err = s.opts.Archive.Store(ctx, s.dir(v.Window))
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
-			a.note(v.Minute, err)
+			a.note(v.Window, err)
 		}
 		if err != nil && failed == nil {
-			failed = fmt.Errorf("%s: %w", s.dir(v.Minute), err)
+			failed = fmt.Errorf("%s: %w", s.dir(v.Window), err)
 		}
 	}
 	a.mu.Lock()

@@ -12,8 +12,8 @@ import (
 	"github.com/walbridge/walbridge/server/incarnation"
 )
 
-// Stored is what the zones hold of one start of a broker's daemon.
-type Stored struct {
+// Usage is what the zones hold of one start of a broker's daemon.
+type Usage struct {
 	Incarnation uint32           `json:"incarnation"`
 	Kind        incarnation.Kind `json:"kind"`
 	// First and Last are its minutes, by its own clock.
@@ -24,21 +24,21 @@ type Stored struct {
 	Bytes   int64 `json:"bytes"`
 }
 
-// Broker is what the zones hold of a broker up to a time. Nothing of it is protected: only a person can know that a broker will
+// Purge is what the zones hold of a broker up to a time. Nothing of it is protected: only a person can know that a broker will
 // not come back.
-type Broker struct {
-	Stored []Stored
-	s      *Sweeper
-	zones  []due
+type Purge struct {
+	Usage []Usage
+	s     *Collector
+	zones []due
 }
 
-// OfBroker finds out what the zones hold of the minutes of the broker that ended before a time. Every zone must answer. Of the
+// PlanPurge finds out what the zones hold of the minutes of the broker that ended before a time. Every zone must answer. Of the
 // options it needs the cluster, the broker and the zones.
-func OfBroker(ctx context.Context, opts Options, before time.Time) (*Broker, error) {
+func PlanPurge(ctx context.Context, opts Options, before time.Time) (*Purge, error) {
 	s := New(opts)
-	b := &Broker{s: s, zones: make([]due, len(s.zones))}
+	b := &Purge{s: s, zones: make([]due, len(s.zones))}
 	looks := s.look(ctx, true)
-	starts, minutes := map[uint32]*Stored{}, map[Minute]bool{}
+	starts, minutes := map[uint32]*Usage{}, map[Window]bool{}
 	var last uint32 // Its claim stays, so that numbers go on if the broker comes back.
 	for i, l := range looks {
 		if l.err != nil {
@@ -52,7 +52,7 @@ func OfBroker(ctx context.Context, opts Options, before time.Time) (*Broker, err
 			minutes[m] = true
 			b.zones[i].minutes = append(b.zones[i].minutes, m)
 			if starts[m.Incarnation] == nil {
-				starts[m.Incarnation] = &Stored{Incarnation: m.Incarnation, First: m.Time, Last: m.Time}
+				starts[m.Incarnation] = &Usage{Incarnation: m.Incarnation, First: m.Time, Last: m.Time}
 			}
 			if err := s.count(ctx, s.zones[i], m, starts[m.Incarnation]); err != nil {
 				return nil, err
@@ -71,13 +71,13 @@ func OfBroker(ctx context.Context, opts Options, before time.Time) (*Broker, err
 	s.learn(ctx, looks, maps.Keys(minutes))
 	for _, n := range slices.Sorted(maps.Keys(starts)) {
 		starts[n].Kind = s.kinds[n]
-		b.Stored = append(b.Stored, *starts[n])
+		b.Usage = append(b.Usage, *starts[n])
 	}
 	return b, nil
 }
 
 // count adds what a zone holds of a minute.
-func (s *Sweeper) count(ctx context.Context, z *zone, m Minute, to *Stored) error {
+func (s *Collector) count(ctx context.Context, z *zone, m Window, to *Usage) error {
 	if m.Time.Before(to.First) {
 		to.First = m.Time
 	}
@@ -95,7 +95,7 @@ func (s *Sweeper) count(ctx context.Context, z *zone, m Minute, to *Stored) erro
 }
 
 // Delete deletes all that was found.
-func (b *Broker) Delete(ctx context.Context) error {
+func (b *Purge) Delete(ctx context.Context) error {
 	errs := make([]error, len(b.zones))
 	var zones sync.WaitGroup
 	for i, z := range b.s.zones {

@@ -34,7 +34,7 @@ func TestOldDataOfABroker(t *testing.T) {
 			zone.put(t, id.Name(cluster), "frame")
 		}
 		opts := Options{ClusterID: cluster, BrokerID: broker, Zones: []backends.Zone{{Name: "a", Bucket: zone.Bucket}}}
-		found, err := OfBroker(t.Context(), opts, test.before)
+		found, err := PlanPurge(t.Context(), opts, test.before)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -9,57 +9,57 @@ import (
 	"github.com/walbridge/walbridge/server/incarnation"
 )
 
-// Minute is a directory: the objects that one start of the daemon opened within a minute.
-type Minute struct {
+// Window is a directory: the objects that one start of the daemon opened within a minute.
+type Window struct {
 	Incarnation uint32
 	Time        time.Time
 }
 
-func (m Minute) end() time.Time { return m.Time.Add(time.Minute) }
+func (m Window) end() time.Time { return m.Time.Add(time.Minute) }
 
 // Compare tells which minute was first. Two starts may have had different clocks, so their incarnations decide.
-func (m Minute) Compare(o Minute) int {
+func (m Window) Compare(o Window) int {
 	return cmp.Or(cmp.Compare(m.Incarnation, o.Incarnation), m.Time.Compare(o.Time))
 }
 
-// Needed says which minutes may hold the only copy of something: all from Oldest on, and all before First. The agent does not
+// RetentionPins says which minutes may hold the only copy of something: all from Oldest on, and all before First. The agent does not
 // remember what those were stored for.
-type Needed struct{ First, Oldest Minute }
+type RetentionPins struct{ First, Oldest Window }
 
-// Facts are what decides whether a minute may go.
-type Facts struct {
+// State are what decides whether a minute may go.
+type State struct {
 	// Now and Started are the daemon's time and when it started, both by its own clock.
 	Now, Started time.Time
-	// Own are the daemon's incarnations.
-	Own []uint32
+	// Incarnations are the daemon's incarnations.
+	Incarnations []uint32
 	// Retention is how long data stays after it was written, and OpenFor how long after its opening an object may still take
 	// some.
-	Retention, OpenFor time.Duration
+	Retention, MaxOpenTime time.Duration
 	// Kinds are those of the incarnations. One that is missing is not known now.
 	Kinds map[uint32]incarnation.Kind
-	// Needed is what the broker's agent has said, nil if it has said nothing.
-	Needed *Needed
-	// Old has for each incarnation up to which minute it was older than the retention before. It still is, even if the minutes
+	// Pins is what the broker's agent has said, nil if it has said nothing.
+	Pins *RetentionPins
+	// PastRetention has for each incarnation up to which minute it was older than the retention before. It still is, even if the minutes
 	// are gone that showed it.
-	Old map[uint32]time.Time
+	PastRetention map[uint32]time.Time
 }
 
-// Verdict says whether a minute may go.
-type Verdict struct {
-	Minute
+// Decision says whether a minute may go.
+type Decision struct {
+	Window
 	Kind incarnation.Kind
-	// Old reports whether it is older than the retention. It may be needed all the same.
-	Old, Goes bool
+	// PastRetention reports whether it is older than the retention. It may be needed all the same.
+	PastRetention, Expired bool
 	// Archive reports whether it is to be in the archive, if there is one, and nowhere else.
 	Archive bool
-	Why     string
+	Reason  string
 }
 
 // Decide judges all minutes of a broker and returns them in their order.
-func Decide(f Facts, minutes []Minute) []Verdict {
-	verdicts := make([]Verdict, len(minutes))
+func Decide(f State, minutes []Window) []Decision {
+	verdicts := make([]Decision, len(minutes))
 	past := map[incarnation.Kind]*history{}
-	minutes = slices.SortedFunc(slices.Values(minutes), Minute.Compare)
+	minutes = slices.SortedFunc(slices.Values(minutes), Window.Compare)
 	for i, m := range slices.Backward(minutes) {
 		kind := f.Kinds[m.Incarnation]
 		if past[kind] == nil {
@@ -70,34 +70,34 @@ func Decide(f Facts, minutes []Minute) []Verdict {
 	return verdicts
 }
 
-func (f Facts) judge(m Minute, kind incarnation.Kind, age time.Duration) Verdict {
-	v := Verdict{Minute: m, Kind: kind}
-	v.Old = kind != "" && (age >= f.Retention+f.OpenFor || !m.Time.After(f.Old[m.Incarnation]))
+func (f State) judge(m Window, kind incarnation.Kind, age time.Duration) Decision {
+	v := Decision{Window: m, Kind: kind}
+	v.PastRetention = kind != "" && (age >= f.Retention+f.MaxOpenTime || !m.Time.After(f.PastRetention[m.Incarnation]))
 	switch {
-	case m.Incarnation > slices.Max(f.Own):
-		v.Why = "a later start of the daemon wrote it"
+	case m.Incarnation > slices.Max(f.Incarnations):
+		v.Reason = "a later start of the daemon wrote it"
 	case kind == "":
-		v.Why = "the claim of its incarnation cannot be read now, which says what it holds"
-	case !v.Old:
-		v.Why = fmt.Sprintf("some of it may be only %v old", max(age-f.OpenFor, 0).Round(time.Second))
+		v.Reason = "the claim of its incarnation cannot be read now, which says what it holds"
+	case !v.PastRetention:
+		v.Reason = fmt.Sprintf("some of it may be only %v old", max(age-f.MaxOpenTime, 0).Round(time.Second))
 	case kind == incarnation.Replicated:
-		v.Goes, v.Why = true, "older than the retention"
-	case f.Needed == nil:
-		v.Why = "it may hold the only copy of something, and no agent has said what is still needed"
-	case (Minute{m.Incarnation, m.end()}).Compare(f.Needed.First) <= 0:
-		v.Why = "it may hold the only copy of something that the agent does not remember; only an operator can delete it"
-	case f.Needed.needs(m, f.OpenFor):
-		v.Why = "the agent needs it"
+		v.Expired, v.Reason = true, "older than the retention"
+	case f.Pins == nil:
+		v.Reason = "it may hold the only copy of something, and no agent has said what is still needed"
+	case (Window{m.Incarnation, m.end()}).Compare(f.Pins.First) <= 0:
+		v.Reason = "it may hold the only copy of something that the agent does not remember; only an operator can delete it"
+	case f.Pins.needs(m, f.MaxOpenTime):
+		v.Reason = "the agent needs it"
 	default:
-		v.Goes, v.Why = true, "older than the retention, and the agent does not need it"
+		v.Expired, v.Reason = true, "older than the retention, and the agent does not need it"
 	}
-	v.Archive = v.Old && !v.Goes && m.Incarnation <= slices.Max(f.Own)
+	v.Archive = v.PastRetention && !v.Expired && m.Incarnation <= slices.Max(f.Incarnations)
 	return v
 }
 
 // needs reports whether the agent needs something of the minute, or may do so soon: what was stored after the first that it
 // needs may lie in an object that was opened before that one.
-func (n *Needed) needs(m Minute, openFor time.Duration) bool {
+func (n *RetentionPins) needs(m Window, openFor time.Duration) bool {
 	return m.Incarnation > n.Oldest.Incarnation ||
 		m.Incarnation == n.Oldest.Incarnation && m.end().After(n.Oldest.Time.Add(-openFor))
 }
@@ -115,8 +115,8 @@ type history struct {
 	uncounted time.Duration
 }
 
-func (h *history) age(f Facts, m Minute) time.Duration {
-	if slices.Contains(f.Own, m.Incarnation) {
+func (h *history) age(f State, m Window) time.Duration {
+	if slices.Contains(f.Incarnations, m.Incarnation) {
 		return f.Now.Sub(m.end())
 	}
 	if h.incarnation != m.Incarnation {

@@ -22,19 +22,19 @@ const (
 	minutesTimeout = 5 * time.Minute
 )
 
-// ErrRival is returned if another daemon serves the broker: only the last one to start may delete.
-var ErrRival = errors.New("another daemon of this broker started later")
+// ErrSuperseded is returned if another daemon serves the broker: only the last one to start may delete.
+var ErrSuperseded = errors.New("another daemon of this broker started later")
 
 // look is what one zone holds of the broker.
 type look struct {
 	claims  map[uint32]int64 // and their lengths
-	minutes []Minute
+	minutes []Window
 	err     error
 	later   bool // it was not looked at now
 }
 
 // look looks at all zones at once, and perhaps at the archive. It reads directories only, and no names of objects.
-func (s *Sweeper) look(ctx context.Context, archive bool) []look {
+func (s *Collector) look(ctx context.Context, archive bool) []look {
 	looks := make([]look, len(s.zones))
 	var zones sync.WaitGroup
 	for i, z := range s.zones {
@@ -56,14 +56,14 @@ func (s *Sweeper) look(ctx context.Context, archive bool) []look {
 	return looks
 }
 
-func (s *Sweeper) claims(ctx context.Context, z *zone) (map[uint32]int64, error) {
+func (s *Collector) claims(ctx context.Context, z *zone) (map[uint32]int64, error) {
 	ctx, cancel := context.WithTimeout(ctx, claimsTimeout)
 	defer cancel()
 	return incarnation.Claims(ctx, z.Bucket, s.opts.ClusterID, s.opts.BrokerID)
 }
 
 // minutes returns the minutes that a zone holds. Directories that no daemon made are left alone.
-func (s *Sweeper) minutes(ctx context.Context, z *zone) (all []Minute, err error) {
+func (s *Collector) minutes(ctx context.Context, z *zone) (all []Window, err error) {
 	ctx, cancel := context.WithTimeout(ctx, minutesTimeout)
 	defer cancel()
 	starts, err := z.Bucket.Dirs(ctx, frame.Dir(s.opts.ClusterID, s.opts.BrokerID))
@@ -80,8 +80,8 @@ func (s *Sweeper) minutes(ctx context.Context, z *zone) (all []Minute, err error
 			return nil, err
 		}
 		for _, dir := range dirs {
-			if t, err := frame.ParseMinuteDir(dir); err == nil {
-				all = append(all, Minute{Incarnation: uint32(n), Time: t})
+			if t, err := frame.ParseWindowDir(dir); err == nil {
+				all = append(all, Window{Incarnation: uint32(n), Time: t})
 			}
 		}
 	}
@@ -108,7 +108,7 @@ func rightful(looks []look, own []uint32, quorum int) error {
 	}
 	for n, zones := range later {
 		if zones+len(silent) >= quorum {
-			return fmt.Errorf("%w: it has incarnation %d, this one %d", ErrRival, n, slices.Max(own))
+			return fmt.Errorf("%w: it has incarnation %d, this one %d", ErrSuperseded, n, slices.Max(own))
 		}
 	}
 	return nil
@@ -116,7 +116,7 @@ func rightful(looks []look, own []uint32, quorum int) error {
 
 // learn finds out what the incarnations of the minutes hold: their claims say it. One that has no claim in any zone may hold
 // the only copy of something, as one whose claim does not say.
-func (s *Sweeper) learn(ctx context.Context, looks []look, minutes iter.Seq[Minute]) {
+func (s *Collector) learn(ctx context.Context, looks []look, minutes iter.Seq[Window]) {
 	asked := map[uint32]bool{}
 	for m := range minutes {
 		if s.kinds[m.Incarnation] == "" && !asked[m.Incarnation] {
@@ -128,7 +128,7 @@ func (s *Sweeper) learn(ctx context.Context, looks []look, minutes iter.Seq[Minu
 
 // kind returns "" if it cannot be known now. An earlier start that failed may have left a claim of the same number in a zone,
 // so what any claim calls a single replica's is treated as that.
-func (s *Sweeper) kind(ctx context.Context, looks []look, number uint32) incarnation.Kind {
+func (s *Collector) kind(ctx context.Context, looks []look, number uint32) incarnation.Kind {
 	replicated, silent, unread := false, false, false
 	for i, l := range looks {
 		silent = silent || l.err != nil
@@ -141,7 +141,7 @@ func (s *Sweeper) kind(ctx context.Context, looks []look, number uint32) incarna
 		case err != nil:
 			unread = true
 		case owner.Kind != incarnation.Replicated:
-			return incarnation.Single
+			return incarnation.Unreplicated
 		default:
 			replicated = true
 		}
@@ -152,7 +152,7 @@ func (s *Sweeper) kind(ctx context.Context, looks []look, number uint32) incarna
 	case replicated:
 		return incarnation.Replicated
 	}
-	return incarnation.Single
+	return incarnation.Unreplicated
 }
 
 // spent returns the claims in a zone that are older than first and of which no zone has anything else left. That is known

@@ -25,13 +25,13 @@ func TestKind(t *testing.T) {
 		"replicated":                         {claims: [...]string{replicated, replicated, replicated}, want: incarnation.Replicated},
 		"a zone without the claim":           {claims: [...]string{"", replicated, replicated}, want: incarnation.Replicated},
 		"a silent zone":                      {claims: [...]string{"", replicated, ""}, silent: true, want: incarnation.Replicated},
-		"single":                             {claims: [...]string{single, single, ""}, want: incarnation.Single},
-		"a claim of a start that failed":     {claims: [...]string{replicated, single, single}, want: incarnation.Single},
-		"a start before there were kinds":    {claims: [...]string{older, older, older}, want: incarnation.Single},
-		"no claim":                           {want: incarnation.Single},
+		"single":                             {claims: [...]string{single, single, ""}, want: incarnation.Unreplicated},
+		"a claim of a start that failed":     {claims: [...]string{replicated, single, single}, want: incarnation.Unreplicated},
+		"a start before there were kinds":    {claims: [...]string{older, older, older}, want: incarnation.Unreplicated},
+		"no claim":                           {want: incarnation.Unreplicated},
 		"perhaps a claim in the silent zone": {silent: true},
 		"a claim that cannot be read":        {claims: [...]string{replicated, "damaged", ""}},
-		"one that says single, and one that cannot be read": {claims: [...]string{"damaged", single, ""}, want: incarnation.Single},
+		"one that says single, and one that cannot be read": {claims: [...]string{"damaged", single, ""}, want: incarnation.Unreplicated},
 	} {
 		t.Run(name, func(t *testing.T) {
 			opts := Options{ClusterID: cluster, BrokerID: broker}
@@ -64,9 +64,9 @@ func TestOwnKinds(t *testing.T) {
 	zone.put(t, id.Name(cluster), "frame")
 	plan, err := New(Options{
 		ClusterID: cluster, BrokerID: broker, Zones: []backends.Zone{{Bucket: zone.Bucket}}, Quorum: 1, Clock: clock,
-		Own: map[uint32]incarnation.Kind{7: incarnation.Replicated}, Retention: time.Hour, Needed: func() *Needed { return nil },
+		Incarnations: map[uint32]incarnation.Kind{7: incarnation.Replicated}, Retention: time.Hour, Pins: func() *RetentionPins { return nil },
 	}).Plan(t.Context())
-	if err != nil || len(plan.Minutes) != 1 || plan.Minutes[0].Kind != incarnation.Replicated {
+	if err != nil || len(plan.Windows) != 1 || plan.Windows[0].Kind != incarnation.Replicated {
 		t.Errorf("got %+v, %v", plan, err)
 	}
 }
@@ -127,9 +127,9 @@ func TestStays(t *testing.T) {
 		var stays []string
 		s := New(Options{
 			ClusterID: cluster, BrokerID: broker, Zones: []backends.Zone{{Bucket: zone.Bucket}}, Quorum: 1, Clock: clock,
-			Own: map[uint32]incarnation.Kind{10: incarnation.Replicated, 11: incarnation.Single}, Retention: 10 * time.Minute,
-			OpenFor: 3 * time.Minute, Needed: func() *Needed { return &Needed{Oldest: Minute{11, began.Add(5 * time.Minute)}} },
-			Stays: func(minutes []string, away []bool) {
+			Incarnations: map[uint32]incarnation.Kind{10: incarnation.Replicated, 11: incarnation.Unreplicated}, Retention: 10 * time.Minute,
+			MaxOpenTime: 3 * time.Minute, Pins: func() *RetentionPins { return &RetentionPins{Oldest: Window{11, began.Add(5 * time.Minute)}} },
+			OnRetained: func(minutes []string, away []bool) {
 				if len(away) != 1 || away[0] {
 					t.Errorf("zones that are away: %t", away)
 				}
@@ -156,7 +156,7 @@ func TestStays(t *testing.T) {
 		cancel()
 		running.Wait()
 		for _, dir := range stays {
-			if m, err := frame.ParseMinuteDir(dir); err != nil || m.Before(began.Add(time.Minute)) {
+			if m, err := frame.ParseWindowDir(dir); err != nil || m.Before(began.Add(time.Minute)) {
 				t.Errorf("%s stays", dir)
 			}
 		}

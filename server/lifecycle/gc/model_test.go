@@ -79,7 +79,7 @@ type written struct {
 	object string
 	at     time.Time
 	single bool
-	minute Minute
+	minute Window
 	steps  int
 	// over is set once nobody needs the only copy any more.
 	over bool
@@ -177,7 +177,7 @@ type daemon struct {
 	open    []*object
 
 	mu     sync.Mutex
-	needed *Needed
+	needed *RetentionPins
 }
 
 func (d *daemon) claims() (names []string) {
@@ -195,7 +195,7 @@ func (m *model) start() {
 		// As incarnation.Claim does, but by the model's clock.
 		m.taken = max(m.taken+1, uint32(wall.Sub(incarnation.Time(0))/time.Second))
 		d.numbers[single] = m.taken
-		kind := map[bool]incarnation.Kind{false: incarnation.Replicated, true: incarnation.Single}[single]
+		kind := map[bool]incarnation.Kind{false: incarnation.Replicated, true: incarnation.Unreplicated}[single]
 		own[m.taken] = kind
 		without := m.below(2 * zoneCount) // A quorum has the claim, and perhaps all.
 		for i, z := range m.zones {
@@ -209,8 +209,8 @@ func (m *model) start() {
 		zones = append(zones, backends.Zone{Name: string(rune('a' + i)), Bucket: faulty.Wrap(z, m.plans[i])})
 	}
 	s := New(Options{
-		ClusterID: cluster, BrokerID: broker, Zones: zones, Quorum: quorumSize, Clock: d.clock, Own: own, Retention: retention,
-		OpenFor: openFor, Needed: d.isNeeded,
+		ClusterID: cluster, BrokerID: broker, Zones: zones, Quorum: quorumSize, Clock: d.clock, Incarnations: own, Retention: retention,
+		MaxOpenTime: openFor, Pins: d.isNeeded,
 	})
 	ctx, cancel := context.WithCancel(m.t.Context())
 	var running sync.WaitGroup
@@ -222,7 +222,7 @@ func (m *model) start() {
 	m.daemon = d
 }
 
-func (d *daemon) isNeeded() *Needed {
+func (d *daemon) isNeeded() *RetentionPins {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.needed
@@ -271,7 +271,7 @@ func (m *model) write() {
 		}
 		landed++
 	}
-	minute := Minute{o.id.Incarnation, ulid.Time(o.id.ULID.Time()).UTC().Truncate(time.Minute)}
+	minute := Window{o.id.Incarnation, ulid.Time(o.id.ULID.Time()).UTC().Truncate(time.Minute)}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.frames = append(m.frames, &written{object: o.id.Name(cluster), at: now, single: o.single, minute: minute, steps: m.steps})
@@ -322,7 +322,7 @@ func (m *model) release() {
 
 // report is what the agent says: the oldest object that it needs, or that it needs nothing of what there is.
 func (m *model) report() {
-	needed := Minute{m.daemon.numbers[true], m.daemon.clock.Now()}
+	needed := Window{m.daemon.numbers[true], m.daemon.clock.Now()}
 	m.mu.Lock()
 	for _, f := range m.frames {
 		if f.single && !f.over && f.minute.Compare(needed) < 0 {
@@ -332,7 +332,7 @@ func (m *model) report() {
 	m.mu.Unlock()
 	m.daemon.mu.Lock()
 	defer m.daemon.mu.Unlock()
-	m.daemon.needed = &Needed{Oldest: needed}
+	m.daemon.needed = &RetentionPins{Oldest: needed}
 }
 
 // checkEmpty checks that no zone holds anything of an incarnation: its claim must stay until then.

@@ -10,8 +10,8 @@ import (
 // Status is how a Sweeper is.
 type Status struct {
 	Retention time.Duration
-	// Problem is why nothing is deleted anywhere, nil if it is.
-	Problem error
+	// HaltErr is why nothing is deleted anywhere, nil if it is.
+	HaltErr error
 	// Zones has the archive last, if there is one.
 	Zones   []ZoneStatus
 	Archive ArchiveStatus
@@ -19,8 +19,8 @@ type Status struct {
 
 // ArchiveStatus is how the archive is.
 type ArchiveStatus struct {
-	// Waiting is how many minutes of data it is to take that are only in the zones.
-	Waiting int
+	// PendingWindows is how many minutes of data it is to take that are only in the zones.
+	PendingWindows int
 	// Err is why it did not take some the last time.
 	Err error
 }
@@ -30,17 +30,17 @@ type ZoneStatus struct {
 	Name string
 	// Deleted is how many objects were deleted since the start.
 	Deleted uint64
-	// Swept is when all that was due had been deleted last, zero if never.
-	Swept time.Time
+	// LastSuccess is when all that was due had been deleted last, zero if never.
+	LastSuccess time.Time
 	// Err is what went wrong since.
 	Err error
 }
 
 // Status returns how the sweeps went.
-func (s *Sweeper) Status() Status {
+func (s *Collector) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	st := Status{Retention: s.opts.Retention, Problem: s.problem, Archive: s.archive.status()}
+	st := Status{Retention: s.opts.Retention, HaltErr: s.problem, Archive: s.archive.status()}
 	for _, z := range s.zones {
 		st.Zones = append(st.Zones, z.Status())
 	}
@@ -68,12 +68,12 @@ func (z *zone) swept(ctx context.Context, err error) {
 		return
 	}
 	if z.status.Err = err; err == nil {
-		z.status.Swept = time.Now()
+		z.status.LastSuccess = time.Now()
 	}
 }
 
 // register registers the metrics.
-func (s *Sweeper) register(r prometheus.Registerer) {
+func (s *Collector) register(r prometheus.Registerer) {
 	if r == nil {
 		return
 	}
@@ -81,14 +81,14 @@ func (s *Sweeper) register(r prometheus.Registerer) {
 		Name: "walbridge_gc_halted",
 		Help: "1 if GC is halted: a newer incarnation exists, or too few buckets are reachable to rule that out.",
 	}, func() float64 {
-		if s.Status().Problem != nil {
+		if s.Status().HaltErr != nil {
 			return 1
 		}
 		return 0
 	}), prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "walbridge_gc_archive_pending_windows",
 		Help: "One-minute time windows that are due but not archived yet.",
-	}, func() float64 { return float64(s.archive.status().Waiting) }))
+	}, func() float64 { return float64(s.archive.status().PendingWindows) }))
 	for _, z := range s.zones {
 		labels := prometheus.Labels{"zone": z.Name}
 		r.MustRegister(
@@ -100,7 +100,7 @@ func (s *Sweeper) register(r prometheus.Registerer) {
 				Name: "walbridge_gc_last_success_timestamp_seconds", ConstLabels: labels,
 				Help: "Unix time of the bucket's last successful GC pass, or 0.",
 			}, func() float64 {
-				if t := z.Status().Swept; !t.IsZero() {
+				if t := z.Status().LastSuccess; !t.IsZero() {
 					return float64(t.UnixMilli()) / 1000
 				}
 				return 0

@@ -43,7 +43,7 @@ func newZone(z backends.Zone, most float64) *zone {
 }
 
 // sweep deletes what is due. If the store throttles, it ends, and the next one asks for half as much.
-func (s *Sweeper) sweep(parent context.Context, z *zone, d due) error {
+func (s *Collector) sweep(parent context.Context, z *zone, d due) error {
 	if d.err != nil {
 		z.swept(parent, d.err)
 		return d.err
@@ -67,12 +67,12 @@ func (s *Sweeper) sweep(parent context.Context, z *zone, d due) error {
 	return err
 }
 
-func (s *Sweeper) dir(m Minute) string {
-	return frame.MinuteDir(s.opts.ClusterID, s.opts.BrokerID, m.Incarnation, m.Time)
+func (s *Collector) dir(m Window) string {
+	return frame.WindowDir(s.opts.ClusterID, s.opts.BrokerID, m.Incarnation, m.Time)
 }
 
 // delete deletes what is due, several minutes at a time. It goes on with others if one fails, unless the store throttles.
-func (s *Sweeper) delete(ctx context.Context, z *zone, d due) error {
+func (s *Collector) delete(ctx context.Context, z *zone, d due) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	var running errgroup.Group

@@ -66,10 +66,10 @@ type Repairer struct {
 
 // Plan is what is to be repaired now.
 type Plan struct {
-	// Minutes are the directories of data of single replicas that stays, and to which no daemon writes any more.
-	Minutes []string
-	// Away says which zones do not answer now.
-	Away []bool
+	// Windows are the directories of data of single replicas that stays, and to which no daemon writes any more.
+	Windows []string
+	// Unreachable says which zones do not answer now.
+	Unreachable []bool
 }
 
 // minute is what is known of a directory.
@@ -105,8 +105,8 @@ func New(opts Options) (*Repairer, error) {
 	return r, nil
 }
 
-// Plan tells the Repairer what to look at next. It replaces a plan that Run has not begun, and never waits.
-func (r *Repairer) Plan(p Plan) {
+// Submit tells the Repairer what to look at next. It replaces a plan that Run has not begun, and never waits.
+func (r *Repairer) Submit(p Plan) {
 	select {
 	case <-r.plans:
 	default:
@@ -122,7 +122,7 @@ func (r *Repairer) Run(ctx context.Context) {
 	for {
 		select {
 		case p := <-r.plans:
-			r.forget(p.Minutes)
+			r.forget(p.Windows)
 			r.sample(ctx, p)
 			r.note(ctx, r.carryOut(ctx, p))
 		case <-ctx.Done():
@@ -138,8 +138,8 @@ var errNotTaken = errors.New("it does not take the copy")
 // gets no more of them until then.
 func (r *Repairer) carryOut(ctx context.Context, p Plan) (failed error) {
 	full := make([]bool, len(r.each))
-	for _, dir := range slices.Backward(p.Minutes) {
-		err := r.repair(ctx, dir, p.Away, full)
+	for _, dir := range slices.Backward(p.Windows) {
+		err := r.repair(ctx, dir, p.Unreachable, full)
 		if failed == nil {
 			failed = err
 		}

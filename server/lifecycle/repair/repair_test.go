@@ -63,7 +63,7 @@ func (r *rig) put(minute int, has ...int) string {
 	id.ULID = ulid.MustNew(ulid.Timestamp(opened), rand.NewChaCha8([32]byte{byte(r.objects)}))
 	r.objects++
 	name := id.Name(cluster)
-	if dir := frame.MinuteDir(cluster, broker, incarnation, opened); !slices.Contains(r.dirs, dir) {
+	if dir := frame.WindowDir(cluster, broker, incarnation, opened); !slices.Contains(r.dirs, dir) {
 		r.dirs = append(r.dirs, dir)
 	}
 	var frames []*frame.Frame
@@ -105,7 +105,7 @@ func (r *rig) start() *Repairer {
 func (r *rig) run(repairer *Repairer, limit time.Duration, away ...bool) {
 	ctx, kill := context.WithTimeout(r.t.Context(), limit)
 	defer kill()
-	repairer.Plan(Plan{Minutes: r.dirs, Away: away})
+	repairer.Submit(Plan{Windows: r.dirs, Unreachable: away})
 	repairer.Run(ctx)
 	time.Sleep(time.Minute) // What it began goes on until its timeout.
 }

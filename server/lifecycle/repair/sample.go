@@ -22,10 +22,10 @@ type damage struct {
 // zone gets another copy of the object.
 func (r *Repairer) sample(ctx context.Context, p Plan) {
 	zone := rand.IntN(len(r.each))
-	if len(p.Minutes) == 0 || p.Away[zone] {
+	if len(p.Windows) == 0 || p.Unreachable[zone] {
 		return
 	}
-	dir := p.Minutes[rand.IntN(len(p.Minutes))]
+	dir := p.Windows[rand.IntN(len(p.Windows))]
 	object, at, err := r.pick(ctx, zone, dir)
 	if err == nil && object.Name == "" {
 		return // The zone has nothing of that minute.

@@ -33,9 +33,9 @@ type Comparison struct {
 type Report struct {
 	// Same, Different and Gone count stored record batches: those that the leader has, too, those that it has with other
 	// bytes, which must not be, and those that it does not have, since they were truncated or expired.
-	Same      int64 `json:"same"`
-	Different int64 `json:"different"`
-	Gone      int64 `json:"gone"`
+	Matched    int64 `json:"matched"`
+	Mismatched int64 `json:"mismatched"`
+	NotInLog   int64 `json:"not_in_log"`
 	// Missing is how many offsets of partitions with one replica no quorum of zones has.
 	Missing    int64       `json:"missing"`
 	Partitions []Partition `json:"partitions"`
@@ -67,9 +67,9 @@ func New(client *kgo.Client) *Comparison {
 	return &Comparison{logs: newLogs(client), stored: map[partition]storedlog.Ranges{}}
 }
 
-// Frame compares a frame's sections with the logs of their partitions' leaders. quorum says whether enough zones have it.
+// CompareFrame compares a frame's sections with the logs of their partitions' leaders. quorum says whether enough zones have it.
 // It is safe for concurrent use.
-func (c *Comparison) Frame(ctx context.Context, f *frame.Frame, quorum bool) error {
+func (c *Comparison) CompareFrame(ctx context.Context, f *frame.Frame, quorum bool) error {
 	var of []int // entries
 	var sections []*section
 	for i, e := range f.Index.GetEntries() {
@@ -107,9 +107,9 @@ func (c *Comparison) compare(ctx context.Context, topic string, bytes []byte, s 
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.report.Same += found.same
-	c.report.Gone += found.gone
-	c.report.Different += int64(len(found.different))
+	c.report.Matched += found.same
+	c.report.NotInLog += found.gone
+	c.report.Mismatched += int64(len(found.different))
 	for _, d := range found.different {
 		if len(c.report.Problems) < maxProblems {
 			c.report.Problems = append(c.report.Problems, fmt.Sprintf(

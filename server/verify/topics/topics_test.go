@@ -114,43 +114,43 @@ func TestStoredBatchesAreComparedWithTheLeaders(t *testing.T) {
 		want     Report
 		missing  storedlog.Ranges
 	}{
-		{name: "all is there", replicas: 1, want: Report{Same: 10}, put: func(k *kafka, c *Comparison) error {
-			return c.Frame(k.t.Context(), k.frame(3, k.log...), true)
+		{name: "all is there", replicas: 1, want: Report{Matched: 10}, put: func(k *kafka, c *Comparison) error {
+			return c.CompareFrame(k.t.Context(), k.frame(3, k.log...), true)
 		}},
-		{name: "gaps", replicas: 1, want: Report{Same: 7, Missing: 9}, missing: everything, put: func(k *kafka, c *Comparison) error {
-			return c.Frame(k.t.Context(), k.frame(1, append(k.log[1:5:5], k.log[7:]...)...), true)
+		{name: "gaps", replicas: 1, want: Report{Matched: 7, Missing: 9}, missing: everything, put: func(k *kafka, c *Comparison) error {
+			return c.CompareFrame(k.t.Context(), k.frame(1, append(k.log[1:5:5], k.log[7:]...)...), true)
 		}},
-		{name: "only some zones have a part", replicas: 1, want: Report{Same: 10, Missing: 9}, missing: everything,
+		{name: "only some zones have a part", replicas: 1, want: Report{Matched: 10, Missing: 9}, missing: everything,
 			put: func(k *kafka, c *Comparison) error {
-				if err := c.Frame(k.t.Context(), k.frame(1, k.log[0], k.log[5], k.log[6]), false); err != nil {
+				if err := c.CompareFrame(k.t.Context(), k.frame(1, k.log[0], k.log[5], k.log[6]), false); err != nil {
 					return err
 				}
-				return c.Frame(k.t.Context(), k.frame(1, append(k.log[1:5:5], k.log[7:]...)...), true)
+				return c.CompareFrame(k.t.Context(), k.frame(1, append(k.log[1:5:5], k.log[7:]...)...), true)
 			}},
-		{name: "followers may skip", replicas: 3, want: Report{Same: 7}, missing: everything[1:], put: func(k *kafka, c *Comparison) error {
-			return c.Frame(k.t.Context(), k.frame(1, append(k.log[1:5:5], k.log[7:]...)...), true)
+		{name: "followers may skip", replicas: 3, want: Report{Matched: 7}, missing: everything[1:], put: func(k *kafka, c *Comparison) error {
+			return c.CompareFrame(k.t.Context(), k.frame(1, append(k.log[1:5:5], k.log[7:]...)...), true)
 		}},
-		{name: "other bytes", replicas: 1, want: Report{Same: 10, Different: 1}, put: func(k *kafka, c *Comparison) error {
-			return c.Frame(k.t.Context(), k.frame(2, append(k.log[:10:10], changed(k.log[4]))...), true)
+		{name: "other bytes", replicas: 1, want: Report{Matched: 10, Mismatched: 1}, put: func(k *kafka, c *Comparison) error {
+			return c.CompareFrame(k.t.Context(), k.frame(2, append(k.log[:10:10], changed(k.log[4]))...), true)
 		}},
-		{name: "a compacted topic", replicas: 1, want: Report{Same: 10, Gone: 1}, put: func(k *kafka, c *Comparison) error {
+		{name: "a compacted topic", replicas: 1, want: Report{Matched: 10, NotInLog: 1}, put: func(k *kafka, c *Comparison) error {
 			compact := "compact"
 			if _, err := k.admin.AlterTopicConfigs(k.t.Context(),
 				[]kadm.AlterConfig{{Name: "cleanup.policy", Value: &compact}}, topic); err != nil {
 				return err
 			}
-			return c.Frame(k.t.Context(), k.frame(2, append(k.log[:10:10], changed(k.log[4]))...), true)
+			return c.CompareFrame(k.t.Context(), k.frame(2, append(k.log[:10:10], changed(k.log[4]))...), true)
 		}},
-		{name: "truncated under another leader", replicas: 1, want: Report{Same: 10, Gone: 1}, put: func(k *kafka, c *Comparison) error {
-			return c.Frame(k.t.Context(), k.frame(2, append(k.log[:10:10], ofEpoch(9, k.log[4]))...), true)
+		{name: "truncated under another leader", replicas: 1, want: Report{Matched: 10, NotInLog: 1}, put: func(k *kafka, c *Comparison) error {
+			return c.CompareFrame(k.t.Context(), k.frame(2, append(k.log[:10:10], ofEpoch(9, k.log[4]))...), true)
 		}},
-		{name: "expired", replicas: 1, want: Report{Same: 6, Gone: 4}, put: func(k *kafka, c *Comparison) error {
+		{name: "expired", replicas: 1, want: Report{Matched: 6, NotInLog: 4}, put: func(k *kafka, c *Comparison) error {
 			offsets := kadm.Offsets{}
 			offsets.AddOffset(topic, 0, 12, -1)
 			if _, err := k.admin.DeleteRecords(k.t.Context(), offsets); err != nil {
 				return err
 			}
-			return c.Frame(k.t.Context(), k.frame(1, k.log...), true)
+			return c.CompareFrame(k.t.Context(), k.frame(1, k.log...), true)
 		}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -166,8 +166,8 @@ func TestStoredBatchesAreComparedWithTheLeaders(t *testing.T) {
 			if len(got.Partitions) != 1 || !reflect.DeepEqual(got.Partitions[0].Missing, tc.missing) {
 				t.Errorf("partitions %+v, want missing %v", got.Partitions, tc.missing)
 			}
-			if int64(len(got.Problems)) != got.Different {
-				t.Errorf("%d different batches: %q", got.Different, got.Problems)
+			if int64(len(got.Problems)) != got.Mismatched {
+				t.Errorf("%d different batches: %q", got.Mismatched, got.Problems)
 			}
 			if got.Partitions, got.Problems = nil, nil; !reflect.DeepEqual(got, tc.want) {
 				t.Errorf("got %+v, want %+v", got, tc.want)
@@ -180,17 +180,17 @@ func TestADeletedTopic(t *testing.T) {
 	k := newKafka(t, 1)
 	c := New(k.client)
 	f := k.frame(1, k.log...)
-	if err := c.Frame(t.Context(), f, true); err != nil {
+	if err := c.CompareFrame(t.Context(), f, true); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := k.admin.DeleteTopic(t.Context(), topic); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.Frame(t.Context(), f, true); err != nil {
+	if err := c.CompareFrame(t.Context(), f, true); err != nil {
 		t.Fatal(err)
 	}
 	r, err := c.Finish(t.Context(), true)
-	if err != nil || r.Same != 10 || r.Gone != 10 || len(r.Partitions) != 0 {
+	if err != nil || r.Matched != 10 || r.NotInLog != 10 || len(r.Partitions) != 0 {
 		t.Errorf("%+v, %v", r, err)
 	}
 }

@@ -158,9 +158,9 @@ func (h *History) store(r *replica) {
 		to++
 	}
 	of := r.batches[from:to]
-	leader := &storedlog.Leader{Epoch: r.leads, Lineage: slices.Clone(r.lineage), LogStart: r.logStart}
-	if leader.Lineage[0].Start > of[0].First { // As the agent says it.
-		leader.Lineage[0].Start = of[0].First
+	leader := &storedlog.Leader{Epoch: r.leads, Epochs: slices.Clone(r.lineage), LogStart: r.logStart}
+	if leader.Epochs[0].Start > of[0].First { // As the agent says it.
+		leader.Epochs[0].Start = of[0].First
 	}
 	s := storedlog.Section{First: of[0].First, Last: of[len(of)-1].Last, Leader: leader}
 	for _, b := range of {
