@@ -13,6 +13,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends/quorum"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/catalog"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/lifecycle/archive"
 	"github.com/walbridge/walbridge/server/restore"
@@ -80,13 +81,13 @@ func (e *exporting) run(cmd *cobra.Command) error {
 	}
 	defer zones.Close()
 	r := recovery{zones: zones, stderr: cmd.ErrOrStderr()}
-	catalog := restore.NewCatalog(c.ClusterID, zones, false, func(entry *framev1.Entry) bool {
+	cat := catalog.New(c.ClusterID, zones, false, func(entry *framev1.Entry) bool {
 		return entry.GetTopic() == e.topic && (e.partition < 0 || entry.GetPartition() == e.partition)
 	})
-	if err := r.read(cmd.Context(), catalog); err != nil {
+	if err := r.read(cmd.Context(), cat); err != nil {
 		return err
 	}
-	logs, err := e.choose(catalog.Logs())
+	logs, err := e.choose(restore.Logs(cat))
 	if err != nil {
 		return err
 	}
@@ -105,7 +106,7 @@ func (e *exporting) run(cmd *cobra.Command) error {
 
 // choose returns the logs of one topic: others may have had its name.
 func (e *exporting) choose(logs []restore.Log) (chosen []restore.Log, err error) {
-	ids := map[restore.TopicID]string{}
+	ids := map[catalog.TopicID]string{}
 	for _, l := range logs {
 		if e.topicID == "" || e.topicID == l.TopicID.String() {
 			chosen = append(chosen, l)
@@ -130,7 +131,7 @@ func (e *exporting) choose(logs []restore.Log) (chosen []restore.Log, err error)
 }
 
 // openStored opens the zones for long reads, with the archive if there is one.
-func openStored(c *config.Config) (restore.Store, error) {
+func openStored(c *config.Config) (catalog.Store, error) {
 	stores := openStores(c.Stores())
 	options := quorum.Options{ReadTimeout: 10 * time.Second, HedgeDelay: time.Second, SweepTimeout: 10 * time.Minute}
 	ofZones := options
@@ -153,22 +154,22 @@ type recovery struct {
 	NotStored []string `json:"not_stored,omitempty"`
 	// Corrupt counts objects that could not be read to their end, and Problems has the first of them.
 	Corrupt  int               `json:"corrupt"`
-	Problems []restore.Problem `json:"problems"`
+	Problems []catalog.Problem `json:"problems"`
 	Error    string            `json:"error,omitempty"`
 
-	zones  restore.Store
+	zones  catalog.Store
 	stderr io.Writer
 	// open means that consumers may wait for the end of a transaction.
 	open bool
 }
 
-func (r *recovery) read(ctx context.Context, c *restore.Catalog) error {
+func (r *recovery) read(ctx context.Context, c *catalog.Catalog) error {
 	hide := showProgress(r.stderr, func() string { return fmt.Sprintf("read the indexes of %d objects", c.Objects()) })
 	defer hide()
 	if err := c.Read(ctx); err != nil {
 		return fmt.Errorf("find out what is stored: %w", err)
 	}
-	r.Corrupt, r.Problems = c.Corrupt, append([]restore.Problem{}, c.Problems...)
+	r.Corrupt, r.Problems = c.Corrupt, append([]catalog.Problem{}, c.Problems...)
 	return nil
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/walbridge/walbridge/backends/quorum"
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/kafkaclient"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/catalog"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/fence"
 	"github.com/walbridge/walbridge/server/incarnation"
@@ -94,7 +95,7 @@ func (r *restoring) run(cmd *cobra.Command) error {
 		return exitError{exitUsage, err}
 	}
 	var client *kgo.Client
-	var assigned map[restore.Partition]bool
+	var assigned map[catalog.Partition]bool
 	var epoch int64
 	if r.bootstrap != "" {
 		client, err = kafkaclient.New(r.bootstrap, r.client)
@@ -117,19 +118,19 @@ func (r *restoring) run(cmd *cobra.Command) error {
 	}
 	defer zones.Close()
 	result := recovery{zones: zones, stderr: cmd.ErrOrStderr(), DryRun: r.dryRun}
-	wanted := func(p restore.Partition) bool {
+	wanted := func(p catalog.Partition) bool {
 		return len(r.partitions) == 0 || slices.Contains(r.partitions, p.String())
 	}
 	topics := map[string]bool{}
-	catalog := restore.NewCatalog(c.ClusterID, zones, true, func(e *framev1.Entry) bool {
-		p := restore.Partition{Topic: e.GetTopic(), ID: e.GetPartition(), TopicID: restore.TopicID(e.GetTopicId())}
+	cat := catalog.New(c.ClusterID, zones, true, func(e *framev1.Entry) bool {
+		p := catalog.PartitionOf(e)
 		if !wanted(p) {
 			return false
 		}
 		topics[e.GetTopic()] = true
 		return assigned == nil || assigned[p]
 	})
-	if err := result.read(cmd.Context(), catalog); err != nil {
+	if err := result.read(cmd.Context(), cat); err != nil {
 		return err
 	}
 	if client != nil {
@@ -138,12 +139,12 @@ func (r *restoring) run(cmd *cobra.Command) error {
 		}
 	}
 	for p := range assigned {
-		if wanted(p) && catalog.Sections[p] == nil {
+		if wanted(p) && cat.Sections[p] == nil {
 			result.NotStored = append(result.NotStored, p.String())
 		}
 	}
 	slices.Sort(result.NotStored)
-	logs := catalog.Logs()
+	logs := restore.Logs(cat)
 	if assigned == nil {
 		logs = b.LastLedLogs(logs)
 	}

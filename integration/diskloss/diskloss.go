@@ -23,6 +23,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/catalog"
 	"github.com/walbridge/walbridge/server/restore"
 )
 
@@ -300,7 +301,7 @@ func (r *rig) restore(ctx context.Context, z *testbed.Zone) (gaps map[string]boo
 	var result struct {
 		Error      string
 		NotStored  []string `json:"not_stored"`
-		Problems   []restore.Problem
+		Problems   []catalog.Problem
 		Partitions []restore.Result
 	}
 	if err := json.Unmarshal(out, &result); err != nil || result.Error != "" || len(result.NotStored) > 0 {

@@ -98,11 +98,11 @@ func (b *Broker) LastLedLogs(logs []Log) []Log {
 	}
 	var lost []Log
 	for _, l := range newest {
-		if l.object().Broker == b.ID {
+		if l.NewestObject().Broker == b.ID {
 			lost = append(lost, l)
 		}
 	}
-	sortLogs(lost)
+	slices.SortFunc(lost, func(x, y Log) int { return x.Compare(y.Partition) })
 	return lost
 }
 

@@ -10,12 +10,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/walbridge/walbridge/server/catalog"
 )
 
 // LostPartitions asks the cluster which partitions have the broker as their only replica. It fails if the broker must not come back
 // with nothing else: if it still runs, if it is also a controller, whose metadata log nobody stores, or if it was the last
 // one in sync of a partition with several replicas. It also returns a broker epoch above those of all starts of brokers so far.
-func (b *Broker) LostPartitions(ctx context.Context, client *kgo.Client) (_ map[Partition]bool, epoch int64, err error) {
+func (b *Broker) LostPartitions(ctx context.Context, client *kgo.Client) (_ map[catalog.Partition]bool, epoch int64, err error) {
 	topics, err := kadm.NewClient(client).Metadata(ctx)
 	if err != nil {
 		return nil, 0, fmt.Errorf("ask the cluster for its topics: %w", err)
@@ -68,14 +70,14 @@ func CheckDescribeAccess(ctx context.Context, client *kgo.Client, topics []strin
 
 // assigned returns the partitions that have the broker as their only replica. It fails if another one has no leader without the
 // broker. The broker would lead it again, with an empty log, and its other replicas would truncate everything they have.
-func (b *Broker) assigned(topics kadm.TopicDetails, moving kadm.ListPartitionReassignmentsResponses) (map[Partition]bool, error) {
-	assigned := map[Partition]bool{}
+func (b *Broker) assigned(topics kadm.TopicDetails, moving kadm.ListPartitionReassignmentsResponses) (map[catalog.Partition]bool, error) {
+	assigned := map[catalog.Partition]bool{}
 	for _, t := range topics.Sorted() {
 		for _, p := range t.Partitions.Sorted() {
 			switch {
 			case !slices.Contains(p.Replicas, b.ID):
 			case len(p.Replicas) == 1:
-				assigned[Partition{t.Topic, p.Partition, TopicID(t.ID)}] = true
+				assigned[catalog.Partition{Topic: t.Topic, ID: p.Partition, TopicID: catalog.TopicID(t.ID)}] = true
 			case p.Leader < 0 && len(moving[t.Topic][p.Partition].AddingReplicas) > 0:
 				return nil, fmt.Errorf("%s-%d has no leader, and was being moved to brokers that may have only a part of it. Cancel "+
 					"that first: kafka-reassign-partitions.sh --cancel --reassignment-json-file … --bootstrap-server …", t.Topic, p.Partition)

@@ -11,6 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/walbridge/walbridge/server/catalog"
+	"github.com/walbridge/walbridge/server/catalog/catalogtest"
 )
 
 func TestHiddenTopicsAreNoDeletedOnes(t *testing.T) {
@@ -50,23 +53,23 @@ func TestHealthyReplicasKeepTheirLogs(t *testing.T) {
 	of := func(partitions ...kadm.PartitionDetail) kadm.TopicDetails {
 		all := kadm.PartitionDetails{}
 		for i, p := range partitions {
-			p.Topic, p.Partition = topic, int32(i)
+			p.Topic, p.Partition = catalogtest.Topic, int32(i)
 			all[int32(i)] = p
 		}
-		return kadm.TopicDetails{topic: {Topic: topic, ID: kadm.TopicID(id), Partitions: all}}
+		return kadm.TopicDetails{catalogtest.Topic: {Topic: catalogtest.Topic, ID: kadm.TopicID(catalogtest.TopicID), Partitions: all}}
 	}
 	lost := kadm.PartitionDetail{Leader: -1, Replicas: []int32{1}}
 	others := kadm.PartitionDetail{Leader: -1, Replicas: []int32{2, 3}}
 	replicated := kadm.PartitionDetail{Leader: 2, Replicas: []int32{1, 2}, ISR: []int32{2}}
 	assigned, err := b.assigned(of(replicated, lost, others), nil)
-	if err != nil || !slices.Equal(slices.Collect(maps.Keys(assigned)), []Partition{{topic, 1, id}}) {
+	if err != nil || !slices.Equal(slices.Collect(maps.Keys(assigned)), []catalog.Partition{{Topic: catalogtest.Topic, ID: 1, TopicID: catalogtest.TopicID}}) {
 		t.Errorf("%v, %v", assigned, err)
 	}
 	last := kadm.PartitionDetail{Leader: -1, Replicas: []int32{1, 2}, ISR: []int32{1}}
 	if _, err := b.assigned(of(lost, last), nil); err == nil || !strings.Contains(err.Error(), "election-type unclean") {
 		t.Errorf("%v", err)
 	}
-	moving := kadm.ListPartitionReassignmentsResponses{topic: {1: {AddingReplicas: []int32{2}, RemovingReplicas: []int32{1}}}}
+	moving := kadm.ListPartitionReassignmentsResponses{catalogtest.Topic: {1: {AddingReplicas: []int32{2}, RemovingReplicas: []int32{1}}}}
 	if _, err := b.assigned(of(lost, last), moving); err == nil || !strings.Contains(err.Error(), "Cancel") ||
 		strings.Contains(err.Error(), "unclean") {
 		t.Errorf("another broker may have only a part of the log: %v", err)

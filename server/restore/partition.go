@@ -1,7 +1,7 @@
+// Package restore writes stored logs as Kafka segment files and rebuilds the log directories of a lost broker.
 package restore
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,49 +12,33 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
-	"github.com/oklog/ulid/v2"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/walbridge/walbridge/backends"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/catalog"
 	"github.com/walbridge/walbridge/server/catalog/storedlog"
-	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/recordbatch"
 )
 
 // Log is a partition that is to be written.
 type Log struct {
-	Partition
-	storedlog.Log
+	catalog.Log
 	// Dir is the log directory that gets the partition's.
 	Dir string
 	// Offsets are the offsets that are wanted. Batches are never split.
 	Offsets storedlog.Range
-
-	sections []storedlog.Section
 }
 
-// Logs returns what the catalog has of each partition from its log start on, sorted by name.
-func (c *Catalog) Logs() []Log {
-	var logs []Log
-	for p, sections := range c.Sections {
-		l := Log{Partition: p, Log: storedlog.Build(sections), sections: sections}
-		l.Offsets = storedlog.Range{First: l.Start, Last: math.MaxInt64 - 1}
-		logs = append(logs, l)
+// Logs returns the catalog's logs, each selected from its log start offset to its end.
+func Logs(c *catalog.Catalog) (logs []Log) {
+	for _, l := range c.Logs() {
+		logs = append(logs, Log{Log: l, Offsets: storedlog.Range{First: l.Start, Last: math.MaxInt64 - 1}})
 	}
-	sortLogs(logs)
 	return logs
-}
-
-func sortLogs(logs []Log) {
-	slices.SortFunc(logs, func(a, b Log) int {
-		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.ID, b.ID), slices.Compare(a.TopicID[:], b.TopicID[:]))
-	})
 }
 
 // Path is the partition's directory.
@@ -62,15 +46,6 @@ func (l *Log) Path() string { return filepath.Join(l.Dir, l.String()) }
 
 // Exists reports whether the partition's directory exists.
 func (l *Log) Exists() bool { return exists(l.Path()) }
-
-// object is the one that has the newest section.
-func (l *Log) object() frame.ObjectID {
-	_, id, _ := frame.ParseName(l.Newest.Object) // The catalog has no others.
-	return id
-}
-
-// StoredAt is when the log was stored last.
-func (l *Log) StoredAt() time.Time { return ulid.Time(l.object().ULID.Time()) }
 
 // Result says what became of a partition. Its fields are only ever added to.
 type Result struct {
@@ -84,23 +59,17 @@ type Result struct {
 	First int64 `json:"first_offset"`
 	Next  int64 `json:"next_offset"`
 	// Bytes are those of the record batches.
-	Bytes   int64 `json:"bytes"`
-	Missing []Gap `json:"missing"`
+	Bytes   int64         `json:"bytes"`
+	Missing []catalog.Gap `json:"missing"`
 	// OpenTransactions are the first offsets of transactions whose end is not in the log.
 	OpenTransactions []int64 `json:"open_transactions,omitempty"`
 	// highWatermark is the offset after the last one that a quorum of zones has: others were never acknowledged.
 	highWatermark int64
 }
 
-// Gap are offsets before Next that could not be had.
-type Gap struct {
-	storedlog.Range
-	Reason string `json:"reason"`
-}
-
 // wanted returns the parts of a log that are wanted, from the offset next on.
-func (l *Log) wanted(log storedlog.Log, next int64) (parts []storedlog.Part) {
-	for _, p := range log.Parts {
+func (l *Log) wanted(all []storedlog.Part, next int64) (parts []storedlog.Part) {
+	for _, p := range all {
 		p.First, p.Last = max(p.First, l.Offsets.First, next), min(p.Last, l.Offsets.Last)
 		if p.First <= p.Last {
 			parts = append(parts, p)
@@ -112,31 +81,33 @@ func (l *Log) wanted(log storedlog.Log, next int64) (parts []storedlog.Part) {
 // Plan says what Write would do, if all sections can be read.
 func (l *Log) Plan() Result {
 	w := l.result(l.Stored(), nil)
-	for _, p := range l.wanted(l.Log, 0) {
+	for _, p := range l.wanted(l.Parts, 0) {
 		w.Bytes += int64(float64(p.Section.Length) * float64(p.Last-p.First+1) / float64(p.Section.Last-p.Section.First+1))
 	}
 	return w
 }
 
 // result compares the offsets that there are with those that there should be.
-func (l *Log) result(have storedlog.Ranges, lost []Gap) Result {
+func (l *Log) result(have storedlog.Ranges, lost []catalog.Gap) Result {
 	w := Result{
 		Topic: l.Topic, TopicID: l.TopicID.String(), Partition: l.ID, Dir: l.Path(), LogStart: l.Start,
-		First: l.Offsets.First, Next: l.Offsets.First, Missing: []Gap{},
+		First: l.Offsets.First, Next: l.Offsets.First, Missing: []catalog.Gap{},
 	}
 	if len(have) > 0 {
 		w.First = max(w.First, have[0].First)
 	}
-	parts := l.wanted(l.Log, 0)
+	parts := l.wanted(l.Parts, 0)
 	if len(parts) == 0 {
 		return w
 	}
 	w.Next = parts[len(parts)-1].Last + 1
 	for _, s := range l.Conflicting {
-		lost = append(lost, Gap{storedlog.Range{First: s.First, Last: s.Last}, s.Object + ": stored twice with different bytes"})
+		lost = append(lost, catalog.Gap{
+			Range: storedlog.Range{First: s.First, Last: s.Last}, Reason: s.Object + ": stored twice with different bytes",
+		})
 	}
 	for _, gap := range have.Gaps(storedlog.Range{First: l.Offsets.First, Last: w.Next - 1}) {
-		m := Gap{gap, "no zone that answers has them"}
+		m := catalog.Gap{Range: gap, Reason: "no zone that answers has them"}
 		for _, s := range lost {
 			if s.First <= gap.Last && s.Last >= gap.First {
 				m.Reason = s.Reason
@@ -152,8 +123,9 @@ type Writer struct {
 	// resume has it go on with what an interrupted Writer has left.
 	resume bool
 
-	sections *sections
-	bytes    atomic.Int64
+	store  catalog.Store
+	reader *catalog.SectionReader
+	bytes  atomic.Int64
 	// looking and syncing have a place for each partition that looks for sections which have moved, and that the disk syncs.
 	looking, syncing chan struct{}
 }
@@ -161,9 +133,15 @@ type Writer struct {
 // memory bounds what a Writer has read and not written yet.
 const memory = 256 << 20
 
+// parallel limits concurrent directory opens and window rescans.
+const parallel = 8
+
 // NewWriter returns a Writer that reads from the zones.
-func NewWriter(zones Store) *Writer {
-	return &Writer{sections: newSections(zones, memory), looking: make(chan struct{}, parallel), syncing: make(chan struct{}, 32)}
+func NewWriter(zones catalog.Store) *Writer {
+	return &Writer{
+		store: zones, reader: catalog.NewSectionReader(zones, memory),
+		looking: make(chan struct{}, parallel), syncing: make(chan struct{}, 32),
+	}
 }
 
 // Bytes is how much was written. It may be called meanwhile.
@@ -199,7 +177,7 @@ func (w *Writer) some(ctx context.Context, writing *errgroup.Group, logs []Log, 
 				return fmt.Errorf("%s: %w", logs[i], err)
 			}
 			if dirs[i] != logs[i].Path() {
-				parts[i] = logs[i].wanted(logs[i].Log, outs[i].next)
+				parts[i] = logs[i].wanted(logs[i].Parts, outs[i].next)
 			}
 			return nil
 		})
@@ -209,7 +187,7 @@ func (w *Writer) some(ctx context.Context, writing *errgroup.Group, logs []Log, 
 	}
 	var reading sync.WaitGroup
 	reading.Add(len(logs))
-	for i, read := range w.sections.all(ctx, parts...) {
+	for i, read := range w.reader.ReadParts(ctx, parts...) {
 		writing.Go(func() error {
 			defer outs[i].abandon()
 			lost, err := w.copy(ctx, &logs[i], outs[i], read)
@@ -259,7 +237,7 @@ func (w *Writer) open(l *Log) (string, *segments, error) {
 }
 
 // finish has the disk keep the partition, and gives the directory its name.
-func (l *Log) finish(dir string, out *segments, lost []Gap) (Result, error) {
+func (l *Log) finish(dir string, out *segments, lost []catalog.Gap) (Result, error) {
 	if whole := l.Path(); dir != whole {
 		err := out.finish()
 		if err == nil {
@@ -275,7 +253,7 @@ func (l *Log) finish(dir string, out *segments, lost []Gap) (Result, error) {
 	result := l.result(out.written, lost)
 	result.Next, result.Bytes = max(out.next, l.Offsets.First), out.bytes
 	result.OpenTransactions = slices.Sorted(maps.Values(out.open))
-	for _, s := range l.sections {
+	for _, s := range l.Sections {
 		if s.Durable && s.Last < result.Next {
 			result.highWatermark = max(result.highWatermark, s.Last+1)
 		}
@@ -285,16 +263,16 @@ func (l *Log) finish(dir string, out *segments, lost []Gap) (Result, error) {
 
 // lacks reports whether wanted offsets before next are missing.
 func (l *Log) lacks(have storedlog.Ranges, next int64) bool {
-	return slices.ContainsFunc(l.wanted(l.Log, 0), func(p storedlog.Part) bool {
+	return slices.ContainsFunc(l.wanted(l.Parts, 0), func(p storedlog.Part) bool {
 		return len(have.Gaps(storedlog.Range{First: p.First, Last: min(p.Last, next-1)})) > 0
 	})
 }
 
 // copy writes the record batches of a log's parts. If one is lost, others may have the same batches.
-func (w *Writer) copy(ctx context.Context, l *Log, out *segments, parts iter.Seq[found]) (lost []Gap, err error) {
-	log, sections := l.Log, l.sections
+func (w *Writer) copy(ctx context.Context, l *Log, out *segments, parts iter.Seq[catalog.PartData]) (lost []catalog.Gap, err error) {
+	log, sections := l.Log.Log, l.Sections
 	again := map[string]bool{} // The minutes that were looked at again.
-	for ; ; parts = w.sections.all(ctx, l.wanted(log, out.next))[0] {
+	for ; ; parts = w.reader.ReadParts(ctx, l.wanted(log.Parts, out.next))[0] {
 		bad, err := w.parts(ctx, parts, out)
 		if bad == nil {
 			return lost, err
@@ -304,7 +282,9 @@ func (w *Writer) copy(ctx context.Context, l *Log, out *segments, parts iter.Seq
 		if errors.Is(err, backends.ErrNotFound) && !again[minute] { // It may have gone to the archive since the catalog was read.
 			again[minute] = true
 			w.looking <- struct{}{}
-			now, err := storedIn(ctx, w.sections.zones, s.Object, func(e *framev1.Entry) bool { return l.Partition == partitionOf(e) })
+			now, err := catalog.Rescan(ctx, w.store, s.Object, func(e *framev1.Entry) bool {
+				return l.Partition == catalog.PartitionOf(e)
+			})
 			<-w.looking
 			if err != nil {
 				return nil, err
@@ -314,30 +294,24 @@ func (w *Writer) copy(ctx context.Context, l *Log, out *segments, parts iter.Seq
 			log = log.With(sections)
 			continue
 		}
-		lost = append(lost, Gap{storedlog.Range{First: s.First, Last: s.Last}, s.Object + ": " + err.Error()})
-		sections = without(sections, bad)
+		lost = append(lost, catalog.Gap{
+			Range: storedlog.Range{First: s.First, Last: s.Last}, Reason: s.Object + ": " + err.Error(),
+		})
+		sections = storedlog.Without(sections, s)
 		log = log.With(sections)
 	}
 }
 
-// without returns other sections that may have what a lost one had.
-func without(sections []storedlog.Section, lost *storedlog.Section) []storedlog.Section {
-	object, position := lost.Object, lost.Position // Of the sections themselves, which move.
-	return slices.DeleteFunc(slices.Clone(sections), func(o storedlog.Section) bool {
-		return o.Object == object && o.Position == position
-	})
-}
-
 // parts writes parts until a section is lost, which it returns.
-func (w *Writer) parts(ctx context.Context, parts iter.Seq[found], out *segments) (bad *storedlog.Section, err error) {
+func (w *Writer) parts(ctx context.Context, parts iter.Seq[catalog.PartData], out *segments) (bad *storedlog.Section, err error) {
 	for f := range parts {
-		if lost(f.err) {
-			return f.Section, f.err
+		if catalog.IsLost(f.Err) {
+			return f.Section, f.Err
 		}
-		if f.err != nil {
-			return nil, f.err
+		if f.Err != nil {
+			return nil, f.Err
 		}
-		for batch, h := range recordbatch.All(f.bytes) {
+		for batch, h := range recordbatch.All(f.Bytes) {
 			if h.BaseOffset < out.next || h.LastOffset < f.First || h.BaseOffset > f.Last {
 				continue
 			}

@@ -15,142 +15,40 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"time"
-
-	"github.com/oklog/ulid/v2"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
-	"github.com/walbridge/walbridge/backends/mem"
-	"github.com/walbridge/walbridge/backends/quorum"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/catalog"
+	"github.com/walbridge/walbridge/server/catalog/catalogtest"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/recordbatch"
-	"github.com/walbridge/walbridge/server/segment/segmenttest"
 )
 
-const (
-	cluster = "c"
-	topic   = "orders"
-)
+const cluster = catalogtest.Cluster
 
-var (
-	id     = TopicID(bytes.Repeat([]byte{1}, 16))
-	opened = time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC)
-)
+var batch = catalogtest.Batch
 
-// rig is three zones with what broker 1 has stored.
-type rig struct {
-	t       *testing.T
-	zones   [3]*mem.Bucket
-	buckets [3]backends.Bucket
-	objects int
-	// lineage is that of the leader.
-	lineage []*framev1.EpochStart
-	start   int64
-}
-
-func newRig(t *testing.T) *rig {
-	r := &rig{t: t, lineage: []*framev1.EpochStart{{}}}
-	for i := range r.zones {
-		r.zones[i] = mem.New(mem.Options{})
-		r.buckets[i] = r.zones[i]
+func readCatalog(t *testing.T, f *catalogtest.Fixture) (*catalog.Catalog, []Log) {
+	t.Helper()
+	c := catalog.New(cluster, f.Quorum(), true, func(*framev1.Entry) bool { return true })
+	if err := c.Read(t.Context()); err != nil {
+		t.Fatal(err)
 	}
-	return r
-}
-
-// batch is a record batch of two records.
-func batch(epoch int32, offset int64) []byte { return segmenttest.Batch(offset, 2, epoch, 5) }
-
-// section stores batches of an epoch from an offset on, in an object of their own. change may change each zone's copy.
-func (r *rig) section(epoch int32, offset int64, batches int, change func(zone int, object []byte) []byte) {
-	r.t.Helper()
-	var section []byte
-	for i := range batches {
-		section = append(section, batch(epoch, offset+2*int64(i))...)
-	}
-	r.store(section, offset, offset+2*int64(batches)-1, change)
-}
-
-// store stores a section's batches, which have the offsets from first to last.
-func (r *rig) store(section []byte, first, last int64, change func(zone int, object []byte) []byte) {
-	r.t.Helper()
-	r.frame(change, r.of(0, section, first, last))
-}
-
-// of is a section of a partition.
-func (r *rig) of(partition int32, section []byte, first, last int64) frame.Section {
-	return frame.Section{Chunks: [][]byte{section}, Entry: &framev1.Entry{
-		TopicId: id[:], Topic: topic, Partition: partition, SegmentId: id[:], Restorable: true, Lineage: r.lineage, LogStartOffset: r.start,
-		LeaderEpoch: r.lineage[len(r.lineage)-1].Epoch, BaseOffset: first, LastOffset: last,
-		MaxTimestampMs: 5, LogDirId: id[:], SegmentBytes: 500, Length: uint32(len(section)), Crc32C: backends.Checksum(section),
-	}}
-}
-
-// frame stores sections in an object of their own.
-func (r *rig) frame(change func(zone int, object []byte) []byte, sections ...frame.Section) {
-	r.t.Helper()
-	r.objects++
-	name := frame.ObjectID{Broker: 1, Incarnation: 7, ULID: ulid.MustNew(ulid.Timestamp(opened)+uint64(r.objects), ulid.DefaultEntropy())}
-	f, err := frame.Encode(frame.Identity{ClusterID: cluster, BrokerID: 1, Incarnation: 7}, sections)
-	if err != nil {
-		r.t.Fatal(err)
-	}
-	for zone := range r.zones {
-		object := f.Bytes
-		if change != nil {
-			object = change(zone, bytes.Clone(object))
-		}
-		if object != nil {
-			r.put(zone, name.Name(cluster), object)
-		}
-	}
-}
-
-func (r *rig) put(zone int, name string, content []byte) {
-	r.t.Helper()
-	w, err := r.zones[zone].Create(r.t.Context(), name)
-	if err == nil && len(content) > 0 {
-		err = w.Append(r.t.Context(), content, backends.Checksum(content))
-	}
-	if err != nil {
-		r.t.Fatal(err)
-	}
-}
-
-func (r *rig) quorum() *quorum.Bucket {
-	r.t.Helper()
-	var zones []backends.Zone
-	for i, b := range r.buckets {
-		zones = append(zones, backends.Zone{Name: string(rune('a' + i)), Bucket: b})
-	}
-	q, err := quorum.New(zones, quorum.Options{})
-	if err != nil {
-		r.t.Fatal(err)
-	}
-	return q
-}
-
-func (r *rig) catalog() (*Catalog, []Log) {
-	r.t.Helper()
-	c := NewCatalog(cluster, r.quorum(), true, func(*framev1.Entry) bool { return true })
-	if err := c.Read(r.t.Context()); err != nil {
-		r.t.Fatal(err)
-	}
-	return c, c.Logs()
+	return c, Logs(c)
 }
 
 // restore restores broker 1 into an empty directory.
-func (r *rig) restore(dir string) ([]Result, []Problem, error) {
-	r.t.Helper()
+func restoreBroker(t *testing.T, f *catalogtest.Fixture, dir string) ([]Result, []catalog.Problem, error) {
+	t.Helper()
 	b := Broker{Cluster: cluster, ID: 1, Dirs: []string{dir}}
 	if err := b.Check(); err != nil {
-		r.t.Fatal(err)
+		t.Fatal(err)
 	}
-	c, logs := r.catalog()
+	c, logs := readCatalog(t, f)
 	logs = b.LastLedLogs(logs)
 	b.AssignDirs(logs)
-	written, err := b.Restore(r.t.Context(), NewWriter(r.quorum()), logs)
+	written, err := b.Restore(t.Context(), NewWriter(f.Quorum()), logs)
 	return written, c.Problems, err
 }
 
@@ -189,31 +87,17 @@ func segmentsOf(t *testing.T, files map[string]string) (log string) {
 
 func batches(of ...[]byte) string { return string(bytes.Join(of, nil)) }
 
-func flip(zones ...int) func(int, []byte) []byte {
-	return func(zone int, object []byte) []byte {
-		if slices.Contains(zones, zone) {
-			object[len(object)-1] ^= 4
-		}
-		return object
-	}
-}
-
 func TestALostBrokerGetsItsLogs(t *testing.T) {
-	r := newRig(t)
-	r.section(0, 0, 4, nil)
-	r.section(0, 4, 3, nil) // Overlaps, and Kafka has truncated its last batch.
-	r.lineage = append(r.lineage, &framev1.EpochStart{Epoch: 2, StartOffset: 8})
-	r.section(2, 8, 1, func(zone int, o []byte) []byte { // Only a minority has it.
-		if zone > 0 {
-			return nil
-		}
-		return o
-	})
-	r.section(2, 10, 1, flip(0, 1))
-	r.start = 1
-	r.section(2, 12, 2, func(zone int, o []byte) []byte { return append(o, make([]byte, 100)...) }) // A loss of power.
+	f := catalogtest.New(t)
+	f.PutBatches(0, 0, 4, nil)
+	f.PutBatches(0, 4, 3, nil) // Overlaps, and Kafka has truncated its last batch.
+	f.Epochs = append(f.Epochs, &framev1.EpochStart{Epoch: 2, StartOffset: 8})
+	f.PutBatches(2, 8, 1, catalogtest.OnlyIn(0))
+	f.PutBatches(2, 10, 1, catalogtest.Corrupt(0, 1))
+	f.LogStart = 1
+	f.PutBatches(2, 12, 2, func(zone int, o []byte) []byte { return append(o, make([]byte, 100)...) }) // A loss of power.
 	dir := t.TempDir()
-	written, problems, err := r.restore(dir)
+	written, problems, err := restoreBroker(t, f, dir)
 	if err != nil || len(problems) > 0 || len(written) != 1 {
 		t.Fatalf("%+v, %v, %v", written, problems, err)
 	}
@@ -227,7 +111,7 @@ func TestALostBrokerGetsItsLogs(t *testing.T) {
 	}
 	for name, want := range map[string]string{
 		"orders-0/leader-epoch-checkpoint": "0\n2\n0 0\n2 8\n",
-		"orders-0/partition.metadata":      "version: 0\ntopic_id: " + id.String(),
+		"orders-0/partition.metadata":      "version: 0\ntopic_id: " + catalog.TopicID(catalogtest.TopicID).String(),
 		"log-start-offset-checkpoint":      "0\n1\norders 0 1\n",
 		"replication-offset-checkpoint":    "0\n1\norders 0 16\n",
 		"meta.properties":                  "version=1\ncluster.id=c\nnode.id=1\n",
@@ -242,16 +126,16 @@ func TestALostBrokerGetsItsLogs(t *testing.T) {
 }
 
 func TestWhatIsLostIsNamed(t *testing.T) {
-	r := newRig(t)
-	r.section(0, 0, 1, nil)
-	r.section(0, 2, 3, flip(0, 1, 2))
-	r.section(0, 4, 1, nil) // One of the corrupt section's batches.
-	r.section(0, 10, 1, nil)
-	r.section(0, 12, 1, func(_ int, o []byte) []byte { o[40]++; return o })   // The index is corrupt.
-	r.section(0, 14, 1, func(_ int, o []byte) []byte { return o[:len(o)-1] }) // It was never acknowledged.
-	r.section(0, 16, 1, func(int, []byte) []byte { return []byte{} })         // It was never used.
-	r.put(1, "c/1/0000000007/20261201T1200/README", []byte("not ours"))
-	written, problems, err := r.restore(t.TempDir())
+	f := catalogtest.New(t)
+	f.PutBatches(0, 0, 1, nil)
+	f.PutBatches(0, 2, 3, catalogtest.Corrupt(0, 1, 2))
+	f.PutBatches(0, 4, 1, nil) // One of the corrupt section's batches.
+	f.PutBatches(0, 10, 1, nil)
+	f.PutBatches(0, 12, 1, func(_ int, o []byte) []byte { o[40]++; return o })   // The index is corrupt.
+	f.PutBatches(0, 14, 1, func(_ int, o []byte) []byte { return o[:len(o)-1] }) // It was never acknowledged.
+	f.PutBatches(0, 16, 1, func(int, []byte) []byte { return []byte{} })         // It was never used.
+	f.Put(1, "c/1/0000000007/20261201T1200/README", []byte("not ours"))
+	written, problems, err := restoreBroker(t, f, t.TempDir())
 	if err != nil || len(written) != 1 || len(problems) != 1 || !strings.Contains(problems[0].Error, "corrupt") {
 		t.Fatalf("%+v, %v, %v", written, problems, err)
 	}
@@ -267,13 +151,13 @@ func TestWhatIsLostIsNamed(t *testing.T) {
 
 // What Kafka has truncated stays away, even if nothing else can be had.
 func TestTheLineageStaysIfASectionIsLost(t *testing.T) {
-	r := newRig(t)
-	r.section(0, 0, 2, nil)
-	r.section(0, 4, 2, nil) // Truncated.
-	r.lineage = append(r.lineage, &framev1.EpochStart{Epoch: 2, StartOffset: 4})
-	r.section(2, 4, 1, flip(0, 1, 2))
+	f := catalogtest.New(t)
+	f.PutBatches(0, 0, 2, nil)
+	f.PutBatches(0, 4, 2, nil) // Truncated.
+	f.Epochs = append(f.Epochs, &framev1.EpochStart{Epoch: 2, StartOffset: 4})
+	f.PutBatches(2, 4, 1, catalogtest.Corrupt(0, 1, 2))
 	dir := t.TempDir()
-	written, _, err := r.restore(dir)
+	written, _, err := restoreBroker(t, f, dir)
 	if err != nil || len(written) != 1 || len(written[0].Missing) != 1 {
 		t.Fatalf("%+v, %v", written, err)
 	}
@@ -285,8 +169,8 @@ func TestTheLineageStaysIfASectionIsLost(t *testing.T) {
 // One zone has a corrupt copy, one has none, and the one with a good copy fails once.
 func TestASlowZoneIsAskedAgain(t *testing.T) {
 	for _, index := range []bool{true, false} { // What is corrupt: the index, or the records.
-		r := newRig(t)
-		r.section(0, 0, 2, func(zone int, o []byte) []byte {
+		f := catalogtest.New(t)
+		f.PutBatches(0, 0, 2, func(zone int, o []byte) []byte {
 			switch {
 			case zone == 1:
 				return nil
@@ -297,16 +181,16 @@ func TestASlowZoneIsAskedAgain(t *testing.T) {
 			}
 			return o
 		})
-		slow := &failOnce{Bucket: r.buckets[2]}
-		r.buckets[2] = slow
+		slow := &failOnce{Bucket: f.Buckets[2]}
+		f.Buckets[2] = slow
 		slow.fail.Store(index)
-		c, logs := r.catalog()
+		c, logs := readCatalog(t, f)
 		if len(logs) != 1 || len(c.Problems) > 0 {
 			t.Fatalf("%+v, %+v", logs, c.Problems)
 		}
 		slow.fail.Store(!index)
 		logs[0].Dir = t.TempDir()
-		written, err := NewWriter(r.quorum()).Write(t.Context(), logs)
+		written, err := NewWriter(f.Quorum()).Write(t.Context(), logs)
 		if err != nil || written[0].Next != 4 || len(written[0].Missing) > 0 {
 			t.Errorf("%+v, %v", written, err)
 		}
@@ -318,18 +202,18 @@ func TestASlowZoneIsAskedAgain(t *testing.T) {
 
 // The daemon of a living broker archives data while an export reads it.
 func TestASectionThatHasMovedIsFound(t *testing.T) {
-	r := newRig(t)
-	r.section(0, 0, 2, nil)
-	r.section(0, 4, 2, nil)
-	_, logs := r.catalog()
-	for _, zone := range r.zones {
+	f := catalogtest.New(t)
+	f.PutBatches(0, 0, 2, nil)
+	f.PutBatches(0, 4, 2, nil)
+	_, logs := readCatalog(t, f)
+	for _, zone := range f.Buckets {
 		if _, err := zone.Delete(t.Context(), []string{logs[0].Parts[0].Section.Object, logs[0].Parts[1].Section.Object}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	r.section(0, 0, 3, nil) // The last batch is lost.
+	f.PutBatches(0, 0, 3, nil) // The last batch is lost.
 	logs[0].Dir = t.TempDir()
-	written, err := NewWriter(r.quorum()).Write(t.Context(), logs)
+	written, err := NewWriter(f.Quorum()).Write(t.Context(), logs)
 	if err != nil || written[0].Next != 6 || written[0].Bytes != int64(3*len(batch(0, 0))) {
 		t.Errorf("%+v, %v", written, err)
 	}
@@ -350,7 +234,7 @@ func (b *failOnce) ReadAt(ctx context.Context, name string, p []byte, off int64)
 
 // A producer's coordinator does not write the marker again, so consumers would wait for it for ever.
 func TestTransactionsWithoutAnEndAreNamed(t *testing.T) {
-	r := newRig(t)
+	f := catalogtest.New(t)
 	var log []byte
 	for i, b := range []struct{ producer, attributes byte }{{1, 0x10}, {2, 0x10}, {3, 0}, {1, 0x30}, {2, 0x10}, {1, 0x30}} {
 		made := batch(0, 2*int64(i))
@@ -359,20 +243,20 @@ func TestTransactionsWithoutAnEndAreNamed(t *testing.T) {
 		binary.BigEndian.PutUint32(made[recordbatch.CRCAt:], backends.Checksum(made[recordbatch.AttributesAt:]))
 		log = append(log, made...)
 	}
-	r.store(log, 0, 11, nil)
-	written, _, err := r.restore(t.TempDir())
+	f.PutFrame(nil, f.Section(0, log, 0, 11))
+	written, _, err := restoreBroker(t, f, t.TempDir())
 	if err != nil || len(written) != 1 || !slices.Equal(written[0].OpenTransactions, []int64{2}) {
 		t.Errorf("%+v, %v", written, err)
 	}
 }
 
 func TestAllRecordsWereDeleted(t *testing.T) {
-	r := newRig(t)
-	r.section(0, 0, 2, nil)
-	r.start = 4
-	r.section(0, 0, 1, nil)
+	f := catalogtest.New(t)
+	f.PutBatches(0, 0, 2, nil)
+	f.LogStart = 4
+	f.PutBatches(0, 0, 1, nil)
 	dir := t.TempDir()
-	if _, _, err := r.restore(dir); err != nil {
+	if _, _, err := restoreBroker(t, f, dir); err != nil {
 		t.Fatal(err)
 	}
 	// The next record gets the offset that it would have got.
@@ -383,28 +267,28 @@ func TestAllRecordsWereDeleted(t *testing.T) {
 
 // A restore that fails or is killed can be run again, and continues.
 func TestItGoesOn(t *testing.T) {
-	r := newRig(t)
+	f := catalogtest.New(t)
 	for i := range int64(30) {
-		r.section(0, 2*i, 1, nil)
+		f.PutBatches(0, 2*i, 1, nil)
 	}
 	whole, dir := t.TempDir(), t.TempDir()
-	if _, _, err := r.restore(whole); err != nil {
+	if _, _, err := restoreBroker(t, f, whole); err != nil {
 		t.Fatal(err)
 	}
 	plan := faulty.NewPlan(1)
-	for i := range r.zones {
-		r.buckets[i] = faulty.Wrap(r.zones[i], plan)
+	for i := range f.Buckets {
+		f.Buckets[i] = faulty.Wrap(f.Buckets[i], plan)
 	}
 	b := Broker{Cluster: cluster, ID: 1, Dirs: []string{dir}}
-	_, logs := r.catalog()
+	_, logs := readCatalog(t, f)
 	b.AssignDirs(logs)
 	// Some sections are written, and then the disk is full.
 	out, err := openSegments(logs[0].Path()+partial, 500)
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := NewWriter(r.quorum())
-	if lost, err := w.parts(t.Context(), w.sections.all(t.Context(), logs[0].Parts[:13])[0], out); lost != nil || err != nil {
+	w := NewWriter(f.Quorum())
+	if lost, err := w.parts(t.Context(), w.reader.ReadParts(t.Context(), logs[0].Parts[:13])[0], out); lost != nil || err != nil {
 		t.Fatal(lost, err)
 	}
 	out.abandon()
@@ -413,14 +297,14 @@ func TestItGoesOn(t *testing.T) {
 	}
 	broken := errors.New("no zone answers")
 	plan.Set(faulty.Faults{Fail: 1, Err: broken}, faulty.Read)
-	if _, err := b.Restore(t.Context(), NewWriter(r.quorum()), logs); err == nil || files(t, dir)["meta.properties"] != "" {
+	if _, err := b.Restore(t.Context(), NewWriter(f.Quorum()), logs); err == nil || files(t, dir)["meta.properties"] != "" {
 		t.Errorf("%v; the broker must not start", err)
 	}
 	if err := (&Broker{Cluster: cluster, ID: 2, Dirs: []string{dir}}).Check(); err == nil {
 		t.Error("another broker may be restored into it")
 	}
 	plan.Set(faulty.Faults{}, faulty.Read)
-	written, _, err := r.restore(dir)
+	written, _, err := restoreBroker(t, f, dir)
 	if err != nil || written[0].Next != 60 || len(written[0].Missing) > 0 {
 		t.Errorf("%+v, %v", written, err)
 	}
@@ -431,18 +315,18 @@ func TestItGoesOn(t *testing.T) {
 
 // Between two runs, the lost host may come back without the end of its log, and write another.
 func TestItDoesNotGoOnWithWhatWasTruncated(t *testing.T) {
-	r := newRig(t)
-	r.section(0, 0, 5, nil)
+	f := catalogtest.New(t)
+	f.PutBatches(0, 0, 5, nil)
 	dir := t.TempDir()
-	if _, _, err := r.restore(dir); err != nil {
+	if _, _, err := restoreBroker(t, f, dir); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Rename(filepath.Join(dir, meta), filepath.Join(dir, marker)); err != nil { // It was interrupted before the end.
 		t.Fatal(err)
 	}
-	r.lineage = append(r.lineage, &framev1.EpochStart{Epoch: 2, StartOffset: 8})
-	r.section(2, 8, 1, nil)
-	written, _, err := r.restore(dir)
+	f.Epochs = append(f.Epochs, &framev1.EpochStart{Epoch: 2, StartOffset: 8})
+	f.PutBatches(2, 8, 1, nil)
+	written, _, err := restoreBroker(t, f, dir)
 	if err != nil || written[0].Next != 10 {
 		t.Fatalf("%+v, %v", written, err)
 	}
@@ -454,16 +338,16 @@ func TestItDoesNotGoOnWithWhatWasTruncated(t *testing.T) {
 
 // A run may end when some directories are finished, and others are not.
 func TestDirectoriesAreFinishedTogether(t *testing.T) {
-	r := newRig(t)
-	r.section(0, 0, 2, nil)
+	f := catalogtest.New(t)
+	f.PutBatches(0, 0, 2, nil)
 	b := Broker{Cluster: cluster, ID: 1, Dirs: []string{t.TempDir(), t.TempDir()}}
 	restore := func() error {
 		if err := b.Check(); err != nil {
 			return err
 		}
-		_, logs := r.catalog()
+		_, logs := readCatalog(t, f)
 		b.AssignDirs(logs)
-		_, err := b.Restore(t.Context(), NewWriter(r.quorum()), logs)
+		_, err := b.Restore(t.Context(), NewWriter(f.Quorum()), logs)
 		return err
 	}
 	if err := errors.Join(restore(), os.Rename(filepath.Join(b.Dirs[1], meta), filepath.Join(b.Dirs[1], marker))); err != nil {
@@ -483,26 +367,26 @@ func TestDirectoriesAreFinishedTogether(t *testing.T) {
 
 // What was lost in an interrupted run may be back.
 func TestTheNextRunLooksAgain(t *testing.T) {
-	r, dir := newRig(t), t.TempDir()
-	r.section(0, 0, 2, nil)
-	r.section(0, 8, 2, nil)
-	if written, _, err := r.restore(dir); err != nil || len(written[0].Missing) != 1 {
+	f, dir := catalogtest.New(t), t.TempDir()
+	f.PutBatches(0, 0, 2, nil)
+	f.PutBatches(0, 8, 2, nil)
+	if written, _, err := restoreBroker(t, f, dir); err != nil || len(written[0].Missing) != 1 {
 		t.Fatalf("%+v, %v", written, err)
 	}
-	r.section(0, 4, 2, nil)
+	f.PutBatches(0, 4, 2, nil)
 	if err := os.Rename(filepath.Join(dir, meta), filepath.Join(dir, marker)); err != nil { // It did not get that far.
 		t.Fatal(err)
 	}
-	if written, _, err := r.restore(dir); err != nil || len(written[0].Missing) > 0 || written[0].Next != 12 {
+	if written, _, err := restoreBroker(t, f, dir); err != nil || len(written[0].Missing) > 0 || written[0].Next != 12 {
 		t.Errorf("%+v, %v", written, err)
 	}
 }
 
 // An export begins anew: the last one may have been of other offsets.
 func TestAnExportBeginsAnew(t *testing.T) {
-	r := newRig(t)
-	r.section(0, 0, 20, nil)
-	_, logs := r.catalog()
+	f := catalogtest.New(t)
+	f.PutBatches(0, 0, 20, nil)
+	_, logs := readCatalog(t, f)
 	logs[0].Dir = t.TempDir()
 	out, err := openSegments(logs[0].Path()+partial, 500)
 	if err == nil {
@@ -511,7 +395,7 @@ func TestAnExportBeginsAnew(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	written, err := NewWriter(r.quorum()).Write(t.Context(), logs)
+	written, err := NewWriter(f.Quorum()).Write(t.Context(), logs)
 	if err != nil || written[0].Next != 40 || len(written[0].Missing) > 0 {
 		t.Errorf("%+v, %v", written, err)
 	}
@@ -522,13 +406,13 @@ func TestTheBrokersUserOwnsTheLogs(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("takes root")
 	}
-	r, dir := newRig(t), t.TempDir()
-	r.section(0, 0, 1, nil)
+	f, dir := catalogtest.New(t), t.TempDir()
+	f.PutBatches(0, 0, 1, nil)
 	const user = 1234
 	if err := os.Chown(dir, user, user); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := r.restore(dir); err != nil {
+	if _, _, err := restoreBroker(t, f, dir); err != nil {
 		t.Fatal(err)
 	}
 	err := filepath.WalkDir(dir, func(path string, f fs.DirEntry, _ error) error {
@@ -561,61 +445,54 @@ func TestOnlyEmptyDirectoriesAreUsed(t *testing.T) {
 	}
 }
 
-func TestTooFewZonesAnswer(t *testing.T) {
-	r := newRig(t)
-	r.section(0, 0, 1, nil)
-	plan := faulty.NewPlan(1)
-	plan.Set(faulty.Faults{Fail: 1, Err: errors.New("down")}, faulty.List)
-	r.buckets[0], r.buckets[1] = faulty.Wrap(r.zones[0], plan), faulty.Wrap(r.zones[1], plan)
-	c := NewCatalog(cluster, r.quorum(), true, func(*framev1.Entry) bool { return true })
-	if err := c.Read(t.Context()); err == nil {
-		t.Errorf("one zone of three cannot know everything: %v", c.Sections)
+// A log that has lost a section goes on alone, and the others do not notice.
+func TestLogsAreReadTogether(t *testing.T) {
+	const partitions, frames = together + 5, 20
+	f := catalogtest.New(t)
+	for i := range int64(frames) {
+		var sections []frame.Section
+		for p := range int32(partitions) {
+			sections = append(sections, f.Section(p, batch(0, 2*i), 2*i, 2*i+1))
+		}
+		change := func(_ int, object []byte) []byte { return object }
+		if i == 3 {
+			change = catalogtest.Corrupt(0, 1, 2) // The last section.
+		}
+		f.PutFrame(change, sections...)
+	}
+	reads := &counted{Bucket: f.Buckets[0]}
+	f.Buckets[0] = reads
+	_, logs := readCatalog(t, f)
+	dir := t.TempDir()
+	for i := range logs {
+		logs[i].Dir = dir
+	}
+	reads.Store(0)
+	written, err := NewWriter(f.Quorum()).Write(t.Context(), logs)
+	if err != nil || len(written) != partitions {
+		t.Fatal(len(written), err)
+	}
+	for _, w := range written {
+		missing := 0
+		if w.Partition == partitions-1 {
+			missing = 1
+		}
+		if w.Next != 2*frames || len(w.Missing) != missing || w.Bytes != int64((frames-missing)*len(batch(0, 0))) {
+			t.Errorf("%+v", w)
+		}
+	}
+	if n := reads.Load(); n > 5*frames {
+		t.Errorf("%d reads of %d frames", n, frames)
 	}
 }
 
-// An object may take frames long after it was opened, and after newer ones.
-func TestObjectsThatAreOpenForLong(t *testing.T) {
-	r := newRig(t)
-	r.section(0, 0, 1, nil)
-	newest := frame.ObjectID{Broker: 1, Incarnation: 7, ULID: ulid.MustNew(ulid.Timestamp(opened.Add(8*time.Minute)), ulid.DefaultEntropy())}
-	for openFor, want := range map[time.Duration]int{time.Minute: 0, 10 * time.Minute: 1} {
-		c := NewCatalog(cluster, r.quorum(), true, func(*framev1.Entry) bool { return true })
-		if err := c.ReadSince(t.Context(), 1, &newest, openFor); err != nil || len(c.Logs()) != want {
-			t.Errorf("open for %v: %d logs, want %d, %v", openFor, len(c.Logs()), want, err)
-		}
-	}
+// counted counts reads.
+type counted struct {
+	backends.Bucket
+	atomic.Int64
 }
 
-// Only what a quorum has needs no upload again.
-func TestHeldTo(t *testing.T) {
-	const now = 8 // The sections are of incarnation 7.
-	r := newRig(t)
-	r.section(0, 0, 2, nil)
-	r.section(0, 4, 2, nil)
-	held := func(from int64, before uint32, want int64) {
-		t.Helper()
-		_, logs := r.catalog()
-		if got := logs[0].DurableEnd(from, before); got != want {
-			t.Errorf("held from %d to %d, want %d", from, got, want)
-		}
-	}
-	held(0, now, 8)
-	held(0, now-1, 0)
-	only := func(zone int) func(int, []byte) []byte {
-		return func(z int, o []byte) []byte {
-			if z != zone {
-				return nil
-			}
-			return o
-		}
-	}
-	r.section(0, 8, 2, only(1))
-	r.section(0, 12, 2, nil)
-	held(0, now, 8)
-	held(2, now, 8)
-	held(12, now, 16)
-	r.section(0, 8, 2, only(2)) // In two zones now, but no quorum has answered for either copy.
-	held(0, now, 8)
-	r.section(0, 8, 2, nil)
-	held(0, now, 16)
+func (b *counted) ReadAt(ctx context.Context, name string, p []byte, off int64) error {
+	b.Add(1)
+	return b.Bucket.ReadAt(ctx, name, p, off)
 }

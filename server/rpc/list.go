@@ -11,8 +11,8 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/catalog"
 	"github.com/walbridge/walbridge/server/frame"
-	"github.com/walbridge/walbridge/server/restore"
 )
 
 type listStream = grpc.ServerStreamingServer[walbridgev1.ListCombinedSegmentsResponse]
@@ -79,7 +79,7 @@ func (s *Service) listMinute(dir string, r *walbridgev1.ListCombinedSegmentsRequ
 }
 
 func (s *Service) listObject(object backends.Object, id frame.ObjectID, topic string, stream listStream) error {
-	for f, err := range restore.Frames(stream.Context(), s.opts.Bucket, object, frame.IndexOnly) {
+	for f, err := range catalog.Frames(stream.Context(), s.opts.Bucket, object, frame.IndexOnly) {
 		switch {
 		case errors.Is(err, backends.ErrNotFound):
 			return nil // Deleted since it was listed.

@@ -10,10 +10,10 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/catalog"
 	"github.com/walbridge/walbridge/server/catalog/storedlog"
 	"github.com/walbridge/walbridge/server/fetch"
 	"github.com/walbridge/walbridge/server/frame"
-	"github.com/walbridge/walbridge/server/restore"
 )
 
 // chunkBytes is the size of response chunks: large enough that the overhead per message is small, small enough that a
@@ -28,7 +28,7 @@ func (s *Service) FetchLogSegment(r *walbridgev1.FetchLogSegmentRequest,
 		return stream.Send(&walbridgev1.FetchLogSegmentResponse{Chunk: chunk, Crc32C: backends.Checksum(chunk)})
 	}
 	err := s.read(stream.Context(), r.GetExtent(), r.GetRange(), send)
-	if errors.Is(err, backends.ErrNotFound) && s.opts.HasArchive && len(r.GetRange().GetTopicId()) == len(restore.TopicID{}) {
+	if errors.Is(err, backends.ErrNotFound) && s.opts.HasArchive && len(r.GetRange().GetTopicId()) == len(catalog.TopicID{}) {
 		err = s.readArchived(stream.Context(), r, send)
 	}
 	return toStatus(err)
@@ -46,7 +46,7 @@ func (s *Service) readArchived(ctx context.Context, r *walbridgev1.FetchLogSegme
 		return err
 	}
 	e := r.GetRange()
-	b, err := restore.FindBatches(ctx, s.opts.Bucket, x.Object.Name(s.opts.ClusterID), restore.TopicID(e.GetTopicId()), e.GetPartition(),
+	b, err := catalog.FindBatches(ctx, s.opts.Bucket, x.Object.Name(s.opts.ClusterID), catalog.TopicID(e.GetTopicId()), e.GetPartition(),
 		storedlog.Range{First: e.GetBaseOffset(), Last: e.GetLastOffset()}, int64(e.GetEntry().GetLength()))
 	if err != nil {
 		return err

@@ -27,10 +27,10 @@ import (
 
 	"github.com/walbridge/walbridge/backends/quorum"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/catalog"
 	"github.com/walbridge/walbridge/server/combine"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/lifecycle/gc"
-	"github.com/walbridge/walbridge/server/restore"
 	"github.com/walbridge/walbridge/server/segment"
 )
 
@@ -47,7 +47,7 @@ type Frames interface {
 
 // Bucket is what is stored, and the health of the zones; a *quorum.Bucket, or an *archive.Both.
 type Bucket interface {
-	restore.Store
+	catalog.Store
 	Status() quorum.Status
 }
 

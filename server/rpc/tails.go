@@ -11,8 +11,8 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/catalog"
 	"github.com/walbridge/walbridge/server/catalog/storedlog"
-	"github.com/walbridge/walbridge/server/restore"
 )
 
 type tailsStream = grpc.ServerStreamingServer[walbridgev1.ReadTailsResponse]
@@ -40,15 +40,15 @@ func (s *Service) readTails(r *walbridgev1.ReadTailsRequest, stream tailsStream)
 		stays = store.Incarnation
 	}
 	type partition struct {
-		topic  restore.TopicID
+		topic  catalog.TopicID
 		number int32
 	}
 	asked := map[partition]int{}
 	for i, l := range r.GetLogs() {
-		if len(l.GetTopicId()) != len(restore.TopicID{}) {
+		if len(l.GetTopicId()) != len(catalog.TopicID{}) {
 			return fmt.Errorf("%w: logs[%d].topic_id has %d bytes, want 16", errInvalid, i, len(l.GetTopicId()))
 		}
-		asked[partition{restore.TopicID(l.GetTopicId()), l.GetPartition()}] = i
+		asked[partition{catalog.TopicID(l.GetTopicId()), l.GetPartition()}] = i
 	}
 	looked := looking(stream)
 	defer looked()
@@ -56,21 +56,21 @@ func (s *Service) readTails(r *walbridgev1.ReadTailsRequest, stream tailsStream)
 		return err
 	}
 	defer func() { <-s.listing }()
-	catalog := restore.NewCatalog(s.opts.ClusterID, s.opts.Bucket, true, func(e *framev1.Entry) bool {
-		_, ok := asked[partition{restore.TopicID(e.GetTopicId()), e.GetPartition()}]
+	cat := catalog.New(s.opts.ClusterID, s.opts.Bucket, true, func(e *framev1.Entry) bool {
+		_, ok := asked[partition{catalog.TopicID(e.GetTopicId()), e.GetPartition()}]
 		return ok
 	})
-	if err := catalog.ReadSince(stream.Context(), s.opts.BrokerID, oldest, s.opts.MaxOpenTime); err != nil {
+	if err := cat.ReadSince(stream.Context(), s.opts.BrokerID, oldest, s.opts.MaxOpenTime); err != nil {
 		return err
 	}
-	if catalog.Corrupt > 0 {
+	if cat.Corrupt > 0 {
 		s.opts.Logger.Warn("objects of partitions with one replica are corrupt in all zones; the ends of logs may be lost",
-			"objects", catalog.Corrupt, "first", catalog.Problems[0].Object, "err", catalog.Problems[0].Error)
+			"objects", cat.Corrupt, "first", cat.Problems[0].Object, "err", cat.Problems[0].Error)
 	}
 	looked()
 	var problem error
 	inRow := 0
-	for _, l := range catalog.Logs() {
+	for _, l := range cat.Logs() {
 		i := asked[partition{l.TopicID, l.ID}]
 		if inRow < maxUnreadTails {
 			err := s.sendTail(stream, i, r.GetLogs()[i], &l, stays)
@@ -117,7 +117,7 @@ func looking(stream tailsStream) (done func()) {
 
 // sendTail sends what the i-th log lacks. It also says how much of the log needs no upload, if only incarnations before stays have stored
 // some of it.
-func (s *Service) sendTail(stream tailsStream, i int, local *walbridgev1.LocalLog, stored *restore.Log, stays uint32) error {
+func (s *Service) sendTail(stream tailsStream, i int, local *walbridgev1.LocalLog, stored *catalog.Log, stays uint32) error {
 	var lineage []storedlog.Epoch
 	for _, e := range local.GetLineage() {
 		lineage = append(lineage, storedlog.Epoch{Epoch: e.GetEpoch(), Start: e.GetStartOffset()})
@@ -133,7 +133,7 @@ func (s *Service) sendTail(stream tailsStream, i int, local *walbridgev1.LocalLo
 			return err
 		}
 	}
-	err := stored.ReadTail(stream.Context(), s.opts.Bucket, parts, func(m restore.Gap) {
+	err := stored.ReadTail(stream.Context(), s.opts.Bucket, parts, func(m catalog.Gap) {
 		s.opts.Logger.Error("records of a partition with one replica are lost: every copy is corrupt", "partition", stored.String(),
 			"first_offset", m.First, "last_offset", m.Last, "err", m.Reason)
 	}, func(batches []byte) error { return inChunks(i, batches, send) })

@@ -58,6 +58,13 @@ func Append(sections []Section, e *framev1.Entry, object string, frame int64) []
 	})
 }
 
+// Without returns a copy of sections that omits the section stored at the same location as s.
+func Without(sections []Section, s Section) []Section {
+	return slices.DeleteFunc(slices.Clone(sections), func(o Section) bool {
+		return o.Object == s.Object && o.Position == s.Position
+	})
+}
+
 // epoch is the one in which the batches were written, or -1 if they lie before the lineage.
 func (s *Section) epoch() int32 {
 	epoch := int32(-1)

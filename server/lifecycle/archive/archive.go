@@ -22,8 +22,8 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/quorum"
+	"github.com/walbridge/walbridge/server/catalog"
 	"github.com/walbridge/walbridge/server/frame"
-	"github.com/walbridge/walbridge/server/restore"
 )
 
 const (
@@ -123,7 +123,7 @@ func (a *Archiver) held(ctx context.Context, minute string) (Inventory, error) {
 
 // check reads an object back from the archive, and notes what it has. What is corrupt does not count.
 func (a *Archiver) check(ctx context.Context, o backends.Object, held Inventory) error {
-	for f, err := range restore.Frames(ctx, a.archive, o, frame.Whole) {
+	for f, err := range catalog.Frames(ctx, a.archive, o, frame.Whole) {
 		if errors.Is(err, backends.ErrChecksum) || errors.Is(err, frame.ErrVersion) || errors.Is(err, backends.ErrNotFound) {
 			return nil
 		}
@@ -170,7 +170,7 @@ func (a *Archiver) read(ctx context.Context, objects []backends.Object) ([]frame
 	group.SetLimit(readers)
 	for i, o := range objects {
 		group.Go(func() error {
-			for f, err := range restore.Frames(ctx, a.zones, o, frame.Whole) {
+			for f, err := range catalog.Frames(ctx, a.zones, o, frame.Whole) {
 				if errors.Is(err, backends.ErrNotFound) {
 					return nil // Somebody has deleted it, or no quorum ever had it.
 				}

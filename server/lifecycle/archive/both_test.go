@@ -8,10 +8,10 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/backendtest"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/catalog"
 	"github.com/walbridge/walbridge/server/catalog/storedlog"
 	"github.com/walbridge/walbridge/server/catalog/storedlog/storedlogtest"
 	"github.com/walbridge/walbridge/server/frame"
-	"github.com/walbridge/walbridge/server/restore"
 )
 
 func TestConformance(t *testing.T) {
@@ -57,7 +57,7 @@ func TestACatalogHasWhatIsMovedMeanwhile(t *testing.T) {
 		}
 		r.empty(both, minute)
 	}}
-	c := restore.NewCatalog(cluster, m, true, func(*framev1.Entry) bool { return true })
+	c := catalog.New(cluster, m, true, func(*framev1.Entry) bool { return true })
 	if err := c.Read(t.Context()); err != nil {
 		t.Fatal(err)
 	}

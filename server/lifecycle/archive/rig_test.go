@@ -12,11 +12,11 @@ import (
 	"github.com/walbridge/walbridge/backends/mem"
 	"github.com/walbridge/walbridge/backends/quorum"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/catalog"
 	"github.com/walbridge/walbridge/server/catalog/storedlog"
 	"github.com/walbridge/walbridge/server/catalog/storedlog/storedlogtest"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/recordbatch"
-	"github.com/walbridge/walbridge/server/restore"
 	"github.com/walbridge/walbridge/server/segment/segmenttest"
 )
 
@@ -119,16 +119,16 @@ func section(topic byte, s storedlog.Section, batches []storedlogtest.Batch) fra
 }
 
 // logs returns the record batches of each log as it is restored, with what belongs to each.
-func (r *rig) logs(from *TieredBucket) (logs map[string]restore.Log, batches map[string][]recordbatch.Header) {
+func (r *rig) logs(from *TieredBucket) (logs map[string]catalog.Log, batches map[string][]recordbatch.Header) {
 	r.t.Helper()
-	c := restore.NewCatalog(cluster, from, true, func(*framev1.Entry) bool { return true })
+	c := catalog.New(cluster, from, true, func(*framev1.Entry) bool { return true })
 	if err := c.Read(r.t.Context()); err != nil {
 		r.t.Fatal(err)
 	}
 	if len(c.Problems) > 0 {
 		r.t.Fatal(c.Problems)
 	}
-	logs, batches = map[string]restore.Log{}, map[string][]recordbatch.Header{}
+	logs, batches = map[string]catalog.Log{}, map[string][]recordbatch.Header{}
 	for _, l := range c.Logs() {
 		logs[l.Topic] = l
 		for _, p := range l.Parts {
@@ -150,7 +150,7 @@ func (r *rig) logs(from *TieredBucket) (logs map[string]restore.Log, batches map
 func (r *rig) frames(both *TieredBucket, minute string) (all []*frame.Frame) {
 	r.t.Helper()
 	for o, err := range r.stores[3].List(r.t.Context(), minute) {
-		for f, err2 := range restore.Frames(r.t.Context(), both.Archive, o, frame.Whole) {
+		for f, err2 := range catalog.Frames(r.t.Context(), both.Archive, o, frame.Whole) {
 			if err != nil || err2 != nil {
 				r.t.Fatal(err, err2)
 			}

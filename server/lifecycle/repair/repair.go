@@ -24,8 +24,8 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/quorum"
+	"github.com/walbridge/walbridge/server/catalog"
 	"github.com/walbridge/walbridge/server/frame"
-	"github.com/walbridge/walbridge/server/restore"
 )
 
 const (
@@ -276,7 +276,7 @@ func (r *Repairer) look(ctx context.Context, dir string, away []bool) ([]listing
 
 // frames returns how long an object is up to the end of its last good frame.
 func frames(ctx context.Context, zone *quorum.Bucket, o backends.Object) (length int64, err error) {
-	for f, err := range restore.Frames(ctx, zone, o, frame.IndexOnly) {
+	for f, err := range catalog.Frames(ctx, zone, o, frame.IndexOnly) {
 		if errors.Is(err, backends.ErrChecksum) || errors.Is(err, backends.ErrNotFound) {
 			break
 		}
@@ -304,7 +304,7 @@ func (r *Repairer) copy(ctx context.Context, l lack) (err error) {
 		defer cancel()
 		_, _ = zone.Delete(ctx, []string{l.as})
 	}()
-	for f, err := range restore.Frames(ctx, r.all, backends.Object{Name: l.object, Size: l.length}, frame.Whole) {
+	for f, err := range catalog.Frames(ctx, r.all, backends.Object{Name: l.object, Size: l.length}, frame.Whole) {
 		if err != nil {
 			return err
 		}

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/server/catalog"
 	"github.com/walbridge/walbridge/server/frame"
-	"github.com/walbridge/walbridge/server/restore"
 )
 
 // damage is an object of which a zone has a corrupt frame, with the length before that.
@@ -69,7 +69,7 @@ func (r *Repairer) pick(ctx context.Context, zone int, dir string) (object backe
 	}
 	n = 0
 	end := int64(0)
-	for f, err := range restore.Frames(ctx, r.each[zone], object, frame.IndexOnly) {
+	for f, err := range catalog.Frames(ctx, r.each[zone], object, frame.IndexOnly) {
 		if err != nil {
 			return object, end, err
 		}

@@ -1,12 +1,15 @@
-// Package restore turns what the zones hold of a partition back into the segment files of its log.
-package restore
+// Package catalog reads stored data. [Walk] traverses the directory tree, [Frames] scans one object, [Catalog] indexes
+// sections by partition, and [SectionReader] reads their record batches. It never writes or deletes.
+package catalog
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -36,7 +39,13 @@ type Partition struct {
 // String returns the name of the partition's directory.
 func (p Partition) String() string { return fmt.Sprintf("%s-%d", p.Topic, p.ID) }
 
-func partitionOf(e *framev1.Entry) Partition {
+// Compare orders partitions by topic name, partition number and topic ID.
+func (p Partition) Compare(o Partition) int {
+	return cmp.Or(cmp.Compare(p.Topic, o.Topic), cmp.Compare(p.ID, o.ID), slices.Compare(p.TopicID[:], o.TopicID[:]))
+}
+
+// PartitionOf returns the partition of a valid entry.
+func PartitionOf(e *framev1.Entry) Partition {
 	return Partition{e.GetTopic(), e.GetPartition(), TopicID(e.GetTopicId())}
 }
 
@@ -80,8 +89,8 @@ type Catalog struct {
 	Problems []Problem
 }
 
-// NewCatalog returns an empty Catalog of the sections that are wanted. With single, data that has other replicas is left out.
-func NewCatalog(cluster string, zones Store, single bool, want func(*framev1.Entry) bool) *Catalog {
+// New returns an empty Catalog of the sections that are wanted. With single, data that has other replicas is left out.
+func New(cluster string, zones Store, single bool, want func(*framev1.Entry) bool) *Catalog {
 	return &Catalog{cluster: cluster, zones: zones, single: single, want: want, Sections: map[Partition][]storedlog.Section{}}
 }
 
@@ -227,7 +236,7 @@ func (c *Catalog) add(object backends.Object, f frame.Scanned) {
 		if !e.GetRestorable() || c.single && e.GetReplicated() || !c.want(e) {
 			continue
 		}
-		p := partitionOf(e)
+		p := PartitionOf(e)
 		sections := storedlog.Append(c.Sections[p], e, object.Name, f.Position)
 		sections[len(sections)-1].Durable = f.Position+f.Size() <= object.Held
 		c.Sections[p] = sections

@@ -1,4 +1,4 @@
-package restore
+package catalog
 
 import (
 	"context"
@@ -12,13 +12,13 @@ import (
 	"github.com/walbridge/walbridge/server/recordbatch"
 )
 
-// storedIn returns the sections that are stored now in the minute of an object. What was in the object may be in another one since.
-func storedIn(ctx context.Context, zones Store, object string, want func(*framev1.Entry) bool) (all []storedlog.Section, err error) {
+// Rescan returns the sections that are stored now in the minute of an object. What was in the object may be in another one since.
+func Rescan(ctx context.Context, zones Store, object string, want func(*framev1.Entry) bool) (all []storedlog.Section, err error) {
 	cluster, _, err := frame.ParseName(object)
 	if err != nil {
 		return nil, err
 	}
-	c := NewCatalog(cluster, zones, false, want)
+	c := New(cluster, zones, false, want)
 	err = c.minute(ctx, &start{}, path.Dir(object))
 	for _, sections := range c.Sections {
 		all = append(all, sections...)
@@ -31,13 +31,13 @@ func storedIn(ctx context.Context, zones Store, object string, want func(*framev
 func FindBatches(ctx context.Context, zones Store, object string, topic TopicID, partition int32, of storedlog.Range,
 	length int64,
 ) ([]byte, error) {
-	candidates, err := storedIn(ctx, zones, object, func(e *framev1.Entry) bool {
+	candidates, err := Rescan(ctx, zones, object, func(e *framev1.Entry) bool {
 		return TopicID(e.GetTopicId()) == topic && e.GetPartition() == partition && e.GetBaseOffset() <= of.First && e.GetLastOffset() >= of.Last
 	})
 	if err != nil {
 		return nil, err
 	}
-	from := newSections(zones, 0)
+	from := NewSectionReader(zones, 0)
 	for _, s := range candidates { // Several leaders may have written the offsets.
 		stored, err := from.read(ctx, &s)
 		if err != nil {

@@ -1,4 +1,4 @@
-package restore
+package catalog
 
 import (
 	"context"
@@ -40,7 +40,7 @@ const tailMemory = 16 << 20
 // returns. It ends before what was never acknowledged. If all copies of a section are corrupt, and no other section has the same records, it
 // calls lost and goes on after them.
 func (l *Log) ReadTail(ctx context.Context, zones Store, parts []storedlog.Part, lost func(Gap), yield func([]byte) error) error {
-	sections := l.sections
+	sections := l.Sections
 	for len(parts) > 0 {
 		bad, err := readTail(ctx, zones, parts, yield)
 		if bad == nil {
@@ -48,7 +48,7 @@ func (l *Log) ReadTail(ctx context.Context, zones Store, parts []storedlog.Part,
 		}
 		wanted, last, held := storedlog.Range{First: bad.First, Last: bad.Last}, parts[len(parts)-1].Last, bad.Section.Durable
 		why := bad.Section.Object + ": " + err.Error()
-		sections, parts = without(sections, bad.Section), nil
+		sections, parts = storedlog.Without(sections, *bad.Section), nil
 		var there storedlog.Ranges
 		for _, p := range l.With(sections).Parts {
 			if p.Last >= wanted.First && p.First <= last {
@@ -72,15 +72,15 @@ func (l *Log) ReadTail(ctx context.Context, zones Store, parts []storedlog.Part,
 
 // readTail reads parts until one is corrupt or in no quorum of zones, which it returns with the reason.
 func readTail(ctx context.Context, zones Store, parts []storedlog.Part, yield func([]byte) error) (bad *storedlog.Part, err error) {
-	for f := range newSections(zones, tailMemory).all(ctx, parts)[0] {
-		if errors.Is(f.err, backends.ErrChecksum) || errors.Is(f.err, backends.ErrRange) {
-			return &f.Part, f.err
+	for f := range NewSectionReader(zones, tailMemory).ReadParts(ctx, parts)[0] {
+		if errors.Is(f.Err, backends.ErrChecksum) || errors.Is(f.Err, backends.ErrRange) {
+			return &f.Part, f.Err
 		}
-		if f.err != nil {
-			return nil, f.err
+		if f.Err != nil {
+			return nil, f.Err
 		}
 		var batches []byte
-		for batch, h := range recordbatch.All(f.bytes) {
+		for batch, h := range recordbatch.All(f.Bytes) {
 			if h.LastOffset >= f.First && h.BaseOffset <= f.Last {
 				batches = append(batches, batch...)
 			}
@@ -97,7 +97,7 @@ func readTail(ctx context.Context, zones Store, parts []storedlog.Part, yield fu
 func (l *Log) DurableEnd(from int64, before uint32) int64 {
 	var held []storedlog.Section
 	last := ""
-	for _, s := range l.sections {
+	for _, s := range l.Sections {
 		if s.Object != last {
 			last = s.Object
 			if _, id, err := frame.ParseName(last); err != nil || id.Incarnation >= before {

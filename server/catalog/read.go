@@ -1,4 +1,4 @@
-package restore
+package catalog
 
 import (
 	"bytes"
@@ -113,7 +113,7 @@ const (
 func persist(ctx context.Context, read func() error) error {
 	for attempt := 1; ; attempt++ {
 		err := read()
-		if err == nil || lost(err) || attempt == attempts {
+		if err == nil || IsLost(err) || attempt == attempts {
 			return err
 		}
 		select {
@@ -124,25 +124,25 @@ func persist(ctx context.Context, read func() error) error {
 	}
 }
 
-// lost reports whether bytes cannot be had: no quorum has them, or all zones answered and every copy is corrupt.
-func lost(err error) bool {
+// IsLost reports whether bytes cannot be had: no quorum has them, or all zones answered and every copy is corrupt.
+func IsLost(err error) bool {
 	return errors.Is(err, backends.ErrNotFound) || errors.Is(err, backends.ErrRange) || errors.Is(err, backends.ErrChecksum)
 }
 
-// sections reads the sections of logs.
-type sections struct {
+// SectionReader reads the sections of logs.
+type SectionReader struct {
 	zones Store
 	// limit bounds what is in memory. A section that is longer is read alone.
 	limit           int64
 	memory, reading *semaphore.Weighted
 }
 
-func newSections(zones Store, limit int64) *sections {
-	return &sections{zones, limit, semaphore.NewWeighted(limit), semaphore.NewWeighted(inFlight)}
+func NewSectionReader(zones Store, limit int64) *SectionReader {
+	return &SectionReader{zones, limit, semaphore.NewWeighted(limit), semaphore.NewWeighted(inFlight)}
 }
 
 // read returns a section's bytes, checked down to each record batch.
-func (r *sections) read(ctx context.Context, s *storedlog.Section) (b []byte, err error) {
+func (r *SectionReader) read(ctx context.Context, s *storedlog.Section) (b []byte, err error) {
 	err = persist(ctx, func() error {
 		b, err = r.zones.ReadValid(ctx, s.Object, int(s.Length), s.Position, func(p []byte) error { return check(s, p) })
 		return err
@@ -168,26 +168,26 @@ func check(s *storedlog.Section, p []byte) error {
 	return nil
 }
 
-// found is a part of a log with the bytes of its section.
-type found struct {
+// PartData is a part of a log with the bytes of its section.
+type PartData struct {
 	storedlog.Part
-	bytes []byte
-	err   error
+	Bytes []byte
+	Err   error
 }
 
-// all yields the parts of each log in order, and reads ahead. What lies side by side in an object is read at once, even if several logs
+// ReadParts yields the parts of each log in order, and reads ahead. What lies side by side in an object is read at once, even if several logs
 // have it, so each of them needs a goroutine of its own. The bytes are valid until the next part.
-func (r *sections) all(ctx context.Context, logs ...[]storedlog.Part) []iter.Seq[found] {
+func (r *SectionReader) ReadParts(ctx context.Context, logs ...[]storedlog.Part) []iter.Seq[PartData] {
 	ended := make([]atomic.Bool, len(logs))
-	queues, each := make([]chan share, len(logs)), make([]iter.Seq[found], len(logs))
+	queues, each := make([]chan share, len(logs)), make([]iter.Seq[PartData], len(logs))
 	for i, parts := range logs {
 		queues[i] = make(chan share, queued)
-		each[i] = func(yield func(found) bool) {
+		each[i] = func(yield func(PartData) bool) {
 			for range parts {
 				s, more := <-queues[i]
 				if more {
 					b, err := r.share(ctx, s)
-					more = yield(found{s.Part, b, err})
+					more = yield(PartData{s.Part, b, err})
 					r.done(s.stretch)
 				}
 				if !more {
@@ -213,7 +213,7 @@ func (r *sections) all(ctx context.Context, logs ...[]storedlog.Part) []iter.Seq
 }
 
 // ahead reads what the logs want next, but for those that have ended.
-func (r *sections) ahead(ctx context.Context, logs [][]storedlog.Part, queues []chan share, ended []atomic.Bool) {
+func (r *SectionReader) ahead(ctx context.Context, logs [][]storedlog.Part, queues []chan share, ended []atomic.Bool) {
 	for {
 		for i := range logs {
 			if ended[i].Load() {
@@ -240,7 +240,7 @@ func (r *sections) ahead(ctx context.Context, logs [][]storedlog.Part, queues []
 }
 
 // share returns the section's bytes. If the stretch has none that are good, another zone may.
-func (r *sections) share(ctx context.Context, s share) ([]byte, error) {
+func (r *SectionReader) share(ctx context.Context, s share) ([]byte, error) {
 	<-s.read
 	if s.err == nil {
 		b := s.bytes[s.Section.Position-s.at:][:s.Section.Length]
@@ -252,10 +252,10 @@ func (r *sections) share(ctx context.Context, s share) ([]byte, error) {
 }
 
 // done gives the memory back when all shares are done with it.
-func (r *sections) done(s *stretch) {
+func (r *SectionReader) done(s *stretch) {
 	if s.shares.Add(-1) == 0 {
 		r.memory.Release(r.weight(s))
 	}
 }
 
-func (r *sections) weight(s *stretch) int64 { return min(s.end-s.at, r.limit) }
+func (r *SectionReader) weight(s *stretch) int64 { return min(s.end-s.at, r.limit) }
