@@ -1,5 +1,5 @@
 # Configuration of the Walbridge daemon on one broker's host. To check it: walbridge config check FILE
-# Commented keys show the defaults. docs/configuration.md explains every key.
+# Commented keys show the defaults. docs/reference/daemon-config.md explains every key.
 
 # The Kafka cluster's id: cluster.id in the broker's meta.properties.
 cluster_id: 5L6g3nShT-eMCtK--X86sw

@@ -19,10 +19,10 @@ import (
 	"github.com/walbridge/walbridge/server/daemon/peercred"
 )
 
-// metricsReference is the path of docs/metrics.md; WALBRIDGE_WRITE=1 updates it.
-const metricsReference = "../../docs/metrics.md"
+// metricsReference is the path of docs/reference/metrics.md; WALBRIDGE_WRITE=1 updates it.
+const metricsReference = "../../docs/reference/metrics.md"
 
-// docs/metrics.md lists exactly the metrics of a daemon, even those that are still 0.
+// docs/reference/metrics.md lists exactly the metrics of a daemon, even those that are still 0.
 func TestMetricsReferenceIsFresh(t *testing.T) {
 	text := `# Metrics
 
@@ -47,7 +47,7 @@ label never is a topic or a partition.
 		t.Fatal(err)
 	}
 	if string(b) != text {
-		t.Errorf("docs/metrics.md is stale; the test itself writes it with WALBRIDGE_WRITE=1. It must be:\n%s", text)
+		t.Errorf("docs/reference/metrics.md is stale; the test itself writes it with WALBRIDGE_WRITE=1. It must be:\n%s", text)
 	}
 }
 
