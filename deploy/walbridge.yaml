@@ -25,66 +25,66 @@ zones:
 # local_zone: zone-a
 # quorum: 2
 
-# How long data stays in the zones. What partitions with a single replica need stays longer.
+# Minimum retention of objects. RF=1 data is retained for as long as a restore needs it.
 # retention: 1h
-# A regional bucket for what stays longer, at about a tenth of the price. By default it stays in the zones.
+# An optional regional bucket for RF=1 data older than the retention, at about a tenth of the price.
 # archive: s3://my-archive?region=us-east-1
 
-# Who may use the socket. The broker's user must be in its group.
+# Access to the socket. The broker's user must be in its group.
 # socket:
 #   mode: "0660"
 #   group: walbridge
-#   allow_users: []          # names or numbers; if neither list is set, the file mode alone decides
+#   allow_users: []              # names or numbers; if neither list is set, the file mode alone decides
 #   allow_groups: []
 
-# Required if listen is tcp://host:port, except on loopback, and for the relay if brokers talk SSL or SASL_SSL.
+# Required if listen is tcp://host:port, except on loopback, and for the relay if brokers use SSL or SASL_SSL.
 # tls:
 #   certificate: /etc/walbridge/daemon.pem
 #   key: /etc/walbridge/daemon.key
 #   ca: /etc/walbridge/brokers.pem
 
 # limits:
-#   inflight_bytes: 128MiB   # copies accepted and not yet answered
-#   copy_bytes: 32MiB        # maximum size of a copy; at least the largest max.message.bytes
-#   cache_bytes: 64MiB       # cache for frames that were read
-#   straggler_bytes: 32MiB        # for each zone: frames still being written after the quorum has them
-#   connections: 32          # at most half of them for one user
+#   inflight_bytes: 128MiB       # all in-flight upload requests
+#   copy_bytes: 32MiB            # one upload request; at least the largest max.message.bytes
+#   cache_bytes: 64MiB           # cache for frames that were read
+#   straggler_bytes: 32MiB       # per bucket: writes that outlast the quorum
+#   connections: 32              # at most half of them for one user
 
 # combine:
-#   linger: 10ms             # how long a frame waits for more copies
-#   frame_bytes: 4MiB        # a frame of this size does not wait
-#   lanes: 4                 # frames written in parallel
-#   max_frames_per_object: 32              # frames per object, if every zone supports appends
-#   max_object_size: 64MiB   # an object of this size gets no more frames
-#   object_age: 1m           # nor does one of this age
+#   linger: 10ms                 # how long a frame waits for more records
+#   frame_bytes: 4MiB            # a frame of this size does not wait
+#   lanes: 4                     # frames written in parallel
+#   max_frames_per_object: 32    # if all buckets support appends
+#   max_object_size: 64MiB       # roll an object at this size
+#   object_age: 1m               # or at this age
 
 # pool:
-#   min_depth: 4             # pre-warmed writers kept even when idle
+#   min_depth: 4                 # pre-warmed writers kept even when idle
 #   max_depth: 256
-#   load_concurrency: 16     # writers opened in parallel
-#   max_item_age: 2m         # an unused writer of this age is discarded
+#   load_concurrency: 16         # writers opened in parallel
+#   max_item_age: 2m             # an unused writer of this age is discarded
 
-# Followers replicate through the store if brokers are in different racks and walbridge.relay.enable is true.
+# Followers replicate through object storage if brokers are in different racks and walbridge.relay.enable is true.
 # relay:
 #   listen: tcp://0.0.0.0:9478   # for other brokers' daemons; same port on every host; off by default
-#   requests_per_second: 100 # store requests, counted in writes
-#   min_object_size: 128KiB     # minimum size of an object
-#   linger: 20ms           # how long a batch waits for others
-#   store_timeout: 50ms      # after that, batches bypass the store
-#   buffer_size: 128MiB        # responses held at a time
-#   prices: /etc/walbridge/prices.yaml   # your own, to show what the relay saves; optional
-#   peer_subjects: "CN=broker-.*,OU=kafka,O=Example"   # whole subjects of other daemons' certificates; any by default
+#   requests_per_second: 100     # store requests, counted in writes
+#   min_object_size: 128KiB      # minimum size of an object
+#   linger: 20ms                 # how long a batch waits for others
+#   store_timeout: 50ms          # on timeout, records are sent inline
+#   buffer_size: 128MiB          # buffered Fetch responses
+#   prices: /etc/walbridge/prices.yaml  # price overrides; optional
+#   peer_subjects: "CN=broker-.*,OU=kafka,O=Example"  # whole subjects of other daemons' certificates; any by default
 
 # timeouts:
-#   write: 2s                 # one create or append in one zone
-#   read: 1s                 # one read from one zone
-#   copy: 10s                # a whole copy
-#   drain: 20s               # how long a shutdown waits for accepted requests
+#   write: 2s                    # one create or append in one zone
+#   read: 1s                     # one read from one zone
+#   copy: 10s                    # one upload request
+#   drain: 20s                   # how long a shutdown waits for in-flight requests
 
 # tracing:
-#   endpoint: http://127.0.0.1:4317   # OTLP over gRPC; none by default
+#   endpoint: http://127.0.0.1:4317  # OTLP over gRPC; none by default
 #   sample_ratio: 0.01
 
 # log:
-#   level: info              # debug, info, warn, error
-#   format: text             # text, json
+#   level: info                  # debug, info, warn, error
+#   format: text                 # text, json

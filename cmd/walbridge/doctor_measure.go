@@ -81,7 +81,7 @@ func measure(ctx context.Context, path string, stdout, stderr io.Writer, output 
 		})
 		all = append(all, times...)
 		if err != nil {
-			failed = errors.Join(failed, fmt.Errorf("zone %s: %w", z.Name, config.Hide(err, z.URL)))
+			failed = errors.Join(failed, fmt.Errorf("zone %s: %w", z.Name, config.RedactError(err, z.URL)))
 		}
 	}
 	hide()

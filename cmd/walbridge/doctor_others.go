@@ -22,7 +22,7 @@ import (
 func (e *examination) others(ctx context.Context, z config.Zone) claim {
 	b, err := openZone(ctx, z.URL, slog.New(slog.DiscardHandler))
 	if err != nil {
-		e.wrong("zone "+z.Name, advice(err), "open %s again: %v", config.Redact(z.URL), config.Hide(err, z.URL))
+		e.wrong("zone "+z.Name, advice(err), "open %s again: %v", config.Redact(z.URL), config.RedactError(err, z.URL))
 		return claim{}
 	}
 	defer b.Close()

@@ -22,7 +22,7 @@ import (
 // zones checks every zone, using it like the daemon. status is that of the running daemon, or nil.
 func (e *examination) zones(ctx context.Context, status *walbridgev1.GetStatusResponse) {
 	var last claim
-	for _, z := range e.config.Stores() {
+	for _, z := range e.config.Buckets() {
 		k, err := kindOf(z.URL)
 		if err != nil {
 			continue // The configuration was checked.
@@ -92,7 +92,7 @@ func (e *examination) zone(ctx context.Context, z config.Zone, opened func(backe
 	b, err := openZone(ctx, z.URL, slog.New(slog.DiscardHandler))
 	if err != nil {
 		e.wrong(check, "make sure that the bucket or directory exists and that the daemon's user can read and write it",
-			"open %s: %v", config.Redact(z.URL), config.Hide(err, z.URL))
+			"open %s: %v", config.Redact(z.URL), config.RedactError(err, z.URL))
 		return false
 	}
 	defer b.Close()

@@ -132,7 +132,7 @@ func (e *exporting) choose(logs []restore.Log) (chosen []restore.Log, err error)
 
 // openStored opens the zones for long reads, with the archive if there is one.
 func openStored(c *config.Config) (catalog.Store, error) {
-	stores := openStores(c.Stores())
+	stores := openStores(c.Buckets())
 	options := quorum.Options{ReadTimeout: 10 * time.Second, HedgeDelay: time.Second, SweepTimeout: 10 * time.Minute}
 	ofZones := options
 	ofZones.Quorum, ofZones.Local = c.Quorum, c.LocalZone

@@ -139,7 +139,7 @@ func serve(ctx context.Context, path string, c *config.Config) (err error) {
 	o := daemonOptions(c)
 	o.Version, o.Zones, o.URLs, o.GRPC = buildVersion(), zones, urls, options
 	o.Logger, o.Registerer, o.Relay.Prices = logger, registry, prices
-	for _, z := range c.Stores()[len(c.Zones):] {
+	for _, z := range c.Buckets()[len(c.Zones):] {
 		o.Archive = watched(z, time.Minute, logger, registry, tracer)
 	}
 	if certs != nil {
@@ -156,8 +156,8 @@ func serve(ctx context.Context, path string, c *config.Config) (err error) {
 		logger.Info("serving", "version", buildVersion(), "listen", l.Addr().String(), "zones", len(zones), "quorum", c.Quorum)
 	}
 	o.Stopping = func() { notify(logger, notifyStopping) }
-	if c.Elsewhere != "" {
-		logger.Warn("no bucket is in this host's zone", "zone", c.Elsewhere, "local_zone", c.LocalZone)
+	if c.BucketlessZone != "" {
+		logger.Warn("no bucket is in this host's zone", "zone", c.BucketlessZone, "local_zone", c.LocalZone)
 	}
 	err = daemon.Run(ctx, l, o)
 	if errors.Is(err, fence.ErrFenced) {
@@ -277,6 +277,6 @@ func openLater(z config.Zone, timeout time.Duration, logger *slog.Logger) backen
 		defer cancel()
 		b, err := openZone(ctx, z.URL, logger.With("zone", z.Name))
 		failed.Store(err != nil)
-		return b, config.Hide(err, z.URL)
+		return b, config.RedactError(err, z.URL)
 	})
 }

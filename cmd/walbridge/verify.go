@@ -80,7 +80,7 @@ func (v *verification) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	stores := openStores(c.Stores())
+	stores := openStores(c.Buckets())
 	for _, z := range stores {
 		defer z.Bucket.Close()
 	}

@@ -9,7 +9,7 @@ import (
 
 // Changes returns the keys that differ between a and b: those that a running daemon applies, and those that need a
 // restart.
-func Changes(a, b *Config) (applied, waiting []string) {
+func Changes(a, b *Config) (applied, needRestart []string) {
 	before, after := map[string]string{}, map[string]string{}
 	flatten(reflect.ValueOf(*a), "", before)
 	flatten(reflect.ValueOf(*b), "", after)
@@ -20,12 +20,12 @@ func Changes(a, b *Config) (applied, waiting []string) {
 		if k, _ := key(path); k.Reload {
 			applied = append(applied, path)
 		} else {
-			waiting = append(waiting, path)
+			needRestart = append(needRestart, path)
 		}
 	}
 	slices.Sort(applied)
-	slices.Sort(waiting)
-	return applied, waiting
+	slices.Sort(needRestart)
+	return applied, needRestart
 }
 
 // flatten adds all values below v to into, by the path of their keys. A list is one value.

@@ -1,6 +1,5 @@
-// Package config reads the daemon's configuration: one strict YAML file. Every mistake is reported with file, line,
-// column, key, value and valid values. The table Keys documents all keys and their defaults, and the reference is
-// generated from it.
+// Package config parses and validates the daemon's YAML configuration. The [Keys] table is the single source of
+// defaults, validation hints and the generated reference.
 package config
 
 import (
@@ -9,7 +8,7 @@ import (
 	"time"
 )
 
-// Config is the configuration file, with all defaults.
+// Config is a validated configuration with defaults applied. See [Keys] for the meaning of each field.
 type Config struct {
 	ClusterID     string `yaml:"cluster_id"`
 	BrokerID      int32  `yaml:"broker_id"`
@@ -18,34 +17,34 @@ type Config struct {
 	AdminListen   string `yaml:"admin_listen"`
 	Zones         []Zone `yaml:"zones"`
 	LocalZone     string `yaml:"local_zone"`
-	// Elsewhere is the zone that the host is in, if that is none of Zones.
-	Elsewhere string   `yaml:"-"`
-	Quorum    int      `yaml:"quorum"`
-	Retention Duration `yaml:"retention"`
-	Archive   string   `yaml:"archive"`
-	Socket    Socket   `yaml:"socket"`
-	TLS       TLS      `yaml:"tls"`
-	Limits    Limits   `yaml:"limits"`
-	Combine   Combine  `yaml:"combine"`
-	Pool      Pool     `yaml:"pool"`
-	Relay     Relay    `yaml:"relay"`
-	Timeouts  Timeout  `yaml:"timeouts"`
-	Tracing   Tracing  `yaml:"tracing"`
-	Log       Log      `yaml:"log"`
+	// BucketlessZone is the host's availability zone if it is not one of Zones.
+	BucketlessZone string   `yaml:"-"`
+	Quorum         int      `yaml:"quorum"`
+	Retention      Duration `yaml:"retention"`
+	Archive        string   `yaml:"archive"`
+	Socket         Socket   `yaml:"socket"`
+	TLS            TLS      `yaml:"tls"`
+	Limits         Limits   `yaml:"limits"`
+	Combine        Combine  `yaml:"combine"`
+	Pool           Pool     `yaml:"pool"`
+	Relay          Relay    `yaml:"relay"`
+	Timeouts       Timeouts `yaml:"timeouts"`
+	Tracing        Tracing  `yaml:"tracing"`
+	Log            Log      `yaml:"log"`
 }
 
-// Zone is one bucket of the quorum.
+// Zone is an availability zone and its bucket.
 type Zone struct {
 	Name string `yaml:"name"`
 	URL  string `yaml:"url"`
 }
 
-// Stores returns the zones and, under the name archive, the archive if there is one.
-func (c *Config) Stores() []Zone {
+// Buckets returns the zones followed by the archive, if one is configured.
+func (c *Config) Buckets() []Zone {
 	if c.Archive == "" {
 		return c.Zones
 	}
-	return append(slices.Clone(c.Zones), Zone{Name: archive, URL: c.Archive})
+	return append(slices.Clone(c.Zones), Zone{Name: ArchiveName, URL: c.Archive})
 }
 
 // MaxObjectOpenTime bounds the time from an object's creation to its last append. Objects are named after their
@@ -54,7 +53,8 @@ func (c *Config) MaxObjectOpenTime() time.Duration {
 	return time.Duration(c.Pool.MaxItemAge + c.Combine.ObjectAge)
 }
 
-const archive = "archive"
+// ArchiveName is the zone name reserved for the archive bucket.
+const ArchiveName = "archive"
 
 // Socket configures access to a unix socket.
 type Socket struct {
@@ -64,7 +64,7 @@ type Socket struct {
 	AllowGroups []string `yaml:"allow_groups"`
 }
 
-// TLS has the files for TLS on TCP listeners.
+// TLS holds the paths of the PEM files for mTLS.
 type TLS struct {
 	Certificate string `yaml:"certificate"`
 	Key         string `yaml:"key"`
@@ -74,7 +74,7 @@ type TLS struct {
 // Enabled reports whether TLS is configured.
 func (t TLS) Enabled() bool { return t != TLS{} }
 
-// Limits limit the daemon's memory.
+// Limits bounds the daemon's memory and connections.
 type Limits struct {
 	InflightBytes  Bytes `yaml:"inflight_bytes"`
 	CopyBytes      Bytes `yaml:"copy_bytes"`
@@ -83,7 +83,7 @@ type Limits struct {
 	Connections    int   `yaml:"connections"`
 }
 
-// Combine configures how copies are combined into frames, and frames into objects.
+// Combine configures how uploads are batched into frames, and frames into objects.
 type Combine struct {
 	Lanes              int      `yaml:"lanes"`
 	Linger             Duration `yaml:"linger"`
@@ -101,7 +101,7 @@ type Pool struct {
 	MaxItemAge      Duration `yaml:"max_item_age"`
 }
 
-// Relay configures replication through the store.
+// Relay configures replication through object storage.
 type Relay struct {
 	Listen            string   `yaml:"listen"`
 	RequestsPerSecond float64  `yaml:"requests_per_second"`
@@ -113,7 +113,7 @@ type Relay struct {
 	PeerSubjects      string   `yaml:"peer_subjects"`
 }
 
-// Subjects matches the whole subject of a certificate. It is nil if any will do.
+// Subjects compiles PeerSubjects, anchored at both ends. It returns nil if all subjects are allowed.
 func (r *Relay) Subjects() (*regexp.Regexp, error) {
 	if r.PeerSubjects == "" {
 		return nil, nil
@@ -121,8 +121,8 @@ func (r *Relay) Subjects() (*regexp.Regexp, error) {
 	return regexp.Compile("^(?:" + r.PeerSubjects + ")$")
 }
 
-// Timeout has the timeouts.
-type Timeout struct {
+// Timeouts configures request and shutdown timeouts.
+type Timeouts struct {
 	Write Duration `yaml:"write"`
 	Read  Duration `yaml:"read"`
 	Copy  Duration `yaml:"copy"`

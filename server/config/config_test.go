@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 )
 
 const valid = `cluster_id: 5L6g3nShT-eMCtK--X86sw
@@ -45,8 +47,7 @@ func TestParse(t *testing.T) {
 	}
 }
 
-// One file serves every broker if the environment says which one it is.
-func TestParseTakesTheBrokerFromTheEnvironment(t *testing.T) {
+func TestEnvironmentOverrides(t *testing.T) {
 	shared := strings.Replace(strings.Replace(valid, "broker_id: 1", "", 1), "cluster_id: 5L6g3nShT-eMCtK--X86sw", "", 1)
 	environ := []string{"WALBRIDGE_CLUSTER_ID=other", "WALBRIDGE_BROKER_ID=7", "WALBRIDGE_LOCAL_ZONE=b"}
 	c, err := Parse("w.yaml", []byte(shared), environ, anyZone)
@@ -66,24 +67,17 @@ func TestParseTakesTheBrokerFromTheEnvironment(t *testing.T) {
 	if c, err := Parse("w.yaml", []byte(valid), []string{"WALBRIDGE_LOCAL_ZONE="}, anyZone); err != nil || c.LocalZone != "a" {
 		t.Errorf("got %+v, %v", c, err)
 	}
-	// Nor is there a bucket in every zone.
-	if c, err := Parse("w.yaml", []byte(valid), []string{"WALBRIDGE_LOCAL_ZONE=z"}, anyZone); err != nil || c.LocalZone != "a" || c.Elsewhere != "z" {
+	// The host's AZ may have no bucket.
+	if c, err := Parse("w.yaml", []byte(valid), []string{"WALBRIDGE_LOCAL_ZONE=z"}, anyZone); err != nil || c.LocalZone != "a" || c.BucketlessZone != "z" {
 		t.Errorf("got %+v, %v", c, err)
 	}
-	for variable, want := range map[string]string{
-		"WALBRIDGE_BROKER_ID=kafka-1": "the broker's node.id",
-	} {
-		name, value, _ := strings.Cut(variable, "=")
-		_, err := Parse("w.yaml", []byte(valid), []string{variable}, anyZone)
-		if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), name) || !strings.Contains(err.Error(), value) {
-			t.Errorf("%s: got %v, want %q", variable, err, want)
-		}
-	}
+	_, err = Parse("w.yaml", []byte(valid), []string{"WALBRIDGE_BROKER_ID=kafka-1"}, anyZone)
+	require.ErrorContains(t, err, `WALBRIDGE_BROKER_ID: "kafka-1": must be the broker's node.id`)
 }
 
-// Every mistake is reported with file, line, key, value and valid values.
-func TestParseRefuses(t *testing.T) {
-	also := map[string]int{ // mistakes that follow from the first
+// Every error is reported with file, line, key, value and valid values.
+func TestParseErrors(t *testing.T) {
+	extraErrors := map[string]int{ // number of additional errors
 		"unknown key of a zone": 1, // its name is missing
 		"limits contradict":     1, // both other limits are too low
 	}
@@ -95,27 +89,27 @@ func TestParseRefuses(t *testing.T) {
 		{"unknown key of a section", "linger: 0s", "linger: 0s\n  lnger: 1s",
 			[]string{"w.yaml:13:3", "combine.lnger", `"1s"`, "linger, frame_bytes"}},
 		{"unknown key of a zone", "name: b", "nam: b", []string{"w.yaml:7:5", "zones[1].nam", `"b"`, "name, url"}},
-		{"an archive in a zone", "broker_id: 1", "broker_id: 1\narchive: file:///srv/a/archive",
+		{"archive inside a zone", "broker_id: 1", "broker_id: 1\narchive: file:///srv/a/archive",
 			[]string{"w.yaml:3:10", "archive", "/srv/a/archive", "no zone uses"}},
-		{"an archive of no store", "broker_id: 1", "broker_id: 1\narchive: bad://x", []string{"w.yaml:3:10", "archive", "a bad scheme"}},
-		{"a zone with the archive's name", "  - name: b", "  - name: archive", []string{"w.yaml:7:11", "zones[1].name", "the archive has this one"}},
-		{"relay's port", "broker_id: 1", "broker_id: 1\nrelay: {listen: \"tcp://h:99999\"}", []string{"w.yaml:3:17", "relay.listen", "99999"}},
-		{"relay's objects", "broker_id: 1", "broker_id: 1\nrelay: {min_object_size: 64MiB, buffer_size: 16MiB}",
+		{"invalid archive URL", "broker_id: 1", "broker_id: 1\narchive: bad://x", []string{"w.yaml:3:10", "archive", "a bad scheme"}},
+		{"reserved zone name", "  - name: b", "  - name: archive", []string{"w.yaml:7:11", "zones[1].name", "reserved for the archive"}},
+		{"invalid relay port", "broker_id: 1", "broker_id: 1\nrelay: {listen: \"tcp://h:99999\"}", []string{"w.yaml:3:17", "relay.listen", "99999"}},
+		{"relay object exceeds buffer", "broker_id: 1", "broker_id: 1\nrelay: {min_object_size: 64MiB, buffer_size: 16MiB}",
 			[]string{"w.yaml:3:", "relay.min_object_size", "at most relay.buffer_size, 16MiB"}},
-		{"relay's port is taken", "broker_id: 1", "broker_id: 1\nmetrics_listen: 127.0.0.1:9480\nrelay: {listen: \"tcp://h:9480\"}",
+		{"relay port conflict", "broker_id: 1", "broker_id: 1\nmetrics_listen: 127.0.0.1:9480\nrelay: {listen: \"tcp://h:9480\"}",
 			[]string{"relay.listen", "metrics_listen"}},
-		{"relay's path", "broker_id: 1", "broker_id: 1\nrelay: {listen: \"tcp://h:1/x\"}", []string{"w.yaml:3:17", "relay.listen", "/x"}},
+		{"relay URL with path", "broker_id: 1", "broker_id: 1\nrelay: {listen: \"tcp://h:1/x\"}", []string{"w.yaml:3:17", "relay.listen", "/x"}},
 		{"not a number", "broker_id: 1", "broker_id: one", []string{"w.yaml:2:12", "broker_id", `"one"`, "0 or more"}},
-		{"too large a number", "broker_id: 1", "broker_id: 99999999999", []string{"w.yaml:2:12", "broker_id", "0 or more"}},
-		{"a list for a word", "broker_id: 1", "broker_id: 1\nlog: {level: [debug]}", []string{"w.yaml:3:14", "log.level", "debug, info"}},
-		{"a word for a list", "broker_id: 1", "broker_id: 1\nsocket: {allow_users: kafka}",
+		{"integer overflow", "broker_id: 1", "broker_id: 99999999999", []string{"w.yaml:2:12", "broker_id", "0 or more"}},
+		{"list instead of scalar", "broker_id: 1", "broker_id: 1\nlog: {level: [debug]}", []string{"w.yaml:3:14", "log.level", "debug, info"}},
+		{"scalar instead of list", "broker_id: 1", "broker_id: 1\nsocket: {allow_users: kafka}",
 			[]string{"w.yaml:3:23", "socket.allow_users", `"kafka"`, "a list of user names"}},
-		{"a word for a section", "broker_id: 1", "broker_id: 1\npool: 4", []string{"w.yaml:3:7", "pool", `"4"`, "min_depth, max_depth"}},
+		{"scalar instead of section", "broker_id: 1", "broker_id: 1\npool: 4", []string{"w.yaml:3:7", "pool", `"4"`, "min_depth, max_depth"}},
 		{"a key without its section", "combine:\n", "", []string{"w.yaml:11:3", "such as combine:"}},
 		{"duplicate key", "broker_id: 1", "broker_id: 1\nbroker_id: 2", []string{"w.yaml:3:1", "broker_id"}},
 		{"no broker", "broker_id: 1\n", "", []string{"w.yaml", "broker_id is missing", "node.id"}},
 		{"no cluster", "cluster_id: 5L6g3nShT-eMCtK--X86sw\n", "", []string{"cluster_id is missing"}},
-		{"cluster path trick", "5L6g3nShT-eMCtK--X86sw", "../../etc", []string{"w.yaml:1:13", "cluster_id", "../../etc"}},
+		{"path traversal in cluster ID", "5L6g3nShT-eMCtK--X86sw", "../../etc", []string{"w.yaml:1:13", "cluster_id", "../../etc"}},
 		{"bad unit", "copy_bytes: 8MiB", "copy_bytes: 8MB", []string{"w.yaml:14:15", "copy_bytes", "8MB", "KiB"}},
 		{"bare number", "linger: 0s", "linger: 5", []string{"w.yaml:12:11", "combine.linger", `"5"`, "10ms", "0s to 1s"}},
 		{"negative duration", "linger: 0s", "linger: -5ms", []string{"w.yaml:12:11", "-5ms"}},
@@ -127,25 +121,25 @@ func TestParseRefuses(t *testing.T) {
 		{"bucket around another", "file:///srv/b", "file:///srv", []string{"w.yaml:8:10", "zones[1].url", "no other zone"}},
 		{"same bucket, other prefix", "file:///srv/b\n  - name: c\n    url: file:///srv/c", "s3://x/a\n  - name: c\n    url: s3://x/b",
 			[]string{"w.yaml:10:10", "zones[2].url", "no other zone"}},
-		{"zone that its store does not take", "file:///srv/b", "bad://b?external_id=hush",
+		{"invalid bucket URL", "file:///srv/b", "bad://b?external_id=hush",
 			[]string{"w.yaml:8:10", "zones[1].url", "a bad scheme in bad://b?external_id=xxxxx"}},
 		{"same name", "name: b", "name: a", []string{"w.yaml:7:11", "zones[1].name"}},
 		{"zone without url", "    url: file:///srv/c\n", "", []string{"zones[2].url is missing"}},
 		{"local zone", "broker_id: 1", "broker_id: 1\nlocal_zone: z", []string{"w.yaml:3:13", "local_zone", "one of the zones"}},
 		{"listen", "unix:///tmp/w.sock", "unix:w.sock", []string{"w.yaml:3:9", "listen", "unix:///absolute/path"}},
-		{"too long a socket's path", "/tmp/w.sock", "/" + strings.Repeat("x", 107),
+		{"socket path too long", "/tmp/w.sock", "/" + strings.Repeat("x", 107),
 			[]string{"w.yaml:3:9", "listen", "at most 107 bytes, this one has 108"}},
-		{"too long an admin socket's path", "broker_id: 1", "broker_id: 1\nadmin_listen: unix:///" + strings.Repeat("x", 107),
+		{"admin socket path too long", "broker_id: 1", "broker_id: 1\nadmin_listen: unix:///" + strings.Repeat("x", 107),
 			[]string{"w.yaml:3:15", "admin_listen", "at most 107 bytes, this one has 108"}},
-		{"an item of a list", "broker_id: 1", "broker_id: 1\nsocket:\n  allow_users:\n    - kafka\n    - {a: b}",
+		{"invalid list item", "broker_id: 1", "broker_id: 1\nsocket:\n  allow_users:\n    - kafka\n    - {a: b}",
 			[]string{"w.yaml:6:", "socket.allow_users", "a list of user names"}},
 		{"listen off loopback", "unix:///tmp/w.sock", "tcp://0.0.0.0:1", []string{"w.yaml:3:9", "loopback"}},
 		{"listen without a port", "unix:///tmp/w.sock", "tcp://127.0.0.1", []string{"w.yaml:3:9", "tcp://host:port"}},
-		{"half of TLS", "unix:///tmp/w.sock", "tcp://0.0.0.0:1\ntls: {certificate: c.pem, key: k.pem}",
+		{"incomplete TLS", "unix:///tmp/w.sock", "tcp://0.0.0.0:1\ntls: {certificate: c.pem, key: k.pem}",
 			[]string{"tls.ca is missing", "together"}},
 		{"TLS on a socket", "broker_id: 1", "broker_id: 1\ntls: {certificate: c.pem, key: k, ca: a}",
 			[]string{"w.yaml:3:20", "unix socket"}},
-		{"socket for everyone", "broker_id: 1", "broker_id: 1\nsocket: {mode: 0666}", []string{"w.yaml:3:16", "0666", "others"}},
+		{"world-writable socket", "broker_id: 1", "broker_id: 1\nsocket: {mode: 0666}", []string{"w.yaml:3:16", "0666", "others"}},
 		{"socket mode in letters", "broker_id: 1", "broker_id: 1\nsocket: {mode: rw}", []string{"w.yaml:3:16", "octal"}},
 		{"admin over TCP", "broker_id: 1", "broker_id: 1\nadmin_listen: tcp://127.0.0.1:1", []string{"w.yaml:3:15", "unix:"}},
 		{"short retention", "broker_id: 1", "broker_id: 1\nretention: 10s", []string{"w.yaml:3:12", "retention", `"10s"`, "1m or more"}},
@@ -159,26 +153,26 @@ func TestParseRefuses(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			text := strings.Replace(valid, tc.old, tc.new, 1)
 			if text == valid {
-				t.Fatal("the case changes nothing")
+				t.Fatal("the replacement did not match")
 			}
 			_, err := Parse("w.yaml", []byte(text), nil, anyZone)
 			if err == nil {
 				t.Fatal("accepted")
 			}
-			if n := strings.Count(err.Error(), "\n"); n != also[tc.name] {
-				t.Errorf("%d mistakes, want %d: %v", 1+n, 1+also[tc.name], err)
+			if n := strings.Count(err.Error(), "\n"); n != extraErrors[tc.name] {
+				t.Errorf("%d errors, want %d: %v", 1+n, 1+extraErrors[tc.name], err)
 			}
 			for _, want := range tc.want {
 				if !strings.Contains(err.Error(), want) {
-					t.Errorf("%v\nlacks %q", err, want)
+					t.Errorf("%v\ndoes not contain %q", err, want)
 				}
 			}
 		})
 	}
 }
 
-// All mistakes are reported at once, in the file's order, except those that only follow from another.
-func TestParseReportsEveryMistake(t *testing.T) {
+// Errors are reported together in file order, without cascading errors.
+func TestParseReportsAllErrors(t *testing.T) {
 	const text = `cluster_id: a b
 broker: 1
 broker_id: one
@@ -223,11 +217,10 @@ func TestBytesString(t *testing.T) {
 	}
 }
 
-// If a file cannot be read, the error shows nothing that may be secret.
-func TestMistakesShowNoSecrets(t *testing.T) {
-	for _, wrong := range []string{"tracing: {headers: [hush]}", "tracing:\n  headers: hush\n  sampel: 1", "tracing:\n  headers: hush\n\tsample: 1"} {
-		if _, err := Parse("w.yaml", []byte(valid+wrong), nil, anyZone); err == nil || strings.Contains(err.Error(), "hush") {
-			t.Errorf("%s: got %v", wrong, err)
+func TestErrorsOmitSecrets(t *testing.T) {
+	for _, invalid := range []string{"tracing: {headers: [hush]}", "tracing:\n  headers: hush\n  sampel: 1", "tracing:\n  headers: hush\n\tsample: 1"} {
+		if _, err := Parse("w.yaml", []byte(valid+invalid), nil, anyZone); err == nil || strings.Contains(err.Error(), "hush") {
+			t.Errorf("%s: got %v", invalid, err)
 		}
 	}
 }

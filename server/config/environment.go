@@ -20,9 +20,9 @@ const (
 	envURL         = "_URL"
 )
 
-// fromEnvironment reads secrets, and what differs between brokers, so that one file can serve all of them. It reads
-// nothing else from the environment. An empty variable is as good as none: Kubernetes sets it so if a label is missing.
-func (c *Config) fromEnvironment(environ []string) error {
+// applyEnvironment applies secrets and per-broker values, so that all brokers can share one file. Empty variables are
+// ignored, because the Kubernetes downward API sets them for missing labels.
+func (c *Config) applyEnvironment(environ []string) error {
 	tls := map[string]*string{envCertificate: &c.TLS.Certificate, envKey: &c.TLS.Key, envCA: &c.TLS.CA}
 	for _, variable := range environ {
 		name, value, _ := strings.Cut(variable, "=")
@@ -37,9 +37,9 @@ func (c *Config) fromEnvironment(environ []string) error {
 			}
 			c.BrokerID = int32(id)
 		case name == envLocalZone:
-			c.localZone(value)
+			c.setLocalZone(value)
 		case tls[name] != nil:
-			if c.Relay.Listen != "" { // Nothing else needs a certificate on a unix socket.
+			if c.Relay.Listen != "" { // With a Unix socket, only the relay uses TLS.
 				*tls[name] = value
 			}
 		case name == envHeaders:
@@ -47,7 +47,7 @@ func (c *Config) fromEnvironment(environ []string) error {
 		case name == envArchive:
 			c.Archive = value
 		case strings.HasPrefix(name, envZone) && strings.HasSuffix(name, envURL):
-			if err := c.zoneURL(name, value); err != nil {
+			if err := c.setZoneURL(name, value); err != nil {
 				return err
 			}
 		}
@@ -55,18 +55,18 @@ func (c *Config) fromEnvironment(environ []string) error {
 	return nil
 }
 
-// localZone takes the zone that the host is in. S3 Express, for example, is not in every zone.
-func (c *Config) localZone(name string) {
+// setLocalZone records the host's availability zone. It may have no bucket: S3 Express is not available in every AZ.
+func (c *Config) setLocalZone(name string) {
 	if slices.ContainsFunc(c.Zones, func(z Zone) bool { return z.Name == name }) {
 		c.LocalZone = name
 	} else {
-		c.Elsewhere = name
+		c.BucketlessZone = name
 	}
 }
 
-func (c *Config) zoneURL(variable, value string) error {
+func (c *Config) setZoneURL(variable, value string) error {
 	for i := range c.Zones {
-		if variable == envZone+capitals(c.Zones[i].Name)+envURL {
+		if variable == envZone+envName(c.Zones[i].Name)+envURL {
 			c.Zones[i].URL = value
 			return nil
 		}
@@ -74,6 +74,6 @@ func (c *Config) zoneURL(variable, value string) error {
 	return fmt.Errorf("environment variable %s: matches no configured zone", variable)
 }
 
-func capitals(name string) string {
+func envName(name string) string {
 	return strings.ToUpper(strings.NewReplacer("-", "_", ".", "_").Replace(name))
 }

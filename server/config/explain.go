@@ -11,46 +11,46 @@ import (
 	"github.com/goccy/go-yaml/token"
 )
 
-// explain adds position, key and valid values to an error of the YAML library. It shows no lines of the file, since
+// explain adds position, key and valid values to an error of the YAML library. It omits source lines, because
 // they may contain secrets.
-func explain(path string, file *ast.File, err error) mistake {
+func explain(path string, file *ast.File, err error) keyError {
 	var found yaml.Error
 	if !errors.As(err, &found) || found.GetToken() == nil {
-		return mistake{error: fmt.Errorf("%s: %w", path, err)}
+		return keyError{error: fmt.Errorf("%s: %w", path, err)}
 	}
 	pos := found.GetToken().Position
-	m := mistake{line: pos.Line, column: pos.Column}
+	m := keyError{line: pos.Line, column: pos.Column}
 	text := found.GetMessage()
 	if file == nil {
 		text += ": must be YAML, indented with spaces; put the keys of a section such as combine: on the lines below it"
 	} else if m.node = find(file, pos); m.node != nil {
 		m.at = m.node.GetPath()
-		text = explanation(m.node, found)
+		text = describeError(m.node, found)
 	}
 	m.error = fmt.Errorf("%s:%d:%d: %s", path, pos.Line, pos.Column, text)
 	return m
 }
 
-func explanation(at *ast.MappingValueNode, found yaml.Error) string {
-	_, unreadable := found.(*yaml.SyntaxError)
+func describeError(at *ast.MappingValueNode, found yaml.Error) string {
+	_, isSyntax := errors.AsType[*yaml.SyntaxError](found)
 	name := strings.TrimPrefix(at.GetPath(), "$.")
-	if _, ok := found.(*yaml.UnknownFieldError); ok {
+	if _, ok := errors.AsType[*yaml.UnknownFieldError](found); ok {
 		i := strings.LastIndexByte(name, '.')
-		return fmt.Sprintf("%s: %q: unknown key; valid keys are %s", name, shown(at),
+		return fmt.Sprintf("%s: %q: unknown key; valid keys are %s", name, displayValue(at),
 			strings.Join(keysIn(name[:i+1]), ", "))
 	}
 	k, ok := key(at.GetPath())
 	switch {
 	case !ok:
-		return fmt.Sprintf("%s: %q: must be a section with the keys %s", name, shown(at), strings.Join(keysIn(name+"."), ", "))
-	case unreadable: // The message already has the value.
+		return fmt.Sprintf("%s: %q: must be a section with the keys %s", name, displayValue(at), strings.Join(keysIn(name+"."), ", "))
+	case isSyntax: // The message already has the value.
 		return fmt.Sprintf("%s: %s; must be %s", name, found.GetMessage(), k.Valid)
 	}
-	return fmt.Sprintf("%s: %q: must be %s", name, shown(at), k.Valid)
+	return fmt.Sprintf("%s: %q: must be %s", name, displayValue(at), k.Valid)
 }
 
-// shown returns a key's value, unless it is secret.
-func shown(at *ast.MappingValueNode) string {
+// displayValue returns a key's value, unless it is secret.
+func displayValue(at *ast.MappingValueNode) string {
 	if k, ok := key(at.GetPath()); ok && k.Secret {
 		return "(secret)"
 	}
@@ -92,14 +92,14 @@ type finder struct {
 func (f *finder) Visit(n ast.Node) ast.Visitor {
 	if m, ok := n.(*ast.MappingValueNode); ok {
 		list, _ := m.Value.(*ast.SequenceNode)
-		if f.begins(m.Key) || f.begins(m.Value) || list != nil && slices.ContainsFunc(list.Values, f.begins) {
+		if f.startsAt(m.Key) || f.startsAt(m.Value) || list != nil && slices.ContainsFunc(list.Values, f.startsAt) {
 			f.found = m
 		}
 	}
 	return f
 }
 
-func (f *finder) begins(n ast.Node) bool {
+func (f *finder) startsAt(n ast.Node) bool {
 	t := n.GetToken()
 	return t != nil && t.Position.Line == f.pos.Line && t.Position.Column == f.pos.Column
 }

@@ -8,8 +8,7 @@ import (
 	"testing"
 )
 
-// The table has exactly the keys of the file.
-func TestKeysAreTheFilesKeys(t *testing.T) {
+func TestKeysMatchConfigFields(t *testing.T) {
 	var fields []string
 	var walk func(t reflect.Type, path string)
 	walk = func(t reflect.Type, path string) {
@@ -32,24 +31,13 @@ func TestKeysAreTheFilesKeys(t *testing.T) {
 	for _, k := range Keys {
 		keys = append(keys, k.Path)
 		if k.Doc == "" || k.Valid == "" {
-			t.Errorf("%s: says not what it means or must be", k.Path)
+			t.Errorf("%s: Doc or Valid is empty", k.Path)
 		}
 	}
 	slices.Sort(fields)
 	slices.Sort(keys)
 	if !slices.Equal(fields, keys) {
-		t.Errorf("the file has %q\nthe table has %q", fields, keys)
-	}
-}
-
-// docs/configuration.md is what `walbridge config reference` prints.
-func TestReferenceIsFresh(t *testing.T) {
-	b, err := os.ReadFile("../../docs/configuration.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if string(b) != Reference() {
-		t.Error("docs/configuration.md is stale. Run: bin/walbridge config reference > docs/configuration.md")
+		t.Errorf("Config has %q\nKeys has %q", fields, keys)
 	}
 }
 
@@ -94,12 +82,12 @@ func TestSecretsFromTheEnvironment(t *testing.T) {
 		t.Errorf("got %+v", c)
 	}
 	if _, err := Parse("w.yaml", []byte(valid), []string{"WALBRIDGE_ZONE_X_URL=file:///x"}, anyZone); err == nil {
-		t.Error("a variable for a zone that is not there was accepted")
+		t.Error("a variable for an unknown zone was accepted")
 	}
-	// A mistake in a secret is reported without the secret.
-	for _, wrong := range []string{"WALBRIDGE_TRACING_HEADERS=hush", "WALBRIDGE_ZONE_B_URL=file:///srv/a?external_id=hush"} {
-		if _, err := Parse("w.yaml", []byte(valid), []string{wrong}, anyZone); err == nil || strings.Contains(err.Error(), "hush") {
-			t.Errorf("%s: got %v", wrong, err)
+	// Errors must not leak secrets.
+	for _, invalid := range []string{"WALBRIDGE_TRACING_HEADERS=hush", "WALBRIDGE_ZONE_B_URL=file:///srv/a?external_id=hush"} {
+		if _, err := Parse("w.yaml", []byte(valid), []string{invalid}, anyZone); err == nil || strings.Contains(err.Error(), "hush") {
+			t.Errorf("%s: got %v", invalid, err)
 		}
 	}
 }
@@ -114,8 +102,8 @@ func TestChanges(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	applied, waiting := Changes(a, b)
-	if !slices.Equal(applied, []string{"log.level", "socket.allow_users"}) || !slices.Equal(waiting, []string{"combine.linger"}) {
-		t.Errorf("applied %q, waiting %q", applied, waiting)
+	applied, needRestart := Changes(a, b)
+	if !slices.Equal(applied, []string{"log.level", "socket.allow_users"}) || !slices.Equal(needRestart, []string{"combine.linger"}) {
+		t.Errorf("applied %q, waiting %q", applied, needRestart)
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/goccy/go-yaml/parser"
 )
 
-// Load reads and checks the file, and adds the secrets from the environment. The error has one line for each mistake,
-// with file, line and column. checkZone validates a zone's URL without contacting the zone.
+// Load reads and validates a file, with overrides from the environment. The error has one line per invalid key, with
+// its position and valid values. checkZone must validate a bucket URL without I/O.
 func Load(path string, checkZone func(zoneURL string) error) (*Config, error) {
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -24,13 +24,13 @@ func Parse(path string, b []byte, environ []string, checkZone func(zoneURL strin
 	if err != nil {
 		return nil, explain(path, nil, err).error
 	}
-	ck := check{path: path, file: file, zone: checkZone}
-	c, err := ck.decode()
+	v := validator{path: path, file: file, zone: checkZone}
+	c, err := v.decode()
 	if err != nil {
 		return nil, err
 	}
-	if err := c.fromEnvironment(environ); err != nil {
-		ck.mistakes = append(ck.mistakes, mistake{error: err})
+	if err := c.applyEnvironment(environ); err != nil {
+		v.errs = append(v.errs, keyError{error: err})
 	}
 	if c.Quorum == 0 {
 		c.Quorum = len(c.Zones)/2 + 1
@@ -38,32 +38,32 @@ func Parse(path string, b []byte, environ []string, checkZone func(zoneURL strin
 	if c.LocalZone == "" && len(c.Zones) > 0 {
 		c.LocalZone = c.Zones[0].Name
 	}
-	ck.config(c)
-	if err := ck.err(); err != nil {
+	v.checkConfig(c)
+	if err := v.err(); err != nil {
 		return nil, err
 	}
 	return c, nil
 }
 
-// decode reads the file over the defaults. The YAML library stops at the first value that it cannot read. decode
-// records that one, removes it from the file, and tries again.
-func (ck *check) decode() (*Config, error) {
+// decode unmarshals the file on top of the defaults. The YAML library stops at the first invalid value, so decode
+// records the error, removes the key and retries in order to report all errors.
+func (v *validator) decode() (*Config, error) {
 	for {
 		c := Config{BrokerID: -1}
 		if err := yaml.Unmarshal([]byte(defaults()), &c); err != nil {
-			return nil, fmt.Errorf("the defaults: %w", err)
+			return nil, fmt.Errorf("parse defaults: %w", err)
 		}
-		if len(ck.file.Docs) == 0 || ck.file.Docs[0].Body == nil {
+		if len(v.file.Docs) == 0 || v.file.Docs[0].Body == nil {
 			return &c, nil
 		}
-		err := yaml.NodeToValue(ck.file.Docs[0].Body, &c, yaml.Strict())
+		err := yaml.NodeToValue(v.file.Docs[0].Body, &c, yaml.Strict())
 		if err == nil {
 			return &c, nil
 		}
-		m := explain(ck.path, ck.file, err)
-		ck.mistakes = append(ck.mistakes, m)
-		if m.node == nil || !remove(ck.file, m.node) {
-			return nil, ck.err()
+		m := explain(v.path, v.file, err)
+		v.errs = append(v.errs, m)
+		if m.node == nil || !remove(v.file, m.node) {
+			return nil, v.err()
 		}
 	}
 }

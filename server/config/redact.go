@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Redact returns a zone's URL without secrets: its password, and the id that protects a role.
+// Redact returns a bucket URL with its password and AWS external ID masked.
 func Redact(zone string) string {
 	u, err := url.Parse(zone)
 	if err != nil {
@@ -18,14 +18,14 @@ func Redact(zone string) string {
 	return u.Redacted()
 }
 
-// Hide returns err without the secrets of a zone's URL in its text.
-func Hide(err error, zone string) error {
+// RedactError wraps err so that its message omits the secrets in a bucket URL. It returns nil if err is nil.
+func RedactError(err error, zone string) error {
 	u, parseErr := url.Parse(zone)
 	if err == nil || parseErr != nil {
 		return err
 	}
 	password, _ := u.User.Password()
-	hidden := &hiddenError{err: err, text: err.Error()}
+	hidden := &redactedError{err: err, text: err.Error()}
 	for _, secret := range []string{password, u.Query().Get("external_id")} {
 		if secret != "" {
 			hidden.text = strings.ReplaceAll(hidden.text, secret, "xxxxx")
@@ -34,11 +34,11 @@ func Hide(err error, zone string) error {
 	return hidden
 }
 
-// hiddenError wraps an error and replaces its text.
-type hiddenError struct {
+// redactedError wraps an error and replaces its text.
+type redactedError struct {
 	err  error
 	text string
 }
 
-func (h *hiddenError) Error() string { return h.text }
-func (h *hiddenError) Unwrap() error { return h.err }
+func (h *redactedError) Error() string { return h.text }
+func (h *redactedError) Unwrap() error { return h.err }

@@ -5,19 +5,19 @@ import (
 	"strings"
 )
 
-// Reference returns the documentation of all keys as Markdown: docs/configuration.md.
+// Reference returns the documentation of all keys as Markdown: docs/reference/daemon-config.md.
 func Reference() string {
 	var b strings.Builder
-	b.WriteString(`# Configuration
+	b.WriteString(`# Daemon configuration
 
-<!-- Printed by: walbridge config reference. Do not edit. -->
+<!-- Generated from server/config/keys.go by: WALBRIDGE_WRITE=1 go test -run TestReferences ./cmd/walbridge -->
 
-Each daemon has one YAML file: ` + "`walbridge serve --config FILE`" + `. Unknown keys, values without units and contradictions are
-errors, reported with line, column and valid values. To check a file without starting the daemon, run
-` + "`walbridge config check FILE`" + `. Sizes are whole numbers with B, KiB, MiB or GiB; durations use ms, s, m or h.
+The daemon reads one YAML file, by default /etc/walbridge/walbridge.yaml. Unknown keys, missing units and conflicting
+values are errors. Sizes are integers with the unit B, KiB, MiB or GiB. Durations use ms, s, m or h.
+To validate a file without starting the daemon, run ` + "`walbridge config check FILE`" + `.
 
-SIGHUP (` + "`systemctl reload walbridge`" + `) reloads the file. Keys marked *reload* and the files of ` + "`tls`" + ` take effect at once; other
-changes need a restart, and the log lists them. If the file has a mistake, nothing changes.
+SIGHUP (` + "`systemctl reload walbridge`" + `) applies the keys marked *Reloadable* and rereads the TLS files. Other
+changes are logged and require a restart. If the file is invalid, the daemon keeps its current configuration.
 `)
 	section := "-"
 	for _, k := range Keys {
@@ -27,18 +27,18 @@ changes need a restart, and the log lists them. If the file has a mistake, nothi
 		}
 		if name != section {
 			section = name
-			title := "The daemon and its zones"
+			title := "General"
 			if name != "" {
 				title = "`" + name + "`"
 			}
-			fmt.Fprintf(&b, "\n## %s\n\n| key | default | must be | meaning |\n|---|---|---|---|\n", title)
+			fmt.Fprintf(&b, "\n## %s\n\n| key | default | valid values | description |\n|---|---|---|---|\n", title)
 		}
-		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", k.Path, k.shownDefault(), k.Valid, k.means())
+		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", k.Path, k.displayDefault(), k.Valid, k.description())
 	}
 	return b.String()
 }
 
-func (k Key) shownDefault() string {
+func (k Key) displayDefault() string {
 	switch {
 	case k.Path == "cluster_id" || k.Path == "broker_id" || strings.HasPrefix(k.Path, "zones"):
 		return "*required*"
@@ -48,13 +48,13 @@ func (k Key) shownDefault() string {
 	return "`" + strings.Trim(k.Default, `"`) + "`"
 }
 
-func (k Key) means() string {
+func (k Key) description() string {
 	doc := k.Doc
 	if k.Reload {
-		doc += " *Reload.*"
+		doc += " *Reloadable.*"
 	}
 	if k.Env != "" {
-		doc += " Can also be set with the environment variable `" + k.Env + "`."
+		doc += " Environment variable: `" + k.Env + "`."
 	}
 	return doc
 }

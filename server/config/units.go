@@ -14,12 +14,12 @@ import (
 // Duration is a time.Duration in Go's notation: 10ms, 2s, 1h30m. A number without a unit is an error.
 type Duration time.Duration
 
-// UnmarshalYAML reads the scalar.
+// UnmarshalYAML implements yaml.NodeUnmarshaler.
 func (d *Duration) UnmarshalYAML(node ast.Node) error {
 	text := node.GetToken().Value
 	v, err := time.ParseDuration(text)
 	if err != nil || v < 0 {
-		return wrong(node, "%q is not a duration: write a number and a unit, such as 10ms, 2s or 1h", text)
+		return syntaxError(node, "%q is not a duration: write a number and a unit, such as 10ms, 2s or 1h", text)
 	}
 	*d = Duration(v)
 	return nil
@@ -35,10 +35,10 @@ var byteUnits = []struct {
 	size int64
 }{{"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10}, {"B", 1}}
 
-// UnmarshalYAML reads the scalar.
+// UnmarshalYAML implements yaml.NodeUnmarshaler.
 func (s *Bytes) UnmarshalYAML(node ast.Node) error {
 	if err := s.Set(node.GetToken().Value); err != nil {
-		return wrong(node, "%v", err)
+		return syntaxError(node, "%v", err)
 	}
 	return nil
 }
@@ -72,7 +72,7 @@ func (s Bytes) String() string {
 	return strconv.FormatInt(int64(s), 10) + "B"
 }
 
-func wrong(node ast.Node, format string, args ...any) error {
+func syntaxError(node ast.Node, format string, args ...any) error {
 	return &yaml.SyntaxError{Message: fmt.Sprintf(format, args...), Token: node.GetToken()}
 }
 
@@ -84,7 +84,7 @@ func (m *Mode) UnmarshalYAML(node ast.Node) error {
 	text := node.GetToken().Value
 	v, err := strconv.ParseUint(text, 8, 32)
 	if err != nil {
-		return wrong(node, "%q is not a file mode: write octal digits, such as \"0660\"", text)
+		return syntaxError(node, "%q is not a file mode: write octal digits, such as \"0660\"", text)
 	}
 	*m = Mode(v)
 	return nil

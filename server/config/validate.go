@@ -1,0 +1,303 @@
+package config
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"path"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/goccy/go-yaml"
+	"github.com/goccy/go-yaml/ast"
+)
+
+// validator collects the errors in a configuration file.
+type validator struct {
+	path string
+	file *ast.File
+	zone func(zoneURL string) error
+	errs []keyError
+}
+
+// keyError is an error with its position in the file, if it has one.
+type keyError struct {
+	error
+	line, column int
+	at           string                // the YAML path, such as $.zones[2].url
+	node         *ast.MappingValueNode // nil unless the YAML library could not read it
+}
+
+// err returns all errors in file order, or nil.
+func (v *validator) err() error {
+	slices.SortStableFunc(v.errs, func(a, b keyError) int {
+		return cmp.Or(cmp.Compare(a.line, b.line), cmp.Compare(a.column, b.column))
+	})
+	var all []error
+	for _, m := range v.errs {
+		all = append(all, m.error)
+	}
+	return errors.Join(all...)
+}
+
+var (
+	clusterIDs = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
+	zoneNames  = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9.-]{0,62}$`)
+	listIndex  = regexp.MustCompile(`\[\d+\]`)
+	headers    = regexp.MustCompile(`^([A-Za-z0-9-]+=[^,]*(,|$))*$`)
+)
+
+func (v *validator) checkConfig(c *Config) {
+	v.require(clusterIDs.MatchString(c.ClusterID), "$.cluster_id", c.ClusterID)
+	v.require(c.BrokerID >= 0, "$.broker_id", c.BrokerID)
+	v.checkZones(c)
+	v.require(c.Quorum > len(c.Zones)/2 && c.Quorum <= len(c.Zones), "$.quorum", c.Quorum)
+	v.require(c.Retention >= Duration(time.Minute), "$.retention", c.Retention)
+	v.checkListeners(c)
+	v.checkLimits(c)
+	v.checkCombine(c)
+	v.checkRelay(c)
+	v.require(c.Timeouts.Write >= Duration(time.Millisecond), "$.timeouts.write", c.Timeouts.Write)
+	v.require(c.Timeouts.Read >= Duration(time.Millisecond), "$.timeouts.read", c.Timeouts.Read)
+	v.require(c.Timeouts.Copy > c.Timeouts.Write, "$.timeouts.copy", c.Timeouts.Copy,
+		fmt.Sprintf("more than timeouts.write, %v, so that a failed append can be retried", c.Timeouts.Write))
+	v.checkTracing(c.Tracing)
+	v.require(slices.Contains([]string{"debug", "info", "warn", "error"}, c.Log.Level), "$.log.level", c.Log.Level)
+	v.require(slices.Contains([]string{"text", "json"}, c.Log.Format), "$.log.format", c.Log.Format)
+}
+
+func (v *validator) checkZones(c *Config) {
+	v.require(len(c.Zones) > 0, "$.zones", "")
+	names := map[string]bool{}
+	var buckets []string
+	for i, z := range c.Zones {
+		at := fmt.Sprintf("$.zones[%d]", i)
+		v.require(zoneNames.MatchString(z.Name), at+".name", z.Name)
+		v.require(!names[envName(z.Name)], at+".name", z.Name, "unique, ignoring case and treating - and . as _")
+		v.require(z.Name != ArchiveName, at+".name", z.Name, "a different name: it is reserved for the archive")
+		buckets = v.checkBucket(at+".url", z.URL, buckets, "a bucket that no other zone uses, so that zones fail independently")
+		names[envName(z.Name)] = true
+	}
+	if c.Archive != "" {
+		v.checkBucket("$.archive", c.Archive, buckets, "a bucket that no zone uses")
+	}
+	local := func(z Zone) bool { return z.Name == c.LocalZone }
+	v.require(len(c.Zones) == 0 || slices.ContainsFunc(c.Zones, local), "$.local_zone", c.LocalZone)
+}
+
+// checkBucket validates a bucket URL and appends its failure domain to used.
+func (v *validator) checkBucket(at, storeURL string, used []string, uniqueHint string) []string {
+	u, err := url.Parse(storeURL)
+	shown := Redact(storeURL)
+	v.require(err == nil && u.Scheme != "", at, shown)
+	if err != nil {
+		return used
+	}
+	b := failureDomain(u)
+	shared := slices.ContainsFunc(used, func(other string) bool { return overlap(b, other) })
+	v.require(!shared, at, shown, uniqueHint)
+	if err := v.zone(storeURL); err != nil {
+		v.require(false, at, shown, fmt.Sprintf("a valid bucket URL: %v", RedactError(err, storeURL)))
+	}
+	if shared {
+		return used
+	}
+	return append(used, b)
+}
+
+// failureDomain identifies the directory or the bucket of a URL, ignoring any key prefix.
+func failureDomain(u *url.URL) string {
+	if u.Scheme == "file" {
+		return path.Clean(u.Path)
+	}
+	return u.Scheme + "://" + u.Host + "?" + u.Query().Get("endpoint")
+}
+
+// overlap reports whether a and b are the same bucket, or one directory contains the other.
+func overlap(a, b string) bool {
+	return a == b || strings.HasPrefix(a, strings.TrimRight(b, "/")+"/") || strings.HasPrefix(b, strings.TrimRight(a, "/")+"/")
+}
+
+func (v *validator) checkListeners(c *Config) {
+	u, err := url.Parse(c.Listen)
+	switch {
+	case isUnixSocket(c.Listen):
+		v.checkSocketPath("$.listen", c.Listen)
+		v.require(!c.TLS.Enabled() || c.Relay.Listen != "", "$.tls.certificate", c.TLS.Certificate,
+			"omitted without relay.listen: a unix socket needs no TLS")
+	case err == nil && u.Scheme == "tcp":
+		v.require(hasPort(u.Host), "$.listen", c.Listen)
+		v.require(c.TLS.Enabled() || isLoopback(u.Host), "$.listen", c.Listen,
+			"a loopback address such as tcp://127.0.0.1:9476, unless tls.certificate, tls.key and tls.ca are set")
+	default:
+		v.require(false, "$.listen", c.Listen)
+	}
+	if c.TLS.Enabled() {
+		const all = "a PEM file: set certificate, key and ca together"
+		v.require(c.TLS.Certificate != "", "$.tls.certificate", "", all)
+		v.require(c.TLS.Key != "", "$.tls.key", "", all)
+		v.require(c.TLS.CA != "", "$.tls.ca", "", all)
+	}
+	v.require(c.Socket.Mode&^0o770 == 0 && c.Socket.Mode&0o600 == 0o600, "$.socket.mode", c.Socket.Mode)
+	v.require(c.MetricsListen == "" || hasPort(c.MetricsListen), "$.metrics_listen", c.MetricsListen)
+	v.require(c.AdminListen == "" || isUnixSocket(c.AdminListen), "$.admin_listen", c.AdminListen)
+	v.checkSocketPath("$.admin_listen", c.AdminListen)
+	v.require(c.AdminListen == "" || c.AdminListen != c.Listen, "$.admin_listen", c.AdminListen, "a different socket than listen")
+}
+
+func (v *validator) checkLimits(c *Config) {
+	const maxSize = 1 << 30
+	v.require(c.Limits.CopyBytes >= 64<<10 && c.Limits.CopyBytes <= maxSize, "$.limits.copy_bytes", c.Limits.CopyBytes)
+	atLeastCopy := fmt.Sprintf("at least limits.copy_bytes, %v", c.Limits.CopyBytes)
+	v.require(c.Limits.InflightBytes >= c.Limits.CopyBytes, "$.limits.inflight_bytes", c.Limits.InflightBytes, atLeastCopy)
+	v.require(c.Limits.StragglerBytes >= c.Limits.CopyBytes, "$.limits.straggler_bytes", c.Limits.StragglerBytes, atLeastCopy)
+	v.require(c.Limits.Connections >= 2 && c.Limits.Connections <= 1024, "$.limits.connections", c.Limits.Connections)
+	v.require(c.Combine.FrameBytes >= 4<<10 && c.Combine.FrameBytes <= maxSize, "$.combine.frame_bytes", c.Combine.FrameBytes)
+}
+
+func (v *validator) checkCombine(c *Config) {
+	v.require(c.Combine.Lanes >= 1 && c.Combine.Lanes <= 256, "$.combine.lanes", c.Combine.Lanes)
+	v.require(c.Combine.Linger <= Duration(time.Second), "$.combine.linger", c.Combine.Linger)
+	v.require(c.Combine.MaxFramesPerObject >= 1 && c.Combine.MaxFramesPerObject <= 10000, "$.combine.max_frames_per_object", c.Combine.MaxFramesPerObject)
+	v.require(c.Combine.MaxObjectSize >= c.Combine.FrameBytes, "$.combine.max_object_size", c.Combine.MaxObjectSize,
+		fmt.Sprintf("at least combine.frame_bytes, %v", c.Combine.FrameBytes))
+	v.require(c.Combine.ObjectAge >= Duration(time.Second), "$.combine.object_age", c.Combine.ObjectAge)
+	v.require(c.Pool.MinDepth >= 1, "$.pool.min_depth", c.Pool.MinDepth)
+	v.require(c.Pool.MaxDepth >= c.Pool.MinDepth && c.Pool.MaxDepth <= 4096, "$.pool.max_depth", c.Pool.MaxDepth,
+		fmt.Sprintf("pool.min_depth, %d, to 4096", c.Pool.MinDepth))
+	v.require(c.Pool.LoadConcurrency >= 1 && c.Pool.LoadConcurrency <= 1024, "$.pool.load_concurrency",
+		c.Pool.LoadConcurrency)
+	v.require(c.Pool.MaxItemAge >= Duration(time.Second), "$.pool.max_item_age", c.Pool.MaxItemAge)
+}
+
+func (v *validator) checkRelay(c *Config) {
+	r := c.Relay
+	u, err := url.Parse(r.Listen)
+	v.require(r.Listen == "" || err == nil && u.Scheme == "tcp" && u.Path == "" && isPortNumber(u.Port()), "$.relay.listen", r.Listen)
+	v.require(r.Listen == "" || isUnixSocket(c.Listen), "$.relay.listen", r.Listen,
+		"omitted unless listen is a unix socket: the relay identifies the broker by its peer credentials")
+	v.require(r.RequestsPerSecond >= 1 && r.RequestsPerSecond <= 10000, "$.relay.requests_per_second", r.RequestsPerSecond)
+	v.require(r.MinObjectSize >= 1<<10 && r.MinObjectSize <= 64<<20, "$.relay.min_object_size", r.MinObjectSize)
+	v.require(r.Linger <= Duration(time.Second), "$.relay.linger", r.Linger)
+	v.require(r.StoreTimeout >= Duration(time.Millisecond) && r.StoreTimeout <= Duration(5*time.Second),
+		"$.relay.store_timeout", r.StoreTimeout)
+	v.require(r.BufferSize >= 16<<20, "$.relay.buffer_size", r.BufferSize)
+	v.require(r.MinObjectSize <= r.BufferSize, "$.relay.min_object_size", r.MinObjectSize,
+		fmt.Sprintf("at most relay.buffer_size, %v: responses wait until an object is full", r.BufferSize))
+	_, err = r.Subjects()
+	v.require(err == nil, "$.relay.peer_subjects", r.PeerSubjects, fmt.Sprintf("a regular expression (%v)", err))
+	v.require(r.PeerSubjects == "" || c.TLS.Enabled(), "$.relay.peer_subjects", r.PeerSubjects,
+		"omitted unless tls.certificate, tls.key and tls.ca are set")
+	if _, metrics, err := net.SplitHostPort(c.MetricsListen); err == nil && r.Listen != "" {
+		v.require(u == nil || u.Port() != metrics, "$.relay.listen", r.Listen, "a different port than metrics_listen")
+	}
+}
+
+func (v *validator) checkTracing(t Tracing) {
+	u, err := url.Parse(t.Endpoint)
+	v.require(t.Endpoint == "" || err == nil && (u.Scheme == "http" || u.Scheme == "https") && hasPort(u.Host) &&
+		strings.Trim(u.Path, "/") == "", "$.tracing.endpoint", t.Endpoint)
+	v.require(t.SampleRatio >= 0 && t.SampleRatio <= 1, "$.tracing.sample_ratio", t.SampleRatio)
+	v.require(headers.MatchString(t.Headers), "$.tracing.headers", "(secret)")
+}
+
+// isUnixSocket reports whether addr is unix:///absolute/path.
+func isUnixSocket(addr string) bool {
+	u, err := url.Parse(addr)
+	return err == nil && u.Scheme == "unix" && u.Host == "" && strings.HasPrefix(u.Path, "/")
+}
+
+// MaxSocketPath is Linux's limit for the path of a unix socket, in bytes.
+const MaxSocketPath = 107
+
+func (v *validator) checkSocketPath(at, addr string) {
+	path := strings.TrimPrefix(addr, "unix://")
+	v.require(len(path) <= MaxSocketPath, at, addr,
+		fmt.Sprintf("shorter: a socket's path has at most %d bytes, this one has %d", MaxSocketPath, len(path)))
+}
+
+// isPortNumber reports whether port is a valid port number.
+func isPortNumber(port string) bool {
+	_, err := strconv.ParseUint(port, 10, 16)
+	return err == nil
+}
+
+func hasPort(addr string) bool {
+	_, p, err := net.SplitHostPort(addr)
+	return err == nil && p != ""
+}
+
+func isLoopback(addr string) bool {
+	host, _, err := net.SplitHostPort(addr)
+	ip := net.ParseIP(host)
+	return err == nil && hasPort(addr) && (host == "localhost" || ip != nil && ip.IsLoopback())
+}
+
+// require records an error for the key at the YAML path unless ok. valid overrides the key's Valid hint. Errors that may
+// be caused by an earlier one are suppressed.
+func (v *validator) require(ok bool, at string, value any, valid ...string) {
+	if ok {
+		return
+	}
+	must := strings.Join(valid, "")
+	if k, found := key(at); must == "" && found {
+		must = k.Valid
+	}
+	if v.isCascading(at, must) {
+		return
+	}
+	name := strings.TrimPrefix(at, "$.")
+	line, col, found := v.position(at)
+	text := fmt.Sprintf("%s: %q: must be %s", name, fmt.Sprint(value), must)
+	if !found {
+		line, col = v.parent(at)
+		if s := fmt.Sprint(value); s != "" && s != "-1" {
+			text = fmt.Sprintf("%s: %q (not in the file): must be %s", name, s, must)
+		} else {
+			text = fmt.Sprintf("%s is missing: must be %s", name, must)
+		}
+	}
+	v.errs = append(v.errs, keyError{
+		error: fmt.Errorf("%s:%d:%d: %s", v.path, line, col, text), line: line, column: col, at: at,
+	})
+}
+
+// isCascading reports whether an error was already recorded for the key, its section, or a key mentioned in must.
+func (v *validator) isCascading(at, must string) bool {
+	return slices.ContainsFunc(v.errs, func(m keyError) bool {
+		if m.at == "" {
+			return false
+		}
+		named := regexp.MustCompile(`\b` + regexp.QuoteMeta(strings.TrimPrefix(m.at, "$.")) + `\b`)
+		return at == m.at || strings.HasPrefix(at, m.at+".") || strings.HasPrefix(at, m.at+"[") || named.MatchString(must)
+	})
+}
+
+// parent returns the position of the section that a missing key belongs to.
+func (v *validator) parent(at string) (line, col int) {
+	for i := strings.LastIndexAny(at, ".["); i > 0; i = strings.LastIndexAny(at, ".[") {
+		at = at[:i]
+		if line, col, found := v.position(at); found && at != "$" {
+			return line, col
+		}
+	}
+	return 1, 1
+}
+
+func (v *validator) position(at string) (line, col int, found bool) {
+	p, err := yaml.PathString(at)
+	if err != nil {
+		return 0, 0, false
+	}
+	node, err := p.FilterFile(v.file)
+	if err != nil || node == nil || node.GetToken() == nil {
+		return 0, 0, false
+	}
+	pos := node.GetToken().Position
+	return pos.Line, pos.Column, true
+}
