@@ -14,27 +14,6 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
-// Severity is how bad a Finding is.
-type Severity int
-
-// A Fact is fine, a Warning costs money now or may cause trouble later, a Problem loses data or stops the zone.
-const (
-	Fact Severity = iota
-	Warning
-	Problem
-)
-
-func (s Severity) String() string { return [...]string{"ok", "warning", "problem"}[s] }
-
-// Finding is one result of Diagnose.
-type Finding struct {
-	Severity Severity
-	// Check is the subject, such as "identity" or "versioning".
-	Check string
-	// Detail is what was found and, if something is wrong, how to fix it.
-	Detail string
-}
-
 // clockWarning is the clock difference that is worth a warning; the store rejects requests above 15 minutes.
 const clockWarning = 30 * time.Second
 
@@ -42,11 +21,11 @@ const clockWarning = 30 * time.Second
 // bucket rules that delete or keep the wrong objects. retention is how long objects must live; 0 means unknown. It
 // writes a few small objects below <prefix>/doctor and deletes them. It returns at the latest when ctx ends, with its
 // findings so far.
-func Diagnose(ctx context.Context, o Options, retention time.Duration) []Finding {
+func Diagnose(ctx context.Context, o Options, retention time.Duration) []backends.Finding {
 	d := &diagnosis{ctx: ctx, retention: retention}
 	b, err := newBucket(ctx, o)
 	if err != nil {
-		d.add(Problem, "configuration", "%v", err)
+		d.add(backends.Problem, "configuration", "%v", err)
 		return d.findings
 	}
 	defer b.Close()
@@ -64,18 +43,19 @@ type diagnosis struct {
 	ctx       context.Context
 	b         *Bucket
 	retention time.Duration
-	findings  []Finding
+	findings  []backends.Finding
 }
 
-func (d *diagnosis) add(s Severity, check, format string, args ...any) {
-	d.findings = append(d.findings, Finding{s, check, fmt.Sprintf(format, args...)})
+func (d *diagnosis) add(s backends.Verdict, check, format string, args ...any) {
+	detail := fmt.Sprintf(format, args...)
+	d.findings = append(d.findings, backends.Finding{Verdict: s, Check: check, Detail: detail})
 }
 
 // identity reports who the requests come from. Amazon answers that for everybody; other servers lack the call.
 func (d *diagnosis) identity() bool {
 	c, err := d.b.base.Retrieve(d.ctx)
 	if err != nil {
-		d.add(Problem, "identity", "no credentials in the environment, the profile, or from the host: %v", err)
+		d.add(backends.Problem, "identity", "no credentials in the environment, the profile, or from the host: %v", err)
 		return false
 	}
 	who := fmt.Sprintf("access key %s from %s", c.AccessKeyID, c.Source)
@@ -88,7 +68,7 @@ func (d *diagnosis) identity() bool {
 			who += ", " + aws.ToString(out.Arn)
 		}
 	}
-	d.add(Fact, "identity", "%s", who)
+	d.add(backends.OK, "identity", "%s", who)
 	return true
 }
 
@@ -100,7 +80,7 @@ func (d *diagnosis) place() bool {
 	} else if d.b.options.Endpoint != "" {
 		kind = "an S3 server at " + d.b.options.Endpoint
 	}
-	d.add(Fact, "bucket", "%s, %s, region %s", d.b.options.Bucket, kind, d.b.config.Region)
+	d.add(backends.OK, "bucket", "%s, %s, region %s", d.b.options.Bucket, kind, d.b.config.Region)
 	if d.b.express {
 		return true // the session step reports everything else
 	}
@@ -117,13 +97,13 @@ func (d *diagnosis) head() bool {
 	d.clocks(out)
 	switch region := elsewhere(err); {
 	case region != "" && region != d.b.config.Region:
-		d.add(Problem, "region", "the bucket is in %s, the zone's URL says %s", region, d.b.config.Region)
+		d.add(backends.Problem, "region", "the bucket is in %s, the zone's URL says %s", region, d.b.config.Region)
 	case errors.Is(err, backends.ErrNotFound):
-		d.add(Problem, "bucket", "there is no bucket %s in region %s", d.b.options.Bucket, d.b.config.Region)
+		d.add(backends.Problem, "bucket", "there is no bucket %s in region %s", d.b.options.Bucket, d.b.config.Region)
 	case errors.Is(err, backends.ErrDenied):
 		d.denied("reach the bucket", listAction, err)
 	case err != nil:
-		d.add(Problem, "bucket", "not reachable: %v", err)
+		d.add(backends.Problem, "bucket", "not reachable: %v", err)
 	default:
 		return true
 	}
@@ -142,11 +122,11 @@ func (d *diagnosis) clocks(out *s3.HeadBucketOutput) {
 	}
 	switch {
 	case ahead.Abs() > skewTolerance:
-		d.add(Problem, "clock", "the store's clock is %v ahead of this host's: set up NTP", ahead.Round(time.Second))
+		d.add(backends.Problem, "clock", "the store's clock is %v ahead of this host's: set up NTP", ahead.Round(time.Second))
 	case ahead.Abs() > clockWarning:
-		d.add(Warning, "clock", "the store's clock is %v ahead of this host's: set up NTP", ahead.Round(time.Second))
+		d.add(backends.Warning, "clock", "the store's clock is %v ahead of this host's: set up NTP", ahead.Round(time.Second))
 	default:
-		d.add(Fact, "clock", "within %v of the store's", clockWarning)
+		d.add(backends.OK, "clock", "within %v of the store's", clockWarning)
 	}
 }
 
@@ -162,10 +142,10 @@ func (d *diagnosis) session() bool {
 		d.denied("make a session", sessionAction, err)
 		return false
 	case err != nil:
-		d.add(Problem, "session", "%v", err)
+		d.add(backends.Problem, "session", "%v", err)
 		return false
 	}
-	d.add(Fact, "session", "made in %v", time.Since(start).Round(time.Millisecond))
+	d.add(backends.OK, "session", "made in %v", time.Since(start).Round(time.Millisecond))
 	return d.head()
 }
 
@@ -185,5 +165,5 @@ func (d *diagnosis) denied(to, action string, err error) {
 	if d.b.express {
 		action = sessionAction + " in mode ReadWrite"
 	}
-	d.add(Problem, "permission", "%s is missing, to %s: %v", action, to, err)
+	d.add(backends.Problem, "permission", "%s is missing, to %s: %v", action, to, err)
 }

@@ -81,7 +81,7 @@ func (d *diagnosis) measure(what, action string, names []string, do func(name st
 			d.denied(what, action, err)
 			return false
 		case err != nil:
-			d.add(Problem, what, "%v", err)
+			d.add(backends.Problem, what, "%v", err)
 			return false
 		}
 		times = append(times, time.Since(start))
@@ -91,7 +91,7 @@ func (d *diagnosis) measure(what, action string, names []string, do func(name st
 	for i, t := range times {
 		text[i] = fmt.Sprintf("%.1f", float64(t)/float64(time.Millisecond))
 	}
-	d.add(Fact, what, "took %s ms", strings.Join(text, ", "))
+	d.add(backends.OK, what, "took %s ms", strings.Join(text, ", "))
 	return true
 }
 
@@ -99,15 +99,15 @@ func (d *diagnosis) measure(what, action string, names []string, do func(name st
 // Some S3-compatible servers ignore one or the other.
 func (d *diagnosis) promise(taken, wrong string, content []byte, crc uint32) bool {
 	if err := d.append(taken, content, crc); errors.Is(err, backends.ErrExists) {
-		d.add(Fact, "conditional writes", "a name that is taken is refused")
+		d.add(backends.OK, "conditional writes", "a name that is taken is refused")
 	} else {
-		d.add(Problem, "conditional writes", "a second write of the same name came to %q, not to a refusal: "+
+		d.add(backends.Problem, "conditional writes", "a second write of the same name came to %q, not to a refusal: "+
 			"the store ignores If-None-Match, and two writers could overwrite each other's objects", fmt.Sprint(err))
 	}
 	if err := d.append(wrong, content, crc^1); errors.Is(err, backends.ErrChecksum) {
-		d.add(Fact, "checksums", "bytes that do not match their CRC-32C are refused")
+		d.add(backends.OK, "checksums", "bytes that do not match their CRC-32C are refused")
 	} else {
-		d.add(Problem, "checksums", "a write with a wrong checksum came to %q, not to a refusal: "+
+		d.add(backends.Problem, "checksums", "a write with a wrong checksum came to %q, not to a refusal: "+
 			"the store would keep what was damaged or cut off on the way", fmt.Sprint(err))
 	}
 	return context.Cause(d.ctx) == nil

@@ -27,7 +27,7 @@ func (d *diagnosis) lifecycle() {
 		&s3.GetBucketLifecycleConfigurationInput{Bucket: &d.b.options.Bucket})
 	switch {
 	case code(err) == "NoSuchLifecycleConfiguration":
-		d.add(Fact, "lifecycle", "the bucket has no rules")
+		d.add(backends.OK, "lifecycle", "the bucket has no rules")
 		return
 	case err != nil:
 		d.unseen("lifecycle", lifecycleAction, err)
@@ -40,24 +40,24 @@ func (d *diagnosis) lifecycle() {
 		}
 	}
 	if len(d.findings) == before {
-		d.add(Fact, "lifecycle", "no rule touches objects")
+		d.add(backends.OK, "lifecycle", "no rule touches objects")
 	}
 }
 
 func (d *diagnosis) rule(rule types.LifecycleRule) {
 	id := aws.ToString(rule.ID)
 	if e := rule.Expiration; e != nil && e.Date != nil {
-		d.add(Problem, "lifecycle", "rule %q deletes everything at %v: remove it", id, *e.Date)
+		d.add(backends.Problem, "lifecycle", "rule %q deletes everything at %v: remove it", id, *e.Date)
 	} else if e != nil && e.Days != nil {
 		if age := time.Duration(*e.Days) * 24 * time.Hour; age < d.retention {
-			d.add(Problem, "lifecycle", "rule %q deletes objects after %v, and they must live %v: remove it", id, age, d.retention)
+			d.add(backends.Problem, "lifecycle", "rule %q deletes objects after %v, and they must live %v: remove it", id, age, d.retention)
 		} else {
-			d.add(Warning, "lifecycle", "rule %q deletes objects after %v, also those that partitions with one replica still need: "+
+			d.add(backends.Warning, "lifecycle", "rule %q deletes objects after %v, also those that partitions with one replica still need: "+
 				"remove it, the daemon deletes what is not needed", id, age)
 		}
 	}
 	if len(rule.Transitions) > 0 {
-		d.add(Problem, "lifecycle", "rule %q moves objects to another storage class, where reading them takes long: "+
+		d.add(backends.Problem, "lifecycle", "rule %q moves objects to another storage class, where reading them takes long: "+
 			"remove it", id)
 	}
 }
@@ -88,18 +88,18 @@ func (d *diagnosis) versioning() {
 	case err != nil:
 		d.unseen("versioning", versionAction, err)
 	case out.Status == types.BucketVersioningStatusEnabled:
-		d.add(Warning, "versioning", "it is on: every object that is deleted stays and is paid for; "+
+		d.add(backends.Warning, "versioning", "it is on: every object that is deleted stays and is paid for; "+
 			"suspend it, or expire noncurrent versions after a day")
 	default:
-		d.add(Fact, "versioning", "it is off")
+		d.add(backends.OK, "versioning", "it is off")
 	}
 }
 
 // unseen reports a check that was not possible.
 func (d *diagnosis) unseen(check, action string, err error) {
 	if errors.Is(classify(err), backends.ErrDenied) {
-		d.add(Fact, check, "not looked at: that takes %s", action)
+		d.add(backends.OK, check, "not looked at: that takes %s", action)
 		return
 	}
-	d.add(Fact, check, "not looked at: %v", err)
+	d.add(backends.OK, check, "not looked at: %v", err)
 }

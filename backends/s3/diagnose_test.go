@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc/test/bufconn"
 
+	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/s3"
 	"github.com/walbridge/walbridge/backends/s3/s3test"
 )
@@ -25,56 +26,56 @@ func TestDiagnoseExpress(t *testing.T) {
 		server    s3test.Options
 		fault     s3test.Fault
 		retention time.Duration
-		severity  s3.Severity
+		severity  backends.Verdict
 		want      string // part of "check: detail"
 	}{
-		"healthy":   {severity: s3.Fact, want: "zone use1-az4"},
-		"session":   {severity: s3.Fact, want: "session: made in"},
-		"identity":  {severity: s3.Fact, want: "identity: access key " + s3test.AccessKey},
-		"latencies": {severity: s3.Fact, want: "write 256 KiB: took "},
+		"healthy":   {severity: backends.OK, want: "zone use1-az4"},
+		"session":   {severity: backends.OK, want: "session: made in"},
+		"identity":  {severity: backends.OK, want: "identity: access key " + s3test.AccessKey},
+		"latencies": {severity: backends.OK, want: "write 256 KiB: took "},
 		"no session": {
 			fault:    s3test.Fault{Op: s3test.CreateSession, Kind: s3test.Denied},
-			severity: s3.Problem, want: "permission: s3express:CreateSession in mode ReadWrite is missing",
+			severity: backends.Problem, want: "permission: s3express:CreateSession in mode ReadWrite is missing",
 		},
 		"read only": {
 			fault:    s3test.Fault{Op: s3test.PutObject, Kind: s3test.Denied},
-			severity: s3.Problem, want: "permission: s3express:CreateSession in mode ReadWrite is missing",
+			severity: backends.Problem, want: "permission: s3express:CreateSession in mode ReadWrite is missing",
 		},
 		"other region": {
 			fault:    s3test.Fault{Op: s3test.HeadBucket, Kind: s3test.Moved},
-			severity: s3.Problem, want: "region: the bucket is in eu-west-1",
+			severity: backends.Problem, want: "region: the bucket is in eu-west-1",
 		},
 		"clock": {
 			server:   s3test.Options{Skew: -time.Hour},
-			severity: s3.Problem, want: "clock: the store's clock is -1h0m",
+			severity: backends.Problem, want: "clock: the store's clock is -1h0m",
 		},
 		"careless with names": {
 			fault:    s3test.Fault{Op: s3test.PutObject, Kind: s3test.Careless},
-			severity: s3.Problem, want: "conditional writes: a second write",
+			severity: backends.Problem, want: "conditional writes: a second write",
 		},
 		"careless with bytes": {
 			fault:    s3test.Fault{Op: s3test.PutObject, Kind: s3test.Careless},
-			severity: s3.Problem, want: "checksums: a write with a wrong checksum",
+			severity: backends.Problem, want: "checksums: a write with a wrong checksum",
 		},
 		"expires": {
 			server:    s3test.Options{Lifecycle: rules(`<Filter><Prefix>wal/</Prefix></Filter>` + oneDay)},
-			retention: twoDays, severity: s3.Problem, want: `lifecycle: rule "tidy" deletes objects after 24h0m0s`,
+			retention: twoDays, severity: backends.Problem, want: `lifecycle: rule "tidy" deletes objects after 24h0m0s`,
 		},
 		"expires, retention not known": {
 			server:   s3test.Options{Lifecycle: rules(`<Prefix/>` + oneDay)},
-			severity: s3.Warning, want: `lifecycle: rule "tidy" deletes objects after 24h0m0s, also those`,
+			severity: backends.Warning, want: `lifecycle: rule "tidy" deletes objects after 24h0m0s, also those`,
 		},
 		"expires later": {
 			server:    s3test.Options{Lifecycle: rules(`<Prefix/><Expiration><Days>3</Days></Expiration>`)},
-			retention: twoDays, severity: s3.Warning, want: `lifecycle: rule "tidy" deletes objects after 72h0m0s, also those`,
+			retention: twoDays, severity: backends.Warning, want: `lifecycle: rule "tidy" deletes objects after 72h0m0s, also those`,
 		},
 		"expires elsewhere": {
 			server:    s3test.Options{Lifecycle: rules(`<Filter><Prefix>logs/</Prefix></Filter>` + oneDay)},
-			retention: twoDays, severity: s3.Fact, want: "lifecycle: no rule",
+			retention: twoDays, severity: backends.OK, want: "lifecycle: no rule",
 		},
 		"rules not to be seen": {
 			fault:    s3test.Fault{Op: s3test.GetLifecycle, Kind: s3test.Denied},
-			severity: s3.Fact, want: "lifecycle: not looked at",
+			severity: backends.OK, want: "lifecycle: not looked at",
 		},
 	} {
 		runVirtual(t, name, func(t *testing.T) {
@@ -93,13 +94,13 @@ func TestDiagnoseExpress(t *testing.T) {
 }
 
 // wantFinding checks that the finding exists, and that no other is worse.
-func wantFinding(t *testing.T, findings []s3.Finding, severity s3.Severity, want string) {
+func wantFinding(t *testing.T, findings []backends.Finding, severity backends.Verdict, want string) {
 	t.Helper()
 	found := false
 	for _, f := range findings {
-		found = found || f.Severity == severity && strings.Contains(f.Check+": "+f.Detail, want)
-		if f.Severity > severity {
-			t.Errorf("worse than %v: %v %s: %s", severity, f.Severity, f.Check, f.Detail)
+		found = found || f.Verdict == severity && strings.Contains(f.Check+": "+f.Detail, want)
+		if f.Verdict > severity {
+			t.Errorf("worse than %v: %v %s: %s", severity, f.Verdict, f.Check, f.Detail)
 		}
 	}
 	if !found {
@@ -110,7 +111,7 @@ func wantFinding(t *testing.T, findings []s3.Finding, severity s3.Severity, want
 func TestDiagnoseWithoutCredentials(t *testing.T) {
 	server := startExpress(t, s3test.Options{})
 	environment(t, "", "")
-	wantFinding(t, s3.Diagnose(within(t, 10*time.Second), options(server), 0), s3.Problem, "identity: no credentials")
+	wantFinding(t, s3.Diagnose(within(t, 10*time.Second), options(server), 0), backends.Problem, "identity: no credentials")
 }
 
 // For plain S3, the finding names the missing action.
@@ -138,7 +139,7 @@ func TestDiagnoseDenied(t *testing.T) {
 			o.SetDialer(network.DialContext)
 			found := false
 			for _, f := range s3.Diagnose(within(t, 10*time.Second), o, 0) {
-				found = found || f.Severity == s3.Problem && strings.Contains(f.Detail, action+" is missing")
+				found = found || f.Verdict == backends.Problem && strings.Contains(f.Detail, action+" is missing")
 			}
 			if !found {
 				t.Errorf("a %s that is refused: no finding that names %s", method, action)

@@ -140,8 +140,8 @@ func TestDiagnoseS3Mock(t *testing.T) {
 	server := startS3Mock(t, "zone-b")
 	o := parse(t, zoneURL("zone-b", "wal", server.URL()))
 	findings := s3.Diagnose(within(t, time.Minute), o, time.Hour)
-	wantFinding(t, findings, s3.Fact, "conditional writes: a name that is taken is refused")
-	wantFinding(t, findings, s3.Fact, "versioning: it is off")
+	wantFinding(t, findings, backends.OK, "conditional writes: a name that is taken is refused")
+	wantFinding(t, findings, backends.OK, "versioning: it is off")
 
 	client := sdk.New(sdk.Options{
 		BaseEndpoint: aws.String(server.URL()), UsePathStyle: true, Region: "us-east-1",
@@ -163,6 +163,6 @@ func TestDiagnoseS3Mock(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	wantFinding(t, s3.Diagnose(within(t, time.Minute), o, time.Hour), s3.Warning, "versioning: it is on")
-	wantFinding(t, s3.Diagnose(within(t, time.Minute), o, 48*time.Hour), s3.Problem, `lifecycle: rule "tidy"`)
+	wantFinding(t, s3.Diagnose(within(t, time.Minute), o, time.Hour), backends.Warning, "versioning: it is on")
+	wantFinding(t, s3.Diagnose(within(t, time.Minute), o, 48*time.Hour), backends.Problem, `lifecycle: rule "tidy"`)
 }

@@ -3,9 +3,13 @@ package main
 import (
 	"fmt"
 	"io"
+	"log/slog"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/registry"
 	"github.com/walbridge/walbridge/server/config"
 )
 
@@ -44,9 +48,19 @@ func configCommand() *cobra.Command {
 }
 
 func loadConfig(path string) (*config.Config, error) {
-	c, err := config.Load(path, checkZone)
+	c, err := config.Load(path, registry.Validate)
 	if err != nil {
 		return nil, exitError{exitUsage, err}
 	}
 	return c, nil
+}
+
+// openStores returns lazily opened buckets for commands that access storage without a daemon.
+func openStores(zones []config.Zone) []backends.Zone {
+	var opened []backends.Zone
+	for _, z := range zones {
+		bucket := registry.OpenLazy(z.URL, time.Minute, slog.New(slog.DiscardHandler))
+		opened = append(opened, backends.Zone{Name: z.Name, Bucket: bucket})
+	}
+	return opened
 }

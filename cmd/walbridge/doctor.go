@@ -1,153 +1,125 @@
 package main
 
 import (
+	"bytes"
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/doctor"
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/savings"
 	"github.com/walbridge/walbridge/server/config"
 )
 
-// verdict is how bad a finding is.
-type verdict string
-
-const (
-	fine    verdict = "ok"
-	warning verdict = "warning"
-	problem verdict = "problem"
-)
-
-// finding is the result of one check.
-type finding struct {
-	Verdict verdict `json:"verdict"`
-	Check   string  `json:"check"`
-	Detail  string  `json:"detail"`
-	// Do is how to fix it; empty if there is nothing to fix.
-	Do string `json:"remedy,omitempty"`
-}
-
-// examination collects findings.
-type examination struct {
-	config   *config.Config
-	agent    string
-	client   client
-	findings []finding
-}
-
-func (e *examination) fine(check, format string, args ...any) {
-	e.findings = append(e.findings, finding{Verdict: fine, Check: check, Detail: fmt.Sprintf(format, args...)})
-}
-
-func (e *examination) warn(check, do, format string, args ...any) {
-	e.findings = append(e.findings, finding{Verdict: warning, Check: check, Detail: fmt.Sprintf(format, args...), Do: do})
-}
-
-func (e *examination) wrong(check, do, format string, args ...any) {
-	e.findings = append(e.findings, finding{Verdict: problem, Check: check, Detail: fmt.Sprintf(format, args...), Do: do})
-}
-
-func (e *examination) problems() (n int) {
-	for _, f := range e.findings {
-		if f.Verdict == problem {
-			n++
-		}
-	}
-	return n
+type doctorOptions struct {
+	doctor.Options
+	config  string
+	measure bool
+	output  outputFormat
+	timeout time.Duration
 }
 
 func doctorCommand() *cobra.Command {
-	var path string
-	var output outputFormat
-	var e examination
-	var timeout time.Duration
-	var times bool
-	c := &cobra.Command{
-		Use:   "doctor --config FILE",
-		Short: "Find problems in the setup, and say how to fix them",
-		Long: `Doctor checks the configuration, the host's clock, disks and limits, the daemon and its socket, the broker's agent and
-log directories, and each zone. To test a zone, it writes, reads, lists and deletes one small object.
+	o := doctorOptions{Options: doctor.Options{Version: buildVersion()}}
+	cmd := &cobra.Command{
+		Use:   "doctor",
+		Short: "Diagnose the installation and suggest remedies",
+		Long: `Check the configuration, the host's clock, disks and limits, the daemon, the agent and every bucket.
+Buckets are tested by writing, reading, listing and deleting small objects.
 
-Run it as the daemon's user, to check that user's permissions. Run it on every broker's host: it records the names of the
-zones in their buckets, so that it can find swapped zones. The daemon may be running.
+Run doctor as the daemon's user to test its permissions. Run it on every broker host: it records the
+zone names in the buckets to detect inconsistent configurations.
 
-With --measure it checks nothing, but measures how long appends and reads take in each zone, by size. It says first what that
-costs, takes at most 15 seconds per zone, and deletes what it has written.
+With --measure, doctor instead measures append and read latency by bucket and object size. It prints
+the estimated cost first, runs for at most 15 seconds per bucket, and deletes its test objects.
 
-It exits with 0 if there is no problem, 1 if there is one, and 2 if the configuration is wrong.`,
-		Example: `  runuser -u walbridge -- walbridge doctor --config /etc/walbridge/walbridge.yaml
+Exit codes: 0 no problems (warnings are allowed), 1 problems found, 2 invalid configuration.`,
+		Example: `  runuser -u walbridge -- walbridge doctor
   walbridge doctor --measure --output json`,
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
+			ctx, cancel := context.WithTimeout(cmd.Context(), o.timeout)
 			defer cancel()
-			if times {
-				return measure(ctx, path, cmd.OutOrStdout(), cmd.ErrOrStderr(), output)
+			if o.measure {
+				return o.runMeasure(ctx, cmd.OutOrStdout(), cmd.ErrOrStderr())
 			}
-			configured := e.all(ctx, path)
-			if err := printFindings(cmd.OutOrStdout(), e.findings, output); err != nil {
-				return err
-			}
-			switch n := e.problems(); {
-			case !configured:
-				return usageErrorf("%s is not valid", path)
-			case n > 0:
-				return fmt.Errorf("%d of %d findings are problems", n, len(e.findings))
-			}
-			return nil
+			return o.runChecks(ctx, cmd.OutOrStdout())
 		},
 	}
-	c.Flags().StringVar(&path, "config", "/etc/walbridge/walbridge.yaml", "the configuration file")
-	c.Flags().BoolVar(&times, "measure", false, "measure how long the zones take, instead of checking the setup")
-	c.Flags().StringVar(&e.agent, "agent", agentJar, "the jar of the brokers' agent")
-	addDaemonFlags(c, &e.client, "")
-	output.addFlag(c)
-	c.Flags().DurationVar(&timeout, "timeout", time.Minute, "timeout of all checks together")
-	return c
+	flags := cmd.Flags()
+	flags.BoolVar(&o.measure, "measure", false, "measure bucket latency instead of running the checks")
+	flags.StringVar(&o.AgentJar, "agent", agentJar, "path of the agent jar")
+	flags.DurationVar(&o.timeout, "timeout", time.Minute, "timeout for the whole command")
+	addConfigFlag(cmd, &o.config)
+	addDaemonFlags(cmd, &o.Daemon, "")
+	flags.Lookup("target").Usage += " (default: listen in --config)"
+	o.output.addFlag(cmd)
+	return cmd
 }
 
-// all runs every check. It returns false if the configuration is invalid and nothing else could be checked.
-func (e *examination) all(ctx context.Context, path string) (configured bool) {
-	c, err := config.Load(path, checkZone)
+func (o *doctorOptions) runChecks(ctx context.Context, w io.Writer) error {
+	c, err := loadConfig(o.config)
 	if err != nil {
-		e.wrong("configuration", "correct it; walbridge config reference explains every key", "%v", err)
-		return false
+		return errors.Join(usageErrorf("%s is not valid", o.config), o.printFindings(w, backends.Finding{
+			Verdict: backends.Problem, Check: "configuration", Detail: err.Error(),
+			Remedy: "correct the file; see walbridge config reference",
+		}))
 	}
-	e.config = c
-	e.fine("configuration", "%s: broker %d of cluster %s, %d zones, quorum %d", path, c.BrokerID, c.ClusterID,
-		len(c.Zones), c.Quorum)
-	if len(c.Zones) == c.Quorum {
-		e.warn("configuration", "add a zone, or accept that writes stop when one is down",
-			"the quorum of %d needs all %d zones: if one is down, writes fail", c.Quorum, len(c.Zones))
+	findings := doctor.Run(ctx, c, o.Options)
+	if n := doctor.CountProblems(findings); n > 0 {
+		err = fmt.Errorf("%d of %d checks failed", n, len(findings))
 	}
-	e.host()
-	e.access()
-	status := e.daemon(ctx)
-	e.agentVersion()
-	e.zones(ctx, status)
-	return true
+	return errors.Join(err, o.printFindings(w, findings...))
 }
 
-func printFindings(w io.Writer, findings []finding, output outputFormat) error {
-	if output == "json" {
-		enc := json.NewEncoder(w)
-		enc.SetIndent("", "  ")
-		return enc.Encode(findings)
+func (o *doctorOptions) printFindings(w io.Writer, findings ...backends.Finding) error {
+	if o.output == "json" {
+		return printJSON(w, findings)
 	}
+	var b bytes.Buffer
 	for _, f := range findings {
-		indented := strings.ReplaceAll(f.Detail, "\n", "\n    ")
-		if _, err := fmt.Fprintf(w, "%-8s %s: %s\n", f.Verdict, f.Check, indented); err != nil {
-			return err
-		}
-		if f.Do != "" {
-			if _, err := fmt.Fprintf(w, "         -> %s\n", f.Do); err != nil {
-				return err
-			}
+		fmt.Fprintf(&b, "%-8s %s: %s\n", f.Verdict, f.Check, strings.ReplaceAll(f.Detail, "\n", "\n    "))
+		if f.Remedy != "" {
+			fmt.Fprintf(&b, "         -> %s\n", f.Remedy)
 		}
 	}
-	return nil
+	_, err := b.WriteTo(w)
+	return err
+}
+
+func (o *doctorOptions) runMeasure(ctx context.Context, stdout, stderr io.Writer) error {
+	c, err := loadConfig(o.config)
+	if err != nil {
+		return err
+	}
+	prices, err := pricesOf(c)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintln(stderr, doctor.MeasurePlan(len(c.Zones), prices))
+	var progress atomic.Value
+	progress.Store("")
+	stop := showProgress(stderr, func() string { return progress.Load().(string) })
+	results, err := doctor.Measure(ctx, c, func(line string) { progress.Store(line) })
+	stop()
+	if o.output == "json" {
+		return errors.Join(printJSON(stdout, results), err)
+	}
+	t := table{header: "ZONE\tOBJECTS\tSIZE\tAPPEND P50\tAPPEND P99\tREAD P50\tREAD P99"}
+	ms := func(v float64) string { return fmt.Sprintf("%.1f ms", v) }
+	for _, r := range results {
+		t.add(r.Zone, r.Objects, config.Bytes(r.Bytes),
+			ms(r.Append.P50), ms(r.Append.P99), ms(r.Read.P50), ms(r.Read.P99))
+	}
+	if len(results) > 0 {
+		t.footer = fmt.Sprintf("\nwalbridge savings assumes %v for one append plus one read.", savings.StoreTime)
+	}
+	return errors.Join(t.print(stdout), err)
 }

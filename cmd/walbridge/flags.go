@@ -6,7 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"google.golang.org/grpc"
 
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/daemonclient"
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/kafkaclient"
 )
 
@@ -29,12 +31,20 @@ func hideDefaults(cmd *cobra.Command, names ...string) {
 }
 
 // addDaemonFlags adds the flags for connecting to a daemon. The TLS flags are named as in grpcurl.
-func addDaemonFlags(cmd *cobra.Command, c *client, target string) {
+func addDaemonFlags(cmd *cobra.Command, c *daemonclient.Options, target string) {
 	flags := cmd.Flags()
-	flags.StringVar(&c.target, "target", target, "daemon address: unix:///path or tcp://host:port")
-	flags.StringVar(&c.ca, "cacert", "", "PEM file of the CA that signed the daemon's certificate (default: system CAs)")
-	flags.StringVar(&c.cert, "cert", "", "PEM file of the client certificate for mTLS, signed by tls.ca")
-	flags.StringVar(&c.key, "key", "", "PEM file of the client's private key")
+	flags.StringVar(&c.Target, "target", target, "daemon address: unix:///path or tcp://host:port")
+	flags.StringVar(&c.CA, "cacert", "", "PEM file of the CA that signed the daemon's certificate (default: system CAs)")
+	flags.StringVar(&c.Cert, "cert", "", "PEM file of the client certificate for mTLS, signed by tls.ca")
+	flags.StringVar(&c.Key, "key", "", "PEM file of the client's private key")
+}
+
+func dialDaemon(o daemonclient.Options) (*grpc.ClientConn, error) {
+	conn, err := o.Dial()
+	if err != nil {
+		return nil, exitError{exitUsage, err}
+	}
+	return conn, nil
 }
 
 // kafkaFlags are the connection flags of Kafka's own command-line tools.

@@ -9,11 +9,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/daemonclient"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
 type gcOptions struct {
-	daemon  client
+	daemon  daemonclient.Options
 	dryRun  bool
 	output  outputFormat
 	timeout time.Duration
@@ -53,14 +54,14 @@ type gcWindow struct {
 }
 
 func (o *gcOptions) run(ctx context.Context, w io.Writer) error {
-	conn, err := o.daemon.dial()
+	conn, err := dialDaemon(o.daemon)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
 	stream, err := walbridgev1.NewWalServiceClient(conn).RunGC(ctx, &walbridgev1.RunGCRequest{DryRun: o.dryRun})
 	if err != nil {
-		return o.daemon.explain(err)
+		return o.daemon.Explain(err)
 	}
 	t := table{header: "WINDOW\tSTATE\tKIND\tINCARNATION\tREASON"}
 	counts := map[string]int{}
@@ -70,7 +71,7 @@ func (o *gcOptions) run(ctx context.Context, w io.Writer) error {
 			break
 		}
 		if err != nil {
-			return errors.Join(t.print(w), o.daemon.explain(err))
+			return errors.Join(t.print(w), o.daemon.Explain(err))
 		}
 		v := gcWindow{r.GetWindow().AsTime(), r.GetIncarnation(), r.GetKind(), r.GetExpired(), r.GetReason()}
 		if o.output == "json" {

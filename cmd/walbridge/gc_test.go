@@ -3,15 +3,13 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/walbridge/walbridge/integration/harness/await"
+	"github.com/stretchr/testify/require"
 )
 
 func TestPurge(t *testing.T) {
@@ -50,37 +48,16 @@ func TestPurge(t *testing.T) {
 	purge(exitOK, 0, "Deleting these objects", "--broker", "1", "--before", soon, "--yes")
 }
 
-// The daemon explains what it deletes, and what not.
 func TestGC(t *testing.T) {
 	config, zones, name := zonesWithObject(t)
-	socket := filepath.Join(t.TempDir(), "s")
-	b, err := os.ReadFile(config)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(config, []byte(strings.Replace(string(b), "/run/w.sock", socket, 1)), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	served := make(chan int, 1)
-	go func() { served <- run(ctx, []string{"serve", "--config", config}, io.Discard, io.Discard) }()
-	defer func() {
-		cancel()
-		if code := <-served; code != exitOK {
-			t.Errorf("serve: exit code %d", code)
-		}
-	}()
-	var stdout string
-	err = await.Until(t.Context(), 20*time.Second, "the daemon serves", func(context.Context) error {
-		code, out, stderr := walbridge(t, "gc", "--dry-run", "--target", "unix://"+socket, "--output", "json")
-		if stdout = out; code != exitOK {
-			return fmt.Errorf("exit code %d: %s", code, stderr)
-		}
-		return nil
+	c, err := loadConfig(config)
+	require.NoError(t, err)
+	startDaemon(t, c.Listen, func(ctx context.Context) error {
+		root := rootCommand()
+		root.SetArgs([]string{"serve", "--config", config})
+		return root.ExecuteContext(ctx)
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	stdout := expect(t, exitOK, "", "gc", "--dry-run", "--target", c.Listen, "--output", "json")
 	var m gcWindow
 	if err := json.Unmarshal([]byte(strings.SplitN(stdout, "\n", 2)[0]), &m); err != nil {
 		t.Fatalf("%v: %s", err, stdout)
@@ -88,10 +65,6 @@ func TestGC(t *testing.T) {
 	if m.Expired || m.Incarnation != 1 || m.Kind != "unreplicated" || !strings.Contains(m.Reason, "some of it may be only") {
 		t.Errorf("got %+v", m)
 	}
-	if code, out, stderr := walbridge(t, "gc", "--target", "unix://"+socket); code != exitOK || !strings.Contains(out, "0 expired") {
-		t.Errorf("exit code %d: %s%s", code, out, stderr)
-	}
-	if _, err := os.Stat(filepath.Join(zones[0], name)); err != nil {
-		t.Error(err)
-	}
+	expect(t, exitOK, "0 expired", "gc", "--target", c.Listen)
+	require.FileExists(t, filepath.Join(zones[0], name))
 }

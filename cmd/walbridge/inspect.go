@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/registry"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/frame"
 )
@@ -85,10 +86,13 @@ type entryReport struct {
 
 func inspect(ctx context.Context, w io.Writer, target string, output outputFormat, depth frame.Depth) error {
 	zone, name, err := splitObject(target)
+	if err == nil {
+		err = registry.Validate(zone)
+	}
 	if err != nil {
 		return exitError{exitUsage, err}
 	}
-	bucket, err := openZone(ctx, zone, slog.New(slog.DiscardHandler))
+	bucket, err := registry.Open(ctx, zone, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err
 	}

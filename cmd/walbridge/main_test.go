@@ -4,19 +4,19 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"log/slog"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/oklog/ulid/v2"
+	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
-	"github.com/walbridge/walbridge/backends/backendtest"
 	"github.com/walbridge/walbridge/backends/file"
+	"github.com/walbridge/walbridge/integration/harness/await"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/frame"
 )
@@ -26,6 +26,29 @@ func walbridge(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	var out, errs bytes.Buffer
 	code = run(t.Context(), args, &out, &errs)
 	return code, out.String(), errs.String()
+}
+
+// expect runs a command, checks its exit code and a substring of its output, and returns its standard output.
+func expect(t *testing.T, wantCode int, wantOutput string, args ...string) string {
+	t.Helper()
+	code, stdout, stderr := walbridge(t, args...)
+	require.Equal(t, wantCode, code, "exit code of %q: %s%s", args, stdout, stderr)
+	require.Contains(t, stdout+stderr, wantOutput, "output of %q", args)
+	return stdout
+}
+
+// startDaemon runs serve until the test ends, and waits for the daemon at target to become healthy.
+func startDaemon(t *testing.T, target string, serve func(context.Context) error) {
+	t.Helper()
+	done := make(chan error, 1)
+	go func() { done <- serve(t.Context()) }()
+	t.Cleanup(func() { require.NoError(t, <-done) })
+	require.NoError(t, await.Until(t.Context(), time.Minute, "the daemon is healthy", func(context.Context) error {
+		if code, _, stderr := walbridge(t, "status", "--target", target); code != exitOK {
+			return errors.New(stderr)
+		}
+		return nil
+	}))
 }
 
 func TestUsage(t *testing.T) {
@@ -191,66 +214,5 @@ func TestSplitObject(t *testing.T) {
 		if err != nil || zone != want[0] || name != want[1] {
 			t.Errorf("%s: got %q, %q, %v", target, zone, name, err)
 		}
-	}
-}
-
-// A zone that becomes available late works from then on.
-func TestLazyZone(t *testing.T) {
-	backendtest.Run(t, func(t *testing.T) backends.Bucket {
-		dir := filepath.Join(t.TempDir(), "zone")
-		z := newLazyZone(capsOf(t, "file://"+dir), func(ctx context.Context) (backends.Bucket, error) {
-			return file.Open(ctx, dir)
-		})
-		if _, err := z.Create(t.Context(), "a"); err == nil {
-			t.Error("created an object in a zone that is not there")
-		}
-		if err := os.Mkdir(dir, 0o700); err != nil {
-			t.Fatal(err)
-		}
-		return z
-	})
-}
-
-func capsOf(t *testing.T, zoneURL string) backends.Caps {
-	t.Helper()
-	z, err := parseZone(zoneURL)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return z.caps
-}
-
-// Every store supports at least what is said of it before it is open.
-func TestCapsOf(t *testing.T) {
-	for zoneURL, appends := range map[string]bool{
-		"file:///srv/a": true, "gs://bucket/prefix?mode=zonal": true, "gs://bucket": false, "gs://bucket?mode=regional": false,
-		"s3://bucket--use1-az4--x-s3?region=us-east-1": false, "azblob://account/container": true,
-	} {
-		if got := capsOf(t, zoneURL); got.Appends > 1 != appends || got.MaxAppend < 1 {
-			t.Errorf("%s: %+v, appends %v", zoneURL, got, appends)
-		}
-	}
-	b, err := file.Open(t.Context(), t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer b.Close()
-	if got := capsOf(t, "file:///srv/a"); got != b.Caps() {
-		t.Errorf("a zone of files before it is open: %+v, and then %+v", got, b.Caps())
-	}
-}
-
-// A zone that does not open is tried every second: its store must not say why each time, but must be heard later.
-func TestLoggerIsSilentWhileAZoneDoesNotOpen(t *testing.T) {
-	var out bytes.Buffer
-	var off atomic.Bool
-	logger := slog.New(silenced{slog.NewTextHandler(&out, nil), &off}).With("zone", "a")
-	logger.Info("first")
-	off.Store(true)
-	logger.WithGroup("g").Warn("again")
-	off.Store(false)
-	logger.Warn("later")
-	if got := out.String(); strings.Count(got, "zone=a") != 2 || strings.Contains(got, "again") {
-		t.Errorf("logged %q", got)
 	}
 }

@@ -3,20 +3,26 @@ package main
 import (
 	"maps"
 
+	"github.com/walbridge/walbridge/backends/registry"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/relay/price"
 )
 
-// pricesOf returns what the zones' stores cost, as far as that is known: the list prices of the cloud that they are all in,
-// replaced by the operator's own.
+// pricesOf returns the list prices that apply to all zones, if any, with the overrides in relay.prices.
 func pricesOf(c *config.Config) (price.Prices, error) {
 	clouds := map[string]price.Prices{}
 	for _, z := range c.Zones {
-		zone, err := parseZone(z.URL)
+		location, err := registry.Parse(z.URL)
 		if err != nil {
 			return nil, exitError{exitUsage, err}
 		}
-		clouds[zone.cloud.Name] = zone.cloud.Prices
+		cloud, _ := price.Known().Detect([]string{location.ZoneID})
+		if location.Cloud != "" {
+			if cloud, err = price.Known().Cloud(location.Cloud); err != nil {
+				return nil, err
+			}
+		}
+		clouds[cloud.Name] = cloud.Prices
 	}
 	prices := price.Prices{}
 	if len(clouds) == 1 {

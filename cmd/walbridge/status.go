@@ -13,11 +13,12 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/encoding/protojson"
 
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/daemonclient"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
 func statusCommand() *cobra.Command {
-	var daemon client
+	var daemon daemonclient.Options
 	var output outputFormat
 	var bootstrap, properties string
 	var timeout time.Duration
@@ -38,14 +39,14 @@ It exits with 1 if the daemon does not answer or is not healthy.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 			defer cancel()
-			conn, err := daemon.dial()
+			conn, err := dialDaemon(daemon)
 			if err != nil {
 				return err
 			}
 			defer conn.Close()
 			status, err := walbridgev1.NewWalServiceClient(conn).GetStatus(ctx, &walbridgev1.GetStatusRequest{Topics: bootstrap != ""})
 			if err != nil {
-				return daemon.explain(err)
+				return daemon.Explain(err)
 			}
 			if bootstrap != "" {
 				if err := nameTopics(ctx, status.GetRelay().GetTopics(), bootstrap, properties); err != nil {
@@ -56,7 +57,7 @@ It exits with 1 if the daemon does not answer or is not healthy.`,
 				return err
 			}
 			if !status.GetHealthy() {
-				return fmt.Errorf("daemon at %s is degraded", daemon.target)
+				return fmt.Errorf("daemon at %s is degraded", daemon.Target)
 			}
 			return nil
 		},

@@ -13,7 +13,7 @@ import (
 func zonesWithObject(t *testing.T) (config string, zones []string, name string) {
 	first, name := zoneWithObject(t)
 	zones = []string{first, t.TempDir(), t.TempDir()}
-	text := "cluster_id: cluster\nbroker_id: 1\nlisten: unix:///run/w.sock\nzones:\n"
+	text := fmt.Sprintf("cluster_id: cluster\nbroker_id: 1\nlisten: unix://%s/s\nzones:\n", t.TempDir())
 	for i, dir := range zones {
 		if i > 0 {
 			if err := os.CopyFS(dir, os.DirFS(first)); err != nil {

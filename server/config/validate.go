@@ -15,6 +15,8 @@ import (
 
 	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
+
+	"github.com/walbridge/walbridge/backends"
 )
 
 // validator collects the errors in a configuration file.
@@ -93,7 +95,7 @@ func (v *validator) checkZones(c *Config) {
 // checkBucket validates a bucket URL and appends its failure domain to used.
 func (v *validator) checkBucket(at, storeURL string, used []string, uniqueHint string) []string {
 	u, err := url.Parse(storeURL)
-	shown := Redact(storeURL)
+	shown := backends.RedactURL(storeURL)
 	v.require(err == nil && u.Scheme != "", at, shown)
 	if err != nil {
 		return used
@@ -102,7 +104,7 @@ func (v *validator) checkBucket(at, storeURL string, used []string, uniqueHint s
 	shared := slices.ContainsFunc(used, func(other string) bool { return overlap(b, other) })
 	v.require(!shared, at, shown, uniqueHint)
 	if err := v.zone(storeURL); err != nil {
-		v.require(false, at, shown, fmt.Sprintf("a valid bucket URL: %v", RedactError(err, storeURL)))
+		v.require(false, at, shown, fmt.Sprintf("a valid bucket URL: %v", backends.RedactError(err, storeURL)))
 	}
 	if shared {
 		return used

@@ -1,13 +1,13 @@
-package config
+package backends
 
 import (
 	"net/url"
 	"strings"
 )
 
-// Redact returns a bucket URL with its password and AWS external ID masked.
-func Redact(zone string) string {
-	u, err := url.Parse(zone)
+// RedactURL returns a bucket URL with its password and AWS external ID masked.
+func RedactURL(bucketURL string) string {
+	u, err := url.Parse(bucketURL)
 	if err != nil {
 		return "(not a URL)"
 	}
@@ -19,8 +19,8 @@ func Redact(zone string) string {
 }
 
 // RedactError wraps err so that its message omits the secrets in a bucket URL. It returns nil if err is nil.
-func RedactError(err error, zone string) error {
-	u, parseErr := url.Parse(zone)
+func RedactError(err error, bucketURL string) error {
+	u, parseErr := url.Parse(bucketURL)
 	if err == nil || parseErr != nil {
 		return err
 	}

@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"errors"
@@ -17,31 +17,33 @@ import (
 	"github.com/walbridge/walbridge/server/config"
 )
 
-// vitality is the watchdog of Kubernetes, which asks: it answers 503 if there was no sign of life for the limit.
-type vitality struct {
-	limit time.Duration
-	last  atomic.Pointer[time.Time]
+// livenessHandler serves the Kubernetes liveness probe. It returns 503 if the last heartbeat is older than timeout.
+type livenessHandler struct {
+	timeout time.Duration
+	last    atomic.Pointer[time.Time]
 }
 
-func newVitality(limit time.Duration) *vitality {
-	v := &vitality{limit: limit}
-	v.sign()
-	return v
+func newLivenessHandler(timeout time.Duration) *livenessHandler {
+	h := &livenessHandler{timeout: timeout}
+	h.heartbeat()
+	return h
 }
 
-func (v *vitality) sign() {
+func (h *livenessHandler) heartbeat() {
 	now := time.Now()
-	v.last.Store(&now)
+	h.last.Store(&now)
 }
 
-func (v *vitality) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
-	if silent := time.Since(*v.last.Load()); silent > v.limit {
-		http.Error(w, fmt.Sprintf("stuck for %v", silent), http.StatusServiceUnavailable)
+func (h *livenessHandler) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
+	if age := time.Since(*h.last.Load()); age > h.timeout {
+		http.Error(w, fmt.Sprintf("stuck for %v", age), http.StatusServiceUnavailable)
 	}
 }
 
 // serveHTTP serves metrics, and profiles on the admin socket, if they are configured.
-func serveHTTP(c *config.Config, registry *prometheus.Registry, alive http.Handler, logger *slog.Logger) (stop func(), err error) {
+func serveHTTP(c *config.Config, registry *prometheus.Registry, liveness http.Handler, logger *slog.Logger) (
+	stop func(), err error,
+) {
 	var servers []*http.Server
 	stop = func() {
 		for _, s := range servers {
@@ -50,13 +52,13 @@ func serveHTTP(c *config.Config, registry *prometheus.Registry, alive http.Handl
 	}
 	metrics := http.NewServeMux()
 	metrics.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{Registry: registry}))
-	metrics.Handle("GET /livez", alive)
+	metrics.Handle("GET /livez", liveness)
 	if c.MetricsListen != "" {
 		l, err := net.Listen("tcp", c.MetricsListen)
 		if err != nil {
 			return nil, fmt.Errorf("metrics_listen: %w", err)
 		}
-		servers = append(servers, start(l, metrics, logger))
+		servers = append(servers, startHTTP(l, metrics, logger))
 	}
 	if c.AdminListen != "" {
 		u, err := url.Parse(c.AdminListen)
@@ -69,12 +71,12 @@ func serveHTTP(c *config.Config, registry *prometheus.Registry, alive http.Handl
 			stop()
 			return nil, fmt.Errorf("admin_listen: %w", err)
 		}
-		servers = append(servers, start(l, admin(metrics), logger))
+		servers = append(servers, startHTTP(l, adminHandler(metrics), logger))
 	}
 	return stop, nil
 }
 
-func admin(metrics http.Handler) http.Handler {
+func adminHandler(metrics http.Handler) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", metrics)
 	mux.HandleFunc("GET /debug/pprof/", pprof.Index)
@@ -85,9 +87,11 @@ func admin(metrics http.Handler) http.Handler {
 	return mux
 }
 
-func start(l net.Listener, h http.Handler, logger *slog.Logger) *http.Server {
-	// A profile takes as long as requested; pprof itself rejects more than the write timeout.
-	s := &http.Server{Handler: h, ReadHeaderTimeout: 5 * time.Second, WriteTimeout: 2 * time.Minute, IdleTimeout: time.Minute}
+func startHTTP(l net.Listener, h http.Handler, logger *slog.Logger) *http.Server {
+	// The write timeout must be long enough for CPU profiles.
+	s := &http.Server{
+		Handler: h, ReadHeaderTimeout: 5 * time.Second, WriteTimeout: 2 * time.Minute, IdleTimeout: time.Minute,
+	}
 	go func() {
 		if err := s.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 			logger.Error("cannot serve metrics and profiles", "listen", l.Addr().String(), "err", err)

@@ -1,9 +1,8 @@
-package main
+package daemon
 
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"os"
 	"sync/atomic"
@@ -13,8 +12,7 @@ import (
 	"github.com/walbridge/walbridge/server/config"
 )
 
-// certificates are the daemon's own certificate and the CA for its clients. Open connections keep the old ones after a
-// reload.
+// certificates holds the reloadable TLS configuration. A reload affects only new connections.
 type certificates struct {
 	files   config.TLS
 	current atomic.Pointer[tls.Config]
@@ -25,27 +23,35 @@ func loadCertificates(files config.TLS) (*certificates, error) {
 	return c, c.reload()
 }
 
-// reload reads the files again. If one is invalid, nothing changes.
+// reload rereads the files. On error, the current configuration stays in effect.
 func (c *certificates) reload() error {
-	pair, err := tls.LoadX509KeyPair(c.files.Certificate, c.files.Key)
-	if err != nil {
-		return fmt.Errorf("tls.certificate, tls.key: %w", err)
+	loaded, err := LoadTLS(c.files)
+	if err == nil {
+		c.current.Store(loaded)
 	}
-	pem, err := os.ReadFile(c.files.CA)
+	return err
+}
+
+// LoadTLS reads the PEM files and returns a TLS 1.3 server configuration that requires client certificates.
+func LoadTLS(files config.TLS) (*tls.Config, error) {
+	pair, err := tls.LoadX509KeyPair(files.Certificate, files.Key)
 	if err != nil {
-		return fmt.Errorf("tls.ca: %w", err)
+		return nil, fmt.Errorf("tls.certificate, tls.key: %w", err)
+	}
+	pem, err := os.ReadFile(files.CA)
+	if err != nil {
+		return nil, fmt.Errorf("tls.ca: %w", err)
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(pem) {
-		return fmt.Errorf("tls.ca: %s: %w", c.files.CA, errors.New("contains no certificate"))
+		return nil, fmt.Errorf("tls.ca: %s: contains no certificate", files.CA)
 	}
-	c.current.Store(&tls.Config{
+	return &tls.Config{
 		Certificates: []tls.Certificate{pair}, ClientCAs: pool, ClientAuth: tls.RequireAndVerifyClientCert,
 		MinVersion: tls.VersionTLS13, NextProtos: []string{"h2"},
-		// A session ticket would admit clients whose certificate the current ca no longer trusts.
+		// A session ticket would admit clients whose certificate the current tls.ca no longer trusts.
 		SessionTicketsDisabled: true,
-	})
-	return nil
+	}, nil
 }
 
 // relay returns the TLS configuration for connections between daemons, and to brokers.

@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"context"
@@ -14,7 +14,7 @@ import (
 
 // reloader applies changes of the configuration file to the running daemon, where possible.
 type reloader struct {
-	path string
+	load func() (*config.Config, error)
 	// running is the active configuration.
 	running      config.Config
 	level        *slog.LevelVar
@@ -40,28 +40,28 @@ func (r *reloader) run(ctx context.Context) {
 	}
 }
 
-// reload applies the whole file, or nothing if it has a mistake.
+// reload applies all reloadable keys, or none if the file is invalid.
 func (r *reloader) reload() {
 	c, allow, err := r.read()
 	if err != nil {
 		r.logger.Error("reload failed; nothing changed", "err", err)
 		return
 	}
-	applied, waiting := config.Changes(&r.running, c)
+	applied, needRestart := config.Changes(&r.running, c)
 	r.running.Log.Level, r.running.Socket.AllowUsers, r.running.Socket.AllowGroups =
 		c.Log.Level, c.Socket.AllowUsers, c.Socket.AllowGroups
-	r.level.Set(level(c.Log))
+	r.level.Set(parseLevel(c.Log))
 	r.listener.SetAllow(allow)
-	r.logger.Info("reloaded", "applied", strings.Join(applied, " "), "wait_for_restart", strings.Join(waiting, " "),
+	r.logger.Info("reloaded", "applied", strings.Join(applied, " "), "wait_for_restart", strings.Join(needRestart, " "),
 		"certificates", r.certificates != nil)
 }
 
 func (r *reloader) read() (*config.Config, peercred.Allow, error) {
-	c, err := config.Load(r.path, checkZone)
+	c, err := r.load()
 	if err != nil {
 		return nil, peercred.Allow{}, err
 	}
-	allow, err := allowed(c.Socket)
+	allow, err := ResolveAllowList(c.Socket)
 	if err != nil {
 		return nil, peercred.Allow{}, err
 	}

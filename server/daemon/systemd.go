@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"fmt"
@@ -9,11 +9,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Messages to systemd, see sd_notify(3). Without systemd they go nowhere.
+// States for sd_notify(3). Notifications are dropped unless the daemon runs under systemd.
 const (
 	notifyReady    = daemon.SdNotifyReady
 	notifyStopping = daemon.SdNotifyStopping
-	notifyAlive    = daemon.SdNotifyWatchdog
+	notifyWatchdog = daemon.SdNotifyWatchdog
 )
 
 func notify(logger *slog.Logger, state string) {
@@ -29,7 +29,7 @@ func notifyReloading(logger *slog.Logger) {
 	notify(logger, fmt.Sprintf("%s\nMONOTONIC_USEC=%d", daemon.SdNotifyReloading, now.Nano()/1000))
 }
 
-// watchdogPeriod returns how often to ping the watchdog: systemd's, or whoever asks over HTTP.
+// watchdogPeriod returns the heartbeat interval for the systemd watchdog and /livez: a third of their timeout.
 func watchdogPeriod() (time.Duration, error) {
 	d, err := daemon.SdWatchdogEnabled(false)
 	if err != nil {

@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"errors"
@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/user"
 	"strconv"
+	"syscall"
 	"time"
 
 	"github.com/coreos/go-systemd/v22/activation"
@@ -18,8 +19,8 @@ import (
 	"github.com/walbridge/walbridge/server/daemon/peercred"
 )
 
-// listen returns the socket from systemd, or opens the configured one.
-func listen(c *config.Config) (net.Listener, error) {
+// openListener returns the socket from systemd, or opens the configured one.
+func openListener(c *config.Config) (net.Listener, error) {
 	passed, err := activation.Listeners()
 	if err != nil {
 		return nil, fmt.Errorf("socket activation: %w", err)
@@ -30,7 +31,7 @@ func listen(c *config.Config) (net.Listener, error) {
 	case len(passed) > 0:
 		for _, l := range passed {
 			if l != nil {
-				l.Close()
+				_ = l.Close()
 			}
 		}
 		return nil, fmt.Errorf("socket activation: systemd passed %d sockets, want one listening socket", len(passed))
@@ -48,7 +49,7 @@ func listen(c *config.Config) (net.Listener, error) {
 	}
 	gid := -1
 	if c.Socket.Group != "" {
-		id, err := groupID(c.Socket.Group)
+		id, err := LookupGroupID(c.Socket.Group)
 		if err != nil {
 			return nil, fmt.Errorf("socket.group: %w", err)
 		}
@@ -57,12 +58,18 @@ func listen(c *config.Config) (net.Listener, error) {
 	return listenUnix(u.Path, uint32(c.Socket.Mode), gid)
 }
 
-// listenUnix sets the socket's mode and group (-1: unchanged) before it listens, so that nobody can connect earlier.
+// listenUnix sets the socket's mode and group (-1: unchanged) between bind and listen, before clients can connect.
 func listenUnix(path string, mode uint32, gid int) (_ net.Listener, err error) {
-	if err := removeStale(path); err != nil {
+	if err := removeStaleSocket(path); err != nil {
 		return nil, err
 	}
-	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
+	// Not all platforms have SOCK_CLOEXEC. ForkLock prevents a child process from inheriting the descriptor.
+	syscall.ForkLock.RLock()
+	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM, 0)
+	if err == nil {
+		unix.CloseOnExec(fd)
+	}
+	syscall.ForkLock.RUnlock()
 	if err != nil {
 		return nil, fmt.Errorf("listen on %s: %w", path, err)
 	}
@@ -97,8 +104,8 @@ func listenUnix(path string, mode uint32, gid int) (_ net.Listener, err error) {
 	return l, nil
 }
 
-// removeStale removes the socket of a killed daemon, but not that of a running one.
-func removeStale(path string) error {
+// removeStaleSocket removes the socket of a killed daemon, but not that of a running one.
+func removeStaleSocket(path string) error {
 	info, err := os.Lstat(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -111,23 +118,23 @@ func removeStale(path string) error {
 	}
 	conn, err := net.DialTimeout("unix", path, time.Second)
 	if err == nil {
-		conn.Close()
+		_ = conn.Close()
 		return fmt.Errorf("listen: another process serves %s", path)
 	}
 	return os.Remove(path)
 }
 
-// allowed resolves the names of users and groups that may connect.
-func allowed(s config.Socket) (a peercred.Allow, err error) {
+// ResolveAllowList resolves the names of users and groups that may connect.
+func ResolveAllowList(s config.Socket) (a peercred.Allow, err error) {
 	for _, name := range s.AllowUsers {
-		id, err := userID(name)
+		id, err := lookupUserID(name)
 		if err != nil {
 			return peercred.Allow{}, fmt.Errorf("socket.allow_users: %w", err)
 		}
 		a.UIDs = append(a.UIDs, id)
 	}
 	for _, name := range s.AllowGroups {
-		id, err := groupID(name)
+		id, err := LookupGroupID(name)
 		if err != nil {
 			return peercred.Allow{}, fmt.Errorf("socket.allow_groups: %w", err)
 		}
@@ -136,7 +143,7 @@ func allowed(s config.Socket) (a peercred.Allow, err error) {
 	return a, nil
 }
 
-func userID(name string) (uint32, error) {
+func lookupUserID(name string) (uint32, error) {
 	if id, err := strconv.ParseUint(name, 10, 32); err == nil {
 		return uint32(id), nil
 	}
@@ -148,7 +155,8 @@ func userID(name string) (uint32, error) {
 	return uint32(id), err
 }
 
-func groupID(name string) (uint32, error) {
+// LookupGroupID resolves a group name or number.
+func LookupGroupID(name string) (uint32, error) {
 	if id, err := strconv.ParseUint(name, 10, 32); err == nil {
 		return uint32(id), nil
 	}

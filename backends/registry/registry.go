@@ -1,0 +1,114 @@
+// Package registry maps bucket URLs to backends. To add a backend, add its URL scheme to the schemes table.
+//
+// Only the CLI imports this package, so that the server does not depend on any cloud SDK.
+package registry
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"math"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/azure"
+	"github.com/walbridge/walbridge/backends/file"
+	"github.com/walbridge/walbridge/backends/gcs"
+	"github.com/walbridge/walbridge/backends/s3"
+)
+
+var schemes = map[string]func(bucketURL string) (Location, error){
+	"file":   parseFile,
+	"s3":     parseS3,
+	"gs":     parseGCS,
+	"azblob": parseAzure,
+}
+
+// maxAppend is the append size in bytes that the file, S3 and GCS backends support.
+const maxAppend = 1 << 30
+
+// Location holds the properties of a bucket that can be derived from its URL.
+type Location struct {
+	// Caps is a lower bound on the capabilities of the opened bucket.
+	Caps backends.Caps
+	// Cloud names the provider's price list if it is the same in all regions.
+	Cloud string
+	// ZoneID is the availability zone of an S3 directory bucket, such as use1-az4.
+	ZoneID string
+
+	open func(context.Context, *slog.Logger) (backends.Bucket, error)
+}
+
+// Parse validates a bucket URL without I/O. The error may contain secrets of the URL; see [backends.RedactError].
+func Parse(bucketURL string) (Location, error) {
+	u, err := url.Parse(bucketURL)
+	if err != nil {
+		return Location{}, err
+	}
+	parse, ok := schemes[u.Scheme]
+	if !ok {
+		return Location{}, fmt.Errorf("bucket %q: unknown scheme %q: must be %s", bucketURL, u.Scheme,
+			strings.Join(slices.Sorted(maps.Keys(schemes)), ", "))
+	}
+	return parse(bucketURL)
+}
+
+// Validate returns the error of [Parse].
+func Validate(bucketURL string) error {
+	_, err := Parse(bucketURL)
+	return err
+}
+
+// Open opens the bucket at a URL. Its errors are redacted.
+func Open(ctx context.Context, bucketURL string, logger *slog.Logger) (backends.Bucket, error) {
+	l, err := Parse(bucketURL)
+	if err != nil {
+		return nil, backends.RedactError(err, bucketURL)
+	}
+	b, err := l.open(ctx, logger)
+	return b, backends.RedactError(err, bucketURL)
+}
+
+func parseFile(bucketURL string) (Location, error) {
+	u, err := url.Parse(bucketURL)
+	if err != nil || u.Host != "" || !strings.HasPrefix(u.Path, "/") {
+		return Location{}, fmt.Errorf("bucket %q: must be file:///absolute/path", bucketURL)
+	}
+	open := func(ctx context.Context, _ *slog.Logger) (backends.Bucket, error) { return file.Open(ctx, u.Path) }
+	return Location{Caps: backends.Caps{Appends: math.MaxInt, MaxAppend: maxAppend}, open: open}, nil
+}
+
+func parseS3(bucketURL string) (Location, error) {
+	o, err := s3.ParseURL(bucketURL)
+	open := func(ctx context.Context, logger *slog.Logger) (backends.Bucket, error) {
+		o.Logger = logger
+		return s3.Open(ctx, o)
+	}
+	return Location{Caps: backends.Caps{Appends: 1, MaxAppend: maxAppend}, ZoneID: o.ZoneID(), open: open}, err
+}
+
+func parseGCS(bucketURL string) (Location, error) {
+	o, err := gcs.ParseURL(bucketURL)
+	// Without a mode in the URL, append support is unknown until the bucket is opened.
+	caps := backends.Caps{Appends: 1, MaxAppend: maxAppend, Guessed: o.Mode == ""}
+	if o.Mode == gcs.Zonal {
+		caps.Appends = math.MaxInt
+	}
+	open := func(ctx context.Context, logger *slog.Logger) (backends.Bucket, error) {
+		o.Logger = logger
+		return gcs.Open(ctx, o)
+	}
+	return Location{Caps: caps, open: open}, err
+}
+
+func parseAzure(bucketURL string) (Location, error) {
+	o, err := azure.ParseURL(bucketURL)
+	open := func(ctx context.Context, logger *slog.Logger) (backends.Bucket, error) {
+		o.Logger = logger
+		return azure.Open(ctx, o)
+	}
+	return Location{Caps: azure.Caps, Cloud: "azure", open: open}, err
+}

@@ -1,0 +1,92 @@
+package doctor
+
+import (
+	"archive/zip"
+	"bufio"
+	"errors"
+	"fmt"
+	"io/fs"
+	"strings"
+	"time"
+
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/segment"
+)
+
+// maxReportAge is the age at which an agent's report is stale. Agents report every 10 seconds.
+const maxReportAge = time.Minute
+
+// checkBroker checks the local broker's last report. An agent that is connected only for the relay sends no reports.
+func (ck *checker) checkBroker(s *walbridgev1.AgentStatus, connected bool) {
+	if s.GetIdentityMismatch() != "" {
+		ck.fail("broker", "set cluster_id and broker_id from the broker's meta.properties, or point the broker "+
+			"at its own daemon", "%s", s.GetIdentityMismatch())
+	}
+	report := s.GetReport()
+	age := time.Since(s.GetTime().AsTime()).Round(time.Second)
+	if connected && (report == nil || age > maxReportAge) {
+		ck.pass("broker", "agent connected for the relay; upload inactive")
+		return
+	}
+	if report == nil {
+		if s.GetIdentityMismatch() == "" {
+			ck.warn("broker", "start the broker with KAFKA_OPTS=-javaagent:"+ck.AgentJar,
+				"no agent has reported to the daemon")
+		}
+		return
+	}
+	if age > maxReportAge {
+		ck.warn("broker", "check that the broker is running, and search its log for Walbridge",
+			"the agent has not reported for %v", age)
+	}
+	if v, err := jarVersion(ck.AgentJar); err == nil && v != report.GetAgentVersion() {
+		ck.fail("broker", "restart the broker", "running agent %s, but %s is %s", report.GetAgentVersion(), ck.AgentJar, v)
+	}
+	logs := segment.NewLogs(ck.config.ClusterID, ck.config.BrokerID)
+	for _, dir := range report.GetLogDirs() {
+		if err := logs.Readable(dir); err != nil {
+			ck.warn("broker", "add the daemon's user to Kafka's group; the systemd unit hides /home, /root and /tmp",
+				"the daemon cannot read log segments, so the broker must stream them: %v", err)
+		} else {
+			ck.pass("broker", "%s is readable", dir)
+		}
+	}
+}
+
+// checkAgentVersion checks that the installed agent and this binary are from the same release.
+func (ck *checker) checkAgentVersion() {
+	v, err := jarVersion(ck.AgentJar)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		ck.warn("agent", "pass the jar's path with --agent", "version not checked: %s does not exist", ck.AgentJar)
+	case err != nil:
+		ck.fail("agent", "install the jar of this release", "%s: %v", ck.AgentJar, err)
+	case strings.HasPrefix(ck.Version, "dev"):
+		ck.pass("agent", "%s is %s; this daemon is a development build, so versions are not compared", ck.AgentJar, v)
+	case v != ck.Version:
+		ck.fail("agent", "install the same release of daemon and agent, and restart the broker",
+			"version mismatch: %s is %s, the daemon is %s", ck.AgentJar, v, ck.Version)
+	default:
+		ck.pass("agent", "%s is %s, matching the daemon", ck.AgentJar, v)
+	}
+}
+
+// jarVersion returns the Implementation-Version in a jar's manifest.
+func jarVersion(path string) (string, error) {
+	jar, err := zip.OpenReader(path)
+	if err != nil {
+		return "", err
+	}
+	defer jar.Close()
+	manifest, err := jar.Open("META-INF/MANIFEST.MF")
+	if err != nil {
+		return "", fmt.Errorf("no manifest: %w", err)
+	}
+	defer manifest.Close()
+	for lines := bufio.NewScanner(manifest); lines.Scan(); {
+		if v, ok := strings.CutPrefix(lines.Text(), "Implementation-Version: "); ok {
+			return strings.TrimSpace(v), nil
+		}
+	}
+	return "", errors.New("its manifest has no Implementation-Version")
+}

@@ -1,0 +1,197 @@
+package doctor
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+
+	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/azure"
+	"github.com/walbridge/walbridge/backends/gcs"
+	"github.com/walbridge/walbridge/backends/registry"
+	"github.com/walbridge/walbridge/backends/s3"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/config"
+)
+
+// checkBuckets checks every bucket. status is nil if the daemon is unreachable.
+func (ck *checker) checkBuckets(ctx context.Context, status *walbridgev1.GetStatusResponse) {
+	var last ownership
+	for _, z := range ck.config.Buckets() {
+		if ck.checkBucket(ctx, z) {
+			last = mergeOwnership(last, ck.checkIdentity(ctx, z))
+		}
+	}
+	ck.checkSharedDisks()
+	ck.checkDuplicateDaemon(status, last)
+	ck.checkRestored(last)
+}
+
+// checkBucket reports whether a bucket is usable.
+func (ck *checker) checkBucket(ctx context.Context, z config.Zone) bool {
+	u, _ := url.Parse(z.URL) // validated by config.Load
+	switch u.Scheme {
+	case "s3":
+		return ck.checkS3(ctx, z)
+	case "file":
+		ck.checkDisk(z.Name, u.Path)
+	}
+	check := "zone " + z.Name
+	b, err := registry.Open(ctx, z.URL, slog.New(slog.DiscardHandler))
+	if err != nil {
+		ck.fail(check, "check that the bucket or directory exists and that the daemon's user can read and write it",
+			"open %s: %v", backends.RedactURL(z.URL), err)
+		return false
+	}
+	defer b.Close()
+	switch b := b.(type) {
+	case *gcs.Bucket:
+		ck.checkGCSRules(check, b.Rules())
+	case *azure.Bucket:
+		if account, err := b.Account(ctx); err != nil {
+			ck.pass(check, "storage account settings not checked: %v", err)
+		} else {
+			ck.checkAzureAccount(check, account)
+		}
+	}
+	return ck.checkRoundTrip(ctx, check, b)
+}
+
+func (ck *checker) checkAzureAccount(check string, a azure.Account) {
+	if !a.Premium {
+		ck.warn(check, "use a premium block blob account", "SKU %s has a latency of tens of milliseconds", a.SKU)
+	}
+	if a.Keeps > 0 {
+		ck.warn(check, "disable blob soft delete", "deleted objects are retained and billed for %v", a.Keeps)
+	}
+}
+
+// checkS3 runs the S3 backend's own diagnostics, which include a round trip.
+func (ck *checker) checkS3(ctx context.Context, z config.Zone) bool {
+	o, err := s3.ParseURL(z.URL)
+	if err != nil {
+		ck.fail("zone "+z.Name, "correct the zone's url", "%v", err)
+		return false
+	}
+	findings := s3.Diagnose(ctx, o, time.Duration(ck.config.Retention))
+	for _, f := range findings {
+		f.Check = "zone " + z.Name + ": " + f.Check
+		ck.findings = append(ck.findings, f)
+	}
+	return CountProblems(findings) == 0
+}
+
+// checkRoundTrip writes, reads, lists and deletes a small object, and reports whether all steps succeeded.
+func (ck *checker) checkRoundTrip(ctx context.Context, check string, b backends.Bucket) bool {
+	limit := time.Duration(ck.config.Timeouts.Write)
+	name := ck.config.ClusterID + "/doctor/" + ulid.Make().String()
+	var times []string
+	slow := false
+	for _, step := range roundTrip(b, name) {
+		start := time.Now()
+		stepCtx, cancel := context.WithTimeout(ctx, 5*limit)
+		err := step.run(stepCtx)
+		cancel()
+		elapsed := time.Since(start)
+		if err != nil {
+			_, _ = b.Delete(context.WithoutCancel(ctx), []string{name})
+			ck.fail(check, remedyFor(err), "%s %s: %v", step.name, name, err)
+			return false
+		}
+		times = append(times, fmt.Sprintf("%s %v", step.name, elapsed.Round(10*time.Microsecond)))
+		slow = slow || elapsed > limit
+	}
+	if slow {
+		ck.warn(check, "investigate the bucket's latency, or increase timeouts.write",
+			"works, but exceeds timeouts.write (%v): %s", limit, strings.Join(times, ", "))
+		return true
+	}
+	ck.pass(check, "works: %s", strings.Join(times, ", "))
+	return true
+}
+
+// checkGCSRules checks a GCS bucket's lifecycle, soft delete and versioning settings.
+func (ck *checker) checkGCSRules(check string, r gcs.Rules) {
+	const remove = "remove the lifecycle rule; the daemon deletes expired objects"
+	for _, age := range r.Deletes {
+		if retention := time.Duration(ck.config.Retention); age < retention {
+			ck.fail(check, remove, "risk of data loss: a lifecycle rule deletes objects after %v, but retention is %v",
+				age, retention)
+		} else {
+			ck.warn(check, remove, "risk of data loss for RF=1 topics: a lifecycle rule deletes objects after %v", age)
+		}
+	}
+	if r.Keeps > 0 {
+		ck.warn(check, "disable soft delete", "deleted objects are retained and billed for %v", r.Keeps)
+	}
+	if r.Versions {
+		ck.warn(check, "disable object versioning", "deleted objects are retained and billed as noncurrent versions")
+	}
+}
+
+type step struct {
+	name string
+	run  func(context.Context) error
+}
+
+func roundTrip(b backends.Bucket, name string) []step {
+	content := []byte("walbridge doctor")
+	var w backends.Writer
+	return []step{
+		{"create", func(ctx context.Context) (err error) {
+			w, err = b.Create(ctx, name)
+			return err
+		}},
+		{"append", func(ctx context.Context) error {
+			err := w.Append(ctx, content, backends.Checksum(content))
+			return errors.Join(err, w.Close(ctx))
+		}},
+		{"read", func(ctx context.Context) error {
+			p := make([]byte, len(content))
+			if err := b.ReadAt(ctx, name, p, 0); err != nil {
+				return err
+			}
+			if !bytes.Equal(p, content) {
+				return fmt.Errorf("read %q, wrote %q: %w", p, content, backends.ErrChecksum)
+			}
+			return nil
+		}},
+		{"list", func(ctx context.Context) error {
+			for o, err := range b.List(ctx, name[:len(name)-ulid.EncodedSize-1]) {
+				if err != nil {
+					return err
+				}
+				if o.Name == name {
+					return nil
+				}
+			}
+			return fmt.Errorf("the new object is not listed: %w", backends.ErrNotFound)
+		}},
+		{"delete", func(ctx context.Context) error {
+			deleted, err := b.Delete(ctx, []string{name})
+			if err == nil && len(deleted) != 1 {
+				err = errors.New("deletion not confirmed")
+			}
+			return err
+		}},
+	}
+}
+
+func remedyFor(err error) string {
+	switch {
+	case errors.Is(err, backends.ErrDenied):
+		return "grant this permission to the daemon's user or role"
+	case errors.Is(err, backends.ErrThrottled):
+		return "requests are throttled: reduce the load, or request a higher limit"
+	case errors.Is(err, context.DeadlineExceeded):
+		return "the request timed out: check the network and the bucket's load"
+	}
+	return "restore access to the bucket; the daemon continues while a quorum is available"
+}

@@ -1,0 +1,16 @@
+package doctor
+
+import "golang.org/x/sys/unix"
+
+func (ck *checker) checkClock() {
+	const remedy = "run chrony or systemd-timesyncd; object names and request signatures depend on the time"
+	var clock unix.Timex
+	switch state, err := unix.Adjtimex(&clock); {
+	case err != nil:
+		ck.warn("clock", remedy, "cannot read the synchronization state: %v", err)
+	case state == unix.TIME_ERROR || clock.Status&unix.STA_UNSYNC != 0:
+		ck.warn("clock", remedy, "not synchronized")
+	default:
+		ck.pass("clock", "synchronized, maximum error %d ms", clock.Maxerror/1000)
+	}
+}

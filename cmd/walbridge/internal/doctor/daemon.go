@@ -1,0 +1,74 @@
+package doctor
+
+import (
+	"context"
+	"net"
+	"net/url"
+	"strings"
+	"time"
+
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+)
+
+// checkDaemon checks the running daemon and returns its status, or nil if it is unreachable.
+func (ck *checker) checkDaemon(ctx context.Context) *walbridgev1.GetStatusResponse {
+	c := ck.Daemon
+	if c.Target == "" {
+		c.Target = localTarget(ck.config.Listen)
+	}
+	// With a Unix socket, the TLS settings apply only to the relay.
+	if ck.config.TLS.Enabled() && !c.UsesTLS() && !strings.HasPrefix(c.Target, "unix:") {
+		ck.warn("daemon", "pass --cacert, --cert and --key, with a certificate signed by tls.ca",
+			"not checked: %s requires a client certificate", ck.config.Listen)
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	conn, err := c.Dial()
+	if err != nil {
+		ck.fail("daemon", "correct --target, --cacert, --cert or --key", "%v", err)
+		return nil
+	}
+	defer conn.Close()
+	start := time.Now()
+	s, err := walbridgev1.NewWalServiceClient(conn).GetStatus(ctx, &walbridgev1.GetStatusRequest{})
+	if err != nil {
+		ck.fail("daemon", "see systemctl status walbridge and journalctl -u walbridge", "%v", c.Explain(err))
+		return nil
+	}
+	ck.pass("daemon", "%s responded in %v, incarnation %d, up %v",
+		s.GetVersion(), time.Since(start).Round(100*time.Microsecond),
+		s.GetIncarnation(), s.GetUptime().AsDuration().Round(time.Second))
+	if s.GetClusterId() != ck.config.ClusterID || s.GetBrokerId() != ck.config.BrokerID {
+		ck.fail("daemon", "restart the daemon to apply the configuration",
+			"serving broker %d of cluster %s, which differs from the configuration", s.GetBrokerId(), s.GetClusterId())
+	}
+	if s.GetVersion() != ck.Version {
+		ck.warn("daemon", "restart the daemon after an upgrade",
+			"running %s, but this binary is %s", s.GetVersion(), ck.Version)
+	}
+	if s.GetWaitingFor() != "" {
+		ck.fail("daemon", "see the zones' findings below; no restart is needed", "waiting for %s", s.GetWaitingFor())
+	}
+	for _, z := range s.GetZones() {
+		if z.GetState() == walbridgev1.ZoneState_ZONE_STATE_DOWN {
+			ck.fail("daemon", "see the zone's findings below; no restart is needed",
+				"zone %s is down: %s", z.GetName(), z.GetLastError())
+		}
+	}
+	ck.checkBroker(s.GetAgent(), s.GetRelay().GetAgentConnected())
+	ck.checkRelay(s.GetRelay())
+	return s
+}
+
+// localTarget returns the address of a listener for clients on the same host.
+func localTarget(listen string) string {
+	u, err := url.Parse(listen)
+	if err != nil || u.Scheme != "tcp" {
+		return listen
+	}
+	if ip := net.ParseIP(u.Hostname()); u.Hostname() == "" || ip != nil && ip.IsUnspecified() {
+		return "tcp://" + net.JoinHostPort("localhost", u.Port())
+	}
+	return listen
+}

@@ -1,0 +1,71 @@
+// Package doctor diagnoses an installation: the host, the daemon, the agent and the buckets.
+package doctor
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/daemonclient"
+	"github.com/walbridge/walbridge/server/config"
+)
+
+// Options configure [Run].
+type Options struct {
+	// Version is the expected version of the daemon and the agent.
+	Version string
+	// AgentJar is the path of the installed agent.
+	AgentJar string
+	// Daemon is the daemon to query. Its target defaults to the configured listen address.
+	Daemon daemonclient.Options
+}
+
+// Run performs all checks on a validated configuration. It writes small objects under <cluster>/doctor/ in each bucket.
+// Failures, including the cancellation of ctx, are reported as findings.
+func Run(ctx context.Context, c *config.Config, opts Options) []backends.Finding {
+	ck := &checker{Options: opts, config: c}
+	ck.pass("configuration", "broker %d of cluster %s, %d zones, quorum %d",
+		c.BrokerID, c.ClusterID, len(c.Zones), c.Quorum)
+	if len(c.Zones) == c.Quorum {
+		ck.warn("configuration", "add a zone to tolerate an outage",
+			"the quorum requires all %d zones: writes fail if one is down", len(c.Zones))
+	}
+	ck.checkHost()
+	ck.checkAccess()
+	status := ck.checkDaemon(ctx)
+	ck.checkAgentVersion()
+	ck.checkBuckets(ctx, status)
+	return ck.findings
+}
+
+// CountProblems returns the number of findings with the verdict [backends.Problem].
+func CountProblems(findings []backends.Finding) (n int) {
+	for _, f := range findings {
+		if f.Verdict == backends.Problem {
+			n++
+		}
+	}
+	return n
+}
+
+type checker struct {
+	Options
+	config   *config.Config
+	findings []backends.Finding
+}
+
+func (ck *checker) add(v backends.Verdict, check, remedy, detail string) {
+	ck.findings = append(ck.findings, backends.Finding{Verdict: v, Check: check, Detail: detail, Remedy: remedy})
+}
+
+func (ck *checker) pass(check, format string, args ...any) {
+	ck.add(backends.OK, check, "", fmt.Sprintf(format, args...))
+}
+
+func (ck *checker) warn(check, remedy, format string, args ...any) {
+	ck.add(backends.Warning, check, remedy, fmt.Sprintf(format, args...))
+}
+
+func (ck *checker) fail(check, remedy, format string, args ...any) {
+	ck.add(backends.Problem, check, remedy, fmt.Sprintf(format, args...))
+}

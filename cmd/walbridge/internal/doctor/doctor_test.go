@@ -1,0 +1,204 @@
+package doctor
+
+import (
+	"archive/zip"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/azure"
+	"github.com/walbridge/walbridge/backends/gcs"
+	"github.com/walbridge/walbridge/backends/registry"
+	"github.com/walbridge/walbridge/integration/harness/testca"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/config"
+	"github.com/walbridge/walbridge/server/segment/segmenttest"
+)
+
+// runWithZones runs all checks on file buckets named a, b, ..., and returns one line per finding.
+func runWithZones(t *testing.T, broker int, dirs ...string) (out string) {
+	t.Helper()
+	for _, f := range Run(t.Context(), fileConfig(t, broker, dirs...), Options{}) {
+		out += fmt.Sprintf("%v %s: %s\n", f.Verdict, f.Check, f.Detail)
+	}
+	return out
+}
+
+func fileConfig(t *testing.T, broker int, dirs ...string) *config.Config {
+	t.Helper()
+	text := fmt.Sprintf("cluster_id: c\nbroker_id: %d\nlisten: unix:///nonexistent\nzones:\n", broker)
+	for i, dir := range dirs {
+		text += fmt.Sprintf("  - {name: %c, url: \"file://%s\"}\n", 'a'+i, dir)
+	}
+	c, err := config.Parse("w.yaml", []byte(text), nil, registry.Validate)
+	require.NoError(t, err)
+	return c
+}
+
+func TestSwappedZones(t *testing.T) {
+	a, b, c := t.TempDir(), t.TempDir(), t.TempDir()
+	const swapped = "call this bucket"
+	require.NotContains(t, runWithZones(t, 1, a, b, c), swapped)
+	runWithZones(t, 3, a, b, c)
+	out := runWithZones(t, 2, b, a, c)
+	require.Contains(t, out, "warning zone a: brokers 1, 3 call this bucket b")
+	require.Contains(t, out, "warning zone b: brokers 1, 3 call this bucket a")
+	require.Equal(t, 2, strings.Count(out, swapped), out)
+	for _, broker := range []int{2, 1} {
+		require.NotContains(t, runWithZones(t, broker, a, b, c), swapped, "broker %d after the correction", broker)
+	}
+}
+
+func TestRestoreOnAnotherHost(t *testing.T) {
+	dir := t.TempDir()
+	markers := filepath.Join(dir, "c", "1", "epochs")
+	require.NoError(t, os.MkdirAll(markers, 0o700))
+	localHost, err := os.Hostname()
+	require.NoError(t, err)
+	for epoch, host := range []string{localHost, "new-host"} {
+		require.NotContains(t, runWithZones(t, 1, dir), "was restored")
+		marker := filepath.Join(markers, fmt.Sprintf("%019d-restore", epoch+1))
+		require.NoError(t, os.WriteFile(marker, fmt.Appendf(nil, `{"host":%q,"started":"today"}`, host), 0o600))
+	}
+	require.Contains(t, runWithZones(t, 1, dir), "broker 1 was restored on host new-host at today")
+}
+
+func TestAgentReport(t *testing.T) {
+	jar := filepath.Join(t.TempDir(), "agent.jar")
+	f, err := os.Create(jar)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	z := zip.NewWriter(f)
+	manifest, err := z.Create("META-INF/MANIFEST.MF")
+	if err != nil {
+		t.Fatal(err)
+	}
+	fmt.Fprint(manifest, "Manifest-Version: 1.0\r\nImplementation-Version: 1.2.0\r\n")
+	if err := z.Close(); err != nil {
+		t.Fatal(err)
+	}
+	logs := t.TempDir()
+	if err := segmenttest.LogDir(logs, "c", 1); err != nil {
+		t.Fatal(err)
+	}
+	report := func(version string, logDirs ...string) *walbridgev1.AgentStatus {
+		return &walbridgev1.AgentStatus{
+			Time: timestamppb.Now(), Report: &walbridgev1.AgentReport{AgentVersion: version, LogDirs: logDirs},
+		}
+	}
+	stale := report("1.2.0", logs)
+	stale.Time = timestamppb.New(time.Now().Add(-time.Hour))
+	for _, tc := range []struct {
+		name   string
+		status *walbridgev1.AgentStatus
+		want   string // the only warning or problem
+	}{
+		{"healthy", report("1.2.0", logs), ""},
+		{"no agent", nil, "warning: no agent has reported"},
+		{"identity mismatch", &walbridgev1.AgentStatus{IdentityMismatch: "broker 2"}, "problem: broker 2"},
+		{"outdated agent", report("1.1.0", logs), "problem: running agent 1.1.0, but " + jar + " is 1.2.0"},
+		{"stale report", stale, "warning: the agent has not reported for 1h"},
+		{"no log directory", report("1.2.0", logs, "/nonexistent"), "/nonexistent: no such file"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			ck := checker{Options: Options{AgentJar: jar}, config: &config.Config{ClusterID: "c", BrokerID: 1}}
+			ck.checkBroker(tc.status, false)
+			var bad []string
+			for _, f := range ck.findings {
+				if f.Verdict != backends.OK {
+					bad = append(bad, fmt.Sprintf("%s: %s", f.Verdict, f.Detail))
+				}
+				if f.Verdict != backends.OK && f.Remedy == "" {
+					t.Errorf("%s: no remedy", f.Detail)
+				}
+			}
+			if tc.want == "" && len(bad) > 0 || tc.want != "" && (len(bad) != 1 || !strings.Contains(bad[0], tc.want)) {
+				t.Errorf("got %q, want %q", bad, tc.want)
+			}
+		})
+	}
+}
+
+func TestUnixSocketNeedsNoClientCertificate(t *testing.T) {
+	ck := checker{config: &config.Config{
+		Listen: "unix:///nonexistent", TLS: config.TLS{Certificate: "a.pem", Key: "a.key", CA: "ca.pem"},
+	}}
+	ck.checkDaemon(t.Context())
+	if len(ck.findings) != 1 || !strings.Contains(ck.findings[0].Detail, "the daemon is not running") {
+		t.Errorf("%+v", ck.findings)
+	}
+}
+
+func TestRelayOnlyAgentNeedsNoReport(t *testing.T) {
+	stale := &walbridgev1.AgentStatus{Report: &walbridgev1.AgentReport{}, Time: timestamppb.New(time.Unix(0, 0))}
+	for _, s := range []*walbridgev1.AgentStatus{nil, stale} {
+		var ck checker
+		ck.checkBroker(s, true)
+		if len(ck.findings) != 1 || ck.findings[0].Verdict != backends.OK {
+			t.Errorf("%+v", ck.findings)
+		}
+	}
+}
+
+func TestRelayWarnsOnlyOnFallback(t *testing.T) {
+	var ck checker
+	ck.checkRelay(&walbridgev1.RelayStatus{Peers: []*walbridgev1.RelayPeer{
+		{BrokerId: 2, FallbackReason: "same rack"}, {BrokerId: 3, FallbackReason: "same rack"},
+		{BrokerId: 4, FallbackReason: "connection refused", FallbackActive: true}, {BrokerId: 5},
+	}})
+	var got []string
+	for _, f := range ck.findings {
+		got = append(got, f.Verdict.String()+" "+f.Detail)
+	}
+	require.Equal(t, []string{
+		"ok fetches from leaders 2, 3 are direct: same rack",
+		"warning fetches from leaders 4 are direct: connection refused",
+		"ok fetches from leaders 5 can be relayed",
+	}, got)
+}
+
+func TestAzureAccount(t *testing.T) {
+	var ck checker
+	ck.checkAzureAccount("zone a", azure.Account{Premium: true, SKU: "Premium_ZRS"})
+	require.Empty(t, ck.findings)
+	ck.checkAzureAccount("zone a", azure.Account{SKU: "Standard_LRS", Keeps: 7 * 24 * time.Hour})
+	require.Len(t, ck.findings, 2)
+	require.Zero(t, CountProblems(ck.findings))
+}
+
+func TestGCSRules(t *testing.T) {
+	ck := checker{config: &config.Config{Retention: config.Duration(36 * time.Hour)}}
+	ck.checkGCSRules("zone a", gcs.Rules{})
+	require.Empty(t, ck.findings)
+	ck.checkGCSRules("zone a", gcs.Rules{Deletes: []time.Duration{24 * time.Hour, 48 * time.Hour}, Keeps: time.Hour, Versions: true})
+	var got []backends.Verdict
+	for _, f := range ck.findings {
+		got = append(got, f.Verdict)
+	}
+	require.Equal(t, []backends.Verdict{backends.Problem, backends.Warning, backends.Warning, backends.Warning}, got)
+}
+
+// Brokers usually share relay.peer_subjects, so an expression that excludes the local certificate disables the relay.
+func TestPeerSubjectMismatch(t *testing.T) {
+	cert := testca.New(t).Issue(t, "broker-1")
+	path := filepath.Join(t.TempDir(), "both.pem")
+	require.NoError(t, os.WriteFile(path, slices.Concat(cert.CertPEM, cert.KeyPEM), 0o600))
+	for subjects, want := range map[string]string{"CN=broker-.*": "expires in", "O=Other": "does not match"} {
+		ck := checker{config: &config.Config{
+			TLS: config.TLS{Certificate: path, Key: path, CA: path}, Relay: config.Relay{PeerSubjects: subjects},
+		}}
+		ck.checkCertificates()
+		require.Equal(t, backends.Warning, ck.findings[0].Verdict)
+		require.Contains(t, ck.findings[0].Detail, want)
+	}
+}
