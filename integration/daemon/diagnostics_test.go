@@ -1,0 +1,93 @@
+//go:build integration
+
+package daemon_test
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/segment/segmenttest"
+)
+
+func TestStatus(t *testing.T) {
+	t.Parallel()
+	d := startDaemon(t, "combine: {max_frames_per_object: 1}\n")
+	status := statusCommand(d.Target())
+	t.Run("text", func(t *testing.T) {
+		status.expect(t, 0, "zone zone-a", "healthy", "pool", "lanes", "in flight", "quorum", "2 of 3 zones")
+	})
+	t.Run("JSON", func(t *testing.T) {
+		var report struct {
+			Healthy bool
+			Zones   []struct{ Name, State string }
+		}
+		require.NoError(t, json.Unmarshal([]byte(status.with("--output", "json").expect(t, 0)), &report))
+		require.True(t, report.Healthy)
+		require.Len(t, report.Zones, 3)
+	})
+	t.Run("bucket lost and replaced", func(t *testing.T) {
+		startUploads(t, d)
+		loseBucket(t, d, "zone-c")
+		status.await(t, 1, "zone-c", "down", "directory does not exist")
+		require.NoError(t, os.Mkdir(d.ZoneDir("zone-c"), 0o755))
+		status.await(t, 0, "zone-c")
+	})
+}
+
+func TestDoctor(t *testing.T) {
+	t.Parallel()
+	d := startDaemon(t, "")
+	doctor := doctorCommand(d)
+	doctor.expect(t, 0, "answers within", "zone-a: works: create", "delete", "clock", "open files")
+	var findings []struct{ Verdict, Check, Detail, Remedy string }
+	require.NoError(t, json.Unmarshal([]byte(doctor.with("--output", "json").expect(t, 0)), &findings))
+	require.NotEmpty(t, findings)
+	for _, f := range findings {
+		require.True(t, f.Verdict == "ok" || f.Remedy != "", "finding has no remedy: %+v", f)
+	}
+
+	stopDaemon(t, d)
+	loseBucket(t, d, "zone-b")
+	doctor.expect(t, 1, "problem  zone zone-b", "problem  daemon: no answer", "-> ")
+
+	writeFile(t, d.ConfigFile(), "cluster_id: x\n")
+	doctor.expect(t, 2, "problem  configuration", "walbridge.yaml:1:1", "-> ")
+}
+
+func TestDoctorChecksAgentReport(t *testing.T) {
+	t.Parallel()
+	d := startDaemon(t, "")
+	doctor := doctorCommand(d)
+	doctor.expect(t, 0, "no agent has reported")
+
+	logDir := t.TempDir()
+	missing := filepath.Join(logDir, "missing")
+	require.NoError(t, segmenttest.LogDir(logDir, clusterID, brokerID))
+	report := &walbridgev1.ReportAgentRequest{
+		ClusterId: clusterID, BrokerId: brokerID, Report: &walbridgev1.AgentReport{LogDirs: []string{logDir, missing}},
+	}
+	_, err := d.Client().ReportAgent(t.Context(), report)
+	require.NoError(t, err)
+	doctor.expect(t, 0, "broker: "+logDir+" is readable", "cannot read log segments", missing+": no such file")
+
+	report.BrokerId = 2
+	_, err = d.Client().ReportAgent(t.Context(), report)
+	require.Error(t, err, "the daemon accepted another broker's report")
+	doctor.expect(t, 1, "problem  broker: ", "broker 2 of cluster", "-> give the daemon")
+}
+
+func TestDoctorDetectsDuplicateDaemon(t *testing.T) {
+	t.Parallel()
+	first, second := startDaemon(t, ""), newDaemon(t, "")
+	doctorCommand(first).expect(t, 0, "answers within")
+	editConfig(t, second, "file://"+second.ZoneDir(""), "file://"+first.ZoneDir(""))
+	require.NoError(t, second.Start(t.Context()))
+	host, err := os.Hostname()
+	require.NoError(t, err)
+	doctorCommand(first).expect(t, 1, "problem  daemon: a second daemon serves broker 1", "on host "+host)
+}

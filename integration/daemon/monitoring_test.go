@@ -1,0 +1,275 @@
+//go:build integration
+
+package daemon_test
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"math"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc"
+
+	"github.com/walbridge/walbridge/backends/s3/s3test"
+	"github.com/walbridge/walbridge/integration/harness/chart"
+	"github.com/walbridge/walbridge/integration/harness/daemon"
+	"github.com/walbridge/walbridge/integration/harness/fixture"
+	"github.com/walbridge/walbridge/integration/harness/process"
+	"github.com/walbridge/walbridge/integration/harness/socketdir"
+	"github.com/walbridge/walbridge/server/relay/relaytest"
+)
+
+const alertRules = "deploy/prometheus/walbridge.rules.yaml"
+
+func TestAlerts(t *testing.T) {
+	t.Parallel()
+	fixture.RequireTools(t, "promtool")
+	fixture.Run(t, "promtool", "test", "rules", fixture.RepoPath(t, "deploy/prometheus/walbridge.rules_test.yaml"))
+}
+
+// Every dashboard query, and every daemon metric in an alert rule, returns data from real daemons.
+// WALBRIDGE_WRITE=1 also regenerates docs/dashboard.svg.
+func TestDashboard(t *testing.T) {
+	t.Parallel()
+	redraw, phase := os.Getenv("WALBRIDGE_WRITE") != "", 2*time.Second
+	if redraw {
+		phase = 20 * time.Second
+	}
+	panels := readDashboard(t)
+	queries := regexp.MustCompile(`\bwalbridge_\w+|\bup\b`).
+		FindAllString(fixture.ReadFile(t, fixture.RepoPath(t, alertRules)), -1)
+	for _, targets := range panels {
+		for _, target := range targets {
+			queries = append(queries, target.Expr)
+		}
+	}
+	leaderBucket, addresses := startRelayTraffic(t)
+	server := startPrometheus(t, addresses)
+	// Periodic bucket outages generate the error and fallback metrics.
+	fixture.Eventually(t, "every query returns data", func(context.Context) error {
+		time.Sleep(phase)
+		leaderBucket.Inject(s3test.Fault{Kind: s3test.Hang, Times: -1})
+		time.Sleep(phase)
+		leaderBucket.Heal()
+		time.Sleep(phase)
+		for _, query := range queries {
+			if len(server.queryRange(t, query)) == 0 {
+				return fmt.Errorf("no data for %s", query)
+			}
+		}
+		return nil
+	})
+	if redraw {
+		writeFile(t, fixture.RepoPath(t, "docs/dashboard.svg"), drawDashboard(t, server, panels))
+	}
+}
+
+// startRelayTraffic relays 4 MB/s from a fake leader to two fake followers through three real daemons.
+func startRelayTraffic(t *testing.T) (leaderBucket *s3test.Server, metricsAddresses []string) {
+	t.Helper()
+	zones, urls := []string{"zone-a", "zone-b", "zone-c"}, map[string]string{}
+	for i, zone := range zones {
+		bucket, err := s3test.Start(s3test.Options{
+			Bucket: fmt.Sprintf("walbridge--use1-az%d--x-s3", i+1), Keep: 64 << 20,
+			Latency: map[string]time.Duration{
+				s3test.PutObject: 5 * time.Millisecond, s3test.GetObject: 4 * time.Millisecond,
+			},
+		})
+		require.NoError(t, err)
+		t.Cleanup(bucket.Close)
+		leaderBucket = cmp.Or(leaderBucket, bucket)
+		urls[zone] = fmt.Sprintf("s3://%s?region=%s&endpoint=%s", bucket.Bucket(), s3test.Region, bucket.URL())
+		metricsAddresses = append(metricsAddresses, freeAddress(t))
+	}
+	start := func(broker int32, listen string) (grpc.ClientConnInterface, error) {
+		d, err := daemon.New(t.Context(), daemon.Config{
+			Dir: socketdir.New(t), ClusterID: relaytest.ClusterID, BrokerID: int(broker), Zones: zones, URLs: urls,
+			Env: []string{"AWS_ACCESS_KEY_ID=" + s3test.AccessKey, "AWS_SECRET_ACCESS_KEY=" + s3test.SecretKey},
+			YAML: fmt.Sprintf("local_zone: %s\nmetrics_listen: %s\nrelay: {listen: \"tcp://%s\", min_object_size: 64KiB}\n",
+				zones[broker-1], metricsAddresses[broker-1], listen),
+		})
+		require.NoError(t, err)
+		t.Cleanup(d.Close)
+		return d.Conn(), d.Start(t.Context())
+	}
+	var followers sync.WaitGroup
+	t.Cleanup(followers.Wait)
+	cluster, err := relaytest.Start(relaytest.Options{Hosts: len(zones), Daemon: start})
+	require.NoError(t, err)
+	t.Cleanup(cluster.Close)
+	respond := func(int32) []byte {
+		const interval, size = 25 * time.Millisecond, 100_000
+		next := time.Now().Truncate(interval).Add(interval)
+		time.Sleep(time.Until(next))
+		return relaytest.Response(0, relaytest.Batch(next.UnixMilli(), size))
+	}
+	cluster.Hosts[0].Respond.Store(&respond)
+	for _, host := range cluster.Hosts[1:] {
+		followers.Go(func() {
+			for sleep(t.Context(), 100*time.Millisecond) {
+				fetcher, err := host.Connect(1)
+				if err != nil {
+					continue // The peer link is down; a real broker would fetch directly.
+				}
+				for err == nil && t.Context().Err() == nil {
+					_, err = fetcher.Fetch(host.ID)
+				}
+				_ = fetcher.Close()
+			}
+		})
+	}
+	return leaderBucket, metricsAddresses
+}
+
+// panelTarget is one query of a Grafana panel.
+type panelTarget struct{ Expr, LegendFormat string }
+
+// readDashboard returns the dashboard's queries by panel title.
+func readDashboard(t *testing.T) map[string][]panelTarget {
+	t.Helper()
+	text := fixture.ReadFile(t, fixture.RepoPath(t, "deploy/grafana/walbridge.json"))
+	var dashboard struct {
+		Panels []struct {
+			Title   string
+			Targets []panelTarget
+		}
+	}
+	require.NoError(t, json.Unmarshal([]byte(strings.ReplaceAll(text, "$__rate_interval", "5s")), &dashboard))
+	panels := map[string][]panelTarget{}
+	for _, panel := range dashboard.Panels {
+		panels[panel.Title] = append(panels[panel.Title], panel.Targets...)
+	}
+	require.NotEmpty(t, panels)
+	return panels
+}
+
+type prometheus struct {
+	address string
+	start   time.Time
+}
+
+func startPrometheus(t *testing.T, targets []string) prometheus {
+	t.Helper()
+	fixture.RequireTools(t, "prometheus")
+	dir, server := socketdir.New(t), prometheus{address: freeAddress(t), start: time.Now()}
+	config := writeFile(t, filepath.Join(dir, "prometheus.yaml"), fmt.Sprintf(`
+global: {scrape_interval: 1s, evaluation_interval: 1s}
+rule_files: [%q]
+scrape_configs: [{job_name: walbridge, static_configs: [{targets: [%s]}]}]
+`, fixture.RepoPath(t, alertRules), strings.Join(targets, ", ")))
+	log := filepath.Join(dir, "prometheus.log")
+	p, err := process.Start(process.Spec{Name: "prometheus", Path: "prometheus", Log: log, Args: []string{
+		"--config.file=" + config, "--storage.tsdb.path=" + dir, "--web.listen-address=" + server.address,
+	}})
+	require.NoError(t, err)
+	t.Cleanup(p.Kill)
+	fixture.Eventually(t, "Prometheus is ready", func(context.Context) error {
+		require.NoError(t, p.ExitErr())
+		return checkContains(fixture.ReadFile(t, log), "ready to receive web requests")
+	})
+	return server
+}
+
+type series struct {
+	labels map[string]string
+	points []chart.Point // At is Unix time in seconds
+}
+
+// queryRange evaluates a query for every second since Prometheus started. It omits NaN samples and empty series.
+func (p prometheus) queryRange(t *testing.T, query string) (all []series) {
+	t.Helper()
+	response, err := http.PostForm("http://"+p.address+"/api/v1/query_range", url.Values{
+		"query": {query}, "start": {fmt.Sprint(p.start.Unix())}, "end": {fmt.Sprint(time.Now().Unix())}, "step": {"1"},
+	})
+	require.NoError(t, err)
+	defer response.Body.Close()
+	var body struct {
+		Error string
+		Data  struct {
+			Result []struct {
+				Metric map[string]string
+				Values [][2]any
+			}
+		}
+	}
+	require.NoError(t, json.NewDecoder(response.Body).Decode(&body), query)
+	require.Empty(t, body.Error, query)
+	for _, result := range body.Data.Result {
+		s := series{labels: result.Metric}
+		for _, sample := range result.Values {
+			value, err := strconv.ParseFloat(sample[1].(string), 64)
+			require.NoError(t, err, query)
+			if !math.IsNaN(value) {
+				s.points = append(s.points, chart.Point{At: sample[0].(float64), Value: value})
+			}
+		}
+		if len(s.points) > 0 {
+			all = append(all, s)
+		}
+	}
+	return all
+}
+
+// drawDashboard renders the main panels as SVG, over the period in which the followers replicated.
+func drawDashboard(t *testing.T, server prometheus, panels map[string][]panelTarget) string {
+	t.Helper()
+	const margin, height, gap = 96, 90, 46
+	plots := []struct {
+		panel, title string
+		factor       float64
+	}{
+		{"Saved per hour", "Saved, $ per hour", 1},
+		{"Replication throughput", "Replication, MB/s", 1e-6},
+		{"Inline bytes, by reason", "Sent inline, MB/s", 1e-6},
+		{"Append latency, p99", "Append latency, p99, ms", 1e3},
+	}
+	begin, end := math.Inf(1), 0.
+	for _, target := range panels[plots[1].panel] {
+		for _, s := range server.queryRange(t, target.Expr) {
+			begin, end = min(begin, s.points[0].At), max(end, s.points[len(s.points)-1].At)
+		}
+	}
+	c := chart.New(margin+len(plots)*(height+gap)-10, end-begin, "The dashboard during a bucket outage",
+		"Two followers replicate 4 MB/s each. The bucket in zone-a hangs for 20 s, and writes fail over to zone-b.")
+	for i, plot := range plots {
+		require.Contains(t, panels, plot.panel)
+		var names []string
+		var curves [][]chart.Point
+		for _, target := range panels[plot.panel] {
+			for _, s := range server.queryRange(t, target.Expr) {
+				name := target.LegendFormat
+				for label, value := range s.labels {
+					name = strings.ReplaceAll(name, "{{"+label+"}}", value)
+				}
+				var points []chart.Point
+				for _, p := range s.points {
+					if p.At >= begin && p.At <= end {
+						points = append(points, chart.Point{At: p.At - begin, Value: p.Value * plot.factor})
+					}
+				}
+				names, curves = append(names, name), append(curves, points)
+			}
+		}
+		y, top := margin+i*(height+gap), chart.Scale(curves...)
+		c.Axis(plot.title, y, y+height, top)
+		for j, points := range curves {
+			class := []string{"blue", "orange", "green", "thin"}[j%4]
+			c.Curve(class, y, y+height, top, points)
+			c.Key(class, chart.Right-130*float64(len(curves)-j), float64(y-8), names[j])
+		}
+	}
+	c.Seconds(margin + len(plots)*(height+gap) - gap)
+	return c.String()
+}

@@ -1,0 +1,197 @@
+//go:build integration
+
+package daemon_test
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc/codes"
+	reflectionv1 "google.golang.org/grpc/reflection/grpc_reflection_v1"
+	"google.golang.org/grpc/status"
+
+	"github.com/walbridge/walbridge/integration/harness/daemon"
+	"github.com/walbridge/walbridge/integration/harness/fixture"
+	"github.com/walbridge/walbridge/integration/harness/sim"
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/segment/segmenttest"
+)
+
+func TestUploadSurvivesCrashAndBucketLoss(t *testing.T) {
+	t.Parallel()
+	d := startDaemon(t, "")
+	request, sections := randomUpload(t, 5, 300<<10)
+	response := mustUpload(t, d, request)
+	require.NotEmpty(t, response.GetExtent())
+	require.LessOrEqual(t, len(response.GetExtent()), 64)
+	requireStored(t, d, request, response, sections)
+
+	d.Kill()
+	loseBucket(t, d, "zone-a")
+	require.NoError(t, os.Mkdir(d.ZoneDir("zone-a"), 0o755))
+	require.NoError(t, d.Start(t.Context()))
+	requireStored(t, d, request, response, sections)
+}
+
+func TestShutdownDrainsAcceptedUploads(t *testing.T) {
+	t.Parallel()
+	d := startDaemon(t, "")
+	request, sections := randomUpload(t, 2, 100<<10)
+	finish := beginUpload(t.Context(), t, d, request)
+	awaitInflight(t, d, 200<<10)
+	stopped := make(chan error, 1)
+	go func() { stopped <- d.Stop(t.Context()) }()
+	fixture.Eventually(t, "new requests are rejected", func(ctx context.Context) error {
+		if _, err := d.Client().GetStatus(ctx, &walbridgev1.GetStatusRequest{}); status.Code(err) != codes.Unavailable {
+			return fmt.Errorf("GetStatus returned %v", status.Code(err))
+		}
+		return nil
+	})
+	response := finish()
+	require.NoError(t, <-stopped)
+	require.NoError(t, d.Start(t.Context()))
+	requireStored(t, d, request, response, sections)
+}
+
+func TestInflightLimit(t *testing.T) {
+	t.Parallel()
+	d := startDaemon(t, "limits: {inflight_bytes: 1MiB, copy_bytes: 1MiB}\n")
+	finish := beginUpload(t.Context(), t, d, newUpload(900<<10))
+	awaitInflight(t, d, 900<<10)
+	_, err := newUpload(200<<10).Do(t.Context(), d.Client())
+	requireStatus(t, err, codes.ResourceExhausted, "FULL")
+	finish()
+	awaitInflight(t, d, 0)
+	mustUpload(t, d, newUpload(200<<10))
+}
+
+func TestRPCErrors(t *testing.T) {
+	t.Parallel()
+	d := startDaemon(t, "")
+	stored := mustUpload(t, d, newUpload(1000))
+	entry := stored.GetEntries()[0]
+	t.Run("wrong broker", func(t *testing.T) {
+		_, err := daemon.NewUpload(clusterID, brokerID+1, make([]byte, 1000)).Do(t.Context(), d.Client())
+		requireStatus(t, err, codes.FailedPrecondition, "IDENTITY")
+	})
+	t.Run("canceled upload releases memory", func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		beginUpload(ctx, t, d, newUpload(2000))
+		awaitInflight(t, d, 2000)
+		cancel()
+		awaitInflight(t, d, 0)
+	})
+	t.Run("fetch out of range", func(t *testing.T) {
+		beyondEnd := &walbridgev1.EntryRange{Entry: entry, StartPosition: 1000, EndPosition: 2000}
+		_, err := daemon.Fetch(t.Context(), d.Client(), stored.GetExtent(), beyondEnd)
+		requireStatus(t, err, codes.OutOfRange, "RANGE")
+	})
+	t.Run("corrupt extent", func(t *testing.T) {
+		extent := slices.Clone(stored.GetExtent())
+		extent[len(extent)-1] ^= 1
+		_, err := daemon.Fetch(t.Context(), d.Client(), extent, &walbridgev1.EntryRange{Entry: entry, EndPosition: 10})
+		requireStatus(t, err, codes.InvalidArgument, "INVALID")
+	})
+}
+
+func TestReflection(t *testing.T) {
+	t.Parallel()
+	stream, err := reflectionv1.NewServerReflectionClient(startDaemon(t, "").Conn()).ServerReflectionInfo(t.Context())
+	require.NoError(t, err)
+	require.NoError(t, stream.Send(&reflectionv1.ServerReflectionRequest{
+		MessageRequest: &reflectionv1.ServerReflectionRequest_ListServices{},
+	}))
+	response, err := stream.Recv()
+	require.NoError(t, err)
+	require.NoError(t, checkContains(response.String(), `"walbridge.v1.WalService"`, `"grpc.health.v1.Health"`))
+}
+
+// randomUpload returns an upload for n RF=1 partitions, each with one record batch of size bytes.
+func randomUpload(t *testing.T, n, size int) (request daemon.UploadRequest, sections [][]byte) {
+	t.Helper()
+	random := newRandom(t)
+	for range n {
+		records := make([]byte, size-segmenttest.Overhead)
+		_, _ = random.Read(records)
+		sections = append(sections, segmenttest.BatchOf(records, 0, 10, 3, -1))
+	}
+	request = daemon.NewUpload(clusterID, brokerID, sections...)
+	for _, e := range request.Header().GetEntries() {
+		e.Restorable, e.BrokerEpoch, e.LeaderEpoch, e.Lineage = true, 1, 3, []*framev1.EpochStart{{Epoch: 3}}
+		e.MaxTimestampMs, e.LogDirId, e.SegmentBytes = -1, e.GetTopicId(), 1<<20
+	}
+	return request, sections
+}
+
+func newRandom(t *testing.T) *rand.ChaCha8 {
+	var key [32]byte
+	binary.BigEndian.PutUint64(key[:], sim.Seed(t))
+	return rand.NewChaCha8(key)
+}
+
+// beginUpload sends the header and the first byte of a request. finish sends the remainder.
+func beginUpload(ctx context.Context, t *testing.T, d *daemon.Daemon, request daemon.UploadRequest) (
+	finish func() *walbridgev1.CopyLogSegmentDataResponse,
+) {
+	t.Helper()
+	stream, err := d.Client().CopyLogSegmentData(ctx)
+	require.NoError(t, err)
+	require.NoError(t, request[:2].Send(stream))
+	return func() *walbridgev1.CopyLogSegmentDataResponse {
+		require.NoError(t, request[2:].Send(stream))
+		response, err := stream.CloseAndRecv()
+		require.NoError(t, err)
+		return response
+	}
+}
+
+// requireStored reads every section back, in full and in part.
+func requireStored(t *testing.T, d *daemon.Daemon, request daemon.UploadRequest,
+	response *walbridgev1.CopyLogSegmentDataResponse, sections [][]byte,
+) {
+	t.Helper()
+	for i, section := range sections {
+		entry := request.Header().GetEntries()[i]
+		for _, r := range []struct{ first, last int }{{0, 1 << 40}, {i, len(section) / 2}} {
+			got, err := daemon.Fetch(t.Context(), d.Client(), response.GetExtent(), &walbridgev1.EntryRange{
+				Entry: response.GetEntries()[i], TopicId: entry.GetTopicId(), Partition: entry.GetPartition(),
+				StartPosition: int64(r.first), EndPosition: int64(r.last),
+			})
+			require.NoError(t, err)
+			require.True(t, bytes.Equal(section[r.first:min(r.last+1, len(section))], got), "section %d, %+v", i, r)
+		}
+	}
+}
+
+func awaitInflight(t *testing.T, d *daemon.Daemon, want uint64) {
+	t.Helper()
+	fixture.Eventually(t, fmt.Sprint(want, " bytes are in flight"), func(ctx context.Context) error {
+		s, err := d.Client().GetStatus(ctx, &walbridgev1.GetStatusRequest{})
+		if err == nil && s.GetInflightBytes() != want {
+			return fmt.Errorf("%d bytes in flight", s.GetInflightBytes())
+		}
+		return err
+	})
+}
+
+// requireStatus checks a gRPC error's code and its ErrorInfo reason.
+func requireStatus(t *testing.T, err error, code codes.Code, reason string) {
+	t.Helper()
+	require.Equal(t, code, status.Code(err), "%v", err)
+	var reasons []string
+	for _, detail := range status.Convert(err).Details() {
+		if info, ok := detail.(*errdetails.ErrorInfo); ok {
+			reasons = append(reasons, info.GetReason())
+		}
+	}
+	require.Contains(t, reasons, reason)
+}

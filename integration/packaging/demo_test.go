@@ -1,0 +1,65 @@
+//go:build integration
+
+package packaging_test
+
+import (
+	"encoding/xml"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/walbridge/walbridge/integration/harness/fixture"
+)
+
+func TestDemo(t *testing.T) {
+	checkout, demo := newCheckout(t), buildDemo(t)
+	dir := filepath.Join(checkout, ".cache", "demo")
+	args := []string{"-work-dir", dir}
+	if !fixture.Soak() {
+		args = append(args, "-phase", "8s")
+	}
+	output, savedPercent := runDemo(t, demo, args...)
+	if fixture.Soak() { // The saving depends on spare CPU. The README calls less than 70 % low.
+		assert.GreaterOrEqual(t, savedPercent, 70.0)
+	}
+	assert.NoError(t, xml.Unmarshal([]byte(fixture.ReadFile(t, filepath.Join(dir, "demo.svg"))), new(struct{})))
+	assert.Regexp(t, `Walbridge on +[\d.]+ MB/s( +[\d.]+ / \d+ ms){3}`, output)
+	forEachScript(t, "demo", func(t *testing.T, script string) { runInCheckout(t, checkout, script) })
+	t.Run("documented stores exist", func(t *testing.T) {
+		usage := fixture.Run(t, demo, "-help")
+		for _, store := range documentedStores(t) {
+			assert.Contains(t, usage, " "+store+" (")
+			runInCheckout(t, checkout, "make demo ZONES="+store)
+		}
+	})
+}
+
+func documentedStores(t *testing.T) []string { return findInDocs(t, `\bZONES=([a-z0-9]+)`) }
+
+func buildDemo(t *testing.T) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "demo")
+	fixture.Run(t, "go", "build", "-o", path, "../demo")
+	return path
+}
+
+var demoSummary = regexp.MustCompile(`\ndemo: (?:ok|low saving \(see above\)) records=\d{4,} ` +
+	`cross_zone_before=\d+\.\d\dMB/s cross_zone_after=\d+\.\d\dMB/s saved=(-?\d+\.\d)% lost=0\n$`)
+
+// runDemo runs the demo and requires that it relayed the bulk topic only, and lost no records.
+func runDemo(t *testing.T, demo string, args ...string) (output string, savedPercent float64) {
+	t.Helper()
+	output = fixture.Run(t, demo, args...)
+	t.Log(output)
+	require.Contains(t, output, "clicks: relayed")
+	require.Contains(t, output, "orders: direct")
+	require.Regexp(t, `followers fetched [1-9][\d.]* MB through the store`, output)
+	require.Regexp(t, demoSummary, output)
+	savedPercent, err := strconv.ParseFloat(demoSummary.FindStringSubmatch(output)[1], 64)
+	require.NoError(t, err)
+	return output, savedPercent
+}

@@ -1,0 +1,128 @@
+//go:build integration
+
+package packaging_test
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/walbridge/walbridge/integration/harness/fixture"
+	"github.com/walbridge/walbridge/integration/harness/socketdir"
+)
+
+func TestPackage(t *testing.T) {
+	t.Parallel()
+	root := installDeb(t)
+	binary, config := root+"/usr/bin/walbridge", root+"/etc/walbridge/walbridge.yaml"
+	t.Run("contents", func(t *testing.T) {
+		findFile(t, packages(t), "*.rpm")
+		findFile(t, packages(t), "*.tar.gz")
+		for _, file := range []string{
+			"lib/systemd/system/walbridge.service", "lib/systemd/system/walbridge.socket",
+			"lib/sysusers.d/walbridge.conf", "lib/tmpfiles.d/walbridge.conf",
+			"share/man/man1/walbridge.1.gz", "share/man/man1/walbridge-serve.1.gz",
+			"share/bash-completion/completions/walbridge", "share/zsh/vendor-completions/_walbridge",
+			"share/fish/vendor_completions.d/walbridge.fish",
+		} {
+			assert.FileExists(t, filepath.Join(root, "usr", file))
+		}
+	})
+	t.Run("documentation", func(t *testing.T) {
+		dir := root + "/usr/share/doc/walbridge"
+		for path := range readDocs(t) {
+			assert.FileExists(t, filepath.Join(dir, path))
+		}
+		relativeLink := regexp.MustCompile(`\]\(([^)#:]+)(#[^)]*)?\)`)
+		for path, text := range readMarkdown(t, dir, ".") {
+			for _, link := range relativeLink.FindAllStringSubmatch(text, -1) {
+				_, err := os.Stat(filepath.Join(dir, filepath.Dir(path), link[1]))
+				assert.NoError(t, err, "%s links to a file that tools/package does not include", path)
+			}
+		}
+	})
+	t.Run("example configuration", func(t *testing.T) {
+		require.Contains(t, fixture.Run(t, binary, "config", "check", config), "ok, broker 1")
+	})
+	t.Run("agent version matches daemon", func(t *testing.T) {
+		// The exit code is 1 because the daemon is not running.
+		out, _ := exec.CommandContext(t.Context(), binary, "doctor", "--config", config,
+			"--agent", root+"/usr/share/walbridge/walbridge-agent.jar").CombinedOutput()
+		require.Contains(t, string(out), ", like the daemon")
+	})
+	t.Run("documented javaagent option", func(t *testing.T) {
+		for _, option := range findInDocs(t, `KAFKA_OPTS=(-javaagent:/usr/[^\s\x60]+)`) {
+			runInRoot(t, root, "java "+option+" -version")
+		}
+	})
+}
+
+// Typical mistakes in editing the packaged example are reported with their line number and the valid values.
+func TestExampleConfigErrors(t *testing.T) {
+	t.Parallel()
+	root := installDeb(t)
+	path := root + "/etc/walbridge/walbridge.yaml"
+	example := fixture.ReadFile(t, path)
+	for _, tc := range []struct {
+		name  string
+		edits []string // pairs of old and new text; the last pair is the mistake
+		want  []string
+	}{
+		{"unknown key", []string{"broker_id: 1", "broker: 1"}, []string{"broker:", "unknown key", "broker_id"}},
+		{"not a number", []string{"broker_id: 1", "broker_id: kafka-1"}, []string{"broker_id", `"kafka-1"`, "0 or more"}},
+		{"duration without unit", []string{"# combine:", "combine:", "#   linger: 10ms", "  linger: 10"},
+			[]string{"combine.linger", `"10"`, "10ms"}},
+		{"section commented out", []string{"#   linger: 10ms", "  linger: 5ms"}, []string{"section", "such as combine:"}},
+		{"duplicate bucket", []string{"/zone-b", "/zone-a"}, []string{"zones[1].url", "zone-a", "no other zone"}},
+		{"quorum too large", []string{"# quorum: 2", "quorum: 4"}, []string{"quorum", `"4"`, "at most all"}},
+		{"public TCP without TLS", []string{"\nlisten: ", "\nlisten: tcp://0.0.0.0:9476 # "},
+			[]string{"listen", "0.0.0.0", "loopback", "tls.key"}},
+		{"retention too short", []string{"# retention: 1h", "retention: 30s"}, []string{"retention", `"30s"`, "1m or more"}},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			text, line := example, 0
+			for edit := range slices.Chunk(tc.edits, 2) {
+				before, after, found := strings.Cut(text, edit[0])
+				require.True(t, found, "the example does not contain %q", edit[0])
+				text, line = before+edit[1]+after, strings.Count(before+edit[1], "\n")+1
+			}
+			require.NoError(t, os.WriteFile(path, []byte(text), 0o644))
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			for _, args := range [][]string{{"config", "check"}, {"serve", "--config"}, {"doctor", "--config"}} {
+				out, err := exec.CommandContext(ctx, root+"/usr/bin/walbridge", append(args, path)...).CombinedOutput()
+				require.EqualError(t, err, "exit status 2", "%v: %s", args, out)
+				for _, want := range append(tc.want, fmt.Sprintf("%s:%d:", path, line)) {
+					require.Contains(t, string(out), want, args)
+				}
+			}
+		})
+	}
+}
+
+// The deb creates the daemon's user and directories even if systemd is not running, as in a container build.
+func TestInstallWithoutSystemd(t *testing.T) {
+	t.Parallel()
+	if os.Getuid() != 0 {
+		t.Skip("requires root to run dpkg")
+	}
+	fixture.RequireTools(t, "dpkg-deb", "systemd-tmpfiles")
+	root := socketdir.New(t)
+	require.NoError(t, os.MkdirAll(root+"/var/lib/dpkg", 0o755))
+	fixture.Run(t, "dpkg", "--root="+root, "--log="+root+"/dpkg.log", "--force-script-chrootless", "--force-depends",
+		"--install", findFile(t, packages(t), "*.deb"))
+	user := regexp.MustCompile(`(?m)^walbridge:[^:]*:(\d+:\d+):`).FindStringSubmatch(fixture.ReadFile(t, root+"/etc/passwd"))
+	require.NotNil(t, user, "the user walbridge was not created")
+	require.Equal(t, user[1]+" 755", fixture.Run(t, "stat", "--printf=%u:%g %a", root+"/run/walbridge"))
+	require.Equal(t, user[1]+" 750", fixture.Run(t, "stat", "--printf=%u:%g %a", root+"/srv/walbridge"))
+}

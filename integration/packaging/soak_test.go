@@ -1,0 +1,40 @@
+//go:build integration && soak
+
+package packaging_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/walbridge/walbridge/integration/harness/fixture"
+	"github.com/walbridge/walbridge/integration/harness/socketdir"
+)
+
+func TestReproducibleRelease(t *testing.T) {
+	first, second := t.TempDir(), t.TempDir()
+	for _, dist := range []string{first, second} {
+		buildRelease(t, "package", dist, "amd64", "arm64")
+		buildRelease(t, "image", dist, "amd64", "arm64")
+	}
+	fixture.Run(t, "diff", "--recursive", first, second)
+	for _, architecture := range []string{"amd64", "arm64"} {
+		findFile(t, first, "*_"+architecture+".deb")
+		binary := unpackImage(t, first, "walbridge", architecture).root + "/usr/bin/walbridge"
+		require.Contains(t, fixture.Run(t, "go", "version", "-m", binary), "GOARCH="+architecture)
+	}
+}
+
+// The release binary, which has different linker flags, passes the daemon suite.
+func TestPackagedDaemon(t *testing.T) {
+	t.Setenv("TEST_DAEMON", installDeb(t)+"/usr/bin/walbridge")
+	t.Setenv("WALBRIDGE_TIER", "integration")
+	fixture.Run(t, "go", "test", "-count=1", "-tags=integration", "../daemon")
+}
+
+func TestDemoStores(t *testing.T) {
+	demo := buildDemo(t)
+	for _, store := range documentedStores(t) {
+		t.Run(store, func(t *testing.T) { runDemo(t, demo, "-zones", store, "-work-dir", socketdir.New(t)) })
+	}
+}
