@@ -1,0 +1,96 @@
+//go:build integration
+
+package compat_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/walbridge/walbridge/integration/harness/artifact"
+	"github.com/walbridge/walbridge/integration/harness/fixture"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
+	"github.com/walbridge/walbridge/integration/harness/upload"
+)
+
+// TestKafkaVersions verifies the upload on the oldest and newest supported Kafka. The soak tier adds the other
+// versions, the newest LTS JDK, and each third-party Java agent in both load orders.
+func TestKafkaVersions(t *testing.T) {
+	versions := kafka.Versions()
+	require.Equal(t, kafka.Newest, versions[len(versions)-1])
+	oldest := versions[0]
+	if !fixture.Soak() {
+		versions = []string{oldest, kafka.Newest}
+	}
+	for _, version := range versions {
+		t.Run(version, func(t *testing.T) {
+			startWithRecords(t, kafka.Config{Version: version}, agentOption(t)).verifyUpload(t)
+		})
+	}
+	t.Run("jmx_exporter_last", func(t *testing.T) { jmxExporter.test(t, kafka.Config{}, loadLast) })
+	if !fixture.Soak() {
+		return
+	}
+	jdk25 := func(t *testing.T, version string) kafka.Config {
+		java, err := artifact.JDK(25)
+		require.NoError(t, err)
+		return kafka.Config{Version: version, Java: java}
+	}
+	t.Run("jmx_exporter_first", func(t *testing.T) { jmxExporter.test(t, kafka.Config{}, loadFirst) })
+	t.Run("opentelemetry_first", func(t *testing.T) { openTelemetry.test(t, kafka.Config{}, loadFirst) })
+	t.Run("opentelemetry_last", func(t *testing.T) { openTelemetry.test(t, kafka.Config{}, loadLast) })
+	t.Run("jdk25_jmx_exporter_first", func(t *testing.T) { jmxExporter.test(t, jdk25(t, kafka.Newest), loadFirst) })
+	t.Run("jdk25_jmx_exporter_last", func(t *testing.T) { jmxExporter.test(t, jdk25(t, kafka.Newest), loadLast) })
+	t.Run("jdk25_oldest_jmx_exporter_first", func(t *testing.T) { jmxExporter.test(t, jdk25(t, oldest), loadFirst) })
+}
+
+// TestUnsupportedKafka simulates a future Kafka by renaming one of the agent's hooks. The agent must disable itself,
+// log one line, and leave the broker unaffected.
+func TestUnsupportedKafka(t *testing.T) {
+	cases := []struct {
+		name, hook string
+		rename     renamer
+	}{
+		{"called method", "kafka.cluster.Partition.leaderLogIfLocal(): scala.Option",
+			renameMember("leaderLogIfLocal", "leaderLogIfHere")},
+		{"instrumented method", "kafka.cluster.Partition.appendRecordsToLeader",
+			renameMember("appendRecordsToLeader", "appendAsLeader")},
+		{"class", "class kafka.server.ReplicaManager",
+			renameClass("kafka/server/ReplicaManager", "kafka/server/LocalReplicaManager")},
+	}
+	if !fixture.Soak() {
+		cases = cases[:1]
+	}
+	for _, tc := range cases {
+		t.Run(tc.name, func(t *testing.T) {
+			cfg := kafka.Config{Version: kafka.Newest, Libs: tc.rename.kafkaLibs(t, kafka.Newest)}
+			n := startWithRecords(t, cfg, agentOption(t))
+			n.stopCleanly(t)
+			stored, err := upload.Stored(t.Context(), n.zone.Daemon)
+			require.NoError(t, err)
+			require.Empty(t, stored)
+			lines := n.agentLog(t)
+			require.Len(t, lines, 1)
+			require.Contains(t, lines[0], "Walbridge is off: Kafka "+kafka.Newest+" lacks the hook "+tc.hook)
+		})
+	}
+}
+
+// TestBrokenAgentJar removes a lazily loaded class, as if the jar had been overwritten under a running JVM. The agent
+// must log the failure once and leave the broker unaffected.
+func TestBrokenAgentJar(t *testing.T) {
+	jar, err := artifact.AgentJar()
+	require.NoError(t, err)
+	jar = rewriteJar(t, jar, func(name string, class []byte) (string, []byte) {
+		if strings.HasPrefix(name, "io/walbridge/agent/kafka/BrokerEvents") {
+			return name, nil
+		}
+		return name, class
+	})
+	n := startWithRecords(t, kafka.Config{}, "-javaagent:"+jar)
+	n.stopCleanly(t)
+	const want = "Walbridge is off: its agent failed with java.lang.NoClassDefFoundError; "
+	require.Len(t, slices.DeleteFunc(n.agentLog(t), func(line string) bool { return !strings.HasPrefix(line, want) }), 1)
+}
