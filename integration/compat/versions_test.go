@@ -73,7 +73,7 @@ func TestUnsupportedKafka(t *testing.T) {
 			require.Empty(t, stored)
 			lines := n.agentLog(t)
 			require.Len(t, lines, 1)
-			require.Contains(t, lines[0], "Walbridge is off: Kafka "+kafka.Newest+" lacks the hook "+tc.hook)
+			require.Contains(t, lines[0], "Walbridge is disabled: Kafka "+kafka.Newest+" lacks the hook "+tc.hook)
 		})
 	}
 }
@@ -91,6 +91,6 @@ func TestBrokenAgentJar(t *testing.T) {
 	})
 	n := startWithRecords(t, kafka.Config{}, "-javaagent:"+jar)
 	n.stopCleanly(t)
-	const want = "Walbridge is off: its agent failed with java.lang.NoClassDefFoundError; "
+	const want = "Walbridge is disabled: the agent failed with java.lang.NoClassDefFoundError; "
 	require.Len(t, slices.DeleteFunc(n.agentLog(t), func(line string) bool { return !strings.HasPrefix(line, want) }), 1)
 }

@@ -57,14 +57,14 @@ func newBroker(c *Cluster, id int, ports [3]int) *Broker {
 }
 
 // Replacement returns the same broker on another host, with empty log directories. Both may run.
-func (b *Broker) Replacement() (*Broker, error) {
+func (b *Broker) Replacement(place Place) (*Broker, error) {
 	ports, err := process.FreePorts(3)
 	if err != nil {
 		return nil, err
 	}
 	r := newBroker(b.cluster, b.ID, [3]int(ports))
 	r.Version, r.Properties, r.Options = b.Version, maps.Clone(b.Properties), slices.Clone(b.Options)
-	r.dir = b.dir + "-replaced"
+	r.dir, r.place = b.dir+"-new", place
 	for i, dir := range r.LogDirs {
 		r.LogDirs[i] = filepath.Join(r.dir, filepath.Base(dir))
 		if err := os.MkdirAll(r.LogDirs[i], 0o755); err != nil {
@@ -90,7 +90,7 @@ func (b *Broker) LogFile() string { return filepath.Join(b.dir, "broker.log") }
 
 // Start starts the broker and returns when it has joined the cluster.
 func (b *Broker) Start(ctx context.Context) error {
-	if err := b.launch(); err != nil {
+	if err := b.Launch(); err != nil {
 		return err
 	}
 	return b.ready(ctx, 1)
@@ -151,7 +151,8 @@ func (b *Broker) format(ctx context.Context) error {
 	return p.Wait(ctx)
 }
 
-func (b *Broker) launch() error {
+// Launch starts the broker's process without waiting for it to join the cluster.
+func (b *Broker) Launch() error {
 	if err := b.writeProperties(); err != nil {
 		return err
 	}

@@ -20,19 +20,6 @@ func NewClient(brokers []string, opts ...kgo.Opt) (*kgo.Client, error) {
 	return kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(brokers...), kgo.AlwaysRetryEOF()}, opts...)...)
 }
 
-// AwaitLeaders waits until each partition has a leader. After a restore, the controller may have elected leaders before the broker told
-// it the new log directories. It does not do so again by itself, so it is asked to, as docs/operations.md says.
-func AwaitLeaders(ctx context.Context, admin *kadm.Client, partitions kadm.TopicsSet) error {
-	return await.Until(ctx, 2*time.Minute, "all partitions have a leader", func(ctx context.Context) error {
-		ends, err := admin.ListEndOffsets(ctx, partitions.Topics()...)
-		if err = errors.Join(err, ends.Error()); err == nil {
-			return nil
-		}
-		_, elect := admin.ElectLeaders(ctx, kadm.ElectLiveReplica, partitions)
-		return errors.Join(err, elect, await.Sleep(ctx, time.Second))
-	})
-}
-
 // Configure changes the dynamic configuration of a broker, or of all if none is named.
 func Configure(ctx context.Context, admin *kadm.Client, changes []kadm.AlterConfig, broker ...int32) error {
 	responses, err := admin.AlterBrokerConfigs(ctx, changes, broker...)

@@ -120,7 +120,7 @@ func New(ctx context.Context, cfg Config) (*Cluster, error) {
 // Start starts every broker and returns when all of them know each other.
 func (c *Cluster) Start(ctx context.Context) error {
 	for _, b := range c.Brokers {
-		if err := b.launch(); err != nil {
+		if err := b.Launch(); err != nil {
 			return err
 		}
 	}

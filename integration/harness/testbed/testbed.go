@@ -17,6 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/walbridge/walbridge/backends/s3/s3test"
+	"github.com/walbridge/walbridge/integration/harness/daemon"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/netns"
 	"github.com/walbridge/walbridge/integration/harness/process"
@@ -29,6 +31,8 @@ type Config struct {
 	Dir string
 	// Zones is how many there are, each with one broker; default 3.
 	Zones int
+	// BucketOnlyZones is the number of additional zones that have a bucket but no broker.
+	BucketOnlyZones int
 	// Kafka describes the brokers. Their number, directory and places are the testbed's.
 	Kafka kafka.Config
 	// Namespaces puts each zone into a network namespace of its own, which takes root. Otherwise the zones have loopback
@@ -80,12 +84,16 @@ type Testbed struct {
 	Cluster *kafka.Cluster
 	// Zones are the zones of the brokers 1, 2, …
 	Zones []*Zone
+	// Buckets are the fake S3 servers of Zones, followed by those of the bucket-only zones.
+	Buckets []*s3test.Server
 
 	cfg     Config
 	network *netns.Network
 	clients *netns.Host
 	subnets []string // with their zones
 	proxies proxies
+	// daemons is the configuration that all daemons share.
+	daemons daemon.Config
 	// relayPort is where all daemons listen for each other.
 	relayPort int
 	client    *kgo.Client
@@ -160,7 +168,7 @@ func (t *Testbed) place() error {
 	}
 	t.relayPort = ports[0]
 	for i := range t.cfg.Zones {
-		z := &Zone{Name: fmt.Sprintf("zone-%c", 'a'+i), testbed: t}
+		z := &Zone{Name: zoneName(i), testbed: t}
 		t.Zones = append(t.Zones, z)
 		if !t.cfg.Namespaces {
 			z.place = kafka.Place{Host: fmt.Sprintf("127.0.%d.1", i+1), Via: fmt.Sprintf("127.0.%d.2", i+1)}
@@ -268,7 +276,10 @@ func (t *Testbed) Close() {
 		t.Cluster.Close()
 	}
 	for _, z := range t.Zones {
-		z.close()
+		z.Close()
+	}
+	for _, bucket := range t.Buckets {
+		bucket.Close()
 	}
 	t.proxies.close()
 	if t.network != nil {

@@ -35,74 +35,93 @@ const target = "rwsm.config.target"
 // keepBytes is what a bucket keeps if only followers need it: more than those that keep up ever read.
 const keepBytes = 256 << 20
 
-func (z *Zone) startBucket() error {
+func zoneName(index int) string { return fmt.Sprintf("zone-%c", 'a'+index) }
+
+func (t *Testbed) startBucket(index int) (*s3test.Server, error) {
 	options := s3test.Options{
-		// Named like one in us-east-1, whose prices the daemon knows.
-		Bucket: fmt.Sprintf("walbridge--use1-az%d--x-s3", z.Broker.ID),
+		// The daemon derives prices from the name, here those of us-east-1.
+		Bucket: fmt.Sprintf("walbridge--use1-az%d--x-s3", index+1),
+		Latency: map[string]time.Duration{
+			s3test.PutObject: t.cfg.Append, s3test.GetObject: t.cfg.Read, s3test.HeadObject: t.cfg.Read,
+		},
 	}
-	if z.testbed.cfg.Upload == "" {
+	if t.cfg.Upload == "" {
 		options.Keep = keepBytes
 	}
-	options.Latency = map[string]time.Duration{
-		s3test.PutObject: z.testbed.cfg.Append, s3test.GetObject: z.testbed.cfg.Read, s3test.HeadObject: z.testbed.cfg.Read,
+	if observe := t.cfg.Observe; observe != nil {
+		options.Observe = func(op string, start, end time.Time) { observe(op, end.Sub(start)) }
 	}
-	if observe := z.testbed.cfg.Observe; observe != nil {
-		options.Observe = func(op string, came, answered time.Time) { observe(op, answered.Sub(came)) }
-	}
-	if n := z.testbed.network; n != nil {
-		// On a link of its own, whose bytes are not the brokers'.
-		host, err := n.Add("")
+	if t.network != nil {
+		host, err := t.network.Add("") // Outside all zones, so bucket traffic is not counted as cross-AZ.
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if options.Listener, err = host.Listen(0); err != nil {
-			return fmt.Errorf("bucket of %s: %w", z.Name, err)
+			return nil, err
 		}
 	}
-	var err error
-	z.Bucket, err = s3test.Start(options)
-	return err
+	return s3test.Start(options)
 }
 
-// startDaemons starts the buckets and the daemons. Each daemon has its own zone's bucket first.
+// startDaemons starts the buckets and the daemons.
 func (t *Testbed) startDaemons(ctx context.Context) error {
-	var names []string
-	for _, z := range t.Zones {
-		names = append(names, z.Name)
+	cfg := daemon.Config{ClusterID: t.Cluster.ID, ZonesDir: t.cfg.ZonesDir, URLs: t.cfg.Buckets, Env: t.cfg.Env}
+	for i := range t.cfg.Zones + t.cfg.BucketOnlyZones {
+		cfg.Zones = append(cfg.Zones, zoneName(i))
 	}
-	urls, env := t.cfg.Buckets, t.cfg.Env
-	if urls == nil && t.cfg.ZonesDir == "" {
-		urls = map[string]string{}
-		for _, z := range t.Zones {
-			if err := z.startBucket(); err != nil {
-				return err
+	if cfg.URLs == nil && cfg.ZonesDir == "" {
+		cfg.URLs = map[string]string{}
+		cfg.Env = []string{"AWS_ACCESS_KEY_ID=" + s3test.AccessKey, "AWS_SECRET_ACCESS_KEY=" + s3test.SecretKey}
+		for i, name := range cfg.Zones {
+			bucket, err := t.startBucket(i)
+			if err != nil {
+				return fmt.Errorf("start the bucket of %s: %w", name, err)
 			}
-			urls[z.Name] = fmt.Sprintf("s3://%s?region=%s&endpoint=%s", z.Bucket.Bucket(), s3test.Region, z.Bucket.URL())
+			t.Buckets = append(t.Buckets, bucket)
+			cfg.URLs[name] = fmt.Sprintf("s3://%s?region=%s&endpoint=%s", bucket.Bucket(), s3test.Region, bucket.URL())
 		}
-		env = []string{"AWS_ACCESS_KEY_ID=" + s3test.AccessKey, "AWS_SECRET_ACCESS_KEY=" + s3test.SecretKey}
+		for i, z := range t.Zones {
+			z.Bucket = t.Buckets[i]
+		}
 	}
+	t.daemons = cfg
 	for _, z := range t.Zones {
-		dir := filepath.Join(t.cfg.Dir, z.Name)
-		if err := os.MkdirAll(dir, 0o755); err != nil {
-			return fmt.Errorf("daemon of %s: %w", z.Name, err)
-		}
-		var err error
-		z.Daemon, err = daemon.New(ctx, daemon.Config{
-			Dir: dir, ClusterID: t.Cluster.ID, BrokerID: z.Broker.ID, Zones: names, ZonesDir: t.cfg.ZonesDir, URLs: urls,
-			Env: env, Enter: z.place.Enter, YAML: z.settings(),
-		})
-		if err != nil {
-			return err
-		}
-		if err := z.Daemon.Start(ctx); err != nil {
-			return err
-		}
-		z.Broker.Properties[target] = z.Daemon.Target()
-		if t.cfg.Upload != "" {
-			maps.Copy(z.Broker.Properties, upload.Settings(z.Daemon.Target(), t.cfg.Upload))
+		if err := z.startDaemon(ctx, z.Name); err != nil {
+			return fmt.Errorf("start the daemon of %s: %w", z.Name, err)
 		}
 	}
 	return nil
+}
+
+func (z *Zone) startDaemon(ctx context.Context, subdir string) (err error) {
+	t, cfg := z.testbed, z.testbed.daemons
+	cfg.Dir, cfg.BrokerID, cfg.Enter, cfg.YAML = filepath.Join(t.cfg.Dir, subdir), z.Broker.ID, z.place.Enter, z.settings()
+	if err = os.MkdirAll(cfg.Dir, 0o755); err != nil {
+		return err
+	}
+	if z.Daemon, err = daemon.New(ctx, cfg); err != nil {
+		return err
+	}
+	z.Broker.Properties[target] = z.Daemon.Target()
+	if t.cfg.Upload != "" {
+		maps.Copy(z.Broker.Properties, upload.Settings(z.Daemon.Target(), t.cfg.Upload))
+	}
+	return z.Daemon.Start(ctx)
+}
+
+// Replacement returns a second host for the zone's broker ID, with a running daemon and a stopped broker whose log
+// directories are empty. The caller must close it. It is not supported with Namespaces.
+func (z *Zone) Replacement(ctx context.Context) (r *Zone, err error) {
+	host := fmt.Sprintf("127.0.%d.3", z.Broker.ID)
+	r = &Zone{Name: z.Name, Bucket: z.Bucket, testbed: z.testbed, place: kafka.Place{Host: host, Via: host}}
+	if r.Broker, err = z.Broker.Replacement(r.place); err == nil {
+		err = r.startDaemon(ctx, z.Name+"-new")
+	}
+	if err != nil {
+		r.Close()
+		return nil, err
+	}
+	return r, nil
 }
 
 // settings are the daemon's beyond its zones.
@@ -152,11 +171,12 @@ func (z *Zone) Uninstall(ctx context.Context) error {
 	return err
 }
 
-func (z *Zone) close() {
+// Close kills the broker and the daemon.
+func (z *Zone) Close() {
 	if z.Daemon != nil {
 		z.Daemon.Close()
 	}
-	if z.Bucket != nil {
-		z.Bucket.Close()
+	if z.Broker != nil {
+		z.Broker.Kill()
 	}
 }

@@ -1,0 +1,177 @@
+//go:build integration
+
+// The recovery suite tests RF=1 topics with durable acks: acknowledged records survive the loss of a broker's power,
+// disks or host.
+package recovery_test
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/walbridge/walbridge/backends/s3/s3test"
+	"github.com/walbridge/walbridge/integration/harness/fixture"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
+	"github.com/walbridge/walbridge/integration/harness/load"
+	"github.com/walbridge/walbridge/integration/harness/testbed"
+	"github.com/walbridge/walbridge/server/restore"
+)
+
+const (
+	durableAcksKey  = "walbridge.durable.acks.enable"
+	maxBacklogBytes = 4 << 20
+)
+
+// outage makes a bucket reset every connection until it is healed.
+var outage = s3test.Fault{Kind: s3test.Reset, Times: -1}
+
+// startSingleBroker starts a combined broker and controller with three buckets and durable acks for the topics.
+func startSingleBroker(t *testing.T, topics string) *fixture.Cluster {
+	return fixture.Start(t, testbed.Config{
+		Zones: 1, BucketOnlyZones: 2, Upload: topics,
+		Kafka: kafka.Config{Heap: "384m", Properties: map[string]string{
+			durableAcksKey:                       "true",
+			"walbridge.upload.max.backlog.bytes": strconv.Itoa(maxBacklogBytes),
+			// A killed broker can register again only after its session has expired.
+			"broker.session.timeout.ms":    "3000",
+			"broker.heartbeat.interval.ms": "300",
+		}},
+	})
+}
+
+func newClient(t *testing.T, c *fixture.Cluster, opts ...kgo.Opt) *kgo.Client {
+	t.Helper()
+	opts = append(opts, kgo.MetadataMinAge(100*time.Millisecond), kgo.UnknownTopicRetries(-1))
+	client, err := kafka.NewClient([]string{controller(c).Address()}, opts...)
+	require.NoError(t, err)
+	t.Cleanup(client.Close)
+	return client
+}
+
+// controller returns the only broker that is also a controller.
+func controller(c *fixture.Cluster) *kafka.Broker { return c.Zones[len(c.Zones)-1].Broker }
+
+// createTopic creates an RF=1 topic with one partition per given leader. It has Kafka's minimum segment size, so that
+// its logs roll.
+func createTopic(t *testing.T, c *fixture.Cluster, topic string, leaders ...int32) {
+	t.Helper()
+	replicas := slices.Collect(slices.Chunk(leaders, 1))
+	require.NoError(t, c.CreateTopicOn(t.Context(), topic, map[string]string{"segment.bytes": "1048576"}, replicas...))
+}
+
+func awaitProgress(t *testing.T, producers ...*load.Steady) {
+	t.Helper()
+	for _, p := range producers {
+		require.NoError(t, p.AwaitAcks(t.Context(), 200))
+	}
+}
+
+func stopAndVerify(t *testing.T, producers ...*load.Steady) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	defer cancel()
+	for _, p := range producers {
+		require.NoError(t, p.Stop(ctx))
+		require.NoError(t, p.Verify(ctx))
+		t.Logf("verified %d acknowledged records", p.Acked())
+	}
+}
+
+// awaitSessionExpiry waits until the controller has fenced the broker.
+func awaitSessionExpiry(t *testing.T, c *fixture.Cluster, b *kafka.Broker) {
+	t.Helper()
+	seed := newClient(t, c).SeedBrokers()[0]
+	fixture.Eventually(t, "the broker's session expires", func(ctx context.Context) error {
+		metadata, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, seed)
+		if err != nil {
+			return err
+		}
+		if slices.ContainsFunc(metadata.Brokers, func(m kmsg.MetadataResponseBroker) bool { return int(m.NodeID) == b.ID }) {
+			return fmt.Errorf("broker %d is not fenced", b.ID)
+		}
+		return nil
+	})
+}
+
+// awaitLeaders waits until every partition has a leader. After a restore, the controller may run its election before
+// the broker has reported its new log directories. The documented procedure therefore triggers another election.
+func awaitLeaders(t *testing.T, c *fixture.Cluster, topics ...string) {
+	t.Helper()
+	admin := kadm.NewClient(newClient(t, c))
+	fixture.Eventually(t, "all partitions have a leader", func(ctx context.Context) error {
+		details, err := admin.ListTopics(ctx, topics...)
+		if err != nil {
+			return err
+		}
+		leaderless := kadm.TopicsSet{}
+		details.EachPartition(func(p kadm.PartitionDetail) {
+			if p.Leader < 0 {
+				leaderless.Add(p.Topic, p.Partition)
+			}
+		})
+		if len(leaderless) > 0 {
+			_, err = admin.ElectLeaders(ctx, kadm.ElectLiveReplica, leaderless)
+			return errors.Join(fmt.Errorf("leaderless: %v", leaderless), err)
+		}
+		ends, err := admin.ListEndOffsets(ctx, topics...)
+		return errors.Join(err, ends.Error())
+	})
+}
+
+// restoreReport is the JSON output of `walbridge restore`.
+type restoreReport struct {
+	OK         bool
+	Error      string
+	NotStored  []string `json:"not_stored"`
+	Problems   []any
+	Partitions []restore.Result
+}
+
+// runRestore restores the logs of the host's broker, which must be down, into its empty log directories.
+func runRestore(t *testing.T, c *fixture.Cluster, host *testbed.Zone) (report restoreReport) {
+	t.Helper()
+	const exitIncomplete = 3 // The report lists the missing offsets.
+	awaitSessionExpiry(t, c, host.Broker)
+	args := []string{"restore", "--output", "json", "--bootstrap-server", controller(c).Address()}
+	for _, dir := range host.Broker.LogDirs {
+		args = append(args, "--log-dir", dir)
+	}
+	out, err := host.Daemon.Run(t.Context(), args...)
+	if exitCode(err) != exitIncomplete {
+		require.NoError(t, err, "%s", out)
+	}
+	require.NoError(t, json.Unmarshal(out, &report), "%s", out)
+	require.Empty(t, report.Error)
+	require.Empty(t, report.NotStored)
+	require.Empty(t, report.Problems)
+	require.NotEmpty(t, report.Partitions)
+	return report
+}
+
+// exitCode returns -1 unless err is a process's exit status.
+func exitCode(err error) int {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		return exit.ExitCode()
+	}
+	return -1
+}
+
+func countLogged(t *testing.T, b *kafka.Broker, message string) int {
+	t.Helper()
+	log, err := os.ReadFile(b.LogFile())
+	require.NoError(t, err)
+	return bytes.Count(log, []byte(message))
+}

@@ -1,0 +1,198 @@
+//go:build integration
+
+package recovery_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/walbridge/walbridge/integration/harness/daemon"
+	"github.com/walbridge/walbridge/integration/harness/fixture"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+)
+
+const (
+	enableKey = "remote.log.wal.storage.system.enable"
+	topicsKey = "walbridge.upload.topics"
+	// acked is the number of records that each topic has when the power fails.
+	acked = 10
+)
+
+// After a power failure, a combined broker and controller replays stale metadata in which it still leads its partitions,
+// and applies its dynamic configuration only afterwards.
+func TestRecoveryAfterRestart(t *testing.T) {
+	ctx := t.Context()
+	n := startNode(t)
+
+	t.Run("slow start with static configuration", func(t *testing.T) {
+		topics := n.losePower(t, "durable-static")
+		n.startSlowly(t)
+		n.checkRecovered(t, topics)
+	})
+	// Without its retention pin file the agent does not upload a recovered log again, so the next recovery needs objects
+	// that the new file does not list.
+	t.Run("second power failure after a start without retention pins", func(t *testing.T) {
+		pins := filepath.Join(n.broker.LogDirs[0], "walbridge-needed")
+		topics := n.losePower(t, "durable-twice")
+		n.daemon.Kill()
+		require.NoError(t, errors.Join(os.RemoveAll(pins), n.daemon.Start(ctx), n.broker.Start(ctx)))
+		n.checkRecovered(t, topics)
+		require.NoError(t, n.broker.Stop(ctx)) // Writes the pin file.
+		require.FileExists(t, pins)
+		require.NoError(t, os.Remove(filepath.Join(n.broker.LogDirs[0], ".kafka_cleanshutdown")))
+		n.truncate(t, topics)
+		require.NoError(t, n.broker.Start(ctx))
+		for _, topic := range topics {
+			require.EqualValues(t, acked+1, n.produce(t, topic, 1), "the next offset of %s", topic)
+		}
+	})
+	t.Run("slow start with dynamic topics", func(t *testing.T) {
+		n.configure(t, topicsKey, "durable-.*")
+		n.broker.Properties[topicsKey] = ""
+		topics := n.losePower(t, "durable-topics")
+		n.startSlowly(t)
+		n.checkRecovered(t, topics)
+	})
+	t.Run("upload enabled dynamically", func(t *testing.T) {
+		n.configure(t, enableKey, "true")
+		n.broker.Properties[enableKey] = "false"
+		topics := n.losePower(t, "durable-enable")
+		require.NoError(t, n.broker.Start(ctx))
+		n.checkRecovered(t, topics)
+	})
+	t.Run("invalid configuration and deselected topics", func(t *testing.T) {
+		const lingerKey = "walbridge.upload.linger.ms"
+		require.NoError(t, kafka.CreateTopic(ctx, n.client, "other", nil, []int32{1}))
+		topics := n.losePower(t, "durable-invalid")
+		n.broker.Properties[lingerKey] = "invalid"
+		require.NoError(t, n.broker.Start(ctx))
+		n.produce(t, "other", 1)
+		n.checkRejected(t, topics[0])
+		require.Positive(t, countLogged(t, n.broker, "Durable acks are unavailable"))
+		n.configure(t, topicsKey, "none")
+		n.checkRejected(t, topics[1])
+		n.configure(t, lingerKey, "10")
+		n.checkRecovered(t, topics)
+	})
+	t.Run("durable acks override an exclusion", func(t *testing.T) {
+		topics := []string{"disabled", "excluded"}
+		n.configure(t, topicsKey, "disabled,excluded")
+		n.configure(t, "walbridge.topics.exclude", "ex.*")
+		for _, topic := range topics {
+			require.NoError(t, kafka.CreateTopic(ctx, n.client, topic, nil, []int32{1}))
+			n.produce(t, topic, 1)
+		}
+		require.NoError(t, kafka.ConfigureTopic(ctx, kadm.NewClient(n.client), "disabled",
+			kadm.AlterConfig{Name: "remote.wal.storage.enable", Value: new("False")}))
+		fixture.Eventually(t, "the conflict is reported", func(ctx context.Context) error {
+			status, err := n.daemon.Client().GetStatus(ctx, &walbridgev1.GetStatusRequest{})
+			if got := status.GetAgent().GetReport().GetConflictingTopics(); !slices.Equal(got, topics) {
+				return errors.Join(err, fmt.Errorf("conflicts: %q", got))
+			}
+			return nil
+		})
+		n.produce(t, "disabled", 1)
+	})
+}
+
+// node is a combined broker and controller with durable acks, and its daemon.
+type node struct {
+	cluster *fixture.Cluster
+	broker  *kafka.Broker
+	daemon  *daemon.Daemon
+	client  *kgo.Client
+}
+
+func startNode(t *testing.T) *node {
+	c := startSingleBroker(t, "durable-.*")
+	client := newClient(t, c, kgo.DisableIdempotentWrite(), kgo.ProducerLinger(0))
+	return &node{cluster: c, broker: c.Zones[0].Broker, daemon: c.Zones[0].Daemon, client: client}
+}
+
+func (n *node) configure(t *testing.T, key, value string) {
+	t.Helper()
+	require.NoError(t, kafka.Configure(t.Context(), kadm.NewClient(n.client), []kadm.AlterConfig{{Name: key, Value: &value}}))
+}
+
+// produce sends count batches of one record with acks=all, and returns the last offset.
+func (n *node) produce(t *testing.T, topic string, count int) (last int64) {
+	t.Helper()
+	for range count {
+		r, err := n.client.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Value: []byte("value")}).First()
+		require.NoError(t, err)
+		last = r.Offset
+	}
+	return last
+}
+
+// losePower fills two new topics, kills the broker, and truncates one log to zero length and the other to half.
+func (n *node) losePower(t *testing.T, prefix string) (topics []string) {
+	t.Helper()
+	topics = []string{prefix + "-empty", prefix + "-half"}
+	for _, topic := range topics {
+		require.NoError(t, kafka.CreateTopic(t.Context(), n.client, topic, nil, []int32{1}))
+		n.produce(t, topic, acked)
+	}
+	n.broker.Kill()
+	n.truncate(t, topics)
+	return topics
+}
+
+func (n *node) truncate(t *testing.T, topics []string) {
+	t.Helper()
+	for halves, topic := range topics {
+		segment := filepath.Join(n.broker.LogDirs[0], topic+"-0", "00000000000000000000.log")
+		info, err := os.Stat(segment)
+		require.NoError(t, err)
+		require.NoError(t, os.Truncate(segment, info.Size()*int64(halves)/2))
+	}
+}
+
+// startSlowly starts the broker and stalls log loading until it has registered, as a large amount of data would. The
+// stall comes from a FIFO in place of a checkpoint file.
+func (n *node) startSlowly(t *testing.T) {
+	t.Helper()
+	const registered = "Successfully registered broker"
+	before := countLogged(t, n.broker, registered)
+	checkpoint := filepath.Join(n.broker.LogDirs[0], "log-start-offset-checkpoint")
+	require.NoError(t, os.Remove(checkpoint))
+	require.NoError(t, syscall.Mkfifo(checkpoint, 0o600))
+	started := make(chan error, 1)
+	go func() { started <- n.broker.Start(t.Context()) }()
+	fixture.Eventually(t, "the broker registers while it loads its logs", func(context.Context) error {
+		if countLogged(t, n.broker, registered) == before {
+			return errors.New("not registered")
+		}
+		fifo, err := os.OpenFile(checkpoint, os.O_WRONLY|syscall.O_NONBLOCK, 0) // Fails until the broker reads it.
+		if err != nil {
+			return err
+		}
+		return errors.Join(os.Remove(checkpoint), os.WriteFile(checkpoint, nil, 0o600), fifo.Close())
+	})
+	require.NoError(t, <-started)
+}
+
+func (n *node) checkRecovered(t *testing.T, topics []string) {
+	t.Helper()
+	for _, topic := range topics {
+		require.EqualValues(t, acked, n.produce(t, topic, 1), "the next offset of %s", topic)
+	}
+}
+
+func (n *node) checkRejected(t *testing.T, topic string) {
+	t.Helper()
+	client := newClient(t, n.cluster, kgo.DisableIdempotentWrite(), kgo.RecordRetries(0))
+	require.ErrorIs(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: topic}).FirstErr(), kerr.NotEnoughReplicas, topic)
+}

@@ -1,0 +1,203 @@
+//go:build integration
+
+package recovery_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/walbridge/walbridge/integration/harness/await"
+	"github.com/walbridge/walbridge/integration/harness/fixture"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
+	"github.com/walbridge/walbridge/integration/harness/load"
+	"github.com/walbridge/walbridge/integration/harness/sim"
+	"github.com/walbridge/walbridge/integration/harness/socketdir"
+	"github.com/walbridge/walbridge/integration/harness/testbed"
+)
+
+const (
+	// steadyTopic has long-lived verifying producers. mixedTopic receives every codec and producer type.
+	steadyTopic, mixedTopic = "steady", "mixed"
+	restorePartitions       = 6
+	// maxUploadingRecords bounds the tail of a log whose upload is in flight when the broker is killed.
+	maxUploadingRecords = 1000
+)
+
+// archiveConfig moves objects to the archive as early as the daemon allows.
+const archiveConfig = `archive: file://%s
+retention: 1m
+pool: {max_item_age: 1s}
+combine: {object_age: 1s}
+timeouts: {copy: 5s}
+`
+
+// TestRestore destroys a broker's disks under load and restores its logs while one bucket is unreachable. The soak
+// tier first waits for the oldest records to be archived, which takes minutes, and repeats every case.
+func TestRestore(t *testing.T) {
+	ctx := t.Context()
+	cfg := testbed.Config{
+		Dir: socketdir.New(t), Upload: steadyTopic + "," + mixedTopic,
+		Kafka: kafka.Config{OneController: true, LogDirs: 2, Properties: map[string]string{durableAcksKey: "true"}},
+	}
+	archive, rounds := filepath.Join(cfg.Dir, "archive"), 1
+	if fixture.Soak() {
+		require.NoError(t, os.Mkdir(archive, 0o755))
+		cfg.Daemons, rounds = fmt.Sprintf(archiveConfig, archive), 3
+	}
+	c, random := fixture.Start(t, cfg), rand.New(rand.NewPCG(sim.Seed(t), 0))
+	createTopic(t, c, steadyTopic, 1, 2, 3, 1, 2, 3)
+	createTopic(t, c, mixedTopic, 1, 2, 3, 1, 2, 3)
+	steady := c.Produce(t, load.SteadyConfig{
+		Topic: steadyTopic, Partitions: restorePartitions, Producers: 4, Rate: 100, Bytes: 3000,
+	})
+	produce := func(t *testing.T) {
+		require.NoError(t, load.Run(ctx, load.Config{
+			Brokers: c.Cluster.Addresses(), Partitions: load.Partitions(restorePartitions, mixedTopic),
+			Records: 3000, Seed: random.Uint64(),
+		}))
+		awaitProgress(t, steady)
+	}
+	produce(t)
+	if fixture.Soak() {
+		awaitArchived(t, c, steady, archive)
+	}
+
+	cases := []struct {
+		name    string
+		prepare func(*testing.T, *testbed.Zone)
+	}{
+		{"after a reassignment", func(t *testing.T, z *testbed.Zone) {
+			require.NoError(t, c.Move(ctx, steadyTopic, int32(z.Broker.ID)))
+		}},
+		{"after a temporary second replica", func(t *testing.T, z *testbed.Zone) {
+			require.NoError(t, c.Move(ctx, steadyTopic, 3, int32(z.Broker.ID)))
+			require.NoError(t, c.Move(ctx, steadyTopic, int32(z.Broker.ID)))
+		}},
+		{"after a log directory move", func(t *testing.T, z *testbed.Zone) {
+			require.NoError(t, c.SwapLogDirs(ctx, z, mixedTopic))
+			require.NoError(t, c.SwapLogDirs(ctx, z, steadyTopic))
+		}},
+		{"after DeleteRecords", func(t *testing.T, _ *testbed.Zone) {
+			ends, err := c.Admin().ListEndOffsets(ctx, mixedTopic)
+			require.NoError(t, errors.Join(err, ends.Error()))
+			offsets := kadm.Offsets{}
+			ends.Each(func(o kadm.ListedOffset) { offsets.AddOffset(o.Topic, o.Partition, o.Offset/2, -1) })
+			deleted, err := c.Admin().DeleteRecords(ctx, offsets)
+			require.NoError(t, errors.Join(err, deleted.Error()))
+		}},
+	}
+	for _, tc := range slices.Repeat(cases, rounds) {
+		victim, unreachable := c.Zones[random.IntN(2)], c.Zones[random.IntN(3)] // Broker 3 is the controller.
+		passed := t.Run(tc.name, func(t *testing.T) {
+			t.Logf("broker %d loses its disks; the bucket of %s is unreachable", victim.Broker.ID, unreachable.Name)
+			tc.prepare(t, victim)
+			awaitRestorable(t, c)
+			killed := time.Now()
+			victim.Broker.Kill()
+			victim.Daemon.Kill()
+			unreachable.Bucket.Inject(outage)
+			defer unreachable.Bucket.Heal()
+			replaceDisks(t, c, victim)
+			require.NoError(t, victim.Daemon.Start(ctx))
+			require.NoError(t, victim.Broker.Start(ctx))
+			awaitLeaders(t, c, steadyTopic, mixedTopic)
+			t.Logf("serving %v after the failure", time.Since(killed))
+			produce(t) // The steady producers continue with their sequence numbers.
+		})
+		if !passed {
+			return
+		}
+	}
+	stopAndVerify(t, steady)
+	require.NoError(t, c.ExitErr())
+}
+
+// replaceDisks empties the broker's log directories, restores them, and compares the result with the original logs.
+func replaceDisks(t *testing.T, c *fixture.Cluster, z *testbed.Zone) {
+	var originals []string
+	for _, dir := range z.Broker.LogDirs {
+		lost := dir + ".lost"
+		require.NoError(t, errors.Join(os.RemoveAll(lost), os.Rename(dir, lost), os.Mkdir(dir, 0o755)))
+		originals = append(originals, lost)
+	}
+	for _, p := range runRestore(t, c, z).Partitions {
+		name := fmt.Sprint(p.Topic, "-", p.Partition)
+		// Concurrent uploads complete out of order, so the unacknowledged tail may have gaps.
+		for _, gap := range p.Missing {
+			require.GreaterOrEqual(t, gap.First, p.Next-maxUploadingRecords, "%s has a gap before its tail: %+v", name, gap)
+		}
+		if len(p.Missing) == 0 {
+			_, extraBytes, err := testbed.CompareLogs(findLog(t, z.Broker.LogDirs, name), findLog(t, originals, name))
+			require.NoError(t, err, name)
+			require.LessOrEqual(t, extraBytes, int64(0), "the restored %s must be a prefix of the original", name)
+		}
+	}
+}
+
+func findLog(t *testing.T, logDirs []string, partition string) string {
+	t.Helper()
+	for _, dir := range logDirs {
+		if _, err := os.Stat(filepath.Join(dir, partition)); err == nil {
+			return filepath.Join(dir, partition)
+		}
+	}
+	t.Fatalf("%s is not in %v", partition, logDirs)
+	return ""
+}
+
+// awaitRestorable waits for a new report from each agent in which all its logs are restorable. Durable acks do not
+// cover a reassigned partition until its existing records have been uploaded.
+func awaitRestorable(t *testing.T, c *fixture.Cluster) {
+	since := time.Now()
+	fixture.Eventually(t, "all logs are restorable", func(ctx context.Context) error {
+		topics, err := c.Admin().ListTopics(ctx, steadyTopic, mixedTopic)
+		if err != nil {
+			return err
+		}
+		leaderCounts := map[int]int{}
+		topics.EachPartition(func(p kadm.PartitionDetail) { leaderCounts[int(p.Leader)]++ })
+		for _, z := range c.Zones {
+			status, err := z.Status(ctx)
+			if err != nil {
+				return err
+			}
+			agent, want := status.GetAgent(), leaderCounts[z.Broker.ID]
+			if report := agent.GetReport(); !agent.GetTime().AsTime().After(since) || int(report.GetPartitions()) != want ||
+				report.GetLagRecords() > 100 || len(report.GetUnrestorable()) > 0 {
+				return fmt.Errorf("broker %d leads %d partitions; agent status: %v", z.Broker.ID, want, agent)
+			}
+		}
+		return nil
+	})
+}
+
+// awaitArchived pauses the producer and runs GC until the archive has objects of every broker.
+func awaitArchived(t *testing.T, c *fixture.Cluster, producer *load.Steady, archive string) {
+	defer producer.Hold()()
+	for _, z := range c.Zones {
+		runGC := func() {
+			out, err := z.Daemon.Run(t.Context(), "gc")
+			require.NoError(t, err, "%s", out)
+		}
+		require.NoError(t, await.Until(t.Context(), 5*time.Minute, "objects are archived", func(ctx context.Context) error {
+			runGC()
+			objects, err := filepath.Glob(filepath.Join(archive, "*", strconv.Itoa(z.Broker.ID), "*", "*", "*"))
+			if len(objects) == 0 {
+				return errors.Join(fmt.Errorf("no objects of broker %d", z.Broker.ID), err, await.Sleep(ctx, 5*time.Second))
+			}
+			return nil
+		}))
+		runGC() // Deletes the archived objects from the buckets.
+	}
+}
