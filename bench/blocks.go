@@ -1,34 +1,96 @@
 package main
 
 import (
+	"cmp"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
-// minBlocks is how many blocks of each side a comparison has at least.
-const minBlocks = 7
+// blocksPerSide is the number of measurements for each side of a comparison.
+const blocksPerSide = 7
 
-// interleave runs a and b in blocks A B B A A B B A …, so that what drifts on the machine hits both alike.
-func interleave(blocks int, a, b func() error) error {
-	for i := range blocks {
-		first, second := a, b
-		if i%2 == 1 {
-			first, second = b, a
+// interleaveMany runs block for a and b in the order A B B A A B…, so that drift affects both equally. For each side it
+// returns the median of every value that block returns.
+func interleaveMany[S any](a, b S, block func(S) ([]float64, error)) (ofA, ofB []float64, err error) {
+	samples := [2]map[int][]float64{{}, {}}
+	for n := range 2 * blocksPerSide {
+		i := (n + 1) / 2 % 2
+		var values []float64
+		if values, err = block([]S{a, b}[i]); err != nil {
+			return nil, nil, err
 		}
-		if err := first(); err != nil {
-			return err
-		}
-		if err := second(); err != nil {
-			return err
+		for j, v := range values {
+			samples[i][j] = append(samples[i][j], v)
 		}
 	}
-	return nil
+	for j := range len(samples[0]) {
+		ofA = append(ofA, median(samples[0][j]))
+	}
+	for j := range len(samples[1]) {
+		ofB = append(ofB, median(samples[1][j]))
+	}
+	return ofA, ofB, nil
 }
 
-// every starts n calls, one each interval, and does not wait for the earlier ones. It returns their errors when all have ended.
-// due is when the call should have started.
-func every(interval time.Duration, n int, call func(i int, due time.Time) error) []error {
+// interleave is [interleaveMany] for one value.
+func interleave[S any](a, b S, block func(S) (float64, error)) (ofA, ofB float64, err error) {
+	as, bs, err := interleaveMany(a, b, func(s S) ([]float64, error) {
+		v, blockErr := block(s)
+		return []float64{v}, blockErr
+	})
+	if err != nil {
+		return 0, 0, err
+	}
+	return as[0], bs[0], nil
+}
+
+// closedLoop makes back-to-back calls from each worker for d, and returns the total calls per second. n numbers the
+// calls.
+func closedLoop(workers int, d time.Duration, call func(worker int, n int64) error) (float64, error) {
+	var calls atomic.Int64
+	var group sync.WaitGroup
+	errs := make([]error, workers)
+	start := time.Now()
+	for i := range workers {
+		group.Go(func() {
+			for time.Since(start) < d && errs[i] == nil {
+				errs[i] = call(i, calls.Add(1))
+			}
+		})
+	}
+	group.Wait()
+	return float64(calls.Load()) / time.Since(start).Seconds(), cmp.Or(errs...)
+}
+
+// serviceTimes runs an open loop for d, and returns each latency in ms from the actual start of the call. This excludes
+// the load generator's timer jitter.
+func serviceTimes(interval, d time.Duration, call func(i int) error) ([]float64, error) {
+	times := make([]float64, int(d/interval))
+	errs := openLoop(interval, len(times), func(i int, _ time.Time) error {
+		sent := time.Now()
+		err := call(i)
+		times[i] = millis(time.Since(sent))
+		return err
+	})
+	return times, cmp.Or(errs...)
+}
+
+// responseTimes runs an open loop at rate calls per second, and returns each latency in ms from the scheduled start.
+func responseTimes(rate int, d time.Duration, call func(i int) error) ([]float64, error) {
+	times := make([]float64, int(d.Seconds()*float64(rate)))
+	errs := openLoop(time.Second/time.Duration(rate), len(times), func(i int, due time.Time) error {
+		err := call(i)
+		times[i] = millis(time.Since(due))
+		return err
+	})
+	return times, cmp.Or(errs...)
+}
+
+// openLoop starts n calls at a fixed interval without waiting for earlier ones, and returns all their errors. due is a
+// call's scheduled start.
+func openLoop(interval time.Duration, n int, call func(i int, due time.Time) error) []error {
 	errs := make([]error, n)
 	var group sync.WaitGroup
 	start := time.Now()
@@ -43,7 +105,7 @@ func every(interval time.Duration, n int, call func(i int, due time.Time) error)
 
 func median(v []float64) float64 { return quantile(v, 0.5) }
 
-// quantile returns the q-quantile by the nearest rank.
+// quantile uses the nearest-rank method. It returns 0 for no samples.
 func quantile(v []float64, q float64) float64 {
 	if len(v) == 0 {
 		return 0

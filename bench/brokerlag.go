@@ -15,23 +15,23 @@ import (
 	"github.com/walbridge/walbridge/server/frame"
 )
 
-// lagReport is what a daemon prints of each frame that a quorum of its zones holds.
+// lagReport is the JSON line that the daemon process prints when a frame becomes quorum-durable.
 type lagReport struct {
-	Lags  []float64 // Of the probe's record batches in it.
+	Lags  []float64 // in ms, one for each probe batch
 	Error string    `json:",omitempty"`
 }
 
-// lagReporter sees when a quorum of the zones holds a record batch of the probe's topic, and compares that with when
-// the broker appended it, which LogAppendTime says in the batch itself. Times are in ms, rounded up by at most one.
+// lagReporter measures the time from a probe batch's LogAppendTime until it is quorum-durable. The timestamp's
+// resolution adds up to 1 ms.
 type lagReporter struct {
 	mu sync.Mutex
-	// zones counts the zones that hold a frame, by its first byte: all are handed the same buffer.
+	// zones counts the completed appends of each frame. All buckets receive the same buffer, so its address is the key.
 	zones map[*byte]int
 	out   *json.Encoder
 }
 
-// printLags has the zones report, a line a frame.
-func printLags(zones []*discard, out io.Writer) {
+// printLags makes the buckets write a lagReport for each frame to out.
+func printLags(zones []*discardBucket, out io.Writer) {
 	r := &lagReporter{zones: map[*byte]int{}, out: json.NewEncoder(out)}
 	for _, z := range zones {
 		z.appended = func(_ string, b []byte, _ time.Duration) { r.appended(b, len(zones)) }
@@ -46,14 +46,14 @@ func (r *lagReporter) appended(b []byte, zones int) {
 	switch r.zones[&b[0]] {
 	case zones/2 + 1:
 		if _, err := frame.DecodeHeader(b); err != nil {
-			return // What the daemon writes when it starts is no frame.
+			return // An incarnation claim, not a frame.
 		}
 		lags, err := lagsOf(b, now)
 		report := lagReport{Lags: lags}
 		if err != nil {
 			report.Error = err.Error()
 		}
-		_ = r.out.Encode(report) // Whoever reads it sees that it ends.
+		_ = r.out.Encode(report) // Fails only if the parent process has exited.
 	case zones:
 		delete(r.zones, &b[0])
 	}
@@ -70,7 +70,7 @@ func lagsOf(b []byte, now time.Time) ([]float64, error) {
 		if e.Topic != probeTopic {
 			continue
 		}
-		// A record batch: its length at 8, counted from 12, and its largest timestamp at 35.
+		// A batch has batchLength at byte 8, counted from byte 12, and maxTimestamp at byte 35.
 		for batches := f.Entry(i); len(batches) > 0; batches = batches[12+binary.BigEndian.Uint32(batches[8:]):] {
 			appended := time.UnixMilli(int64(binary.BigEndian.Uint64(batches[35:])))
 			lags = append(lags, millis(now.Sub(appended)))
@@ -79,7 +79,7 @@ func lagsOf(b []byte, now time.Time) ([]float64, error) {
 	return lags, nil
 }
 
-// lagProbe collects what a daemon reports.
+// lagProbe collects the daemon's lag reports.
 type lagProbe struct {
 	mu   sync.Mutex
 	lags []float64
@@ -87,25 +87,25 @@ type lagProbe struct {
 	err  error
 }
 
-// newLagProbe reads reports until they end, as they do with the daemon.
+// newLagProbe reads reports in the background until the daemon exits.
 func newLagProbe(reports *bufio.Scanner) *lagProbe {
 	p := &lagProbe{}
 	go func() {
 		for reports.Scan() {
-			p.reported(reports.Bytes())
+			p.record(reports.Bytes())
 		}
 	}()
 	return p
 }
 
-func (p *lagProbe) reported(line []byte) {
+func (p *lagProbe) record(line []byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.last = time.Now()
 	var report lagReport
 	switch err := json.Unmarshal(line, &report); {
 	case err != nil:
-		p.err = errors.Join(p.err, fmt.Errorf("the daemon prints %q: %w", line, err))
+		p.err = errors.Join(p.err, fmt.Errorf("parse lag report %q: %w", line, err))
 	case report.Error != "":
 		p.err = errors.Join(p.err, errors.New(report.Error))
 	}
@@ -121,19 +121,19 @@ func (p *lagProbe) take() ([]float64, error) {
 	return lags, err
 }
 
-// settled waits until nothing has arrived for a moment, and takes. It fails if that takes longer than ten seconds.
-func (p *lagProbe) settled(ctx context.Context) ([]float64, error) {
+// drain waits up to 10 s for the reports to stop, and returns the collected lags.
+func (p *lagProbe) drain(ctx context.Context) ([]float64, error) {
 	const quiet, timeout = 200 * time.Millisecond, 10 * time.Second
-	began := time.Now()
+	start := time.Now()
 	for {
 		p.mu.Lock()
-		since := min(time.Since(p.last), time.Since(began))
+		since := min(time.Since(p.last), time.Since(start))
 		p.mu.Unlock()
 		switch {
 		case since > quiet:
 			return p.take()
-		case time.Since(began) > timeout:
-			return nil, errors.New("the upload does not come to an end")
+		case time.Since(start) > timeout:
+			return nil, errors.New("timed out waiting for the upload to catch up")
 		}
 		if err := await.Sleep(ctx, quiet/4); err != nil {
 			return nil, err

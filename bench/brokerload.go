@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -21,19 +20,16 @@ import (
 )
 
 const (
-	// A record batch of a producer's default batch.size, 16 KiB.
+	// A batch fills the producer's default batch.size of 16 KiB.
 	batchRecords = 16
 	recordBytes  = 1000
-	// connections is how many connections the load comes over: a broker serves the requests of one in turn.
-	connections = 4
-	// probes is how many a second go to the probe's topic beside the load.
-	probes = 200
-	// produceTimeout is far above anything that is measured.
-	produceTimeout = 10 * time.Second
+	// The load needs several connections, because a broker processes each one's requests sequentially.
+	connections     = 4
+	probesPerSecond = 200
+	produceTimeout  = 10 * time.Second
 )
 
-// brokerLoad produces to one broker with acks=1. Its record batches are encoded once, so that it costs little beside
-// the broker; all of a run are the same but for the offsets, which are the broker's.
+// brokerLoad produces to one broker with acks=1. It resends pre-encoded batches to minimize its own CPU usage.
 type brokerLoad struct {
 	broker  int
 	clients []*kgo.Client
@@ -42,7 +38,7 @@ type brokerLoad struct {
 	probe   []byte
 }
 
-// newBrokerLoad returns when the broker takes records of the topics, which have just been created.
+// newBrokerLoad returns once the broker accepts records for all partitions.
 func newBrokerLoad(ctx context.Context, b *kafka.Broker, ids map[string]kadm.TopicID) (*brokerLoad, error) {
 	l := &brokerLoad{
 		broker: b.ID, ids: ids, batch: recordBatch(batchRecords, recordBytes), probe: recordBatch(1, 100),
@@ -55,15 +51,15 @@ func newBrokerLoad(ctx context.Context, b *kafka.Broker, ids map[string]kadm.Top
 		}
 		l.clients = append(l.clients, client)
 	}
-	if err := l.ready(ctx); err != nil {
+	if err := l.awaitReady(ctx); err != nil {
 		l.close()
 		return nil, err
 	}
 	return l, nil
 }
 
-func (l *brokerLoad) ready(ctx context.Context) error {
-	return await.Until(ctx, 30*time.Second, "the broker takes records", func(ctx context.Context) error {
+func (l *brokerLoad) awaitReady(ctx context.Context) error {
+	return await.Until(ctx, 30*time.Second, "the broker accepts records", func(ctx context.Context) error {
 		err := l.produce(ctx, 0, probeTopic, 0, l.probe)
 		for partition := range int32(loadPartitions) {
 			if err == nil {
@@ -123,66 +119,31 @@ func (l *brokerLoad) produce(ctx context.Context, connection int, topic string, 
 	return nil
 }
 
-// paced starts batches at a rate of bytes a second, whatever becomes of the earlier ones, and the probes beside them.
-// It returns each batch's time.
-func (l *brokerLoad) paced(ctx context.Context, rate float64, d time.Duration) ([]float64, error) {
+// produceAtRate produces rate bytes per second in an open loop, plus the probes. It returns each latency in ms.
+func (l *brokerLoad) produceAtRate(ctx context.Context, rate float64, d time.Duration) ([]float64, error) {
 	ctx, cancel := context.WithTimeout(ctx, d+produceTimeout)
 	defer cancel()
 	var group sync.WaitGroup
-	var probed error
+	var probeErr error
 	group.Go(func() {
-		_, probed = sendEvery(time.Second/probes, d, func(int) error {
+		_, probeErr = serviceTimes(time.Second/probesPerSecond, d, func(int) error {
 			return l.produce(ctx, 0, probeTopic, 0, l.probe)
 		})
 	})
 	interval := time.Duration(float64(len(l.batch)) / rate * float64(time.Second))
-	times, err := sendEvery(interval, d, func(i int) error {
+	times, err := serviceTimes(interval, d, func(i int) error {
 		return l.produce(ctx, i%connections, loadTopic, int32(i%loadPartitions), l.batch)
 	})
 	group.Wait()
-	return times, errors.Join(err, probed)
+	return times, errors.Join(err, probeErr)
 }
 
-// sendEvery starts a request each interval, for the time d, and returns how long each took.
-func sendEvery(interval, d time.Duration, send func(i int) error) ([]float64, error) {
-	times := make([]float64, int(d/interval))
-	errs := every(interval, len(times), func(i int, _ time.Time) error {
-		// From when it is sent: that a timer of this program fires late is not the broker's time.
-		sent := time.Now()
-		err := send(i)
-		times[i] = millis(time.Since(sent))
-		return err
-	})
-	return times, first(errs)
-}
-
-// first is the first error: of thousands, the others say the same.
-func first(errs []error) error {
-	for _, err := range errs {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// maximum keeps some batches in flight on every connection and returns the bytes a second.
-func (l *brokerLoad) maximum(ctx context.Context, d time.Duration) (float64, error) {
-	const inflight = 4 * connections
+// maxThroughput saturates the broker and returns bytes per second.
+func (l *brokerLoad) maxThroughput(ctx context.Context, d time.Duration) (float64, error) {
 	ctx, cancel := context.WithTimeout(ctx, d+produceTimeout)
 	defer cancel()
-	var sent atomic.Int64
-	var group sync.WaitGroup
-	errs := make([]error, inflight)
-	start := time.Now()
-	for i := range inflight {
-		group.Go(func() {
-			for time.Since(start) < d && errs[i] == nil {
-				partition := int32(sent.Add(1) % loadPartitions)
-				errs[i] = l.produce(ctx, i%connections, loadTopic, partition, l.batch)
-			}
-		})
-	}
-	group.Wait()
-	return float64(sent.Load()) * float64(len(l.batch)) / time.Since(start).Seconds(), first(errs)
+	rate, err := closedLoop(4*connections, d, func(worker int, n int64) error {
+		return l.produce(ctx, worker%connections, loadTopic, int32(n%loadPartitions), l.batch)
+	})
+	return rate * float64(len(l.batch)), err
 }

@@ -17,32 +17,32 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/upload"
 )
 
-// side is one of the two brokers that are compared.
-type side struct {
+// benchBroker is one of the two brokers that are compared.
+type benchBroker struct {
 	name    string
 	cluster *kafka.Cluster
 	broker  *kafka.Broker
 	load    *brokerLoad
 }
 
-// brokers are a broker that uploads, to a daemon whose zones check what they get and discard it, and a stock one.
-type brokers struct {
+// brokerPair holds a stock broker, and one that uploads to a daemon with discarding buckets.
+type brokerPair struct {
 	dir        string
-	wal, stock *side
+	wal, stock *benchBroker
 	daemon     *daemonProcess
 	lag        *lagProbe
-	rate       float64 // Bytes a second, of the fixed rate.
+	rate       float64 // bytes per second
 }
 
-// Topics of each broker. The idle ones are partitions of the WAL that nobody writes to.
+// Both brokers have these topics. The idle topic is selected for upload but receives no records.
 const (
 	loadTopic, loadPartitions = "load", 100
 	idleTopic, idlePartitions = "idle", 1000
 	probeTopic                = "probe"
 )
 
-func startBrokers(ctx context.Context) (_ *brokers, err error) {
-	b := &brokers{}
+func startBrokers(ctx context.Context) (_ *brokerPair, err error) {
+	b := &brokerPair{}
 	defer func() {
 		if err != nil {
 			b.close()
@@ -55,23 +55,24 @@ func startBrokers(ctx context.Context) (_ *brokers, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if b.stock, err = newSide(ctx, b.dir, "stock"); err != nil {
+	if b.stock, err = newBenchBroker(ctx, b.dir, "stock"); err != nil {
 		return nil, err
 	}
-	if b.wal, err = newSide(ctx, b.dir, "wal", agent); err != nil {
+	if b.wal, err = newBenchBroker(ctx, b.dir, "wal", agent); err != nil {
 		return nil, err
 	}
-	const appending = 5 * time.Millisecond
-	// In a process of its own, as it is in use: else its work would delay what the load sees of the broker.
+	const appendLatency = 5 * time.Millisecond
+	// A separate process, as in production, keeps the daemon's work from delaying the load generator.
 	b.daemon, err = startDaemon(ctx, daemonSettings{
-		Cluster: b.wal.cluster.ID, Create: appending, Append: appending, Linger: 10 * time.Millisecond, Lags: true,
+		Cluster: b.wal.cluster.ID, Create: appendLatency, Append: appendLatency,
+		Linger: 10 * time.Millisecond, Lags: true,
 	})
 	if err != nil {
 		return nil, err
 	}
 	b.lag = newLagProbe(b.daemon.process.stdout)
 	b.wal.broker.Properties = upload.Settings(b.daemon.target(), ".*")
-	for _, s := range []*side{b.wal, b.stock} {
+	for _, s := range []*benchBroker{b.wal, b.stock} {
 		if err := s.start(ctx); err != nil {
 			return nil, err
 		}
@@ -79,8 +80,8 @@ func startBrokers(ctx context.Context) (_ *brokers, err error) {
 	return b, nil
 }
 
-// newSide lays a broker out.
-func newSide(ctx context.Context, dir, name string, options ...string) (*side, error) {
+// newBenchBroker formats a broker without starting it.
+func newBenchBroker(ctx context.Context, dir, name string, options ...string) (*benchBroker, error) {
 	c, err := kafka.New(ctx, kafka.Config{
 		Dir: filepath.Join(dir, name), Heap: "1g",
 		Options:    slices.Concat(kafka.WeeksOld, options),
@@ -89,10 +90,10 @@ func newSide(ctx context.Context, dir, name string, options ...string) (*side, e
 	if err != nil {
 		return nil, err
 	}
-	return &side{name: name, cluster: c, broker: c.Brokers[0]}, nil
+	return &benchBroker{name: name, cluster: c, broker: c.Brokers[0]}, nil
 }
 
-func (s *side) start(ctx context.Context) error {
+func (s *benchBroker) start(ctx context.Context) error {
 	if err := s.cluster.Start(ctx); err != nil {
 		return err
 	}
@@ -102,17 +103,16 @@ func (s *side) start(ctx context.Context) error {
 	}
 	defer client.Close()
 	admin := kadm.NewClient(client)
-	text := func(s string) *string { return &s }
-	// Together the segments that retention leaves fit into memory.
-	small := map[string]*string{"segment.bytes": text("8388608"), "retention.bytes": text("8388608"),
-		"file.delete.delay.ms": text("1000")}
-	stamped := map[string]*string{"message.timestamp.type": text("LogAppendTime")}
+	// The retained segments must fit in memory.
+	small := map[string]*string{"segment.bytes": new("8388608"), "retention.bytes": new("8388608"),
+		"file.delete.delay.ms": new("1000")}
+	logAppendTime := map[string]*string{"message.timestamp.type": new("LogAppendTime")}
 	ids := map[string]kadm.TopicID{}
 	for _, t := range []struct {
 		name       string
 		partitions int32
 		configs    map[string]*string
-	}{{idleTopic, idlePartitions, nil}, {loadTopic, loadPartitions, small}, {probeTopic, 1, stamped}} {
+	}{{idleTopic, idlePartitions, nil}, {loadTopic, loadPartitions, small}, {probeTopic, 1, logAppendTime}} {
 		created, err := admin.CreateTopic(ctx, t.partitions, 1, t.configs, t.name)
 		if err != nil {
 			return fmt.Errorf("%s broker: create topic %s: %w", s.name, t.name, err)
@@ -123,21 +123,19 @@ func (s *side) start(ctx context.Context) error {
 	return err
 }
 
-// configure changes a setting of the running broker.
-func (s *side) configure(ctx context.Context, name, value string) error {
-	client, err := kgo.NewClient(kgo.SeedBrokers(s.broker.Address()))
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	return kafka.Configure(ctx, kadm.NewClient(client), []kadm.AlterConfig{{Name: name, Value: &value}}, int32(s.broker.ID))
+// configure sets a dynamic broker config.
+func (s *benchBroker) configure(ctx context.Context, name, value string) error {
+	admin := kadm.NewClient(s.load.clients[0])
+	return kafka.Configure(ctx, admin, []kadm.AlterConfig{{Name: name, Value: &value}}, int32(s.broker.ID))
 }
 
-// ended says whether something that ought to run does not.
-func (b *brokers) ended() error { return errors.Join(b.wal.broker.ExitErr(), b.stock.broker.ExitErr()) }
+// exitErr returns an error if a broker has exited.
+func (b *brokerPair) exitErr() error {
+	return errors.Join(b.wal.broker.ExitErr(), b.stock.broker.ExitErr())
+}
 
-func (b *brokers) close() {
-	for _, s := range []*side{b.wal, b.stock} {
+func (b *brokerPair) close() {
+	for _, s := range []*benchBroker{b.wal, b.stock} {
 		if s == nil {
 			continue
 		}
@@ -147,7 +145,7 @@ func (b *brokers) close() {
 		s.cluster.Close()
 	}
 	if b.daemon != nil {
-		_ = b.daemon.stop() // It has been measured.
+		_ = b.daemon.stop()
 	}
 	_ = os.RemoveAll(b.dir)
 }

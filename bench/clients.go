@@ -11,7 +11,7 @@ import (
 
 const defaultPairs = 5
 
-var clientPairs = flag.Int("pairs", defaultPairs, "interleaved pairs of the clients group; results of a shorter run are not stored")
+var clientPairs = flag.Int("pairs", defaultPairs, "interleaved pairs of the clients group; shorter runs are not stored")
 
 // clientsGroup measures the effect on clients with default settings. clients/README.md defines the rows.
 func clientsGroup(ctx context.Context) ([]Row, error) {
@@ -26,9 +26,9 @@ func clientsGroup(ctx context.Context) ([]Row, error) {
 	stock, share := results.Worst(clients.Throughput).Stock.Median(), worst(clients.BulkShare)
 	return []Row{
 		compare("clients.max_throughput", "MB/s", stock*worst(clients.Throughput), stock, ">=", 0.9),
-		measure("clients.direct_added_p50", "ms", worst(clients.DirectLatency), 2.5),
+		atMost("clients.direct_added_p50", "ms", worst(clients.DirectLatency), 2.5),
 		{Name: "clients.bulk_via_store", Unit: "share", Value: share, Want: "value >= 0.95", OK: share >= 0.95},
-		measure("clients.route_change_stall", "ms", worst(clients.RouteStall), 100),
-		{Name: "clients.relayed_end_to_end_added_p50", Unit: "ms", Value: worst(clients.BulkLatency), Want: "reported", OK: true},
+		atMost("clients.route_change_stall", "ms", worst(clients.RouteStall), 100),
+		report("clients.relayed_end_to_end_added_p50", "ms", worst(clients.BulkLatency)),
 	}, results.Print(os.Stdout)
 }

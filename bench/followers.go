@@ -19,7 +19,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 )
 
-// What is between zones, and how long their buckets take. All of it is constant.
+// Injected latencies: one-way between AZs, and for each bucket request.
 const (
 	zoneDelay  = time.Millisecond
 	bucketPut  = 5 * time.Millisecond
@@ -28,30 +28,28 @@ const (
 
 const (
 	steadyTopic, steadyPartitions = "steady", 99
-	loneTopic                     = "lone"
+	latencyTopic                  = "latency"
 	followersBlock                = 4 * time.Second
 )
 
-// steadyLoad is so many bytes a second in records of so many.
 type steadyLoad struct {
-	rate  float64
-	bytes int
+	rate  float64 // bytes per second
+	bytes int     // record size
 }
 
-// calm is the load of a cluster that is neither idle nor busy: here each record becomes an object of its own. With busy they
-// share them, as the budget of requests has it.
+// Under the moderate load each record becomes one object. Under the busy load, the request budget combines records.
 var (
-	calm = steadyLoad{2e6, 16_000}
-	busy = steadyLoad{20e6, 64_000}
+	moderateLoad = steadyLoad{2e6, 16_000}
+	busyLoad     = steadyLoad{20e6, 64_000}
 )
 
-// followersGroup compares a cluster whose followers replicate through the store with a stock one, both alive, the load on
-// one at a time. Each has a broker in each of three zones.
+// followersGroup compares a relaying cluster with a stock one, each with one broker in each of three AZs. Both run
+// throughout; one at a time is under load.
 func followersGroup(ctx context.Context) ([]Row, error) {
-	var c *clusters
+	var c *clusterPair
 	defer func() { c.close() }()
-	// on starts the clusters for the first part that is wanted.
-	on := func(run func(context.Context, *clusters) ([]Row, error)) func(context.Context) ([]Row, error) {
+	// withClusters starts the clusters on first use.
+	withClusters := func(run func(context.Context, *clusterPair) ([]Row, error)) func(context.Context) ([]Row, error) {
 		return func(ctx context.Context) (rows []Row, err error) {
 			if c == nil {
 				if c, err = startClusters(ctx); err != nil {
@@ -62,24 +60,23 @@ func followersGroup(ctx context.Context) ([]Row, error) {
 			return rows, errors.Join(err, c.relayed.bed.ExitErr(), c.stock.bed.ExitErr())
 		}
 	}
-	cpu := func(l steadyLoad, name string) part {
-		return part{[]string{name, name + "_daemons"}, on(func(ctx context.Context, c *clusters) ([]Row, error) {
+	cpu := func(l steadyLoad, name string) benchmark {
+		return benchmark{[]string{name, name + "_daemons"}, withClusters(func(ctx context.Context, c *clusterPair) ([]Row, error) {
 			return followersCPU(ctx, c, l, name)
 		})}
 	}
-	return runParts(ctx,
-		part{[]string{"followers.dollars_per_gb"}, followersDollars},
-		part{[]string{"followers.acks_all_added_p50", "followers.acks_all_added_p99"}, on(followersAdded)},
-		part{[]string{"followers.acks_all_low_rate_p50"}, on(followersLowRate)},
-		part{[]string{"followers.group_commit_p99"}, on(followersCommit)},
-		cpu(calm, "followers.cpu"),
-		cpu(busy, "followers.cpu_busy"),
-		part{[]string{"followers.idle_cpu", "followers.idle_cpu_daemons"}, on(followersIdle)},
+	return runBenchmarks(ctx,
+		benchmark{[]string{"followers.dollars_per_gb"}, followersCost},
+		benchmark{[]string{"followers.acks_all_added_p50", "followers.acks_all_added_p99"}, withClusters(followersAddedLatency)},
+		benchmark{[]string{"followers.acks_all_low_rate_p50"}, withClusters(followersLowRate)},
+		benchmark{[]string{"followers.group_commit_p99"}, withClusters(followersCommit)},
+		cpu(moderateLoad, "followers.cpu"),
+		cpu(busyLoad, "followers.cpu_busy"),
+		benchmark{[]string{"followers.idle_cpu", "followers.idle_cpu_daemons"}, withClusters(followersIdle)},
 	)
 }
 
-// clusters are the two that are compared.
-type clusters struct {
+type clusterPair struct {
 	dir            string
 	relayed, stock *cluster
 }
@@ -87,18 +84,26 @@ type clusters struct {
 type cluster struct {
 	bed *testbed.Testbed
 
-	mu    sync.Mutex
-	store map[string][]float64 // how long the buckets took, by operation
+	mu              sync.Mutex
+	bucketLatencies map[string][]float64 // in ms, by operation
 }
 
-func (c *cluster) observe(op string, took time.Duration) {
+func (c *cluster) observe(op string, elapsed time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.store[op] = append(c.store[op], millis(took))
+	c.bucketLatencies[op] = append(c.bucketLatencies[op], millis(elapsed))
 }
 
-func startClusters(ctx context.Context) (_ *clusters, err error) {
-	c := &clusters{}
+// takeBucketLatency returns the median PUT plus the median GET latency in ms, and resets the samples.
+func (c *cluster) takeBucketLatency() float64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	defer clear(c.bucketLatencies)
+	return median(c.bucketLatencies[s3test.PutObject]) + median(c.bucketLatencies[s3test.GetObject])
+}
+
+func startClusters(ctx context.Context) (_ *clusterPair, err error) {
+	c := &clusterPair{}
 	defer func() {
 		if err != nil {
 			c.close()
@@ -116,12 +121,14 @@ func startClusters(ctx context.Context) (_ *clusters, err error) {
 	if err := c.relayed.bed.Relay(ctx, true); err != nil {
 		return nil, err
 	}
-	// Until their JVMs have compiled what the load uses.
+	// Warm up the JIT compilers.
 	const warm = 2 * time.Minute
 	group, warming := errgroup.WithContext(ctx)
 	for name, cl := range map[string]*cluster{"relayed": c.relayed, "stock": c.stock} {
 		group.Go(func() error {
-			_, err := cl.steady(warming, calm, warm, func(ctx context.Context) error { return cl.commits(ctx, new([]float64)) })
+			_, err := cl.produceSteadily(warming, moderateLoad, warm, func(ctx context.Context) error {
+				return cl.commitOffsets(ctx, new([]float64))
+			})
 			if err != nil {
 				return fmt.Errorf("warm-up of the %s cluster: %w", name, err)
 			}
@@ -138,26 +145,26 @@ func startCluster(ctx context.Context, dir string, stock bool) (*cluster, error)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
-	c := &cluster{store: map[string][]float64{}}
+	c := &cluster{bucketLatencies: map[string][]float64{}}
 	var err error
 	c.bed, err = testbed.Start(ctx, testbed.Config{
 		Dir: dir, Namespaces: true, Delay: zoneDelay, Append: bucketPut, Read: bucketRead, Fast: true, Stock: stock,
 		Observe: c.observe,
 		Kafka:   kafka.Config{Heap: "1g", Properties: map[string]string{"log.retention.check.interval.ms": "5000"}},
-		// A busy producer alone fills this, and a lone one that sends now and then does not.
+		// A back-to-back producer reaches this size; a low-rate producer does not.
 		Relay: map[string]string{"min_object_size": "4KiB"},
 	})
 	if err != nil {
 		return nil, err
 	}
-	// Together the segments that retention leaves fit into memory.
+	// The retained segments must fit in memory.
 	small := map[string]string{"segment.bytes": "8388608", "retention.bytes": "8388608", "file.delete.delay.ms": "1000"}
 	if !stock { // The load uses acks=all, which is relayed only on request. Stock Kafka rejects the key.
 		small["remote.wal.storage.enable"] = "true"
 	}
 	err = c.bed.CreateTopic(ctx, steadyTopic, steadyPartitions, small)
 	if err == nil {
-		err = c.bed.CreateTopic(ctx, loneTopic, 1, small)
+		err = c.bed.CreateTopic(ctx, latencyTopic, 1, small)
 	}
 	if err != nil {
 		c.bed.Close()
@@ -166,7 +173,7 @@ func startCluster(ctx context.Context, dir string, stock bool) (*cluster, error)
 	return c, nil
 }
 
-func (c *clusters) close() {
+func (c *clusterPair) close() {
 	if c == nil {
 		return
 	}
@@ -178,8 +185,10 @@ func (c *clusters) close() {
 	_ = os.RemoveAll(c.dir)
 }
 
-// steady has the load on the cluster for the time d, with beside beside it, and returns what was acknowledged.
-func (c *cluster) steady(ctx context.Context, l steadyLoad, d time.Duration, beside func(context.Context) error) ([]load.Ack, error) {
+// produceSteadily produces for d while the optional function runs, and returns the acknowledgements.
+func (c *cluster) produceSteadily(ctx context.Context, l steadyLoad, d time.Duration,
+	concurrently func(context.Context) error,
+) ([]load.Ack, error) {
 	s, err := load.StartSteady(load.SteadyConfig{
 		Client: c.bed.Client(), Topic: steadyTopic, Partitions: steadyPartitions, Producers: 12,
 		Rate: l.rate / float64(l.bytes), Bytes: l.bytes,
@@ -190,8 +199,8 @@ func (c *cluster) steady(ctx context.Context, l steadyLoad, d time.Duration, bes
 	defer s.Close()
 	ctx, cancel := context.WithTimeout(ctx, d)
 	defer cancel()
-	if beside != nil {
-		if err := beside(ctx); err != nil && ctx.Err() == nil {
+	if concurrently != nil {
+		if err := concurrently(ctx); err != nil && ctx.Err() == nil {
 			return nil, err
 		}
 	}
@@ -202,12 +211,8 @@ func (c *cluster) steady(ctx context.Context, l steadyLoad, d time.Duration, bes
 	return s.Acks(time.Time{}), nil
 }
 
-func (c *cluster) lone(ctx context.Context, rate float64, bytes int) ([]float64, error) {
-	return c.oneByOne(ctx, loneTopic, rate, bytes)
-}
-
-// oneByOne has one producer send records one at a time for a block, as often as told, and returns how long each took.
-func (c *cluster) oneByOne(ctx context.Context, topic string, rate float64, bytes int) ([]float64, error) {
+// produceSequentially produces one block with one record in flight, and returns the p50 and p99 latency in ms.
+func (c *cluster) produceSequentially(ctx context.Context, topic string, rate float64, bytes int) ([]float64, error) {
 	s, err := load.StartSteady(load.SteadyConfig{
 		Client: c.bed.Client(), Topic: topic, Partitions: 1, Rate: rate, Bytes: bytes,
 	})
@@ -215,11 +220,9 @@ func (c *cluster) oneByOne(ctx context.Context, topic string, rate float64, byte
 		return nil, err
 	}
 	defer s.Close()
-	const before = time.Second // until the daemons have seen the rate
-	for _, d := range []time.Duration{before, followersBlock} {
-		if err := await.Sleep(ctx, d); err != nil {
-			return nil, err
-		}
+	const rampUp = time.Second // for the daemons' rate estimate
+	if err := await.Sleep(ctx, rampUp+followersBlock); err != nil {
+		return nil, err
 	}
 	var times []float64
 	for _, ack := range s.Acks(time.Now().Add(-followersBlock)) {
@@ -228,152 +231,109 @@ func (c *cluster) oneByOne(ctx context.Context, topic string, rate float64, byte
 	if len(times) == 0 {
 		return nil, fmt.Errorf("no record was acknowledged in %v", followersBlock)
 	}
-	return times, nil
+	return []float64{median(times), quantile(times, 0.99)}, nil
 }
 
-// followersAdded measures a producer that sends its next record at once, so that each waits for one write and one read of
-// the store, and for nothing else that is injected and that a stock cluster does not have.
-func followersAdded(ctx context.Context, c *clusters) ([]Row, error) {
-	var p50, p99 [2][]float64
-	block := func(i int, cl *cluster) func() error {
-		return func() error {
-			times, err := cl.lone(ctx, 1e4, 4000)
-			p50[i], p99[i] = append(p50[i], quantile(times, 0.5)), append(p99[i], quantile(times, 0.99))
-			return err
-		}
-	}
-	c.relayed.mu.Lock()
-	clear(c.relayed.store)
-	c.relayed.mu.Unlock()
-	if err := interleave(minBlocks, block(0, c.relayed), block(1, c.stock)); err != nil {
+// followersAddedLatency measures the acks=all latency that the relay adds for a back-to-back producer, excluding the one
+// bucket write and one read that each record waits for.
+func followersAddedLatency(ctx context.Context, c *clusterPair) ([]Row, error) {
+	c.relayed.takeBucketLatency()
+	relayed, stock, err := interleaveMany(c.relayed, c.stock, func(cl *cluster) ([]float64, error) {
+		return cl.produceSequentially(ctx, latencyTopic, 1e4, 4000)
+	})
+	if err != nil {
 		return nil, err
 	}
-	c.relayed.mu.Lock()
-	defer c.relayed.mu.Unlock()
-	injected := median(c.relayed.store[s3test.PutObject]) + median(c.relayed.store[s3test.GetObject])
-	worst := median(p99[0]) - median(p99[1]) - injected
+	injected := c.relayed.takeBucketLatency()
 	return []Row{
-		measure("followers.acks_all_added_p50", "ms", median(p50[0])-median(p50[1])-injected, 1),
-		{Name: "followers.acks_all_added_p99", Unit: "ms", Value: worst, Want: "reported", OK: true},
+		atMost("followers.acks_all_added_p50", "ms", relayed[0]-stock[0]-injected, 1),
+		report("followers.acks_all_added_p99", "ms", relayed[1]-stock[1]-injected),
 	}, nil
 }
 
-// followersLowRate measures a producer that sends a record now and then: too little for the store.
-func followersLowRate(ctx context.Context, c *clusters) ([]Row, error) {
-	var p50 [2][]float64
-	block := func(i int, cl *cluster) func() error {
-		return func() error {
-			times, err := cl.lone(ctx, 20, 1000)
-			p50[i] = append(p50[i], quantile(times, 0.5))
-			return err
-		}
-	}
-	if err := interleave(minBlocks, block(0, c.relayed), block(1, c.stock)); err != nil {
+// followersLowRate measures a producer whose volume is so low that its records are sent inline.
+func followersLowRate(ctx context.Context, c *clusterPair) ([]Row, error) {
+	relayed, stock, err := interleaveMany(c.relayed, c.stock, func(cl *cluster) ([]float64, error) {
+		return cl.produceSequentially(ctx, latencyTopic, 20, 1000)
+	})
+	if err != nil {
 		return nil, err
 	}
-	return []Row{compare("followers.acks_all_low_rate_p50", "ms", median(p50[0]), median(p50[1]), "<=", 1.3)}, nil
+	return []Row{compare("followers.acks_all_low_rate_p50", "ms", relayed[0], stock[0], "<=", 1.3)}, nil
 }
 
-// commits commits offsets of a group, 50 times a second, until ctx ends, and adds how long each took.
-func (c *cluster) commits(ctx context.Context, times *[]float64) error {
+// commitOffsets commits a group's offsets every 20 ms until it fails or ctx ends, and appends each latency to times.
+func (c *cluster) commitOffsets(ctx context.Context, times *[]float64) error {
 	offsets := kadm.Offsets{}
 	for offset := int64(0); ; offset++ {
-		if await.Sleep(ctx, 20*time.Millisecond) != nil {
-			return nil
+		if err := await.Sleep(ctx, 20*time.Millisecond); err != nil {
+			return err
 		}
-		offsets.AddOffset(loneTopic, 0, offset, -1)
+		offsets.AddOffset(latencyTopic, 0, offset, -1)
 		sent := time.Now()
 		response, err := c.bed.Admin().CommitOffsets(ctx, "bench", offsets)
 		if err = errors.Join(err, response.Error()); err != nil {
-			if ctx.Err() != nil {
-				return nil
-			}
 			return fmt.Errorf("commit an offset: %w", err)
 		}
 		*times = append(*times, millis(time.Since(sent)))
 	}
 }
 
-// followersCommit measures offset commits beside the steady load: the group coordinator's topic has followers, too.
-func followersCommit(ctx context.Context, c *clusters) ([]Row, error) {
-	var p99 [2][]float64
-	block := func(i int, cl *cluster) func() error {
-		return func() error {
-			var times []float64
-			_, err := cl.steady(ctx, calm, followersBlock, func(ctx context.Context) error { return cl.commits(ctx, &times) })
-			p99[i] = append(p99[i], quantile(times, 0.99))
-			return err
-		}
-	}
-	if err := interleave(minBlocks, block(0, c.relayed), block(1, c.stock)); err != nil {
-		return nil, err
-	}
-	return []Row{report("followers.group_commit_p99", "ms", median(p99[0]), median(p99[1]))}, nil
-}
-
-// usage measures what brokers and daemons of a cluster use while f runs, in seconds of CPU time.
-type usage struct{ all, daemons []float64 }
-
-func (u *usage) measure(c *cluster, f func() (per float64, err error)) error {
-	brokersBefore, daemonsBefore, err := c.bed.CPU()
-	if err != nil {
-		return err
-	}
-	per, err := f()
-	if err != nil {
-		return err
-	}
-	brokers, daemons, err := c.bed.CPU()
-	daemons -= daemonsBefore
-	u.all = append(u.all, (brokers-brokersBefore+daemons).Seconds()/per)
-	u.daemons = append(u.daemons, daemons.Seconds()/per)
-	return err
-}
-
-// rows are that of both clusters, and the daemons' part.
-func (u *usage) rows(name, unit string, stock *usage, most float64) []Row {
-	return []Row{
-		compare(name, unit, median(u.all), median(stock.all), "<=", most),
-		{Name: name + "_daemons", Unit: unit, Value: median(u.daemons), Want: "reported", OK: true},
-	}
-}
-
-// followersCPU measures what a steady load takes.
-func followersCPU(ctx context.Context, c *clusters, l steadyLoad, name string) ([]Row, error) {
-	var used [2]usage // for a GB
-	block := func(i int, cl *cluster) func() error {
-		return func() error {
-			return used[i].measure(cl, func() (float64, error) {
-				acks, err := cl.steady(ctx, l, followersBlock, nil)
-				return float64(len(acks)*l.bytes) / 1e9, err
-			})
-		}
-	}
-	if err := interleave(minBlocks, block(0, c.relayed), block(1, c.stock)); err != nil {
-		return nil, err
-	}
-	return used[0].rows(name, "CPU-s/GB", &used[1], 1.2), nil
-}
-
-// followersIdle measures what both take while nothing is produced.
-func followersIdle(ctx context.Context, c *clusters) ([]Row, error) {
-	var used [2]usage // for a hundredth of a second
-	wait := func() (float64, error) {
-		began := time.Now()
-		err := await.Sleep(ctx, followersBlock)
-		return time.Since(began).Seconds() / 100, err
-	}
-	for range minBlocks {
-		err := used[0].measure(c.relayed, func() (per float64, err error) {
-			err = used[1].measure(c.stock, func() (float64, error) {
-				per, err = wait()
-				return per, err
-			})
-			return per, err
+// followersCommit measures offset commits under load. They wait for the replication of __consumer_offsets.
+func followersCommit(ctx context.Context, c *clusterPair) ([]Row, error) {
+	relayed, stock, err := interleave(c.relayed, c.stock, func(cl *cluster) (float64, error) {
+		var times []float64
+		_, err := cl.produceSteadily(ctx, moderateLoad, followersBlock, func(ctx context.Context) error {
+			return cl.commitOffsets(ctx, &times)
 		})
-		if err != nil {
+		return quantile(times, 0.99), err
+	})
+	return []Row{report("followers.group_commit_p99", "ms", relayed).withBaseline(stock)}, err
+}
+
+// startCPUMeter returns a function that reports the CPU seconds used since this call, in total and by the daemons.
+func (c *cluster) startCPUMeter() func() (total, daemons float64, err error) {
+	brokersBefore, daemonsBefore, startErr := c.bed.CPU()
+	return func() (float64, float64, error) {
+		brokerCPU, daemonCPU, err := c.bed.CPU()
+		daemonCPU -= daemonsBefore
+		return (brokerCPU - brokersBefore + daemonCPU).Seconds(), daemonCPU.Seconds(), errors.Join(startErr, err)
+	}
+}
+
+func followersCPU(ctx context.Context, c *clusterPair, l steadyLoad, name string) ([]Row, error) {
+	relayed, stock, err := interleaveMany(c.relayed, c.stock, func(cl *cluster) ([]float64, error) {
+		readCPU := cl.startCPUMeter()
+		acks, err := cl.produceSteadily(ctx, l, followersBlock, nil)
+		total, daemons, cpuErr := readCPU()
+		gb := float64(len(acks)*l.bytes) / 1e9
+		return []float64{total / gb, daemons / gb}, errors.Join(err, cpuErr)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return []Row{
+		compare(name, "CPU-s/GB", relayed[0], stock[0], "<=", 1.2),
+		report(name+"_daemons", "CPU-s/GB", relayed[1]),
+	}, nil
+}
+
+// followersIdle measures the CPU usage of both idle clusters concurrently.
+func followersIdle(ctx context.Context, c *clusterPair) ([]Row, error) {
+	var relayed, daemons, stock []float64
+	for range blocksPerSide {
+		readRelayed, readStock, start := c.relayed.startCPUMeter(), c.stock.startCPUMeter(), time.Now()
+		err := await.Sleep(ctx, followersBlock)
+		percent := 100 / time.Since(start).Seconds()
+		s, _, stockErr := readStock()
+		r, d, relayedErr := readRelayed()
+		if err = errors.Join(err, stockErr, relayedErr); err != nil {
 			return nil, err
 		}
+		relayed, daemons, stock = append(relayed, r*percent), append(daemons, d*percent), append(stock, s*percent)
 	}
-	return used[0].rows("followers.idle_cpu", "% of a core", &used[1], 1.1), nil
+	return []Row{
+		compare("followers.idle_cpu", "% of a core", median(relayed), median(stock), "<=", 1.1),
+		report("followers.idle_cpu_daemons", "% of a core", median(daemons)),
+	}, nil
 }

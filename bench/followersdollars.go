@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -16,9 +17,9 @@ import (
 	"github.com/walbridge/walbridge/server/relay/relaytest"
 )
 
-// followersDollars gives one leader's daemon the KIP's load, 30 MB/s in 1,000 partitions, and counts what its followers
-// cause: writes, reads, and the bytes that still cross zones.
-func followersDollars(ctx context.Context) ([]Row, error) {
+// followersCost relays the KIP's workload, 30 MB/s in 1,000 partitions, from one leader. It prices the bucket
+// requests and the remaining cross-AZ traffic.
+func followersCost(ctx context.Context) ([]Row, error) {
 	const rate, seconds, batch, partitions = 30e6, 15, 4096, 1000
 	plan := faulty.NewPlan(1)
 	plan.Set(faulty.Faults{Latency: faulty.LogNormal(5*time.Millisecond, 15*time.Millisecond)}, faulty.Append)
@@ -66,12 +67,12 @@ func followersDollars(ctx context.Context) ([]Row, error) {
 		}
 	}
 	leader := c.Hosts[0].Relay.Status()
-	var writes, written, reads, readBytes, crossed float64
+	var writes, written, reads, readBytes, crossAZBytes float64
 	for _, z := range leader.Zones {
 		writes, written = writes+float64(z.Frames), written+float64(z.Bytes)
 	}
 	for _, p := range leader.Peers {
-		crossed += float64(p.WireBytes)
+		crossAZBytes += float64(p.WireBytes)
 	}
 	for _, h := range c.Hosts[1:] {
 		for _, p := range h.Relay.Status().Peers {
@@ -84,15 +85,15 @@ func followersDollars(ctx context.Context) ([]Row, error) {
 	}
 	produced := float64(log.produced()) / 1e9
 	dollars := aws.Prices.Dollars(price.Usage{
-		price.Writes: writes, price.Reads: reads, price.Written: written, price.Read: readBytes, price.CrossZone: crossed,
+		price.Writes: writes, price.Reads: reads, price.Written: written, price.Read: readBytes, price.CrossZone: crossAZBytes,
 	})
 	stock := aws.Prices.Dollars(price.Usage{price.CrossZone: 2e9}) // a GB, to two other zones
-	fmt.Printf("followers.dollars_per_gb: %.2f GB, %.0f writes of %.0f KB, %.0f reads of %.0f KB, %.1f %% crossed zones\n",
-		produced, writes, written/writes/1e3, reads, readBytes/reads/1e3, crossed/produced/2e7)
+	fmt.Printf("followers.dollars_per_gb: %.2f GB, %.0f writes of %.0f KB, %.0f reads of %.0f KB, %.1f %% cross-AZ\n",
+		produced, writes, written/writes/1e3, reads, readBytes/reads/1e3, crossAZBytes/produced/2e7)
 	return []Row{compare("followers.dollars_per_gb", "$", dollars/produced, stock, "<=", 0.3)}, nil
 }
 
-// syntheticLog is a broker's logs, which grow at a constant rate of batches a second, one partition after the other.
+// syntheticLog simulates a leader that appends rate batches per second to its partitions, round-robin.
 type syntheticLog struct {
 	start            time.Time
 	rate             float64
@@ -100,7 +101,7 @@ type syntheticLog struct {
 	template         []byte
 
 	mu   sync.Mutex
-	next map[int32]int // by replica: the batch that it needs next
+	next map[int32]int // index of the next batch, by replica ID
 }
 
 func (l *syntheticLog) produced() (bytes int) {
@@ -112,7 +113,7 @@ func (l *syntheticLog) produced() (bytes int) {
 	return bytes
 }
 
-// read answers a fetch with all that the replica lacks, 10 MB at most, as Kafka does.
+// read returns a Fetch response with the replica's next batches, up to Kafka's default limit of 10 MiB.
 func (l *syntheticLog) read(replica int32) []byte {
 	l.mu.Lock()
 	if l.next == nil {
@@ -129,10 +130,8 @@ func (l *syntheticLog) read(replica int32) []byte {
 	for k := from; k < end; k++ {
 		p, offset := k%l.partitions, k/l.partitions*5
 		b := slices.Clone(l.template)
-		for i := range 8 {
-			b[7-i] = byte(offset >> (8 * i)) // Base offset.
-		}
-		b[17], b[18], b[19], b[20] = byte(k>>24), byte(k>>16), byte(k>>8), byte(k) // In the place of a checksum.
+		binary.BigEndian.PutUint64(b, uint64(offset))
+		binary.BigEndian.PutUint32(b[17:], uint32(k)) // A unique value in the CRC field.
 		batches[p] = append(batches[p], b...)
 	}
 	l.mu.Lock()

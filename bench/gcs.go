@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"runtime"
-	"slices"
 	"strings"
 	"sync"
 	"text/tabwriter"
@@ -15,45 +14,44 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
-// defaultAppends is how many frames an object takes where the product reuses its writers.
-const defaultAppends = 32
+// defaultFramesPerObject is the default of combine.max_frames_per_object.
+const defaultFramesPerObject = 32
 
-// gcsGroup measures the blog's steps and the product on a zonal bucket of the fake: 40 ms to create or to finalize,
-// 1 ms to append, 5 ms to close.
+// gcsGroup compares Walbridge with each optimization step of the Rapid Storage article, on a fake zonal bucket.
 func gcsGroup(ctx context.Context) (rows []Row, err error) {
 	fake, err := startGCSFake(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, fake.stop()) }()
-	return runParts(ctx,
-		part{[]string{"gcs.p50_vs_naive", "gcs.p50_vs_pooled", "gcs.p99_vs_pooled"}, fake.steps},
-		part{[]string{"gcs.objects_per_gib"}, fake.rotation},
-		part{[]string{"gcs.writer_memory"}, fake.writerMemory},
-		part{[]string{"gcs.read_p99_many_streams"}, fake.manyStreams},
+	return runBenchmarks(ctx,
+		benchmark{[]string{"gcs.p50_vs_naive", "gcs.p50_vs_pooled", "gcs.p99_vs_pooled"}, fake.steps},
+		benchmark{[]string{"gcs.objects_per_gib"}, fake.rotation},
+		benchmark{[]string{"gcs.writer_memory"}, fake.writerMemory},
+		benchmark{[]string{"gcs.read_p99_many_streams"}, fake.manyStreams},
 	)
 }
 
-// gcsStep is one way to make n objects of p, or frames, durable.
+// gcsStep is one write strategy. run makes p durable n times and returns each latency in ms.
 type gcsStep struct {
 	name string
 	run  func(ctx context.Context, p []byte, n int) ([]float64, error)
-	slow bool // 40 ms and more: fewer are enough
+	slow bool // needs only a tenth of the samples
 }
 
 var gcsSizes = []struct {
 	name  string
 	bytes int
-	n     int // in one block
+	n     int // writes per block
 }{{"10B", 10, 100}, {"256KiB", 256 << 10, 100}, {"1MiB", 1 << 20, 60}, {"4MiB", 4 << 20, 40}}
 
-// steps compares the product with the bare SDK, and draws what it found.
+// steps compares Walbridge with the bare SDK, and writes bench/gcs.svg.
 func (f *gcsFake) steps(ctx context.Context) (rows []Row, err error) {
 	bare, err := newGCSBare(ctx, f.address)
 	if err != nil {
 		return nil, err
 	}
-	product, err := startGCSProduct(ctx, f.address, defaultAppends)
+	product, err := startGCSWritePath(ctx, f.address, defaultFramesPerObject)
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +61,7 @@ func (f *gcsFake) steps(ctx context.Context) (rows []Row, err error) {
 		{"not finalized", bare.unfinalized, true},
 		{"pre-warmed, Close", bare.warmClose, true},
 		{"pre-warmed, Flush", bare.warmFlush, false},
-		{"Walbridge", product.copies, false},
+		{"Walbridge", product.writeSequentially, false},
 	}
 	plot := gcsPlot{}
 	for _, s := range steps {
@@ -90,19 +88,14 @@ func (f *gcsFake) steps(ctx context.Context) (rows []Row, err error) {
 	return rows, plot.write("bench/gcs.svg")
 }
 
-// gcsInterleave runs the steps forwards and backwards by turns, and returns the median over the blocks of each step's
-// p50 and p99.
+// gcsInterleave runs the steps in alternating order, and returns each step's median p50 and p99 over all blocks.
 func gcsInterleave(ctx context.Context, steps []gcsStep, p []byte, n int) (p50, p99 []float64, err error) {
 	blocks50, blocks99 := make([][]float64, len(steps)), make([][]float64, len(steps))
-	for block := range minBlocks + 1 {
-		order := make([]int, len(steps))
-		for i := range order {
-			order[i] = i
-		}
-		if block%2 == 1 {
-			slices.Reverse(order)
-		}
-		for _, i := range order {
+	for block := range blocksPerSide + 1 {
+		for i := range steps {
+			if block%2 == 1 {
+				i = len(steps) - 1 - i
+			}
 			count := n
 			if steps[i].slow {
 				count = n / 10
@@ -123,63 +116,43 @@ func gcsInterleave(ctx context.Context, steps []gcsStep, p []byte, n int) (p50, 
 	return p50, p99, nil
 }
 
-// rotation writes 100 frames of 256 KiB a second, with one frame to an object and with many.
+// rotation compares many frames per object with one, at 100 frames of 256 KiB per second.
 func (f *gcsFake) rotation(ctx context.Context) ([]Row, error) {
 	const rate, seconds, size = 100, 3, 256 << 10
-	var perGiB, p99 [2][]float64
-	block := func(i, appends int) func() error {
-		return func() error {
-			g, err := startGCSProduct(ctx, f.address, appends)
-			if err != nil {
-				return err
-			}
-			sections := gcsSections(make([]byte, size))
-			write := func(int) error {
-				_, err := g.Copy(ctx, sections, 0)
-				return err
-			}
-			times, err := pacedDo(rate, time.Second, write)
-			if err == nil { // The first second warmed up.
-				times, err = pacedDo(rate, seconds*time.Second, write)
-			}
-			if err := errors.Join(err, g.stop()); err != nil {
-				return err
-			}
-			n, err := g.objects(ctx, f.address)
-			stored := float64(rate*(seconds+1)*size) / (1 << 30)
-			perGiB[i], p99[i] = append(perGiB[i], float64(n)/stored), append(p99[i], quantile(times, 0.99))
-			return err
+	many, one, err := interleaveMany(defaultFramesPerObject, 1, func(framesPerObject int) ([]float64, error) {
+		g, err := startGCSWritePath(ctx, f.address, framesPerObject)
+		if err != nil {
+			return nil, err
 		}
-	}
-	if err := interleave(minBlocks, block(0, defaultAppends), block(1, 1)); err != nil {
+		write := g.writeFunc(ctx, make([]byte, size))
+		times, err := responseTimes(rate, time.Second, write) // Warm up.
+		if err == nil {
+			times, err = responseTimes(rate, seconds*time.Second, write)
+		}
+		if err = errors.Join(err, g.stop()); err != nil {
+			return nil, err
+		}
+		n, err := g.countObjects(ctx, f.address)
+		gib := float64(rate*(seconds+1)*size) / (1 << 30)
+		return []float64{float64(n) / gib, quantile(times, 0.99)}, err
+	})
+	if err != nil {
 		return nil, err
 	}
-	r := compare("gcs.objects_per_gib", "objects", median(perGiB[0]), median(perGiB[1]), "<=", 1./16)
-	slower := median(p99[0]) / median(p99[1])
-	r.Want += fmt.Sprintf(", p99 %.1f ms against %.1f ms", median(p99[0]), median(p99[1]))
-	r.OK = r.OK && slower <= 1.25
+	r := compare("gcs.objects_per_gib", "objects", many[0], one[0], "<=", 1./16)
+	r.Want += fmt.Sprintf(", p99 %.1f ms against %.1f ms", many[1], one[1])
+	r.OK = r.OK && many[1]/one[1] <= 1.25
 	return []Row{r}, nil
 }
 
-// pacedDo starts rate calls a second and returns how long each took from when it was due.
-func pacedDo(rate int, d time.Duration, do func(i int) error) ([]float64, error) {
-	times := make([]float64, int(d.Seconds()*float64(rate)))
-	errs := every(time.Second/time.Duration(rate), len(times), func(i int, due time.Time) error {
-		err := do(i)
-		times[i] = millis(time.Since(due))
-		return err
-	})
-	return times, errors.Join(errs...)
-}
-
-// writerMemory is what 64 writers take that stand ready in the pool: heap and stacks.
+// writerMemory measures the heap and stack memory of 64 idle writers.
 func (f *gcsFake) writerMemory(ctx context.Context) ([]Row, error) {
 	b, err := openGCS(ctx, f.address)
 	if err != nil {
 		return nil, err
 	}
 	const n = 64
-	// One writer for each connection first, so that connections are not counted.
+	// Open all connections first, to exclude their memory.
 	first, err := gcsWriters(ctx, b, "memory/first", 32)
 	if err != nil {
 		return nil, err
@@ -193,7 +166,7 @@ func (f *gcsFake) writerMemory(ctx context.Context) ([]Row, error) {
 	for _, w := range append(first, writers...) {
 		err = errors.Join(err, w.Close(ctx))
 	}
-	return []Row{measure("gcs.writer_memory", "MiB", float64(after-before)/(1<<20), 8)}, errors.Join(err, b.Close())
+	return []Row{atMost("gcs.writer_memory", "MiB", float64(after-before)/(1<<20), 8)}, errors.Join(err, b.Close())
 }
 
 func gcsWriters(ctx context.Context, b backends.Bucket, dir string, n int) ([]backends.Writer, error) {
@@ -208,14 +181,13 @@ func gcsWriters(ctx context.Context, b backends.Bucket, dir string, n int) ([]ba
 
 func memoryInUse() int64 {
 	runtime.GC()
-	runtime.GC() // What the first one found unused, pools keep until the second.
+	runtime.GC() // sync.Pool releases its items after two cycles.
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return int64(m.HeapInuse + m.StackInuse)
 }
 
-// manyStreams compares the p99 of 100 readers beside 300 open writers with that beside 10. Appends come as often in
-// both.
+// manyStreams compares the p99 latency of 100 readers with 300 and with 10 open writers, at the same append rate.
 func (f *gcsFake) manyStreams(ctx context.Context) (rows []Row, err error) {
 	const readers, readRate, appendRate = 100, 200, 50
 	b, err := openGCS(ctx, f.address)
@@ -227,35 +199,28 @@ func (f *gcsFake) manyStreams(ctx context.Context) (rows []Row, err error) {
 	if err := backends.Write(ctx, b, object, make([]byte, 64<<10)); err != nil {
 		return nil, err
 	}
-	var p99 [2][]float64
-	block := func(i, writers int) func() error {
-		return func() error {
-			open, err := gcsWriters(ctx, b, "streams", writers)
-			if err != nil {
-				return err
-			}
-			times, err := gcsReadBeside(ctx, b, object, open, readers, readRate, appendRate)
-			p99[i] = append(p99[i], quantile(times, 0.99))
-			for _, w := range open {
-				err = errors.Join(err, w.Close(ctx))
-			}
-			return err
+	many, few, err := interleave(300, 10, func(writers int) (float64, error) {
+		open, err := gcsWriters(ctx, b, "streams", writers)
+		if err != nil {
+			return 0, err
 		}
-	}
-	if err := interleave(minBlocks, block(0, 300), block(1, 10)); err != nil {
-		return nil, err
-	}
-	return []Row{compare("gcs.read_p99_many_streams", "ms", median(p99[0]), median(p99[1]), "<=", 2)}, nil
+		times, err := gcsReadDuringAppends(ctx, b, object, open, readers, readRate, appendRate)
+		for _, w := range open {
+			err = errors.Join(err, w.Close(ctx))
+		}
+		return quantile(times, 0.99), err
+	})
+	return []Row{compare("gcs.read_p99_many_streams", "ms", many, few, "<=", 2)}, err
 }
 
-// gcsReadBeside reads for two seconds while the writers append in turn, and returns the reads' times.
-func gcsReadBeside(
+// gcsReadDuringAppends reads for two seconds while the writers append round-robin, and returns the read latencies in ms.
+func gcsReadDuringAppends(
 	ctx context.Context, b backends.Bucket, object string, writers []backends.Writer, readers, readRate, appendRate int,
 ) ([]float64, error) {
-	var appending sync.WaitGroup
+	var appender sync.WaitGroup
 	var appendErr error
 	running, stop := context.WithCancel(ctx)
-	appending.Go(func() {
+	appender.Go(func() {
 		p := make([]byte, 1000)
 		tick := time.NewTicker(time.Second / time.Duration(appendRate))
 		defer tick.Stop()
@@ -272,13 +237,13 @@ func gcsReadBeside(
 	for range readers {
 		slots <- make([]byte, 16<<10)
 	}
-	times, err := pacedDo(readRate, 2*time.Second, func(int) error {
+	times, err := responseTimes(readRate, 2*time.Second, func(int) error {
 		p := <-slots
 		defer func() { slots <- p }()
 		return b.ReadAt(ctx, object, p, 1000)
 	})
 	stop()
-	appending.Wait()
+	appender.Wait()
 	return times, errors.Join(err, appendErr)
 }
 
@@ -293,5 +258,5 @@ func (g gcsPlot) print(f *os.File) {
 		}
 		fmt.Fprintln(t)
 	}
-	_ = t.Flush() // It is for people; the rows are what counts.
+	_ = t.Flush()
 }

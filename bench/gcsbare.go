@@ -14,7 +14,7 @@ import (
 	"github.com/walbridge/walbridge/backends/gcs/gcstest"
 )
 
-// gcsBare is the blog's program, step by step: the SDK with nothing around it.
+// gcsBare implements the steps of the Rapid Storage article directly on the SDK.
 type gcsBare struct {
 	client *storage.Client
 	bucket *storage.BucketHandle
@@ -23,7 +23,7 @@ type gcsBare struct {
 
 func newGCSBare(ctx context.Context, address string) (*gcsBare, error) {
 	opts := append(gcstest.ClientOptions(address), storage.WithAppendableUploads(), storage.WithDisabledClientMetrics(),
-		option.WithGRPCConnectionPool(11)) // As many as the product has.
+		option.WithGRPCConnectionPool(11)) // Same as backends/gcs.
 	client, err := storage.NewGRPCClient(ctx, opts...)
 	if err != nil {
 		return nil, err
@@ -31,16 +31,16 @@ func newGCSBare(ctx context.Context, address string) (*gcsBare, error) {
 	return &gcsBare{client: client, bucket: client.Bucket(gcsBucket)}, nil
 }
 
-// writer makes a writer that has room for all of size. The SDK's default, 16 MiB for each, would be measured as well.
+// writer sizes the buffer for one write. Allocating the SDK's default of 16 MiB would distort the measurement.
 func (b *gcsBare) writer(ctx context.Context, size int) *storage.Writer {
 	w := b.bucket.Object(fmt.Sprintf("bare/%d", b.serial.Add(1))).If(storage.Conditions{DoesNotExist: true}).NewWriter(ctx)
 	w.ChunkSize = size + 256<<10
 	return w
 }
 
-// naive creates, writes, finalizes.
+// naive creates, writes and finalizes each object.
 func (b *gcsBare) naive(ctx context.Context, p []byte, n int) ([]float64, error) {
-	return timed(n, func(int) error {
+	return timeSequential(n, func(int) error {
 		w := b.writer(ctx, len(p))
 		w.FinalizeOnClose = true
 		if _, err := w.Write(p); err != nil {
@@ -50,9 +50,9 @@ func (b *gcsBare) naive(ctx context.Context, p []byte, n int) ([]float64, error)
 	})
 }
 
-// unfinalized creates, writes, closes.
+// unfinalized closes each object without finalizing it.
 func (b *gcsBare) unfinalized(ctx context.Context, p []byte, n int) ([]float64, error) {
-	return timed(n, func(int) error {
+	return timeSequential(n, func(int) error {
 		w := b.writer(ctx, len(p))
 		if _, err := w.Write(p); err != nil {
 			return err
@@ -61,13 +61,13 @@ func (b *gcsBare) unfinalized(ctx context.Context, p []byte, n int) ([]float64, 
 	})
 }
 
-// warmClose has created, and writes and closes.
+// warmClose writes to pre-created objects and closes them.
 func (b *gcsBare) warmClose(ctx context.Context, p []byte, n int) ([]float64, error) {
 	writers, err := b.warm(ctx, len(p), n)
 	if err != nil {
 		return nil, err
 	}
-	return timed(n, func(i int) error {
+	return timeSequential(n, func(i int) error {
 		if _, err := writers[i].Write(p); err != nil {
 			return err
 		}
@@ -75,7 +75,7 @@ func (b *gcsBare) warmClose(ctx context.Context, p []byte, n int) ([]float64, er
 	})
 }
 
-// warmFlush has created, and writes and flushes; it closes in the background.
+// warmFlush writes to pre-created objects and flushes them. It closes them in the background.
 func (b *gcsBare) warmFlush(ctx context.Context, p []byte, n int) ([]float64, error) {
 	writers, err := b.warm(ctx, len(p), n)
 	if err != nil {
@@ -83,7 +83,7 @@ func (b *gcsBare) warmFlush(ctx context.Context, p []byte, n int) ([]float64, er
 	}
 	var closing sync.WaitGroup
 	defer closing.Wait()
-	return timed(n, func(i int) error {
+	return timeSequential(n, func(i int) error {
 		w := writers[i]
 		defer closing.Go(func() { _ = w.Close() }) // The bytes are flushed.
 		if _, err := w.Write(p); err != nil {
@@ -111,8 +111,8 @@ func (b *gcsBare) warm(ctx context.Context, size, n int) ([]*storage.Writer, err
 	return writers, group.Wait()
 }
 
-// timed runs do n times, one after the other, and returns how many milliseconds each took.
-func timed(n int, do func(i int) error) ([]float64, error) {
+// timeSequential makes n sequential calls and returns each latency in ms.
+func timeSequential(n int, do func(i int) error) ([]float64, error) {
 	times := make([]float64, n)
 	for i := range n {
 		start := time.Now()

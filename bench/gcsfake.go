@@ -12,14 +12,14 @@ import (
 // gcsBucket is the fake's zonal bucket.
 const gcsBucket = "bench"
 
-// gcsFake is the fake of Cloud Storage in a process of its own, so that its work is not counted as the client's.
+// gcsFake runs the fake GCS server in a separate process, to exclude its work from the measurements.
 type gcsFake struct {
 	address string
 	process *child
 	dir     string
 }
 
-// startGCSFake builds and starts the fake, with the latencies of the service that the blog measured. It keeps no bytes.
+// startGCSFake builds and starts the server with the latencies reported in the article. It discards all data.
 func startGCSFake(ctx context.Context) (*gcsFake, error) {
 	dir, err := os.MkdirTemp("", "walbridge-bench-")
 	if err != nil {
@@ -27,7 +27,7 @@ func startGCSFake(ctx context.Context) (*gcsFake, error) {
 	}
 	f := &gcsFake{dir: dir}
 	if err := f.start(ctx); err != nil {
-		return nil, errors.Join(fmt.Errorf("fake of Cloud Storage: %w", err), os.RemoveAll(dir))
+		return nil, errors.Join(fmt.Errorf("fake GCS server: %w", err), os.RemoveAll(dir))
 	}
 	return f, nil
 }

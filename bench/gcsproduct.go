@@ -17,18 +17,17 @@ import (
 	"github.com/walbridge/walbridge/server/frame"
 )
 
-// gcsProduct is the product's write path in this process: copies, frames, pooled writers, one zone, no linger.
-type gcsProduct struct {
+// gcsWritePath is Walbridge's combiner and writer pool, in this process, with one bucket and no linger.
+type gcsWritePath struct {
 	*combine.Combiner
-	bucket   *gcs.Bucket
 	identity frame.Identity
 	stop     func() error
 }
 
 var gcsIncarnation atomic.Uint32
 
-// startGCSProduct has so many frames written to one object.
-func startGCSProduct(ctx context.Context, address string, appends int) (*gcsProduct, error) {
+// startGCSWritePath rotates each object after the given number of appends.
+func startGCSWritePath(ctx context.Context, address string, appends int) (*gcsWritePath, error) {
 	b, err := openGCS(ctx, address)
 	if err != nil {
 		return nil, err
@@ -47,7 +46,7 @@ func startGCSProduct(ctx context.Context, address string, appends int) (*gcsProd
 	var combiner, pooled sync.WaitGroup
 	combiner.Go(func() { c.Run(combining) })
 	pooled.Go(func() { queue.Run(pooling) })
-	return &gcsProduct{Combiner: c, bucket: b, identity: identity, stop: func() error {
+	return &gcsWritePath{Combiner: c, identity: identity, stop: func() error {
 		endCombine()
 		combiner.Wait()
 		endPool()
@@ -62,17 +61,21 @@ func openGCS(ctx context.Context, address string) (*gcs.Bucket, error) {
 	return gcs.Open(ctx, gcs.Options{Bucket: gcsBucket, Mode: gcs.Zonal, ClientOptions: gcstest.ClientOptions(address)})
 }
 
-// copies makes p durable n times, one after the other.
-func (g *gcsProduct) copies(ctx context.Context, p []byte, n int) ([]float64, error) {
-	sections := gcsSections(p)
-	return timed(n, func(int) error {
-		_, err := g.Copy(ctx, sections, 0)
-		return err
-	})
+func (g *gcsWritePath) writeSequentially(ctx context.Context, p []byte, n int) ([]float64, error) {
+	return timeSequential(n, g.writeFunc(ctx, p))
 }
 
-// objects counts what this product has stored, when it was stopped.
-func (g *gcsProduct) objects(ctx context.Context, address string) (n int, err error) {
+// writeFunc returns a function that makes p durable.
+func (g *gcsWritePath) writeFunc(ctx context.Context, p []byte) func(int) error {
+	sections := gcsSections(p)
+	return func(int) error {
+		_, err := g.Copy(ctx, sections, 0)
+		return err
+	}
+}
+
+// countObjects returns the number of objects written. Call it after stop.
+func (g *gcsWritePath) countObjects(ctx context.Context, address string) (n int, err error) {
 	b, err := openGCS(ctx, address)
 	if err != nil {
 		return 0, err

@@ -22,115 +22,118 @@ import (
 	"github.com/walbridge/walbridge/server/lifecycle/gc"
 )
 
-// lifecycleGroup measures the sweep that deletes old data.
+// lifecycleGroup measures the GC of expired objects.
 func lifecycleGroup(ctx context.Context) ([]Row, error) {
-	return runParts(ctx,
-		part{[]string{"lifecycle.sweep_rate"}, func(ctx context.Context) ([]Row, error) { return withRealBucket(ctx, sweepRate) }},
-		part{[]string{"lifecycle.sweep_memory"}, sweepMemory},
+	return runBenchmarks(ctx,
+		benchmark{[]string{"lifecycle.sweep_rate"}, func(ctx context.Context) ([]Row, error) {
+			return withRealBucket(ctx, gcRate)
+		}},
+		benchmark{[]string{"lifecycle.sweep_memory"}, gcMemory},
 	)
 }
 
-const (
-	sweptCluster = "bench"
-	// sweptBefore is how long before this process a daemon began to store what is swept. It stopped just now.
-	sweptBefore = 5 * time.Hour
-)
+// incarnationAge is how long ago the previous daemon incarnation started. It has just stopped.
+const incarnationAge = 5 * time.Hour
 
-// past is what an earlier daemon stored: objects of length 0, whose names are numbered.
-type past struct{ began time.Time }
+// oldIncarnation generates the object names of the previous daemon incarnation.
+type oldIncarnation struct{ start time.Time }
 
-func newPast() past { return past{time.Now().Add(-sweptBefore).Truncate(time.Minute)} }
-
-func (p past) incarnation() uint32 { return uint32(p.began.Sub(incarnation.Time(0)) / time.Second) }
-
-func (p past) claim() string { return incarnation.ClaimName(sweptCluster, 1, p.incarnation()) }
-
-const claimOfPast = `{"kind":"replicated"}`
-
-// object returns the name of an object that was opened so many minutes after the start.
-func (p past) object(minute, n int) string {
-	id := frame.ObjectID{Broker: 1, Incarnation: p.incarnation()}
-	_ = id.ULID.SetTime(ulid.Timestamp(p.began.Add(time.Duration(minute) * time.Minute)))
-	id.ULID[13], id.ULID[14], id.ULID[15] = byte(n>>16), byte(n>>8), byte(n)
-	return id.Name(sweptCluster)
+func newOldIncarnation() oldIncarnation {
+	return oldIncarnation{time.Now().Add(-incarnationAge).Truncate(time.Minute)}
 }
 
-// last is the one object that is too young to go.
-func (p past) last() string { return p.object(int(sweptBefore/time.Minute)-1, 0) }
+func (p oldIncarnation) incarnation() uint32 {
+	return uint32(p.start.Sub(incarnation.Time(0)) / time.Second)
+}
 
-// sweepOnce sweeps a bucket as the daemon does, but as fast as it can.
-func sweepOnce(ctx context.Context, b *s3.Bucket) (uint64, error) {
+func (p oldIncarnation) claim() string { return incarnation.ClaimName(clusterID, 1, p.incarnation()) }
+
+const replicatedClaim = `{"kind":"replicated"}`
+
+// object returns the name of the nth object in the given one-minute window.
+func (p oldIncarnation) object(minute, n int) string {
+	id := frame.ObjectID{Broker: 1, Incarnation: p.incarnation()}
+	_ = id.ULID.SetTime(ulid.Timestamp(p.start.Add(time.Duration(minute) * time.Minute)))
+	id.ULID[13], id.ULID[14], id.ULID[15] = byte(n>>16), byte(n>>8), byte(n)
+	return id.Name(clusterID)
+}
+
+// last returns the only object that has not expired.
+func (p oldIncarnation) last() string { return p.object(int(incarnationAge/time.Minute)-1, 0) }
+
+// runGC runs one GC pass without a rate limit, and returns the number of deleted objects.
+func runGC(ctx context.Context, b *s3.Bucket) (uint64, error) {
 	now := time.Now()
 	s := gc.New(gc.Options{
-		ClusterID: sweptCluster, BrokerID: 1, Zones: []backends.Zone{{Name: "a", Bucket: b}}, Quorum: 1,
+		ClusterID: clusterID, BrokerID: 1, Zones: []backends.Zone{{Name: "a", Bucket: b}}, Quorum: 1,
 		Clock:        incarnation.NewClock(now),
 		Incarnations: map[uint32]incarnation.Kind{uint32(now.Sub(incarnation.Time(0)) / time.Second): incarnation.Replicated},
-		Retention:    time.Hour, MaxOpenTime: 3 * time.Minute, Pins: func() *gc.RetentionPins { return nil }, DeletesPerSecond: 1e9,
+		Retention:    time.Hour, MaxOpenTime: 3 * time.Minute, Pins: func() *gc.RetentionPins { return nil },
+		DeletesPerSecond: 1e9,
 	})
 	_, err := s.Collect(ctx)
 	return s.Status().Zones[0].Deleted, err
 }
 
-// sweepRate deletes objects from a real S3 server, by the sweep and by the SDK alone.
-func sweepRate(ctx context.Context, b realBucket) ([]Row, error) {
-	const objects, calls, perCall = 20_000, 4, 1000
-	p := newPast()
+// gcRate compares the deletion rates of GC and the bare SDK on a real S3 server.
+func gcRate(ctx context.Context, b realBucket) ([]Row, error) {
+	const objects, concurrency, batchSize = 20_000, 4, 1000
+	p := newOldIncarnation()
 	store := func(name, content string) error {
 		path := filepath.Join(b.dir, name)
 		return errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(content), 0o644))
 	}
-	if err := errors.Join(store(p.claim(), claimOfPast), store(p.last(), "")); err != nil {
+	if err := errors.Join(store(p.claim(), replicatedClaim), store(p.last(), "")); err != nil {
 		return nil, err
 	}
-	// block stores the objects of ten minutes, and measures how fast they are deleted.
-	block := func(rates *[]float64, remove func(ctx context.Context, names []string) error) func() error {
-		return func() error {
+	type deleter = func(ctx context.Context, names []string) error
+	// For each deleter, block fills ten windows and measures the objects deleted per second.
+	block := func(deleters []deleter) (rates []float64, _ error) {
+		for _, remove := range deleters {
 			names := make([]string, objects)
 			for i := range names {
 				names[i] = p.object(i*10/objects, i)
 				if err := store(names[i], ""); err != nil {
-					return err
+					return nil, err
 				}
 			}
 			start := time.Now()
 			if err := remove(ctx, names); err != nil {
-				return err
+				return nil, err
 			}
-			*rates = append(*rates, objects/time.Since(start).Seconds())
-			return nil
+			rates = append(rates, objects/time.Since(start).Seconds())
 		}
+		return rates, nil
 	}
 	product := func(ctx context.Context, names []string) error {
-		deleted, err := sweepOnce(ctx, b.product)
+		deleted, err := runGC(ctx, b.product)
 		if err == nil && deleted != uint64(len(names)) {
-			err = fmt.Errorf("swept %d objects, want %d", deleted, len(names))
+			err = fmt.Errorf("deleted %d objects, want %d", deleted, len(names))
 		}
 		return err
 	}
-	bare := bareSweep{b.bare, b.name, calls, perCall}
-	var rates [3][]float64
-	listing, knowing := block(&rates[1], bare.list), block(&rates[2], bare.delete)
-	err := interleave(minBlocks, block(&rates[0], product), func() error { return errors.Join(listing(), knowing()) })
+	bare := sdkDeleter{b.bare, b.name, concurrency, batchSize}
+	rate, baselines, err := interleaveMany([]deleter{product}, []deleter{bare.listAndDelete, bare.deleteKnown}, block)
 	if err != nil {
 		return nil, err
 	}
 	return []Row{
-		compare("lifecycle.sweep_rate", "objects/s", median(rates[0]), median(rates[1]), ">=", 0.8),
-		report("lifecycle.sweep_rate_known", "objects/s", median(rates[0]), median(rates[2])),
+		compare("lifecycle.sweep_rate", "objects/s", rate[0], baselines[0], ">=", 0.8),
+		report("lifecycle.sweep_rate_known", "objects/s", rate[0]).withBaseline(baselines[1]),
 	}, nil
 }
 
-// bareSweep deletes with the SDK alone.
-type bareSweep struct {
-	client         *sdk.Client
-	bucket         string
-	calls, perCall int
+// sdkDeleter is the baseline for GC.
+type sdkDeleter struct {
+	client                 *sdk.Client
+	bucket                 string
+	concurrency, batchSize int
 }
 
-// list finds the objects of each minute, a page at a time, and deletes them, as many minutes at once as the sweep does.
-func (b bareSweep) list(ctx context.Context, names []string) error {
+// listAndDelete lists and deletes each window page by page, with the same concurrency as GC.
+func (b sdkDeleter) listAndDelete(ctx context.Context, names []string) error {
 	var running errgroup.Group
-	running.SetLimit(b.calls)
+	running.SetLimit(b.concurrency)
 	dirs := map[string]bool{}
 	for _, name := range names {
 		dirs[path.Dir(name)+"/"] = true
@@ -143,11 +146,11 @@ func (b bareSweep) list(ctx context.Context, names []string) error {
 				if err != nil {
 					return err
 				}
-				var some []string
+				var batch []string
 				for _, o := range page.Contents {
-					some = append(some, *o.Key)
+					batch = append(batch, *o.Key)
 				}
-				if err := b.call(ctx, some); err != nil {
+				if err := b.deleteBatch(ctx, batch); err != nil {
 					return err
 				}
 			}
@@ -157,17 +160,17 @@ func (b bareSweep) list(ctx context.Context, names []string) error {
 	return running.Wait()
 }
 
-// delete deletes objects whose names it knows, which no sweep does.
-func (b bareSweep) delete(ctx context.Context, names []string) error {
+// deleteKnown skips the listing, which GC cannot do.
+func (b sdkDeleter) deleteKnown(ctx context.Context, names []string) error {
 	var running errgroup.Group
-	running.SetLimit(b.calls)
-	for some := range slices.Chunk(names, b.perCall) {
-		running.Go(func() error { return b.call(ctx, some) })
+	running.SetLimit(b.concurrency)
+	for batch := range slices.Chunk(names, b.batchSize) {
+		running.Go(func() error { return b.deleteBatch(ctx, batch) })
 	}
 	return running.Wait()
 }
 
-func (b bareSweep) call(ctx context.Context, names []string) error {
+func (b sdkDeleter) deleteBatch(ctx context.Context, names []string) error {
 	ids := make([]types.ObjectIdentifier, len(names))
 	for i := range names {
 		ids[i].Key = &names[i]

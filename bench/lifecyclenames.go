@@ -19,22 +19,21 @@ import (
 	"github.com/walbridge/walbridge/server/frame"
 )
 
-// namesArg makes this program an S3 server that has a million names. It is a process of its own, so that its memory does not
-// count.
-const namesArg = "names"
+// listingServerArg runs this program as a fake S3 server. It is a separate process so that its memory is not measured.
+const listingServerArg = "listing-server"
 
-const manyMinutes, manyNames, namesPerPage = 100, 1_000_000, 1000
+const listedWindows, listedObjects, namesPerPage = 100, 1_000_000, 1000
 
-// sweepMemory measures by how much this process grows while it sweeps a million names.
-func sweepMemory(ctx context.Context) (rows []Row, err error) {
-	if err := s3Identity(s3test.AccessKey, s3test.SecretKey); err != nil {
+// gcMemory measures the RSS growth while GC deletes a million objects.
+func gcMemory(ctx context.Context) (rows []Row, err error) {
+	if err := setAWSCredentials(s3test.AccessKey, s3test.SecretKey); err != nil {
 		return nil, err
 	}
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
-	server, err := startChild(ctx, self, namesArg, "")
+	server, err := startChild(ctx, self, listingServerArg)
 	if err != nil {
 		return nil, err
 	}
@@ -48,27 +47,27 @@ func sweepMemory(ctx context.Context) (rows []Row, err error) {
 	if err != nil {
 		return nil, err
 	}
-	most := before
+	peak := before
 	watched := make(chan struct{})
 	watching, stop := context.WithCancel(ctx)
 	go func() {
 		defer close(watched)
 		for tick := time.Tick(10 * time.Millisecond); watching.Err() == nil; <-tick {
 			if now, err := residentMiB(); err == nil {
-				most = max(most, now)
+				peak = max(peak, now)
 			}
 		}
 	}()
-	deleted, err := sweepOnce(ctx, b)
+	deleted, err := runGC(ctx, b)
 	stop()
 	<-watched
-	if err == nil && deleted != manyNames {
-		err = fmt.Errorf("swept %d names, want %d", deleted, manyNames)
+	if err == nil && deleted != listedObjects {
+		err = fmt.Errorf("deleted %d objects, want %d", deleted, listedObjects)
 	}
-	return []Row{measure("lifecycle.sweep_memory", "MiB", most-before, 64)}, err
+	return []Row{atMost("lifecycle.sweep_memory", "MiB", peak-before, 64)}, err
 }
 
-// residentMiB returns the memory that this process has.
+// residentMiB returns this process's current RSS.
 func residentMiB() (float64, error) {
 	b, err := os.ReadFile("/proc/self/statm")
 	if err != nil {
@@ -81,52 +80,52 @@ func residentMiB() (float64, error) {
 	return float64(resident) * float64(os.Getpagesize()) / (1 << 20), nil
 }
 
-// namesMain serves until its input ends.
-func namesMain() error {
-	server := httptest.NewServer(manyObjects{newPast()})
+// listingServerMain serves until stdin is closed.
+func listingServerMain() error {
+	server := httptest.NewServer(listingServer{newOldIncarnation()})
 	defer server.Close()
 	fmt.Println(server.URL)
 	_, err := io.Copy(io.Discard, os.Stdin)
 	return err
 }
 
-// manyObjects answers as S3 does for a bucket with a million names, which it makes up. What is deleted is not gone.
-type manyObjects struct{ past }
+// listingServer serves S3 listings of a million generated names. It acknowledges deletions without applying them.
+type listingServer struct{ oldIncarnation }
 
-type listed struct {
+type listResult struct {
 	XMLName               xml.Name `xml:"ListBucketResult"`
 	IsTruncated           bool
 	NextContinuationToken string `xml:",omitempty"`
-	Contents              []key
-	CommonPrefixes        []prefix
+	Contents              []objectEntry
+	CommonPrefixes        []prefixEntry
 }
 
 type (
-	key struct {
+	objectEntry struct {
 		Key  string
 		Size int
 	}
-	prefix struct{ Prefix string }
-	keys   struct {
+	prefixEntry   struct{ Prefix string }
+	deleteRequest struct {
 		XMLName xml.Name `xml:"Delete"`
 		Object  []struct{ Key string }
 	}
-	deleted struct {
+	deleteResult struct {
 		XMLName xml.Name `xml:"DeleteResult"`
-		Deleted []key
+		Deleted []objectEntry
 	}
 )
 
-func (m manyObjects) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (m listingServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
 	switch {
 	case r.Method == http.MethodPost:
-		var in keys
+		var in deleteRequest
 		if err := xml.NewDecoder(r.Body).Decode(&in); err != nil {
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}
-		out := deleted{Deleted: make([]key, len(in.Object))}
+		out := deleteResult{Deleted: make([]objectEntry, len(in.Object))}
 		for i, o := range in.Object {
 			out.Deleted[i].Key = o.Key
 		}
@@ -135,29 +134,29 @@ func (m manyObjects) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		dir := strings.TrimSuffix(query.Get("prefix"), "/")
 		_ = xml.NewEncoder(w).Encode(m.list(dir, query.Has("delimiter"), query.Get("continuation-token")))
 	default:
-		http.ServeContent(w, r, "", time.Time{}, strings.NewReader(claimOfPast))
+		http.ServeContent(w, r, "", time.Time{}, strings.NewReader(replicatedClaim))
 	}
 }
 
-func (m manyObjects) list(dir string, dirs bool, token string) (l listed) {
-	broker := frame.Dir(sweptCluster, 1)
+func (m listingServer) list(dir string, dirs bool, token string) (l listResult) {
+	broker := frame.Dir(clusterID, 1)
 	switch {
 	case dir == path.Dir(m.claim()):
-		l.Contents = []key{{m.claim(), len(claimOfPast)}}
+		l.Contents = []objectEntry{{m.claim(), len(replicatedClaim)}}
 	case dirs && dir == broker:
-		l.CommonPrefixes = []prefix{{frame.IncarnationDir(sweptCluster, 1, m.incarnation()) + "/"}}
+		l.CommonPrefixes = []prefixEntry{{frame.IncarnationDir(clusterID, 1, m.incarnation()) + "/"}}
 	case dirs:
-		for i := range manyMinutes {
-			l.CommonPrefixes = append(l.CommonPrefixes, prefix{path.Dir(m.object(i, 0)) + "/"})
+		for i := range listedWindows {
+			l.CommonPrefixes = append(l.CommonPrefixes, prefixEntry{path.Dir(m.object(i, 0)) + "/"})
 		}
-		l.CommonPrefixes = append(l.CommonPrefixes, prefix{path.Dir(m.last()) + "/"})
+		l.CommonPrefixes = append(l.CommonPrefixes, prefixEntry{path.Dir(m.last()) + "/"})
 	default:
 		minute, _ := frame.ParseWindowDir(dir)
 		from, _ := strconv.Atoi(token)
 		for i := range namesPerPage {
-			l.Contents = append(l.Contents, key{m.object(int(minute.Sub(m.began)/time.Minute), from+i), 0})
+			l.Contents = append(l.Contents, objectEntry{m.object(int(minute.Sub(m.start)/time.Minute), from+i), 0})
 		}
-		if next := from + namesPerPage; next < manyNames/manyMinutes {
+		if next := from + namesPerPage; next < listedObjects/listedWindows {
 			l.IsTruncated, l.NextContinuationToken = true, strconv.Itoa(next)
 		}
 	}

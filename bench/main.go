@@ -1,5 +1,4 @@
-// Command bench measures the product against a baseline in the same run and merges what it found into
-// bench/results.json. Timings live here only: tests look at outcomes.
+// Command bench measures Walbridge against baselines from the same run, and merges the results into bench/results.json.
 package main
 
 import (
@@ -19,7 +18,7 @@ import (
 	"github.com/walbridge/walbridge/server/daemon"
 )
 
-// Row is one figure. Ratio is Value / Baseline; both are null where there is no baseline.
+// Row is one result. Ratio is Value / Baseline; both are nil without a baseline.
 type Row struct {
 	Name     string   `json:"name"`
 	Unit     string   `json:"unit"`
@@ -27,46 +26,51 @@ type Row struct {
 	Baseline *float64 `json:"baseline"`
 	Ratio    *float64 `json:"ratio"`
 
-	// Want says what the figure must be, and OK whether it is. They are printed, not stored.
+	// Want describes the target, and OK reports whether it was met. They are printed but not stored.
 	Want string `json:"-"`
 	OK   bool   `json:"-"`
 }
 
 func (r Row) String() string {
 	s := fmt.Sprintf("%s: %.4g %s", r.Name, r.Value, r.Unit)
-	if r.Baseline != nil {
+	if r.Ratio != nil {
 		s += fmt.Sprintf(", baseline %.4g, ratio %.3f", *r.Baseline, *r.Ratio)
 	}
 	return s
 }
 
-// measure makes a row without a baseline, bounded by most.
-func measure(name, unit string, value, most float64) Row {
-	return Row{Name: name, Unit: unit, Value: value, Want: fmt.Sprintf("value <= %g", most), OK: value <= most}
+// atMost returns a row whose value must not exceed limit.
+func atMost(name, unit string, value, limit float64) Row {
+	return Row{Name: name, Unit: unit, Value: value, Want: fmt.Sprintf("value <= %g", limit), OK: value <= limit}
 }
 
-// compare makes a row with a baseline, whose ratio is at least or at most bound.
+// compare returns a row whose ratio to the baseline is bounded. relation is "<=" or ">=".
 func compare(name, unit string, value, baseline float64, relation string, bound float64) Row {
-	ratio := value / baseline
-	return Row{
-		Name: name, Unit: unit, Value: value, Baseline: &baseline, Ratio: &ratio,
-		Want: fmt.Sprintf("ratio %s %g", relation, bound),
-		OK:   relation == "<=" && ratio <= bound || relation == ">=" && ratio >= bound,
+	r, ratio := report(name, unit, value).withBaseline(baseline), value/baseline
+	r.Want = fmt.Sprintf("ratio %s %g", relation, bound)
+	r.OK = relation == "<=" && ratio <= bound || relation == ">=" && ratio >= bound
+	return r
+}
+
+// report returns a row without a target.
+func report(name, unit string, value float64) Row {
+	return Row{Name: name, Unit: unit, Value: value, Want: "reported", OK: true}
+}
+
+func (r Row) withBaseline(baseline float64) Row {
+	r.Baseline = &baseline
+	if baseline != 0 {
+		r.Ratio = new(r.Value / baseline)
 	}
+	return r
 }
 
-// report makes a row with a baseline and without a bound.
-func report(name, unit string, value, baseline float64) Row {
-	ratio := value / baseline
-	return Row{Name: name, Unit: unit, Value: value, Baseline: &baseline, Ratio: &ratio, Want: "reported", OK: true}
-}
-
-// groups are what -only names; each is in a file of its own.
+// groups lists the values of -only. The files of a group start with its name.
 var groups = []struct {
 	name string
 	run  func(context.Context) ([]Row, error)
 }{
-	{"core", core},
+	{"core", coreGroup},
 	{"s3", s3Group},
 	{"gcs", gcsGroup},
 	{"broker", brokerGroup},
@@ -79,67 +83,60 @@ var groups = []struct {
 
 const resultsFile = "bench/results.json"
 
+// rowFilter is the value of -row.
+var rowFilter string
+
 func main() {
-	only := flag.String("only", "", "measure this group only")
-	row := flag.String("row", "", "measure only the rows whose name contains one of these, separated by commas")
+	if err := runCommand(); err != nil {
+		fmt.Fprintln(os.Stderr, "bench:", err)
+		os.Exit(1)
+	}
+}
+
+func runCommand() error {
+	only := flag.String("only", "", "run only this group")
+	flag.StringVar(&rowFilter, "row", "", "measure only rows whose name contains one of these comma-separated strings")
 	profile := flag.String("cpuprofile", "", "write a CPU profile to this file")
 	flag.Parse()
-	daemon.TuneGC() // As the product does.
-	if len(os.Args) == 3 && os.Args[1] == daemonArg {
-		if err := daemonMain(os.Args[2]); err != nil {
-			fmt.Fprintln(os.Stderr, "bench:", err)
-			os.Exit(1)
-		}
-		return
+	daemon.TuneGC() // Same settings as `walbridge serve`.
+	switch flag.Arg(0) {
+	case daemonArg:
+		return daemonMain(flag.Arg(1))
+	case listingServerArg:
+		return listingServerMain()
 	}
-	if len(os.Args) == 3 && os.Args[1] == namesArg {
-		if err := namesMain(); err != nil {
-			fmt.Fprintln(os.Stderr, "bench:", err)
-			os.Exit(1)
-		}
-		return
-	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
-	defer stop()
-	rowFilter = *row
 	if *profile != "" {
 		f, err := os.Create(*profile)
 		if err == nil {
 			err = pprof.StartCPUProfile(f)
 		}
 		if err != nil {
-			fmt.Fprintln(os.Stderr, "bench:", err)
-			os.Exit(1)
+			return err
 		}
+		defer pprof.StopCPUProfile()
 	}
-	err := run(ctx, *only)
-	pprof.StopCPUProfile()
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "bench:", err)
-		os.Exit(1)
-	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	defer stop()
+	return run(ctx, *only)
 }
 
-// rowFilter leaves out, while developing, what is not looked at.
-var rowFilter string
-
-func wanted(rows ...string) bool {
-	return slices.ContainsFunc(strings.Split(rowFilter, ","), func(part string) bool {
-		return slices.ContainsFunc(rows, func(r string) bool { return strings.Contains(r, part) })
+func isSelected(rows ...string) bool {
+	return slices.ContainsFunc(strings.Split(rowFilter, ","), func(filter string) bool {
+		return slices.ContainsFunc(rows, func(r string) bool { return strings.Contains(r, filter) })
 	})
 }
 
-// part measures some rows of a group.
-type part struct {
+// benchmark measures some rows of a group.
+type benchmark struct {
 	rows []string
 	run  func(context.Context) ([]Row, error)
 }
 
-// runParts runs the parts that have a row which is wanted. Since some take minutes, it prints their rows at once.
-func runParts(ctx context.Context, parts ...part) ([]Row, error) {
+// runBenchmarks runs the benchmarks that match -row. It prints each result immediately, because some take minutes.
+func runBenchmarks(ctx context.Context, benchmarks ...benchmark) ([]Row, error) {
 	var rows []Row
-	for _, p := range parts {
-		if !wanted(p.rows...) {
+	for _, p := range benchmarks {
+		if !isSelected(p.rows...) {
 			continue
 		}
 		fmt.Fprintf(os.Stderr, "bench: measuring %s\n", strings.Join(p.rows, ", "))
@@ -177,7 +174,7 @@ func run(ctx context.Context, only string) error {
 		for _, g := range groups {
 			names = append(names, g.name)
 		}
-		return fmt.Errorf("nothing measured: -only %q, -row %q; the groups are %s", only, rowFilter, strings.Join(names, ", "))
+		return fmt.Errorf("no benchmark matches -only %q -row %q; groups: %s", only, rowFilter, strings.Join(names, ", "))
 	}
 	if *clientPairs < defaultPairs {
 		return printTable(rows)
@@ -188,7 +185,7 @@ func run(ctx context.Context, only string) error {
 	return printTable(rows)
 }
 
-// merge puts rows into the results file, in place of those of the same name.
+// merge adds rows to the results file, replacing those with the same name.
 func merge(rows []Row) error {
 	var all []Row
 	b, err := os.ReadFile(resultsFile)
@@ -214,7 +211,7 @@ func merge(rows []Row) error {
 
 func printTable(rows []Row) error {
 	t := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "name\tunit\tvalue\tbaseline\tratio\twanted\t")
+	fmt.Fprintln(t, "name\tunit\tvalue\tbaseline\tratio\ttarget\t")
 	missed := 0
 	for _, r := range rows {
 		verdict := "ok"
@@ -223,7 +220,7 @@ func printTable(rows []Row) error {
 			missed++
 		}
 		baseline, ratio := "-", "-"
-		if r.Baseline != nil {
+		if r.Ratio != nil {
 			baseline, ratio = fmt.Sprintf("%.4g", *r.Baseline), fmt.Sprintf("%.3f", *r.Ratio)
 		}
 		fmt.Fprintf(t, "%s\t%s\t%.4g\t%s\t%s\t%s\t%s\n", r.Name, r.Unit, r.Value, baseline, ratio, r.Want, verdict)
@@ -232,7 +229,7 @@ func printTable(rows []Row) error {
 		return err
 	}
 	if missed > 0 {
-		return fmt.Errorf("%d of %d figures missed what is wanted", missed, len(rows))
+		return fmt.Errorf("%d of %d results missed their target", missed, len(rows))
 	}
 	return nil
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/walbridge/walbridge/server/segment/segmenttest"
 )
 
-// payload is one copy, ready to be sent many times: as messages, and as these are on the wire.
+// payload is a reusable upload request, both as messages and in wire format.
 type payload struct {
 	messages []*walbridgev1.CopyLogSegmentDataRequest
 	encoded  []encodedMessage
@@ -25,7 +25,7 @@ type payload struct {
 
 const chunkBytes = 256 << 10
 
-// newPayload makes a copy of size bytes in as many entries, each of another partition.
+// newPayload returns a request of size bytes, divided evenly among the given number of partitions.
 func newPayload(size, entries int) (payload, error) {
 	var data []byte
 	id := make([]byte, 16)
@@ -64,24 +64,24 @@ func newPayload(size, entries int) (payload, error) {
 	return p, nil
 }
 
-// copy sends the payload as any gRPC client does.
-func (s *stack) copy(ctx context.Context, p payload) error {
+// upload sends the payload with the generated gRPC client.
+func (s *endpoint) upload(ctx context.Context, p payload) error {
 	stream, err := s.client.CopyLogSegmentData(ctx)
 	if err != nil {
 		return err
 	}
 	for _, m := range p.messages {
 		if stream.Send(m) != nil {
-			break // It is io.EOF; the real one comes with the answer.
+			break // Send returns io.EOF; CloseAndRecv returns the status.
 		}
 	}
 	_, err = stream.CloseAndRecv()
 	return err
 }
 
-// copyEncoded sends the payload as it was encoded beforehand. To encode 256 KiB, gRPC's Go client clears a buffer of
-// 1 MiB first; the broker's client does nothing of the kind, and where times are measured they are to be the daemon's.
-func (s *stack) copyEncoded(ctx context.Context, p payload) (*walbridgev1.CopyLogSegmentDataResponse, error) {
+// uploadEncoded sends the pre-encoded payload, for latency measurements. grpc-go zeroes a 1 MiB buffer to encode 256 KiB,
+// a cost that the broker's Java client does not have.
+func (s *endpoint) uploadEncoded(ctx context.Context, p payload) (*walbridgev1.CopyLogSegmentDataResponse, error) {
 	stream, err := s.conn.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true},
 		walbridgev1.WalService_CopyLogSegmentData_FullMethodName, grpc.ForceCodecV2(encodedCodec{encoding.GetCodecV2("proto")}))
 	if err != nil {
@@ -101,7 +101,7 @@ func (s *stack) copyEncoded(ctx context.Context, p payload) (*walbridgev1.CopyLo
 
 type encodedMessage []byte
 
-// encodedCodec is gRPC's own, but for an encodedMessage, which it sends as it is.
+// encodedCodec passes an encodedMessage through, and delegates all other messages.
 type encodedCodec struct{ encoding.CodecV2 }
 
 func (c encodedCodec) Marshal(v any) (mem.BufferSlice, error) {

@@ -16,22 +16,21 @@ import (
 	"github.com/walbridge/walbridge/server/daemon"
 )
 
-// daemonArg and daemonSettings make this program a daemon over discarding zones.
+// daemonArg runs this program as a daemon with discarding buckets. The next argument is daemonSettings as JSON.
 const daemonArg = "daemon"
 
-// daemonSettings are whose daemon it is, how long its zones take, how long its copies linger, and whether it prints
-// the lags of probes.
+// daemonSettings configures that daemon. Create and Append are bucket latencies; Lags enables lag reports.
 type daemonSettings struct {
 	Cluster                string
 	Create, Append, Linger time.Duration
 	Lags                   bool
 }
 
-// child is a process that prints a line when it is ready, and ends when its input does.
+// child is a process that prints one line when it is ready, and exits when its stdin is closed.
 type child struct {
 	cmd   *exec.Cmd
 	stdin io.Closer
-	// ready is the line, and stdout what it prints after it.
+	// ready is the first line of output, and stdout scans the rest.
 	ready  string
 	stdout *bufio.Scanner
 }
@@ -60,9 +59,9 @@ func startChild(ctx context.Context, path string, args ...string) (*child, error
 
 func (c *child) stop() error { return errors.Join(c.stdin.Close(), c.cmd.Wait()) }
 
-// daemonProcess is a daemon in a process of its own: its memory is its own, and it shares no scheduler with its client.
+// daemonProcess is a daemon that shares neither memory nor the Go scheduler with its client.
 type daemonProcess struct {
-	*stack
+	*endpoint
 	process *child
 }
 
@@ -79,16 +78,16 @@ func startDaemon(ctx context.Context, settings daemonSettings) (*daemonProcess, 
 	if err != nil {
 		return nil, err
 	}
-	s, err := dialStack(process.ready)
+	s, err := dialEndpoint(process.ready)
 	if err != nil {
 		return nil, errors.Join(err, process.stop())
 	}
-	return &daemonProcess{stack: s, process: process}, nil
+	return &daemonProcess{endpoint: s, process: process}, nil
 }
 
 func (d *daemonProcess) stop() error { return errors.Join(d.conn.Close(), d.process.stop()) }
 
-// daemonMain serves until its input ends, and prints its socket's path when it is ready.
+// daemonMain prints its socket path when it is ready, and serves until stdin is closed.
 func daemonMain(arg string) error {
 	var settings daemonSettings
 	if err := json.Unmarshal([]byte(arg), &settings); err != nil {
@@ -109,7 +108,7 @@ func daemonMain(arg string) error {
 		_, _ = io.Copy(io.Discard, os.Stdin)
 		cancel()
 	}()
-	zones := threeZones(settings.Create, settings.Append)
+	zones := newDiscardBuckets(settings.Create, settings.Append)
 	if settings.Lags {
 		printLags(zones, os.Stdout)
 	}

@@ -21,7 +21,7 @@ import (
 	"github.com/walbridge/walbridge/server/segment/segmenttest"
 )
 
-// restoreGroup measures how fast a lost broker gets its logs back.
+// restoreGroup compares the throughput of `walbridge restore` with that of cp.
 func restoreGroup(ctx context.Context) ([]Row, error) {
 	dir, err := os.MkdirTemp("", "walbridge-restore-") // On a disk, as a broker's logs.
 	if err != nil {
@@ -39,19 +39,12 @@ func restoreGroup(ctx context.Context) ([]Row, error) {
 	if _, err := l.restore(ctx, "restored"); err != nil {
 		return nil, err
 	}
-	var rates [2][]float64
-	block := func(rates *[]float64, write func(context.Context, string) (time.Duration, error)) func() error {
-		return func() error {
-			to := filepath.Join(dir, "new")
-			took, err := write(ctx, "new")
-			*rates = append(*rates, lostBytes/1e6/took.Seconds())
-			return errors.Join(err, os.RemoveAll(to))
-		}
-	}
-	if err := interleave(minBlocks, block(&rates[0], l.restore), block(&rates[1], l.copy)); err != nil {
-		return nil, err
-	}
-	return []Row{compare("restore.throughput", "MB/s", median(rates[0]), median(rates[1]), ">=", 0.6)}, nil
+	restored, copied, err := interleave(l.restore, l.copy,
+		func(write func(context.Context, string) (time.Duration, error)) (float64, error) {
+			elapsed, err := write(ctx, "new")
+			return lostBytes / 1e6 / elapsed.Seconds(), errors.Join(err, os.RemoveAll(filepath.Join(dir, "new")))
+		})
+	return []Row{compare("restore.throughput", "MB/s", restored, copied, ">=", 0.6)}, err
 }
 
 const (
@@ -64,10 +57,10 @@ const (
 	lostBytes = lostPartitions * lostObjects * lostFrames * lostBatches * lostBatch
 )
 
-// lostBroker is what three zones have of a broker that has lost its disks.
+// lostBroker is a broker that has lost its disks, and whose WAL is in three file:// buckets.
 type lostBroker struct{ dir, binary string }
 
-// store makes the zones: objects with many frames, and in each frame some batches of each partition.
+// store writes the daemon's config file and fills the buckets.
 func (l lostBroker) store() error {
 	config := fmt.Sprintf("cluster_id: %s\nbroker_id: %d\nzones:\n", clusterID, brokerID)
 	for _, zone := range []string{"a", "b", "c"} {
@@ -80,7 +73,7 @@ func (l lostBroker) store() error {
 	for object := range lostObjects {
 		var content []byte
 		for f := range lostFrames {
-			encoded, err := lostFrame(int64(object*lostFrames+f) * lostBatches)
+			encoded, err := encodeFrame(int64(object*lostFrames+f) * lostBatches)
 			if err != nil {
 				return err
 			}
@@ -99,8 +92,8 @@ func (l lostBroker) store() error {
 
 func (l lostBroker) config() string { return filepath.Join(l.dir, "walbridge.yaml") }
 
-// lostFrame has some batches of one record from an offset on, for each partition.
-func lostFrame(offset int64) ([]byte, error) {
+// encodeFrame encodes a frame with single-record batches for each partition, starting at offset.
+func encodeFrame(offset int64) ([]byte, error) {
 	id := make([]byte, 16)
 	id[0] = 1
 	var sections []frame.Section
@@ -108,13 +101,14 @@ func lostFrame(offset int64) ([]byte, error) {
 		var section []byte
 		for i := range int64(lostBatches) {
 			records := make([]byte, lostBatch-segmenttest.Overhead)
-			for n := range records { // No disk shall find them all equal.
+			for n := range records { // Avoid zero pages, which a disk may optimize.
 				records[n] = byte(n * (partition + 7) >> 3)
 			}
 			section = append(section, segmenttest.BatchOf(records, offset+i, 1, 0, 1)...)
 		}
 		sections = append(sections, frame.Section{Chunks: [][]byte{section}, Entry: &framev1.Entry{
-			TopicId: id, Topic: "lost", Partition: int32(partition), SegmentId: id, Restorable: true, Lineage: []*framev1.EpochStart{{}},
+			TopicId: id, Topic: "lost", Partition: int32(partition), SegmentId: id, Restorable: true,
+			Lineage:    []*framev1.EpochStart{{}},
 			BaseOffset: offset, LastOffset: offset + lostBatches - 1, MaxTimestampMs: 1, LogDirId: id, SegmentBytes: 1 << 30,
 			Length: uint32(len(section)), Crc32C: backends.Checksum(section),
 		}})
@@ -126,10 +120,10 @@ func lostFrame(offset int64) ([]byte, error) {
 	return f.Bytes, nil
 }
 
-// restore runs the command. It syncs what it writes.
+// restore runs `walbridge restore`, which fsyncs its output.
 func (l lostBroker) restore(ctx context.Context, to string) (time.Duration, error) {
 	to = filepath.Join(l.dir, to)
-	if err := errors.Join(os.Mkdir(to, 0o755), l.forget()); err != nil {
+	if err := errors.Join(os.Mkdir(to, 0o755), l.evictPageCache()); err != nil {
 		return 0, err
 	}
 	return execute(exec.CommandContext(ctx, l.binary, "restore", "--config", l.config(), "--only-broker", "--log-dir", to))
@@ -137,7 +131,7 @@ func (l lostBroker) restore(ctx context.Context, to string) (time.Duration, erro
 
 // copy copies the same logs from disk to disk.
 func (l lostBroker) copy(ctx context.Context, to string) (time.Duration, error) {
-	if err := l.forget(); err != nil {
+	if err := l.evictPageCache(); err != nil {
 		return 0, err
 	}
 	return execute(exec.CommandContext(ctx, "sh", "-c", `cp -r "$0" "$1" && find "$1" -type f -exec sync {} +`,
@@ -152,8 +146,8 @@ func execute(c *exec.Cmd) (time.Duration, error) {
 	return time.Since(start), nil
 }
 
-// forget has the system forget the content of all files, so that they are read from the disk. It leaves others' alone.
-func (l lostBroker) forget() error {
+// evictPageCache evicts the benchmark's files from the page cache.
+func (l lostBroker) evictPageCache() error {
 	return filepath.WalkDir(l.dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || !d.Type().IsRegular() {
 			return err
@@ -163,6 +157,6 @@ func (l lostBroker) forget() error {
 			return err
 		}
 		defer f.Close()
-		return errors.Join(f.Sync(), unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)) // It keeps what is not on disk yet.
+		return errors.Join(f.Sync(), unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)) // Dirty pages are not evicted.
 	})
 }

@@ -13,13 +13,13 @@ import (
 )
 
 const (
-	outageTime = time.Minute
-	calmTime   = 5 * time.Second
+	outageTime  = time.Minute
+	healthyTime = 5 * time.Second
 )
 
-// s3Outage stores 100 frames a second in a quorum of three zones, one of which answers 503 to everything for a minute.
+// s3Outage writes 100 frames per second to a quorum of three buckets, one of which returns 503 for a minute.
 func s3Outage(ctx context.Context) (rows []Row, err error) {
-	if err := s3Identity(s3test.AccessKey, s3test.SecretKey); err != nil {
+	if err := setAWSCredentials(s3test.AccessKey, s3test.SecretKey); err != nil {
 		return nil, err
 	}
 	var zones []backends.Zone
@@ -52,12 +52,10 @@ func s3Outage(ctx context.Context) (rows []Row, err error) {
 		err = errors.Join(err, q.Close())
 	}()
 
-	o := &outage{q: q, server: server}
-	rows, err = o.run(ctx)
-	return rows, err
+	return (&outage{q: q, server: server}).run(ctx)
 }
 
-// outage is the load and the zone that fails.
+// outage holds the quorum and its failing server.
 type outage struct {
 	q      *quorum.Bucket
 	server *s3test.Server
@@ -65,34 +63,34 @@ type outage struct {
 
 func (o *outage) run(ctx context.Context) ([]Row, error) {
 	results := make(chan error, 1)
-	total := outageTime + 2*calmTime
+	total := outageTime + 2*healthyTime
 	go func() {
 		put := func(ctx context.Context, name string, p []byte) error { return backends.Write(ctx, o.q, name, p) }
 		_, err := pacedPuts(ctx, put, "outage", int(total.Seconds()*100), 10*time.Millisecond)
 		results <- err
 	}()
-	time.Sleep(calmTime)
+	time.Sleep(healthyTime)
 	before := o.requests()
 	o.server.Inject(s3test.Fault{Kind: s3test.SlowDown, Times: -1})
 	time.Sleep(outageTime)
 	requests := float64(o.requests()-before) / outageTime.Seconds()
 	o.server.Heal()
-	recovery := o.recovery()
+	recoveryTime := o.recoveryTime()
 	err := <-results
 	return []Row{
-		measure("s3.outage_failed", "frames", float64(failures(err)), 0),
-		measure("s3.outage_recovery", "s", recovery.Seconds(), 5),
-		measure("s3.outage_requests", "1/s", requests, 30),
+		atMost("s3.outage_failed", "frames", float64(countErrors(err)), 0),
+		atMost("s3.outage_recovery", "s", recoveryTime.Seconds(), 5),
+		atMost("s3.outage_requests", "1/s", requests, 30),
 	}, nil
 }
 
-// requests is how many requests for objects the failing zone got.
+// requests counts the writes and deletions that the failing bucket has received.
 func (o *outage) requests() int {
 	return o.server.Calls(s3test.PutObject) + o.server.Calls(s3test.DeleteObjects)
 }
 
-// recovery waits until the quorum writes to the zone again.
-func (o *outage) recovery() time.Duration {
+// recoveryTime returns the time until the quorum considers all buckets healthy.
+func (o *outage) recoveryTime() time.Duration {
 	start := time.Now()
 	for time.Since(start) < time.Minute {
 		down := false
@@ -107,8 +105,8 @@ func (o *outage) recovery() time.Duration {
 	return time.Since(start)
 }
 
-// failures counts the errors that were joined.
-func failures(err error) int {
+// countErrors counts the errors that were joined.
+func countErrors(err error) int {
 	if joined, ok := err.(interface{ Unwrap() []error }); ok {
 		return len(joined.Unwrap())
 	}

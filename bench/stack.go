@@ -27,8 +27,8 @@ const (
 	brokerID  = 1
 )
 
-// stack is a daemon in this process, on a real unix socket, over zones of ours.
-type stack struct {
+// endpoint is a WalService server on a Unix socket, with a client connected to it.
+type endpoint struct {
 	path   string
 	client walbridgev1.WalServiceClient
 	conn   *grpc.ClientConn
@@ -37,8 +37,8 @@ type stack struct {
 	dir    string
 }
 
-// onSocket returns a stack on a socket, and the listener that its server is to serve on.
-func onSocket() (*stack, net.Listener, error) {
+// newEndpoint returns an endpoint on a new socket, and the listener for its server.
+func newEndpoint() (*endpoint, net.Listener, error) {
 	dir, err := os.MkdirTemp("", "walbridge-bench-")
 	if err != nil {
 		return nil, nil, err
@@ -48,7 +48,7 @@ func onSocket() (*stack, net.Listener, error) {
 	if err != nil {
 		return nil, nil, errors.Join(err, os.RemoveAll(dir))
 	}
-	s, err := dialStack(path)
+	s, err := dialEndpoint(path)
 	if err != nil {
 		return nil, nil, errors.Join(err, l.Close(), os.RemoveAll(dir))
 	}
@@ -56,8 +56,8 @@ func onSocket() (*stack, net.Listener, error) {
 	return s, l, nil
 }
 
-func startStack(zones []*discard, linger time.Duration) (*stack, error) {
-	s, l, err := onSocket()
+func startInProcessDaemon(zones []*discardBucket, linger time.Duration) (*endpoint, error) {
+	s, l, err := newEndpoint()
 	if err != nil {
 		return nil, err
 	}
@@ -74,8 +74,7 @@ func startStack(zones []*discard, linger time.Duration) (*stack, error) {
 	}
 }
 
-// daemonOptions are for a broker of the cluster, with our broker id.
-func daemonOptions(cluster string, zones []*discard, linger time.Duration, ready func()) daemon.Options {
+func daemonOptions(cluster string, zones []*discardBucket, linger time.Duration, ready func()) daemon.Options {
 	o := daemon.Options{
 		ClusterID: cluster, BrokerID: brokerID, Version: "bench",
 		MaxInflightBytes: 128 << 20, MaxCopyBytes: 32 << 20, CopyTimeout: 10 * time.Second, DrainTimeout: 5 * time.Second,
@@ -88,21 +87,21 @@ func daemonOptions(cluster string, zones []*discard, linger time.Duration, ready
 	return o
 }
 
-// target is where the daemon listens, in gRPC's spelling.
-func (s *stack) target() string { return "unix://" + s.path }
+// target returns the gRPC target of the socket.
+func (s *endpoint) target() string { return "unix://" + s.path }
 
-func (s *stack) stop() error {
+func (s *endpoint) stop() error {
 	err := s.conn.Close()
 	s.cancel()
 	return errors.Join(err, <-s.done, os.RemoveAll(s.dir))
 }
 
-// drop is the baseline: the same stream, to a handler that drops what it gets.
-type drop struct {
+// dropServer is the baseline server: it receives each request and drops it.
+type dropServer struct {
 	walbridgev1.UnimplementedWalServiceServer
 }
 
-func (drop) CopyLogSegmentData(stream grpc.ClientStreamingServer[
+func (dropServer) CopyLogSegmentData(stream grpc.ClientStreamingServer[
 	walbridgev1.CopyLogSegmentDataRequest, walbridgev1.CopyLogSegmentDataResponse],
 ) error {
 	for {
@@ -116,23 +115,23 @@ func (drop) CopyLogSegmentData(stream grpc.ClientStreamingServer[
 	}
 }
 
-func startDrop() (*stack, error) {
-	s, l, err := onSocket()
+func startDropServer() (*endpoint, error) {
+	s, l, err := newEndpoint()
 	if err != nil {
 		return nil, fmt.Errorf("baseline: %w", err)
 	}
 	g := grpc.NewServer()
-	walbridgev1.RegisterWalServiceServer(g, drop{})
+	walbridgev1.RegisterWalServiceServer(g, dropServer{})
 	s.cancel = g.Stop
 	go func() { s.done <- g.Serve(l) }()
 	return s, nil
 }
 
-// sendBufferBytes is what the broker's client asks for, too: a copy fits into the socket at once.
+// sendBufferBytes is the shim's SO_SNDBUF. It holds a whole request.
 const sendBufferBytes = 1 << 20
 
-// dialStack connects to a server, which may be in another process.
-func dialStack(path string) (*stack, error) {
+// dialEndpoint connects to a server, which may be in another process.
+func dialEndpoint(path string) (*endpoint, error) {
 	dialer := net.Dialer{Control: func(_, _ string, c syscall.RawConn) error {
 		var set error
 		err := c.Control(func(fd uintptr) {
@@ -147,5 +146,5 @@ func dialStack(path string) (*stack, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &stack{path: path, conn: conn, client: walbridgev1.NewWalServiceClient(conn)}, nil
+	return &endpoint{path: path, conn: conn, client: walbridgev1.NewWalServiceClient(conn)}, nil
 }

@@ -8,28 +8,28 @@ import (
 	"github.com/walbridge/walbridge/server/frame"
 )
 
-// zoneTimes knows what the zones took for a copy. A timer of 5 ms fires some tenths of a millisecond late, now more and
-// now less; that is not the daemon's time.
-type zoneTimes struct {
-	mu sync.Mutex
-	of map[string][]time.Duration // by object, as the zones finished
+// appendTimes records the actual duration of each append, so that the buckets' timer jitter is not attributed to the
+// daemon.
+type appendTimes struct {
+	mu       sync.Mutex
+	byObject map[string][]time.Duration // in order of completion
 }
 
-// newZoneTimes has the zones tell how long each append took. Each object must get one append.
-func newZoneTimes(zones []*discard) *zoneTimes {
-	z := &zoneTimes{of: map[string][]time.Duration{}}
+// newAppendTimes instruments the buckets. Each object must receive exactly one append.
+func newAppendTimes(zones []*discardBucket) *appendTimes {
+	z := &appendTimes{byObject: map[string][]time.Duration{}}
 	for _, d := range zones {
-		d.appended = func(object string, _ []byte, took time.Duration) {
+		d.appended = func(object string, _ []byte, elapsed time.Duration) {
 			z.mu.Lock()
 			defer z.mu.Unlock()
-			z.of[object] = append(z.of[object], took)
+			z.byObject[object] = append(z.byObject[object], elapsed)
 		}
 	}
 	return z
 }
 
-// millis is how long the append took that made a copy durable: of three zones' the second.
-func (z *zoneTimes) millis(extent []byte) (float64, error) {
+// quorumMillis returns the duration of the append that completed the quorum: the second of three.
+func (z *appendTimes) quorumMillis(extent []byte) (float64, error) {
 	x, err := frame.ParseExtent(extent)
 	if err != nil {
 		return 0, err
@@ -37,8 +37,8 @@ func (z *zoneTimes) millis(extent []byte) (float64, error) {
 	object := x.Object.Name(clusterID)
 	z.mu.Lock()
 	defer z.mu.Unlock()
-	if len(z.of[object]) < 2 {
-		return 0, fmt.Errorf("object %s: answered after %d appends", object, len(z.of[object]))
+	if len(z.byObject[object]) < 2 {
+		return 0, fmt.Errorf("object %s: acknowledged after only %d appends", object, len(z.byObject[object]))
 	}
-	return millis(z.of[object][1]), nil
+	return millis(z.byObject[object][1]), nil
 }
