@@ -8,9 +8,9 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 
@@ -78,7 +78,6 @@ type Catalog struct {
 	zones   Store
 	single  bool
 	want    func(*framev1.Entry) bool
-	since   string // the directory of the first minute to read, if not empty
 	objects atomic.Int64
 
 	mu sync.Mutex
@@ -98,24 +97,7 @@ func New(cluster string, zones Store, single bool, want func(*framev1.Entry) boo
 func (c *Catalog) Objects() int64 { return c.objects.Load() }
 
 // Read reads the indexes of all objects of the cluster. It fails if too few zones answer to know them all.
-func (c *Catalog) Read(ctx context.Context) error {
-	brokers, err := c.zones.Dirs(ctx, c.cluster)
-	if err != nil {
-		return err
-	}
-	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(parallel)
-	for _, dir := range brokers {
-		broker, err := strconv.ParseInt(path.Base(dir), 10, 32)
-		if err != nil {
-			continue // As of `walbridge doctor`.
-		}
-		if err := c.broker(ctx, group, int32(broker)); err != nil {
-			return errors.Join(group.Wait(), err)
-		}
-	}
-	return group.Wait()
-}
+func (c *Catalog) Read(ctx context.Context) error { return c.walk(ctx, Root(c.cluster, nil), "") }
 
 // start is a start of a daemon. Under its number there may be nothing but data with other replicas.
 type start struct {
@@ -125,39 +107,34 @@ type start struct {
 
 func (s *start) replicated() bool { return s.claimed && s.seen.Load() }
 
-func (c *Catalog) broker(ctx context.Context, group *errgroup.Group, broker int32) error {
-	claims, err := incarnation.Claims(ctx, c.zones, c.cluster, broker)
-	if err != nil {
-		return err
-	}
-	starts, err := c.zones.Dirs(ctx, frame.Dir(c.cluster, broker))
-	if err != nil {
-		return err
-	}
-	for _, dir := range starts {
-		number, err := strconv.ParseUint(path.Base(dir), 10, 32)
-		if err != nil {
-			continue // The claims.
-		}
-		if c.since != "" && dir < path.Dir(c.since) {
-			continue
-		}
-		s := &start{}
-		if length := claims[uint32(number)]; c.single && length > 0 {
-			owner, err := incarnation.Read(ctx, c.zones, c.cluster, broker, uint32(number), length)
-			s.claimed = err == nil && owner.Kind == incarnation.Replicated
-		}
-		minutes, err := c.zones.Dirs(ctx, dir)
-		if err != nil {
+// walk reads the windows below root whose directory does not sort before since.
+func (c *Catalog) walk(ctx context.Context, root Dir, since string) error {
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(parallel)
+	var claims map[uint32]int64
+	var current *start
+	err := Walk(ctx, c.zones, root, func(dir Dir) (err error) {
+		switch dir.Level {
+		case BrokerLevel:
+			claims, err = incarnation.Claims(ctx, c.zones, c.cluster, dir.Broker)
 			return err
-		}
-		for _, minute := range minutes {
-			if minute >= c.since {
-				group.Go(func() error { return c.minute(ctx, s, minute) })
+		case IncarnationLevel:
+			if since != "" && dir.Path < path.Dir(since) {
+				return fs.SkipDir
+			}
+			current = &start{}
+			if length := claims[dir.Incarnation]; c.single && length > 0 {
+				owner, err := incarnation.Read(ctx, c.zones, c.cluster, dir.Broker, dir.Incarnation, length)
+				current.claimed = err == nil && owner.Kind == incarnation.Replicated
+			}
+		case WindowLevel:
+			if s := current; dir.Path >= since {
+				group.Go(func() error { return c.minute(ctx, s, dir.Path) })
 			}
 		}
-	}
-	return nil
+		return nil
+	})
+	return errors.Join(group.Wait(), err)
 }
 
 // minute reads the objects of a minute. If one is deleted meanwhile, what was needed of it is in the archive by then, so the

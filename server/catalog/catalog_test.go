@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"testing"
 	"time"
@@ -172,4 +173,22 @@ func readLogs(t *testing.T, f *catalogtest.Fixture) []Log {
 	c := New(catalogtest.Cluster, f.Quorum(), true, func(*framev1.Entry) bool { return true })
 	require.NoError(t, c.Read(t.Context()))
 	return c.Logs()
+}
+
+func TestWalk(t *testing.T) {
+	f := catalogtest.New(t)
+	for _, dir := range []string{
+		"1/0000000007/20261201T1200", "2/0000000007/20261201T1200",
+		"1/0000000007/foreign", "1/7/20261201T1200", "1/epochs", "01/0000000007/20261201T1200", "doctor",
+	} {
+		f.Put(0, "c/"+dir+"/object", nil)
+	}
+	var visited []string
+	require.NoError(t, Walk(t.Context(), f.Buckets[0], Root("c", nil), func(dir Dir) error {
+		if visited = append(visited, dir.Path); dir.Broker == 2 {
+			return fs.SkipDir
+		}
+		return nil
+	}))
+	require.Equal(t, []string{"c", "c/1", "c/1/0000000007", "c/1/0000000007/20261201T1200", "c/2"}, visited)
 }

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/server/catalog/storedlog"
 	"github.com/walbridge/walbridge/server/frame"
@@ -21,16 +19,15 @@ const minOpenFor = 5 * time.Minute
 // ReadSince is Read for the objects of one broker that may have something which was stored after the first frame of an object, if objects
 // take frames for openFor. If oldest is nil, all are read.
 func (c *Catalog) ReadSince(ctx context.Context, broker int32, oldest *frame.ObjectID, openFor time.Duration) error {
+	since := ""
 	if oldest != nil {
 		first := *oldest
 		if err := first.ULID.SetTime(oldest.ULID.Time() - uint64(max(openFor, minOpenFor).Milliseconds())); err != nil {
 			return err
 		}
-		c.since = path.Dir(first.Name(c.cluster))
+		since = path.Dir(first.Name(c.cluster))
 	}
-	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(parallel)
-	return errors.Join(c.broker(ctx, group, broker), group.Wait())
+	return c.walk(ctx, Root(c.cluster, &broker), since)
 }
 
 // tailMemory bounds the sections of a tail in memory, so that a daemon can read it beside its work. One that is longer is read alone.

@@ -3,6 +3,7 @@ package rpc
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"strings"
 
@@ -21,32 +22,16 @@ type listStream = grpc.ServerStreamingServer[walbridgev1.ListCombinedSegmentsRes
 // lists minute by minute, so that memory stays small however much is stored, and so that an interrupted listing can
 // resume.
 func (s *Service) ListCombinedSegments(r *walbridgev1.ListCombinedSegmentsRequest, stream listStream) error {
-	dir, below := s.opts.ClusterID, 3 // Brokers, incarnations, minutes.
-	if r.BrokerId != nil {
-		dir, below = frame.Dir(s.opts.ClusterID, r.GetBrokerId()), 2
-	}
-	return toStatus(s.listDir(dir, below, r, stream))
-}
-
-// listDir lists the objects in dir; the directories of minutes are this many levels below it.
-func (s *Service) listDir(dir string, below int, r *walbridgev1.ListCombinedSegmentsRequest, stream listStream) error {
-	if below == 0 {
-		return s.listMinute(dir, r, stream)
-	}
-	dirs, err := s.opts.Bucket.Dirs(stream.Context(), dir)
-	if err != nil {
-		return err
-	}
-	for _, d := range dirs {
-		all := d + "/" // The common prefix of all its objects.
-		if all < r.GetStartAt() && !strings.HasPrefix(r.GetStartAt(), all) {
-			continue
+	root := catalog.Root(s.opts.ClusterID, r.BrokerId)
+	return toStatus(catalog.Walk(stream.Context(), s.opts.Bucket, root, func(dir catalog.Dir) error {
+		switch prefix := dir.Path + "/"; {
+		case prefix < r.GetStartAt() && !strings.HasPrefix(r.GetStartAt(), prefix):
+			return fs.SkipDir
+		case dir.Level == catalog.WindowLevel:
+			return s.listMinute(dir.Path, r, stream)
 		}
-		if err := s.listDir(d, below-1, r, stream); err != nil {
-			return err
-		}
-	}
-	return nil
+		return nil
+	}))
 }
 
 // listMinute lists the objects of one minute. Only one minute is listed at a time, for all clients: listings are for
@@ -56,21 +41,15 @@ func (s *Service) listMinute(dir string, r *walbridgev1.ListCombinedSegmentsRequ
 		return err
 	}
 	defer func() { <-s.listing }()
-	var objects []backends.Object
-	for object, err := range s.opts.Bucket.List(stream.Context(), dir) {
-		if err != nil {
-			return fmt.Errorf("list %s: %w", dir, err)
-		}
-		if object.Name >= r.GetStartAt() {
-			objects = append(objects, object)
-		}
+	objects, err := catalog.SortedObjects(stream.Context(), s.opts.Bucket, dir)
+	if err != nil {
+		return fmt.Errorf("list %s: %w", dir, err)
 	}
-	slices.SortFunc(objects, func(a, b backends.Object) int { return strings.Compare(a.Name, b.Name) })
 	for _, object := range objects {
-		_, id, err := frame.ParseName(object.Name)
-		if err != nil {
-			continue // Not one of our objects.
+		if object.Name < r.GetStartAt() {
+			continue
 		}
+		_, id, _ := frame.ParseName(object.Name) // SortedObjects returns only valid names.
 		if err := s.listObject(object, id, r.GetTopic(), stream); err != nil {
 			return err
 		}

@@ -6,13 +6,13 @@ import (
 	"maps"
 	"path"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/walbridge/walbridge/backends"
-	"github.com/walbridge/walbridge/server/frame"
+	"github.com/walbridge/walbridge/server/catalog"
 )
 
 // zone is a Zone that takes part until it fails.
@@ -45,11 +45,17 @@ func (v *Verifier) each(f func(i int, z *zone)) {
 func (v *Verifier) list(ctx context.Context) []string {
 	var mu sync.Mutex
 	found := map[string]bool{}
+	from, to := v.opts.From.Truncate(time.Minute), v.opts.To
+	listCtx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
 	v.each(func(_ int, z *zone) {
-		err := z.dirs(ctx, v.opts.Cluster, v.levels(), func(dir string) {
-			mu.Lock()
-			defer mu.Unlock()
-			found[dir] = true
+		err := catalog.Walk(listCtx, z.Bucket, catalog.Root(v.opts.Cluster, v.opts.Broker), func(dir catalog.Dir) error {
+			if dir.Level == catalog.WindowLevel && !dir.Window.Before(from) && (to.IsZero() || !dir.Window.After(to)) {
+				mu.Lock()
+				defer mu.Unlock()
+				found[dir.Path] = true
+			}
+			return nil
 		})
 		if err != nil {
 			z.fail(ctx, err)
@@ -58,49 +64,6 @@ func (v *Verifier) list(ctx context.Context) []string {
 	return slices.SortedFunc(maps.Keys(found), func(a, b string) int {
 		return cmp.Or(strings.Compare(path.Base(a), path.Base(b)), strings.Compare(a, b))
 	})
-}
-
-// levels say which directories are looked into: a broker's, one of its incarnations', a minute's.
-func (v *Verifier) levels() []func(name string) bool {
-	from, to := "", "~"
-	if !v.opts.From.IsZero() {
-		from = path.Base(frame.WindowDir("", 0, 0, v.opts.From))
-	}
-	if !v.opts.To.IsZero() {
-		to = path.Base(frame.WindowDir("", 0, 0, v.opts.To))
-	}
-	return []func(string) bool{
-		func(name string) bool {
-			id, err := strconv.ParseInt(name, 10, 32)
-			return err == nil && (v.opts.Broker == nil || int32(id) == *v.opts.Broker)
-		},
-		func(name string) bool {
-			_, err := strconv.ParseUint(name, 10, 32)
-			return err == nil
-		},
-		func(name string) bool { return from <= name && name <= to },
-	}
-}
-
-func (z *zone) dirs(ctx context.Context, dir string, levels []func(string) bool, found func(string)) error {
-	if len(levels) == 0 {
-		found(dir)
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	dirs, err := z.Bucket.Dirs(ctx, dir)
-	if err != nil {
-		return err
-	}
-	for _, d := range dirs {
-		if levels[0](path.Base(d)) {
-			if err := z.dirs(ctx, d, levels[1:], found); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }
 
 // absent is the size of an object in a zone that has not listed it.
@@ -113,13 +76,10 @@ func (v *Verifier) objects(ctx context.Context, dir string) map[string][]int64 {
 	listing, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	v.each(func(i int, z *zone) {
-		for o, err := range z.Bucket.List(listing, dir) {
+		for o, err := range catalog.Objects(listing, z.Bucket, dir) {
 			if err != nil {
 				z.fail(ctx, err)
 				return
-			}
-			if cluster, _, err := frame.ParseName(o.Name); err != nil || cluster != v.opts.Cluster {
-				continue // Nothing of ours.
 			}
 			z.objects.Add(1)
 			mu.Lock()

@@ -13,7 +13,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -61,7 +60,7 @@ func (a *Archiver) BytesWritten() uint64 { return a.written.Load() }
 // Store copies a minute of data, given its directory, to which no daemon writes any more. If it returns nil, all that was ever
 // acknowledged of it can be read from the archive.
 func (a *Archiver) Store(ctx context.Context, minute string) error {
-	objects, err := list(ctx, a.zones, minute)
+	objects, err := catalog.SortedObjects(ctx, a.zones, minute)
 	if err != nil || len(objects) == 0 {
 		return err
 	}
@@ -88,20 +87,6 @@ func (a *Archiver) Store(ctx context.Context, minute string) error {
 	return nil
 }
 
-// list returns the objects of a minute, the oldest first.
-func list(ctx context.Context, from backends.Bucket, minute string) (objects []backends.Object, err error) {
-	for o, err := range from.List(ctx, minute) {
-		if err != nil {
-			return nil, err
-		}
-		if _, _, err := frame.ParseName(o.Name); err == nil {
-			objects = append(objects, o)
-		}
-	}
-	slices.SortFunc(objects, func(a, b backends.Object) int { return strings.Compare(a.Name, b.Name) })
-	return objects, nil
-}
-
 func size(objects []backends.Object) (bytes int64) {
 	for _, o := range objects {
 		bytes += o.Size
@@ -112,7 +97,7 @@ func size(objects []backends.Object) (bytes int64) {
 // held reads what the archive has of a minute already.
 func (a *Archiver) held(ctx context.Context, minute string) (Inventory, error) {
 	held := Inventory{}
-	objects, err := list(ctx, a.archive, minute)
+	objects, err := catalog.SortedObjects(ctx, a.archive, minute)
 	for _, o := range objects {
 		if err == nil {
 			err = a.check(ctx, o, held)

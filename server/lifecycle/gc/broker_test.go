@@ -5,11 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oklog/ulid/v2"
-
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/mem"
-	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/incarnation"
 )
 
@@ -30,8 +27,7 @@ func TestOldDataOfABroker(t *testing.T) {
 		zone.put(t, incarnation.ClaimName(cluster, broker, start), `{"kind":"replicated"}`)
 		zone.put(t, incarnation.ClaimName(cluster, broker, start+1), `{"kind":"single"}`)
 		for _, age := range []time.Duration{4 * time.Hour, time.Hour} {
-			id := frame.ObjectID{Broker: broker, Incarnation: start, ULID: ulid.MustNew(ulid.Timestamp(now.Add(-age)), ulid.DefaultEntropy())}
-			zone.put(t, id.Name(cluster), "frame")
+			zone.put(t, objectName(start, now.Add(-age)), "frame")
 		}
 		opts := Options{ClusterID: cluster, BrokerID: broker, Zones: []backends.Zone{{Name: "a", Bucket: zone.Bucket}}}
 		found, err := PlanPurge(t.Context(), opts, test.before)

@@ -5,13 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"path"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
-	"github.com/walbridge/walbridge/server/frame"
+	"github.com/walbridge/walbridge/server/catalog"
 	"github.com/walbridge/walbridge/server/incarnation"
 )
 
@@ -66,24 +64,14 @@ func (s *Collector) claims(ctx context.Context, z *zone) (map[uint32]int64, erro
 func (s *Collector) minutes(ctx context.Context, z *zone) (all []Window, err error) {
 	ctx, cancel := context.WithTimeout(ctx, minutesTimeout)
 	defer cancel()
-	starts, err := z.Bucket.Dirs(ctx, frame.Dir(s.opts.ClusterID, s.opts.BrokerID))
+	err = catalog.Walk(ctx, z.Bucket, catalog.Root(s.opts.ClusterID, &s.opts.BrokerID), func(dir catalog.Dir) error {
+		if dir.Level == catalog.WindowLevel {
+			all = append(all, Window{Incarnation: dir.Incarnation, Time: dir.Window})
+		}
+		return nil
+	})
 	if err != nil {
-		return nil, err
-	}
-	for _, start := range starts {
-		n, err := strconv.ParseUint(path.Base(start), 10, 32)
-		if err != nil || start != frame.IncarnationDir(s.opts.ClusterID, s.opts.BrokerID, uint32(n)) {
-			continue
-		}
-		dirs, err := z.Bucket.Dirs(ctx, start)
-		if err != nil {
-			return nil, err
-		}
-		for _, dir := range dirs {
-			if t, err := frame.ParseWindowDir(dir); err == nil {
-				all = append(all, Window{Incarnation: uint32(n), Time: t})
-			}
-		}
+		return nil, err // Discard the partial listing.
 	}
 	return all, nil
 }

@@ -7,8 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/oklog/ulid/v2"
-
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/mem"
 	"github.com/walbridge/walbridge/server/frame"
@@ -60,8 +58,7 @@ func TestOwnKinds(t *testing.T) {
 	if _, err := zone.Create(t.Context(), incarnation.ClaimName(cluster, broker, 7)); err != nil {
 		t.Fatal(err)
 	}
-	id := frame.ObjectID{Broker: broker, Incarnation: 7, ULID: ulid.MustNew(ulid.Timestamp(clock.Now()), ulid.DefaultEntropy())}
-	zone.put(t, id.Name(cluster), "frame")
+	zone.put(t, objectName(7, clock.Now()), "frame")
 	plan, err := New(Options{
 		ClusterID: cluster, BrokerID: broker, Zones: []backends.Zone{{Bucket: zone.Bucket}}, Quorum: 1, Clock: clock,
 		Incarnations: map[uint32]incarnation.Kind{7: incarnation.Replicated}, Retention: time.Hour, Pins: func() *RetentionPins { return nil },
@@ -118,8 +115,7 @@ func TestStays(t *testing.T) {
 		zone := &store{Bucket: mem.New(mem.Options{})}
 		zone.put(t, incarnation.ClaimName(cluster, broker, 8), `{"kind":"single"}`) // An earlier start.
 		object := func(number uint32) {
-			id := frame.ObjectID{Broker: broker, Incarnation: number, ULID: ulid.MustNew(ulid.Timestamp(time.Now()), ulid.DefaultEntropy())}
-			zone.put(t, id.Name(cluster), "frame")
+			zone.put(t, objectName(number, time.Now()), "frame")
 		}
 		object(8)
 		clock, began := incarnation.NewClock(time.Now()), time.Now()

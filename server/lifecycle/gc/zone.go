@@ -12,6 +12,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/server/catalog"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/incarnation"
 )
@@ -103,13 +104,11 @@ func (s *Collector) delete(ctx context.Context, z *zone, d due) error {
 // empty deletes the objects of a directory, and leaves alone what no daemon made.
 func (z *zone) empty(ctx context.Context, dir string) error {
 	names := make([]string, 0, namesPerCall)
-	for o, err := range z.Bucket.List(ctx, dir) {
+	for o, err := range catalog.Objects(ctx, z.Bucket, dir) {
 		if err != nil {
 			return err
 		}
-		if _, _, err := frame.ParseName(o.Name); err == nil {
-			names = append(names, o.Name)
-		}
+		names = append(names, o.Name)
 		if len(names) == namesPerCall {
 			if err := z.remove(ctx, names); err != nil {
 				return err

@@ -241,12 +241,9 @@ func (r *Repairer) look(ctx context.Context, dir string, away []bool) ([]listing
 		if away[i] {
 			continue
 		}
-		for o, err := range zone.List(ctx, dir) {
+		for o, err := range catalog.Objects(ctx, zone, dir) {
 			if err != nil {
 				return nil, err
-			}
-			if _, _, err := frame.ParseName(o.Name); err != nil {
-				continue // Nothing of ours.
 			}
 			if length, there := lengths[o.Name]; there && length != o.Size {
 				differ[o.Name] = true

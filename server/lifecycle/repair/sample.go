@@ -53,11 +53,11 @@ func (r *Repairer) sample(ctx context.Context, p Plan) {
 // pick returns any frame of a minute: an object and a position.
 func (r *Repairer) pick(ctx context.Context, zone int, dir string) (object backends.Object, at int64, err error) {
 	n := 0
-	for o, err := range r.each[zone].List(ctx, dir) {
+	for o, err := range catalog.Objects(ctx, r.each[zone], dir) {
 		if err != nil {
 			return backends.Object{}, 0, err
 		}
-		if _, _, err := frame.ParseName(o.Name); err != nil || o.Size == 0 {
+		if o.Size == 0 {
 			continue
 		}
 		if n++; rand.IntN(n) == 0 {
