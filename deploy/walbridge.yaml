@@ -46,7 +46,6 @@ zones:
 # limits:
 #   inflight_bytes: 128MiB       # all in-flight upload requests
 #   copy_bytes: 32MiB            # one upload request; at least the largest max.message.bytes
-#   cache_bytes: 64MiB           # cache for frames that were read
 #   straggler_bytes: 32MiB       # per bucket: writes that outlast the quorum
 #   connections: 32              # at most half of them for one user
 

@@ -15,7 +15,6 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/sim"
 	"github.com/walbridge/walbridge/pool"
 	"github.com/walbridge/walbridge/server/combine"
-	"github.com/walbridge/walbridge/server/fetch"
 	"github.com/walbridge/walbridge/server/frame"
 )
 
@@ -235,14 +234,17 @@ func (s *schedule) checkRecovery() {
 	s.acked = append(s.acked, ackedCopy{result, sections})
 	// With one zone gone, everything acknowledged is still readable.
 	s.plans[s.below(zoneCount)].Outage(faulty.Faults{Hang: 1})
-	f := fetch.New(fetch.Options{Cluster: identity.ClusterID, Source: s.bucket})
 	for _, a := range s.acked {
-		got, err := f.Frame(ctx, a.result.Extent)
+		x := a.result.Extent
+		got, err := s.bucket.ReadValid(ctx, name(a.result), int(x.Length), x.Position, func(b []byte) error {
+			_, err := frame.Decode(b)
+			return err
+		})
 		if err != nil {
 			s.t.Error(err)
 			return
 		}
-		checkFrame(s.t, got.Bytes, a.result, a.sections...)
+		checkFrame(s.t, got, a.result, a.sections...)
 	}
 	for _, p := range s.plans {
 		p.Recover()

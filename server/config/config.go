@@ -78,7 +78,6 @@ func (t TLS) Enabled() bool { return t != TLS{} }
 type Limits struct {
 	InflightBytes  Bytes `yaml:"inflight_bytes"`
 	CopyBytes      Bytes `yaml:"copy_bytes"`
-	CacheBytes     Bytes `yaml:"cache_bytes"`
 	StragglerBytes Bytes `yaml:"straggler_bytes"`
 	Connections    int   `yaml:"connections"`
 }

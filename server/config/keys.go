@@ -83,8 +83,6 @@ var Keys = []Key{
 	{Path: "limits.copy_bytes", Default: "32MiB", Valid: "64KiB to 1GiB",
 		Doc: "The maximum size of an upload request (`CopyLogSegmentData`). It must be at least the largest " +
 			"`max.message.bytes` of any topic."},
-	{Path: "limits.cache_bytes", Default: "64MiB", Valid: "a size",
-		Doc: "The size of the cache for frames that were read."},
 	{Path: "limits.straggler_bytes", Default: "32MiB", Valid: "at least limits.copy_bytes",
 		Doc: "The memory limit, per bucket, for writes that are still in progress after the quorum has acknowledged " +
 			"them."},

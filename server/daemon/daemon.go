@@ -19,7 +19,6 @@ import (
 	"github.com/walbridge/walbridge/pool"
 	"github.com/walbridge/walbridge/server/combine"
 	"github.com/walbridge/walbridge/server/fence"
-	"github.com/walbridge/walbridge/server/fetch"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/incarnation"
 	"github.com/walbridge/walbridge/server/lifecycle/gc"
@@ -43,7 +42,6 @@ type Options struct {
 	Quorum  quorum.Options
 	Combine combine.Options
 	Pool    pool.Options[combine.Object]
-	Fetch   fetch.Options
 	// Relay is off without an address to listen on.
 	Relay relay.Options
 	// Retention is how long data stays after it was written, at least. Default 1 hour.
@@ -97,7 +95,6 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 		running.start(func(ctx context.Context) { signsOfLife(ctx, lanes, given) })
 	}
 
-	opts.Fetch.Cluster, opts.Fetch.Source, opts.Fetch.Registerer = opts.ClusterID, zones, opts.Registerer
 	objects := objectsOf(opts, incarnation.NewClock(time.Now()))
 	opts.Relay.Objects = objects
 	followers, err := newRelay(opts)
@@ -112,7 +109,7 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 	service := rpc.New(rpc.Options{
 		Relay:     relayed,
 		ClusterID: opts.ClusterID, BrokerID: opts.BrokerID, Version: opts.Version,
-		Frames: fetch.New(opts.Fetch), Bucket: stored, HasArchive: archived != nil, URLs: opts.URLs,
+		Bucket: stored, HasArchive: archived != nil, URLs: opts.URLs,
 		MaxInflightBytes: opts.MaxInflightBytes, MaxCopyBytes: opts.MaxCopyBytes, CopyTimeout: opts.CopyTimeout,
 		MaxOpenTime: openFor(opts, objects), GRPC: opts.GRPC, Logger: opts.Logger, Registerer: opts.Registerer,
 	})

@@ -30,7 +30,6 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/combine"
 	"github.com/walbridge/walbridge/server/daemon"
-	"github.com/walbridge/walbridge/server/fetch"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/segment/segmenttest"
 )
@@ -84,7 +83,6 @@ func launch(t *testing.T, l net.Listener, target string, change func(*daemon.Opt
 		CopyTimeout: 3 * time.Second, DrainTimeout: 5 * time.Second,
 		Quorum:  quorum.Options{ZoneTimeout: time.Second},
 		Combine: combine.Options{Linger: time.Millisecond},
-		Fetch:   fetch.Options{CacheBytes: 1}, // So small that every read goes to the zones.
 		Logger:  slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry(), Ready: func() { close(r.ready) },
 	}
 	for i, name := range []string{"a", "b", "c"} {

@@ -19,11 +19,11 @@ import (
 	"github.com/walbridge/walbridge/backends/metered"
 	"github.com/walbridge/walbridge/backends/quorum"
 	"github.com/walbridge/walbridge/pool"
+	"github.com/walbridge/walbridge/server/catalog"
 	"github.com/walbridge/walbridge/server/combine"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/daemon/peercred"
 	"github.com/walbridge/walbridge/server/daemon/tracing"
-	"github.com/walbridge/walbridge/server/fetch"
 	"github.com/walbridge/walbridge/server/lifecycle/archive"
 	"github.com/walbridge/walbridge/server/relay"
 	"github.com/walbridge/walbridge/server/relay/breakeven"
@@ -172,7 +172,7 @@ func daemonOptions(c *config.Config) Options {
 			MinDepth: c.Pool.MinDepth, MaxDepth: c.Pool.MaxDepth, LoadConcurrency: c.Pool.LoadConcurrency,
 			MaxItemAge: time.Duration(c.Pool.MaxItemAge),
 		},
-		Fetch: fetchOptions(c), Retention: time.Duration(c.Retention),
+		Retention: time.Duration(c.Retention),
 		Relay: relay.Options{
 			Listen: strings.TrimPrefix(c.Relay.Listen, "tcp://"), StoreTimeout: time.Duration(c.Relay.StoreTimeout),
 			Subjects: subjects, BufferSize: int64(c.Relay.BufferSize), Policy: breakeven.Policy{
@@ -181,17 +181,6 @@ func daemonOptions(c *config.Config) Options {
 		},
 		MaxInflightBytes: int64(c.Limits.InflightBytes), MaxCopyBytes: int64(c.Limits.CopyBytes),
 		CopyTimeout: time.Duration(c.Timeouts.Copy), DrainTimeout: time.Duration(c.Timeouts.Drain),
-	}
-}
-
-// fetchOptions allows reads of everything that can be written: a frame of one copy, with the largest possible index,
-// from any zone.
-func fetchOptions(c *config.Config) fetch.Options {
-	const least, index = 128 << 20, 64 << 20
-	return fetch.Options{
-		CacheBytes:      int64(c.Limits.CacheBytes),
-		MaxLoadingBytes: max(least, int64(max(c.Limits.CopyBytes, c.Combine.FrameBytes))+index),
-		LoadTimeout:     time.Duration(len(c.Zones)+1) * time.Duration(c.Timeouts.Read),
 	}
 }
 
@@ -208,7 +197,7 @@ func limitMemory(c *config.Config) {
 	if c.Archive != "" {
 		rest += archive.Memory
 	}
-	held := c.Limits.InflightBytes + c.Limits.CacheBytes + config.Bytes(len(c.Zones))*c.Limits.StragglerBytes
+	held := c.Limits.InflightBytes + catalog.FetchMemory + config.Bytes(len(c.Zones))*c.Limits.StragglerBytes
 	debug.SetMemoryLimit(int64(held) + rest)
 }
 

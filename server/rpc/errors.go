@@ -9,9 +9,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/server/catalog"
 	"github.com/walbridge/walbridge/server/combine"
 	"github.com/walbridge/walbridge/server/fence"
-	"github.com/walbridge/walbridge/server/fetch"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/segment"
 )
@@ -42,12 +42,12 @@ var mapping = []struct {
 	{errStopping, codes.Unavailable, "UNAVAILABLE"},
 	{errWaiting, codes.Unavailable, "UNAVAILABLE"},
 	{errFull, codes.ResourceExhausted, "FULL"},
-	{fetch.ErrFull, codes.ResourceExhausted, "FULL"},
+	{catalog.ErrFull, codes.ResourceExhausted, "FULL"},
 	{combine.ErrFull, codes.ResourceExhausted, "FULL"},
 	{combine.ErrClosed, codes.Unavailable, "UNAVAILABLE"},
 	{context.DeadlineExceeded, codes.DeadlineExceeded, "UNAVAILABLE"},
 	{context.Canceled, codes.Canceled, "UNAVAILABLE"},
-	{fetch.ErrInvalid, codes.InvalidArgument, "INVALID"},
+	{catalog.ErrNoSection, codes.InvalidArgument, "INVALID"},
 	{backends.ErrChecksum, codes.DataLoss, "CHECKSUM"},
 	{backends.ErrNotFound, codes.NotFound, "NOT_FOUND"},
 	{backends.ErrRange, codes.OutOfRange, "RANGE"},

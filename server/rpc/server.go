@@ -40,11 +40,6 @@ type Copier interface {
 	Stats() combine.Stats
 }
 
-// Frames reads the frame of an extent; a *fetch.Fetcher.
-type Frames interface {
-	Frame(ctx context.Context, x frame.Extent) (*frame.Frame, error)
-}
-
 // Bucket is what is stored, and the health of the zones; a *quorum.Bucket, or an *archive.Both.
 type Bucket interface {
 	catalog.Store
@@ -63,7 +58,6 @@ type Options struct {
 	ClusterID string
 	BrokerID  int32
 	Version   string
-	Frames    Frames
 	Bucket    Bucket
 	// HasArchive reports whether some of what is stored may have gone to an archive.
 	HasArchive bool
@@ -104,6 +98,7 @@ type Service struct {
 	waitingFor atomic.Pointer[string] // used while there is no store
 	agent      agent
 	logs       *segment.Logs
+	fetcher    *catalog.Fetcher
 
 	inflight     *inflight
 	copiesFailed atomic.Uint64
@@ -121,6 +116,7 @@ func New(opts Options) *Service {
 		opts: opts, started: time.Now(), inflight: newInflight(opts.MaxInflightBytes), listing: make(chan struct{}, 1),
 		archived: make(chan struct{}, 4),
 		logs:     segment.NewLogs(opts.ClusterID, opts.BrokerID),
+		fetcher:  catalog.NewFetcher(opts.ClusterID, opts.Bucket),
 	}
 	s.stopping, s.stop = context.WithCancel(context.Background())
 	s.SetWaitReason("a quorum of zones")

@@ -123,20 +123,20 @@ func (s *Service) sendTail(stream tailsStream, i int, local *walbridgev1.LocalLo
 		lineage = append(lineage, storedlog.Epoch{Epoch: e.GetEpoch(), Start: e.GetStartOffset()})
 	}
 	from, parts, same := stored.Tail(lineage, local.GetEndOffset())
-	send := func(i int, chunk []byte) error {
+	send := func(chunk []byte) error {
 		return stream.Send(&walbridgev1.ReadTailsResponse{
 			Log: uint32(i), StartOffset: &from, Chunk: chunk, Crc32C: backends.Checksum(chunk),
 		})
 	}
 	if from < local.GetEndOffset() {
-		if err := send(i, nil); err != nil {
+		if err := send(nil); err != nil {
 			return err
 		}
 	}
 	err := stored.ReadTail(stream.Context(), s.opts.Bucket, parts, func(m catalog.Gap) {
 		s.opts.Logger.Error("records of a partition with one replica are lost: every copy is corrupt", "partition", stored.String(),
 			"first_offset", m.First, "last_offset", m.Last, "err", m.Reason)
-	}, func(batches []byte) error { return inChunks(i, batches, send) })
+	}, func(batches []byte) error { return sendChunks(batches, send) })
 	if err != nil || !same {
 		return err
 	}
