@@ -1,4 +1,5 @@
-// Package artifact finds what an integration runs and something else has built, and says which command builds it.
+// Package artifact locates the binaries, jars and tools that tests run. If one is missing, the error names the command
+// that builds or installs it.
 package artifact
 
 import (
@@ -10,17 +11,11 @@ import (
 	"regexp"
 )
 
-// MissingError is the error for something that is not there.
-type MissingError struct {
-	// What is missing, and the command that brings it.
-	What, Command string
+func missingError(name, command string) error {
+	return fmt.Errorf("%s is missing; run: %s", name, command)
 }
 
-func (e *MissingError) Error() string {
-	return fmt.Sprintf("%s is missing; run: %s", e.What, e.Command)
-}
-
-// Root is the repository's directory: the nearest one above the working directory that has a go.mod.
+// Root returns the repository root: the nearest ancestor of the working directory with a go.mod.
 func Root() (string, error) {
 	wd, err := os.Getwd()
 	if err != nil {
@@ -36,14 +31,14 @@ func Root() (string, error) {
 	}
 }
 
-// Java is the JVM's launcher.
+// Java returns the path of the java command.
 func Java() (string, error) { return tool("java", "apt-get install -y openjdk-17-jdk-headless") }
 
-// Node is the launcher of Node.js.
+// Node returns the path of the node command.
 func Node() (string, error) { return tool("node", "apt-get install -y nodejs npm") }
 
-// JDK is the launcher of a JDK of the feature release, such as 25: the one that JAVA_HOME_<release> names or, where it
-// names none, one where Linux distributions put them.
+// JDK returns the java command of a feature release, such as 25. It uses JAVA_HOME_<release> if set, and otherwise
+// searches /usr/lib/jvm.
 func JDK(release int) (string, error) {
 	variable := fmt.Sprintf("JAVA_HOME_%d", release)
 	homes, err := filepath.Glob("/usr/lib/jvm/*")
@@ -53,14 +48,14 @@ func JDK(release int) (string, error) {
 	if home := os.Getenv(variable); home != "" {
 		homes = []string{home}
 	}
-	of := regexp.MustCompile(fmt.Sprintf(`(?m)^JAVA_VERSION="%d\b`, release))
+	versionLine := regexp.MustCompile(fmt.Sprintf(`(?m)^JAVA_VERSION="%d\b`, release))
 	for _, home := range homes {
-		// What has no such file is no JDK.
-		if about, _ := os.ReadFile(filepath.Join(home, "release")); of.Match(about) {
+		// A directory without a release file is not a JDK.
+		if metadata, _ := os.ReadFile(filepath.Join(home, "release")); versionLine.Match(metadata) {
 			return filepath.Join(home, "bin", "java"), nil
 		}
 	}
-	return "", &MissingError{What: fmt.Sprintf("a JDK %d", release), Command: "export " + variable + "=<its directory>"}
+	return "", missingError(fmt.Sprintf("JDK %d", release), "export "+variable+"=<directory>")
 }
 
 // Daemon returns the path of the walbridge binary: $TEST_DAEMON if set, otherwise the output of `make build`.
@@ -71,17 +66,17 @@ func Daemon() (string, error) {
 	return built("the daemon", "bin/walbridge", "make build")
 }
 
-// AgentJar is the one jar that is installed at a broker.
+// AgentJar returns the path of the Java agent.
 func AgentJar() (string, error) {
 	return built("the agent", "java-shim/agent/target/walbridge-agent.jar", "make agent")
 }
 
-// VerifyJar is the verifier of stored entries.
+// VerifyJar returns the path of the Java test tools, which include the WAL verifier.
 func VerifyJar() (string, error) {
 	return built("the verifier", "java-shim/verify/target/walbridge-verify.jar", "make agent")
 }
 
-// KafkaLibs is the directory with the jars of a stock Kafka broker of the version.
+// KafkaLibs returns the directory with the jars of a Kafka version.
 func KafkaLibs(version string) (string, error) {
 	return built("Kafka "+version, ".cache/kafka/"+version+"/libs", "integration/harness/kafka/install "+version)
 }
@@ -91,17 +86,17 @@ func KafkaTools(version string) (string, error) {
 	return built("kafka-tools "+version, ".cache/kafka-tools/kafka-tools-"+version+".jar", "bench/clients/install "+version)
 }
 
-// Librdkafka is the Python that has librdkafka.
+// Librdkafka returns the path of a Python interpreter with the librdkafka binding.
 func Librdkafka() (string, error) {
 	return built("librdkafka", ".cache/librdkafka/current/bin/python", "integration/harness/librdkafka/install")
 }
 
-// Azurite is the main script of the emulator of Azure's blobs.
+// Azurite returns the path of the Azure Blob Storage emulator's main script.
 func Azurite(version string) (string, error) {
 	return built("Azurite", ".cache/azurite/"+version+"/node_modules/azurite/dist/src/blob/main.js", "integration/harness/azurite/install")
 }
 
-func built(what, path, command string) (string, error) {
+func built(name, path, command string) (string, error) {
 	root, err := Root()
 	if err != nil {
 		return "", err
@@ -109,9 +104,9 @@ func built(what, path, command string) (string, error) {
 	abs := filepath.Join(root, path)
 	switch _, err := os.Stat(abs); {
 	case errors.Is(err, os.ErrNotExist):
-		return "", &MissingError{What: what + " (" + path + ")", Command: command}
+		return "", missingError(name+" ("+path+")", command)
 	case err != nil:
-		return "", fmt.Errorf("%s: %w", what, err)
+		return "", fmt.Errorf("%s: %w", name, err)
 	}
 	return abs, nil
 }
@@ -119,7 +114,7 @@ func built(what, path, command string) (string, error) {
 func tool(name, command string) (string, error) {
 	path, err := exec.LookPath(name)
 	if err != nil {
-		return "", &MissingError{What: name, Command: command}
+		return "", missingError(name, command)
 	}
 	return path, nil
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/artifact"
 )
 
-// Brokers of other tests start from the jars while a document's `make agent` runs: there must be nothing to do for it.
-func TestJarsAreNotBuiltAgain(t *testing.T) {
+// The documentation tests run `make agent` while other tests' brokers use the jars, so it must be a no-op.
+func TestJarsAreUpToDate(t *testing.T) {
 	root, err := artifact.Root()
 	if err != nil {
 		t.Fatal(err)

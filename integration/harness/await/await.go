@@ -1,4 +1,4 @@
-// Package await waits for what comes about by itself.
+// Package await polls until a condition holds.
 package await
 
 import (
@@ -7,25 +7,25 @@ import (
 	"time"
 )
 
-// Until calls check until it returns nil, and fails with its last error if that takes longer than the limit.
-func Until(ctx context.Context, limit time.Duration, what string, check func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+// Until calls check, with a backoff of up to 100 ms, until it returns nil. On timeout it returns check's last error.
+func Until(ctx context.Context, timeout time.Duration, condition string, check func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	pause := time.Millisecond
+	backoff := time.Millisecond
 	var last error
 	for {
 		err := check(ctx)
 		if err == nil {
 			return nil
 		}
-		if last == nil || ctx.Err() == nil { // That the time is over says nothing new.
+		if last == nil || ctx.Err() == nil { // Do not replace a useful error with the timeout.
 			last = err
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("waited until %s: %w; last: %w", what, context.Cause(ctx), last)
-		case <-time.After(pause):
-			pause = min(2*pause, 100*time.Millisecond)
+			return fmt.Errorf("wait until %s: %w; last error: %w", condition, context.Cause(ctx), last)
+		case <-time.After(backoff):
+			backoff = min(2*backoff, 100*time.Millisecond)
 		}
 	}
 }

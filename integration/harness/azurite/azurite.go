@@ -1,4 +1,4 @@
-// Package azurite runs Azurite, Microsoft's emulator of Azure Storage, behind a proxy that makes requests fail.
+// Package azurite runs Azurite, Microsoft's Azure Storage emulator, behind a fault-injecting proxy.
 package azurite
 
 import (
@@ -17,13 +17,13 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/process"
 )
 
-// Version is the one that install fetches.
+// Version must match the install script.
 const Version = "3.37.0"
 
 // containerName is the one container of each account.
 const containerName = "wal"
 
-// Key is that of every account.
+// Key is the shared key of every account.
 var Key = base64.StdEncoding.EncodeToString([]byte("the key of an account in a test"))
 
 // Server is a running server.
@@ -32,7 +32,7 @@ type Server struct {
 	process *process.Process
 }
 
-// Start starts a server with these accounts, whose data is in dir/azurite. It fetches nothing.
+// Start starts a server with the given accounts and its data in dir/azurite. Azurite must be installed.
 func Start(ctx context.Context, dir string, accounts ...string) (*Server, error) {
 	main, err := artifact.Azurite(Version)
 	if err != nil {
@@ -91,20 +91,20 @@ func create(ctx context.Context, address, account string) error {
 	}
 	_, err = c.Create(ctx, nil)
 	if bloberror.HasCode(err, bloberror.ContainerAlreadyExists) {
-		return nil // An earlier attempt did it.
+		return nil // Created by an earlier attempt.
 	}
 	return err
 }
 
-// Zone returns the URL of a zone in a directory of an account; dir may be empty.
+// Zone returns the bucket URL for an account and an optional key prefix.
 func (s *Server) Zone(account, dir string) string {
 	return fmt.Sprintf("azblob://%s/%s/%s?endpoint=%s", account, containerName, dir, url.QueryEscape(s.url+"/"+account))
 }
 
-// Environment is what a client's process needs to use the accounts.
+// Environment returns the environment variables with a client's credentials.
 func Environment() []string { return []string{"AZURE_STORAGE_KEY=" + Key} }
 
-// Close ends the server.
+// Close stops the server.
 func (s *Server) Close() {
 	s.Proxy.close()
 	s.process.Kill()

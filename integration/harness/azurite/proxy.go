@@ -32,7 +32,7 @@ const (
 // Op is a kind of request.
 type Op int
 
-// The requests of a store.
+// The operations of the Azure backend.
 const (
 	Create Op = iota
 	Append
@@ -41,15 +41,15 @@ const (
 	Delete
 )
 
-// Proxy passes requests on, except for those that are to fail.
+// Proxy forwards requests and injects faults. It is safe for concurrent use.
 type Proxy struct {
-	url    string
-	server *http.Server
-	pass   *httputil.ReverseProxy
+	url      string
+	server   *http.Server
+	upstream *httputil.ReverseProxy
 
 	mu     sync.Mutex
 	faults map[Op][]Fault
-	lost   map[string]bool
+	down   map[string]bool
 }
 
 func startProxy(address string) (*Proxy, error) {
@@ -59,11 +59,11 @@ func startProxy(address string) (*Proxy, error) {
 	}
 	target := &url.URL{Scheme: "http", Host: address}
 	p := &Proxy{
-		url:    "http://" + l.Addr().String(),
-		pass:   &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(target) }},
-		faults: map[Op][]Fault{}, lost: map[string]bool{},
+		url:      "http://" + l.Addr().String(),
+		upstream: &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(target) }},
+		faults:   map[Op][]Fault{}, down: map[string]bool{},
 	}
-	p.pass.ErrorHandler = func(http.ResponseWriter, *http.Request, error) { panic(http.ErrAbortHandler) }
+	p.upstream.ErrorHandler = func(http.ResponseWriter, *http.Request, error) { panic(http.ErrAbortHandler) }
 	p.server = &http.Server{Handler: p}
 	go func() { _ = p.server.Serve(l) }()
 	return p, nil
@@ -76,7 +76,7 @@ func (p *Proxy) Inject(op Op, faults ...Fault) {
 	p.faults[op] = append(p.faults[op], faults...)
 }
 
-// Forget drops the faults that no request has met yet.
+// Forget discards the pending faults.
 func (p *Proxy) Forget() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -84,22 +84,22 @@ func (p *Proxy) Forget() {
 }
 
 // Lose makes every request to an account hang until Heal.
-func (p *Proxy) Lose(account string) { p.lose(account, true) }
+func (p *Proxy) Lose(account string) { p.setDown(account, true) }
 
-// Heal ends Lose. Requests that hang already go on to.
-func (p *Proxy) Heal(account string) { p.lose(account, false) }
+// Heal ends the account's outage. Requests that are already hanging are not released.
+func (p *Proxy) Heal(account string) { p.setDown(account, false) }
 
-func (p *Proxy) lose(account string, lost bool) {
+func (p *Proxy) setDown(account string, down bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.lost[account] = lost
+	p.down[account] = down
 }
 
 func (p *Proxy) fault(r *http.Request) Fault {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	account, _, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
-	if p.lost[account] {
+	if p.down[account] {
 		return Hang
 	}
 	op := opOf(r)
@@ -128,10 +128,10 @@ func opOf(r *http.Request) Op {
 func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	fault := p.fault(r)
 	if fault == None {
-		p.pass.ServeHTTP(w, r)
+		p.upstream.ServeHTTP(w, r)
 		return
 	}
-	// While there is a body to read, the server does not notice that the client has gone.
+	// net/http detects a client disconnect only after the body has been read.
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
 		panic(http.ErrAbortHandler)
@@ -140,19 +140,19 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		body[len(body)/2] ^= 1
 	}
 	if fault == Lost || fault == Mute || fault == Twice {
-		p.send(nowhere{http.Header{}}, r, body)
+		p.send(discardWriter{http.Header{}}, r, body)
 	}
 	switch fault {
 	case Busy:
-		refuse(w, http.StatusServiceUnavailable, "ServerBusy")
+		reject(w, http.StatusServiceUnavailable, "ServerBusy")
 	case Internal:
-		refuse(w, http.StatusInternalServerError, "InternalError")
+		reject(w, http.StatusInternalServerError, "InternalError")
 	case Hang, Mute:
 		<-r.Context().Done()
 	case Reset, Lost:
 		panic(http.ErrAbortHandler)
 	case Truncated:
-		p.send(&half{ResponseWriter: w}, r, body)
+		p.send(&truncatingWriter{ResponseWriter: w}, r, body)
 	default:
 		p.send(w, r, body)
 	}
@@ -160,27 +160,27 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func (p *Proxy) send(w http.ResponseWriter, r *http.Request, body []byte) {
 	r.Body = io.NopCloser(bytes.NewReader(body))
-	p.pass.ServeHTTP(w, r)
+	p.upstream.ServeHTTP(w, r)
 }
 
-func refuse(w http.ResponseWriter, status int, code string) {
+func reject(w http.ResponseWriter, status int, code string) {
 	w.Header().Set("X-Ms-Error-Code", code)
 	w.WriteHeader(status)
 }
 
 func (p *Proxy) close() { _ = p.server.Close() }
 
-// nowhere drops a response.
-type nowhere struct{ header http.Header }
+// discardWriter drops a response.
+type discardWriter struct{ header http.Header }
 
-func (n nowhere) Header() http.Header         { return n.header }
-func (n nowhere) Write(b []byte) (int, error) { return len(b), nil }
-func (n nowhere) WriteHeader(int)             {}
+func (n discardWriter) Header() http.Header         { return n.header }
+func (n discardWriter) Write(b []byte) (int, error) { return len(b), nil }
+func (n discardWriter) WriteHeader(int)             {}
 
-// half ends the connection after half of the first bytes.
-type half struct{ http.ResponseWriter }
+// truncatingWriter aborts the connection halfway through the first write.
+type truncatingWriter struct{ http.ResponseWriter }
 
-func (h *half) Write(b []byte) (int, error) {
+func (h *truncatingWriter) Write(b []byte) (int, error) {
 	_, _ = h.ResponseWriter.Write(b[:len(b)/2])
 	_ = http.NewResponseController(h.ResponseWriter).Flush()
 	panic(http.ErrAbortHandler)

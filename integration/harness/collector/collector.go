@@ -1,5 +1,4 @@
-// Package collector is an OpenTelemetry collector that keeps the spans it gets, for who wants to see what the daemon
-// sends.
+// Package collector is an in-memory OTLP trace collector.
 package collector
 
 import (
@@ -15,7 +14,7 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// Collector listens on a port of this host. Its methods are safe for concurrent use.
+// Collector listens on a loopback port. It is safe for concurrent use.
 type Collector struct {
 	tracecollector.UnimplementedTraceServiceServer
 	server  *grpc.Server
@@ -38,10 +37,10 @@ func Start() (*Collector, error) {
 	return c, nil
 }
 
-// Endpoint is where it listens, as tracing.endpoint says it.
+// Endpoint returns the value for tracing.endpoint.
 func (c *Collector) Endpoint() string { return "http://" + c.address }
 
-// Close stops it.
+// Close stops the collector.
 func (c *Collector) Close() { c.server.Stop() }
 
 // Export implements the service.
@@ -59,21 +58,21 @@ func (c *Collector) Export(ctx context.Context, r *tracecollector.ExportTraceSer
 	return &tracecollector.ExportTraceServiceResponse{}, nil
 }
 
-// Spans are those that came so far.
+// Spans returns the spans received so far.
 func (c *Collector) Spans() []*tracev1.Span {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Clone(c.spans)
 }
 
-// Header is what the last spans came with.
+// Header returns a metadata value of the latest export request.
 func (c *Collector) Header(name string) []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.headers.Get(name)
 }
 
-// Under returns the span of that name below the one whose id is parent, or nil.
+// Under returns the span with the given parent ID and name, or nil.
 func (c *Collector) Under(parent []byte, name string) *tracev1.Span {
 	for _, s := range c.Spans() {
 		if s.GetName() == name && slices.Equal(s.GetParentSpanId(), parent) {

@@ -1,4 +1,4 @@
-// Package daemon runs the walbridge binary as a daemon on a unix socket, with directories as zones.
+// Package daemon runs the walbridge binary as a daemon on a unix socket, by default with file buckets.
 package daemon
 
 import (
@@ -51,7 +51,7 @@ type Daemon struct {
 	conn    *grpc.ClientConn
 }
 
-// New writes the configuration. It starts nothing.
+// New writes the configuration. It starts no process.
 func New(ctx context.Context, cfg Config) (*Daemon, error) {
 	if len(cfg.Zones) == 0 {
 		cfg.Zones = []string{"zone-a", "zone-b", "zone-c"}
@@ -70,7 +70,7 @@ func New(ctx context.Context, cfg Config) (*Daemon, error) {
 		}
 	}
 	if err := os.WriteFile(d.ConfigFile(), []byte(d.config()), 0o644); err != nil {
-		return nil, fmt.Errorf("configuration of the daemon: %w", err)
+		return nil, fmt.Errorf("write the daemon configuration: %w", err)
 	}
 	// The connection survives restarts of the daemon. It reconnects quickly, since tests wait for it.
 	d.conn, err = grpc.NewClient(d.Target(),
@@ -78,7 +78,7 @@ func New(ctx context.Context, cfg Config) (*Daemon, error) {
 		grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: time.Second}),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(64<<20)))
 	if err != nil {
-		return nil, fmt.Errorf("client of the daemon: %w", err)
+		return nil, fmt.Errorf("create the daemon client: %w", err)
 	}
 	return d, nil
 }
@@ -102,7 +102,7 @@ func (d *Daemon) Start(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, time.Minute, errors.New("not ready within a minute"))
 	defer cancel()
-	return d.process.Await(ctx, "it serves", func(ctx context.Context) error {
+	return d.process.Await(ctx, "it is ready", func(ctx context.Context) error {
 		r, err := grpc_health_v1.NewHealthClient(d.conn).Check(ctx, &grpc_health_v1.HealthCheckRequest{
 			Service: walbridgev1.WalService_ServiceDesc.ServiceName,
 		})
@@ -116,17 +116,17 @@ func (d *Daemon) Start(ctx context.Context) error {
 // Stop stops the daemon with SIGTERM, like systemd. If ctx ends first, Stop kills the daemon and fails.
 func (d *Daemon) Stop(ctx context.Context) error { return d.process.Stop(ctx) }
 
-// Kill kills the daemon, if it runs, and waits until it has ended.
+// Kill kills the daemon, if it runs, and waits until it has exited.
 func (d *Daemon) Kill() {
 	if d.process != nil {
 		d.process.Kill()
 	}
 }
 
-// Close kills the daemon and closes the connection. The files stay.
+// Close kills the daemon and closes the connection. It keeps the files.
 func (d *Daemon) Close() {
 	d.Kill()
-	_ = d.conn.Close() // nothing to be done about it
+	_ = d.conn.Close()
 }
 
 // Pause stops the daemon's process with SIGSTOP, until Resume.
@@ -135,16 +135,16 @@ func (d *Daemon) Pause() error { return d.process.Pause() }
 // Resume continues a paused daemon.
 func (d *Daemon) Resume() error { return d.process.Resume() }
 
-// Run runs another command of the binary with this daemon's configuration, and returns what it prints. The daemon need not
+// Run runs another command of the binary with this daemon's configuration, and returns its stdout. The daemon need not
 // run.
 func (d *Daemon) Run(ctx context.Context, args ...string) ([]byte, error) {
 	cmd := exec.CommandContext(ctx, d.binary, append(args, "--config", d.ConfigFile())...)
 	cmd.Env = append(os.Environ(), d.cfg.Env...)
-	var problem bytes.Buffer
-	cmd.Stderr = &problem
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		return out, fmt.Errorf("walbridge %s: %w: %s", strings.Join(args, " "), err, problem.Bytes())
+		return out, fmt.Errorf("walbridge %s: %w: %s", strings.Join(args, " "), err, stderr.Bytes())
 	}
 	return out, nil
 }
@@ -152,10 +152,10 @@ func (d *Daemon) Run(ctx context.Context, args ...string) ([]byte, error) {
 // BrokerID returns the id of its broker.
 func (d *Daemon) BrokerID() int32 { return int32(d.cfg.BrokerID) }
 
-// PID returns the id of the last process.
+// PID returns the ID of the most recent process.
 func (d *Daemon) PID() int { return d.process.PID() }
 
-// ExitErr returns nil while the daemon runs, and then how it ended, with the end of its log.
+// ExitErr returns nil while the daemon is running, and afterwards its exit status and the tail of its log.
 func (d *Daemon) ExitErr() error { return d.process.ExitErr() }
 
 // Conn returns the connection to the daemon. It survives restarts.

@@ -1,4 +1,4 @@
-// Package fakekafka is a Kafka that only describes itself: brokers in racks, and logs that grow at constant rates.
+// Package fakekafka fakes Kafka's admin APIs for a cluster whose logs grow at constant rates.
 package fakekafka
 
 import (
@@ -12,35 +12,35 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Config says what the cluster has.
+// Config describes the cluster.
 type Config struct {
-	// Racks are those of the brokers, which are called 0, 1 and so on. An empty one is none.
+	// Racks holds each broker's rack, indexed by broker ID. An empty string leaves it unset.
 	Racks []string
-	// Topics get so many bytes a second, in records of 1,000 bytes. Each broker leads one of a topic's partitions, and the
-	// next two are its followers.
+	// Topics maps each topic to its throughput in bytes per second, in 1,000-byte records. Each broker leads one
+	// partition, and the next two brokers are its followers.
 	Topics map[string]float64
 	// TopicConfigs has the configuration overrides of each topic.
 	TopicConfigs map[string]map[string]string
 	// DeniedConfigs lists the topics for which DescribeConfigs fails authorization.
 	DeniedConfigs []string
-	// Secret is whether the brokers do not tell this client the sizes of logs.
+	// Secret makes DescribeLogDirs return an empty response, as for an unauthorized client.
 	Secret bool
 }
 
-// Start starts the cluster, whose logs are empty now.
+// Start starts the cluster with empty logs.
 func Start(c Config, opts ...kfake.Opt) (*kfake.Cluster, error) {
 	cluster, err := kfake.NewCluster(append(opts, kfake.NumBrokers(len(c.Racks)), kfake.ClusterID("fake"))...)
 	if err != nil {
 		return nil, err
 	}
 	f := fake{Config: c, cluster: cluster, start: time.Now()}
-	for key, answer := range map[int16]func(kmsg.Request) kmsg.Response{
-		kmsg.Metadata.Int16(): f.metadata, kmsg.ListOffsets.Int16(): f.ends, kmsg.DescribeLogDirs.Int16(): f.sizes,
+	for key, handle := range map[int16]func(kmsg.Request) kmsg.Response{
+		kmsg.Metadata.Int16(): f.metadata, kmsg.ListOffsets.Int16(): f.listOffsets, kmsg.DescribeLogDirs.Int16(): f.describeLogDirs,
 		kmsg.DescribeConfigs.Int16(): f.configs,
 	} {
 		cluster.ControlKey(key, func(r kmsg.Request) (kmsg.Response, error, bool) {
 			cluster.KeepControl()
-			return answer(r), nil, true
+			return handle(r), nil, true
 		})
 	}
 	return cluster, nil
@@ -52,7 +52,7 @@ type fake struct {
 	start   time.Time
 }
 
-// size is that of each of the topic's partitions.
+// size returns the current size of each of the topic's partitions.
 func (f *fake) size(topic string) int64 {
 	return int64(f.Topics[topic] * time.Since(f.start).Seconds() / float64(len(f.Racks)))
 }
@@ -111,7 +111,7 @@ func (f *fake) configs(r kmsg.Request) kmsg.Response {
 	return response
 }
 
-func (f *fake) ends(r kmsg.Request) kmsg.Response {
+func (f *fake) listOffsets(r kmsg.Request) kmsg.Response {
 	request := r.(*kmsg.ListOffsetsRequest)
 	response := request.ResponseKind().(*kmsg.ListOffsetsResponse)
 	for _, topic := range request.Topics {
@@ -127,7 +127,7 @@ func (f *fake) ends(r kmsg.Request) kmsg.Response {
 	return response
 }
 
-func (f *fake) sizes(r kmsg.Request) kmsg.Response {
+func (f *fake) describeLogDirs(r kmsg.Request) kmsg.Response {
 	response := r.ResponseKind().(*kmsg.DescribeLogDirsResponse)
 	if f.Secret {
 		return response

@@ -1,6 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Javaagents that share a broker's command line with ours in the tests, for install to copy; nothing is built from
-     this. -->
+<!-- Third-party Java agents for the compat suite, downloaded by ./install. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.walbridge.integration</groupId>

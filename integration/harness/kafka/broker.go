@@ -37,11 +37,11 @@ type Broker struct {
 	place   Place
 	process *process.Process
 	// Ports for clients, for controllers and, if brokers reach each other by another address, for brokers.
-	port, controller, between int
+	port, controller, interBrokerPort int
 }
 
 func newBroker(c *Cluster, id int, ports [3]int) *Broker {
-	b := &Broker{ID: id, Version: c.cfg.Version, cluster: c, port: ports[0], controller: ports[1], between: ports[2]}
+	b := &Broker{ID: id, Version: c.cfg.Version, cluster: c, port: ports[0], controller: ports[1], interBrokerPort: ports[2]}
 	if b.Version == Mixed {
 		b.Version = mixed()[(id-1)%len(mixed())]
 	}
@@ -82,7 +82,7 @@ func (b *Broker) Between() int {
 	if b.place.Via == "" {
 		return b.port
 	}
-	return b.between
+	return b.interBrokerPort
 }
 
 // LogFile returns the file with the output of the broker's JVM.
@@ -93,13 +93,13 @@ func (b *Broker) Start(ctx context.Context) error {
 	if err := b.Launch(); err != nil {
 		return err
 	}
-	return b.ready(ctx, 1)
+	return b.awaitReady(ctx, 1)
 }
 
 // Stop stops the broker cleanly with SIGTERM. If ctx ends first, Stop kills the broker and fails.
 func (b *Broker) Stop(ctx context.Context) error { return b.process.Stop(ctx) }
 
-// Kill kills the broker, if it runs, and waits until it has ended.
+// Kill kills the broker, if it runs, and waits until it has exited.
 func (b *Broker) Kill() {
 	if b.process != nil {
 		b.process.Kill()
@@ -112,13 +112,13 @@ func (b *Broker) Pause() error { return b.process.Pause() }
 // Resume continues a paused broker.
 func (b *Broker) Resume() error { return b.process.Resume() }
 
-// PID returns the id of the last process.
+// PID returns the ID of the most recent process.
 func (b *Broker) PID() int { return b.process.PID() }
 
-// Exited returns a channel that is closed when the last process has ended.
+// Exited returns a channel that is closed when the last process has exited.
 func (b *Broker) Exited() <-chan struct{} { return b.process.Exited() }
 
-// ExitErr returns nil while the broker runs, and then how it ended, with the end of its log.
+// ExitErr returns nil while the broker is running, and afterwards its exit status and the tail of its log.
 func (b *Broker) ExitErr() error { return b.process.ExitErr() }
 
 func (b *Broker) format(ctx context.Context) error {
@@ -175,7 +175,7 @@ func (b *Broker) Launch() error {
 	return nil
 }
 
-// classPath is the libs of the distribution, as in Kafka's scripts, plus what the configuration adds.
+// classPath is the libs of the distribution, as in Kafka's scripts, plus Config.ClassPath.
 func (b *Broker) classPath() (string, error) {
 	libs, err := b.libs()
 	if err != nil {
@@ -191,8 +191,8 @@ func (b *Broker) libs() (string, error) {
 	return artifact.KafkaLibs(b.Version)
 }
 
-// ready waits until the broker itself reports at least want brokers in the cluster.
-func (b *Broker) ready(ctx context.Context, want int) error {
+// awaitReady waits until the broker itself reports at least want brokers in the cluster.
+func (b *Broker) awaitReady(ctx context.Context, want int) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, 2*time.Minute, errors.New("not ready within two minutes"))
 	defer cancel()
 	client, err := NewClient([]string{b.Address()}, append(b.cluster.cfg.Client, kgo.MetadataMinAge(10*time.Millisecond))...)
@@ -210,7 +210,7 @@ func (b *Broker) ready(ctx context.Context, want int) error {
 			self = self || int(id) == b.ID
 		}
 		if !self || len(brokers) < want {
-			return fmt.Errorf("it knows of %d of %d brokers", len(brokers), want)
+			return fmt.Errorf("its metadata lists %d of %d brokers", len(brokers), want)
 		}
 		return nil
 	})

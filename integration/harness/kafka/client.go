@@ -14,8 +14,8 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/await"
 )
 
-// NewClient returns a client of these brokers, any of which may be restarted meanwhile. By default a client takes a
-// connection that ends during its first request for a missing password, and gives up.
+// NewClient returns a client that tolerates broker restarts. By default, franz-go treats EOF on a connection's first
+// request as a SASL misconfiguration and does not retry.
 func NewClient(brokers []string, opts ...kgo.Opt) (*kgo.Client, error) {
 	return kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(brokers...), kgo.AlwaysRetryEOF()}, opts...)...)
 }
@@ -44,10 +44,10 @@ func ConfigureTopic(ctx context.Context, admin *kadm.Client, topic string, chang
 	return nil
 }
 
-// CreateTopic creates a topic with a partition for each list of replicas, the leader first. It tries again until brokers take
-// the request, which they may not do while they start.
+// CreateTopic creates a topic with one partition per replica list, leader first. It retries for up to three minutes,
+// because brokers reject the request during startup.
 func CreateTopic(ctx context.Context, client *kgo.Client, name string, configs map[string]string, replicas ...[]int32) error {
-	const created = 3 * time.Minute
+	const timeout = 3 * time.Minute
 	topic := kmsg.NewCreateTopicsRequestTopic()
 	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, -1, -1
 	for id, brokers := range replicas {
@@ -61,17 +61,17 @@ func CreateTopic(ctx context.Context, client *kgo.Client, name string, configs m
 		topic.Configs = append(topic.Configs, c)
 	}
 	request := kmsg.NewPtrCreateTopicsRequest()
-	request.TimeoutMillis = int32(created.Milliseconds())
+	request.TimeoutMillis = int32(timeout.Milliseconds())
 	request.Topics = append(request.Topics, topic)
-	unanswered := false
-	return await.Until(ctx, created, "topic "+name+" is created", func(ctx context.Context) error {
+	maybeCreated := false
+	return await.Until(ctx, timeout, "topic "+name+" is created", func(ctx context.Context) error {
 		response, err := request.RequestWith(ctx, client)
 		if err != nil {
-			unanswered = true
+			maybeCreated = true
 			return err
 		}
 		err = kerr.ErrorForCode(response.Topics[0].ErrorCode)
-		if unanswered && errors.Is(err, kerr.TopicAlreadyExists) {
+		if maybeCreated && errors.Is(err, kerr.TopicAlreadyExists) {
 			return nil
 		}
 		return err

@@ -31,11 +31,11 @@ type Config struct {
 	// Brokers is the number of brokers; their ids are 1, 2, …. Default 1. The first three are also controllers, or only
 	// the last one if there are fewer than three.
 	Brokers int
-	// OneController has only the last broker be a controller, so that others can lose their disks.
+	// OneController makes the last broker the only controller, so that the others can lose their disks.
 	OneController bool
 	// LogDirs is the number of log directories per broker. Default 1.
 	LogDirs int
-	// Tiered gives the brokers a remote storage, a directory, for topics with remote.storage.enable.
+	// Tiered enables tiered storage, backed by a directory, for topics with remote.storage.enable.
 	Tiered bool
 	// Places are the networks of the brokers. Default: this process's loopback.
 	Places []Place
@@ -67,9 +67,8 @@ type Place struct {
 	Enter func() error
 }
 
-// WeeksOld are JVM options for measuring brokers after minutes as if they had run for weeks: those of Kafka's own start
-// script, and a tenth of the usual threshold for the optimizing compiler. Otherwise the measurement shows compilation,
-// and code that is not compiled yet.
+// WeeksOld are JVM options that reach steady-state performance within minutes: those of kafka-server-start.sh, and a
+// tenth of the optimizing compiler's default thresholds.
 var WeeksOld = []string{"-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35",
 	"-XX:+ExplicitGCInvokesConcurrent", "-XX:Tier4InvocationThreshold=500", "-XX:Tier4MinInvocationThreshold=60",
 	"-XX:Tier4CompileThreshold=1500"}
@@ -82,7 +81,7 @@ type Cluster struct {
 	cfg Config
 }
 
-// New creates the cluster's files and formats its storage. It starts nothing.
+// New creates the cluster's files and formats its storage. It starts no process.
 func New(ctx context.Context, cfg Config) (*Cluster, error) {
 	if cfg.Version == "" {
 		cfg.Version = Newest
@@ -102,13 +101,13 @@ func New(ctx context.Context, cfg Config) (*Cluster, error) {
 		}
 	}
 	c := &Cluster{ID: newClusterID(), cfg: cfg}
-	const each = 3
-	ports, err := process.FreePorts(each * cfg.Brokers)
+	const portsPerBroker = 3
+	ports, err := process.FreePorts(portsPerBroker * cfg.Brokers)
 	if err != nil {
 		return nil, err
 	}
 	for i := range cfg.Brokers {
-		c.Brokers = append(c.Brokers, newBroker(c, i+1, [each]int(ports[each*i:])))
+		c.Brokers = append(c.Brokers, newBroker(c, i+1, [portsPerBroker]int(ports[portsPerBroker*i:])))
 	}
 	group, ctx := errgroup.WithContext(ctx)
 	for _, b := range c.Brokers {
@@ -117,7 +116,7 @@ func New(ctx context.Context, cfg Config) (*Cluster, error) {
 	return c, group.Wait()
 }
 
-// Start starts every broker and returns when all of them know each other.
+// Start starts every broker and waits until each one's metadata lists all of them.
 func (c *Cluster) Start(ctx context.Context) error {
 	for _, b := range c.Brokers {
 		if err := b.Launch(); err != nil {
@@ -125,14 +124,14 @@ func (c *Cluster) Start(ctx context.Context) error {
 		}
 	}
 	for _, b := range c.Brokers {
-		if err := b.ready(ctx, len(c.Brokers)); err != nil {
+		if err := b.awaitReady(ctx, len(c.Brokers)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// Close kills the brokers that still run. The files stay.
+// Close kills the brokers and keeps their files.
 func (c *Cluster) Close() {
 	for _, b := range c.Brokers {
 		b.Kill()

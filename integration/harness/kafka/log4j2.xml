@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- No shutdown hook: what a broker says while it stops is wanted too. -->
+<!-- The shutdown hook is disabled to keep the broker's shutdown messages. -->
 <Configuration status="WARN" shutdownHook="disable">
   <Appenders>
     <Console name="stdout">
@@ -10,7 +10,7 @@
     <Root level="INFO">
       <AppenderRef ref="stdout"/>
     </Root>
-    <!-- A listing of every property, each time that a component starts. -->
+    <!-- These log every property whenever a component starts. -->
     <Logger name="org.apache.kafka.common.config.AbstractConfig" level="WARN"/>
     <Logger name="kafka.server.KafkaConfig" level="WARN"/>
     <Logger name="org.apache.kafka.common.config.logger.ConfigLogger" level="WARN"/>

@@ -17,7 +17,7 @@ var log4jConfig string
 func (b *Broker) log4j() string          { return filepath.Join(b.dir, "log4j2.xml") }
 func (b *Broker) propertiesFile() string { return filepath.Join(b.dir, "server.properties") }
 
-// escapes are those of a properties file.
+// escapes quotes values for a Java properties file.
 var escapes = strings.NewReplacer(`\`, `\\`, "\n", `\n`)
 
 func (b *Broker) writeProperties() error {
@@ -75,8 +75,8 @@ func (b *Broker) defaults() map[string]string {
 	if b.place.Via != "" {
 		p["inter.broker.listener.name"] = "BROKERS"
 		p["listener.security.protocol.map"] += ",BROKERS:" + b.cluster.cfg.Protocol
-		p["listeners"] += ",BROKERS://" + b.at(b.between)
-		p["advertised.listeners"] += ",BROKERS://" + net.JoinHostPort(b.place.Via, strconv.Itoa(b.between))
+		p["listeners"] += ",BROKERS://" + b.at(b.interBrokerPort)
+		p["advertised.listeners"] += ",BROKERS://" + net.JoinHostPort(b.place.Via, strconv.Itoa(b.interBrokerPort))
 	}
 	return p
 }
@@ -90,7 +90,7 @@ func controllers(brokers []*Broker, one bool) []*Broker {
 	return brokers[len(brokers)-1:]
 }
 
-// tiered has segments copied to the remote storage, and then deleted, within seconds.
+// tiered returns properties that offload segments and delete the local copies within seconds.
 func (b *Broker) tiered(jar string) map[string]string {
 	return map[string]string{
 		"remote.log.storage.system.enable":                     "true",

@@ -8,10 +8,10 @@ import (
 // Newest is the newest supported Kafka version.
 const Newest = "4.4.0"
 
-// Mixed is the version of a cluster whose brokers have several, as while it is upgraded.
+// Mixed selects a different version for each broker, as during a rolling upgrade.
 const Mixed = "mixed"
 
-// mixed are the versions of its brokers in turn: the oldest, the newest, and one between.
+// mixed returns the oldest, the newest and an intermediate version.
 func mixed() []string {
 	versions := Versions()
 	return []string{versions[0], Newest, versions[len(versions)/2]}

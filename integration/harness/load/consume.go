@@ -11,15 +11,15 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/await"
 )
 
-// Count is Read with that isolation level, and returns the number of records.
+// Count returns the number of records that are visible at the isolation level.
 func Count(ctx context.Context, client []kgo.Opt, partitions []Partition, level kgo.IsolationLevel) (n int, err error) {
 	err = Read(ctx, append(slices.Clone(client), kgo.FetchIsolationLevel(level)), partitions, func(*kgo.Record) { n++ })
 	return n, err
 }
 
-// Read calls see for every record of the partitions, from log start to log end. client has the options to connect to
-// the brokers and to read. It ends when ctx does.
-func Read(ctx context.Context, client []kgo.Opt, partitions []Partition, see func(*kgo.Record)) error {
+// Read calls visit for every data record of the partitions, from the log start offset to the current high watermark.
+// Only ctx bounds its duration.
+func Read(ctx context.Context, client []kgo.Opt, partitions []Partition, visit func(*kgo.Record)) error {
 	consume := map[string]map[int32]kgo.Offset{}
 	for _, p := range partitions {
 		if consume[p.Topic] == nil {
@@ -32,26 +32,26 @@ func Read(ctx context.Context, client []kgo.Opt, partitions []Partition, see fun
 		return err
 	}
 	defer consumer.Close()
-	var left map[Partition]int64
-	// A newly elected leader does not know yet.
-	if err := await.Until(ctx, timeout, "the leaders know their log ends", func(ctx context.Context) (err error) {
-		left, err = lastOffsets(ctx, kadm.NewClient(consumer), partitions)
+	var remaining map[Partition]int64
+	// ListOffsets fails briefly after a leader election.
+	if err := await.Until(ctx, timeout, "the end offsets are available", func(ctx context.Context) (err error) {
+		remaining, err = lastOffsets(ctx, kadm.NewClient(consumer), partitions)
 		return err
 	}); err != nil {
 		return err
 	}
-	for len(left) > 0 {
+	for len(remaining) > 0 {
 		fetches := consumer.PollFetches(ctx)
 		if err := fetches.Err(); err != nil {
-			return fmt.Errorf("consume, %d partitions not yet to their end: %w", len(left), err)
+			return fmt.Errorf("consume (%d partitions remaining): %w", len(remaining), err)
 		}
 		fetches.EachRecord(func(r *kgo.Record) {
 			if !r.Attrs.IsControl() {
-				see(r)
+				visit(r)
 			}
 			// The last offset of a log is a transaction's marker or a committed record.
-			if p := (Partition{Topic: r.Topic, ID: r.Partition}); r.Offset >= left[p] {
-				delete(left, p)
+			if p := (Partition{Topic: r.Topic, ID: r.Partition}); r.Offset >= remaining[p] {
+				delete(remaining, p)
 			}
 		})
 	}
@@ -74,7 +74,7 @@ func lastOffsets(ctx context.Context, admin *kadm.Client, partitions []Partition
 		start, _ := starts.Lookup(p.Topic, p.ID)
 		end, ok := ends.Lookup(p.Topic, p.ID)
 		if !ok {
-			return nil, fmt.Errorf("the broker does not know %s-%d", p.Topic, p.ID)
+			return nil, fmt.Errorf("unknown partition %s-%d", p.Topic, p.ID)
 		}
 		if end.Err != nil {
 			return nil, fmt.Errorf("log end offset of %s-%d: %w", p.Topic, p.ID, end.Err)

@@ -1,5 +1,5 @@
-// Package load produces records like real applications: plain, idempotent and transactional, some of them in aborted
-// transactions, with every compression codec, with keys, headers and different sizes.
+// Package load generates Kafka traffic. [Run] produces a fixed number of records with every codec and producer type,
+// [Stream] produces to a changing set of partitions, and [Steady] verifies its acknowledged records.
 package load
 
 import (
@@ -44,7 +44,7 @@ func Topics(partitions []Partition) []string {
 // Config configures a load.
 type Config struct {
 	Brokers []string
-	// Client has further options that a client needs to connect, such as a password.
+	// Client holds additional client options, such as credentials.
 	Client     []kgo.Opt
 	Partitions []Partition
 	// Records is the total number of records, including those of aborted transactions.
@@ -63,11 +63,11 @@ var Codecs = map[string]kgo.CompressionCodec{
 	"zstd":   kgo.ZstdCompression(),
 }
 
-// timeout is how long an acknowledgement or the end of a transaction may take. limit is for records that the client
-// cannot cancel, since they may be in the log.
+// timeout bounds an acknowledgement or the end of a transaction. flushTimeout also covers records in flight, which an
+// idempotent client cannot cancel.
 const (
-	timeout = 30 * time.Second
-	limit   = 2 * timeout
+	timeout      = 30 * time.Second
+	flushTimeout = 2 * timeout
 )
 
 // Run produces the load with one producer for each mode and codec, concurrently. It returns when every record is
@@ -76,11 +76,11 @@ const (
 func Run(ctx context.Context, cfg Config) error {
 	modes := []mode{plain, idempotent, transactional}
 	group, ctx := errgroup.WithContext(ctx)
-	left, producers := cfg.Records, len(modes)*len(Codecs)
+	remaining, producers := cfg.Records, len(modes)*len(Codecs)
 	for _, m := range modes {
 		for codec := range Codecs {
-			share := left / producers
-			left, producers = left-share, producers-1
+			share := remaining / producers
+			remaining, producers = remaining-share, producers-1
 			group.Go(func() error {
 				if err := produce(ctx, cfg, m, codec, share); err != nil {
 					return fmt.Errorf("%s producer with codec %s: %w", m.name, codec, err)
@@ -107,21 +107,21 @@ func produce(ctx context.Context, cfg Config, m mode, codec string, records int)
 		return err
 	}
 	defer client.Close()
-	return m.run(ctx, &producer{client: client, cfg: cfg, source: newSource(cfg, m.name+codec), left: records})
+	return m.run(ctx, &producer{client: client, cfg: cfg, source: newSource(cfg, m.name+codec), remaining: records})
 }
 
 // producer is one client with its share of the load.
 type producer struct {
-	client *kgo.Client
-	cfg    Config
-	source *source
-	left   int
+	client    *kgo.Client
+	cfg       Config
+	source    *source
+	remaining int
 }
 
-// some produces the next few hundred records and waits for their acknowledgements.
-func (p *producer) some(ctx context.Context) error {
-	n := min(p.left, 100+p.source.rand.IntN(700))
-	p.left -= n
+// sendBurst produces a few hundred records and waits for their acknowledgements.
+func (p *producer) sendBurst(ctx context.Context) error {
+	n := min(p.remaining, 100+p.source.rand.IntN(700))
+	p.remaining -= n
 	failed := make(chan error, n) // large enough that callbacks never block
 	for range n {
 		p.client.Produce(ctx, p.source.next(), func(r *kgo.Record, err error) {
@@ -132,7 +132,7 @@ func (p *producer) some(ctx context.Context) error {
 			}
 		})
 	}
-	flush, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("records not acknowledged within %v", limit))
+	flush, cancel := context.WithTimeoutCause(ctx, flushTimeout, fmt.Errorf("records not acknowledged within %v", flushTimeout))
 	defer cancel()
 	if p.client.Flush(flush) != nil {
 		return context.Cause(flush)
@@ -176,22 +176,22 @@ func (s *source) next() *kgo.Record {
 func (s *source) record() *kgo.Record {
 	r := &kgo.Record{}
 	if s.rand.IntN(8) > 0 {
-		r.Key = s.cut(1 + s.rand.IntN(32))
+		r.Key = s.randomText(1 + s.rand.IntN(32))
 	}
 	switch s.rand.IntN(256) {
 	case 0: // a tombstone
 	case 1:
-		r.Value = s.cut(s.rand.IntN(32 << 10))
+		r.Value = s.randomText(s.rand.IntN(32 << 10))
 	default:
-		r.Value = s.cut(s.rand.IntN(512))
+		r.Value = s.randomText(s.rand.IntN(512))
 	}
 	for range s.rand.IntN(3) {
-		r.Headers = append(r.Headers, kgo.RecordHeader{Key: string(s.cut(8)), Value: s.cut(s.rand.IntN(16))})
+		r.Headers = append(r.Headers, kgo.RecordHeader{Key: string(s.randomText(8)), Value: s.randomText(s.rand.IntN(16))})
 	}
 	return r
 }
 
-func (s *source) cut(n int) []byte {
+func (s *source) randomText(n int) []byte {
 	at := s.rand.IntN(len(s.text) - n)
 	return s.text[at : at+n]
 }

@@ -21,43 +21,43 @@ var (
 		options: func(string) []kgo.Opt {
 			return []kgo.Opt{kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.LeaderAck())}
 		},
-		run: untilDone,
+		run: sendAll,
 	}
 	idempotent = mode{
 		name:    "idempotent",
 		options: func(string) []kgo.Opt { return nil },
-		run:     untilDone,
+		run:     sendAll,
 	}
 	transactional = mode{
 		name: "transactional",
 		options: func(codec string) []kgo.Opt {
 			return []kgo.Opt{kgo.TransactionalID("walbridge-load-" + codec), kgo.TransactionTimeout(timeout)}
 		},
-		run: inTransactions,
+		run: sendInTransactions,
 	}
 )
 
-func untilDone(ctx context.Context, p *producer) error {
-	for p.left > 0 {
-		if err := p.some(ctx); err != nil {
+func sendAll(ctx context.Context, p *producer) error {
+	for p.remaining > 0 {
+		if err := p.sendBurst(ctx); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// inTransactions aborts every fourth transaction, starting with the first, after its records are in the log.
-func inTransactions(ctx context.Context, p *producer) error {
-	for n := 0; p.left > 0; n++ {
+// sendInTransactions aborts every fourth transaction, starting with the first, after its records are in the log.
+func sendInTransactions(ctx context.Context, p *producer) error {
+	for n := 0; p.remaining > 0; n++ {
 		if err := p.client.BeginTransaction(); err != nil {
 			return fmt.Errorf("begin a transaction: %w", err)
 		}
 		commit := kgo.TransactionEndTry(n%4 != 0)
-		ended := p.some(ctx)
+		sendErr := p.sendBurst(ctx)
 		end, cancel := context.WithTimeoutCause(ctx, timeout, errors.New("transaction did not end in time"))
-		err := p.client.EndTransaction(end, commit && ended == nil)
+		err := p.client.EndTransaction(end, commit && sendErr == nil)
 		cancel()
-		if err = errors.Join(ended, err); err != nil {
+		if err = errors.Join(sendErr, err); err != nil {
 			return err
 		}
 	}

@@ -160,7 +160,7 @@ func (s *Steady) Send(ctx context.Context, n int) error {
 	return s.send(ctx, s.producers[0], n)()
 }
 
-// send starts a burst of n records. A transaction has already ended when it returns.
+// send starts a burst of n records. A transaction has already exited when it returns.
 func (s *Steady) send(ctx context.Context, p *steadyProducer, n int) (wait func() error) {
 	first, records := s.newBurst(p, n)
 	if s.cfg.Transactional {

@@ -15,8 +15,8 @@ import (
 // tick is how often a Stream produces a record to each partition.
 const tick = 10 * time.Millisecond
 
-// mostPending limits a Stream's records in flight: while brokers are down, it waits.
-const mostPending = 2000
+// maxPending limits a Stream's records in flight: while brokers are down, it waits.
+const maxPending = 2000
 
 // Stream produces to a changing set of partitions. It continues after errors, through elections, restarts and lost
 // records. All methods are safe for concurrent use.
@@ -26,11 +26,11 @@ type Stream struct {
 	stop    context.CancelFunc
 	done    chan struct{}
 
-	mu      sync.Mutex
-	active  map[Partition]bool
-	pending map[Partition]int
-	acked   map[Partition]int64
-	all     int
+	mu           sync.Mutex
+	active       map[Partition]bool
+	pending      map[Partition]int
+	acked        map[Partition]int64
+	totalPending int
 }
 
 // StartStream starts producers of several kinds. They are idle until Add.
@@ -53,7 +53,7 @@ func StartStream(brokers []string, seed uint64) (*Stream, error) {
 			kgo.RecordDeliveryTimeout(timeout))...)
 		if err != nil {
 			s.closeClients()
-			return nil, fmt.Errorf("client of the stream: %w", err)
+			return nil, fmt.Errorf("create a producer: %w", err)
 		}
 		s.clients = append(s.clients, client)
 	}
@@ -109,7 +109,7 @@ func (s *Stream) Acked(p Partition) int64 {
 	return s.acked[p]
 }
 
-// Close ends the stream. Records in flight may or may not arrive.
+// Close stops the stream. Records in flight may or may not arrive.
 func (s *Stream) Close() {
 	s.stop()
 	s.closeClients()
@@ -136,7 +136,7 @@ func (s *Stream) run(ctx context.Context) {
 			r := s.source.record()
 			r.Topic, r.Partition = p.Topic, p.ID
 			client := s.clients[s.source.rand.IntN(len(s.clients))]
-			client.TryProduce(ctx, r, func(_ *kgo.Record, err error) { s.ended(p, err) })
+			client.TryProduce(ctx, r, func(_ *kgo.Record, err error) { s.complete(p, err) })
 		}
 	}
 }
@@ -147,8 +147,8 @@ func (s *Stream) due() []Partition {
 	defer s.mu.Unlock()
 	var due []Partition
 	for p := range s.active {
-		if s.all < mostPending {
-			s.all++
+		if s.totalPending < maxPending {
+			s.totalPending++
 			s.pending[p]++
 			due = append(due, p)
 		}
@@ -156,10 +156,10 @@ func (s *Stream) due() []Partition {
 	return due
 }
 
-func (s *Stream) ended(p Partition, err error) {
+func (s *Stream) complete(p Partition, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.all--
+	s.totalPending--
 	s.pending[p]--
 	if err == nil {
 		s.acked[p]++

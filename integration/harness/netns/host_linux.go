@@ -21,17 +21,17 @@ type Host struct {
 	// Address is the host's IP address.
 	Address string
 
-	zone      string
-	near, far atomic.Int64 // bytes that it got
-	namespace *os.File
-	device    *os.File
+	zone          string
+	local, remote atomic.Int64 // bytes received
+	namespace     *os.File
+	device        *os.File
 }
 
-// headerBytes is the length of a virtio_net_hdr, which says what is left to do for a packet: the kernel hands over up to
-// 64 KiB at a time, as to a network card, so that carrying them costs little.
+// headerBytes is the size of a virtio_net_hdr. With TCP segmentation offload the kernel passes packets of up to 64 KiB,
+// which makes forwarding cheap.
 const headerBytes = 10
 
-// Supported reports whether this process can make hosts.
+// Supported reports whether this process can create network namespaces.
 func Supported() bool {
 	n := New(0)
 	defer n.Close()
@@ -39,22 +39,22 @@ func Supported() bool {
 	return err == nil
 }
 
-// zoneBits is the length of the addresses' prefix that a zone's hosts have in common.
+// zoneBits is the prefix length of a zone's subnet.
 const zoneBits = 27
 
-// Add makes a host in a zone. One without a zone is next to all others.
+// Add creates a host in a zone. If zone is empty, the host's traffic is never cross-AZ.
 func (n *Network) Add(zone string) (*Host, error) {
 	if !slices.Contains(n.zones, zone) {
 		n.zones = append(n.zones, zone)
 	}
-	const each = 1 << (32 - zoneBits)
-	first := slices.Index(n.zones, zone) * each
-	for last := first + 1; last < min(first+each, len(n.hosts))-1; last++ {
+	const subnetSize = 1 << (32 - zoneBits)
+	first := slices.Index(n.zones, zone) * subnetSize
+	for last := first + 1; last < min(first+subnetSize, len(n.hosts))-1; last++ {
 		if n.hosts[last].Load() != nil {
 			continue
 		}
 		h := &Host{Address: fmt.Sprintf("10.0.0.%d", last), zone: zone}
-		if err := apart(h.create); err != nil {
+		if err := onDisposableThread(h.create); err != nil {
 			return nil, fmt.Errorf("%w: %w", ErrUnsupported, err)
 		}
 		n.hosts[last].Store(h)
@@ -64,16 +64,16 @@ func (n *Network) Add(zone string) (*Host, error) {
 	return nil, fmt.Errorf("no address left in zone %q of the network", zone)
 }
 
-// Subnet has the addresses of all hosts in the host's zone, and no others, such as 10.0.0.32/27.
+// Subnet returns the CIDR block of the host's zone, such as 10.0.0.32/27.
 func (h *Host) Subnet() string {
 	return netip.PrefixFrom(netip.MustParseAddr(h.Address), zoneBits).Masked().String()
 }
 
-// Received is how many bytes the host got from its own zone, and from others.
-func (h *Host) Received() (near, far int64) { return h.near.Load(), h.far.Load() }
+// Received returns the bytes received from the host's own zone and from other zones.
+func (h *Host) Received() (local, remote int64) { return h.local.Load(), h.remote.Load() }
 
-// apart calls f on a thread of its own, which ends afterwards: it may have moved.
-func apart(f func() error) error {
+// onDisposableThread calls f on an OS thread that exits afterwards, so that f may change its namespace.
+func onDisposableThread(f func() error) error {
 	done := make(chan error)
 	go func() {
 		runtime.LockOSThread()
@@ -106,26 +106,26 @@ func (h *Host) create() (err error) {
 		return fmt.Errorf("offload of %s: %w", device, err)
 	}
 	h.device = os.NewFile(uintptr(fd), device)
-	if err := up("lo", ""); err != nil {
+	if err := linkUp("lo", ""); err != nil {
 		return err
 	}
-	return up(device, h.Address)
+	return linkUp(device, h.Address)
 }
 
-// up gives a device its address, in a network of 256, and switches it on.
-func up(device, address string) error {
+// linkUp assigns a /24 address to the device and brings it up.
+func linkUp(device, address string) error {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(fd)
-	set := func(what uint, change func(*unix.Ifreq) error) {
+	set := func(ioctl uint, change func(*unix.Ifreq) error) {
 		request, err2 := unix.NewIfreq(device)
 		if err2 == nil {
 			err2 = change(request)
 		}
 		if err2 == nil {
-			err2 = unix.IoctlIfreq(fd, what, request)
+			err2 = unix.IoctlIfreq(fd, ioctl, request)
 		}
 		err = errors.Join(err, err2)
 	}
@@ -135,12 +135,12 @@ func up(device, address string) error {
 	}
 	set(unix.SIOCSIFFLAGS, func(r *unix.Ifreq) error { r.SetUint16(unix.IFF_UP | unix.IFF_RUNNING); return nil })
 	if err != nil {
-		return fmt.Errorf("switch %s on: %w", device, err)
+		return fmt.Errorf("bring up %s: %w", device, err)
 	}
 	return nil
 }
 
-// run carries what the host sends, until it is closed.
+// run routes the host's outgoing packets until it is closed.
 func (h *Host) run(n *Network) {
 	p := make([]byte, headerBytes+1<<16)
 	for {
@@ -148,11 +148,11 @@ func (h *Host) run(n *Network) {
 		if err != nil {
 			return
 		}
-		n.carry(h, p[:length])
+		n.route(h, p[:length])
 	}
 }
 
-// deliver hands a packet to the host's kernel. One that it does not take is lost, as on any network.
+// deliver passes a packet to the host's network stack. On error the packet is dropped.
 func (h *Host) deliver(p []byte) { _, _ = h.device.Write(p) }
 
 func (h *Host) close() {
@@ -170,7 +170,7 @@ func (h *Host) Enter() error {
 
 // Dial connects from the host to an IP address and port, as net.Dialer does.
 func (h *Host) Dial(ctx context.Context, network, address string) (conn net.Conn, err error) {
-	err = apart(func() error {
+	err = onDisposableThread(func() error {
 		if err := h.Enter(); err != nil {
 			return err
 		}
@@ -180,9 +180,9 @@ func (h *Host) Dial(ctx context.Context, network, address string) (conn net.Conn
 	return conn, err
 }
 
-// Listen listens on a port of the host; 0 is any that is free.
+// Listen listens on a TCP port of the host. Port 0 selects a free one.
 func (h *Host) Listen(port int) (l net.Listener, err error) {
-	err = apart(func() error {
+	err = onDisposableThread(func() error {
 		if err := h.Enter(); err != nil {
 			return err
 		}
@@ -192,8 +192,7 @@ func (h *Host) Listen(port int) (l net.Listener, err error) {
 	return l, err
 }
 
-// wireBytes is how many bytes a packet has when the network card has cut it into pieces, each with its own IP and TCP
-// header.
+// wireBytes returns a packet's size after TCP segmentation, including each segment's IP and TCP headers.
 func wireBytes(p []byte) int64 {
 	const segments, size, transport, dataOffset = 1, 4, 6, 12
 	ip := p[headerBytes:]
@@ -201,17 +200,17 @@ func wireBytes(p []byte) int64 {
 	if p[segments] != 0 {
 		tcp := int(binary.NativeEndian.Uint16(p[transport:]))
 		header := tcp + int(ip[tcp+dataOffset]>>4)*4
-		most := int(binary.NativeEndian.Uint16(p[size:]))
-		total += ((total-header+most-1)/most - 1) * header
+		mss := int(binary.NativeEndian.Uint16(p[size:]))
+		total += ((total-header+mss-1)/mss - 1) * header
 	}
 	return int64(total)
 }
 
-// sleep is as precise as the kernel's timers. Those of Go's runtime wait for whole milliseconds.
+// sleep uses nanosleep, because Go's timers have only millisecond resolution.
 func sleep(d time.Duration) {
 	if d > 0 {
 		t := unix.NsecToTimespec(d.Nanoseconds())
-		for unix.Nanosleep(&t, &t) == unix.EINTR { // by a signal of Go's runtime
+		for errors.Is(unix.Nanosleep(&t, &t), unix.EINTR) { // The Go runtime sends preemption signals.
 		}
 	}
 }

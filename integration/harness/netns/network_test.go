@@ -41,7 +41,7 @@ func connect(t *testing.T, from, to *netns.Host) (client, server net.Conn) {
 	return client, server
 }
 
-// roundTrip is the median time of a byte to the other host and back.
+// roundTrip returns the median round-trip time.
 func roundTrip(t *testing.T, from, to *netns.Host) time.Duration {
 	t.Helper()
 	client, server := connect(t, from, to)
@@ -69,10 +69,10 @@ func TestNetwork(t *testing.T) {
 		t.Errorf("zones a and b have the subnets %s and %s", a.Subnet(), b.Subnet())
 	}
 
-	near, far := roundTrip(t, client, a), roundTrip(t, a, b)
-	t.Logf("round trip: %v next to each other, %v between zones of %v one way", near, far, delay)
-	if far < 2*delay || near > far {
-		t.Errorf("round trip %v between zones, %v next to each other, want at least %v and less", far, near, 2*delay)
+	local, remote := roundTrip(t, client, a), roundTrip(t, a, b)
+	t.Logf("round trip: %v local, %v cross-AZ", local, remote)
+	if remote < 2*delay || local > remote {
+		t.Errorf("cross-AZ round trip = %v, want at least %v and more than the local %v", remote, 2*delay, local)
 	}
 
 	const size = 64 << 20
@@ -86,7 +86,7 @@ func TestNetwork(t *testing.T) {
 		b := add(t, n, "b")
 		in, out := connect(t, add(t, n, tc.zone), b)
 		before, began := n.CrossAZBytes(), time.Now()
-		nearBefore, farBefore := b.Received()
+		localBefore, remoteBefore := b.Received()
 		go func() {
 			in.Write(make([]byte, size))
 			in.Close()
@@ -96,10 +96,10 @@ func TestNetwork(t *testing.T) {
 		}
 		crossed := n.CrossAZBytes() - before
 		t.Logf("%s: %.0f MB/s", tc.name, size/1e6/time.Since(began).Seconds())
-		near, far := b.Received()
-		near, far = near-nearBefore, far-farBefore
-		if other := tc.zone == "a"; other != (far >= size) || other != (near < size) {
-			t.Errorf("%s: the host got %d bytes from its own zone and %d from others", tc.name, near, far)
+		local, remote := b.Received()
+		local, remote = local-localBefore, remote-remoteBefore
+		if other := tc.zone == "a"; other != (remote >= size) || other != (local < size) {
+			t.Errorf("%s: the host got %d bytes from its own zone and %d from others", tc.name, local, remote)
 		}
 		if crossed < tc.low || crossed > tc.top {
 			t.Errorf("%s: %d bytes crossed, want %d to %d", tc.name, crossed, tc.low, tc.top)

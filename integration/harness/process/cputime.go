@@ -32,7 +32,7 @@ func CompilerTime(pid int) (time.Duration, error) {
 	for _, thread := range threads {
 		name, err := os.ReadFile(filepath.Join(tasks, thread.Name(), "comm"))
 		if err != nil || !strings.Contains(string(name), " Compiler") {
-			continue // Threads come and go.
+			continue // The thread may have exited.
 		}
 		stat, err := os.ReadFile(filepath.Join(tasks, thread.Name(), "schedstat"))
 		if err != nil {

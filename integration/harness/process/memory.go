@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// PeakMemory is the most memory that the process had resident.
+// PeakMemory returns the process's peak resident set size.
 func PeakMemory(pid int) (bytes int64, err error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
@@ -20,5 +20,5 @@ func PeakMemory(pid int) (bytes int64, err error) {
 			return kib << 10, err
 		}
 	}
-	return 0, errors.New("the kernel does not tell VmHWM")
+	return 0, errors.New("no VmHWM in the process status")
 }

@@ -1,7 +1,6 @@
 package process
 
 import (
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
@@ -12,9 +11,9 @@ import (
 // reservations holds a UDP socket for each allocated TCP port until the process exits.
 var reservations sync.Map
 
-// FreePorts returns n ports that are free on every address. They are below the range for outgoing connections, so that
-// none is taken before its server listens. No other call, in this or another process, returns the same port, even while its
-// server is down: each port is reserved by binding the UDP port of the same number.
+// FreePorts returns n TCP ports that are free on every address and below the ephemeral range. No other call, in this or
+// another process, returns the same port, even while its server is down: each port is reserved by binding the UDP port
+// of the same number.
 func FreePorts(n int) ([]int, error) {
 	const first, last, attempts = 20000, 31999, 1000
 	var ports []int
@@ -35,7 +34,7 @@ func FreePorts(n int) ([]int, error) {
 		}
 		ports = append(ports, port)
 	}
-	return nil, fmt.Errorf("find %d free ports in %d-%d: %w", n, first, last, errors.New("too many are taken"))
+	return nil, fmt.Errorf("cannot find %d free ports in %d-%d", n, first, last)
 }
 
 // FreeAddress returns an address on the loopback interface with a free port.

@@ -83,14 +83,14 @@ func (p *Process) run(started chan<- error) {
 	close(p.exited)
 }
 
-// Exited returns a channel that is closed when the process has ended.
+// Exited returns a channel that is closed when the process has exited.
 func (p *Process) Exited() <-chan struct{} { return p.exited }
 
-// ExitErr returns nil while the process runs, and then how it ended, with the end of its log.
+// ExitErr returns nil while the process is running, and afterwards its exit status and the tail of its log.
 func (p *Process) ExitErr() error {
 	select {
 	case <-p.exited:
-		return p.died()
+		return p.exitError()
 	default:
 		return nil
 	}
@@ -104,7 +104,7 @@ func (p *Process) Wait(ctx context.Context) error {
 	select {
 	case <-p.exited:
 		if p.waitErr != nil {
-			return p.died()
+			return p.exitError()
 		}
 		return nil
 	case <-ctx.Done():
@@ -115,7 +115,7 @@ func (p *Process) Wait(ctx context.Context) error {
 
 // Await calls ready until it returns nil. It fails when the process or ctx ends. Each call of ready gets at most a
 // second.
-func (p *Process) Await(ctx context.Context, what string, ready func(context.Context) error) error {
+func (p *Process) Await(ctx context.Context, condition string, ready func(context.Context) error) error {
 	for {
 		attempt, cancel := context.WithTimeout(ctx, time.Second)
 		err := ready(attempt)
@@ -125,20 +125,20 @@ func (p *Process) Await(ctx context.Context, what string, ready func(context.Con
 		}
 		select {
 		case <-p.exited:
-			return fmt.Errorf("wait until %s: %w", what, p.died())
+			return fmt.Errorf("wait until %s: %w", condition, p.exitError())
 		case <-ctx.Done():
 			return fmt.Errorf("%s: wait until %s: %w, last: %w\n%s",
-				p.spec.Name, what, context.Cause(ctx), err, tail(p.spec.Log))
+				p.spec.Name, condition, context.Cause(ctx), err, tail(p.spec.Log))
 		case <-time.After(50 * time.Millisecond):
 		}
 	}
 }
 
-// Stop sends SIGTERM and waits until the process has ended. It accepts exit status 0 and, as for a JVM, the status for
+// Stop sends SIGTERM and waits until the process has exited. It accepts exit status 0 and, as for a JVM, the status for
 // SIGTERM. If ctx ends first, Stop kills the process and fails.
 func (p *Process) Stop(ctx context.Context) error {
 	if err := p.signal(syscall.SIGTERM); err != nil {
-		return p.died()
+		return p.exitError()
 	}
 	err := p.Wait(ctx)
 	if p.cmd.ProcessState != nil && p.cmd.ProcessState.ExitCode() == 128+int(syscall.SIGTERM) {
@@ -147,19 +147,19 @@ func (p *Process) Stop(ctx context.Context) error {
 	return err
 }
 
-// Kill sends SIGKILL to the process group, and waits until the process has ended.
+// Kill sends SIGKILL to the process group, and waits until the process has exited.
 func (p *Process) Kill() {
-	_ = p.signal(syscall.SIGKILL) // an error means that it has already ended
+	_ = p.signal(syscall.SIGKILL) // an error means that it has already exited
 	<-p.exited
 }
 
 // Pause stops the process group with SIGSTOP, until Resume.
-func (p *Process) Pause() error { return p.signalled(syscall.SIGSTOP) }
+func (p *Process) Pause() error { return p.sendSignal(syscall.SIGSTOP) }
 
 // Resume continues a paused process.
-func (p *Process) Resume() error { return p.signalled(syscall.SIGCONT) }
+func (p *Process) Resume() error { return p.sendSignal(syscall.SIGCONT) }
 
-func (p *Process) signalled(sig syscall.Signal) error {
+func (p *Process) sendSignal(sig syscall.Signal) error {
 	if err := p.signal(sig); err != nil {
 		return fmt.Errorf("%s: %v: %w", p.spec.Name, sig, err)
 	}
@@ -176,11 +176,11 @@ func (p *Process) signal(sig syscall.Signal) error {
 	}
 }
 
-// died returns how the process ended, with the end of its log.
-func (p *Process) died() error {
+// exitError returns the exit status and the tail of the log.
+func (p *Process) exitError() error {
 	err := p.waitErr
 	if err == nil {
 		err = errors.New("exit status 0")
 	}
-	return fmt.Errorf("%s ended: %w; the end of %s:\n%s", p.spec.Name, err, p.spec.Log, tail(p.spec.Log))
+	return fmt.Errorf("%s exited: %w; tail of %s:\n%s", p.spec.Name, err, p.spec.Log, tail(p.spec.Log))
 }

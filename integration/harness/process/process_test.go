@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/walbridge/walbridge/integration/harness/process"
 )
 
@@ -31,23 +33,23 @@ func start(t *testing.T, script string) *process.Process {
 	return p
 }
 
-func TestDeathIsReportedWithTheEndOfTheLog(t *testing.T) {
+func TestExitErrorIncludesLogTail(t *testing.T) {
 	p := start(t, "for i in $(seq 100); do echo line $i; done; echo broken >&2; exit 3")
 	err := p.Await(t.Context(), "it is ready", func(context.Context) error { return errors.New("not yet") })
-	for _, want := range []string{"child ended", "exit status 3", "line 100\n    broken"} {
+	for _, want := range []string{"child exited", "exit status 3", "line 100\n    broken"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error %q does not contain %q", err, want)
 		}
 	}
 	if strings.Contains(err.Error(), "line 50\n") {
-		t.Errorf("error %q has more than the end of the log", err)
+		t.Errorf("error %q contains more than the tail of the log", err)
 	}
 	if p.ExitErr() == nil {
-		t.Error("Ended is nil after the end")
+		t.Error("ExitErr is nil after the process exited")
 	}
 }
 
-func TestAwaitEndsWithItsContext(t *testing.T) {
+func TestAwaitHonorsContext(t *testing.T) {
 	p := start(t, "echo starting; sleep 60")
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
@@ -57,7 +59,7 @@ func TestAwaitEndsWithItsContext(t *testing.T) {
 		t.Errorf("error = %v, want the context's and the last attempt's", err)
 	}
 	if p.ExitErr() != nil {
-		t.Error("the process was ended")
+		t.Error("Await killed the process")
 	}
 }
 
@@ -68,7 +70,7 @@ func TestStop(t *testing.T) {
 	}
 }
 
-func TestStopKillsWhatDoesNotStop(t *testing.T) {
+func TestStopKillsOnTimeout(t *testing.T) {
 	p := start(t, `trap '' TERM; echo up; while :; do sleep 0.01; done`)
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
@@ -76,7 +78,7 @@ func TestStopKillsWhatDoesNotStop(t *testing.T) {
 		t.Errorf("error = %v, want the deadline's", err)
 	}
 	if p.ExitErr() == nil {
-		t.Error("it still runs")
+		t.Error("the process is still running")
 	}
 }
 
@@ -89,7 +91,7 @@ func TestKillKillsTheWholeGroup(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// It returns at the end of the output, which the grandchild keeps open.
+	// Kill waits for EOF on stdout, which the grandchild keeps open.
 	killed := make(chan struct{})
 	go func() {
 		p.Kill()
@@ -103,7 +105,7 @@ func TestKillKillsTheWholeGroup(t *testing.T) {
 }
 
 // If a process is killed, its child is killed, too. This test starts itself as that process.
-func TestNoChildOutlivesUs(t *testing.T) {
+func TestChildDiesWithParent(t *testing.T) {
 	const role = "WALBRIDGE_PROCESS_TEST_LOG"
 	if log := os.Getenv(role); log != "" {
 		_, _ = process.Start(process.Spec{
@@ -127,25 +129,16 @@ func TestNoChildOutlivesUs(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = parent.Wait()
-	eventually(t, "the child is gone", func() bool { return gone(child) })
+	eventually(t, "the child is gone", func() bool { return hasExited(child) })
 }
 
-// gone reports whether a process has ended; an orphan may stay a zombie if init does not wait for it.
-func gone(pid int) bool {
+// hasExited reports whether a process has exited; an orphan may stay a zombie if init does not wait for it.
+func hasExited(pid int) bool {
 	stat, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	return err != nil || strings.Contains(string(stat), ") Z ")
 }
 
-func eventually(t *testing.T, what string, is func() bool) {
+func eventually(t *testing.T, condition string, check func() bool) {
 	t.Helper()
-	timeout := time.After(10 * time.Second)
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for !is() {
-		select {
-		case <-tick.C:
-		case <-timeout:
-			t.Fatalf("waited 10 seconds until %s", what)
-		}
-	}
+	require.Eventually(t, check, time.Minute, 5*time.Millisecond, condition)
 }

@@ -14,11 +14,11 @@ func tail(path string) []byte {
 		return fmt.Append(nil, err)
 	}
 	defer f.Close()
-	const most = 4 << 10
+	const maxBytes = 4 << 10
 	if size, err := f.Seek(0, io.SeekEnd); err == nil {
-		_, _ = f.Seek(max(0, size-most), io.SeekStart)
+		_, _ = f.Seek(max(0, size-maxBytes), io.SeekStart)
 	}
-	b, err := io.ReadAll(io.LimitReader(f, most))
+	b, err := io.ReadAll(io.LimitReader(f, maxBytes))
 	if err != nil {
 		return fmt.Append(nil, err)
 	}

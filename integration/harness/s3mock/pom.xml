@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Adobe's S3Mock, for install to copy; nothing is built from this. -->
+<!-- Adobe's S3Mock, downloaded by ./install. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.walbridge.integration</groupId>
@@ -12,7 +12,7 @@
       <artifactId>s3mock</artifactId>
       <version>4.12.4</version>
     </dependency>
-    <!-- Its own pom ends up with the version before the one that its logging needs. -->
+    <!-- S3Mock's own pom resolves an SLF4J version that is too old for its logging backend. -->
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-api</artifactId>

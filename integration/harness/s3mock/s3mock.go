@@ -1,4 +1,4 @@
-// Package s3mock runs Adobe's S3Mock, a second S3 server of other people's making, for tests.
+// Package s3mock runs Adobe's S3Mock, a second independent S3 implementation.
 package s3mock
 
 import (
@@ -14,13 +14,13 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/process"
 )
 
-// Server is a running server. It takes any credentials.
+// Server is a running server. It accepts any credentials.
 type Server struct {
 	process *process.Process
 	url     string
 }
 
-// Install fetches the server's jars, unless they are there, and returns their class path.
+// Install downloads the server's jars if necessary and returns their class path.
 func Install(ctx context.Context) (string, error) {
 	root, err := artifact.Root()
 	if err != nil {
@@ -34,7 +34,7 @@ func Install(ctx context.Context) (string, error) {
 	return filepath.Join(root, ".cache", "s3mock", "libs", "*"), nil
 }
 
-// Start starts a server with one bucket, whose objects are below dir. It returns when the server answers.
+// Start starts a server with one bucket, stored under dir, and waits until it is ready.
 func Start(ctx context.Context, dir, bucket string) (*Server, error) {
 	classPath, err := Install(ctx)
 	if err != nil {
@@ -62,7 +62,7 @@ func Start(ctx context.Context, dir, bucket string) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = s.process.Await(ctx, "it has its bucket", func(ctx context.Context) error { return s.has(ctx, bucket) })
+	err = s.process.Await(ctx, "it has its bucket", func(ctx context.Context) error { return s.headBucket(ctx, bucket) })
 	if err != nil {
 		s.process.Kill()
 		return nil, err
@@ -70,18 +70,18 @@ func Start(ctx context.Context, dir, bucket string) (*Server, error) {
 	return s, nil
 }
 
-func (s *Server) has(ctx context.Context, bucket string) error {
+func (s *Server) headBucket(ctx context.Context, bucket string) error {
 	r, err := http.NewRequestWithContext(ctx, http.MethodHead, s.url+"/"+bucket, nil)
 	if err != nil {
 		return err
 	}
-	answer, err := http.DefaultClient.Do(r)
+	response, err := http.DefaultClient.Do(r)
 	if err != nil {
 		return err
 	}
-	answer.Body.Close()
-	if answer.StatusCode != http.StatusOK {
-		return fmt.Errorf("bucket %s: status %d", bucket, answer.StatusCode)
+	response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return fmt.Errorf("bucket %s: status %d", bucket, response.StatusCode)
 	}
 	return nil
 }
@@ -89,5 +89,5 @@ func (s *Server) has(ctx context.Context, bucket string) error {
 // URL is the endpoint.
 func (s *Server) URL() string { return s.url }
 
-// Close ends the server.
+// Close stops the server.
 func (s *Server) Close() { s.process.Kill() }

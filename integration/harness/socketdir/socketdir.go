@@ -1,4 +1,4 @@
-// Package socketdir makes directories for tests whose processes listen on unix sockets.
+// Package socketdir creates temporary directories for tests that use Unix sockets.
 package socketdir
 
 import (
@@ -12,7 +12,7 @@ func New(t testing.TB) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "wal")
 	if err == nil {
-		err = os.Chmod(dir, 0o755) // Some tests have other users.
+		err = os.Chmod(dir, 0o755) // Some tests run processes as another user.
 	}
 	if err != nil {
 		t.Fatal(err)

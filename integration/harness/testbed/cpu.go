@@ -6,8 +6,8 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/process"
 )
 
-// CPU is the processor's time that the brokers and the daemons have used, without that of the JVMs' compilers: a broker
-// that has run for weeks compiles nothing.
+// CPU returns the CPU time used by the brokers and by the daemons. It excludes JIT compilation, which is negligible in
+// a long-running broker.
 func (t *Testbed) CPU() (brokers, daemons time.Duration, err error) {
 	for _, z := range t.Zones {
 		used, err := process.CPUTime(z.Broker.PID())

@@ -15,10 +15,10 @@ import (
 	"github.com/walbridge/walbridge/server/recordbatch"
 )
 
-// CompareLogs compares the record batches in two partitions' directories, from the first offset that both have: retention may have
-// deleted more from one of them. It returns how many bytes are the same, and how many more a has at its end, which is negative if b has
-// more. If the logs differ before that, it fails.
-func CompareLogs(a, b string) (same, more int64, err error) {
+// CompareLogs compares the record batches in two partition directories, starting at the higher of their first offsets.
+// It returns the number of matching bytes and the length of a's extra tail, which is negative if b is longer. It fails
+// if the logs diverge.
+func CompareLogs(a, b string) (matched, extra int64, err error) {
 	left, err := openSegments(a)
 	if err != nil {
 		return 0, 0, err
@@ -34,27 +34,27 @@ func CompareLogs(a, b string) (same, more int64, err error) {
 		x, offset, err := left.next(from)
 		y, offset2, err2 := right.next(from)
 		if err := errors.Join(err, err2); err != nil {
-			return same, 0, err
+			return matched, 0, err
 		}
 		if len(x) == 0 || len(y) == 0 {
-			return same, int64(len(x)) + left.rest - int64(len(y)) - right.rest, nil
+			return matched, int64(len(x)) + left.remaining - int64(len(y)) - right.remaining, nil
 		}
 		if !bytes.Equal(x, y) {
-			return same, 0, fmt.Errorf("wrong records: the logs differ at offset %d, where the other has %d", offset, offset2)
+			return matched, 0, fmt.Errorf("the logs diverge in the batches at offsets %d and %d", offset, offset2)
 		}
-		same += int64(len(x))
+		matched += int64(len(x))
 	}
 }
 
 // segments reads the record batches of a directory's segments.
 type segments struct {
-	// first is the offset at which the first segment begins.
+	// first is the base offset of the first segment.
 	first int64
 	files []*os.File
 	in    *bufio.Reader
 	batch []byte
-	// rest is how many bytes come after the last batch that was read.
-	rest int64
+	// remaining is the number of unread bytes.
+	remaining int64
 }
 
 func openSegments(dir string) (*segments, error) {
@@ -82,15 +82,15 @@ func openSegments(dir string) (*segments, error) {
 			s.close()
 			return nil, err
 		}
-		s.rest += info.Size()
+		s.remaining += info.Size()
 		all = append(all, io.LimitReader(f, info.Size())) // A broker may be writing.
 	}
 	s.in = bufio.NewReaderSize(io.MultiReader(all...), 1<<20)
 	return s, nil
 }
 
-// next returns the next batch that has offsets from there on, until the next call, and its first offset. It is empty at the end, which
-// may be a part of a batch if the broker was killed.
+// next returns the next batch that ends at or after from, and its base offset. The batch is valid until the next call.
+// It is empty at the end of the log, and a torn final batch is ignored.
 func (s *segments) next(from int64) ([]byte, int64, error) {
 	for {
 		head, err := s.in.Peek(recordbatch.HeaderSize)
@@ -102,12 +102,12 @@ func (s *segments) next(from int64) ([]byte, int64, error) {
 		}
 		h, ok := recordbatch.Parse(head)
 		if !ok {
-			return nil, 0, fmt.Errorf("wrong records: no record batch %d bytes before the end of %s", s.rest, filepath.Dir(s.files[0].Name()))
+			return nil, 0, fmt.Errorf("no record batch %d bytes before the end of %s", s.remaining, filepath.Dir(s.files[0].Name()))
 		}
-		if int64(h.Size) > s.rest {
+		if int64(h.Size) > s.remaining {
 			return nil, 0, nil
 		}
-		s.rest -= int64(h.Size)
+		s.remaining -= int64(h.Size)
 		s.batch = slices.Grow(s.batch[:0], h.Size)[:h.Size]
 		if _, err := io.ReadFull(s.in, s.batch); err != nil || h.LastOffset >= from {
 			return s.batch, h.BaseOffset, err

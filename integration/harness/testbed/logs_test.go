@@ -12,7 +12,7 @@ import (
 	"github.com/walbridge/walbridge/server/segment/segmenttest"
 )
 
-// Logs may have their segments begin at other offsets, but must have the same batches.
+// Segment boundaries may differ; batches may not.
 func TestCompareLogs(t *testing.T) {
 	const each = 10
 	var log [][]byte
@@ -23,7 +23,7 @@ func TestCompareLogs(t *testing.T) {
 	flipped := slices.Clone(log)
 	flipped[50] = bytes.Clone(log[50])
 	flipped[50][len(log[50])-1] ^= 1
-	// write begins a segment at each of these batches.
+	// write rolls a segment at each of the given batch indexes.
 	write := func(log [][]byte, at ...int) string {
 		dir := t.TempDir()
 		for i, first := range at {
@@ -42,33 +42,33 @@ func TestCompareLogs(t *testing.T) {
 	torn[99] = log[99][:20]
 	last := int64(len(log[99]))
 	for name, tc := range map[string]struct {
-		other      string
-		same, more int64
-		err        string
+		other          string
+		matched, extra int64
+		err            string
 	}{
-		"the same":          {write(log, 0), size, 0, ""},
-		"other segments":    {write(log, 0, 10, 70), size, 0, ""},
-		"the first deleted": {write(log, 20), size * 8 / 10, 0, ""},
-		"the last missing":  {write(log[:99], 0), size - last, last, ""},
-		"the last torn":     {write(torn, 0), size - last, last - 20, ""},
-		"one wrong bit":     {write(flipped, 0), 0, 0, "offset 500"},
-		"one missing":       {write(slices.Delete(slices.Clone(log), 30, 31), 0), 0, 0, "offset 300, where the other has 310"},
-		"no batches":        {write([][]byte{make([]byte, 100)}, 0), 0, 0, "no record batch 100 bytes before the end"},
-		"empty":             {write(nil), 0, 0, "no segments"},
+		"identical":        {write(log, 0), size, 0, ""},
+		"other boundaries": {write(log, 0, 10, 70), size, 0, ""},
+		"deleted head":     {write(log, 20), size * 8 / 10, 0, ""},
+		"missing tail":     {write(log[:99], 0), size - last, last, ""},
+		"torn tail":        {write(torn, 0), size - last, last - 20, ""},
+		"flipped bit":      {write(flipped, 0), 0, 0, "offsets 500"},
+		"gap":              {write(slices.Delete(slices.Clone(log), 30, 31), 0), 0, 0, "offsets 300 and 310"},
+		"no batches":       {write([][]byte{make([]byte, 100)}, 0), 0, 0, "no record batch 100 bytes before the end"},
+		"empty":            {write(nil), 0, 0, "no segments"},
 	} {
 		this := write(log, 0, 50)
-		same, more, err := CompareLogs(this, tc.other)
+		matched, extra, err := CompareLogs(this, tc.other)
 		if tc.err != "" {
 			if err == nil || !strings.Contains(err.Error(), tc.err) {
 				t.Errorf("%s: error %v, want %q", name, err, tc.err)
 			}
 			continue
 		}
-		if err != nil || same != tc.same || more != tc.more {
-			t.Errorf("%s: %d bytes are the same, and %d more, error %v; want %d and %d", name, same, more, err, tc.same, tc.more)
+		if err != nil || matched != tc.matched || extra != tc.extra {
+			t.Errorf("%s: got %d, %d, %v; want %d, %d", name, matched, extra, err, tc.matched, tc.extra)
 		}
-		if same, more, err := CompareLogs(tc.other, this); err != nil || same != tc.same || more != -tc.more {
-			t.Errorf("%s, the other way: %d bytes are the same, and %d more, error %v; want %d and %d", name, same, more, err, tc.same, -tc.more)
+		if matched, extra, err := CompareLogs(tc.other, this); err != nil || matched != tc.matched || extra != -tc.extra {
+			t.Errorf("%s, reversed: got %d, %d, %v; want %d, %d", name, matched, extra, err, tc.matched, -tc.extra)
 		}
 	}
 }

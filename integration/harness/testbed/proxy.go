@@ -14,29 +14,28 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 )
 
-// proxies lead to the zones of a testbed whose zones are loopback addresses, and count what goes through them from
-// another zone. The zero value has none.
+// proxies forwards and counts the traffic between loopback zones. The zero value is ready to use.
 type proxies struct {
-	crossed   atomic.Int64 // bytes between brokers
-	relayed   atomic.Int64 // bytes between daemons
-	listeners []net.Listener
+	brokerBytes atomic.Int64 // bytes between brokers
+	daemonBytes atomic.Int64 // bytes between daemons
+	listeners   []net.Listener
 
 	mu     sync.Mutex
 	closed bool
 	conns  map[net.Conn]bool
-	cuts   map[way]chan struct{} // closed when the way is mended
+	cuts   map[link]chan struct{} // closed when the link is healed
 }
 
-// way is from one zone to another, by their numbers: the third part of their addresses.
-type way struct{ from, to byte }
+// link is one direction between two zones, each identified by the third octet of its address.
+type link struct{ from, to byte }
 
-func (w way) back() way { return way{w.to, w.from} }
+func (w link) reverse() link { return link{w.to, w.from} }
 
-// add leads the port of the place's Via to the same port of its Host.
+// add forwards a port from place.Via to place.Host.
 func (p *proxies) add(place kafka.Place, port int) error {
 	l, err := net.Listen("tcp", net.JoinHostPort(place.Via, strconv.Itoa(port)))
 	if err != nil {
-		return fmt.Errorf("way to %s: %w", place.Host, err)
+		return fmt.Errorf("proxy for %s: %w", place.Host, err)
 	}
 	p.listeners = append(p.listeners, l)
 	go func() {
@@ -51,65 +50,65 @@ func (p *proxies) add(place kafka.Place, port int) error {
 	return nil
 }
 
-// serve carries a connection's bytes. A daemon's connection comes from its zone's address and goes on from the address
-// that the other zones know its broker by; a broker's comes from that of all loopback connections.
+// serve proxies one connection. A daemon connects from its zone's address, which is translated to the advertised
+// address of its broker. A broker connects from 127.0.0.1 and is identified by its client ID.
 func (p *proxies) serve(client *net.TCPConn, host string, port int) {
 	defer client.Close()
-	if !p.hold(client) {
+	if !p.track(client) {
 		return
 	}
-	defer p.release(client)
-	counter := &p.crossed
+	defer p.untrack(client)
+	counter := &p.brokerBytes
 	dialer := net.Dialer{}
 	from := bufio.NewReaderSize(client, 64<<10)
 	source := client.RemoteAddr().(*net.TCPAddr).IP.To4()
-	there := way{from: source[2], to: net.ParseIP(host).To4()[2]}
-	if there.from != 0 {
-		counter = &p.relayed
+	outbound := link{from: source[2], to: net.ParseIP(host).To4()[2]}
+	if outbound.from != 0 {
+		counter = &p.daemonBytes
 		dialer.LocalAddr = &net.TCPAddr{IP: net.IPv4(source[0], source[1], source[2], 2)}
 	} else {
-		there.from = brokerOf(from)
+		outbound.from = peekBrokerID(from)
 	}
-	if there.from == there.to {
-		counter = new(atomic.Int64) // It stays in its zone.
+	if outbound.from == outbound.to {
+		counter = new(atomic.Int64) // Not cross-AZ.
 	}
-	p.await(there) // A connection takes both directions.
-	p.await(there.back())
+	p.await(outbound) // The TCP handshake needs both directions.
+	p.await(outbound.reverse())
 	conn, err := dialer.Dial("tcp", net.JoinHostPort(host, strconv.Itoa(port)))
 	if err != nil {
 		return
 	}
 	server := conn.(*net.TCPConn)
 	defer server.Close()
-	if !p.hold(server) {
+	if !p.track(server) {
 		return
 	}
-	defer p.release(server)
+	defer p.untrack(server)
 	var group sync.WaitGroup
-	group.Go(func() { p.carry(there, server, client, from, counter) })
-	group.Go(func() { p.carry(there.back(), client, server, server, counter) })
+	group.Go(func() { p.forward(outbound, server, client, from, counter) })
+	group.Go(func() { p.forward(outbound.reverse(), client, server, server, counter) })
 	group.Wait()
 }
 
-var brokersClient = regexp.MustCompile(`^broker-(\d+)-`)
+var brokerClientID = regexp.MustCompile(`^broker-(\d+)-`)
 
-// brokerOf returns the number of the broker that sends Kafka's requests, by the client id of the first, or 0. That of a broker
-// which logs in has none, and is short.
-func brokerOf(requests *bufio.Reader) byte {
+// peekBrokerID returns the broker ID in the first request's client ID. It returns 0 if there is none, as at the start
+// of a SASL handshake.
+func peekBrokerID(requests *bufio.Reader) byte {
 	const header = 4 + 2 + 2 + 4 + 2
 	if _, err := requests.Peek(1); err != nil {
 		return 0
 	}
 	b, _ := requests.Peek(requests.Buffered())
-	if id := brokersClient.FindSubmatch(b[min(header, len(b)):]); id != nil {
-		n, _ := strconv.Atoi(string(id[1])) // It is a digit.
+	if id := brokerClientID.FindSubmatch(b[min(header, len(b)):]); id != nil {
+		n, _ := strconv.Atoi(string(id[1])) // The pattern matches only digits.
 		return byte(n)
 	}
 	return 0
 }
 
-// carry copies what in yields of from until the end, and passes that on. An error ends both directions.
-func (p *proxies) carry(w way, to, from *net.TCPConn, in io.Reader, counter *atomic.Int64) {
+// forward copies one direction of a connection and propagates EOF. in reads from from. An error closes both sides.
+func (p *proxies) forward(w link, to, from *net.TCPConn, in io.Reader, counter *atomic.Int64) {
 	buffer := make([]byte, 64<<10)
 	for {
 		n, err := in.Read(buffer)
@@ -130,38 +129,38 @@ func (p *proxies) carry(w way, to, from *net.TCPConn, in io.Reader, counter *ato
 	}
 }
 
-// cut has nothing pass on the way until mend. What is sent meanwhile arrives then, as TCP has it.
-func (p *proxies) cut(w way) {
+// cut blocks the link until heal. Data is delayed rather than lost, as with TCP retransmission.
+func (p *proxies) cut(w link) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.cuts == nil {
-		p.cuts = map[way]chan struct{}{}
+		p.cuts = map[link]chan struct{}{}
 	}
 	if p.cuts[w] == nil && !p.closed {
 		p.cuts[w] = make(chan struct{})
 	}
 }
 
-func (p *proxies) mend() {
+func (p *proxies) heal() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for w, mended := range p.cuts {
-		close(mended)
+	for w, healed := range p.cuts {
+		close(healed)
 		delete(p.cuts, w)
 	}
 }
 
-// await returns when the way is not cut.
-func (p *proxies) await(w way) {
+// await blocks while the link is cut.
+func (p *proxies) await(w link) {
 	p.mu.Lock()
-	mended := p.cuts[w]
+	healed := p.cuts[w]
 	p.mu.Unlock()
-	if mended != nil {
-		<-mended
+	if healed != nil {
+		<-healed
 	}
 }
 
-func (p *proxies) hold(conns ...net.Conn) bool {
+func (p *proxies) track(conns ...net.Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
@@ -176,7 +175,7 @@ func (p *proxies) hold(conns ...net.Conn) bool {
 	return true
 }
 
-func (p *proxies) release(conns ...net.Conn) {
+func (p *proxies) untrack(conns ...net.Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, c := range conns {
@@ -194,5 +193,5 @@ func (p *proxies) close() {
 		_ = c.Close()
 	}
 	p.mu.Unlock()
-	p.mend()
+	p.heal()
 }

@@ -10,12 +10,12 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 )
 
-// echo returns a connection through p to a server in the second zone that sends back what it gets.
+// echo returns a connection through p to an echo server in zone 2.
 func echo(t *testing.T, p *proxies) *net.TCPConn {
 	const port = "127.0.2.1:0"
 	echo, err := net.Listen("tcp", port)
 	if err != nil {
-		t.Skip(err) // Not every system has all of 127.0.0.0/8.
+		t.Fatal(err)
 	}
 	t.Cleanup(func() { echo.Close() })
 	go func() {
@@ -37,7 +37,7 @@ func echo(t *testing.T, p *proxies) *net.TCPConn {
 	return c
 }
 
-// The first request of a broker that logs in is short.
+// The first request of a SASL handshake has no client ID.
 func TestShortRequest(t *testing.T) {
 	c := echo(t, new(proxies))
 	request := []byte("\x00\x00\x00\x0a\x00\x12\x00\x00\x00\x00\x00\x00\xff\xff")
@@ -50,11 +50,11 @@ func TestShortRequest(t *testing.T) {
 	}
 }
 
-// A cut way holds what is sent, in its direction only, and lets it pass once it is mended.
+// A cut delays the traffic of one link until it is healed.
 func TestCut(t *testing.T) {
 	var p proxies
 	c := echo(t, &p)
-	// The first request says that it comes from broker 3, in the third zone.
+	// The client ID identifies broker 3, in zone 3.
 	in := bufio.NewReader(c)
 	request := "\x00\x00\x00\x18\x00\x01\x00\x0f\x00\x00\x00\x00\x00\x12broker-3-fetcher-0\n"
 	exchange := func(limit time.Duration) error {
@@ -67,28 +67,28 @@ func TestCut(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	const soon, late = 100 * time.Millisecond, 10 * time.Second
+	const shortTimeout, longTimeout = 100 * time.Millisecond, 10 * time.Second
 	send()
-	if err := exchange(late); err != nil {
+	if err := exchange(longTimeout); err != nil {
 		t.Fatal(err)
 	}
-	p.cut(way{1, 2})
+	p.cut(link{1, 2})
 	send()
-	if err := exchange(late); err != nil {
+	if err := exchange(longTimeout); err != nil {
 		t.Errorf("after a cut between other zones: %v", err)
 	}
-	for _, w := range []way{{3, 2}, {2, 3}} {
+	for _, w := range []link{{3, 2}, {2, 3}} {
 		p.cut(w)
 		send()
-		if exchange(soon) == nil {
+		if exchange(shortTimeout) == nil {
 			t.Errorf("bytes pass although %v is cut", w)
 		}
-		p.mend()
-		if err := exchange(late); err != nil {
-			t.Errorf("after %v was mended: %v", w, err)
+		p.heal()
+		if err := exchange(longTimeout); err != nil {
+			t.Errorf("after %v was healed: %v", w, err)
 		}
 	}
-	if p.crossed.Load()+p.relayed.Load() == 0 {
-		t.Error("nothing counts as going from zone to zone")
+	if p.brokerBytes.Load()+p.daemonBytes.Load() == 0 {
+		t.Error("no cross-AZ bytes were counted")
 	}
 }

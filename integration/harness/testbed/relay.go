@@ -20,7 +20,7 @@ func (t *Testbed) SetRelay(ctx context.Context, on bool) error {
 	return kafka.Configure(ctx, t.Admin(), []kadm.AlterConfig{{Name: "walbridge.relay.enable", Value: &value}})
 }
 
-// Relay has followers replicate through the store, or directly, and returns when all of them do.
+// Relay enables or disables the relay and waits until all followers have switched.
 func (t *Testbed) Relay(ctx context.Context, on bool) error {
 	if err := t.SetRelay(ctx, on); err != nil {
 		return err
@@ -33,35 +33,35 @@ func (t *Testbed) Relay(ctx context.Context, on bool) error {
 
 // AwaitDirect waits until no replica fetcher is connected through a daemon.
 func (t *Testbed) AwaitDirect(ctx context.Context) error {
-	return await.Until(ctx, settled, "all followers fetch directly", func(ctx context.Context) error {
-		return t.fetchers(ctx, func(fetchers uint32) bool { return fetchers == 0 })
+	return await.Until(ctx, convergenceTimeout, "all followers fetch directly", func(ctx context.Context) error {
+		return t.checkFetchers(ctx, func(fetchers uint32) bool { return fetchers == 0 })
 	})
 }
 
 // AwaitRelayed waits until Relayed returns nil.
 func (t *Testbed) AwaitRelayed(ctx context.Context) error {
-	return await.Until(ctx, settled, "all followers fetch through the store", t.Relayed)
+	return await.Until(ctx, convergenceTimeout, "all followers fetch through the relay", t.Relayed)
 }
 
-// Relayed returns nil if every broker fetches from every other one through the store. Every broker must lead a relayed
+// Relayed returns nil if every broker fetches from every other one through the relay. Every broker must lead a relayed
 // partition that has replicas on all others.
 func (t *Testbed) Relayed(ctx context.Context) error {
-	return t.fetchers(ctx, func(fetchers uint32) bool { return fetchers > 0 })
+	return t.checkFetchers(ctx, func(fetchers uint32) bool { return fetchers > 0 })
 }
 
-// fetchers returns an error unless the number of relayed fetchers is right between all brokers.
-func (t *Testbed) fetchers(ctx context.Context, right func(uint32) bool) error {
+// checkFetchers returns an error unless the number of relayed fetchers is valid for every pair of brokers.
+func (t *Testbed) checkFetchers(ctx context.Context, valid func(uint32) bool) error {
 	for _, z := range t.Zones {
 		status, err := z.Status(ctx)
 		if err != nil {
 			return err
 		}
 		if len(status.GetRelay().GetPeers()) < len(t.Zones)-1 {
-			return fmt.Errorf("the daemon of %s knows %d peers", z.Name, len(status.GetRelay().GetPeers()))
+			return fmt.Errorf("the daemon of %s has %d peers", z.Name, len(status.GetRelay().GetPeers()))
 		}
 		for _, p := range status.GetRelay().GetPeers() {
-			if !right(p.GetFetchers()) {
-				return fmt.Errorf("broker %d has %d relayed fetchers at broker %d; there fetches are direct because %q",
+			if !valid(p.GetFetchers()) {
+				return fmt.Errorf("broker %d has %d relayed fetchers at broker %d; fallback reason: %q",
 					p.GetBrokerId(), p.GetFetchers(), z.Broker.ID, p.GetFallbackReason())
 			}
 		}
@@ -69,7 +69,7 @@ func (t *Testbed) fetchers(ctx context.Context, right func(uint32) bool) error {
 	return nil
 }
 
-// Status is what the zone's daemon says of itself.
+// Status returns the status of the zone's daemon. It times out after 5 s.
 func (z *Zone) Status(ctx context.Context) (*walbridgev1.GetStatusResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()

@@ -1,5 +1,5 @@
-// Package testbed runs a stock Kafka cluster over several zones on this machine: in each zone a broker, its daemon and
-// a bucket of S3 Express One Zone. It counts the bytes that go from zone to zone, which is what clouds bill.
+// Package testbed runs a multi-AZ Kafka cluster on this machine and counts its cross-AZ traffic. Each zone has a
+// broker, its daemon and a fake S3 Express One Zone bucket.
 package testbed
 
 import (
@@ -27,47 +27,47 @@ import (
 
 // Config describes a testbed. Dir must be set.
 type Config struct {
-	// Dir holds everything. Its path must be short enough for sockets.
+	// Dir holds all logs and data. Its path must be short enough for Unix sockets.
 	Dir string
-	// Zones is how many there are, each with one broker; default 3.
+	// Zones is the number of zones, each with one broker. Default 3.
 	Zones int
 	// BucketOnlyZones is the number of additional zones that have a bucket but no broker.
 	BucketOnlyZones int
-	// Kafka describes the brokers. Their number, directory and places are the testbed's.
+	// Kafka configures the brokers. The testbed overrides their number, directory and networks.
 	Kafka kafka.Config
-	// Namespaces puts each zone into a network namespace of its own, which takes root. Otherwise the zones have loopback
-	// addresses, and only what goes from broker to broker and from daemon to daemon counts as going from zone to zone.
+	// Namespaces puts each zone into its own network namespace, which requires root. Otherwise the zones use loopback
+	// addresses, and proxies count the traffic between brokers and between daemons.
 	Namespaces bool
-	// Delay is what a packet takes from one zone to another, if they are apart.
+	// Delay is the one-way cross-AZ latency. It requires Namespaces.
 	Delay time.Duration
-	// Append and Read are how long the buckets take.
+	// Append and Read are the buckets' simulated latencies.
 	Append, Read time.Duration
-	// ZonesDir, if set, has a directory for each zone, which the daemons use in place of buckets.
+	// ZonesDir, if set, replaces the fake S3 buckets with file buckets under this directory.
 	ZonesDir string
-	// Buckets are the URLs of other buckets than the testbed's own, by zone, and Env is what the daemons need to use them.
+	// Buckets, if set, maps zone names to the URLs of external buckets. Env holds their credentials.
 	Buckets map[string]string
 	Env     []string
-	// Observe is told how long a bucket did take for a request: a timer fires late, now more and now less.
+	// Observe, if set, receives the actual latency of each bucket request, including timer jitter.
 	Observe func(op string, took time.Duration)
-	// Relay are further keys of the daemons' relay section.
+	// Relay holds additional keys for the daemons' relay section.
 	Relay map[string]string
 	// RelayAll selects every topic for the relay, whatever its volume and acks. Default: automatic routing.
 	RelayAll bool
-	// Daemons is added to the configuration of the daemons.
+	// Daemons is YAML that is appended to the daemons' configuration.
 	Daemons string
 	// Stock leaves out the daemons and the agent.
 	Stock bool
-	// ZoneReads has consumers read from the broker in their own zone. The zones must be apart.
+	// ZoneReads installs the zone-aware replica selector. It requires Namespaces.
 	ZoneReads bool
-	// Upload has the brokers upload these topics, a list of regular expressions. Default: none.
+	// Upload selects the topics to upload, as comma-separated regular expressions. Default: none.
 	Upload string
 	// Prepare, if set, may change each zone's broker before it starts, with its daemon running.
 	Prepare func(*Zone) error
-	// Fast has the brokers run as fast as they can, for measurements. Default: they start twice as fast.
+	// Fast tunes the JVMs for throughput, for benchmarks. By default they are tuned for startup time.
 	Fast bool
 }
 
-// InMemory is the directory for brokers' logs that are to be measured: with a disk its write-back would be, too.
+// InMemory returns a tmpfs directory if one exists, to keep disk write-back out of measurements.
 func InMemory() string {
 	const shm = "/dev/shm"
 	if info, err := os.Stat(shm); err == nil && info.IsDir() {
@@ -79,7 +79,8 @@ func InMemory() string {
 // NamespacesSupported reports whether this process may put zones into network namespaces.
 func NamespacesSupported() bool { return netns.Supported() }
 
-// Testbed is a cluster and what belongs to it. Its methods are for one goroutine, but for Crossed.
+// Testbed is a running cluster with its daemons and buckets. Starting and stopping its processes is not safe for
+// concurrent use.
 type Testbed struct {
 	Cluster *kafka.Cluster
 	// Zones are the zones of the brokers 1, 2, …
@@ -90,17 +91,16 @@ type Testbed struct {
 	cfg     Config
 	network *netns.Network
 	clients *netns.Host
-	subnets []string // with their zones
+	subnets []string // CIDR=zone
 	proxies proxies
 	// daemons is the configuration that all daemons share.
 	daemons daemon.Config
-	// relayPort is where all daemons listen for each other.
+	// relayPort is the port of every daemon's relay listener.
 	relayPort int
 	client    *kgo.Client
 }
 
-// Start starts all of it and returns when every broker serves. Followers do not replicate through the store yet: see
-// Relay.
+// Start returns once every broker has joined the cluster. The relay is initially disabled; see [Testbed.Relay].
 func Start(ctx context.Context, cfg Config) (_ *Testbed, err error) {
 	cfg.Zones = cmp.Or(cfg.Zones, 3)
 	t := &Testbed{cfg: cfg}
@@ -110,7 +110,7 @@ func Start(ctx context.Context, cfg Config) (_ *Testbed, err error) {
 		}
 	}()
 	process.Prefer()
-	if err := t.place(); err != nil {
+	if err := t.createZones(); err != nil {
 		return nil, err
 	}
 	if t.Cluster, err = t.newCluster(ctx); err != nil {
@@ -124,7 +124,7 @@ func Start(ctx context.Context, cfg Config) (_ *Testbed, err error) {
 			z.Broker.Properties["walbridge.selector.subnets"] = strings.Join(t.subnets, ",")
 		}
 	}
-	if err := t.connect(); err != nil {
+	if err := t.startProxies(); err != nil {
 		return nil, err
 	}
 	if !cfg.Stock {
@@ -153,8 +153,8 @@ func Start(ctx context.Context, cfg Config) (_ *Testbed, err error) {
 	return t, err
 }
 
-// place makes the zones and decides on their addresses.
-func (t *Testbed) place() error {
+// createZones creates the zones and assigns their addresses.
+func (t *Testbed) createZones() error {
 	if t.cfg.Namespaces {
 		t.network = netns.New(t.cfg.Delay)
 		var err error
@@ -205,14 +205,14 @@ func (t *Testbed) newCluster(ctx context.Context) (*kafka.Cluster, error) {
 	if t.cfg.RelayAll {
 		cfg.Properties["walbridge.topics.include"] = ".*"
 	}
-	// A broker that dies is missed soon.
+	// Detect failed brokers sooner than Kafka's default of 9 s.
 	cfg.Properties["broker.session.timeout.ms"] = cmp.Or(cfg.Properties["broker.session.timeout.ms"], "6000")
 	t.cfg.Kafka = cfg
 	return kafka.New(ctx, cfg)
 }
 
-// connect makes the ways from zone to zone that are counted, unless the network does that.
-func (t *Testbed) connect() error {
+// startProxies starts the proxies that count cross-AZ traffic on loopback.
+func (t *Testbed) startProxies() error {
 	if t.cfg.Namespaces {
 		return nil
 	}
@@ -226,36 +226,36 @@ func (t *Testbed) connect() error {
 	return nil
 }
 
-// Client is what a client of the brokers needs. It is in no zone: what it sends and gets does not count.
+// Client returns the options for a Kafka client. Its traffic is not counted as cross-AZ.
 func (t *Testbed) Client() []kgo.Opt {
 	return append(slices.Clone(t.cfg.Kafka.Client), kgo.SeedBrokers(t.Cluster.Addresses()...), kgo.AlwaysRetryEOF())
 }
 
-// Host makes a host for clients in the zone. The zones must be apart.
+// Host adds a client host to the zone. It requires Namespaces.
 func (t *Testbed) Host(z *Zone) (*netns.Host, error) { return t.network.Add(z.Name) }
 
-// Admin is a client for administration.
+// Admin returns the shared admin client, which the caller must not close.
 func (t *Testbed) Admin() *kadm.Client { return kadm.NewClient(t.client) }
 
-// CrossAZBytes is how many bytes have gone from one zone to another so far.
+// CrossAZBytes returns the total cross-AZ traffic so far.
 func (t *Testbed) CrossAZBytes() int64 {
 	if t.network != nil {
 		return t.network.CrossAZBytes()
 	}
-	return t.proxies.crossed.Load() + t.RelayLinkBytes()
+	return t.proxies.brokerBytes.Load() + t.RelayLinkBytes()
 }
 
 // RelayLinkBytes returns the part of CrossAZBytes that was exchanged between daemons. It is zero with Namespaces.
-func (t *Testbed) RelayLinkBytes() int64 { return t.proxies.relayed.Load() }
+func (t *Testbed) RelayLinkBytes() int64 { return t.proxies.daemonBytes.Load() }
 
-// Cut has nothing pass from one zone's broker and daemon to the other's until Mend, while clients, controllers and buckets
-// are still reached. The zones must not be apart.
-func (t *Testbed) Cut(from, to *Zone) { t.proxies.cut(way{byte(from.Broker.ID), byte(to.Broker.ID)}) }
+// Cut blocks broker and daemon traffic in one direction until Heal. Clients, controllers and buckets stay reachable. It
+// has no effect with Namespaces.
+func (t *Testbed) Cut(from, to *Zone) { t.proxies.cut(link{byte(from.Broker.ID), byte(to.Broker.ID)}) }
 
-// Heal ends every Cut.
-func (t *Testbed) Heal() { t.proxies.mend() }
+// Heal reverts every Cut.
+func (t *Testbed) Heal() { t.proxies.heal() }
 
-// ExitErr says whether something that ought to run does not.
+// ExitErr returns an error if a broker or daemon has exited.
 func (t *Testbed) ExitErr() error {
 	var errs []error
 	for _, z := range t.Zones {
@@ -267,7 +267,7 @@ func (t *Testbed) ExitErr() error {
 	return errors.Join(errs...)
 }
 
-// Close ends every process. The files stay.
+// Close kills all processes and keeps their files.
 func (t *Testbed) Close() {
 	if t.client != nil {
 		t.client.Close()

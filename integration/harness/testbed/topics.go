@@ -14,26 +14,25 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 )
 
-// settled is how long a cluster may take to get into order.
-const settled = 3 * time.Minute
+// convergenceTimeout bounds each wait for a cluster state.
+const convergenceTimeout = 3 * time.Minute
 
-// CreateTopic creates a topic with a replica in each zone, and returns when all of them are in sync. Every broker leads as
-// many partitions.
+// CreateTopic creates a topic with a replica in each zone and evenly spread leaders, and waits for a full ISR.
 func (t *Testbed) CreateTopic(ctx context.Context, name string, partitions int, configs map[string]string) error {
 	var replicas [][]int32
 	for id := range partitions {
-		replicas = append(replicas, t.ledBy(id%len(t.Zones)))
+		replicas = append(replicas, t.replicasLedBy(id%len(t.Zones)))
 	}
 	return t.CreateTopicOn(ctx, name, configs, replicas...)
 }
 
 // CreateTopicLedBy is CreateTopic with one leader for all partitions.
 func (t *Testbed) CreateTopicLedBy(ctx context.Context, name string, partitions int, leader int32) error {
-	return t.CreateTopicOn(ctx, name, nil, slices.Repeat([][]int32{t.ledBy(int(leader) - 1)}, partitions)...)
+	return t.CreateTopicOn(ctx, name, nil, slices.Repeat([][]int32{t.replicasLedBy(int(leader) - 1)}, partitions)...)
 }
 
-// ledBy returns all brokers, that of the zone first.
-func (t *Testbed) ledBy(zone int) (replicas []int32) {
+// replicasLedBy returns all broker IDs, starting with the given zone's.
+func (t *Testbed) replicasLedBy(zone int) (replicas []int32) {
 	for i := range t.Zones {
 		replicas = append(replicas, int32(t.Zones[(zone+i)%len(t.Zones)].Broker.ID))
 	}
@@ -48,17 +47,17 @@ func (t *Testbed) CreateTopicOn(ctx context.Context, name string, configs map[st
 	return t.AwaitInSync(ctx, name)
 }
 
-// AwaitInSync waits until every replica of the topic is in sync, and its preferred leaders lead.
+// AwaitInSync waits until every partition has a full ISR and its preferred leader. It triggers elections as needed.
 func (t *Testbed) AwaitInSync(ctx context.Context, topic string) error {
-	return await.Until(ctx, settled, "the replicas of "+topic+" are in sync", func(ctx context.Context) error {
-		partitions, err := t.seen(ctx, topic)
+	return await.Until(ctx, convergenceTimeout, "the replicas of "+topic+" are in sync", func(ctx context.Context) error {
+		partitions, err := t.describeTopic(ctx, topic)
 		if err != nil {
 			return err
 		}
 		elect := kadm.TopicsSet{}
 		for _, p := range partitions {
 			if len(p.ISR) != len(p.Replicas) {
-				return fmt.Errorf("%s-%d: in sync %v of %v", topic, p.Partition, p.ISR, p.Replicas)
+				return fmt.Errorf("%s-%d: ISR %v, replicas %v", topic, p.Partition, p.ISR, p.Replicas)
 			}
 			if p.Leader != p.Replicas[0] {
 				elect.Add(topic, p.Partition)
@@ -70,11 +69,11 @@ func (t *Testbed) AwaitInSync(ctx context.Context, topic string) error {
 		if _, err := t.Admin().ElectLeaders(ctx, kadm.ElectPreferredReplica, elect); err != nil {
 			return err
 		}
-		return fmt.Errorf("%s has other leaders than the preferred ones", topic)
+		return fmt.Errorf("%s has non-preferred leaders", topic)
 	})
 }
 
-// Assign asks for other replicas of every partition of the topic, the preferred leader first, and does not wait for them.
+// Assign starts a reassignment of every partition of the topic. The first replica is the preferred leader.
 func (t *Testbed) Assign(ctx context.Context, topic string, replicas func(partition int32) []int32) error {
 	partitions, err := t.partitions(ctx, topic)
 	if err != nil {
@@ -91,16 +90,16 @@ func (t *Testbed) Assign(ctx context.Context, topic string, replicas func(partit
 	return nil
 }
 
-// Move gives every partition of the topic these replicas, the leader first, and returns when all of them are in sync.
+// Move reassigns every partition of the topic to the replicas, leader first, and waits for a full ISR.
 func (t *Testbed) Move(ctx context.Context, topic string, replicas ...int32) error {
 	if err := t.Assign(ctx, topic, func(int32) []int32 { return replicas }); err != nil {
 		return err
 	}
-	err := await.Until(ctx, settled, "the replicas of "+topic+" have moved", func(ctx context.Context) error {
-		partitions, err := t.seen(ctx, topic)
+	err := await.Until(ctx, convergenceTimeout, "the replicas of "+topic+" have moved", func(ctx context.Context) error {
+		partitions, err := t.describeTopic(ctx, topic)
 		for _, p := range partitions {
 			if !slices.Equal(p.Replicas, replicas) {
-				return fmt.Errorf("those of %s-%d are %v", topic, p.Partition, p.Replicas)
+				return fmt.Errorf("%s-%d has replicas %v", topic, p.Partition, p.Replicas)
 			}
 		}
 		return err
@@ -111,11 +110,11 @@ func (t *Testbed) Move(ctx context.Context, topic string, replicas ...int32) err
 	return t.AwaitInSync(ctx, topic)
 }
 
-// ElectUnclean has the broker lead every partition of the topic, although it was not in sync when the last leader died.
+// ElectUnclean triggers unclean leader elections until the broker leads every partition of the topic.
 func (t *Testbed) ElectUnclean(ctx context.Context, topic string, leader int32) error {
-	what := fmt.Sprintf("broker %d leads %s", leader, topic)
-	return await.Until(ctx, settled, what, func(ctx context.Context) error {
-		partitions, err := t.seen(ctx, topic)
+	condition := fmt.Sprintf("broker %d leads %s", leader, topic)
+	return await.Until(ctx, convergenceTimeout, condition, func(ctx context.Context) error {
+		partitions, err := t.describeTopic(ctx, topic)
 		if err != nil {
 			return err
 		}
@@ -133,8 +132,8 @@ func (t *Testbed) ElectUnclean(ctx context.Context, topic string, leader int32) 
 	})
 }
 
-// SwapLogDirs moves each of the topic's replicas on the zone's broker to another log directory, and returns when they are
-// there. The broker must have two.
+// SwapLogDirs moves each of the broker's replicas of the topic to its other log directory, and waits for completion.
+// The broker must have two log directories.
 func (t *Testbed) SwapLogDirs(ctx context.Context, z *Zone, topic string) error {
 	broker, dirs := int32(z.Broker.ID), z.Broker.LogDirs
 	partitions, err := t.partitions(ctx, topic)
@@ -164,7 +163,7 @@ func (t *Testbed) SwapLogDirs(ctx context.Context, z *Zone, topic string) error 
 	if err != nil {
 		return fmt.Errorf("move replicas of %s on broker %d: %w", topic, broker, err)
 	}
-	return await.Until(ctx, settled, "the replicas of "+topic+" are in other directories", func(ctx context.Context) error {
+	return await.Until(ctx, convergenceTimeout, "the replicas of "+topic+" are in other directories", func(ctx context.Context) error {
 		now, err := t.Admin().DescribeBrokerLogDirs(ctx, broker, all)
 		if err != nil {
 			return err
@@ -178,17 +177,17 @@ func (t *Testbed) SwapLogDirs(ctx context.Context, z *Zone, topic string) error 
 	})
 }
 
-// partitions returns those of the topic, once a broker that is asked knows it: brokers learn of a new topic one by one.
+// partitions is like describeTopic, but waits for a new topic's metadata to propagate.
 func (t *Testbed) partitions(ctx context.Context, topic string) (partitions []kadm.PartitionDetail, err error) {
-	err = await.Until(ctx, settled, "a broker knows "+topic, func(ctx context.Context) (err error) {
-		partitions, err = t.seen(ctx, topic)
+	err = await.Until(ctx, convergenceTimeout, "the metadata includes "+topic, func(ctx context.Context) (err error) {
+		partitions, err = t.describeTopic(ctx, topic)
 		return err
 	})
 	return partitions, err
 }
 
-// seen returns the partitions of the topic as some broker sees them now.
-func (t *Testbed) seen(ctx context.Context, topic string) ([]kadm.PartitionDetail, error) {
+// describeTopic returns the topic's partitions from any broker's metadata.
+func (t *Testbed) describeTopic(ctx context.Context, topic string) ([]kadm.PartitionDetail, error) {
 	topics, err := t.Admin().ListTopics(ctx, topic)
 	if err == nil {
 		err = topics[topic].Err

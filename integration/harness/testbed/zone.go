@@ -17,11 +17,11 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/upload"
 )
 
-// Zone is one zone: a broker whose rack it is, the broker's daemon, and a bucket.
+// Zone is an availability zone with a broker, its daemon and a bucket. Name is the broker's rack.
 type Zone struct {
 	Name   string
 	Broker *kafka.Broker
-	// Daemon is nil in a stock cluster, and Bucket there and if the daemons use something else.
+	// Daemon and Bucket are nil in a stock cluster. Bucket is also nil with file or external buckets.
 	Daemon *daemon.Daemon
 	Bucket *s3test.Server
 
@@ -29,10 +29,10 @@ type Zone struct {
 	place   kafka.Place
 }
 
-// target is the broker's setting that says where its daemon is.
-const target = "rwsm.config.target"
+// targetKey is the broker property for the daemon's address.
+const targetKey = "rwsm.config.target"
 
-// keepBytes is what a bucket keeps if only followers need it: more than those that keep up ever read.
+// keepBytes caps the memory of a bucket that only the relay uses. In-sync followers never lag this far.
 const keepBytes = 256 << 20
 
 func zoneName(index int) string { return fmt.Sprintf("zone-%c", 'a'+index) }
@@ -102,7 +102,7 @@ func (z *Zone) startDaemon(ctx context.Context, subdir string) (err error) {
 	if z.Daemon, err = daemon.New(ctx, cfg); err != nil {
 		return err
 	}
-	z.Broker.Properties[target] = z.Daemon.Target()
+	z.Broker.Properties[targetKey] = z.Daemon.Target()
 	if t.cfg.Upload != "" {
 		maps.Copy(z.Broker.Properties, upload.Settings(z.Daemon.Target(), t.cfg.Upload))
 	}
@@ -124,7 +124,7 @@ func (z *Zone) Replacement(ctx context.Context) (r *Zone, err error) {
 	return r, nil
 }
 
-// settings are the daemon's beyond its zones.
+// settings returns the daemon's additional YAML configuration.
 func (z *Zone) settings() string {
 	var s strings.Builder
 	listen := "tcp://" + net.JoinHostPort(z.place.Host, strconv.Itoa(z.testbed.relayPort))
@@ -135,7 +135,7 @@ func (z *Zone) settings() string {
 	return s.String() + z.testbed.cfg.Daemons
 }
 
-// Lose kills the broker and the daemon of the zone, and has its bucket fail every request.
+// Lose simulates an AZ outage: it kills the broker and the daemon, and fails all bucket requests.
 func (z *Zone) Lose() {
 	z.Broker.Kill()
 	if z.Daemon != nil {
@@ -144,7 +144,7 @@ func (z *Zone) Lose() {
 	}
 }
 
-// Return brings a lost zone back, with what its broker and its bucket had.
+// Return ends an AZ outage. The broker and the bucket keep their data.
 func (z *Zone) Return(ctx context.Context) error {
 	if z.Daemon != nil {
 		z.Bucket.Heal()
@@ -161,7 +161,7 @@ func (z *Zone) Uninstall(ctx context.Context) error {
 		return err
 	}
 	z.Broker.Options = nil
-	delete(z.Broker.Properties, target)
+	delete(z.Broker.Properties, targetKey)
 	if err := z.Broker.Start(ctx); err != nil {
 		return err
 	}

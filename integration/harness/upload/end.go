@@ -20,19 +20,18 @@ import (
 // timeout is how long the upload may take to reach the log ends.
 const timeout = time.Minute
 
-// AwaitEnd waits until everything in the partitions is uploaded. Nothing may be produced meanwhile. After a minute it
-// fails with what is missing.
+// AwaitEnd waits up to a minute until the partitions are uploaded to their end offsets. Producers must be stopped.
 func AwaitEnd(ctx context.Context, d *daemon.Daemon, admin *kadm.Client, partitions []load.Partition) error {
 	return await.Until(ctx, timeout, "everything is uploaded", func(ctx context.Context) error {
-		if err := atEnd(ctx, d, admin, partitions); err != nil {
+		if err := checkUploaded(ctx, d, admin, partitions); err != nil {
 			return errors.Join(err, d.ExitErr())
 		}
 		return nil
 	})
 }
 
-// atEnd compares the content of the zones with the broker's log ends.
-func atEnd(ctx context.Context, d *daemon.Daemon, admin *kadm.Client, partitions []load.Partition) error {
+// checkUploaded compares the WAL's end offsets with the broker's.
+func checkUploaded(ctx context.Context, d *daemon.Daemon, admin *kadm.Client, partitions []load.Partition) error {
 	stored, err := Stored(ctx, d)
 	if err != nil {
 		return err
@@ -59,12 +58,12 @@ func atEnd(ctx context.Context, d *daemon.Daemon, admin *kadm.Client, partitions
 		}
 	}
 	if len(behind) > 0 {
-		return fmt.Errorf("%d partitions are not in the WAL to their log end, such as %s", len(behind), behind[0])
+		return fmt.Errorf("the upload of %d partitions is incomplete; first: %s", len(behind), behind[0])
 	}
 	return nil
 }
 
-// End returns the first offset from start on that the entries, all of one partition and topic id, do not hold.
+// End returns the first offset at or after start that is missing from entries, which must belong to one partition.
 func End(start int64, entries []*framev1.Entry) int64 {
 	var sections []storedlog.Section
 	for _, e := range entries {
@@ -76,8 +75,8 @@ func End(start int64, entries []*framev1.Entry) int64 {
 	return log.End(start)
 }
 
-// Stored returns the entries that the daemon's broker has stored, by partition. An object with a problem ends in an append
-// that was never acknowledged; if it was more than that, offsets are missing.
+// Stored returns the WAL entries of the daemon's broker by partition. It ignores per-object errors: a torn final append
+// was never acknowledged, and any other damage shows up as missing offsets.
 func Stored(ctx context.Context, d *daemon.Daemon) (map[load.Partition][]*framev1.Entry, error) {
 	stored := map[load.Partition][]*framev1.Entry{}
 	broker := d.BrokerID()
@@ -91,7 +90,7 @@ func Stored(ctx context.Context, d *daemon.Daemon) (map[load.Partition][]*framev
 		}
 	}
 	if !errors.Is(err, io.EOF) {
-		return nil, fmt.Errorf("list what is stored: %w", err)
+		return nil, fmt.Errorf("list the WAL: %w", err)
 	}
 	return stored, nil
 }

@@ -1,5 +1,4 @@
-// Package upload helps integration tests with the agent: settings for the upload, waiting for its progress, and
-// comparing what is stored with the broker's log.
+// Package upload configures the agent's WAL upload, waits for it, and compares the WAL with the broker's logs.
 package upload
 
 import (

@@ -19,7 +19,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/process"
 )
 
-// Verified summarizes what is stored exactly as in the broker's log.
+// Verified summarizes the WAL data that matches the broker's logs.
 type Verified struct {
 	Partitions     int   `json:"partitions"`
 	Records        int   `json:"records"`
@@ -55,7 +55,7 @@ func VerifyPartitions(ctx context.Context, dir string, c *kafka.Cluster, b *kafk
 	return verify(ctx, dir, c, b, d, "--partitions", strings.Join(partitions, ","))
 }
 
-func verify(ctx context.Context, dir string, c *kafka.Cluster, b *kafka.Broker, d *daemon.Daemon, what ...string) (
+func verify(ctx context.Context, dir string, c *kafka.Cluster, b *kafka.Broker, d *daemon.Daemon, selection ...string) (
 	*Verified, error,
 ) {
 	classPath, err := verifierClassPath()
@@ -69,31 +69,31 @@ func verify(ctx context.Context, dir string, c *kafka.Cluster, b *kafka.Broker, 
 	var out bytes.Buffer
 	child, err := process.Start(process.Spec{
 		Name: "verifier", Path: java, Log: filepath.Join(dir, "verify.log"), Stdout: &out,
-		// It lives for seconds: not worth an optimizing compiler.
+		// This JVM is too short-lived to benefit from the optimizing compiler.
 		Args: append([]string{"-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", classPath, "io.walbridge.verify.Main",
 			"--target", d.Target(), "--cluster-id", c.ID, "--broker-id", strconv.Itoa(b.ID),
-			"--log-dirs", strings.Join(b.LogDirs, ",")}, what...),
+			"--log-dirs", strings.Join(b.LogDirs, ",")}, selection...),
 	})
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, 2*time.Minute, errors.New("took longer than two minutes"))
 	defer cancel()
-	ended := child.Wait(ctx)
-	var answer struct {
+	exitErr := child.Wait(ctx)
+	var result struct {
 		Verified
 		Error string `json:"error"`
 	}
-	if err := json.Unmarshal(out.Bytes(), &answer); err != nil {
-		return nil, fmt.Errorf("the verifier's answer: %w", errors.Join(ended, err))
+	if err := json.Unmarshal(out.Bytes(), &result); err != nil {
+		return nil, fmt.Errorf("parse the verifier's output: %w", errors.Join(exitErr, err))
 	}
-	if answer.Error != "" {
-		return nil, fmt.Errorf("wrong records: %s", answer.Error)
+	if result.Error != "" {
+		return nil, fmt.Errorf("WAL verification failed: %s", result.Error)
 	}
-	if ended != nil {
-		return nil, ended
+	if exitErr != nil {
+		return nil, exitErr
 	}
-	return &answer.Verified, nil
+	return &result.Verified, nil
 }
 
 // verifierClassPath uses the newest Kafka's classes, which can read the segments of every version.

@@ -1,5 +1,4 @@
-// Package versitygw runs a real S3 server over a directory: what the stores' tests, the benchmarks and the demo use
-// where there is no cloud.
+// Package versitygw runs the Versity S3 gateway, a real S3 server backed by a directory.
 package versitygw
 
 import (
@@ -15,7 +14,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/process"
 )
 
-// Version is the one that install builds.
+// Version must match the install script.
 const Version = "v1.8.0"
 
 // The server's root user, and its region.
@@ -32,8 +31,7 @@ type Server struct {
 	url     string
 }
 
-// Install returns the server's path. Where it is not built yet it is built, which takes minutes, and its messages go to
-// standard error.
+// Install returns the path of the server's binary. The first call builds it, which takes minutes and logs to stderr.
 func Install(ctx context.Context) (string, error) {
 	root, err := artifact.Root()
 	if err != nil {
@@ -51,8 +49,7 @@ func Install(ctx context.Context) (string, error) {
 	return path, nil
 }
 
-// Start starts a server whose buckets are directories in dir, those named among them, and whose objects are files. It
-// returns when the server answers.
+// Start creates the buckets as subdirectories of dir, starts a server, and waits until it is ready.
 func Start(ctx context.Context, dir string, buckets ...string) (*Server, error) {
 	path, err := Install(ctx)
 	if err != nil {
@@ -77,36 +74,36 @@ func Start(ctx context.Context, dir string, buckets ...string) (*Server, error) 
 	if err != nil {
 		return nil, err
 	}
-	if err := s.process.Await(ctx, "it answers", s.answers); err != nil {
+	if err := s.process.Await(ctx, "it is ready", s.ping); err != nil {
 		s.process.Kill()
 		return nil, err
 	}
 	return s, nil
 }
 
-// answers tells whether the server speaks HTTP; a refusal is an answer.
-func (s *Server) answers(ctx context.Context) error {
+// ping succeeds on any HTTP response.
+func (s *Server) ping(ctx context.Context) error {
 	r, err := http.NewRequestWithContext(ctx, http.MethodHead, s.url, nil)
 	if err != nil {
 		return err
 	}
-	answer, err := http.DefaultClient.Do(r)
+	response, err := http.DefaultClient.Do(r)
 	if err != nil {
 		return err
 	}
-	return answer.Body.Close()
+	return response.Body.Close()
 }
 
 // URL is the endpoint.
 func (s *Server) URL() string { return s.url }
 
-// BucketDir is the directory of a bucket: an object is the file of its key.
+// BucketDir returns a bucket's directory, in which each object is a file named by its key.
 func (s *Server) BucketDir(bucket string) string { return filepath.Join(s.dir, bucket) }
 
-// Environment is what a client's process needs to find the server's user.
+// Environment returns the environment variables with a client's credentials and region.
 func Environment() []string {
 	return []string{"AWS_ACCESS_KEY_ID=" + AccessKey, "AWS_SECRET_ACCESS_KEY=" + SecretKey, "AWS_REGION=" + Region}
 }
 
-// Close ends the server.
+// Close stops the server.
 func (s *Server) Close() { s.process.Kill() }
