@@ -12,8 +12,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
 	"github.com/walbridge/walbridge/backends/mem"
-	"github.com/walbridge/walbridge/server/relay/breakeven"
-	"github.com/walbridge/walbridge/server/relay/price"
+	"github.com/walbridge/walbridge/server/relay/cost"
 	"github.com/walbridge/walbridge/server/relay/relaytest"
 )
 
@@ -28,7 +27,7 @@ func followersCost(ctx context.Context) ([]Row, error) {
 	c, err := relaytest.Start(relaytest.Options{
 		Hosts: 3, Zones: []backends.Zone{{Name: "a", Bucket: bucket}}, StoreTimeout: 50 * time.Millisecond,
 		// The defaults of relay.requests_per_second, min_object_size and linger.
-		Policy: breakeven.Policy{Requests: 100, MinObjectSize: 128 << 10, Linger: 20 * time.Millisecond},
+		Policy: cost.Policy{Requests: 100, MinObjectSize: 128 << 10, Linger: 20 * time.Millisecond},
 		Logger: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
@@ -79,15 +78,15 @@ func followersCost(ctx context.Context) ([]Row, error) {
 			reads, readBytes = reads+float64(p.Reads), readBytes+float64(p.ReadBytes)
 		}
 	}
-	aws, err := price.Known().Cloud("aws-us-east-1")
+	aws, err := cost.Known().Cloud("aws-us-east-1")
 	if err != nil {
 		return nil, err
 	}
 	produced := float64(log.produced()) / 1e9
-	dollars := aws.Prices.Dollars(price.Usage{
-		price.Writes: writes, price.Reads: reads, price.Written: written, price.Read: readBytes, price.CrossZone: crossAZBytes,
+	dollars := aws.Prices.Dollars(cost.Usage{
+		cost.Writes: writes, cost.Reads: reads, cost.Written: written, cost.Read: readBytes, cost.CrossZone: crossAZBytes,
 	})
-	stock := aws.Prices.Dollars(price.Usage{price.CrossZone: 2e9}) // a GB, to two other zones
+	stock := aws.Prices.Dollars(cost.Usage{cost.CrossZone: 2e9}) // a GB, to two other zones
 	fmt.Printf("followers.dollars_per_gb: %.2f GB, %.0f writes of %.0f KB, %.0f reads of %.0f KB, %.1f %% cross-AZ\n",
 		produced, writes, written/writes/1e3, reads, readBytes/reads/1e3, crossAZBytes/produced/2e7)
 	return []Row{compare("followers.dollars_per_gb", "$", dollars/produced, stock, "<=", 0.3)}, nil

@@ -5,26 +5,26 @@ import (
 
 	"github.com/walbridge/walbridge/backends/registry"
 	"github.com/walbridge/walbridge/server/config"
-	"github.com/walbridge/walbridge/server/relay/price"
+	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
 // pricesOf returns the list prices that apply to all zones, if any, with the overrides in relay.prices.
-func pricesOf(c *config.Config) (price.Prices, error) {
-	clouds := map[string]price.Prices{}
+func pricesOf(c *config.Config) (cost.Prices, error) {
+	clouds := map[string]cost.Prices{}
 	for _, z := range c.Zones {
 		location, err := registry.Parse(z.URL)
 		if err != nil {
 			return nil, exitError{exitUsage, err}
 		}
-		cloud, _ := price.Known().Detect([]string{location.ZoneID})
+		cloud, _ := cost.Known().Detect([]string{location.ZoneID})
 		if location.Cloud != "" {
-			if cloud, err = price.Known().Cloud(location.Cloud); err != nil {
+			if cloud, err = cost.Known().Cloud(location.Cloud); err != nil {
 				return nil, err
 			}
 		}
 		clouds[cloud.Name] = cloud.Prices
 	}
-	prices := price.Prices{}
+	prices := cost.Prices{}
 	if len(clouds) == 1 {
 		for _, list := range clouds {
 			maps.Copy(prices, list)

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/walbridge/walbridge/server/config"
-	"github.com/walbridge/walbridge/server/relay/price"
+	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
 // Prices are those of the zones in the buckets' names. None is guessed for other stores.
@@ -40,13 +40,13 @@ func TestPricesOfTheZones(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if known := len(prices.Unknown()) == 0; known != tc.known || prices[price.Writes].USD != tc.writes {
+			if known := len(prices.Unknown()) == 0; known != tc.known || prices[cost.Writes].USD != tc.writes {
 				t.Errorf("known %v, %v", known, prices)
 			}
 		})
 	}
 	azure, err := pricesOf(&config.Config{Zones: []config.Zone{{URL: "azblob://account/container"}}})
-	if crossing, ok := azure[price.CrossZone]; err != nil || !ok || crossing.USD != 0 {
+	if crossing, ok := azure[cost.CrossZone]; err != nil || !ok || crossing.USD != 0 {
 		t.Errorf("on Azure, traffic between zones costs nothing: %v, %v", azure, err)
 	}
 	if _, err := pricesOf(&config.Config{Relay: config.Relay{Prices: "/nonexistent"}}); err == nil {

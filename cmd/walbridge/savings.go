@@ -14,7 +14,7 @@ import (
 
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/kafkaclient"
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/savings"
-	"github.com/walbridge/walbridge/server/relay/price"
+	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
 // savingsOptions are what the command was asked for.
@@ -75,8 +75,8 @@ Savings recognizes the cloud by the names of the racks, and uses list prices. A 
 
 // run returns the report, and an error if it is missing or was measured for a shorter time than it should be.
 func (o *savingsOptions) run(ctx context.Context, terminal io.Writer) (*savings.Report, error) {
-	known := price.Known()
-	cloud := price.Cloud{Name: o.prices, Prices: price.Prices{}}
+	known := cost.Known()
+	cloud := cost.Cloud{Name: o.prices, Prices: cost.Prices{}}
 	if o.cloud != "" {
 		var err error
 		if cloud, err = known.Cloud(o.cloud); err != nil {
@@ -133,7 +133,7 @@ func (o *savingsOptions) run(ctx context.Context, terminal io.Writer) (*savings.
 }
 
 // ask says which prices are needed and how to give them.
-func ask(c savings.Cluster, cloud price.Cloud, unknown []price.Item) error {
+func ask(c savings.Cluster, cloud cost.Cloud, unknown []cost.Item) error {
 	var lines strings.Builder
 	if cloud.Name == "" {
 		fmt.Fprintf(&lines, "the racks %s do not say which cloud this is: name it with --cloud, or write its prices into a file",

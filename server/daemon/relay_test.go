@@ -8,7 +8,7 @@ import (
 	"github.com/walbridge/walbridge/server/daemon"
 	"github.com/walbridge/walbridge/server/incarnation"
 	"github.com/walbridge/walbridge/server/relay"
-	"github.com/walbridge/walbridge/server/relay/breakeven"
+	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
 // A daemon with a relay claims two incarnations. Status shows the higher one; otherwise doctor would report a second
@@ -16,7 +16,7 @@ import (
 func TestRelayIsNoSecondDaemon(t *testing.T) {
 	r := start(t, func(o *daemon.Options) {
 		o.Relay = relay.Options{
-			Listen: "127.0.0.1:0", StoreTimeout: time.Second, BufferSize: 1 << 20, Policy: breakeven.Policy{Requests: 1, MinObjectSize: 1},
+			Listen: "127.0.0.1:0", StoreTimeout: time.Second, BufferSize: 1 << 20, Policy: cost.Policy{Requests: 1, MinObjectSize: 1},
 		}
 	})
 	status, err := r.client.GetStatus(t.Context(), &walbridgev1.GetStatusRequest{})

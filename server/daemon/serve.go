@@ -26,8 +26,7 @@ import (
 	"github.com/walbridge/walbridge/server/daemon/tracing"
 	"github.com/walbridge/walbridge/server/lifecycle/archive"
 	"github.com/walbridge/walbridge/server/relay"
-	"github.com/walbridge/walbridge/server/relay/breakeven"
-	"github.com/walbridge/walbridge/server/relay/price"
+	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
 // ErrConfig is wrapped by startup errors that require a configuration change, such as an unknown user or an
@@ -42,7 +41,7 @@ type Environment struct {
 	// OpenBucket returns a bucket without blocking. timeout applies to each later attempt to connect to it.
 	OpenBucket func(bucketURL string, timeout time.Duration, logger *slog.Logger) backends.Bucket
 	// LoadPrices returns the prices for the reported savings. An error is logged and does not prevent startup.
-	LoadPrices func(*config.Config) (price.Prices, error)
+	LoadPrices func(*config.Config) (cost.Prices, error)
 	// ReloadConfig is called on SIGHUP.
 	ReloadConfig func() (*config.Config, error)
 }
@@ -175,7 +174,7 @@ func daemonOptions(c *config.Config) Options {
 		Retention: time.Duration(c.Retention),
 		Relay: relay.Options{
 			Listen: strings.TrimPrefix(c.Relay.Listen, "tcp://"), StoreTimeout: time.Duration(c.Relay.StoreTimeout),
-			Subjects: subjects, BufferSize: int64(c.Relay.BufferSize), Policy: breakeven.Policy{
+			Subjects: subjects, BufferSize: int64(c.Relay.BufferSize), Policy: cost.Policy{
 				Requests: c.Relay.RequestsPerSecond, MinObjectSize: int64(c.Relay.MinObjectSize), Linger: time.Duration(c.Relay.Linger),
 			},
 		},

@@ -13,7 +13,6 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	relayv1 "github.com/walbridge/walbridge/proto/walbridge/relay/v1"
 	"github.com/walbridge/walbridge/server/relay/kafkaproto"
-	"github.com/walbridge/walbridge/server/relay/pointer"
 	"github.com/walbridge/walbridge/server/relay/wire"
 )
 
@@ -218,11 +217,11 @@ func (b brokerWriter) Write(p []byte) (int, error) {
 // any.
 func (f *followerSide) rebuild(ctx context.Context, m *relayv1.Response, buf []byte) (response []byte, zone string, err error) {
 	start := time.Now()
-	response, pointers, err := pointer.DecodeResponse(m, f.leader, buf, wire.MaxMessage)
+	response, pointers, err := wire.DecodeResponse(m, f.leader, buf, wire.MaxMessage)
 	if err != nil {
 		return nil, "", err
 	}
-	reads := pointer.CoalesceReads(pointers)
+	reads := wire.CoalesceReads(pointers)
 	total := 0
 	for _, r := range reads {
 		total += r.Length
@@ -237,7 +236,7 @@ func (f *followerSide) rebuild(ctx context.Context, m *relayv1.Response, buf []b
 		err  error
 	}
 	failed := make(chan failure, len(reads))
-	read := func(r pointer.RangedRead) {
+	read := func(r wire.RangedRead) {
 		if err := f.read(ctx, r, response); err != nil {
 			failed <- failure{r.Object.Zone, err}
 			cancel()
@@ -276,7 +275,7 @@ func (f *followerSide) rebuild(ctx context.Context, m *relayv1.Response, buf []b
 }
 
 // read performs one ranged read and copies its batches into response.
-func (f *followerSide) read(ctx context.Context, r pointer.RangedRead, response []byte) error {
+func (f *followerSide) read(ctx context.Context, r wire.RangedRead, response []byte) error {
 	for _, z := range f.opts.Zones {
 		if z.Name != r.Object.Zone {
 			continue

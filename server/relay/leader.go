@@ -18,9 +18,8 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/recordbatch"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
-	"github.com/walbridge/walbridge/server/relay/health"
+	"github.com/walbridge/walbridge/server/relay/breaker"
 	"github.com/walbridge/walbridge/server/relay/kafkaproto"
-	"github.com/walbridge/walbridge/server/relay/pointer"
 	"github.com/walbridge/walbridge/server/relay/wire"
 )
 
@@ -170,7 +169,7 @@ type leaderSide struct {
 	response []byte
 	reserved int64 // bytes acquired from Relay.memory
 	// readBreaker tracks the follower's bucket reads. While it is open, records are sent inline until retryReadsAt.
-	readBreaker  health.State
+	readBreaker  breaker.State
 	retryReadsAt time.Time
 	streaks      fullStreaks
 	// partitionMaxBytes is the follower's latest partition_max_bytes.
@@ -315,7 +314,7 @@ func (l *leaderSide) respond(ctx context.Context) error {
 		l.readBreaker = l.readBreaker.Reset(start)
 	}
 	store := l.store.Load()
-	var pointers []pointer.Pointer
+	var pointers []wire.Pointer
 	if err = batchstore.ErrUnavailable; store != nil {
 		pointers, err = store.Put(ctx, batchstore.Response{
 			Follower: l.follower, Bytes: l.response, Partitions: eligible, Behind: behind,
@@ -328,7 +327,7 @@ func (l *leaderSide) respond(ctx context.Context) error {
 		}
 		return l.peer.SendInline(l.response)
 	}
-	b, err := proto.Marshal(pointer.EncodeResponse(l.response, pointers))
+	b, err := proto.Marshal(wire.EncodeResponse(l.response, pointers))
 	if err != nil {
 		return err
 	}

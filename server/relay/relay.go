@@ -29,8 +29,7 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
-	"github.com/walbridge/walbridge/server/relay/breakeven"
-	"github.com/walbridge/walbridge/server/relay/price"
+	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
 const (
@@ -55,7 +54,7 @@ type Options struct {
 	Zones   []backends.Zone
 	Objects batchstore.Objects
 	// Policy limits the cost of bucket requests.
-	Policy breakeven.Policy
+	Policy cost.Policy
 	// StoreTimeout bounds each bucket write and read. On timeout, records are sent inline.
 	StoreTimeout time.Duration
 	// Silence is how long another daemon may take to answer before fetches from its broker are direct. Default 250 ms.
@@ -66,7 +65,7 @@ type Options struct {
 	// Subjects must match the subject of each peer daemon's certificate. Default: any subject.
 	Subjects *regexp.Regexp
 	// Prices is used to estimate savings. There is no estimate if a price is missing.
-	Prices price.Prices
+	Prices cost.Prices
 	// Retention is how long objects are stored, for the savings estimate.
 	Retention time.Duration
 	// BufferSize bounds the bytes of buffered responses on the leader. Responses that do not fit are streamed inline.

@@ -22,7 +22,7 @@ import (
 	"github.com/walbridge/walbridge/backends/mem"
 	relayv1 "github.com/walbridge/walbridge/proto/walbridge/relay/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/relay/breakeven"
+	"github.com/walbridge/walbridge/server/relay/cost"
 	"github.com/walbridge/walbridge/server/relay/kafkaproto"
 	"github.com/walbridge/walbridge/server/relay/relaytest"
 	"github.com/walbridge/walbridge/server/relay/wire"
@@ -39,7 +39,7 @@ func startTLS(t *testing.T, n int, certificates func(ip string) *tls.Config, buc
 		zones = append(zones, backends.Zone{Name: string(rune('a' + i)), Bucket: b})
 	}
 	c, err := relaytest.Start(relaytest.Options{
-		Hosts: n, Zones: zones, Policy: breakeven.Policy{Requests: 1000, MinObjectSize: 1, Linger: time.Second},
+		Hosts: n, Zones: zones, Policy: cost.Policy{Requests: 1000, MinObjectSize: 1, Linger: time.Second},
 		StoreTimeout: time.Second, TLS: certificates, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 	})
 	if err != nil {

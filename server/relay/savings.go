@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/relay/price"
+	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
 const (
@@ -29,7 +29,7 @@ type savings struct {
 // usageSample is the cumulative billable usage since startup. Avoided cross-AZ bytes count as negative usage.
 type usageSample struct {
 	at    time.Time
-	usage price.Usage
+	usage cost.Usage
 }
 
 func (s *savings) register(registerer prometheus.Registerer) {
@@ -43,7 +43,7 @@ func (s *savings) register(registerer prometheus.Registerer) {
 }
 
 // perHour returns the savings rate since the oldest sample, in dollars per hour.
-func (s *savings) perHour(prices price.Prices, now usageSample) float64 {
+func (s *savings) perHour(prices cost.Prices, now usageSample) float64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.samples) == 0 {
@@ -81,21 +81,21 @@ func (r *Relay) measureSavings(ctx context.Context) {
 func (r *Relay) sampleUsage() usageSample {
 	u := usageSample{at: time.Now()}
 	for _, p := range r.stats.snapshot() {
-		u.usage[price.CrossZone] -= float64(p.Kept)
+		u.usage[cost.CrossZone] -= float64(p.Kept)
 	}
 	for i, z := range r.opts.Zones {
 		reads := r.stats.readsFrom(z.Name)
-		u.usage[price.Reads] += float64(reads.requests)
-		u.usage[price.Read] += float64(reads.bytes)
+		u.usage[cost.Reads] += float64(reads.requests)
+		u.usage[cost.Read] += float64(reads.bytes)
 		if i > 0 { // Only the first bucket is in this AZ.
-			u.usage[price.BucketCrossZone] += float64(reads.bytes)
+			u.usage[cost.BucketCrossZone] += float64(reads.bytes)
 		}
 	}
 	if store := r.store.Load(); store != nil {
 		for _, z := range store.Status() {
-			u.usage[price.Writes] += float64(z.Frames)
-			u.usage[price.Written] += float64(z.Bytes)
-			u.usage[price.StoredMonth] += float64(z.Bytes) * r.opts.Retention.Hours() / month.Hours()
+			u.usage[cost.Writes] += float64(z.Frames)
+			u.usage[cost.Written] += float64(z.Bytes)
+			u.usage[cost.StoredMonth] += float64(z.Bytes) * r.opts.Retention.Hours() / month.Hours()
 		}
 	}
 	return u
@@ -107,7 +107,7 @@ func (r *Relay) savingsStatus(peers []peerStats) *walbridgev1.RelaySavings {
 		s.AvoidedBytes += uint64(max(p.Kept, 0))
 		s.CrossAzBytes += uint64(p.Wire.Load())
 	}
-	if crossAZ, ok := r.opts.Prices[price.CrossZone]; ok && crossAZ.USD == 0 {
+	if crossAZ, ok := r.opts.Prices[cost.CrossZone]; ok && crossAZ.USD == 0 {
 		s.CrossAzFree = true
 		return s
 	}

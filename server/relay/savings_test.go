@@ -5,22 +5,22 @@ import (
 	"testing"
 	"time"
 
-	"github.com/walbridge/walbridge/server/relay/price"
+	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
 func TestSavingsRateCoversLastMinute(t *testing.T) {
-	prices := price.Prices{price.CrossZone: {USD: 0.02}, price.Writes: {USD: 0.001}}
+	prices := cost.Prices{cost.CrossZone: {USD: 0.02}, cost.Writes: {USD: 0.001}}
 	var s savings
 	if got := s.perHour(prices, usageSample{at: time.Now()}); got != 0 {
 		t.Errorf("$%v an hour before anything was measured", got)
 	}
 	// One idle hour, then 100 GB avoided and 1,000 writes per minute.
-	at, usage := time.Now(), price.Usage{}
+	at, usage := time.Now(), cost.Usage{}
 	for minute := time.Duration(0); minute < 2*time.Hour; minute += savingsStep {
 		s.record(usageSample{at.Add(minute), usage})
 		if minute >= time.Hour {
-			usage[price.CrossZone] -= 100 << 30 * savingsStep.Minutes()
-			usage[price.Writes] += 1000 * savingsStep.Minutes()
+			usage[cost.CrossZone] -= 100 << 30 * savingsStep.Minutes()
+			usage[cost.Writes] += 1000 * savingsStep.Minutes()
 		}
 	}
 	got, want := s.perHour(prices, usageSample{at.Add(2 * time.Hour), usage}), 60*(100*0.02-0.001)

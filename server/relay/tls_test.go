@@ -15,7 +15,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/mem"
-	"github.com/walbridge/walbridge/server/relay/breakeven"
+	"github.com/walbridge/walbridge/server/relay/cost"
 	"github.com/walbridge/walbridge/server/relay/relaytest"
 )
 
@@ -80,7 +80,7 @@ func TestCertificateOfAnotherService(t *testing.T) {
 	c, err := relaytest.Start(relaytest.Options{
 		Hosts: 2, TLS: a.of, Subjects: regexp.MustCompile("^CN=broker$"), Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 		Zones:  []backends.Zone{{Name: "a", Bucket: mem.New(mem.Options{})}},
-		Policy: breakeven.Policy{Requests: 1000, MinObjectSize: 1, Linger: time.Second}, StoreTimeout: time.Second,
+		Policy: cost.Policy{Requests: 1000, MinObjectSize: 1, Linger: time.Second}, StoreTimeout: time.Second,
 	})
 	if err != nil {
 		t.Fatal(err)

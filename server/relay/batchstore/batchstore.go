@@ -19,9 +19,9 @@ import (
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/incarnation"
 	"github.com/walbridge/walbridge/server/recordbatch"
-	"github.com/walbridge/walbridge/server/relay/breakeven"
+	"github.com/walbridge/walbridge/server/relay/cost"
 	"github.com/walbridge/walbridge/server/relay/kafkaproto"
-	"github.com/walbridge/walbridge/server/relay/pointer"
+	"github.com/walbridge/walbridge/server/relay/wire"
 )
 
 // Errors returned by Put. After any of them, the caller sends the response inline.
@@ -47,7 +47,7 @@ type Options struct {
 	Objects  Objects
 	// Zones lists the buckets in order of preference. Followers must be able to read them. The caller closes them.
 	Zones  []backends.Zone
-	Policy breakeven.Policy
+	Policy cost.Policy
 	// WriteTimeout bounds the write of one frame.
 	WriteTimeout time.Duration
 	Logger       *slog.Logger
@@ -60,11 +60,11 @@ type Store struct {
 
 	mu       sync.Mutex
 	index    index
-	newBytes breakeven.Meter
+	newBytes cost.Meter
 	stored   bool // whether the previous batches were stored
 	pairs    followerPairs
 	// The rates of writes and of the follower reads that they cause.
-	writes, reads breakeven.Meter
+	writes, reads cost.Meter
 	// pending is the group that accepts new batches, or nil.
 	pending   *writeGroup
 	lastWrite time.Time
@@ -110,7 +110,7 @@ type Response struct {
 
 // Put stores the response's batches and returns pointers to them. It fails with ErrBelowMinSize, ErrUnavailable or
 // ErrWriteFailed. After ErrWriteFailed, a write may still be reading r.Bytes, so the caller must not modify it.
-func (s *Store) Put(ctx context.Context, r Response, followers Followers) ([]pointer.Pointer, error) {
+func (s *Store) Put(ctx context.Context, r Response, followers Followers) ([]wire.Pointer, error) {
 	now := time.Now()
 	batches, created, err := s.plan(now, r, followers)
 	if err != nil {
@@ -120,26 +120,26 @@ func (s *Store) Put(ctx context.Context, r Response, followers Followers) ([]poi
 	if created != nil {
 		s.write(ctx, created)
 	}
-	pointers := make([]pointer.Pointer, 0, len(batches))
+	pointers := make([]wire.Pointer, 0, len(batches))
 	for _, batch := range batches {
 		g := batch.location.group
 		if err := g.await(ctx, s.opts.WriteTimeout); err != nil {
 			return nil, fmt.Errorf("%w: zone %s: %w", ErrWriteFailed, g.zone.name, err)
 		}
 		x := g.result.Extent
-		pointers = appendPointer(pointers, pointer.Pointer{
-			At: batch.at, Length: batch.length, Object: pointer.Object{Zone: g.zone.name, ID: x.Object},
+		pointers = appendPointer(pointers, wire.Pointer{
+			At: batch.at, Length: batch.length, Object: wire.Object{Zone: g.zone.name, ID: x.Object},
 			Position: x.Position + int64(g.result.Entries[batch.location.section].Position) + int64(batch.location.offset),
 		})
 	}
 	s.mu.Lock()
-	s.reads = s.reads.Add(now, int64(len(pointer.CoalesceReads(pointers))))
+	s.reads = s.reads.Add(now, int64(len(wire.CoalesceReads(pointers))))
 	s.mu.Unlock()
 	return pointers, nil
 }
 
 // appendPointer appends p, or extends the last pointer if p is contiguous with it in both response and object.
-func appendPointer(pointers []pointer.Pointer, p pointer.Pointer) []pointer.Pointer {
+func appendPointer(pointers []wire.Pointer, p wire.Pointer) []wire.Pointer {
 	if l := len(pointers) - 1; l >= 0 {
 		last := &pointers[l]
 		if last.Object == p.Object && last.At+last.Length == p.At && last.Position+int64(last.Length) == p.Position {
@@ -192,7 +192,7 @@ func (s *Store) plan(now time.Time, r Response, followers Followers) (batches []
 		}
 	}
 	s.newBytes = s.newBytes.Add(now, fresh)
-	cadence, worthwhile := s.opts.Policy.Cadence(breakeven.Load{
+	cadence, worthwhile := s.opts.Policy.Cadence(cost.Load{
 		Rate: s.newBytes.Rate(now), Ready: missing, Reads: s.reads.Rate(now) / max(s.writes.Rate(now), 1), Stored: s.stored,
 	})
 	zone := s.chooseZone(now)
@@ -216,7 +216,7 @@ func (s *Store) plan(now time.Time, r Response, followers Followers) (batches []
 }
 
 // add adds the missing batches to the pending group, and returns the group if it is new. The caller holds mu.
-func (s *Store) add(now time.Time, zone *zone, cadence breakeven.Cadence, response []byte, batches []batchRef) (created *writeGroup) {
+func (s *Store) add(now time.Time, zone *zone, cadence cost.Cadence, response []byte, batches []batchRef) (created *writeGroup) {
 	if s.pending != nil && (s.pending.zone != zone || s.pending.bytes >= maxGroupBytes) {
 		s.pending.markComplete()
 		s.pending = nil

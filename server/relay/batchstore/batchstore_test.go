@@ -14,10 +14,10 @@ import (
 	"github.com/walbridge/walbridge/backends/mem"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
-	"github.com/walbridge/walbridge/server/relay/breakeven"
+	"github.com/walbridge/walbridge/server/relay/cost"
 	"github.com/walbridge/walbridge/server/relay/kafkaproto"
-	"github.com/walbridge/walbridge/server/relay/pointer"
 	"github.com/walbridge/walbridge/server/relay/relaytest"
+	"github.com/walbridge/walbridge/server/relay/wire"
 )
 
 const writeTimeout = 50 * time.Millisecond
@@ -27,7 +27,7 @@ func withStore(t *testing.T, minObjectSize int64, buckets []backends.Bucket, f f
 	synctest.Test(t, func(t *testing.T) {
 		o := batchstore.Options{
 			Identity: frame.Identity{ClusterID: "c", BrokerID: 1, Incarnation: 1}, WriteTimeout: writeTimeout,
-			Policy: breakeven.Policy{Requests: 100, MinObjectSize: minObjectSize, Linger: 20 * time.Millisecond},
+			Policy: cost.Policy{Requests: 100, MinObjectSize: minObjectSize, Linger: 20 * time.Millisecond},
 			Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 		}
 		for i, b := range buckets {
@@ -47,7 +47,7 @@ func withStore(t *testing.T, minObjectSize int64, buckets []backends.Bucket, f f
 	})
 }
 
-func put(t *testing.T, s *batchstore.Store, response []byte) ([]pointer.Pointer, error) {
+func put(t *testing.T, s *batchstore.Store, response []byte) ([]wire.Pointer, error) {
 	partitions, err := kafkaproto.ParseResponse(response)
 	if err != nil {
 		t.Fatal(err)

@@ -12,8 +12,8 @@ import (
 	"github.com/walbridge/walbridge/backends/mem"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
 	"github.com/walbridge/walbridge/server/relay/kafkaproto"
-	"github.com/walbridge/walbridge/server/relay/pointer"
 	"github.com/walbridge/walbridge/server/relay/relaytest"
+	"github.com/walbridge/walbridge/server/relay/wire"
 )
 
 // followersOf returns the followers of broker 0's partitions with RF=3 in three racks. Like Kafka's
@@ -110,7 +110,7 @@ func TestManyBrokers(t *testing.T) {
 							if err != nil {
 								inline += float64(n)
 							}
-							for _, r := range pointer.CoalesceReads(pointers) {
+							for _, r := range wire.CoalesceReads(pointers) {
 								reads, read = reads+1, read+float64(r.Length)
 							}
 							mu.Unlock()

@@ -14,7 +14,7 @@ import (
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/combine"
 	"github.com/walbridge/walbridge/server/frame"
-	"github.com/walbridge/walbridge/server/relay/health"
+	"github.com/walbridge/walbridge/server/relay/breaker"
 )
 
 // zone writes frames to one bucket.
@@ -29,7 +29,7 @@ type zone struct {
 	probeNow chan struct{} // wakes run to probe the zone
 
 	mu       sync.Mutex
-	breaker  health.State
+	breaker  breaker.State
 	lastErr  error
 	openedAt time.Time
 }
@@ -126,7 +126,7 @@ func (z *zone) probe(ctx context.Context) error {
 	return nil
 }
 
-func (z *zone) state() health.State {
+func (z *zone) state() breaker.State {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	return z.breaker
@@ -171,7 +171,7 @@ func (z *zone) recordProbe(ctx context.Context, err error) {
 }
 
 // setBreaker updates the breaker and logs transitions. The caller holds mu.
-func (z *zone) setBreaker(state health.State, err error) {
+func (z *zone) setBreaker(state breaker.State, err error) {
 	wasOpen := z.breaker.IsOpen()
 	z.breaker, z.lastErr = state, err
 	switch {

@@ -27,7 +27,7 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/relay"
-	"github.com/walbridge/walbridge/server/relay/breakeven"
+	"github.com/walbridge/walbridge/server/relay/cost"
 	"github.com/walbridge/walbridge/server/relay/kafkaproto"
 	"github.com/walbridge/walbridge/server/relay/wire"
 )
@@ -47,7 +47,7 @@ type Options struct {
 	Hosts int
 	// Zones are shared by all hosts.
 	Zones        []backends.Zone
-	Policy       breakeven.Policy
+	Policy       cost.Policy
 	StoreTimeout time.Duration
 	Logger       *slog.Logger
 	// TLS returns the certificate of the host with the address, and who signs all. With it brokers talk TLS to each other.

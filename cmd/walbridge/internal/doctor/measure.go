@@ -14,7 +14,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/registry"
 	"github.com/walbridge/walbridge/server/config"
-	"github.com/walbridge/walbridge/server/relay/price"
+	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
 // measuredSizes are object sizes below, at and above the default relay.min_object_size.
@@ -75,7 +75,7 @@ func measure(ctx context.Context, c *config.Config, n int, progress func(string)
 }
 
 // MeasurePlan describes the requests that Measure will make and their cost.
-func MeasurePlan(zones int, prices price.Prices) string {
+func MeasurePlan(zones int, prices cost.Prices) string {
 	var objects, bytes float64
 	for _, size := range measuredSizes {
 		objects += float64(zones * measuredObjects)
@@ -85,9 +85,9 @@ func MeasurePlan(zones int, prices price.Prices) string {
 	if len(prices.Unknown()) > 0 {
 		return plan + " The prices of these buckets are unknown."
 	}
-	dollars := prices.Dollars(price.Usage{
-		price.Writes: objects, price.Reads: objects,
-		price.Written: bytes, price.Read: bytes, price.BucketCrossZone: bytes,
+	dollars := prices.Dollars(cost.Usage{
+		cost.Writes: objects, cost.Reads: objects,
+		cost.Written: bytes, cost.Read: bytes, cost.BucketCrossZone: bytes,
 	})
 	return fmt.Sprintf("%s Estimated cost: $%.3f.", plan, dollars)
 }

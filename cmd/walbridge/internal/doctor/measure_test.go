@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/walbridge/walbridge/server/relay/price"
+	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
 func TestMeasureSkipsFailedBucketAndCleansUp(t *testing.T) {
@@ -43,7 +43,7 @@ func TestPercentiles(t *testing.T) {
 }
 
 func TestMeasurePlan(t *testing.T) {
-	aws, err := price.Known().Cloud("aws-us-east-1")
+	aws, err := cost.Known().Cloud("aws-us-east-1")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/savings"
-	"github.com/walbridge/walbridge/server/relay/price"
+	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
 // examples are those of docs/savings.md. The README shows the first one.
@@ -69,11 +69,11 @@ func example(zones string, brokers int32, rates map[string]float64) (savings.Clu
 // text is the report as the command prints it.
 func text(t *testing.T, c savings.Cluster, l savings.Load) string {
 	t.Helper()
-	cloud, ok := price.Known().Detect(c.Racks())
+	cloud, ok := cost.Known().Detect(c.Racks())
 	if !ok {
 		t.Fatalf("%v: which cloud?", c.Racks())
 	}
-	r := savings.Report{Why: savings.WhyNot(c, price.Known(), cloud.Prices)}
+	r := savings.Report{Why: savings.WhyNot(c, cost.Known(), cloud.Prices)}
 	if r.Why == "" {
 		r = savings.New(c, l, cloud)
 	}
@@ -177,7 +177,7 @@ The report says so in each of these cases, but of the managed services it recogn
 
 ## Assumptions
 
-**Prices** are list prices. [prices.yaml](../server/relay/price/prices.yaml) has the source and date of each. Compare them with your
+**Prices** are list prices. [prices.yaml](../server/relay/cost/prices.yaml) has the source and date of each. Compare them with your
 bill. To use your own, write them into a file, such as ` + "`cross_zone_gb: 0.012`" + `, and pass it with ` + "`--prices`" + `. The command asks for
 prices that we do not know: those of S3 Express outside us-east-1, and of operations on GCS Rapid buckets. If your racks are not named
 like the cloud's zones, add ` + "`--cloud aws`" + `.

@@ -8,8 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/walbridge/walbridge/server/relay/breakeven"
-	"github.com/walbridge/walbridge/server/relay/price"
+	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
 const (
@@ -39,7 +38,7 @@ const scope = "Only relayed topics save money: those whose producers all use ack
 
 // Settings are the cadences that a report compares, with what the daemon's configuration needs for them. The first one is
 // the default.
-var Settings = []breakeven.Policy{
+var Settings = []cost.Policy{
 	{Requests: 100, MinObjectSize: 128 << 10, Linger: 20 * time.Millisecond},
 	{Requests: 50, MinObjectSize: 128 << 10, Linger: 40 * time.Millisecond},
 	{Requests: 20, MinObjectSize: 128 << 10, Linger: 100 * time.Millisecond},
@@ -64,9 +63,9 @@ type Report struct {
 	Options []Option `json:"options"`
 	Best    int      `json:"best"`
 	// BreakEven is the size of an object that costs as much as it saves; 0 if there is none.
-	BreakEven int64        `json:"break_even_object_bytes"`
-	Cloud     string       `json:"cloud"`
-	Prices    price.Prices `json:"prices"`
+	BreakEven int64       `json:"break_even_object_bytes"`
+	Cloud     string      `json:"cloud"`
+	Prices    cost.Prices `json:"prices"`
 }
 
 // Topic is what replicating a topic costs.
@@ -121,14 +120,14 @@ type leader struct {
 }
 
 // WhyNot returns why Walbridge cannot save anything in this cluster, whatever its load is. It is empty if it may.
-func WhyNot(c Cluster, known price.List, prices price.Prices) string {
+func WhyNot(c Cluster, known cost.List, prices cost.Prices) string {
 	for _, b := range c.Brokers {
 		if s, ok := known.Managed(b.Host); ok {
 			return s.Name + " does not bill replication, and nothing can be installed in its brokers"
 		}
 	}
 	racks := c.Racks()
-	free, priced := prices[price.CrossZone]
+	free, priced := prices[cost.CrossZone]
 	switch {
 	case len(racks) == 0:
 		return "the brokers have no broker.rack, so that replicas are not spread over zones. If they run in several, set it to the zone's name"
@@ -141,7 +140,7 @@ func WhyNot(c Cluster, known price.List, prices price.Prices) string {
 }
 
 // New computes the report. All prices must be known.
-func New(c Cluster, l Load, cloud price.Cloud) Report {
+func New(c Cluster, l Load, cloud cost.Cloud) Report {
 	r := Report{Cluster: c.ID, Seconds: l.Took.Seconds(), Cloud: cloud.Name, Prices: cloud.Prices}
 	r.Scope = strings.ReplaceAll(scope, "\n", " ")
 	flows, leaders := flowsOf(c, l)
@@ -159,7 +158,7 @@ func New(c Cluster, l Load, cloud price.Cloud) Report {
 		}
 		t.CrossZone += int64(f.crossing)
 		t.MonthGB += monthly * f.crossing / (1 << 30)
-		t.Stock += monthly * cloud.Prices.Dollars(price.Usage{price.CrossZone: f.crossing})
+		t.Stock += monthly * cloud.Prices.Dollars(cost.Usage{cost.CrossZone: f.crossing})
 		for i := range Settings {
 			t.Walbridge[i] += monthly * cloud.Prices.Dollars(f.usage(i))
 		}
@@ -211,12 +210,12 @@ func flowsOf(c Cluster, l Load) (flows []flow, leaders map[int32]*leader) {
 }
 
 // option paces the leaders' daemons as the daemon itself does.
-func option(s breakeven.Policy, leaders map[int32]*leader, took time.Duration) Option {
+func option(s cost.Policy, leaders map[int32]*leader, took time.Duration) Option {
 	o := Option{EveryMS: 1000 / s.Requests, Requests: s.Requests, MaxWaitMS: s.Linger.Milliseconds()}
 	var bytes, written float64
 	var wait time.Duration
 	for _, b := range leaders {
-		cadence, stores := s.Cadence(breakeven.Load{Rate: b.fresh / took.Seconds(), Reads: float64(len(b.followers))})
+		cadence, stores := s.Cadence(cost.Load{Rate: b.fresh / took.Seconds(), Reads: float64(len(b.followers))})
 		objects := 0.0
 		if stores {
 			objects = took.Seconds() / cadence.Min.Seconds()
@@ -233,26 +232,26 @@ func option(s breakeven.Policy, leaders map[int32]*leader, took time.Duration) O
 }
 
 // usage is what replicating the flow causes with one of the Settings.
-func (f flow) usage(setting int) price.Usage {
+func (f flow) usage(setting int) cost.Usage {
 	if f.leader == nil || f.leader.objects[setting] == 0 {
-		return price.Usage{price.CrossZone: f.crossing}
+		return cost.Usage{cost.CrossZone: f.crossing}
 	}
 	u := stored(f.fresh, f.crossing)
-	u[price.Writes] = f.leader.objects[setting] * f.fresh / f.leader.fresh
-	u[price.Reads] = u[price.Writes] * float64(len(f.leader.followers))
+	u[cost.Writes] = f.leader.objects[setting] * f.fresh / f.leader.fresh
+	u[cost.Reads] = u[cost.Writes] * float64(len(f.leader.followers))
 	return u
 }
 
 // stored is what bytes cause in the store, besides requests, if followers get as many as cross zones.
-func stored(fresh, crossing float64) price.Usage {
-	return price.Usage{
-		price.Written: fresh, price.StoredMonth: fresh * retention.Hours() / month.Hours(),
-		price.Read: crossing, price.BucketCrossZone: crossing, price.CrossZone: direct * crossing,
+func stored(fresh, crossing float64) cost.Usage {
+	return cost.Usage{
+		cost.Written: fresh, cost.StoredMonth: fresh * retention.Hours() / month.Hours(),
+		cost.Read: crossing, cost.BucketCrossZone: crossing, cost.CrossZone: direct * crossing,
 	}
 }
 
 // breakEven is the size of an object whose requests cost what its bytes save; 0 if they save nothing.
-func breakEven(flows []flow, prices price.Prices) int64 {
+func breakEven(flows []flow, prices cost.Prices) int64 {
 	var fresh, crossing, reads float64
 	for _, f := range flows {
 		if f.leader == nil {
@@ -260,11 +259,11 @@ func breakEven(flows []flow, prices price.Prices) int64 {
 		}
 		fresh, crossing, reads = fresh+f.fresh, crossing+f.crossing, reads+f.fresh*float64(len(f.leader.followers))
 	}
-	saved := prices.Dollars(price.Usage{price.CrossZone: crossing}) - prices.Dollars(stored(fresh, crossing))
+	saved := prices.Dollars(cost.Usage{cost.CrossZone: crossing}) - prices.Dollars(stored(fresh, crossing))
 	if saved <= 0 {
 		return 0
 	}
-	return int64(prices.Dollars(price.Usage{price.Writes: fresh, price.Reads: reads}) / saved)
+	return int64(prices.Dollars(cost.Usage{cost.Writes: fresh, cost.Reads: reads}) / saved)
 }
 
 // judge says which option is best, if any is good.

@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/savings"
-	"github.com/walbridge/walbridge/server/relay/price"
+	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
-func aws(t *testing.T) price.Cloud {
-	cloud, err := price.Known().Cloud("aws-us-east-1")
+func aws(t *testing.T) cost.Cloud {
+	cloud, err := cost.Known().Cloud("aws-us-east-1")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -94,9 +94,9 @@ func TestBreakEven(t *testing.T) {
 			t.Fatalf("%d brokers: break-even at %d bytes", brokers, r.BreakEven)
 		}
 		// With requests that cost so much more, the objects of this option are at the break-even.
-		dearer := price.Cloud{Prices: price.Prices{}}
+		dearer := cost.Cloud{Prices: cost.Prices{}}
 		for item, p := range cloud.Prices {
-			if item == price.Writes || item == price.Reads {
+			if item == cost.Writes || item == cost.Reads {
 				p.USD *= float64(best.ObjectBytes) / float64(r.BreakEven)
 			}
 			dearer.Prices[item] = p
@@ -109,7 +109,7 @@ func TestBreakEven(t *testing.T) {
 }
 
 func TestDoNotUseIt(t *testing.T) {
-	known := price.Known()
+	known := cost.Known()
 	zones := func(racks ...string) savings.Cluster {
 		c := savings.Cluster{Brokers: map[int32]savings.Broker{}}
 		for id, rack := range racks {
@@ -137,11 +137,11 @@ func TestDoNotUseIt(t *testing.T) {
 		}
 	}
 
-	dear := price.Cloud{Prices: price.Prices{price.CrossZone: {USD: 0.01}, price.Read: {USD: 0.01}, price.Written: {USD: 0.01}}}
+	dear := cost.Cloud{Prices: cost.Prices{cost.CrossZone: {USD: 0.01}, cost.Read: {USD: 0.01}, cost.Written: {USD: 0.01}}}
 	for _, tc := range []struct {
 		name  string
 		rate  float64
-		cloud price.Cloud
+		cloud cost.Cloud
 		want  string
 	}{
 		{"idle", 0, aws(t), "too quiet"},

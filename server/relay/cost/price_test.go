@@ -1,4 +1,4 @@
-package price_test
+package cost_test
 
 import (
 	"math"
@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/walbridge/walbridge/server/relay/price"
+	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
 func TestEveryPriceHasASource(t *testing.T) {
-	known := price.Known()
+	known := cost.Known()
 	for _, c := range known.Clouds {
 		for item, p := range c.Prices {
 			if _, err := time.Parse(time.DateOnly, p.Date); err != nil || !strings.HasPrefix(p.Source, "https://") {
@@ -29,12 +29,12 @@ func TestEveryPriceHasASource(t *testing.T) {
 
 // The example from the S3 FAQ: 1,000,000 writes and 9,000,000 reads of 10 KB, and 10 GB stored for a month.
 func TestDollars(t *testing.T) {
-	aws, err := price.Known().Cloud("aws-us-east-1")
+	aws, err := cost.Known().Cloud("aws-us-east-1")
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := aws.Prices.Dollars(price.Usage{
-		price.Writes: 1e6, price.Reads: 9e6, price.Written: 1e6 * 10 << 10, price.Read: 9e6 * 10 << 10, price.StoredMonth: 10 << 30,
+	got := aws.Prices.Dollars(cost.Usage{
+		cost.Writes: 1e6, cost.Reads: 9e6, cost.Written: 1e6 * 10 << 10, cost.Read: 9e6 * 10 << 10, cost.StoredMonth: 10 << 30,
 	})
 	if math.Abs(got-2.58) > 0.005 {
 		t.Errorf("$%.3f, want $2.58", got)
@@ -45,7 +45,7 @@ func TestDollars(t *testing.T) {
 }
 
 func TestDetect(t *testing.T) {
-	known := price.Known()
+	known := cost.Known()
 	for _, tc := range []struct{ racks, want string }{
 		{"us-east-1a us-east-1b us-east-1f", "aws-us-east-1"},
 		{"use1-az4 use1-az6", "aws-us-east-1"},
@@ -95,7 +95,7 @@ func TestReplace(t *testing.T) {
 		if err := os.WriteFile(path, []byte(tc.file), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		gcp, err := price.Known().Cloud("gcp")
+		gcp, err := cost.Known().Cloud("gcp")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -107,7 +107,7 @@ func TestReplace(t *testing.T) {
 			}
 			continue
 		}
-		if err != nil || gcp.Prices[price.CrossZone].USD != 0.012 || len(gcp.Prices.Unknown()) != unknown-1 {
+		if err != nil || gcp.Prices[cost.CrossZone].USD != 0.012 || len(gcp.Prices.Unknown()) != unknown-1 {
 			t.Errorf("%v, %v", gcp.Prices, err)
 		}
 	}

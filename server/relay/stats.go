@@ -12,7 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/walbridge/walbridge/server/relay/batchstore"
-	"github.com/walbridge/walbridge/server/relay/pointer"
+	"github.com/walbridge/walbridge/server/relay/wire"
 )
 
 // Why record batches travel as they are.
@@ -182,7 +182,7 @@ func (t *stats) addResend(follower int32, bytes int64) {
 	t.addInline(follower, reasonReadFailed, bytes)
 }
 
-func (t *stats) addReads(leader int32, reads []pointer.RangedRead, took time.Duration) {
+func (t *stats) addReads(leader int32, reads []wire.RangedRead, took time.Duration) {
 	t.mu.Lock()
 	p := t.peer(leader)
 	p.Rebuilt++

@@ -1,4 +1,4 @@
-package breakeven
+package cost
 
 import (
 	"testing"

@@ -2,7 +2,7 @@
 //
 // On S3 Express, an object needs about 40 KB of new batches to pay for its requests; [Policy] sends slower traffic
 // inline. The prices are in prices.yaml, each with its source and date.
-package price
+package cost
 
 import (
 	_ "embed"

@@ -1,6 +1,6 @@
 // Package breaker implements the relay's circuit breaker for bucket writes and follower reads. It is a pure state
 // machine: callers provide the clock and the locking.
-package health
+package breaker
 
 import "time"
 
