@@ -11,7 +11,6 @@ import (
 	"strconv"
 	"time"
 
-	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/proto"
 
 	relayv1 "github.com/walbridge/walbridge/proto/walbridge/relay/v1"
@@ -77,20 +76,6 @@ func (r *Relay) serveLeader(ctx context.Context, c net.Conn) {
 	}
 	if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) {
 		r.opts.Logger.Warn("relay: follower connection failed", "follower", l.follower, "err", err)
-	}
-}
-
-// setUserTimeout makes TCP detect a dead peer host within requestTimeout instead of about 15 minutes. Until then, every
-// write would linger for that host's fetchers.
-func setUserTimeout(c net.Conn) {
-	tcp, ok := c.(*net.TCPConn)
-	if !ok {
-		return
-	}
-	if raw, err := tcp.SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) {
-			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(requestTimeout.Milliseconds()))
-		})
 	}
 }
 
