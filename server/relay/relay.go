@@ -122,7 +122,9 @@ func New(opts Options) (*Relay, error) {
 	}
 	r.links = newLinkSet(r)
 	r.router = newRouter(opts, r.stats.hasFetchers)
-	r.stats.register(opts.Registerer)
+	if opts.Registerer != nil {
+		opts.Registerer.MustRegister(&r.stats)
+	}
 	r.savings.register(opts.Registerer)
 	r.links.register(opts.Registerer)
 	return r, nil

@@ -81,7 +81,7 @@ func (r *Relay) measureSavings(ctx context.Context) {
 func (r *Relay) sampleUsage() usageSample {
 	u := usageSample{at: time.Now()}
 	for _, p := range r.stats.snapshot() {
-		u.usage[cost.CrossZone] -= float64(p.Kept)
+		u.usage[cost.CrossZone] -= float64(p.avoidedBytes)
 	}
 	for i, z := range r.opts.Zones {
 		reads := r.stats.readsFrom(z.Name)
@@ -101,11 +101,11 @@ func (r *Relay) sampleUsage() usageSample {
 	return u
 }
 
-func (r *Relay) savingsStatus(peers []peerStats) *walbridgev1.RelaySavings {
+func (r *Relay) savingsStatus(peers map[int32]peerStats) *walbridgev1.RelaySavings {
 	s := &walbridgev1.RelaySavings{}
 	for _, p := range peers {
-		s.AvoidedBytes += uint64(max(p.Kept, 0))
-		s.CrossAzBytes += uint64(p.Wire.Load())
+		s.AvoidedBytes += uint64(max(p.avoidedBytes, 0))
+		s.CrossAzBytes += uint64(p.wireBytes)
 	}
 	if crossAZ, ok := r.opts.Prices[cost.CrossZone]; ok && crossAZ.USD == 0 {
 		s.CrossAzFree = true

@@ -3,29 +3,24 @@ package relay
 import (
 	"errors"
 	"maps"
-	"slices"
-	"strconv"
 	"sync"
-	"sync/atomic"
 	"time"
-
-	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/walbridge/walbridge/server/relay/batchstore"
 	"github.com/walbridge/walbridge/server/relay/wire"
 )
 
-// Why record batches travel as they are.
+// Reasons for sending records inline, as shown in the status and in metric labels.
 const (
-	reasonBelowMinSize     = "below_min_size"    // the store would cost more than it saves
-	reasonStoreTimeout     = "store_timeout"     // the store did not take them in time
-	reasonStoreUnavailable = "store_unavailable" // no zone takes batches
-	reasonCatchUp          = "catch_up"          // the follower is not in sync
+	reasonBelowMinSize     = "below_min_size"    // object storage would cost more than it saves
+	reasonStoreTimeout     = "store_timeout"     // the bucket write timed out or failed
+	reasonStoreUnavailable = "store_unavailable" // no bucket is healthy
+	reasonCatchUp          = "catch_up"          // the follower is lagging
 	reasonExcluded         = "excluded"          // the topic is direct, and the follower has not moved it yet
-	reasonBufferFull       = "buffer_full"       // there is no room to hold them
-	reasonReadFailed       = "read_failed"       // the follower could not read them from the store
-	reasonParseError       = "parse_error"       // the response could not be read
-	reasonPartialBatch     = "partial_batch"     // parts of batches, and batches of old formats
+	reasonBufferFull       = "buffer_full"       // the response exceeds the memory budget or wire.MaxMessage
+	reasonReadFailed       = "read_failed"       // the follower could not read the bucket
+	reasonParseError       = "parse_error"       // the Fetch response could not be parsed
+	reasonPartialBatch     = "partial_batch"     // partial batch headers and pre-v2 batches
 )
 
 func inlineReason(err error) string {
@@ -38,192 +33,130 @@ func inlineReason(err error) string {
 	return reasonStoreTimeout
 }
 
-// peerStats is what the relay did with one other broker since the start.
+// peerStats holds the counters for one other broker since startup.
 type peerStats struct {
-	Broker int32
-	// Fetchers of that broker that fetch from ours now.
-	Fetchers int
-	// Wire is how many bytes were exchanged with its daemon for its fetches.
-	Wire *atomic.Int64
-	// Stored bytes of record batches went to it by the store, Direct ones by reason as they are. Responses went by the
-	// store, and took StoreTime for that. Kept is how much shorter they were without the batches.
-	Stored    int64
-	Kept      int64
-	Direct    map[string]int64
-	Responses int64
-	StoreTime time.Duration
-	// From the other broker, a leader, came Rebuilt responses by Reads of ReadBytes, which took ReadTime. Unread ones had
-	// to come as they are after all.
-	Rebuilt, Reads, ReadBytes, Unread int64
-	ReadTime                          time.Duration
+	// The peer as a follower.
+	fetchers     int               // currently connected
+	wireBytes    int64             // sent and received
+	storedBytes  int64             // record bytes sent through object storage
+	avoidedBytes int64             // response bytes saved by pointers, net of resends
+	inlineBytes  map[string]uint64 // by reason
+	writeLatency histogram
+
+	// The peer as a leader.
+	reads        readStats
+	readFailures uint64 // responses that had to be resent
+	readLatency  histogram
 }
 
-// zoneReads are the requests that read other leaders' batches from a zone.
-type zoneReads struct{ requests, bytes int64 }
+// readStats counts successful bucket reads.
+type readStats struct{ requests, bytes uint64 }
 
-// stats are the figures by peer, zone and topic.
+func (r readStats) plus(read wire.RangedRead) readStats {
+	return readStats{r.requests + 1, r.bytes + uint64(read.Length)}
+}
+
+// stats is the single source for the status, the savings estimate and the Prometheus metrics. The zero value is ready
+// for concurrent use.
 type stats struct {
 	topics topicStats
 
 	mu    sync.Mutex
 	peers map[int32]*peerStats
-	zones map[string]zoneReads
-
-	bytes *prometheus.CounterVec
-	wires *prometheus.CounterVec
-	added *prometheus.HistogramVec
-	reads *prometheus.CounterVec
+	zones map[string]readStats
 }
 
-func (t *stats) register(registerer prometheus.Registerer) {
-	t.bytes = prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "walbridge_relay_record_bytes_total",
-		Help: "Record bytes sent to followers, by path (store or inline) and, if inline, by reason.",
-	}, []string{"follower", "path", "reason"})
-	t.wires = prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "walbridge_relay_wire_bytes_total",
-		Help: "Cross-AZ bytes sent to and received from a follower's daemon.",
-	}, []string{"follower"})
-	buckets := prometheus.ExponentialBucketsRange(0.0005, 1, 20)
-	t.added = prometheus.NewHistogramVec(prometheus.HistogramOpts{
-		Name: "walbridge_relay_store_seconds", Help: "Latency that object storage added to a Fetch response, by op: write or read.",
-		Buckets: buckets,
-	}, []string{"op"})
-	t.reads = prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "walbridge_relay_reads_total", Help: "Successful bucket reads of other leaders' batches (ok), and responses with a failed read (failed).",
-	}, []string{"result"})
-	if registerer != nil {
-		registerer.MustRegister(t.bytes, t.wires, t.added, t.reads)
+// withPeer calls f with a broker's counters while holding mu.
+func (s *stats) withPeer(broker int32, f func(*peerStats)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.peers == nil {
+		s.peers, s.zones = map[int32]*peerStats{}, map[string]readStats{}
 	}
-}
-
-// peer returns the figures of a broker. The caller holds mu.
-func (t *stats) peer(broker int32) *peerStats {
-	p := t.peers[broker]
-	if p == nil {
-		if t.peers == nil {
-			t.peers = map[int32]*peerStats{}
-		}
-		p = &peerStats{Broker: broker, Direct: map[string]int64{}, Wire: new(atomic.Int64)}
-		t.peers[broker] = p
+	if s.peers[broker] == nil {
+		s.peers[broker] = &peerStats{inlineBytes: map[string]uint64{}}
 	}
-	return p
+	f(s.peers[broker])
 }
 
-// wireCounter returns what counts the bytes that are exchanged with a follower's daemon.
-func (t *stats) wireCounter(follower int32) func(bytes int) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	total, counter := t.peer(follower).Wire, t.wires.WithLabelValues(strconv.Itoa(int(follower)))
-	return func(bytes int) {
-		total.Add(int64(bytes))
-		counter.Add(float64(bytes))
-	}
+// wireCounter returns a function that counts the bytes exchanged with a follower's daemon.
+func (s *stats) wireCounter(follower int32) func(bytes int) {
+	return func(bytes int) { s.withPeer(follower, func(p *peerStats) { p.wireBytes += int64(bytes) }) }
 }
 
-func (t *stats) addFetcher(follower int32) (done func()) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.peer(follower).Fetchers++
-	return func() {
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		t.peer(follower).Fetchers--
-	}
+func (s *stats) addFetcher(follower int32) (remove func()) {
+	s.withPeer(follower, func(p *peerStats) { p.fetchers++ })
+	return func() { s.withPeer(follower, func(p *peerStats) { p.fetchers-- }) }
 }
 
-func (t *stats) hasFetchers(follower int32) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.peer(follower).Fetchers > 0
+func (s *stats) hasFetchers(follower int32) (ok bool) {
+	s.withPeer(follower, func(p *peerStats) { ok = p.fetchers > 0 })
+	return ok
 }
 
-// followers returns who fetches from our broker now.
-func (t *stats) followers() (f batchstore.Followers) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, p := range t.peers {
-		if p.Fetchers > 0 {
+func (s *stats) followers() (f batchstore.Followers) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, p := range s.peers {
+		if p.fetchers > 0 {
 			f.Brokers++
-			f.Fetchers += p.Fetchers
+			f.Fetchers += p.fetchers
 		}
 	}
 	return f
 }
 
-func (t *stats) addInline(follower int32, reason string, bytes int64) {
-	if bytes == 0 {
-		return
+func (s *stats) addInline(follower int32, reason string, bytes int64) {
+	if bytes != 0 {
+		s.withPeer(follower, func(p *peerStats) { p.inlineBytes[reason] += uint64(bytes) })
 	}
-	t.mu.Lock()
-	t.peer(follower).Direct[reason] += bytes
-	t.mu.Unlock()
-	t.bytes.WithLabelValues(strconv.Itoa(int(follower)), "inline", reason).Add(float64(bytes))
 }
 
-// addStored counts a response that went by the store, with so many bytes of batches, and was shorter by those kept.
-func (t *stats) addStored(follower int32, bytes, kept int64, took time.Duration) {
-	t.mu.Lock()
-	p := t.peer(follower)
-	p.Stored += bytes
-	p.Kept += kept
-	p.Responses++
-	p.StoreTime += took
-	t.mu.Unlock()
-	t.bytes.WithLabelValues(strconv.Itoa(int(follower)), "store", "").Add(float64(bytes))
-	t.added.WithLabelValues("write").Observe(took.Seconds())
+// addStored counts a response that was sent as pointers.
+func (s *stats) addStored(follower int32, stored, avoided int64, latency time.Duration) {
+	s.withPeer(follower, func(p *peerStats) {
+		p.storedBytes += stored
+		p.avoidedBytes += avoided
+		p.writeLatency.observe(latency)
+	})
 }
 
-// addResend counts a response that went by the store in vain, and then as it is.
-func (t *stats) addResend(follower int32, bytes int64) {
-	t.mu.Lock()
-	t.peer(follower).Kept -= bytes
-	t.mu.Unlock()
-	t.addInline(follower, reasonReadFailed, bytes)
+// addResend counts a response that was resent inline after it had been sent as pointers.
+func (s *stats) addResend(follower int32, bytes int64) {
+	s.withPeer(follower, func(p *peerStats) { p.avoidedBytes -= bytes })
+	s.addInline(follower, reasonReadFailed, bytes)
 }
 
-func (t *stats) addReads(leader int32, reads []wire.RangedRead, took time.Duration) {
-	t.mu.Lock()
-	p := t.peer(leader)
-	p.Rebuilt++
-	p.ReadTime += took
-	for _, r := range reads {
-		p.Reads++
-		p.ReadBytes += int64(r.Length)
-		if t.zones == nil {
-			t.zones = map[string]zoneReads{}
+// addReads counts the reads that rebuilt one response.
+func (s *stats) addReads(leader int32, reads []wire.RangedRead, latency time.Duration) {
+	s.withPeer(leader, func(p *peerStats) {
+		p.readLatency.observe(latency)
+		for _, r := range reads {
+			p.reads = p.reads.plus(r)
+			s.zones[r.Object.Zone] = s.zones[r.Object.Zone].plus(r)
 		}
-		z := t.zones[r.Object.Zone]
-		t.zones[r.Object.Zone] = zoneReads{z.requests + 1, z.bytes + int64(r.Length)}
+	})
+}
+
+func (s *stats) addReadFailure(leader int32) {
+	s.withPeer(leader, func(p *peerStats) { p.readFailures++ })
+}
+
+func (s *stats) readsFrom(zone string) readStats {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.zones[zone]
+}
+
+// snapshot returns a deep copy of the counters, by broker id.
+func (s *stats) snapshot() map[int32]peerStats {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	peers := make(map[int32]peerStats, len(s.peers))
+	for id, p := range s.peers {
+		clone := *p
+		clone.inlineBytes = maps.Clone(p.inlineBytes)
+		peers[id] = clone
 	}
-	t.mu.Unlock()
-	t.reads.WithLabelValues("ok").Add(float64(len(reads)))
-	t.added.WithLabelValues("read").Observe(took.Seconds())
-}
-
-func (t *stats) addReadFailure(leader int32) {
-	t.mu.Lock()
-	t.peer(leader).Unread++
-	t.mu.Unlock()
-	t.reads.WithLabelValues("failed").Inc()
-}
-
-// readsFrom returns what was read from a zone.
-func (t *stats) readsFrom(zone string) zoneReads {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.zones[zone]
-}
-
-// snapshot returns a copy of the figures, ordered by broker.
-func (t *stats) snapshot() []peerStats {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	var list []peerStats
-	for _, id := range slices.Sorted(maps.Keys(t.peers)) {
-		p := *t.peers[id]
-		p.Direct = maps.Clone(p.Direct)
-		list = append(list, p)
-	}
-	return list
+	return peers
 }

@@ -1,0 +1,96 @@
+package relay
+
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+var (
+	recordBytesDesc = prometheus.NewDesc("walbridge_relay_record_bytes_total",
+		"Record bytes sent to followers, by path (store or inline) and, if inline, by reason.",
+		[]string{"follower", "path", "reason"}, nil)
+	wireBytesDesc = prometheus.NewDesc("walbridge_relay_wire_bytes_total",
+		"Cross-AZ bytes sent to and received from a follower's daemon.", []string{"follower"}, nil)
+	latencyDesc = prometheus.NewDesc("walbridge_relay_store_seconds",
+		"Latency that object storage added to a Fetch response, by op: write or read.", []string{"op"}, nil)
+	readsDesc = prometheus.NewDesc("walbridge_relay_reads_total",
+		"Successful bucket reads of other leaders' batches (ok), and responses with a failed read (failed).",
+		[]string{"result"}, nil)
+)
+
+// Describe implements prometheus.Collector.
+func (s *stats) Describe(ch chan<- *prometheus.Desc) {
+	for _, desc := range []*prometheus.Desc{recordBytesDesc, wireBytesDesc, latencyDesc, readsDesc} {
+		ch <- desc
+	}
+}
+
+// Collect implements prometheus.Collector. A series appears with its first event.
+func (s *stats) Collect(ch chan<- prometheus.Metric) {
+	counter := func(desc *prometheus.Desc, n uint64, labels ...string) {
+		if n > 0 {
+			ch <- prometheus.MustNewConstMetric(desc, prometheus.CounterValue, float64(n), labels...)
+		}
+	}
+	var total peerStats
+	for id, p := range s.snapshot() {
+		follower := strconv.Itoa(int(id))
+		counter(wireBytesDesc, uint64(p.wireBytes), follower)
+		counter(recordBytesDesc, uint64(p.storedBytes), follower, "store", "")
+		for reason, n := range p.inlineBytes {
+			counter(recordBytesDesc, n, follower, "inline", reason)
+		}
+		total.reads.requests += p.reads.requests
+		total.readFailures += p.readFailures
+		total.writeLatency.merge(p.writeLatency)
+		total.readLatency.merge(p.readLatency)
+	}
+	counter(readsDesc, total.reads.requests, "ok")
+	counter(readsDesc, total.readFailures, "failed")
+	total.writeLatency.collect(ch, "write")
+	total.readLatency.collect(ch, "read")
+}
+
+const latencyBuckets = 20
+
+// latencyBounds holds the histogram's upper bounds in seconds.
+var latencyBounds = prometheus.ExponentialBucketsRange(0.0005, 1, latencyBuckets)
+
+// histogram is a mergeable latency histogram. The status reports its mean by peer, and Prometheus the sum of all peers.
+type histogram struct {
+	count   uint64
+	sum     time.Duration
+	buckets [latencyBuckets + 1]uint64 // not cumulative; the last one is +Inf
+}
+
+func (h *histogram) observe(d time.Duration) {
+	i, _ := slices.BinarySearch(latencyBounds, d.Seconds())
+	h.buckets[i]++
+	h.count++
+	h.sum += d
+}
+
+func (h *histogram) merge(other histogram) {
+	for i, n := range other.buckets {
+		h.buckets[i] += n
+	}
+	h.count += other.count
+	h.sum += other.sum
+}
+
+func (h *histogram) mean() time.Duration { return h.sum / time.Duration(max(h.count, 1)) }
+
+func (h *histogram) collect(ch chan<- prometheus.Metric, op string) {
+	if h.count == 0 {
+		return
+	}
+	cumulative, n := map[float64]uint64{}, uint64(0)
+	for i, bound := range latencyBounds {
+		n += h.buckets[i]
+		cumulative[bound] = n
+	}
+	ch <- prometheus.MustNewConstHistogram(latencyDesc, h.count, h.sum.Seconds(), cumulative, op)
+}
