@@ -29,7 +29,7 @@ func (r *Relay) authenticate(ctx context.Context, h *relayv1.Handshake, c net.Co
 			return fmt.Errorf("zone %s is not configured on the follower", z.Name)
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.opts.Silence)
+	ctx, cancel := context.WithTimeout(ctx, heartbeatTimeout)
 	defer cancel()
 	host := r.metadata.Load().host(h.GetFollower())
 	addrs, err := net.DefaultResolver.LookupIPAddr(ctx, host)

@@ -125,10 +125,10 @@ func (r *Relay) dialBroker(ctx context.Context) (net.Conn, error) {
 	if md == nil || md.self == nil {
 		return nil, errNoAgent
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.opts.Silence)
+	ctx, cancel := context.WithTimeout(ctx, heartbeatTimeout)
 	defer cancel()
 	address := net.JoinHostPort(md.self.GetHost(), strconv.Itoa(int(md.self.GetPort())))
-	c, err := (&net.Dialer{LocalAddr: r.source}).DialContext(ctx, "tcp", address)
+	c, err := r.opts.Network.Dial(ctx, r.source, address)
 	if err != nil {
 		return nil, fmt.Errorf("broker %d: %w", r.opts.BrokerID, err)
 	}

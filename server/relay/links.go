@@ -198,7 +198,7 @@ func (e *peerRejectedError) Error() string { return "rejected by peer: " + e.rea
 
 // sendHeartbeats connects to the leader's daemon and exchanges heartbeats until one fails.
 func (s *linkSet) sendHeartbeats(ctx context.Context, l *link) error {
-	dialCtx, cancel := context.WithTimeout(ctx, s.relay.opts.Silence)
+	dialCtx, cancel := context.WithTimeout(ctx, heartbeatTimeout)
 	c, err := s.relay.dialPeer(dialCtx, l.leader, true)
 	cancel()
 	if err != nil {
@@ -207,7 +207,7 @@ func (s *linkSet) sendHeartbeats(ctx context.Context, l *link) error {
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
 	for timer := (heartbeatTimer{activity: &s.relay.activity}); ; {
-		_ = c.SetDeadline(time.Now().Add(s.relay.opts.Silence))
+		_ = c.SetDeadline(time.Now().Add(heartbeatTimeout))
 		if err := c.Send(wire.KindHeartbeat, &relayv1.Heartbeat{Fallback: s.relay.metadata.Load().fallback(l.leader)}); err != nil {
 			return err
 		}
@@ -311,7 +311,7 @@ func (r *Relay) dialPeer(ctx context.Context, leader int32, heartbeats bool) (*w
 		return nil, err
 	}
 	address := net.JoinHostPort(md.brokers[leader].GetHost(), r.port)
-	c, err := (&net.Dialer{LocalAddr: r.source}).DialContext(ctx, "tcp", address)
+	c, err := r.opts.Network.Dial(ctx, r.source, address)
 	if err != nil {
 		return nil, fmt.Errorf("daemon of broker %d: %w", leader, err)
 	}

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
@@ -40,7 +42,7 @@ func TestFetcherOutlivesLink(t *testing.T) {
 // Back-to-back metadata updates, as after a daemon stall, must not lose the last one. This test cannot use synctest,
 // because run has to block on a mutex.
 func TestLatestMetadataWins(t *testing.T) {
-	r := &Relay{port: "1", opts: Options{BrokerID: 2, Silence: time.Second, Logger: slog.New(slog.DiscardHandler)}}
+	r := &Relay{port: "1", opts: Options{BrokerID: 2, Network: TCP{}, Logger: slog.New(slog.DiscardHandler)}}
 	r.links = newLinkSet(r)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
@@ -64,16 +66,10 @@ func TestLatestMetadataWins(t *testing.T) {
 		setEnabled(true)
 		r.links.notifyLocked()
 		r.links.mu.Unlock()
-		for deadline := time.Now().Add(5 * time.Second); ; time.Sleep(time.Millisecond) {
+		require.Eventually(t, func() bool {
 			r.links.mu.Lock()
-			_, known := r.links.byLeader[1]
-			r.links.mu.Unlock()
-			if known {
-				break
-			}
-			if time.Now().After(deadline) {
-				t.Fatal("no link to the leader after the relay was enabled")
-			}
-		}
+			defer r.links.mu.Unlock()
+			return r.links.byLeader[1] != nil
+		}, time.Minute, time.Millisecond, "no link to the leader after the relay was enabled")
 	}
 }

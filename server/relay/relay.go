@@ -33,7 +33,7 @@ import (
 )
 
 const (
-	// heartbeatTimeout lets direct fetches resume within half a second after a daemon hangs.
+	// heartbeatTimeout bounds each heartbeat and handshake, so that a hung daemon causes a fallback in half a second.
 	heartbeatTimeout = 250 * time.Millisecond
 	// retryDelay is how long a failed link to a peer stays down. The agent owns the longer, exponential cooldown.
 	retryDelay = time.Second
@@ -57,8 +57,8 @@ type Options struct {
 	Policy cost.Policy
 	// StoreTimeout bounds each bucket write and read. On timeout, records are sent inline.
 	StoreTimeout time.Duration
-	// Silence is how long another daemon may take to answer before fetches from its broker are direct. Default 250 ms.
-	Silence time.Duration
+	// Network opens all sockets. Default: TCP.
+	Network Network
 	// TLS is called for each connection. It returns the daemon's certificate and, in ClientCAs, the CAs of peer daemons
 	// and brokers. Default: plaintext.
 	TLS func() *tls.Config
@@ -102,8 +102,8 @@ type Relay struct {
 
 // New opens the listeners. Call Run to serve and eventually close them.
 func New(opts Options) (*Relay, error) {
-	if opts.Silence == 0 {
-		opts.Silence = heartbeatTimeout
+	if opts.Network == nil {
+		opts.Network = TCP{}
 	}
 	host, port, err := net.SplitHostPort(opts.Listen)
 	if err != nil {
@@ -113,10 +113,10 @@ func New(opts Options) (*Relay, error) {
 	if ip := net.ParseIP(host); ip != nil && !ip.IsUnspecified() {
 		r.source = &net.TCPAddr{IP: ip}
 	}
-	if r.peerListener, err = net.Listen("tcp", opts.Listen); err != nil {
+	if r.peerListener, err = opts.Network.Listen(opts.Listen); err != nil {
 		return nil, fmt.Errorf("relay: listen for peer daemons: %w", err)
 	}
-	if r.fetcherListener, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
+	if r.fetcherListener, err = opts.Network.Listen("127.0.0.1:0"); err != nil {
 		_ = r.peerListener.Close()
 		return nil, fmt.Errorf("relay: listen for the broker: %w", err)
 	}

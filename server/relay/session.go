@@ -95,7 +95,7 @@ func (r *Relay) Connect(ctx context.Context, m *walbridgev1.ConnectRequest) (*wa
 	if err := r.links.check(m.GetLeader()); err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.opts.Silence)
+	ctx, cancel := context.WithTimeout(ctx, heartbeatTimeout)
 	defer cancel()
 	c, err := r.dialPeer(ctx, m.GetLeader(), false)
 	if err != nil {

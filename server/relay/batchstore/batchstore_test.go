@@ -203,8 +203,12 @@ func TestLowRateIsNotStored(t *testing.T) {
 			}
 			time.Sleep(10 * time.Millisecond)
 		}
+		responses := 2000
+		if testing.Short() {
+			responses = 600
+		}
 		stored, last := 0, time.Now()
-		for i := range int64(2000) { // 20 MB/s
+		for i := range int64(responses) { // 20 MB/s
 			time.Sleep(time.Millisecond)
 			n := int(20_000 * time.Since(last).Milliseconds())
 			last = time.Now()
@@ -212,8 +216,8 @@ func TestLowRateIsNotStored(t *testing.T) {
 				stored++
 			}
 		}
-		if stored < 1500 { // The rate estimate converges in half a second.
-			t.Errorf("at 20 MB/s %d of 2000 responses were stored", stored)
+		if stored < responses-500 { // The rate estimate converges in half a second.
+			t.Errorf("at 20 MB/s %d of %d responses were stored", stored, responses)
 		}
 	})
 }

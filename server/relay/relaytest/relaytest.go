@@ -1,12 +1,12 @@
-// Package relaytest runs relays with agents and brokers that are not real: what tests and benchmarks need to see how
-// responses travel. Each host has an address of its own on loopback, and a rack of its own.
+// Package relaytest runs relays with fake agents and brokers, for tests and benchmarks. Broker n has the address
+// 127.0.0.n and its own rack.
 package relaytest
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -18,9 +18,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/walbridge/walbridge/backends"
@@ -32,17 +34,17 @@ import (
 	"github.com/walbridge/walbridge/server/relay/wire"
 )
 
-// ClusterID is that of every cluster.
+// ClusterID is the id of every test cluster.
 const ClusterID = "relaytest"
 
-// Topic is the name of the only topic. It is relayed unless a test changes the leader's View.
+// Topic is the name of the only topic. It is relayed unless a test changes the leader's Metadata.
 const Topic = "events"
 
 var topicID = [16]byte{1}
 
 const reportInterval = 500 * time.Millisecond
 
-// Options say what a cluster is like. All are required.
+// Options configures a Cluster. See relay.Options for the fields of the same name.
 type Options struct {
 	Hosts int
 	// Zones are shared by all hosts.
@@ -50,34 +52,35 @@ type Options struct {
 	Policy       cost.Policy
 	StoreTimeout time.Duration
 	Logger       *slog.Logger
-	// TLS returns the certificate of the host with the address, and who signs all. With it brokers talk TLS to each other.
-	// Default: none does.
-	TLS func(ip string) *tls.Config
-	// Subjects is as in relay.Options.
+	// Network defaults to TCP. Use a MemNetwork under synctest.
+	Network relay.Network
+	// TLS, if set, enables mTLS for daemons and brokers. It returns a host's certificate and ClientCAs.
+	TLS      func(ip string) *tls.Config
 	Subjects *regexp.Regexp
-	// Daemon starts a host's daemon, which listens for the others at the address, and connects to it. Default: a relay in this
-	// process.
+	// Daemon, if set, starts an external daemon with the given peer listen address instead of an in-process relay.
 	Daemon func(broker int32, listen string) (grpc.ClientConnInterface, error)
 }
 
-// Cluster is a number of hosts. The leader of everything is the first.
+// Cluster is a set of hosts. The first one leads all partitions.
 type Cluster struct {
 	Hosts []*Host
 }
 
-// Host is a broker's host. Its broker's id is its place in the cluster, from 1.
+// Host is a broker with its agent and daemon. Broker ids start at 1.
 type Host struct {
-	ID    int32
-	Relay *relay.Relay
-	// Agent is the daemon's service, as the agent calls it. View is what it last said.
+	ID int32
+	// Relay and Metrics are nil for an external daemon.
+	Relay   *relay.Relay
+	Metrics *prometheus.Registry
+	// Agent is the agent's client for the daemon, and Metadata the state that Report sends.
 	Agent    walbridgev1.RelayServiceClient
 	Metadata *walbridgev1.SessionRequest
-	// Respond makes the broker's response to the fetches of a replica, without its length.
+	// Respond returns the broker's Fetch response for a replica, without the length prefix.
 	Respond atomic.Pointer[func(replica int32) []byte]
 
 	ip      string
 	broker  net.Listener
-	secured net.Listener // the same, with TLS if that is wanted
+	network relay.Network
 	session grpc.BidiStreamingClient[walbridgev1.SessionRequest, walbridgev1.SessionResponse]
 	stop    context.CancelFunc
 	done    sync.WaitGroup
@@ -87,7 +90,7 @@ type Host struct {
 	reported *walbridgev1.SessionRequest
 }
 
-// Start starts a cluster.
+// Start starts a cluster, which the caller must close.
 func Start(opts Options) (_ *Cluster, err error) {
 	c := &Cluster{}
 	defer func() {
@@ -95,16 +98,19 @@ func Start(opts Options) (_ *Cluster, err error) {
 			c.Close()
 		}
 	}()
-	port, err := freePort()
+	if opts.Network == nil {
+		opts.Network = relay.TCP{}
+	}
+	port, err := freePort(opts.Network)
 	if err != nil {
 		return nil, err
 	}
 	var endpoints []*walbridgev1.BrokerEndpoint
 	var followers []*walbridgev1.TopicFollower
 	for i := range opts.Hosts {
-		h := &Host{ID: int32(i + 1), ip: fmt.Sprintf("127.0.0.%d", i+1)}
+		h := &Host{ID: int32(i + 1), ip: fmt.Sprintf("127.0.0.%d", i+1), network: opts.Network}
 		c.Hosts = append(c.Hosts, h)
-		if err := h.start(opts, port); err != nil {
+		if err := h.start(opts, strconv.Itoa(port)); err != nil {
 			return nil, err
 		}
 		followers = append(followers, &walbridgev1.TopicFollower{BrokerId: h.ID})
@@ -119,10 +125,13 @@ func Start(opts Options) (_ *Cluster, err error) {
 	for _, h := range c.Hosts {
 		h.Metadata = &walbridgev1.SessionRequest{
 			ClusterId: ClusterID, BrokerId: h.ID, Enabled: true, SecurityProtocol: protocol, Brokers: endpoints,
-			Traffic: &walbridgev1.TrafficReport{IntervalMillis: uint32(reportInterval.Milliseconds()), Topics: []*walbridgev1.TopicTraffic{{
-				TopicId: topicID[:], Name: Topic, Rule: walbridgev1.TopicRule_TOPIC_RULE_TOPIC_ENABLED,
-				Followers: slices.Delete(slices.Clone(followers), int(h.ID)-1, int(h.ID)),
-			}}},
+			Traffic: &walbridgev1.TrafficReport{
+				IntervalMillis: uint32(reportInterval.Milliseconds()),
+				Topics: []*walbridgev1.TopicTraffic{{
+					TopicId: topicID[:], Name: Topic, Rule: walbridgev1.TopicRule_TOPIC_RULE_TOPIC_ENABLED,
+					Followers: slices.Delete(slices.Clone(followers), int(h.ID)-1, int(h.ID)),
+				}},
+			},
 		}
 		if err := h.Report(); err != nil {
 			return nil, err
@@ -131,7 +140,7 @@ func Start(opts Options) (_ *Cluster, err error) {
 	return c, nil
 }
 
-// Close stops everything.
+// Close stops all hosts.
 func (c *Cluster) Close() {
 	for _, h := range c.Hosts {
 		h.Stop()
@@ -139,7 +148,7 @@ func (c *Cluster) Close() {
 }
 
 func (h *Host) start(opts Options, port string) (err error) {
-	if h.broker, err = net.Listen("tcp", h.ip+":0"); err != nil {
+	if h.broker, err = h.network.Listen(h.ip + ":0"); err != nil {
 		return err
 	}
 	h.close = append(h.close, func() { _ = h.broker.Close() })
@@ -148,9 +157,7 @@ func (h *Host) start(opts Options, port string) (err error) {
 		certificates = func() *tls.Config { return opts.TLS(h.ip) }
 		t := opts.TLS(h.ip)
 		t.ClientAuth = tls.RequireAndVerifyClientCert
-		h.secured = tls.NewListener(h.broker, t)
-	} else {
-		h.secured = h.broker
+		h.broker = tls.NewListener(h.broker, t)
 	}
 	go h.serveBroker()
 	if opts.Daemon != nil {
@@ -160,11 +167,11 @@ func (h *Host) start(opts Options, port string) (err error) {
 		}
 		return err
 	}
+	h.Metrics = prometheus.NewPedanticRegistry()
 	h.Relay, err = relay.New(relay.Options{
 		ClusterID: ClusterID, BrokerID: h.ID, Listen: net.JoinHostPort(h.ip, port), Zones: opts.Zones,
 		Policy: opts.Policy, StoreTimeout: opts.StoreTimeout, BufferSize: 256 << 20, Logger: opts.Logger,
-		TLS: certificates, Subjects: opts.Subjects,
-		Silence: 10 * time.Second, // A busy machine is no fault.
+		TLS: certificates, Subjects: opts.Subjects, Network: h.network, Registerer: h.Metrics,
 	})
 	if err != nil {
 		return err
@@ -173,19 +180,18 @@ func (h *Host) start(opts Options, port string) (err error) {
 	h.stop = cancel
 	h.done.Go(func() { h.Relay.Run(ctx) })
 	h.done.Go(func() {
-		if err := h.Relay.RunStore(ctx, frame.Identity{ClusterID: ClusterID, BrokerID: h.ID, Incarnation: 1}); err != nil {
-			opts.Logger.Error("no store", "err", err)
+		id := frame.Identity{ClusterID: ClusterID, BrokerID: h.ID, Incarnation: 1}
+		if err := h.Relay.RunStore(ctx, id); err != nil {
+			opts.Logger.Error("batch store failed", "err", err)
 		}
 	})
 
 	g := grpc.NewServer()
 	walbridgev1.RegisterRelayServiceServer(g, h.Relay)
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return err
-	}
+	l := bufconn.Listen(socketBuffer)
 	go func() { _ = g.Serve(l) }()
-	conn, err := grpc.NewClient(l.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := grpc.NewClient("passthrough:daemon", grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return l.DialContext(ctx) }))
 	if err != nil {
 		return err
 	}
@@ -194,7 +200,7 @@ func (h *Host) start(opts Options, port string) (err error) {
 	return nil
 }
 
-// Stop ends the host's daemon as kill does: its connections close.
+// Stop simulates a crash: it closes the host's connections without draining.
 func (h *Host) Stop() {
 	if h.stop != nil {
 		h.stop()
@@ -206,7 +212,7 @@ func (h *Host) Stop() {
 	h.done.Wait()
 }
 
-// Report sends the View to the daemon, and repeats it periodically, as the agent does.
+// Report sends Metadata to the daemon, and repeats it periodically, as the agent does.
 func (h *Host) Report() (err error) {
 	h.sendMu.Lock()
 	defer h.sendMu.Unlock()
@@ -235,7 +241,7 @@ func (h *Host) repeatReport(ctx context.Context) {
 	}
 }
 
-// AwaitLeaders waits until the daemon lists so many leaders, ten seconds at most.
+// AwaitLeaders waits up to ten seconds until the daemon lists n reachable leaders.
 func (h *Host) AwaitLeaders(n int) error {
 	return h.Await(func(m *walbridgev1.SessionResponse) bool { return len(m.Leaders) == n })
 }
@@ -258,7 +264,7 @@ func (h *Host) Await(matches func(*walbridgev1.SessionResponse) bool) error {
 
 func (h *Host) serveBroker() {
 	for {
-		c, err := h.secured.Accept()
+		c, err := h.broker.Accept()
 		if err != nil {
 			return
 		}
@@ -279,55 +285,48 @@ func (h *Host) serveBroker() {
 	}
 }
 
-// Fetcher is a replica fetcher that the agent has led to the daemon.
+// Fetcher is a replica fetcher connected to its local daemon.
 type Fetcher struct {
 	net.Conn
 	in *bufio.Reader
 }
 
-// Connect leads a replica fetcher of the host's broker to a leader.
+// Connect announces a replica fetcher for a leader and connects it, as the agent does.
 func (h *Host) Connect(leader int32) (*Fetcher, error) {
-	text, err := freePort()
+	port, err := freePort(h.network)
 	if err != nil {
 		return nil, err
 	}
-	port, err := strconv.Atoi(text)
-	if err != nil {
-		return nil, err
-	}
-	const proof = "it is the daemon"
+	const proof = "nonce"
 	r, err := h.Agent.Connect(context.Background(), &walbridgev1.ConnectRequest{
 		Leader: leader, SourcePort: uint32(port), Proof: []byte(proof),
 	})
 	if err != nil {
 		return nil, err
 	}
-	f, err := Dial(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: port}, fmt.Sprintf("127.0.0.1:%d", r.Port))
+	f, err := h.Dial(port, r.Port)
 	if err != nil {
 		return nil, err
 	}
 	first := make([]byte, len(proof))
 	if _, err := io.ReadFull(f.in, first); err != nil || string(first) != proof {
 		_ = f.Close()
-		return nil, fmt.Errorf("the daemon sent %q first, not the proof that was wanted: %w", first, err)
+		return nil, fmt.Errorf("got proof %q, want %q: %w", first, proof, err)
 	}
 	return f, nil
 }
 
-// Dial connects to a daemon as a broker does, from the given address or any.
-func Dial(from *net.TCPAddr, to string) (*Fetcher, error) {
-	d := net.Dialer{}
-	if from != nil {
-		d.LocalAddr = from
-	}
-	c, err := d.Dial("tcp", to)
+// Dial connects to the daemon's loopback port without announcing the connection.
+func (h *Host) Dial(sourcePort int, port uint32) (*Fetcher, error) {
+	source := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: sourcePort}
+	c, err := h.network.Dial(context.Background(), source, fmt.Sprintf("127.0.0.1:%d", port))
 	if err != nil {
 		return nil, err
 	}
 	return &Fetcher{Conn: c, in: bufio.NewReaderSize(c, 64<<10)}, nil
 }
 
-// Fetch fetches as the replica and returns the response without its length.
+// Fetch sends a Fetch request for the replica and returns the response without its length prefix.
 func (f *Fetcher) Fetch(replica int32) ([]byte, error) {
 	r := kmsg.NewPtrFetchRequest()
 	r.Version, r.ReplicaState.ID = kafkaproto.MaxFetchVersion-1, replica
@@ -340,20 +339,21 @@ func (f *Fetcher) Fetch(replica int32) ([]byte, error) {
 	return wire.ReadKafka(f.in, nil, wire.MaxInline)
 }
 
-// Batch returns a record batch of n bytes with five records.
+// Batch returns a record batch of n bytes that spans five offsets. Its records and CRC are not valid.
 func Batch(base int64, n int) []byte {
-	records := make([]byte, n-61)
-	for i := range records {
-		records[i] = byte(base*31) ^ byte(i*i>>3)
+	const headerSize = 61
+	var pattern [1024]byte
+	for i := range pattern {
+		pattern[i] = byte(base*31) ^ byte(i*i>>3)
 	}
 	b := kmsg.RecordBatch{
-		FirstOffset: base, Length: int32(n - 12), PartitionLeaderEpoch: 3, Magic: 2, CRC: int32(base * 7), LastOffsetDelta: 4,
-		Records: records,
+		FirstOffset: base, Length: int32(n - 12), PartitionLeaderEpoch: 3, Magic: 2, CRC: int32(base * 7),
+		LastOffsetDelta: 4, Records: bytes.Repeat(pattern[:], n/len(pattern)+1)[:n-headerSize],
 	}
 	return b.AppendTo(nil)
 }
 
-// Response returns a response to a fetch with the batches of one topic's partitions; those that have none are left out.
+// Response returns a Fetch response with the given records for each partition of Topic. It omits nil partitions.
 func Response(highWatermark int64, partitions ...[]byte) []byte {
 	r := kmsg.NewPtrFetchResponse()
 	r.Version = kafkaproto.MaxFetchVersion - 1
@@ -372,11 +372,10 @@ func Response(highWatermark int64, partitions ...[]byte) []byte {
 }
 
 // freePort returns a port that is free on all addresses.
-func freePort() (string, error) {
-	l, err := net.Listen("tcp", "0.0.0.0:0")
+func freePort(network relay.Network) (int, error) {
+	l, err := network.Listen("0.0.0.0:0")
 	if err != nil {
-		return "", err
+		return 0, err
 	}
-	_, port, err := net.SplitHostPort(l.Addr().String())
-	return port, errors.Join(err, l.Close())
+	return l.Addr().(*net.TCPAddr).Port, l.Close()
 }

@@ -5,7 +5,6 @@ import (
 	"io"
 	"net"
 	"testing"
-	"time"
 
 	relayv1 "github.com/walbridge/walbridge/proto/walbridge/relay/v1"
 )
@@ -21,10 +20,7 @@ func (r reader) Read(p []byte) (int, error) { return r.Reader.Read(p) }
 func TestMessages(t *testing.T) {
 	a, b := net.Pipe()
 	from, to := New(a), New(b)
-	deadline := time.Now().Add(10 * time.Second)
-	if err := a.SetDeadline(deadline); err != nil {
-		t.Fatal(err)
-	}
+	defer a.Close()
 	long := bytes.Repeat([]byte("followers fetch "), 10_000)
 	go func() {
 		_ = from.Send(KindHandshake, &relayv1.Handshake{ClusterId: "c", Zones: []string{"a", "b"}})

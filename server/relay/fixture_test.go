@@ -1,0 +1,147 @@
+package relay_test
+
+import (
+	"bytes"
+	"log/slog"
+	"net"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/faulty"
+	"github.com/walbridge/walbridge/backends/mem"
+	relayv1 "github.com/walbridge/walbridge/proto/walbridge/relay/v1"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/relay/relaytest"
+	"github.com/walbridge/walbridge/server/relay/wire"
+)
+
+const (
+	storeTimeout = 50 * time.Millisecond // the daemon's default
+	// fetchBytes is the size of the records in fixture.fetchNext.
+	fetchBytes = 14_000
+)
+
+// fixture is a cluster on an in-memory network, with the production timeouts. Broker 1 leads and broker 2 follows.
+type fixture struct {
+	*relaytest.Cluster
+	t                *testing.T
+	network          relaytest.MemNetwork
+	faults           *faulty.Plan // of zone a; zone b is always healthy
+	leader, follower *relaytest.Host
+	fetcher          *relaytest.Fetcher
+	offset           int64
+}
+
+// withCluster runs test in a synctest bubble.
+func withCluster(t *testing.T, test func(*testing.T, *fixture), options ...func(*relaytest.Options)) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &fixture{t: t, faults: faulty.NewPlan(1)}
+		opts := relaytest.Options{
+			Hosts: 2, Network: &f.network, StoreTimeout: storeTimeout,
+			Zones: []backends.Zone{
+				{Name: "a", Bucket: faulty.Wrap(mem.New(mem.Options{}), f.faults)},
+				{Name: "b", Bucket: mem.New(mem.Options{})},
+			},
+			Policy: cost.Policy{Requests: 1000, MinObjectSize: 1, Linger: time.Second},
+			Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
+		}
+		for _, apply := range options {
+			apply(&opts)
+		}
+		cluster, err := relaytest.Start(opts)
+		require.NoError(t, err)
+		defer cluster.Close()
+		f.Cluster, f.leader, f.follower = cluster, cluster.Hosts[0], cluster.Hosts[1]
+		advance(time.Second) // A handshake that precedes the leader's first metadata is repeated after a second.
+		test(t, f)
+	})
+}
+
+// runCluster runs withCluster as a subtest.
+func runCluster(t *testing.T, name string, test func(*testing.T, *fixture), options ...func(*relaytest.Options)) {
+	t.Run(name, func(t *testing.T) { withCluster(t, test, options...) })
+}
+
+// advance moves the clock and waits for all work that is due.
+func advance(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
+}
+
+func (f *fixture) report(h *relaytest.Host) {
+	f.t.Helper()
+	require.NoError(f.t, h.Report())
+	synctest.Wait()
+}
+
+// connect replaces f.fetcher with a new fetcher on h.
+func (f *fixture) connect(h *relaytest.Host) *relaytest.Fetcher {
+	f.t.Helper()
+	require.NoError(f.t, h.AwaitLeaders(len(f.Hosts)-1))
+	fetcher, err := h.Connect(1)
+	require.NoError(f.t, err)
+	f.fetcher = fetcher
+	return fetcher
+}
+
+// tryFetch makes the leader return response and fetches it as broker 2, connecting on first use.
+func (f *fixture) tryFetch(response []byte) ([]byte, error) {
+	f.t.Helper()
+	if f.fetcher == nil {
+		f.connect(f.follower)
+	}
+	respond := func(int32) []byte { return response }
+	f.leader.Respond.Store(&respond)
+	return f.fetcher.Fetch(2)
+}
+
+// fetch checks that response arrives unmodified, and returns how many of its bytes went through a bucket.
+func (f *fixture) fetch(response []byte) (stored int) {
+	f.t.Helper()
+	before := peer(f.leader).StoredBytes
+	got, err := f.tryFetch(response)
+	require.NoError(f.t, err)
+	require.True(f.t, bytes.Equal(response, got), "the follower's response differs from the leader's")
+	return int(peer(f.leader).StoredBytes - before)
+}
+
+// fetchNext fetches fetchBytes of new batches in two partitions.
+func (f *fixture) fetchNext() (stored int) {
+	f.t.Helper()
+	f.offset += 10
+	return f.fetch(relaytest.Response(0, relaytest.Batch(f.offset, 5000), relaytest.Batch(f.offset, 9000)))
+}
+
+// peer returns h's status for the other broker with the lowest id.
+func peer(h *relaytest.Host) *walbridgev1.RelayPeer { return h.Relay.Status().Peers[0] }
+
+// requireFallback checks that the follower refuses to relay for the given reason.
+func (f *fixture) requireFallback(reason string) {
+	f.t.Helper()
+	synctest.Wait()
+	require.Contains(f.t, peer(f.follower).FallbackReason, reason)
+	require.True(f.t, peer(f.follower).FallbackActive)
+	_, err := f.follower.Connect(1)
+	require.ErrorContains(f.t, err, reason)
+}
+
+// dialLeader connects from broker 2's host and sends its handshake, after applying modify.
+func (f *fixture) dialLeader(modify func(*relayv1.Handshake)) (*wire.Conn, *relayv1.Ack) {
+	f.t.Helper()
+	c, err := f.network.Dial(f.t.Context(), &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}, f.leader.Relay.Status().Listen)
+	require.NoError(f.t, err)
+	handshake := &relayv1.Handshake{
+		Version: 1, ClusterId: relaytest.ClusterID, Follower: 2, Leader: 1, Zones: []string{"a", "b"},
+		SecurityProtocol: "PLAINTEXT",
+	}
+	modify(handshake)
+	w, ack := wire.New(c), &relayv1.Ack{}
+	require.NoError(f.t, w.Send(wire.KindHandshake, handshake))
+	require.NoError(f.t, w.Expect(wire.KindAck, ack))
+	return w, ack
+}
