@@ -52,7 +52,7 @@ zones:
 # combine:
 #   linger: 10ms                 # how long a frame waits for more records
 #   frame_bytes: 4MiB            # a frame of this size does not wait
-#   lanes: 4                     # frames written in parallel
+#   writers: 4                   # frames written in parallel
 #   max_frames_per_object: 32    # if all buckets support appends
 #   max_object_size: 64MiB       # roll an object at this size
 #   object_age: 1m               # or at this age

@@ -160,7 +160,7 @@ func TestCopyTakesFreshWriter(t *testing.T) {
 				Load: opener.Open, Discard: func(ctx context.Context, o combine.Object) { _ = o.Writer.Close(ctx) },
 			})
 			c, err := combine.New(combine.Options{
-				Identity: identity, Objects: queue, Caps: b.Caps(), Lanes: 1, AttemptTimeout: time.Second,
+				Identity: identity, Objects: queue, Caps: b.Caps(), Writers: 1, AttemptTimeout: time.Second,
 			})
 			if err != nil {
 				t.Fatal(err)

@@ -62,7 +62,7 @@ func TestGC(t *testing.T) {
 	if err := json.Unmarshal([]byte(strings.SplitN(stdout, "\n", 2)[0]), &m); err != nil {
 		t.Fatalf("%v: %s", err, stdout)
 	}
-	if m.Expired || m.Incarnation != 1 || m.Kind != "unreplicated" || !strings.Contains(m.Reason, "some of it may be only") {
+	if m.Expired || m.Incarnation != 1 || m.Kind != "unreplicated" || !strings.Contains(m.Reason, "within retention") {
 		t.Errorf("got %+v", m)
 	}
 	expect(t, exitOK, "0 expired", "gc", "--target", c.Listen)

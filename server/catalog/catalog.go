@@ -192,7 +192,7 @@ func (c *Catalog) object(ctx context.Context, s *start, id frame.ObjectID, liste
 		}
 		x := f.Index
 		if x.GetClusterId() != c.cluster || x.GetBrokerId() != id.Broker || x.GetIncarnation() != id.Incarnation {
-			c.problem(listed.Name, fmt.Errorf("its frame at %d is of broker %d, incarnation %d, cluster %s", f.Position,
+			c.problem(listed.Name, fmt.Errorf("frame at %d belongs to broker %d, incarnation %d, cluster %s", f.Position,
 				x.GetBrokerId(), x.GetIncarnation(), x.GetClusterId()))
 			return nil
 		}

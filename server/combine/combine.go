@@ -22,7 +22,7 @@ var (
 	// ErrClosed is returned for copies after Run has ended, or interrupted by its end.
 	ErrClosed = errors.New("combiner closed")
 	// ErrFull is returned if MaxQueued copies are waiting. The copy is not stored.
-	ErrFull = errors.New("too many copies queued")
+	ErrFull = errors.New("too many uploads queued")
 )
 
 // maxClosing is the maximum number of objects being closed. At the limit a lane waits, at most for CloseTimeout.
@@ -57,7 +57,7 @@ type Result struct {
 func New(opts Options) (*Combiner, error) {
 	opts = opts.withDefaults()
 	if opts.Caps.Appends < 1 || opts.Caps.MaxAppend < 1 {
-		return nil, fmt.Errorf("combine: no object takes a frame: %+v", opts.Caps)
+		return nil, fmt.Errorf("combine: bucket does not support appends: %+v", opts.Caps)
 	}
 	if err := opts.Identity.Validate(); err != nil {
 		return nil, fmt.Errorf("combine: %w", err)
@@ -72,7 +72,7 @@ func New(opts Options) (*Combiner, error) {
 		queue:      newQueue(opts.MaxFrameBytes-empty, opts.MaxQueued),
 		closing:    make(chan struct{}, maxClosing),
 	}
-	for range opts.Lanes {
+	for range opts.Writers {
 		c.lanes = append(c.lanes, &lane{Combiner: c, since: time.Now()})
 	}
 	c.metrics = newMetrics(opts.Registerer, c.Stats)
@@ -104,26 +104,26 @@ func (c *Combiner) Run(ctx context.Context) {
 func (c *Combiner) Copy(ctx context.Context, sections []frame.Section, waited time.Duration) (Result, error) {
 	size, err := c.check(sections)
 	if err != nil {
-		return Result{}, fmt.Errorf("copy: %w", err)
+		return Result{}, fmt.Errorf("upload: %w", err)
 	}
 	r := &request{
 		ctx: ctx, sections: sections, entries: len(sections), size: size, done: make(chan struct{}),
 		due: time.Now().Add(c.opts.Linger - waited),
 	}
 	if err := c.queue.put(r); err != nil {
-		return Result{}, fmt.Errorf("copy: %w", err)
+		return Result{}, fmt.Errorf("upload: %w", err)
 	}
 	select {
 	case <-r.done:
 	case <-ctx.Done():
 		c.queue.remove(r)
 		if err := r.setback.Load(); err != nil {
-			return Result{}, fmt.Errorf("copy: %w; last attempt: %w", ctx.Err(), *err)
+			return Result{}, fmt.Errorf("upload: %w; last attempt: %w", ctx.Err(), *err)
 		}
-		return Result{}, fmt.Errorf("copy: %w", ctx.Err())
+		return Result{}, fmt.Errorf("upload: %w", ctx.Err())
 	}
 	if r.err != nil {
-		return Result{}, fmt.Errorf("copy: %w", r.err)
+		return Result{}, fmt.Errorf("upload: %w", r.err)
 	}
 	return r.result, nil
 }
@@ -144,7 +144,7 @@ func (c *Combiner) check(sections []frame.Section) (size int64, err error) {
 			n += int64(len(chunk))
 		}
 		if n != int64(s.Entry.Length) {
-			return 0, fmt.Errorf("section %d: %d bytes given, the entry says %d", i, n, s.Entry.Length)
+			return 0, fmt.Errorf("section %d: %d bytes given, the entry declares %d", i, n, s.Entry.Length)
 		}
 		total += n
 	}

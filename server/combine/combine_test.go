@@ -50,7 +50,7 @@ func TestCopiesShareAFrame(t *testing.T) {
 			t.Errorf("%d appends for copies within one linger", n)
 		}
 		synctest.Wait()
-		if s := r.Stats(); s.Frames != 1 || s.Copies != 20 || s.Bytes != uint64(extents[0].Length) || s.Busy != 0 {
+		if s := r.Stats(); s.Frames != 1 || s.Uploads != 20 || s.Bytes != uint64(extents[0].Length) || s.Busy != 0 {
 			t.Errorf("stats %+v", s)
 		}
 	})
@@ -59,7 +59,7 @@ func TestCopiesShareAFrame(t *testing.T) {
 // Idle lanes must not take copies that another lane is collecting.
 func TestFreeLanesDoNotMakeSmallFrames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := start(t, mem.New(mem.Options{}), combine.Options{Linger: 10 * ms, Lanes: 16})
+		r := start(t, mem.New(mem.Options{}), combine.Options{Linger: 10 * ms, Writers: 16})
 		defer r.stop()
 		var all sync.WaitGroup
 		for i := range 1000 {
@@ -110,7 +110,7 @@ func TestTheOldestCopyEndsTheLinger(t *testing.T) {
 
 func TestWithoutLingerACopyGoesAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := start(t, mem.New(mem.Options{}), combine.Options{Lanes: 2})
+		r := start(t, mem.New(mem.Options{}), combine.Options{Writers: 2})
 		defer r.stop()
 		r.plan.Set(faulty.Faults{Latency: faulty.Constant(5 * ms)}, faulty.Append)
 		began := time.Now()
@@ -201,7 +201,7 @@ func TestCopyRefusesWhatCannotBeStored(t *testing.T) {
 
 func TestQueueIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := start(t, mem.New(mem.Options{}), combine.Options{Lanes: 1, MaxQueued: 3})
+		r := start(t, mem.New(mem.Options{}), combine.Options{Writers: 1, MaxQueued: 3})
 		defer r.stop()
 		r.plan.Set(faulty.Faults{Latency: faulty.Constant(time.Second)}, faulty.Append)
 		var all sync.WaitGroup
@@ -221,7 +221,7 @@ func TestQueueIsBounded(t *testing.T) {
 
 func TestCallerThatLeavesNeitherLosesNorBlocksTheOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := start(t, mem.New(mem.Options{}), combine.Options{Lanes: 1, Linger: 10 * ms})
+		r := start(t, mem.New(mem.Options{}), combine.Options{Writers: 1, Linger: 10 * ms})
 		defer r.stop()
 		r.plan.Set(faulty.Faults{Latency: faulty.Constant(100 * ms)}, faulty.Append)
 		for _, leave := range []time.Duration{5 * ms, 50 * ms} { // During the linger, and during the append.
@@ -252,7 +252,7 @@ func TestCallerThatLeavesNeitherLosesNorBlocksTheOthers(t *testing.T) {
 // A caller that gives up while its copy is queued frees its place, and the copy is not written.
 func TestCallerThatLeavesTheQueueIsForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := start(t, mem.New(mem.Options{}), combine.Options{Lanes: 1, MaxQueued: 1})
+		r := start(t, mem.New(mem.Options{}), combine.Options{Writers: 1, MaxQueued: 1})
 		defer r.stop()
 		r.plan.Set(faulty.Faults{Latency: faulty.Constant(time.Second)}, faulty.Append)
 		var all sync.WaitGroup
@@ -276,7 +276,7 @@ func TestCallerThatLeavesTheQueueIsForgotten(t *testing.T) {
 // An append continues when its callers give up; otherwise the object would be lost.
 func TestCallerThatLeavesDoesNotSpoilTheObject(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := start(t, mem.New(mem.Options{}), combine.Options{Lanes: 1, Rotation: combine.Rotation{Appends: 100}})
+		r := start(t, mem.New(mem.Options{}), combine.Options{Writers: 1, Rotation: combine.Rotation{Appends: 100}})
 		defer r.stop()
 		r.plan.Set(faulty.Faults{Latency: faulty.Constant(100 * ms)}, faulty.Append)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -301,7 +301,7 @@ func (never) Get(ctx context.Context) (combine.Object, error) {
 
 func TestLaneIsFreeWhenEveryoneHasLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := start(t, mem.New(mem.Options{}), combine.Options{Lanes: 1, Linger: ms, Objects: never{}})
+		r := start(t, mem.New(mem.Options{}), combine.Options{Writers: 1, Linger: ms, Objects: never{}})
 		defer r.stop()
 		var leave [2]context.CancelFunc
 		for i := range leave {
@@ -329,7 +329,7 @@ func TestLaneIsFreeWhenEveryoneHasLeft(t *testing.T) {
 
 func TestEndOfRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := start(t, mem.New(mem.Options{}), combine.Options{Lanes: 1})
+		r := start(t, mem.New(mem.Options{}), combine.Options{Writers: 1})
 		r.plan.Set(faulty.Faults{Hang: 1}, faulty.Append)
 		var all sync.WaitGroup
 		for i := range 2 { // One is being appended, one is queued.

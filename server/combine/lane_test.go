@@ -191,7 +191,7 @@ func TestRotation(t *testing.T) {
 	} {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := start(t, mem.New(tc.store), combine.Options{Lanes: 1, Rotation: tc.rotation})
+				r := start(t, mem.New(tc.store), combine.Options{Writers: 1, Rotation: tc.rotation})
 				frames, ends := map[string]int{}, map[string]int64{}
 				for i := range 6 {
 					x := r.copy(section(i, size)).Extent
@@ -218,7 +218,7 @@ func TestRotation(t *testing.T) {
 func TestIdleLaneLeavesItsObjectWhenItIsOld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := start(t, mem.New(mem.Options{}), combine.Options{
-			Lanes: 3, Rotation: combine.Rotation{Appends: 100, Age: time.Second},
+			Writers: 3, Rotation: combine.Rotation{Appends: 100, Age: time.Second},
 		})
 		defer r.stop()
 		r.plan.Set(faulty.Faults{Latency: faulty.Constant(ms)}, faulty.Append)
@@ -242,7 +242,7 @@ func TestIdleLaneLeavesItsObjectWhenItIsOld(t *testing.T) {
 // Copies do not wait for closes. A close that hangs costs no time until very many do.
 func TestCloseIsInTheBackground(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := start(t, mem.New(mem.Options{}), combine.Options{Lanes: 1})
+		r := start(t, mem.New(mem.Options{}), combine.Options{Writers: 1})
 		defer r.stop()
 		r.plan.Set(faulty.Faults{Hang: 1}, faulty.CloseWriter)
 		began := time.Now()
@@ -305,7 +305,7 @@ func TestOpenerNamesAndDiscards(t *testing.T) {
 func TestMetrics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		reg := prometheus.NewPedanticRegistry()
-		r := start(t, mem.New(mem.Options{}), combine.Options{Lanes: 1, Registerer: reg})
+		r := start(t, mem.New(mem.Options{}), combine.Options{Writers: 1, Registerer: reg})
 		defer r.stop()
 		r.copy(section(0, 50))
 		r.plan.Set(faulty.Faults{Fail: 1, Err: backends.ErrThrottled}, faulty.Append)

@@ -19,8 +19,8 @@ type Options struct {
 	// Caps are those of the objects' bucket. Required.
 	Caps backends.Caps
 
-	// Lanes is how many frames are written in parallel. Default 4.
-	Lanes int
+	// Writers is how many frames are written in parallel. Default 4.
+	Writers int
 	// Linger is how long the first copy of a frame waits for others to share it. Default 0: queued copies are written
 	// as soon as a lane is free.
 	Linger time.Duration
@@ -61,7 +61,7 @@ type Rotation struct {
 }
 
 func (o Options) withDefaults() Options {
-	def(&o.Lanes, 4)
+	def(&o.Writers, 4)
 	def(&o.MaxFrameBytes, 4<<20)
 	o.MaxFrameBytes = min(o.MaxFrameBytes, o.Caps.MaxAppend)
 	def(&o.MaxCopyBytes, 64<<20)

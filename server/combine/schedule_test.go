@@ -132,7 +132,7 @@ func (s *schedule) start() (stop func()) {
 	})
 	s.Combiner, err = combine.New(combine.Options{
 		Identity: identity, Objects: objects, Caps: s.bucket.Caps(),
-		Lanes: 1 + s.below(4), Linger: s.time(15 * ms), MaxFrameBytes: int64(500 + s.below(5000)),
+		Writers: 1 + s.below(4), Linger: s.time(15 * ms), MaxFrameBytes: int64(500 + s.below(5000)),
 		Rotation: combine.Rotation{Appends: 1 + s.below(5), Bytes: int64(1 + s.below(10_000)), Age: s.time(time.Second) + 1},
 	})
 	if err != nil {

@@ -10,9 +10,9 @@ import (
 // Stats is a snapshot of a Combiner, with counts since New.
 type Stats struct {
 	// There are Lanes lanes, and Busy of them are writing a frame; Queued copies wait for a lane.
-	Lanes, Busy, Queued int
+	Writers, Busy, Queued int
 	// Frames were made durable, with Bytes and Copies in total. FailedFrames are not known to be durable.
-	Frames, Bytes, Copies, FailedFrames uint64
+	Frames, Bytes, Uploads, FailedFrames uint64
 	// Retries counts attempts after the first.
 	Retries uint64
 }
@@ -51,7 +51,7 @@ func (c *Combiner) Heartbeats() []Heartbeat {
 
 func (c *Combiner) Stats() Stats {
 	s := c.totals.load()
-	s.Lanes, s.Queued = len(c.lanes), c.queue.queued()
+	s.Writers, s.Queued = len(c.lanes), c.queue.queued()
 	for _, b := range c.Heartbeats() {
 		if b.State != Idle {
 			s.Busy++
@@ -71,7 +71,7 @@ func (t *totals) written(f *frame.Frame, copies int) {
 	defer t.mu.Unlock()
 	t.stats.Frames++
 	t.stats.Bytes += uint64(f.Size())
-	t.stats.Copies += uint64(copies)
+	t.stats.Uploads += uint64(copies)
 }
 
 func (t *totals) failed() {

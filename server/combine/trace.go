@@ -28,7 +28,7 @@ func traceFrame(ctx context.Context, batch []*request) (context.Context, frameSp
 	}
 	tracer := copies[0].TracerProvider().Tracer("github.com/walbridge/walbridge/server/combine")
 	ctx, span := tracer.Start(trace.ContextWithSpan(ctx, copies[0]), "combine.frame",
-		trace.WithAttributes(attribute.Int("walbridge.copies", len(batch))))
+		trace.WithAttributes(attribute.Int("walbridge.uploads", len(batch))))
 	for _, c := range copies[1:] {
 		span.AddLink(trace.Link{SpanContext: c.SpanContext()})
 		c.AddLink(trace.Link{SpanContext: span.SpanContext()})

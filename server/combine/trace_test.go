@@ -24,7 +24,7 @@ func TestFrameSpan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		spans := tracetest.NewSpanRecorder()
 		tracer := sdk.NewTracerProvider(sdk.WithSpanProcessor(spans)).Tracer("test")
-		r := start(t, mem.New(mem.Options{}), combine.Options{Linger: ms, Lanes: 1})
+		r := start(t, mem.New(mem.Options{}), combine.Options{Linger: ms, Writers: 1})
 		defer r.stop()
 		copyAll := func(contexts ...context.Context) {
 			var all sync.WaitGroup

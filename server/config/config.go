@@ -84,7 +84,7 @@ type Limits struct {
 
 // Combine configures how uploads are batched into frames, and frames into objects.
 type Combine struct {
-	Lanes              int      `yaml:"lanes"`
+	Writers            int      `yaml:"writers"`
 	Linger             Duration `yaml:"linger"`
 	FrameBytes         Bytes    `yaml:"frame_bytes"`
 	MaxFramesPerObject int      `yaml:"max_frames_per_object"`

@@ -95,7 +95,7 @@ var Keys = []Key{
 			"broker."},
 	{Path: "combine.frame_bytes", Default: "4MiB", Valid: "4KiB to 1GiB",
 		Doc: "The size at which a frame is written before `combine.linger` has elapsed."},
-	{Path: "combine.lanes", Default: "4", Valid: "1 to 256",
+	{Path: "combine.writers", Default: "4", Valid: "1 to 256",
 		Doc: "The number of concurrent frame writes. Replicated and RF=1 partitions each have this many."},
 	{Path: "combine.max_frames_per_object", Default: "32", Valid: "1 to 10000",
 		Doc: "The maximum number of frames in an object. It applies only if all buckets support appends."},

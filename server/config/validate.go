@@ -163,7 +163,7 @@ func (v *validator) checkLimits(c *Config) {
 }
 
 func (v *validator) checkCombine(c *Config) {
-	v.require(c.Combine.Lanes >= 1 && c.Combine.Lanes <= 256, "$.combine.lanes", c.Combine.Lanes)
+	v.require(c.Combine.Writers >= 1 && c.Combine.Writers <= 256, "$.combine.writers", c.Combine.Writers)
 	v.require(c.Combine.Linger <= Duration(time.Second), "$.combine.linger", c.Combine.Linger)
 	v.require(c.Combine.MaxFramesPerObject >= 1 && c.Combine.MaxFramesPerObject <= 10000, "$.combine.max_frames_per_object", c.Combine.MaxFramesPerObject)
 	v.require(c.Combine.MaxObjectSize >= c.Combine.FrameBytes, "$.combine.max_object_size", c.Combine.MaxObjectSize,

@@ -612,7 +612,7 @@ func TestStopDrains(t *testing.T) {
 // A corrupt copy in one zone does not hide what the others have, even if it is read first.
 func TestListPassesOverADamagedZone(t *testing.T) {
 	r := start(t, func(o *daemon.Options) {
-		o.Combine.Lanes = 1
+		o.Combine.Writers = 1
 		o.Combine.Rotation.Appends = 32
 	})
 	s := section(segmenttest.Overhead) // Short, so that most of the flipped bits are in headers and indexes.

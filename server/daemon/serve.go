@@ -159,7 +159,7 @@ func daemonOptions(c *config.Config) Options {
 			ReadTimeout: time.Duration(c.Timeouts.Read), MaxLateBytes: int64(c.Limits.StragglerBytes),
 		},
 		Combine: combine.Options{
-			Lanes: c.Combine.Lanes, Linger: time.Duration(c.Combine.Linger), MaxFrameBytes: int64(c.Combine.FrameBytes),
+			Writers: c.Combine.Writers, Linger: time.Duration(c.Combine.Linger), MaxFrameBytes: int64(c.Combine.FrameBytes),
 			MaxCopyBytes: int64(c.Limits.CopyBytes), FrameTimeout: time.Duration(c.Timeouts.Copy),
 			// A quorum decides within the zones' timeout; this is for a stuck one.
 			AttemptTimeout: time.Duration(c.Timeouts.Write) * 3 / 2,

@@ -114,7 +114,7 @@ func TestCopyRefusesOtherBatches(t *testing.T) {
 		"other offsets":   {segmenttest.Batch(101, 9, 4, 1), "starts at offset 101, not 100"},
 		"fewer records":   {segmenttest.Batch(100, 9, 4, 1), "end at offset 108, not 109"},
 		"half a batch":    {section(100)[:80], "says it has 100 bytes, but 80 are left"},
-		"a damaged batch": {damaged(section(100)), "its header says"},
+		"a damaged batch": {damaged(section(100)), "has CRC-32C"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := r.copySections(t.Context(), header(section(100), tc.section), 30, section(100), tc.section)

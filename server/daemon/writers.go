@@ -107,8 +107,8 @@ func (w *writers) Heartbeats() []combine.Heartbeat {
 func (w *writers) Stats() combine.Stats {
 	a, b := w.replicated.Stats(), w.single.Stats()
 	return combine.Stats{
-		Lanes: a.Lanes + b.Lanes, Busy: a.Busy + b.Busy, Queued: a.Queued + b.Queued, Frames: a.Frames + b.Frames,
-		Bytes: a.Bytes + b.Bytes, Copies: a.Copies + b.Copies, FailedFrames: a.FailedFrames + b.FailedFrames,
+		Writers: a.Writers + b.Writers, Busy: a.Busy + b.Busy, Queued: a.Queued + b.Queued, Frames: a.Frames + b.Frames,
+		Bytes: a.Bytes + b.Bytes, Uploads: a.Uploads + b.Uploads, FailedFrames: a.FailedFrames + b.FailedFrames,
 		Retries: a.Retries + b.Retries,
 	}
 }

@@ -65,7 +65,7 @@ func (b Broker) marks(ctx context.Context) (marks, error) { return b.marksIn(ctx
 func (b Broker) marksIn(ctx context.Context, in backends.Bucket) (m marks, err error) {
 	for object, err := range in.List(ctx, b.dir()) {
 		if err != nil {
-			return marks{}, fmt.Errorf("list the starts and restores of broker %d: %w", b.ID, err)
+			return marks{}, fmt.Errorf("list fence markers of broker %d: %w", b.ID, err)
 		}
 		name := path.Base(object.Name)
 		of, restore := strings.CutSuffix(name, restored)
@@ -120,7 +120,7 @@ type Error struct {
 }
 
 func (e *Error) Error() string {
-	return fmt.Sprintf("broker %d was restored on host %q at %s, and this is an earlier start of it (broker epoch %d)", e.Broker,
+	return fmt.Sprintf("broker %d was restored on host %q at %s; broker epoch %d is fenced", e.Broker,
 		e.RestoredBy.Host, e.RestoredBy.Started, e.Epoch)
 }
 

@@ -149,7 +149,7 @@ func TestGuard(t *testing.T) {
 			want(late, epoch+1, false)
 		}
 		err := store(t.Context(), fence.NewGuard(w.broker()), 9, "data/last")
-		const message = `broker 1 was restored on host "new" at today, and this is an earlier start of it (broker epoch 9)`
+		const message = `broker 1 was restored on host "new" at today; broker epoch 9 is fenced`
 		if err == nil || err.Error() != message {
 			t.Errorf("got %v, want %s", err, message)
 		}

@@ -22,7 +22,7 @@ func Decode(b []byte) (*Frame, error) {
 	case int64(len(b)) < size:
 		return nil, truncated(int64(len(b)), "%d bytes of a frame of %d", len(b), size)
 	case int64(len(b)) > size:
-		return nil, corrupt(size, "%d bytes behind the end of the frame", int64(len(b))-size)
+		return nil, corrupt(size, "%d trailing bytes after the frame", int64(len(b))-size)
 	}
 	f.Bytes = b
 	for i, e := range f.Index.Entries {

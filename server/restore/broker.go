@@ -40,7 +40,7 @@ func (b *Broker) Check() error {
 	unfinished := slices.ContainsFunc(b.Dirs, func(dir string) bool { return has(dir, marker) && !has(dir, meta) })
 	for i, dir := range b.Dirs {
 		if slices.Contains(b.Dirs[:i], dir) {
-			return fmt.Errorf("%s is named twice", dir)
+			return fmt.Errorf("duplicate log directory %s", dir)
 		}
 		if err := b.check(dir, unfinished); err != nil {
 			return err
@@ -59,7 +59,7 @@ func (b *Broker) check(dir string, unfinished bool) error {
 		return err
 	}
 	if owner, ok := info.Sys().(*syscall.Stat_t); ok && int(owner.Uid) != os.Geteuid() && os.Geteuid() != 0 {
-		return fmt.Errorf("%s belongs to user %d: run this as that user or as root, so that the broker can use the files", dir, owner.Uid)
+		return fmt.Errorf("%s is owned by uid %d: run the restore as that user or as root", dir, owner.Uid)
 	}
 	files, err := os.ReadDir(dir)
 	if err != nil {
@@ -76,13 +76,13 @@ func (b *Broker) check(dir string, unfinished bool) error {
 	case ours && (file == marker || unfinished):
 		return nil
 	case err == nil && file == marker:
-		return fmt.Errorf("%s has an unfinished restore of another broker (%s): finish that, or empty the directory", dir,
+		return fmt.Errorf("%s contains an unfinished restore of another broker (%s): finish it or empty the directory", dir,
 			strings.Join(strings.Fields(string(was)), ", "))
 	}
 	for _, f := range files {
 		if f.Name() != "lost+found" {
-			return fmt.Errorf("%s is not empty, it has %s: a broker that still has its logs needs no restore, only a start. "+
-				"If they are damaged, move them away first", dir, f.Name())
+			return fmt.Errorf("%s is not empty (found %s): if the logs are intact, start the broker without a restore; "+
+				"if they are damaged, move them away first", dir, f.Name())
 		}
 	}
 	return nil

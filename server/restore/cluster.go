@@ -20,26 +20,26 @@ import (
 func (b *Broker) LostPartitions(ctx context.Context, client *kgo.Client) (_ map[catalog.Partition]bool, epoch int64, err error) {
 	topics, err := kadm.NewClient(client).Metadata(ctx)
 	if err != nil {
-		return nil, 0, fmt.Errorf("ask the cluster for its topics: %w", err)
+		return nil, 0, fmt.Errorf("fetch cluster metadata: %w", err)
 	}
 	if topics.Cluster != b.Cluster {
-		return nil, 0, fmt.Errorf("the bootstrap server is of cluster %s, not %s", topics.Cluster, b.Cluster)
+		return nil, 0, fmt.Errorf("the bootstrap server belongs to cluster %s, not %s", topics.Cluster, b.Cluster)
 	}
 	if slices.Contains(topics.Brokers.NodeIDs(), b.ID) {
-		return nil, 0, fmt.Errorf("broker %d is still in the cluster: stop it, wait until its session has ended "+
-			"(broker.session.timeout.ms, 9 s by default), and run this again", b.ID)
+		return nil, 0, fmt.Errorf("broker %d is still in the cluster: stop it, wait for its session to expire "+
+			"(broker.session.timeout.ms, 9 s by default), and retry", b.ID)
 	}
 	controller, epoch, err := b.controllers(ctx, client)
 	if err != nil {
-		return nil, 0, fmt.Errorf("ask the cluster for its controllers: %w", err)
+		return nil, 0, fmt.Errorf("describe the KRaft quorum: %w", err)
 	}
 	if controller {
-		return nil, 0, fmt.Errorf("broker %d is also a controller, whose metadata log is not stored: remove it from the controllers' "+
-			"quorum, set process.roles=broker, and run this again", b.ID)
+		return nil, 0, fmt.Errorf("broker %d is also a controller, and the metadata log is not backed up: "+
+			"remove it from the KRaft quorum, set process.roles=broker, and retry", b.ID)
 	}
 	moving, err := kadm.NewClient(client).ListPartitionReassignments(ctx, topics.Topics.TopicsSet())
 	if err != nil {
-		return nil, 0, fmt.Errorf("ask the cluster for partitions that are being reassigned: %w", err)
+		return nil, 0, fmt.Errorf("list partition reassignments: %w", err)
 	}
 	assigned, err := b.assigned(topics.Topics, moving)
 	return assigned, epoch, err
@@ -57,11 +57,11 @@ func CheckDescribeAccess(ctx context.Context, client *kgo.Client, topics []strin
 	}
 	response, err := request.RequestWith(ctx, client)
 	if err != nil {
-		return fmt.Errorf("ask the cluster for topics: %w", err)
+		return fmt.Errorf("fetch topic metadata: %w", err)
 	}
 	for _, t := range response.Topics {
 		if t.ErrorCode == kerr.TopicAuthorizationFailed.Code && t.Topic != nil {
-			return fmt.Errorf("this client may not describe topic %s, which the broker may have had: allow it Describe on all topics",
+			return fmt.Errorf("not authorized to describe topic %s: grant this client Describe on all topics",
 				*t.Topic)
 		}
 	}
@@ -79,12 +79,14 @@ func (b *Broker) assigned(topics kadm.TopicDetails, moving kadm.ListPartitionRea
 			case len(p.Replicas) == 1:
 				assigned[catalog.Partition{Topic: t.Topic, ID: p.Partition, TopicID: catalog.TopicID(t.ID)}] = true
 			case p.Leader < 0 && len(moving[t.Topic][p.Partition].AddingReplicas) > 0:
-				return nil, fmt.Errorf("%s-%d has no leader, and was being moved to brokers that may have only a part of it. Cancel "+
-					"that first: kafka-reassign-partitions.sh --cancel --reassignment-json-file … --bootstrap-server …", t.Topic, p.Partition)
+				return nil, fmt.Errorf("%s-%d has no leader and is being reassigned, so its new replicas may be "+
+					"incomplete. Cancel the reassignment first: kafka-reassign-partitions.sh --cancel "+
+					"--reassignment-json-file … --bootstrap-server …", t.Topic, p.Partition)
 			case p.Leader < 0:
-				return nil, fmt.Errorf("%s-%d has no leader. If broker %d came back without its log, the other replicas would "+
-					"truncate theirs. Have one of them lead first: kafka-leader-election.sh --election-type unclean --topic %s "+
-					"--partition %d --bootstrap-server …", t.Topic, p.Partition, b.ID, t.Topic, p.Partition)
+				return nil, fmt.Errorf("%s-%d has no leader. If broker %d rejoined with an empty log, the other "+
+					"replicas would truncate theirs and lose data. Elect one of them first: kafka-leader-election.sh "+
+					"--election-type unclean --topic %s --partition %d --bootstrap-server …",
+					t.Topic, p.Partition, b.ID, t.Topic, p.Partition)
 			}
 		}
 	}
@@ -118,7 +120,7 @@ func (b *Broker) controllers(ctx context.Context, client *kgo.Client) (votes boo
 		}
 	}
 	if end <= 0 { // A controller that was just elected does not know it yet.
-		return false, 0, errors.New("they do not know the end of their log; try again")
+		return false, 0, errors.New("the controller has no high watermark yet; retry")
 	}
 	return votes, end, nil
 }

@@ -107,7 +107,7 @@ func (l *Log) result(have storedlog.Ranges, lost []catalog.Gap) Result {
 		})
 	}
 	for _, gap := range have.Gaps(storedlog.Range{First: l.Offsets.First, Last: w.Next - 1}) {
-		m := catalog.Gap{Range: gap, Reason: "no zone that answers has them"}
+		m := catalog.Gap{Range: gap, Reason: "not found in any reachable bucket"}
 		for _, s := range lost {
 			if s.First <= gap.Last && s.Last >= gap.First {
 				m.Reason = s.Reason

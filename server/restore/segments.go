@@ -78,7 +78,7 @@ func (s *segments) add(path string) error {
 		}
 		h, ok := recordbatch.Parse(head)
 		if !ok {
-			return fmt.Errorf("%s has no record batch at %d: delete the directory %s, and run this again", path, at, s.dir)
+			return fmt.Errorf("%s has no record batch at %d: delete the directory %s and retry", path, at, s.dir)
 		}
 		s.wrote(head, h)
 		at += int64(h.Size)

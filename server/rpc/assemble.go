@@ -59,7 +59,7 @@ func (a *assembler) end() {
 func (a *assembler) add(chunk []byte) error {
 	for len(chunk) > 0 {
 		if a.current == len(a.chunked) {
-			return fmt.Errorf("%w: %d bytes more than the header's entries say", errInvalid, len(chunk))
+			return fmt.Errorf("%w: %d bytes more than the header declares", errInvalid, len(chunk))
 		}
 		part := chunk[:min(int64(len(chunk)), a.missing)]
 		s := &a.sections[a.chunked[a.current]]
@@ -78,7 +78,7 @@ func (a *assembler) add(chunk []byte) error {
 func (a *assembler) finish(want []uint32) ([]frame.Section, error) {
 	if a.current < len(a.chunked) {
 		i := a.chunked[a.current]
-		return nil, fmt.Errorf("%w: truncated in entry %d, which lacks %d of its %d bytes", errInvalid, i, a.missing,
+		return nil, fmt.Errorf("%w: truncated in entry %d, missing %d of %d bytes", errInvalid, i, a.missing,
 			a.sections[i].Entry.GetLength())
 	}
 	if len(want) != len(a.chunked) {

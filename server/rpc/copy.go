@@ -58,7 +58,7 @@ func (s *Service) copy(ctx context.Context, stream copyStream, evict func(error)
 	case r = <-in:
 	case <-ctx.Done():
 		go func() { s.inflight.release((<-in).reserved) }()
-		return nil, fmt.Errorf("receive copy: %w", context.Cause(ctx))
+		return nil, fmt.Errorf("receive upload: %w", context.Cause(ctx))
 	}
 	defer s.inflight.release(r.reserved)
 	if r.err != nil {
@@ -133,7 +133,7 @@ func (s *Service) receive(stream copyStream, evict func(error)) (r received) {
 	}
 	r.reserved = s.inflight.reserve(connectionOf(stream.Context()), size, evict)
 	if r.reserved == nil {
-		r.err = fmt.Errorf("%w: %d of %d bytes in use, the copy has %d", errFull, s.inflight.used(), s.inflight.max, size)
+		r.err = fmt.Errorf("%w: %d of %d bytes in use, the upload has %d", errFull, s.inflight.used(), s.inflight.max, size)
 		return r
 	}
 	r.id = header.GetCombinedSegmentId()
@@ -222,16 +222,16 @@ func receiveNext(stream copyStream) (*wire, error) {
 // checkHeader validates the header and returns the size of the copy.
 func (s *Service) checkHeader(h *walbridgev1.CopyHeader) (size int64, err error) {
 	if h == nil {
-		return 0, fmt.Errorf("%w: a copy must start with a header", errInvalid)
+		return 0, fmt.Errorf("%w: an upload must start with a header", errInvalid)
 	}
-	if err := s.checkIdentity("copy", h.GetClusterId(), h.GetBrokerId()); err != nil {
+	if err := s.checkIdentity("upload", h.GetClusterId(), h.GetBrokerId()); err != nil {
 		return 0, err
 	}
 	switch {
 	case len(h.GetCombinedSegmentId()) != 16:
 		return 0, fmt.Errorf("%w: combined_segment_id has %d bytes, want 16", errInvalid, len(h.GetCombinedSegmentId()))
 	case len(h.GetEntries()) == 0:
-		return 0, fmt.Errorf("%w: a copy needs at least one entry", errInvalid)
+		return 0, fmt.Errorf("%w: an upload needs at least one entry", errInvalid)
 	case len(h.GetSources()) != 0 && len(h.GetSources()) != len(h.GetEntries()):
 		return 0, fmt.Errorf("%w: %d sources for %d entries", errInvalid, len(h.GetSources()), len(h.GetEntries()))
 	}
@@ -240,12 +240,12 @@ func (s *Service) checkHeader(h *walbridgev1.CopyHeader) (size int64, err error)
 			return 0, fmt.Errorf("%w: entry %d: %w", errInvalid, i, err)
 		}
 		if e.GetReplicated() != h.GetEntries()[0].GetReplicated() {
-			return 0, fmt.Errorf("%w: some entries are replicated and others are not; send one copy for each kind", errInvalid)
+			return 0, fmt.Errorf("%w: an upload must not mix replicated and RF=1 entries", errInvalid)
 		}
 		size += int64(e.GetLength())
 	}
 	if size > s.opts.MaxCopyBytes {
-		return 0, fmt.Errorf("%w: the copy has %d bytes, at most %d are allowed", errInvalid, size, s.opts.MaxCopyBytes)
+		return 0, fmt.Errorf("%w: the upload has %d bytes, at most %d are allowed", errInvalid, size, s.opts.MaxCopyBytes)
 	}
 	return size, nil
 }

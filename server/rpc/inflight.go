@@ -44,7 +44,7 @@ func (f *inflight) reserve(from *connection, n int64, evict func(error)) *reserv
 		}
 		oldest := victim.incoming[0]
 		f.leave(oldest)
-		oldest.evict(fmt.Errorf("%w: evicted by another copy, because it arrived too slowly", errFull))
+		oldest.evict(fmt.Errorf("%w: upload evicted because it arrived too slowly", errFull))
 	}
 	r := &reservation{bytes: n, from: from, evict: evict}
 	f.now += n

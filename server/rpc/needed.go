@@ -50,10 +50,10 @@ func (s *Service) parseObject(field string, extent []byte) (*frame.ObjectID, err
 	}
 	x, err := frame.ParseExtent(extent)
 	if err != nil {
-		return nil, fmt.Errorf("%w: needed.%s: %w", errInvalid, field, err)
+		return nil, fmt.Errorf("%w: %s: %w", errInvalid, field, err)
 	}
 	if x.Object.Broker != s.opts.BrokerID {
-		return nil, fmt.Errorf("%w: needed.%s is of broker %d, this daemon serves broker %d", errInvalid, field,
+		return nil, fmt.Errorf("%w: %s belongs to broker %d, this daemon serves broker %d", errInvalid, field,
 			x.Object.Broker, s.opts.BrokerID)
 	}
 	return &x.Object, nil

@@ -76,7 +76,7 @@ func admit(ctx context.Context, info *tap.Info) (context.Context, error) {
 	c := connectionOf(ctx)
 	if c.unary.Add(1) > maxUnary {
 		c.unary.Add(-1)
-		return nil, status.Errorf(codes.ResourceExhausted, "%s: %d requests of this connection run already",
+		return nil, status.Errorf(codes.ResourceExhausted, "%s: connection already has %d requests in flight",
 			info.FullMethodName, maxUnary)
 	}
 	context.AfterFunc(ctx, func() { c.unary.Add(-1) })

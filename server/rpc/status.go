@@ -46,7 +46,7 @@ func (s *Service) GetStatus(_ context.Context, request *walbridgev1.GetStatusReq
 		lanes := store.Copier.Stats()
 		r.Incarnation, r.Pool = store.Incarnation, store.PoolStatus()
 		r.FramesWritten, r.BytesWritten = lanes.Frames, lanes.Bytes
-		r.Writers = &walbridgev1.WriterStatus{Writers: uint32(lanes.Lanes), Busy: uint32(lanes.Busy), Queued: uint32(lanes.Queued)}
+		r.Writers = &walbridgev1.WriterStatus{Writers: uint32(lanes.Writers), Busy: uint32(lanes.Busy), Queued: uint32(lanes.Queued)}
 		r.Gc = sweepStatus(store.GC.Status())
 		r.Healthy = r.Healthy && r.Gc.HaltReason == ""
 	} else {

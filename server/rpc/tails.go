@@ -23,7 +23,7 @@ func (s *Service) ReadTails(r *walbridgev1.ReadTailsRequest, stream tailsStream)
 }
 
 func (s *Service) readTails(r *walbridgev1.ReadTailsRequest, stream tailsStream) error {
-	if err := s.checkIdentity("read of tails", r.GetClusterId(), r.GetBrokerId()); err != nil {
+	if err := s.checkIdentity("tail read", r.GetClusterId(), r.GetBrokerId()); err != nil {
 		return err
 	}
 	oldest, err := s.parseObject("oldest_extent", r.GetOldestExtent())
@@ -64,7 +64,7 @@ func (s *Service) readTails(r *walbridgev1.ReadTailsRequest, stream tailsStream)
 		return err
 	}
 	if cat.Corrupt > 0 {
-		s.opts.Logger.Warn("objects of partitions with one replica are corrupt in all zones; the ends of logs may be lost",
+		s.opts.Logger.Warn("possible data loss: RF=1 objects are corrupt in all buckets",
 			"objects", cat.Corrupt, "first", cat.Problems[0].Object, "err", cat.Problems[0].Error)
 	}
 	looked()
@@ -134,7 +134,7 @@ func (s *Service) sendTail(stream tailsStream, i int, local *walbridgev1.LocalLo
 		}
 	}
 	err := stored.ReadTail(stream.Context(), s.opts.Bucket, parts, func(m catalog.Gap) {
-		s.opts.Logger.Error("records of a partition with one replica are lost: every copy is corrupt", "partition", stored.String(),
+		s.opts.Logger.Error("data loss: records of an RF=1 partition are corrupt in all buckets", "partition", stored.String(),
 			"first_offset", m.First, "last_offset", m.Last, "err", m.Reason)
 	}, func(batches []byte) error { return sendChunks(batches, send) })
 	if err != nil || !same {

@@ -81,11 +81,11 @@ func (c *Check) begin() error {
 	case h[recordbatch.MagicAt] != recordbatch.Magic:
 		return fmt.Errorf("the record batch at byte %d has format v%d, not v%d", c.start, h[recordbatch.MagicAt], recordbatch.Magic)
 	case c.size < recordbatch.HeaderSize || c.size > left:
-		return fmt.Errorf("the record batch at byte %d says it has %d bytes, but %d are left", c.start, c.size, left)
+		return fmt.Errorf("the record batch at byte %d declares %d bytes, but %d are left", c.start, c.size, left)
 	case base < c.next || c.start == 0 && base != c.next:
 		return fmt.Errorf("the record batch at byte %d starts at offset %d, not %d", c.start, base, c.next)
 	case !c.ofLineage(epoch):
-		return fmt.Errorf("the record batch at offset %d has leader epoch %d, which the lineage %v does not have there", base,
+		return fmt.Errorf("the record batch at offset %d has leader epoch %d, which contradicts the epoch history %v", base,
 			epoch, c.entry.GetLineage())
 	}
 	return nil
@@ -105,7 +105,7 @@ func (c *Check) end() error {
 	c.join()
 	base := int64(binary.BigEndian.Uint64(h[:]))
 	if want := binary.BigEndian.Uint32(h[recordbatch.CRCAt:]); crc != want {
-		return fmt.Errorf("the record batch at offset %d has CRC-32C %08x, its header says %08x: %w", base, crc, want,
+		return fmt.Errorf("the record batch at offset %d has CRC-32C %08x, want %08x: %w", base, crc, want,
 			backends.ErrChecksum)
 	}
 	delta := int32(binary.BigEndian.Uint32(h[recordbatch.LastOffsetDeltaAt:]))

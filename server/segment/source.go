@@ -107,7 +107,7 @@ func (r *Reader) dir(path string) (*os.Root, error) {
 		return dir, nil
 	}
 	if len(r.open) == maxDirs {
-		return nil, fmt.Errorf("the copy has sections from more than %d log directories", maxDirs)
+		return nil, fmt.Errorf("the upload has sections from more than %d log directories", maxDirs)
 	}
 	dir, err := r.logs.openDir(path)
 	if err != nil {

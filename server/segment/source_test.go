@@ -125,7 +125,7 @@ func TestReadRefuses(t *testing.T) {
 		{"cut off", segment(t, b[:len(b)-1]), 0, nil, "has only"},
 		{"beyond the end", whole, 1 << 63, nil, "has only"},
 		{"not at a batch", whole, 1, func(e *framev1.Entry) { e.Length-- }, "record batch at byte 0"},
-		{"half a batch", whole, 0, func(e *framev1.Entry) { e.Length-- }, "says it has"},
+		{"half a batch", whole, 0, func(e *framev1.Entry) { e.Length-- }, "declares"},
 		{"half a header", whole, 0, func(e *framev1.Entry) { e.Length = recordbatch.AttributesAt - 1 }, "truncated"},
 		{"older epoch", whole, 0, func(e *framev1.Entry) { e.Lineage[0].Epoch++ }, "has leader epoch 4"},
 		{"before the lineage", whole, 0, func(e *framev1.Entry) { e.Lineage[0].StartOffset = 200 }, "has leader epoch 4"},

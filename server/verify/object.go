@@ -167,7 +167,7 @@ func (c *copies) compare(position int64, frames []*frame.Frame) (f *frame.Frame,
 func (c *copies) check(f *frame.Frame) error {
 	x := f.Index
 	if x.GetClusterId() != c.v.opts.Cluster || x.GetBrokerId() != c.id.Broker || x.GetIncarnation() != c.id.Incarnation {
-		return fmt.Errorf("it is of broker %d, incarnation %d, cluster %s", x.GetBrokerId(), x.GetIncarnation(), x.GetClusterId())
+		return fmt.Errorf("belongs to broker %d, incarnation %d, cluster %s", x.GetBrokerId(), x.GetIncarnation(), x.GetClusterId())
 	}
 	for i, e := range x.GetEntries() {
 		if err := checkEntry(e, f.Entry(i)); err != nil {

@@ -132,7 +132,7 @@ func TestWhatIsWrongIsFound(t *testing.T) {
 				r.put(0, id, lie)
 				r.put(1, id, lie)
 			}},
-		{name: "another broker's frame", frames: 1, problem: ": frame at 0: it is of broker 2", put: func(r *rig, _, _ []byte) {
+		{name: "another broker's frame", frames: 1, problem: ": frame at 0: belongs to broker 2", put: func(r *rig, _, _ []byte) {
 			other := r.encode(object(2, now), 0, nil)
 			r.put(0, id, other)
 			r.put(1, id, other)

@@ -143,7 +143,7 @@ func (a *Archiver) copy(ctx context.Context, objects []backends.Object, held Inv
 		missing = missing[n:]
 	}
 	if missing, err = held.Missing(sections, a.frameBytes); len(missing) > 0 {
-		err = fmt.Errorf("the archive does not return what it got of %s", objects[0].Name)
+		err = fmt.Errorf("verify archived data of %s: sections are missing or corrupt", objects[0].Name)
 	}
 	return err
 }

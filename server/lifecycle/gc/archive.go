@@ -127,9 +127,9 @@ func (s *Collector) fill(ctx context.Context, plan *Plan) error {
 	defer a.mu.Unlock()
 	if (failed == nil) != (a.err == nil) {
 		if failed != nil {
-			s.opts.Logger.Warn("data stays in the zones: the archive does not take it", "err", failed)
+			s.opts.Logger.Warn("archiving failed; data remains in the zonal buckets", "err", failed)
 		} else {
-			s.opts.Logger.Info("the archive takes data again")
+			s.opts.Logger.Info("archiving resumed")
 		}
 	}
 	a.err = failed

@@ -75,21 +75,21 @@ func (f State) judge(m Window, kind incarnation.Kind, age time.Duration) Decisio
 	v.PastRetention = kind != "" && (age >= f.Retention+f.MaxOpenTime || !m.Time.After(f.PastRetention[m.Incarnation]))
 	switch {
 	case m.Incarnation > slices.Max(f.Incarnations):
-		v.Reason = "a later start of the daemon wrote it"
+		v.Reason = "written by a newer daemon incarnation"
 	case kind == "":
-		v.Reason = "the claim of its incarnation cannot be read now, which says what it holds"
+		v.Reason = "kind unknown: the incarnation's claim cannot be read"
 	case !v.PastRetention:
-		v.Reason = fmt.Sprintf("some of it may be only %v old", max(age-f.MaxOpenTime, 0).Round(time.Second))
+		v.Reason = fmt.Sprintf("within retention: data may be only %v old", max(age-f.MaxOpenTime, 0).Round(time.Second))
 	case kind == incarnation.Replicated:
-		v.Expired, v.Reason = true, "older than the retention"
+		v.Expired, v.Reason = true, "retention expired"
 	case f.Pins == nil:
-		v.Reason = "it may hold the only copy of something, and no agent has said what is still needed"
+		v.Reason = "RF=1 data, may be the only copy: the agent has not reported retention pins"
 	case (Window{m.Incarnation, m.end()}).Compare(f.Pins.First) <= 0:
-		v.Reason = "it may hold the only copy of something that the agent does not remember; only an operator can delete it"
+		v.Reason = "RF=1 data, may be the only copy: predates the agent's checkpoint, so only purge deletes it"
 	case f.Pins.needs(m, f.MaxOpenTime):
-		v.Reason = "the agent needs it"
+		v.Reason = "pinned by the agent"
 	default:
-		v.Expired, v.Reason = true, "older than the retention, and the agent does not need it"
+		v.Expired, v.Reason = true, "retention expired and not pinned"
 	}
 	v.Archive = v.PastRetention && !v.Expired && m.Incarnation <= slices.Max(f.Incarnations)
 	return v

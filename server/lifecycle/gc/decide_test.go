@@ -34,9 +34,9 @@ func TestDecide(t *testing.T) {
 		goes    []bool
 		why     string // of the first
 	}{
-		"older than the retention": {
+		"retention expired": {
 			now: "13:34", minutes: []Window{minute(own, "12:30"), minute(own, "12:31")}, goes: []bool{true, false},
-			why: "older than the retention",
+			why: "retention expired",
 		},
 		"an object may have been open for three minutes": {
 			now: "13:33", minutes: []Window{minute(own, "12:30")}, goes: []bool{false}, why: "only 59m0s old",
@@ -65,23 +65,23 @@ func TestDecide(t *testing.T) {
 			minutes: []Window{minute(before, "10:50"), minute(before, "10:51")}, goes: []bool{true, false},
 		},
 		"a later start": {
-			now: "15:00", minutes: []Window{minute(own+1, "12:00")}, goes: []bool{false}, why: "a later start",
+			now: "15:00", minutes: []Window{minute(own+1, "12:00")}, goes: []bool{false}, why: "newer daemon",
 		},
 		"a claim that cannot be read": {
 			now: "15:00", minutes: []Window{minute(1, "12:30")}, goes: []bool{false}, why: "cannot be read",
 		},
 		"the only copy, and no agent": {
-			now: "15:00", kind: incarnation.Unreplicated, minutes: []Window{minute(own, "12:30")}, goes: []bool{false}, why: "no agent has said",
+			now: "15:00", kind: incarnation.Unreplicated, minutes: []Window{minute(own, "12:30")}, goes: []bool{false}, why: "has not reported",
 		},
 		"the only copy, needed": {
 			now: "15:00", kind: incarnation.Unreplicated, needed: &needed,
 			minutes: []Window{minute(before, "11:40"), minute(own, "12:26"), minute(own, "12:27"), minute(own, "12:31")},
-			goes:    []bool{true, true, false, false}, why: "the agent does not need it",
+			goes:    []bool{true, true, false, false}, why: "not pinned",
 		},
 		"the only copy of something that the agent does not remember": {
 			now: "15:00", kind: incarnation.Unreplicated, needed: &needed,
 			minutes: []Window{minute(earlier, "09:40"), minute(before, "10:59"), minute(before, "11:00")},
-			goes:    []bool{false, false, true}, why: "only an operator",
+			goes:    []bool{false, false, true}, why: "only purge",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -125,10 +125,10 @@ func TestRightful(t *testing.T) {
 	}{
 		"the last start":               {[]look{knows(1, 7), knows(7, 8), knows(8)}, ""},
 		"one zone is silent":           {[]look{knows(8), silent, knows(8)}, ""},
-		"two zones are silent":         {[]look{knows(8), silent, silent}, "too few zones answer"},
+		"two zones are silent":         {[]look{knows(8), silent, silent}, "too few reachable"},
 		"a start that failed":          {[]look{knows(8, 9), knows(8), knows(8)}, ""},
-		"a later start":                {[]look{knows(8, 9), knows(8), knows(9)}, "incarnation 9, this one 8"},
-		"perhaps a later start":        {[]look{knows(8, 9), knows(8), silent}, "incarnation 9, this one 8"},
+		"a later start":                {[]look{knows(8, 9), knows(8), knows(9)}, "incarnation 9, running 8"},
+		"perhaps a later start":        {[]look{knows(8, 9), knows(8), silent}, "incarnation 9, running 8"},
 		"two later starts that failed": {[]look{knows(8, 9), knows(8, 10), knows(8)}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -21,7 +21,7 @@ const (
 )
 
 // ErrSuperseded is returned if another daemon serves the broker: only the last one to start may delete.
-var ErrSuperseded = errors.New("another daemon of this broker started later")
+var ErrSuperseded = errors.New("superseded by a newer daemon for this broker")
 
 // look is what one zone holds of the broker.
 type look struct {
@@ -92,11 +92,11 @@ func rightful(looks []look, own []uint32, quorum int) error {
 		}
 	}
 	if len(silent) >= quorum {
-		return fmt.Errorf("too few zones answer to know whether another daemon of this broker started: %w", errors.Join(silent...))
+		return fmt.Errorf("too few reachable buckets to rule out a newer daemon for this broker: %w", errors.Join(silent...))
 	}
 	for n, zones := range later {
 		if zones+len(silent) >= quorum {
-			return fmt.Errorf("%w: it has incarnation %d, this one %d", ErrSuperseded, n, slices.Max(own))
+			return fmt.Errorf("%w: found incarnation %d, running %d", ErrSuperseded, n, slices.Max(own))
 		}
 	}
 	return nil

@@ -175,9 +175,9 @@ func (s *Collector) note(ctx context.Context, err error) {
 	defer s.mu.Unlock()
 	if (err == nil) != (s.problem == nil) || errors.Is(err, ErrSuperseded) != errors.Is(s.problem, ErrSuperseded) {
 		if err != nil {
-			s.opts.Logger.Warn("nothing is deleted from the zones", "err", err)
+			s.opts.Logger.Warn("GC is halted; expired objects are not being deleted", "err", err)
 		} else {
-			s.opts.Logger.Info("what is older than the retention is deleted again")
+			s.opts.Logger.Info("GC resumed")
 		}
 	}
 	s.problem = err

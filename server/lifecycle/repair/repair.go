@@ -132,7 +132,7 @@ func (r *Repairer) Run(ctx context.Context) {
 }
 
 // errNotTaken means that a zone does not take a copy: it may be full, or read-only.
-var errNotTaken = errors.New("it does not take the copy")
+var errNotTaken = errors.New("bucket rejected the write")
 
 // carryOut looks at all minutes, unless a zone cannot be read. The next plan says whether that one is away. A zone that takes no copies
 // gets no more of them until then.
@@ -156,9 +156,9 @@ func (r *Repairer) note(ctx context.Context, err error) {
 		return
 	}
 	if r.failed = err; err != nil {
-		r.logger.Warn("some data of single replicas is not in all zones: it cannot be copied now", "err", err)
+		r.logger.Warn("repair failed; some RF=1 objects remain under-replicated", "err", err)
 	} else {
-		r.logger.Info("data of single replicas is copied to all zones again")
+		r.logger.Info("repair resumed")
 	}
 }
 

@@ -36,7 +36,7 @@ func (r *Repairer) sample(ctx context.Context, p Plan) {
 	result := "ok"
 	if errors.Is(err, backends.ErrChecksum) {
 		result = "corrupt"
-		r.logger.Warn("stored data is corrupt in one zone; it gets a good copy from another one", "zone", r.names[zone],
+		r.logger.Warn("found a corrupt object replica; repairing it from another bucket", "zone", r.names[zone],
 			"object", object.Name, "offset", at, "err", err)
 		if d := (damage{zone, object.Name, at}); !slices.Contains(r.damaged[dir], d) {
 			r.damaged[dir] = append(r.damaged[dir], d)

@@ -117,7 +117,7 @@ func (l *logs) read(ctx context.Context, sections []*section) error {
 			select {
 			case <-time.After(pause):
 			case <-ctx.Done():
-				return fmt.Errorf("%w; the last answer was: %w", ctx.Err(), last)
+				return fmt.Errorf("%w; last error: %w", ctx.Err(), last)
 			}
 		}
 	}
@@ -179,7 +179,7 @@ func (l *logs) fetch(ctx context.Context, leader int32, sections map[partition]*
 			id := partition{topic.TopicID, p.Partition}
 			s := sections[id]
 			if s == nil {
-				return fmt.Errorf("broker %d answers for partition %d of topic %v, which it was not asked for", leader, id.id, id.topic)
+				return fmt.Errorf("broker %d returned unrequested partition %d of topic %v", leader, id.id, id.topic)
 			}
 			if of := l.add(ctx, s, p); of != nil {
 				err = fmt.Errorf("fetch partition %d of topic %v from broker %d: %w", id.id, id.topic, leader, of)

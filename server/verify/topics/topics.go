@@ -113,7 +113,7 @@ func (c *Comparison) compare(ctx context.Context, topic string, bytes []byte, s 
 	for _, d := range found.different {
 		if len(c.report.Problems) < maxProblems {
 			c.report.Problems = append(c.report.Problems, fmt.Sprintf(
-				"%s-%d: the leader has other bytes at the offsets %d to %d", topic, s.partition.id, d.First, d.Last))
+				"%s-%d: offsets %d to %d differ from the leader's log", topic, s.partition.id, d.First, d.Last))
 		}
 	}
 	if quorum {
@@ -164,7 +164,7 @@ func match(stored []byte, s *section) (f found) {
 func (c *Comparison) Finish(ctx context.Context, everything bool) (Report, error) {
 	c.report.Partitions = []Partition{}
 	if err := c.finish(ctx, everything); err != nil {
-		return c.report, fmt.Errorf("look for what is missing: %w", err)
+		return c.report, fmt.Errorf("check for gaps: %w", err)
 	}
 	slices.SortFunc(c.report.Partitions, func(a, b Partition) int {
 		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
