@@ -60,9 +60,9 @@ func byTier[T any](integration, soak T) T {
 	return integration
 }
 
-// forEachVersion runs a subtest for each Kafka version, or only for the one selected with make's KAFKA variable.
+// forEachVersion runs a subtest for each Kafka version, unless make's KAFKA variable selects an older one.
 func forEachVersion(t *testing.T, versions []string, test func(t *testing.T, version string)) {
-	if os.Getenv("WALBRIDGE_KAFKA") != "" {
+	if fixture.KafkaVersion() != kafka.Newest {
 		versions = []string{fixture.KafkaVersion()}
 	}
 	for _, version := range versions {
@@ -76,7 +76,7 @@ func repeat(t *testing.T, step func(round int) error) (stop func()) {
 	var running sync.WaitGroup
 	running.Go(func() {
 		for round := 0; ctx.Err() == nil; round++ {
-			if !assert.NoError(t, step(round)) {
+			if err := step(round); t.Context().Err() != nil || !assert.NoError(t, err) {
 				return
 			}
 		}

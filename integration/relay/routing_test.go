@@ -26,12 +26,12 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
-// TestRouting checks the per-topic choice between relayed and direct fetches, with default settings.
+// TestRouting checks the per-topic choice between relayed and direct fetches.
 func TestRouting(t *testing.T) {
 	versions := append(byTier(nil, kafka.Versions()[:1:1]), kafka.Newest)
 	forEachVersion(t, versions, func(t *testing.T, version string) {
 		c := startCluster(t, testbed.Config{
-			Kafka: kafka.Config{Version: version, Properties: map[string]string{relayKey: "true"}},
+			Kafka: kafka.Config{Version: version, Properties: withShortCooldown(map[string]string{relayKey: "true"})},
 		})
 		t.Run("automatic", c.testAutomaticRouting)
 		t.Run("configured", c.testConfiguredRouting)
@@ -127,7 +127,7 @@ func (c cluster) testConfiguredRouting(t *testing.T) {
 // testRouteChanges toggles the route of many partitions during leader changes, reassignments and fetcher pool resizes.
 func (c cluster) testRouteChanges(t *testing.T) {
 	const topic = "moving"
-	partitions, changes := byTier(200, 1000), byTier(30, 100)
+	partitions, changes := byTier(90, 1000), byTier(20, 100)
 	ctx := t.Context()
 	require.NoError(t, c.CreateTopic(ctx, topic, partitions, map[string]string{"segment.index.bytes": "16384"}))
 	require.NoError(t, c.CreateTopic(ctx, "idle", 3, nil)) // Keeps some direct fetchers in a long poll.

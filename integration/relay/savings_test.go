@@ -37,9 +37,9 @@ func TestSavingsEstimate(t *testing.T) {
 	require.NoError(t, os.WriteFile(prices, []byte(unitPrices), 0o644))
 	c := startCluster(t, testbed.Config{RelayAll: true, Relay: map[string]string{"min_object_size": "8KiB", "prices": prices},
 		// Retention deletes segments during the measurement.
-		Kafka: kafka.Config{Properties: map[string]string{
+		Kafka: kafka.Config{Properties: withShortCooldown(map[string]string{
 			"log.segment.bytes": "8388608", "log.retention.bytes": "8388608", "log.retention.check.interval.ms": "10000",
-		}},
+		})},
 	})
 	require.NoError(t, c.CreateTopic(t.Context(), "orders", 6, nil))
 	w := c.produce(t, load.SteadyConfig{Topic: "orders", Partitions: 6, Producers: 12, Rate: 250, Bytes: 16_000})

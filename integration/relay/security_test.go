@@ -3,9 +3,7 @@
 package relay_test
 
 import (
-	"cmp"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -61,8 +59,10 @@ func TestSecurityProtocols(t *testing.T) {
 }
 
 func testRelaySwitch(t *testing.T, brokers kafka.Config, daemonYAML string, setRelay func(c cluster, enabled bool)) {
-	// The agent's TLS hooks depend on the Kafka version, so the default is the oldest and the newest one.
-	brokers.Version, brokers.Heap = cmp.Or(os.Getenv("WALBRIDGE_KAFKA"), kafka.Mixed), "384m"
+	brokers.Heap, brokers.Properties = "384m", withShortCooldown(brokers.Properties)
+	if fixture.KafkaVersion() == kafka.Newest {
+		brokers.Version = kafka.Mixed // The agent's TLS hooks depend on the version; this adds the oldest one.
+	}
 	c := startCluster(t, testbed.Config{Zones: 2, RelayAll: true, Kafka: brokers, Daemons: daemonYAML})
 	require.NoError(t, c.CreateTopic(t.Context(), "events", 4, nil))
 	w := c.produce(t, load.SteadyConfig{Topic: "events", Partitions: 4, Producers: 4, Rate: 200, Bytes: 1000})
