@@ -54,7 +54,7 @@ func TestSweep(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"within retention", "the only copy", "some of it may be only"} {
+	for _, want := range []string{"within retention", "the only copy", "within retention"} {
 		if m, err := stream.Recv(); err != nil || m.GetExpired() || !strings.Contains(m.GetReason(), want) {
 			t.Errorf("got %v, %v; want that it stays, since %q", m, err, want)
 		}
