@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/backendtest"
 	"github.com/walbridge/walbridge/backends/file"
@@ -22,9 +24,7 @@ func TestOpenLazyRecovers(t *testing.T) {
 		if _, err := l.Create(t.Context(), "a"); err == nil {
 			t.Error("Create succeeded in a missing directory")
 		}
-		if err := os.Mkdir(dir, 0o700); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.Mkdir(dir, 0o700))
 		return l
 	})
 }
@@ -32,9 +32,7 @@ func TestOpenLazyRecovers(t *testing.T) {
 func capsOf(t *testing.T, bucketURL string) backends.Caps {
 	t.Helper()
 	l, err := Parse(bucketURL)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return l.Caps
 }
 
@@ -49,9 +47,7 @@ func TestCapsBeforeOpen(t *testing.T) {
 		}
 	}
 	b, err := file.Open(t.Context(), t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer b.Close()
 	if got := capsOf(t, "file:///srv/a"); got != b.Caps() {
 		t.Errorf("file bucket: got %+v before Open, want %+v", got, b.Caps())

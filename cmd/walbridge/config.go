@@ -1,9 +1,11 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,37 +16,64 @@ import (
 )
 
 func configCommand() *cobra.Command {
-	c := &cobra.Command{Use: "config", Short: "Check or explain the configuration"}
-	c.AddCommand(&cobra.Command{
+	cmd := &cobra.Command{
+		Use:     "config",
+		Short:   "Validate or document the daemon configuration",
+		Example: "  walbridge config check " + defaultConfig,
+	}
+	cmd.AddCommand(configCheckCommand(), configReferenceCommand())
+	return cmd
+}
+
+func configCheckCommand() *cobra.Command {
+	var output outputFormat
+	cmd := &cobra.Command{
 		Use:     "check FILE",
-		Short:   "Check a configuration file without starting anything",
-		Long:    "Check reads FILE like serve, and reports every mistake with its line, column and valid values.",
-		Example: "  walbridge config check /etc/walbridge/walbridge.yaml",
+		Short:   "Validate a configuration file",
+		Long:    "Validate FILE without contacting any bucket. Each error is reported with its line and column.",
+		Example: "  walbridge config check " + defaultConfig,
 		Args:    exactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := loadConfig(args[0])
+			if err == nil {
+				_, err = loadPrices(c)
+			}
+			if output == "json" {
+				result := map[string]any{"ok": err == nil}
+				if err != nil {
+					result["errors"] = strings.Split(err.Error(), "\n")
+				}
+				return errors.Join(err, printJSON(cmd.OutOrStdout(), result))
+			}
 			if err != nil {
 				return err
 			}
-			if _, err := pricesOf(c); err != nil {
-				return err
-			}
-			fmt.Fprintf(cmd.OutOrStdout(), "%s: ok, broker %d of cluster %s, %d zones, quorum %d\n", args[0], c.BrokerID,
-				c.ClusterID, len(c.Zones), c.Quorum)
-			return nil
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: ok, broker %d of cluster %s, %d zones, quorum %d\n",
+				args[0], c.BrokerID, c.ClusterID, len(c.Zones), c.Quorum)
+			return err
 		},
-	})
-	c.AddCommand(&cobra.Command{
+	}
+	output.addFlag(cmd)
+	return cmd
+}
+
+func configReferenceCommand() *cobra.Command {
+	var output outputFormat
+	cmd := &cobra.Command{
 		Use:     "reference",
-		Short:   "Explain every configuration key, as Markdown",
+		Short:   "Print the documentation of all configuration keys",
 		Example: "  walbridge config reference | less",
 		Args:    exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if output == "json" {
+				return printJSON(cmd.OutOrStdout(), config.Keys)
+			}
 			_, err := io.WriteString(cmd.OutOrStdout(), config.Reference())
 			return err
 		},
-	})
-	return c
+	}
+	output.addFlag(cmd)
+	return cmd
 }
 
 func loadConfig(path string) (*config.Config, error) {
@@ -55,8 +84,8 @@ func loadConfig(path string) (*config.Config, error) {
 	return c, nil
 }
 
-// openStores returns lazily opened buckets for commands that access storage without a daemon.
-func openStores(zones []config.Zone) []backends.Zone {
+// openZones returns lazily opened buckets for commands that access storage without a daemon.
+func openZones(zones []config.Zone) []backends.Zone {
 	var opened []backends.Zone
 	for _, z := range zones {
 		bucket := registry.OpenLazy(z.URL, time.Minute, slog.New(slog.DiscardHandler))

@@ -14,18 +14,18 @@ func copyAgentCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:     "copy-agent DIR",
 		Short:   "Copy the agent's jar into a directory, for an init container",
-		Long:    `Copy-agent copies ` + agentJar + ` into DIR. The image walbridge-agent has no other program that could do it.`,
+		Long:    "Copy " + agentJar + " into DIR. The walbridge-agent image has no shell or cp.",
 		Example: "  walbridge copy-agent /agent",
 		Args:    exactArgs(1),
 		RunE:    func(_ *cobra.Command, args []string) error { return copyAgent(agentJar, args[0]) },
 	}
 }
 
-// copyAgent replaces an older jar by a rename: a broker that runs from it must not see half of the new one.
+// copyAgent replaces the jar atomically, because a running broker may have the old one open.
 func copyAgent(jar, dir string) error {
 	from, err := os.Open(jar)
 	if err != nil {
-		return fmt.Errorf("%w; the image walbridge-agent has it", err)
+		return fmt.Errorf("%w; run this command in the walbridge-agent image", err)
 	}
 	defer from.Close()
 	to, err := os.CreateTemp(dir, ".walbridge-agent-*")

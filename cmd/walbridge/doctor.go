@@ -99,7 +99,7 @@ func (o *doctorOptions) runMeasure(ctx context.Context, stdout, stderr io.Writer
 	if err != nil {
 		return err
 	}
-	prices, err := pricesOf(c)
+	prices, err := loadPrices(c)
 	if err != nil {
 		return err
 	}

@@ -8,18 +8,19 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/oklog/ulid/v2"
+	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/recovery"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/restore"
 	"github.com/walbridge/walbridge/server/segment/segmenttest"
 )
 
-// zonesWithLogs returns the configuration of three file zones, two of which have ten records of orders-0 for each topic id.
+// zonesWithLogs configures three zones, two of which have ten records of orders-0 for each topic ID.
 func zonesWithLogs(t *testing.T, ids ...byte) (config string, log []byte) {
 	t.Helper()
 	for i := range int64(5) {
@@ -27,7 +28,7 @@ func zonesWithLogs(t *testing.T, ids ...byte) (config string, log []byte) {
 	}
 	config, zones, _ := zonesWithObject(t)
 	for _, topic := range ids {
-		id := frame.ObjectID{Broker: 1, Incarnation: 1, ULID: ulid.MustNew(ulid.Timestamp(time.Now()), ulid.DefaultEntropy())}
+		id := frame.ObjectID{Broker: 1, Incarnation: 1, ULID: ulid.Make()}
 		id16 := bytes.Repeat([]byte{topic}, 16)
 		f, err := frame.Encode(frame.Identity{ClusterID: "cluster", BrokerID: 1, Incarnation: 1}, []frame.Section{{
 			Entry: &framev1.Entry{
@@ -35,17 +36,11 @@ func zonesWithLogs(t *testing.T, ids ...byte) (config string, log []byte) {
 				MaxTimestampMs: 5, LogDirId: id16, SegmentBytes: 1 << 20, Length: uint32(len(log)), Crc32C: backends.Checksum(log),
 			}, Chunks: [][]byte{log},
 		}})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		for _, zone := range zones[:2] {
 			path := filepath.Join(zone, id.Name("cluster"))
-			if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-				t.Fatal(err)
-			}
-			if err := os.WriteFile(path, f.Bytes, 0o600); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
+			require.NoError(t, os.WriteFile(path, f.Bytes, 0o600))
 		}
 	}
 	return config, log
@@ -54,47 +49,35 @@ func zonesWithLogs(t *testing.T, ids ...byte) (config string, log []byte) {
 func TestExport(t *testing.T) {
 	config, log := zonesWithLogs(t, 1)
 	out := filepath.Join(t.TempDir(), "out")
-	code, stdout, stderr := walbridge(t, "export", "--config", config, "--topic", "orders", "--start-offset", "3", "--end-offset", "6", "--dir", out,
-		"--output", "json")
-	var r recovery
-	if err := json.Unmarshal([]byte(stdout), &r); err != nil || code != exitOK || !r.OK || len(r.Partitions) != 1 {
-		t.Fatalf("%d, %v, %s%s", code, err, stdout, stderr)
-	}
-	batch := len(log) / 5 // The offsets 3 to 6 are in the second to the fourth.
+	args := []string{"export", "--config", config, "--topic", "orders", "--dir", out}
+	stdout := expect(t, exitOK, "", append(args, "--start-offset", "3", "--end-offset", "6", "--output", "json")...)
+	var r recovery.Report
+	require.NoError(t, json.Unmarshal([]byte(stdout), &r))
+	require.True(t, r.OK)
+	require.Len(t, r.Partitions, 1)
+	batch := len(log) / 5 // Offsets 3 to 6 are in batches 1 to 3.
 	got, err := os.ReadFile(filepath.Join(out, "orders-0", "00000000000000000002.log"))
 	if err != nil || !bytes.Equal(got, log[batch:4*batch]) {
 		t.Errorf("%v, %d bytes", err, len(got))
 	}
-	code, _, stderr = walbridge(t, "export", "--config", config, "--topic", "orders", "--dir", out)
-	if code != exitUsage || !strings.Contains(stderr, "exists: remove it") {
-		t.Errorf("%d, %s", code, stderr)
-	}
+	expect(t, exitUsage, "exists: remove it", args...)
 }
 
-func TestSeveralTopicsHadTheName(t *testing.T) {
+func TestExportRecreatedTopic(t *testing.T) {
 	config, _ := zonesWithLogs(t, 1, 2)
-	out := t.TempDir()
-	code, _, stderr := walbridge(t, "export", "--config", config, "--topic", "orders", "--dir", out)
-	const second = "AgICAgICAgICAgICAgICAg"
-	if code != exitUsage || !strings.Contains(stderr, "2 topics had the name orders") || !strings.Contains(stderr, "--topic-id "+second) {
-		t.Fatalf("%d, %s", code, stderr)
-	}
-	if code, stdout, stderr := walbridge(t, "export", "--config", config, "--topic", "orders", "--topic-id", second, "--dir", out); code != exitOK {
-		t.Errorf("%d, %s%s", code, stdout, stderr)
-	}
+	const secondID = "AgICAgICAgICAgICAgICAg"
+	args := []string{"export", "--config", config, "--topic", "orders", "--dir", t.TempDir()}
+	expect(t, exitUsage, "2 topics had the name orders", args...)
+	expect(t, exitUsage, "--topic-id "+secondID, args...)
+	expect(t, exitOK, "1 partitions", append(args, "--topic-id", secondID)...)
 }
 
 func TestRestore(t *testing.T) {
 	config, log := zonesWithLogs(t, 1)
 	dirs := []string{t.TempDir(), t.TempDir()}
 	args := []string{"restore", "--config", config, "--only-broker", "--log-dir", dirs[0], "--log-dir", dirs[1]}
-	code, stdout, stderr := walbridge(t, append(args, "--dry-run")...)
-	if code != exitOK || !strings.Contains(stdout, "orders-0: offsets 0 to 9") || !strings.Contains(stdout, "would be written") {
-		t.Errorf("%d, %s%s", code, stdout, stderr)
-	}
-	if code, stdout, stderr := walbridge(t, args...); code != exitOK {
-		t.Fatalf("%d, %s%s", code, stdout, stderr)
-	}
+	require.Contains(t, expect(t, exitOK, "would be written", append(args, "--dry-run")...), "orders-0  0 to 9")
+	expect(t, exitOK, "WARNING: risk of data loss", args...)
 	got, err := os.ReadFile(filepath.Join(dirs[0], "orders-0", "00000000000000000000.log"))
 	if err != nil || !bytes.Equal(got, log) {
 		t.Errorf("%v, %d bytes", err, len(got))
@@ -104,44 +87,33 @@ func TestRestore(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if code, _, stderr := walbridge(t, args...); code != exitUsage || !strings.Contains(stderr, "is not empty") {
-		t.Errorf("%d, %s", code, stderr)
-	}
+	expect(t, exitUsage, "is not empty", args...)
 }
 
-// What the daemon has moved to the archive is found there by every command.
-func TestTheArchiveIsRead(t *testing.T) {
+func TestCommandsReadTheArchive(t *testing.T) {
 	config, log := zonesWithLogs(t, 1)
 	c, err := loadConfig(config)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	archive := t.TempDir()
-	for i, z := range c.Zones { // The first two have the log, and all have another object.
+	for i, z := range c.Zones { // Move the objects from the zones to the archive.
 		zone := strings.TrimPrefix(z.URL, "file://")
 		if i == 0 {
 			err = os.CopyFS(archive, os.DirFS(zone))
 		}
-		if err := errors.Join(err, os.RemoveAll(filepath.Join(zone, "cluster"))); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, errors.Join(err, os.RemoveAll(filepath.Join(zone, "cluster"))))
 	}
 	text, err := os.ReadFile(config)
-	if err := errors.Join(err, os.WriteFile(config, append([]byte("archive: file://"+archive+"\n"), text...), 0o600)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(config, append([]byte("archive: file://"+archive+"\n"), text...), 0o600))
 	out := filepath.Join(t.TempDir(), "out")
 	for _, tc := range []struct{ command, want string }{
-		{"export --topic orders --dir " + out, "orders-0: offsets 0 to 9"},
-		{"restore --only-broker --dry-run --log-dir " + t.TempDir(), "orders-0: offsets 0 to 9"},
+		{"export --topic orders --dir " + out, "orders-0  0 to 9"},
+		{"restore --only-broker --dry-run --log-dir " + t.TempDir(), "orders-0  0 to 9"},
 		{"restore --dry-run --log-dir " + t.TempDir(), "to restore, pass --bootstrap-server"},
-		{"verify", "1 minutes with 2 objects"},
+		{"verify", "windows, 2 objects"},
 		{"purge --broker 2", "No objects found"},
 	} {
-		code, stdout, stderr := walbridge(t, append(strings.Fields(tc.command), "--config", config)...)
-		if code != exitOK || !strings.Contains(stdout+stderr, tc.want) {
-			t.Errorf("%s: %d, %s%s", tc.command, code, stdout, stderr)
-		}
+		expect(t, exitOK, tc.want, append(strings.Fields(tc.command), "--config", config)...)
 	}
 	got, err := os.ReadFile(filepath.Join(out, "orders-0", "00000000000000000000.log"))
 	if err != nil || !bytes.Equal(got, log) {
@@ -149,16 +121,16 @@ func TestTheArchiveIsRead(t *testing.T) {
 	}
 }
 
-func TestOpenTransactionsOfARestoredBrokerAreNotOK(t *testing.T) {
-	r := recovery{Partitions: []restore.Result{{OpenTransactions: []int64{17}}}, open: true}
+func TestIncompleteRestoreExitCode(t *testing.T) {
+	r := &recovery.Report{Partitions: []restore.Result{{OpenTransactions: []int64{17}}}}
 	var out strings.Builder
-	err := r.show(&out, "text", nil)
-	if c, ok := errors.AsType[exitError](err); !ok || c.code != exitCorrupt || !strings.Contains(out.String(), "begins at 17") {
-		t.Errorf("%v: %s", err, out.String())
-	}
+	var exit exitError
+	require.ErrorAs(t, finishRecovery(&out, "text", r, nil), &exit)
+	require.Equal(t, exitCorrupt, exit.code)
+	require.Contains(t, out.String(), "transaction at offset 17")
 }
 
-func TestExportAndRestoreAreToldNonsense(t *testing.T) {
+func TestExportAndRestoreUsage(t *testing.T) {
 	config, _, _ := zonesWithObject(t)
 	for _, tc := range []struct{ args, want string }{
 		{"export --dir x", "--topic and --dir are required"},
@@ -167,15 +139,9 @@ func TestExportAndRestoreAreToldNonsense(t *testing.T) {
 		{"restore", "--log-dir is required"},
 		{"restore --log-dir /nowhere", "--bootstrap-server is required"},
 		{"restore --log-dir /nowhere --only-broker", "does not exist"},
-		{"restore --log-dir x --command-config x", "of no use without"},
+		{"restore --log-dir x --command-config x", "requires --bootstrap-server"},
 	} {
-		code, _, stderr := walbridge(t, append(strings.Fields(tc.args), "--config", config)...)
-		if code != exitUsage || !strings.Contains(stderr, tc.want) {
-			t.Errorf("%s: %d, %s", tc.args, code, stderr)
-		}
+		expect(t, exitUsage, tc.want, append(strings.Fields(tc.args), "--config", config)...)
 	}
-	if code, _, stderr := walbridge(t, "export", "--config", config, "--topic", "orders", "--dir", t.TempDir()); code != exitFailed ||
-		!strings.Contains(stderr, "nothing is stored of topic orders") {
-		t.Errorf("%d, %s", code, stderr)
-	}
+	expect(t, exitFailed, "no data found", "export", "--config", config, "--topic", "orders", "--dir", t.TempDir())
 }

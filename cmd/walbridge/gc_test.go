@@ -14,7 +14,7 @@ import (
 
 func TestPurge(t *testing.T) {
 	config, zones, name := zonesWithObject(t) // of broker 1
-	there := func() (n int) {
+	countReplicas := func() (n int) {
 		for _, z := range zones {
 			if _, err := os.Stat(filepath.Join(z, name)); err == nil {
 				n++
@@ -25,19 +25,13 @@ func TestPurge(t *testing.T) {
 	soon := time.Now().Add(10 * time.Minute).Format(time.RFC3339)
 	purge := func(code, left int, want string, args ...string) {
 		t.Helper()
-		got, stdout, stderr := walbridge(t, append([]string{"purge", "--config", config}, args...)...)
-		if got != code || there() != left || !strings.Contains(stdout+stderr, want) {
-			t.Errorf("%q: exit code %d, want %d; %d copies left, want %d; want %q in %s%s", args, got, code, there(), left, want, stdout, stderr)
-		}
+		expect(t, code, want, append([]string{"purge", "--config", config}, args...)...)
+		require.Equal(t, left, countReplicas(), "object replicas after %q", args)
 	}
 	purge(exitUsage, 3, "is the local broker", "--broker", "1", "--yes")
 	b, err := os.ReadFile(config)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(config, []byte(strings.Replace(string(b), "broker_id: 1", "broker_id: 2", 1)), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(config, []byte(strings.Replace(string(b), "broker_id: 1", "broker_id: 2", 1)), 0o600))
 	purge(exitUsage, 3, "--broker is required", "--yes")
 	purge(exitOK, 3, "No objects found", "--broker", "3", "--yes")
 	purge(exitFailed, 3, "stop its daemon first", "--broker", "1", "--yes")

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -23,15 +22,15 @@ import (
 func inspectCommand() *cobra.Command {
 	var output outputFormat
 	var indexOnly bool
-	c := &cobra.Command{
-		Use:   "inspect ZONE-URL|OBJECT-URL",
-		Short: "Show and verify the objects of a zone, without a daemon or a broker",
-		Long: `Inspect reads one object, or all objects of a zone, directly from the store. It prints every frame and entry with its
-offsets, and verifies every checksum. Pass the URL of a zone or of the archive as in the configuration, optionally followed by
-an object's name.
+	cmd := &cobra.Command{
+		Use:   "inspect BUCKET-URL|OBJECT-URL",
+		Short: "List and verify the frames in a bucket or object",
+		Long: `Print the frames and entries of one object, or of all objects in a bucket, and verify their checksums.
+No daemon or broker is needed. The argument is a bucket URL as in the configuration, optionally
+followed by an object name. JSON output has one line per object.
 
-With --output json it prints one line of JSON per object. An empty object was pre-warmed and never used; that is
-no error. It exits with 3 if an object is corrupt or truncated.`,
+Empty objects are unused pre-warmed writers and are not an error. Exit code 3 means that an object is
+corrupt or truncated.`,
 		Example: `  walbridge inspect file:///srv/walbridge/zone-a
   walbridge inspect --output json file:///srv/walbridge/zone-a | jq .frames[].entries[].topic`,
 		Args: exactArgs(1),
@@ -43,18 +42,18 @@ no error. It exits with 3 if an object is corrupt or truncated.`,
 			return inspect(cmd.Context(), cmd.OutOrStdout(), args[0], output, depth)
 		},
 	}
-	output.addFlag(c)
-	c.Flags().BoolVar(&indexOnly, "index-only", false, "read only headers and indexes: faster, but does not verify the records")
-	return c
+	output.addFlag(cmd)
+	cmd.Flags().BoolVar(&indexOnly, "index-only", false, "read only headers and indexes; do not verify records")
+	return cmd
 }
 
-// objectReport is the JSON output. Fields may be added, but not changed or removed.
+// objectReport is one line of the JSON output.
 type objectReport struct {
-	Object  string        `json:"object"`
-	State   string        `json:"state"` // ok, empty, or corrupt
-	Problem string        `json:"error,omitempty"`
-	Bytes   int64         `json:"bytes"`
-	Frames  []frameReport `json:"frames"`
+	Object string        `json:"object"`
+	State  string        `json:"state"` // ok, empty, or corrupt
+	Error  string        `json:"error,omitempty"`
+	Bytes  int64         `json:"bytes"`
+	Frames []frameReport `json:"frames"`
 }
 
 type frameReport struct {
@@ -85,36 +84,36 @@ type entryReport struct {
 }
 
 func inspect(ctx context.Context, w io.Writer, target string, output outputFormat, depth frame.Depth) error {
-	zone, name, err := splitObject(target)
+	bucketURL, name, err := splitObject(target)
 	if err == nil {
-		err = registry.Validate(zone)
+		err = registry.Validate(bucketURL)
 	}
 	if err != nil {
 		return exitError{exitUsage, err}
 	}
-	bucket, err := registry.Open(ctx, zone, slog.New(slog.DiscardHandler))
+	bucket, err := registry.Open(ctx, bucketURL, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err
 	}
 	defer bucket.Close()
-	show := showText
+	printReport := printObject
 	if output == "json" {
-		show = func(w io.Writer, r objectReport) error { return json.NewEncoder(w).Encode(r) }
+		printReport = func(w io.Writer, r objectReport) error { return printJSON(w, r) }
 	}
 	if name != "" {
 		r, err := inspectObject(ctx, bucket, name, depth)
 		if err != nil {
 			return err
 		}
-		return errors.Join(show(w, r), corruptError(r.State == "corrupt", 1))
+		return errors.Join(printReport(w, r), corruptError(r.State == "corrupt", 1))
 	}
-	objects, corrupt, others := 0, 0, 0
+	objects, corrupt, skipped := 0, 0, 0
 	for object, err := range bucket.List(ctx, "") {
 		if err != nil {
-			return fmt.Errorf("list %s: %w", zone, err)
+			return fmt.Errorf("list %s: %w", bucketURL, err)
 		}
-		if _, _, err := frame.ParseName(object.Name); err != nil {
-			others++ // A claim of an incarnation, or not an object of ours.
+		if _, _, err = frame.ParseName(object.Name); err != nil {
+			skipped++ // Metadata or an unrelated object.
 			continue
 		}
 		r, err := inspectObject(ctx, bucket, object.Name, depth)
@@ -128,14 +127,14 @@ func inspect(ctx context.Context, w io.Writer, target string, output outputForma
 		if r.State == "corrupt" {
 			corrupt++
 		}
-		if err := show(w, r); err != nil {
+		if err := printReport(w, r); err != nil {
 			return err
 		}
 	}
 	if output == "text" {
 		fmt.Fprintf(w, "%d objects, %d corrupt\n", objects, corrupt)
-		if objects == 0 && others > 0 {
-			fmt.Fprintf(w, "none of the %d files has the name of an object: is this the zone's own URL?\n", others)
+		if objects == 0 && skipped > 0 {
+			fmt.Fprintf(w, "skipped %d objects with unrecognized names: check the URL's prefix\n", skipped)
 		}
 	}
 	return corruptError(corrupt > 0, corrupt)
@@ -148,26 +147,26 @@ func corruptError(corrupt bool, n int) error {
 	return exitError{exitCorrupt, fmt.Errorf("%d corrupt objects", n)}
 }
 
-// splitObject splits a target into a zone's URL and an object's name, which is empty if the path does not end in one.
-func splitObject(target string) (zone, name string, err error) {
+// splitObject splits a target into a bucket URL and an object name, which is empty if the path does not end in one.
+func splitObject(target string) (bucketURL, name string, err error) {
 	u, err := url.Parse(target)
 	if err != nil {
 		return "", "", fmt.Errorf("%q: %w", target, err)
 	}
 	if u.Scheme == "" {
-		return "", "", fmt.Errorf("%q is not a URL: must be like file:///srv/walbridge/zone-a", target)
+		return "", "", fmt.Errorf("%q is not a URL: expected, for example, file:///srv/walbridge/zone-a", target)
 	}
 	parts := strings.Split(u.Path, "/")
-	const depth = 5 // cluster, broker, incarnation, minute, ULID
+	const depth = 5 // cluster, broker, incarnation, window, ULID
 	if len(parts) <= depth {
 		return target, "", nil
 	}
 	tail := strings.Join(parts[len(parts)-depth:], "/")
-	if _, _, err := frame.ParseName(tail); err != nil {
-		return target, "", nil
+	if _, _, err := frame.ParseName(tail); err == nil {
+		u.Path = strings.TrimSuffix(u.Path, "/"+tail)
+		return u.String(), tail, nil
 	}
-	u.Path = strings.TrimSuffix(u.Path, "/"+tail)
-	return u.String(), tail, nil
+	return target, "", nil
 }
 
 func inspectObject(ctx context.Context, b backends.Bucket, name string, depth frame.Depth) (objectReport, error) {
@@ -175,7 +174,7 @@ func inspectObject(ctx context.Context, b backends.Bucket, name string, depth fr
 	readAt := func(p []byte, off int64, _ func([]byte) error) error { return b.ReadAt(ctx, name, p, off) }
 	for f, err := range frame.Scan(name, readAt, depth) {
 		if corrupt, ok := errors.AsType[*frame.CorruptError](err); ok {
-			r.State, r.Problem = "corrupt", corrupt.Error()
+			r.State, r.Error = "corrupt", corrupt.Error()
 			return r, nil
 		}
 		if err != nil {
@@ -210,20 +209,22 @@ func reportEntry(e *framev1.Entry) entryReport {
 	}
 }
 
-func showText(w io.Writer, r objectReport) error {
+func printObject(w io.Writer, r objectReport) error {
 	fmt.Fprintf(w, "%s: %s, %d frames, %d bytes\n", r.Object, r.State, len(r.Frames), r.Bytes)
 	for _, f := range r.Frames {
-		fmt.Fprintf(w, "  frame at %d: %d bytes, CRC-32C %s, %d entries\n", f.Position, f.Length, f.CRC32C, len(f.Entries))
+		fmt.Fprintf(w, "  frame at %d: %d bytes, CRC-32C %s, %d entries\n",
+			f.Position, f.Length, f.CRC32C, len(f.Entries))
 		for _, e := range f.Entries {
 			offsets := "offsets unknown"
 			if e.Restorable || e.Relayed {
 				offsets = fmt.Sprintf("offsets %d-%d epoch %d", e.BaseOffset, e.LastOffset, e.LeaderEpoch)
 			}
-			fmt.Fprintf(w, "    %s-%d: %s, %d bytes at %d\n", cmp.Or(e.Topic, "topic id "+e.TopicID), e.Partition, offsets, e.Length, e.Position)
+			fmt.Fprintf(w, "    %s-%d: %s, %d bytes at %d\n",
+				cmp.Or(e.Topic, "topic id "+e.TopicID), e.Partition, offsets, e.Length, e.Position)
 		}
 	}
-	if r.Problem != "" {
-		fmt.Fprintf(w, "  %s\n", r.Problem)
+	if r.Error != "" {
+		fmt.Fprintf(w, "  %s\n", r.Error)
 	}
 	return nil
 }

@@ -7,11 +7,13 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/oklog/ulid/v2"
+	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
@@ -53,62 +55,66 @@ func startDaemon(t *testing.T, target string, serve func(context.Context) error)
 
 func TestUsage(t *testing.T) {
 	for _, tc := range []struct {
-		name string
-		args []string
+		args string
 		code int
 		want string
 	}{
-		{"help", []string{"--help"}, exitOK, "Exit codes"},
-		{"bare", nil, exitOK, "Available Commands"},
-		{"version", []string{"--version"}, exitOK, "walbridge version"},
-		{"unknown command", []string{"sevre"}, exitUsage, `unknown command "sevre"`},
-		{"unknown flag", []string{"serve", "--conf", "x"}, exitUsage, "unknown flag: --conf"},
-		{"version command", []string{"version", "--output", "json"}, exitOK, `"version":"dev`},
-		{"serve default config", []string{"serve", "--help"}, exitOK, `(default "` + defaultConfig},
-		{"serve with no file", []string{"serve", "--config", "/nonexistent.yaml"}, exitUsage, "/nonexistent.yaml"},
-		{"inspect nothing", []string{"inspect"}, exitUsage, "accepts 1 arg"},
-		{"inspect no URL", []string{"inspect", "zone-a"}, exitUsage, "file:///"},
-		{"inspect unknown store", []string{"inspect", "ftp://x/y"}, exitUsage, "must be azblob, file"},
-		{"inspect no zone", []string{"inspect", "file:///nonexistent"}, exitFailed, "/nonexistent"},
-		{"inspect output", []string{"inspect", "--output", "xml", "file:///tmp"}, exitUsage, "text or json"},
-		{"status of a path", []string{"status", "--target", "/run/w.sock"}, exitUsage, "must be unix:///path or tcp://host:port"},
-		{"status without a port", []string{"status", "--target", "tcp://localhost"}, exitUsage, "tcp://host:port"},
-		{"status of a URL", []string{"status", "--target", "http://localhost:1/"}, exitUsage, "tcp://host:port"},
-		{"status of too long a path", []string{"status", "--target", "unix:///" + strings.Repeat("x", 107)}, exitUsage,
-			"at most 107 bytes, this one has 108"},
-		{"status, nobody there", []string{"status", "--target", "unix:///nonexistent.sock", "--timeout", "1s"}, exitFailed,
-			"the daemon is not running: no socket at /nonexistent.sock"},
+		{"--help", exitOK, "Exit codes"},
+		{"", exitOK, "Available Commands"},
+		{"--version", exitOK, "walbridge version"},
+		{"version --output json", exitOK, `"version":"dev`},
+		{"sevre", exitUsage, `unknown command "sevre"`},
+		{"serve --conf x", exitUsage, "unknown flag: --conf"},
+		{"serve --help", exitOK, `(default "` + defaultConfig},
+		{"serve --config /nonexistent.yaml", exitUsage, "/nonexistent.yaml"},
+		{"config reference --output json", exitOK, `"key":"relay.linger"`},
+		{"inspect", exitUsage, "accepts 1 arg"},
+		{"inspect zone-a", exitUsage, "file:///"},
+		{"inspect ftp://x/y", exitUsage, "must be azblob, file"},
+		{"inspect file:///nonexistent", exitFailed, "/nonexistent"},
+		{"inspect --output xml file:///tmp", exitUsage, "text or json"},
+		{"status --target /run/w.sock", exitUsage, "must be unix:///path or tcp://host:port"},
+		{"status --target tcp://localhost", exitUsage, "tcp://host:port"},
+		{"status --target http://localhost:1/", exitUsage, "tcp://host:port"},
+		{"status --target unix:///" + strings.Repeat("x", 107), exitUsage, "at most 107 bytes, this one has 108"},
+		{"status --target unix:///none --timeout 1m", exitFailed, "the daemon is not running: no socket at /none"},
 	} {
-		t.Run(tc.name, func(t *testing.T) {
-			code, stdout, stderr := walbridge(t, tc.args...)
-			if code != tc.code || !strings.Contains(stdout+stderr, tc.want) {
-				t.Errorf("got %d, %q, %q; want %d and %q", code, stdout, stderr, tc.code, tc.want)
-			}
-		})
+		t.Run(tc.args, func(t *testing.T) { expect(t, tc.code, tc.want, strings.Fields(tc.args)...) })
 	}
 }
 
-// Every command has a description and an example.
-func TestEveryCommandHasAnExample(t *testing.T) {
-	for _, args := range [][]string{{}, {"serve"}, {"inspect"}, {"verify"}, {"gc"}, {"savings"}, {"status"}, {"config", "check"}} {
-		code, stdout, _ := walbridge(t, append(args, "--help")...)
-		if code != exitOK || !strings.Contains(stdout, "Examples:") {
-			t.Errorf("%v --help: exit code %d: %s", args, code, stdout)
+func TestCommandsHaveExampleAndJSONOutput(t *testing.T) {
+	withoutOutput := []string{"serve", "copy-agent", "man"}
+	for queue := []*cobra.Command{rootCommand()}; len(queue) > 0; queue = queue[1:] {
+		cmd := queue[0]
+		queue = append(queue, cmd.Commands()...)
+		require.Contains(t, cmd.Example, cmd.CommandPath())
+		if !cmd.HasSubCommands() && !slices.Contains(withoutOutput, cmd.Name()) {
+			require.NoError(t, cmd.Flags().Set("output", "json"), cmd.CommandPath())
 		}
 	}
 }
 
+func writeFile(t *testing.T, content string) (path string) {
+	t.Helper()
+	path = filepath.Join(t.TempDir(), "file.yaml")
+	require.NoError(t, os.WriteFile(path, []byte(content), 0o600))
+	return path
+}
+
 func TestConfigCheck(t *testing.T) {
-	if code, stdout, stderr := walbridge(t, "config", "check", "../../deploy/walbridge.yaml"); code != exitOK {
-		t.Errorf("the example configuration: %d, %s%s", code, stdout, stderr)
-	}
-	wrong := filepath.Join(t.TempDir(), "w.yaml")
-	if err := os.WriteFile(wrong, []byte("cluster_id: x\nbroker: 1\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if code, _, stderr := walbridge(t, "config", "check", wrong); code != exitUsage || !strings.Contains(stderr, wrong+":2:1") {
-		t.Errorf("a wrong one: %d, %s", code, stderr)
-	}
+	expect(t, exitOK, ": ok", "config", "check", "../../deploy/walbridge.yaml")
+	invalid := writeFile(t, "cluster_id: x\nbroker: 1\n")
+	expect(t, exitUsage, invalid+":2:1", "config", "check", invalid)
+	expect(t, exitUsage, `"ok":false`, "config", "check", "--output", "json", invalid)
+	expect(t, exitUsage, `"verdict":"problem"`, "doctor", "--output", "json", "--config", invalid)
+}
+
+func TestDoctorWithMissingBucket(t *testing.T) {
+	config := writeFile(t, `{cluster_id: c, broker_id: 1, zones: [{name: a, url: "file:///nonexistent"}]}`)
+	expect(t, exitFailed, "problem  zone a: open", "doctor", "--config", config, "--target", "unix:///none")
+	stdout := expect(t, exitFailed, "303 objects", "doctor", "--measure", "--config", config, "--output", "json")
+	require.JSONEq(t, "[]", stdout)
 }
 
 // zoneWithObject creates a file zone with one object of two frames.
@@ -116,16 +122,12 @@ func zoneWithObject(t *testing.T) (dir, name string) {
 	t.Helper()
 	dir = t.TempDir()
 	b, err := file.Open(t.Context(), dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer b.Close()
-	id := frame.ObjectID{Broker: 1, Incarnation: 1, ULID: ulid.MustNew(ulid.Timestamp(time.Now()), ulid.DefaultEntropy())}
+	id := frame.ObjectID{Broker: 1, Incarnation: 1, ULID: ulid.Make()}
 	name = id.Name("cluster")
 	w, err := b.Create(t.Context(), name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	id16 := bytes.Repeat([]byte{1}, 16)
 	for range 2 {
 		section := []byte("record batches")
@@ -134,29 +136,19 @@ func zoneWithObject(t *testing.T) (dir, name string) {
 				Topic: "orders", TopicId: id16, SegmentId: id16, Length: uint32(len(section)), Crc32C: backends.Checksum(section),
 			}, Chunks: [][]byte{section},
 		}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := w.Append(t.Context(), f.Bytes, f.CRC32C); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
+		require.NoError(t, w.Append(t.Context(), f.Bytes, f.CRC32C))
 	}
-	if err := w.Close(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, w.Close(t.Context()))
 	return dir, name
 }
 
 func TestInspect(t *testing.T) {
 	dir, name := zoneWithObject(t)
-	if empty := filepath.Join(dir, filepath.Dir(name), ulid.Make().String()); os.WriteFile(empty, nil, 0o600) != nil {
-		t.Fatal("no empty object")
-	}
+	empty := filepath.Join(dir, filepath.Dir(name), ulid.Make().String())
+	require.NoError(t, os.WriteFile(empty, nil, 0o600))
 	for _, target := range []string{"file://" + dir, "file://" + dir + "/" + name} {
-		code, stdout, stderr := walbridge(t, "inspect", "--output", "json", target)
-		if code != exitOK {
-			t.Fatalf("%s: %d, %s", target, code, stderr)
-		}
+		stdout := expect(t, exitOK, "", "inspect", "--output", "json", target)
 		var frames int
 		for line := range strings.Lines(stdout) {
 			var r objectReport
@@ -172,34 +164,15 @@ func TestInspect(t *testing.T) {
 			t.Errorf("%s: %d frames, want 2: %s", target, frames, stdout)
 		}
 	}
-	if code, stdout, _ := walbridge(t, "inspect", "file://"+dir); code != exitOK || !strings.Contains(stdout, "orders-0") {
-		t.Errorf("text: %d, %s", code, stdout)
-	}
-	above := "file://" + filepath.Dir(dir)
-	if code, stdout, _ := walbridge(t, "inspect", above); code != exitOK || !strings.Contains(stdout, "the zone's own URL?") {
-		t.Errorf("the folder above the zone: %d, %s", code, stdout)
-	}
+	expect(t, exitOK, "orders-0", "inspect", "file://"+dir)
+	expect(t, exitOK, "check the URL's prefix", "inspect", "file://"+filepath.Dir(dir))
 }
 
-// A single wrong byte is reported with object and offset, and changes the exit code.
 func TestInspectCorrupt(t *testing.T) {
 	dir, name := zoneWithObject(t)
-	path := filepath.Join(dir, name)
-	b, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	b[len(b)-1] ^= 1
-	if err := os.WriteFile(path, b, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	code, stdout, stderr := walbridge(t, "inspect", "file://"+dir)
-	if code != exitCorrupt || !strings.Contains(stdout, name) || !strings.Contains(stdout, "offset") {
-		t.Errorf("got %d, %s, %s", code, stdout, stderr)
-	}
-	if code, _, _ := walbridge(t, "inspect", "--index-only", "file://"+dir); code != exitOK {
-		t.Errorf("the index is right: got %d", code)
-	}
+	flipLastBit(t, filepath.Join(dir, name))
+	require.Contains(t, expect(t, exitCorrupt, name, "inspect", "file://"+dir), "offset")
+	expect(t, exitOK, "0 corrupt", "inspect", "--index-only", "file://"+dir)
 }
 
 func TestSplitObject(t *testing.T) {

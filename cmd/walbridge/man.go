@@ -19,7 +19,9 @@ func manCommand(root *cobra.Command) *cobra.Command {
 				return err
 			}
 			root.DisableAutoGenTag = true
-			header := &doc.GenManHeader{Section: "1", Source: "Walbridge " + buildVersion(), Manual: "Walbridge", Date: new(time.Time)}
+			header := &doc.GenManHeader{
+				Section: "1", Source: "Walbridge " + buildVersion(), Manual: "Walbridge", Date: new(time.Time),
+			}
 			if epoch := os.Getenv("SOURCE_DATE_EPOCH"); epoch != "" {
 				var seconds int64
 				if _, err := fmt.Sscan(epoch, &seconds); err != nil {

@@ -8,8 +8,8 @@ import (
 	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
-// pricesOf returns the list prices that apply to all zones, if any, with the overrides in relay.prices.
-func pricesOf(c *config.Config) (cost.Prices, error) {
+// loadPrices returns the list prices that apply to all zones, if any, with the overrides in relay.prices.
+func loadPrices(c *config.Config) (cost.Prices, error) {
 	clouds := map[string]cost.Prices{}
 	for _, z := range c.Zones {
 		location, err := registry.Parse(z.URL)

@@ -18,7 +18,7 @@ import (
 
 func serveCommand() *cobra.Command {
 	var path string
-	c := &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "serve",
 		Short: "Run the daemon next to a broker",
 		Long: `Run the daemon. Uploads are rejected until a quorum of buckets is available.
@@ -52,14 +52,14 @@ restored on another host.`,
 			return err
 		},
 	}
-	addConfigFlag(c, &path)
-	return c
+	addConfigFlag(cmd, &path)
+	return cmd
 }
 
 func daemonEnvironment(configPath string) daemon.Environment {
 	return daemon.Environment{
 		Version: buildVersion(), Registry: prometheus.NewRegistry(),
-		OpenBucket: registry.OpenLazy, LoadPrices: pricesOf,
+		OpenBucket: registry.OpenLazy, LoadPrices: loadPrices,
 		ReloadConfig: func() (*config.Config, error) { return loadConfig(configPath) },
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -20,18 +19,18 @@ import (
 func statusCommand() *cobra.Command {
 	var daemon daemonclient.Options
 	var output outputFormat
-	var bootstrap, properties string
+	var kafka kafkaFlags
 	var timeout time.Duration
-	c := &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show the state of a running daemon",
-		Long: `Status shows the zones, writers and copies in flight of the daemon at --target, how followers fetch, and what that saves.
-It lists the busiest topics that this broker leads, each with its route (direct or relayed) and the reason.
+		Long: `Show the daemon's health, buckets, uploads, relay peers and savings, and the route (direct or relayed)
+of the busiest topics that this broker leads. Counters are totals since the daemon started.
 
-With --bootstrap-server it also shows how many bytes of each relayed topic followers fetched from this broker through the store and
-from the leader. The daemon counts topics by id; status asks Kafka for their names.
+With --bootstrap-server, also show the bytes that followers fetched per relayed topic. Kafka is queried
+only to resolve topic IDs to names.
 
-It exits with 1 if the daemon does not answer or is not healthy.`,
+Exit code 1 means that the daemon is unreachable or unhealthy.`,
 		Example: `  walbridge status --output json
   walbridge status --bootstrap-server broker-1:9092
   walbridge status --target tcp://broker-1:9476 --cacert ca.pem --cert me.pem --key me.key`,
@@ -44,12 +43,13 @@ It exits with 1 if the daemon does not answer or is not healthy.`,
 				return err
 			}
 			defer conn.Close()
-			status, err := walbridgev1.NewWalServiceClient(conn).GetStatus(ctx, &walbridgev1.GetStatusRequest{Topics: bootstrap != ""})
+			request := &walbridgev1.GetStatusRequest{Topics: kafka.bootstrap != ""}
+			status, err := walbridgev1.NewWalServiceClient(conn).GetStatus(ctx, request)
 			if err != nil {
 				return daemon.Explain(err)
 			}
-			if bootstrap != "" {
-				if err := nameTopics(ctx, status.GetRelay().GetTopics(), bootstrap, properties); err != nil {
+			if kafka.bootstrap != "" {
+				if err := resolveTopicNames(ctx, status.GetRelay().GetTopics(), kafka); err != nil {
 					return err
 				}
 			}
@@ -62,12 +62,11 @@ It exits with 1 if the daemon does not answer or is not healthy.`,
 			return nil
 		},
 	}
-	addDaemonFlags(c, &daemon, defaultTarget)
-	c.Flags().StringVar(&bootstrap, "bootstrap-server", "", "also show topics, whose names this cluster has: host:port,…")
-	c.Flags().StringVar(&properties, "command-config", "", "the client.properties of Kafka's own tools, for TLS and SASL")
-	output.addFlag(c)
-	c.Flags().DurationVar(&timeout, "timeout", 5*time.Second, "how long to wait for an answer")
-	return c
+	addDaemonFlags(cmd, &daemon, defaultTarget)
+	kafka.addFlags(cmd)
+	output.addFlag(cmd)
+	cmd.Flags().DurationVar(&timeout, "timeout", 5*time.Second, "timeout for the whole command")
+	return cmd
 }
 
 func printStatus(w io.Writer, s *walbridgev1.GetStatusResponse, output outputFormat) error {
@@ -76,108 +75,124 @@ func printStatus(w io.Writer, s *walbridgev1.GetStatusResponse, output outputFor
 		if err != nil {
 			return err
 		}
-		// protojson randomizes its whitespace on purpose, but scripts want stable output.
-		var v map[string]any
-		if err := json.Unmarshal(b, &v); err != nil {
-			return err
-		}
-		e := json.NewEncoder(w)
-		e.SetIndent("", "  ")
-		return e.Encode(v)
+		return printJSON(w, json.RawMessage(b)) // This removes protojson's randomized whitespace.
 	}
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	row := func(key, format string, args ...any) { fmt.Fprintf(t, "%s\t%s\n", key, fmt.Sprintf(format, args...)) }
-	row("daemon", "%s, incarnation %d, up %s", s.GetVersion(), s.GetIncarnation(),
-		s.GetUptime().AsDuration().Round(time.Second))
-	row("serves", "broker %d of cluster %s", s.GetBrokerId(), s.GetClusterId())
+	var v statusView
+	v.add("daemon", "%s, incarnation %d, up %s",
+		s.GetVersion(), s.GetIncarnation(), s.GetUptime().AsDuration().Round(time.Second))
+	v.add("identity", "broker %d of cluster %s", s.GetBrokerId(), s.GetClusterId())
 	if s.GetWaitingFor() != "" {
-		row("waiting for", "%s", s.GetWaitingFor())
+		v.add("waiting for", "%s", s.GetWaitingFor())
 	}
-	printAgent(row, s.GetAgent(), s.GetRelay().GetAgentConnected())
-	row("written", "%d frames, %d bytes; %d frames not in every zone; %d copies failed", s.GetFramesWritten(),
-		s.GetBytesWritten(), s.GetFramesUnderReplicated(), s.GetUploadsFailed())
-	row("in flight", "%d of %d bytes", s.GetInflightBytes(), s.GetMaxInflightBytes())
-	row("lanes", "%d of %d busy, %d copies queued", s.GetWriters().GetBusy(), s.GetWriters().GetWriters(), s.GetWriters().GetQueued())
-	p := s.GetPool()
-	row("pool", "%d of %d writers ready, %d loading; created %d, used %d, discarded %d, failed %d", p.GetReady(),
-		p.GetTarget(), p.GetLoading(), p.GetCreated(), p.GetAcquired(), p.GetDiscarded(), p.GetFailed())
-	row("quorum", "%d of %d zones", s.GetQuorum(), len(s.GetZones()))
-	for _, z := range s.GetZones() {
-		state := "healthy"
+	v.addAgent(s.GetAgent(), s.GetRelay().GetAgentConnected())
+	v.add("uploaded", "%d frames, %s; %d frames under-replicated; %d uploads failed",
+		s.GetFramesWritten(), size(s.GetBytesWritten()), s.GetFramesUnderReplicated(), s.GetUploadsFailed())
+	v.add("in flight", "%s of %s", size(s.GetInflightBytes()), size(s.GetMaxInflightBytes()))
+	writers, p := s.GetWriters(), s.GetPool()
+	v.add("writers", "%d of %d busy, %d uploads queued", writers.GetBusy(), writers.GetWriters(), writers.GetQueued())
+	v.add("pool", "%d of %d writers ready, %d loading; %d created, %d acquired, %d discarded, %d failed",
+		p.GetReady(), p.GetTarget(), p.GetLoading(), p.GetCreated(), p.GetAcquired(), p.GetDiscarded(), p.GetFailed())
+	v.add("quorum", "%d of %d zones", s.GetQuorum(), len(s.GetZones()))
+	v.addZones(s.GetZones())
+	v.addGC(s.GetGc())
+	v.addRelay(s.GetRelay())
+	return v.print(w)
+}
+
+// maxListed limits lists of topics and partitions in text output.
+const maxListed = 20
+
+// statusView is the text output of status: a key-value summary followed by tables.
+type statusView struct {
+	summary table
+	tables  []*table
+}
+
+func (v *statusView) add(key, format string, args ...any) {
+	v.summary.add(key, fmt.Sprintf(format, args...))
+}
+
+func (v *statusView) addTable(header string, limit int) *table {
+	t := &table{header: "\n" + header, limit: limit}
+	v.tables = append(v.tables, t)
+	return t
+}
+
+func (v *statusView) print(w io.Writer) error {
+	err := v.summary.print(w)
+	for _, t := range v.tables {
+		err = cmp.Or(err, t.print(w))
+	}
+	return err
+}
+
+func (v *statusView) addZones(zones []*walbridgev1.ZoneStatus) {
+	t := v.addTable("ZONE\tSTATE\tBUCKET\tLAST ERROR", 0)
+	for _, z := range zones {
+		state, lastError := "healthy", "-"
 		if z.GetState() == walbridgev1.ZoneState_ZONE_STATE_DOWN {
 			state = "down since " + z.GetDownSince().AsTime().Format(time.RFC3339)
 		}
-		row("zone "+z.GetName(), "%s, %s", state, z.GetUrl())
 		if z.GetLastError() != "" {
-			row("", "%s: %s", z.GetLastErrorTime().AsTime().Format(time.RFC3339), z.GetLastError())
+			lastError = z.GetLastErrorTime().AsTime().Format(time.RFC3339) + ": " + z.GetLastError()
 		}
+		t.add(z.GetName(), state, z.GetUrl(), lastError)
 		if n := z.GetMissingObjects(); n > 0 {
-			row("", "it lacks %d objects of partitions with one replica, and gets them when it answers", n)
+			v.add("WARNING", "reduced durability: %d RF=1 objects await re-replication to zone %s", n, z.GetName())
 		}
 	}
-	printSweep(row, s.GetGc())
-	printRelay(row, s.GetRelay())
-	printRoutes(t, s.GetRelay().GetRoutes())
-	return t.Flush()
 }
 
-// printAgent prints the agent's last report. An agent that uploads nothing sends none, but may be connected for the
-// relay.
-func printAgent(row func(key, format string, args ...any), a *walbridgev1.AgentStatus, connected bool) {
+// addAgent adds the agent's last report. An agent that is connected only for the relay sends no reports.
+func (v *statusView) addAgent(a *walbridgev1.AgentStatus, connected bool) {
 	if a.GetIdentityMismatch() != "" {
-		row("rejected", "%s", a.GetIdentityMismatch())
+		v.add("rejected", "%s", a.GetIdentityMismatch())
 	}
 	r := a.GetReport()
-	if r == nil && connected {
-		row("agent", "connected for the relay; it uploads nothing")
-		return
+	switch {
+	case r != nil:
+		v.add("agent", "%s on Kafka %s, reported at %s; uploading %d partitions, lag %d records", r.GetAgentVersion(),
+			r.GetKafkaVersion(), a.GetTime().AsTime().Format(time.RFC3339), r.GetPartitions(), r.GetLagRecords())
+	case connected:
+		v.add("agent", "connected for the relay; upload inactive")
+	default:
+		v.add("agent", "has not reported")
 	}
-	if r == nil {
-		row("agent", "has not reported")
-		return
-	}
-	row("agent", "%s in Kafka %s, reported at %s; leads %d selected partitions, %d records not stored yet",
-		r.GetAgentVersion(), r.GetKafkaVersion(), a.GetTime().AsTime().Format(time.RFC3339), r.GetPartitions(), r.GetLagRecords())
-	const shown = 20
-	list := func(label string, names []string) {
-		if len(names) > shown {
-			row("", "%s: %s and %d more", label, strings.Join(names[:shown], ", "), len(names)-shown)
+	warn := func(label string, names []string) {
+		if len(names) > maxListed {
+			v.add("WARNING", "%s: %s and %d more", label, strings.Join(names[:maxListed], ", "), len(names)-maxListed)
 		} else if len(names) > 0 {
-			row("", "%s: %s", label, strings.Join(names, ", "))
+			v.add("WARNING", "%s: %s", label, strings.Join(names, ", "))
 		}
 	}
-	list("not restorable yet, as their logs are still being stored", r.GetUnrestorable())
-	list("conflict: excluded topics that are uploaded because they have durable acks", r.GetConflictingTopics())
-	for i, refusal := range r.GetIneligiblePartitions() {
-		if i == shown {
-			row("", "and %d more; see --output json", len(r.GetIneligiblePartitions())-shown)
-			break
+	warn("risk of data loss: not restorable until the initial upload completes", r.GetUnrestorable())
+	warn("conflict: excluded topics that are uploaded because they have durable acks", r.GetConflictingTopics())
+	t := v.addTable("NOT UPLOADED\tREASON", maxListed)
+	for _, p := range r.GetIneligiblePartitions() {
+		name := p.GetTopic()
+		if p.Partition != nil {
+			name = fmt.Sprintf("%s-%d", name, p.GetPartition())
 		}
-		name := refusal.GetTopic()
-		if refusal.Partition != nil {
-			name = fmt.Sprintf("%s-%d", name, refusal.GetPartition())
-		}
-		row("", "%s is not uploaded: %s", name, refusal.GetReason())
+		t.add(name, p.GetReason())
 	}
 }
 
-// printSweep prints how old data is deleted.
-func printSweep(row func(key, format string, args ...any), s *walbridgev1.GCStatus) {
+func (v *statusView) addGC(s *walbridgev1.GCStatus) {
 	if s == nil {
 		return
 	}
-	row("retention", "%s", s.GetRetention().AsDuration())
+	v.add("gc", "retention %s", s.GetRetention().AsDuration())
 	if s.GetHaltReason() != "" {
-		row("", "nothing is deleted: %s", s.GetHaltReason())
+		v.add("", "halted: %s", s.GetHaltReason())
 		return
 	}
 	for _, z := range s.GetZones() {
-		row("", "zone %s: %d objects deleted", z.GetName(), z.GetDeletedObjects())
+		v.add("", "zone %s: %d objects deleted", z.GetName(), z.GetDeletedObjects())
 		if z.GetLastError() != "" {
-			row("", "zone %s: %s", z.GetName(), z.GetLastError())
+			v.add("", "zone %s: %s", z.GetName(), z.GetLastError())
 		}
 	}
 	if a := s.GetArchive(); a.GetPendingWindows() > 0 || a.GetLastError() != "" {
-		row("archive", "%d minutes of data are in the zones only; %s", a.GetPendingWindows(), cmp.Or(a.GetLastError(), "it takes them now"))
+		v.add("archive", "%d windows pending: %s", a.GetPendingWindows(), cmp.Or(a.GetLastError(), "in progress"))
 	}
 }

@@ -5,73 +5,57 @@ import (
 	"strings"
 	"testing"
 
-	"google.golang.org/protobuf/proto"
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/encoding/prototext"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
 func TestPrintStatus(t *testing.T) {
-	var refusals []*walbridgev1.IneligiblePartition
-	for i := range int32(25) {
-		refusals = append(refusals, &walbridgev1.IneligiblePartition{Topic: "orders", Partition: proto.Int32(i), Reason: "it is compacted"})
-	}
+	ineligible := strings.Repeat(` ineligible_partitions {topic: "orders" partition: 0 reason: "compacted"}`, 25)
 	for _, tc := range []struct {
-		name string
-		s    *walbridgev1.GetStatusResponse
-		want []string
+		name, status string // status is in protobuf text format
+		want         []string
 	}{
-		{"no report", &walbridgev1.GetStatusResponse{}, []string{"agent", "has not reported"}},
-		{"waiting", &walbridgev1.GetStatusResponse{WaitingFor: "a quorum of zones: zone a"}, []string{"waiting for", "a quorum of zones: zone a"}},
-		{"another broker", &walbridgev1.GetStatusResponse{Agent: &walbridgev1.AgentStatus{IdentityMismatch: "copy from broker 2"}},
-			[]string{"rejected", "copy from broker 2", "has not reported"}},
-		{"report", &walbridgev1.GetStatusResponse{Agent: &walbridgev1.AgentStatus{Report: &walbridgev1.AgentReport{
-			AgentVersion: "1.2", KafkaVersion: "4.0.2", Partitions: 12, LagRecords: 34, IneligiblePartitions: refusals, Unrestorable: []string{"clicks-1", "clicks-2"},
-		}}}, []string{"still being stored: clicks-1, clicks-2", "1.2 in Kafka 4.0.2", "12 selected partitions, 34 records", "orders-0 is not uploaded: it is compacted", "and 5 more"}},
-		{"conflict", &walbridgev1.GetStatusResponse{Agent: &walbridgev1.AgentStatus{Report: &walbridgev1.AgentReport{
-			ConflictingTopics: []string{"orders"},
-		}}}, []string{"conflict: excluded topics", "durable acks: orders"}},
-		{"relay", &walbridgev1.GetStatusResponse{Relay: &walbridgev1.RelayStatus{Listen: "0.0.0.0:9478", Peers: []*walbridgev1.RelayPeer{
-			{BrokerId: 2, FallbackReason: "both brokers are in the same rack"},
-			{BrokerId: 3, StoredBytes: 50 << 20, InlineBytes: map[string]uint64{"store_timeout": 20 << 10, "below_min_size": 100}, Reads: 7, ReadBytes: 99},
-		}}}, []string{
-			"broker 2", "directly: both brokers are in the same rack", "through the store, for relayed topics; 99 bytes in 7 reads",
-			"it fetched 50.0 MiB through the store", "20.0 KiB (the store was slow), 100 bytes (too little to fill an object) without it",
+		{"no report", ``, []string{"agent has not reported"}},
+		{"waiting", `waiting_for: "a quorum of zones"`, []string{"waiting for a quorum of zones"}},
+		{"identity mismatch", `agent {identity_mismatch: "broker 2"}`, []string{"rejected broker 2", "not reported"}},
+		{"zone down", `zones {name: "a" url: "s3://a" state: ZONE_STATE_DOWN last_error: "denied" missing_objects: 2}`,
+			[]string{"a down since", "s3://a", "denied", "WARNING reduced durability: 2 RF=1 objects"}},
+		{"agent report", `agent {report {agent_version: "1.2" kafka_version: "4.0.2" partitions: 12 lag_records: 34
+			unrestorable: ["clicks-1", "clicks-2"] conflicting_topics: "orders"` + ineligible + `}}`, []string{
+			"1.2 on Kafka 4.0.2", "12 partitions, lag 34 records", "risk of data loss", "completes: clicks-1, clicks-2",
+			"NOT UPLOADED REASON orders-0 compacted", "and 5 more", "conflict: excluded topics", "durable acks: orders",
 		}},
-		{"routes", &walbridgev1.GetStatusResponse{Relay: &walbridgev1.RelayStatus{
-			Peers:         []*walbridgev1.RelayPeer{{BrokerId: 2, FollowerCooldownReason: "fallback for 4 s: a fetch is overdue"}},
-			RoutingConfig: &walbridgev1.RoutingConfig{Exclude: "*-pii", Error: "Invalid value"},
-			Routes: []*walbridgev1.TopicRoute{
-				{Topic: "clicks", Relayed: true, Reason: "high volume", BytesPerSecond: 20e6}, {Topic: "orders", Reason: "acks=all"},
-			},
-		}}, []string{
+		{"peers", `relay {peers {broker_id: 2 fallback_reason: "same rack" follower_cooldown_reason: "overdue"}
+			peers {broker_id: 3 stored_bytes: 52428800 reads: 7 read_bytes: 99
+			inline_bytes [{key: "store_timeout" value: 20480}, {key: "below_min_size" value: 100}]}}`, []string{
+			"direct: same rack 3 99 bytes 7 0 0s available",
+			"direct: overdue 3 50.0 MiB 20.1 KiB 0s below_min_size 100 bytes; store_timeout 20.0 KiB",
+		}},
+		{"routes", `relay {routing_config {exclude: "*-pii" error: "Invalid value"}
+			routes {topic: "clicks" relayed: true reason: "high volume" bytes_per_second: 20e6}
+			routes {topic: "orders" reason: "acks=all"}}`, []string{
 			"walbridge.topics.exclude=*-pii", "all topics are direct: Invalid value",
-			"from this broker directly: fallback for 4 s", "clicks  20.00 MB/s  relayed  high volume", "orders  0.00 MB/s   direct   acks=all",
+			"clicks 20.00 MB/s relayed high volume", "orders 0.00 MB/s direct acks=all",
 		}},
-		{"savings", &walbridgev1.GetStatusResponse{Relay: &walbridgev1.RelayStatus{
-			Savings: &walbridgev1.RelaySavings{AvoidedBytes: 50 << 20, CrossAzBytes: 20 << 10, DollarsPerHour: proto.Float64(0.384)},
-			Zones:   []*walbridgev1.RelayZone{{Name: "a", Frames: 3, Bytes: 300 << 10, Reads: 7, ReadBytes: 20 << 20}},
-			Topics:  []*walbridgev1.RelayTopic{{TopicId: "x", Name: "orders", StoredBytes: 40 << 20, InlineBytes: 12}, {StoredBytes: 7}},
-		}}, []string{
-			"50.0 MiB did not cross zones, 20.0 KiB did", "$0.38 an hour",
-			"zone a: 300.0 KiB written in 3 requests, 100.0 KiB on average; 20.0 MiB read in 7 requests",
-			"topic orders", "40.0 MiB through the store, 12 bytes from the leader", "topic all others",
+		{"savings", `relay {savings {avoided_bytes: 52428800 cross_az_bytes: 20480 dollars_per_hour: 0.384}
+			zones {name: "a" frames: 3 bytes: 307200 reads: 7 read_bytes: 20971520}
+			topics [{name: "orders" stored_bytes: 41943040 inline_bytes: 12}, {stored_bytes: 7}]}`, []string{
+			"50.0 MiB avoided, 20.0 KiB transferred", "$0.38 per hour", "a 3 300.0 KiB 100.0 KiB 7 20.0 MiB",
+			"orders 40.0 MiB 12 bytes (others) 7 bytes",
 		}},
-		{"unknown prices", &walbridgev1.GetStatusResponse{Relay: &walbridgev1.RelayStatus{
-			Savings: &walbridgev1.RelaySavings{UnknownPrices: []string{"write_1000", "read_gb"}},
-		}}, []string{"dollars unknown: put these prices into a file and set relay.prices to it: write_1000, read_gb"}},
-		{"on Azure", &walbridgev1.GetStatusResponse{Relay: &walbridgev1.RelayStatus{
-			Savings: &walbridgev1.RelaySavings{CrossAzFree: true},
-		}}, []string{"no money: traffic between zones costs nothing here"}},
+		{"unknown prices", `relay {savings {unknown_prices: ["write_1000", "read_gb"]}}`,
+			[]string{"set relay.prices to a file with write_1000, read_gb"}},
+		{"free cross-AZ traffic", `relay {savings {cross_az_free: true}}`, []string{"savings none"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
+			var status walbridgev1.GetStatusResponse
+			require.NoError(t, prototext.Unmarshal([]byte(tc.status), &status))
 			var out bytes.Buffer
-			if err := printStatus(&out, tc.s, "text"); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, printStatus(&out, &status, "text"))
 			for _, want := range tc.want {
-				if !strings.Contains(out.String(), want) {
-					t.Errorf("%q is missing in:\n%s", want, out.String())
-				}
+				require.Contains(t, strings.Join(strings.Fields(out.String()), " "), want)
 			}
 		})
 	}

@@ -59,7 +59,7 @@ func TestSavingsEstimate(t *testing.T) {
 	})
 	t.Run("azure", func(t *testing.T) {
 		var report struct {
-			Reason string `json:"why_not"`
+			Reason string `json:"reason"`
 		}
 		c.runCLI(t, &report, "savings", "--cloud", "azure")
 		assert.Contains(t, report.Reason, "costs nothing")

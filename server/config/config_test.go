@@ -36,9 +36,7 @@ func anyZone(zoneURL string) error {
 
 func TestParse(t *testing.T) {
 	c, err := Parse("w.yaml", []byte(valid), nil, anyZone)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if c.Quorum != 2 || c.LocalZone != "a" || c.Combine.Linger != 0 || c.Limits.CopyBytes != 8<<20 || c.BrokerID != 1 {
 		t.Errorf("got %+v", c)
 	}
@@ -51,9 +49,7 @@ func TestEnvironmentOverrides(t *testing.T) {
 	shared := strings.Replace(strings.Replace(valid, "broker_id: 1", "", 1), "cluster_id: 5L6g3nShT-eMCtK--X86sw", "", 1)
 	environ := []string{"WALBRIDGE_CLUSTER_ID=other", "WALBRIDGE_BROKER_ID=7", "WALBRIDGE_LOCAL_ZONE=b"}
 	c, err := Parse("w.yaml", []byte(shared), environ, anyZone)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if c.ClusterID != "other" || c.BrokerID != 7 || c.LocalZone != "b" {
 		t.Errorf("got %+v", c)
 	}

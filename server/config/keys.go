@@ -8,19 +8,19 @@ import (
 // Key describes a configuration key.
 type Key struct {
 	// Path is the key's full path, such as combine.linger. The items of a list are [].
-	Path string
+	Path string `json:"key"`
 	// Default is the default value as YAML; empty if there is none.
-	Default string
+	Default string `json:"default,omitempty"`
 	// Valid completes "must be …".
-	Valid string
+	Valid string `json:"valid_values"`
 	// Doc explains the key.
-	Doc string
+	Doc string `json:"description"`
 	// Reload reports whether SIGHUP applies a change.
-	Reload bool
+	Reload bool `json:"reloadable"`
 	// Env is the environment variable that overrides the value, if any.
-	Env string
+	Env string `json:"env,omitempty"`
 	// Secret reports whether the value must not be shown.
-	Secret bool
+	Secret bool `json:"secret"`
 }
 
 const bucketURL = "file:///path, s3://bucket/prefix?region=…, gs://bucket/prefix or azblob://account/container/prefix"

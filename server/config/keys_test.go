@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 func TestKeysMatchConfigFields(t *testing.T) {
@@ -44,9 +46,7 @@ func TestKeysMatchConfigFields(t *testing.T) {
 // The example shows every key that has a default, with that default.
 func TestExampleShowsTheDefaults(t *testing.T) {
 	b, err := os.ReadFile("../../deploy/walbridge.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	section := ""
 	shown := map[string]string{}
 	for line := range strings.Lines(string(b)) {
@@ -75,9 +75,7 @@ func TestExampleShowsTheDefaults(t *testing.T) {
 func TestSecretsFromTheEnvironment(t *testing.T) {
 	env := []string{"WALBRIDGE_ZONE_B_URL=s3://b?external_id=hush", "WALBRIDGE_TRACING_HEADERS=authorization=hush"}
 	c, err := Parse("w.yaml", []byte(valid), env, anyZone)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if c.Zones[1].URL != "s3://b?external_id=hush" || c.Tracing.Headers != "authorization=hush" {
 		t.Errorf("got %+v", c)
 	}
@@ -94,14 +92,10 @@ func TestSecretsFromTheEnvironment(t *testing.T) {
 
 func TestChanges(t *testing.T) {
 	a, err := Parse("w.yaml", []byte(valid), nil, anyZone)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	text := strings.Replace(valid, "linger: 0s", "linger: 1ms", 1) + "log: {level: debug}\nsocket: {allow_users: [kafka]}\n"
 	b, err := Parse("w.yaml", []byte(text), nil, anyZone)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	applied, needRestart := Changes(a, b)
 	if !slices.Equal(applied, []string{"log.level", "socket.allow_users"}) || !slices.Equal(needRestart, []string{"combine.linger"}) {
 		t.Errorf("applied %q, waiting %q", applied, needRestart)

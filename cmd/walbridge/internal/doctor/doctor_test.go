@@ -74,23 +74,15 @@ func TestRestoreOnAnotherHost(t *testing.T) {
 func TestAgentReport(t *testing.T) {
 	jar := filepath.Join(t.TempDir(), "agent.jar")
 	f, err := os.Create(jar)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer f.Close()
 	z := zip.NewWriter(f)
 	manifest, err := z.Create("META-INF/MANIFEST.MF")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	fmt.Fprint(manifest, "Manifest-Version: 1.0\r\nImplementation-Version: 1.2.0\r\n")
-	if err := z.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, z.Close())
 	logs := t.TempDir()
-	if err := segmenttest.LogDir(logs, "c", 1); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, segmenttest.LogDir(logs, "c", 1))
 	report := func(version string, logDirs ...string) *walbridgev1.AgentStatus {
 		return &walbridgev1.AgentStatus{
 			Time: timestamppb.Now(), Report: &walbridgev1.AgentReport{AgentVersion: version, LogDirs: logDirs},

@@ -81,12 +81,12 @@ func (s settings) security() (opts []kgo.Opt, err error) {
 	return opts, nil
 }
 
-// option matches one option of a login module, such as username="alice".
-var option = regexp.MustCompile(`(\w+)\s*=\s*(?:"((?:[^"\\]|\\.)*)"|([^\s";]+))`)
+// jaasOption matches one option of a login module, such as username="alice".
+var jaasOption = regexp.MustCompile(`(\w+)\s*=\s*(?:"((?:[^"\\]|\\.)*)"|([^\s";]+))`)
 
 func (s settings) sasl() (sasl.Mechanism, error) {
 	login := map[string]string{}
-	for _, m := range option.FindAllStringSubmatch(s.get("sasl.jaas.config"), -1) {
+	for _, m := range jaasOption.FindAllStringSubmatch(s.get("sasl.jaas.config"), -1) {
 		login[m[1]] = regexp.MustCompile(`\\(.)`).ReplaceAllString(m[2], "$1") + m[3]
 	}
 	user, password := login["username"], login["password"]
@@ -110,17 +110,17 @@ func (s settings) sasl() (sasl.Mechanism, error) {
 }
 
 func (s settings) tls() (*tls.Config, error) {
-	trusted, err := s.trusted()
+	rootCAs, err := s.rootCAs()
 	if err != nil {
 		return nil, err
 	}
-	own, err := s.own()
+	clientCerts, err := s.clientCerts()
 	if err != nil {
 		return nil, err
 	}
-	config := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: trusted, Certificates: own}
+	config := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: rootCAs, Certificates: clientCerts}
 	if algorithm, set := s.Get("ssl.endpoint.identification.algorithm"); set && strings.TrimSpace(algorithm) == "" {
-		anyHost(config)
+		skipHostnameVerification(config)
 	}
 	return config, nil
 }

@@ -12,20 +12,19 @@ import (
 	"golang.org/x/oauth2/clientcredentials"
 )
 
-// tokenTimeout is how long the token's endpoint may take.
 const tokenTimeout = 15 * time.Second
 
-// oauth logs in with a token that the client's own credentials get. login are the options of the login module.
+// oauth returns an OAUTHBEARER mechanism that uses the client credentials grant. login holds the JAAS options.
 func (s settings) oauth(login map[string]string) (sasl.Mechanism, error) {
-	const own = "sasl.oauthbearer.client.credentials.client." // Since Kafka 4.1.
+	const prefix = "sasl.oauthbearer.client.credentials.client." // Since Kafka 4.1.
 	config := clientcredentials.Config{
 		TokenURL:     s.get("sasl.oauthbearer.token.endpoint.url"),
-		ClientID:     cmp.Or(s.get(own+"id"), login["clientId"]),
-		ClientSecret: cmp.Or(s.get(own+"secret"), login["clientSecret"]),
+		ClientID:     cmp.Or(s.get(prefix+"id"), login["clientId"]),
+		ClientSecret: cmp.Or(s.get(prefix+"secret"), login["clientSecret"]),
 		Scopes:       strings.Fields(cmp.Or(s.get("sasl.oauthbearer.scope"), login["scope"])),
 	}
 	if config.TokenURL == "" {
-		return nil, errors.New("sasl.oauthbearer.token.endpoint.url: must be where a client gets its token with id and secret")
+		return nil, errors.New("sasl.oauthbearer.token.endpoint.url: must be set for OAUTHBEARER")
 	}
 	if config.ClientID == "" || config.ClientSecret == "" {
 		return nil, errors.New(`sasl.jaas.config: must have clientId="…" and clientSecret="…"`)

@@ -11,13 +11,13 @@ import (
 )
 
 const (
-	// interval is the time between two looks at the logs. A log that loses a segment meanwhile is noticed by its size.
+	// interval is the sampling interval. It is short enough that a segment deletion outweighs the appends.
 	interval = 10 * time.Second
-	// timeout is for all that one look asks the brokers.
+	// timeout applies to all requests of one sample.
 	timeout = 30 * time.Second
 )
 
-// Describe returns the cluster.
+// Describe returns the cluster's brokers and topic routing.
 func Describe(ctx context.Context, client *kgo.Client) (Cluster, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -37,30 +37,30 @@ func Describe(ctx context.Context, client *kgo.Client) (Cluster, error) {
 	return c, err
 }
 
-// Measure looks at the cluster's logs for the time d, or until ctx ends, and reports what it has found so far after each
-// look. An error says why the end is missing, or everything if Load took no time.
+// Measure samples the cluster's logs for d or until ctx is canceled, and calls report after each sample. If the last
+// sample fails, it returns the load so far with the error. The load's duration is zero without two samples.
 func Measure(ctx context.Context, client *kadm.Client, d time.Duration, report func(Load)) (Load, error) {
 	var m Meter
-	look := func() error {
-		logs, err := read(ctx, client)
+	sample := func() error {
+		logs, err := sampleLogs(ctx, client)
 		if err == nil {
 			m.Add(time.Now(), logs)
 			report(m.Load())
 		}
 		return err
 	}
-	if err := look(); err != nil {
+	if err := sample(); err != nil {
 		return Load{}, err
 	}
 	var err error
 	for end := time.Now().Add(d); time.Now().Before(end); {
 		select {
 		case <-time.After(min(interval, time.Until(end))):
-			err = look()
+			err = sample()
 		case <-ctx.Done():
 		}
 		if ctx.Err() != nil {
-			if l := m.Load(); l.Took > 0 {
+			if l := m.Load(); l.Duration > 0 {
 				return l, nil
 			}
 			return Load{}, ctx.Err()
@@ -69,41 +69,41 @@ func Measure(ctx context.Context, client *kadm.Client, d time.Duration, report f
 	return m.Load(), err
 }
 
-// read asks the brokers for the logs of all partitions that have a leader.
-func read(ctx context.Context, client *kadm.Client) (map[Partition]Log, error) {
+// sampleLogs samples all partitions that have a leader.
+func sampleLogs(ctx context.Context, client *kadm.Client) (map[Partition]Log, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	m, err := client.Metadata(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("topics: %w", err)
+		return nil, fmt.Errorf("fetch metadata: %w", err)
 	}
 	if len(m.Topics) == 0 {
 		return nil, nil
 	}
 	ends, err := client.ListEndOffsets(ctx, m.Topics.Names()...) // Without names, internal topics are left out.
 	if err != nil && len(ends) == 0 {
-		return nil, fmt.Errorf("log ends: %w", err)
+		return nil, fmt.Errorf("list end offsets: %w", err)
 	}
-	// The logs of brokers that do not answer are missing this time.
+	// Unreachable brokers are omitted from this sample.
 	dirs, err := client.DescribeAllLogDirs(ctx, nil)
 	if err != nil && len(dirs) == 0 {
-		return nil, fmt.Errorf("sizes of logs, which takes the permission to Describe the cluster: %w", err)
+		return nil, fmt.Errorf("describe log dirs (requires permission to Describe the cluster): %w", err)
 	}
 	logs := map[Partition]Log{}
 	m.Topics.EachPartition(func(p kadm.PartitionDetail) {
 		end, ok := ends.Lookup(p.Topic, p.Partition)
-		if size, found := sizeOf(dirs[p.Leader], p); found && ok && end.Err == nil {
+		if size, found := logSize(dirs[p.Leader], p); found && ok && end.Err == nil {
 			logs[Partition{p.Topic, p.Partition}] = Log{Leader: p.Leader, Replicas: p.Replicas, End: end.Offset, Size: size}
 		}
 	})
 	if len(logs) == 0 {
-		return nil, errors.New("the brokers do not say how large their logs are: that takes the permission to Describe the cluster")
+		return nil, errors.New("no log sizes returned; check the permission to Describe the cluster")
 	}
 	return logs, nil
 }
 
-// sizeOf returns how large a log is. One that moves to another directory is in both.
-func sizeOf(dirs kadm.DescribedLogDirs, p kadm.PartitionDetail) (int64, bool) {
+// logSize returns a log's size in bytes, ignoring the future replica of a move between log directories.
+func logSize(dirs kadm.DescribedLogDirs, p kadm.PartitionDetail) (int64, bool) {
 	for _, dir := range dirs {
 		if log, ok := dir.Topics.Lookup(p.Topic, p.Partition); ok && !log.IsFuture {
 			return log.Size, true

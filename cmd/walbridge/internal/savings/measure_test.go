@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -18,19 +19,15 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/fakekafka"
 )
 
-// in runs the test with a cluster whose time is the test's.
-func in(t *testing.T, c fakekafka.Config, test func(t *testing.T, client *kgo.Client)) {
+// withCluster runs test against a fake cluster in a synctest bubble.
+func withCluster(t *testing.T, c fakekafka.Config, test func(t *testing.T, client *kgo.Client)) {
 	synctest.Test(t, func(t *testing.T) {
 		var network kfake.VirtualNetwork
 		cluster, err := fakekafka.Start(c, kfake.ListenFn(network.Listen), kfake.Ports(9092, 9093, 9094))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		defer cluster.Close()
 		client, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.Dialer(network.DialContext))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		defer client.Close()
 		test(t, client)
 	})
@@ -39,16 +36,15 @@ func in(t *testing.T, c fakekafka.Config, test func(t *testing.T, client *kgo.Cl
 var threeZones = []string{"us-east-1a", "us-east-1b", "us-east-1c"}
 
 func TestMeasure(t *testing.T) {
-	in(t, fakekafka.Config{Racks: threeZones, Topics: map[string]float64{"orders": 3e6, "idle": 0}}, func(t *testing.T, client *kgo.Client) {
+	cfg := fakekafka.Config{Racks: threeZones, Topics: map[string]float64{"orders": 3e6, "idle": 0}}
+	withCluster(t, cfg, func(t *testing.T, client *kgo.Client) {
 		c, err := savings.Describe(t.Context(), client)
 		if err != nil || c.ID != "fake" || strings.Join(c.Racks(), " ") != strings.Join(threeZones, " ") {
 			t.Fatalf("%+v, %v", c, err)
 		}
 		reports := 0
 		l, err := savings.Measure(t.Context(), kadm.NewClient(client), 10*time.Minute, func(savings.Load) { reports++ })
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		sum := map[string]float64{}
 		for _, f := range l.Flows {
 			sum[f.Topic] += f.Bytes
@@ -56,11 +52,11 @@ func TestMeasure(t *testing.T) {
 				t.Errorf("%+v", f)
 			}
 		}
-		if got := sum["orders"] / l.Took.Seconds(); math.Abs(got-3e6) > 3e3 || sum["idle"] != 0 {
+		if got := sum["orders"] / l.Duration.Seconds(); math.Abs(got-3e6) > 3e3 || sum["idle"] != 0 {
 			t.Errorf("orders: %.0f bytes a second, want 3 million; idle: %.0f bytes", got, sum["idle"])
 		}
-		if l.Took < 10*time.Minute || l.Took > 11*time.Minute || reports < 60 {
-			t.Errorf("it took %v, with %d reports", l.Took, reports)
+		if l.Duration < 10*time.Minute || l.Duration > 11*time.Minute || reports < 60 {
+			t.Errorf("measured for %v with %d reports, want 10m and at least 60", l.Duration, reports)
 		}
 	})
 }
@@ -76,7 +72,7 @@ func TestDescribeRouting(t *testing.T) {
 		"unset": savings.RoutingAutomatic, "on": savings.RoutingEnabled, "off": savings.RoutingDisabled,
 		"denied": savings.RoutingUnknown, "__consumer_offsets": savings.RoutingInternal,
 	}
-	in(t, cfg, func(t *testing.T, client *kgo.Client) {
+	withCluster(t, cfg, func(t *testing.T, client *kgo.Client) {
 		c, err := savings.Describe(t.Context(), client)
 		if err != nil || !maps.Equal(c.Routing, want) {
 			t.Errorf("routing = %v, %v; want %v", c.Routing, err, want)
@@ -84,24 +80,24 @@ func TestDescribeRouting(t *testing.T) {
 	})
 }
 
-// Who has waited for a while gets what there is.
-func TestInterrupted(t *testing.T) {
-	in(t, fakekafka.Config{Racks: threeZones, Topics: map[string]float64{"orders": 3e6}}, func(t *testing.T, client *kgo.Client) {
+func TestCancelReturnsPartialLoad(t *testing.T) {
+	cfg := fakekafka.Config{Racks: threeZones, Topics: map[string]float64{"orders": 3e6}}
+	withCluster(t, cfg, func(t *testing.T, client *kgo.Client) {
 		for after, want := range map[time.Duration]error{time.Minute: nil, time.Second: context.Canceled} {
 			ctx, cancel := context.WithCancel(t.Context())
 			time.AfterFunc(after, cancel)
 			l, err := savings.Measure(ctx, kadm.NewClient(client), 10*time.Minute, func(savings.Load) {})
-			if !errors.Is(err, want) || (l.Took > 0) != (want == nil) || l.Took > after {
-				t.Errorf("after %v: %v, %v", after, l.Took, err)
+			if !errors.Is(err, want) || (l.Duration > 0) != (want == nil) || l.Duration > after {
+				t.Errorf("after %v: %v, %v", after, l.Duration, err)
 			}
 		}
 	})
 }
 
-func TestNoRights(t *testing.T) {
-	in(t, fakekafka.Config{Racks: threeZones, Topics: map[string]float64{"orders": 1}, Secret: true}, func(t *testing.T, client *kgo.Client) {
-		if _, err := savings.Measure(t.Context(), kadm.NewClient(client), time.Minute, func(savings.Load) {}); err == nil || !strings.Contains(err.Error(), "permission to Describe the cluster") {
-			t.Error(err)
-		}
+func TestMeasureUnauthorized(t *testing.T) {
+	cfg := fakekafka.Config{Racks: threeZones, Topics: map[string]float64{"orders": 1}, Secret: true}
+	withCluster(t, cfg, func(t *testing.T, client *kgo.Client) {
+		_, err := savings.Measure(t.Context(), kadm.NewClient(client), time.Minute, func(savings.Load) {})
+		require.ErrorContains(t, err, "permission to Describe the cluster")
 	})
 }

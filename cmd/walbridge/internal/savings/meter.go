@@ -1,4 +1,5 @@
-// Package savings measures what a cluster replicates between zones, and computes what that costs with Walbridge and without.
+// Package savings measures a Kafka cluster's cross-AZ replication traffic and estimates its cost with and without
+// Walbridge.
 package savings
 
 import (
@@ -6,7 +7,7 @@ import (
 	"time"
 )
 
-// Cluster is what is known before anything is measured.
+// Cluster holds a cluster's metadata.
 type Cluster struct {
 	ID      string
 	Brokers map[int32]Broker
@@ -14,10 +15,10 @@ type Cluster struct {
 	Routing map[string]Routing
 }
 
-// Broker is one of the cluster. Its rack is empty if it has none.
+// Broker holds a broker's advertised host and its broker.rack, which may be empty.
 type Broker struct{ Host, Rack string }
 
-// Racks returns the racks' names.
+// Racks returns the distinct rack names in sorted order.
 func (c Cluster) Racks() (names []string) {
 	for _, b := range c.Brokers {
 		if b.Rack != "" {
@@ -28,39 +29,39 @@ func (c Cluster) Racks() (names []string) {
 	return slices.Compact(names)
 }
 
-// Partition is one of a topic.
+// Partition identifies a topic partition.
 type Partition struct {
 	Topic  string
 	Number int32
 }
 
-// Log is a partition's log as its leader has it.
+// Log is a sample of a partition leader's log: End is the latest offset, and Size is in bytes.
 type Log struct {
 	Leader    int32
 	Replicas  []int32
 	End, Size int64
 }
 
-// Meter adds up what is appended to logs, from their sizes at several times.
+// Meter derives the bytes appended to logs from periodic samples. It is not safe for concurrent use.
 type Meter struct {
-	began, ended time.Time
-	logs         map[Partition]*growth
+	start, end time.Time
+	logs       map[Partition]*growth
 }
 
-// growth is what was appended to a log.
+// growth accumulates the appends to one log.
 type growth struct {
 	last           Log
 	bytes, records int64
-	// hidden records were appended while the size did not say how many bytes they have.
-	hidden int64
+	// unsizedRecords counts records appended in intervals for which the size difference is unusable.
+	unsizedRecords int64
 }
 
-// Add adds what was appended until now. A log that is missing may be there the next time.
+// Add records a sample. Partitions may be missing from some samples.
 func (m *Meter) Add(now time.Time, logs map[Partition]Log) {
 	if m.logs == nil {
-		m.began, m.logs = now, map[Partition]*growth{}
+		m.start, m.logs = now, map[Partition]*growth{}
 	}
-	m.ended = now
+	m.end = now
 	for p, log := range logs {
 		g := m.logs[p]
 		if g == nil {
@@ -69,27 +70,26 @@ func (m *Meter) Add(now time.Time, logs map[Partition]Log) {
 		}
 		records, bytes := log.End-g.last.End, log.Size-g.last.Size
 		switch {
-		case records < 0: // It is another topic with that name.
+		case records < 0: // The topic was recreated.
 		case bytes >= 0 && log.Leader == g.last.Leader:
 			g.bytes, g.records = g.bytes+bytes, g.records+records
 		default:
-			// The log has lost a segment, which is much more than is appended between two looks. Or this is another
-			// broker's log, which has other segments.
-			g.hidden += records
+			// A segment was deleted or the leader changed, so the sizes are not comparable.
+			g.unsizedRecords += records
 		}
 		g.last = log
 	}
 }
 
-// Load is what was appended while a cluster was measured.
+// Load is the result of a measurement.
 type Load struct {
-	Took  time.Duration
-	Flows []Flow
-	// Unknown are topics whose logs only ever became shorter.
+	Duration time.Duration
+	Flows    []Flow
+	// Unknown lists the topics whose record size could not be determined.
 	Unknown []string
 }
 
-// Flow is what was appended to a partition.
+// Flow holds the bytes appended to one partition.
 type Flow struct {
 	Topic    string
 	Leader   int32
@@ -97,7 +97,7 @@ type Flow struct {
 	Bytes    float64
 }
 
-// Load returns what was added up. Records whose size was not seen count as much as others of their topic.
+// Load returns the totals so far. Records of unknown size count as their topic's average.
 func (m *Meter) Load() Load {
 	type sum struct{ bytes, records float64 }
 	topics := map[string]sum{}
@@ -105,12 +105,12 @@ func (m *Meter) Load() Load {
 		s := topics[p.Topic]
 		topics[p.Topic] = sum{s.bytes + float64(g.bytes), s.records + float64(g.records)}
 	}
-	l := Load{Took: m.ended.Sub(m.began)}
+	l := Load{Duration: m.end.Sub(m.start)}
 	for p, g := range m.logs {
 		f := Flow{Topic: p.Topic, Leader: g.last.Leader, Replicas: g.last.Replicas, Bytes: float64(g.bytes)}
-		if s := topics[p.Topic]; g.hidden > 0 && s.records > 0 {
-			f.Bytes += float64(g.hidden) * s.bytes / s.records
-		} else if g.hidden > 0 {
+		if s := topics[p.Topic]; g.unsizedRecords > 0 && s.records > 0 {
+			f.Bytes += float64(g.unsizedRecords) * s.bytes / s.records
+		} else if g.unsizedRecords > 0 {
 			l.Unknown = append(l.Unknown, p.Topic)
 		}
 		l.Flows = append(l.Flows, f)

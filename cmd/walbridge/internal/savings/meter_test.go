@@ -12,18 +12,18 @@ func TestMeter(t *testing.T) {
 	type log = savings.Log
 	for _, tc := range []struct {
 		name    string
-		logs    []log // one for each look at the partition; one that has no leader is missing
+		logs    []log // samples; Leader -1 omits the partition
 		want    float64
 		unknown bool
 	}{
 		{"grows", []log{{End: 10, Size: 1000}, {End: 20, Size: 2000}, {End: 40, Size: 5000}}, 4000, false},
 		{"idle", []log{{End: 10, Size: 1000}, {End: 10, Size: 1000}}, 0, false},
-		{"loses a segment", []log{{End: 10, Size: 1000}, {End: 20, Size: 2000}, {End: 30, Size: 500}, {End: 40, Size: 1500}}, 3000, false},
-		{"is compacted, and gets nothing", []log{{End: 10, Size: 1000}, {End: 10, Size: 200}}, 0, false},
-		{"moves to a broker with a longer log", []log{{End: 10, Size: 1000}, {End: 20, Size: 2000}, {Leader: 1, End: 30, Size: 9000}}, 2000, false},
-		{"is missing for a while", []log{{End: 10, Size: 1000}, {Leader: -1}, {End: 30, Size: 3000}}, 2000, false},
-		{"is created again", []log{{End: 10, Size: 1000}, {End: 2, Size: 200}, {End: 4, Size: 400}}, 200, false},
-		{"only becomes shorter", []log{{End: 10, Size: 1000}, {End: 20, Size: 200}}, 0, true},
+		{"segment deleted", []log{{End: 10, Size: 1000}, {End: 20, Size: 2000}, {End: 30, Size: 500}, {End: 40, Size: 1500}}, 3000, false},
+		{"compacted while idle", []log{{End: 10, Size: 1000}, {End: 10, Size: 200}}, 0, false},
+		{"leader change", []log{{End: 10, Size: 1000}, {End: 20, Size: 2000}, {Leader: 1, End: 30, Size: 9000}}, 2000, false},
+		{"missing sample", []log{{End: 10, Size: 1000}, {Leader: -1}, {End: 30, Size: 3000}}, 2000, false},
+		{"topic recreated", []log{{End: 10, Size: 1000}, {End: 2, Size: 200}, {End: 4, Size: 400}}, 200, false},
+		{"only shrinks", []log{{End: 10, Size: 1000}, {End: 20, Size: 200}}, 0, true},
 	} {
 		var m savings.Meter
 		now := time.Unix(1, 0)
@@ -37,7 +37,7 @@ func TestMeter(t *testing.T) {
 		}
 		l := m.Load()
 		if l.Flows[0].Bytes != tc.want || slices.Contains(l.Unknown, "t") != tc.unknown ||
-			l.Took != time.Duration(len(tc.logs)-1)*10*time.Second {
+			l.Duration != time.Duration(len(tc.logs)-1)*10*time.Second {
 			t.Errorf("%s: %+v, want %.0f bytes", tc.name, l, tc.want)
 		}
 	}

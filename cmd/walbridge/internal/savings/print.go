@@ -16,25 +16,26 @@ import (
 	"golang.org/x/text/message"
 )
 
-// shown is how many topics the text has. The other formats have all.
-const shown = 15
+// maxTextTopics limits the number of topics in text output.
+const maxTextTopics = 15
 
 const latencyCaveat = "The added latency applies to consumers, and to acks=all with one request in flight. Above the request limit,\n" +
 	"an acks=all producer on a relayed topic queues and loses throughput."
 
-// Text prints the report for people.
+// Text writes the report as a table with a recommendation.
 func (r *Report) Text(w io.Writer) error {
-	p := message.NewPrinter(language.English) // 1,000,000 is easier to read than 1000000.
+	p := message.NewPrinter(language.English) // for thousands separators
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', tabwriter.AlignRight)
 	row := func(name string, cells ...string) { fmt.Fprintln(t, strings.Join(append(cells, ""), "\t")+"  "+name) }
 	number := func(x float64) string { return p.Sprintf("%.0f", x) }
 
-	if len(r.Options) == 0 { // It was known without measuring.
-		_, err := fmt.Fprintf(w, "Walbridge saves nothing here: %s.\n", r.Why)
+	if len(r.Options) == 0 { // not measured
+		_, err := fmt.Fprintf(w, "No savings: %s.\n", r.Reason)
 		return err
 	}
-	p.Fprintf(w, "A month like the %v measured, in dollars before discounts:\n\n", time.Duration(r.Seconds*float64(time.Second)).Round(time.Second))
-	head, objects, added := []string{"GB across zones", "stock Kafka"}, []string{"", ""}, []string{"", ""}
+	fmt.Fprintf(w, "Monthly cost in USD before discounts, extrapolated from %v:\n\n",
+		time.Duration(r.Seconds*float64(time.Second)).Round(time.Second))
+	head, objects, added := []string{"cross-AZ GB", "stock Kafka"}, []string{"", ""}, []string{"", ""}
 	limits := []string{"", ""}
 	for _, o := range r.Options {
 		head = append(head, fmt.Sprintf("every %.0f ms", o.EveryMS))
@@ -56,18 +57,18 @@ func (r *Report) Text(w io.Writer) error {
 		}
 		row(t.Name, cells...)
 	}
-	for _, t := range r.Topics[:min(shown, len(r.Topics))] {
+	for _, t := range r.Topics[:min(maxTextTopics, len(r.Topics))] {
 		topic(t)
 	}
-	if len(r.Topics) > shown {
-		rest := Topic{Name: fmt.Sprintf("%d more topics", len(r.Topics)-shown), Walbridge: make([]float64, len(r.Options))}
-		for _, t := range r.Topics[shown:] {
+	if len(r.Topics) > maxTextTopics {
+		rest := Topic{Name: fmt.Sprintf("%d more topics", len(r.Topics)-maxTextTopics), Walbridge: make([]float64, len(r.Options))}
+		for _, t := range r.Topics[maxTextTopics:] {
 			rest.add(t)
 		}
 		topic(rest)
 	}
 	topic(r.Total)
-	row("mean size of an object", objects...)
+	row("mean object size", objects...)
 	row("added latency of relayed topics", added...)
 	row("acks=all requests per connection", limits...)
 	if err := t.Flush(); err != nil {
@@ -75,25 +76,25 @@ func (r *Report) Text(w io.Writer) error {
 	}
 
 	fmt.Fprintln(w)
-	if r.Use {
+	if r.Recommended {
 		best := r.Options[r.Best]
-		p.Fprintf(w, "Walbridge saves up to $%.0f a month (%.0f %%) if each daemon writes an object every %.0f ms:\n"+
+		_, _ = p.Fprintf(w, "Walbridge saves up to $%.0f a month (%.0f %%) with one object per daemon every %.0f ms:\n"+
 			"  relay: {requests_per_second: %.0f, linger: %dms}\n",
-			best.Saved, 100*best.Saved/r.Total.Stock, best.EveryMS, best.Requests, best.MaxWaitMS)
+			best.Saved, 100*best.Saved/r.Total.Stock, best.EveryMS, best.Requests, best.LingerMS)
 	} else {
-		fmt.Fprintf(w, "Walbridge saves nothing here: %s.\n", r.Why)
+		fmt.Fprintf(w, "No savings: %s.\n", r.Reason)
 	}
 	if r.BreakEven > 0 {
-		fmt.Fprintf(w, "Break-even: an object of %s costs as much as it saves.\n", size(float64(r.BreakEven)))
+		fmt.Fprintf(w, "Break-even object size: %s.\n", size(float64(r.BreakEven)))
 	}
-	if r.Use {
+	if r.Recommended {
 		fmt.Fprintf(w, "\n%s\n%s\n", scope, latencyCaveat)
 	}
 	for _, n := range r.Notes {
 		fmt.Fprintf(w, "Note: %s.\n", n)
 	}
 	if len(r.Prices) > 0 {
-		fmt.Fprintf(w, "\nPrices of %s:\n", r.Cloud)
+		fmt.Fprintf(w, "\nPrices for %s:\n", r.Cloud)
 	}
 	t = tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	for _, item := range slices.Sorted(maps.Keys(r.Prices)) {
@@ -103,7 +104,7 @@ func (r *Report) Text(w io.Writer) error {
 	return t.Flush()
 }
 
-// size is a number of bytes for people.
+// size formats bytes in decimal units.
 func size(bytes float64) string {
 	if bytes < 1e6 {
 		return fmt.Sprintf("%.0f KB", bytes/1e3)
@@ -111,7 +112,7 @@ func size(bytes float64) string {
 	return fmt.Sprintf("%.1f MB", bytes/1e6)
 }
 
-// CSV prints a line for each topic, and one for all.
+// CSV writes one row per topic, followed by the total.
 func (r *Report) CSV(w io.Writer) error {
 	c := csv.NewWriter(w)
 	head := []string{"topic", "cross_zone_bytes", "month_gb", "month_usd"}
@@ -130,10 +131,10 @@ func (r *Report) CSV(w io.Writer) error {
 	return c.Error()
 }
 
-// JSON prints everything.
+// JSON writes the complete report.
 func (r *Report) JSON(w io.Writer) error {
 	all := *r
-	if all.Topics == nil { // Scripts want a list all the same.
+	if all.Topics == nil { // Encode empty lists as [] rather than null.
 		all.Topics, all.Options = []Topic{}, []Option{}
 	}
 	e := json.NewEncoder(w)

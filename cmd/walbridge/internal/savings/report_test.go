@@ -6,19 +6,19 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/savings"
 	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
 func aws(t *testing.T) cost.Cloud {
 	cloud, err := cost.Known().Cloud("aws-us-east-1")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return cloud
 }
 
-// 90 MB/s with three replicas in three zones: 180 MB/s cross zones, at $0.02 for each GB.
+// 90 MB/s with RF=3 in three AZs is 180 MB/s of cross-AZ traffic, at $0.02 per GB.
 func TestStockCost(t *testing.T) {
 	c, l := example("us-east-1x", 3, map[string]float64{"a": 60e6, "b": 30e6})
 	r := savings.New(c, l, aws(t))
@@ -34,21 +34,21 @@ func TestStockCost(t *testing.T) {
 			t.Errorf("every %.0f ms: the topics cost $%.2f, and $%.2f is saved", o.EveryMS, sum, o.Saved)
 		}
 	}
-	// What the daemon itself costs with the defaults and a third of this load: bench/results.json, followers.dollars_per_gb.
+	// The bounds are based on followers.dollars_per_gb in bench/results.json, measured at a third of this load.
 	if part := r.Total.Walbridge[0] / r.Total.Stock; part < 0.18 || part > 0.3 {
 		t.Errorf("Walbridge costs %.2f of stock Kafka's traffic", part)
 	}
 }
 
-// Replicas in the leader's zone cost nothing, and those of brokers without a rack are left out.
-func TestOnlyOtherZones(t *testing.T) {
+// Replicas in the leader's AZ and brokers without a rack are excluded.
+func TestOnlyCrossAZReplicasCount(t *testing.T) {
 	c := savings.Cluster{Brokers: map[int32]savings.Broker{0: {Rack: "a"}, 1: {Rack: "a"}, 2: {Rack: "b"}, 3: {}}}
-	l := savings.Load{Took: time.Second, Flows: []savings.Flow{
+	l := savings.Load{Duration: time.Second, Flows: []savings.Flow{
 		{Topic: "t", Leader: 0, Replicas: []int32{0, 1, 2, 3}, Bytes: 1000}, {Topic: "t", Leader: 3, Replicas: []int32{3, 0}, Bytes: 1000},
 		{Topic: "local", Leader: 0, Replicas: []int32{0, 1}, Bytes: 1000},
 	}}
 	r := savings.New(c, l, aws(t))
-	if r.Total.CrossZone != 1000 || len(r.Topics) != 1 || len(r.Notes) != 1 || !strings.HasSuffix(r.Notes[0], "left out: 3") {
+	if r.Total.CrossZone != 1000 || len(r.Topics) != 1 || len(r.Notes) != 1 || !strings.HasSuffix(r.Notes[0], "rack: 3") {
 		t.Errorf("%+v", r)
 	}
 }
@@ -61,8 +61,8 @@ func TestDirectTopicsSaveNothing(t *testing.T) {
 		c, l = example("us-east-1x", 3, map[string]float64{"bulk": rate, "orders": 50e6, "__consumer_offsets": 30e6})
 		c.Routing = map[string]savings.Routing{"orders": savings.RoutingDisabled, "__consumer_offsets": savings.RoutingInternal}
 		got := savings.New(c, l, aws(t))
-		if got.Use != want.Use {
-			t.Errorf("%g B/s: use = %t, want %t", rate, got.Use, want.Use)
+		if got.Recommended != want.Recommended {
+			t.Errorf("%g B/s: use = %t, want %t", rate, got.Recommended, want.Recommended)
 		}
 		for i, o := range got.Options {
 			if math.Abs(o.Saved-want.Options[i].Saved) > 0.01 {
@@ -83,7 +83,7 @@ func TestLatencyMatchesMeasurements(t *testing.T) {
 	}
 }
 
-// At the break-even, what is saved changes its sign.
+// Savings are zero at the break-even object size.
 func TestBreakEven(t *testing.T) {
 	cloud := aws(t)
 	for _, brokers := range []int32{3, 12} {
@@ -93,22 +93,22 @@ func TestBreakEven(t *testing.T) {
 		if r.BreakEven < 30e3 || r.BreakEven > 60e3 || best.ObjectBytes < r.BreakEven {
 			t.Fatalf("%d brokers: break-even at %d bytes", brokers, r.BreakEven)
 		}
-		// With requests that cost so much more, the objects of this option are at the break-even.
-		dearer := cost.Cloud{Prices: cost.Prices{}}
+		// Scale the request prices so that this option's object size is the break-even size.
+		scaled := cost.Cloud{Prices: cost.Prices{}}
 		for item, p := range cloud.Prices {
 			if item == cost.Writes || item == cost.Reads {
 				p.USD *= float64(best.ObjectBytes) / float64(r.BreakEven)
 			}
-			dearer.Prices[item] = p
+			scaled.Prices[item] = p
 		}
-		r = savings.New(c, l, dearer)
+		r = savings.New(c, l, scaled)
 		if saved := r.Options[len(r.Options)-1].Saved; math.Abs(saved) > 0.001*r.Total.Stock {
 			t.Errorf("%d brokers: $%.2f of $%.2f are saved at the break-even", brokers, saved, r.Total.Stock)
 		}
 	}
 }
 
-func TestDoNotUseIt(t *testing.T) {
+func TestNoSavings(t *testing.T) {
 	known := cost.Known()
 	zones := func(racks ...string) savings.Cluster {
 		c := savings.Cluster{Brokers: map[int32]savings.Broker{}}
@@ -127,31 +127,31 @@ func TestDoNotUseIt(t *testing.T) {
 		{"Azure", zones("eastus-1", "eastus-2"), "costs nothing"},
 		{"a managed service", msk, "Amazon MSK does not bill replication"},
 		{"no racks", zones("", ""), "no broker.rack"},
-		{"one zone", zones("us-east-1a", "us-east-1a"), "in the zone us-east-1a"},
-		{"a good case", zones("us-east-1a", "us-east-1b"), ""},
+		{"one zone", zones("us-east-1a", "us-east-1a"), "in zone us-east-1a"},
+		{"two AZs", zones("us-east-1a", "us-east-1b"), ""},
 		{"an unknown cloud", zones("here", "there"), ""},
 	} {
 		cloud, _ := known.Detect(tc.cluster.Racks())
-		if got := savings.WhyNot(tc.cluster, known, cloud.Prices); !strings.Contains(got, tc.want) || (got == "") != (tc.want == "") {
+		if got := savings.NoSavingsReason(tc.cluster, known, cloud.Prices); !strings.Contains(got, tc.want) || (got == "") != (tc.want == "") {
 			t.Errorf("%s: %q, want %q", tc.name, got, tc.want)
 		}
 	}
 
-	dear := cost.Cloud{Prices: cost.Prices{cost.CrossZone: {USD: 0.01}, cost.Read: {USD: 0.01}, cost.Written: {USD: 0.01}}}
+	expensive := cost.Cloud{Prices: cost.Prices{cost.CrossZone: {USD: 0.01}, cost.Read: {USD: 0.01}, cost.Written: {USD: 0.01}}}
 	for _, tc := range []struct {
 		name  string
 		rate  float64
 		cloud cost.Cloud
 		want  string
 	}{
-		{"idle", 0, aws(t), "too quiet"},
-		{"quiet", 1e6, aws(t), "too quiet: no broker gets more than 333 KB/s"},
+		{"idle", 0, aws(t), "too low"},
+		{"quiet", 1e6, aws(t), "too low: the busiest leader receives 333 KB/s"},
 		{"busy", 90e6, aws(t), ""},
-		{"a dear store", 90e6, dear, "costs more than it saves"},
+		{"expensive storage", 90e6, expensive, "costs more than it saves"},
 	} {
 		c, l := example("us-east-1x", 3, map[string]float64{"t": tc.rate})
-		if r := savings.New(c, l, tc.cloud); r.Use != (tc.want == "") || !strings.Contains(r.Why, tc.want) {
-			t.Errorf("%s: %v, %q, want %q", tc.name, r.Use, r.Why, tc.want)
+		if r := savings.New(c, l, tc.cloud); r.Recommended != (tc.want == "") || !strings.Contains(r.Reason, tc.want) {
+			t.Errorf("%s: %v, %q, want %q", tc.name, r.Recommended, r.Reason, tc.want)
 		}
 	}
 }

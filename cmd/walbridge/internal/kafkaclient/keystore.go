@@ -15,16 +15,16 @@ import (
 	"software.sslmate.com/src/go-pkcs12"
 )
 
-// store is a key store or trust store: PEM in the properties themselves, or a file.
+// store is a keystore or truststore. One of pem, pkcs12 and jks is set.
 type store struct {
-	key      string // key of the file's name in the properties
+	key      string // the property that configured it, for error messages
 	pem      []byte // inline PEM, or the content of a PEM file
 	pkcs12   []byte
-	jks      *keystore.KeyStore // or one in Java's old format
+	jks      *keystore.KeyStore
 	password string
 }
 
-// store returns nil if there is none. inline are the keys that can have PEM instead of a file.
+// store loads a store, or returns nil if it is not configured. inline lists the properties that may contain PEM.
 func (s settings) store(name string, inline ...string) (*store, error) {
 	st := &store{key: name + ".location", password: s.get(name + ".password")}
 	for _, key := range inline {
@@ -46,10 +46,10 @@ func (s settings) store(name string, inline ...string) (*store, error) {
 	switch kind := strings.ToUpper(s.GetString(name+".type", "JKS")); {
 	case kind == "PEM":
 		st.pem = content
-	case bytes.HasPrefix(content, []byte{0xfe, 0xed, 0xfe, 0xed}): // A store of type JKS may be in either format.
+	case bytes.HasPrefix(content, []byte{0xfe, 0xed, 0xfe, 0xed}): // JKS magic; Java also accepts PKCS12 as type JKS.
 		jks := keystore.New()
 		if err := jks.Load(bytes.NewReader(content), []byte(st.password)); err != nil {
-			return nil, fmt.Errorf("%s: %s: %w; is %s.password right?", st.key, path, err, name)
+			return nil, fmt.Errorf("%s: %s: %w; check %s.password", st.key, path, err, name)
 		}
 		st.jks = &jks
 	case kind == "JKS" || kind == "PKCS12":
@@ -60,8 +60,8 @@ func (s settings) store(name string, inline ...string) (*store, error) {
 	return st, nil
 }
 
-// trusted returns the CAs for the brokers' certificates; nil means the system's.
-func (s settings) trusted() (*x509.CertPool, error) {
+// rootCAs returns the CAs for the brokers' certificates; nil means the system's.
+func (s settings) rootCAs() (*x509.CertPool, error) {
 	st, err := s.store("ssl.truststore", "ssl.truststore.certificates")
 	if st == nil || err != nil {
 		return nil, err
@@ -75,7 +75,7 @@ func (s settings) trusted() (*x509.CertPool, error) {
 	}
 	var all []*x509.Certificate
 	if st.jks != nil {
-		all, err = trustedIn(st.jks)
+		all, err = jksRootCAs(st.jks)
 	} else {
 		all, err = pkcs12.DecodeTrustStore(st.pkcs12, st.password)
 	}
@@ -88,42 +88,44 @@ func (s settings) trusted() (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// own returns the client's certificate, if it has one.
-func (s settings) own() ([]tls.Certificate, error) {
+// clientCerts returns the client's certificate, if it has one.
+func (s settings) clientCerts() ([]tls.Certificate, error) {
 	st, err := s.store("ssl.keystore", "ssl.keystore.key", "ssl.keystore.certificate.chain")
 	if st == nil || err != nil {
 		return nil, err
 	}
+	var pair tls.Certificate
 	if st.pem != nil {
 		if bytes.Contains(st.pem, []byte("ENCRYPTED PRIVATE KEY")) {
-			return nil, fmt.Errorf("%s: the key has a password: use PKCS12, or a key without", st.key)
+			return nil, fmt.Errorf("%s: encrypted PEM keys are not supported; use PKCS12 or an unencrypted key", st.key)
 		}
-		pair, err := tls.X509KeyPair(st.pem, st.pem)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", st.key, err)
-		}
-		return []tls.Certificate{pair}, nil
+		pair, err = tls.X509KeyPair(st.pem, st.pem)
+	} else if st.jks != nil {
+		pair, err = jksKeyPair(st.jks, cmp.Or(s.get("ssl.key.password"), st.password))
+	} else {
+		pair, err = pkcs12KeyPair(st.pkcs12, st.password)
 	}
-	if st.jks != nil {
-		pair, err := ownIn(st.jks, cmp.Or(s.get("ssl.key.password"), st.password))
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", st.key, err)
-		}
-		return []tls.Certificate{pair}, nil
-	}
-	key, leaf, chain, err := pkcs12.DecodeChain(st.pkcs12, st.password)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", st.key, err)
+	}
+	return []tls.Certificate{pair}, nil
+}
+
+// pkcs12KeyPair returns the private key and its certificate chain.
+func pkcs12KeyPair(data []byte, password string) (tls.Certificate, error) {
+	key, leaf, chain, err := pkcs12.DecodeChain(data, password)
+	if err != nil {
+		return tls.Certificate{}, err
 	}
 	pair := tls.Certificate{PrivateKey: key, Certificate: [][]byte{leaf.Raw}}
 	for _, c := range chain {
 		pair.Certificate = append(pair.Certificate, c.Raw)
 	}
-	return []tls.Certificate{pair}, nil
+	return pair, nil
 }
 
-// trustedIn returns the certificates of authorities.
-func trustedIn(jks *keystore.KeyStore) (all []*x509.Certificate, err error) {
+func jksRootCAs(jks *keystore.KeyStore) ([]*x509.Certificate, error) {
+	var all []*x509.Certificate
 	for _, alias := range jks.Aliases() {
 		if !jks.IsTrustedCertificateEntry(alias) {
 			continue
@@ -139,17 +141,17 @@ func trustedIn(jks *keystore.KeyStore) (all []*x509.Certificate, err error) {
 		all = append(all, c)
 	}
 	if all == nil {
-		return nil, errors.New("no certificate of an authority in it")
+		return nil, errors.New("contains no trusted certificate")
 	}
 	return all, nil
 }
 
-// ownIn returns the first key, with its certificates.
-func ownIn(jks *keystore.KeyStore, password string) (pair tls.Certificate, err error) {
+// jksKeyPair returns the first private key by alias, and its certificate chain.
+func jksKeyPair(jks *keystore.KeyStore, password string) (pair tls.Certificate, err error) {
 	aliases := slices.Sorted(slices.Values(jks.Aliases()))
 	i := slices.IndexFunc(aliases, jks.IsPrivateKeyEntry)
 	if i < 0 {
-		return pair, errors.New("no private key in it")
+		return pair, errors.New("contains no private key")
 	}
 	entry, err := jks.GetPrivateKeyEntry(aliases[i], []byte(password))
 	if err != nil {
@@ -162,12 +164,12 @@ func ownIn(jks *keystore.KeyStore, password string) (pair tls.Certificate, err e
 	return pair, err
 }
 
-// anyHost makes the client accept trusted certificates for any host name.
-func anyHost(config *tls.Config) {
+// skipHostnameVerification makes the client accept trusted certificates for any host name.
+func skipHostnameVerification(config *tls.Config) {
 	config.InsecureSkipVerify = true // VerifyConnection checks everything except the host name.
 	config.VerifyConnection = func(state tls.ConnectionState) error {
 		if len(state.PeerCertificates) == 0 {
-			return errors.New("the broker shows no certificate")
+			return errors.New("the broker presented no certificate")
 		}
 		opts := x509.VerifyOptions{Roots: config.RootCAs, Intermediates: x509.NewCertPool()}
 		for _, c := range state.PeerCertificates[1:] {

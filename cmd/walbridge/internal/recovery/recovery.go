@@ -1,0 +1,91 @@
+// Package recovery sequences the restore and export commands: it reads the catalog from the buckets, selects logs and
+// writes them as Kafka segment files.
+package recovery
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/quorum"
+	"github.com/walbridge/walbridge/server/catalog"
+	"github.com/walbridge/walbridge/server/config"
+	"github.com/walbridge/walbridge/server/lifecycle/archive"
+	"github.com/walbridge/walbridge/server/restore"
+)
+
+// Job holds the dependencies of a restore or export. All fields are required.
+type Job struct {
+	Config *config.Config
+	// Open returns new buckets for the zones. The job closes them.
+	Open func([]config.Zone) []backends.Zone
+	// Progress displays a status line until stop is called. It may call line from another goroutine.
+	Progress func(line func() string) (stop func())
+}
+
+// Report is the result of a job and the JSON output of its command.
+type Report struct {
+	// OK is false if the job failed, data is missing or corrupt, or a restored log has an open transaction.
+	OK         bool             `json:"ok"`
+	DryRun     bool             `json:"dry_run,omitempty"`
+	Partitions []restore.Result `json:"partitions"`
+	// NotStored lists the broker's RF=1 partitions that have no data in the buckets.
+	NotStored []string `json:"not_stored,omitempty"`
+	// Corrupt is the number of corrupt objects. Problems describes the first few.
+	Corrupt  int               `json:"corrupt"`
+	Problems []catalog.Problem `json:"problems"`
+	Error    string            `json:"error,omitempty"`
+}
+
+// finish sets OK and Error. Open transactions block read_committed consumers of a restored log, but are harmless in an
+// export.
+func (r *Report) finish(err error, allowOpenTransactions bool) (*Report, error) {
+	r.OK = err == nil && r.Corrupt == 0 && !slices.ContainsFunc(r.Partitions, func(p restore.Result) bool {
+		return len(p.Missing) > 0 || len(p.OpenTransactions) > 0 && !allowOpenTransactions
+	})
+	if err != nil {
+		r.Error = err.Error()
+	}
+	return r, err
+}
+
+// UsageError is an error that requires different arguments.
+type UsageError struct{ error }
+
+func usageErrorf(format string, args ...any) error { return UsageError{fmt.Errorf(format, args...)} }
+
+// openStore opens the zones and the archive with timeouts for bulk reads.
+func (j Job) openStore() (catalog.Store, error) {
+	c := j.Config
+	buckets := j.Open(c.Buckets())
+	options := quorum.Options{ReadTimeout: 10 * time.Second, HedgeDelay: time.Second, SweepTimeout: 10 * time.Minute}
+	zoneOptions := options
+	zoneOptions.Quorum, zoneOptions.Local = c.Quorum, c.LocalZone
+	zones, err := quorum.New(buckets[:len(c.Zones)], zoneOptions)
+	if err != nil || c.Archive == "" {
+		return zones, err
+	}
+	archived, err := quorum.New(buckets[len(c.Zones):], options)
+	return &archive.TieredBucket{Bucket: zones, Archive: archived}, err
+}
+
+func (j Job) readCatalog(ctx context.Context, c *catalog.Catalog) (*Report, error) {
+	stop := j.Progress(func() string { return fmt.Sprintf("%d objects indexed", c.Objects()) })
+	defer stop()
+	if err := c.Read(ctx); err != nil {
+		return nil, fmt.Errorf("read object indexes: %w", err)
+	}
+	return &Report{Corrupt: c.Corrupt, Problems: append([]catalog.Problem{}, c.Problems...)}, nil
+}
+
+// newWriter returns a writer whose progress is displayed until stop is called.
+func (j Job) newWriter(store catalog.Store, logs []restore.Log) (w *restore.Writer, stop func()) {
+	total := int64(0)
+	for _, l := range logs {
+		total += l.Plan().Bytes
+	}
+	w = restore.NewWriter(store)
+	return w, j.Progress(func() string { return fmt.Sprintf("%d of %d MiB written", w.Bytes()>>20, total>>20) })
+}
