@@ -122,10 +122,10 @@ func TestMutualTLS(t *testing.T) {
 		status.expect(t, 1, "--cacert, --cert and --key")
 		status.with(ca).expect(t, 1, "pass --cert and --key")
 		status.with(cert, key).expect(t, 1, "certificate") // The system roots do not include the test CA.
-		status.with(ca, cert).expect(t, 2, "--cert and --key go together")
+		status.with(ca, cert).expect(t, 2, "--cert and --key must be set together")
 		status.with("--cacert", dir+"/client.key").expect(t, 2, "contains no certificate")
 		doctorCommand(d).with(ca, cert, key).
-			expect(t, 0, "answers within", "warning  certificates", "expires in", "reload the daemon")
+			expect(t, 0, "responded in", "warning  certificates", "expires in", "reload the daemon")
 		doctorCommand(d).expect(t, 0, "warning  daemon: not checked", "--cacert, --cert and --key")
 	})
 	t.Run("rotation", func(t *testing.T) {

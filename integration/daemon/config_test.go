@@ -60,7 +60,7 @@ func TestSecretsAreRedacted(t *testing.T) {
 		"WALBRIDGE_ZONE_ZONE_C_URL=s3://walbridge-no-such-bucket?region=eu-west-1"+
 			"&role_arn=arn:aws:iam::123456789012:role/w&external_id="+secret)
 	_, output := statusCommand(d.Target()).with("--output", "json").run(t)
-	require.NoError(t, checkContains(output, `"name": "zone-c"`, "external_id=xxxxx"))
+	require.NoError(t, checkContains(output, `"name":"zone-c"`, "external_id=xxxxx"))
 	stopDaemon(t, d)
 	require.NotContains(t, output, secret)
 	require.NotContains(t, fixture.ReadFile(t, d.LogFile()), secret)

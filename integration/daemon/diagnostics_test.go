@@ -19,7 +19,7 @@ func TestStatus(t *testing.T) {
 	d := startDaemon(t, "combine: {max_frames_per_object: 1}\n")
 	status := statusCommand(d.Target())
 	t.Run("text", func(t *testing.T) {
-		status.expect(t, 0, "zone zone-a", "healthy", "pool", "lanes", "in flight", "quorum", "2 of 3 zones")
+		status.expect(t, 0, "zone-a  healthy", "pool", "writers", "in flight", "quorum", "2 of 3 zones")
 	})
 	t.Run("JSON", func(t *testing.T) {
 		var report struct {
@@ -43,7 +43,7 @@ func TestDoctor(t *testing.T) {
 	t.Parallel()
 	d := startDaemon(t, "")
 	doctor := doctorCommand(d)
-	doctor.expect(t, 0, "answers within", "zone-a: works: create", "delete", "clock", "open files")
+	doctor.expect(t, 0, "responded in", "zone-a: works: create", "delete", "clock", "open files")
 	var findings []struct{ Verdict, Check, Detail, Remedy string }
 	require.NoError(t, json.Unmarshal([]byte(doctor.with("--output", "json").expect(t, 0)), &findings))
 	require.NotEmpty(t, findings)
@@ -53,7 +53,7 @@ func TestDoctor(t *testing.T) {
 
 	stopDaemon(t, d)
 	loseBucket(t, d, "zone-b")
-	doctor.expect(t, 1, "problem  zone zone-b", "problem  daemon: no answer", "-> ")
+	doctor.expect(t, 1, "problem  zone zone-b", "problem  daemon: the daemon is not running", "-> ")
 
 	writeFile(t, d.ConfigFile(), "cluster_id: x\n")
 	doctor.expect(t, 2, "problem  configuration", "walbridge.yaml:1:1", "-> ")
@@ -78,13 +78,13 @@ func TestDoctorChecksAgentReport(t *testing.T) {
 	report.BrokerId = 2
 	_, err = d.Client().ReportAgent(t.Context(), report)
 	require.Error(t, err, "the daemon accepted another broker's report")
-	doctor.expect(t, 1, "problem  broker: ", "broker 2 of cluster", "-> give the daemon")
+	doctor.expect(t, 1, "problem  broker: ", "broker 2 of cluster", "-> set cluster_id and broker_id")
 }
 
 func TestDoctorDetectsDuplicateDaemon(t *testing.T) {
 	t.Parallel()
 	first, second := startDaemon(t, ""), newDaemon(t, "")
-	doctorCommand(first).expect(t, 0, "answers within")
+	doctorCommand(first).expect(t, 0, "responded in")
 	editConfig(t, second, "file://"+second.ZoneDir(""), "file://"+first.ZoneDir(""))
 	require.NoError(t, second.Start(t.Context()))
 	host, err := os.Hostname()

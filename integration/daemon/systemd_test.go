@@ -93,7 +93,7 @@ func TestStartWithoutQuorum(t *testing.T) {
 	systemd.discard(t)
 	awaitLog(t, d, "waiting for a quorum of zones")
 	statusCommand(d.Target()).expect(t, 1, "waiting for", "a quorum of zones", "no such file or directory")
-	doctorCommand(d).expect(t, 1, "problem  daemon: it waits for a quorum of zones")
+	doctorCommand(d).expect(t, 1, "problem  daemon: waiting for a quorum of zones")
 
 	require.NoError(t, os.Mkdir(d.ZoneDir("zone-b"), 0o755))
 	awaitLog(t, d, "msg=serving")

@@ -58,7 +58,7 @@ func TestPackage(t *testing.T) {
 		// The exit code is 1 because the daemon is not running.
 		out, _ := exec.CommandContext(t.Context(), binary, "doctor", "--config", config,
 			"--agent", root+"/usr/share/walbridge/walbridge-agent.jar").CombinedOutput()
-		require.Contains(t, string(out), ", like the daemon")
+		require.Contains(t, string(out), ", matching the daemon")
 	})
 	t.Run("documented javaagent option", func(t *testing.T) {
 		for _, option := range findInDocs(t, `KAFKA_OPTS=(-javaagent:/usr/[^\s\x60]+)`) {
