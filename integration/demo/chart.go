@@ -8,16 +8,16 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/chart"
 )
 
-// Where the chart has what, from the top.
+// Vertical layout, in pixels from the top.
 const (
-	chartHeight          = 460
-	phasesAt             = 84       // the line with their names
-	topFrom, topTo       = 120, 260 // traffic
-	bottomFrom, bottomTo = 304, 424 // latency
+	chartHeight               = 460
+	phaseLabelY               = 84       // phase labels
+	trafficTop, trafficBottom = 120, 260 // traffic
+	latencyTop, latencyBottom = 304, 424 // latency
 )
 
-// draw writes the chart to the files; an empty name is none.
-func (c *cluster) draw(paths ...string) error {
+// writeChart writes the SVG chart to each non-empty path.
+func (c *cluster) writeChart(paths ...string) error {
 	text := drawChart(c.store.name, c.meter.phases)
 	for _, path := range paths {
 		if path == "" {
@@ -30,24 +30,24 @@ func (c *cluster) draw(paths ...string) error {
 	return nil
 }
 
-// drawChart draws the traffic between zones above the latency.
+// drawChart plots cross-AZ traffic and latency over time.
 func drawChart(store string, phases []phase) string {
 	all := samples(phases)
-	c := chart.New(chartHeight, sum(all).end.Seconds(), "Three Kafka brokers in three zones: Walbridge is switched on while they work",
+	c := chart.New(chartHeight, sum(all).end.Seconds(), "Enabling Walbridge under load on three brokers in three zones",
 		fmt.Sprintf("%s: %g MB/s with acks=1. %s: %d records/s with acks=all. Buckets: %s.",
 			bulkTopic, bulkMegabytes, ordersTopic, ordersRate, store))
 
-	traffic := points(all, func(s sample) float64 { return s.crossing() })
+	traffic := points(all, func(s sample) float64 { return s.crossAZRate() })
 	top := chart.Scale(traffic)
-	c.Axis("Traffic between zones, MB/s", topFrom, topTo, top)
-	c.Curve("area", topFrom, topTo, top, traffic)
-	c.Curve("blue", topFrom, topTo, top, traffic)
+	c.Axis("Cross-AZ traffic, MB/s", trafficTop, trafficBottom, top)
+	c.Curve("area", trafficTop, trafficBottom, top, traffic)
+	c.Curve("blue", trafficTop, trafficBottom, top, traffic)
 
 	orders := points(all, func(s sample) float64 { return s.orders.quantile(0.5) })
 	bulk := points(all, func(s sample) float64 { return s.bulk.quantile(0.5) })
 	consumer := points(all, func(s sample) float64 { return s.consumer.quantile(0.5) })
 	top = chart.Scale(orders, bulk, consumer)
-	c.Axis("Median latency, ms", bottomFrom, bottomTo, top)
+	c.Axis("Median latency, ms", latencyTop, latencyBottom, top)
 	for i, curve := range []struct {
 		class, name string
 		points      []chart.Point
@@ -56,35 +56,35 @@ func drawChart(store string, phases []phase) string {
 		{"blue", bulkTopic + ": acks=1 producer", bulk},
 		{"orange", bulkTopic + ": consumer, end to end", consumer},
 	} {
-		c.Curve(curve.class, bottomFrom, bottomTo, top, curve.points)
-		c.Key(curve.class, float64(chart.Left+6+(i+1)*(chart.Right-chart.Left)/4), bottomFrom-8, curve.name)
+		c.Curve(curve.class, latencyTop, latencyBottom, top, curve.points)
+		c.Key(curve.class, float64(chart.Left+6+(i+1)*(chart.Right-chart.Left)/4), latencyTop-8, curve.name)
 	}
 
 	markPhases(c, phases)
-	c.Seconds(bottomTo)
+	c.Seconds(latencyBottom)
 	return c.String()
 }
 
 func points(all []sample, value func(sample) float64) (points []chart.Point) {
 	for _, s := range all {
 		if v := value(s); !math.IsNaN(v) {
-			points = append(points, chart.Point{At: (s.end - s.took/2).Seconds(), Value: v})
+			points = append(points, chart.Point{At: (s.end - s.duration/2).Seconds(), Value: v})
 		}
 	}
 	return points
 }
 
-// markPhases marks where the phases begin, and says what all but the first saved.
+// markPhases labels the phases and the saving relative to the first phase.
 func markPhases(c *chart.Chart, phases []phase) {
 	begin := 0.
 	for i, p := range phases {
 		if i > 0 {
-			c.Mark(begin, phasesAt-14, bottomTo)
+			c.Mark(begin, phaseLabelY-14, latencyBottom)
 		}
-		c.Text("strong", c.X(begin)+6, phasesAt, "start", p.name)
+		c.Text("strong", c.X(begin)+6, phaseLabelY, "start", p.name)
 		begin = sum(p.samples).end.Seconds()
 	}
 	before, after := beforeAfter(phases)
 	middle := (before.end + sum(phases[1].samples).end).Seconds() / 2
-	c.Text("saved", c.X(middle), (topFrom+topTo)/2+10, "middle", fmt.Sprintf("−%.0f %%", 100*saved(before, after)))
+	c.Text("saved", c.X(middle), (trafficTop+trafficBottom)/2+10, "middle", fmt.Sprintf("−%.0f %%", 100*savedFraction(before, after)))
 }

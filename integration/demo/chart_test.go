@@ -11,29 +11,29 @@ func TestChart(t *testing.T) {
 	var phases []phase
 	at := time.Duration(0)
 	for _, p := range []struct {
-		name              string
-		crossing, latency int
+		name                 string
+		crossAZRate, latency int
 	}{{"off", 16, 3}, {"on", 1, 14}, {"a <bucket> lost", 2, 20}} {
 		next := phase{name: p.name}
 		for range 30 {
-			at += sampled
+			at += sampleInterval
 			next.samples = append(next.samples, sample{
-				end: at, took: sampled, crossed: int64(p.crossing) * 500_000, acked: 4e6,
+				end: at, duration: sampleInterval, crossAZBytes: int64(p.crossAZRate) * 500_000, producedBytes: 4e6,
 				consumer: latencies{time.Duration(p.latency) * time.Millisecond},
 			})
 		}
 		phases = append(phases, next)
 	}
-	drawn := drawChart("a store", phases)
-	if err := xml.Unmarshal([]byte(drawn), new(struct{})); err != nil {
+	svg := drawChart("a store", phases)
+	if err := xml.Unmarshal([]byte(svg), new(struct{})); err != nil {
 		t.Fatal(err)
 	}
-	if strings.Contains(drawn, "NaN") {
+	if strings.Contains(svg, "NaN") {
 		t.Error("the chart plots samples without records")
 	}
 	for _, want := range []string{"−91 %", "a &lt;bucket&gt; lost", "a store", "MB/s", "default Java producer", "end to end"} {
-		if !strings.Contains(drawn, want) {
-			t.Errorf("the chart lacks %q", want)
+		if !strings.Contains(svg, want) {
+			t.Errorf("the chart does not contain %q", want)
 		}
 	}
 }

@@ -68,7 +68,7 @@ type javaProducer struct {
 	recorder
 	process     *process.Process
 	partialLine []byte
-	ackedKeys   []string // may be read once the process has ended
+	ackedKeys   []string // may be read only after the process has exited
 }
 
 // startJavaProducer returns when the first record is acknowledged.
@@ -83,8 +83,9 @@ func startJavaProducer(ctx context.Context, dir string, bed *testbed.Testbed) (*
 	p.process, err = process.Start(process.Spec{
 		Name: "Java producer", Path: java, Log: filepath.Join(dir, "producer.log"), Stdout: p,
 		Args: []string{
-			"-Xmx128m", "-XX:TieredStopAtLevel=1", "-cp", filepath.Join(libs, "*"), filepath.Join(root, "integration", "demo", "Orders.java"),
-			strings.Join(bed.Cluster.Addresses(), ","), ordersTopic, strconv.Itoa(ordersRate), strconv.Itoa(ordersRecordBytes),
+			"-Xmx128m", "-XX:TieredStopAtLevel=1", "-cp", filepath.Join(libs, "*"),
+			filepath.Join(root, "integration", "demo", "Orders.java"), strings.Join(bed.Cluster.Addresses(), ","),
+			ordersTopic, strconv.Itoa(ordersRate), strconv.Itoa(ordersRecordBytes),
 		},
 	})
 	if err != nil {
@@ -117,16 +118,17 @@ func (p *javaProducer) Write(output []byte) (int, error) {
 	return len(output), nil
 }
 
-// verify checks that the topic has each acknowledged record exactly once. The process must have ended.
+// verify checks that the topic has each acknowledged record exactly once. The process must have exited.
 func (p *javaProducer) verify(ctx context.Context, bed *testbed.Testbed) error {
 	copies := map[string]int{}
-	err := load.Read(ctx, bed.Client(), load.Partitions(ordersPartitions, ordersTopic), func(r *kgo.Record) { copies[string(r.Key)]++ })
+	err := load.Read(ctx, bed.Client(), load.Partitions(ordersPartitions, ordersTopic),
+		func(r *kgo.Record) { copies[string(r.Key)]++ })
 	if err != nil {
 		return fmt.Errorf("read %s: %w", ordersTopic, err)
 	}
 	for _, key := range p.ackedKeys {
 		if copies[key] != 1 {
-			return fmt.Errorf("wrong records: %s has %d copies of acknowledged record %s", ordersTopic, copies[key], key)
+			return fmt.Errorf("%s contains acknowledged record %s %d times", ordersTopic, key, copies[key])
 		}
 	}
 	return nil

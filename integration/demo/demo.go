@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,7 +19,7 @@ import (
 )
 
 const (
-	// leaderID leads all partitions, so that a small machine can give one broker enough volume for the default relay settings.
+	// leaderID leads all partitions, so that even on a small machine it reaches the automatic routing threshold.
 	leaderID = 1
 
 	bulkTopic       = "clicks"
@@ -36,7 +37,7 @@ const (
 	warmUp = 8 * time.Second
 )
 
-// cluster is what the demo runs.
+// cluster holds the demo's brokers, object store and clients.
 type cluster struct {
 	bed       *testbed.Testbed
 	store     *store
@@ -48,82 +49,80 @@ type cluster struct {
 	out       *progress
 }
 
-// demo runs all of it and returns the verdict and the figures of the last line.
-func demo(ctx context.Context, opts options, out *progress) (summary string, err error) {
+// runDemo runs the demo and returns its summary line.
+func runDemo(ctx context.Context, opts options, out *progress) (summary string, err error) {
 	defer out.clear()
-	if err := findJars(); err != nil {
+	if err := checkPrerequisites(); err != nil {
 		return "", err
 	}
-	dir, unlock, err := workDir(opts.workDir)
+	dir, unlock, err := lockWorkDir(opts.workDir)
 	if err != nil {
 		return "", err
 	}
 	defer unlock()
 	defer func() {
 		if err != nil {
-			err = fmt.Errorf("%w%s", err, logs(dir))
+			err = fmt.Errorf("%w%s", err, listLogs(dir))
 		}
 	}()
-	c, err := start(ctx, dir, opts.zones, out)
+	c, err := start(ctx, dir, opts, out)
 	if err != nil {
 		return "", err
 	}
 	defer c.close()
-	if err := c.show(ctx, opts.phase); err != nil {
+	if err := c.runPhases(ctx, opts.phase); err != nil {
 		return "", err
 	}
-	if err := c.draw(filepath.Join(dir, "demo.svg"), opts.svg); err != nil {
+	if err := c.writeChart(filepath.Join(dir, "demo.svg"), opts.svg); err != nil {
 		return "", err
 	}
-	lost, err := c.check(ctx)
-	if err != nil {
+	if err := c.verify(ctx); err != nil {
 		return "", err
 	}
 	c.close()
-	if err := leave(ctx, dir, c.bed); err != nil {
-		return "", err
+	if err := exportObjects(ctx, dir, c.bed); err != nil {
+		return "", fmt.Errorf("export objects for inspection: %w", err)
 	}
 	before, after := beforeAfter(c.meter.phases)
 	verdict := "ok"
-	if saved(before, after) < lowSaving {
+	if savedFraction(before, after) < lowSaving {
 		verdict = "low saving (see above)"
-		out.done("Walbridge saved less than %g %% of the cross-AZ traffic:", 100*lowSaving)
+		out.logf("Walbridge saved less than %g %% of the cross-AZ traffic:", 100*lowSaving)
 		for _, line := range c.diagnosis.explain(after) {
-			out.done("  %s", line)
+			out.logf("  %s", line)
 		}
 	}
-	return fmt.Sprintf("%s records=%d cross_zone_before=%.2fMB/s cross_zone_after=%.2fMB/s saved=%.1f%% lost=%d",
-		verdict, c.ackedRecords(), before.crossing(), after.crossing(), 100*saved(before, after), lost), nil
+	return fmt.Sprintf("%s records=%d cross_zone_before=%.2fMB/s cross_zone_after=%.2fMB/s saved=%.1f%% lost=0",
+		verdict, c.ackedRecords(), before.crossAZRate(), after.crossAZRate(), 100*savedFraction(before, after)), nil
 }
 
-// findJars fails if something is missing that the demo runs and did not build.
-func findJars() error {
+// checkPrerequisites returns an error with the install command if the agent, Kafka or Java is missing.
+func checkPrerequisites() error {
 	_, agent := artifact.AgentJar()
 	_, libs := artifact.KafkaLibs(kafka.Newest)
 	_, java := artifact.Java()
-	for _, err := range []error{agent, libs, java} {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+	return cmp.Or(agent, libs, java)
 }
 
 // start starts the buckets, the daemons, the brokers and the load.
-func start(ctx context.Context, dir, kind string, out *progress) (_ *cluster, err error) {
+func start(ctx context.Context, dir string, opts options, out *progress) (_ *cluster, err error) {
 	c := &cluster{out: out}
 	defer func() {
 		if err != nil {
 			c.close()
 		}
 	}()
-	out.now("starting three buckets, three daemons and three brokers")
-	if c.store, err = stores[kind](ctx, dir); err != nil {
+	out.setStatus("starting three buckets, three daemons and three brokers")
+	if c.store, err = stores[opts.zones](ctx, dir); err != nil {
 		return nil, err
+	}
+	var brokers kafka.Config
+	if opts.forceRelay {
+		brokers.Properties = map[string]string{"walbridge.topics.include": bulkTopic}
 	}
 	c.bed, err = testbed.Start(ctx, testbed.Config{
 		Dir: filepath.Join(dir, "run"), Append: 5 * time.Millisecond, Read: 4 * time.Millisecond,
-		Buckets: c.store.urls, Env: c.store.env, Relay: c.store.relay,
+		Kafka: brokers, Buckets: c.store.urls, Env: c.store.env, Relay: c.store.relay,
 	})
 	if err != nil {
 		return nil, err
@@ -134,9 +133,9 @@ func start(ctx context.Context, dir, kind string, out *progress) (_ *cluster, er
 	if err := c.bed.CreateTopicLedBy(ctx, ordersTopic, ordersPartitions, leaderID); err != nil {
 		return nil, err
 	}
-	out.done("three stock Kafka %s brokers run in three zones; buckets: %s", kafka.Newest, c.store.name)
+	out.logf("started three stock Kafka %s brokers in three zones; buckets: %s", kafka.Newest, c.store.name)
 	if c.store.relay != nil {
-		out.done("this store is too slow for the default relay settings; using %v", c.store.relay)
+		out.logf("this store is too slow for the default relay settings; using %v", c.store.relay)
 	}
 	if c.orders, err = startJavaProducer(ctx, filepath.Join(dir, "run"), c.bed); err != nil {
 		return nil, err
@@ -152,19 +151,19 @@ func start(ctx context.Context, dir, kind string, out *progress) (_ *cluster, er
 		return nil, err
 	}
 	c.meter = &meter{bed: c.bed, load: c.load, consumer: &c.consumer.recorder, orders: &c.orders.recorder}
-	out.done("%s: %g MB/s with acks=1; %s: %d records/s from a default Java producer (acks=all)",
+	out.logf("%s: %g MB/s with acks=1; %s: %d records/s from a default Java producer (acks=all)",
 		bulkTopic, bulkMegabytes, ordersTopic, ordersRate)
 	return c, nil
 }
 
-// show runs the phases and prints a table row for each.
-func (c *cluster) show(ctx context.Context, length time.Duration) error {
+// runPhases runs the phases and prints a table row for each.
+func (c *cluster) runPhases(ctx context.Context, length time.Duration) error {
 	const row = "%-21s %10s %17s %17s %17s"
 	zone := c.bed.Zones[leaderID-1] // The leader's daemon writes to this zone's bucket.
-	if err := c.run(ctx, warmUp); err != nil {
+	if err := c.measure(ctx, warmUp); err != nil {
 		return err
 	}
-	c.out.done(row, "latency: p50 / p99", "cross-AZ", ordersTopic+" producer", bulkTopic+" producer", bulkTopic+" consumer")
+	c.out.logf(row, "latency: p50 / p99", "cross-AZ", ordersTopic+" producer", bulkTopic+" producer", bulkTopic+" consumer")
 	for i, phase := range []struct {
 		name  string
 		begin func() error
@@ -178,68 +177,62 @@ func (c *cluster) show(ctx context.Context, length time.Duration) error {
 		if err := phase.begin(); err != nil {
 			return fmt.Errorf("%s: %w", phase.name, errors.Join(err, c.bed.ExitErr()))
 		}
-		if err := c.run(ctx, length); err != nil {
+		if err := c.measure(ctx, length); err != nil {
 			return fmt.Errorf("%s: %w", phase.name, err)
 		}
 		s := sum(c.meter.phases[i].samples)
-		c.out.done(row, phase.name, fmt.Sprintf("%.1f MB/s", s.crossing()), s.orders, s.bulk, s.consumer)
+		c.out.logf(row, phase.name, fmt.Sprintf("%.1f MB/s", s.crossAZRate()), s.orders, s.bulk, s.consumer)
 	}
-	c.out.done("%s; %s", c.diagnosis.route(bulkTopic), c.diagnosis.route(ordersTopic))
+	c.out.logf("%s; %s", c.diagnosis.route(bulkTopic), c.diagnosis.route(ordersTopic))
+	c.out.logf("followers fetched %.1f MB through the store", float64(c.diagnosis.storedBytes())/1e6)
 	return nil
 }
 
-// run samples the load for the given time.
-func (c *cluster) run(ctx context.Context, length time.Duration) error {
-	tick := time.NewTicker(sampled)
+// measure samples the load for the given time.
+func (c *cluster) measure(ctx context.Context, length time.Duration) error {
+	tick := time.NewTicker(sampleInterval)
 	defer tick.Stop()
-	for range length / sampled {
+	for range length / sampleInterval {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 		s := c.meter.sample()
-		c.out.now("%s", c.meter.line())
+		c.out.setStatus("%s", c.meter.sparkline())
 		if err := errors.Join(c.bed.ExitErr(), c.orders.process.ExitErr()); err != nil {
 			return err
 		}
 		if len(c.meter.phases) > 1 { // Walbridge is enabled.
-			c.pollStatus(ctx, s.took)
+			c.pollStatus(ctx, s.duration)
 		}
 	}
 	return nil
 }
 
-// check compares the replicas and returns how many acknowledged records are lost.
-func (c *cluster) check(ctx context.Context) (lost int, err error) {
-	c.out.now("comparing the replicas")
+// verify checks that the replicas are identical and contain every acknowledged record exactly once.
+func (c *cluster) verify(ctx context.Context) error {
+	c.out.setStatus("comparing the replicas")
 	c.orders.process.Kill()
 	stop, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	if err := c.load.Stop(stop); err != nil {
-		return 0, fmt.Errorf("the last records are not acknowledged: %w", errors.Join(err, c.bed.ExitErr()))
+		return fmt.Errorf("flush the producers: %w", errors.Join(err, c.bed.ExitErr()))
 	}
 	var size int64
 	for _, topic := range []string{bulkTopic, ordersTopic} {
 		bytes, err := c.bed.CompareReplicas(ctx, topic)
 		if err != nil {
-			return 0, err
+			return err
 		}
 		size += bytes
 	}
-	c.out.done("all three replicas have the same %d MB, byte for byte", size/1e6)
-	n, err := c.load.Count(ctx)
-	if err != nil {
-		return 0, err
+	c.out.logf("all three replicas are identical (%d MB)", size/1e6)
+	if err := errors.Join(c.load.Verify(ctx), c.orders.verify(ctx, c.bed)); err != nil {
+		return err
 	}
-	if len(n.Lost)+n.Twice > 0 {
-		return len(n.Lost), fmt.Errorf("wrong records: of %d acknowledged %v", c.load.Acked(), n)
-	}
-	if err := c.orders.verify(ctx, c.bed); err != nil {
-		return 0, err
-	}
-	c.out.done("all %d acknowledged records are there, once", c.ackedRecords())
-	return 0, nil
+	c.out.logf("all %d acknowledged records were read back exactly once", c.ackedRecords())
+	return nil
 }
 
 func (c *cluster) ackedRecords() int { return c.load.Acked() + len(c.orders.ackedKeys) }
@@ -262,8 +255,8 @@ func (c *cluster) close() {
 	}
 }
 
-// logs lists the log files, for an error.
-func logs(dir string) string {
+// listLogs returns one line per non-empty log file, for appending to an error.
+func listLogs(dir string) string {
 	brokers, _ := filepath.Glob(filepath.Join(dir, "run", "kafka", "*", "broker.log"))
 	daemons, _ := filepath.Glob(filepath.Join(dir, "run", "*", "walbridge.log"))
 	var s strings.Builder

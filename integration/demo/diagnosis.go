@@ -11,10 +11,10 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
-// lowSaving is the share of the cross-AZ traffic below which the demo explains its result.
+// lowSaving is the fraction of cross-AZ traffic saved below which the demo prints a diagnosis.
 const lowSaving = 0.7
 
-// diagnosis accumulates the daemons' status over the run, because a fallback may be over by the end.
+// diagnosis accumulates the daemons' status during the run, so that it includes transient fallbacks.
 type diagnosis struct {
 	// durations has the time for which each route and each fallback was reported.
 	durations map[string]time.Duration
@@ -27,7 +27,7 @@ func (c *cluster) pollStatus(ctx context.Context, elapsed time.Duration) {
 	for _, z := range c.bed.Zones {
 		status, err := z.Status(ctx)
 		if err != nil {
-			c.out.done("%v", err)
+			c.out.logf("%v", err)
 			continue
 		}
 		c.diagnosis.observe(z.Broker.ID, status.GetRelay(), elapsed)
@@ -63,28 +63,35 @@ func (d *diagnosis) route(topic string) string {
 	return topic + ": direct (not listed in the leader's status)"
 }
 
+// storedBytes returns the number of bytes that followers fetched through object storage.
+func (d *diagnosis) storedBytes() (total uint64) {
+	for _, p := range d.leader.GetPeers() {
+		total += p.GetStoredBytes()
+	}
+	return total
+}
+
 // explain returns the evidence for a low saving, given the sum of the samples with Walbridge enabled.
 func (d *diagnosis) explain(after sample) []string {
-	rate := float64(len(after.bulk)) * bulkRecordBytes / 1e6 / after.took.Seconds()
+	rate := float64(len(after.bulk)) * bulkRecordBytes / 1e6 / after.duration.Seconds()
 	lines := []string{fmt.Sprintf("the bulk producers achieved %.1f of %g MB/s", rate, bulkMegabytes)}
 	if rate < 0.9*bulkMegabytes {
 		lines[0] += "; the machine is probably overloaded"
 	}
 	for _, state := range slices.Sorted(maps.Keys(d.durations)) {
-		lines = append(lines, fmt.Sprintf("%s for %.1f of %.1f s", state, d.durations[state].Seconds(), after.took.Seconds()))
+		lines = append(lines,
+			fmt.Sprintf("%s for %.1f of %.1f s", state, d.durations[state].Seconds(), after.duration.Seconds()))
 	}
-	var stored uint64
 	inline := map[string]uint64{}
 	for _, p := range d.leader.GetPeers() {
-		stored += p.GetStoredBytes()
 		for reason, bytes := range p.GetInlineBytes() {
 			inline[reason] += bytes
 		}
 	}
-	lines = append(lines, fmt.Sprintf("followers fetched %.1f MB through the store", float64(stored)/1e6))
 	for _, reason := range slices.Sorted(maps.Keys(inline)) {
 		if inline[reason] > 0 {
-			lines = append(lines, fmt.Sprintf("the leader's daemon sent %.1f MB inline (reason: %s)", float64(inline[reason])/1e6, reason))
+			lines = append(lines,
+				fmt.Sprintf("the leader's daemon sent %.1f MB inline (reason: %s)", float64(inline[reason])/1e6, reason))
 		}
 	}
 	return lines

@@ -1,9 +1,10 @@
 package main
 
 import (
-	"slices"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
@@ -11,8 +12,12 @@ import (
 // The explanation includes routes and fallbacks that ended before the demo did.
 func TestExplainLowSaving(t *testing.T) {
 	var d diagnosis
-	d.observe(leaderID, &walbridgev1.RelayStatus{Routes: []*walbridgev1.TopicRoute{{Topic: bulkTopic, Reason: "low volume"}}}, 6*time.Second)
-	d.observe(2, &walbridgev1.RelayStatus{Peers: []*walbridgev1.RelayPeer{{BrokerId: leaderID, CooldownReason: "overdue"}}}, time.Second)
+	d.observe(leaderID, &walbridgev1.RelayStatus{
+		Routes: []*walbridgev1.TopicRoute{{Topic: bulkTopic, Reason: "low volume"}},
+	}, 6*time.Second)
+	d.observe(2, &walbridgev1.RelayStatus{
+		Peers: []*walbridgev1.RelayPeer{{BrokerId: leaderID, CooldownReason: "overdue"}},
+	}, time.Second)
 	follower := &walbridgev1.RelayPeer{StoredBytes: 5e6, InlineBytes: map[string]uint64{"store_timeout": 2e6}}
 	d.observe(leaderID, &walbridgev1.RelayStatus{
 		Routes: []*walbridgev1.TopicRoute{{Topic: bulkTopic, Relayed: true, Reason: "automatic"}},
@@ -23,10 +28,8 @@ func TestExplainLowSaving(t *testing.T) {
 		"broker 2 fetched directly (overdue) for 1.0 of 10.0 s",
 		"clicks: direct (low volume) for 6.0 of 10.0 s",
 		"clicks: relayed (automatic) for 4.0 of 10.0 s",
-		"followers fetched 10.0 MB through the store",
 		"the leader's daemon sent 4.0 MB inline (reason: store_timeout)",
 	}
-	if got := d.explain(sample{took: 10 * time.Second, bulk: make(latencies, 1000)}); !slices.Equal(got, want) {
-		t.Errorf("got %q\nwant %q", got, want)
-	}
+	require.Equal(t, want, d.explain(sample{duration: 10 * time.Second, bulk: make(latencies, 1000)}))
+	require.EqualValues(t, 10_000_000, d.storedBytes())
 }

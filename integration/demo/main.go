@@ -1,7 +1,7 @@
-// Command demo runs three stock Kafka brokers in three zones on one machine, with an acks=1 bulk topic next to a default Java
-// producer on another topic. It enables Walbridge, fails and restores a bucket, and reports cross-AZ traffic and latency. It
-// then verifies the replicas and every acknowledged record. The last line of its output is "demo: ok …" or
-// "demo: low saving …" with exit status 0, or "demo: failed: …" with exit status 1.
+// Command demo runs three stock Kafka brokers in three zones on one machine, with an acks=1 bulk topic next to a
+// default Java producer on another topic. It enables Walbridge, fails and restores a bucket, and reports cross-AZ
+// traffic and latency. It then verifies the replicas and every acknowledged record. The last line of its output is
+// "demo: ok …" or "demo: low saving …" with exit status 0, or "demo: failed: …" with exit status 1.
 package main
 
 import (
@@ -21,10 +21,11 @@ import (
 
 // options are the command's flags.
 type options struct {
-	workDir string
-	svg     string
-	zones   string
-	phase   time.Duration
+	workDir    string
+	svg        string
+	zones      string
+	phase      time.Duration
+	forceRelay bool
 }
 
 func main() { os.Exit(run(os.Args[1:])) }
@@ -32,24 +33,26 @@ func main() { os.Exit(run(os.Args[1:])) }
 func run(args []string) int {
 	var opts options
 	flags := flag.NewFlagSet("demo", flag.ContinueOnError)
-	flags.StringVar(&opts.workDir, "work-dir", "", "keep everything in this `directory`; default .cache/demo")
-	flags.StringVar(&opts.svg, "svg", "", "write the chart to this `file`, too; it is always in the work directory")
-	flags.DurationVar(&opts.phase, "phase", 15*time.Second, "how long each of the four phases takes")
-	flags.StringVar(&opts.zones, "zones", "express", "the zones' `buckets`: express, a fake of S3 Express One Zone as fast "+
-		"as the service; s3, a real server of S3; gcs, a fake of GCS Rapid; or azure, an emulator of Azure Storage")
+	flags.StringVar(&opts.workDir, "work-dir", "", "`directory` for logs, data and the chart (default .cache/demo)")
+	flags.StringVar(&opts.svg, "svg", "", "also write the chart to this `file`")
+	flags.DurationVar(&opts.phase, "phase", 15*time.Second, "duration of each of the four phases")
+	flags.BoolVar(&opts.forceRelay, "force-relay", false,
+		"relay the bulk topic even if this machine is too slow to reach the automatic routing threshold")
+	flags.StringVar(&opts.zones, "zones", "express", "object `store`: express (simulated S3 Express One Zone), "+
+		"s3 (versitygw), gcs (simulated GCS Rapid) or azure (Azurite)")
 	if err := flags.Parse(args); errors.Is(err, flag.ErrHelp) {
 		return 0
 	} else if err != nil {
 		return fail(err)
 	}
 	if flags.NArg() > 0 {
-		return fail(fmt.Errorf("%q: takes only flags", flags.Arg(0)))
+		return fail(fmt.Errorf("unexpected argument %q", flags.Arg(0)))
 	}
 	if opts.phase < time.Second {
 		return fail(fmt.Errorf("-phase %v: must be at least 1s", opts.phase))
 	}
 	if stores[opts.zones] == nil {
-		return fail(fmt.Errorf("-zones %q: must be one of %s", opts.zones, strings.Join(slices.Sorted(maps.Keys(stores)), ", ")))
+		return fail(fmt.Errorf("-zones %q: must be one of %v", opts.zones, slices.Sorted(maps.Keys(stores))))
 	}
 	if _, err := os.Stat(filepath.Dir(opts.svg)); err != nil {
 		return fail(fmt.Errorf("-svg %s: %w", opts.svg, err))
@@ -57,7 +60,7 @@ func run(args []string) int {
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	summary, err := demo(ctx, opts, newProgress(os.Stdout))
+	summary, err := runDemo(ctx, opts, newProgress(os.Stdout))
 	if err != nil && ctx.Err() != nil {
 		err = errors.New("interrupted")
 	}
@@ -68,7 +71,7 @@ func run(args []string) int {
 	return 0
 }
 
-// fail prints the error so that its first line is the last of the output.
+// fail prints the error's details, then its first line as the summary, and returns the exit status.
 func fail(err error) int {
 	reason, details, _ := strings.Cut(err.Error(), "\n")
 	if details != "" {

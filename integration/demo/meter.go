@@ -11,24 +11,24 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 )
 
-// sampled is how often the meter looks.
-const sampled = 500 * time.Millisecond
+const sampleInterval = 500 * time.Millisecond
 
-// sample is what happened in a while.
+// sample holds the measurements of one interval.
 type sample struct {
-	// end is since the first sample, took how long it was.
-	end, took time.Duration
-	// crossed are the bytes that went from zone to zone, acked those that were produced.
-	crossed, acked int64
+	// end is relative to the start of the first phase.
+	end, duration               time.Duration
+	crossAZBytes, producedBytes int64
 	// orders and bulk are the producers' latencies; consumer is the bulk topic's end-to-end latency.
 	orders, bulk, consumer latencies
 }
 
-// crossing is the traffic between zones, in MB/s.
-func (s sample) crossing() float64 { return float64(s.crossed) / 1e6 / max(s.took.Seconds(), 1e-9) }
+// crossAZRate returns the cross-AZ traffic in MB/s.
+func (s sample) crossAZRate() float64 {
+	return float64(s.crossAZBytes) / 1e6 / max(s.duration.Seconds(), 1e-9)
+}
 
 func (s sample) String() string {
-	return fmt.Sprintf("%4.1f MB/s cross-AZ, %s p50 %.1f ms", s.crossing(), ordersTopic, s.orders.quantile(0.5))
+	return fmt.Sprintf("%4.1f MB/s cross-AZ, %s p50 %.1f ms", s.crossAZRate(), ordersTopic, s.orders.quantile(0.5))
 }
 
 // latencies has one entry per record.
@@ -46,19 +46,18 @@ func (l latencies) String() string {
 	return fmt.Sprintf("%.1f / %.0f ms", l.quantile(0.5), l.quantile(0.99))
 }
 
-// saved is the share of the traffic that is gone, for the same number of bytes produced.
-func saved(before, after sample) float64 {
-	share := func(s sample) float64 { return float64(s.crossed) / float64(max(s.acked, 1)) }
+// savedFraction returns the relative reduction in cross-AZ bytes per produced byte.
+func savedFraction(before, after sample) float64 {
+	share := func(s sample) float64 { return float64(s.crossAZBytes) / float64(max(s.producedBytes, 1)) }
 	return 1 - share(after)/max(share(before), 1e-9)
 }
 
-// phase is a part of the demo.
 type phase struct {
 	name    string
 	samples []sample
 }
 
-// samples returns those of all phases.
+// samples concatenates the samples of the phases.
 func samples(phases []phase) (all []sample) {
 	for _, p := range phases {
 		all = append(all, p.samples...)
@@ -66,18 +65,18 @@ func samples(phases []phase) (all []sample) {
 	return all
 }
 
-// beforeAfter sums up the first phase, and all others.
+// beforeAfter returns the totals of the baseline phase and of the phases with Walbridge enabled.
 func beforeAfter(phases []phase) (before, after sample) {
 	return sum(phases[0].samples), sum(samples(phases[1:]))
 }
 
-// sum returns the samples as one.
+// sum merges consecutive samples.
 func sum(samples []sample) (all sample) {
 	for _, s := range samples {
 		all.end = s.end
-		all.took += s.took
-		all.crossed += s.crossed
-		all.acked += s.acked
+		all.duration += s.duration
+		all.crossAZBytes += s.crossAZBytes
+		all.producedBytes += s.producedBytes
 		all.orders = append(all.orders, s.orders...)
 		all.bulk = append(all.bulk, s.bulk...)
 		all.consumer = append(all.consumer, s.consumer...)
@@ -85,18 +84,18 @@ func sum(samples []sample) (all sample) {
 	return all
 }
 
-// meter measures the load and what crosses zones because of it.
+// meter samples client latency and cross-AZ traffic.
 type meter struct {
 	bed              *testbed.Testbed
 	load             *load.Steady
 	orders, consumer *recorder
 	phases           []phase
 
-	first, last time.Time
-	crossed     int64
+	first, last  time.Time
+	crossAZBytes int64
 }
 
-// begin begins a phase. What was measured before the first one is dropped.
+// begin starts a phase. Measurements before the first phase are discarded as warm-up.
 func (m *meter) begin(name string) {
 	if len(m.phases) == 0 {
 		m.sample()
@@ -105,37 +104,37 @@ func (m *meter) begin(name string) {
 	m.phases = append(m.phases, phase{name: name})
 }
 
-// sample measures what happened since the last sample.
+// sample measures the interval since the previous call and adds it to the current phase.
 func (m *meter) sample() sample {
-	now, crossed := time.Now(), m.bed.CrossAZBytes()
-	s := sample{end: now.Sub(m.first), took: now.Sub(m.last), crossed: crossed - m.crossed}
+	now, crossAZBytes := time.Now(), m.bed.CrossAZBytes()
+	s := sample{end: now.Sub(m.first), duration: now.Sub(m.last), crossAZBytes: crossAZBytes - m.crossAZBytes}
 	for _, ack := range m.load.Acks(m.last) {
 		s.bulk = append(s.bulk, ack.Took)
 	}
 	s.orders, s.consumer = m.orders.drain(), m.consumer.drain()
-	s.acked = int64(len(s.bulk)*bulkRecordBytes + len(s.orders)*ordersRecordBytes)
-	m.last, m.crossed = now, crossed
+	s.producedBytes = int64(len(s.bulk)*bulkRecordBytes + len(s.orders)*ordersRecordBytes)
+	m.last, m.crossAZBytes = now, crossAZBytes
 	if l := len(m.phases); l > 0 {
 		m.phases[l-1].samples = append(m.phases[l-1].samples, s)
 	}
 	return s
 }
 
-// line draws the traffic between zones of the last samples, for a terminal.
-func (m *meter) line() string {
+// sparkline renders the recent cross-AZ traffic for the status line.
+func (m *meter) sparkline() string {
 	const width = 20
 	all := samples(m.phases)
 	if len(all) == 0 {
 		return "warming up"
 	}
-	most := 1.
+	peak := 1.
 	for _, s := range all {
-		most = max(most, s.crossing())
+		peak = max(peak, s.crossAZRate())
 	}
 	levels := []rune("▁▂▃▄▅▆▇█")
 	var line strings.Builder
 	for _, s := range all[max(0, len(all)-width):] {
-		line.WriteRune(levels[int(s.crossing()/most*float64(len(levels)-1)+0.5)])
+		line.WriteRune(levels[int(s.crossAZRate()/peak*float64(len(levels)-1)+0.5)])
 	}
 	return fmt.Sprintf("%*s%s %v", width-min(width, len(all)), "", line.String(), all[len(all)-1])
 }

@@ -18,21 +18,20 @@ import (
 // zones are the names of the testbed's zones.
 var zones = []string{"zone-a", "zone-b", "zone-c"}
 
-// store is what has the zones' buckets.
+// store is an object store with one bucket per zone.
 type store struct {
 	name string
-	// urls are the buckets' by zone, and env is what the daemons need to use them; nothing if they are the testbed's own.
+	// urls maps zones to bucket URLs, and env holds the daemons' credentials. Both are nil for the testbed's buckets.
 	urls map[string]string
 	env  []string
-	// relay are further keys of the daemons' relay section.
+	// relay overrides keys in the daemons' relay section.
 	relay map[string]string
-	// lose takes a zone's bucket away, and heal brings it back with what it had.
+	// lose makes a zone's bucket unavailable; heal restores it with its data.
 	lose, heal func(*testbed.Zone) error
 	close      func()
 }
 
-// stores start what has the buckets, by the name that -zones knows. The Makefile finds the names here. What is left in dir
-// is for people to look at.
+// stores maps each value of -zones to a function that starts the store, with its files in dir.
 var stores = map[string]func(ctx context.Context, dir string) (*store, error){
 	"azure":   startAzure,
 	"express": startExpress,
@@ -40,10 +39,10 @@ var stores = map[string]func(ctx context.Context, dir string) (*store, error){
 	"s3":      startS3,
 }
 
-// startExpress leaves the buckets to the testbed.
+// startExpress uses the testbed's built-in buckets.
 func startExpress(context.Context, string) (*store, error) {
 	return &store{
-		name: "a fake of S3 Express One Zone, as fast as the service",
+		name: "simulated S3 Express One Zone with realistic latency",
 		lose: func(z *testbed.Zone) error {
 			z.Bucket.Inject(s3test.Fault{Kind: s3test.Hang, Times: -1})
 			return nil
@@ -56,7 +55,7 @@ func startExpress(context.Context, string) (*store, error) {
 	}, nil
 }
 
-// startS3 starts a real server of S3 whose buckets are directories.
+// startS3 starts versitygw, an S3 server backed by directories.
 func startS3(ctx context.Context, dir string) (*store, error) {
 	server, err := versitygw.Start(ctx, dir, zones...)
 	if err != nil {
@@ -68,14 +67,14 @@ func startS3(ctx context.Context, dir string) (*store, error) {
 	}
 	lost := func(z *testbed.Zone) string { return server.BucketDir(z.Name) + ".lost" }
 	return &store{
-		name: "versitygw " + versitygw.Version + ", a server of S3", urls: urls, env: versitygw.Environment(),
+		name: "versitygw " + versitygw.Version + " (S3 server)", urls: urls, env: versitygw.Environment(),
 		lose:  func(z *testbed.Zone) error { return os.Rename(server.BucketDir(z.Name), lost(z)) },
 		heal:  func(z *testbed.Zone) error { return os.Rename(lost(z), server.BucketDir(z.Name)) },
 		close: server.Close,
 	}, nil
 }
 
-// startGCS starts a fake of Cloud Storage with zonal buckets.
+// startGCS starts a fake Cloud Storage server with zonal buckets.
 func startGCS(context.Context, string) (*store, error) {
 	server, err := gcstest.Start(gcstest.Options{Zonal: zones, Latency: gcstest.Latency{
 		Create: 40 * time.Millisecond, Append: time.Millisecond, Close: 5 * time.Millisecond, Read: time.Millisecond,
@@ -88,7 +87,7 @@ func startGCS(context.Context, string) (*store, error) {
 		urls[zone] = "gs://" + zone
 	}
 	return &store{
-		name: "a fake of GCS Rapid, as fast as the service", urls: urls,
+		name: "simulated GCS Rapid with realistic latency", urls: urls,
 		env:   []string{"STORAGE_EMULATOR_HOST_GRPC=" + server.Address()},
 		lose:  func(z *testbed.Zone) error { server.Lose(z.Name); return nil },
 		heal:  func(z *testbed.Zone) error { server.Restore(z.Name); return nil },
@@ -96,7 +95,7 @@ func startGCS(context.Context, string) (*store, error) {
 	}, nil
 }
 
-// startAzure starts Microsoft's emulator of Azure Storage.
+// startAzure starts Azurite, Microsoft's Azure Storage emulator.
 func startAzure(ctx context.Context, dir string) (*store, error) {
 	account := func(zone string) string { return strings.ReplaceAll(zone, "-", "") }
 	var accounts []string
@@ -112,8 +111,8 @@ func startAzure(ctx context.Context, dir string) (*store, error) {
 		urls[zone] = server.Zone(account(zone), "")
 	}
 	return &store{
-		name: "Azurite " + azurite.Version + ", an emulator of Azure Storage", urls: urls, env: azurite.Environment(),
-		// It is slower than the service: fewer requests, and more time for each.
+		name: "Azurite " + azurite.Version + " (Azure Storage emulator)", urls: urls, env: azurite.Environment(),
+		// Azurite is slower than Azure, so lower the request rate and raise the timeout.
 		relay: map[string]string{"requests_per_second": "20", "linger": "100ms", "store_timeout": "1s"},
 		lose:  func(z *testbed.Zone) error { server.Lose(account(z.Name)); return nil },
 		heal:  func(z *testbed.Zone) error { server.Heal(account(z.Name)); return nil },

@@ -11,12 +11,11 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/artifact"
 )
 
-// marker is the file that says that a directory is the demo's own and may be emptied. Whoever uses it holds its lock.
+// marker identifies a directory that the demo created and may therefore empty. It is also the lock file.
 const marker = ".walbridge-demo"
 
-// workDir makes the directory for everything, or empties it if an earlier demo left it. What the demo leaves there
-// stays for people to look at; unlock is called at the end.
-func workDir(dir string) (abs string, unlock func(), err error) {
+// lockWorkDir creates and locks the work directory, and deletes the output of any previous run.
+func lockWorkDir(dir string) (abs string, unlock func(), err error) {
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("work directory: %w", err)
@@ -39,9 +38,9 @@ func workDir(dir string) (abs string, unlock func(), err error) {
 	if err != nil {
 		return "", nil, err
 	}
-	ours := slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() == marker })
-	if len(entries) > 0 && !ours {
-		return "", nil, fmt.Errorf("%s is not empty, and not of an earlier demo", abs)
+	hasMarker := slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() == marker })
+	if len(entries) > 0 && !hasMarker {
+		return "", nil, fmt.Errorf("%s is not empty and was not created by the demo", abs)
 	}
 	lock, err := os.OpenFile(filepath.Join(abs, marker), os.O_CREATE|os.O_RDWR, 0o644)
 	if err != nil {

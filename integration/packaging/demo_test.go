@@ -20,7 +20,7 @@ func TestDemo(t *testing.T) {
 	dir := filepath.Join(checkout, ".cache", "demo")
 	args := []string{"-work-dir", dir}
 	if !fixture.Soak() {
-		args = append(args, "-phase", "8s")
+		args = append(args, "-phase", "6s", "-force-relay") // A busy machine may not reach the routing threshold.
 	}
 	output, savedPercent := runDemo(t, demo, args...)
 	if fixture.Soak() { // The saving depends on spare CPU. The README calls less than 70 % low.

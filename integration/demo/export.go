@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,17 +11,12 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 )
 
-// left is how much of a bucket is left for people to look at.
-const left = 16 << 20
+// maxExportBytes limits the data exported from each bucket.
+const maxExportBytes = 16 << 20
 
-// leave puts the last of what the testbed's buckets had into directories, with the configuration of a daemon that serves
-// them, and deletes the brokers' logs, which are large. The cluster must be closed.
-func leave(ctx context.Context, dir string, bed *testbed.Testbed) (err error) {
-	defer func() {
-		if err != nil {
-			err = fmt.Errorf("leave something to look at: %w", err)
-		}
-	}()
+// exportObjects writes the newest objects of the in-memory buckets to dir, along with a daemon configuration that
+// serves them, and deletes the brokers' large log directories. The cluster must be closed.
+func exportObjects(ctx context.Context, dir string, bed *testbed.Testbed) error {
 	if _, err := daemon.New(ctx, daemon.Config{
 		Dir: dir, ClusterID: bed.Cluster.ID, BrokerID: bed.Cluster.Brokers[0].ID, Zones: zones,
 	}); err != nil {
@@ -35,7 +29,7 @@ func leave(ctx context.Context, dir string, bed *testbed.Testbed) (err error) {
 		size := 0
 		for _, key := range slices.Backward(z.Bucket.Keys()) {
 			content, _, _ := z.Bucket.Object(key)
-			if size += len(content); size > left {
+			if size += len(content); size > maxExportBytes {
 				break
 			}
 			path := filepath.Join(dir, z.Name, filepath.FromSlash(key))
