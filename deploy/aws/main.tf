@@ -1,5 +1,5 @@
-# Three S3 Express One Zone buckets, one for each zone that the brokers run in, and what the brokers' hosts need to use
-# them: a role with the one permission, and a gateway endpoint, over which the traffic is free.
+# Creates one S3 Express One Zone bucket per availability zone, a least-privilege IAM role for the broker hosts, and a
+# gateway VPC endpoint, which has no data transfer charge.
 #
 #   terraform init && terraform apply -var vpc_id=vpc-… -var 'route_table_ids=["rtb-…"]'
 
@@ -19,13 +19,13 @@ variable "region" {
 }
 
 variable "name" {
-  description = "The start of every name."
+  description = "Prefix for all resource names."
   type        = string
   default     = "walbridge"
 }
 
 variable "zones" {
-  description = "The ids (not the names, which differ from account to account) of the zones that the brokers run in."
+  description = "AZ IDs of the brokers. Do not use AZ names, which differ between accounts."
   type        = list(string)
   default     = ["use1-az4", "use1-az5", "use1-az6"]
 }
@@ -46,7 +46,7 @@ provider "aws" {
 resource "aws_s3_directory_bucket" "zone" {
   for_each = toset(var.zones)
 
-  # A directory bucket's name ends in its zone.
+  # A directory bucket's name must include its AZ ID.
   bucket          = "${var.name}--${each.key}--x-s3"
   data_redundancy = "SingleAvailabilityZone"
   type            = "Directory"
@@ -57,7 +57,7 @@ resource "aws_s3_directory_bucket" "zone" {
   }
 }
 
-# A session is all that S3 Express asks a permission for. Reads and writes go with it.
+# S3 Express authorizes all object operations through CreateSession.
 data "aws_iam_policy_document" "zones" {
   statement {
     sid       = "WalbridgeObjects"
@@ -71,7 +71,7 @@ data "aws_iam_policy_document" "zones" {
     }
   }
 
-  # What `walbridge doctor` looks at. The daemon does without.
+  # Required only by `walbridge doctor`.
   statement {
     sid       = "WalbridgeDoctor"
     actions   = ["s3express:GetLifecycleConfiguration"]
@@ -114,11 +114,11 @@ resource "aws_vpc_endpoint" "express" {
 }
 
 output "instance_profile" {
-  description = "The profile for the brokers' hosts."
+  description = "Instance profile to attach to the broker hosts."
   value       = aws_iam_instance_profile.broker.name
 }
 
 output "zones" {
-  description = "For the daemon's configuration."
+  description = "Value of the zones key in walbridge.yaml."
   value       = [for id, zone in aws_s3_directory_bucket.zone : { name = id, url = "s3://${zone.bucket}?region=${var.region}" }]
 }

@@ -1,5 +1,5 @@
-# One premium storage account whose data is in three zones at once, and the identity that the daemons use it with. It is an
-# example: formatted and read, not applied to a subscription.
+# Creates a premium zone-redundant (ZRS) storage account and a managed identity for the daemons. This example has not
+# been applied to a real subscription.
 #
 #   terraform init && terraform apply -var subscription=… -var resource_group=kafka -var account=mywalbridge
 
@@ -14,7 +14,7 @@ terraform {
 }
 
 variable "subscription" {
-  description = "The id of the subscription."
+  description = "Azure subscription ID."
   type        = string
 }
 
@@ -24,18 +24,18 @@ variable "resource_group" {
 }
 
 variable "account" {
-  description = "The account's name, unique in the world."
+  description = "Globally unique storage account name."
   type        = string
 
   validation {
     condition     = can(regex("^[a-z0-9]{3,24}$", var.account))
-    error_message = "3 to 24 lower-case letters and digits."
+    error_message = "The name must consist of 3 to 24 lowercase letters and digits."
   }
 }
 
 provider "azurerm" {
   subscription_id     = var.subscription
-  storage_use_azuread = true # The account takes no keys.
+  storage_use_azuread = true # Shared Key authorization is disabled.
   features {}
 }
 
@@ -48,7 +48,7 @@ resource "azurerm_storage_account" "wal" {
   resource_group_name = data.azurerm_resource_group.kafka.name
   location            = data.azurerm_resource_group.kafka.location
 
-  # Only premium block blob accounts answer within milliseconds.
+  # Only premium block blob accounts have millisecond latency.
   account_kind             = "BlockBlobStorage"
   account_tier             = "Premium"
   account_replication_type = "ZRS"
@@ -56,10 +56,10 @@ resource "azurerm_storage_account" "wal" {
   shared_access_key_enabled       = false
   allow_nested_items_to_be_public = false
 
-  # No blob_properties: the daemon deletes what is not needed, and soft delete would keep it, at a price.
+  # Leave soft delete disabled: it would retain, and bill for, the expired blobs that the daemon deletes.
 
   lifecycle {
-    prevent_destroy = true # It holds the only copies of topics with one replica.
+    prevent_destroy = true # The account may hold the only copy of RF=1 data.
   }
 }
 
@@ -81,7 +81,7 @@ resource "azurerm_role_assignment" "daemon" {
 }
 
 output "identity" {
-  description = "Assign it to the brokers' hosts."
+  description = "Managed identity to assign to the broker hosts."
   value       = azurerm_user_assigned_identity.daemon.id
 }
 
@@ -91,6 +91,6 @@ output "client_id" {
 }
 
 output "zones" {
-  description = "For the daemon's configuration."
+  description = "Value of the zones key in walbridge.yaml."
   value       = [{ name = data.azurerm_resource_group.kafka.location, url = "azblob://${var.account}/${azurerm_storage_container.wal.name}" }]
 }

@@ -1,4 +1,4 @@
-# Three Rapid buckets, one in each zone that has brokers, and the identity that the daemons use them with.
+# Creates one Rapid bucket in each of the brokers' three zones, and a service account for the daemons.
 
 terraform {
   required_version = ">= 1.5"
@@ -21,7 +21,7 @@ resource "google_storage_bucket" "wal" {
   name     = "${var.name}-${each.value}"
   location = upper(var.region)
 
-  # A zonal bucket: it has to have a hierarchical namespace and uniform access.
+  # Zonal buckets require a hierarchical namespace and uniform bucket-level access.
   storage_class = "RAPID"
   custom_placement_config {
     data_locations = [upper(each.value)]
@@ -32,13 +32,13 @@ resource "google_storage_bucket" "wal" {
   uniform_bucket_level_access = true
   public_access_prevention    = "enforced"
 
-  # The daemon deletes what is dead, minutes to hours after it was written. Kept deleted objects would be paid for; a
-  # lifecycle rule by age would delete what RF=1 topics still need.
+  # Soft delete would bill for the expired objects that the daemon deletes. Do not add an age-based lifecycle rule: it
+  # could delete the only copy of RF=1 data.
   soft_delete_policy {
     retention_duration_seconds = 0
   }
 
-  # The buckets hold acknowledged records: they are not to go with a `terraform destroy`.
+  # Protect acknowledged records from `terraform destroy`.
   force_destroy = false
 }
 
@@ -47,18 +47,18 @@ resource "google_service_account" "daemon" {
   display_name = "Walbridge daemons"
 }
 
-# What the daemon calls, and nothing else: it neither lists buckets nor changes one.
+# Least privilege: the daemon does not list or modify buckets.
 resource "google_project_iam_custom_role" "daemon" {
   role_id = replace("${var.name}_daemon", "-", "_")
   title   = "Walbridge daemon"
   permissions = [
-    "storage.buckets.get",    # at the start: is the bucket zonal?
+    "storage.buckets.get",    # to detect a zonal bucket at startup
     "storage.objects.create", # also to append
     "storage.objects.get",
     "storage.objects.list",   # reconciliation, inspect
-    "storage.objects.delete", # also to finalize what is to be deleted, where the service wants that
+    "storage.objects.delete", # also to finalize an object before deleting it, if required
     "storage.objects.update",
-    "storage.folders.create", # in a hierarchical namespace, a new object's folders are made
+    "storage.folders.create", # creating an object implicitly creates its parent folders
     "storage.folders.get",
   ]
 }

@@ -14,17 +14,17 @@ variable "zones" {
 
   validation {
     condition     = length(var.zones) == 3 && length(distinct(var.zones)) == 3
-    error_message = "Three different zones: with fewer, the loss of one stops the writers."
+    error_message = "Three distinct zones are required to keep a write quorum during a zone outage."
   }
 }
 
 variable "name" {
   type        = string
   default     = "walbridge"
-  description = "The first part of the buckets' names, unique in the world, and the service account's id."
+  description = "Globally unique bucket name prefix; also the service account ID."
 
   validation {
     condition     = can(regex("^[a-z][a-z0-9-]{4,28}[a-z0-9]$", var.name))
-    error_message = "6 to 30 lower-case letters, digits and hyphens."
+    error_message = "The name must consist of 6 to 30 lowercase letters, digits and hyphens."
   }
 }

@@ -1,4 +1,4 @@
-# Stock Kafka, without a trace of Walbridge: brokers that are also controllers, one in each zone.
+# Stock Kafka with one combined broker and controller per zone. The sidecar component adds Walbridge.
 apiVersion: v1
 kind: Service
 metadata:
@@ -34,7 +34,7 @@ spec:
       labels: {app: kafka}
     spec:
       terminationGracePeriodSeconds: 120
-      securityContext: {runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000} # also the daemon's: one user has the socket
+      securityContext: {runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000} # shared with the daemon, for socket access
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone

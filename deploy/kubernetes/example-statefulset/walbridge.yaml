@@ -2,7 +2,7 @@
 cluster_id: 5L6g3nShT-eMCtK--X86sw
 metrics_listen: :9477 # also for the liveness probe
 relay: {listen: "tcp://:9478"}
-zones: # named like the nodes' label topology.kubernetes.io/zone
+zones: # names must match the node label topology.kubernetes.io/zone
   - {name: us-east-1a, url: "s3://kafka--use1-az4--x-s3/wal?region=us-east-1"}
   - {name: us-east-1b, url: "s3://kafka--use1-az6--x-s3/wal?region=us-east-1"}
   - {name: us-east-1c, url: "s3://kafka--use1-az5--x-s3/wal?region=us-east-1"}

@@ -10,7 +10,7 @@ spec:
     type: jbod
     volumes:
       - {id: 0, type: persistent-claim, size: 500Gi, kraftMetadata: shared}
-  resources: # the daemon takes up to 768Mi of the memory
+  resources: # includes up to 768Mi for the daemon
     requests: {cpu: "2", memory: 9Gi}
     limits: {memory: 9Gi}
   jvmOptions: {"-Xms": 4g, "-Xmx": 4g}
@@ -27,7 +27,7 @@ spec:
     config:
       default.replication.factor: 3
       min.insync.replicas: 2
-      # Everything below is Walbridge's.
+      # The rest of this file configures Walbridge.
       walbridge.daemon.command: sh /mnt/walbridge-config/start.sh
       rwsm.config.target: unix:///mnt/walbridge-run/walbridge.sock
       walbridge.relay.enable: true

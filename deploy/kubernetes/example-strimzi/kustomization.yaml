@@ -1,4 +1,4 @@
-# A Kafka cluster of Strimzi's operator with Walbridge: kubectl apply -k deploy/kubernetes/example-strimzi
+# A Strimzi-managed Kafka cluster with Walbridge: kubectl apply -k deploy/kubernetes/example-strimzi
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [kafka.yaml, network.yaml]

@@ -1,5 +1,5 @@
-# Strimzi's own policy lets nobody connect to the daemons. Leave this out if the operator generates no network policies: it would
-# then be the only one, and close all other ports of the brokers.
+# Opens the daemon's ports, which Strimzi's NetworkPolicy blocks. Omit this file if the operator does not generate
+# network policies: as the only policy, it would block all other broker ports.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -1,4 +1,4 @@
-# Where Strimzi's resource has the names that kustomize replaces.
+# Kustomize transformer configuration: the ConfigMap and image references in Strimzi's Kafka resource.
 nameReference:
   - kind: ConfigMap
     fieldSpecs:

@@ -27,7 +27,7 @@ spec:
           volumeMounts:
             - {name: walbridge-agent, mountPath: /agent, readOnly: true}
             - {name: walbridge-run, mountPath: /run/walbridge}
-        # No readiness probe: without the daemon, the broker serves like stock Kafka.
+        # No readiness probe: if the daemon is down, the broker falls back to direct replication and stays ready.
         - name: walbridge
           image: walbridge
           args: [serve, --config, /etc/walbridge/walbridge.yaml]
@@ -39,15 +39,15 @@ spec:
           ports:
             - {name: relay, containerPort: 9478}
             - {name: daemon-metrics, containerPort: 9477}
-          livenessProbe: # fails while a write hangs that only a restart can end, but not if a zone is down
+          livenessProbe: # fails if a frame writer is stuck, but not during a bucket outage
             httpGet: {path: /livez, port: daemon-metrics}
             timeoutSeconds: 5
           resources:
             requests: {cpu: 500m, memory: 768Mi}
-            limits: {memory: 768Mi} # No CPU limit: a throttled daemon misses its deadlines, and followers fetch directly.
+            limits: {memory: 768Mi} # No CPU limit: throttling causes timeouts and fallback to direct replication.
           securityContext: *restricted
           lifecycle:
-            preStop: {sleep: {seconds: 10}} # The broker stops meanwhile, and uploads its last records.
+            preStop: {sleep: {seconds: 10}} # lets the broker finish its uploads during shutdown
           volumeMounts:
             - {name: walbridge-config, mountPath: /etc/walbridge, readOnly: true}
             - {name: walbridge-run, mountPath: /run/walbridge}

@@ -1,5 +1,5 @@
-# Adds Walbridge's daemon and agent to the brokers of every StatefulSet in the kustomization that names this component.
-# The broker's container must be called kafka. docs/kubernetes.md explains the rest.
+# Adds the Walbridge daemon and agent to every StatefulSet in the including kustomization.
+# The broker container must be named kafka. See docs/kubernetes.md.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:
