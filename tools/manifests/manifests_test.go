@@ -1,12 +1,12 @@
-// Package manifests tests deploy/kubernetes as a cluster would take it: every example, and every setting that
-// docs/kubernetes.md shows.
+// Package manifests validates the examples in deploy/kubernetes, and the overlays in the documentation, against the
+// Kubernetes and Strimzi schemas.
 package manifests
 
 import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -27,10 +27,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-const (
-	examples = "../../deploy/kubernetes"
-	document = "../../docs/kubernetes.md"
-)
+const examples = "../../deploy/kubernetes"
 
 func TestExamples(t *testing.T) {
 	for _, example := range []string{"example-statefulset", "example-strimzi"} {
@@ -44,40 +41,44 @@ func TestExamples(t *testing.T) {
 	}
 }
 
-// settings are the documented ones: a part of a kustomization for one of the examples.
-var settings = regexp.MustCompile("(?ms)^```yaml (example-[a-z]+)\n(.*?)^```")
+// overlayBlock matches a documented kustomization fragment. Its info string names the example that it applies to.
+var overlayBlock = regexp.MustCompile("(?ms)^```yaml (example-[a-z]+)\n(.*?)^```")
 
-func TestDocumentedSettings(t *testing.T) {
-	text, err := os.ReadFile(document)
-	if err != nil {
-		t.Fatal(err)
-	}
-	found := settings.FindAllSubmatch(text, -1)
-	if len(found) == 0 {
-		t.Fatalf("%s has no settings", document)
+func TestDocumentedOverlays(t *testing.T) {
+	var found [][][]byte
+	err := filepath.WalkDir("../../docs", func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || filepath.Ext(path) != ".md" {
+			return err
+		}
+		text, err := os.ReadFile(path)
+		found = append(found, overlayBlock.FindAllSubmatch(text, -1)...)
+		return err
+	})
+	if err != nil || len(found) == 0 {
+		t.Fatalf("found %d overlays in docs/: %v", len(found), err)
 	}
 	for _, m := range found {
-		example, setting := string(m[1]), string(m[2])
-		name, _, _ := strings.Cut(setting, "\n")
+		example, overlay := string(m[1]), string(m[2])
+		name, _, _ := strings.Cut(overlay, "\n")
 		t.Run(name, func(t *testing.T) {
-			// Kustomize takes no absolute paths.
-			dir, err := os.MkdirTemp(".", "setting")
+			// Kustomize rejects absolute resource paths.
+			dir, err := os.MkdirTemp(".", "overlay")
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer os.RemoveAll(dir)
-			kustomization := fmt.Sprintf("resources: [../%s/%s]\n%s", examples, example, setting)
+			kustomization := fmt.Sprintf("resources: [../%s/%s]\n%s", examples, example, overlay)
 			if err := os.WriteFile(filepath.Join(dir, "kustomization.yaml"), []byte(kustomization), 0o644); err != nil {
 				t.Fatal(err)
 			}
-			if printed(t, build(t, dir)) == printed(t, build(t, filepath.Join(examples, example))) {
-				t.Error("it changes nothing")
+			if toYAML(t, build(t, dir)) == toYAML(t, build(t, filepath.Join(examples, example))) {
+				t.Error("the overlay has no effect")
 			}
 		})
 	}
 }
 
-// build returns what `kubectl kustomize` prints, after every resource was decoded strictly.
+// build runs the equivalent of `kubectl kustomize` and validates every resource.
 func build(t *testing.T, dir string) resmap.ResMap {
 	t.Helper()
 	resources, err := krusty.MakeKustomizer(krusty.MakeDefaultOptions()).Run(filesys.MakeFsOnDisk(), dir)
@@ -90,9 +91,9 @@ func build(t *testing.T, dir string) resmap.ResMap {
 			t.Fatal(err)
 		}
 		if strings.HasPrefix(resource.GetApiVersion(), "kafka.strimzi.io/") {
-			err = decodeStrimzi(t, resource.GetKind(), manifest)
+			err = validateStrimzi(t, resource.GetKind(), manifest)
 		} else {
-			err = decode(manifest)
+			err = validateBuiltin(manifest)
 		}
 		if err != nil {
 			t.Errorf("%s %s: %v\n%s", resource.GetKind(), resource.GetName(), err, manifest)
@@ -101,7 +102,7 @@ func build(t *testing.T, dir string) resmap.ResMap {
 	return resources
 }
 
-func printed(t *testing.T, resources resmap.ResMap) string {
+func toYAML(t *testing.T, resources resmap.ResMap) string {
 	t.Helper()
 	all, err := resources.AsYaml()
 	if err != nil {
@@ -110,25 +111,25 @@ func printed(t *testing.T, resources resmap.ResMap) string {
 	return string(all)
 }
 
-// decode reads a manifest into its Kubernetes type. An unknown field is an error, and so is a container that mounts a volume
-// that its pod does not have.
-func decode(manifest []byte) error {
+// validateBuiltin decodes a built-in Kubernetes resource, rejecting unknown fields and invalid containers.
+func validateBuiltin(manifest []byte) error {
 	scheme := runtime.NewScheme()
 	if err := errors.Join(corev1.AddToScheme(scheme), appsv1.AddToScheme(scheme), policyv1.AddToScheme(scheme),
 		networkingv1.AddToScheme(scheme)); err != nil {
 		return err
 	}
-	object, _, err := serializer.NewCodecFactory(scheme, serializer.EnableStrict).UniversalDeserializer().Decode(manifest, nil, nil)
+	decoder := serializer.NewCodecFactory(scheme, serializer.EnableStrict).UniversalDeserializer()
+	object, _, err := decoder.Decode(manifest, nil, nil)
 	if err != nil {
 		return err
 	}
 	if set, ok := object.(*appsv1.StatefulSet); ok {
-		return mounts(set)
+		return validateContainers(set)
 	}
 	return nil
 }
 
-func mounts(set *appsv1.StatefulSet) error {
+func validateContainers(set *appsv1.StatefulSet) error {
 	pod := set.Spec.Template.Spec
 	volumes := map[string]bool{}
 	for _, v := range pod.Volumes {
@@ -143,14 +144,14 @@ func mounts(set *appsv1.StatefulSet) error {
 		}
 		for _, mount := range c.VolumeMounts {
 			if !volumes[mount.Name] {
-				return fmt.Errorf("container %s mounts %s, which is no volume", c.Name, mount.Name)
+				return fmt.Errorf("container %s mounts undefined volume %s", c.Name, mount.Name)
 			}
 		}
 	}
 	return nil
 }
 
-// checkConfiguration has the daemon itself check its configuration, in the environment that the pod gives it.
+// checkConfiguration runs `walbridge config check` with the pod's environment variables.
 func checkConfiguration(t *testing.T, configuration string) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "walbridge.yaml")
@@ -158,16 +159,17 @@ func checkConfiguration(t *testing.T, configuration string) {
 		t.Fatal(err)
 	}
 	cmd := exec.CommandContext(t.Context(), "../../bin/walbridge", "config", "check", file) // make build
-	cmd.Env = append(os.Environ(), "WALBRIDGE_CLUSTER_ID=5L6g3nShT-eMCtK--X86sw", "WALBRIDGE_BROKER_ID=0", "WALBRIDGE_LOCAL_ZONE=us-east-1b")
+	cmd.Env = append(os.Environ(),
+		"WALBRIDGE_CLUSTER_ID=5L6g3nShT-eMCtK--X86sw", "WALBRIDGE_BROKER_ID=0", "WALBRIDGE_LOCAL_ZONE=us-east-1b")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v: %s", err, out)
 	}
 }
 
-// decodeStrimzi checks a manifest against the schema of Strimzi's own resource definition.
-func decodeStrimzi(t *testing.T, kind string, manifest []byte) error {
+// validateStrimzi validates a manifest against the schema in Strimzi's CRD.
+func validateStrimzi(t *testing.T, kind string, manifest []byte) error {
 	t.Helper()
-	java := newJava(t)
+	java := findJava21(t)
 	if out, err := exec.CommandContext(t.Context(), "./strimzi", java).CombinedOutput(); err != nil {
 		return fmt.Errorf("./strimzi: %w: %s", err, out)
 	}
@@ -186,7 +188,7 @@ func decodeStrimzi(t *testing.T, kind string, manifest []byte) error {
 		return err
 	}
 	schema := definition.Spec.Versions[0].Schema.OpenAPIV3Schema
-	refuseUnknown(schema)
+	disallowUnknownFields(schema)
 	compiler := jsonschema.NewCompiler()
 	if err := compiler.AddResource("strimzi.json", schema); err != nil {
 		return err
@@ -200,20 +202,20 @@ func decodeStrimzi(t *testing.T, kind string, manifest []byte) error {
 		return err
 	}
 	value, err := jsonschema.UnmarshalJSON(bytes.NewReader(asJSON))
-	if err != nil && !errors.Is(err, io.EOF) {
+	if err != nil {
 		return err
 	}
 	return compiled.Validate(value)
 }
 
-// refuseUnknown has the schema refuse fields that it does not know, as Kubernetes does with strict validation.
-func refuseUnknown(schema map[string]any) {
+// disallowUnknownFields makes the schema reject unknown fields, like Kubernetes' strict field validation.
+func disallowUnknownFields(schema map[string]any) {
 	properties, _ := schema["properties"].(map[string]any)
 	for _, property := range properties {
-		refuseUnknown(property.(map[string]any))
+		disallowUnknownFields(property.(map[string]any))
 	}
 	if items, ok := schema["items"].(map[string]any); ok {
-		refuseUnknown(items)
+		disallowUnknownFields(items)
 	}
 	_, open := schema["additionalProperties"]
 	if properties != nil && !open && schema["x-kubernetes-preserve-unknown-fields"] != true {
@@ -221,18 +223,19 @@ func refuseUnknown(schema map[string]any) {
 	}
 }
 
-// newJava returns a Java that can run Strimzi's generator.
-func newJava(t *testing.T) string {
+// findJava21 returns the launcher of a JDK 21 or later, which Strimzi's CRD generator requires.
+func findJava21(t *testing.T) string {
 	t.Helper()
-	releases, err := filepath.Glob("/usr/lib/jvm/*/release")
+	homes, err := filepath.Glob("/usr/lib/jvm/*")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, file := range releases {
-		if about, err := os.ReadFile(file); err == nil && regexp.MustCompile(`(?m)^JAVA_VERSION="2[1-9]`).Match(about) {
-			return filepath.Join(filepath.Dir(file), "bin", "java")
+	version := regexp.MustCompile(`(?m)^JAVA_VERSION="(2[1-9]|[3-9]\d)`)
+	for _, home := range append(homes, os.Getenv("JAVA_HOME_25"), os.Getenv("JAVA_HOME")) {
+		if release, _ := os.ReadFile(filepath.Join(home, "release")); version.Match(release) {
+			return filepath.Join(home, "bin", "java")
 		}
 	}
-	t.Skip("Strimzi's schemas take Java 21 or later: apt-get install openjdk-21-jdk-headless")
+	t.Fatal("Java 21 or later is missing; run: apt-get install openjdk-21-jdk-headless, or set JAVA_HOME_25")
 	return ""
 }

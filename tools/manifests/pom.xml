@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The classes of Strimzi's resources, and its generator of their schemas, for ./strimzi. -->
+<!-- Strimzi's API model and CRD generator, used by ./strimzi. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.walbridge.tools</groupId>
