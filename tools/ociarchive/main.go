@@ -1,5 +1,5 @@
-// Command ociarchive writes a container image for several architectures as an archive of an OCI layout, without Docker and
-// without a base image. The same folders always give the same bytes.
+// Command ociarchive writes a multi-architecture container image as an OCI layout archive, without Docker or a base
+// image. The output is reproducible.
 package main
 
 import (
@@ -24,9 +24,9 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 )
 
-const usage = `Usage: ociarchive -name NAME:TAG -user UID:GID -entrypoint PATH FILE ARCHITECTURE=FOLDER[,FOLDER...]...
-Each folder becomes a layer. SOURCE_DATE_EPOCH is the time of everything in the image.
-Example: ociarchive -name walbridge:0.1.0 -entrypoint /usr/bin/walbridge walbridge.tar amd64=build/amd64 arm64=build/arm64
+const usage = `Usage: ociarchive -name NAME:TAG -user UID:GID -entrypoint PATH FILE ARCH=DIR[,DIR...]...
+Each directory becomes a layer. SOURCE_DATE_EPOCH sets all timestamps in the image.
+Example: ociarchive -name walbridge:0.1.0 -entrypoint /usr/bin/walbridge walbridge.tar amd64=out/amd64 arm64=out/arm64
 `
 
 func main() {
@@ -34,7 +34,7 @@ func main() {
 	flag.Usage = func() { fmt.Fprint(os.Stderr, usage) }
 	name := flag.String("name", "", "the image's name and tag")
 	flag.StringVar(&config.User, "user", "", "the user that runs the entry point")
-	entrypoint := flag.String("entrypoint", "", "the program")
+	entrypoint := flag.String("entrypoint", "", "the path of the executable in the image")
 	flag.Parse()
 	_, tag, tagged := strings.Cut(*name, ":")
 	if flag.NArg() < 2 || *entrypoint == "" || !tagged {
@@ -56,8 +56,8 @@ func run(file, name, tag string, config v1.Config, platforms []string) error {
 	created := time.Unix(epoch, 0).UTC()
 	index := mutate.IndexMediaType(empty.Index, types.OCIImageIndex)
 	for _, platform := range platforms {
-		arch, folders, _ := strings.Cut(platform, "=")
-		image, err := imageOf(arch, strings.Split(folders, ","), config, created)
+		arch, layerDirs, _ := strings.Cut(platform, "=")
+		image, err := buildImage(arch, strings.Split(layerDirs, ","), config, created)
 		if err != nil {
 			return fmt.Errorf("%s: %w", arch, err)
 		}
@@ -74,7 +74,7 @@ func run(file, name, tag string, config v1.Config, platforms []string) error {
 	if err != nil {
 		return err
 	}
-	// Podman and skopeo read the tag, containerd the whole name.
+	// Podman and skopeo read the tag; containerd reads the full name.
 	names := map[string]string{
 		"org.opencontainers.image.ref.name": tag, "io.containerd.image.name": "docker.io/library/" + name,
 	}
@@ -88,21 +88,22 @@ func run(file, name, tag string, config v1.Config, platforms []string) error {
 	return os.WriteFile(file, content, 0o644)
 }
 
-func imageOf(arch string, folders []string, config v1.Config, created time.Time) (v1.Image, error) {
+func buildImage(arch string, layerDirs []string, config v1.Config, created time.Time) (v1.Image, error) {
 	image := mutate.ConfigMediaType(mutate.MediaType(empty.Image, types.OCIManifestSchema1), types.OCIConfigJSON)
 	image, err := mutate.ConfigFile(image, &v1.ConfigFile{
-		OS: "linux", Architecture: arch, Config: config, Created: v1.Time{Time: created}, RootFS: v1.RootFS{Type: "layers"},
+		OS: "linux", Architecture: arch, Config: config, Created: v1.Time{Time: created},
+		RootFS: v1.RootFS{Type: "layers"},
 	})
 	if err != nil {
 		return nil, err
 	}
-	for _, folder := range folders {
-		content, err := archive(folder, created)
+	for _, dir := range layerDirs {
+		content, err := archive(dir, created)
 		if err != nil {
 			return nil, err
 		}
-		layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(content)), nil },
-			tarball.WithMediaType(types.OCILayer), tarball.WithCompressedCaching)
+		open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(content)), nil }
+		layer, err := tarball.LayerFromOpener(open, tarball.WithMediaType(types.OCILayer), tarball.WithCompressedCaching)
 		if err != nil {
 			return nil, err
 		}
@@ -114,7 +115,7 @@ func imageOf(arch string, folders []string, config v1.Config, created time.Time)
 	return image, nil
 }
 
-// archive returns the files below dir as a tar, sorted, owned by root, all of one time, and readable by everyone.
+// archive returns a deterministic tar of dir: sorted, owned by root, world-readable and with a fixed timestamp.
 func archive(dir string, modified time.Time) ([]byte, error) {
 	var out bytes.Buffer
 	w := tar.NewWriter(&out)
@@ -130,12 +131,14 @@ func archive(dir string, modified time.Time) ([]byte, error) {
 		if err != nil {
 			return err
 		}
-		header := &tar.Header{Name: filepath.ToSlash(name), ModTime: modified, Mode: 0o644, Typeflag: tar.TypeReg, Size: info.Size()}
+		header := &tar.Header{
+			Name: filepath.ToSlash(name), ModTime: modified, Mode: 0o644, Typeflag: tar.TypeReg, Size: info.Size(),
+		}
 		switch {
 		case d.IsDir():
 			header.Name, header.Typeflag, header.Size, header.Mode = header.Name+"/", tar.TypeDir, 0, 0o755
 		case !info.Mode().IsRegular():
-			return fmt.Errorf("%s: neither a file nor a folder", path)
+			return fmt.Errorf("%s: not a regular file or directory", path)
 		case info.Mode()&0o100 != 0:
 			header.Mode = 0o755
 		}
