@@ -115,21 +115,28 @@ func TestReflection(t *testing.T) {
 	require.NoError(t, checkContains(response.String(), `"walbridge.v1.WalService"`, `"grpc.health.v1.Health"`))
 }
 
-// randomUpload returns an upload for n RF=1 partitions, each with one record batch of size bytes.
+// randomUpload returns an upload for n partitions, each with one record batch of size bytes.
 func randomUpload(t *testing.T, n, size int) (request daemon.UploadRequest, sections [][]byte) {
 	t.Helper()
 	random := newRandom(t)
 	for range n {
 		records := make([]byte, size-segmenttest.Overhead)
 		_, _ = random.Read(records)
-		sections = append(sections, segmenttest.BatchOf(records, 0, 10, 3, -1))
+		sections = append(sections, newBatch(records))
 	}
-	request = daemon.NewUpload(clusterID, brokerID, sections...)
+	return restorableUpload(sections...), sections
+}
+
+func newBatch(records []byte) []byte { return segmenttest.BatchOf(records, 0, 10, 3, -1) }
+
+// restorableUpload returns an upload of batches from newBatch. The daemon validates offsets only in restorable entries.
+func restorableUpload(batches ...[]byte) daemon.UploadRequest {
+	request := daemon.NewUpload(clusterID, brokerID, batches...)
 	for _, e := range request.Header().GetEntries() {
 		e.Restorable, e.BrokerEpoch, e.LeaderEpoch, e.Lineage = true, 1, 3, []*framev1.EpochStart{{Epoch: 3}}
 		e.MaxTimestampMs, e.LogDirId, e.SegmentBytes = -1, e.GetTopicId(), 1<<20
 	}
-	return request, sections
+	return request
 }
 
 func newRandom(t *testing.T) *rand.ChaCha8 {
