@@ -19,7 +19,8 @@ func (r *Relay) authenticate(ctx context.Context, h *relayv1.Handshake, c net.Co
 	case h.GetVersion() == 0:
 		return errors.New("handshake has no protocol version")
 	case h.GetClusterId() != r.opts.ClusterID || h.GetLeader() != r.opts.BrokerID:
-		return fmt.Errorf("identity mismatch: this daemon serves broker %d of cluster %s", r.opts.BrokerID, r.opts.ClusterID)
+		return fmt.Errorf("identity mismatch: this daemon serves broker %d of cluster %s",
+			r.opts.BrokerID, r.opts.ClusterID)
 	}
 	if err := r.checkFollower(h); err != nil {
 		return err
@@ -57,10 +58,12 @@ func (r *Relay) checkFollower(h *relayv1.Handshake) error {
 		return err
 	}
 	if h.GetSecurityProtocol() != md.protocol {
-		return fmt.Errorf("security protocol mismatch: broker %d uses %s, broker %d uses %s", h.GetFollower(), h.GetSecurityProtocol(),
+		return fmt.Errorf("security protocol mismatch: broker %d uses %s, broker %d uses %s",
+			h.GetFollower(), h.GetSecurityProtocol(),
 			r.opts.BrokerID, md.protocol)
 	}
-	if rejected, ok := r.rejections.Load(h.GetFollower()); ok && time.Since(rejected.(*brokerRejectedError).at) < retryDelay {
+	rejected, ok := r.rejections.Load(h.GetFollower())
+	if ok && time.Since(rejected.(*brokerRejectedError).at) < retryDelay {
 		return rejected.(*brokerRejectedError)
 	}
 	return nil

@@ -92,7 +92,9 @@ func (r *Relay) serveFollower(ctx context.Context, broker net.Conn) {
 		}
 		release(fmt.Errorf("fetch from broker %d: %w", t.leader, err))
 	}()
-	f := &followerSide{Relay: r, leader: t.leader, broker: broker, in: bufio.NewReaderSize(broker, 16<<10), peer: t.conn}
+	f := &followerSide{
+		Relay: r, leader: t.leader, broker: broker, in: bufio.NewReaderSize(broker, 16<<10), peer: t.conn,
+	}
 	err = f.run(ctx)
 }
 
@@ -156,7 +158,7 @@ func (f *followerSide) respond(ctx context.Context) error {
 		return f.forwardInline(kind, n)
 	}
 	var m relayv1.Response
-	if err := f.peer.ReadMessage(kind, n, &m); err != nil {
+	if err = f.peer.ReadMessage(kind, n, &m); err != nil {
 		return err
 	}
 	buf := buffers.Get().(*[]byte)
@@ -164,14 +166,15 @@ func (f *followerSide) respond(ctx context.Context) error {
 	if err == nil {
 		*buf = response
 		defer buffers.Put(buf)
-		if err := wire.WriteKafka(f.broker, response); err != nil {
+		if err = wire.WriteKafka(f.broker, response); err != nil {
 			return &brokerError{err}
 		}
 		return nil
 	}
 	f.stats.addReadFailure(f.leader)
-	f.opts.Logger.Warn("relay: bucket read failed; requesting the records inline", "leader", f.leader, "zone", zone, "err", err)
-	if err := f.peer.Send(wire.KindResend, &relayv1.Resend{Zone: zone, Reason: err.Error()}); err != nil {
+	f.opts.Logger.Warn("relay: bucket read failed; requesting the records inline",
+		"leader", f.leader, "zone", zone, "err", err)
+	if err = f.peer.Send(wire.KindResend, &relayv1.Resend{Zone: zone, Reason: err.Error()}); err != nil {
 		return err
 	}
 	if kind, n, err = f.peer.Next(); err != nil {
@@ -215,7 +218,9 @@ func (b brokerWriter) Write(p []byte) (int, error) {
 
 // rebuild reconstructs the leader's response and verifies its checksum. On failure, zone names the suspect bucket, if
 // any.
-func (f *followerSide) rebuild(ctx context.Context, m *relayv1.Response, buf []byte) (response []byte, zone string, err error) {
+func (f *followerSide) rebuild(
+	ctx context.Context, m *relayv1.Response, buf []byte,
+) (response []byte, zone string, err error) {
 	start := time.Now()
 	response, pointers, err := wire.DecodeResponse(m, f.leader, buf, wire.MaxMessage)
 	if err != nil {
@@ -267,8 +272,9 @@ func (f *followerSide) rebuild(ctx context.Context, m *relayv1.Response, buf []b
 		if len(reads) > 0 {
 			zone = reads[0].Object.Zone
 		}
-		return nil, zone, fmt.Errorf("response of %d bytes: CRC-32C %08x, want %08x: %w", len(response), got, m.GetCrc32C(),
-			backends.ErrChecksum)
+		return nil,
+			zone, fmt.Errorf("response of %d bytes: CRC-32C %08x, want %08x: %w", len(response), got, m.GetCrc32C(),
+				backends.ErrChecksum)
 	}
 	f.stats.addReads(f.leader, reads, time.Since(start))
 	return response, "", nil

@@ -38,12 +38,13 @@ func (r *Relay) serveLeader(ctx context.Context, c net.Conn) {
 	}
 	w := wire.New(c)
 	var handshake relayv1.Handshake
-	if err := w.Expect(wire.KindHandshake, &handshake); err != nil {
+	if err = w.Expect(wire.KindHandshake, &handshake); err != nil {
 		r.opts.Logger.Debug("relay: handshake failed", "from", c.RemoteAddr().String(), "err", err)
 		return
 	}
-	if err := r.authenticate(ctx, &handshake, c); err != nil {
-		r.opts.Logger.Debug("relay: rejected a peer connection", "follower", handshake.GetFollower(), "from", c.RemoteAddr().String(), "err", err)
+	if err = r.authenticate(ctx, &handshake, c); err != nil {
+		r.opts.Logger.Debug("relay: rejected a peer connection",
+			"follower", handshake.GetFollower(), "from", c.RemoteAddr().String(), "err", err)
 		_ = w.Send(wire.KindAck, newAck(&handshake, err))
 		return
 	}
@@ -60,12 +61,13 @@ func (r *Relay) serveLeader(ctx context.Context, c net.Conn) {
 	}
 	defer broker.Close()
 	defer r.conns.add(broker, true)()
-	if err := w.Send(wire.KindAck, newAck(&handshake, nil)); err != nil {
+	if err = w.Send(wire.KindAck, newAck(&handshake, nil)); err != nil {
 		return
 	}
 	_ = c.SetDeadline(time.Time{})
 	l := &leaderSide{
-		Relay: r, follower: handshake.GetFollower(), peer: w, broker: broker, in: bufio.NewReaderSize(broker, 64<<10), streaks: fullStreaks{},
+		Relay: r, follower: handshake.GetFollower(), peer: w, broker: broker,
+		in: bufio.NewReaderSize(broker, 64<<10), streaks: fullStreaks{},
 		partitionMaxBytes: math.MaxInt,
 	}
 	defer r.stats.addFetcher(l.follower)()
@@ -223,7 +225,7 @@ func (l *leaderSide) forward(ctx context.Context, request []byte) error {
 		l.partitionMaxBytes = int(r.PartitionMaxBytes)
 	}
 	_ = l.broker.SetDeadline(time.Now().Add(requestTimeout))
-	if err := wire.WriteKafka(l.broker, request); err != nil {
+	if err = wire.WriteKafka(l.broker, request); err != nil {
 		return fmt.Errorf("broker: %w", err)
 	}
 	n, err := wire.ReadKafkaLength(l.in)
@@ -276,7 +278,8 @@ func (l *leaderSide) respond(ctx context.Context) error {
 	if err != nil {
 		if !l.loggedParseError {
 			l.loggedParseError = true
-			l.opts.Logger.Warn("relay: cannot parse Fetch response; forwarding it unmodified", "follower", l.follower, "err", err)
+			l.opts.Logger.Warn("relay: cannot parse Fetch response; forwarding it unmodified",
+				"follower", l.follower, "err", err)
 		}
 		l.stats.addInline(l.follower, reasonParseError, int64(len(l.response)))
 		return l.peer.SendInline(l.response)
@@ -329,7 +332,9 @@ func (l *leaderSide) respond(ctx context.Context) error {
 
 // selectPartitions returns the partitions that are eligible for object storage and their record bytes, and counts the
 // others as inline. behind reports whether the fetch size limit was reached for an eligible partition.
-func (l *leaderSide) selectPartitions(partitions []kafkaproto.Partition) (eligible []kafkaproto.Partition, bytes int64, behind bool) {
+func (l *leaderSide) selectPartitions(
+	partitions []kafkaproto.Partition,
+) (eligible []kafkaproto.Partition, bytes int64, behind bool) {
 	routes, longestStreak := l.router.current(time.Now()).topics, 0
 	for _, p := range partitions {
 		n, streak := int64(p.To-p.From), l.streaks.observe(p, l.response, l.partitionMaxBytes)

@@ -57,7 +57,9 @@ func (l *link) setError(err error) {
 }
 
 func newLinkSet(r *Relay) *linkSet {
-	return &linkSet{relay: r, change: make(chan struct{}), byLeader: map[int32]*link{}, fetchConns: map[net.Conn]int32{}}
+	return &linkSet{
+		relay: r, change: make(chan struct{}), byLeader: map[int32]*link{}, fetchConns: map[net.Conn]int32{},
+	}
 }
 
 // notify wakes all goroutines that wait for a change.
@@ -100,8 +102,8 @@ func (s *linkSet) check(leader int32) error {
 	return errNotConnected
 }
 
-// fallback describes the agent's active cooldown for a leader, or returns "". The agent sees only a closed connection when
-// the link between the daemons fails, so a recent link error is appended.
+// fallback describes the agent's active cooldown for a leader, or returns "". The agent sees only a closed connection
+// when the link between the daemons fails, so a recent link error is appended.
 func (s *linkSet) fallback(leader int32) string {
 	cause := s.relay.metadata.Load().fallback(leader)
 	s.mu.Lock()
@@ -208,7 +210,8 @@ func (s *linkSet) sendHeartbeats(ctx context.Context, l *link) error {
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
 	for timer := (heartbeatTimer{activity: &s.relay.activity}); ; {
 		_ = c.SetDeadline(time.Now().Add(heartbeatTimeout))
-		if err := c.Send(wire.KindHeartbeat, &relayv1.Heartbeat{Fallback: s.relay.metadata.Load().fallback(l.leader)}); err != nil {
+		heartbeat := &relayv1.Heartbeat{Fallback: s.relay.metadata.Load().fallback(l.leader)}
+		if err := c.Send(wire.KindHeartbeat, heartbeat); err != nil {
 			return err
 		}
 		var ack relayv1.Ack
@@ -275,7 +278,8 @@ func (s *linkSet) log(l *link) {
 		s.relay.opts.Logger.Info("relay: peer link is up", "leader", l.leader)
 		return
 	}
-	s.relay.opts.Logger.Warn("relay: peer link is down; falling back to direct fetches", "leader", l.leader, "err", l.err)
+	s.relay.opts.Logger.Warn("relay: peer link is down; falling back to direct fetches",
+		"leader", l.leader, "err", l.err)
 }
 
 // attach registers a fetcher's connections with a usable link. Calling release with an error fails the link.
@@ -316,22 +320,23 @@ func (r *Relay) dialPeer(ctx context.Context, leader int32, heartbeats bool) (*w
 		return nil, fmt.Errorf("daemon of broker %d: %w", leader, err)
 	}
 	handshake := &relayv1.Handshake{
-		Version: protocolVersion, ClusterId: r.opts.ClusterID, Follower: r.opts.BrokerID, Leader: leader, Heartbeats: heartbeats,
+		Version: protocolVersion, ClusterId: r.opts.ClusterID, Follower: r.opts.BrokerID,
+		Leader: leader, Heartbeats: heartbeats,
 		SecurityProtocol: md.protocol,
 	}
 	for _, z := range r.opts.Zones {
 		handshake.Zones = append(handshake.Zones, z.Name)
 	}
 	host := md.brokers[leader].GetHost()
-	secured, err := r.clientTLS(ctx, c, host)
+	conn, err := r.clientTLS(ctx, c, host)
 	if err == nil {
-		err = verifyPeer(secured, host, r.opts.Subjects)
+		err = verifyPeer(conn, host, r.opts.Subjects)
 	}
 	if err != nil {
 		_ = c.Close()
 		return nil, fmt.Errorf("daemon of broker %d at %s: %w", leader, address, err)
 	}
-	w := wire.New(secured)
+	w := wire.New(conn)
 	deadline, _ := ctx.Deadline()
 	_ = c.SetDeadline(deadline)
 	var ack relayv1.Ack

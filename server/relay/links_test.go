@@ -53,9 +53,10 @@ func TestLatestMetadataWins(t *testing.T) {
 	defer func() { <-done }()
 	defer cancel()
 	setEnabled := func(enabled bool) {
-		md := newClusterMetadata(&walbridgev1.SessionRequest{BrokerId: 2, Enabled: enabled, Brokers: []*walbridgev1.BrokerEndpoint{
+		brokers := []*walbridgev1.BrokerEndpoint{
 			{BrokerId: 1, Host: "127.0.0.1", Rack: "a"}, {BrokerId: 2, Host: "127.0.0.1", Rack: "b"},
-		}}, false)
+		}
+		md := newClusterMetadata(&walbridgev1.SessionRequest{BrokerId: 2, Enabled: enabled, Brokers: brokers}, false)
 		r.metadata.Store(md)
 	}
 	for range 10 {

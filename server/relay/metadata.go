@@ -23,7 +23,8 @@ type clusterMetadata struct {
 func newClusterMetadata(r *walbridgev1.SessionRequest, hasCertificate bool) *clusterMetadata {
 	md := &clusterMetadata{
 		enabled: r.GetEnabled(), protocol: r.GetSecurityProtocol(), hasCertificate: hasCertificate,
-		brokers: map[int32]*walbridgev1.BrokerEndpoint{}, fallbacks: r.GetFallbacks(), routingConfig: r.GetRoutingConfig(),
+		brokers: map[int32]*walbridgev1.BrokerEndpoint{}, fallbacks: r.GetFallbacks(),
+		routingConfig: r.GetRoutingConfig(),
 	}
 	for _, b := range r.GetBrokers() {
 		md.brokers[b.GetBrokerId()] = b

@@ -133,7 +133,8 @@ func New(opts Options) (*Relay, error) {
 // RunStore writes batches to objects owned by id until ctx is done. While it is not running, records are sent inline.
 func (r *Relay) RunStore(ctx context.Context, id frame.Identity) error {
 	s, err := batchstore.New(batchstore.Options{
-		Identity: id, Objects: r.opts.Objects, Zones: r.opts.Zones, Policy: r.opts.Policy, WriteTimeout: r.opts.StoreTimeout, Logger: r.opts.Logger,
+		Identity: id, Objects: r.opts.Objects, Zones: r.opts.Zones,
+		Policy: r.opts.Policy, WriteTimeout: r.opts.StoreTimeout, Logger: r.opts.Logger,
 	})
 	if err != nil {
 		return fmt.Errorf("relay: %w", err)

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// reportTTL is how long a traffic report applies. Without reports, opt-outs, acks=all producers and lagging followers
-	// would go unnoticed, so every topic becomes direct.
+	// reportTTL is how long a traffic report applies. Without reports, opt-outs, acks=all producers and lagging
+	// followers would go unnoticed, so every topic becomes direct.
 	reportTTL = 3 * time.Second
 	// followerTTL is how long a follower counts as connected after its last heartbeat.
 	followerTTL = 5 * time.Second
@@ -88,9 +88,11 @@ func (r *router) update(now time.Time, md *clusterMetadata, report *walbridgev1.
 	}
 	previous := r.current(now)
 	interval := time.Duration(max(1, report.GetIntervalMillis())) * time.Millisecond
+	policy := routing.Policy{Auto: report.GetAutoRouting(), MinRate: r.minRate}
 	next := &routingTable{
-		updated: now, report: report, byFollower: map[int32]*walbridgev1.Routes{}, slowness: map[int32]routing.Slowness{},
-		topics: routing.Policy{Auto: report.GetAutoRouting(), MinRate: r.minRate}.Decide(previous.topics, samples, interval),
+		updated: now, report: report, byFollower: map[int32]*walbridgev1.Routes{},
+		slowness: map[int32]routing.Slowness{},
+		topics:   policy.Decide(previous.topics, samples, interval),
 	}
 	lags := map[int32]time.Duration{}
 	for _, t := range report.GetTopics() {
@@ -104,7 +106,9 @@ func (r *router) update(now time.Time, md *clusterMetadata, report *walbridgev1.
 		}
 		for _, f := range t.GetFollowers() {
 			routes := next.routesOf(f.GetBrokerId())
-			routes.Topics = append(routes.Topics, &walbridgev1.RelayedTopic{Name: t.GetName(), LaggingPartitions: f.GetLaggingPartitions()})
+			routes.Topics = append(routes.Topics, &walbridgev1.RelayedTopic{
+				Name: t.GetName(), LaggingPartitions: f.GetLaggingPartitions(),
+			})
 			next.byFollower[f.GetBrokerId()] = routes
 			lags[f.GetBrokerId()] = max(lags[f.GetBrokerId()], time.Duration(f.GetLagMillis())*time.Millisecond)
 		}
@@ -164,9 +168,12 @@ func (r *router) status(now time.Time) []*walbridgev1.TopicRoute {
 	for _, t := range table.report.GetTopics() {
 		route := table.topics[routing.TopicID(t.GetTopicId())]
 		routes = append(routes, &walbridgev1.TopicRoute{
-			Topic: t.GetName(), Relayed: route.Relayed, Reason: route.Reason, BytesPerSecond: float64(int64(route.Rate)),
+			Topic: t.GetName(), Relayed: route.Relayed, Reason: route.Reason,
+			BytesPerSecond: float64(int64(route.Rate)),
 		})
 	}
-	slices.SortStableFunc(routes, func(a, b *walbridgev1.TopicRoute) int { return cmp.Compare(b.BytesPerSecond, a.BytesPerSecond) })
+	slices.SortStableFunc(routes, func(a, b *walbridgev1.TopicRoute) int {
+		return cmp.Compare(b.BytesPerSecond, a.BytesPerSecond)
+	})
 	return routes[:min(len(routes), maxStatusRoutes)]
 }

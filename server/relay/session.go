@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -20,7 +19,7 @@ import (
 const agentGracePeriod = 200 * time.Millisecond
 
 // Session implements walbridge.v1.RelayService.
-func (r *Relay) Session(stream grpc.BidiStreamingServer[walbridgev1.SessionRequest, walbridgev1.SessionResponse]) error {
+func (r *Relay) Session(stream walbridgev1.RelayService_SessionServer) error {
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)
 	go func() { cancel(r.receiveMetadata(stream)) }()
@@ -29,10 +28,13 @@ func (r *Relay) Session(stream grpc.BidiStreamingServer[walbridgev1.SessionReque
 		leaders, changed := r.links.leaders()
 		next := timer.next(time.Now())
 		response := &walbridgev1.SessionResponse{
-			Leaders: slices.Sorted(maps.Keys(leaders)), HeartbeatTimeoutMillis: uint32((next + agentGracePeriod).Milliseconds()),
-			Routes: maps.Clone(leaders), ReportTraffic: r.router.hasFollowers(time.Now()),
+			Leaders:                slices.Sorted(maps.Keys(leaders)),
+			HeartbeatTimeoutMillis: uint32((next + agentGracePeriod).Milliseconds()),
+			Routes:                 maps.Clone(leaders), ReportTraffic: r.router.hasFollowers(time.Now()),
 		}
-		maps.DeleteFunc(response.Routes, func(leader int32, routes *walbridgev1.Routes) bool { return sent[leader] == routes })
+		maps.DeleteFunc(response.Routes, func(leader int32, routes *walbridgev1.Routes) bool {
+			return sent[leader] == routes
+		})
 		sent = leaders
 		if err := stream.Send(response); err != nil {
 			return err
@@ -53,7 +55,7 @@ func (r *Relay) Session(stream grpc.BidiStreamingServer[walbridgev1.SessionReque
 
 // receiveMetadata applies the agent's updates until the stream ends. It then clears the metadata, so that the daemon
 // rejects new fetchers.
-func (r *Relay) receiveMetadata(stream grpc.BidiStreamingServer[walbridgev1.SessionRequest, walbridgev1.SessionResponse]) error {
+func (r *Relay) receiveMetadata(stream walbridgev1.RelayService_SessionServer) error {
 	var last *clusterMetadata
 	defer func() {
 		if last != nil && r.metadata.CompareAndSwap(last, nil) {
@@ -67,7 +69,7 @@ func (r *Relay) receiveMetadata(stream grpc.BidiStreamingServer[walbridgev1.Sess
 		}
 		if m.GetClusterId() != r.opts.ClusterID || m.GetBrokerId() != r.opts.BrokerID {
 			return status.Errorf(codes.FailedPrecondition,
-				"identity mismatch: the agent is broker %d of cluster %q, but this daemon serves broker %d of cluster %q",
+				"identity mismatch: agent is broker %d of cluster %q, but this daemon serves broker %d of cluster %q",
 				m.GetBrokerId(), m.GetClusterId(), r.opts.BrokerID, r.opts.ClusterID)
 		}
 		last = newClusterMetadata(m, r.opts.TLS != nil)

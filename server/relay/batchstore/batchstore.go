@@ -126,10 +126,10 @@ func (s *Store) Put(ctx context.Context, r Response, followers Followers) ([]wir
 		if err := g.await(ctx, s.opts.WriteTimeout); err != nil {
 			return nil, fmt.Errorf("%w: zone %s: %w", ErrWriteFailed, g.zone.name, err)
 		}
-		x := g.result.Extent
+		x, entry := g.result.Extent, g.result.Entries[batch.location.section]
 		pointers = appendPointer(pointers, wire.Pointer{
 			At: batch.at, Length: batch.length, Object: wire.Object{Zone: g.zone.name, ID: x.Object},
-			Position: x.Position + int64(g.result.Entries[batch.location.section].Position) + int64(batch.location.offset),
+			Position: x.Position + int64(entry.Position) + int64(batch.location.offset),
 		})
 	}
 	s.mu.Lock()
@@ -160,7 +160,9 @@ type batchRef struct {
 
 // plan looks up the batches, applies the cost policy, and adds the missing ones to the pending group. If it creates
 // that group, it returns it, and the caller must write it.
-func (s *Store) plan(now time.Time, r Response, followers Followers) (batches []batchRef, created *writeGroup, err error) {
+func (s *Store) plan(
+	now time.Time, r Response, followers Followers,
+) (batches []batchRef, created *writeGroup, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.index.rotate(now)
@@ -193,7 +195,8 @@ func (s *Store) plan(now time.Time, r Response, followers Followers) (batches []
 	}
 	s.newBytes = s.newBytes.Add(now, fresh)
 	cadence, worthwhile := s.opts.Policy.Cadence(cost.Load{
-		Rate: s.newBytes.Rate(now), Ready: missing, Reads: s.reads.Rate(now) / max(s.writes.Rate(now), 1), Stored: s.stored,
+		Rate: s.newBytes.Rate(now), Ready: missing,
+		Reads: s.reads.Rate(now) / max(s.writes.Rate(now), 1), Stored: s.stored,
 	})
 	zone := s.chooseZone(now)
 	s.stored = worthwhile && zone != nil
@@ -209,14 +212,17 @@ func (s *Store) plan(now time.Time, r Response, followers Followers) (batches []
 	if s.pending != nil && s.waiting >= followers.Fetchers {
 		s.pending.markComplete()
 	}
-	if s.pending != nil && r.Behind && slices.ContainsFunc(batches, func(batch batchRef) bool { return batch.location.group == s.pending }) {
+	isPending := func(batch batchRef) bool { return batch.location.group == s.pending }
+	if s.pending != nil && r.Behind && slices.ContainsFunc(batches, isPending) {
 		s.pending.flush()
 	}
 	return batches, created, nil
 }
 
 // add adds the missing batches to the pending group, and returns the group if it is new. The caller holds mu.
-func (s *Store) add(now time.Time, zone *zone, cadence cost.Cadence, response []byte, batches []batchRef) (created *writeGroup) {
+func (s *Store) add(
+	now time.Time, zone *zone, cadence cost.Cadence, response []byte, batches []batchRef,
+) (created *writeGroup) {
 	if s.pending != nil && (s.pending.zone != zone || s.pending.bytes >= maxGroupBytes) {
 		s.pending.markComplete()
 		s.pending = nil

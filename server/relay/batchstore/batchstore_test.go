@@ -23,7 +23,7 @@ import (
 const writeTimeout = 50 * time.Millisecond
 
 // withStore runs f in a synctest bubble, with a Store that writes at most every 10 ms.
-func withStore(t *testing.T, minObjectSize int64, buckets []backends.Bucket, f func(t *testing.T, s *batchstore.Store)) {
+func withStore(t *testing.T, minObjectSize int64, buckets []backends.Bucket, f func(*testing.T, *batchstore.Store)) {
 	synctest.Test(t, func(t *testing.T) {
 		o := batchstore.Options{
 			Identity: frame.Identity{ClusterID: "c", BrokerID: 1, Incarnation: 1}, WriteTimeout: writeTimeout,
@@ -264,7 +264,8 @@ func TestFailoverOnWriteTimeout(t *testing.T) {
 	withStore(t, 1, buckets, func(t *testing.T, s *batchstore.Store) {
 		plan.Set(faulty.Faults{Hang: 1}, faulty.Append)
 		start := time.Now()
-		if _, err := put(t, s, response(0)); !errors.Is(err, batchstore.ErrWriteFailed) || time.Since(start) != writeTimeout {
+		_, err := put(t, s, response(0))
+		if !errors.Is(err, batchstore.ErrWriteFailed) || time.Since(start) != writeTimeout {
 			t.Errorf("%v after %v, want ErrWriteFailed after %v", err, time.Since(start), writeTimeout)
 		}
 		pointers, err := put(t, s, response(0))

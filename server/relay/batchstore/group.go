@@ -90,7 +90,8 @@ func (g *writeGroup) add(batch batchRef, h recordbatch.Header, response []byte) 
 	}
 	g.sections = append(g.sections, frame.Section{
 		Entry: &framev1.Entry{
-			TopicId: batch.partition.TopicID[:], Partition: batch.partition.Partition, Relayed: true, LeaderEpoch: h.LeaderEpoch,
+			TopicId: batch.partition.TopicID[:], Partition: batch.partition.Partition,
+			Relayed: true, LeaderEpoch: h.LeaderEpoch,
 			BaseOffset: h.BaseOffset, LastOffset: h.LastOffset, Length: uint32(batch.length),
 		},
 		Chunks: [][]byte{response[begin:end]},

@@ -17,7 +17,10 @@ type key struct {
 }
 
 func keyOf(topic [16]byte, partition int32, h recordbatch.Header, present int) key {
-	return key{topic: topic, partition: partition, epoch: h.LeaderEpoch, base: h.BaseOffset, crc: h.CRC, size: h.Size, present: present}
+	return key{
+		topic: topic, partition: partition, epoch: h.LeaderEpoch, base: h.BaseOffset,
+		crc: h.CRC, size: h.Size, present: present,
+	}
 }
 
 // location is a batch's position in a write group. group is nil if the batch was sent inline.

@@ -99,7 +99,9 @@ func TestManyBrokers(t *testing.T) {
 							r := batchstore.Response{Follower: int32(f), Bytes: relaytest.Response(0, response...)}
 							r.Partitions, _ = kafkaproto.ParseResponse(r.Bytes)
 							began := time.Now()
-							pointers, err := s.Put(t.Context(), r, batchstore.Followers{Brokers: len(fetches), Fetchers: len(fetches)})
+							pointers, err := s.Put(t.Context(), r, batchstore.Followers{
+								Brokers: len(fetches), Fetchers: len(fetches),
+							})
 							took := time.Since(began)
 							time.Sleep(4 * time.Millisecond) // The follower's read latency.
 							if began.Sub(start) < warm {
@@ -125,8 +127,10 @@ func TestManyBrokers(t *testing.T) {
 				produced := rate * seconds / 1e9
 				amplification := read / (needed - inline)
 				t.Logf("%d followers: read amplification %.2f, %.0f writes and %.0f reads a second, $%.4f per GB; "+
-					"the store adds %v to a response, %.1f %% sent inline", len(fetches), amplification, writes/seconds, reads/seconds,
-					dollars/produced, (waited / time.Duration(responses)).Round(100*time.Microsecond), 100*inline/needed)
+					"the store adds %v to a response, %.1f %% sent inline",
+					len(fetches), amplification, writes/seconds, reads/seconds,
+					dollars/produced, (waited / time.Duration(responses)).Round(100*time.Microsecond),
+					100*inline/needed)
 				if amplification > 1.25 {
 					t.Errorf("read amplification = %.2f, want 1.25 at most", amplification)
 				}

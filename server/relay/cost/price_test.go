@@ -34,7 +34,8 @@ func TestDollars(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := aws.Prices.Dollars(cost.Usage{
-		cost.Writes: 1e6, cost.Reads: 9e6, cost.Written: 1e6 * 10 << 10, cost.Read: 9e6 * 10 << 10, cost.StoredMonth: 10 << 30,
+		cost.Writes: 1e6, cost.Reads: 9e6, cost.Written: 1e6 * 10 << 10,
+		cost.Read: 9e6 * 10 << 10, cost.StoredMonth: 10 << 30,
 	})
 	if math.Abs(got-2.58) > 0.005 {
 		t.Errorf("$%.3f, want $2.58", got)

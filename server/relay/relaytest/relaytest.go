@@ -161,11 +161,11 @@ func (h *Host) start(opts Options, port string) (err error) {
 	}
 	go h.serveBroker()
 	if opts.Daemon != nil {
-		daemon, err := opts.Daemon(h.ID, net.JoinHostPort(h.ip, port))
-		if err == nil {
+		daemon, daemonErr := opts.Daemon(h.ID, net.JoinHostPort(h.ip, port))
+		if daemonErr == nil {
 			h.Agent = walbridgev1.NewRelayServiceClient(daemon)
 		}
-		return err
+		return daemonErr
 	}
 	h.Metrics = prometheus.NewPedanticRegistry()
 	h.Relay, err = relay.New(relay.Options{
@@ -181,8 +181,8 @@ func (h *Host) start(opts Options, port string) (err error) {
 	h.done.Go(func() { h.Relay.Run(ctx) })
 	h.done.Go(func() {
 		id := frame.Identity{ClusterID: ClusterID, BrokerID: h.ID, Incarnation: 1}
-		if err := h.Relay.RunStore(ctx, id); err != nil {
-			opts.Logger.Error("batch store failed", "err", err)
+		if storeErr := h.Relay.RunStore(ctx, id); storeErr != nil {
+			opts.Logger.Error("batch store failed", "err", storeErr)
 		}
 	})
 

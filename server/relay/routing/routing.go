@@ -19,8 +19,8 @@ const (
 	// minTopicShare is the fraction of Policy.MinRate below which a topic saves too little to justify delaying its
 	// consumers: 0.1 MB/s by default, or $10 a month with RF=3 on AWS.
 	minTopicShare = 1.0 / 64
-	// A topic stays direct for a hold time after each acks=all request. The hold doubles whenever such a request finds the
-	// topic relayed, so that a periodic producer does not make the route flap.
+	// A topic stays direct for a hold time after each acks=all request. The hold doubles whenever such a request finds
+	// the topic relayed, so that a periodic producer does not make the route flap.
 	minHold = 30 * time.Second
 	maxHold = time.Hour
 )
@@ -61,7 +61,9 @@ type Route struct {
 
 // Decide returns the route of every sampled topic after an interval, which must be positive. It does not modify its
 // arguments.
-func (p Policy) Decide(previous map[TopicID]Route, samples map[TopicID]Sample, interval time.Duration) map[TopicID]Route {
+func (p Policy) Decide(
+	previous map[TopicID]Route, samples map[TopicID]Sample, interval time.Duration,
+) map[TopicID]Route {
 	routes := make(map[TopicID]Route, len(samples))
 	var candidates []TopicID
 	var total float64 // of the topics that would share objects
@@ -140,7 +142,8 @@ func (p Policy) routeByVolume(r Route, total float64, interval time.Duration) Ro
 	case r.Rate < need*minTopicShare:
 		r.Reason = fmt.Sprintf("low volume: below %.2g MB/s", need*minTopicShare/1e6)
 	case total < need:
-		r.Reason = fmt.Sprintf("low volume: this broker's eligible topics total %.2f MB/s, below %.2f MB/s", total/1e6, need/1e6)
+		r.Reason = fmt.Sprintf("low volume: this broker's eligible topics total %.2f MB/s, below %.2f MB/s",
+			total/1e6, need/1e6)
 	default:
 		worthwhile, delay = true, enterDelay
 		r.Reason = "high volume with acks=0 or acks=1"
@@ -156,8 +159,8 @@ func (p Policy) routeByVolume(r Route, total float64, interval time.Duration) Ro
 // slowLimit is how long a follower may be slow before it falls back.
 const slowLimit = 3 * time.Second
 
-// Slowness detects a follower that keeps up through the relay, but with more delay than object storage explains, as behind a
-// CPU-throttled daemon. It is the time spent above the expected lag minus the time spent below, and never negative.
+// Slowness detects a follower that keeps up through the relay, but with more delay than object storage explains, as
+// behind a CPU-throttled daemon. It is the time spent above the expected lag minus the time spent below, and never
 type Slowness time.Duration
 
 // Observe returns the slowness after an interval, and whether the follower should fall back, which resets it.

@@ -36,7 +36,10 @@ func (l *leader) run(d time.Duration, topics ...routing.Sample) routing.Route {
 }
 
 func acks1(mbPerSecond float64) routing.Sample {
-	return routing.Sample{Rule: walbridgev1.TopicRule_TOPIC_RULE_NONE, Bytes: uint64(mbPerSecond * 1e6 * interval.Seconds()), CrossAZ: true}
+	return routing.Sample{
+		Rule:  walbridgev1.TopicRule_TOPIC_RULE_NONE,
+		Bytes: uint64(mbPerSecond * 1e6 * interval.Seconds()), CrossAZ: true,
+	}
 }
 
 func acksAll(mbPerSecond float64) routing.Sample {
@@ -77,7 +80,9 @@ func TestRouting(t *testing.T) {
 		"invalid configuration":   {with("UNSPECIFIED", acks1(20)), acks1(0), false, "invalid"},
 		"replicas in a single AZ": {with("TOPIC_ENABLED", routing.Sample{Bytes: 1e8}), acks1(0), false, "another rack"},
 	} {
-		t.Run(name, func(t *testing.T) { expect(t, newLeader().run(time.Minute, c.topic, c.other), c.relayed, c.reason) })
+		t.Run(name, func(t *testing.T) {
+			expect(t, newLeader().run(time.Minute, c.topic, c.other), c.relayed, c.reason)
+		})
 	}
 	t.Run("automatic routing off", func(t *testing.T) {
 		l := newLeader()

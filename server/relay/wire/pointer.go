@@ -138,7 +138,9 @@ func CoalesceReads(pointers []Pointer) []RangedRead {
 			}
 		}
 		waste = 0
-		reads = append(reads, RangedRead{Object: p.Object, Position: p.Position, Length: p.Length, Pointers: sorted[i : i+1]})
+		reads = append(reads, RangedRead{
+			Object: p.Object, Position: p.Position, Length: p.Length, Pointers: sorted[i : i+1],
+		})
 	}
 	return reads
 }

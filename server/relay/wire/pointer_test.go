@@ -45,7 +45,7 @@ func TestResponseRoundTrip(t *testing.T) {
 			t.Fatal(err)
 		}
 		var m relayv1.Response
-		if err := proto.Unmarshal(encoded, &m); err != nil {
+		if err = proto.Unmarshal(encoded, &m); err != nil {
 			t.Fatal(err)
 		}
 		got, missing, err := DecodeResponse(&m, 3, bytes.Repeat([]byte{0xff}, len(response)), len(response))
@@ -82,7 +82,8 @@ func TestCoalesceReads(t *testing.T) {
 func FuzzDecode(f *testing.F) {
 	response := []byte("a response with some batches in it")
 	encoded, _ := proto.Marshal(EncodeResponse(response, []Pointer{
-		{At: 2, Length: 8, Object: object("a", 1), Position: 100}, {At: 16, Length: 4, Object: object("a", 1), Position: 7},
+		{At: 2, Length: 8, Object: object("a", 1), Position: 100},
+		{At: 16, Length: 4, Object: object("a", 1), Position: 7},
 	}))
 	f.Add(encoded)
 	f.Fuzz(func(t *testing.T, b []byte) {
