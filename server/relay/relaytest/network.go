@@ -19,6 +19,8 @@ type MemNetwork struct {
 	listeners sync.Map // *memListener by address
 }
 
+func (n *MemNetwork) nextPort() int { return 10_000 + int(n.ports.Add(1)) }
+
 // Listen implements relay.Network. It replaces any previous listener on the address.
 func (n *MemNetwork) Listen(address string) (net.Listener, error) {
 	addr, err := net.ResolveTCPAddr("tcp", address)
@@ -26,7 +28,7 @@ func (n *MemNetwork) Listen(address string) (net.Listener, error) {
 		return nil, err
 	}
 	if addr.Port == 0 {
-		addr.Port = 10_000 + int(n.ports.Add(1))
+		addr.Port = n.nextPort()
 	}
 	l := &memListener{Listener: bufconn.Listen(socketBuffer), addr: addr, source: make(chan net.Addr, 1)}
 	n.listeners.Store(addr.String(), l)

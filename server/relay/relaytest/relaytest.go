@@ -26,6 +26,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/integration/harness/process"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/relay"
@@ -373,9 +374,12 @@ func Response(highWatermark int64, partitions ...[]byte) []byte {
 
 // freePort returns a port that is free on all addresses.
 func freePort(network relay.Network) (int, error) {
-	l, err := network.Listen("0.0.0.0:0")
+	if mem, ok := network.(*MemNetwork); ok {
+		return mem.nextPort(), nil
+	}
+	ports, err := process.FreePorts(1)
 	if err != nil {
 		return 0, err
 	}
-	return l.Addr().(*net.TCPAddr).Port, l.Close()
+	return ports[0], nil
 }
