@@ -94,6 +94,20 @@ func TestAgentHeartbeatTimeout(t *testing.T) {
 	})
 }
 
+// Disabling the relay notifies the agent immediately and does not interrupt connected fetchers.
+func TestDisable(t *testing.T) {
+	withCluster(t, func(t *testing.T, f *fixture) {
+		f.fetchNext()
+		start := time.Now()
+		f.follower.Metadata.Enabled = false
+		f.report(f.follower)
+		require.NoError(t, f.follower.AwaitLeaders(0))
+		require.Zero(t, time.Since(start))
+		require.False(t, peer(f.follower).FallbackActive)
+		f.fetchNext()
+	})
+}
+
 // A graceful shutdown notifies active followers within 0.1 s, and serves their fetchers until they disconnect.
 func TestDrain(t *testing.T) {
 	for host, want := range []time.Duration{100 * time.Millisecond, 0} {

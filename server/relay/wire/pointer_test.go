@@ -23,9 +23,7 @@ func TestResponseRoundTrip(t *testing.T) {
 	random := rand.New(rand.NewPCG(seed, 0))
 	for range 60 {
 		response := make([]byte, random.IntN(200_000))
-		for i := range response {
-			response[i] = byte(random.Uint32())
-		}
+		_, _ = rand.NewChaCha8([32]byte{byte(random.Uint32())}).Read(response)
 		store := map[Object][]byte{object("a", 1): nil, object("a", 2): nil, object("b", 1): nil}
 		var pointers []Pointer
 		for at := 0; at < len(response); {
