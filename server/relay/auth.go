@@ -59,8 +59,7 @@ func (r *Relay) checkFollower(h *relayv1.Handshake) error {
 	}
 	if h.GetSecurityProtocol() != md.protocol {
 		return fmt.Errorf("security protocol mismatch: broker %d uses %s, broker %d uses %s",
-			h.GetFollower(), h.GetSecurityProtocol(),
-			r.opts.BrokerID, md.protocol)
+			h.GetFollower(), h.GetSecurityProtocol(), r.opts.BrokerID, md.protocol)
 	}
 	rejected, ok := r.rejections.Load(h.GetFollower())
 	if ok && time.Since(rejected.(*brokerRejectedError).at) < retryDelay {

@@ -272,9 +272,8 @@ func (f *followerSide) rebuild(
 		if len(reads) > 0 {
 			zone = reads[0].Object.Zone
 		}
-		return nil,
-			zone, fmt.Errorf("response of %d bytes: CRC-32C %08x, want %08x: %w", len(response), got, m.GetCrc32C(),
-				backends.ErrChecksum)
+		return nil, zone, fmt.Errorf("response of %d bytes: CRC-32C %08x, want %08x: %w",
+			len(response), got, m.GetCrc32C(), backends.ErrChecksum)
 	}
 	f.stats.addReads(f.leader, reads, time.Since(start))
 	return response, "", nil

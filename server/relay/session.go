@@ -30,7 +30,8 @@ func (r *Relay) Session(stream walbridgev1.RelayService_SessionServer) error {
 		response := &walbridgev1.SessionResponse{
 			Leaders:                slices.Sorted(maps.Keys(leaders)),
 			HeartbeatTimeoutMillis: uint32((next + agentGracePeriod).Milliseconds()),
-			Routes:                 maps.Clone(leaders), ReportTraffic: r.router.hasFollowers(time.Now()),
+			Routes:                 maps.Clone(leaders),
+			ReportTraffic:          r.router.hasFollowers(time.Now()),
 		}
 		maps.DeleteFunc(response.Routes, func(leader int32, routes *walbridgev1.Routes) bool {
 			return sent[leader] == routes

@@ -161,6 +161,7 @@ const slowLimit = 3 * time.Second
 
 // Slowness detects a follower that keeps up through the relay, but with more delay than object storage explains, as
 // behind a CPU-throttled daemon. It is the time spent above the expected lag minus the time spent below, and never
+// negative.
 type Slowness time.Duration
 
 // Observe returns the slowness after an interval, and whether the follower should fall back, which resets it.

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/integration/harness/sim"
 	relayv1 "github.com/walbridge/walbridge/proto/walbridge/relay/v1"
 	"github.com/walbridge/walbridge/server/frame"
 )
@@ -18,9 +19,7 @@ func object(zone string, n byte) Object {
 
 // Any set of pointers reconstructs the original response.
 func TestResponseRoundTrip(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
-	random := rand.New(rand.NewPCG(seed, 0))
+	random := rand.New(rand.NewPCG(sim.Seed(t), 0))
 	for range 60 {
 		response := make([]byte, random.IntN(200_000))
 		_, _ = rand.NewChaCha8([32]byte{byte(random.Uint32())}).Read(response)
