@@ -18,7 +18,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/combine"
+	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/daemon"
 )
 
@@ -75,11 +75,13 @@ func startInProcessDaemon(zones []*discardBucket, linger time.Duration) (*endpoi
 }
 
 func daemonOptions(cluster string, zones []*discardBucket, linger time.Duration, ready func()) daemon.Options {
+	c := config.Default()
+	c.ClusterID, c.BrokerID, c.Quorum = cluster, brokerID, len(zones)/2+1
+	c.Combine.Linger, c.Combine.MaxFramesPerObject = config.Duration(linger), 1
+	c.Timeouts.Drain = config.Duration(5 * time.Second)
 	o := daemon.Options{
-		ClusterID: cluster, BrokerID: brokerID, Version: "bench",
-		MaxInflightBytes: 128 << 20, MaxCopyBytes: 32 << 20, CopyTimeout: 10 * time.Second, DrainTimeout: 5 * time.Second,
-		Combine: combine.Options{Linger: linger, MaxFrameBytes: 4 << 20},
-		Logger:  slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry(), Ready: ready,
+		Config: c, Version: "bench",
+		Logger: slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry(), OnReady: ready,
 	}
 	for i, z := range zones {
 		o.Zones = append(o.Zones, backends.Zone{Name: string(rune('a' + i)), Bucket: z})

@@ -135,7 +135,7 @@ func TestMutualTLS(t *testing.T) {
 		require.Equal(t, "new", connect(t, newClient.TLS))
 
 		writeFile(t, dir+"/server.key", "not a key")
-		reload(t, d, "reload failed; nothing changed", "tls.key")
+		reload(t, d, "reload failed; keeping the current configuration", "tls.key")
 		require.Equal(t, "new", connect(t, newClient.TLS))
 	})
 }

@@ -29,7 +29,7 @@ func Parse(path string, b []byte, environ []string, checkZone func(zoneURL strin
 	if err != nil {
 		return nil, err
 	}
-	if err := c.applyEnvironment(environ); err != nil {
+	if err = c.applyEnvironment(environ); err != nil {
 		v.errs = append(v.errs, keyError{error: err})
 	}
 	if c.Quorum == 0 {
@@ -45,20 +45,26 @@ func Parse(path string, b []byte, environ []string, checkZone func(zoneURL strin
 	return c, nil
 }
 
+// Default returns the default values in [Keys]. The required keys, Quorum and LocalZone are unset.
+func Default() *Config {
+	c := &Config{BrokerID: -1}
+	if err := yaml.Unmarshal([]byte(defaults()), c); err != nil {
+		panic(fmt.Sprintf("invalid default in Keys: %v", err))
+	}
+	return c
+}
+
 // decode unmarshals the file on top of the defaults. The YAML library stops at the first invalid value, so decode
 // records the error, removes the key and retries in order to report all errors.
 func (v *validator) decode() (*Config, error) {
 	for {
-		c := Config{BrokerID: -1}
-		if err := yaml.Unmarshal([]byte(defaults()), &c); err != nil {
-			return nil, fmt.Errorf("parse defaults: %w", err)
-		}
+		c := Default()
 		if len(v.file.Docs) == 0 || v.file.Docs[0].Body == nil {
-			return &c, nil
+			return c, nil
 		}
-		err := yaml.NodeToValue(v.file.Docs[0].Body, &c, yaml.Strict())
+		err := yaml.NodeToValue(v.file.Docs[0].Body, c, yaml.Strict())
 		if err == nil {
-			return &c, nil
+			return c, nil
 		}
 		m := explain(v.path, v.file, err)
 		v.errs = append(v.errs, m)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
@@ -29,18 +30,14 @@ func TestAgentReports(t *testing.T) {
 			IneligiblePartitions: []*walbridgev1.IneligiblePartition{{Topic: "compacted", Reason: "is compacted"}}, Unrestorable: []string{"orders-1"},
 		}
 		_, err := r.client.ReportAgent(t.Context(), &walbridgev1.ReportAgentRequest{ClusterId: cluster, BrokerId: broker, Report: last})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 	}
 	st := r.status(t)
 	if !proto.Equal(st.GetAgent().GetReport(), last) || st.GetAgent().GetTime() == nil || !st.GetHealthy() {
 		t.Errorf("got %v, want %v", st.GetAgent(), last)
 	}
 	families, err := registry.Gather()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	got := map[string]float64{}
 	for _, f := range families {
 		got[f.GetName()] = f.GetMetric()[0].GetGauge().GetValue()
@@ -54,17 +51,17 @@ func TestAgentReports(t *testing.T) {
 	wantError(t, err, codes.InvalidArgument, "INVALID")
 }
 
-// A broker with another id stores nothing. The daemon is then unhealthy, says why, and logs each kind of mismatch once.
-func TestAnotherBrokerIsNotHealthy(t *testing.T) {
+// Requests from another broker are rejected and make the daemon unhealthy. Each distinct mismatch is logged once.
+func TestIdentityMismatch(t *testing.T) {
 	s := section(100)
-	for name, send := range map[string]func(r *running, cluster string, broker int32) error{
-		"copy": func(r *running, cluster string, broker int32) error {
+	for name, send := range map[string]func(r *testDaemon, cluster string, broker int32) error{
+		"copy": func(r *testDaemon, cluster string, broker int32) error {
 			h := header(s)
 			h.ClusterId, h.BrokerId = cluster, broker
 			_, err := r.copySections(t.Context(), h, 100, s)
 			return err
 		},
-		"report": func(r *running, cluster string, broker int32) error {
+		"report": func(r *testDaemon, cluster string, broker int32) error {
 			_, err := r.client.ReportAgent(t.Context(), &walbridgev1.ReportAgentRequest{
 				ClusterId: cluster, BrokerId: broker, Report: &walbridgev1.AgentReport{},
 			})
@@ -89,12 +86,10 @@ func TestAnotherBrokerIsNotHealthy(t *testing.T) {
 	}
 }
 
-func (r *running) status(t *testing.T) *walbridgev1.GetStatusResponse {
+func (r *testDaemon) status(t *testing.T) *walbridgev1.GetStatusResponse {
 	t.Helper()
 	st, err := r.client.GetStatus(t.Context(), &walbridgev1.GetStatusRequest{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return st
 }
 

@@ -2,68 +2,58 @@ package daemon_test
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"io"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/oklog/ulid/v2"
+	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/mem"
-	"github.com/walbridge/walbridge/integration/harness/await"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/daemon"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/incarnation"
 )
 
-// An agent checks after a restart whether the last section of a log is still stored, by its extent. Without it, the agent would upload
-// the log from its start.
-func TestAnExtentIsServedFromTheArchive(t *testing.T) {
+// After a restart, the agent validates its checkpoint by fetching the last extent. If that failed for archived data,
+// it would upload the whole log again.
+func TestFetchFromArchive(t *testing.T) {
 	archive := mem.New(mem.Options{})
-	began := time.Now().Add(-5 * time.Hour)
-	id := frame.ObjectID{Broker: broker, Incarnation: uint32(began.Sub(incarnation.Time(0)).Seconds())}
-	id.ULID = ulid.MustNew(ulid.Timestamp(began.Add(time.Minute)), ulid.DefaultEntropy())
-	var r running
+	origin := time.Now().Add(-5 * time.Hour)
+	id := frame.ObjectID{Broker: broker, Incarnation: uint32(origin.Sub(incarnation.Time(0)).Seconds())}
+	id.ULID = ulid.MustNew(ulid.Timestamp(origin.Add(time.Minute)), ulid.DefaultEntropy())
+	var r testDaemon
 	s := start(t, func(o *daemon.Options) {
 		o.Archive = archive
 		for _, z := range o.Zones {
 			r.zones = append(r.zones, z.Bucket)
 		}
 		r.put(t, id)
-		last := id // What the next start knows of how old the other is.
-		last.ULID = ulid.MustNew(ulid.Timestamp(began.Add(4*time.Hour)), ulid.DefaultEntropy())
+		last := id // GC derives the minimum age of the first object from this one.
+		last.ULID = ulid.MustNew(ulid.Timestamp(origin.Add(4*time.Hour)), ulid.DefaultEntropy())
 		r.put(t, last)
 	})
 	stream, err := s.client.ListCombinedSegments(t.Context(), &walbridgev1.ListCombinedSegmentsRequest{})
 	var stored *walbridgev1.ListCombinedSegmentsResponse
-	for err == nil && stored.GetObject() != id.Name(cluster) { // The archive may have it already.
+	for err == nil && stored.GetObject() != id.Name(cluster) { // It may already be archived.
 		stored, err = stream.Recv()
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	err = await.Until(t.Context(), 10*time.Second, "the zones are empty", func(ctx context.Context) error {
-		sweeps, err := s.client.RunGC(ctx, &walbridgev1.RunGCRequest{})
-		for err == nil {
-			_, err = sweeps.Recv()
+	require.NoError(t, err)
+	eventually(t, "the object has left the zones", func() bool {
+		pass, gcErr := s.client.RunGC(t.Context(), &walbridgev1.RunGCRequest{})
+		for gcErr == nil {
+			_, gcErr = pass.Recv()
 		}
-		if !errors.Is(err, io.EOF) {
-			return err
-		}
-		for _, z := range r.zones {
-			if err := z.ReadAt(ctx, id.Name(cluster), make([]byte, 1), 0); err == nil {
-				return errors.New("a zone has the object")
-			}
-		}
-		return nil
+		return errors.Is(gcErr, io.EOF) && !slices.ContainsFunc(r.zones, func(z backends.Bucket) bool {
+			return z.ReadAt(t.Context(), id.Name(cluster), make([]byte, 1), 0) == nil
+		})
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
 	e := stored.GetIndex().GetEntries()[0]
 	read := func(last int64) ([]byte, error) {
 		stream, err := s.client.FetchLogSegment(t.Context(), &walbridgev1.FetchLogSegmentRequest{

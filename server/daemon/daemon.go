@@ -1,14 +1,18 @@
-// Package daemon assembles and runs the daemon's parts: zones form a quorum, the pool opens objects in it, lanes write
-// frames to them, and the service accepts copies and answers reads. The gRPC server starts first and stops first, so
-// that it can report what the daemon is waiting for, and no request loses a part that it needs.
+// Package daemon assembles and runs the daemon. [Serve] sets up the process. [Run] connects the quorum, writers, relay,
+// GC and gRPC service, and can be embedded in tests and benchmarks.
+//
+// The gRPC server starts before the buckets are reachable, so that status can report startup failures. It stops before
+// the components that its in-flight requests depend on.
 package daemon
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
+	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -16,62 +20,55 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/quorum"
-	"github.com/walbridge/walbridge/pool"
-	"github.com/walbridge/walbridge/server/combine"
+	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/fence"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/incarnation"
+	"github.com/walbridge/walbridge/server/lifecycle/archive"
 	"github.com/walbridge/walbridge/server/lifecycle/gc"
 	"github.com/walbridge/walbridge/server/lifecycle/repair"
 	"github.com/walbridge/walbridge/server/relay"
+	"github.com/walbridge/walbridge/server/relay/batchstore"
+	"github.com/walbridge/walbridge/server/relay/cost"
 	"github.com/walbridge/walbridge/server/rpc"
 )
 
-// Options configure a daemon. Run sets the fields of a part's Options that depend on other parts.
+// Options hold the configuration and dependencies of [Run].
 type Options struct {
-	ClusterID string
-	BrokerID  int32
-	Version   string
-	// Zones are the stores; the daemon closes them. URLs are their addresses by name, without secrets.
-	Zones []backends.Zone
-	URLs  map[string]string
-	// Archive gets what partitions with a single replica need for longer than the retention; the daemon closes it. Default: the
-	// zones keep it.
+	Config  *config.Config
+	Version string
+	// Zones and Archive are the buckets. Archive may be nil.
+	Zones   []backends.Zone
 	Archive backends.Bucket
-
-	Quorum  quorum.Options
-	Combine combine.Options
-	Pool    pool.Options[combine.Object]
-	// Relay is off without an address to listen on.
-	Relay relay.Options
-	// Retention is how long data stays after it was written, at least. Default 1 hour.
-	Retention time.Duration
-
-	// MaxInflightBytes bounds the copies accepted and not yet answered, MaxCopyBytes each of them.
-	MaxInflightBytes, MaxCopyBytes int64
-	// CopyTimeout bounds a copy from its header to its answer, DrainTimeout the time that a stop waits for those accepted.
-	CopyTimeout, DrainTimeout time.Duration
+	// GRPC holds additional server options, such as credentials and tracing.
+	GRPC []grpc.ServerOption
+	// RelayTLS returns the current mTLS configuration of the relay. It is nil without TLS.
+	RelayTLS func() *tls.Config
+	// Prices are used to report the relay's savings. They may be incomplete.
+	Prices cost.Prices
 
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
-	// GRPC are further options of the gRPC server: credentials, tracing.
-	GRPC []grpc.ServerOption
 
-	// Listening is called once requests are answered, Ready once copies are taken, and Stopping once the daemon begins to
-	// stop. Each may be nil.
-	Listening, Ready, Stopping func()
-	// Alive is called every AlivePeriod as long as no lane is stuck; never if AlivePeriod is 0.
-	Alive       func()
-	AlivePeriod time.Duration
+	// OnListening is called when the gRPC server has started, OnReady when it accepts uploads, and OnStopping when
+	// shutdown begins. Each may be nil.
+	OnListening, OnReady, OnStopping func()
+	// OnHeartbeat is called every HeartbeatInterval while no writer is stuck. A zero interval disables it.
+	OnHeartbeat       func()
+	HeartbeatInterval time.Duration
 }
 
-// Run serves on l until ctx ends, then finishes what was accepted, and returns nil. It ends by itself, with a *fence.Error, if
-// the broker's logs were restored on another host. It answers at once, and takes copies
-// as soon as a quorum of zones is available. It closes l and the zones.
+// Run serves on l until ctx is canceled, drains in-flight requests, and closes l and the buckets. Uploads are rejected
+// until a quorum of buckets is available. If the broker is restored on another host, Run stops with an error that wraps
+// [fence.ErrFenced].
 func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 	defer l.Close()
-	opts.Quorum.Logger, opts.Quorum.Registerer = opts.Logger, opts.Registerer
-	zones, err := quorum.New(opts.Zones, opts.Quorum)
+	c := opts.Config
+	zones, err := quorum.New(opts.Zones, quorum.Options{
+		Quorum: c.Quorum, Local: c.LocalZone, ZoneTimeout: time.Duration(c.Timeouts.Write),
+		ReadTimeout: time.Duration(c.Timeouts.Read), MaxLateBytes: int64(c.Limits.StragglerBytes),
+		Logger: opts.Logger, Registerer: opts.Registerer,
+	})
 	if err != nil {
 		return err
 	}
@@ -79,156 +76,173 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 	stored := rpc.Bucket(zones)
 	var archived *gc.Archive
 	if opts.Archive != nil {
-		both, fill, err := newArchive(opts, zones)
-		if err != nil {
+		var tiered *archive.TieredBucket
+		if tiered, archived, err = newArchive(opts, zones); err != nil {
 			return err
 		}
-		defer both.Archive.Close()
-		stored, archived = both, fill
+		defer tiered.Archive.Close()
+		stored = tiered
 	}
-	var running parts
+	var running components
 	defer running.stop()
 	running.start(func(ctx context.Context) { _ = zones.Run(ctx) })
-	lanes := &lanes{}
-	if opts.AlivePeriod > 0 {
-		given := opts // The parts' options are filled in below.
-		running.start(func(ctx context.Context) { signsOfLife(ctx, lanes, given) })
+	var watched watchedWriters
+	if opts.HeartbeatInterval > 0 {
+		running.start(func(ctx context.Context) { runWatchdog(ctx, &watched, opts) })
 	}
 
-	objects := objectsOf(opts, incarnation.NewClock(time.Now()))
-	opts.Relay.Objects = objects
-	followers, err := newRelay(opts)
+	clock := incarnation.NewClock(time.Now())
+	fetchRelay, err := newRelay(opts, clock)
 	if err != nil {
 		return err
 	}
-	var relayed rpc.Relay
-	if followers != nil {
-		relayed = followers
-		running.start(followers.Run)
+	var relayService rpc.Relay
+	if fetchRelay != nil {
+		relayService = fetchRelay
+		running.start(fetchRelay.Run)
+	}
+	urls := map[string]string{}
+	for _, z := range c.Zones {
+		urls[z.Name] = backends.RedactURL(z.URL)
 	}
 	service := rpc.New(rpc.Options{
-		Relay:     relayed,
-		ClusterID: opts.ClusterID, BrokerID: opts.BrokerID, Version: opts.Version,
-		Bucket: stored, HasArchive: archived != nil, URLs: opts.URLs,
-		MaxInflightBytes: opts.MaxInflightBytes, MaxCopyBytes: opts.MaxCopyBytes, CopyTimeout: opts.CopyTimeout,
-		MaxOpenTime: openFor(opts, objects), GRPC: opts.GRPC, Logger: opts.Logger, Registerer: opts.Registerer,
+		Relay: relayService, ClusterID: c.ClusterID, BrokerID: c.BrokerID, Version: opts.Version,
+		Bucket: stored, HasArchive: archived != nil, URLs: urls,
+		MaxInflightBytes: int64(c.Limits.InflightBytes), MaxCopyBytes: int64(c.Limits.CopyBytes),
+		CopyTimeout: time.Duration(c.Timeouts.Copy), MaxOpenTime: maxOpenTime(c),
+		GRPC: opts.GRPC, Logger: opts.Logger, Registerer: opts.Registerer,
 	})
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	front := listen(l, service, opts, func() { cancel(nil) })
-	defer func() { err = errors.Join(err, front.stop()) }()
-	if followers != nil {
+	server := startGRPC(l, service, opts, func() { cancel(nil) })
+	defer func() { err = errors.Join(err, server.stop()) }()
+	if fetchRelay != nil {
 		defer func() {
 			drain, cancel := context.WithTimeout(context.Background(), relayDrainTimeout)
 			defer cancel()
-			followers.Drain(drain)
+			fetchRelay.Drain(drain)
 		}()
 	}
 
-	// The last number is the highest: status shows it, and doctor knows a second daemon by it.
-	replicated, err := claim(ctx, zones, service, opts, incarnation.Replicated)
-	if err != nil {
-		return nil // It was stopped while it waited.
-	}
-	single, err := claim(ctx, zones, service, opts, incarnation.Unreplicated)
-	if err != nil {
+	// Status reports the unreplicated incarnation. It must be the higher one, or doctor detects a second daemon.
+	replicated, ok := claimIncarnation(ctx, zones, service, opts, incarnation.Replicated)
+	if !ok {
 		return nil
 	}
-	guard := fence.NewGuard(fence.Broker{Zones: zones, Cluster: opts.ClusterID, ID: opts.BrokerID})
-	copier, err := newWriters(opts, objects.Clock, zones, replicated, single, guard, cancel)
+	unreplicated, ok := claimIncarnation(ctx, zones, service, opts, incarnation.Unreplicated)
+	if !ok {
+		return nil
+	}
+	guard := fence.NewGuard(fence.Broker{Zones: zones, Cluster: c.ClusterID, ID: c.BrokerID})
+	copier, err := newWriters(opts, clock, zones, replicated, unreplicated, guard, cancel)
 	if err != nil {
 		return err
 	}
 	copier.start(&running)
-	lanes.Store(copier)
+	watched.Store(copier)
 	repairer, err := repair.New(repair.Options{
-		Zones: opts.Zones, Quorum: opts.Quorum.Quorum, Logger: opts.Logger, Registerer: opts.Registerer,
+		Zones: opts.Zones, Quorum: c.Quorum, Logger: opts.Logger, Registerer: opts.Registerer,
 	})
 	if err != nil {
 		return err
 	}
 	running.start(repairer.Run)
-	sweeper := newSweeper(opts, objects, replicated, single, func() *rpc.RetentionPins {
-		ctx, cancel := context.WithTimeout(ctx, rightfulTimeout)
+	collector := newCollector(opts, clock, replicated, unreplicated, func() *rpc.RetentionPins {
+		ctx, cancel := context.WithTimeout(ctx, fenceCheckTimeout)
 		defer cancel()
-		if !guard.IsCurrent(ctx) { // Its agent knows nothing of what is stored since the restore.
+		if !guard.IsCurrent(ctx) { // A fenced broker's pins do not cover the uploads of its replacement.
 			return nil
 		}
 		return service.RetentionPins()
 	}, archived, repairer)
-	running.start(sweeper.Run)
+	running.start(collector.Run)
 	service.Open(rpc.Store{
-		Incarnation: single, Copier: copier, PoolStatus: copier.poolStatus, GC: sweeper, Missing: repairer.Missing,
+		Incarnation: unreplicated, Copier: copier,
+		PoolStatus: copier.poolStatus, GC: collector, Missing: repairer.Missing,
 	})
-	front.ready()
-	if followers != nil {
-		id := frame.Identity{ClusterID: opts.ClusterID, BrokerID: opts.BrokerID, Incarnation: replicated}
+	server.setReady()
+	if fetchRelay != nil {
+		id := frame.Identity{ClusterID: c.ClusterID, BrokerID: c.BrokerID, Incarnation: replicated}
 		running.start(func(ctx context.Context) {
-			if err := followers.RunStore(ctx, id); err != nil {
-				opts.Logger.Error("relay: cannot open the store; followers get their records from the leader's daemon", "err", err)
+			if err := fetchRelay.RunStore(ctx, id); err != nil {
+				opts.Logger.Error("relay: cannot open the buckets; sending all records inline", "err", err)
 			}
 		})
 	}
 	<-ctx.Done()
 	if err := context.Cause(ctx); errors.Is(err, fence.ErrFenced) {
-		opts.Logger.Error("stopping: the broker's logs were restored on another host, so nothing that this one stores counts any more. "+
-			"Stop the broker on this host and keep it stopped", "err", err)
+		opts.Logger.Error("stopping: fenced because the broker was restored on another host. "+
+			"Stop the broker on this host to prevent data loss", "err", err)
 		return err
 	}
 	return nil
 }
 
-// rightfulTimeout bounds how long the zones may take to say whether the broker was restored.
-const rightfulTimeout = 5 * time.Second
+// fenceCheckTimeout bounds the fence check before each GC pass.
+const fenceCheckTimeout = 5 * time.Second
 
-// relayDrainTimeout is how long the brokers' replica fetchers have to move to direct connections: each does with its next
-// request, after half a second if nothing is produced.
+// relayDrainTimeout is the time for replica fetchers to switch to direct connections at shutdown. They switch on their
+// next request, which an idle fetcher sends within 500 ms.
 const relayDrainTimeout = time.Second
 
-// newRelay returns nil if the relay is off.
-func newRelay(opts Options) (*relay.Relay, error) {
-	if opts.Relay.Listen == "" {
+// newRelay returns nil if the relay is disabled.
+func newRelay(opts Options, clock incarnation.Clock) (*relay.Relay, error) {
+	c := opts.Config
+	if c.Relay.Listen == "" {
 		return nil, nil
 	}
-	o := opts.Relay
-	o.ClusterID, o.BrokerID, o.Logger, o.Registerer = opts.ClusterID, opts.BrokerID, opts.Logger, opts.Registerer
-	o.Retention, o.Zones = opts.Retention, quorum.LocalFirst(opts.Zones, opts.Quorum.Local)
-	return relay.New(o)
+	subjects, err := c.Relay.Subjects()
+	if err != nil {
+		return nil, err
+	}
+	return relay.New(relay.Options{
+		ClusterID: c.ClusterID, BrokerID: c.BrokerID, Zones: quorum.LocalFirst(opts.Zones, c.LocalZone),
+		Listen: strings.TrimPrefix(c.Relay.Listen, "tcp://"), StoreTimeout: time.Duration(c.Relay.StoreTimeout),
+		Subjects: subjects, BufferSize: int64(c.Relay.BufferSize),
+		Policy: cost.Policy{
+			Requests: c.Relay.RequestsPerSecond, MinObjectSize: int64(c.Relay.MinObjectSize),
+			Linger: time.Duration(c.Relay.Linger),
+		},
+		Objects: batchstore.Objects{
+			Clock: clock, MaxItemAge: time.Duration(c.Pool.MaxItemAge), Age: time.Duration(c.Combine.ObjectAge),
+		},
+		Retention: time.Duration(c.Retention), TLS: opts.RelayTLS, Prices: opts.Prices,
+		Logger: opts.Logger, Registerer: opts.Registerer,
+	})
 }
 
-// claim takes an incarnation as soon as a quorum of zones lets it. It fails only if ctx ends: a daemon often starts
-// before its network or its file systems are there.
-func claim(ctx context.Context, zones *quorum.Bucket, service *rpc.Service, opts Options, kind incarnation.Kind) (
-	uint32, error,
+// claimIncarnation claims a new incarnation. A daemon often starts before its network or file systems, so claim retries until it
+// succeeds or ctx is canceled.
+func claimIncarnation(ctx context.Context, zones *quorum.Bucket, service *rpc.Service, opts Options, kind incarnation.Kind) (
+	uint32, bool,
 ) {
 	owner := incarnation.Self(opts.Version)
 	owner.Kind = kind
 	const (
-		firstWait, longestWait = 100 * time.Millisecond, time.Second
-		// attempt ends one that hangs, so that zones which are back are found.
-		attempt     = 10 * time.Second
-		logInterval = time.Minute
+		minBackoff, maxBackoff = 100 * time.Millisecond, time.Second
+		attemptTimeout         = 10 * time.Second
+		logInterval            = time.Minute
 	)
-	var logged time.Time
-	for wait := firstWait; ; wait = min(2*wait, longestWait) {
-		one, cancel := context.WithTimeout(ctx, attempt)
-		number, err := incarnation.Claim(one, zones, opts.ClusterID, opts.BrokerID, owner)
+	var lastLog time.Time
+	for backoff := minBackoff; ; backoff = min(2*backoff, maxBackoff) {
+		attemptCtx, cancel := context.WithTimeout(ctx, attemptTimeout)
+		number, err := incarnation.Claim(attemptCtx, zones, opts.Config.ClusterID, opts.Config.BrokerID, owner)
 		cancel()
 		if err == nil {
-			return number, nil
+			return number, true
 		}
 		if ctx.Err() != nil {
-			return 0, ctx.Err()
+			return 0, false
 		}
 		service.SetWaitReason(fmt.Sprintf("a quorum of zones: %v", err))
-		if time.Since(logged) >= logInterval {
-			logged = time.Now()
-			opts.Logger.Warn("waiting for a quorum of zones; copies are rejected until then", "err", err)
+		if time.Since(lastLog) >= logInterval {
+			lastLog = time.Now()
+			opts.Logger.Warn("waiting for a quorum of zones; rejecting uploads", "err", err)
 		}
 		select {
-		case <-time.After(wait):
+		case <-time.After(backoff):
 		case <-ctx.Done():
-			return 0, ctx.Err()
+			return 0, false
 		}
 	}
 }

@@ -3,19 +3,37 @@ package daemon
 import (
 	"os"
 	"runtime/debug"
+
+	"github.com/walbridge/walbridge/server/catalog"
+	"github.com/walbridge/walbridge/server/config"
+	"github.com/walbridge/walbridge/server/lifecycle/archive"
 )
 
-// ballast is never touched, so that it takes no memory, but the garbage collector counts it as alive.
-//
-//lint:ignore U1000 It is there to be alive.
-var ballast []byte
+// ballast counts as live heap, but is never written and so uses no physical memory.
+var ballast []byte //nolint:unused // It only needs to be reachable.
 
-// TuneGC makes garbage collections rare: the daemon keeps little data and forwards much, and every collection shows in
-// the p99 of copies. The heap grows to five times the live data before a collection, instead of twice, and a ballast
-// adds 40 MiB when there is hardly any live data. GOGC and GOMEMLIMIT, if set, take precedence.
+// TuneGC reduces the frequency of Go garbage collections, which dominate the p99 upload latency because the live heap
+// is small and the allocation rate is high. It sets GOGC=400 and raises the minimum heap target by 40 MiB. It has no
+// effect if GOGC or GOMEMLIMIT is set.
 func TuneGC() {
 	if os.Getenv("GOGC") == "" && os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetGCPercent(400)
 		ballast = make([]byte, 8<<20)
 	}
+}
+
+// limitMemory derives Go's soft memory limit from the configured buffer sizes, unless GOMEMLIMIT is set.
+func limitMemory(c *config.Config) {
+	if os.Getenv("GOMEMLIMIT") != "" {
+		return
+	}
+	other := int64(160 << 20)
+	if c.Relay.Listen != "" {
+		other += int64(c.Relay.BufferSize)
+	}
+	if c.Archive != "" {
+		other += archive.Memory
+	}
+	buffers := c.Limits.InflightBytes + catalog.FetchMemory + config.Bytes(len(c.Zones))*c.Limits.StragglerBytes
+	debug.SetMemoryLimit(int64(buffers) + other)
 }

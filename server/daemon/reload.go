@@ -44,7 +44,7 @@ func (r *reloader) run(ctx context.Context) {
 func (r *reloader) reload() {
 	c, allow, err := r.read()
 	if err != nil {
-		r.logger.Error("reload failed; nothing changed", "err", err)
+		r.logger.Error("reload failed; keeping the current configuration", "err", err)
 		return
 	}
 	applied, needRestart := config.Changes(&r.running, c)

@@ -2,32 +2,25 @@ package daemon_test
 
 import (
 	"bytes"
-	"context"
-	"errors"
-	"io"
 	"net"
 	"strings"
 	"testing"
-	"time"
 
+	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/codes"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/segment/segmenttest"
 )
 
-// inFile writes a log segment with b after another batch, and returns b's position.
-func inFile(t *testing.T, partition int, b []byte) *walbridgev1.Source {
+// writeSegment writes a log segment with b after another batch, and returns b's position.
+func writeSegment(t *testing.T, partition int, b []byte) *walbridgev1.Source {
 	t.Helper()
 	before := segmenttest.Batch(0, 100, 1, 5)
 	dir := t.TempDir()
-	if err := segmenttest.LogDir(dir, cluster, broker); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, segmenttest.LogDir(dir, cluster, broker))
 	path, err := segmenttest.Segment(dir, "orders", int32(partition), append(bytes.Clone(before), b...))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return &walbridgev1.Source{Path: path, Position: uint64(len(before))}
 }
 
@@ -38,8 +31,7 @@ func batches() []byte {
 
 // Sections in files and sections in chunks, in any order, are stored in the same way.
 func TestCopyFromFiles(t *testing.T) {
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
-	defer cancel()
+	ctx := t.Context()
 	r := start(t, nil)
 	chunk := section(5000)
 	inLog := batches()
@@ -52,7 +44,7 @@ func TestCopyFromFiles(t *testing.T) {
 			var sources []*walbridgev1.Source
 			for i, file := range files {
 				if file {
-					sections, sources = append(sections, inLog), append(sources, inFile(t, i, inLog))
+					sections, sources = append(sections, inLog), append(sources, writeSegment(t, i, inLog))
 				} else {
 					sections, sources = append(sections, chunk), append(sources, &walbridgev1.Source{})
 					chunks = append(chunks, chunk)
@@ -61,29 +53,16 @@ func TestCopyFromFiles(t *testing.T) {
 			h := header(sections...)
 			h.Sources = sources
 			h.CombinedSegmentId = bytes.Repeat([]byte{byte(len(name))}, 16)
-			answer, err := r.copySections(ctx, h, 700, chunks...)
-			if err != nil {
-				t.Fatal(err)
-			}
+			resp, err := r.copySections(ctx, h, 700, chunks...)
+			require.NoError(t, err)
 			for i, want := range sections {
-				got, err := r.fetch(ctx, answer.GetExtent(), whole(answer.GetEntries()[i]))
+				got, err := r.fetch(ctx, resp.GetExtent(), wholeEntry(resp.GetEntries()[i]))
 				if err != nil || !bytes.Equal(got, want) {
 					t.Errorf("section %d: got %d bytes, %v, want %d", i, len(got), err, len(want))
 				}
 			}
-			list, err := r.client.ListCombinedSegments(ctx, &walbridgev1.ListCombinedSegmentsRequest{})
-			if err != nil {
-				t.Fatal(err)
-			}
-			for {
-				frame, err := list.Recv()
-				if errors.Is(err, io.EOF) {
-					t.Fatal("the frame is not listed")
-				}
-				if err != nil {
-					t.Fatal(err)
-				}
-				if !bytes.Equal(frame.GetExtent(), answer.GetExtent()) {
+			for _, frame := range r.listFrames(t, &walbridgev1.ListCombinedSegmentsRequest{}) {
+				if !bytes.Equal(frame.GetExtent(), resp.GetExtent()) {
 					continue
 				}
 				for i, e := range frame.GetIndex().GetEntries() {
@@ -97,12 +76,13 @@ func TestCopyFromFiles(t *testing.T) {
 				}
 				return
 			}
+			t.Fatal("the frame is not listed")
 		})
 	}
 }
 
-// A section that comes in chunks must be exactly the record batches of its entry, like one from a file.
-func TestCopyRefusesOtherBatches(t *testing.T) {
+// Streamed sections are validated against their entries, like sections read from files.
+func TestCopyRejectsMismatchedBatches(t *testing.T) {
 	r := start(t, nil)
 	for name, tc := range map[string]struct {
 		section []byte
@@ -114,18 +94,18 @@ func TestCopyRefusesOtherBatches(t *testing.T) {
 		"other offsets":   {segmenttest.Batch(101, 9, 4, 1), "starts at offset 101, not 100"},
 		"fewer records":   {segmenttest.Batch(100, 9, 4, 1), "end at offset 108, not 109"},
 		"half a batch":    {section(100)[:80], "says it has 100 bytes, but 80 are left"},
-		"a damaged batch": {damaged(section(100)), "has CRC-32C"},
+		"a damaged batch": {flipLastBit(section(100)), "has CRC-32C"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := r.copySections(t.Context(), header(section(100), tc.section), 30, section(100), tc.section)
 			wantError(t, err, codes.InvalidArgument, "INVALID")
 			if !strings.Contains(err.Error(), "entry 1 (orders-1)") || !strings.Contains(err.Error(), tc.want) {
-				t.Errorf("%v does not say %q", err, tc.want)
+				t.Errorf("%v does not contain %q", err, tc.want)
 			}
 			wantNothingStored(t, r)
 		})
 	}
-	// Batches of an earlier leader are stored with the epoch that the lineage has for them.
+	// Batches of an earlier leader are accepted if they match the leader epoch history.
 	old := segmenttest.Batch(30, 10, 1, 1)
 	h := header(old)
 	h.Entries[0].BaseOffset, h.Entries[0].LastOffset = 30, 39
@@ -134,14 +114,13 @@ func TestCopyRefusesOtherBatches(t *testing.T) {
 	}
 }
 
-func damaged(b []byte) []byte {
+func flipLastBit(b []byte) []byte {
 	b[len(b)-1] ^= 1
 	return b
 }
 
-func TestCopyFromFilesRefuses(t *testing.T) {
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
-	defer cancel()
+func TestCopyRejectsInvalidSources(t *testing.T) {
+	ctx := t.Context()
 	r := start(t, nil)
 	wrong := batches()
 	wrong[len(wrong)-1] ^= 1
@@ -152,10 +131,10 @@ func TestCopyFromFilesRefuses(t *testing.T) {
 		code    codes.Code
 		reason  string
 	}{
-		{"wrong byte", []*walbridgev1.Source{inFile(t, 0, wrong)}, nil, codes.FailedPrecondition, "SOURCE"},
+		{"wrong byte", []*walbridgev1.Source{writeSegment(t, 0, wrong)}, nil, codes.FailedPrecondition, "SOURCE"},
 		{"no file", []*walbridgev1.Source{{Path: "/nowhere/0.log"}}, nil, codes.FailedPrecondition, "SOURCE"},
-		{"more sources than entries", []*walbridgev1.Source{inFile(t, 0, batches()), {}}, nil, codes.InvalidArgument, "INVALID"},
-		{"bytes as well", []*walbridgev1.Source{inFile(t, 0, batches())}, [][]byte{batches()}, codes.InvalidArgument, "INVALID"},
+		{"more sources than entries", []*walbridgev1.Source{writeSegment(t, 0, batches()), {}}, nil, codes.InvalidArgument, "INVALID"},
+		{"both source and chunks", []*walbridgev1.Source{writeSegment(t, 0, batches())}, [][]byte{batches()}, codes.InvalidArgument, "INVALID"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			h := header(batches())
@@ -164,26 +143,17 @@ func TestCopyFromFilesRefuses(t *testing.T) {
 			wantError(t, err, tc.code, tc.reason)
 		})
 	}
-	list, err := r.client.ListCombinedSegments(ctx, &walbridgev1.ListCombinedSegmentsRequest{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if frame, err := list.Recv(); !errors.Is(err, io.EOF) {
-		t.Errorf("got %v, %v; nothing of what was refused may be stored", frame, err)
-	}
+	require.Empty(t, r.list(t, &walbridgev1.ListCombinedSegmentsRequest{}))
 }
 
 // A client on another host would refer to that host's files.
-func TestCopyFromFilesOnlyOnASocketOfThisHost(t *testing.T) {
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
-	defer cancel()
+func TestCopyFromFilesRequiresUnixSocket(t *testing.T) {
+	ctx := t.Context()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	r := startOn(t, l, l.Addr().String(), nil)
+	require.NoError(t, err)
+	r := startOn(t, l, nil)
 	h := header(batches())
-	h.Sources = []*walbridgev1.Source{inFile(t, 0, batches())}
+	h.Sources = []*walbridgev1.Source{writeSegment(t, 0, batches())}
 	_, err = r.copySections(ctx, h, 700)
 	wantError(t, err, codes.FailedPrecondition, "SOURCE")
 }

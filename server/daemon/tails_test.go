@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oklog/ulid/v2"
+	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
@@ -18,13 +19,13 @@ import (
 	"github.com/walbridge/walbridge/server/incarnation"
 )
 
-// tail is what the daemon says of a log.
+// tail is the result of ReadTails for one log.
 type tail struct {
-	from, heldTo int64
-	batches      []byte
+	from, durableEnd int64
+	batches          []byte
 }
 
-func (r *running) tail(t *testing.T, oldest []byte, end int64) (got tail) {
+func (r *testDaemon) tail(t *testing.T, oldest []byte, end int64) (got tail) {
 	t.Helper()
 	log := &walbridgev1.LocalLog{TopicId: id16, StartOffset: 100, EndOffset: end}
 	if end > 100 {
@@ -36,7 +37,7 @@ func (r *running) tail(t *testing.T, oldest []byte, end int64) (got tail) {
 	for err == nil {
 		var m *walbridgev1.ReadTailsResponse
 		m, err = stream.Recv()
-		got.from, got.heldTo = max(got.from, m.GetStartOffset()), max(got.heldTo, m.GetDurableEndOffset())
+		got.from, got.durableEnd = max(got.from, m.GetStartOffset()), max(got.durableEnd, m.GetDurableEndOffset())
 		got.batches = append(got.batches, m.GetChunk()...)
 	}
 	if !errors.Is(err, io.EOF) {
@@ -45,80 +46,70 @@ func (r *running) tail(t *testing.T, oldest []byte, end int64) (got tail) {
 	return got
 }
 
-// A log gets the end that it lacks. What an earlier start of the daemon has stored needs no upload again, if the agent remembers nothing:
-// then the daemon keeps it.
-func TestTails(t *testing.T) {
-	began := time.Now().Add(-time.Hour)
-	id := frame.ObjectID{Broker: broker, Incarnation: uint32(began.Sub(incarnation.Time(0)).Seconds())}
-	id.ULID = ulid.MustNew(ulid.Timestamp(began.Add(time.Minute)), ulid.DefaultEntropy())
+// ReadTails returns the records missing from the end of a log. Without a checkpoint, objects of earlier incarnations
+// are retained, so they count as durable and need not be uploaded again.
+func TestReadTails(t *testing.T) {
+	origin := time.Now().Add(-time.Hour)
+	id := frame.ObjectID{Broker: broker, Incarnation: uint32(origin.Sub(incarnation.Time(0)).Seconds())}
+	id.ULID = ulid.MustNew(ulid.Timestamp(origin.Add(time.Minute)), ulid.DefaultEntropy())
 	s := section(100)
 	r := start(t, func(o *daemon.Options) {
-		var before running
+		var before testDaemon
 		for _, z := range o.Zones {
 			before.zones = append(before.zones, z.Bucket)
 		}
 		before.put(t, id)
 	})
-	if got := r.tail(t, nil, 100); got.from != 100 || !bytes.Equal(got.batches, s) || got.heldTo != 110 {
-		t.Errorf("a log without records: %+v", got)
+	if got := r.tail(t, nil, 100); got.from != 100 || !bytes.Equal(got.batches, s) || got.durableEnd != 110 {
+		t.Errorf("empty log: %+v", got)
 	}
-	if got := r.tail(t, nil, 110); len(got.batches) > 0 || got.heldTo != 110 {
-		t.Errorf("a log that is whole: %+v", got)
+	if got := r.tail(t, nil, 110); len(got.batches) > 0 || got.durableEnd != 110 {
+		t.Errorf("complete log: %+v", got)
 	}
 	extent, err := frame.Extent{Object: id, Length: 200}.AppendBinary(nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got := r.tail(t, extent, 100); !bytes.Equal(got.batches, s) || got.heldTo != 0 {
-		t.Errorf("an agent that remembers something: %+v", got)
+	require.NoError(t, err)
+	if got := r.tail(t, extent, 100); !bytes.Equal(got.batches, s) || got.durableEnd != 0 {
+		t.Errorf("with a checkpoint: %+v", got)
 	}
 	if _, err := r.copySections(t.Context(), header(s), 100, s); err != nil {
 		t.Fatal(err)
 	}
-	if got := r.tail(t, nil, 110); got.heldTo != 0 {
-		t.Errorf("a log of which this start has stored something: %+v", got)
+	if got := r.tail(t, nil, 110); got.durableEnd != 0 {
+		t.Errorf("after an upload by this incarnation: %+v", got)
 	}
 }
 
-// One log waits for a zone that has its only good copy. The others do not.
-func TestATailThatCannotBeReadNow(t *testing.T) {
+// If the only intact replica of a section is unreachable, ReadTails fails for that log alone.
+func TestReadTailsIsolatesFailures(t *testing.T) {
 	r := start(t, nil)
 	s := section(100)
-	if _, err := r.copySections(t.Context(), header(s, s), 100, s, s); err != nil {
-		t.Fatal(err)
-	}
+	resp, err := r.copySections(t.Context(), header(s, s), 100, s, s)
+	require.NoError(t, err)
+	extent, err := frame.ParseExtent(resp.GetExtent())
+	require.NoError(t, err)
+	name := extent.Object.Name(cluster)
 	for _, zone := range r.zones[:2] {
-		for o, err := range zone.List(t.Context(), cluster) {
-			if err != nil {
-				t.Fatal(err)
-			}
-			object := make([]byte, o.Size)
-			if err := zone.ReadAt(t.Context(), o.Name, object, 0); err != nil || o.Size < 200 {
-				continue // Not the frame.
-			}
-			object[len(object)-1] ^= 1 // of the last section
-			_, err := zone.Delete(t.Context(), []string{o.Name})
-			if err := errors.Join(err, backends.Write(t.Context(), zone, o.Name, object)); err != nil {
-				t.Fatal(err)
-			}
-		}
+		object := make([]byte, extent.Length)
+		eventually(t, "the zone has the frame", func() bool { return zone.ReadAt(t.Context(), name, object, 0) == nil })
+		_, err = zone.Delete(t.Context(), []string{name})
+		require.NoError(t, err)
+		require.NoError(t, backends.Write(t.Context(), zone, name, flipLastBit(object))) // corrupts the second section
 	}
 	r.plans[2].Set(faulty.Faults{Fail: 1}, faulty.Read)
-	stream, err := r.client.ReadTails(t.Context(), &walbridgev1.ReadTailsRequest{ClusterId: cluster, BrokerId: broker, Logs: []*walbridgev1.LocalLog{
-		{TopicId: id16, Partition: 0, StartOffset: 100, EndOffset: 100}, {TopicId: id16, Partition: 1, StartOffset: 100, EndOffset: 100},
-	}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	stream, err := r.client.ReadTails(t.Context(), &walbridgev1.ReadTailsRequest{
+		ClusterId: cluster, BrokerId: broker, Logs: []*walbridgev1.LocalLog{
+			{TopicId: id16, Partition: 0, StartOffset: 100, EndOffset: 100},
+			{TopicId: id16, Partition: 1, StartOffset: 100, EndOffset: 100},
+		},
+	})
+	require.NoError(t, err)
 	var bytes, problems [2]int
 	for {
 		m, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
 			break
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		bytes[m.GetLog()] += len(m.GetChunk())
 		problems[m.GetLog()] += min(len(m.GetError()), 1)
 	}

@@ -16,53 +16,65 @@ import (
 	"github.com/walbridge/walbridge/server/incarnation"
 )
 
-// writers store copies. The two kinds of data share neither lanes nor objects, since they are deleted by different rules.
+// writers routes uploads by kind. Replicated and RF=1 data never share an object, because their retention differs.
 type writers struct {
-	replicated, single *writer
-	// guard and fenced are for single replicas: fenced is called when the broker's logs were restored on another host.
-	guard  *fence.Guard
-	fenced func(error)
+	replicated, unreplicated *writer
+	// guard fences RF=1 uploads. onFenced is called when it rejects one.
+	guard    *fence.Guard
+	onFenced func(error)
 }
 
-// writer stores the copies of one kind.
+// writer is the write path of one incarnation.
 type writer struct {
 	*combine.Combiner
 	objects *pool.LoadingQueue[combine.Object]
 }
 
-func newWriters(opts Options, clock incarnation.Clock, zones *quorum.Bucket, replicated, single uint32, guard *fence.Guard,
-	fenced func(error),
+func newWriters(opts Options, clock incarnation.Clock, zones *quorum.Bucket, replicated, unreplicated uint32,
+	guard *fence.Guard, onFenced func(error),
 ) (*writers, error) {
 	r, err := newWriter(opts, clock, zones, incarnation.Replicated, replicated)
 	if err != nil {
 		return nil, err
 	}
-	s, err := newWriter(opts, clock, zones, incarnation.Unreplicated, single)
+	s, err := newWriter(opts, clock, zones, incarnation.Unreplicated, unreplicated)
 	if err != nil {
 		return nil, err
 	}
-	return &writers{replicated: r, single: s, guard: guard, fenced: fenced}, nil
+	return &writers{replicated: r, unreplicated: s, guard: guard, onFenced: onFenced}, nil
 }
 
-func newWriter(opts Options, clock incarnation.Clock, zones *quorum.Bucket, kind incarnation.Kind, number uint32) (*writer, error) {
-	id := frame.Identity{ClusterID: opts.ClusterID, BrokerID: opts.BrokerID, Incarnation: number}
+func newWriter(opts Options, clock incarnation.Clock, zones *quorum.Bucket, kind incarnation.Kind, number uint32) (
+	*writer, error,
+) {
+	c := opts.Config
+	id := frame.Identity{ClusterID: c.ClusterID, BrokerID: c.BrokerID, Incarnation: number}
 	registerer := prometheus.WrapRegistererWith(prometheus.Labels{"kind": kind.Label()}, opts.Registerer)
 	opener := &combine.Opener{Bucket: zones, Identity: id, Clock: clock, Logger: opts.Logger}
-	p := opts.Pool
-	// Most brokers have one kind at most, and the other shall open nothing.
-	p.OnDemand = true
-	p.Load, p.Discard, p.Registerer = opener.Open, opener.Discard, registerer
-	objects := pool.New(p)
-	c := opts.Combine
-	c.Identity, c.Objects, c.Caps, c.Logger, c.Registerer = id, objects, zones.Caps(), opts.Logger, registerer
-	combiner, err := combine.New(c)
+	objects := pool.New(pool.Options[combine.Object]{
+		MinDepth: c.Pool.MinDepth, MaxDepth: c.Pool.MaxDepth, LoadConcurrency: c.Pool.LoadConcurrency,
+		MaxItemAge: time.Duration(c.Pool.MaxItemAge),
+		Load:       opener.Open, Discard: opener.Discard, Registerer: registerer,
+		OnDemand: true, // Most brokers upload at most one kind.
+	})
+	combiner, err := combine.New(combine.Options{
+		Identity: id, Objects: objects, Caps: zones.Caps(), Logger: opts.Logger, Registerer: registerer,
+		Writers: c.Combine.Writers, Linger: time.Duration(c.Combine.Linger), MaxFrameBytes: int64(c.Combine.FrameBytes),
+		MaxCopyBytes: int64(c.Limits.CopyBytes), FrameTimeout: time.Duration(c.Timeouts.Copy),
+		// A backstop: quorum appends normally complete or fail within timeouts.write.
+		AttemptTimeout: time.Duration(c.Timeouts.Write) * 3 / 2,
+		Rotation: combine.Rotation{
+			Appends: c.Combine.MaxFramesPerObject, Bytes: int64(c.Combine.MaxObjectSize),
+			Age: time.Duration(c.Combine.ObjectAge),
+		},
+	})
 	return &writer{combiner, objects}, err
 }
 
-func (w *writers) start(running *parts) {
-	for _, one := range []*writer{w.replicated, w.single} {
-		running.start(one.objects.Run)
-		running.start(one.Run)
+func (w *writers) start(running *components) {
+	for _, each := range []*writer{w.replicated, w.unreplicated} {
+		running.start(each.objects.Run)
+		running.start(each.Run)
 	}
 }
 
@@ -71,41 +83,43 @@ func (w *writers) Copy(ctx context.Context, sections []frame.Section, waited tim
 	if len(sections) > 0 && sections[0].Entry.GetReplicated() {
 		return w.replicated.Copy(ctx, sections, waited)
 	}
-	result, err := w.copySingle(ctx, sections, waited)
+	result, err := w.copyUnreplicated(ctx, sections, waited)
 	if errors.Is(err, fence.ErrFenced) {
-		w.fenced(err)
+		w.onFenced(err)
 	}
 	return result, err
 }
 
-func (w *writers) copySingle(ctx context.Context, sections []frame.Section, waited time.Duration) (combine.Result, error) {
+func (w *writers) copyUnreplicated(ctx context.Context, sections []frame.Section, waited time.Duration) (
+	combine.Result, error,
+) {
 	epoch := int64(-1)
 	for _, s := range sections {
-		if s.Entry.GetRestorable() { // A restore takes nothing else.
+		if s.Entry.GetRestorable() { // Restore ignores other sections, so they need no fencing.
 			epoch = s.Entry.GetBrokerEpoch()
 		}
 	}
 	if epoch < 0 {
-		return w.single.Copy(ctx, sections, waited)
+		return w.unreplicated.Copy(ctx, sections, waited)
 	}
 	if err := w.guard.Admit(ctx, epoch); err != nil {
 		return combine.Result{}, err
 	}
-	result, err := w.single.Copy(ctx, sections, waited)
+	result, err := w.unreplicated.Copy(ctx, sections, waited)
 	if err == nil {
 		err = w.guard.Confirm(ctx, epoch, result.Extent)
 	}
 	return result, err
 }
 
-// Heartbeats returns those of all lanes.
+// Heartbeats returns the state of all frame writers.
 func (w *writers) Heartbeats() []combine.Heartbeat {
-	return append(w.replicated.Heartbeats(), w.single.Heartbeats()...)
+	return append(w.replicated.Heartbeats(), w.unreplicated.Heartbeats()...)
 }
 
-// Stats returns the sums.
+// Stats returns the totals of both kinds.
 func (w *writers) Stats() combine.Stats {
-	a, b := w.replicated.Stats(), w.single.Stats()
+	a, b := w.replicated.Stats(), w.unreplicated.Stats()
 	return combine.Stats{
 		Writers: a.Writers + b.Writers, Busy: a.Busy + b.Busy, Queued: a.Queued + b.Queued, Frames: a.Frames + b.Frames,
 		Bytes: a.Bytes + b.Bytes, Uploads: a.Uploads + b.Uploads, FailedFrames: a.FailedFrames + b.FailedFrames,
@@ -115,8 +129,8 @@ func (w *writers) Stats() combine.Stats {
 
 func (w *writers) poolStatus() *walbridgev1.PoolStatus {
 	st := &walbridgev1.PoolStatus{}
-	for _, one := range []*writer{w.replicated, w.single} {
-		s := one.objects.Stats()
+	for _, each := range []*writer{w.replicated, w.unreplicated} {
+		s := each.objects.Stats()
 		st.Ready += uint32(s.Depth)
 		st.Target += uint32(s.Target)
 		st.Loading += uint32(s.Loading)

@@ -7,32 +7,30 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/codes"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/quorum"
+	"github.com/walbridge/walbridge/server/daemon"
 	"github.com/walbridge/walbridge/server/fence"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/incarnation"
 )
 
-// Each kind of data has an incarnation of its own, whose claim says which it is.
-func TestKindsAreKeptApart(t *testing.T) {
-	r := start(t, nil)
+// Each kind has its own incarnation, whose claim records the kind.
+func TestSeparateIncarnationPerKind(t *testing.T) {
+	r := start(t, func(o *daemon.Options) { o.Config.Quorum = 3 }) // The test reads the claims from one zone.
 	s := section(100)
 	kinds := map[incarnation.Kind]uint32{}
 	for range 3 {
 		for _, kind := range []incarnation.Kind{incarnation.Replicated, incarnation.Unreplicated} {
 			h := header(s)
 			h.Entries[0].Replicated = kind == incarnation.Replicated
-			answer, err := r.copySections(t.Context(), h, 100, s)
-			if err != nil {
-				t.Fatal(err)
-			}
-			x, err := frame.ParseExtent(answer.GetExtent())
-			if err != nil {
-				t.Fatal(err)
-			}
+			resp, err := r.copySections(t.Context(), h, 100, s)
+			require.NoError(t, err)
+			x, err := frame.ParseExtent(resp.GetExtent())
+			require.NoError(t, err)
 			if n := x.Object.Incarnation; kinds[kind] != 0 && kinds[kind] != n {
 				t.Errorf("%s data is in incarnations %d and %d", kind, kinds[kind], n)
 			}
@@ -40,7 +38,7 @@ func TestKindsAreKeptApart(t *testing.T) {
 			if owner := owner(t, r.zones[0], x.Object.Incarnation); owner.Kind != kind {
 				t.Errorf("%s data is in an incarnation for %q", kind, owner.Kind)
 			}
-			if got, err := r.fetch(t.Context(), answer.GetExtent(), whole(answer.GetEntries()[0])); err != nil || !bytes.Equal(got, s) {
+			if got, err := r.fetch(t.Context(), resp.GetExtent(), wholeEntry(resp.GetEntries()[0])); err != nil || !bytes.Equal(got, s) {
 				t.Errorf("read %q, %v", got, err)
 			}
 		}
@@ -50,7 +48,15 @@ func TestKindsAreKeptApart(t *testing.T) {
 	}
 }
 
-func TestMixedCopyIsRefused(t *testing.T) {
+// Status must report the highest incarnation even with the relay enabled, or doctor detects a second daemon.
+func TestStatusReportsLastIncarnation(t *testing.T) {
+	r := start(t, func(o *daemon.Options) { o.Config.Quorum, o.Config.Relay.Listen = 3, "tcp://127.0.0.1:0" })
+	last, _, err := incarnation.Last(t.Context(), r.zones[0], cluster, broker)
+	require.NoError(t, err)
+	require.Equal(t, last, r.status(t).GetIncarnation())
+}
+
+func TestCopyRejectsMixedKinds(t *testing.T) {
 	r := start(t, nil)
 	s := section(100)
 	h := header(s, s)
@@ -60,8 +66,7 @@ func TestMixedCopyIsRefused(t *testing.T) {
 	wantNothingStored(t, r)
 }
 
-// A kind that the broker does not have costs no objects.
-func TestUnusedKindOpensNothing(t *testing.T) {
+func TestUnusedKindCreatesNoObjects(t *testing.T) {
 	r := start(t, nil)
 	s := section(100)
 	h := header(s)
@@ -71,31 +76,25 @@ func TestUnusedKindOpensNothing(t *testing.T) {
 	}
 	var names []string
 	for o, err := range r.zones[0].List(t.Context(), frame.IncarnationDir(cluster, broker, r.status(t).GetIncarnation())) {
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		names = append(names, o.Name)
 	}
 	if len(names) > 0 {
-		t.Errorf("opened for single replicas: %q", slices.Sorted(slices.Values(names)))
+		t.Errorf("unexpected RF=1 objects: %q", slices.Sorted(slices.Values(names)))
 	}
 }
 
 func owner(t *testing.T, zone backends.Bucket, number uint32) incarnation.Owner {
 	t.Helper()
 	claims, err := incarnation.Claims(t.Context(), zone, cluster, broker)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	o, err := incarnation.Read(t.Context(), zone, cluster, broker, number, claims[number])
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return o
 }
 
-// A daemon whose broker was restored on another host acknowledges nothing more of single replicas, and stops.
-func TestDaemonOfARestoredBrokerStops(t *testing.T) {
+// A fenced daemon rejects RF=1 uploads and stops.
+func TestFencedDaemonStops(t *testing.T) {
 	r := start(t, nil)
 	s := section(100)
 	h := header(s)
@@ -108,16 +107,12 @@ func TestDaemonOfARestoredBrokerStops(t *testing.T) {
 		zones = append(zones, backends.Zone{Name: string(rune('a' + i)), Bucket: z})
 	}
 	other, err := quorum.New(zones, quorum.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	by := incarnation.Owner{Host: "new-host"}
-	if err := (fence.Broker{Zones: other, Cluster: cluster, ID: broker}).Fence(t.Context(), 8, by); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, (fence.Broker{Zones: other, Cluster: cluster, ID: broker}).Fence(t.Context(), 8, by))
 	h.Entries[0].Replicated = true
 	if _, err := r.copySections(t.Context(), h, 100, s); err != nil {
-		t.Errorf("a copy of a replicated partition: %v", err)
+		t.Errorf("upload of a replicated partition: %v", err)
 	}
 	h.Entries[0].Replicated = false
 	_, err = r.copySections(t.Context(), h, 100, s)
@@ -126,7 +121,7 @@ func TestDaemonOfARestoredBrokerStops(t *testing.T) {
 		t.Errorf("%v does not name the host", err)
 	}
 	if err := <-r.done; !errors.Is(err, fence.ErrFenced) {
-		t.Errorf("the daemon ended with %v", err)
+		t.Errorf("Run = %v, want ErrFenced", err)
 	}
 	r.done <- nil
 }

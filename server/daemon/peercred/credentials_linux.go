@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// local asks the kernel, which recorded the peer's credentials when it connected (SO_PEERCRED, see unix(7)).
-func local(c *net.UnixConn) (Peer, error) {
+// unixPeer returns the peer's credentials at connection time (SO_PEERCRED, see unix(7)).
+func unixPeer(c *net.UnixConn) (Peer, error) {
 	raw, err := c.SyscallConn()
 	if err != nil {
 		return Peer{}, err
@@ -21,7 +21,7 @@ func local(c *net.UnixConn) (Peer, error) {
 		return Peer{}, err
 	}
 	if credErr != nil {
-		return Peer{}, fmt.Errorf("%w: %w", errUnknown, credErr)
+		return Peer{}, fmt.Errorf("%w: %w", errNoCredentials, credErr)
 	}
 	return Peer{Name: fmt.Sprintf("uid %d", cred.Uid), UID: cred.Uid, GID: cred.Gid, PID: cred.Pid, Local: true}, nil
 }

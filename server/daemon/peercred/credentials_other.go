@@ -4,5 +4,5 @@ package peercred
 
 import "net"
 
-// local fails: without the kernel's credentials nobody is admitted.
-func local(*net.UnixConn) (Peer, error) { return Peer{}, errUnknown }
+// unixPeer is only implemented on Linux, so all Unix socket clients are rejected.
+func unixPeer(*net.UnixConn) (Peer, error) { return Peer{}, errNoCredentials }

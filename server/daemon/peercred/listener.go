@@ -20,29 +20,30 @@ type Options struct {
 	Registerer prometheus.Registerer
 }
 
-// Listener accepts admitted connections, and closes the others without a message. It is safe for concurrent use.
+// Listener closes unauthorized and excess connections in Accept. It is safe for concurrent use.
 type Listener struct {
 	net.Listener
-	opts    Options
-	self    uint32
-	allow   atomic.Pointer[Allow]
-	refused *prometheus.CounterVec
+	opts     Options
+	self     uint32
+	allow    atomic.Pointer[Allow]
+	rejected *prometheus.CounterVec
 
 	mu      sync.Mutex
 	total   int
-	of      map[string]int
-	logged  time.Time
+	perPeer map[string]int
+	lastLog time.Time
 	skipped int
 }
 
 // Listen wraps l with the rules of opts.
 func Listen(l net.Listener, opts Options) *Listener {
-	p := &Listener{Listener: l, opts: opts, self: uint32(os.Getuid()), of: map[string]int{}}
+	p := &Listener{Listener: l, opts: opts, self: uint32(os.Getuid()), perPeer: map[string]int{}}
 	p.SetAllow(opts.Allow)
-	p.refused = prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "walbridge_server_connections_rejected_total", Help: "Connections rejected as unauthorized or over the limit.",
+	p.rejected = prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "walbridge_server_connections_rejected_total",
+		Help: "Connections rejected as unauthorized or over the limit.",
 	}, []string{"reason"})
-	opts.Registerer.MustRegister(p.refused, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+	opts.Registerer.MustRegister(p.rejected, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "walbridge_server_connections", Help: "Open client connections.",
 	}, func() float64 {
 		p.mu.Lock()
@@ -52,7 +53,7 @@ func Listen(l net.Listener, opts Options) *Listener {
 	return p
 }
 
-// SetAllow changes who may connect; open connections stay.
+// SetAllow replaces the allow list. Open connections are not affected.
 func (l *Listener) SetAllow(a Allow) { l.allow.Store(&a) }
 
 // Accept implements net.Listener.
@@ -66,14 +67,14 @@ func (l *Listener) Accept() (net.Conn, error) {
 		if reason == "" {
 			return &conn{Conn: c, release: sync.OnceFunc(func() { l.release(p.Name) })}, nil
 		}
-		l.refuse(p, reason)
-		_ = c.Close() // Ignore the error: nobody would see it.
+		l.reject(p, reason)
+		_ = c.Close()
 	}
 }
 
 // admit counts the connection, or returns why it is rejected.
 func (l *Listener) admit(c net.Conn) (p Peer, reason string) {
-	p, err := of(c)
+	p, err := identify(c)
 	if err != nil {
 		return p, "unknown"
 	}
@@ -85,11 +86,11 @@ func (l *Listener) admit(c net.Conn) (p Peer, reason string) {
 	switch {
 	case l.total >= l.opts.Max:
 		return p, "too_many"
-	case l.of[p.Name] >= l.opts.Max/2:
+	case l.perPeer[p.Name] >= l.opts.Max/2:
 		return p, "too_many_of_peer"
 	}
 	l.total++
-	l.of[p.Name]++
+	l.perPeer[p.Name]++
 	return p, ""
 }
 
@@ -97,26 +98,26 @@ func (l *Listener) release(name string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.total--
-	if l.of[name]--; l.of[name] == 0 {
-		delete(l.of, name)
+	if l.perPeer[name]--; l.perPeer[name] == 0 {
+		delete(l.perPeer, name)
 	}
 }
 
-// refuse counts a rejection and logs at most one line a second: flooding the socket must not flood the log.
-func (l *Listener) refuse(p Peer, reason string) {
-	l.refused.WithLabelValues(reason).Inc()
+// reject counts a rejection and logs at most one line a second: flooding the socket must not flood the log.
+func (l *Listener) reject(p Peer, reason string) {
+	l.rejected.WithLabelValues(reason).Inc()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if time.Since(l.logged) < time.Second {
+	if time.Since(l.lastLog) < time.Second {
 		l.skipped++
 		return
 	}
 	l.opts.Logger.Warn("connection rejected", "peer", p.Name, "gid", p.GID, "pid", p.PID, "reason", reason,
 		"not_logged", l.skipped)
-	l.logged, l.skipped = time.Now(), 0
+	l.lastLog, l.skipped = time.Now(), 0
 }
 
-// conn releases its place when it is closed.
+// conn releases its slot when it is closed.
 type conn struct {
 	net.Conn
 	release func()

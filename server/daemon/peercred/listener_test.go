@@ -1,6 +1,7 @@
 package peercred
 
 import (
+	"errors"
 	"io"
 	"log/slog"
 	"net"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
 )
 
 func TestPermits(t *testing.T) {
@@ -23,12 +25,12 @@ func TestPermits(t *testing.T) {
 		want  bool
 	}{
 		{"no lists", Allow{}, kafka, true},
-		{"its user", Allow{UIDs: []uint32{7, 1000}}, kafka, true},
-		{"its group", Allow{UIDs: []uint32{7}, GIDs: []uint32{200}}, kafka, true},
+		{"listed user", Allow{UIDs: []uint32{7, 1000}}, kafka, true},
+		{"listed group", Allow{UIDs: []uint32{7}, GIDs: []uint32{200}}, kafka, true},
 		{"neither", Allow{UIDs: []uint32{200}, GIDs: []uint32{1000}}, kafka, false},
 		{"root", Allow{UIDs: []uint32{7}}, Peer{UID: 0, Local: true}, true},
 		{"the daemon's user", Allow{UIDs: []uint32{7}}, Peer{UID: 50, Local: true}, true},
-		{"over TCP, where certificates decide", Allow{UIDs: []uint32{7}}, Peer{Name: "10.0.0.1"}, true},
+		{"TCP client", Allow{UIDs: []uint32{7}}, Peer{Name: "10.0.0.1"}, true},
 	} {
 		if got := tc.allow.permits(tc.peer, 50); got != tc.want {
 			t.Errorf("%s: %v, want %v", tc.name, got, tc.want)
@@ -57,32 +59,28 @@ func listen(t *testing.T, opts Options) (l *Listener, dial func() net.Conn) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "s")
 	inner, err := net.Listen("unix", path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	opts.Registerer = prometheus.NewRegistry()
 	l = Listen(inner, opts)
 	t.Cleanup(func() { l.Close() })
 	return l, func() net.Conn {
 		c, err := net.Dial("unix", path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		t.Cleanup(func() { c.Close() })
 		return c
 	}
 }
 
-// closed waits until the other end has closed c.
-func closed(t *testing.T, c net.Conn) {
+// requireClosed waits until the other end has closed c.
+func requireClosed(t *testing.T, c net.Conn) {
 	t.Helper()
-	_ = c.SetReadDeadline(time.Now().Add(10 * time.Second))
-	if _, err := c.Read(make([]byte, 1)); err != io.EOF {
+	_ = c.SetReadDeadline(time.Now().Add(time.Minute))
+	if _, err := c.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
 		t.Errorf("read: %v, want a closed connection", err)
 	}
 }
 
-// A flood of connections from one peer is rejected with a single log line, and released places are used again.
+// Excess connections are rejected with rate-limited logging, and closed connections free their slots.
 func TestFlood(t *testing.T) {
 	var log logBuffer
 	l, dial := listen(t, Options{Max: 4, Logger: slog.New(slog.NewTextHandler(&log, nil))})
@@ -101,35 +99,33 @@ func TestFlood(t *testing.T) {
 	first := <-accepted
 	dial()
 	<-accepted
+	start := time.Now()
 	for range 50 {
-		closed(t, dial())
+		requireClosed(t, dial())
 	}
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(l.refused)
+	registry.MustRegister(l.rejected)
 	families, err := registry.Gather()
 	if err != nil || families[0].GetMetric()[0].GetCounter().GetValue() != 50 {
-		t.Errorf("refused %v, %v; want 50", families, err)
+		t.Errorf("rejected %v, %v; want 50", families, err)
 	}
-	if n := log.lines(); n < 1 || n > 10 {
-		t.Errorf("%d log lines for 50 refusals within a second", n)
+	if n, limit := log.lines(), 1+int(time.Since(start).Seconds()); n < 1 || n > limit {
+		t.Errorf("%d log lines for 50 rejections, want 1 to %d", n, limit)
 	}
 	first.Close()
 	first.Close() // A second close releases nothing.
 	dial()
 	<-accepted
-	closed(t, dial())
+	requireClosed(t, dial())
 }
 
-// The kernel identifies the peer.
 func TestPeerIsThisProcess(t *testing.T) {
 	l, dial := listen(t, Options{Max: 4, Logger: slog.New(slog.DiscardHandler)})
 	dial()
 	c, err := l.Listener.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer c.Close()
-	p, err := of(c)
+	p, err := identify(c)
 	if err != nil || p.PID != int32(os.Getpid()) || p.UID != uint32(os.Getuid()) || !p.Local {
 		t.Errorf("peer %+v, %v", p, err)
 	}

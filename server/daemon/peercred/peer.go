@@ -1,5 +1,4 @@
-// Package peercred decides who may connect to the daemon, and how often. The kernel identifies the process at the other end
-// of a unix socket, and no peer can take all connections.
+// Package peercred authorizes Unix socket clients by their peer credentials, and limits connections per client.
 package peercred
 
 import (
@@ -19,13 +18,13 @@ type Peer struct {
 	Local    bool
 }
 
-// Allow lists who may connect to a unix socket. The zero value admits everyone that the socket's file mode admits.
+// Allow lists the users and groups that may connect to a unix socket. The zero value allows all.
 type Allow struct {
 	UIDs, GIDs []uint32
 }
 
-// permits reports whether p may connect. Root and the daemon's own user (self) always may: they could bypass this
-// anyway.
+// permits reports whether p may connect. Root and the daemon's own user (self) are always allowed,
+// because they could bypass the check.
 func (a Allow) permits(p Peer, self uint32) bool {
 	if !p.Local || len(a.UIDs)+len(a.GIDs) == 0 || p.UID == 0 || p.UID == self {
 		return true
@@ -33,12 +32,12 @@ func (a Allow) permits(p Peer, self uint32) bool {
 	return slices.Contains(a.UIDs, p.UID) || slices.Contains(a.GIDs, p.GID)
 }
 
-var errUnknown = errors.New("the kernel does not identify the process")
+var errNoCredentials = errors.New("peer credentials are unavailable")
 
-// of returns the peer of c.
-func of(c net.Conn) (Peer, error) {
+// identify returns the peer of c.
+func identify(c net.Conn) (Peer, error) {
 	if u, ok := c.(*net.UnixConn); ok {
-		return local(u)
+		return unixPeer(u)
 	}
 	host, _, err := net.SplitHostPort(c.RemoteAddr().String())
 	if err != nil {

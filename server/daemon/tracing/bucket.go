@@ -24,10 +24,10 @@ type bucket struct {
 	tracer trace.Tracer
 }
 
-// span starts a span; the returned function ends it with the operation's error.
-func (b *bucket) span(ctx context.Context, op, object string, more ...attribute.KeyValue) (context.Context, func(error)) {
+// startSpan starts a span; the returned function ends it with the operation's error.
+func (b *bucket) startSpan(ctx context.Context, op, object string, attrs ...attribute.KeyValue) (context.Context, func(error)) {
 	ctx, s := b.tracer.Start(ctx, "zone."+op, trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(
-		append(more, attribute.String("walbridge.zone", b.zone), attribute.String("walbridge.object", object))...))
+		append(attrs, attribute.String("walbridge.zone", b.zone), attribute.String("walbridge.object", object))...))
 	return ctx, func(err error) {
 		if err != nil {
 			s.SetStatus(codes.Error, err.Error())
@@ -37,8 +37,8 @@ func (b *bucket) span(ctx context.Context, op, object string, more ...attribute.
 }
 
 func (b *bucket) Create(ctx context.Context, name string) (backends.Writer, error) {
-	spanned, end := b.span(ctx, "create", name)
-	w, err := b.Bucket.Create(spanned, name)
+	spanCtx, end := b.startSpan(ctx, "create", name)
+	w, err := b.Bucket.Create(spanCtx, name)
 	end(err)
 	if err != nil {
 		return nil, err
@@ -47,7 +47,7 @@ func (b *bucket) Create(ctx context.Context, name string) (backends.Writer, erro
 }
 
 func (b *bucket) ReadAt(ctx context.Context, name string, p []byte, off int64) error {
-	ctx, end := b.span(ctx, "read", name, attribute.Int("walbridge.bytes", len(p)))
+	ctx, end := b.startSpan(ctx, "read", name, attribute.Int("walbridge.bytes", len(p)))
 	err := b.Bucket.ReadAt(ctx, name, p, off)
 	end(err)
 	return err
@@ -55,11 +55,11 @@ func (b *bucket) ReadAt(ctx context.Context, name string, p []byte, off int64) e
 
 func (b *bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object, error] {
 	return func(yield func(backends.Object, error) bool) {
-		spanned, end := b.span(ctx, "list", dir)
-		var failed error
-		defer func() { end(failed) }()
-		for o, err := range b.Bucket.List(spanned, dir) {
-			failed = err
+		spanCtx, end := b.startSpan(ctx, "list", dir)
+		var listErr error
+		defer func() { end(listErr) }()
+		for o, err := range b.Bucket.List(spanCtx, dir) {
+			listErr = err
 			if !yield(o, err) {
 				return
 			}
@@ -68,14 +68,14 @@ func (b *bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object
 }
 
 func (b *bucket) Dirs(ctx context.Context, dir string) ([]string, error) {
-	ctx, end := b.span(ctx, "list", dir)
+	ctx, end := b.startSpan(ctx, "list", dir)
 	dirs, err := b.Bucket.Dirs(ctx, dir)
 	end(err)
 	return dirs, err
 }
 
 func (b *bucket) Delete(ctx context.Context, names []string) ([]string, error) {
-	ctx, end := b.span(ctx, "delete", "", attribute.Int("walbridge.objects", len(names)))
+	ctx, end := b.startSpan(ctx, "delete", "", attribute.Int("walbridge.objects", len(names)))
 	deleted, err := b.Bucket.Delete(ctx, names)
 	end(err)
 	return deleted, err
@@ -88,7 +88,7 @@ type writer struct {
 }
 
 func (w *writer) Append(ctx context.Context, p []byte, crc uint32) error {
-	ctx, end := w.bucket.span(ctx, "append", w.name, attribute.Int("walbridge.bytes", len(p)))
+	ctx, end := w.bucket.startSpan(ctx, "append", w.name, attribute.Int("walbridge.bytes", len(p)))
 	err := w.Writer.Append(ctx, p, crc)
 	end(err)
 	return err

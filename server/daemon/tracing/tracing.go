@@ -1,5 +1,5 @@
-// Package tracing sends OpenTelemetry traces of requests and of the zones' operations. It is off by default. Spans that
-// cannot be sent are dropped, and no request waits for them.
+// Package tracing exports OpenTelemetry spans for RPCs and bucket operations. Export is asynchronous, and spans are
+// dropped if the collector is unavailable.
 package tracing
 
 import (
@@ -23,8 +23,8 @@ type Options struct {
 	Endpoint string
 	// Headers are name=value pairs separated by commas.
 	Headers string
-	// Sample is the share of requests to trace if the caller has not decided.
-	Sample float64
+	// SampleRatio is the fraction of requests to trace when the caller has made no sampling decision.
+	SampleRatio float64
 	// Version, Cluster and Broker identify this daemon in its traces.
 	Version, Cluster string
 	Broker           int32
@@ -50,18 +50,18 @@ func New(ctx context.Context, o Options) (*Tracer, error) {
 	}
 	return &Tracer{provider: sdk.NewTracerProvider(
 		sdk.WithBatcher(exporter), // Its queue is limited; it drops spans when full.
-		sdk.WithSampler(sdk.ParentBased(sdk.TraceIDRatioBased(o.Sample))),
+		sdk.WithSampler(sdk.ParentBased(sdk.TraceIDRatioBased(o.SampleRatio))),
 		sdk.WithResource(resource.NewSchemaless(
 			attribute.String("service.name", "walbridge"), attribute.String("service.version", o.Version),
 			attribute.String("walbridge.cluster", o.Cluster), attribute.Int("walbridge.broker", int(o.Broker)))),
 	)}, nil
 }
 
-// Server adds a span to every request, as a child of the caller's own if there is one (W3C traceparent).
+// Server adds a span to every request, continuing the caller's W3C trace context.
 func (t *Tracer) Server() grpc.ServerOption {
 	return grpc.StatsHandler(otelgrpc.NewServerHandler(
 		otelgrpc.WithTracerProvider(t.provider), otelgrpc.WithPropagators(propagation.TraceContext{})))
 }
 
-// Close sends the remaining spans, until ctx ends.
+// Close flushes buffered spans until ctx is done.
 func (t *Tracer) Close(ctx context.Context) error { return t.provider.Shutdown(ctx) }

@@ -4,6 +4,7 @@ import (
 	"net"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	tracev1 "go.opentelemetry.io/proto/otlp/trace/v1"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
@@ -17,31 +18,22 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/collector"
 )
 
-// A caller's trace continues in the daemon, and the zones' operations are in it, with object and zone.
 func TestSpansReachTheCollector(t *testing.T) {
 	got, err := collector.Start()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(got.Close)
 	tracer, err := New(t.Context(), Options{
-		Endpoint: got.Endpoint(), Headers: "authorization=token", Sample: 1, Version: "v", Cluster: "c", Broker: 1,
+		Endpoint: got.Endpoint(), Headers: "authorization=token", SampleRatio: 1, Version: "v", Cluster: "c", Broker: 1,
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	service := grpc.NewServer(tracer.Server())
 	grpc_health_v1.RegisterHealthServer(service, health.NewServer())
 	go func() { _ = service.Serve(l) }()
 	t.Cleanup(service.Stop)
 	conn, err := grpc.NewClient(l.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer conn.Close()
 	const parent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 	ctx := metadata.AppendToOutgoingContext(t.Context(), "traceparent", parent)
@@ -50,23 +42,17 @@ func TestSpansReachTheCollector(t *testing.T) {
 	}
 	b := tracer.Wrap(mem.New(mem.Options{}), "zone-a")
 	w, err := b.Create(t.Context(), "object")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := w.Append(t.Context(), []byte("x"), backends.Checksum([]byte("x"))); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, w.Append(t.Context(), []byte("x"), backends.Checksum([]byte("x"))))
 	_ = b.ReadAt(t.Context(), "nothing", []byte("x"), 0)
-	service.GracefulStop() // A request's span ends after its answer.
-	if err := tracer.Close(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	service.GracefulStop() // A request's span ends after its response.
+	require.NoError(t, tracer.Close(t.Context()))
 	names := map[string]*tracev1.Span{}
 	for _, s := range got.Spans() {
 		names[s.GetName()] = s
 	}
 	if s := names["grpc.health.v1.Health/Check"]; s == nil || s.GetTraceId()[0] != 0x0a || s.GetParentSpanId()[0] != 0xb7 {
-		t.Errorf("the caller's trace does not go on: %v", got.Spans())
+		t.Errorf("trace context not propagated: %v", got.Spans())
 	}
 	if s := names["zone.append"]; s == nil || len(s.GetAttributes()) != 3 || s.GetStatus().GetCode() == tracev1.Status_STATUS_CODE_ERROR {
 		t.Errorf("append: %v", s)
@@ -75,14 +61,12 @@ func TestSpansReachTheCollector(t *testing.T) {
 		t.Errorf("a failed read: %v", s)
 	}
 	if h := got.Header("authorization"); len(h) != 1 || h[0] != "token" {
-		t.Errorf("the spans came with %q", h)
+		t.Errorf("authorization header = %q", h)
 	}
 }
 
 func TestConformance(t *testing.T) {
 	tracer, err := New(t.Context(), Options{Endpoint: "http://127.0.0.1:1"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	backendtest.Run(t, func(t *testing.T) backends.Bucket { return tracer.Wrap(mem.New(mem.Options{}), "zone") })
 }

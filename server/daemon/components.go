@@ -6,22 +6,22 @@ import (
 	"sync"
 )
 
-// parts are the running parts of the daemon. They stop in reverse order, since each uses those that started before it.
-type parts []*part
+// components are background goroutines. They stop in reverse order, because each may depend on earlier ones.
+type components []*component
 
-type part struct {
+type component struct {
 	cancel context.CancelFunc
 	done   sync.WaitGroup
 }
 
-func (all *parts) start(run func(context.Context)) {
+func (all *components) start(run func(context.Context)) {
 	ctx, cancel := context.WithCancel(context.Background())
-	p := &part{cancel: cancel}
+	p := &component{cancel: cancel}
 	p.done.Go(func() { run(ctx) })
 	*all = append(*all, p)
 }
 
-func (all *parts) stop() {
+func (all *components) stop() {
 	for _, p := range slices.Backward(*all) {
 		p.cancel()
 		p.done.Wait()

@@ -1,12 +1,11 @@
 package daemon_test
 
 import (
-	"net"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/health/grpc_health_v1"
 
@@ -15,23 +14,18 @@ import (
 	"github.com/walbridge/walbridge/server/daemon"
 )
 
-// A daemon that starts before its zones answers, says what it is waiting for, and rejects copies; with a quorum it
-// accepts them.
-func TestStartBeforeTheZones(t *testing.T) {
-	l, err := net.Listen("unix", filepath.Join(t.TempDir(), "sock"))
-	if err != nil {
-		t.Fatal(err)
-	}
+// Until a quorum is available, the daemon is live, reports the cause in its status, and rejects uploads.
+func TestStartWithoutQuorum(t *testing.T) {
 	listening, alive := make(chan struct{}), make(chan struct{}, 1)
 	outage := faulty.NewPlan(0)
 	outage.Outage(faulty.Faults{Fail: 1})
-	r := launch(t, l, "unix:"+l.Addr().String(), func(o *daemon.Options) {
+	r := launch(t, listenUnix(t), func(o *daemon.Options) {
 		for i := range o.Zones[1:] {
 			o.Zones[i].Bucket = faulty.Wrap(o.Zones[i].Bucket, outage)
 		}
-		o.Listening = func() { close(listening) }
-		o.AlivePeriod = time.Millisecond
-		o.Alive = func() {
+		o.OnListening = func() { close(listening) }
+		o.HeartbeatInterval = time.Millisecond
+		o.OnHeartbeat = func() {
 			select {
 			case alive <- struct{}{}:
 			default:
@@ -43,11 +37,10 @@ func TestStartBeforeTheZones(t *testing.T) {
 		<-alive
 	}
 	var st *walbridgev1.GetStatusResponse
-	for !strings.Contains(st.GetWaitingFor(), "zone a") {
-		if st, err = r.client.GetStatus(t.Context(), &walbridgev1.GetStatusRequest{}); err != nil {
-			t.Fatal(err)
-		}
-	}
+	eventually(t, "status names zone a", func() bool {
+		st = r.status(t)
+		return strings.Contains(st.GetWaitingFor(), "zone a")
+	})
 	if st.GetHealthy() || !strings.Contains(st.GetWaitingFor(), "a quorum of zones") {
 		t.Errorf("got %v", st)
 	}
@@ -55,14 +48,12 @@ func TestStartBeforeTheZones(t *testing.T) {
 	r.wantHealth(t, service, grpc_health_v1.HealthCheckResponse_NOT_SERVING)
 	r.wantHealth(t, "", grpc_health_v1.HealthCheckResponse_SERVING)
 	s := section(100)
-	_, err = r.copySections(t.Context(), header(s), 100, s)
+	_, err := r.copySections(t.Context(), header(s), 100, s)
 	wantError(t, err, codes.Unavailable, "UNAVAILABLE")
-	if !strings.Contains(err.Error(), "waiting for a quorum of zones") {
-		t.Errorf("%v does not say what the daemon waits for", err)
-	}
+	require.ErrorContains(t, err, "waiting for a quorum of zones")
 	outage.Recover()
 	<-r.ready
-	if _, err := r.copySections(t.Context(), header(s), 100, s); err != nil {
+	if _, err = r.copySections(t.Context(), header(s), 100, s); err != nil {
 		t.Error(err)
 	}
 	r.wantHealth(t, service, grpc_health_v1.HealthCheckResponse_SERVING)
@@ -72,20 +63,15 @@ func TestStartBeforeTheZones(t *testing.T) {
 	}
 }
 
-// A daemon that is stopped while it waits ends normally.
-func TestStopBeforeTheZones(t *testing.T) {
-	l, err := net.Listen("unix", filepath.Join(t.TempDir(), "sock"))
-	if err != nil {
-		t.Fatal(err)
-	}
+func TestStopWithoutQuorum(t *testing.T) {
 	listening := make(chan struct{})
-	r := launch(t, l, "unix:"+l.Addr().String(), func(o *daemon.Options) {
+	r := launch(t, listenUnix(t), func(o *daemon.Options) {
 		outage := faulty.NewPlan(0)
 		outage.Outage(faulty.Faults{Fail: 1})
 		for i := range o.Zones {
 			o.Zones[i].Bucket = faulty.Wrap(o.Zones[i].Bucket, outage)
 		}
-		o.Listening = func() { close(listening) }
+		o.OnListening = func() { close(listening) }
 	})
 	<-listening
 	if err := r.stop(); err != nil {

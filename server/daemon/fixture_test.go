@@ -1,0 +1,291 @@
+package daemon_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"math"
+	"net"
+	"path/filepath"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/test/bufconn"
+
+	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/faulty"
+	"github.com/walbridge/walbridge/backends/mem"
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/config"
+	"github.com/walbridge/walbridge/server/daemon"
+	"github.com/walbridge/walbridge/server/segment/segmenttest"
+)
+
+const (
+	cluster = "5L6g3nShT-eMCtK--X86sw"
+	broker  = 7
+)
+
+var id16 = bytes.Repeat([]byte{0xa1}, 16)
+
+// testDaemon is a daemon over three zones in memory with injected faults.
+type testDaemon struct {
+	client walbridgev1.WalServiceClient
+	conn   *grpc.ClientConn
+	plans  []*faulty.Plan
+	zones  []backends.Bucket
+	ready  chan struct{} // closed when it accepts uploads
+	done   chan error    // the result of Run
+	stop   func() error
+}
+
+func start(t *testing.T, change func(*daemon.Options)) *testDaemon {
+	t.Helper()
+	return startOn(t, listenUnix(t), change)
+}
+
+func listenUnix(t *testing.T) net.Listener {
+	t.Helper()
+	l, err := net.Listen("unix", filepath.Join(t.TempDir(), "sock"))
+	require.NoError(t, err)
+	return l
+}
+
+// startOn starts a daemon and waits until it accepts uploads.
+func startOn(t *testing.T, l net.Listener, change func(*daemon.Options)) *testDaemon {
+	t.Helper()
+	r := launch(t, l, change)
+	select {
+	case <-r.ready:
+	case err := <-r.done:
+		r.done <- err
+		t.Fatalf("the daemon did not start: %v", err)
+	}
+	return r
+}
+
+// launch starts a daemon and does not wait for it.
+func launch(t *testing.T, l net.Listener, change func(*daemon.Options)) *testDaemon {
+	t.Helper()
+	r := &testDaemon{ready: make(chan struct{}), done: make(chan error, 1)}
+	c := config.Default()
+	c.ClusterID, c.BrokerID, c.Quorum = cluster, broker, 2
+	c.Limits.InflightBytes, c.Limits.CopyBytes = 1<<20, 512<<10
+	c.Combine.Linger, c.Combine.MaxFramesPerObject = config.Duration(time.Millisecond), 1
+	const long = config.Duration(time.Minute) // Tests of a timeout override it.
+	c.Timeouts = config.Timeouts{Write: long, Read: long, Copy: long, Drain: long}
+	opts := daemon.Options{
+		Config: c, Version: "test",
+		Logger: slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry(), OnReady: func() { close(r.ready) },
+	}
+	for i, name := range []string{"a", "b", "c"} {
+		plan := faulty.NewPlan(uint64(i))
+		zone := mem.New(mem.Options{})
+		r.plans, r.zones = append(r.plans, plan), append(r.zones, zone)
+		opts.Zones = append(opts.Zones, backends.Zone{Name: name, Bucket: faulty.Wrap(zone, plan)})
+	}
+	if change != nil {
+		change(&opts)
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	go func() { r.done <- daemon.Run(ctx, l, opts) }()
+	r.stop = sync.OnceValue(func() error {
+		cancel()
+		return <-r.done
+	})
+	t.Cleanup(func() {
+		if err := r.stop(); err != nil {
+			t.Errorf("Run: %v", err)
+		}
+	})
+	target, options := l.Addr().String(), []grpc.DialOption{grpc.WithTransportCredentials(insecure.NewCredentials())}
+	switch l := l.(type) {
+	case *net.UnixListener:
+		target = "unix:" + target
+	case *bufconn.Listener:
+		target = "passthrough:" + target
+		dial := func(ctx context.Context, _ string) (net.Conn, error) { return l.DialContext(ctx) }
+		options = append(options, grpc.WithContextDialer(dial))
+	}
+	var err error
+	r.conn, err = grpc.NewClient(target, options...)
+	require.NoError(t, err)
+	t.Cleanup(func() { r.conn.Close() })
+	r.client = walbridgev1.NewWalServiceClient(r.conn)
+	return r
+}
+
+// eventually polls until ok returns true.
+func eventually(t *testing.T, condition string, ok func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(time.Minute); !ok(); time.Sleep(time.Millisecond) {
+		require.False(t, time.Now().After(deadline), "timed out waiting until %s", condition)
+	}
+}
+
+func (r *testDaemon) awaitInflight(t *testing.T, want uint64) {
+	t.Helper()
+	eventually(t, fmt.Sprint(want, " bytes are in flight"), func() bool { return r.status(t).GetInflightBytes() == want })
+}
+
+// gate blocks appends while it is closed.
+type gate struct {
+	mu     sync.Mutex
+	opened chan struct{} // closed while the gate is open
+}
+
+func (g *gate) close() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.opened = make(chan struct{})
+}
+
+func (g *gate) open() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	close(g.opened)
+}
+
+func (g *gate) pass() <-chan struct{} {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.opened
+}
+
+// gateAppends puts a gate in front of all appends. It starts open, because the daemon writes its claims at startup.
+func gateAppends(o *daemon.Options) *gate {
+	g := &gate{opened: make(chan struct{})}
+	g.open()
+	for i := range o.Zones {
+		o.Zones[i].Bucket = gatedBucket{o.Zones[i].Bucket, g}
+	}
+	return g
+}
+
+type gatedBucket struct {
+	backends.Bucket
+	gate *gate
+}
+
+func (h gatedBucket) Create(ctx context.Context, name string) (backends.Writer, error) {
+	w, err := h.Bucket.Create(ctx, name)
+	return gatedWriter{w, h.gate}, err
+}
+
+type gatedWriter struct {
+	backends.Writer
+	gate *gate
+}
+
+func (w gatedWriter) Append(ctx context.Context, p []byte, crc uint32) error {
+	select {
+	case <-w.gate.pass():
+		return w.Writer.Append(ctx, p, crc)
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// section returns a record batch of length bytes that matches the entries of header.
+func section(length int) []byte {
+	return segmenttest.BatchOf(bytes.Repeat([]byte("s"), length-segmenttest.Overhead), 100, 10, 4, 8888)
+}
+
+// header returns the upload header for sections with offsets 100 to 109 and leader epoch 4.
+func header(sections ...[]byte) *walbridgev1.CopyHeader {
+	h := &walbridgev1.CopyHeader{ClusterId: cluster, BrokerId: broker, CombinedSegmentId: id16}
+	for i, s := range sections {
+		h.Entries = append(h.Entries, &framev1.Entry{
+			TopicId: id16, Topic: "orders", Partition: int32(i), SegmentId: id16, Restorable: true, LeaderEpoch: 4,
+			Lineage:    []*framev1.EpochStart{{Epoch: 1}, {Epoch: 4, StartOffset: 50}},
+			BaseOffset: 100, LastOffset: 109, MaxTimestampMs: 1700000000000, LogDirId: id16, SegmentBytes: 1 << 30,
+			Length: uint32(len(s)),
+		})
+	}
+	return h
+}
+
+// copySections sends the sections after h in chunks of n bytes and returns the response.
+func (r *testDaemon) copySections(ctx context.Context, h *walbridgev1.CopyHeader, n int, sections ...[]byte) (
+	*walbridgev1.CopyLogSegmentDataResponse, error,
+) {
+	stream, err := r.client.CopyLogSegmentData(ctx)
+	if err != nil {
+		return nil, err
+	}
+	send := func(m *walbridgev1.CopyLogSegmentDataRequest) { _ = stream.Send(m) } // The response has the error.
+	send(&walbridgev1.CopyLogSegmentDataRequest{Payload: &walbridgev1.CopyLogSegmentDataRequest_Header{Header: h}})
+	trailer := &walbridgev1.CopyTrailer{}
+	for _, s := range sections {
+		trailer.Crc32C = append(trailer.Crc32C, backends.Checksum(s))
+	}
+	for rest := bytes.Join(sections, nil); len(rest) > 0; rest = rest[min(n, len(rest)):] {
+		send(&walbridgev1.CopyLogSegmentDataRequest{
+			Payload: &walbridgev1.CopyLogSegmentDataRequest_Chunk{Chunk: rest[:min(n, len(rest))]},
+		})
+	}
+	send(&walbridgev1.CopyLogSegmentDataRequest{Payload: &walbridgev1.CopyLogSegmentDataRequest_Trailer{Trailer: trailer}})
+	return stream.CloseAndRecv()
+}
+
+func (r *testDaemon) fetch(ctx context.Context, extent []byte, rng *walbridgev1.EntryRange) ([]byte, error) {
+	stream, err := r.client.FetchLogSegment(ctx, &walbridgev1.FetchLogSegmentRequest{Extent: extent, Range: rng})
+	if err != nil {
+		return nil, err
+	}
+	var got []byte
+	for {
+		m, err := stream.Recv()
+		if errors.Is(err, io.EOF) {
+			return got, nil
+		}
+		if err != nil {
+			return nil, err
+		}
+		if m.GetCrc32C() != backends.Checksum(m.GetChunk()) {
+			return nil, errors.New("chunk checksum mismatch")
+		}
+		got = append(got, m.GetChunk()...)
+	}
+}
+
+func (r *testDaemon) wantHealth(t *testing.T, service string, want grpc_health_v1.HealthCheckResponse_ServingStatus) {
+	t.Helper()
+	got, err := grpc_health_v1.NewHealthClient(r.conn).Check(t.Context(), &grpc_health_v1.HealthCheckRequest{Service: service})
+	if err != nil || got.GetStatus() != want {
+		t.Errorf("health of %q: got %v, %v, want %v", service, got, err, want)
+	}
+}
+
+func wholeEntry(l *walbridgev1.EntryLocation) *walbridgev1.EntryRange {
+	return &walbridgev1.EntryRange{Entry: l, EndPosition: math.MaxInt64}
+}
+
+// wantError fails unless err has this code and reason.
+func wantError(t *testing.T, err error, code codes.Code, reason string) {
+	t.Helper()
+	st := status.Convert(err)
+	if st.Code() != code {
+		t.Errorf("got %v, want %v", err, code)
+		return
+	}
+	for _, d := range st.Details() {
+		if info, ok := d.(*errdetails.ErrorInfo); ok && info.GetReason() == reason && info.GetDomain() == "walbridge" {
+			return
+		}
+	}
+	t.Errorf("got %v with details %v, want reason %s", err, st.Details(), reason)
+}

@@ -1,0 +1,77 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/health"
+	"google.golang.org/grpc/health/grpc_health_v1"
+
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/rpc"
+)
+
+// grpcServer runs the gRPC server. The overall health status is SERVING while it runs (liveness); the status of
+// WalService is SERVING while uploads are accepted (readiness).
+type grpcServer struct {
+	opts    Options
+	service *rpc.Service
+	grpc    *grpc.Server
+	health  *health.Server
+	served  chan error // the result of Serve
+}
+
+// startGRPC serves in the background and calls onExit when the server stops.
+func startGRPC(l net.Listener, service *rpc.Service, opts Options, onExit func()) *grpcServer {
+	g := &grpcServer{opts: opts, service: service, served: make(chan error, 1)}
+	g.grpc, g.health = service.GRPC()
+	g.setStatus(grpc_health_v1.HealthCheckResponse_NOT_SERVING)
+	go func() {
+		defer onExit()
+		err := g.grpc.Serve(l)
+		if err != nil && !errors.Is(err, grpc.ErrServerStopped) {
+			err = fmt.Errorf("serve on %s: %w", l.Addr(), err)
+		} else {
+			err = nil
+		}
+		g.served <- err
+	}()
+	call(opts.OnListening)
+	return g
+}
+
+func (g *grpcServer) setReady() {
+	g.setStatus(grpc_health_v1.HealthCheckResponse_SERVING)
+	call(g.opts.OnReady)
+}
+
+func (g *grpcServer) setStatus(s grpc_health_v1.HealthCheckResponse_ServingStatus) {
+	g.health.SetServingStatus(walbridgev1.WalService_ServiceDesc.ServiceName, s)
+}
+
+// stop drains in-flight requests for up to timeouts.drain and returns the error of Serve, if any.
+func (g *grpcServer) stop() error {
+	call(g.opts.OnStopping)
+	g.opts.Logger.Info("stopping", "inflight_bytes", g.service.InflightBytes())
+	g.health.Shutdown()
+	g.service.Stop()
+	drain, cancel := context.WithTimeout(context.Background(), time.Duration(g.opts.Config.Timeouts.Drain))
+	defer cancel()
+	stopTimer := context.AfterFunc(drain, func() {
+		g.opts.Logger.Warn("drain timeout: canceling the remaining requests")
+		g.grpc.Stop()
+	})
+	defer stopTimer()
+	g.grpc.GracefulStop()
+	return <-g.served
+}
+
+func call(f func()) {
+	if f != nil {
+		f()
+	}
+}

@@ -1,0 +1,52 @@
+package daemon
+
+import (
+	"context"
+	"log/slog"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/walbridge/walbridge/server/combine"
+	"github.com/walbridge/walbridge/server/config"
+)
+
+// fakeWriters has one idle writer and one that the test controls.
+type fakeWriters struct {
+	second atomic.Pointer[combine.Heartbeat]
+}
+
+func (f *fakeWriters) Heartbeats() []combine.Heartbeat {
+	return []combine.Heartbeat{{State: combine.Idle}, *f.second.Load()}
+}
+
+// Heartbeats pause only while a writer is stuck.
+func TestWatchdog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var heartbeats atomic.Int64
+		opts := Options{
+			Config: config.Default(), Logger: slog.New(slog.DiscardHandler),
+			OnHeartbeat: func() { heartbeats.Add(1) }, HeartbeatInterval: time.Second,
+		}
+		source := &fakeWriters{}
+		source.second.Store(&combine.Heartbeat{State: combine.Appending, Since: time.Now()})
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			runWatchdog(ctx, source, opts)
+		}()
+		time.Sleep(15*time.Second + 500*time.Millisecond)
+		require.EqualValues(t, 16, heartbeats.Load(), "while busy")
+		time.Sleep(time.Minute)
+		require.EqualValues(t, 16, heartbeats.Load(), "while stuck")
+		source.second.Store(&combine.Heartbeat{State: combine.Idle, Since: time.Now()})
+		time.Sleep(10 * time.Second)
+		require.EqualValues(t, 26, heartbeats.Load(), "after recovery")
+		cancel()
+		<-done
+	})
+}
