@@ -32,8 +32,10 @@ func zonesWithLogs(t *testing.T, ids ...byte) (config string, log []byte) {
 		id16 := bytes.Repeat([]byte{topic}, 16)
 		f, err := frame.Encode(frame.Identity{ClusterID: "cluster", BrokerID: 1, Incarnation: 1}, []frame.Section{{
 			Entry: &framev1.Entry{
-				TopicId: id16, Topic: "orders", SegmentId: id16, Restorable: true, Lineage: []*framev1.EpochStart{{}}, LastOffset: 9,
-				MaxTimestampMs: 5, LogDirId: id16, SegmentBytes: 1 << 20, Length: uint32(len(log)), Crc32C: backends.Checksum(log),
+				TopicId: id16, Topic: "orders", SegmentId: id16, Restorable: true,
+				Lineage: []*framev1.EpochStart{{}}, LastOffset: 9,
+				MaxTimestampMs: 5, LogDirId: id16, SegmentBytes: 1 << 20, Length: uint32(len(log)),
+				Crc32C: backends.Checksum(log),
 			}, Chunks: [][]byte{log},
 		}})
 		require.NoError(t, err)

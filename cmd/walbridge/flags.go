@@ -34,7 +34,8 @@ func hideDefaults(cmd *cobra.Command, names ...string) {
 func addDaemonFlags(cmd *cobra.Command, c *daemonclient.Options, target string) {
 	flags := cmd.Flags()
 	flags.StringVar(&c.Target, "target", target, "daemon address: unix:///path or tcp://host:port")
-	flags.StringVar(&c.CA, "cacert", "", "PEM file of the CA that signed the daemon's certificate (default: system CAs)")
+	flags.StringVar(&c.CA, "cacert", "",
+		"PEM file of the CA that signed the daemon's certificate (default: system CAs)")
 	flags.StringVar(&c.Cert, "cert", "", "PEM file of the client certificate for mTLS, signed by tls.ca")
 	flags.StringVar(&c.Key, "key", "", "PEM file of the client's private key")
 }

@@ -31,7 +31,8 @@ func TestPurge(t *testing.T) {
 	purge(exitUsage, 3, "is the local broker", "--broker", "1", "--yes")
 	b, err := os.ReadFile(config)
 	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(config, []byte(strings.Replace(string(b), "broker_id: 1", "broker_id: 2", 1)), 0o600))
+	require.NoError(t, os.WriteFile(config,
+		[]byte(strings.Replace(string(b), "broker_id: 1", "broker_id: 2", 1)), 0o600))
 	purge(exitUsage, 3, "--broker is required", "--yes")
 	purge(exitOK, 3, "No objects found", "--broker", "3", "--yes")
 	purge(exitFailed, 3, "stop its daemon first", "--broker", "1", "--yes")

@@ -189,8 +189,9 @@ func inspectObject(ctx context.Context, b backends.Bucket, name string, depth fr
 
 func reportFrame(f frame.Scanned) frameReport {
 	r := frameReport{
-		Position: f.Position, Length: f.Size(), CRC32C: fmt.Sprintf("%08x", f.CRC32C), ClusterID: f.Index.GetClusterId(),
-		BrokerID: f.Index.GetBrokerId(), Incarnation: f.Index.GetIncarnation(),
+		Position: f.Position, Length: f.Size(), CRC32C: fmt.Sprintf("%08x", f.CRC32C),
+		ClusterID: f.Index.GetClusterId(),
+		BrokerID:  f.Index.GetBrokerId(), Incarnation: f.Index.GetIncarnation(),
 	}
 	for _, e := range f.Index.GetEntries() {
 		r.Entries = append(r.Entries, reportEntry(e))

@@ -133,7 +133,8 @@ func zoneWithObject(t *testing.T) (dir, name string) {
 		section := []byte("record batches")
 		f, err := frame.Encode(frame.Identity{ClusterID: "cluster", BrokerID: 1, Incarnation: 1}, []frame.Section{{
 			Entry: &framev1.Entry{
-				Topic: "orders", TopicId: id16, SegmentId: id16, Length: uint32(len(section)), Crc32C: backends.Checksum(section),
+				Topic: "orders", TopicId: id16, SegmentId: id16, Length: uint32(len(section)),
+				Crc32C: backends.Checksum(section),
 			}, Chunks: [][]byte{section},
 		}})
 		require.NoError(t, err)

@@ -26,7 +26,8 @@ func TestSavings(t *testing.T) {
 		{name: "on Azure", racks: "eastus-1 eastus-2 eastus-3", want: "No savings: cross-AZ traffic costs nothing"},
 		{name: "a price is unknown", racks: "us-central1-a us-central1-b us-central1-c", code: exitUsage,
 			want: "\nwrite_1000:  # 1,000 write requests"},
-		{name: "unknown cloud", racks: "a b c", code: exitUsage, want: "cannot detect the cloud from the racks a, b, c"},
+		{name: "unknown cloud", racks: "a b c", code: exitUsage,
+			want: "cannot detect the cloud from the racks a, b, c"},
 		{name: "explicit cloud", racks: "a b c", args: "--cloud aws-us-east-1", want: "Prices for aws-us-east-1"},
 		{name: "custom prices", racks: "a b c", prices: all, want: "write_1000            $0.001"},
 		{name: "incomplete prices", racks: "a b c", prices: "cross_zone_gb: 1", code: exitUsage, want: "\nread_gb:  #"},
@@ -34,7 +35,9 @@ func TestSavings(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel() // Each measurement takes a second.
-			kafka, err := fakekafka.Start(fakekafka.Config{Racks: strings.Fields(tc.racks), Topics: map[string]float64{"orders": 90e6}})
+			kafka, err := fakekafka.Start(fakekafka.Config{
+				Racks: strings.Fields(tc.racks), Topics: map[string]float64{"orders": 90e6},
+			})
 			require.NoError(t, err)
 			defer kafka.Close()
 			args := strings.Fields("savings --for 1s --bootstrap-server " + kafka.ListenAddrs()[0] + " " + tc.args)
@@ -47,7 +50,8 @@ func TestSavings(t *testing.T) {
 			}
 			stdout := expect(t, exitOK, "", append(args, "--output", "json")...)
 			var r savings.Report
-			if err := json.Unmarshal([]byte(stdout), &r); err != nil || r.Cluster != "fake" || r.Recommended == (r.Reason != "") {
+			if err := json.Unmarshal([]byte(stdout), &r); err != nil || r.Cluster != "fake" ||
+				r.Recommended == (r.Reason != "") {
 				t.Errorf("%v: %s", err, stdout)
 			}
 		})
@@ -70,7 +74,8 @@ func TestFirstSavingsSettingIsTheDefault(t *testing.T) {
 	c, err := loadConfig("../../deploy/walbridge.yaml")
 	require.NoError(t, err)
 	s := savings.Settings[0]
-	if s.Requests != c.Relay.RequestsPerSecond || s.MinObjectSize != int64(c.Relay.MinObjectSize) || s.Linger != time.Duration(c.Relay.Linger) {
+	if s.Requests != c.Relay.RequestsPerSecond || s.MinObjectSize != int64(c.Relay.MinObjectSize) ||
+		s.Linger != time.Duration(c.Relay.Linger) {
 		t.Errorf("%+v, %+v", s, c.Relay)
 	}
 }

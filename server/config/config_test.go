@@ -46,7 +46,8 @@ func TestParse(t *testing.T) {
 }
 
 func TestEnvironmentOverrides(t *testing.T) {
-	shared := strings.Replace(strings.Replace(valid, "broker_id: 1", "", 1), "cluster_id: 5L6g3nShT-eMCtK--X86sw", "", 1)
+	shared := strings.Replace(strings.Replace(valid, "broker_id: 1", "", 1),
+		"cluster_id: 5L6g3nShT-eMCtK--X86sw", "", 1)
 	environ := []string{"WALBRIDGE_CLUSTER_ID=other", "WALBRIDGE_BROKER_ID=7", "WALBRIDGE_LOCAL_ZONE=b"}
 	c, err := Parse("w.yaml", []byte(shared), environ, anyZone)
 	require.NoError(t, err)
@@ -54,17 +55,21 @@ func TestEnvironmentOverrides(t *testing.T) {
 		t.Errorf("got %+v", c)
 	}
 	tls := []string{"WALBRIDGE_TLS_CERTIFICATE=c", "WALBRIDGE_TLS_KEY=k", "WALBRIDGE_TLS_CA=a"}
-	for more, want := range map[string]TLS{"": {}, "relay: {listen: \"tcp://:9478\"}": {Certificate: "c", Key: "k", CA: "a"}} {
+	for more, want := range map[string]TLS{
+		"": {}, "relay: {listen: \"tcp://:9478\"}": {Certificate: "c", Key: "k", CA: "a"},
+	} {
 		if c, err := Parse("w.yaml", []byte(valid+more), tls, anyZone); err != nil || c.TLS != want {
 			t.Errorf("%q: got %+v, %v", more, c, err)
 		}
 	}
 	// Kubernetes sets an empty variable if a label is missing.
-	if c, err := Parse("w.yaml", []byte(valid), []string{"WALBRIDGE_LOCAL_ZONE="}, anyZone); err != nil || c.LocalZone != "a" {
+	if c, err := Parse("w.yaml", []byte(valid), []string{"WALBRIDGE_LOCAL_ZONE="}, anyZone); err != nil ||
+		c.LocalZone != "a" {
 		t.Errorf("got %+v, %v", c, err)
 	}
 	// The host's AZ may have no bucket.
-	if c, err := Parse("w.yaml", []byte(valid), []string{"WALBRIDGE_LOCAL_ZONE=z"}, anyZone); err != nil || c.LocalZone != "a" || c.BucketlessZone != "z" {
+	if c, err := Parse("w.yaml", []byte(valid), []string{"WALBRIDGE_LOCAL_ZONE=z"}, anyZone); err != nil ||
+		c.LocalZone != "a" || c.BucketlessZone != "z" {
 		t.Errorf("got %+v, %v", c, err)
 	}
 	_, err = Parse("w.yaml", []byte(valid), []string{"WALBRIDGE_BROKER_ID=kafka-1"}, anyZone)
@@ -87,45 +92,64 @@ func TestParseErrors(t *testing.T) {
 		{"unknown key of a zone", "name: b", "nam: b", []string{"w.yaml:7:5", "zones[1].nam", `"b"`, "name, url"}},
 		{"archive inside a zone", "broker_id: 1", "broker_id: 1\narchive: file:///srv/a/archive",
 			[]string{"w.yaml:3:10", "archive", "/srv/a/archive", "no zone uses"}},
-		{"invalid archive URL", "broker_id: 1", "broker_id: 1\narchive: bad://x", []string{"w.yaml:3:10", "archive", "a bad scheme"}},
-		{"reserved zone name", "  - name: b", "  - name: archive", []string{"w.yaml:7:11", "zones[1].name", "reserved for the archive"}},
-		{"invalid relay port", "broker_id: 1", "broker_id: 1\nrelay: {listen: \"tcp://h:99999\"}", []string{"w.yaml:3:17", "relay.listen", "99999"}},
-		{"relay object exceeds buffer", "broker_id: 1", "broker_id: 1\nrelay: {min_object_size: 64MiB, buffer_size: 16MiB}",
+		{"invalid archive URL", "broker_id: 1", "broker_id: 1\narchive: bad://x",
+			[]string{"w.yaml:3:10", "archive", "a bad scheme"}},
+		{"reserved zone name", "  - name: b", "  - name: archive",
+			[]string{"w.yaml:7:11", "zones[1].name", "reserved for the archive"}},
+		{"invalid relay port", "broker_id: 1", "broker_id: 1\nrelay: {listen: \"tcp://h:99999\"}",
+			[]string{"w.yaml:3:17", "relay.listen", "99999"}},
+		{"relay object exceeds buffer", "broker_id: 1",
+			"broker_id: 1\nrelay: {min_object_size: 64MiB, buffer_size: 16MiB}",
 			[]string{"w.yaml:3:", "relay.min_object_size", "at most relay.buffer_size, 16MiB"}},
-		{"relay port conflict", "broker_id: 1", "broker_id: 1\nmetrics_listen: 127.0.0.1:9480\nrelay: {listen: \"tcp://h:9480\"}",
+		{"relay port conflict", "broker_id: 1",
+			"broker_id: 1\nmetrics_listen: 127.0.0.1:9480\nrelay: {listen: \"tcp://h:9480\"}",
 			[]string{"relay.listen", "metrics_listen"}},
-		{"relay URL with path", "broker_id: 1", "broker_id: 1\nrelay: {listen: \"tcp://h:1/x\"}", []string{"w.yaml:3:17", "relay.listen", "/x"}},
+		{"relay URL with path", "broker_id: 1", "broker_id: 1\nrelay: {listen: \"tcp://h:1/x\"}",
+			[]string{"w.yaml:3:17", "relay.listen", "/x"}},
 		{"not a number", "broker_id: 1", "broker_id: one", []string{"w.yaml:2:12", "broker_id", `"one"`, "0 or more"}},
-		{"integer overflow", "broker_id: 1", "broker_id: 99999999999", []string{"w.yaml:2:12", "broker_id", "0 or more"}},
-		{"list instead of scalar", "broker_id: 1", "broker_id: 1\nlog: {level: [debug]}", []string{"w.yaml:3:14", "log.level", "debug, info"}},
+		{"integer overflow", "broker_id: 1", "broker_id: 99999999999",
+			[]string{"w.yaml:2:12", "broker_id", "0 or more"}},
+		{"list instead of scalar", "broker_id: 1", "broker_id: 1\nlog: {level: [debug]}",
+			[]string{"w.yaml:3:14", "log.level", "debug, info"}},
 		{"scalar instead of list", "broker_id: 1", "broker_id: 1\nsocket: {allow_users: kafka}",
 			[]string{"w.yaml:3:23", "socket.allow_users", `"kafka"`, "a list of user names"}},
-		{"scalar instead of section", "broker_id: 1", "broker_id: 1\npool: 4", []string{"w.yaml:3:7", "pool", `"4"`, "min_depth, max_depth"}},
+		{"scalar instead of section", "broker_id: 1", "broker_id: 1\npool: 4",
+			[]string{"w.yaml:3:7", "pool", `"4"`, "min_depth, max_depth"}},
 		{"a key without its section", "combine:\n", "", []string{"w.yaml:11:3", "such as combine:"}},
 		{"duplicate key", "broker_id: 1", "broker_id: 1\nbroker_id: 2", []string{"w.yaml:3:1", "broker_id"}},
 		{"no broker", "broker_id: 1\n", "", []string{"w.yaml", "broker_id is missing", "node.id"}},
 		{"no cluster", "cluster_id: 5L6g3nShT-eMCtK--X86sw\n", "", []string{"cluster_id is missing"}},
-		{"path traversal in cluster ID", "5L6g3nShT-eMCtK--X86sw", "../../etc", []string{"w.yaml:1:13", "cluster_id", "../../etc"}},
+		{"path traversal in cluster ID", "5L6g3nShT-eMCtK--X86sw", "../../etc",
+			[]string{"w.yaml:1:13", "cluster_id", "../../etc"}},
 		{"bad unit", "copy_bytes: 8MiB", "copy_bytes: 8MB", []string{"w.yaml:14:15", "copy_bytes", "8MB", "KiB"}},
-		{"bare number", "linger: 0s", "linger: 5", []string{"w.yaml:12:11", "combine.linger", `"5"`, "10ms", "0s to 1s"}},
+		{"bare number", "linger: 0s", "linger: 5",
+			[]string{"w.yaml:12:11", "combine.linger", `"5"`, "10ms", "0s to 1s"}},
 		{"negative duration", "linger: 0s", "linger: -5ms", []string{"w.yaml:12:11", "-5ms"}},
-		{"quorum too small", "broker_id: 1", "broker_id: 1\nquorum: 1", []string{"w.yaml:3:9", "quorum", "more than half"}},
-		{"quorum too large", "broker_id: 1", "broker_id: 1\nquorum: 4", []string{"w.yaml:3:9", "quorum", "at most all"}},
+		{"quorum too small", "broker_id: 1", "broker_id: 1\nquorum: 1",
+			[]string{"w.yaml:3:9", "quorum", "more than half"}},
+		{"quorum too large", "broker_id: 1", "broker_id: 1\nquorum: 4",
+			[]string{"w.yaml:3:9", "quorum", "at most all"}},
 		{"same bucket", "file:///srv/b", "file:///srv/a/", []string{"w.yaml:8:10", "zones[1].url", "no other zone"}},
-		{"same bucket by another path", "file:///srv/b", "file:///srv/x/..//a", []string{"w.yaml:8:10", "zones[1].url", "no other zone"}},
-		{"bucket inside another", "file:///srv/b", "file:///srv/a/b", []string{"w.yaml:8:10", "zones[1].url", "no other zone"}},
-		{"bucket around another", "file:///srv/b", "file:///srv", []string{"w.yaml:8:10", "zones[1].url", "no other zone"}},
-		{"same bucket, other prefix", "file:///srv/b\n  - name: c\n    url: file:///srv/c", "s3://x/a\n  - name: c\n    url: s3://x/b",
+		{"same bucket by another path", "file:///srv/b", "file:///srv/x/..//a",
+			[]string{"w.yaml:8:10", "zones[1].url", "no other zone"}},
+		{"bucket inside another", "file:///srv/b", "file:///srv/a/b",
+			[]string{"w.yaml:8:10", "zones[1].url", "no other zone"}},
+		{"bucket around another", "file:///srv/b", "file:///srv",
+			[]string{"w.yaml:8:10", "zones[1].url", "no other zone"}},
+		{"same bucket, other prefix", "file:///srv/b\n  - name: c\n    url: file:///srv/c",
+			"s3://x/a\n  - name: c\n    url: s3://x/b",
 			[]string{"w.yaml:10:10", "zones[2].url", "no other zone"}},
 		{"invalid bucket URL", "file:///srv/b", "bad://b?external_id=hush",
 			[]string{"w.yaml:8:10", "zones[1].url", "a bad scheme in bad://b?external_id=xxxxx"}},
 		{"same name", "name: b", "name: a", []string{"w.yaml:7:11", "zones[1].name"}},
 		{"zone without url", "    url: file:///srv/c\n", "", []string{"zones[2].url is missing"}},
-		{"local zone", "broker_id: 1", "broker_id: 1\nlocal_zone: z", []string{"w.yaml:3:13", "local_zone", "one of the zones"}},
+		{"local zone", "broker_id: 1", "broker_id: 1\nlocal_zone: z",
+			[]string{"w.yaml:3:13", "local_zone", "one of the zones"}},
 		{"listen", "unix:///tmp/w.sock", "unix:w.sock", []string{"w.yaml:3:9", "listen", "unix:///absolute/path"}},
 		{"socket path too long", "/tmp/w.sock", "/" + strings.Repeat("x", 107),
 			[]string{"w.yaml:3:9", "listen", "at most 107 bytes, this one has 108"}},
-		{"admin socket path too long", "broker_id: 1", "broker_id: 1\nadmin_listen: unix:///" + strings.Repeat("x", 107),
+		{"admin socket path too long", "broker_id: 1",
+			"broker_id: 1\nadmin_listen: unix:///" + strings.Repeat("x", 107),
 			[]string{"w.yaml:3:15", "admin_listen", "at most 107 bytes, this one has 108"}},
 		{"invalid list item", "broker_id: 1", "broker_id: 1\nsocket:\n  allow_users:\n    - kafka\n    - {a: b}",
 			[]string{"w.yaml:6:", "socket.allow_users", "a list of user names"}},
@@ -135,16 +159,23 @@ func TestParseErrors(t *testing.T) {
 			[]string{"tls.ca is missing", "together"}},
 		{"TLS on a socket", "broker_id: 1", "broker_id: 1\ntls: {certificate: c.pem, key: k, ca: a}",
 			[]string{"w.yaml:3:20", "unix socket"}},
-		{"world-writable socket", "broker_id: 1", "broker_id: 1\nsocket: {mode: 0666}", []string{"w.yaml:3:16", "0666", "others"}},
-		{"socket mode in letters", "broker_id: 1", "broker_id: 1\nsocket: {mode: rw}", []string{"w.yaml:3:16", "octal"}},
-		{"admin over TCP", "broker_id: 1", "broker_id: 1\nadmin_listen: tcp://127.0.0.1:1", []string{"w.yaml:3:15", "unix:"}},
-		{"short retention", "broker_id: 1", "broker_id: 1\nretention: 10s", []string{"w.yaml:3:12", "retention", `"10s"`, "1m or more"}},
-		{"sample", "broker_id: 1", "broker_id: 1\ntracing: {sample_ratio: 2}", []string{"w.yaml:3:25", "tracing.sample_ratio", "0 to 1"}},
+		{"world-writable socket", "broker_id: 1", "broker_id: 1\nsocket: {mode: 0666}",
+			[]string{"w.yaml:3:16", "0666", "others"}},
+		{"socket mode in letters", "broker_id: 1", "broker_id: 1\nsocket: {mode: rw}",
+			[]string{"w.yaml:3:16", "octal"}},
+		{"admin over TCP", "broker_id: 1", "broker_id: 1\nadmin_listen: tcp://127.0.0.1:1",
+			[]string{"w.yaml:3:15", "unix:"}},
+		{"short retention", "broker_id: 1", "broker_id: 1\nretention: 10s",
+			[]string{"w.yaml:3:12", "retention", `"10s"`, "1m or more"}},
+		{"sample", "broker_id: 1", "broker_id: 1\ntracing: {sample_ratio: 2}",
+			[]string{"w.yaml:3:25", "tracing.sample_ratio", "0 to 1"}},
 		{"trace endpoint", "broker_id: 1", "broker_id: 1\ntracing: {endpoint: collector}",
 			[]string{"w.yaml:3:21", "tracing.endpoint", "http://host:port"}},
-		{"log level", "broker_id: 1", "broker_id: 1\nlog: {level: loud}", []string{"w.yaml:3:14", "log.level", "debug, info"}},
+		{"log level", "broker_id: 1", "broker_id: 1\nlog: {level: loud}",
+			[]string{"w.yaml:3:14", "log.level", "debug, info"}},
 		{"not yaml", "zones:", "zones: [", []string{"w.yaml"}},
-		{"limits contradict", "copy_bytes: 8MiB", "copy_bytes: 512MiB", []string{"limits.inflight_bytes", "limits.copy_bytes"}},
+		{"limits contradict", "copy_bytes: 8MiB", "copy_bytes: 512MiB",
+			[]string{"limits.inflight_bytes", "limits.copy_bytes"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			text := strings.Replace(valid, tc.old, tc.new, 1)
@@ -206,7 +237,9 @@ log: {level: loud, format: [xml]}
 }
 
 func TestBytesString(t *testing.T) {
-	for b, want := range map[Bytes]string{0: "0B", 1: "1B", 1 << 10: "1KiB", 1536: "1536B", 3 << 20: "3MiB", 1 << 31: "2GiB"} {
+	for b, want := range map[Bytes]string{
+		0: "0B", 1: "1B", 1 << 10: "1KiB", 1536: "1536B", 3 << 20: "3MiB", 1 << 31: "2GiB",
+	} {
 		if got := b.String(); got != want {
 			t.Errorf("%d: got %s, want %s", b, got, want)
 		}
@@ -214,8 +247,11 @@ func TestBytesString(t *testing.T) {
 }
 
 func TestErrorsOmitSecrets(t *testing.T) {
-	for _, invalid := range []string{"tracing: {headers: [hush]}", "tracing:\n  headers: hush\n  sampel: 1", "tracing:\n  headers: hush\n\tsample: 1"} {
-		if _, err := Parse("w.yaml", []byte(valid+invalid), nil, anyZone); err == nil || strings.Contains(err.Error(), "hush") {
+	for _, invalid := range []string{
+		"tracing: {headers: [hush]}", "tracing:\n  headers: hush\n  sampel: 1", "tracing:\n  headers: hush\n\tsample: 1",
+	} {
+		if _, err := Parse("w.yaml", []byte(valid+invalid), nil, anyZone); err == nil ||
+			strings.Contains(err.Error(), "hush") {
 			t.Errorf("%s: got %v", invalid, err)
 		}
 	}

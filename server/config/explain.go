@@ -42,7 +42,8 @@ func describeError(at *ast.MappingValueNode, found yaml.Error) string {
 	k, ok := key(at.GetPath())
 	switch {
 	case !ok:
-		return fmt.Sprintf("%s: %q: must be a section with the keys %s", name, displayValue(at), strings.Join(keysIn(name+"."), ", "))
+		return fmt.Sprintf("%s: %q: must be a section with the keys %s", name, displayValue(at),
+			strings.Join(keysIn(name+"."), ", "))
 	case isSyntax: // The message already has the value.
 		return fmt.Sprintf("%s: %s; must be %s", name, found.GetMessage(), k.Valid)
 	}

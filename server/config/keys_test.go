@@ -83,8 +83,11 @@ func TestSecretsFromTheEnvironment(t *testing.T) {
 		t.Error("a variable for an unknown zone was accepted")
 	}
 	// Errors must not leak secrets.
-	for _, invalid := range []string{"WALBRIDGE_TRACING_HEADERS=hush", "WALBRIDGE_ZONE_B_URL=file:///srv/a?external_id=hush"} {
-		if _, err := Parse("w.yaml", []byte(valid), []string{invalid}, anyZone); err == nil || strings.Contains(err.Error(), "hush") {
+	for _, invalid := range []string{
+		"WALBRIDGE_TRACING_HEADERS=hush", "WALBRIDGE_ZONE_B_URL=file:///srv/a?external_id=hush",
+	} {
+		if _, err := Parse("w.yaml", []byte(valid), []string{invalid}, anyZone); err == nil ||
+			strings.Contains(err.Error(), "hush") {
 			t.Errorf("%s: got %v", invalid, err)
 		}
 	}
@@ -93,11 +96,13 @@ func TestSecretsFromTheEnvironment(t *testing.T) {
 func TestChanges(t *testing.T) {
 	a, err := Parse("w.yaml", []byte(valid), nil, anyZone)
 	require.NoError(t, err)
-	text := strings.Replace(valid, "linger: 0s", "linger: 1ms", 1) + "log: {level: debug}\nsocket: {allow_users: [kafka]}\n"
+	text := strings.Replace(valid, "linger: 0s", "linger: 1ms",
+		1) + "log: {level: debug}\nsocket: {allow_users: [kafka]}\n"
 	b, err := Parse("w.yaml", []byte(text), nil, anyZone)
 	require.NoError(t, err)
 	applied, needRestart := Changes(a, b)
-	if !slices.Equal(applied, []string{"log.level", "socket.allow_users"}) || !slices.Equal(needRestart, []string{"combine.linger"}) {
+	if !slices.Equal(applied, []string{"log.level", "socket.allow_users"}) ||
+		!slices.Equal(needRestart, []string{"combine.linger"}) {
 		t.Errorf("applied %q, waiting %q", applied, needRestart)
 	}
 }

@@ -82,7 +82,8 @@ func (v *validator) checkZones(c *Config) {
 		v.require(zoneNames.MatchString(z.Name), at+".name", z.Name)
 		v.require(!names[envName(z.Name)], at+".name", z.Name, "unique, ignoring case and treating - and . as _")
 		v.require(z.Name != ArchiveName, at+".name", z.Name, "a different name: it is reserved for the archive")
-		buckets = v.checkBucket(at+".url", z.URL, buckets, "a bucket that no other zone uses, so that zones fail independently")
+		buckets = v.checkBucket(at+".url", z.URL, buckets,
+			"a bucket that no other zone uses, so that zones fail independently")
 		names[envName(z.Name)] = true
 	}
 	if c.Archive != "" {
@@ -122,7 +123,8 @@ func failureDomain(u *url.URL) string {
 
 // overlap reports whether a and b are the same bucket, or one directory contains the other.
 func overlap(a, b string) bool {
-	return a == b || strings.HasPrefix(a, strings.TrimRight(b, "/")+"/") || strings.HasPrefix(b, strings.TrimRight(a, "/")+"/")
+	return a == b || strings.HasPrefix(a, strings.TrimRight(b, "/")+"/") ||
+		strings.HasPrefix(b, strings.TrimRight(a, "/")+"/")
 }
 
 func (v *validator) checkListeners(c *Config) {
@@ -149,23 +151,28 @@ func (v *validator) checkListeners(c *Config) {
 	v.require(c.MetricsListen == "" || hasPort(c.MetricsListen), "$.metrics_listen", c.MetricsListen)
 	v.require(c.AdminListen == "" || isUnixSocket(c.AdminListen), "$.admin_listen", c.AdminListen)
 	v.checkSocketPath("$.admin_listen", c.AdminListen)
-	v.require(c.AdminListen == "" || c.AdminListen != c.Listen, "$.admin_listen", c.AdminListen, "a different socket than listen")
+	v.require(c.AdminListen == "" || c.AdminListen != c.Listen, "$.admin_listen", c.AdminListen,
+		"a different socket than listen")
 }
 
 func (v *validator) checkLimits(c *Config) {
 	const maxSize = 1 << 30
 	v.require(c.Limits.CopyBytes >= 64<<10 && c.Limits.CopyBytes <= maxSize, "$.limits.copy_bytes", c.Limits.CopyBytes)
 	atLeastCopy := fmt.Sprintf("at least limits.copy_bytes, %v", c.Limits.CopyBytes)
-	v.require(c.Limits.InflightBytes >= c.Limits.CopyBytes, "$.limits.inflight_bytes", c.Limits.InflightBytes, atLeastCopy)
-	v.require(c.Limits.StragglerBytes >= c.Limits.CopyBytes, "$.limits.straggler_bytes", c.Limits.StragglerBytes, atLeastCopy)
+	v.require(c.Limits.InflightBytes >= c.Limits.CopyBytes, "$.limits.inflight_bytes",
+		c.Limits.InflightBytes, atLeastCopy)
+	v.require(c.Limits.StragglerBytes >= c.Limits.CopyBytes, "$.limits.straggler_bytes",
+		c.Limits.StragglerBytes, atLeastCopy)
 	v.require(c.Limits.Connections >= 2 && c.Limits.Connections <= 1024, "$.limits.connections", c.Limits.Connections)
-	v.require(c.Combine.FrameBytes >= 4<<10 && c.Combine.FrameBytes <= maxSize, "$.combine.frame_bytes", c.Combine.FrameBytes)
+	v.require(c.Combine.FrameBytes >= 4<<10 && c.Combine.FrameBytes <= maxSize,
+		"$.combine.frame_bytes", c.Combine.FrameBytes)
 }
 
 func (v *validator) checkCombine(c *Config) {
 	v.require(c.Combine.Writers >= 1 && c.Combine.Writers <= 256, "$.combine.writers", c.Combine.Writers)
 	v.require(c.Combine.Linger <= Duration(time.Second), "$.combine.linger", c.Combine.Linger)
-	v.require(c.Combine.MaxFramesPerObject >= 1 && c.Combine.MaxFramesPerObject <= 10000, "$.combine.max_frames_per_object", c.Combine.MaxFramesPerObject)
+	v.require(c.Combine.MaxFramesPerObject >= 1 && c.Combine.MaxFramesPerObject <= 10000,
+		"$.combine.max_frames_per_object", c.Combine.MaxFramesPerObject)
 	v.require(c.Combine.MaxObjectSize >= c.Combine.FrameBytes, "$.combine.max_object_size", c.Combine.MaxObjectSize,
 		fmt.Sprintf("at least combine.frame_bytes, %v", c.Combine.FrameBytes))
 	v.require(c.Combine.ObjectAge >= Duration(time.Second), "$.combine.object_age", c.Combine.ObjectAge)
@@ -180,10 +187,12 @@ func (v *validator) checkCombine(c *Config) {
 func (v *validator) checkRelay(c *Config) {
 	r := c.Relay
 	u, err := url.Parse(r.Listen)
-	v.require(r.Listen == "" || err == nil && u.Scheme == "tcp" && u.Path == "" && isPortNumber(u.Port()), "$.relay.listen", r.Listen)
+	v.require(r.Listen == "" || err == nil && u.Scheme == "tcp" && u.Path == "" && isPortNumber(u.Port()),
+		"$.relay.listen", r.Listen)
 	v.require(r.Listen == "" || isUnixSocket(c.Listen), "$.relay.listen", r.Listen,
 		"omitted unless listen is a unix socket: the relay identifies the broker by its peer credentials")
-	v.require(r.RequestsPerSecond >= 1 && r.RequestsPerSecond <= 10000, "$.relay.requests_per_second", r.RequestsPerSecond)
+	v.require(r.RequestsPerSecond >= 1 && r.RequestsPerSecond <= 10000,
+		"$.relay.requests_per_second", r.RequestsPerSecond)
 	v.require(r.MinObjectSize >= 1<<10 && r.MinObjectSize <= 64<<20, "$.relay.min_object_size", r.MinObjectSize)
 	v.require(r.Linger <= Duration(time.Second), "$.relay.linger", r.Linger)
 	v.require(r.StoreTimeout >= Duration(time.Millisecond) && r.StoreTimeout <= Duration(5*time.Second),
@@ -240,8 +249,8 @@ func isLoopback(addr string) bool {
 	return err == nil && hasPort(addr) && (host == "localhost" || ip != nil && ip.IsLoopback())
 }
 
-// require records an error for the key at the YAML path unless ok. valid overrides the key's Valid hint. Errors that may
-// be caused by an earlier one are suppressed.
+// require records an error for the key at the YAML path unless ok. valid overrides the key's Valid hint. Errors that
+// may be caused by an earlier one are suppressed.
 func (v *validator) require(ok bool, at string, value any, valid ...string) {
 	if ok {
 		return
@@ -276,7 +285,8 @@ func (v *validator) isCascading(at, must string) bool {
 			return false
 		}
 		named := regexp.MustCompile(`\b` + regexp.QuoteMeta(strings.TrimPrefix(m.at, "$.")) + `\b`)
-		return at == m.at || strings.HasPrefix(at, m.at+".") || strings.HasPrefix(at, m.at+"[") || named.MatchString(must)
+		return at == m.at || strings.HasPrefix(at, m.at+".") || strings.HasPrefix(at, m.at+"[") ||
+			named.MatchString(must)
 	})
 }
 

@@ -26,10 +26,14 @@ func TestAgentReports(t *testing.T) {
 	var last *walbridgev1.AgentReport
 	for n := range uint64(2) {
 		last = &walbridgev1.AgentReport{
-			AgentVersion: "1.2", KafkaVersion: "4.0.2", LogDirs: []string{"/var/lib/kafka"}, Partitions: 12, LagRecords: n,
-			IneligiblePartitions: []*walbridgev1.IneligiblePartition{{Topic: "compacted", Reason: "is compacted"}}, Unrestorable: []string{"orders-1"},
+			AgentVersion: "1.2", KafkaVersion: "4.0.2", LogDirs: []string{"/var/lib/kafka"},
+			Partitions: 12, LagRecords: n,
+			IneligiblePartitions: []*walbridgev1.IneligiblePartition{{Topic: "compacted", Reason: "is compacted"}},
+			Unrestorable:         []string{"orders-1"},
 		}
-		_, err := r.client.ReportAgent(t.Context(), &walbridgev1.ReportAgentRequest{ClusterId: cluster, BrokerId: broker, Report: last})
+		_, err := r.client.ReportAgent(t.Context(), &walbridgev1.ReportAgentRequest{
+			ClusterId: cluster, BrokerId: broker, Report: last,
+		})
 		require.NoError(t, err)
 	}
 	st := r.status(t)
@@ -42,7 +46,9 @@ func TestAgentReports(t *testing.T) {
 	for _, f := range families {
 		got[f.GetName()] = f.GetMetric()[0].GetGauge().GetValue()
 	}
-	for name, want := range map[string]float64{"partitions": 12, "lag_records": 1, "ineligible_partitions": 1, "unrestorable_partitions": 1, "identity_mismatch": 0} {
+	for name, want := range map[string]float64{
+		"partitions": 12, "lag_records": 1, "ineligible_partitions": 1, "unrestorable_partitions": 1, "identity_mismatch": 0,
+	} {
 		if v, ok := got["walbridge_agent_"+name]; !ok || v != want {
 			t.Errorf("walbridge_agent_%s is %v, want %v", name, v, want)
 		}
@@ -76,7 +82,8 @@ func TestIdentityMismatch(t *testing.T) {
 				wantError(t, send(r, cluster, broker+1), codes.FailedPrecondition, "IDENTITY")
 			}
 			st := r.status(t)
-			if st.GetHealthy() || !strings.Contains(st.GetAgent().GetIdentityMismatch(), "broker 8 of cluster") || st.GetAgent().Report != nil {
+			if st.GetHealthy() || !strings.Contains(st.GetAgent().GetIdentityMismatch(), "broker 8 of cluster") ||
+				st.GetAgent().Report != nil {
 				t.Errorf("got %v", st)
 			}
 			if n := strings.Count(log.String(), "level=WARN msg=\"broker rejected"); n != 2 {

@@ -59,7 +59,8 @@ func TestFetchFromArchive(t *testing.T) {
 		stream, err := s.client.FetchLogSegment(t.Context(), &walbridgev1.FetchLogSegmentRequest{
 			Extent: stored.GetExtent(), Range: &walbridgev1.EntryRange{
 				Entry:   &walbridgev1.EntryLocation{Position: e.GetPosition(), Length: e.GetLength()},
-				TopicId: e.GetTopicId(), Partition: e.GetPartition(), EndPosition: 1 << 30, BaseOffset: e.GetBaseOffset(), LastOffset: last,
+				TopicId: e.GetTopicId(), Partition: e.GetPartition(), EndPosition: 1 << 30,
+				BaseOffset: e.GetBaseOffset(), LastOffset: last,
 			},
 		})
 		var all []byte

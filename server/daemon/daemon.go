@@ -211,11 +211,11 @@ func newRelay(opts Options, clock incarnation.Clock) (*relay.Relay, error) {
 	})
 }
 
-// claimIncarnation claims a new incarnation. A daemon often starts before its network or file systems, so claim retries until it
-// succeeds or ctx is canceled.
-func claimIncarnation(ctx context.Context, zones *quorum.Bucket, service *rpc.Service, opts Options, kind incarnation.Kind) (
-	uint32, bool,
-) {
+// claimIncarnation claims a new incarnation. A daemon often starts before its network or file systems, so it retries
+// until it succeeds or ctx is canceled.
+func claimIncarnation(ctx context.Context, zones *quorum.Bucket, service *rpc.Service, opts Options,
+	kind incarnation.Kind,
+) (uint32, bool) {
 	owner := incarnation.Self(opts.Version)
 	owner.Kind = kind
 	const (

@@ -53,12 +53,15 @@ func TestCopyErrors(t *testing.T) {
 		code   codes.Code
 		reason string
 	}{
-		{"other cluster", func(h *walbridgev1.CopyHeader) { h.ClusterId = "other" }, s, codes.FailedPrecondition, "IDENTITY"},
+		{"other cluster", func(h *walbridgev1.CopyHeader) { h.ClusterId = "other" }, s,
+			codes.FailedPrecondition, "IDENTITY"},
 		{"other broker", func(h *walbridgev1.CopyHeader) { h.BrokerId++ }, s, codes.FailedPrecondition, "IDENTITY"},
 		{"no id", func(h *walbridgev1.CopyHeader) { h.CombinedSegmentId = nil }, s, codes.InvalidArgument, "INVALID"},
 		{"no entry", func(h *walbridgev1.CopyHeader) { h.Entries = nil }, s, codes.InvalidArgument, "INVALID"},
-		{"bad entry", func(h *walbridgev1.CopyHeader) { h.Entries[0].Topic = "../x" }, s, codes.InvalidArgument, "INVALID"},
-		{"too large", func(h *walbridgev1.CopyHeader) { h.Entries[0].Length = 600 << 10 }, s, codes.InvalidArgument, "INVALID"},
+		{"bad entry", func(h *walbridgev1.CopyHeader) { h.Entries[0].Topic = "../x" }, s,
+			codes.InvalidArgument, "INVALID"},
+		{"too large", func(h *walbridgev1.CopyHeader) { h.Entries[0].Length = 600 << 10 }, s,
+			codes.InvalidArgument, "INVALID"},
 		{"truncated", func(h *walbridgev1.CopyHeader) { h.Entries[0].Length++ }, s, codes.InvalidArgument, "INVALID"},
 		{"too long", func(h *walbridgev1.CopyHeader) { h.Entries[0].Length-- }, s, codes.InvalidArgument, "INVALID"},
 	} {
@@ -118,10 +121,14 @@ func TestFetchErrors(t *testing.T) {
 		{"flipped extent", flipped, wholeEntry(at), codes.InvalidArgument, "INVALID"},
 		{"no object", missing, wholeEntry(at), codes.NotFound, "NOT_FOUND"},
 		{"no range", resp.GetExtent(), nil, codes.InvalidArgument, "INVALID"},
-		{"negative", resp.GetExtent(), &walbridgev1.EntryRange{Entry: at, StartPosition: -1, EndPosition: 3}, codes.InvalidArgument, "INVALID"},
-		{"inverted", resp.GetExtent(), &walbridgev1.EntryRange{Entry: at, StartPosition: 4, EndPosition: 3}, codes.InvalidArgument, "INVALID"},
-		{"beyond", resp.GetExtent(), &walbridgev1.EntryRange{Entry: at, StartPosition: 100, EndPosition: 109}, codes.OutOfRange, "RANGE"},
-		{"other topic", resp.GetExtent(), &walbridgev1.EntryRange{Entry: at, EndPosition: 9, TopicId: make([]byte, 16)}, codes.InvalidArgument, "INVALID"},
+		{"negative", resp.GetExtent(), &walbridgev1.EntryRange{Entry: at, StartPosition: -1, EndPosition: 3},
+			codes.InvalidArgument, "INVALID"},
+		{"inverted", resp.GetExtent(), &walbridgev1.EntryRange{Entry: at, StartPosition: 4, EndPosition: 3},
+			codes.InvalidArgument, "INVALID"},
+		{"beyond", resp.GetExtent(), &walbridgev1.EntryRange{Entry: at, StartPosition: 100, EndPosition: 109},
+			codes.OutOfRange, "RANGE"},
+		{"other topic", resp.GetExtent(), &walbridgev1.EntryRange{Entry: at, EndPosition: 9, TopicId: make([]byte, 16)},
+			codes.InvalidArgument, "INVALID"},
 		{
 			"no such entry", resp.GetExtent(),
 			&walbridgev1.EntryRange{Entry: &walbridgev1.EntryLocation{Position: 1, Length: 2}, EndPosition: 9},
@@ -170,7 +177,9 @@ func TestStalledUploadIsEvicted(t *testing.T) {
 	stalled, err := r.client.CopyLogSegmentData(t.Context())
 	require.NoError(t, err)
 	h := header(section(1000))
-	err = stalled.Send(&walbridgev1.CopyLogSegmentDataRequest{Payload: &walbridgev1.CopyLogSegmentDataRequest_Header{Header: h}})
+	err = stalled.Send(&walbridgev1.CopyLogSegmentDataRequest{
+		Payload: &walbridgev1.CopyLogSegmentDataRequest_Header{Header: h},
+	})
 	require.NoError(t, err)
 	r.awaitInflight(t, 1000)
 	conn, err := grpc.NewClient(r.conn.Target(), grpc.WithTransportCredentials(insecure.NewCredentials()))
@@ -190,7 +199,9 @@ func TestStalledUploadTimesOut(t *testing.T) {
 	s := section(100)
 	stream, err := r.client.CopyLogSegmentData(t.Context())
 	require.NoError(t, err)
-	h := &walbridgev1.CopyLogSegmentDataRequest{Payload: &walbridgev1.CopyLogSegmentDataRequest_Header{Header: header(s)}}
+	h := &walbridgev1.CopyLogSegmentDataRequest{
+		Payload: &walbridgev1.CopyLogSegmentDataRequest_Header{Header: header(s)},
+	}
 	require.NoError(t, stream.Send(h))
 	err = stream.RecvMsg(&walbridgev1.CopyLogSegmentDataResponse{})
 	wantError(t, err, codes.DeadlineExceeded, "UNAVAILABLE")
@@ -204,7 +215,8 @@ func TestZoneLost(t *testing.T) {
 	before, err := r.copySections(t.Context(), header(s), 100, s)
 	require.NoError(t, err)
 	r.plans[0].Set(faulty.Faults{Fail: 1}, faulty.Create, faulty.Append, faulty.Read, faulty.List, faulty.Delete)
-	if got, err := r.fetch(t.Context(), before.GetExtent(), wholeEntry(before.GetEntries()[0])); err != nil || !bytes.Equal(got, s) {
+	if got, err := r.fetch(t.Context(), before.GetExtent(), wholeEntry(before.GetEntries()[0])); err != nil ||
+		!bytes.Equal(got, s) {
 		t.Errorf("read with the local zone lost: %q, %v", got, err)
 	}
 	for range 20 {

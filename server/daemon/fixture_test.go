@@ -138,7 +138,8 @@ func eventually(t *testing.T, condition string, ok func() bool) {
 
 func (r *testDaemon) awaitInflight(t *testing.T, want uint64) {
 	t.Helper()
-	eventually(t, fmt.Sprint(want, " bytes are in flight"), func() bool { return r.status(t).GetInflightBytes() == want })
+	eventually(t, fmt.Sprint(want, " bytes are in flight"),
+		func() bool { return r.status(t).GetInflightBytes() == want })
 }
 
 // gate blocks appends while it is closed.
@@ -237,7 +238,9 @@ func (r *testDaemon) copySections(ctx context.Context, h *walbridgev1.CopyHeader
 			Payload: &walbridgev1.CopyLogSegmentDataRequest_Chunk{Chunk: rest[:min(n, len(rest))]},
 		})
 	}
-	send(&walbridgev1.CopyLogSegmentDataRequest{Payload: &walbridgev1.CopyLogSegmentDataRequest_Trailer{Trailer: trailer}})
+	send(&walbridgev1.CopyLogSegmentDataRequest{
+		Payload: &walbridgev1.CopyLogSegmentDataRequest_Trailer{Trailer: trailer},
+	})
 	return stream.CloseAndRecv()
 }
 
@@ -264,7 +267,8 @@ func (r *testDaemon) fetch(ctx context.Context, extent []byte, rng *walbridgev1.
 
 func (r *testDaemon) wantHealth(t *testing.T, service string, want grpc_health_v1.HealthCheckResponse_ServingStatus) {
 	t.Helper()
-	got, err := grpc_health_v1.NewHealthClient(r.conn).Check(t.Context(), &grpc_health_v1.HealthCheckRequest{Service: service})
+	got, err := grpc_health_v1.NewHealthClient(r.conn).Check(t.Context(),
+		&grpc_health_v1.HealthCheckRequest{Service: service})
 	if err != nil || got.GetStatus() != want {
 		t.Errorf("health of %q: got %v, %v, want %v", service, got, err, want)
 	}

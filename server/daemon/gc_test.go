@@ -27,7 +27,9 @@ func TestGC(t *testing.T) {
 			r.zones = append(r.zones, z.Bucket)
 		}
 		for i, kind := range []incarnation.Kind{incarnation.Replicated, incarnation.Unreplicated} {
-			id := frame.ObjectID{Broker: broker, Incarnation: uint32(origin.Sub(incarnation.Time(0)).Seconds()) + uint32(i)}
+			id := frame.ObjectID{
+				Broker: broker, Incarnation: uint32(origin.Sub(incarnation.Time(0)).Seconds()) + uint32(i),
+			}
 			claim := incarnation.ClaimName(cluster, broker, id.Incarnation)
 			for _, z := range r.zones {
 				require.NoError(t, backends.Write(t.Context(), z, claim, fmt.Appendf(nil, `{"kind":%q}`, kind)))

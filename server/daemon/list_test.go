@@ -41,7 +41,9 @@ func TestListResumes(t *testing.T) {
 	})
 	origin := time.Date(2026, 11, 30, 23, 58, 0, 0, time.UTC)
 	var names []string
-	for _, writer := range []frame.ObjectID{{Broker: 7, Incarnation: 1}, {Broker: 7, Incarnation: 12}, {Broker: 10, Incarnation: 3}} {
+	for _, writer := range []frame.ObjectID{
+		{Broker: 7, Incarnation: 1}, {Broker: 7, Incarnation: 12}, {Broker: 10, Incarnation: 3},
+	} {
 		for i := range 6 {
 			id := writer
 			id.ULID = ulid.MustNew(ulid.Timestamp(origin.Add(time.Duration(i)*30*time.Second)), ulid.DefaultEntropy())

@@ -135,7 +135,8 @@ func Serve(ctx context.Context, c *config.Config, env Environment) error {
 		o.RelayTLS = certs.relay
 	}
 	if c.BucketlessZone != "" {
-		logger.Warn("no bucket is configured for this host's availability zone", "zone", c.BucketlessZone, "local_zone", c.LocalZone)
+		logger.Warn("no bucket is configured for this host's availability zone", "zone", c.BucketlessZone,
+			"local_zone", c.LocalZone)
 	}
 	return Run(ctx, l, o)
 }

@@ -133,8 +133,10 @@ func TestCopyRejectsInvalidSources(t *testing.T) {
 	}{
 		{"wrong byte", []*walbridgev1.Source{writeSegment(t, 0, wrong)}, nil, codes.FailedPrecondition, "SOURCE"},
 		{"no file", []*walbridgev1.Source{{Path: "/nowhere/0.log"}}, nil, codes.FailedPrecondition, "SOURCE"},
-		{"more sources than entries", []*walbridgev1.Source{writeSegment(t, 0, batches()), {}}, nil, codes.InvalidArgument, "INVALID"},
-		{"both source and chunks", []*walbridgev1.Source{writeSegment(t, 0, batches())}, [][]byte{batches()}, codes.InvalidArgument, "INVALID"},
+		{"more sources than entries", []*walbridgev1.Source{writeSegment(t, 0, batches()), {}}, nil,
+			codes.InvalidArgument, "INVALID"},
+		{"both source and chunks", []*walbridgev1.Source{writeSegment(t, 0, batches())}, [][]byte{batches()},
+			codes.InvalidArgument, "INVALID"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			h := header(batches())

@@ -38,12 +38,14 @@ func TestSeparateIncarnationPerKind(t *testing.T) {
 			if owner := owner(t, r.zones[0], x.Object.Incarnation); owner.Kind != kind {
 				t.Errorf("%s data is in an incarnation for %q", kind, owner.Kind)
 			}
-			if got, err := r.fetch(t.Context(), resp.GetExtent(), wholeEntry(resp.GetEntries()[0])); err != nil || !bytes.Equal(got, s) {
+			if got, err := r.fetch(t.Context(), resp.GetExtent(), wholeEntry(resp.GetEntries()[0])); err != nil ||
+				!bytes.Equal(got, s) {
 				t.Errorf("read %q, %v", got, err)
 			}
 		}
 	}
-	if st := r.status(t); st.GetFramesWritten() != 6 || st.GetIncarnation() != max(kinds["single"], kinds["replicated"]) {
+	if st := r.status(t); st.GetFramesWritten() != 6 ||
+		st.GetIncarnation() != max(kinds["single"], kinds["replicated"]) {
 		t.Errorf("kinds %v, status %v", kinds, st)
 	}
 }
@@ -75,7 +77,8 @@ func TestUnusedKindCreatesNoObjects(t *testing.T) {
 		t.Fatal(err)
 	}
 	var names []string
-	for o, err := range r.zones[0].List(t.Context(), frame.IncarnationDir(cluster, broker, r.status(t).GetIncarnation())) {
+	for o, err := range r.zones[0].List(t.Context(),
+		frame.IncarnationDir(cluster, broker, r.status(t).GetIncarnation())) {
 		require.NoError(t, err)
 		names = append(names, o.Name)
 	}

@@ -25,7 +25,8 @@ type bucket struct {
 }
 
 // startSpan starts a span; the returned function ends it with the operation's error.
-func (b *bucket) startSpan(ctx context.Context, op, object string, attrs ...attribute.KeyValue) (context.Context, func(error)) {
+func (b *bucket) startSpan(ctx context.Context, op, object string, attrs ...attribute.KeyValue,
+) (context.Context, func(error)) {
 	ctx, s := b.tracer.Start(ctx, "zone."+op, trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(
 		append(attrs, attribute.String("walbridge.zone", b.zone), attribute.String("walbridge.object", object))...))
 	return ctx, func(err error) {

@@ -43,7 +43,8 @@ func New(ctx context.Context, o Options) (*Tracer, error) {
 			headers[name] = value
 		}
 	}
-	exporter, err := otlptracegrpc.New(ctx, otlptracegrpc.WithEndpointURL(o.Endpoint), otlptracegrpc.WithHeaders(headers),
+	exporter, err := otlptracegrpc.New(ctx, otlptracegrpc.WithEndpointURL(o.Endpoint),
+		otlptracegrpc.WithHeaders(headers),
 		otlptracegrpc.WithTimeout(5*time.Second))
 	if err != nil {
 		return nil, fmt.Errorf("tracing.endpoint %s: %w", o.Endpoint, err)

@@ -51,10 +51,12 @@ func TestSpansReachTheCollector(t *testing.T) {
 	for _, s := range got.Spans() {
 		names[s.GetName()] = s
 	}
-	if s := names["grpc.health.v1.Health/Check"]; s == nil || s.GetTraceId()[0] != 0x0a || s.GetParentSpanId()[0] != 0xb7 {
+	if s := names["grpc.health.v1.Health/Check"]; s == nil || s.GetTraceId()[0] != 0x0a ||
+		s.GetParentSpanId()[0] != 0xb7 {
 		t.Errorf("trace context not propagated: %v", got.Spans())
 	}
-	if s := names["zone.append"]; s == nil || len(s.GetAttributes()) != 3 || s.GetStatus().GetCode() == tracev1.Status_STATUS_CODE_ERROR {
+	if s := names["zone.append"]; s == nil || len(s.GetAttributes()) != 3 ||
+		s.GetStatus().GetCode() == tracev1.Status_STATUS_CODE_ERROR {
 		t.Errorf("append: %v", s)
 	}
 	if s := names["zone.read"]; s == nil || s.GetStatus().GetCode() != tracev1.Status_STATUS_CODE_ERROR {

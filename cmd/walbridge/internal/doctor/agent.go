@@ -40,7 +40,8 @@ func (ck *checker) checkBroker(s *walbridgev1.AgentStatus, connected bool) {
 			"the agent has not reported for %v", age)
 	}
 	if v, err := jarVersion(ck.AgentJar); err == nil && v != report.GetAgentVersion() {
-		ck.fail("broker", "restart the broker", "running agent %s, but %s is %s", report.GetAgentVersion(), ck.AgentJar, v)
+		ck.fail("broker", "restart the broker", "running agent %s, but %s is %s",
+			report.GetAgentVersion(), ck.AgentJar, v)
 	}
 	logs := segment.NewLogs(ck.config.ClusterID, ck.config.BrokerID)
 	for _, dir := range report.GetLogDirs() {

@@ -172,7 +172,9 @@ func TestGCSRules(t *testing.T) {
 	ck := checker{config: &config.Config{Retention: config.Duration(36 * time.Hour)}}
 	ck.checkGCSRules("zone a", gcs.Rules{})
 	require.Empty(t, ck.findings)
-	ck.checkGCSRules("zone a", gcs.Rules{Deletes: []time.Duration{24 * time.Hour, 48 * time.Hour}, Keeps: time.Hour, Versions: true})
+	ck.checkGCSRules("zone a", gcs.Rules{
+		Deletes: []time.Duration{24 * time.Hour, 48 * time.Hour}, Keeps: time.Hour, Versions: true,
+	})
 	var got []backends.Verdict
 	for _, f := range ck.findings {
 		got = append(got, f.Verdict)

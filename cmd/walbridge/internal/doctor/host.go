@@ -94,7 +94,8 @@ func (ck *checker) checkCertificates() {
 	case left <= 0:
 		ck.fail("certificates", renew, "%s expired at %s", ck.config.TLS.Certificate, end.Format(time.RFC3339))
 	case left < expiryWarning:
-		ck.warn("certificates", renew, "%s expires in %v, at %s", ck.config.TLS.Certificate, left, end.Format(time.RFC3339))
+		ck.warn("certificates", renew, "%s expires in %v, at %s", ck.config.TLS.Certificate, left,
+			end.Format(time.RFC3339))
 	default:
 		ck.pass("certificates", "valid until %s", end.Format(time.RFC3339))
 	}
@@ -118,7 +119,8 @@ func (ck *checker) checkDisk(zone, dir string) {
 		ck.pass("zone "+zone, "%s: %.0f %% free, %d MiB", dir, percent, free>>20)
 	}
 	if s.Files > 0 && s.Ffree < s.Files/20 {
-		ck.warn("zone "+zone, "delete files: every object needs an inode", "%s: %d of %d inodes free", dir, s.Ffree, s.Files)
+		ck.warn("zone "+zone, "delete files: every object needs an inode",
+			"%s: %d of %d inodes free", dir, s.Ffree, s.Files)
 	}
 }
 

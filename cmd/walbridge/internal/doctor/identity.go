@@ -39,8 +39,8 @@ func (ck *checker) checkIdentity(ctx context.Context, z config.Zone) ownership {
 	return ownership{n, owner, by}
 }
 
-// checkZoneName checks that all brokers use the same zone name for a bucket. Each run records the local name as the object
-// <cluster>/doctor/zones/<broker>/<zone>.
+// checkZoneName checks that all brokers use the same zone name for a bucket. Each run records the local name as the
+// object <cluster>/doctor/zones/<broker>/<zone>.
 func (ck *checker) checkZoneName(ctx context.Context, z config.Zone, b backends.Bucket) {
 	check, dir := "zone "+z.Name, ck.config.ClusterID+"/doctor/zones/"
 	self := strconv.Itoa(int(ck.config.BrokerID))

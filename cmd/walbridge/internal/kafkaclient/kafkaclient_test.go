@@ -46,7 +46,8 @@ func jks(t *testing.T, ca *testca.CA, pair tls.Certificate) (trust, keys []byte)
 			CreationTime: time.Now(), PrivateKey: private, CertificateChain: []keystore.Certificate{certificate},
 		}, []byte("changeit")))
 	var t1, k1 bytes.Buffer
-	require.NoError(t, errors.Join(err, rootCAs.Store(&t1, []byte("changeit")), clientCerts.Store(&k1, []byte("changeit"))))
+	require.NoError(t, errors.Join(err, rootCAs.Store(&t1, []byte("changeit")),
+		clientCerts.Store(&k1, []byte("changeit"))))
 	return t1.Bytes(), k1.Bytes()
 }
 
@@ -134,7 +135,8 @@ func TestClientProperties(t *testing.T) {
 			cluster, err := kfake.NewCluster(append(tc.cluster, kfake.NumBrokers(1))...)
 			require.NoError(t, err)
 			defer cluster.Close()
-			client, err := kafkaclient.New(strings.Join(cluster.ListenAddrs(), ", "), write(t, "client.properties", []byte(tc.properties)))
+			client, err := kafkaclient.New(strings.Join(cluster.ListenAddrs(), ", "),
+				write(t, "client.properties", []byte(tc.properties)))
 			require.NoError(t, err)
 			defer client.Close()
 			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
@@ -156,10 +158,13 @@ func TestInvalidProperties(t *testing.T) {
 		{"b:1", "security.protocol=SASL_SSL", "sasl.mechanism=GSSAPI: must be PLAIN"},
 		{"b:1", "security.protocol=SASL_SSL\nsasl.mechanism=PLAIN", "sasl.jaas.config: must have username"},
 		{"b:1", "security.protocol=SASL_SSL\nsasl.mechanism=OAUTHBEARER", "sasl.oauthbearer.token.endpoint.url: must"},
-		{"b:1", "security.protocol=SSL\nssl.truststore.location=/nonexistent", "ssl.truststore.location: open /nonexistent"},
+		{"b:1", "security.protocol=SSL\nssl.truststore.location=/nonexistent",
+			"ssl.truststore.location: open /nonexistent"},
 		{"b:1", "security.protocol=SSL\nssl.truststore.location=" + truncatedJKS, "check ssl.truststore.password"},
-		{"b:1", "security.protocol=SSL\nssl.keystore.type=BKS\nssl.keystore.location=" + write(t, "x", nil), "must be PEM, PKCS12 or JKS"},
-		{"b:1", "security.protocol=SSL\nssl.truststore.certificates=x", "ssl.truststore.certificates: contains no certificate"},
+		{"b:1", "security.protocol=SSL\nssl.keystore.type=BKS\nssl.keystore.location=" + write(t, "x", nil),
+			"must be PEM, PKCS12 or JKS"},
+		{"b:1", "security.protocol=SSL\nssl.truststore.certificates=x",
+			"ssl.truststore.certificates: contains no certificate"},
 	} {
 		_, err := kafkaclient.New(tc.servers, write(t, "client.properties", []byte(tc.properties)))
 		require.ErrorContains(t, err, tc.want)

@@ -51,14 +51,18 @@ func example(zones string, brokers int32, rates map[string]float64) (savings.Clu
 	}
 	c := savings.Cluster{ID: "example", Brokers: map[int32]savings.Broker{}}
 	for id := range brokers {
-		c.Brokers[id] = savings.Broker{Host: "kafka.example.org", Rack: strings.Replace(zones, "x", names[id%3:id%3+1], 1)}
+		c.Brokers[id] = savings.Broker{
+			Host: "kafka.example.org", Rack: strings.Replace(zones, "x", names[id%3:id%3+1], 1),
+		}
 	}
 	l := savings.Load{Duration: 10 * time.Minute}
 	for name, rate := range rates {
 		for leader := range brokers {
 			for i := int32(0); i < brokers; i += 3 {
 				l.Flows = append(l.Flows, savings.Flow{
-					Topic: name, Leader: leader, Replicas: []int32{leader, (leader + i + 1) % brokers, (leader + i + 2) % brokers},
+					Topic: name, Leader: leader, Replicas: []int32{
+						leader, (leader + i + 1) % brokers, (leader + i + 2) % brokers,
+					},
 					Bytes: rate * l.Duration.Seconds() / float64(brokers) / float64(brokers/3),
 				})
 			}

@@ -93,7 +93,9 @@ func sampleLogs(ctx context.Context, client *kadm.Client) (map[Partition]Log, er
 	m.Topics.EachPartition(func(p kadm.PartitionDetail) {
 		end, ok := ends.Lookup(p.Topic, p.Partition)
 		if size, found := logSize(dirs[p.Leader], p); found && ok && end.Err == nil {
-			logs[Partition{p.Topic, p.Partition}] = Log{Leader: p.Leader, Replicas: p.Replicas, End: end.Offset, Size: size}
+			logs[Partition{p.Topic, p.Partition}] = Log{
+				Leader: p.Leader, Replicas: p.Replicas, End: end.Offset, Size: size,
+			}
 		}
 	})
 	if len(logs) == 0 {

@@ -64,8 +64,12 @@ func TestMeasure(t *testing.T) {
 func TestDescribeRouting(t *testing.T) {
 	const key = "remote.wal.storage.enable"
 	cfg := fakekafka.Config{
-		Racks: threeZones, Topics: map[string]float64{"unset": 1, "on": 1, "off": 1, "denied": 1, "__consumer_offsets": 1},
-		TopicConfigs:  map[string]map[string]string{"on": {key: "true"}, "off": {key: " False"}, "__consumer_offsets": {key: "true"}},
+		Racks: threeZones, Topics: map[string]float64{
+			"unset": 1, "on": 1, "off": 1, "denied": 1, "__consumer_offsets": 1,
+		},
+		TopicConfigs: map[string]map[string]string{
+			"on": {key: "true"}, "off": {key: " False"}, "__consumer_offsets": {key: "true"},
+		},
 		DeniedConfigs: []string{"denied"},
 	}
 	want := map[string]savings.Routing{

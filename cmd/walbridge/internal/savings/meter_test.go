@@ -18,9 +18,11 @@ func TestMeter(t *testing.T) {
 	}{
 		{"grows", []log{{End: 10, Size: 1000}, {End: 20, Size: 2000}, {End: 40, Size: 5000}}, 4000, false},
 		{"idle", []log{{End: 10, Size: 1000}, {End: 10, Size: 1000}}, 0, false},
-		{"segment deleted", []log{{End: 10, Size: 1000}, {End: 20, Size: 2000}, {End: 30, Size: 500}, {End: 40, Size: 1500}}, 3000, false},
+		{"segment deleted", []log{{End: 10, Size: 1000}, {End: 20, Size: 2000}, {End: 30, Size: 500},
+			{End: 40, Size: 1500}}, 3000, false},
 		{"compacted while idle", []log{{End: 10, Size: 1000}, {End: 10, Size: 200}}, 0, false},
-		{"leader change", []log{{End: 10, Size: 1000}, {End: 20, Size: 2000}, {Leader: 1, End: 30, Size: 9000}}, 2000, false},
+		{"leader change", []log{{End: 10, Size: 1000}, {End: 20, Size: 2000}, {Leader: 1, End: 30, Size: 9000}}, 2000,
+			false},
 		{"missing sample", []log{{End: 10, Size: 1000}, {Leader: -1}, {End: 30, Size: 3000}}, 2000, false},
 		{"topic recreated", []log{{End: 10, Size: 1000}, {End: 2, Size: 200}, {End: 4, Size: 400}}, 200, false},
 		{"only shrinks", []log{{End: 10, Size: 1000}, {End: 20, Size: 200}}, 0, true},

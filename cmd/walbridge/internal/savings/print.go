@@ -61,7 +61,9 @@ func (r *Report) Text(w io.Writer) error {
 		topic(t)
 	}
 	if len(r.Topics) > maxTextTopics {
-		rest := Topic{Name: fmt.Sprintf("%d more topics", len(r.Topics)-maxTextTopics), Walbridge: make([]float64, len(r.Options))}
+		rest := Topic{
+			Name: fmt.Sprintf("%d more topics", len(r.Topics)-maxTextTopics), Walbridge: make([]float64, len(r.Options)),
+		}
 		for _, t := range r.Topics[maxTextTopics:] {
 			rest.add(t)
 		}
@@ -99,7 +101,8 @@ func (r *Report) Text(w io.Writer) error {
 	t = tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	for _, item := range slices.Sorted(maps.Keys(r.Prices)) {
 		price := r.Prices[item]
-		fmt.Fprintf(t, "%v\t$%s\t%s\n", item, strconv.FormatFloat(price.USD, 'f', -1, 64), strings.TrimSpace(price.Date+" "+price.Source))
+		fmt.Fprintf(t, "%v\t$%s\t%s\n", item, strconv.FormatFloat(price.USD, 'f', -1, 64),
+			strings.TrimSpace(price.Date+" "+price.Source))
 	}
 	return t.Flush()
 }

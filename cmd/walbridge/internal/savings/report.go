@@ -15,18 +15,19 @@ const (
 	month = 730 * time.Hour
 	// retention is the daemon's default.
 	retention = time.Hour
-	// residualFraction is the fraction of relayed bytes that still crosses AZs: pointers and Fetch response metadata (ADR 11).
+	// residualFraction is the fraction of relayed bytes that still crosses AZs: pointers and Fetch response metadata
+	// (ADR 11).
 	residualFraction = 0.04
 	// StoreTime is the assumed latency of one write plus one read on S3 Express.
 	StoreTime = 9 * time.Millisecond
-	// minFetchRound is the measured duration of a relayed fetch with default settings: StoreTime, plus the time spent in
-	// brokers, daemons and the network. A longer interval between objects lengthens the round to that interval.
+	// minFetchRound is the measured duration of a relayed fetch with default settings: StoreTime, plus the time spent
+	// in brokers, daemons and the network. A longer interval between objects lengthens the round to that interval.
 	minFetchRound = StoreTime + 13*time.Millisecond
-	// addedRounds is the added latency in fetch rounds: a record waits for the rest of the slowest follower's round, and
-	// then for its own. It is fitted to 40 ms measured at 100 objects/s and 181 ms at 10 objects/s.
+	// addedRounds is the added latency in fetch rounds: a record waits for the rest of the slowest follower's round,
+	// and then for its own. It is fitted to 40 ms measured at 100 objects/s and 181 ms at 10 objects/s.
 	addedRounds = 1.8
-	// requestRounds is the cost of each of a connection's back-to-back acks=all requests. The broker reads the next request
-	// after it has completed the previous one, so that request just misses a fetch.
+	// requestRounds is the cost of each of a connection's back-to-back acks=all requests. The broker reads the next
+	// request after it has completed the previous one, so that request just misses a fetch.
 	requestRounds = 2
 )
 
@@ -92,9 +93,11 @@ type Option struct {
 	Requests    float64 `json:"relay_requests_per_second"`
 	LingerMS    int64   `json:"relay_linger_ms"`
 	ObjectBytes int64   `json:"mean_object_bytes"` // 0 if all records are sent inline
-	// AddedMS is the median latency added on a relayed topic, for consumers and for acks=all with one request in flight.
+	// AddedMS is the median latency added on a relayed topic, for consumers and for acks=all with one request in
+	// flight.
 	AddedMS float64 `json:"acks_all_added_ms"`
-	// MaxRequests is the limit of one connection's acks=all requests per second on a relayed topic; 0 if nothing is relayed.
+	// MaxRequests is the limit of one connection's acks=all requests per second on a relayed topic; 0 if nothing is
+	// relayed.
 	MaxRequests float64 `json:"acks_all_max_requests_per_second"`
 	Saved       float64 `json:"month_usd_saved"`
 }
@@ -149,7 +152,9 @@ func New(c Cluster, l Load, cloud cost.Cloud) Report {
 	for _, f := range flows {
 		t := topics[f.topic]
 		if t == nil {
-			t = &Topic{Name: f.topic, Routing: cmp.Or(c.Routing[f.topic], RoutingAutomatic), Walbridge: make([]float64, len(Settings))}
+			t = &Topic{
+				Name: f.topic, Routing: cmp.Or(c.Routing[f.topic], RoutingAutomatic), Walbridge: make([]float64, len(Settings)),
+			}
 			topics[f.topic] = t
 		}
 		t.CrossZone += int64(f.crossAZ)

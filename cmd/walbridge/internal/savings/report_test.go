@@ -26,7 +26,8 @@ func TestStockCost(t *testing.T) {
 	if math.Abs(r.Total.Stock-want) > 0.01 || r.Total.CrossZone != 180e6*600 {
 		t.Errorf("$%.2f for %d bytes, want $%.2f", r.Total.Stock, r.Total.CrossZone, want)
 	}
-	if a, b := r.Topics[0], r.Topics[1]; a.Name != "a" || math.Abs(a.Stock-2*b.Stock) > 0.01 || math.Abs(a.Stock+b.Stock-want) > 0.01 {
+	if a, b := r.Topics[0], r.Topics[1]; a.Name != "a" || math.Abs(a.Stock-2*b.Stock) > 0.01 ||
+		math.Abs(a.Stock+b.Stock-want) > 0.01 {
 		t.Errorf("topics: %+v", r.Topics)
 	}
 	for i, o := range r.Options {
@@ -44,11 +45,13 @@ func TestStockCost(t *testing.T) {
 func TestOnlyCrossAZReplicasCount(t *testing.T) {
 	c := savings.Cluster{Brokers: map[int32]savings.Broker{0: {Rack: "a"}, 1: {Rack: "a"}, 2: {Rack: "b"}, 3: {}}}
 	l := savings.Load{Duration: time.Second, Flows: []savings.Flow{
-		{Topic: "t", Leader: 0, Replicas: []int32{0, 1, 2, 3}, Bytes: 1000}, {Topic: "t", Leader: 3, Replicas: []int32{3, 0}, Bytes: 1000},
+		{Topic: "t", Leader: 0, Replicas: []int32{0, 1, 2, 3}, Bytes: 1000},
+		{Topic: "t", Leader: 3, Replicas: []int32{3, 0}, Bytes: 1000},
 		{Topic: "local", Leader: 0, Replicas: []int32{0, 1}, Bytes: 1000},
 	}}
 	r := savings.New(c, l, aws(t))
-	if r.Total.CrossZone != 1000 || len(r.Topics) != 1 || len(r.Notes) != 1 || !strings.HasSuffix(r.Notes[0], "rack: 3") {
+	if r.Total.CrossZone != 1000 || len(r.Topics) != 1 || len(r.Notes) != 1 ||
+		!strings.HasSuffix(r.Notes[0], "rack: 3") {
 		t.Errorf("%+v", r)
 	}
 }
@@ -59,14 +62,17 @@ func TestDirectTopicsSaveNothing(t *testing.T) {
 		c, l := example("us-east-1x", 3, map[string]float64{"bulk": rate})
 		want := savings.New(c, l, aws(t))
 		c, l = example("us-east-1x", 3, map[string]float64{"bulk": rate, "orders": 50e6, "__consumer_offsets": 30e6})
-		c.Routing = map[string]savings.Routing{"orders": savings.RoutingDisabled, "__consumer_offsets": savings.RoutingInternal}
+		c.Routing = map[string]savings.Routing{
+			"orders": savings.RoutingDisabled, "__consumer_offsets": savings.RoutingInternal,
+		}
 		got := savings.New(c, l, aws(t))
 		if got.Recommended != want.Recommended {
 			t.Errorf("%g B/s: use = %t, want %t", rate, got.Recommended, want.Recommended)
 		}
 		for i, o := range got.Options {
 			if math.Abs(o.Saved-want.Options[i].Saved) > 0.01 {
-				t.Errorf("%g B/s, every %g ms: saved $%.2f, want $%.2f", rate, o.EveryMS, o.Saved, want.Options[i].Saved)
+				t.Errorf("%g B/s, every %g ms: saved $%.2f, want $%.2f", rate, o.EveryMS,
+					o.Saved, want.Options[i].Saved)
 			}
 		}
 		if report := text(t, c, l); !strings.Contains(report, "orders (direct: disabled)") {
@@ -132,12 +138,15 @@ func TestNoSavings(t *testing.T) {
 		{"an unknown cloud", zones("here", "there"), ""},
 	} {
 		cloud, _ := known.Detect(tc.cluster.Racks())
-		if got := savings.NoSavingsReason(tc.cluster, known, cloud.Prices); !strings.Contains(got, tc.want) || (got == "") != (tc.want == "") {
+		if got := savings.NoSavingsReason(tc.cluster, known, cloud.Prices); !strings.Contains(got, tc.want) ||
+			(got == "") != (tc.want == "") {
 			t.Errorf("%s: %q, want %q", tc.name, got, tc.want)
 		}
 	}
 
-	expensive := cost.Cloud{Prices: cost.Prices{cost.CrossZone: {USD: 0.01}, cost.Read: {USD: 0.01}, cost.Written: {USD: 0.01}}}
+	expensive := cost.Cloud{
+		Prices: cost.Prices{cost.CrossZone: {USD: 0.01}, cost.Read: {USD: 0.01}, cost.Written: {USD: 0.01}},
+	}
 	for _, tc := range []struct {
 		name  string
 		rate  float64

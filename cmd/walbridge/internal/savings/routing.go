@@ -24,8 +24,8 @@ const (
 
 func (r Routing) isDirect() bool { return r == RoutingDisabled || r == RoutingInternal }
 
-// describeRouting returns the routing of the topics. It does not use kadm, which discards the rest of a response after the
-// first authorization failure.
+// describeRouting returns the routing of the topics. It does not use kadm, which discards the rest of a response after
+// the first authorization failure.
 func describeRouting(ctx context.Context, client kmsg.Requestor, topics kadm.TopicDetails) (map[string]Routing, error) {
 	routing := map[string]Routing{}
 	request := kmsg.NewPtrDescribeConfigsRequest()
