@@ -61,7 +61,9 @@ func metricsReference(t *testing.T) string {
 	require.NoError(t, err)
 	c.Relay.Listen = "tcp://127.0.0.1:0"
 	env := daemonEnvironment(path)
-	startDaemon(t, c.Listen, func(ctx context.Context) error { return daemon.Serve(ctx, c, env) })
+	t.Run("start and stop", func(t *testing.T) { // Some components register their metrics asynchronously.
+		startDaemon(t, c.Listen, func(ctx context.Context) error { return daemon.Serve(ctx, c, env) })
+	})
 	return "\nThe daemon serves these metrics at `metrics_listen` and `admin_listen`, along with the standard\n" +
 		"`go_*` and `process_*` metrics. No metric has a topic or partition label.\n\n" +
 		"| metric | labels | description |\n|---|---|---|\n" + strings.Join(describe(t, env.Registry), "")

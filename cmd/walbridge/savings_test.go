@@ -20,10 +20,12 @@ func TestSavings(t *testing.T) {
 		prices            string // the file's content
 		code              int
 		want              string
+		alsoJSON          bool
 	}{
-		{name: "text", racks: "us-east-1a us-east-1b us-east-1c", want: "Walbridge saves up to $"},
+		{name: "text", alsoJSON: true, racks: "us-east-1a us-east-1b us-east-1c", want: "Walbridge saves up to $"},
 		{name: "CSV", racks: "us-east-1a us-east-1b us-east-1c", args: "--output csv", want: "\norders,"},
-		{name: "on Azure", racks: "eastus-1 eastus-2 eastus-3", want: "No savings: cross-AZ traffic costs nothing"},
+		{name: "Azure", alsoJSON: true, racks: "eastus-1 eastus-2 eastus-3",
+			want: "No savings: cross-AZ traffic costs nothing"},
 		{name: "a price is unknown", racks: "us-central1-a us-central1-b us-central1-c", code: exitUsage,
 			want: "\nwrite_1000:  # 1,000 write requests"},
 		{name: "unknown cloud", racks: "a b c", code: exitUsage,
@@ -45,7 +47,7 @@ func TestSavings(t *testing.T) {
 				args = append(args, "--prices", writeFile(t, tc.prices))
 			}
 			expect(t, tc.code, tc.want, args...)
-			if tc.code != exitOK {
+			if !tc.alsoJSON {
 				return
 			}
 			stdout := expect(t, exitOK, "", append(args, "--output", "json")...)

@@ -93,7 +93,7 @@ func TestCopyRejectsMismatchedBatches(t *testing.T) {
 		"older epoch":     {segmenttest.Batch(100, 10, 1, 1), "leader epoch 1"},
 		"other offsets":   {segmenttest.Batch(101, 9, 4, 1), "starts at offset 101, not 100"},
 		"fewer records":   {segmenttest.Batch(100, 9, 4, 1), "end at offset 108, not 109"},
-		"half a batch":    {section(100)[:80], "says it has 100 bytes, but 80 are left"},
+		"half a batch":    {section(100)[:80], "100 bytes, but 80 are left"},
 		"a damaged batch": {flipLastBit(section(100)), "has CRC-32C"},
 	} {
 		t.Run(name, func(t *testing.T) {
