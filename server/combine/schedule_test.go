@@ -22,10 +22,7 @@ import (
 // acknowledged copy is in a quorum of zones, byte for byte, so that any N-W+1 of them have it. And once the zones are
 // healthy again, copies succeed again. WALBRIDGE_SEED runs a single schedule.
 func TestAnySchedule(t *testing.T) {
-	n := 3000
-	if testing.Short() {
-		n = 200
-	}
+	n := sim.Size(50, 3000)
 	var acked, failed int
 	all := sim.Run(t, n, func(t *testing.T, seed uint64) {
 		s := newSchedule(t, seed)
@@ -33,7 +30,7 @@ func TestAnySchedule(t *testing.T) {
 		acked += len(s.acked)
 		failed += s.failed
 	})
-	if !all {
+	if !all || testing.Short() {
 		return
 	}
 	t.Logf("%d copies acknowledged, %d failed", acked, failed)

@@ -16,6 +16,7 @@ import (
 	"github.com/walbridge/walbridge/backends/faulty"
 	"github.com/walbridge/walbridge/backends/mem"
 	"github.com/walbridge/walbridge/backends/quorum"
+	"github.com/walbridge/walbridge/integration/harness/sim"
 	"github.com/walbridge/walbridge/server/fence"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/incarnation"
@@ -71,7 +72,7 @@ func store(ctx context.Context, g *fence.Guard, epoch int64, name string) error 
 // Whatever the old host's daemon acknowledges, a restore finds: the daemon stores all the time, starts anew, and takes up a
 // start of the broker that had never stored anything, while the restore goes on and zones fail.
 func TestARestoreFindsAllThatIsAcknowledged(t *testing.T) {
-	for seed := range uint64(100) {
+	for seed := range uint64(sim.Size(30, 100)) {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, seed)
 			var mu sync.Mutex

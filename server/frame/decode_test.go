@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/integration/harness/sim"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 )
 
@@ -153,7 +154,7 @@ func TestDecodeHeaderBoundsItsLengths(t *testing.T) {
 
 func TestDecodeOfAHostileIndexTakesLittleMemory(t *testing.T) {
 	repeat := func(b []byte) (all []byte) {
-		for len(all) < 4<<20 {
+		for len(all) < sim.Size(512<<10, 4<<20) {
 			all = append(all, b...)
 		}
 		return all

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -183,9 +184,8 @@ func TestBytesThatChangedInMemoryShow(t *testing.T) {
 }
 
 func TestEncodeRefusesWhatIsTooLarge(t *testing.T) {
-	gib := make([]byte, 1<<30) // never touched, so it takes no memory
 	half := sampleSections()[0]
-	half.Entry.Length, half.Chunks = uint32(len(gib)), [][]byte{gib}
+	half.Entry.Length, half.Chunks = 1<<30, slices.Repeat([][]byte{make([]byte, 1<<20)}, 1<<10)
 	if _, err := Encode(sampleIdentity, []Section{half, half}); !errors.Is(err, ErrTooLarge) {
 		t.Errorf("a frame of 2 GiB: %v, want ErrTooLarge", err)
 	}

@@ -112,37 +112,41 @@ func TestClaimIsExclusive(t *testing.T) {
 		"healthy": {}, "zone gone": {Fail: 1}, "lost answers": {LostAck: 0.5}, "hang": {Hang: 0.3},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b, plans := zones(t)
-			plans[1].Set(faults, faulty.Create, faulty.Append, faulty.List)
-			const starts = 8
-			got := make(chan uint32, starts)
-			for range starts {
-				go func() {
-					n, err := claim(b, 1)
-					if err != nil {
-						t.Errorf("claim: %v", err)
-					}
-					got <- n
-				}()
-			}
-			seen := map[uint32]bool{}
-			for range starts {
-				n := <-got
-				if seen[n] {
-					t.Errorf("incarnation %d was given twice", n)
+			synctest.Test(t, func(t *testing.T) {
+				b, plans := zones(t)
+				plans[1].Set(faults, faulty.Create, faulty.Append, faulty.List)
+				const starts = 8
+				got := make(chan uint32, starts)
+				for range starts {
+					go func() {
+						n, err := claim(b, 1)
+						if err != nil {
+							t.Errorf("claim: %v", err)
+						}
+						got <- n
+					}()
 				}
-				seen[n] = true
-			}
+				seen := map[uint32]bool{}
+				for range starts {
+					n := <-got
+					if seen[n] {
+						t.Errorf("incarnation %d was given twice", n)
+					}
+					seen[n] = true
+				}
+			})
 		})
 	}
 }
 
 func TestClaimNeedsAQuorum(t *testing.T) {
-	b, plans := zones(t)
-	for _, p := range plans[:2] {
-		p.Set(faulty.Faults{Fail: 1, Err: backends.ErrDenied}, faulty.Create, faulty.Append)
-	}
-	if n, err := claim(b, 1); !errors.Is(err, backends.ErrDenied) {
-		t.Errorf("claimed %d, %v", n, err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		b, plans := zones(t)
+		for _, p := range plans[:2] {
+			p.Set(faulty.Faults{Fail: 1, Err: backends.ErrDenied}, faulty.Create, faulty.Append)
+		}
+		if n, err := claim(b, 1); !errors.Is(err, backends.ErrDenied) {
+			t.Errorf("claimed %d, %v", n, err)
+		}
+	})
 }

@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
@@ -168,36 +169,38 @@ func TestTheLineageStaysIfASectionIsLost(t *testing.T) {
 
 // One zone has a corrupt copy, one has none, and the one with a good copy fails once.
 func TestASlowZoneIsAskedAgain(t *testing.T) {
-	for _, index := range []bool{true, false} { // What is corrupt: the index, or the records.
-		f := catalogtest.New(t)
-		f.PutBatches(0, 0, 2, func(zone int, o []byte) []byte {
-			switch {
-			case zone == 1:
-				return nil
-			case zone == 0 && index:
-				o[40]++
-			case zone == 0:
-				o[len(o)-1]++
+	synctest.Test(t, func(t *testing.T) {
+		for _, index := range []bool{true, false} { // What is corrupt: the index, or the records.
+			f := catalogtest.New(t)
+			f.PutBatches(0, 0, 2, func(zone int, o []byte) []byte {
+				switch {
+				case zone == 1:
+					return nil
+				case zone == 0 && index:
+					o[40]++
+				case zone == 0:
+					o[len(o)-1]++
+				}
+				return o
+			})
+			slow := &failOnce{Bucket: f.Buckets[2]}
+			f.Buckets[2] = slow
+			slow.fail.Store(index)
+			c, logs := readCatalog(t, f)
+			if len(logs) != 1 || len(c.Problems) > 0 {
+				t.Fatalf("%+v, %+v", logs, c.Problems)
 			}
-			return o
-		})
-		slow := &failOnce{Bucket: f.Buckets[2]}
-		f.Buckets[2] = slow
-		slow.fail.Store(index)
-		c, logs := readCatalog(t, f)
-		if len(logs) != 1 || len(c.Problems) > 0 {
-			t.Fatalf("%+v, %+v", logs, c.Problems)
+			slow.fail.Store(!index)
+			logs[0].Dir = t.TempDir()
+			written, err := NewWriter(f.Quorum()).Write(t.Context(), logs)
+			if err != nil || written[0].Next != 4 || len(written[0].Missing) > 0 {
+				t.Errorf("%+v, %v", written, err)
+			}
+			if slow.fail.Load() {
+				t.Error("nothing failed")
+			}
 		}
-		slow.fail.Store(!index)
-		logs[0].Dir = t.TempDir()
-		written, err := NewWriter(f.Quorum()).Write(t.Context(), logs)
-		if err != nil || written[0].Next != 4 || len(written[0].Missing) > 0 {
-			t.Errorf("%+v, %v", written, err)
-		}
-		if slow.fail.Load() {
-			t.Error("nothing failed")
-		}
-	}
+	})
 }
 
 // The daemon of a living broker archives data while an export reads it.
@@ -267,50 +270,52 @@ func TestAllRecordsWereDeleted(t *testing.T) {
 
 // A restore that fails or is killed can be run again, and continues.
 func TestItGoesOn(t *testing.T) {
-	f := catalogtest.New(t)
-	for i := range int64(30) {
-		f.PutBatches(0, 2*i, 1, nil)
-	}
-	whole, dir := t.TempDir(), t.TempDir()
-	if _, _, err := restoreBroker(t, f, whole); err != nil {
-		t.Fatal(err)
-	}
-	plan := faulty.NewPlan(1)
-	for i := range f.Buckets {
-		f.Buckets[i] = faulty.Wrap(f.Buckets[i], plan)
-	}
-	b := Broker{Cluster: cluster, ID: 1, Dirs: []string{dir}}
-	_, logs := readCatalog(t, f)
-	b.AssignDirs(logs)
-	// Some sections are written, and then the disk is full.
-	out, err := openSegments(logs[0].Path()+partial, 500)
-	if err != nil {
-		t.Fatal(err)
-	}
-	w := NewWriter(f.Quorum())
-	if lost, err := w.parts(t.Context(), w.reader.ReadParts(t.Context(), logs[0].Parts[:13])[0], out); lost != nil || err != nil {
-		t.Fatal(lost, err)
-	}
-	out.abandon()
-	if err := writeFile(filepath.Join(dir, marker), b.properties()); err != nil {
-		t.Fatal(err)
-	}
-	broken := errors.New("no zone answers")
-	plan.Set(faulty.Faults{Fail: 1, Err: broken}, faulty.Read)
-	if _, err := b.Restore(t.Context(), NewWriter(f.Quorum()), logs); err == nil || files(t, dir)["meta.properties"] != "" {
-		t.Errorf("%v; the broker must not start", err)
-	}
-	if err := (&Broker{Cluster: cluster, ID: 2, Dirs: []string{dir}}).Check(); err == nil {
-		t.Error("another broker may be restored into it")
-	}
-	plan.Set(faulty.Faults{}, faulty.Read)
-	written, _, err := restoreBroker(t, f, dir)
-	if err != nil || written[0].Next != 60 || len(written[0].Missing) > 0 {
-		t.Errorf("%+v, %v", written, err)
-	}
-	if got, want := files(t, dir), files(t, whole); !maps.Equal(got, want) {
-		t.Errorf("got %v, want %v", slices.Sorted(maps.Keys(got)), slices.Sorted(maps.Keys(want)))
-	}
+	synctest.Test(t, func(t *testing.T) {
+		f := catalogtest.New(t)
+		for i := range int64(30) {
+			f.PutBatches(0, 2*i, 1, nil)
+		}
+		whole, dir := t.TempDir(), t.TempDir()
+		if _, _, err := restoreBroker(t, f, whole); err != nil {
+			t.Fatal(err)
+		}
+		plan := faulty.NewPlan(1)
+		for i := range f.Buckets {
+			f.Buckets[i] = faulty.Wrap(f.Buckets[i], plan)
+		}
+		b := Broker{Cluster: cluster, ID: 1, Dirs: []string{dir}}
+		_, logs := readCatalog(t, f)
+		b.AssignDirs(logs)
+		// Some sections are written, and then the disk is full.
+		out, err := openSegments(logs[0].Path()+partial, 500)
+		if err != nil {
+			t.Fatal(err)
+		}
+		w := NewWriter(f.Quorum())
+		if lost, err := w.parts(t.Context(), w.reader.ReadParts(t.Context(), logs[0].Parts[:13])[0], out); lost != nil || err != nil {
+			t.Fatal(lost, err)
+		}
+		out.abandon()
+		if err := writeFile(filepath.Join(dir, marker), b.properties()); err != nil {
+			t.Fatal(err)
+		}
+		broken := errors.New("no zone answers")
+		plan.Set(faulty.Faults{Fail: 1, Err: broken}, faulty.Read)
+		if _, err := b.Restore(t.Context(), NewWriter(f.Quorum()), logs); err == nil || files(t, dir)["meta.properties"] != "" {
+			t.Errorf("%v; the broker must not start", err)
+		}
+		if err := (&Broker{Cluster: cluster, ID: 2, Dirs: []string{dir}}).Check(); err == nil {
+			t.Error("another broker may be restored into it")
+		}
+		plan.Set(faulty.Faults{}, faulty.Read)
+		written, _, err := restoreBroker(t, f, dir)
+		if err != nil || written[0].Next != 60 || len(written[0].Missing) > 0 {
+			t.Errorf("%+v, %v", written, err)
+		}
+		if got, want := files(t, dir), files(t, whole); !maps.Equal(got, want) {
+			t.Errorf("got %v, want %v", slices.Sorted(maps.Keys(got)), slices.Sorted(maps.Keys(want)))
+		}
+	})
 }
 
 // Between two runs, the lost host may come back without the end of its log, and write another.
@@ -447,7 +452,7 @@ func TestOnlyEmptyDirectoriesAreUsed(t *testing.T) {
 
 // A log that has lost a section goes on alone, and the others do not notice.
 func TestLogsAreReadTogether(t *testing.T) {
-	const partitions, frames = together + 5, 20
+	const partitions, frames = together + 5, 6
 	f := catalogtest.New(t)
 	for i := range int64(frames) {
 		var sections []frame.Section

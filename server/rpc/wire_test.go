@@ -26,9 +26,7 @@ func TestWire(t *testing.T) {
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		chunk := make([]byte, 1+r.IntN(100_000))
-		for i := range chunk {
-			chunk[i] = byte(r.Uint32())
-		}
+		_, _ = rand.NewChaCha8([32]byte{byte(seed)}).Read(chunk)
 		b, err := pb.Marshal(&walbridgev1.CopyLogSegmentDataRequest{
 			Payload: &walbridgev1.CopyLogSegmentDataRequest_Chunk{Chunk: chunk},
 		})

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"google.golang.org/protobuf/proto"
 
@@ -88,11 +89,13 @@ func TestRead(t *testing.T) {
 // If any byte of a section is wrong, the section is rejected.
 func TestReadRefusesAnyWrongByte(t *testing.T) {
 	b, entry := section()
+	path := segment(t, b)
 	for i := range b {
 		for _, flip := range []byte{1, 0x80} {
 			wrong := bytes.Clone(b)
 			wrong[i] ^= flip
-			if _, err := read(segment(t, wrong), 0, proto.CloneOf(entry)); !errors.Is(err, ErrSource) {
+			require.NoError(t, os.WriteFile(path, wrong, 0o644))
+			if _, err := read(path, 0, proto.CloneOf(entry)); !errors.Is(err, ErrSource) {
 				t.Fatalf("byte %d ^ %#x: got %v, want ErrSource", i, flip, err)
 			}
 		}

@@ -45,3 +45,11 @@ func Run(t *testing.T, n int, simulate func(t *testing.T, seed uint64)) (ranAll 
 	}
 	return ranAll
 }
+
+// Size returns the size of a simulation: short with -short, and full otherwise (the soak tier).
+func Size(short, full int) int {
+	if testing.Short() {
+		return short
+	}
+	return full
+}

@@ -133,7 +133,7 @@ func (f *Fixture) Quorum() *quorum.Bucket {
 	for i, b := range f.Buckets {
 		zones = append(zones, backends.Zone{Name: string(rune('a' + i)), Bucket: b})
 	}
-	q, err := quorum.New(zones, quorum.Options{})
+	q, err := quorum.New(zones, quorum.Options{ReadTimeout: time.Minute, HedgeDelay: time.Minute})
 	require.NoError(f.t, err)
 	return q
 }

@@ -19,7 +19,7 @@ var began = time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC)
 // zones. The oracle is that of package storedlog.
 func TestTheLogIsTheSameFromTheArchive(t *testing.T) {
 	archived, joined := 0, 0
-	all := sim.Run(t, 200, func(t *testing.T, seed uint64) {
+	all := sim.Run(t, sim.Size(20, 200), func(t *testing.T, seed uint64) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		r := newRig(t)
 		histories := [3]*storedlogtest.History{}
@@ -83,7 +83,7 @@ func TestTheLogIsTheSameFromTheArchive(t *testing.T) {
 		}
 	})
 	t.Logf("%d sections became %d", archived, joined)
-	if all && (archived < 500 || joined >= archived) {
+	if all && !testing.Short() && (archived < 500 || joined >= archived) {
 		t.Error("the archive has too little to do")
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 	"testing"
+	"testing/synctest"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/backendtest"
@@ -46,22 +47,24 @@ func (m *moving) List(ctx context.Context, dir string) iter.Seq2[backends.Object
 }
 
 func TestACatalogHasWhatIsMovedMeanwhile(t *testing.T) {
-	r := newRig(t)
-	leads := &storedlog.Leader{Epochs: []storedlog.Epoch{{}}}
-	r.put(7, began, 3, section(1, storedlog.Section{Last: 4, Leader: leads}, []storedlogtest.Batch{{Last: 4}}))
-	both := r.open(bare)
-	m := &moving{TieredBucket: both, move: func() {
-		minute := frame.WindowDir(cluster, broker, 7, began)
-		if err := r.archiver(bare).Store(t.Context(), minute); err != nil {
-			t.Error(err)
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		leads := &storedlog.Leader{Epochs: []storedlog.Epoch{{}}}
+		r.put(7, began, 3, section(1, storedlog.Section{Last: 4, Leader: leads}, []storedlogtest.Batch{{Last: 4}}))
+		both := r.open(bare)
+		m := &moving{TieredBucket: both, move: func() {
+			minute := frame.WindowDir(cluster, broker, 7, began)
+			if err := r.archiver(bare).Store(t.Context(), minute); err != nil {
+				t.Error(err)
+			}
+			r.empty(both, minute)
+		}}
+		c := catalog.New(cluster, m, true, func(*framev1.Entry) bool { return true })
+		if err := c.Read(t.Context()); err != nil {
+			t.Fatal(err)
 		}
-		r.empty(both, minute)
-	}}
-	c := catalog.New(cluster, m, true, func(*framev1.Entry) bool { return true })
-	if err := c.Read(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if logs := c.Logs(); len(logs) != 1 || logs[0].End(0) != 5 {
-		t.Errorf("got %+v", logs)
-	}
+		if logs := c.Logs(); len(logs) != 1 || logs[0].End(0) != 5 {
+			t.Errorf("got %+v", logs)
+		}
+	})
 }

@@ -33,7 +33,7 @@ func facts(sections []frame.Section) map[fact]bool {
 
 // Of all that is stored, in whatever order and however often, the archive gets every fact. The oracle looks at single offsets.
 func TestMissing(t *testing.T) {
-	sim.Run(t, 100, func(t *testing.T, seed uint64) {
+	sim.Run(t, sim.Size(20, 100), func(t *testing.T, seed uint64) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		h := storedlogtest.New(random)
 		for range 100 {
@@ -46,7 +46,7 @@ func TestMissing(t *testing.T) {
 		held, longest := Inventory{}, 100+random.Int64N(1000)
 		for range 10 {
 			var some []frame.Section
-			for range random.IntN(2 * len(stored)) {
+			for range random.IntN(2*len(stored) + 1) {
 				some = append(some, stored[random.IntN(len(stored))])
 			}
 			missing, err := held.Missing(some, longest)
@@ -63,8 +63,8 @@ func TestMissing(t *testing.T) {
 			if left, err := held.Missing(some, longest); err != nil || len(left) > 0 {
 				t.Fatalf("%d sections are missing after all, %v", len(left), err)
 			}
-			want := facts(some)
-			maps.DeleteFunc(want, func(f fact, _ bool) bool { return facts(archived)[f] })
+			want, got := facts(some), facts(archived)
+			maps.DeleteFunc(want, func(f fact, _ bool) bool { return got[f] })
 			if len(want) > 0 {
 				t.Fatalf("the archive did not get %v", want)
 			}

@@ -16,6 +16,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
 	"github.com/walbridge/walbridge/backends/mem"
+	"github.com/walbridge/walbridge/integration/harness/sim"
 	"github.com/walbridge/walbridge/server/catalog/storedlog"
 	"github.com/walbridge/walbridge/server/catalog/storedlog/storedlogtest"
 	"github.com/walbridge/walbridge/server/frame"
@@ -128,8 +129,9 @@ func (m mortalWriter) Append(ctx context.Context, p []byte, crc uint32) error {
 // A daemon is killed at each of its calls, and before, while or after the store does what it is told. Zones and archive together
 // always have everything, and the next daemon finishes the work.
 func TestKilledAtEveryStep(t *testing.T) {
-	steps := 0
-	for killed := true; killed; steps++ {
+	stride := sim.Size(20, 1)
+	steps := int(sim.Seed(t) % uint64(stride))
+	for killed := true; killed; steps += stride {
 		for f := range fates {
 			synctest.Test(t, func(t *testing.T) {
 				k := newKill(t)

@@ -37,17 +37,14 @@ const (
 // zones fail, writes land minutes late, and the agent says or does not say what it needs. Whatever happens, nothing is
 // deleted that is needed, and in the end all else is gone. WALBRIDGE_SEED runs one schedule alone.
 func TestAnySchedule(t *testing.T) {
-	n := 3000
-	if testing.Short() {
-		n = 300
-	}
+	n := sim.Size(40, 3000)
 	var written, deleted, needed int
 	all := sim.Run(t, n, func(t *testing.T, seed uint64) {
 		m := newModel(t, seed)
 		m.run()
 		written, deleted, needed = written+len(m.frames), deleted+m.deleted, needed+m.kept
 	})
-	if !all {
+	if !all || testing.Short() {
 		return
 	}
 	t.Logf("%d frames written, %d objects deleted, %d frames were old and needed", written, deleted, needed)

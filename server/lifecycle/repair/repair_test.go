@@ -17,6 +17,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
 	"github.com/walbridge/walbridge/backends/mem"
+	"github.com/walbridge/walbridge/integration/harness/sim"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/frame"
 )
@@ -142,7 +143,7 @@ func (r *rig) missing(zone int) int {
 // Whatever the zones lack, and however often the Repairer is killed and zones fail meanwhile, in the end every zone has
 // everything.
 func TestEveryZoneGetsEverything(t *testing.T) {
-	for seed := range uint64(60) {
+	for seed := range uint64(sim.Size(15, 60)) {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, seed, mem.Options{})
 			for range 12 {
