@@ -23,13 +23,13 @@ import (
 	"github.com/walbridge/walbridge/server/incarnation"
 )
 
-// TopicID is Kafka's id of a topic. One that is created again has another.
+// TopicID is Kafka's topic UUID. A recreated topic has a new one.
 type TopicID [16]byte
 
 // String returns the id as Kafka's tools print it.
 func (id TopicID) String() string { return base64.RawURLEncoding.EncodeToString(id[:]) }
 
-// Partition identifies a partition, and not that of another topic which had the name before.
+// Partition identifies a partition. TopicID distinguishes topics that reused a name.
 type Partition struct {
 	Topic   string
 	ID      int32
@@ -49,87 +49,89 @@ func PartitionOf(e *framev1.Entry) Partition {
 	return Partition{e.GetTopic(), e.GetPartition(), TopicID(e.GetTopicId())}
 }
 
-// Problem is an object of which something cannot be used.
+// Problem describes an object that is partly or completely unreadable.
 type Problem struct {
 	Object string `json:"object"`
 	Error  string `json:"error"`
 }
 
 const (
-	// maxProblems bounds a report: a zone whose disk is broken has as many as it has objects.
+	// maxProblems bounds a report, since a failed disk can corrupt every object.
 	maxProblems = 1000
-	// parallel is how many minutes are listed, and how many objects of each are read, at once.
-	parallel = 8
-	// ahead is how much of an object is read at once: all headers and indexes of a small one. If its records are wanted, too, it is
-	// wholeAhead.
-	ahead, wholeAhead = 64 << 10, 16 << 20
+	// concurrency limits the windows read at a time, and the objects read at a time in each.
+	concurrency = 8
+	// Read-ahead in bytes for frame.IndexOnly and frame.Whole scans.
+	indexScanReadAhead, fullScanReadAhead = 64 << 10, 16 << 20
 )
 
-// Store is where the data is: a *quorum.Bucket of the zones, or an archive.Both.
+// Store is a *quorum.Bucket or an *archive.TieredBucket.
 type Store interface {
 	backends.Bucket
-	// ReadValid is ReadAt with a check: valid returns an error that wraps backends.ErrChecksum if the bytes are corrupt.
+	// ReadValid is ReadAt with a check: valid returns an error that wraps backends.ErrChecksum if the bytes are
+	// corrupt.
 	ReadValid(ctx context.Context, name string, length int, off int64, valid func([]byte) error) ([]byte, error)
 }
 
-// Catalog is what the zones hold of partitions.
+// Catalog is an in-memory index of stored sections. Do not access its fields while Read or ReadSince runs.
 type Catalog struct {
-	cluster string
-	zones   Store
-	single  bool
-	want    func(*framev1.Entry) bool
-	objects atomic.Int64
+	cluster          string
+	store            Store
+	unreplicatedOnly bool
+	filter           func(*framev1.Entry) bool
+	objects          atomic.Int64
 
 	mu sync.Mutex
-	// Sections takes about 100 bytes for each.
+	// Sections uses about 100 bytes of memory per section.
 	Sections map[Partition][]storedlog.Section
-	// Corrupt counts objects that cannot be read to their end, and Problems has the first of them.
+	// Corrupt counts objects that cannot be read to the end. Problems describes the first 1,000.
 	Corrupt  int
 	Problems []Problem
 }
 
-// New returns an empty Catalog of the sections that are wanted. With single, data that has other replicas is left out.
-func New(cluster string, zones Store, single bool, want func(*framev1.Entry) bool) *Catalog {
-	return &Catalog{cluster: cluster, zones: zones, single: single, want: want, Sections: map[Partition][]storedlog.Section{}}
+// New returns an empty Catalog that indexes the restorable entries accepted by filter. Calls to filter are serialized.
+// If unreplicatedOnly is set, only RF=1 data is indexed.
+func New(cluster string, store Store, unreplicatedOnly bool, filter func(*framev1.Entry) bool) *Catalog {
+	return &Catalog{cluster: cluster, store: store, unreplicatedOnly: unreplicatedOnly, filter: filter, Sections: map[Partition][]storedlog.Section{}}
 }
 
-// Objects is how many have been read. It may be called while Read runs.
+// Objects returns the number of objects read so far. It may be called concurrently with Read.
 func (c *Catalog) Objects() int64 { return c.objects.Load() }
 
-// Read reads the indexes of all objects of the cluster. It fails if too few zones answer to know them all.
+// Read indexes all objects of the cluster. It fails if too few buckets are reachable for a complete listing.
 func (c *Catalog) Read(ctx context.Context) error { return c.walk(ctx, Root(c.cluster, nil), "") }
 
-// start is a start of a daemon. Under its number there may be nothing but data with other replicas.
-type start struct {
-	claimed bool        // as its claim says
-	seen    atomic.Bool // as an object says, too: a start that failed may have left a claim of the same number
+// incarnationKind tracks whether an incarnation contains only replicated data and can be skipped. The claim alone is no
+// proof, because a failed daemon start may have left a claim with the same number.
+type incarnationKind struct {
+	claimed bool        // the claim's kind is Replicated
+	seen    atomic.Bool // an object contains replicated data
 }
 
-func (s *start) replicated() bool { return s.claimed && s.seen.Load() }
+func (s *incarnationKind) isReplicated() bool { return s.claimed && s.seen.Load() }
 
 // walk reads the windows below root whose directory does not sort before since.
 func (c *Catalog) walk(ctx context.Context, root Dir, since string) error {
 	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(parallel)
+	group.SetLimit(concurrency)
 	var claims map[uint32]int64
-	var current *start
-	err := Walk(ctx, c.zones, root, func(dir Dir) (err error) {
+	var current *incarnationKind
+	err := Walk(ctx, c.store, root, func(dir Dir) (err error) {
 		switch dir.Level {
 		case BrokerLevel:
-			claims, err = incarnation.Claims(ctx, c.zones, c.cluster, dir.Broker)
+			claims, err = incarnation.Claims(ctx, c.store, c.cluster, dir.Broker)
 			return err
 		case IncarnationLevel:
 			if since != "" && dir.Path < path.Dir(since) {
 				return fs.SkipDir
 			}
-			current = &start{}
-			if length := claims[dir.Incarnation]; c.single && length > 0 {
-				owner, err := incarnation.Read(ctx, c.zones, c.cluster, dir.Broker, dir.Incarnation, length)
+			current = &incarnationKind{}
+			if length := claims[dir.Incarnation]; c.unreplicatedOnly && length > 0 {
+				owner, err := incarnation.Read(ctx, c.store, c.cluster, dir.Broker, dir.Incarnation, length)
 				current.claimed = err == nil && owner.Kind == incarnation.Replicated
 			}
 		case WindowLevel:
 			if s := current; dir.Path >= since {
-				group.Go(func() error { return c.minute(ctx, s, dir.Path) })
+				group.Go(func() error { return c.readWindow(ctx, s, dir.Path) })
 			}
 		}
 		return nil
@@ -137,37 +139,37 @@ func (c *Catalog) walk(ctx context.Context, root Dir, since string) error {
 	return errors.Join(group.Wait(), err)
 }
 
-// minute reads the objects of a minute. If one is deleted meanwhile, what was needed of it is in the archive by then, so the
-// minute is listed again.
-func (c *Catalog) minute(ctx context.Context, s *start, dir string) error {
-	read := map[string]bool{}
-	for !s.replicated() {
-		if deleted, err := c.list(ctx, s, dir, read); err != nil || !deleted {
+// readWindow indexes a window. If an object is deleted concurrently, its pinned data is already archived, so the window
+// is listed again.
+func (c *Catalog) readWindow(ctx context.Context, s *incarnationKind, dir string) error {
+	visited := map[string]bool{}
+	for !s.isReplicated() {
+		if deleted, err := c.readNewObjects(ctx, s, dir, visited); err != nil || !deleted {
 			return err
 		}
 	}
 	return nil
 }
 
-// list reads the objects of a minute that were not read before, and reports whether one was deleted meanwhile.
-func (c *Catalog) list(ctx context.Context, s *start, dir string, read map[string]bool) (bool, error) {
+// readNewObjects indexes the window's unvisited objects and reports whether any was deleted after it was listed.
+func (c *Catalog) readNewObjects(ctx context.Context, s *incarnationKind, dir string, visited map[string]bool) (bool, error) {
 	var deleted atomic.Bool
-	group, reading := errgroup.WithContext(ctx)
-	group.SetLimit(parallel)
-	for object, err := range c.zones.List(ctx, dir) {
+	group, groupCtx := errgroup.WithContext(ctx)
+	group.SetLimit(concurrency)
+	for object, err := range c.store.List(ctx, dir) {
 		if err != nil {
 			return false, errors.Join(group.Wait(), err)
 		}
 		cluster, id, err := frame.ParseName(object.Name)
-		if err != nil || cluster != c.cluster || read[object.Name] {
-			continue // Nothing of ours, or nothing new.
+		if err != nil || cluster != c.cluster || visited[object.Name] {
+			continue
 		}
-		read[object.Name] = true
+		visited[object.Name] = true
 		group.Go(func() error {
-			if s.replicated() {
+			if s.isReplicated() {
 				return nil
 			}
-			err := c.object(reading, s, id, object)
+			err := c.readObject(groupCtx, s, id, object)
 			if errors.Is(err, backends.ErrNotFound) {
 				deleted.Store(true)
 				return nil
@@ -179,25 +181,25 @@ func (c *Catalog) list(ctx context.Context, s *start, dir string, read map[strin
 	return deleted.Load(), err
 }
 
-// object adds an object's sections. One that is corrupt is a problem, but does not end the run.
-func (c *Catalog) object(ctx context.Context, s *start, id frame.ObjectID, listed backends.Object) error {
+// readObject indexes an object. Corruption is recorded in Problems and is not an error.
+func (c *Catalog) readObject(ctx context.Context, s *incarnationKind, id frame.ObjectID, listed backends.Object) error {
 	c.objects.Add(1)
-	for f, err := range Frames(ctx, c.zones, listed, frame.IndexOnly) {
+	for f, err := range Frames(ctx, c.store, listed, frame.IndexOnly) {
 		switch {
 		case errors.Is(err, backends.ErrChecksum), errors.Is(err, frame.ErrVersion):
-			c.problem(listed.Name, err)
+			c.addProblem(listed.Name, err)
 			return nil
 		case err != nil:
 			return err
 		}
 		x := f.Index
 		if x.GetClusterId() != c.cluster || x.GetBrokerId() != id.Broker || x.GetIncarnation() != id.Incarnation {
-			c.problem(listed.Name, fmt.Errorf("frame at %d belongs to broker %d, incarnation %d, cluster %s", f.Position,
+			c.addProblem(listed.Name, fmt.Errorf("frame at %d belongs to broker %d, incarnation %d, cluster %s", f.Position,
 				x.GetBrokerId(), x.GetIncarnation(), x.GetClusterId()))
 			return nil
 		}
 		if e := x.GetEntries()[0]; e.GetRelayed() || e.GetReplicated() {
-			if s.seen.Store(true); s.replicated() {
+			if s.seen.Store(true); s.isReplicated() {
 				return nil
 			}
 		}
@@ -210,7 +212,7 @@ func (c *Catalog) add(object backends.Object, f frame.Scanned) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, e := range f.Index.GetEntries() {
-		if !e.GetRestorable() || c.single && e.GetReplicated() || !c.want(e) {
+		if !e.GetRestorable() || c.unreplicatedOnly && e.GetReplicated() || !c.filter(e) {
 			continue
 		}
 		p := PartitionOf(e)
@@ -220,7 +222,7 @@ func (c *Catalog) add(object backends.Object, f frame.Scanned) {
 	}
 }
 
-func (c *Catalog) problem(object string, err error) {
+func (c *Catalog) addProblem(object string, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.Corrupt++

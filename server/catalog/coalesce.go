@@ -10,51 +10,51 @@ import (
 )
 
 const (
-	// longest is how much is read at once, unless a section is longer.
-	longest = 4 << 20
-	// maxGap is how many bytes that nobody wants are read to save a request.
+	// maxReadBytes bounds a coalesced read, unless a single section is larger.
+	maxReadBytes = 4 << 20
+	// maxGap is the number of unneeded bytes that are worth reading to save a request.
 	maxGap = 64 << 10
 )
 
-// stretch is a range of an object that is read at once.
-type stretch struct {
-	object  string
-	at, end int64
-	// shares counts the sections in it that are still needed.
-	shares atomic.Int32
+// coalescedRead is one ranged read that covers several sections.
+type coalescedRead struct {
+	object     string
+	start, end int64
+	// refs counts the parts that have not been consumed.
+	refs atomic.Int32
 
-	// read is closed when bytes and err are there.
-	read  chan struct{}
+	// done is closed once bytes and err are set.
+	done  chan struct{}
 	bytes []byte
 	err   error
 }
 
-// share is a part of a log that lies in a stretch.
-type share struct {
+// pendingPart is a log part that waits for a coalescedRead.
+type pendingPart struct {
 	storedlog.Part
 	log int
-	*stretch
+	*coalescedRead
 }
 
-// nextStretch takes the parts off the logs that are to be read next, or returns nil if there are no more. Logs of the same broker were
-// stored together, so all of them go on at about the same time.
-func nextStretch(logs [][]storedlog.Part) (*stretch, []share) {
+// nextRead plans the next read and removes its parts from logs. It returns nil if none are left. A broker's partitions
+// share objects, so reading in storage order advances all logs at a similar pace.
+func nextRead(logs [][]storedlog.Part) (*coalescedRead, []pendingPart) {
 	var first *storedlog.Section
 	for _, parts := range logs {
-		if len(parts) > 0 && (first == nil || before(parts[0].Section, first)) {
+		if len(parts) > 0 && (first == nil || isStoredBefore(parts[0].Section, first)) {
 			first = parts[0].Section
 		}
 	}
 	if first == nil {
 		return nil, nil
 	}
-	s := &stretch{object: first.Object, at: first.Position, end: first.Position + int64(first.Length), read: make(chan struct{})}
+	s := &coalescedRead{object: first.Object, start: first.Position, end: first.Position + int64(first.Length), done: make(chan struct{})}
 	within := func(p storedlog.Part, end int64) bool {
-		return p.Section.Object == s.object && p.Section.Position >= s.at && p.Section.Position+int64(p.Section.Length) <= end
+		return p.Section.Object == s.object && p.Section.Position >= s.start && p.Section.Position+int64(p.Section.Length) <= end
 	}
 	var near []*storedlog.Section
 	for _, parts := range logs {
-		for i := 0; i < len(parts) && within(parts[i], s.at+longest); i++ {
+		for i := 0; i < len(parts) && within(parts[i], s.start+maxReadBytes); i++ {
 			near = append(near, parts[i].Section)
 		}
 	}
@@ -65,17 +65,17 @@ func nextStretch(logs [][]storedlog.Part) (*stretch, []share) {
 		}
 		s.end = max(s.end, n.Position+int64(n.Length))
 	}
-	var shares []share
+	var pending []pendingPart
 	for i := range logs {
 		for len(logs[i]) > 0 && within(logs[i][0], s.end) {
-			shares = append(shares, share{logs[i][0], i, s})
+			pending = append(pending, pendingPart{logs[i][0], i, s})
 			logs[i] = logs[i][1:]
 		}
 	}
-	s.shares.Store(int32(len(shares)))
-	return s, shares
+	s.refs.Store(int32(len(pending)))
+	return s, pending
 }
 
-func before(a, b *storedlog.Section) bool {
+func isStoredBefore(a, b *storedlog.Section) bool {
 	return cmp.Or(strings.Compare(a.Object, b.Object), cmp.Compare(a.Position, b.Position)) < 0
 }

@@ -13,16 +13,16 @@ import (
 	"github.com/walbridge/walbridge/server/recordbatch"
 )
 
-// minOpenFor is for objects of a daemon that was configured otherwise.
-const minOpenFor = 5 * time.Minute
+// minOpenTime is a lower bound for maxOpenTime, in case an earlier daemon was configured differently.
+const minOpenTime = 5 * time.Minute
 
-// ReadSince is Read for the objects of one broker that may have something which was stored after the first frame of an object, if objects
-// take frames for openFor. If oldest is nil, all are read.
-func (c *Catalog) ReadSince(ctx context.Context, broker int32, oldest *frame.ObjectID, openFor time.Duration) error {
+// ReadSince is like Read for one broker's objects that may contain frames written since oldest was opened. maxOpenTime
+// is how long an object accepts frames. If oldest is nil, all of the broker's objects are read.
+func (c *Catalog) ReadSince(ctx context.Context, broker int32, oldest *frame.ObjectID, maxOpenTime time.Duration) error {
 	since := ""
 	if oldest != nil {
 		first := *oldest
-		if err := first.ULID.SetTime(oldest.ULID.Time() - uint64(max(openFor, minOpenFor).Milliseconds())); err != nil {
+		if err := first.ULID.SetTime(oldest.ULID.Time() - uint64(max(maxOpenTime, minOpenTime).Milliseconds())); err != nil {
 			return err
 		}
 		since = path.Dir(first.Name(c.cluster))
@@ -30,36 +30,36 @@ func (c *Catalog) ReadSince(ctx context.Context, broker int32, oldest *frame.Obj
 	return c.walk(ctx, Root(c.cluster, &broker), since)
 }
 
-// tailMemory bounds the sections of a tail in memory, so that a daemon can read it beside its work. One that is longer is read alone.
+// tailMemory is the read-ahead budget of ReadTail in bytes. It is small because the daemon is also serving uploads.
 const tailMemory = 16 << 20
 
-// ReadTail calls yield for the record batches of the parts of a log, a section's at a time, until it fails. The bytes are valid until it
-// returns. It ends before what was never acknowledged. If all copies of a section are corrupt, and no other section has the same records, it
-// calls lost and goes on after them.
-func (l *Log) ReadTail(ctx context.Context, zones Store, parts []storedlog.Part, lost func(Gap), yield func([]byte) error) error {
+// ReadTail passes the record batches of each part to yield, and stops if yield fails. The bytes are valid only during
+// the call. An unreadable section that was never acknowledged ends the tail. If every replica of a section is corrupt
+// and no other section has its records, ReadTail calls onLost and continues after the gap.
+func (l *Log) ReadTail(ctx context.Context, store Store, parts []storedlog.Part, onLost func(Gap), yield func([]byte) error) error {
 	sections := l.Sections
 	for len(parts) > 0 {
-		bad, err := readTail(ctx, zones, parts, yield)
-		if bad == nil {
+		failed, err := readTail(ctx, store, parts, yield)
+		if failed == nil {
 			return err
 		}
-		wanted, last, held := storedlog.Range{First: bad.First, Last: bad.Last}, parts[len(parts)-1].Last, bad.Section.Durable
-		why := bad.Section.Object + ": " + err.Error()
-		sections, parts = storedlog.Without(sections, *bad.Section), nil
-		var there storedlog.Ranges
+		wanted, last, durable := storedlog.Range{First: failed.First, Last: failed.Last}, parts[len(parts)-1].Last, failed.Section.Durable
+		reason := failed.Section.Object + ": " + err.Error()
+		sections, parts = storedlog.Without(sections, *failed.Section), nil
+		var available storedlog.Ranges
 		for _, p := range l.With(sections).Parts {
 			if p.Last >= wanted.First && p.First <= last {
 				p = storedlog.Part{Section: p.Section, First: max(p.First, wanted.First), Last: min(p.Last, last)}
-				parts, there = append(parts, p), there.Add(storedlog.Range{First: p.First, Last: p.Last})
+				parts, available = append(parts, p), available.Add(storedlog.Range{First: p.First, Last: p.Last})
 			}
 		}
-		for _, gap := range there.Gaps(wanted) {
+		for _, gap := range available.Gaps(wanted) {
 			switch {
 			case errors.Is(err, backends.ErrChecksum):
-				lost(Gap{gap, why})
-			case held:
+				onLost(Gap{gap, reason})
+			case durable:
 				return err
-			default: // No quorum has it, so nothing after it was acknowledged, either.
+			default: // It never reached a quorum, so no later record was acknowledged either.
 				parts = slices.DeleteFunc(parts, func(p storedlog.Part) bool { return p.First > gap.First })
 			}
 		}
@@ -67,9 +67,9 @@ func (l *Log) ReadTail(ctx context.Context, zones Store, parts []storedlog.Part,
 	return nil
 }
 
-// readTail reads parts until one is corrupt or in no quorum of zones, which it returns with the reason.
-func readTail(ctx context.Context, zones Store, parts []storedlog.Part, yield func([]byte) error) (bad *storedlog.Part, err error) {
-	for f := range NewSectionReader(zones, tailMemory).ReadParts(ctx, parts)[0] {
+// readTail stops at the first part that is corrupt or truncated, and returns it with the error.
+func readTail(ctx context.Context, store Store, parts []storedlog.Part, yield func([]byte) error) (failed *storedlog.Part, err error) {
+	for f := range NewSectionReader(store, tailMemory).ReadParts(ctx, parts)[0] {
 		if errors.Is(f.Err, backends.ErrChecksum) || errors.Is(f.Err, backends.ErrRange) {
 			return &f.Part, f.Err
 		}
@@ -89,10 +89,10 @@ func readTail(ctx context.Context, zones Store, parts []storedlog.Part, yield fu
 	return nil, ctx.Err()
 }
 
-// DurableEnd returns up to where a quorum of zones has the log, from an offset on. It is from if not only incarnations before that one have
-// stored some of the log.
+// DurableEnd returns the end offset of the contiguous quorum-durable records that start at from. It returns from if any
+// section was written by incarnation before or a later one.
 func (l *Log) DurableEnd(from int64, before uint32) int64 {
-	var held []storedlog.Section
+	var durable []storedlog.Section
 	last := ""
 	for _, s := range l.Sections {
 		if s.Object != last {
@@ -102,9 +102,9 @@ func (l *Log) DurableEnd(from int64, before uint32) int64 {
 			}
 		}
 		if s.Durable {
-			held = append(held, s)
+			durable = append(durable, s)
 		}
 	}
-	log := l.With(held)
+	log := l.With(durable)
 	return log.End(from)
 }

@@ -18,39 +18,40 @@ import (
 type Broker struct {
 	Cluster string
 	ID      int32
-	// Dirs are its new log directories. They must be empty, or have what an interrupted restore of this broker left.
+	// Dirs are the new log directories. Each must be empty or contain an interrupted restore of this broker.
 	Dirs []string
 }
 
-// A log directory has a marker while it is being restored, which becomes its meta.properties in the end. So the broker does not
-// start on half of its logs.
+// During a restore, each log directory contains a marker file, which is renamed to meta.properties last. This prevents
+// the broker from starting with incomplete logs.
 const (
-	marker = "walbridge-restore"
-	meta   = "meta.properties"
+	markerFile = "walbridge-restore"
+	metaFile   = "meta.properties"
 )
 
-// properties has no directory.id, so the broker takes a new one. With the old one, the controller might take the empty logs of
-// replicated partitions for those that were lost, and have healthy replicas truncate.
+// properties returns the content of meta.properties. It omits directory.id so that the broker generates a new one. With
+// the old ID, the controller could treat the empty logs of replicated partitions as intact and make healthy replicas
+// truncate.
 func (b *Broker) properties() string {
 	return fmt.Sprintf("version=1\ncluster.id=%s\nnode.id=%d\n", b.Cluster, b.ID)
 }
 
-// Check reports why the directories cannot be used.
+// Check returns an error if the log directories cannot be restored into.
 func (b *Broker) Check() error {
-	unfinished := slices.ContainsFunc(b.Dirs, func(dir string) bool { return has(dir, marker) && !has(dir, meta) })
+	unfinished := slices.ContainsFunc(b.Dirs, func(dir string) bool { return hasFile(dir, markerFile) && !hasFile(dir, metaFile) })
 	for i, dir := range b.Dirs {
 		if slices.Contains(b.Dirs[:i], dir) {
 			return fmt.Errorf("duplicate log directory %s", dir)
 		}
-		if err := b.check(dir, unfinished); err != nil {
+		if err := b.checkDir(dir, unfinished); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// check accepts a directory that is finished only if another one is not: the last run ended between them.
-func (b *Broker) check(dir string, unfinished bool) error {
+// checkDir accepts a finished directory only if another is unfinished, which means the previous run was interrupted.
+func (b *Broker) checkDir(dir string, unfinished bool) error {
 	info, err := os.Stat(dir)
 	if errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("%s does not exist: mount or create it, owned by the broker's user", dir)
@@ -65,19 +66,19 @@ func (b *Broker) check(dir string, unfinished bool) error {
 	if err != nil {
 		return err
 	}
-	file := marker
-	if has(dir, meta) {
-		file = meta
+	file := markerFile
+	if hasFile(dir, metaFile) {
+		file = metaFile
 	}
-	was, err := os.ReadFile(filepath.Join(dir, file))
-	switch ours := string(was) == b.properties(); {
+	content, err := os.ReadFile(filepath.Join(dir, file))
+	switch ours := string(content) == b.properties(); {
 	case err != nil && !errors.Is(err, os.ErrNotExist):
 		return err
-	case ours && (file == marker || unfinished):
+	case ours && (file == markerFile || unfinished):
 		return nil
-	case err == nil && file == marker:
+	case err == nil && file == markerFile:
 		return fmt.Errorf("%s contains an unfinished restore of another broker (%s): finish it or empty the directory", dir,
-			strings.Join(strings.Fields(string(was)), ", "))
+			strings.Join(strings.Fields(string(content)), ", "))
 	}
 	for _, f := range files {
 		if f.Name() != "lost+found" {
@@ -88,11 +89,11 @@ func (b *Broker) check(dir string, unfinished bool) error {
 	return nil
 }
 
-// LastLedLogs returns the logs that the broker led last.
+// LastLedLogs returns the logs whose latest leader was this broker.
 func (b *Broker) LastLedLogs(logs []Log) []Log {
-	newest := map[string]Log{} // Of topics with the same name, one exists at most.
+	newest := map[string]Log{} // If a topic was recreated, only the newest can still exist.
 	for _, l := range logs {
-		if other, there := newest[l.String()]; !there || l.StoredAt().After(other.StoredAt()) {
+		if other, ok := newest[l.String()]; !ok || l.StoredAt().After(other.StoredAt()) {
 			newest[l.String()] = l
 		}
 	}
@@ -106,7 +107,7 @@ func (b *Broker) LastLedLogs(logs []Log) []Log {
 	return lost
 }
 
-// AssignDirs says in which directory each log goes: all get about as many bytes. What an interrupted restore has begun stays.
+// AssignDirs sets each log's Dir, balancing bytes across directories. Partially restored logs keep their directory.
 func (b *Broker) AssignDirs(logs []Log) {
 	bytes := map[*Log]int64{}
 	for i := range logs {
@@ -118,7 +119,7 @@ func (b *Broker) AssignDirs(logs []Log) {
 	}) {
 		to := slices.IndexFunc(b.Dirs, func(dir string) bool {
 			path := filepath.Join(dir, l.String())
-			return exists(path) || exists(path+partial)
+			return exists(path) || exists(path+partialSuffix)
 		})
 		if to < 0 {
 			to = slices.Index(filled, slices.Min(filled))
@@ -128,12 +129,12 @@ func (b *Broker) AssignDirs(logs []Log) {
 	}
 }
 
-// Restore writes the logs, and then what makes the directories the broker's. After an error the same call goes on.
+// Restore writes the logs, the offset checkpoints and finally meta.properties. After an error, call it again to resume.
 func (b *Broker) Restore(ctx context.Context, w *Writer, logs []Log) ([]Result, error) {
 	for _, dir := range b.Dirs {
-		err := os.Rename(filepath.Join(dir, meta), filepath.Join(dir, marker)) // The last run may have finished this one.
+		err := os.Rename(filepath.Join(dir, metaFile), filepath.Join(dir, markerFile)) // Undo a previous run's commit.
 		if errors.Is(err, os.ErrNotExist) {
-			err = writeFile(filepath.Join(dir, marker), b.properties())
+			err = writeFile(filepath.Join(dir, markerFile), b.properties())
 		}
 		if err := errors.Join(err, syncDir(dir)); err != nil {
 			return nil, err
@@ -143,24 +144,24 @@ func (b *Broker) Restore(ctx context.Context, w *Writer, logs []Log) ([]Result, 
 	written, err := w.Write(ctx, logs)
 	for _, dir := range b.Dirs {
 		if err == nil {
-			err = finish(dir, written)
+			err = finishLogDir(dir, written)
 		}
 	}
 	for _, dir := range b.Dirs {
 		if err == nil {
-			err = errors.Join(os.Rename(filepath.Join(dir, marker), filepath.Join(dir, meta)), syncDir(dir))
+			err = errors.Join(os.Rename(filepath.Join(dir, markerFile), filepath.Join(dir, metaFile)), syncDir(dir))
 		}
 	}
 	return written, err
 }
 
-// finish adds what a log directory has beside its partitions and meta.properties.
-func finish(dir string, written []Result) error {
+// finishLogDir writes a log directory's offset checkpoints and sets file ownership.
+func finishLogDir(dir string, written []Result) error {
 	var starts, highWatermarks strings.Builder
-	there := 0
+	count := 0
 	for _, l := range written {
 		if filepath.Dir(l.Dir) == filepath.Clean(dir) {
-			there++
+			count++
 			fmt.Fprintf(&starts, "%s %d %d\n", l.Topic, l.Partition, l.LogStart)
 			fmt.Fprintf(&highWatermarks, "%s %d %d\n", l.Topic, l.Partition, max(l.highWatermark, l.LogStart))
 		}
@@ -169,18 +170,18 @@ func finish(dir string, written []Result) error {
 		"log-start-offset-checkpoint":   starts.String(),
 		"replication-offset-checkpoint": highWatermarks.String(),
 	} {
-		if err := writeFile(filepath.Join(dir, file), fmt.Sprintf("0\n%d\n%s", there, offsets)); err != nil {
+		if err := writeFile(filepath.Join(dir, file), fmt.Sprintf("0\n%d\n%s", count, offsets)); err != nil {
 			return err
 		}
 	}
 	if err := syncDir(dir); err != nil {
 		return err
 	}
-	return handOver(dir)
+	return chownToDirOwner(dir)
 }
 
-// handOver gives what root has written to the owner of the directory.
-func handOver(dir string) error {
+// chownToDirOwner transfers all files to the directory's owner when running as root.
+func chownToDirOwner(dir string) error {
 	info, err := os.Stat(dir)
 	if err != nil || os.Geteuid() != 0 {
 		return err
@@ -194,7 +195,7 @@ func handOver(dir string) error {
 	})
 }
 
-func has(dir, file string) bool { return exists(filepath.Join(dir, file)) }
+func hasFile(dir, file string) bool { return exists(filepath.Join(dir, file)) }
 
 func exists(path string) bool {
 	_, err := os.Stat(path)

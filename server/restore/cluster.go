@@ -14,9 +14,10 @@ import (
 	"github.com/walbridge/walbridge/server/catalog"
 )
 
-// LostPartitions asks the cluster which partitions have the broker as their only replica. It fails if the broker must not come back
-// with nothing else: if it still runs, if it is also a controller, whose metadata log nobody stores, or if it was the last
-// one in sync of a partition with several replicas. It also returns a broker epoch above those of all starts of brokers so far.
+// LostPartitions returns the broker's RF=1 partitions and a broker epoch higher than any assigned so far.
+//
+// It fails if a restore is unsafe: the broker is still running, is also a KRaft controller (the metadata log is not
+// backed up), or was the last ISR member of a replicated partition.
 func (b *Broker) LostPartitions(ctx context.Context, client *kgo.Client) (_ map[catalog.Partition]bool, epoch int64, err error) {
 	topics, err := kadm.NewClient(client).Metadata(ctx)
 	if err != nil {
@@ -29,7 +30,7 @@ func (b *Broker) LostPartitions(ctx context.Context, client *kgo.Client) (_ map[
 		return nil, 0, fmt.Errorf("broker %d is still in the cluster: stop it, wait for its session to expire "+
 			"(broker.session.timeout.ms, 9 s by default), and retry", b.ID)
 	}
-	controller, epoch, err := b.controllers(ctx, client)
+	controller, epoch, err := b.describeQuorum(ctx, client)
 	if err != nil {
 		return nil, 0, fmt.Errorf("describe the KRaft quorum: %w", err)
 	}
@@ -37,19 +38,19 @@ func (b *Broker) LostPartitions(ctx context.Context, client *kgo.Client) (_ map[
 		return nil, 0, fmt.Errorf("broker %d is also a controller, and the metadata log is not backed up: "+
 			"remove it from the KRaft quorum, set process.roles=broker, and retry", b.ID)
 	}
-	moving, err := kadm.NewClient(client).ListPartitionReassignments(ctx, topics.Topics.TopicsSet())
+	reassignments, err := kadm.NewClient(client).ListPartitionReassignments(ctx, topics.Topics.TopicsSet())
 	if err != nil {
 		return nil, 0, fmt.Errorf("list partition reassignments: %w", err)
 	}
-	assigned, err := b.assigned(topics.Topics, moving)
+	assigned, err := b.unreplicatedPartitions(topics.Topics, reassignments)
 	return assigned, epoch, err
 }
 
-// CheckDescribeAccess fails if the client may not describe one of the topics. Kafka leaves those out when it lists all topics, so Assigned
-// does not know their partitions.
+// CheckDescribeAccess fails if the client is not authorized to describe one of the topics. Kafka silently omits such
+// topics from a full metadata response, so LostPartitions would miss them.
 func CheckDescribeAccess(ctx context.Context, client *kgo.Client, topics []string) error {
 	request := kmsg.NewPtrMetadataRequest()
-	request.Topics = []kmsg.MetadataRequestTopic{} // nil would be all.
+	request.Topics = []kmsg.MetadataRequestTopic{} // nil would select all topics.
 	for _, name := range topics {
 		topic := kmsg.NewMetadataRequestTopic()
 		topic.Topic = &name
@@ -68,9 +69,9 @@ func CheckDescribeAccess(ctx context.Context, client *kgo.Client, topics []strin
 	return nil
 }
 
-// assigned returns the partitions that have the broker as their only replica. It fails if another one has no leader without the
-// broker. The broker would lead it again, with an empty log, and its other replicas would truncate everything they have.
-func (b *Broker) assigned(topics kadm.TopicDetails, moving kadm.ListPartitionReassignmentsResponses) (map[catalog.Partition]bool, error) {
+// unreplicatedPartitions returns the broker's RF=1 partitions. It fails if one of its replicated partitions is offline:
+// the broker would become leader with an empty log, and the followers would truncate theirs.
+func (b *Broker) unreplicatedPartitions(topics kadm.TopicDetails, reassignments kadm.ListPartitionReassignmentsResponses) (map[catalog.Partition]bool, error) {
 	assigned := map[catalog.Partition]bool{}
 	for _, t := range topics.Sorted() {
 		for _, p := range t.Partitions.Sorted() {
@@ -78,7 +79,7 @@ func (b *Broker) assigned(topics kadm.TopicDetails, moving kadm.ListPartitionRea
 			case !slices.Contains(p.Replicas, b.ID):
 			case len(p.Replicas) == 1:
 				assigned[catalog.Partition{Topic: t.Topic, ID: p.Partition, TopicID: catalog.TopicID(t.ID)}] = true
-			case p.Leader < 0 && len(moving[t.Topic][p.Partition].AddingReplicas) > 0:
+			case p.Leader < 0 && len(reassignments[t.Topic][p.Partition].AddingReplicas) > 0:
 				return nil, fmt.Errorf("%s-%d has no leader and is being reassigned, so its new replicas may be "+
 					"incomplete. Cancel the reassignment first: kafka-reassign-partitions.sh --cancel "+
 					"--reassignment-json-file … --bootstrap-server …", t.Topic, p.Partition)
@@ -93,9 +94,9 @@ func (b *Broker) assigned(topics kadm.TopicDetails, moving kadm.ListPartitionRea
 	return assigned, nil
 }
 
-// controllers reports whether the broker votes for controllers, and returns the end of their log. A broker's epoch is the offset there at
-// which it was registered.
-func (b *Broker) controllers(ctx context.Context, client *kgo.Client) (votes bool, end int64, err error) {
+// describeQuorum reports whether the broker is a KRaft voter, and returns the metadata log's high watermark. A broker
+// epoch is the offset of the broker's registration in that log.
+func (b *Broker) describeQuorum(ctx context.Context, client *kgo.Client) (isVoter bool, end int64, err error) {
 	request := kmsg.NewPtrDescribeQuorumRequest()
 	topic := kmsg.NewDescribeQuorumRequestTopic()
 	topic.Topic = "__cluster_metadata"
@@ -114,13 +115,13 @@ func (b *Broker) controllers(ctx context.Context, client *kgo.Client) (votes boo
 				return false, 0, err
 			}
 			end = p.HighWatermark
-			votes = slices.ContainsFunc(p.CurrentVoters, func(v kmsg.DescribeQuorumResponseTopicPartitionReplicaState) bool {
+			isVoter = slices.ContainsFunc(p.CurrentVoters, func(v kmsg.DescribeQuorumResponseTopicPartitionReplicaState) bool {
 				return v.ReplicaID == b.ID
 			})
 		}
 	}
-	if end <= 0 { // A controller that was just elected does not know it yet.
+	if end <= 0 { // The controller was just elected.
 		return false, 0, errors.New("the controller has no high watermark yet; retry")
 	}
-	return votes, end, nil
+	return isVoter, end, nil
 }

@@ -24,12 +24,12 @@ import (
 	"github.com/walbridge/walbridge/server/recordbatch"
 )
 
-// Log is a partition that is to be written.
+// Log is a stored log with its destination.
 type Log struct {
 	catalog.Log
-	// Dir is the log directory that gets the partition's.
+	// Dir is the parent of the partition directory.
 	Dir string
-	// Offsets are the offsets that are wanted. Batches are never split.
+	// Offsets selects the records to write. Batches are never split.
 	Offsets storedlog.Range
 }
 
@@ -41,34 +41,34 @@ func Logs(c *catalog.Catalog) (logs []Log) {
 	return logs
 }
 
-// Path is the partition's directory.
+// Path returns the partition directory.
 func (l *Log) Path() string { return filepath.Join(l.Dir, l.String()) }
 
 // Exists reports whether the partition's directory exists.
 func (l *Log) Exists() bool { return exists(l.Path()) }
 
-// Result says what became of a partition. Its fields are only ever added to.
+// Result describes a written partition. Its JSON form is CLI output and must stay backward compatible.
 type Result struct {
 	Topic     string `json:"topic"`
 	TopicID   string `json:"topic_id"`
 	Partition int32  `json:"partition"`
-	// Dir has the partition's files.
+	// Dir is the partition directory.
 	Dir      string `json:"dir"`
 	LogStart int64  `json:"log_start"`
 	// First is the first offset, and Next the one after the last.
 	First int64 `json:"first_offset"`
 	Next  int64 `json:"next_offset"`
-	// Bytes are those of the record batches.
+	// Bytes is the total size of the record batches.
 	Bytes   int64         `json:"bytes"`
 	Missing []catalog.Gap `json:"missing"`
-	// OpenTransactions are the first offsets of transactions whose end is not in the log.
+	// OpenTransactions lists the first offsets of transactions without a commit or abort marker.
 	OpenTransactions []int64 `json:"open_transactions,omitempty"`
-	// highWatermark is the offset after the last one that a quorum of zones has: others were never acknowledged.
+	// highWatermark is the end of the quorum-durable records. Later records were never acknowledged.
 	highWatermark int64
 }
 
-// wanted returns the parts of a log that are wanted, from the offset next on.
-func (l *Log) wanted(all []storedlog.Part, next int64) (parts []storedlog.Part) {
+// selectParts clips parts to l.Offsets, starting no earlier than next.
+func (l *Log) selectParts(all []storedlog.Part, next int64) (parts []storedlog.Part) {
 	for _, p := range all {
 		p.First, p.Last = max(p.First, l.Offsets.First, next), min(p.Last, l.Offsets.Last)
 		if p.First <= p.Last {
@@ -78,16 +78,16 @@ func (l *Log) wanted(all []storedlog.Part, next int64) (parts []storedlog.Part) 
 	return parts
 }
 
-// Plan says what Write would do, if all sections can be read.
+// Plan returns the expected result of Write if all sections are readable. Bytes is an estimate.
 func (l *Log) Plan() Result {
 	w := l.result(l.Stored(), nil)
-	for _, p := range l.wanted(l.Parts, 0) {
+	for _, p := range l.selectParts(l.Parts, 0) {
 		w.Bytes += int64(float64(p.Section.Length) * float64(p.Last-p.First+1) / float64(p.Section.Last-p.Section.First+1))
 	}
 	return w
 }
 
-// result compares the offsets that there are with those that there should be.
+// result reports the selected offsets that are not in have, using lost to explain the gaps.
 func (l *Log) result(have storedlog.Ranges, lost []catalog.Gap) Result {
 	w := Result{
 		Topic: l.Topic, TopicID: l.TopicID.String(), Partition: l.ID, Dir: l.Path(), LogStart: l.Start,
@@ -96,7 +96,7 @@ func (l *Log) result(have storedlog.Ranges, lost []catalog.Gap) Result {
 	if len(have) > 0 {
 		w.First = max(w.First, have[0].First)
 	}
-	parts := l.wanted(l.Parts, 0)
+	parts := l.selectParts(l.Parts, 0)
 	if len(parts) == 0 {
 		return w
 	}
@@ -118,46 +118,46 @@ func (l *Log) result(have storedlog.Ranges, lost []catalog.Gap) Result {
 	return w
 }
 
-// Writer writes partitions' directories as Kafka has them.
+// Writer writes partition directories in Kafka's on-disk format.
 type Writer struct {
-	// resume has it go on with what an interrupted Writer has left.
+	// resume reuses the files of an interrupted run.
 	resume bool
 
 	store  catalog.Store
 	reader *catalog.SectionReader
 	bytes  atomic.Int64
-	// looking and syncing have a place for each partition that looks for sections which have moved, and that the disk syncs.
-	looking, syncing chan struct{}
+	// Semaphores that limit concurrent window rescans and fsyncs.
+	rescanSlots, syncSlots chan struct{}
 }
 
-// memory bounds what a Writer has read and not written yet.
-const memory = 256 << 20
+// bufferBytes bounds the data that has been read but not yet written.
+const bufferBytes = 256 << 20
 
-// parallel limits concurrent directory opens and window rescans.
-const parallel = 8
+// concurrency limits concurrent directory opens and window rescans.
+const concurrency = 8
 
-// NewWriter returns a Writer that reads from the zones.
-func NewWriter(zones catalog.Store) *Writer {
+// NewWriter returns a Writer that reads from store.
+func NewWriter(store catalog.Store) *Writer {
 	return &Writer{
-		store: zones, reader: catalog.NewSectionReader(zones, memory),
-		looking: make(chan struct{}, parallel), syncing: make(chan struct{}, 32),
+		store: store, reader: catalog.NewSectionReader(store, bufferBytes),
+		rescanSlots: make(chan struct{}, concurrency), syncSlots: make(chan struct{}, 32),
 	}
 }
 
-// Bytes is how much was written. It may be called meanwhile.
+// Bytes returns the number of bytes written so far. It may be called concurrently with Write.
 func (w *Writer) Bytes() int64 { return w.bytes.Load() }
 
-// together is how many partitions are read and written at once. The more there are, the fewer requests it takes.
-const together = 256
+// groupSize is the number of partitions processed together. Larger groups coalesce more reads.
+const groupSize = 256
 
-// Write writes the partitions. Sections that are lost are missing in the results, and no error.
+// Write writes the logs. Lost sections are reported in Result.Missing, not as an error.
 func (w *Writer) Write(ctx context.Context, logs []Log) ([]Result, error) {
 	written := make([]Result, len(logs))
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error {
-		for first := 0; first < len(logs); first += together {
-			last := min(first+together, len(logs))
-			if err := w.some(ctx, group, logs[first:last], written[first:last]); err != nil {
+		for first := 0; first < len(logs); first += groupSize {
+			last := min(first+groupSize, len(logs))
+			if err := w.writeGroup(ctx, group, logs[first:last], written[first:last]); err != nil {
 				return err
 			}
 		}
@@ -166,18 +166,18 @@ func (w *Writer) Write(ctx context.Context, logs []Log) ([]Result, error) {
 	return written, group.Wait()
 }
 
-// some writes partitions that are read together. It returns when they are read, so that the next ones are read while the disk syncs these.
-func (w *Writer) some(ctx context.Context, writing *errgroup.Group, logs []Log, written []Result) error {
-	dirs, outs, parts := make([]string, len(logs)), make([]*segments, len(logs)), make([][]storedlog.Part, len(logs))
+// writeGroup returns once the group has been read, so that its fsyncs overlap with the next group's reads.
+func (w *Writer) writeGroup(ctx context.Context, writing *errgroup.Group, logs []Log, written []Result) error {
+	dirs, outs, parts := make([]string, len(logs)), make([]*segmentWriter, len(logs)), make([][]storedlog.Part, len(logs))
 	opening := errgroup.Group{}
-	opening.SetLimit(parallel)
+	opening.SetLimit(concurrency)
 	for i := range logs {
 		opening.Go(func() (err error) {
 			if dirs[i], outs[i], err = w.open(&logs[i]); err != nil {
 				return fmt.Errorf("%s: %w", logs[i], err)
 			}
 			if dirs[i] != logs[i].Path() {
-				parts[i] = logs[i].wanted(logs[i].Parts, outs[i].next)
+				parts[i] = logs[i].selectParts(logs[i].Parts, outs[i].next)
 			}
 			return nil
 		})
@@ -189,10 +189,10 @@ func (w *Writer) some(ctx context.Context, writing *errgroup.Group, logs []Log, 
 	reading.Add(len(logs))
 	for i, read := range w.reader.ReadParts(ctx, parts...) {
 		writing.Go(func() error {
-			defer outs[i].abandon()
-			lost, err := w.copy(ctx, &logs[i], outs[i], read)
-			w.syncing <- struct{}{}
-			defer func() { <-w.syncing }()
+			defer outs[i].abort()
+			lost, err := w.copyLog(ctx, &logs[i], outs[i], read)
+			w.syncSlots <- struct{}{}
+			defer func() { <-w.syncSlots }()
 			reading.Done()
 			if err == nil {
 				written[i], err = logs[i].finish(dirs[i], outs[i], lost)
@@ -207,12 +207,13 @@ func (w *Writer) some(ctx context.Context, writing *errgroup.Group, logs []Log, 
 	return ctx.Err()
 }
 
-// open returns the partition's directory, and what it has already. Until it is whole, the directory has another name.
-func (w *Writer) open(l *Log) (string, *segments, error) {
-	whole, size := l.Path(), int64(l.Newest.Leader.SegmentBytes)
-	dir := whole + partial
+// open returns the partition directory and a writer positioned after its reusable segments. The directory name ends in
+// partialSuffix until the partition is complete.
+func (w *Writer) open(l *Log) (string, *segmentWriter, error) {
+	finalDir, size := l.Path(), int64(l.Newest.Leader.SegmentBytes)
+	dir := finalDir + partialSuffix
 	if w.resume && l.Exists() {
-		dir = whole
+		dir = finalDir
 	}
 	if w.resume && exists(dir) {
 		out, err := openSegments(dir, size)
@@ -220,31 +221,31 @@ func (w *Writer) open(l *Log) (string, *segments, error) {
 			return "", nil, err
 		}
 		next := out.next
-		if dir == whole {
+		if dir == finalDir {
 			next = l.Plan().Next
 		}
-		if !l.lacks(out.written, next) && !l.Truncated(out.epochs, out.next) {
+		if !l.hasGaps(out.written, next) && !l.Truncated(out.epochs, out.next) {
 			return dir, out, nil
 		}
 	}
-	// What was lost the last time may be back, and only a new copy knows why it is missing. Or the lost host came back for a while, and led
-	// again.
+	// Start over. Previously missing sections may be readable now, and rereading them yields the reason if not. The old
+	// host may also have become leader again and truncated the log.
 	if err := os.RemoveAll(dir); err != nil {
 		return "", nil, err
 	}
-	out, err := openSegments(whole+partial, size)
-	return whole + partial, out, err
+	out, err := openSegments(finalDir+partialSuffix, size)
+	return finalDir + partialSuffix, out, err
 }
 
-// finish has the disk keep the partition, and gives the directory its name.
-func (l *Log) finish(dir string, out *segments, lost []catalog.Gap) (Result, error) {
-	if whole := l.Path(); dir != whole {
+// finish syncs the partition and renames its directory to the final name.
+func (l *Log) finish(dir string, out *segmentWriter, lost []catalog.Gap) (Result, error) {
+	if finalDir := l.Path(); dir != finalDir {
 		err := out.finish()
 		if err == nil {
-			err = l.complete(dir, out)
+			err = l.writeMetadata(dir, out)
 		}
 		if err == nil {
-			err = os.Rename(dir, whole)
+			err = os.Rename(dir, finalDir)
 		}
 		if err != nil {
 			return Result{}, err
@@ -252,7 +253,7 @@ func (l *Log) finish(dir string, out *segments, lost []catalog.Gap) (Result, err
 	}
 	result := l.result(out.written, lost)
 	result.Next, result.Bytes = max(out.next, l.Offsets.First), out.bytes
-	result.OpenTransactions = slices.Sorted(maps.Values(out.open))
+	result.OpenTransactions = slices.Sorted(maps.Values(out.openTransactions))
 	for _, s := range l.Sections {
 		if s.Durable && s.Last < result.Next {
 			result.highWatermark = max(result.highWatermark, s.Last+1)
@@ -261,36 +262,36 @@ func (l *Log) finish(dir string, out *segments, lost []catalog.Gap) (Result, err
 	return result, nil
 }
 
-// lacks reports whether wanted offsets before next are missing.
-func (l *Log) lacks(have storedlog.Ranges, next int64) bool {
-	return slices.ContainsFunc(l.wanted(l.Parts, 0), func(p storedlog.Part) bool {
+// hasGaps reports whether selected offsets below next are stored but not in have.
+func (l *Log) hasGaps(have storedlog.Ranges, next int64) bool {
+	return slices.ContainsFunc(l.selectParts(l.Parts, 0), func(p storedlog.Part) bool {
 		return len(have.Gaps(storedlog.Range{First: p.First, Last: min(p.Last, next-1)})) > 0
 	})
 }
 
-// copy writes the record batches of a log's parts. If one is lost, others may have the same batches.
-func (w *Writer) copy(ctx context.Context, l *Log, out *segments, parts iter.Seq[catalog.PartData]) (lost []catalog.Gap, err error) {
+// copyLog writes a log's record batches. If a section is lost, it falls back to overlapping sections.
+func (w *Writer) copyLog(ctx context.Context, l *Log, out *segmentWriter, parts iter.Seq[catalog.PartData]) (lost []catalog.Gap, err error) {
 	log, sections := l.Log.Log, l.Sections
-	again := map[string]bool{} // The minutes that were looked at again.
-	for ; ; parts = w.reader.ReadParts(ctx, l.wanted(log.Parts, out.next))[0] {
-		bad, err := w.parts(ctx, parts, out)
-		if bad == nil {
+	rescanned := map[string]bool{} // by window
+	for ; ; parts = w.reader.ReadParts(ctx, l.selectParts(log.Parts, out.next))[0] {
+		failed, err := w.writeParts(ctx, parts, out)
+		if failed == nil {
 			return lost, err
 		}
-		s := *bad
-		minute := path.Dir(s.Object)
-		if errors.Is(err, backends.ErrNotFound) && !again[minute] { // It may have gone to the archive since the catalog was read.
-			again[minute] = true
-			w.looking <- struct{}{}
-			now, err := catalog.Rescan(ctx, w.store, s.Object, func(e *framev1.Entry) bool {
+		s := *failed
+		window := path.Dir(s.Object)
+		if errors.Is(err, backends.ErrNotFound) && !rescanned[window] { // It may have been archived meanwhile.
+			rescanned[window] = true
+			w.rescanSlots <- struct{}{}
+			current, err := catalog.Rescan(ctx, w.store, s.Object, func(e *framev1.Entry) bool {
 				return l.Partition == catalog.PartitionOf(e)
 			})
-			<-w.looking
+			<-w.rescanSlots
 			if err != nil {
 				return nil, err
 			}
-			sections = slices.DeleteFunc(slices.Clone(sections), func(o storedlog.Section) bool { return path.Dir(o.Object) == minute })
-			sections = append(sections, now...)
+			sections = slices.DeleteFunc(slices.Clone(sections), func(o storedlog.Section) bool { return path.Dir(o.Object) == window })
+			sections = append(sections, current...)
 			log = log.With(sections)
 			continue
 		}
@@ -302,8 +303,8 @@ func (w *Writer) copy(ctx context.Context, l *Log, out *segments, parts iter.Seq
 	}
 }
 
-// parts writes parts until a section is lost, which it returns.
-func (w *Writer) parts(ctx context.Context, parts iter.Seq[catalog.PartData], out *segments) (bad *storedlog.Section, err error) {
+// writeParts stops at the first lost section and returns it.
+func (w *Writer) writeParts(ctx context.Context, parts iter.Seq[catalog.PartData], out *segmentWriter) (failed *storedlog.Section, err error) {
 	for f := range parts {
 		if catalog.IsLost(f.Err) {
 			return f.Section, f.Err
@@ -320,15 +321,16 @@ func (w *Writer) parts(ctx context.Context, parts iter.Seq[catalog.PartData], ou
 			}
 			w.bytes.Add(int64(len(batch)))
 		}
-		out.written = out.written.Add(storedlog.Range{First: f.First, Last: f.Last}) // Kafka may have left out offsets.
+		out.written = out.written.Add(storedlog.Range{First: f.First, Last: f.Last}) // Includes compaction gaps.
 	}
 	return nil, ctx.Err()
 }
 
-// complete adds what Kafka wants beside the segments. It makes indexes and snapshots itself.
-func (l *Log) complete(dir string, out *segments) error {
-	if len(out.written) == 0 { // All records were deleted or lost, and the next one must not get an offset that was used.
-		if err := out.begin(l.Plan().Next); err != nil {
+// writeMetadata writes the partition's metadata files. Kafka rebuilds indexes and producer snapshots itself.
+func (l *Log) writeMetadata(dir string, out *segmentWriter) error {
+	if len(out.written) == 0 {
+		// All records are deleted or lost. An empty segment prevents offset reuse.
+		if err := out.roll(l.Plan().Next); err != nil {
 			return err
 		}
 		if err := out.finish(); err != nil {

@@ -17,6 +17,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
@@ -33,19 +35,15 @@ var batch = catalogtest.Batch
 func readCatalog(t *testing.T, f *catalogtest.Fixture) (*catalog.Catalog, []Log) {
 	t.Helper()
 	c := catalog.New(cluster, f.Quorum(), true, func(*framev1.Entry) bool { return true })
-	if err := c.Read(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, c.Read(t.Context()))
 	return c, Logs(c)
 }
 
-// restore restores broker 1 into an empty directory.
+// restoreBroker restores broker 1 into dir.
 func restoreBroker(t *testing.T, f *catalogtest.Fixture, dir string) ([]Result, []catalog.Problem, error) {
 	t.Helper()
 	b := Broker{Cluster: cluster, ID: 1, Dirs: []string{dir}}
-	if err := b.Check(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, b.Check())
 	c, logs := readCatalog(t, f)
 	logs = b.LastLedLogs(logs)
 	b.AssignDirs(logs)
@@ -65,9 +63,7 @@ func files(t *testing.T, dir string) map[string]string {
 		all[strings.TrimPrefix(path, dir+"/")] = string(b)
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return all
 }
 
@@ -86,9 +82,9 @@ func segmentsOf(t *testing.T, files map[string]string) (log string) {
 	return log
 }
 
-func batches(of ...[]byte) string { return string(bytes.Join(of, nil)) }
+func batches(topicWith ...[]byte) string { return string(bytes.Join(topicWith, nil)) }
 
-func TestALostBrokerGetsItsLogs(t *testing.T) {
+func TestRestoreBroker(t *testing.T) {
 	f := catalogtest.New(t)
 	f.PutBatches(0, 0, 4, nil)
 	f.PutBatches(0, 4, 3, nil) // Overlaps, and Kafka has truncated its last batch.
@@ -96,7 +92,7 @@ func TestALostBrokerGetsItsLogs(t *testing.T) {
 	f.PutBatches(2, 8, 1, catalogtest.OnlyIn(0))
 	f.PutBatches(2, 10, 1, catalogtest.Corrupt(0, 1))
 	f.LogStart = 1
-	f.PutBatches(2, 12, 2, func(zone int, o []byte) []byte { return append(o, make([]byte, 100)...) }) // A loss of power.
+	f.PutBatches(2, 12, 2, func(zone int, o []byte) []byte { return append(o, make([]byte, 100)...) }) // Power loss.
 	dir := t.TempDir()
 	written, problems, err := restoreBroker(t, f, dir)
 	if err != nil || len(problems) > 0 || len(written) != 1 {
@@ -108,7 +104,7 @@ func TestALostBrokerGetsItsLogs(t *testing.T) {
 	got := files(t, dir)
 	want := batches(batch(0, 0), batch(0, 2), batch(0, 4), batch(0, 6), batch(2, 8), batch(2, 10), batch(2, 12), batch(2, 14))
 	if segmentsOf(t, got) != want {
-		t.Errorf("the log is not as it was: %q", got)
+		t.Errorf("restored log differs: %q", got)
 	}
 	for name, want := range map[string]string{
 		"orders-0/leader-epoch-checkpoint": "0\n2\n0 0\n2 8\n",
@@ -121,37 +117,37 @@ func TestALostBrokerGetsItsLogs(t *testing.T) {
 			t.Errorf("%s has %q, want %q", name, got[name], want)
 		}
 	}
-	if len(got) < 6 || got[marker] != "" {
+	if len(got) < 6 || got[markerFile] != "" {
 		t.Errorf("files %v", slices.Sorted(maps.Keys(got)))
 	}
 }
 
-func TestWhatIsLostIsNamed(t *testing.T) {
+func TestRestoreReportsGaps(t *testing.T) {
 	f := catalogtest.New(t)
 	f.PutBatches(0, 0, 1, nil)
 	f.PutBatches(0, 2, 3, catalogtest.Corrupt(0, 1, 2))
 	f.PutBatches(0, 4, 1, nil) // One of the corrupt section's batches.
 	f.PutBatches(0, 10, 1, nil)
 	f.PutBatches(0, 12, 1, func(_ int, o []byte) []byte { o[40]++; return o })   // The index is corrupt.
-	f.PutBatches(0, 14, 1, func(_ int, o []byte) []byte { return o[:len(o)-1] }) // It was never acknowledged.
-	f.PutBatches(0, 16, 1, func(int, []byte) []byte { return []byte{} })         // It was never used.
+	f.PutBatches(0, 14, 1, func(_ int, o []byte) []byte { return o[:len(o)-1] }) // Torn write.
+	f.PutBatches(0, 16, 1, func(int, []byte) []byte { return []byte{} })         // Unused object.
 	f.Put(1, "c/1/0000000007/20261201T1200/README", []byte("not ours"))
 	written, problems, err := restoreBroker(t, f, t.TempDir())
 	if err != nil || len(written) != 1 || len(problems) != 1 || !strings.Contains(problems[0].Error, "corrupt") {
 		t.Fatalf("%+v, %v, %v", written, problems, err)
 	}
-	why := ""
+	reasons := ""
 	for _, m := range written[0].Missing {
-		why += fmt.Sprintf("%d-%d %s\n", m.First, m.Last, m.Reason)
+		reasons += fmt.Sprintf("%d-%d %s\n", m.First, m.Last, m.Reason)
 	}
-	if strings.Count(why, "\n") != 2 || !strings.Contains(why, "2-3 c/1/") || !strings.Contains(why, "6-9 ") ||
-		!strings.Contains(why, "CRC-32C") {
-		t.Errorf("missing:\n%s", why)
+	if strings.Count(reasons, "\n") != 2 || !strings.Contains(reasons, "2-3 c/1/") || !strings.Contains(reasons, "6-9 ") ||
+		!strings.Contains(reasons, "CRC-32C") {
+		t.Errorf("missing:\n%s", reasons)
 	}
 }
 
-// What Kafka has truncated stays away, even if nothing else can be had.
-func TestTheLineageStaysIfASectionIsLost(t *testing.T) {
+// Truncated records must not reappear, even if their replacements are lost.
+func TestLostSectionKeepsEpochHistory(t *testing.T) {
 	f := catalogtest.New(t)
 	f.PutBatches(0, 0, 2, nil)
 	f.PutBatches(0, 4, 2, nil) // Truncated.
@@ -167,10 +163,10 @@ func TestTheLineageStaysIfASectionIsLost(t *testing.T) {
 	}
 }
 
-// One zone has a corrupt copy, one has none, and the one with a good copy fails once.
-func TestASlowZoneIsAskedAgain(t *testing.T) {
+// One bucket has a corrupt replica, one has none, and the one with the intact replica fails once.
+func TestTransientReadErrorIsRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for _, index := range []bool{true, false} { // What is corrupt: the index, or the records.
+		for _, index := range []bool{true, false} { // Corrupt either the index or the records.
 			f := catalogtest.New(t)
 			f.PutBatches(0, 0, 2, func(zone int, o []byte) []byte {
 				switch {
@@ -197,14 +193,14 @@ func TestASlowZoneIsAskedAgain(t *testing.T) {
 				t.Errorf("%+v, %v", written, err)
 			}
 			if slow.fail.Load() {
-				t.Error("nothing failed")
+				t.Error("the fault was not triggered")
 			}
 		}
 	})
 }
 
-// The daemon of a living broker archives data while an export reads it.
-func TestASectionThatHasMovedIsFound(t *testing.T) {
+// A running daemon archives data during an export.
+func TestWriteFindsArchivedSection(t *testing.T) {
 	f := catalogtest.New(t)
 	f.PutBatches(0, 0, 2, nil)
 	f.PutBatches(0, 4, 2, nil)
@@ -235,16 +231,16 @@ func (b *failOnce) ReadAt(ctx context.Context, name string, p []byte, off int64)
 	return b.Bucket.ReadAt(ctx, name, p, off)
 }
 
-// A producer's coordinator does not write the marker again, so consumers would wait for it for ever.
-func TestTransactionsWithoutAnEndAreNamed(t *testing.T) {
+// The transaction coordinator does not resend a lost marker, so read_committed consumers would block forever.
+func TestRestoreReportsOpenTransactions(t *testing.T) {
 	f := catalogtest.New(t)
 	var log []byte
 	for i, b := range []struct{ producer, attributes byte }{{1, 0x10}, {2, 0x10}, {3, 0}, {1, 0x30}, {2, 0x10}, {1, 0x30}} {
-		made := batch(0, 2*int64(i))
-		made[recordbatch.AttributesAt+1] = b.attributes
-		binary.BigEndian.PutUint64(made[recordbatch.ProducerIDAt:], uint64(b.producer))
-		binary.BigEndian.PutUint32(made[recordbatch.CRCAt:], backends.Checksum(made[recordbatch.AttributesAt:]))
-		log = append(log, made...)
+		encoded := batch(0, 2*int64(i))
+		encoded[recordbatch.AttributesAt+1] = b.attributes
+		binary.BigEndian.PutUint64(encoded[recordbatch.ProducerIDAt:], uint64(b.producer))
+		binary.BigEndian.PutUint32(encoded[recordbatch.CRCAt:], backends.Checksum(encoded[recordbatch.AttributesAt:]))
+		log = append(log, encoded...)
 	}
 	f.PutFrame(nil, f.Section(0, log, 0, 11))
 	written, _, err := restoreBroker(t, f, t.TempDir())
@@ -253,7 +249,7 @@ func TestTransactionsWithoutAnEndAreNamed(t *testing.T) {
 	}
 }
 
-func TestAllRecordsWereDeleted(t *testing.T) {
+func TestRestoreEmptyLog(t *testing.T) {
 	f := catalogtest.New(t)
 	f.PutBatches(0, 0, 2, nil)
 	f.LogStart = 4
@@ -262,21 +258,21 @@ func TestAllRecordsWereDeleted(t *testing.T) {
 	if _, _, err := restoreBroker(t, f, dir); err != nil {
 		t.Fatal(err)
 	}
-	// The next record gets the offset that it would have got.
-	if content, there := files(t, dir)["orders-0/00000000000000000004.log"]; !there || content != "" {
-		t.Errorf("%q, %t", content, there)
+	// An empty segment preserves the log end offset.
+	if content, ok := files(t, dir)["orders-0/00000000000000000004.log"]; !ok || content != "" {
+		t.Errorf("%q, %t", content, ok)
 	}
 }
 
 // A restore that fails or is killed can be run again, and continues.
-func TestItGoesOn(t *testing.T) {
+func TestResume(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := catalogtest.New(t)
 		for i := range int64(30) {
 			f.PutBatches(0, 2*i, 1, nil)
 		}
-		whole, dir := t.TempDir(), t.TempDir()
-		if _, _, err := restoreBroker(t, f, whole); err != nil {
+		reference, dir := t.TempDir(), t.TempDir()
+		if _, _, err := restoreBroker(t, f, reference); err != nil {
 			t.Fatal(err)
 		}
 		plan := faulty.NewPlan(1)
@@ -287,46 +283,42 @@ func TestItGoesOn(t *testing.T) {
 		_, logs := readCatalog(t, f)
 		b.AssignDirs(logs)
 		// Some sections are written, and then the disk is full.
-		out, err := openSegments(logs[0].Path()+partial, 500)
-		if err != nil {
-			t.Fatal(err)
-		}
+		out, err := openSegments(logs[0].Path()+partialSuffix, 500)
+		require.NoError(t, err)
 		w := NewWriter(f.Quorum())
-		if lost, err := w.parts(t.Context(), w.reader.ReadParts(t.Context(), logs[0].Parts[:13])[0], out); lost != nil || err != nil {
+		if lost, err := w.writeParts(t.Context(), w.reader.ReadParts(t.Context(), logs[0].Parts[:13])[0], out); lost != nil || err != nil {
 			t.Fatal(lost, err)
 		}
-		out.abandon()
-		if err := writeFile(filepath.Join(dir, marker), b.properties()); err != nil {
-			t.Fatal(err)
-		}
-		broken := errors.New("no zone answers")
+		out.abort()
+		require.NoError(t, writeFile(filepath.Join(dir, markerFile), b.properties()))
+		broken := errors.New("bucket unreachable")
 		plan.Set(faulty.Faults{Fail: 1, Err: broken}, faulty.Read)
 		if _, err := b.Restore(t.Context(), NewWriter(f.Quorum()), logs); err == nil || files(t, dir)["meta.properties"] != "" {
 			t.Errorf("%v; the broker must not start", err)
 		}
 		if err := (&Broker{Cluster: cluster, ID: 2, Dirs: []string{dir}}).Check(); err == nil {
-			t.Error("another broker may be restored into it")
+			t.Error("Check accepted another broker's unfinished restore")
 		}
 		plan.Set(faulty.Faults{}, faulty.Read)
 		written, _, err := restoreBroker(t, f, dir)
 		if err != nil || written[0].Next != 60 || len(written[0].Missing) > 0 {
 			t.Errorf("%+v, %v", written, err)
 		}
-		if got, want := files(t, dir), files(t, whole); !maps.Equal(got, want) {
+		if got, want := files(t, dir), files(t, reference); !maps.Equal(got, want) {
 			t.Errorf("got %v, want %v", slices.Sorted(maps.Keys(got)), slices.Sorted(maps.Keys(want)))
 		}
 	})
 }
 
-// Between two runs, the lost host may come back without the end of its log, and write another.
-func TestItDoesNotGoOnWithWhatWasTruncated(t *testing.T) {
+// Between two runs, the old host may return with a truncated log and append different records.
+func TestResumeDiscardsTruncatedRecords(t *testing.T) {
 	f := catalogtest.New(t)
 	f.PutBatches(0, 0, 5, nil)
 	dir := t.TempDir()
 	if _, _, err := restoreBroker(t, f, dir); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Rename(filepath.Join(dir, meta), filepath.Join(dir, marker)); err != nil { // It was interrupted before the end.
+	if err := os.Rename(filepath.Join(dir, metaFile), filepath.Join(dir, markerFile)); err != nil { // Interrupted.
 		t.Fatal(err)
 	}
 	f.Epochs = append(f.Epochs, &framev1.EpochStart{Epoch: 2, StartOffset: 8})
@@ -337,12 +329,12 @@ func TestItDoesNotGoOnWithWhatWasTruncated(t *testing.T) {
 	}
 	want := batches(batch(0, 0), batch(0, 2), batch(0, 4), batch(0, 6), batch(2, 8))
 	if got := segmentsOf(t, files(t, dir)); got != want {
-		t.Errorf("the log has what was truncated: %q", got)
+		t.Errorf("log contains truncated records: %q", got)
 	}
 }
 
 // A run may end when some directories are finished, and others are not.
-func TestDirectoriesAreFinishedTogether(t *testing.T) {
+func TestResumeWithFinishedDirectory(t *testing.T) {
 	f := catalogtest.New(t)
 	f.PutBatches(0, 0, 2, nil)
 	b := Broker{Cluster: cluster, ID: 1, Dirs: []string{t.TempDir(), t.TempDir()}}
@@ -355,23 +347,19 @@ func TestDirectoriesAreFinishedTogether(t *testing.T) {
 		_, err := b.Restore(t.Context(), NewWriter(f.Quorum()), logs)
 		return err
 	}
-	if err := errors.Join(restore(), os.Rename(filepath.Join(b.Dirs[1], meta), filepath.Join(b.Dirs[1], marker))); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(restore(), os.Rename(filepath.Join(b.Dirs[1], metaFile), filepath.Join(b.Dirs[1], markerFile))))
 	want := files(t, b.Dirs[0])
-	if err := restore(); err != nil {
-		t.Fatal(err)
-	}
-	if got := files(t, b.Dirs[0]); !maps.Equal(got, want) || !has(b.Dirs[1], meta) || has(b.Dirs[1], marker) {
+	require.NoError(t, restore())
+	if got := files(t, b.Dirs[0]); !maps.Equal(got, want) || !hasFile(b.Dirs[1], metaFile) || hasFile(b.Dirs[1], markerFile) {
 		t.Errorf("got %v", got)
 	}
 	if err := restore(); err == nil || !strings.Contains(err.Error(), "not empty") {
-		t.Errorf("a finished broker may be restored again: %v", err)
+		t.Errorf("Check accepted a finished restore: %v", err)
 	}
 }
 
-// What was lost in an interrupted run may be back.
-func TestTheNextRunLooksAgain(t *testing.T) {
+// Sections that were missing in an interrupted run may be available in the next.
+func TestResumeFillsGaps(t *testing.T) {
 	f, dir := catalogtest.New(t), t.TempDir()
 	f.PutBatches(0, 0, 2, nil)
 	f.PutBatches(0, 8, 2, nil)
@@ -379,7 +367,7 @@ func TestTheNextRunLooksAgain(t *testing.T) {
 		t.Fatalf("%+v, %v", written, err)
 	}
 	f.PutBatches(0, 4, 2, nil)
-	if err := os.Rename(filepath.Join(dir, meta), filepath.Join(dir, marker)); err != nil { // It did not get that far.
+	if err := os.Rename(filepath.Join(dir, metaFile), filepath.Join(dir, markerFile)); err != nil { // Interrupted.
 		t.Fatal(err)
 	}
 	if written, _, err := restoreBroker(t, f, dir); err != nil || len(written[0].Missing) > 0 || written[0].Next != 12 {
@@ -387,43 +375,39 @@ func TestTheNextRunLooksAgain(t *testing.T) {
 	}
 }
 
-// An export begins anew: the last one may have been of other offsets.
-func TestAnExportBeginsAnew(t *testing.T) {
+// A previous export may have selected different offsets.
+func TestExportDoesNotResume(t *testing.T) {
 	f := catalogtest.New(t)
 	f.PutBatches(0, 0, 20, nil)
 	_, logs := readCatalog(t, f)
 	logs[0].Dir = t.TempDir()
-	out, err := openSegments(logs[0].Path()+partial, 500)
+	out, err := openSegments(logs[0].Path()+partialSuffix, 500)
 	if err == nil {
 		err = errors.Join(out.append(batch(0, 30), recordbatch.Header{BaseOffset: 30, LastOffset: 31, Size: len(batch(0, 30))}), out.finish())
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	written, err := NewWriter(f.Quorum()).Write(t.Context(), logs)
 	if err != nil || written[0].Next != 40 || len(written[0].Missing) > 0 {
 		t.Errorf("%+v, %v", written, err)
 	}
 }
 
-// Root can read file zones and the daemon's secrets, but the broker must be able to use what it writes.
-func TestTheBrokersUserOwnsTheLogs(t *testing.T) {
+// A restore may need root for the daemon's credentials, but the broker's user must own the result.
+func TestRestoreSetsFileOwner(t *testing.T) {
 	if os.Geteuid() != 0 {
-		t.Skip("takes root")
+		t.Skip("requires root")
 	}
 	f, dir := catalogtest.New(t), t.TempDir()
 	f.PutBatches(0, 0, 1, nil)
 	const user = 1234
-	if err := os.Chown(dir, user, user); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Chown(dir, user, user))
 	if _, _, err := restoreBroker(t, f, dir); err != nil {
 		t.Fatal(err)
 	}
 	err := filepath.WalkDir(dir, func(path string, f fs.DirEntry, _ error) error {
 		info, err := f.Info()
 		if err == nil && info.Sys().(*syscall.Stat_t).Uid != user {
-			t.Errorf("%s belongs to somebody else", path)
+			t.Errorf("%s has the wrong owner", path)
 		}
 		return err
 	})
@@ -432,15 +416,13 @@ func TestTheBrokersUserOwnsTheLogs(t *testing.T) {
 	}
 }
 
-func TestOnlyEmptyDirectoriesAreUsed(t *testing.T) {
+func TestCheckRequiresEmptyDirectories(t *testing.T) {
 	dir := t.TempDir()
 	b := Broker{Cluster: cluster, ID: 1, Dirs: []string{dir}}
 	if err := b.Check(); err != nil {
 		t.Error(err)
 	}
-	if err := os.Mkdir(filepath.Join(dir, "__cluster_metadata-0"), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Mkdir(filepath.Join(dir, "__cluster_metadata-0"), 0o755))
 	if err := b.Check(); err == nil || !strings.Contains(err.Error(), "not empty") {
 		t.Errorf("%v", err)
 	}
@@ -450,9 +432,9 @@ func TestOnlyEmptyDirectoriesAreUsed(t *testing.T) {
 	}
 }
 
-// A log that has lost a section goes on alone, and the others do not notice.
-func TestLogsAreReadTogether(t *testing.T) {
-	const partitions, frames = together + 5, 6
+// A lost section in one log must not affect the others.
+func TestWriteCoalescesReadsAcrossLogs(t *testing.T) {
+	const partitions, frames = groupSize + 5, 6
 	f := catalogtest.New(t)
 	for i := range int64(frames) {
 		var sections []frame.Section
@@ -465,7 +447,7 @@ func TestLogsAreReadTogether(t *testing.T) {
 		}
 		f.PutFrame(change, sections...)
 	}
-	reads := &counted{Bucket: f.Buckets[0]}
+	reads := &countingBucket{Bucket: f.Buckets[0]}
 	f.Buckets[0] = reads
 	_, logs := readCatalog(t, f)
 	dir := t.TempDir()
@@ -491,13 +473,12 @@ func TestLogsAreReadTogether(t *testing.T) {
 	}
 }
 
-// counted counts reads.
-type counted struct {
+type countingBucket struct {
 	backends.Bucket
 	atomic.Int64
 }
 
-func (b *counted) ReadAt(ctx context.Context, name string, p []byte, off int64) error {
+func (b *countingBucket) ReadAt(ctx context.Context, name string, p []byte, off int64) error {
 	b.Add(1)
 	return b.Bucket.ReadAt(ctx, name, p, off)
 }

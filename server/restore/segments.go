@@ -13,20 +13,20 @@ import (
 	"github.com/walbridge/walbridge/server/recordbatch"
 )
 
-// segments writes a partition's segment files. A file has its own name only when it is whole and on disk, so that an
-// interrupted run can go on after the last one.
-type segments struct {
+// segmentWriter writes a partition's segment files. A file gets its final name only after it is complete and synced, so
+// an interrupted run can resume after the last one.
+type segmentWriter struct {
 	dir string
-	// max is the topic's segment.bytes.
-	max int64
-	// next is the offset after the last batch, written are all that the files have, and bytes their length.
+	// segmentBytes is the topic's segment.bytes.
+	segmentBytes int64
+	// next is the log end offset. written and bytes cover all segments.
 	next    int64
 	written storedlog.Ranges
 	bytes   int64
 	// epochs are the leader epochs of the batches, with their first offsets.
 	epochs []storedlog.Epoch
-	// open are the first offsets of the transactions without an end, by producer.
-	open map[int64]int64
+	// openTransactions maps a producer ID to the first offset of its open transaction.
+	openTransactions map[int64]int64
 
 	file *os.File
 	out  *bufio.Writer
@@ -34,15 +34,15 @@ type segments struct {
 	size int64
 }
 
-// partial is what the name of a file ends with that is not whole.
-const partial = ".partial"
+// partialSuffix marks incomplete files and directories.
+const partialSuffix = ".partial"
 
-// openSegments goes on after the segments that the directory has.
-func openSegments(dir string, max int64) (*segments, error) {
+// openSegments returns a writer that continues after the complete segments in dir.
+func openSegments(dir string, segmentBytes int64) (*segmentWriter, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
-	s := &segments{dir: dir, max: max, open: map[int64]int64{}}
+	s := &segmentWriter{dir: dir, segmentBytes: segmentBytes, openTransactions: map[int64]int64{}}
 	files, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, err
@@ -50,10 +50,10 @@ func openSegments(dir string, max int64) (*segments, error) {
 	for _, f := range files { // Sorted by name, and so by offset.
 		path := filepath.Join(dir, f.Name())
 		switch filepath.Ext(path) {
-		case partial:
+		case partialSuffix:
 			err = os.Remove(path)
 		case ".log":
-			err = s.add(path)
+			err = s.load(path)
 		}
 		if err != nil {
 			return nil, err
@@ -62,8 +62,8 @@ func openSegments(dir string, max int64) (*segments, error) {
 	return s, nil
 }
 
-// add notes what a segment file has.
-func (s *segments) add(path string) error {
+// load recovers the writer's state from an existing segment file.
+func (s *segmentWriter) load(path string) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err
@@ -80,58 +80,58 @@ func (s *segments) add(path string) error {
 		if !ok {
 			return fmt.Errorf("%s has no record batch at %d: delete the directory %s and retry", path, at, s.dir)
 		}
-		s.wrote(head, h)
+		s.track(head, h)
 		at += int64(h.Size)
 	}
 }
 
-// wrote takes note of a batch, of which it needs only the header.
-func (s *segments) wrote(batch []byte, h recordbatch.Header) {
+// track updates the state for a batch. It reads only the header.
+func (s *segmentWriter) track(batch []byte, h recordbatch.Header) {
 	s.next, s.bytes = h.LastOffset+1, s.bytes+int64(h.Size)
 	s.written = s.written.Add(storedlog.Range{First: h.BaseOffset, Last: h.LastOffset})
 	if n := len(s.epochs); n == 0 || s.epochs[n-1].Epoch != h.LeaderEpoch {
 		s.epochs = append(s.epochs, storedlog.Epoch{Epoch: h.LeaderEpoch, Start: h.BaseOffset})
 	}
-	producer, ends, ok := recordbatch.Transaction(batch)
-	_, begun := s.open[producer]
+	producer, isMarker, ok := recordbatch.Transaction(batch)
+	_, isOpen := s.openTransactions[producer]
 	switch {
-	case ok && ends:
-		delete(s.open, producer)
-	case ok && !begun:
-		s.open[producer] = h.BaseOffset
+	case ok && isMarker:
+		delete(s.openTransactions, producer)
+	case ok && !isOpen:
+		s.openTransactions[producer] = h.BaseOffset
 	}
 }
 
-func (s *segments) append(batch []byte, h recordbatch.Header) error {
-	// Kafka counts offsets within a segment with an int32.
-	if s.file != nil && (s.size+int64(len(batch)) > s.max || h.LastOffset-s.base > math.MaxInt32) {
+func (s *segmentWriter) append(batch []byte, h recordbatch.Header) error {
+	// Relative offsets within a segment must fit in an int32.
+	if s.file != nil && (s.size+int64(len(batch)) > s.segmentBytes || h.LastOffset-s.base > math.MaxInt32) {
 		if err := s.finish(); err != nil {
 			return err
 		}
 	}
 	if s.file == nil {
-		if err := s.begin(h.BaseOffset); err != nil {
+		if err := s.roll(h.BaseOffset); err != nil {
 			return err
 		}
 	}
-	s.wrote(batch, h)
+	s.track(batch, h)
 	s.size += int64(len(batch))
 	_, err := s.out.Write(batch)
 	return err
 }
 
-func (s *segments) path() string { return filepath.Join(s.dir, fmt.Sprintf("%020d.log", s.base)) }
+func (s *segmentWriter) path() string { return filepath.Join(s.dir, fmt.Sprintf("%020d.log", s.base)) }
 
-func (s *segments) begin(offset int64) (err error) {
+func (s *segmentWriter) roll(offset int64) (err error) {
 	s.base, s.size = offset, 0
-	if s.file, err = os.Create(s.path() + partial); err == nil {
+	if s.file, err = os.Create(s.path() + partialSuffix); err == nil {
 		s.out = bufio.NewWriterSize(s.file, 128<<10)
 	}
 	return err
 }
 
-// finish makes the current segment whole, if there is one.
-func (s *segments) finish() error {
+// finish syncs and renames the active segment, if any.
+func (s *segmentWriter) finish() error {
 	if s.file == nil {
 		return nil
 	}
@@ -140,13 +140,13 @@ func (s *segments) finish() error {
 	if err != nil {
 		return err
 	}
-	return os.Rename(s.path()+partial, s.path())
+	return os.Rename(s.path()+partialSuffix, s.path())
 }
 
-// abandon leaves a partial segment for the next run to replace.
-func (s *segments) abandon() {
+// abort leaves a partial segment for the next run to replace.
+func (s *segmentWriter) abort() {
 	if s.file != nil {
-		_ = s.file.Close() // It is not whole anyway.
+		_ = s.file.Close()
 		s.file = nil
 	}
 }
@@ -160,9 +160,9 @@ func syncDir(path string) error {
 	return errors.Join(dir.Sync(), dir.Close())
 }
 
-// writeFile writes a small file durably, or not at all.
+// writeFile writes and syncs a small file atomically.
 func writeFile(path, content string) error {
-	f, err := os.Create(path + partial)
+	f, err := os.Create(path + partialSuffix)
 	if err != nil {
 		return err
 	}
@@ -170,5 +170,5 @@ func writeFile(path, content string) error {
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return err
 	}
-	return os.Rename(path+partial, path)
+	return os.Rename(path+partialSuffix, path)
 }

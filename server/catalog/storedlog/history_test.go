@@ -10,11 +10,10 @@ import (
 	"github.com/walbridge/walbridge/server/catalog/storedlog/storedlogtest"
 )
 
-// What Of makes of the sections is what the last leader had, as far as it was stored. The oracle looks at the batches
-// themselves, not at epochs.
+// Build must return the uploaded part of the latest leader's log. The oracle compares batches and ignores epochs.
 func TestRandomHistories(t *testing.T) {
 	complete, gaps, truncated := 0, 0, 0
-	all := sim.Run(t, 3000, func(t *testing.T, seed uint64) {
+	all := sim.Run(t, sim.Size(500, 3000), func(t *testing.T, seed uint64) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		h := storedlogtest.New(random)
 		for range 10 + random.IntN(150) {
@@ -23,7 +22,7 @@ func TestRandomHistories(t *testing.T) {
 		if len(h.Sections) == 0 {
 			return
 		}
-		real := h.Last()
+		leaderLog := h.Last()
 		log := storedlog.Build(slices.Clone(h.Sections))
 		var got []storedlogtest.Batch
 		for _, p := range log.Parts {
@@ -32,8 +31,8 @@ func TestRandomHistories(t *testing.T) {
 				case b.Last < p.First || b.First > p.Last:
 				case b.Last >= log.Start:
 					got = append(got, b)
-				case !slices.Contains(real, b):
-					t.Fatalf("%+v was never in the log %+v", b, real)
+				case !slices.Contains(leaderLog, b):
+					t.Fatalf("%+v was never in the log %+v", b, leaderLog)
 				}
 			}
 		}
@@ -47,15 +46,15 @@ func TestRandomHistories(t *testing.T) {
 		case len(want) > 3:
 			complete++
 		}
-		for _, of := range h.Content {
-			if !slices.Contains(real, of[0]) {
+		for _, batches := range h.Content {
+			if !slices.Contains(leaderLog, batches[0]) {
 				truncated++
 				break
 			}
 		}
 	})
 	t.Logf("%d complete, %d with gaps, %d with truncated batches", complete, gaps, truncated)
-	if all && (complete < 100 || gaps < 100 || truncated < 100) {
-		t.Error("the histories are too tame")
+	if all && !testing.Short() && (complete < 100 || gaps < 100 || truncated < 100) {
+		t.Error("insufficient simulation coverage")
 	}
 }

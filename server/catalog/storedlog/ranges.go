@@ -5,18 +5,18 @@ import (
 	"slices"
 )
 
-// Range is a run of offsets, both inclusive.
+// Range is an inclusive range of offsets.
 type Range struct {
 	First int64 `json:"first"`
 	Last  int64 `json:"last"`
 }
 
-// Ranges are offsets: ascending, and neither overlapping nor adjacent.
+// Ranges is a set of offsets. Its ranges are ascending and neither overlap nor touch.
 type Ranges []Range
 
-// Add returns the offsets with those of another range.
+// Add returns the union of r and a. It may modify r.
 func (r Ranges) Add(a Range) Ranges {
-	// Those that end before a begins stay as they are; those that overlap or touch it become one with it.
+	// Merge a with every range that overlaps or touches it.
 	from, _ := slices.BinarySearchFunc(r, a.First-1, func(b Range, at int64) int { return cmp.Compare(b.Last, at) })
 	to := from
 	for ; to < len(r) && r[to].First <= a.Last+1; to++ {
@@ -25,7 +25,7 @@ func (r Ranges) Add(a Range) Ranges {
 	return slices.Replace(r, from, to, a)
 }
 
-// Gaps returns the offsets of within that are missing.
+// Gaps returns the offsets in within that are not in r.
 func (r Ranges) Gaps(within Range) (missing Ranges) {
 	next := within.First
 	for _, b := range r {

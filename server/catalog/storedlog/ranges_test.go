@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// Ranges are what a bit for each offset would say.
+// The oracle is a bitmap.
 func TestRanges(t *testing.T) {
 	seed := rand.Uint64()
 	random := rand.New(rand.NewPCG(seed, 0))

@@ -1,5 +1,5 @@
-// Package storedlog works out what log the stored sections of a partition are. It is pure, and follows the rules under
-// "Duplicates" in docs/format.md.
+// Package storedlog reconstructs a partition's log from its stored sections, following the rules under "Duplicates" in
+// docs/format.md. It does no I/O.
 package storedlog
 
 import (
@@ -16,31 +16,31 @@ type Epoch struct {
 	Start int64
 }
 
-// Leader is what a leader knew of the partition when it stored a section.
+// Leader is the state of the partition leader at the time it uploaded a section.
 type Leader struct {
 	Epoch int32
-	// Epochs are the leader epochs of its log, ascending. There is at least one.
+	// Epochs is the leader epoch history, ascending and never empty.
 	Epochs   []Epoch
 	LogStart int64
 	// SegmentBytes is the topic's segment.bytes.
 	SegmentBytes int32
 }
 
-// Section is a section in the store.
+// Section describes and locates a stored section.
 type Section struct {
 	// First and Last are the offsets of its batches, both inclusive.
 	First, Last int64
 	Leader      *Leader
-	// Length and CRC32C are of its bytes, which begin at Position of Object.
+	// Length and CRC32C describe the bytes that start at Position in Object.
 	Length, CRC32C uint32
 	Object         string
 	Position       int64
-	// Durable reports whether a quorum of zones has it.
+	// Durable reports whether the section is in a quorum of buckets.
 	Durable bool
 }
 
-// Append adds the section that a restorable entry describes, in a frame at that position of the object. It takes about 60
-// bytes: sections in a row share what their leader knew.
+// Append adds the section of a restorable entry; frame is the position of its frame in the object. Consecutive sections
+// share an unchanged Leader, so each costs about 60 bytes.
 func Append(sections []Section, e *framev1.Entry, object string, frame int64) []Section {
 	leader := &Leader{Epoch: e.GetLeaderEpoch(), LogStart: e.GetLogStartOffset(), SegmentBytes: e.GetSegmentBytes()}
 	for _, l := range e.GetLineage() {
@@ -65,7 +65,7 @@ func Without(sections []Section, s Section) []Section {
 	})
 }
 
-// epoch is the one in which the batches were written, or -1 if they lie before the lineage.
+// epoch returns the leader epoch of the batches, or -1 if they precede the epoch history.
 func (s *Section) epoch() int32 {
 	epoch := int32(-1)
 	for _, l := range s.Leader.Epochs {
@@ -76,36 +76,37 @@ func (s *Section) epoch() int32 {
 	return epoch
 }
 
-// Part is the batches of a section with offsets from First to Last.
+// Part selects the batches of a section with offsets from First to Last.
 type Part struct {
 	Section     *Section
 	First, Last int64
 }
 
-// Log is a partition's log as far as it is stored.
+// Log is the stored portion of a partition's log.
 type Log struct {
-	// Newest is the section that decides: the last one of the last leader.
+	// Newest is the last section of the latest leader, whose epoch history is authoritative.
 	Newest Section
 	// Start is the log start offset. Earlier records were deleted, but may still be stored.
 	Start int64
-	// Epochs are the log's leader epochs, ascending.
+	// Epochs is the leader epoch history, ascending.
 	Epochs []Epoch
 	// Parts are ascending and do not overlap.
 	Parts []Part
-	// Conflicting are sections with the same offsets and epoch, but other bytes. None of them is used.
+	// Conflicting lists sections with equal offsets and epoch but different bytes. None of them is used.
 	Conflicting []*Section
 }
 
-// Build returns the log that the stored sections are, which it sorts. All must be restorable, of one partition, and of one topic
-// id. They may be of any broker and incarnation: duplicates, overlaps, and what Kafka has truncated since.
+// Build reconstructs a log from the restorable sections of one partition and topic ID, sorting them in place. They may
+// come from any broker and incarnation, and may include duplicates, overlaps and records that Kafka later truncated.
 func Build(sections []Section) Log {
 	if len(sections) == 0 {
 		return Log{}
 	}
-	return newest(sections).With(sections)
+	return newLog(sections).With(sections)
 }
 
-// With returns the same log made of other sections, which it sorts. What belongs to the log does not change with them.
+// With rebuilds the log's parts from other sections, sorting them in place. Epoch history and log start offset are
+// kept.
 func (l Log) With(sections []Section) Log {
 	l.Parts, l.Conflicting = nil, nil
 	slices.SortFunc(sections, compare)
@@ -115,16 +116,16 @@ func (l Log) With(sections []Section) Log {
 		for same < len(sections) && compare(*s, sections[same]) == 0 {
 			same++
 		}
-		copies := sections[:same]
+		duplicates := sections[:same]
 		sections = sections[same:]
-		part := l.within(s)
+		part := l.clipToEpoch(s)
 		part.First = max(part.First, next)
 		if part.First > part.Last {
 			continue
 		}
-		if slices.ContainsFunc(copies, func(c Section) bool { return c.Length != s.Length || c.CRC32C != s.CRC32C }) {
-			for i := range copies {
-				l.Conflicting = append(l.Conflicting, &copies[i])
+		if slices.ContainsFunc(duplicates, func(c Section) bool { return c.Length != s.Length || c.CRC32C != s.CRC32C }) {
+			for i := range duplicates {
+				l.Conflicting = append(l.Conflicting, &duplicates[i])
 			}
 			continue
 		}
@@ -134,8 +135,8 @@ func (l Log) With(sections []Section) Log {
 	return l
 }
 
-// newest returns a log without parts: what the last leader knew decides what belongs to it.
-func newest(sections []Section) Log {
+// newLog returns a log without parts, with the epoch history and log start offset of the latest leader.
+func newLog(sections []Section) Log {
 	log := Log{Newest: slices.MaxFunc(sections, func(a, b Section) int {
 		return cmp.Or(cmp.Compare(a.Leader.Epoch, b.Leader.Epoch), cmp.Compare(a.Last, b.Last))
 	})}
@@ -147,26 +148,26 @@ func newest(sections []Section) Log {
 	}
 	log.Epochs = last.Epochs
 	for longer := true; longer; {
-		log.Epochs, longer = extend(log.Epochs, sections)
+		log.Epochs, longer = extendEpochs(log.Epochs, sections)
 	}
 	return log
 }
 
-// extend adds epochs that a lineage has lost at its start when the log start moved on. Lineages that have an epoch in common
-// have everything before it in common, too.
-func extend(lineage []Epoch, sections []Section) (_ []Epoch, longer bool) {
+// extendEpochs prepends the epochs that Kafka dropped when the log start offset advanced. Two histories that share an
+// epoch also share all earlier ones.
+func extendEpochs(epochs []Epoch, sections []Section) (_ []Epoch, longer bool) {
 	var seen *Leader
 	for _, s := range sections {
 		if s.Leader == seen {
 			continue
 		}
 		seen = s.Leader
-		i := slices.IndexFunc(seen.Epochs, func(e Epoch) bool { return e.Epoch == lineage[0].Epoch })
-		if i > 0 || i == 0 && seen.Epochs[0].Start < lineage[0].Start {
-			lineage, longer = slices.Concat(seen.Epochs[:i+1], lineage[1:]), true
+		i := slices.IndexFunc(seen.Epochs, func(e Epoch) bool { return e.Epoch == epochs[0].Epoch })
+		if i > 0 || i == 0 && seen.Epochs[0].Start < epochs[0].Start {
+			epochs, longer = slices.Concat(seen.Epochs[:i+1], epochs[1:]), true
 		}
 	}
-	return lineage, longer
+	return epochs, longer
 }
 
 // End returns the first offset from start on that is not stored.
@@ -188,14 +189,13 @@ func (l *Log) Stored() (stored Ranges) {
 	return stored
 }
 
-// compare sorts sections by their first offset, longer ones first. Those that are equal have the same batches.
+// compare orders sections by first offset, longest first. Sections that compare equal contain the same batches.
 func compare(a, b Section) int {
 	return cmp.Or(cmp.Compare(a.First, b.First), cmp.Compare(b.Last, a.Last), cmp.Compare(a.epoch(), b.epoch()))
 }
 
-// within returns the part of a section that lies within its own epoch; First is beyond Last if there is none. Kafka has
-// truncated the rest.
-func (l *Log) within(s *Section) Part {
+// clipToEpoch returns the part of a section that Kafka has not truncated. If there is none, First exceeds Last.
+func (l *Log) clipToEpoch(s *Section) Part {
 	epoch := s.epoch()
 	for i, e := range l.Epochs {
 		if e.Epoch != epoch {

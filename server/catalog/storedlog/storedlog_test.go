@@ -7,11 +7,11 @@ import (
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 )
 
-func section(epoch int32, first, last int64, lineage ...Epoch) Section {
-	return Section{First: first, Last: last, Leader: &Leader{Epoch: epoch, Epochs: lineage}}
+func section(epoch int32, first, last int64, epochs ...Epoch) Section {
+	return Section{First: first, Last: last, Leader: &Leader{Epoch: epoch, Epochs: epochs}}
 }
 
-func TestOf(t *testing.T) {
+func TestBuild(t *testing.T) {
 	e0 := Epoch{0, 0}
 	other := section(0, 5, 9, e0)
 	other.CRC32C = 1
@@ -30,17 +30,17 @@ func TestOf(t *testing.T) {
 		{"duplicates and overlaps", 0, []Section{section(0, 0, 4, e0), section(0, 0, 4, e0), section(0, 3, 9, e0),
 			section(0, 1, 2, e0)}, 10},
 		{"an epoch follows", 0, []Section{section(0, 0, 4, e0), section(2, 5, 9, e0, Epoch{2, 5})}, 10},
-		{"a deposed leader's tail does not count", 0, []Section{section(0, 0, 9, e0),
+		{"a stale leader's tail does not count", 0, []Section{section(0, 0, 9, e0),
 			section(1, 5, 6, e0, Epoch{1, 5})}, 7},
-		{"a deposed leader's tail fills no gap", 0, []Section{section(0, 0, 9, e0),
+		{"a stale leader's tail fills no gap", 0, []Section{section(0, 0, 9, e0),
 			section(1, 6, 9, e0, Epoch{1, 5})}, 5},
 		{"an earlier epoch has a gap", 0, []Section{section(0, 0, 2, e0), section(1, 5, 9, e0, Epoch{1, 5})}, 3},
 		{"a later leader stored an earlier epoch", 0, []Section{section(3, 0, 4, e0, Epoch{3, 5}),
 			section(3, 5, 9, e0, Epoch{3, 5})}, 10},
-		{"the newest lineage is that of the later section", 0, []Section{section(0, 0, 6, e0),
+		{"the newest section's epoch history wins", 0, []Section{section(0, 0, 6, e0),
 			section(3, 0, 4, e0, Epoch{3, 5}), section(3, 5, 9, e0, Epoch{3, 5}), section(3, 0, 6, e0)}, 10},
 		{"the log starts in a later epoch", 6, []Section{section(1, 6, 9, e0, Epoch{1, 5})}, 10},
-		{"the log start has moved on", 0, []Section{section(0, 0, 4, e0), section(1, 5, 6, e0, Epoch{1, 5}),
+		{"the log start offset advanced", 0, []Section{section(0, 0, 4, e0), section(1, 5, 6, e0, Epoch{1, 5}),
 			section(2, 8, 9, Epoch{1, 7}, Epoch{2, 8}), section(1, 7, 7, Epoch{1, 7})}, 10},
 		{"the same batches with different bytes", 0, []Section{section(0, 0, 4, e0), section(0, 5, 9, e0), other}, 5},
 	} {
@@ -56,7 +56,7 @@ func TestOf(t *testing.T) {
 	}
 }
 
-func TestAppendSharesWhatTheLeaderKnew(t *testing.T) {
+func TestAppendSharesLeader(t *testing.T) {
 	entry := func(first, last int64, start int64) *framev1.Entry {
 		return &framev1.Entry{Restorable: true, LeaderEpoch: 3, Lineage: []*framev1.EpochStart{{Epoch: 1}}, BaseOffset: first,
 			LastOffset: last, LogStartOffset: start, Position: 200, Length: 10, Crc32C: 7}

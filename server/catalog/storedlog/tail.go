@@ -5,16 +5,16 @@ import (
 	"slices"
 )
 
-// Tail returns what a broker's log lacks at its end. lineage has the leader epochs of the log's records, and end is the offset after the
-// last. The parts follow the offset from: that is the log's end, or before it if a later leader has truncated the last records. With them
-// the two logs are the same. If the broker's log has later records than the stored one, or none in common with it, it lacks nothing, and
-// same is false.
-func (l *Log) Tail(lineage []Epoch, end int64) (from int64, parts []Part, same bool) {
-	from, older := l.common(lineage, end)
-	if !older {
+// Tail returns the stored parts that are missing from the end of a local log, given its epoch history and log end
+// offset. The parts start at from, which is below end if a later leader truncated the local log's last records.
+//
+// If the local log has a newer epoch than the stored log, or shares none with it, same is false and there are no parts.
+func (l *Log) Tail(epochs []Epoch, end int64) (from int64, parts []Part, same bool) {
+	from, ok := l.divergence(epochs, end)
+	if !ok {
 		return end, nil, false
 	}
-	next := max(from, l.Start) // What is missing before the log start was deleted.
+	next := max(from, l.Start) // Records below the log start offset were deleted.
 	for _, p := range l.Parts {
 		if p.First > next {
 			break
@@ -27,38 +27,39 @@ func (l *Log) Tail(lineage []Epoch, end int64) (from int64, parts []Part, same b
 	return from, parts, true
 }
 
-// common returns up to where another log is the same, and whether the stored one decides what follows. Two logs that both have records
-// of a leader epoch agree on everything up to where the first of them ends that epoch.
-func (l *Log) common(lineage []Epoch, end int64) (same int64, older bool) {
-	if len(lineage) == 0 || len(l.Epochs) == 0 {
+// divergence returns the offset at which a local log diverges, and whether the stored log is authoritative from there.
+// Two logs that share a leader epoch agree up to the lower of their end offsets for it.
+func (l *Log) divergence(epochs []Epoch, end int64) (offset int64, ok bool) {
+	if len(epochs) == 0 || len(l.Epochs) == 0 {
 		return end, len(l.Epochs) > 0
 	}
-	if lineage[len(lineage)-1].Epoch > l.Epochs[len(l.Epochs)-1].Epoch {
+	if epochs[len(epochs)-1].Epoch > l.Epochs[len(l.Epochs)-1].Epoch {
 		return end, false
 	}
-	for i, e := range slices.Backward(lineage) {
+	for i, e := range slices.Backward(epochs) {
 		if j := slices.IndexFunc(l.Epochs, func(o Epoch) bool { return o.Epoch == e.Epoch }); j >= 0 {
-			return min(endOf(lineage, i, end), endOf(l.Epochs, j, math.MaxInt64)), true
+			return min(epochEnd(epochs, i, end), epochEnd(l.Epochs, j, math.MaxInt64)), true
 		}
 	}
 	return end, false
 }
 
-// Truncated reports whether Kafka has truncated something of a log with these leader epochs that ends there.
-func (l *Log) Truncated(lineage []Epoch, end int64) bool {
-	for i, e := range lineage {
+// Truncated reports whether a local log with this epoch history and end offset contains records that Kafka has
+// truncated.
+func (l *Log) Truncated(epochs []Epoch, end int64) bool {
+	for i, e := range epochs {
 		j := slices.IndexFunc(l.Epochs, func(o Epoch) bool { return o.Epoch == e.Epoch })
-		if j < 0 || endOf(lineage, i, end) > endOf(l.Epochs, j, math.MaxInt64) {
+		if j < 0 || epochEnd(epochs, i, end) > epochEnd(l.Epochs, j, math.MaxInt64) {
 			return true
 		}
 	}
 	return false
 }
 
-// endOf returns where the epoch at i ends, in a log that ends at end.
-func endOf(lineage []Epoch, i int, end int64) int64 {
-	if i+1 < len(lineage) {
-		return min(end, lineage[i+1].Start)
+// epochEnd returns the end offset of the i-th epoch in a log that ends at end.
+func epochEnd(epochs []Epoch, i int, end int64) int64 {
+	if i+1 < len(epochs) {
+		return min(end, epochs[i+1].Start)
 	}
 	return end
 }
