@@ -1,11 +1,8 @@
-// Package archive copies what single replicas need for long from the zones to one regional bucket, which costs a tenth. There it
-// has the format that it had, under the same cluster, broker, incarnation and minute, in few large frames.
+// Package archive copies long-lived RF=1 data from the zonal buckets to a regional bucket, which costs about a tenth.
+// Archived data keeps its format and directory, but is merged into large frames.
 //
-//	held.go  what the archive lacks; pure. When it lacks nothing, the zones' copies may go
-//	both.go  the zones and the archive as one store to read from
-//
-// It keeps no record and deletes nothing. A copy that was interrupted at any moment is done again, and what the archive has by then
-// is not stored twice. Package sweep decides what is copied, and what is deleted then.
+// Archiving is stateless and idempotent, and never deletes. Package gc selects the windows to archive and deletes them
+// from the zonal buckets afterwards.
 package archive
 
 import (
@@ -26,16 +23,16 @@ import (
 )
 
 const (
-	// frameBytes is the length of the archive's frames, and how much is copied at once.
+	// frameBytes is the target size of archived frames and of each copy step.
 	frameBytes = 32 << 20
-	// Memory is how much an Archiver needs: what was read, a frame, and what is read back.
+	// Memory is an Archiver's memory use in bytes, for source data, the encoded frame and its verification.
 	Memory = 4 * frameBytes
-	// readers is how many of the zones' objects are read at once.
-	readers = 8
-	// pace is how much faster than it was stored data is copied at most, if that is more than slowest, in bytes per second: an
-	// archive that was away gets what it missed, and the broker keeps most of the network.
-	pace    = 3
-	slowest = 16 << 20
+	// readConcurrency limits parallel reads of zonal objects.
+	readConcurrency = 8
+	// Copying is throttled to catchUpFactor times the window's write rate, but not below minBytesPerSecond. This clears
+	// a backlog while leaving most of the network to the broker.
+	catchUpFactor     = 3
+	minBytesPerSecond = 16 << 20
 )
 
 // Archiver copies data to the archive.
@@ -45,40 +42,41 @@ type Archiver struct {
 	written        atomic.Uint64
 }
 
-// New returns an Archiver, which reads from the local zone first. It starts nothing.
+// New returns an Archiver that prefers the local zone's bucket for reads.
 func New(zones []backends.Zone, local string, archive *quorum.Bucket) (*Archiver, error) {
 	opts := quorum.Relaxed
-	// What is in the archive is deleted from the zones. So each of them has to answer: one may have the last copy.
+	// Archived windows are deleted from every bucket, and any bucket may hold the last replica. A write quorum of 1
+	// makes listings require all buckets.
 	opts.Quorum, opts.ReadOnly, opts.Local = 1, true, local
 	from, err := quorum.New(zones, opts)
 	return &Archiver{zones: from, archive: archive, frameBytes: frameBytes}, err
 }
 
-// BytesWritten is how many bytes the archive has got.
+// BytesWritten returns the total number of bytes written to the archive.
 func (a *Archiver) BytesWritten() uint64 { return a.written.Load() }
 
-// Store copies a minute of data, given its directory, to which no daemon writes any more. If it returns nil, all that was ever
-// acknowledged of it can be read from the archive.
-func (a *Archiver) Store(ctx context.Context, minute string) error {
-	objects, err := catalog.SortedObjects(ctx, a.zones, minute)
+// Store archives a window, given its directory. The window must be closed to writes. If Store returns nil, all of its
+// acknowledged data is readable from the archive.
+func (a *Archiver) Store(ctx context.Context, window string) error {
+	objects, err := catalog.SortedObjects(ctx, a.zones, window)
 	if err != nil || len(objects) == 0 {
 		return err
 	}
-	held, err := a.held(ctx, minute)
+	inventory, err := a.loadInventory(ctx, window)
 	if err != nil {
 		return err
 	}
-	rate := max(slowest, float64(size(objects))*pace/time.Minute.Seconds())
+	rate := max(minBytesPerSecond, float64(totalSize(objects))*catchUpFactor/time.Minute.Seconds())
 	for len(objects) > 0 {
-		began, n := time.Now(), 1
-		for n < len(objects) && size(objects[:n+1]) <= a.frameBytes {
+		start, n := time.Now(), 1
+		for n < len(objects) && totalSize(objects[:n+1]) <= a.frameBytes {
 			n++
 		}
-		if err := a.copy(ctx, objects[:n], held); err != nil {
+		if err := a.copyMissing(ctx, objects[:n], inventory); err != nil {
 			return err
 		}
 		select {
-		case <-time.After(time.Duration(float64(size(objects[:n]))/rate*float64(time.Second)) - time.Since(began)):
+		case <-time.After(time.Duration(float64(totalSize(objects[:n]))/rate*float64(time.Second)) - time.Since(start)):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -87,27 +85,27 @@ func (a *Archiver) Store(ctx context.Context, minute string) error {
 	return nil
 }
 
-func size(objects []backends.Object) (bytes int64) {
+func totalSize(objects []backends.Object) (bytes int64) {
 	for _, o := range objects {
 		bytes += o.Size
 	}
 	return bytes
 }
 
-// held reads what the archive has of a minute already.
-func (a *Archiver) held(ctx context.Context, minute string) (Inventory, error) {
-	held := Inventory{}
-	objects, err := catalog.SortedObjects(ctx, a.archive, minute)
+// loadInventory reads the part of a window that is already archived.
+func (a *Archiver) loadInventory(ctx context.Context, window string) (Inventory, error) {
+	inventory := Inventory{}
+	objects, err := catalog.SortedObjects(ctx, a.archive, window)
 	for _, o := range objects {
 		if err == nil {
-			err = a.check(ctx, o, held)
+			err = a.readBack(ctx, o, inventory)
 		}
 	}
-	return held, err
+	return inventory, err
 }
 
-// check reads an object back from the archive, and notes what it has. What is corrupt does not count.
-func (a *Archiver) check(ctx context.Context, o backends.Object, held Inventory) error {
+// readBack verifies an archived object and adds its intact frames to the inventory.
+func (a *Archiver) readBack(ctx context.Context, o backends.Object, inventory Inventory) error {
 	for f, err := range catalog.Frames(ctx, a.archive, o, frame.Whole) {
 		if errors.Is(err, backends.ErrChecksum) || errors.Is(err, frame.ErrVersion) || errors.Is(err, backends.ErrNotFound) {
 			return nil
@@ -116,19 +114,19 @@ func (a *Archiver) check(ctx context.Context, o backends.Object, held Inventory)
 			return err
 		}
 		for _, e := range f.Index.GetEntries() {
-			held.Add(e)
+			inventory.Add(e)
 		}
 	}
 	return nil
 }
 
-// copy copies what the archive lacks of some objects, and reads it back.
-func (a *Archiver) copy(ctx context.Context, objects []backends.Object, held Inventory) error {
-	sections, err := a.read(ctx, objects)
+// copyMissing archives and verifies the objects' sections that are not in the inventory.
+func (a *Archiver) copyMissing(ctx context.Context, objects []backends.Object, inventory Inventory) error {
+	sections, err := a.readSections(ctx, objects)
 	if err != nil {
 		return err
 	}
-	missing, err := held.Missing(sections, a.frameBytes)
+	missing, err := inventory.Missing(sections, a.frameBytes)
 	if err != nil {
 		return err
 	}
@@ -137,27 +135,26 @@ func (a *Archiver) copy(ctx context.Context, objects []backends.Object, held Inv
 		for ; n < len(missing) && bytes+int64(missing[n].Entry.GetLength()) <= a.frameBytes; n++ {
 			bytes += int64(missing[n].Entry.GetLength())
 		}
-		if err := a.write(ctx, objects[0].Name, missing[:n], held); err != nil {
+		if err := a.writeFrame(ctx, objects[0].Name, missing[:n], inventory); err != nil {
 			return err
 		}
 		missing = missing[n:]
 	}
-	if missing, err = held.Missing(sections, a.frameBytes); len(missing) > 0 {
+	if missing, err = inventory.Missing(sections, a.frameBytes); len(missing) > 0 {
 		err = fmt.Errorf("verify archived data of %s: sections are missing or corrupt", objects[0].Name)
 	}
 	return err
 }
 
-// read returns all sections of some objects.
-func (a *Archiver) read(ctx context.Context, objects []backends.Object) ([]frame.Section, error) {
+func (a *Archiver) readSections(ctx context.Context, objects []backends.Object) ([]frame.Section, error) {
 	read := make([][]frame.Section, len(objects))
 	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(readers)
+	group.SetLimit(readConcurrency)
 	for i, o := range objects {
 		group.Go(func() error {
 			for f, err := range catalog.Frames(ctx, a.zones, o, frame.Whole) {
 				if errors.Is(err, backends.ErrNotFound) {
-					return nil // Somebody has deleted it, or no quorum ever had it.
+					return nil // Deleted concurrently, or never acknowledged.
 				}
 				if err != nil {
 					return err
@@ -173,9 +170,9 @@ func (a *Archiver) read(ctx context.Context, objects []backends.Object) ([]frame
 	return slices.Concat(read...), err
 }
 
-// write stores a frame in an object of its own, beside the one of that name, and reads it back.
-func (a *Archiver) write(ctx context.Context, beside string, sections []frame.Section, held Inventory) error {
-	cluster, id, err := frame.ParseName(beside)
+// writeFrame archives the sections as a new object in the same window as sibling, and verifies it.
+func (a *Archiver) writeFrame(ctx context.Context, sibling string, sections []frame.Section, inventory Inventory) error {
+	cluster, id, err := frame.ParseName(sibling)
 	if err != nil {
 		return err
 	}
@@ -196,5 +193,5 @@ func (a *Archiver) write(ctx context.Context, beside string, sections []frame.Se
 		return err
 	}
 	a.written.Add(uint64(len(f.Bytes)))
-	return a.check(ctx, backends.Object{Name: name, Size: f.Size()}, held)
+	return a.readBack(ctx, backends.Object{Name: name, Size: f.Size()}, inventory)
 }

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/walbridge/walbridge/integration/harness/sim"
 	"github.com/walbridge/walbridge/server/catalog/storedlog/storedlogtest"
 	"github.com/walbridge/walbridge/server/frame"
@@ -13,20 +15,19 @@ import (
 	"github.com/walbridge/walbridge/server/segment/segmenttest"
 )
 
-var began = time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC)
+var start = time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC)
 
-// Whatever happened to partitions, their restored logs are the last leaders', with some minutes in the archive and the others in the
-// zones. The oracle is that of package storedlog.
-func TestTheLogIsTheSameFromTheArchive(t *testing.T) {
-	archived, joined := 0, 0
+// For random partition histories, archiving any subset of windows must not change the reconstructed logs.
+func TestArchivingPreservesLogs(t *testing.T) {
+	archived, merged := 0, 0
 	all := sim.Run(t, sim.Size(20, 200), func(t *testing.T, seed uint64) {
 		random := rand.New(rand.NewPCG(seed, 0))
-		r := newRig(t)
+		fx := newFixture(t)
 		histories := [3]*storedlogtest.History{}
 		for i := range histories {
 			histories[i] = storedlogtest.New(random)
 		}
-		minutes := map[string]int{}
+		windows := map[string]int{}
 		var frames []frame.Section
 		for n := range 20 + random.IntN(200) {
 			h := random.IntN(3)
@@ -36,37 +37,35 @@ func TestTheLogIsTheSameFromTheArchive(t *testing.T) {
 				frames = append(frames, section(byte(h+1), s, histories[h].Content[s.Leader]))
 			}
 			if len(frames) > 0 && random.IntN(4) == 0 {
-				opened := began.Add(time.Duration(n) * 5 * time.Second)
-				r.put(7, opened, random.IntN(6), frames...)
-				if random.IntN(5) == 0 { // The answer was lost, so it was sent again.
-					r.put(7, opened, random.IntN(6), frames...)
+				opened := start.Add(time.Duration(n) * 5 * time.Second)
+				fx.put(7, opened, random.IntN(6), frames...)
+				if random.IntN(5) == 0 { // A retry after a lost response.
+					fx.put(7, opened, random.IntN(6), frames...)
 				}
-				minutes[frame.WindowDir(cluster, broker, 7, opened)] += len(frames)
+				windows[frame.WindowDir(cluster, broker, 7, opened)] += len(frames)
 				frames = nil
 			}
 		}
 		if len(frames) > 0 {
-			r.put(7, began, 3, frames...)
+			fx.put(7, start, 3, frames...)
 		}
-		both := r.open(bare)
-		a := r.archiver(bare)
+		tiered := fx.open(unwrapped)
+		a := fx.archiver(unwrapped)
 		a.frameBytes = 100 + random.Int64N(5000)
-		for minute, sections := range minutes {
+		for window, sections := range windows {
 			if random.IntN(2) == 0 {
 				continue
 			}
-			if err := a.Store(t.Context(), minute); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, a.Store(t.Context(), window))
 			archived += sections
-			for _, f := range r.frames(both, minute) {
-				joined += len(f.Index.GetEntries())
+			for _, f := range fx.frames(tiered, window) {
+				merged += len(f.Index.GetEntries())
 			}
 			if random.IntN(4) > 0 {
-				r.empty(both, minute)
+				fx.deleteZonal(tiered, window)
 			}
 		}
-		logs, batches := r.logs(both)
+		logs, batches := fx.logs(tiered)
 		for i, h := range histories {
 			if len(h.Sections) == 0 {
 				continue
@@ -82,8 +81,8 @@ func TestTheLogIsTheSameFromTheArchive(t *testing.T) {
 			}
 		}
 	})
-	t.Logf("%d sections became %d", archived, joined)
-	if all && !testing.Short() && (archived < 500 || joined >= archived) {
-		t.Error("the archive has too little to do")
+	t.Logf("%d sections became %d", archived, merged)
+	if all && !testing.Short() && (archived < 500 || merged >= archived) {
+		t.Error("insufficient simulation coverage")
 	}
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/walbridge/walbridge/backends/quorum"
 )
 
-// TieredBucket are the zones and the archive, read as one store. What is written or deleted is in the zones.
+// TieredBucket reads the zonal buckets and the archive as one bucket. Writes and deletes affect only the zonal buckets.
 //
-// It reads the zones first: what has gone from there in the meantime was in the archive before.
+// Data is archived before it is deleted, so reading the zonal tier first cannot miss data that moves concurrently.
 type TieredBucket struct {
 	*quorum.Bucket
 	Archive *quorum.Bucket
@@ -49,17 +49,17 @@ func (b *TieredBucket) ReadAt(ctx context.Context, name string, p []byte, off in
 	return err
 }
 
-// ReadValid is that of the store that has the object. No name is in both.
+// ReadValid reads from the tier that has the object. Names are unique across tiers.
 func (b *TieredBucket) ReadValid(ctx context.Context, name string, length int, off int64, valid func([]byte) error) ([]byte, error) {
 	got, err := b.Bucket.ReadValid(ctx, name, length, off, valid)
 	if errors.Is(err, backends.ErrNotFound) {
-		archived, failed := b.Archive.ReadValid(ctx, name, length, off, valid)
-		if !errors.Is(failed, backends.ErrNotFound) {
-			return archived, failed
+		archived, archiveErr := b.Archive.ReadValid(ctx, name, length, off, valid)
+		if !errors.Is(archiveErr, backends.ErrNotFound) {
+			return archived, archiveErr
 		}
 	}
 	return got, err
 }
 
-// Close closes both.
+// Close closes both tiers.
 func (b *TieredBucket) Close() error { return cmp.Or(b.Bucket.Close(), b.Archive.Close()) }

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/backendtest"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
@@ -16,16 +18,16 @@ import (
 )
 
 func TestConformance(t *testing.T) {
-	backendtest.Run(t, func(t *testing.T) backends.Bucket { return newRig(t).open(bare) })
+	backendtest.Run(t, func(t *testing.T) backends.Bucket { return newFixture(t).open(unwrapped) })
 }
 
-// moving is a store whose data goes to the archive after a minute was listed, and before it is read.
-type moving struct {
+// movingBucket archives a window between its listing and the first read.
+type movingBucket struct {
 	*TieredBucket
 	move func()
 }
 
-func (m *moving) List(ctx context.Context, dir string) iter.Seq2[backends.Object, error] {
+func (m *movingBucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object, error] {
 	return func(yield func(backends.Object, error) bool) {
 		var listed []backends.Object
 		for o, err := range m.TieredBucket.List(ctx, dir) {
@@ -46,23 +48,21 @@ func (m *moving) List(ctx context.Context, dir string) iter.Seq2[backends.Object
 	}
 }
 
-func TestACatalogHasWhatIsMovedMeanwhile(t *testing.T) {
+func TestCatalogFindsConcurrentlyArchivedData(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t)
-		leads := &storedlog.Leader{Epochs: []storedlog.Epoch{{}}}
-		r.put(7, began, 3, section(1, storedlog.Section{Last: 4, Leader: leads}, []storedlogtest.Batch{{Last: 4}}))
-		both := r.open(bare)
-		m := &moving{TieredBucket: both, move: func() {
-			minute := frame.WindowDir(cluster, broker, 7, began)
-			if err := r.archiver(bare).Store(t.Context(), minute); err != nil {
+		fx := newFixture(t)
+		leader := &storedlog.Leader{Epochs: []storedlog.Epoch{{}}}
+		fx.put(7, start, 3, section(1, storedlog.Section{Last: 4, Leader: leader}, []storedlogtest.Batch{{Last: 4}}))
+		tiered := fx.open(unwrapped)
+		m := &movingBucket{TieredBucket: tiered, move: func() {
+			window := frame.WindowDir(cluster, broker, 7, start)
+			if err := fx.archiver(unwrapped).Store(t.Context(), window); err != nil {
 				t.Error(err)
 			}
-			r.empty(both, minute)
+			fx.deleteZonal(tiered, window)
 		}}
 		c := catalog.New(cluster, m, true, func(*framev1.Entry) bool { return true })
-		if err := c.Read(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, c.Read(t.Context()))
 		if logs := c.Logs(); len(logs) != 1 || logs[0].End(0) != 5 {
 			t.Errorf("got %+v", logs)
 		}

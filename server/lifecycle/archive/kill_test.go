@@ -13,6 +13,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
 	"github.com/walbridge/walbridge/backends/mem"
@@ -25,124 +27,124 @@ import (
 	"github.com/walbridge/walbridge/server/recordbatch"
 )
 
-// fate is what the last call does that a daemon makes before it is killed.
-type fate int
+// outcome is the effect of the last bucket call before a crash.
+type outcome int
 
 const (
-	undone fate = iota
-	half
-	done
-	fates
+	notApplied outcome = iota
+	partlyApplied
+	applied
+	numOutcomes
 )
 
 var errKilled = errors.New("killed")
 
-// life is a daemon's: so many calls of its stores.
-type life struct {
-	left atomic.Int64
-	fate fate
+// crashPoint counts down the bucket calls until a simulated crash.
+type crashPoint struct {
+	left    atomic.Int64
+	outcome outcome
 }
 
-// call reports whether a call is made as usual, or else how the last one ends.
-func (l *life) call() (alive bool, last fate) {
+// call reports whether the daemon survives this call and, if not, the call's outcome.
+func (l *crashPoint) call() (alive bool, last outcome) {
 	switch left := l.left.Add(-1); {
 	case left > 0:
-		return true, done
+		return true, applied
 	case left == 0:
-		return false, l.fate
+		return false, l.outcome
 	}
-	return false, undone
+	return false, notApplied
 }
 
-// mortal is a store as a daemon sees it that is killed.
-type mortal struct {
+// crashingBucket fails all calls from the crash point on.
+type crashingBucket struct {
 	backends.Bucket
-	*life
+	*crashPoint
 }
 
-func (m mortal) Create(ctx context.Context, name string) (backends.Writer, error) {
+func (m crashingBucket) Create(ctx context.Context, name string) (backends.Writer, error) {
 	alive, last := m.call()
-	if !alive && last == undone {
+	if !alive && last == notApplied {
 		return nil, errKilled
 	}
 	w, err := m.Bucket.Create(ctx, name)
 	if !alive {
 		err = errKilled
 	}
-	return mortalWriter{w, m.life}, err
+	return crashingWriter{w, m.crashPoint}, err
 }
 
-func (m mortal) ReadAt(ctx context.Context, name string, p []byte, off int64) error {
+func (m crashingBucket) ReadAt(ctx context.Context, name string, p []byte, off int64) error {
 	if alive, _ := m.call(); !alive {
 		return errKilled
 	}
 	return m.Bucket.ReadAt(ctx, name, p, off)
 }
 
-func (m mortal) Dirs(ctx context.Context, dir string) ([]string, error) {
+func (m crashingBucket) Dirs(ctx context.Context, dir string) ([]string, error) {
 	if alive, _ := m.call(); !alive {
 		return nil, errKilled
 	}
 	return m.Bucket.Dirs(ctx, dir)
 }
 
-func (m mortal) List(ctx context.Context, dir string) iter.Seq2[backends.Object, error] {
+func (m crashingBucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object, error] {
 	if alive, _ := m.call(); !alive {
 		return func(yield func(backends.Object, error) bool) { yield(backends.Object{}, errKilled) }
 	}
 	return m.Bucket.List(ctx, dir)
 }
 
-func (m mortal) Delete(ctx context.Context, names []string) ([]string, error) {
+func (m crashingBucket) Delete(ctx context.Context, names []string) ([]string, error) {
 	alive, last := m.call()
 	switch {
 	case alive:
 		return m.Bucket.Delete(ctx, names)
-	case last == half:
+	case last == partlyApplied:
 		names = names[:len(names)/2]
-	case last == undone:
+	case last == notApplied:
 		return nil, errKilled
 	}
 	_, _ = m.Bucket.Delete(ctx, names)
 	return nil, errKilled
 }
 
-type mortalWriter struct {
+type crashingWriter struct {
 	backends.Writer
-	*life
+	*crashPoint
 }
 
-func (m mortalWriter) Append(ctx context.Context, p []byte, crc uint32) error {
+func (m crashingWriter) Append(ctx context.Context, p []byte, crc uint32) error {
 	alive, last := m.call()
 	switch {
 	case alive:
 		return m.Writer.Append(ctx, p, crc)
-	case last == half:
+	case last == partlyApplied:
 		p = p[:len(p)/2]
-	case last == undone:
+	case last == notApplied:
 		return errKilled
 	}
 	_ = m.Writer.Append(ctx, p, backends.Checksum(p))
 	return errKilled
 }
 
-// A daemon is killed at each of its calls, and before, while or after the store does what it is told. Zones and archive together
-// always have everything, and the next daemon finishes the work.
-func TestKilledAtEveryStep(t *testing.T) {
+// The daemon crashes before, during and after each bucket call. No data may be lost, and the next daemon must finish
+// the work.
+func TestCrashAtEveryStep(t *testing.T) {
 	stride := sim.Size(20, 1)
 	steps := int(sim.Seed(t) % uint64(stride))
 	for killed := true; killed; steps += stride {
-		for f := range fates {
+		for f := range numOutcomes {
 			synctest.Test(t, func(t *testing.T) {
-				k := newKill(t)
-				l := &life{fate: f}
+				fx := newCrashFixture(t)
+				l := &crashPoint{outcome: f}
 				l.left.Store(int64(steps + 1))
-				k.sweep(func(b backends.Bucket) backends.Bucket { return mortal{b, l} })
-				k.check(fmt.Sprintf("killed at call %d, which is %d", steps+1, f))
+				fx.runGC(func(b backends.Bucket) backends.Bucket { return crashingBucket{b, l} })
+				fx.check(fmt.Sprintf("crash at call %d with outcome %d", steps+1, f))
 				killed = l.left.Load() <= 0
-				k.sweep(bare)
-				k.check("after the next daemon")
-				k.finished()
+				fx.runGC(unwrapped)
+				fx.check("after the next daemon")
+				fx.checkArchived()
 			})
 		}
 		if t.Failed() {
@@ -151,123 +153,120 @@ func TestKilledAtEveryStep(t *testing.T) {
 	}
 	t.Logf("%d steps", steps)
 	if steps < 50 {
-		t.Error("the daemon did nothing")
+		t.Error("insufficient simulation coverage")
 	}
 }
 
-// Two zones have lost or missed what a third has, and that does not answer for a moment. What is not in the archive must stay.
-func TestTheLastCopyStays(t *testing.T) {
+// Store must fail if an unreachable bucket may hold the last replica.
+func TestStoreRequiresAllBuckets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := newKill(t)
-		k.stores[1], k.stores[2] = mem.New(mem.Options{}), mem.New(mem.Options{})
+		fx := newCrashFixture(t)
+		fx.stores[1], fx.stores[2] = mem.New(mem.Options{}), mem.New(mem.Options{})
 		plan := faulty.NewPlan(1)
 		plan.Set(faulty.Faults{Fail: 1}, faulty.List)
-		last := k.stores[0]
-		store := k.archiver(func(b backends.Bucket) backends.Bucket {
+		last := fx.stores[0]
+		store := fx.archiver(func(b backends.Bucket) backends.Bucket {
 			if b == backends.Bucket(last) {
 				return faulty.Wrap(b, plan)
 			}
 			return b
 		}).Store
-		if err := store(t.Context(), frame.WindowDir(cluster, broker, k.own, began)); err == nil {
-			t.Error("the archive says that it has everything")
+		if err := store(t.Context(), frame.WindowDir(cluster, broker, fx.own, start)); err == nil {
+			t.Error("Store succeeded although a bucket was unreachable")
 		}
 	})
 }
 
-// What no log needs any more goes from the archive, too.
-func TestTheArchiveFollowsTheLogs(t *testing.T) {
+func TestGCDeletesUnpinnedArchivedData(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := newKill(t)
-		k.sweep(bare)
-		k.finished()
-		k.needed.Time = k.needed.Time.Add(time.Minute)
-		k.sweep(bare)
-		if got := k.minutes(k.stores[3]); len(got) != 1 || got["01"] == 0 {
+		fx := newCrashFixture(t)
+		fx.runGC(unwrapped)
+		fx.checkArchived()
+		fx.pin.Time = fx.pin.Time.Add(time.Minute)
+		fx.runGC(unwrapped)
+		if got := fx.countObjects(fx.stores[3]); len(got) != 1 || got["01"] == 0 {
 			t.Errorf("the archive has %v", got)
 		}
 	})
 }
 
-// kill is two partitions, the first minutes of which are to go to the archive.
-type kill struct {
-	*rig
-	clock  incarnation.Clock
-	own    uint32
-	needed gc.Window
-	want   map[string][]recordbatch.Header
+// crashFixture has two partitions whose first two windows are due for archiving.
+type crashFixture struct {
+	*fixture
+	clock incarnation.Clock
+	own   uint32
+	pin   gc.Window
+	want  map[string][]recordbatch.Header
 }
 
-func newKill(t *testing.T) *kill {
-	const minutes = 3
-	time.Sleep(time.Until(began))
-	k := &kill{rig: newRig(t), clock: incarnation.NewClock(time.Now())}
-	k.own = uint32(began.Sub(incarnation.Time(0)) / time.Second)
-	for i, zone := range k.stores[:3] {
+func newCrashFixture(t *testing.T) *crashFixture {
+	const windows = 3
+	time.Sleep(time.Until(start))
+	fx := &crashFixture{fixture: newFixture(t), clock: incarnation.NewClock(time.Now())}
+	fx.own = uint32(start.Sub(incarnation.Time(0)) / time.Second)
+	for i, zone := range fx.stores[:3] {
 		if i != 1 {
-			store(t, zone, incarnation.ClaimName(cluster, broker, k.own), []byte(`{"kind":"single"}`))
+			store(t, zone, incarnation.ClaimName(cluster, broker, fx.own), []byte(`{"kind":"single"}`))
 		}
 	}
-	leads := &storedlog.Leader{Epochs: []storedlog.Epoch{{}}}
-	for n := range int64(2 * minutes) {
-		opened := began.Add(time.Duration(n) * 30 * time.Second)
+	leader := &storedlog.Leader{Epochs: []storedlog.Epoch{{}}}
+	for n := range int64(2 * windows) {
+		opened := start.Add(time.Duration(n) * 30 * time.Second)
 		for topic := range byte(2) {
-			s := storedlog.Section{First: 2 * n, Last: 2*n + 1, Leader: leads}
-			k.put(k.own, opened, int(n)%4, section(topic+1, s, []storedlogtest.Batch{{First: 2 * n, Last: 2*n + 1, ID: uint32(n)}}))
+			s := storedlog.Section{First: 2 * n, Last: 2*n + 1, Leader: leader}
+			fx.put(fx.own, opened, int(n)%4, section(topic+1, s, []storedlogtest.Batch{{First: 2 * n, Last: 2*n + 1, ID: uint32(n)}}))
 		}
 	}
-	k.needed = gc.Window{Incarnation: k.own, Time: began}
-	_, k.want = k.logs(k.open(bare))
-	time.Sleep(time.Hour + (minutes-1)*time.Minute) // The last minute is too young.
-	return k
+	fx.pin = gc.Window{Incarnation: fx.own, Time: start}
+	_, fx.want = fx.logs(fx.open(unwrapped))
+	time.Sleep(time.Hour + (windows-1)*time.Minute) // The last window is still within retention.
+	return fx
 }
 
-// sweep is a daemon's sweeps, until it is killed or has nothing left to do.
-func (k *kill) sweep(wrap func(backends.Bucket) backends.Bucket) {
+// runGC runs enough passes to archive and delete all due windows.
+func (fx *crashFixture) runGC(wrap func(backends.Bucket) backends.Bucket) {
 	opts := gc.Options{
-		ClusterID: cluster, BrokerID: broker, Quorum: 2, Clock: k.clock, Incarnations: map[uint32]incarnation.Kind{k.own: incarnation.Unreplicated},
-		Retention: time.Hour, Pins: func() *gc.RetentionPins { return &gc.RetentionPins{Oldest: k.needed} },
-		Archive: &gc.Archive{Zone: backends.Zone{Name: "archive", Bucket: wrap(k.stores[3])}, Store: k.archiver(wrap).Store},
+		ClusterID: cluster, BrokerID: broker, Quorum: 2, Clock: fx.clock, Incarnations: map[uint32]incarnation.Kind{fx.own: incarnation.Unreplicated},
+		Retention: time.Hour, Pins: func() *gc.RetentionPins { return &gc.RetentionPins{Oldest: fx.pin} },
+		Archive: &gc.Archive{Zone: backends.Zone{Name: "archive", Bucket: wrap(fx.stores[3])}, Store: fx.archiver(wrap).Store},
 	}
-	for i, z := range k.stores[:3] {
+	for i, z := range fx.stores[:3] {
 		opts.Zones = append(opts.Zones, backends.Zone{Name: string(rune('a' + i)), Bucket: wrap(z)})
 	}
 	s := gc.New(opts)
 	for range 3 {
-		_, _ = s.Collect(k.t.Context()) // What fails is found by the next daemon.
+		_, _ = s.Collect(fx.t.Context()) // The caller checks the resulting state.
 	}
 }
 
-func (k *kill) check(when string) {
-	k.t.Helper()
-	if _, got := k.logs(k.open(bare)); !maps.EqualFunc(got, k.want, slices.Equal) {
-		k.t.Errorf("%s: got %v, want %v", when, got, k.want)
+func (fx *crashFixture) check(when string) {
+	fx.t.Helper()
+	if _, got := fx.logs(fx.open(unwrapped)); !maps.EqualFunc(got, fx.want, slices.Equal) {
+		fx.t.Errorf("%s: got %v, want %v", when, got, fx.want)
 	}
 }
 
-// finished checks that the zones have the last minute only, and the archive the others, at most twice.
-func (k *kill) finished() {
-	k.t.Helper()
-	for i, zone := range k.stores[:3] {
-		if got := k.minutes(zone); len(got) != 1 || got["02"] == 0 {
-			k.t.Errorf("zone %d has %v", i, got)
+// checkArchived checks that only the last window is still zonal, and that the others were archived at most twice.
+func (fx *crashFixture) checkArchived() {
+	fx.t.Helper()
+	for i, zone := range fx.stores[:3] {
+		if got := fx.countObjects(zone); len(got) != 1 || got["02"] == 0 {
+			fx.t.Errorf("zone %d has %v", i, got)
 		}
 	}
-	if got := k.minutes(k.stores[3]); len(got) != 2 || got["00"] > 2 || got["01"] > 2 {
-		k.t.Errorf("the archive has %v", got)
+	if got := fx.countObjects(fx.stores[3]); len(got) != 2 || got["00"] > 2 || got["01"] > 2 {
+		fx.t.Errorf("the archive has %v", got)
 	}
 }
 
-// minutes returns how many objects a store has of each minute.
-func (k *kill) minutes(b backends.Bucket) map[string]int {
-	k.t.Helper()
-	minutes := map[string]int{}
-	for o, err := range b.List(k.t.Context(), frame.IncarnationDir(cluster, broker, k.own)) {
-		if err != nil {
-			k.t.Fatal(err)
-		}
+// countObjects returns the number of objects per window.
+func (fx *crashFixture) countObjects(b backends.Bucket) map[string]int {
+	fx.t.Helper()
+	windows := map[string]int{}
+	for o, err := range b.List(fx.t.Context(), frame.IncarnationDir(cluster, broker, fx.own)) {
+		require.NoError(fx.t, err)
 		dir := path.Dir(o.Name)
-		minutes[dir[len(dir)-2:]]++
+		windows[dir[len(dir)-2:]]++
 	}
-	return minutes
+	return windows
 }

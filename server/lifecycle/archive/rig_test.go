@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/oklog/ulid/v2"
+	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/mem"
@@ -25,81 +26,74 @@ const (
 	broker  = 1
 )
 
-// rig is three zones and an archive.
-type rig struct {
+// fixture has three zonal buckets and an archive.
+type fixture struct {
 	t       *testing.T
 	stores  [4]*mem.Bucket // The last is the archive.
 	objects int
 }
 
-func newRig(t *testing.T) *rig {
-	r := &rig{t: t}
-	for i := range r.stores {
-		r.stores[i] = mem.New(mem.Options{})
+func newFixture(t *testing.T) *fixture {
+	fx := &fixture{t: t}
+	for i := range fx.stores {
+		fx.stores[i] = mem.New(mem.Options{})
 	}
-	r.stores[3] = mem.New(mem.Options{Appends: 1, CreateOnAppend: true}) // As S3.
-	return r
+	fx.stores[3] = mem.New(mem.Options{Appends: 1, CreateOnAppend: true}) // As S3.
+	return fx
 }
 
-// zones returns the zones and the archive, as wrap makes them.
-func (r *rig) zones(wrap func(backends.Bucket) backends.Bucket) (all []backends.Zone) {
-	for i, s := range r.stores {
+// zones returns all four buckets, wrapped.
+func (fx *fixture) zones(wrap func(backends.Bucket) backends.Bucket) (all []backends.Zone) {
+	for i, s := range fx.stores {
 		all = append(all, backends.Zone{Name: string(rune('a' + i)), Bucket: wrap(s)})
 	}
 	return all
 }
 
-func (r *rig) archiver(wrap func(backends.Bucket) backends.Bucket) *Archiver {
-	r.t.Helper()
-	a, err := New(r.zones(wrap)[:3], "", r.open(wrap).Archive)
-	if err != nil {
-		r.t.Fatal(err)
-	}
+func (fx *fixture) archiver(wrap func(backends.Bucket) backends.Bucket) *Archiver {
+	fx.t.Helper()
+	a, err := New(fx.zones(wrap)[:3], "", fx.open(wrap).Archive)
+	require.NoError(fx.t, err)
 	return a
 }
 
-// open returns the zones and the archive together.
-func (r *rig) open(wrap func(backends.Bucket) backends.Bucket) *TieredBucket {
-	r.t.Helper()
-	zones := r.zones(wrap)
-	both, err := quorum.New(zones[:3], quorum.Options{})
+func (fx *fixture) open(wrap func(backends.Bucket) backends.Bucket) *TieredBucket {
+	fx.t.Helper()
+	zones := fx.zones(wrap)
+	zonal, err := quorum.New(zones[:3], quorum.Options{})
 	archive, err2 := quorum.New(zones[3:], quorum.Options{})
 	if err != nil || err2 != nil {
-		r.t.Fatal(err, err2)
+		fx.t.Fatal(err, err2)
 	}
-	return &TieredBucket{both, archive}
+	return &TieredBucket{zonal, archive}
 }
 
-func bare(b backends.Bucket) backends.Bucket { return b }
+func unwrapped(b backends.Bucket) backends.Bucket { return b }
 
-// put stores a frame with these sections in an object of its own, in the zones that are not without.
-func (r *rig) put(incarnation uint32, opened time.Time, without int, sections ...frame.Section) {
-	r.t.Helper()
-	r.objects++
+// put stores a frame as a new object in every zonal bucket except skipZone.
+func (fx *fixture) put(incarnation uint32, opened time.Time, skipZone int, sections ...frame.Section) {
+	fx.t.Helper()
+	fx.objects++
 	id := frame.ObjectID{Broker: broker, Incarnation: incarnation}
 	_ = id.ULID.SetTime(ulid.Timestamp(opened))
-	id.ULID[14], id.ULID[15] = byte(r.objects>>8), byte(r.objects)
+	id.ULID[14], id.ULID[15] = byte(fx.objects>>8), byte(fx.objects)
 	f, err := frame.Encode(frame.Identity{ClusterID: cluster, BrokerID: broker, Incarnation: incarnation}, sections)
-	if err != nil {
-		r.t.Fatal(err)
-	}
-	for i, zone := range r.stores[:3] {
-		if i != without {
-			store(r.t, zone, id.Name(cluster), f.Bytes)
+	require.NoError(fx.t, err)
+	for i, zone := range fx.stores[:3] {
+		if i != skipZone {
+			store(fx.t, zone, id.Name(cluster), f.Bytes)
 		}
 	}
 }
 
 func store(t *testing.T, b backends.Bucket, name string, content []byte) {
 	t.Helper()
-	if err := backends.Write(t.Context(), b, name, content); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, backends.Write(t.Context(), b, name, content))
 }
 
 func name(topic byte) string { return fmt.Sprintf("topic-%d", topic) }
 
-// section makes a section of a history real. The batches' bytes have their ids.
+// section encodes a simulated section. Batch IDs are stored as timestamps.
 func section(topic byte, s storedlog.Section, batches []storedlogtest.Batch) frame.Section {
 	id := slices.Repeat([]byte{topic}, 16)
 	e := &framev1.Entry{
@@ -118,24 +112,20 @@ func section(topic byte, s storedlog.Section, batches []storedlogtest.Batch) fra
 	return frame.Section{Entry: e, Chunks: [][]byte{bytes}}
 }
 
-// logs returns the record batches of each log as it is restored, with what belongs to each.
-func (r *rig) logs(from *TieredBucket) (logs map[string]catalog.Log, batches map[string][]recordbatch.Header) {
-	r.t.Helper()
+// logs returns the reconstructed logs and their batch headers by topic.
+func (fx *fixture) logs(from *TieredBucket) (logs map[string]catalog.Log, batches map[string][]recordbatch.Header) {
+	fx.t.Helper()
 	c := catalog.New(cluster, from, true, func(*framev1.Entry) bool { return true })
-	if err := c.Read(r.t.Context()); err != nil {
-		r.t.Fatal(err)
-	}
+	require.NoError(fx.t, c.Read(fx.t.Context()))
 	if len(c.Problems) > 0 {
-		r.t.Fatal(c.Problems)
+		fx.t.Fatal(c.Problems)
 	}
 	logs, batches = map[string]catalog.Log{}, map[string][]recordbatch.Header{}
 	for _, l := range c.Logs() {
 		logs[l.Topic] = l
 		for _, p := range l.Parts {
 			b := make([]byte, p.Section.Length)
-			if err := from.ReadAt(r.t.Context(), p.Section.Object, b, p.Section.Position); err != nil {
-				r.t.Fatal(err)
-			}
+			require.NoError(fx.t, from.ReadAt(fx.t.Context(), p.Section.Object, b, p.Section.Position))
 			for _, h := range recordbatch.All(b) {
 				if h.LastOffset >= max(p.First, l.Start) && h.BaseOffset <= p.Last {
 					batches[l.Topic] = append(batches[l.Topic], h)
@@ -146,13 +136,13 @@ func (r *rig) logs(from *TieredBucket) (logs map[string]catalog.Log, batches map
 	return logs, batches
 }
 
-// frames returns those that the archive has of a minute.
-func (r *rig) frames(both *TieredBucket, minute string) (all []*frame.Frame) {
-	r.t.Helper()
-	for o, err := range r.stores[3].List(r.t.Context(), minute) {
-		for f, err2 := range catalog.Frames(r.t.Context(), both.Archive, o, frame.Whole) {
+// frames returns the archived frames of a window.
+func (fx *fixture) frames(tiered *TieredBucket, window string) (all []*frame.Frame) {
+	fx.t.Helper()
+	for o, err := range fx.stores[3].List(fx.t.Context(), window) {
+		for f, err2 := range catalog.Frames(fx.t.Context(), tiered.Archive, o, frame.Whole) {
 			if err != nil || err2 != nil {
-				r.t.Fatal(err, err2)
+				fx.t.Fatal(err, err2)
 			}
 			all = append(all, f.Frame)
 		}
@@ -160,15 +150,13 @@ func (r *rig) frames(both *TieredBucket, minute string) (all []*frame.Frame) {
 	return all
 }
 
-// empty deletes a minute from the zones.
-func (r *rig) empty(both *TieredBucket, minute string) {
-	r.t.Helper()
-	for o, err := range both.Bucket.List(r.t.Context(), minute) {
+// deleteZonal deletes a window from the zonal buckets.
+func (fx *fixture) deleteZonal(tiered *TieredBucket, window string) {
+	fx.t.Helper()
+	for o, err := range tiered.Bucket.List(fx.t.Context(), window) {
 		if err == nil {
-			_, err = both.Delete(r.t.Context(), []string{o.Name})
+			_, err = tiered.Delete(fx.t.Context(), []string{o.Name})
 		}
-		if err != nil {
-			r.t.Fatal(err)
-		}
+		require.NoError(fx.t, err)
 	}
 }

@@ -11,127 +11,125 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
-// archiveEvery has every 60th sweep look at the archive: what is there stays for days, and listings cost money.
+// archiveEvery is the number of GC passes per archive listing. Archived data lives for days, and listings are billed.
 const archiveEvery = 60
 
-// Archive is a store for what stays for longer than the retention.
+// Archive is the bucket for data that is pinned beyond the retention period.
 type Archive struct {
 	backends.Zone
-	// Store has the archive take all that the zones have of a minute, given its directory. When it returns nil, the zones' copies
-	// may go.
-	Store func(ctx context.Context, minute string) error
+	// Store archives a window, given its directory. If it returns nil, the zonal replicas may be deleted.
+	Store func(ctx context.Context, window string) error
 }
 
-// archiving is what the archive has taken.
-type archiving struct {
-	busy sync.Mutex // held while it is filled
+type archiveState struct {
+	busy sync.Mutex // held while archiving
 
 	mu sync.Mutex
-	// stored are the minutes that the archive has and that a zone may still have. After a restart they are stored again, which
-	// finds that nothing is missing.
-	stored map[Window]bool
-	// failed are those of which something is corrupt in all zones.
+	// archived holds archived windows that may still exist in a zonal bucket. It is not persisted, since Store is
+	// idempotent.
+	archived map[Window]bool
+	// failed holds windows with data that is corrupt in all buckets.
 	failed  map[Window]failure
-	waiting int
+	pending int
 	err     error
 }
 
-// failure is why a minute was not archived. The next attempts come at longer and longer intervals, since each reads what it has.
+// failure tracks the exponential backoff of a window. Every attempt rereads the window, so retries are expensive.
 type failure struct {
-	err   error
-	until time.Time
-	pause time.Duration
+	err     error
+	retryAt time.Time
+	backoff time.Duration
 }
 
-const longestPause = time.Hour
+const maxArchiveBackoff = time.Hour
 
-func (a *archiving) has(m Window) bool {
+func (a *archiveState) isArchived(w Window) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.stored[m]
+	return a.archived[w]
 }
 
-// forget forgets minutes that no zone has any more.
-func (a *archiving) forget(zones []look) {
-	left := map[Window]bool{}
+// prune drops windows that no longer exist in any zonal bucket. It requires complete listings.
+func (a *archiveState) prune(zones []listing) {
+	remaining := map[Window]bool{}
 	for _, l := range zones {
 		if l.err != nil {
 			return
 		}
-		for _, m := range l.minutes {
-			left[m] = true
+		for _, w := range l.windows {
+			remaining[w] = true
 		}
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	maps.DeleteFunc(a.stored, func(m Window, _ bool) bool { return !left[m] })
-	maps.DeleteFunc(a.failed, func(m Window, _ failure) bool { return !left[m] })
+	maps.DeleteFunc(a.archived, func(w Window, _ bool) bool { return !remaining[w] })
+	maps.DeleteFunc(a.failed, func(w Window, _ failure) bool { return !remaining[w] })
 }
 
-// rests returns why a minute is not to be archived now, or nil.
-func (a *archiving) rests(m Window) error {
+// backoffError returns the window's last error while it is backing off, and nil otherwise.
+func (a *archiveState) backoffError(w Window) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if f := a.failed[m]; time.Now().Before(f.until) {
+	if f := a.failed[w]; time.Now().Before(f.retryAt) {
 		return f.err
 	}
 	return nil
 }
 
-func (a *archiving) status() ArchiveStatus {
+func (a *archiveState) status() ArchiveStatus {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return ArchiveStatus{PendingWindows: a.waiting, Err: a.err}
+	return ArchiveStatus{PendingWindows: a.pending, Err: a.err}
 }
 
-func (a *archiving) note(m Window, err error) {
+func (a *archiveState) recordResult(w Window, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if errors.Is(err, backends.ErrChecksum) {
-		pause := min(max(2*a.failed[m].pause, time.Minute), longestPause)
-		a.failed[m] = failure{err, time.Now().Add(pause), pause}
+		backoff := min(max(2*a.failed[w].backoff, time.Minute), maxArchiveBackoff)
+		a.failed[w] = failure{err, time.Now().Add(backoff), backoff}
 	}
 	if err != nil {
 		return
 	}
-	delete(a.failed, m)
-	a.stored[m] = true
-	a.waiting--
+	delete(a.failed, w)
+	a.archived[w] = true
+	a.pending--
 }
 
-// fill has the archive take what belongs there, the oldest first. If a minute fails, it goes on with the next.
-func (s *Collector) fill(ctx context.Context, plan *Plan) error {
-	a := &s.archive
+// archiveWindows archives the planned windows, oldest first. It continues after failures and returns the first.
+func (c *Collector) archiveWindows(ctx context.Context, plan *Plan) error {
+	a := &c.archive
 	a.mu.Lock()
-	a.waiting = len(plan.archive)
+	a.pending = len(plan.archive)
 	a.mu.Unlock()
-	began := time.Now()
-	var failed error
-	for _, v := range plan.Windows {
-		if !plan.archive[v.Window] || time.Since(began) > sweepTimeout { // The next plan has what is left.
+	startTime := time.Now()
+	var firstErr error
+	for _, d := range plan.Windows {
+		if !plan.archive[d.Window] || time.Since(startTime) > passTimeout { // The next pass continues.
 			continue
 		}
-		err := a.rests(v.Window)
+		err := a.backoffError(d.Window)
 		if err == nil {
-			err = s.opts.Archive.Store(ctx, s.dir(v.Window))
+			err = c.opts.Archive.Store(ctx, c.dir(d.Window))
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
-			a.note(v.Window, err)
+			a.recordResult(d.Window, err)
 		}
-		if err != nil && failed == nil {
-			failed = fmt.Errorf("%s: %w", s.dir(v.Window), err)
+		if err != nil && firstErr == nil {
+			firstErr = fmt.Errorf("%s: %w", c.dir(d.Window), err)
 		}
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if (failed == nil) != (a.err == nil) {
-		if failed != nil {
-			s.opts.Logger.Warn("archiving failed; data remains in the zonal buckets", "err", failed)
+	if (firstErr == nil) != (a.err == nil) {
+		if firstErr != nil {
+			c.opts.Logger.Warn("archiving failed; data remains in the zonal buckets", "err", firstErr)
 		} else {
-			s.opts.Logger.Info("archiving resumed")
+			c.opts.Logger.Info("archiving resumed")
 		}
 	}
-	a.err = failed
-	return failed
+	a.err = firstErr
+	return firstErr
 }

@@ -12,79 +12,79 @@ import (
 	"github.com/walbridge/walbridge/server/incarnation"
 )
 
-// Usage is what the zones hold of one start of a broker's daemon.
+// Usage summarizes the stored data of one incarnation.
 type Usage struct {
 	Incarnation uint32           `json:"incarnation"`
 	Kind        incarnation.Kind `json:"kind"`
-	// First and Last are its minutes, by its own clock.
+	// First and Last are its oldest and newest window, by its own clock.
 	First time.Time `json:"first"`
 	Last  time.Time `json:"last"`
-	// Objects and Bytes are those of all zones together: every copy counts.
+	// Objects and Bytes count every replica in every bucket.
 	Objects int64 `json:"objects"`
 	Bytes   int64 `json:"bytes"`
 }
 
-// Purge is what the zones hold of a broker up to a time. Nothing of it is protected: only a person can know that a broker will
-// not come back.
+// Purge is a planned deletion of a broker's data. It ignores retention and pins, and so can delete the only copy of
+// RF=1 data. It must run only on an operator's request.
 type Purge struct {
-	Usage []Usage
-	s     *Collector
-	zones []due
+	Usage     []Usage
+	collector *Collector
+	zones     []bucketPlan
 }
 
-// PlanPurge finds out what the zones hold of the minutes of the broker that ended before a time. Every zone must answer. Of the
-// options it needs the cluster, the broker and the zones.
+// PlanPurge lists the broker's windows that end no later than before. It fails unless every bucket is reachable. Only
+// ClusterID, BrokerID and Zones are required in opts.
 func PlanPurge(ctx context.Context, opts Options, before time.Time) (*Purge, error) {
-	s := New(opts)
-	b := &Purge{s: s, zones: make([]due, len(s.zones))}
-	looks := s.look(ctx, true)
-	starts, minutes := map[uint32]*Usage{}, map[Window]bool{}
-	var last uint32 // Its claim stays, so that numbers go on if the broker comes back.
-	for i, l := range looks {
+	c := New(opts)
+	p := &Purge{collector: c, zones: make([]bucketPlan, len(c.zones))}
+	listings := c.listBuckets(ctx, true)
+	usage, windows := map[uint32]*Usage{}, map[Window]bool{}
+	var last uint32 // Keep the highest claim, so that incarnations still increase if the broker returns.
+	for i, l := range listings {
 		if l.err != nil {
 			return nil, l.err
 		}
 		last = max(last, slices.Max(append(slices.Collect(maps.Keys(l.claims)), 0)))
-		for _, m := range l.minutes {
-			if m.end().After(before) {
+		for _, w := range l.windows {
+			if w.end().After(before) {
 				continue
 			}
-			minutes[m] = true
-			b.zones[i].minutes = append(b.zones[i].minutes, m)
-			if starts[m.Incarnation] == nil {
-				starts[m.Incarnation] = &Usage{Incarnation: m.Incarnation, First: m.Time, Last: m.Time}
+			windows[w] = true
+			p.zones[i].windows = append(p.zones[i].windows, w)
+			if usage[w.Incarnation] == nil {
+				usage[w.Incarnation] = &Usage{Incarnation: w.Incarnation, First: w.Time, Last: w.Time}
 			}
-			if err := s.count(ctx, s.zones[i], m, starts[m.Incarnation]); err != nil {
+			if err := c.addUsage(ctx, c.zones[i], w, usage[w.Incarnation]); err != nil {
 				return nil, err
 			}
 		}
 	}
-	if before.After(time.Now()) { // Otherwise data stays or is yet to come, and the claims say of which kind it is.
-		for i, l := range looks {
+	if before.After(time.Now()) { // Otherwise data may remain, and GC needs the claims to determine its kind.
+		for i, l := range listings {
 			for n := range l.claims {
 				if n < last {
-					b.zones[i].claims = append(b.zones[i].claims, n)
+					p.zones[i].claims = append(p.zones[i].claims, n)
 				}
 			}
 		}
 	}
-	s.learn(ctx, looks, maps.Keys(minutes))
-	for _, n := range slices.Sorted(maps.Keys(starts)) {
-		starts[n].Kind = s.kinds[n]
-		b.Usage = append(b.Usage, *starts[n])
+	c.resolveKinds(ctx, listings, maps.Keys(windows))
+	for _, n := range slices.Sorted(maps.Keys(usage)) {
+		usage[n].Kind = c.kinds[n]
+		p.Usage = append(p.Usage, *usage[n])
 	}
-	return b, nil
+	return p, nil
 }
 
-// count adds what a zone holds of a minute.
-func (s *Collector) count(ctx context.Context, z *zone, m Window, to *Usage) error {
-	if m.Time.Before(to.First) {
-		to.First = m.Time
+// addUsage counts a window's objects in one bucket.
+func (c *Collector) addUsage(ctx context.Context, z *zone, w Window, to *Usage) error {
+	if w.Time.Before(to.First) {
+		to.First = w.Time
 	}
-	if m.Time.After(to.Last) {
-		to.Last = m.Time
+	if w.Time.After(to.Last) {
+		to.Last = w.Time
 	}
-	for o, err := range z.Bucket.List(ctx, s.dir(m)) {
+	for o, err := range z.Bucket.List(ctx, c.dir(w)) {
 		if err != nil {
 			return fmt.Errorf("zone %s: %w", z.Name, err)
 		}
@@ -94,13 +94,13 @@ func (s *Collector) count(ctx context.Context, z *zone, m Window, to *Usage) err
 	return nil
 }
 
-// Delete deletes all that was found.
-func (b *Purge) Delete(ctx context.Context) error {
-	errs := make([]error, len(b.zones))
+// Delete executes the purge.
+func (p *Purge) Delete(ctx context.Context) error {
+	errs := make([]error, len(p.zones))
 	var zones sync.WaitGroup
-	for i, z := range b.s.zones {
+	for i, z := range p.collector.zones {
 		zones.Go(func() {
-			if err := b.s.delete(ctx, z, b.zones[i]); err != nil {
+			if err := p.collector.execute(ctx, z, p.zones[i]); err != nil {
 				errs[i] = fmt.Errorf("zone %s: %w", z.Name, err)
 			}
 		})

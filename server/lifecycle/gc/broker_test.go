@@ -5,25 +5,26 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/mem"
 	"github.com/walbridge/walbridge/server/incarnation"
 )
 
-// If only the old data of a broker is deleted, the claims stay: without them, the daemon would take what is left for the only
-// copy of something, and keep it.
-func TestOldDataOfABroker(t *testing.T) {
+// A partial purge must keep the claims. Without them, GC would treat the remaining data as RF=1 and retain it.
+func TestPurge(t *testing.T) {
 	now := time.Now()
 	start := uint32(now.Add(-5*time.Hour).Sub(incarnation.Time(0)) / time.Second)
 	for _, test := range []struct {
 		before      time.Time
-		wantMinutes int
+		wantWindows int
 		wantClaims  []uint32
 	}{
 		{now.Add(-2 * time.Hour), 1, []uint32{start, start + 1}},
 		{now.Add(time.Hour), 0, []uint32{start + 1}},
 	} {
-		zone := &store{Bucket: mem.New(mem.Options{})}
+		zone := &checkedBucket{Bucket: mem.New(mem.Options{})}
 		zone.put(t, incarnation.ClaimName(cluster, broker, start), `{"kind":"replicated"}`)
 		zone.put(t, incarnation.ClaimName(cluster, broker, start+1), `{"kind":"single"}`)
 		for _, age := range []time.Duration{4 * time.Hour, time.Hour} {
@@ -31,21 +32,17 @@ func TestOldDataOfABroker(t *testing.T) {
 		}
 		opts := Options{ClusterID: cluster, BrokerID: broker, Zones: []backends.Zone{{Name: "a", Bucket: zone.Bucket}}}
 		found, err := PlanPurge(t.Context(), opts, test.before)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := found.Delete(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		left := New(opts).look(t.Context(), true)[0]
+		require.NoError(t, err)
+		require.NoError(t, found.Delete(t.Context()))
+		remaining := New(opts).listBuckets(t.Context(), true)[0]
 		var claims []uint32
-		for n := range left.claims {
+		for n := range remaining.claims {
 			claims = append(claims, n)
 		}
 		slices.Sort(claims)
-		if left.err != nil || len(left.minutes) != test.wantMinutes || !slices.Equal(claims, test.wantClaims) {
-			t.Errorf("before %v: %d minutes and the claims %v are left (%v), want %d and %v", test.before, len(left.minutes), claims,
-				left.err, test.wantMinutes, test.wantClaims)
+		if remaining.err != nil || len(remaining.windows) != test.wantWindows || !slices.Equal(claims, test.wantClaims) {
+			t.Errorf("before %v: %d windows and claims %v remain (%v), want %d and %v", test.before, len(remaining.windows), claims,
+				remaining.err, test.wantWindows, test.wantClaims)
 		}
 	}
 }

@@ -9,134 +9,134 @@ import (
 	"github.com/walbridge/walbridge/server/incarnation"
 )
 
-// Window is a directory: the objects that one start of the daemon opened within a minute.
+// Window is the directory of the objects that one incarnation opened within one minute.
 type Window struct {
 	Incarnation uint32
 	Time        time.Time
 }
 
-func (m Window) end() time.Time { return m.Time.Add(time.Minute) }
+func (w Window) end() time.Time { return w.Time.Add(time.Minute) }
 
-// Compare tells which minute was first. Two starts may have had different clocks, so their incarnations decide.
-func (m Window) Compare(o Window) int {
-	return cmp.Or(cmp.Compare(m.Incarnation, o.Incarnation), m.Time.Compare(o.Time))
+// Compare orders windows by incarnation, then time. Clocks of different incarnations are not comparable.
+func (w Window) Compare(o Window) int {
+	return cmp.Or(cmp.Compare(w.Incarnation, o.Incarnation), w.Time.Compare(o.Time))
 }
 
-// RetentionPins says which minutes may hold the only copy of something: all from Oldest on, and all before First. The agent does not
-// remember what those were stored for.
+// RetentionPins protects RF=1 data. Windows from Oldest on are pinned by the agent. Windows before First predate the
+// agent's checkpoint, so they may hold the only copy of records and are retained, too.
 type RetentionPins struct{ First, Oldest Window }
 
-// State are what decides whether a minute may go.
+// State is the input of Decide.
 type State struct {
-	// Now and Started are the daemon's time and when it started, both by its own clock.
+	// Now and Started are the current time and the daemon's start time, by its incarnation.Clock.
 	Now, Started time.Time
-	// Incarnations are the daemon's incarnations.
+	// Incarnations are those of the running daemon.
 	Incarnations []uint32
-	// Retention is how long data stays after it was written, and OpenFor how long after its opening an object may still take
-	// some.
+	// Retention is the minimum lifetime of data. MaxOpenTime is how long an object accepts writes after it is opened.
 	Retention, MaxOpenTime time.Duration
-	// Kinds are those of the incarnations. One that is missing is not known now.
+	// Kinds maps incarnations to their kind. Incarnations of unknown kind are retained.
 	Kinds map[uint32]incarnation.Kind
-	// Pins is what the broker's agent has said, nil if it has said nothing.
+	// Pins is nil until the agent has reported. All RF=1 data is retained until then.
 	Pins *RetentionPins
-	// PastRetention has for each incarnation up to which minute it was older than the retention before. It still is, even if the minutes
-	// are gone that showed it.
+	// PastRetention holds each incarnation's newest window that an earlier pass found to be past retention. The result
+	// stays valid after the windows it was derived from are deleted.
 	PastRetention map[uint32]time.Time
 }
 
-// Decision says whether a minute may go.
+// Decision is the GC outcome for one window.
 type Decision struct {
 	Window
 	Kind incarnation.Kind
-	// PastRetention reports whether it is older than the retention. It may be needed all the same.
+	// PastRetention depends only on age. Expired means that the window is also unpinned and may be deleted.
 	PastRetention, Expired bool
-	// Archive reports whether it is to be in the archive, if there is one, and nowhere else.
+	// Archive reports whether the window should move to the archive, if one is configured.
 	Archive bool
 	Reason  string
 }
 
-// Decide judges all minutes of a broker and returns them in their order.
-func Decide(f State, minutes []Window) []Decision {
-	verdicts := make([]Decision, len(minutes))
-	past := map[incarnation.Kind]*history{}
-	minutes = slices.SortedFunc(slices.Values(minutes), Window.Compare)
-	for i, m := range slices.Backward(minutes) {
-		kind := f.Kinds[m.Incarnation]
-		if past[kind] == nil {
-			past[kind] = &history{}
+// Decide returns a Decision for each of a broker's windows, oldest first. It is a pure function.
+func Decide(s State, windows []Window) []Decision {
+	decisions := make([]Decision, len(windows))
+	estimators := map[incarnation.Kind]*ageEstimator{}
+	windows = slices.SortedFunc(slices.Values(windows), Window.Compare)
+	for i, w := range slices.Backward(windows) {
+		kind := s.Kinds[w.Incarnation]
+		if estimators[kind] == nil {
+			estimators[kind] = &ageEstimator{}
 		}
-		verdicts[i] = f.judge(m, kind, past[kind].age(f, m))
+		decisions[i] = s.decide(w, kind, estimators[kind].age(s, w))
 	}
-	return verdicts
+	return decisions
 }
 
-func (f State) judge(m Window, kind incarnation.Kind, age time.Duration) Decision {
-	v := Decision{Window: m, Kind: kind}
-	v.PastRetention = kind != "" && (age >= f.Retention+f.MaxOpenTime || !m.Time.After(f.PastRetention[m.Incarnation]))
+func (s State) decide(w Window, kind incarnation.Kind, age time.Duration) Decision {
+	d := Decision{Window: w, Kind: kind}
+	d.PastRetention = kind != "" && (age >= s.Retention+s.MaxOpenTime || !w.Time.After(s.PastRetention[w.Incarnation]))
 	switch {
-	case m.Incarnation > slices.Max(f.Incarnations):
-		v.Reason = "written by a newer daemon incarnation"
+	case w.Incarnation > slices.Max(s.Incarnations):
+		d.Reason = "written by a newer daemon incarnation"
 	case kind == "":
-		v.Reason = "kind unknown: the incarnation's claim cannot be read"
-	case !v.PastRetention:
-		v.Reason = fmt.Sprintf("within retention: data may be only %v old", max(age-f.MaxOpenTime, 0).Round(time.Second))
+		d.Reason = "kind unknown: the incarnation's claim cannot be read"
+	case !d.PastRetention:
+		d.Reason = fmt.Sprintf("within retention: data may be only %v old", max(age-s.MaxOpenTime, 0).Round(time.Second))
 	case kind == incarnation.Replicated:
-		v.Expired, v.Reason = true, "retention expired"
-	case f.Pins == nil:
-		v.Reason = "RF=1 data, may be the only copy: the agent has not reported retention pins"
-	case (Window{m.Incarnation, m.end()}).Compare(f.Pins.First) <= 0:
-		v.Reason = "RF=1 data, may be the only copy: predates the agent's checkpoint, so only purge deletes it"
-	case f.Pins.needs(m, f.MaxOpenTime):
-		v.Reason = "pinned by the agent"
+		d.Expired, d.Reason = true, "retention expired"
+	case s.Pins == nil:
+		d.Reason = "RF=1 data, may be the only copy: the agent has not reported retention pins"
+	case (Window{w.Incarnation, w.end()}).Compare(s.Pins.First) <= 0:
+		d.Reason = "RF=1 data, may be the only copy: predates the agent's checkpoint, so only purge deletes it"
+	case s.Pins.covers(w, s.MaxOpenTime):
+		d.Reason = "pinned by the agent"
 	default:
-		v.Expired, v.Reason = true, "retention expired and not pinned"
+		d.Expired, d.Reason = true, "retention expired and not pinned"
 	}
-	v.Archive = v.PastRetention && !v.Expired && m.Incarnation <= slices.Max(f.Incarnations)
-	return v
+	d.Archive = d.PastRetention && !d.Expired && w.Incarnation <= slices.Max(s.Incarnations)
+	return d
 }
 
-// needs reports whether the agent needs something of the minute, or may do so soon: what was stored after the first that it
-// needs may lie in an object that was opened before that one.
-func (n *RetentionPins) needs(m Window, openFor time.Duration) bool {
-	return m.Incarnation > n.Oldest.Incarnation ||
-		m.Incarnation == n.Oldest.Incarnation && m.end().After(n.Oldest.Time.Add(-openFor))
+// covers reports whether a window is pinned. The pin extends maxOpenTime back from Oldest, because later frames may
+// have been appended to objects that were opened earlier.
+func (p *RetentionPins) covers(w Window, maxOpenTime time.Duration) bool {
+	return w.Incarnation > p.Oldest.Incarnation ||
+		w.Incarnation == p.Oldest.Incarnation && w.end().After(p.Oldest.Time.Add(-maxOpenTime))
 }
 
-// history walks back through the minutes of earlier starts and tells how old they are at least. Each start named its minutes
-// by a clock of its own. If one ended more than a minute before the next began, either no daemon ran or the clock was put
-// forward in between. Nobody can tell which, so that time does not count: data stays longer after an outage, and never goes
+// ageEstimator computes lower bounds for the age of windows, which must be passed newest first.
+//
+// Each incarnation names windows by its own clock. A gap between two incarnations is either downtime or a forward clock
+// step. These are indistinguishable, so gaps do not count: data is kept longer after an outage, but never deleted
 // early.
-type history struct {
+type ageEstimator struct {
 	incarnation uint32
-	// began is when the incarnation began, by its own clock, and behind says that this was behind that of an earlier start.
-	began  time.Time
-	behind bool
-	// uncounted is the time since then that does not count.
+	// startTime is the incarnation's start by its own clock. clockBehind is set if that clock lagged an earlier one.
+	startTime   time.Time
+	clockBehind bool
+	// uncounted is the sum of the gaps since then.
 	uncounted time.Duration
 }
 
-func (h *history) age(f State, m Window) time.Duration {
-	if slices.Contains(f.Incarnations, m.Incarnation) {
-		return f.Now.Sub(m.end())
+func (e *ageEstimator) age(s State, w Window) time.Duration {
+	if slices.Contains(s.Incarnations, w.Incarnation) {
+		return s.Now.Sub(w.end())
 	}
-	if h.incarnation != m.Incarnation {
-		next := h.began
-		if h.incarnation == 0 {
-			next = f.Started
+	if e.incarnation != w.Incarnation {
+		next := e.startTime
+		if e.incarnation == 0 {
+			next = s.Started
 		}
 		switch {
-		case next.After(m.end()):
-			h.uncounted += next.Sub(m.end())
-		case h.behind && next.Before(m.Time):
-			h.uncounted = max(h.uncounted-m.Time.Sub(next), 0)
+		case next.After(w.end()):
+			e.uncounted += next.Sub(w.end())
+		case e.clockBehind && next.Before(w.Time):
+			e.uncounted = max(e.uncounted-w.Time.Sub(next), 0)
 		}
-		h.incarnation, h.began, h.behind = m.Incarnation, incarnation.Time(m.Incarnation), false
+		e.incarnation, e.startTime, e.clockBehind = w.Incarnation, incarnation.Time(w.Incarnation), false
 	}
-	if !m.end().After(h.began) {
-		h.began, h.behind = m.Time, true
+	if !w.end().After(e.startTime) {
+		e.startTime, e.clockBehind = w.Time, true
 	}
-	if m.Time.Sub(f.Now) > time.Minute { // Its clock was ahead. All that is known is that this daemon has started since.
-		return f.Now.Sub(f.Started)
+	if w.Time.Sub(s.Now) > time.Minute { // Its clock was ahead, so the only lower bound is this daemon's uptime.
+		return s.Now.Sub(s.Started)
 	}
-	return f.Now.Sub(m.end()) - h.uncounted
+	return s.Now.Sub(w.end()) - e.uncounted
 }

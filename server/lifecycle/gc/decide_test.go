@@ -9,7 +9,7 @@ import (
 	"github.com/walbridge/walbridge/server/incarnation"
 )
 
-// at returns a time of the day on which these tests happen.
+// at parses a time of day on a fixed date.
 func at(clock string) time.Time {
 	t, err := time.Parse("2006-01-02 15:04", "2027-01-01 "+clock)
 	if err != nil {
@@ -18,121 +18,123 @@ func at(clock string) time.Time {
 	return t
 }
 
-// start is the number that a start takes when its clock shows t.
-func start(clock string) uint32 { return uint32(at(clock).Sub(incarnation.Time(0)) / time.Second) }
+// incarnationAt returns the number that a daemon claims at that time of day.
+func incarnationAt(clock string) uint32 {
+	return uint32(at(clock).Sub(incarnation.Time(0)) / time.Second)
+}
 
 func TestDecide(t *testing.T) {
-	own, before, earlier := start("12:00"), start("10:00"), start("09:00")
-	minute := func(n uint32, clock string) Window { return Window{n, at(clock)} }
-	needed := RetentionPins{First: minute(before, "11:00"), Oldest: minute(own, "12:30")}
+	own, before, earlier := incarnationAt("12:00"), incarnationAt("10:00"), incarnationAt("09:00")
+	window := func(n uint32, clock string) Window { return Window{n, at(clock)} }
+	pins := RetentionPins{First: window(before, "11:00"), Oldest: window(own, "12:30")}
 	for name, tc := range map[string]struct {
-		now     string
-		kind    incarnation.Kind // Default: replicated.
-		needed  *RetentionPins
-		old     map[uint32]time.Time
-		minutes []Window
-		goes    []bool
-		why     string // of the first
+		now           string
+		kind          incarnation.Kind // Default: replicated.
+		pins          *RetentionPins
+		pastRetention map[uint32]time.Time
+		windows       []Window
+		expired       []bool
+		reason        string // of the first
 	}{
 		"retention expired": {
-			now: "13:34", minutes: []Window{minute(own, "12:30"), minute(own, "12:31")}, goes: []bool{true, false},
-			why: "retention expired",
+			now: "13:34", windows: []Window{window(own, "12:30"), window(own, "12:31")}, expired: []bool{true, false},
+			reason: "retention expired",
 		},
 		"an object may have been open for three minutes": {
-			now: "13:33", minutes: []Window{minute(own, "12:30")}, goes: []bool{false}, why: "only 59m0s old",
+			now: "13:33", windows: []Window{window(own, "12:30")}, expired: []bool{false}, reason: "only 59m0s old",
 		},
-		"a quick restart changes nothing": {
-			now: "12:34", minutes: []Window{minute(before, "11:30"), minute(before, "11:31"), minute(before, "11:59")},
-			goes: []bool{true, false, false},
+		"quick restart": {
+			now: "12:34", windows: []Window{window(before, "11:30"), window(before, "11:31"), window(before, "11:59")},
+			expired: []bool{true, false, false},
 		},
 		"an outage does not count": {
-			now: "12:34", minutes: []Window{minute(before, "10:30"), minute(before, "11:00")}, goes: []bool{true, false},
+			now: "12:34", windows: []Window{window(before, "10:30"), window(before, "11:00")}, expired: []bool{true, false},
 		},
-		"nor does a clock that was an hour behind until the restart": {
-			now: "12:10", minutes: []Window{minute(before, "10:30"), minute(before, "11:00")}, goes: []bool{false, false},
+		"a forward clock step does not count": {
+			now: "12:10", windows: []Window{window(before, "10:30"), window(before, "11:00")}, expired: []bool{false, false},
 		},
 		"a clock that was ahead": {
-			now: "12:10", minutes: []Window{minute(before, "11:00"), minute(before, "15:00")}, goes: []bool{true, false},
+			now: "12:10", windows: []Window{window(before, "11:00"), window(before, "15:00")}, expired: []bool{true, false},
 		},
 		"a clock that was ahead, when this daemon has run for the retention": {
-			now: "13:03", minutes: []Window{minute(before, "15:00")}, goes: []bool{true},
+			now: "13:03", windows: []Window{window(before, "15:00")}, expired: []bool{true},
 		},
 		"a clock that was years behind for a while": {
-			now: "13:05", minutes: []Window{minute(earlier, "09:58"), {before, at("00:00").AddDate(-20, 0, 0)}}, goes: []bool{true, true},
+			now: "13:05", windows: []Window{window(earlier, "09:58"), {before, at("00:00").AddDate(-20, 0, 0)}}, expired: []bool{true, true},
 		},
-		"what was old stays old without its successors": {
-			now: "12:34", old: map[uint32]time.Time{before: at("10:50")},
-			minutes: []Window{minute(before, "10:50"), minute(before, "10:51")}, goes: []bool{true, false},
+		"past retention is remembered": {
+			now: "12:34", pastRetention: map[uint32]time.Time{before: at("10:50")},
+			windows: []Window{window(before, "10:50"), window(before, "10:51")}, expired: []bool{true, false},
 		},
-		"a later start": {
-			now: "15:00", minutes: []Window{minute(own+1, "12:00")}, goes: []bool{false}, why: "newer daemon",
+		"newer incarnation": {
+			now: "15:00", windows: []Window{window(own+1, "12:00")}, expired: []bool{false}, reason: "newer daemon",
 		},
-		"a claim that cannot be read": {
-			now: "15:00", minutes: []Window{minute(1, "12:30")}, goes: []bool{false}, why: "cannot be read",
+		"unreadable claim": {
+			now: "15:00", windows: []Window{window(1, "12:30")}, expired: []bool{false}, reason: "cannot be read",
 		},
-		"the only copy, and no agent": {
-			now: "15:00", kind: incarnation.Unreplicated, minutes: []Window{minute(own, "12:30")}, goes: []bool{false}, why: "has not reported",
+		"RF=1 without an agent report": {
+			now: "15:00", kind: incarnation.Unreplicated, windows: []Window{window(own, "12:30")}, expired: []bool{false}, reason: "has not reported",
 		},
-		"the only copy, needed": {
-			now: "15:00", kind: incarnation.Unreplicated, needed: &needed,
-			minutes: []Window{minute(before, "11:40"), minute(own, "12:26"), minute(own, "12:27"), minute(own, "12:31")},
-			goes:    []bool{true, true, false, false}, why: "not pinned",
+		"RF=1 with pins": {
+			now: "15:00", kind: incarnation.Unreplicated, pins: &pins,
+			windows: []Window{window(before, "11:40"), window(own, "12:26"), window(own, "12:27"), window(own, "12:31")},
+			expired: []bool{true, true, false, false}, reason: "not pinned",
 		},
-		"the only copy of something that the agent does not remember": {
-			now: "15:00", kind: incarnation.Unreplicated, needed: &needed,
-			minutes: []Window{minute(earlier, "09:40"), minute(before, "10:59"), minute(before, "11:00")},
-			goes:    []bool{false, false, true}, why: "only purge",
+		"RF=1 before the checkpoint": {
+			now: "15:00", kind: incarnation.Unreplicated, pins: &pins,
+			windows: []Window{window(earlier, "09:40"), window(before, "10:59"), window(before, "11:00")},
+			expired: []bool{false, false, true}, reason: "only purge",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := State{
 				Now: at(tc.now), Started: at("12:00"), Incarnations: []uint32{own}, Retention: time.Hour, MaxOpenTime: 3 * time.Minute,
-				Pins: tc.needed, PastRetention: tc.old, Kinds: map[uint32]incarnation.Kind{},
+				Pins: tc.pins, PastRetention: tc.pastRetention, Kinds: map[uint32]incarnation.Kind{},
 			}
 			for _, n := range []uint32{own, before, earlier} {
 				f.Kinds[n] = cmp.Or(tc.kind, incarnation.Replicated)
 			}
-			got := Decide(f, tc.minutes)
-			for i, v := range got {
-				if v.Window != tc.minutes[i] || v.Expired != tc.goes[i] {
-					t.Errorf("%v: goes %v, want %v for %v: %s", v.Window, v.Expired, tc.goes[i], tc.minutes[i], v.Reason)
+			got := Decide(f, tc.windows)
+			for i, d := range got {
+				if d.Window != tc.windows[i] || d.Expired != tc.expired[i] {
+					t.Errorf("%v: Expired = %v, want %v for %v: %s", d.Window, d.Expired, tc.expired[i], tc.windows[i], d.Reason)
 				}
 			}
-			for i, v := range got {
-				if want := tc.kind == incarnation.Unreplicated && !tc.goes[i]; v.Archive != want {
-					t.Errorf("%v: belongs into the archive %v, want %v", v.Window, v.Archive, want)
+			for i, d := range got {
+				if want := tc.kind == incarnation.Unreplicated && !tc.expired[i]; d.Archive != want {
+					t.Errorf("%v: Archive = %v, want %v", d.Window, d.Archive, want)
 				}
 			}
-			if !strings.Contains(got[0].Reason, tc.why) {
-				t.Errorf("why: %q, want %q", got[0].Reason, tc.why)
+			if !strings.Contains(got[0].Reason, tc.reason) {
+				t.Errorf("Reason = %q, want %q", got[0].Reason, tc.reason)
 			}
 		})
 	}
 }
 
-func TestRightful(t *testing.T) {
-	silent := look{err: errDown}
-	knows := func(numbers ...uint32) look {
-		l := look{claims: map[uint32]int64{}}
+func TestCheckNotSuperseded(t *testing.T) {
+	unreachable := listing{err: errDown}
+	withClaims := func(numbers ...uint32) listing {
+		l := listing{claims: map[uint32]int64{}}
 		for _, n := range numbers {
 			l.claims[n] = 1
 		}
 		return l
 	}
 	for name, tc := range map[string]struct {
-		looks []look
-		want  string
+		listings []listing
+		want     string
 	}{
-		"the last start":               {[]look{knows(1, 7), knows(7, 8), knows(8)}, ""},
-		"one zone is silent":           {[]look{knows(8), silent, knows(8)}, ""},
-		"two zones are silent":         {[]look{knows(8), silent, silent}, "too few reachable"},
-		"a start that failed":          {[]look{knows(8, 9), knows(8), knows(8)}, ""},
-		"a later start":                {[]look{knows(8, 9), knows(8), knows(9)}, "incarnation 9, running 8"},
-		"perhaps a later start":        {[]look{knows(8, 9), knows(8), silent}, "incarnation 9, running 8"},
-		"two later starts that failed": {[]look{knows(8, 9), knows(8, 10), knows(8)}, ""},
+		"newest incarnation":      {[]listing{withClaims(1, 7), withClaims(7, 8), withClaims(8)}, ""},
+		"one bucket unreachable":  {[]listing{withClaims(8), unreachable, withClaims(8)}, ""},
+		"two buckets unreachable": {[]listing{withClaims(8), unreachable, unreachable}, "too few reachable"},
+		"failed claim":            {[]listing{withClaims(8, 9), withClaims(8), withClaims(8)}, ""},
+		"newer incarnation":       {[]listing{withClaims(8, 9), withClaims(8), withClaims(9)}, "incarnation 9, running 8"},
+		"possibly superseded":     {[]listing{withClaims(8, 9), withClaims(8), unreachable}, "incarnation 9, running 8"},
+		"two failed claims":       {[]listing{withClaims(8, 9), withClaims(8, 10), withClaims(8)}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			err := rightful(tc.looks, []uint32{7, 8}, 2)
+			err := checkNotSuperseded(tc.listings, []uint32{7, 8}, 2)
 			if (err == nil) != (tc.want == "") || err != nil && !strings.Contains(err.Error(), tc.want) {
 				t.Errorf("got %v, want %q", err, tc.want)
 			}

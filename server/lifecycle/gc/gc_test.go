@@ -30,7 +30,7 @@ func (b listFailure) Dirs(ctx context.Context, dir string) ([]string, error) {
 
 // Every object is RF=1 data past its retention, so only pins and listing errors protect it.
 func TestCollectRetainsPinnedData(t *testing.T) {
-	previous, own := start("09:00"), start("12:00")
+	previous, own := incarnationAt("09:00"), incarnationAt("12:00")
 	windows := []Window{{previous, at("09:10")}, {previous, at("09:20")}, {own, at("12:10")}, {own, at("12:20")}}
 	unpinned := Window{own, at("15:00")}
 	for name, tc := range map[string]struct {
@@ -49,7 +49,7 @@ func TestCollectRetainsPinnedData(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				bucket := &store{Bucket: mem.New(mem.Options{})}
+				bucket := &checkedBucket{Bucket: mem.New(mem.Options{})}
 				for _, w := range windows {
 					bucket.put(t, objectName(w.Incarnation, w.Time), "frame")
 				}
@@ -64,7 +64,7 @@ func TestCollectRetainsPinnedData(t *testing.T) {
 				_, err := c.Collect(t.Context())
 				require.Equal(t, tc.failDir != "", err != nil, "error: %v", err)
 				zone.dir = ""
-				require.Equal(t, tc.want, c.look(t.Context(), true)[0].minutes)
+				require.Equal(t, tc.want, c.listBuckets(t.Context(), true)[0].windows)
 			})
 		})
 	}

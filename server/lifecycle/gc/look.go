@@ -14,36 +14,36 @@ import (
 )
 
 const (
-	// claimsTimeout bounds how long a zone may take to say whose daemon this is, and minutesTimeout how long to list its minutes:
-	// a single replica whose log goes back for years has a million. One that takes longer is left out.
+	// Listing timeouts per bucket. An RF=1 log that is retained for years has a million windows. A bucket that times
+	// out is treated as unreachable for this pass.
 	claimsTimeout  = 20 * time.Second
-	minutesTimeout = 5 * time.Minute
+	windowsTimeout = 5 * time.Minute
 )
 
-// ErrSuperseded is returned if another daemon serves the broker: only the last one to start may delete.
+// ErrSuperseded indicates that a newer daemon serves the same broker. Only the newest daemon may delete.
 var ErrSuperseded = errors.New("superseded by a newer daemon for this broker")
 
-// look is what one zone holds of the broker.
-type look struct {
-	claims  map[uint32]int64 // and their lengths
-	minutes []Window
+// listing holds the broker's claims and windows in one bucket.
+type listing struct {
+	claims  map[uint32]int64 // claim length by incarnation
+	windows []Window
 	err     error
-	later   bool // it was not looked at now
+	skipped bool // not listed in this pass
 }
 
-// look looks at all zones at once, and perhaps at the archive. It reads directories only, and no names of objects.
-func (s *Collector) look(ctx context.Context, archive bool) []look {
-	looks := make([]look, len(s.zones))
+// listBuckets lists all zonal buckets concurrently, and optionally the archive.
+func (c *Collector) listBuckets(ctx context.Context, archive bool) []listing {
+	listings := make([]listing, len(c.zones))
 	var zones sync.WaitGroup
-	for i, z := range s.zones {
-		if i >= len(s.opts.Zones) && !archive {
-			looks[i].later = true
+	for i, z := range c.zones {
+		if i >= len(c.opts.Zones) && !archive {
+			listings[i].skipped = true
 			continue
 		}
 		zones.Go(func() {
-			l := &looks[i]
-			if l.claims, l.err = s.claims(ctx, z); l.err == nil {
-				l.minutes, l.err = s.minutes(ctx, z)
+			l := &listings[i]
+			if l.claims, l.err = c.listClaims(ctx, z); l.err == nil {
+				l.windows, l.err = c.listWindows(ctx, z)
 			}
 			if l.err != nil {
 				l.err = fmt.Errorf("zone %s: %w", z.Name, l.err)
@@ -51,20 +51,19 @@ func (s *Collector) look(ctx context.Context, archive bool) []look {
 		})
 	}
 	zones.Wait()
-	return looks
+	return listings
 }
 
-func (s *Collector) claims(ctx context.Context, z *zone) (map[uint32]int64, error) {
+func (c *Collector) listClaims(ctx context.Context, z *zone) (map[uint32]int64, error) {
 	ctx, cancel := context.WithTimeout(ctx, claimsTimeout)
 	defer cancel()
-	return incarnation.Claims(ctx, z.Bucket, s.opts.ClusterID, s.opts.BrokerID)
+	return incarnation.Claims(ctx, z.Bucket, c.opts.ClusterID, c.opts.BrokerID)
 }
 
-// minutes returns the minutes that a zone holds. Directories that no daemon made are left alone.
-func (s *Collector) minutes(ctx context.Context, z *zone) (all []Window, err error) {
-	ctx, cancel := context.WithTimeout(ctx, minutesTimeout)
+func (c *Collector) listWindows(ctx context.Context, z *zone) (all []Window, err error) {
+	ctx, cancel := context.WithTimeout(ctx, windowsTimeout)
 	defer cancel()
-	err = catalog.Walk(ctx, z.Bucket, catalog.Root(s.opts.ClusterID, &s.opts.BrokerID), func(dir catalog.Dir) error {
+	err = catalog.Walk(ctx, z.Bucket, catalog.Root(c.opts.ClusterID, &c.opts.BrokerID), func(dir catalog.Dir) error {
 		if dir.Level == catalog.WindowLevel {
 			all = append(all, Window{Incarnation: dir.Incarnation, Time: dir.Window})
 		}
@@ -76,58 +75,57 @@ func (s *Collector) minutes(ctx context.Context, z *zone) (all []Window, err err
 	return all, nil
 }
 
-// rightful returns nil if no start later than these can have a claim in a quorum of zones. A claim in fewer is of a start
-// that failed.
-func rightful(looks []look, own []uint32, quorum int) error {
-	var silent []error
-	later := map[uint32]int{}
-	for _, l := range looks {
+// checkNotSuperseded returns nil only if no newer incarnation can have a claim in a quorum. Unreachable buckets are
+// assumed to have the claim. A claim below quorum belongs to a failed daemon start.
+func checkNotSuperseded(listings []listing, own []uint32, quorum int) error {
+	var unreachable []error
+	newer := map[uint32]int{}
+	for _, l := range listings {
 		if l.err != nil {
-			silent = append(silent, l.err)
+			unreachable = append(unreachable, l.err)
 		}
 		for n := range l.claims {
 			if n > slices.Max(own) {
-				later[n]++
+				newer[n]++
 			}
 		}
 	}
-	if len(silent) >= quorum {
-		return fmt.Errorf("too few reachable buckets to rule out a newer daemon for this broker: %w", errors.Join(silent...))
+	if len(unreachable) >= quorum {
+		return fmt.Errorf("too few reachable buckets to rule out a newer daemon for this broker: %w", errors.Join(unreachable...))
 	}
-	for n, zones := range later {
-		if zones+len(silent) >= quorum {
+	for n, zones := range newer {
+		if zones+len(unreachable) >= quorum {
 			return fmt.Errorf("%w: found incarnation %d, running %d", ErrSuperseded, n, slices.Max(own))
 		}
 	}
 	return nil
 }
 
-// learn finds out what the incarnations of the minutes hold: their claims say it. One that has no claim in any zone may hold
-// the only copy of something, as one whose claim does not say.
-func (s *Collector) learn(ctx context.Context, looks []look, minutes iter.Seq[Window]) {
-	asked := map[uint32]bool{}
-	for m := range minutes {
-		if s.kinds[m.Incarnation] == "" && !asked[m.Incarnation] {
-			s.kinds[m.Incarnation] = s.kind(ctx, looks, m.Incarnation)
-			asked[m.Incarnation] = true
+// resolveKinds reads the claims of the windows' incarnations whose kind is still unknown.
+func (c *Collector) resolveKinds(ctx context.Context, listings []listing, windows iter.Seq[Window]) {
+	attempted := map[uint32]bool{}
+	for w := range windows {
+		if c.kinds[w.Incarnation] == "" && !attempted[w.Incarnation] {
+			c.kinds[w.Incarnation] = c.readKind(ctx, listings, w.Incarnation)
+			attempted[w.Incarnation] = true
 		}
 	}
 }
 
-// kind returns "" if it cannot be known now. An earlier start that failed may have left a claim of the same number in a zone,
-// so what any claim calls a single replica's is treated as that.
-func (s *Collector) kind(ctx context.Context, looks []look, number uint32) incarnation.Kind {
-	replicated, silent, unread := false, false, false
-	for i, l := range looks {
-		silent = silent || l.err != nil
+// readKind returns "" if the kind cannot be determined now. A failed daemon start may have left a claim with the same
+// number, so any claim that is not Replicated wins. An incarnation without claims is also treated as Unreplicated.
+func (c *Collector) readKind(ctx context.Context, listings []listing, number uint32) incarnation.Kind {
+	replicated, unreachable, unreadable := false, false, false
+	for i, l := range listings {
+		unreachable = unreachable || l.err != nil
 		length := l.claims[number]
 		if length == 0 {
 			continue
 		}
-		owner, err := incarnation.Read(ctx, s.zones[i].Bucket, s.opts.ClusterID, s.opts.BrokerID, number, length)
+		owner, err := incarnation.Read(ctx, c.zones[i].Bucket, c.opts.ClusterID, c.opts.BrokerID, number, length)
 		switch {
 		case err != nil:
-			unread = true
+			unreadable = true
 		case owner.Kind != incarnation.Replicated:
 			return incarnation.Unreplicated
 		default:
@@ -135,7 +133,7 @@ func (s *Collector) kind(ctx context.Context, looks []look, number uint32) incar
 		}
 	}
 	switch {
-	case unread || silent && !replicated:
+	case unreadable || unreachable && !replicated:
 		return ""
 	case replicated:
 		return incarnation.Replicated
@@ -143,20 +141,20 @@ func (s *Collector) kind(ctx context.Context, looks []look, number uint32) incar
 	return incarnation.Unreplicated
 }
 
-// spent returns the claims in a zone that are older than first and of which no zone has anything else left. That is known
-// only if every zone has answered.
-func spent(l look, all []look, first uint32) (claims []uint32) {
-	left := map[uint32]bool{}
+// unusedClaims returns a bucket's claims below first whose incarnations have no data in any bucket. It returns nil
+// unless all listings are complete.
+func unusedClaims(l listing, all []listing, first uint32) (claims []uint32) {
+	remaining := map[uint32]bool{}
 	for _, other := range all {
-		if other.err != nil || other.later {
+		if other.err != nil || other.skipped {
 			return nil
 		}
-		for _, m := range other.minutes {
-			left[m.Incarnation] = true
+		for _, w := range other.windows {
+			remaining[w.Incarnation] = true
 		}
 	}
 	for n := range l.claims {
-		if n < first && !left[n] {
+		if n < first && !remaining[n] {
 			claims = append(claims, n)
 		}
 	}

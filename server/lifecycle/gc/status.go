@@ -7,61 +7,60 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Status is how a Sweeper is.
+// Status is a snapshot of a Collector's health.
 type Status struct {
 	Retention time.Duration
-	// HaltErr is why nothing is deleted anywhere, nil if it is.
+	// HaltErr is non-nil while GC is halted in all buckets.
 	HaltErr error
-	// Zones has the archive last, if there is one.
+	// Zones lists the zonal buckets, followed by the archive if one is configured.
 	Zones   []ZoneStatus
 	Archive ArchiveStatus
 }
 
-// ArchiveStatus is how the archive is.
+// ArchiveStatus describes the archive backlog.
 type ArchiveStatus struct {
-	// PendingWindows is how many minutes of data it is to take that are only in the zones.
+	// PendingWindows is the number of windows waiting to be archived.
 	PendingWindows int
-	// Err is why it did not take some the last time.
+	// Err is the first error of the last archiving pass.
 	Err error
 }
 
-// ZoneStatus is how the sweeps of a zone went.
+// ZoneStatus holds the GC results for one bucket.
 type ZoneStatus struct {
 	Name string
-	// Deleted is how many objects were deleted since the start.
+	// Deleted counts the objects deleted since the daemon started.
 	Deleted uint64
-	// LastSuccess is when all that was due had been deleted last, zero if never.
+	// LastSuccess is the time of the last complete pass, or zero.
 	LastSuccess time.Time
-	// Err is what went wrong since.
+	// Err is the error of the last pass.
 	Err error
 }
 
-// Status returns how the sweeps went.
-func (s *Collector) Status() Status {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	st := Status{Retention: s.opts.Retention, HaltErr: s.problem, Archive: s.archive.status()}
-	for _, z := range s.zones {
+// Status returns the current status without I/O.
+func (c *Collector) Status() Status {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	st := Status{Retention: c.opts.Retention, HaltErr: c.haltErr, Archive: c.archive.status()}
+	for _, z := range c.zones {
 		st.Zones = append(st.Zones, z.Status())
 	}
 	return st
 }
 
-// Status returns how the sweeps of the zone went.
 func (z *zone) Status() ZoneStatus {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	return z.status
 }
 
-func (z *zone) deleted(n int) {
+func (z *zone) addDeleted(n int) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	z.status.Deleted += uint64(n)
 }
 
-// swept notes how a sweep ended, unless it was stopped.
-func (z *zone) swept(ctx context.Context, err error) {
+// recordPass records the result of a pass unless it was canceled.
+func (z *zone) recordPass(ctx context.Context, err error) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	if ctx.Err() != nil {
@@ -72,8 +71,7 @@ func (z *zone) swept(ctx context.Context, err error) {
 	}
 }
 
-// register registers the metrics.
-func (s *Collector) register(r prometheus.Registerer) {
+func (c *Collector) registerMetrics(r prometheus.Registerer) {
 	if r == nil {
 		return
 	}
@@ -81,15 +79,15 @@ func (s *Collector) register(r prometheus.Registerer) {
 		Name: "walbridge_gc_halted",
 		Help: "1 if GC is halted: a newer incarnation exists, or too few buckets are reachable to rule that out.",
 	}, func() float64 {
-		if s.Status().HaltErr != nil {
+		if c.Status().HaltErr != nil {
 			return 1
 		}
 		return 0
 	}), prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "walbridge_gc_archive_pending_windows",
 		Help: "One-minute time windows that are due but not archived yet.",
-	}, func() float64 { return float64(s.archive.status().PendingWindows) }))
-	for _, z := range s.zones {
+	}, func() float64 { return float64(c.archive.status().PendingWindows) }))
+	for _, z := range c.zones {
 		labels := prometheus.Labels{"zone": z.Name}
 		r.MustRegister(
 			prometheus.NewCounterFunc(prometheus.CounterOpts{

@@ -1,13 +1,9 @@
-// Package gc deletes what was stored once it has had its time. It goes by whole minutes, the directories that objects lie
-// in, and so needs to read none of them. With a minute go the objects that were opened ahead and never used, and those that
-// nobody was told of.
+// Package gc deletes objects whose retention has expired, and moves pinned RF=1 data to the archive.
 //
-//	decide.go  what may go or belongs into the archive, and why; pure
-//	look.go    what there is in the zones, and whose daemon this is
-//	zone.go    deletes in one zone
-//	archive.go has the archive take what stays for long
-//
-// It keeps no record: what a sweep could not delete is found by the next one.
+// GC operates on one-minute windows and deletes objects without reading them, including unused pre-warmed objects and
+// unacknowledged writes. Each pass lists the buckets, calls [Decide], and deletes from each bucket independently. It
+// persists no state and fails closed: data is retained whenever its kind, its pins or the daemon's right to delete is
+// unknown.
 package gc
 
 import (
@@ -26,93 +22,93 @@ import (
 	"github.com/walbridge/walbridge/server/incarnation"
 )
 
-// Interval is the time from one sweep to the next.
+// Interval is the time between GC passes.
 const Interval = time.Minute
 
-// Options say what a Sweeper sweeps. All are required, but for those that name a default.
+// Options configures a Collector. Fields without a default are required.
 type Options struct {
 	ClusterID string
 	BrokerID  int32
-	// Zones are the stores. Each is swept by itself, since followers' batches are in one of them only.
+	// Zones are collected independently, because relayed batches exist in only one bucket.
 	Zones []backends.Zone
-	// Archive gets what stays for longer than the retention. Default: there is none, and the zones keep it.
+	// Archive receives data that is pinned beyond Retention. By default such data stays in the zonal buckets.
 	Archive *Archive
-	// Quorum is how many zones have a daemon's claim of its incarnation.
+	// Quorum is the number of buckets required for an incarnation claim.
 	Quorum int
-	// Clock is what the daemon's objects are named by, and Own are its incarnations.
+	// Clock and Incarnations are those with which the running daemon names its objects.
 	Clock        incarnation.Clock
 	Incarnations map[uint32]incarnation.Kind
-	// Retention and OpenFor are as in Facts.
+	// Retention and MaxOpenTime are documented in State.
 	Retention, MaxOpenTime time.Duration
-	// Pins returns what the broker's agent has said, nil if it has said nothing.
+	// Pins returns the agent's retention pins, or nil if they are unknown.
 	Pins func() *RetentionPins
-	// Stays, if set, is called after each look at the zones, with the directories of data of single replicas that stays and to which no
-	// daemon writes any more, and with the zones that did not answer.
-	OnRetained func(minutes []string, away []bool)
-	// DeletesPerSecond bounds how fast a zone is asked to delete. Default 2000, some ten times what a busy broker stores.
+	// OnRetained, if set, is called in each pass of Run with the directories of the retained RF=1 windows that are
+	// closed to writes. unreachable is indexed like Zones.
+	OnRetained func(windows []string, unreachable []bool)
+	// DeletesPerSecond limits object deletions per bucket. Default 2000, about ten times a busy broker's write rate.
 	DeletesPerSecond float64
-	// Logger gets what goes wrong. Default: nothing is logged.
+	// Logger defaults to discarding all output.
 	Logger *slog.Logger
-	// Registerer gets the walbridge_gc_* metrics. Default: none.
+	// Registerer registers the walbridge_gc_* metrics. Default: none.
 	Registerer prometheus.Registerer
 }
 
-// Collector deletes what the daemons of one broker stored.
+// Collector garbage-collects the objects of one broker. It is safe for concurrent use.
 type Collector struct {
 	opts Options
-	// zones are those of the options, and the archive if there is one.
+	// zones is Options.Zones, followed by the archive if one is configured.
 	zones   []*zone
-	archive archiving
+	archive archiveState
 
-	planning sync.Mutex // held by Plan
-	// kinds and old are as in Facts.
-	kinds map[uint32]incarnation.Kind
-	old   map[uint32]time.Time
+	planMu        sync.Mutex // guards kinds and pastRetention; see State
+	kinds         map[uint32]incarnation.Kind
+	pastRetention map[uint32]time.Time
 
 	mu      sync.Mutex
-	problem error // why nothing is deleted
+	haltErr error
 }
 
-// New returns a Sweeper that works when Run is called.
+// New returns a Collector. Call Run to start it.
 func New(opts Options) *Collector {
 	opts.DeletesPerSecond = cmp.Or(opts.DeletesPerSecond, 2000)
 	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
-	s := &Collector{opts: opts, archive: archiving{stored: map[Window]bool{}, failed: map[Window]failure{}}, kinds: map[uint32]incarnation.Kind{}, old: map[uint32]time.Time{}}
-	maps.Copy(s.kinds, opts.Incarnations) // Their claims are so new that some stores do not know their lengths yet.
+	c := &Collector{opts: opts, archive: archiveState{archived: map[Window]bool{}, failed: map[Window]failure{}}, kinds: map[uint32]incarnation.Kind{}, pastRetention: map[uint32]time.Time{}}
+	maps.Copy(c.kinds, opts.Incarnations) // Some backends briefly list a new claim with length 0.
 	for _, z := range opts.Zones {
-		s.zones = append(s.zones, newZone(z, opts.DeletesPerSecond))
+		c.zones = append(c.zones, newZone(z, opts.DeletesPerSecond))
 	}
 	if opts.Archive != nil {
-		s.zones = append(s.zones, newZone(opts.Archive.Zone, opts.DeletesPerSecond))
+		c.zones = append(c.zones, newZone(opts.Archive.Zone, opts.DeletesPerSecond))
 	}
-	s.register(opts.Registerer)
-	return s
+	c.registerMetrics(opts.Registerer)
+	return c
 }
 
-// Run sweeps at once and then every Interval, until ctx ends. A zone that takes longer does not hold up the others.
-func (s *Collector) Run(ctx context.Context) {
-	var sweeping sync.WaitGroup
-	defer sweeping.Wait()
+// Run starts a pass immediately and then every Interval until ctx is canceled. A slow bucket does not delay deletes in
+// the others.
+func (c *Collector) Run(ctx context.Context) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
 	tick := time.NewTicker(Interval)
 	defer tick.Stop()
 	for n := 0; ; n++ {
-		plan, err := s.plan(ctx, n%archiveEvery == 0)
-		s.note(ctx, err)
-		if err == nil && s.opts.OnRetained != nil {
-			s.opts.OnRetained(s.stays(plan))
+		plan, err := c.plan(ctx, n%archiveEvery == 0)
+		c.setHaltError(ctx, err)
+		if err == nil && c.opts.OnRetained != nil {
+			c.opts.OnRetained(c.retainedWindows(plan))
 		}
-		for i, z := range s.zones {
-			if err == nil && !plan.zones[i].later && z.busy.TryLock() {
-				sweeping.Go(func() {
+		for i, z := range c.zones {
+			if err == nil && !plan.zones[i].skipped && z.busy.TryLock() {
+				wg.Go(func() {
 					defer z.busy.Unlock()
-					_ = s.sweep(ctx, z, plan.zones[i]) // The zone's status has it.
+					_ = c.collectBucket(ctx, z, plan.zones[i]) // Reported by Status.
 				})
 			}
 		}
-		if err == nil && s.archive.busy.TryLock() {
-			sweeping.Go(func() {
-				defer s.archive.busy.Unlock()
-				_ = s.fill(ctx, plan) // The archive's status has it.
+		if err == nil && c.archive.busy.TryLock() {
+			wg.Go(func() {
+				defer c.archive.busy.Unlock()
+				_ = c.archiveWindows(ctx, plan) // Reported by Status.
 			})
 		}
 		select {
@@ -123,132 +119,132 @@ func (s *Collector) Run(ctx context.Context) {
 	}
 }
 
-// stays returns what Options.Stays is called with.
-func (s *Collector) stays(plan *Plan) (minutes []string, away []bool) {
-	going := map[Window]bool{}
-	for _, z := range plan.zones[:len(s.opts.Zones)] {
-		away = append(away, z.err != nil)
-		for _, m := range z.minutes {
-			going[m] = true
+// retainedWindows returns the arguments of Options.OnRetained.
+func (c *Collector) retainedWindows(plan *Plan) (windows []string, unreachable []bool) {
+	deleting := map[Window]bool{}
+	for _, z := range plan.zones[:len(c.opts.Zones)] {
+		unreachable = append(unreachable, z.err != nil)
+		for _, w := range z.windows {
+			deleting[w] = true
 		}
 	}
-	now := s.opts.Clock.Now()
-	for _, v := range plan.Windows {
-		closed := v.end()
-		if s.opts.Incarnations[v.Incarnation] == "" { // Another process may still have been at it when this one started.
-			closed = s.opts.Clock.Started()
+	now := c.opts.Clock.Now()
+	for _, d := range plan.Windows {
+		closed := d.end()
+		if c.opts.Incarnations[d.Incarnation] == "" { // The previous daemon may have overlapped with this one.
+			closed = c.opts.Clock.Started()
 		}
-		if v.Kind == incarnation.Unreplicated && plan.inZones[v.Window] && !going[v.Window] && now.Sub(closed) >= s.opts.MaxOpenTime {
-			minutes = append(minutes, s.dir(v.Window))
+		if d.Kind == incarnation.Unreplicated && plan.inZones[d.Window] && !deleting[d.Window] && now.Sub(closed) >= c.opts.MaxOpenTime {
+			windows = append(windows, c.dir(d.Window))
 		}
 	}
-	return minutes, away
+	return windows, unreachable
 }
 
-// Collect sweeps once, and returns what it did when that is done.
-func (s *Collector) Collect(ctx context.Context) (*Plan, error) {
-	plan, err := s.Plan(ctx)
+// Collect runs one pass and returns the executed plan. The plan is nil only if planning failed.
+func (c *Collector) Collect(ctx context.Context) (*Plan, error) {
+	plan, err := c.Plan(ctx)
 	if err != nil {
 		return nil, err
 	}
-	errs := make([]error, len(s.zones))
-	var sweeping sync.WaitGroup
-	for i, z := range s.zones {
-		sweeping.Go(func() {
-			z.busy.Lock() // For sweepTimeout at most.
+	errs := make([]error, len(c.zones))
+	var wg sync.WaitGroup
+	for i, z := range c.zones {
+		wg.Go(func() {
+			z.busy.Lock() // Blocks for at most passTimeout.
 			defer z.busy.Unlock()
-			errs[i] = s.sweep(ctx, z, plan.zones[i])
+			errs[i] = c.collectBucket(ctx, z, plan.zones[i])
 		})
 	}
-	sweeping.Wait()
-	s.archive.busy.Lock()
-	defer s.archive.busy.Unlock()
-	return plan, errors.Join(append(errs, s.fill(ctx, plan))...)
+	wg.Wait()
+	c.archive.busy.Lock()
+	defer c.archive.busy.Unlock()
+	return plan, errors.Join(append(errs, c.archiveWindows(ctx, plan))...)
 }
 
-// note keeps why nothing can be deleted, and logs it when that begins and ends.
-func (s *Collector) note(ctx context.Context, err error) {
+// setHaltError records the result of planning and logs state changes.
+func (c *Collector) setHaltError(ctx context.Context, err error) {
 	if ctx.Err() != nil {
 		return
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if (err == nil) != (s.problem == nil) || errors.Is(err, ErrSuperseded) != errors.Is(s.problem, ErrSuperseded) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if (err == nil) != (c.haltErr == nil) || errors.Is(err, ErrSuperseded) != errors.Is(c.haltErr, ErrSuperseded) {
 		if err != nil {
-			s.opts.Logger.Warn("GC is halted; expired objects are not being deleted", "err", err)
+			c.opts.Logger.Warn("GC is halted; expired objects are not being deleted", "err", err)
 		} else {
-			s.opts.Logger.Info("GC resumed")
+			c.opts.Logger.Info("GC resumed")
 		}
 	}
-	s.problem = err
+	c.haltErr = err
 }
 
-// Plan says what may go of all that the zones hold.
+// Plan is the work of one GC pass.
 type Plan struct {
-	// Windows are in their order.
+	// Windows is sorted oldest first.
 	Windows []Decision
-	zones   []due
-	// archive are those that the zones have and the archive is to get.
+	zones   []bucketPlan
+	// archive is the set of windows to archive.
 	archive map[Window]bool
-	// inZones are those that a zone has, and not only the archive.
+	// inZones is the set of windows that exist in a zonal bucket.
 	inZones map[Window]bool
 }
 
-// due is what may go in one zone.
-type due struct {
-	minutes []Window
-	claims  []uint32 // of starts of which nothing else is left
-	err     error    // why the zone could not be looked at
-	later   bool     // it was not looked at now
+// bucketPlan lists the deletions in one bucket.
+type bucketPlan struct {
+	windows []Window
+	claims  []uint32 // incarnations without remaining data
+	err     error    // listing error
+	skipped bool     // not listed in this pass
 }
 
-// Plan looks at the zones and the archive, and decides. It fails if this daemon must not delete, or cannot know.
-func (s *Collector) Plan(ctx context.Context) (*Plan, error) { return s.plan(ctx, true) }
+// Plan lists all buckets and computes a pass without executing it. It fails if this daemon is or may be superseded.
+func (c *Collector) Plan(ctx context.Context) (*Plan, error) { return c.plan(ctx, true) }
 
-func (s *Collector) plan(ctx context.Context, archive bool) (*Plan, error) {
-	s.planning.Lock()
-	defer s.planning.Unlock()
-	looks, own := s.look(ctx, archive), slices.Collect(maps.Keys(s.opts.Incarnations))
-	zones := looks[:len(s.opts.Zones)]
-	if err := rightful(zones, own, s.opts.Quorum); err != nil {
+func (c *Collector) plan(ctx context.Context, archive bool) (*Plan, error) {
+	c.planMu.Lock()
+	defer c.planMu.Unlock()
+	listings, own := c.listBuckets(ctx, archive), slices.Collect(maps.Keys(c.opts.Incarnations))
+	zones := listings[:len(c.opts.Zones)]
+	if err := checkNotSuperseded(zones, own, c.opts.Quorum); err != nil {
 		return nil, err
 	}
-	minutes := map[Window]Decision{}
-	for _, l := range looks {
-		for _, m := range l.minutes {
-			minutes[m] = Decision{}
+	windows := map[Window]Decision{}
+	for _, l := range listings {
+		for _, w := range l.windows {
+			windows[w] = Decision{}
 		}
 	}
-	learning, cancel := context.WithTimeout(ctx, claimsTimeout)
+	claimsCtx, cancel := context.WithTimeout(ctx, claimsTimeout)
 	defer cancel()
-	s.learn(learning, zones, maps.Keys(minutes)) // The next time it goes on with what is left.
-	now := s.opts.Clock.Now()
-	plan := &Plan{zones: make([]due, len(looks)), archive: map[Window]bool{}, inZones: map[Window]bool{}, Windows: Decide(State{
-		Now: now, Started: s.opts.Clock.Started(), Incarnations: own, Retention: s.opts.Retention, MaxOpenTime: s.opts.MaxOpenTime,
-		Kinds: s.kinds, Pins: s.opts.Pins(), PastRetention: s.old,
-	}, slices.Collect(maps.Keys(minutes)))}
-	for _, v := range plan.Windows {
-		minutes[v.Window] = v
-		if v.PastRetention {
-			s.old[v.Incarnation] = v.Time
+	c.resolveKinds(claimsCtx, zones, maps.Keys(windows)) // After a timeout, the next pass continues.
+	now := c.opts.Clock.Now()
+	plan := &Plan{zones: make([]bucketPlan, len(listings)), archive: map[Window]bool{}, inZones: map[Window]bool{}, Windows: Decide(State{
+		Now: now, Started: c.opts.Clock.Started(), Incarnations: own, Retention: c.opts.Retention, MaxOpenTime: c.opts.MaxOpenTime,
+		Kinds: c.kinds, Pins: c.opts.Pins(), PastRetention: c.pastRetention,
+	}, slices.Collect(maps.Keys(windows)))}
+	for _, d := range plan.Windows {
+		windows[d.Window] = d
+		if d.PastRetention {
+			c.pastRetention[d.Incarnation] = d.Time
 		}
 	}
-	s.archive.forget(zones)
-	// What an earlier start asked for may land late, so its claim stays for a while.
-	settled := now.Sub(s.opts.Clock.Started()) > s.opts.Retention+s.opts.MaxOpenTime
-	for i, l := range looks {
-		plan.zones[i].err, plan.zones[i].later = l.err, l.later
-		for _, m := range l.minutes {
-			plan.inZones[m] = plan.inZones[m] || i < len(zones)
+	c.archive.prune(zones)
+	// Writes of an earlier incarnation may still be in flight, so keep its claim for one retention period.
+	settled := now.Sub(c.opts.Clock.Started()) > c.opts.Retention+c.opts.MaxOpenTime
+	for i, l := range listings {
+		plan.zones[i].err, plan.zones[i].skipped = l.err, l.skipped
+		for _, w := range l.windows {
+			plan.inZones[w] = plan.inZones[w] || i < len(zones)
 			switch {
-			case minutes[m].Expired || i < len(zones) && s.archive.has(m):
-				plan.zones[i].minutes = append(plan.zones[i].minutes, m)
-			case minutes[m].Archive && i < len(zones) && s.opts.Archive != nil:
-				plan.archive[m] = true
+			case windows[w].Expired || i < len(zones) && c.archive.isArchived(w):
+				plan.zones[i].windows = append(plan.zones[i].windows, w)
+			case windows[w].Archive && i < len(zones) && c.opts.Archive != nil:
+				plan.archive[w] = true
 			}
 		}
 		if settled {
-			plan.zones[i].claims = spent(l, looks, slices.Min(own))
+			plan.zones[i].claims = unusedClaims(l, listings, slices.Min(own))
 		}
 	}
 	return plan, nil

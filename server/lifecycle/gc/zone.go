@@ -18,69 +18,68 @@ import (
 )
 
 const (
-	// namesPerCall is what S3 deletes with one request.
-	namesPerCall = 1000
-	// calls is how many deletes run at once.
-	calls = 4
-	// sweepTimeout ends a sweep of one zone. The next one goes on with what is left.
-	sweepTimeout = 10 * time.Minute
+	// deleteBatchSize is the limit of S3's DeleteObjects.
+	deleteBatchSize   = 1000
+	deleteConcurrency = 4
+	// passTimeout bounds a pass in one bucket. The next pass continues the work.
+	passTimeout = 10 * time.Minute
 )
 
-// zone deletes in one store.
+// zone is the GC state of one bucket.
 type zone struct {
 	backends.Zone
-	busy  sync.Mutex // held while it is swept
-	most  rate.Limit
-	limit *rate.Limiter
+	busy    sync.Mutex // held during a pass
+	maxRate rate.Limit
+	limiter *rate.Limiter
 
 	mu     sync.Mutex
 	status ZoneStatus
 }
 
-func newZone(z backends.Zone, most float64) *zone {
+func newZone(z backends.Zone, maxRate float64) *zone {
 	return &zone{
-		Zone: z, most: rate.Limit(most), limit: rate.NewLimiter(rate.Limit(most), namesPerCall), status: ZoneStatus{Name: z.Name},
+		Zone: z, maxRate: rate.Limit(maxRate), limiter: rate.NewLimiter(rate.Limit(maxRate), deleteBatchSize), status: ZoneStatus{Name: z.Name},
 	}
 }
 
-// sweep deletes what is due. If the store throttles, it ends, and the next one asks for half as much.
-func (s *Collector) sweep(parent context.Context, z *zone, d due) error {
-	if d.err != nil {
-		z.swept(parent, d.err)
-		return d.err
+// collectBucket executes a bucket's plan. Throttling aborts the pass and halves the delete rate.
+func (c *Collector) collectBucket(parent context.Context, z *zone, plan bucketPlan) error {
+	if plan.err != nil {
+		z.recordPass(parent, plan.err)
+		return plan.err
 	}
-	ctx, cancel := context.WithTimeout(parent, sweepTimeout)
+	ctx, cancel := context.WithTimeout(parent, passTimeout)
 	defer cancel()
 	before := z.Status().Deleted
-	err := s.delete(ctx, z, d)
+	err := c.execute(ctx, z, plan)
 	if parent.Err() == nil && ctx.Err() != nil && z.Status().Deleted > before {
-		return nil // There is more to do than fits into one sweep.
+		return nil // The pass timed out but made progress.
 	}
 	if errors.Is(err, backends.ErrThrottled) {
-		z.limit.SetLimit(max(z.limit.Limit()/2, z.most/64))
+		z.limiter.SetLimit(max(z.limiter.Limit()/2, z.maxRate/64))
 	} else if err == nil {
-		z.limit.SetLimit(min(z.limit.Limit()*2, z.most))
+		z.limiter.SetLimit(min(z.limiter.Limit()*2, z.maxRate))
 	}
 	if err != nil {
 		err = fmt.Errorf("zone %s: %w", z.Name, err)
 	}
-	z.swept(parent, err)
+	z.recordPass(parent, err)
 	return err
 }
 
-func (s *Collector) dir(m Window) string {
-	return frame.WindowDir(s.opts.ClusterID, s.opts.BrokerID, m.Incarnation, m.Time)
+func (c *Collector) dir(w Window) string {
+	return frame.WindowDir(c.opts.ClusterID, c.opts.BrokerID, w.Incarnation, w.Time)
 }
 
-// delete deletes what is due, several minutes at a time. It goes on with others if one fails, unless the store throttles.
-func (s *Collector) delete(ctx context.Context, z *zone, d due) error {
+// execute deletes the planned windows concurrently, then the claims. It continues after errors other than throttling.
+func (c *Collector) execute(ctx context.Context, z *zone, plan bucketPlan) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	var running errgroup.Group
-	running.SetLimit(calls)
-	for _, m := range d.minutes {
+	running.SetLimit(deleteConcurrency)
+	for _, w := range plan.windows {
 		running.Go(func() error {
-			err := z.empty(ctx, s.dir(m))
+			err := z.deleteWindow(ctx, c.dir(w))
 			if errors.Is(err, backends.ErrThrottled) {
 				stop(err)
 			}
@@ -91,43 +90,43 @@ func (s *Collector) delete(ctx context.Context, z *zone, d due) error {
 	if cause := context.Cause(ctx); err != nil && cause != nil {
 		return cause
 	}
-	for some := range slices.Chunk(d.claims, namesPerCall) {
+	for batch := range slices.Chunk(plan.claims, deleteBatchSize) {
 		var claims []string
-		for _, n := range some {
-			claims = append(claims, incarnation.ClaimName(s.opts.ClusterID, s.opts.BrokerID, n))
+		for _, n := range batch {
+			claims = append(claims, incarnation.ClaimName(c.opts.ClusterID, c.opts.BrokerID, n))
 		}
-		err = errors.Join(err, z.remove(ctx, claims))
+		err = errors.Join(err, z.deleteBatch(ctx, claims))
 	}
 	return err
 }
 
-// empty deletes the objects of a directory, and leaves alone what no daemon made.
-func (z *zone) empty(ctx context.Context, dir string) error {
-	names := make([]string, 0, namesPerCall)
+// deleteWindow deletes the data objects in a directory. Foreign objects are kept.
+func (z *zone) deleteWindow(ctx context.Context, dir string) error {
+	names := make([]string, 0, deleteBatchSize)
 	for o, err := range catalog.Objects(ctx, z.Bucket, dir) {
 		if err != nil {
 			return err
 		}
 		names = append(names, o.Name)
-		if len(names) == namesPerCall {
-			if err := z.remove(ctx, names); err != nil {
+		if len(names) == deleteBatchSize {
+			if err := z.deleteBatch(ctx, names); err != nil {
 				return err
 			}
 			names = names[:0]
 		}
 	}
-	return z.remove(ctx, names)
+	return z.deleteBatch(ctx, names)
 }
 
-// remove deletes objects, namesPerCall at most.
-func (z *zone) remove(ctx context.Context, names []string) error {
+// deleteBatch deletes up to deleteBatchSize objects.
+func (z *zone) deleteBatch(ctx context.Context, names []string) error {
 	if len(names) == 0 {
 		return nil
 	}
-	if err := z.limit.WaitN(ctx, len(names)); err != nil {
+	if err := z.limiter.WaitN(ctx, len(names)); err != nil {
 		return err
 	}
 	deleted, err := z.Bucket.Delete(ctx, names)
-	z.deleted(len(deleted))
+	z.addDeleted(len(deleted))
 	return err
 }

@@ -8,66 +8,66 @@ import (
 	"github.com/walbridge/walbridge/server/frame"
 )
 
-// listing has the length of each object of a minute in one zone.
+// listing maps a window's objects in one bucket to their lengths.
 type listing map[string]int64
 
-// lack is an object that a zone does not have, or only the beginning of it.
-type lack struct {
+// copyTask describes an object that is missing or truncated in a bucket.
+type copyTask struct {
 	zone int
-	// object is copied under the name as. A name that the zone has is never written again, so then it is another one.
-	object, as string
-	length     int64
+	// target differs from object if the bucket already has that name, because objects are never overwritten.
+	object, target string
+	length         int64
 }
 
-// lacks returns what each zone is to get so that it has all that any zone has, and adds it to the listings. Lengths must be
-// those of whole frames. An object and its copies under other names are one: a zone needs any of them, in full.
-func lacks(zones []listing) (all []lack) {
+// planCopies returns the copies that make all buckets complete, and adds them to the listings. Lengths must end on
+// frame boundaries. An object and its aliases are equivalent: a bucket needs one of them at full length.
+func planCopies(zones []listing) (tasks []copyTask) {
 	longest := listing{}
 	for _, z := range zones {
 		for object, length := range z {
 			longest[object] = max(longest[object], length)
 		}
 	}
-	copies := map[string]bool{}
+	aliases := map[string]bool{}
 	for object := range longest {
-		if _, there := longest[next(object)]; there {
-			copies[next(object)] = true
+		if _, ok := longest[nextAlias(object)]; ok {
+			aliases[nextAlias(object)] = true
 		}
 	}
 	for _, object := range slices.Sorted(maps.Keys(longest)) {
-		if copies[object] {
+		if aliases[object] {
 			continue
 		}
 		names := []string{object}
-		for as := next(object); copies[as]; as = next(as) {
-			names = append(names, as)
+		for target := nextAlias(object); aliases[target]; target = nextAlias(target) {
+			names = append(names, target)
 		}
 		from := slices.MaxFunc(names, func(a, b string) int { return cmp.Compare(longest[a], longest[b]) })
 		length := longest[from]
 		if length == 0 {
-			continue // It was opened ahead and never used.
+			continue // An unused pre-warmed object.
 		}
 		for i, z := range zones {
-			if slices.ContainsFunc(names, func(as string) bool { return z[as] == length }) {
+			if slices.ContainsFunc(names, func(target string) bool { return z[target] == length }) {
 				continue
 			}
-			as := object
-			for _, taken := z[as]; taken; _, taken = z[as] {
-				as = next(as)
+			target := object
+			for _, taken := z[target]; taken; _, taken = z[target] {
+				target = nextAlias(target)
 			}
-			all = append(all, lack{i, from, as, length})
-			z[as] = length
+			tasks = append(tasks, copyTask{i, from, target, length})
+			z[target] = length
 		}
 	}
-	return all
+	return tasks
 }
 
-// next returns the name under which an object is copied if its own is taken: it is the same after each restart. It is in the same
-// minute, and as unlikely as any other to be in use.
-func next(object string) string {
+// nextAlias returns the name to use if an object's name is taken. It is deterministic, lies in the same window, and is
+// no more likely to collide than a random name.
+func nextAlias(object string) string {
 	cluster, id, err := frame.ParseName(object)
 	if err != nil {
-		panic(err) // Nothing else is listed.
+		panic(err) // Listings contain only valid names.
 	}
 	for i := len(id.ULID) - 1; i >= 6; i-- { // The first six bytes are the time.
 		if id.ULID[i]++; id.ULID[i] != 0 {

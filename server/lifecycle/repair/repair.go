@@ -1,11 +1,8 @@
-// Package repair brings each zone what it lacks of single replicas: frames that were stored while it was away, or that it has
-// lost.
+// Package repair re-replicates RF=1 objects that are missing from a bucket, for example after an outage. It also
+// samples stored frames to detect corruption.
 //
-//	lacks.go  what each zone is to get, given what all of them list; pure
-//	sample.go reads stored objects back, a few at a time, for ever
-//
-// It keeps no record. What the zones list says what is missing, and a copy that was interrupted is made again. It deletes only its own
-// unfinished copies, so a kill at any moment costs nothing but time.
+// Repair derives its work from listings, persists no state, and deletes only its own incomplete copies, so it can be
+// interrupted at any point.
 package repair
 
 import (
@@ -29,63 +26,62 @@ import (
 )
 
 const (
-	// bytesPerSecond bounds what is copied, and burst how much of that at once: the longest frame is waited for in parts.
+	// The rate limit for copies. Frames larger than burst acquire tokens in several steps.
 	bytesPerSecond, burst = 16 << 20, 16 << 20
-	// minutesPerSecond bounds how fast minutes are listed. After a restart all are looked at once.
-	minutesPerSecond = 10
+	// windowsPerSecond limits listings. After a restart, every window is listed once.
+	windowsPerSecond = 10
 )
 
-// Options configure a Repairer. All but the last two are required.
+// Options configures a Repairer. Zones and Logger are required.
 type Options struct {
 	Zones []backends.Zone
-	// Quorum is how many zones must have what is acknowledged; 0 is a majority.
+	// Quorum is the write quorum; 0 means a majority.
 	Quorum     int
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
 }
 
-// Repairer copies what zones lack from the others.
+// Repairer copies missing objects between buckets. It is safe for concurrent use.
 type Repairer struct {
 	logger *slog.Logger
 	names  []string
-	// all are the zones together, and each has one of them.
-	all         *quorum.Bucket
-	each        []*quorum.Bucket
-	bytes, list *rate.Limiter
-	plans       chan Plan
-	// damaged and failed are for Run's goroutine. What is damaged is kept by directory.
+	// all reads from any bucket; buckets accesses them individually.
+	all                      *quorum.Bucket
+	buckets                  []*quorum.Bucket
+	copyLimiter, listLimiter *rate.Limiter
+	plans                    chan Plan
+	// damaged, keyed by window, and lastErr are used only by Run's goroutine.
 	damaged map[string][]damage
-	failed  error // why something could not be copied the last time
+	lastErr error
 
 	copied, sampled *prometheus.CounterVec
 
 	mu sync.Mutex
-	// minutes are those of the last plan that were looked at.
-	minutes map[string]*minute
+	// windows holds the windows of the last plan that have been listed.
+	windows map[string]*windowState
 }
 
-// Plan is what is to be repaired now.
+// Plan is the input of a repair pass.
 type Plan struct {
-	// Windows are the directories of data of single replicas that stays, and to which no daemon writes any more.
+	// Windows lists the directories of retained RF=1 data that are closed to writes.
 	Windows []string
-	// Unreachable says which zones do not answer now.
+	// Unreachable is indexed like Options.Zones.
 	Unreachable []bool
 }
 
-// minute is what is known of a directory.
-type minute struct {
-	// missing counts the objects that each zone lacks. One that was away may lack all.
+type windowState struct {
+	// missing counts the missing objects per bucket. An unreachable bucket counts as empty.
 	missing []int
-	// done says that nothing can be done before other zones are away than these.
-	done bool
-	away []bool
+	// done means that no progress is possible until the set of unreachable buckets changes.
+	done        bool
+	unreachable []bool
 }
 
 // New returns a Repairer. Run starts it.
 func New(opts Options) (*Repairer, error) {
 	r := &Repairer{
-		logger: opts.Logger, minutes: map[string]*minute{}, damaged: map[string][]damage{}, plans: make(chan Plan, 1),
-		bytes: rate.NewLimiter(bytesPerSecond, burst), list: rate.NewLimiter(minutesPerSecond, 1),
+		logger: opts.Logger, windows: map[string]*windowState{}, damaged: map[string][]damage{}, plans: make(chan Plan, 1),
+		copyLimiter: rate.NewLimiter(bytesPerSecond, burst), listLimiter: rate.NewLimiter(windowsPerSecond, 1),
 	}
 	relaxed := quorum.Relaxed
 	relaxed.Quorum = opts.Quorum
@@ -99,13 +95,13 @@ func New(opts Options) (*Repairer, error) {
 		if err != nil {
 			return nil, err
 		}
-		r.names, r.each = append(r.names, z.Name), append(r.each, one)
+		r.names, r.buckets = append(r.names, z.Name), append(r.buckets, one)
 	}
-	r.register(opts.Registerer)
+	r.registerMetrics(opts.Registerer)
 	return r, nil
 }
 
-// Submit tells the Repairer what to look at next. It replaces a plan that Run has not begun, and never waits.
+// Submit queues a plan without blocking, replacing one that has not started.
 func (r *Repairer) Submit(p Plan) {
 	select {
 	case <-r.plans:
@@ -113,166 +109,165 @@ func (r *Repairer) Submit(p Plan) {
 	}
 	select {
 	case r.plans <- p:
-	default: // Somebody else's is as new.
+	default: // A concurrent call queued an equally recent plan.
 	}
 }
 
-// Run carries out plans until ctx ends.
+// Run executes submitted plans until ctx is canceled. Call it once.
 func (r *Repairer) Run(ctx context.Context) {
 	for {
 		select {
 		case p := <-r.plans:
-			r.forget(p.Windows)
+			r.prune(p.Windows)
 			r.sample(ctx, p)
-			r.note(ctx, r.carryOut(ctx, p))
+			r.logStateChange(ctx, r.runPass(ctx, p))
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// errNotTaken means that a zone does not take a copy: it may be full, or read-only.
-var errNotTaken = errors.New("bucket rejected the write")
+// errWriteRejected indicates that the target bucket failed a write. It may be full or read-only.
+var errWriteRejected = errors.New("bucket rejected the write")
 
-// carryOut looks at all minutes, unless a zone cannot be read. The next plan says whether that one is away. A zone that takes no copies
-// gets no more of them until then.
-func (r *Repairer) carryOut(ctx context.Context, p Plan) (failed error) {
-	full := make([]bool, len(r.each))
+// runPass repairs the windows, newest first. A read failure aborts the pass; a write failure only excludes that bucket.
+func (r *Repairer) runPass(ctx context.Context, p Plan) (firstErr error) {
+	unwritable := make([]bool, len(r.buckets))
 	for _, dir := range slices.Backward(p.Windows) {
-		err := r.repair(ctx, dir, p.Unreachable, full)
-		if failed == nil {
-			failed = err
+		err := r.repairWindow(ctx, dir, p.Unreachable, unwritable)
+		if firstErr == nil {
+			firstErr = err
 		}
-		if err != nil && !errors.Is(err, backends.ErrChecksum) && !errors.Is(err, errNotTaken) {
+		if err != nil && !errors.Is(err, backends.ErrChecksum) && !errors.Is(err, errWriteRejected) {
 			break
 		}
 	}
-	return failed
+	return firstErr
 }
 
-// note logs when copying begins to fail, and when it works again.
-func (r *Repairer) note(ctx context.Context, err error) {
-	if ctx.Err() != nil || (err == nil) == (r.failed == nil) {
+// logStateChange logs when repair starts failing and when it recovers.
+func (r *Repairer) logStateChange(ctx context.Context, err error) {
+	if ctx.Err() != nil || (err == nil) == (r.lastErr == nil) {
 		return
 	}
-	if r.failed = err; err != nil {
+	if r.lastErr = err; err != nil {
 		r.logger.Warn("repair failed; some RF=1 objects remain under-replicated", "err", err)
 	} else {
 		r.logger.Info("repair resumed")
 	}
 }
 
-// forget drops minutes that have gone.
-func (r *Repairer) forget(left []string) {
+// prune drops the state of windows that are no longer retained.
+func (r *Repairer) prune(retained []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	minutes := make(map[string]*minute, len(left))
-	for _, dir := range left {
-		if m := r.minutes[dir]; m != nil {
-			minutes[dir] = m
+	windows := make(map[string]*windowState, len(retained))
+	for _, dir := range retained {
+		if state := r.windows[dir]; state != nil {
+			windows[dir] = state
 		}
 	}
-	r.minutes = minutes
-	maps.DeleteFunc(r.damaged, func(dir string, _ []damage) bool { return !slices.Contains(left, dir) })
+	r.windows = windows
+	maps.DeleteFunc(r.damaged, func(dir string, _ []damage) bool { return !slices.Contains(retained, dir) })
 }
 
-// repair looks at a minute, unless that can bring nothing new. Zones that are full take no copies, but others get what they have; it adds
-// those that it finds. What is corrupt in all zones stays as it is.
-func (r *Repairer) repair(ctx context.Context, dir string, away, full []bool) (failed error) {
+// repairWindow repairs one window, unless it is unchanged since the last pass. Buckets that reject a write are added to
+// unwritable and then serve only as sources. Data that is corrupt in all buckets is left as is.
+func (r *Repairer) repairWindow(ctx context.Context, dir string, unreachable, unwritable []bool) (firstErr error) {
 	r.mu.Lock()
-	before := r.minutes[dir]
+	before := r.windows[dir]
 	r.mu.Unlock()
-	if before != nil && before.done && (!slices.Contains(before.away, true) || slices.Equal(before.away, away)) {
+	if before != nil && before.done && (!slices.Contains(before.unreachable, true) || slices.Equal(before.unreachable, unreachable)) {
 		return nil
 	}
-	if err := r.list.Wait(ctx); err != nil {
+	if err := r.listLimiter.Wait(ctx); err != nil {
 		return err
 	}
-	zones, err := r.look(ctx, dir, away)
+	zones, err := r.listWindow(ctx, dir, unreachable)
 	if err != nil {
 		return err
 	}
-	all, m := lacks(zones), &minute{missing: make([]int, len(zones)), away: away}
-	for _, l := range all {
-		m.missing[l.zone]++
+	tasks, state := planCopies(zones), &windowState{missing: make([]int, len(zones)), unreachable: unreachable}
+	for _, task := range tasks {
+		state.missing[task.zone]++
 	}
 	r.mu.Lock()
-	r.minutes[dir] = m
+	r.windows[dir] = state
 	r.mu.Unlock()
 	done := true
-	for _, l := range all {
-		if away[l.zone] {
+	for _, task := range tasks {
+		if unreachable[task.zone] {
 			continue
 		}
-		if full[l.zone] {
+		if unwritable[task.zone] {
 			done = false
 			continue
 		}
-		err := r.copy(ctx, l)
+		err := r.copyObject(ctx, task)
 		if err == nil {
 			r.mu.Lock()
-			m.missing[l.zone]--
+			state.missing[task.zone]--
 			r.mu.Unlock()
 			continue
 		}
-		err = fmt.Errorf("copy %s to zone %s: %w", l.object, r.names[l.zone], err)
+		err = fmt.Errorf("copy %s to zone %s: %w", task.object, r.names[task.zone], err)
 		switch {
-		case errors.Is(err, errNotTaken):
-			full[l.zone], done = true, false
+		case errors.Is(err, errWriteRejected):
+			unwritable[task.zone], done = true, false
 		case !errors.Is(err, backends.ErrChecksum):
 			return err
 		}
-		if failed == nil {
-			failed = err
+		if firstErr == nil {
+			firstErr = err
 		}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	m.done = done
-	return failed
+	state.done = done
+	return firstErr
 }
 
-// look lists a minute in all zones. One that is away has nothing.
-func (r *Repairer) look(ctx context.Context, dir string, away []bool) ([]listing, error) {
-	zones, lengths := make([]listing, len(r.each)), map[string]int64{}
+// listWindow lists a window in each bucket. Unreachable buckets get an empty listing.
+func (r *Repairer) listWindow(ctx context.Context, dir string, unreachable []bool) ([]listing, error) {
+	zones, lengths := make([]listing, len(r.buckets)), map[string]int64{}
 	differ := map[string]bool{}
-	for i, zone := range r.each {
+	for i, zone := range r.buckets {
 		zones[i] = listing{}
-		if away[i] {
+		if unreachable[i] {
 			continue
 		}
 		for o, err := range catalog.Objects(ctx, zone, dir) {
 			if err != nil {
 				return nil, err
 			}
-			if length, there := lengths[o.Name]; there && length != o.Size {
+			if length, ok := lengths[o.Name]; ok && length != o.Size {
 				differ[o.Name] = true
 			}
 			zones[i][o.Name], lengths[o.Name] = o.Size, o.Size
 		}
 	}
-	// Stores may list an old length, and a zone that failed may have a part of a frame.
+	// A listed length may be stale or include a torn frame.
 	for object := range differ {
 		for i, zone := range zones {
-			if length, there := zone[object]; there {
-				whole, err := frames(ctx, r.each[i], backends.Object{Name: object, Size: length})
+			if length, ok := zone[object]; ok {
+				valid, err := validLength(ctx, r.buckets[i], backends.Object{Name: object, Size: length})
 				if err != nil {
 					return nil, err
 				}
-				zone[object] = whole
+				zone[object] = valid
 			}
 		}
 	}
 	for _, d := range r.damaged[dir] {
-		if length, there := zones[d.zone][d.object]; there {
+		if length, ok := zones[d.zone][d.object]; ok {
 			zones[d.zone][d.object] = min(length, d.length)
 		}
 	}
 	return zones, nil
 }
 
-// frames returns how long an object is up to the end of its last good frame.
-func frames(ctx context.Context, zone *quorum.Bucket, o backends.Object) (length int64, err error) {
+// validLength returns the end position of an object's last intact frame.
+func validLength(ctx context.Context, zone *quorum.Bucket, o backends.Object) (length int64, err error) {
 	for f, err := range catalog.Frames(ctx, zone, o, frame.IndexOnly) {
 		if errors.Is(err, backends.ErrChecksum) || errors.Is(err, backends.ErrNotFound) {
 			break
@@ -285,54 +280,53 @@ func frames(ctx context.Context, zone *quorum.Bucket, o backends.Object) (length
 	return length, nil
 }
 
-// copy copies an object frame by frame from any zones that have them. If it fails, it leaves nothing, since the next attempt would need
-// another name; but frames before a corrupt one are worth a name.
-func (r *Repairer) copy(ctx context.Context, l lack) (err error) {
-	zone := r.each[l.zone]
-	w, err := zone.Create(ctx, l.as)
+// copyObject copies an object frame by frame. It deletes a failed copy so that the retry can reuse the name, except
+// that intact frames before a corrupt one are kept under the original name.
+func (r *Repairer) copyObject(ctx context.Context, task copyTask) (err error) {
+	zone := r.buckets[task.zone]
+	w, err := zone.Create(ctx, task.target)
 	if err != nil {
-		return fmt.Errorf("%w: %w", errNotTaken, err)
+		return fmt.Errorf("%w: %w", errWriteRejected, err)
 	}
 	defer func() {
-		if err = errors.Join(err, w.Close(context.WithoutCancel(ctx))); err == nil || errors.Is(err, backends.ErrChecksum) && l.as == l.object {
+		if err = errors.Join(err, w.Close(context.WithoutCancel(ctx))); err == nil || errors.Is(err, backends.ErrChecksum) && task.target == task.object {
 			return
 		}
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second) // What is left costs no more than a name.
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second) // Best-effort cleanup.
 		defer cancel()
-		_, _ = zone.Delete(ctx, []string{l.as})
+		_, _ = zone.Delete(ctx, []string{task.target})
 	}()
-	for f, err := range catalog.Frames(ctx, r.all, backends.Object{Name: l.object, Size: l.length}, frame.Whole) {
+	for f, err := range catalog.Frames(ctx, r.all, backends.Object{Name: task.object, Size: task.length}, frame.Whole) {
 		if err != nil {
 			return err
 		}
 		for left := f.Size(); left > 0; left -= burst {
-			if err := r.bytes.WaitN(ctx, int(min(left, burst))); err != nil {
+			if err := r.copyLimiter.WaitN(ctx, int(min(left, burst))); err != nil {
 				return err
 			}
 		}
 		if err := w.Append(ctx, f.Bytes, f.CRC32C); err != nil {
-			return fmt.Errorf("%w: %w", errNotTaken, err)
+			return fmt.Errorf("%w: %w", errWriteRejected, err)
 		}
-		r.copied.WithLabelValues(r.names[l.zone]).Add(float64(f.Size()))
+		r.copied.WithLabelValues(r.names[task.zone]).Add(float64(f.Size()))
 	}
 	return nil
 }
 
-// Missing returns how many objects with data of single replicas each zone lacks. One that is away may lack all that were stored
-// since.
+// Missing returns the number of missing RF=1 objects by zone name. For an unreachable bucket it is an upper bound.
 func (r *Repairer) Missing() map[string]int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	missing := map[string]int{}
-	for _, m := range r.minutes {
-		for i, n := range m.missing {
+	for _, state := range r.windows {
+		for i, n := range state.missing {
 			missing[r.names[i]] += n
 		}
 	}
 	return missing
 }
 
-func (r *Repairer) register(registerer prometheus.Registerer) {
+func (r *Repairer) registerMetrics(registerer prometheus.Registerer) {
 	auto := promauto.With(registerer)
 	r.copied = auto.NewCounterVec(prometheus.CounterOpts{
 		Name: "walbridge_repair_copied_bytes_total", Help: "Bytes of RF=1 data re-replicated to the bucket.",

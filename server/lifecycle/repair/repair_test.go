@@ -13,6 +13,7 @@ import (
 
 	"github.com/oklog/ulid/v2"
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
@@ -24,105 +25,94 @@ import (
 
 const cluster, broker, incarnation = "cluster", 1, 7
 
-// rig is three zones and the frames that were stored in them, which have their numbers as content.
-type rig struct {
-	t      *testing.T
-	random *rand.Rand
-	stores []*mem.Bucket
-	plans  []*faulty.Plan
-	// frames and objects are how many there are.
+// fixture has three buckets with numbered frames.
+type fixture struct {
+	t               *testing.T
+	random          *rand.Rand
+	stores          []*mem.Bucket
+	plans           []*faulty.Plan
 	frames, objects int
 	dirs            []string
 	log             bytes.Buffer
 }
 
-func newRig(t *testing.T, seed uint64, opts mem.Options) *rig {
-	r := &rig{t: t, random: rand.New(rand.NewPCG(seed, 0))}
+func newFixture(t *testing.T, seed uint64, opts mem.Options) *fixture {
+	fx := &fixture{t: t, random: rand.New(rand.NewPCG(seed, 0))}
 	for i := range 3 {
-		r.stores, r.plans = append(r.stores, mem.New(opts)), append(r.plans, faulty.NewPlan(seed+uint64(i)))
+		fx.stores, fx.plans = append(fx.stores, mem.New(opts)), append(fx.plans, faulty.NewPlan(seed+uint64(i)))
 	}
-	return r
+	return fx
 }
 
-func (r *rig) frame() *frame.Frame {
-	id, content := bytes.Repeat([]byte{1}, 16), fmt.Appendf(nil, "frame %d", r.frames)
-	r.frames++
+func (fx *fixture) frame() *frame.Frame {
+	id, content := bytes.Repeat([]byte{1}, 16), fmt.Appendf(nil, "frame %d", fx.frames)
+	fx.frames++
 	f, err := frame.Encode(frame.Identity{ClusterID: cluster, BrokerID: broker, Incarnation: incarnation}, []frame.Section{{
 		Entry:  &framev1.Entry{TopicId: id, Topic: "t", SegmentId: id, Length: uint32(len(content)), Crc32C: backends.Checksum(content)},
 		Chunks: [][]byte{content},
 	}})
-	if err != nil {
-		r.t.Fatal(err)
-	}
+	require.NoError(fx.t, err)
 	return f
 }
 
-// put stores an object of some frames, of which each zone has the first few.
-func (r *rig) put(minute int, has ...int) string {
+// put stores an object. frameCounts gives the length of each bucket's replica in frames; -1 omits the replica.
+func (fx *fixture) put(minute int, frameCounts ...int) string {
 	id := frame.ObjectID{Broker: broker, Incarnation: incarnation}
 	opened := time.Date(2026, 12, 17, 12, minute, 0, 0, time.UTC)
-	id.ULID = ulid.MustNew(ulid.Timestamp(opened), rand.NewChaCha8([32]byte{byte(r.objects)}))
-	r.objects++
+	id.ULID = ulid.MustNew(ulid.Timestamp(opened), rand.NewChaCha8([32]byte{byte(fx.objects)}))
+	fx.objects++
 	name := id.Name(cluster)
-	if dir := frame.WindowDir(cluster, broker, incarnation, opened); !slices.Contains(r.dirs, dir) {
-		r.dirs = append(r.dirs, dir)
+	if dir := frame.WindowDir(cluster, broker, incarnation, opened); !slices.Contains(fx.dirs, dir) {
+		fx.dirs = append(fx.dirs, dir)
 	}
 	var frames []*frame.Frame
-	for range slices.Max(has) {
-		frames = append(frames, r.frame())
+	for range slices.Max(frameCounts) {
+		frames = append(frames, fx.frame())
 	}
-	for i, n := range has {
+	for i, n := range frameCounts {
 		if n < 0 {
-			continue // It does not even have the name.
+			continue
 		}
-		w, err := r.stores[i].Create(r.t.Context(), name)
+		w, err := fx.stores[i].Create(fx.t.Context(), name)
 		for _, f := range frames[:n] {
 			if err == nil {
-				err = w.Append(r.t.Context(), f.Bytes, f.CRC32C)
+				err = w.Append(fx.t.Context(), f.Bytes, f.CRC32C)
 			}
 		}
-		if err != nil {
-			r.t.Fatal(err)
-		}
+		require.NoError(fx.t, err)
 	}
 	return name
 }
 
-func (r *rig) start() *Repairer {
+func (fx *fixture) start() *Repairer {
 	var zones []backends.Zone
-	for i, s := range r.stores {
-		zones = append(zones, backends.Zone{Name: string(rune('a' + i)), Bucket: faulty.Wrap(s, r.plans[i])})
+	for i, s := range fx.stores {
+		zones = append(zones, backends.Zone{Name: string(rune('a' + i)), Bucket: faulty.Wrap(s, fx.plans[i])})
 	}
 	repairer, err := New(Options{
-		Zones: zones, Logger: slog.New(slog.NewTextHandler(&r.log, nil)), Registerer: prometheus.NewRegistry(),
+		Zones: zones, Logger: slog.New(slog.NewTextHandler(&fx.log, nil)), Registerer: prometheus.NewRegistry(),
 	})
-	if err != nil {
-		r.t.Fatal(err)
-	}
+	require.NoError(fx.t, err)
 	return repairer
 }
 
-// run has a Repairer carry out a plan, until it is killed after some time.
-func (r *rig) run(repairer *Repairer, limit time.Duration, away ...bool) {
-	ctx, kill := context.WithTimeout(r.t.Context(), limit)
+// run executes a plan and cancels the Repairer after limit.
+func (fx *fixture) run(repairer *Repairer, limit time.Duration, unreachable ...bool) {
+	ctx, kill := context.WithTimeout(fx.t.Context(), limit)
 	defer kill()
-	repairer.Submit(Plan{Windows: r.dirs, Unreachable: away})
+	repairer.Submit(Plan{Windows: fx.dirs, Unreachable: unreachable})
 	repairer.Run(ctx)
-	time.Sleep(time.Minute) // What it began goes on until its timeout.
+	time.Sleep(time.Minute) // Let abandoned operations time out.
 }
 
-// missing counts the frames that a zone alone does not have.
-func (r *rig) missing(zone int) int {
+// missing counts the frames that are not readable from one bucket.
+func (fx *fixture) missing(zone int) int {
 	found := map[string]bool{}
-	for _, dir := range r.dirs {
-		for o, err := range r.stores[zone].List(r.t.Context(), dir) {
-			if err != nil {
-				r.t.Fatal(err)
-			}
+	for _, dir := range fx.dirs {
+		for o, err := range fx.stores[zone].List(fx.t.Context(), dir) {
+			require.NoError(fx.t, err)
 			content := make([]byte, o.Size)
-			if err := r.stores[zone].ReadAt(r.t.Context(), o.Name, content, 0); err != nil {
-				r.t.Fatal(err)
-			}
+			require.NoError(fx.t, fx.stores[zone].ReadAt(fx.t.Context(), o.Name, content, 0))
 			read := func(p []byte, off int64, _ func([]byte) error) error {
 				if off+int64(len(p)) > o.Size {
 					return backends.ErrRange
@@ -137,45 +127,44 @@ func (r *rig) missing(zone int) int {
 			}
 		}
 	}
-	return r.frames - len(found)
+	return fx.frames - len(found)
 }
 
-// Whatever the zones lack, and however often the Repairer is killed and zones fail meanwhile, in the end every zone has
-// everything.
-func TestEveryZoneGetsEverything(t *testing.T) {
+// Despite interruptions and bucket failures, every bucket must eventually have every frame.
+func TestRepairConverges(t *testing.T) {
 	for seed := range uint64(sim.Size(15, 60)) {
 		synctest.Test(t, func(t *testing.T) {
-			r := newRig(t, seed, mem.Options{})
+			fx := newFixture(t, seed, mem.Options{})
 			for range 12 {
-				most := r.random.IntN(4)
-				has := []int{most, r.random.IntN(most+2) - 1, r.random.IntN(most+2) - 1}
-				r.random.Shuffle(3, func(i, j int) { has[i], has[j] = has[j], has[i] })
-				r.put(r.random.IntN(4), has...)
+				limit := fx.random.IntN(4)
+				frameCounts := []int{limit, fx.random.IntN(limit+2) - 1, fx.random.IntN(limit+2) - 1}
+				fx.random.Shuffle(3, func(i, j int) { frameCounts[i], frameCounts[j] = frameCounts[j], frameCounts[i] })
+				fx.put(fx.random.IntN(4), frameCounts...)
 			}
 			for range 4 {
-				r.plans[r.random.IntN(3)].Set(faulty.Faults{Fail: 0.1, LostAck: 0.1, Latency: faulty.Constant(20 * time.Millisecond)})
-				away := []bool{false, false, false}
-				away[r.random.IntN(3)] = r.random.IntN(2) == 0
-				r.run(r.start(), time.Duration(r.random.IntN(1500))*time.Millisecond, away...)
+				fx.plans[fx.random.IntN(3)].Set(faulty.Faults{Fail: 0.1, LostAck: 0.1, Latency: faulty.Constant(20 * time.Millisecond)})
+				unreachable := []bool{false, false, false}
+				unreachable[fx.random.IntN(3)] = fx.random.IntN(2) == 0
+				fx.run(fx.start(), time.Duration(fx.random.IntN(1500))*time.Millisecond, unreachable...)
 			}
-			for _, p := range r.plans {
+			for _, p := range fx.plans {
 				p.Recover()
 				p.Set(faulty.Faults{})
 			}
-			repairer := r.start()
-			r.run(repairer, time.Hour, false, false, false)
-			for zone := range r.stores {
-				if n := r.missing(zone); n > 0 {
-					t.Errorf("seed %d: zone %d lacks %d of %d frames", seed, zone, n, r.frames)
+			repairer := fx.start()
+			fx.run(repairer, time.Hour, false, false, false)
+			for zone := range fx.stores {
+				if n := fx.missing(zone); n > 0 {
+					t.Errorf("seed %d: zone %d is missing %d of %d frames", seed, zone, n, fx.frames)
 				}
 			}
-			copies := r.plans[0].Count(faulty.Create) + r.plans[1].Count(faulty.Create) + r.plans[2].Count(faulty.Create)
-			r.run(r.start(), time.Hour, false, false, false)
-			if now := r.plans[0].Count(faulty.Create) + r.plans[1].Count(faulty.Create) + r.plans[2].Count(faulty.Create); now > copies {
-				t.Errorf("seed %d: the next start copies %d objects again", seed, now-copies)
+			copies := fx.plans[0].Count(faulty.Create) + fx.plans[1].Count(faulty.Create) + fx.plans[2].Count(faulty.Create)
+			fx.run(fx.start(), time.Hour, false, false, false)
+			if now := fx.plans[0].Count(faulty.Create) + fx.plans[1].Count(faulty.Create) + fx.plans[2].Count(faulty.Create); now > copies {
+				t.Errorf("seed %d: a restarted Repairer copied %d objects again", seed, now-copies)
 			}
 			if missing := repairer.Missing(); missing["a"]+missing["b"]+missing["c"] > 0 {
-				t.Errorf("seed %d: still missing: %v; log: %s", seed, missing, r.log.String())
+				t.Errorf("seed %d: still missing: %v; log: %s", seed, missing, fx.log.String())
 			}
 		})
 		if t.Failed() {
@@ -184,98 +173,89 @@ func TestEveryZoneGetsEverything(t *testing.T) {
 	}
 }
 
-// A zone that is away counts as lacking all, costs nothing until it is back, and then gets what it lacks.
-func TestAZoneReturns(t *testing.T) {
+// An unreachable bucket counts as empty, causes no repeated listings, and is repaired when it recovers.
+func TestRepairAfterOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, 1, mem.Options{Appends: 1})
+		fx := newFixture(t, 1, mem.Options{Appends: 1})
 		for minute := range 5 {
-			r.put(minute, 1, 1, -1)
-			r.put(minute, 0, 0, -1) // It was never used.
+			fx.put(minute, 1, 1, -1)
+			fx.put(minute, 0, 0, -1) // An unused object.
 		}
-		r.put(0, 1, 1, 1)
-		repairer := r.start()
+		fx.put(0, 1, 1, 1)
+		repairer := fx.start()
 		for range 3 {
-			r.run(repairer, time.Hour, false, false, true)
+			fx.run(repairer, time.Hour, false, false, true)
 			if got := repairer.Missing(); got["a"] != 0 || got["b"] != 0 || got["c"] != 6 {
-				t.Errorf("missing while c is away: %v", got)
+				t.Errorf("missing while c is unreachable: %v", got)
 			}
 		}
-		lists := r.plans[0].Count(faulty.List)
-		if most := 5 + 3; lists > most { // One for each minute, and samples.
-			t.Errorf("a was listed %d times, want %d at most", lists, most)
+		lists := fx.plans[0].Count(faulty.List)
+		if limit := 5 + 3; lists > limit { // One per window, plus samples.
+			t.Errorf("a was listed %d times, want %d at most", lists, limit)
 		}
-		r.run(repairer, time.Hour, false, false, false)
-		if got := repairer.Missing(); got["c"] != 0 || r.missing(2) != 0 {
-			t.Errorf("missing after c has returned: %v, %d frames", got, r.missing(2))
+		fx.run(repairer, time.Hour, false, false, false)
+		if got := repairer.Missing(); got["c"] != 0 || fx.missing(2) != 0 {
+			t.Errorf("missing after c has returned: %v, %d frames", got, fx.missing(2))
 		}
 	})
 }
 
-// A sample finds a corrupt frame, and the zone gets a good copy.
-func TestSamples(t *testing.T) {
+func TestSamplingRepairsCorruption(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, 1, mem.Options{})
-		name := r.put(0, 3, 3, -1)
+		fx := newFixture(t, 1, mem.Options{})
+		name := fx.put(0, 3, 3, -1)
 		var object []byte
-		for o := range r.stores[0].List(t.Context(), r.dirs[0]) {
+		for o := range fx.stores[0].List(t.Context(), fx.dirs[0]) {
 			object = make([]byte, o.Size)
-			if err := r.stores[0].ReadAt(t.Context(), name, object, 0); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, fx.stores[0].ReadAt(t.Context(), name, object, 0))
 		}
 		object[len(object)-1] ^= 1
-		if err := backends.Write(t.Context(), r.stores[2], name, object); err != nil {
-			t.Fatal(err)
-		}
-		repairer := r.start()
+		require.NoError(t, backends.Write(t.Context(), fx.stores[2], name, object))
+		repairer := fx.start()
 		for range 200 {
-			r.run(repairer, time.Minute, false, false, false)
+			fx.run(repairer, time.Minute, false, false, false)
 		}
-		if n := r.missing(2); n > 0 {
-			t.Errorf("the zone still lacks %d frames; log: %s", n, r.log.String())
+		if n := fx.missing(2); n > 0 {
+			t.Errorf("the zone is still missing %d frames; log: %s", n, fx.log.String())
 		}
 		for _, want := range []string{"level=WARN", "zone=c", name, "offset="} {
-			if !bytes.Contains(r.log.Bytes(), []byte(want)) {
-				t.Errorf("the log lacks %s: %s", want, r.log.String())
+			if !bytes.Contains(fx.log.Bytes(), []byte(want)) {
+				t.Errorf("the log is missing %s: %s", want, fx.log.String())
 			}
 		}
 	})
 }
 
-// What is corrupt in all zones, and a zone that takes nothing, keep others from nothing. Copies that fail leave nothing.
-func TestOneBadObject(t *testing.T) {
+// A corrupt object or an unwritable bucket must not block other repairs, and failed copies must be cleaned up.
+func TestFailuresDoNotBlockOtherRepairs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, 1, mem.Options{})
-		bad := r.put(0, 2, -1, -1)
-		object, other := make([]byte, 0), r.put(0, 2, -1, -1)
-		for o := range r.stores[0].List(t.Context(), r.dirs[0]) {
+		fx := newFixture(t, 1, mem.Options{})
+		bad := fx.put(0, 2, -1, -1)
+		object, other := make([]byte, 0), fx.put(0, 2, -1, -1)
+		for o := range fx.stores[0].List(t.Context(), fx.dirs[0]) {
 			if o.Name == bad {
 				object = make([]byte, o.Size)
 			}
 		}
-		if err := r.stores[0].ReadAt(t.Context(), bad, object, 0); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, fx.stores[0].ReadAt(t.Context(), bad, object, 0))
 		object[len(object)-1] ^= 1
-		if _, err := r.stores[0].Delete(t.Context(), []string{bad}); err != nil {
+		if _, err := fx.stores[0].Delete(t.Context(), []string{bad}); err != nil {
 			t.Fatal(err)
 		}
-		if err := backends.Write(t.Context(), r.stores[0], bad, object); err != nil {
-			t.Fatal(err)
-		}
-		r.plans[1].Set(faulty.Faults{Fail: 1}, faulty.Create)
-		repairer := r.start()
+		require.NoError(t, backends.Write(t.Context(), fx.stores[0], bad, object))
+		fx.plans[1].Set(faulty.Faults{Fail: 1}, faulty.Create)
+		repairer := fx.start()
 		for range 5 {
-			r.run(repairer, time.Minute, false, false, false)
+			fx.run(repairer, time.Minute, false, false, false)
 		}
 		var names []string
-		for o := range r.stores[2].List(t.Context(), r.dirs[0]) {
+		for o := range fx.stores[2].List(t.Context(), fx.dirs[0]) {
 			names = append(names, o.Name)
 		}
 		want := []string{bad, other}
 		slices.Sort(names)
-		if slices.Sort(want); !slices.Equal(names, want) || r.missing(2) != 1 {
-			t.Errorf("zone c has %q and lacks %d frames, want %q and the corrupt one; log: %s", names, r.missing(2), want, r.log.String())
+		if slices.Sort(want); !slices.Equal(names, want) || fx.missing(2) != 1 {
+			t.Errorf("zone c has %q and is missing %d frames, want %q and the corrupt one; log: %s", names, fx.missing(2), want, fx.log.String())
 		}
 	})
 }

@@ -11,27 +11,26 @@ import (
 	"github.com/walbridge/walbridge/server/frame"
 )
 
-// damage is an object of which a zone has a corrupt frame, with the length before that.
+// damage identifies a corrupt replica and the length of its intact prefix.
 type damage struct {
 	zone   int
 	object string
 	length int64
 }
 
-// sample reads one frame back from a zone, any of all that are stored. If it is corrupt, the minute is looked at again, and the
-// zone gets another copy of the object.
+// sample verifies a random frame in a random bucket. If the frame is corrupt, its window is scheduled for repair.
 func (r *Repairer) sample(ctx context.Context, p Plan) {
-	zone := rand.IntN(len(r.each))
+	zone := rand.IntN(len(r.buckets))
 	if len(p.Windows) == 0 || p.Unreachable[zone] {
 		return
 	}
 	dir := p.Windows[rand.IntN(len(p.Windows))]
-	object, at, err := r.pick(ctx, zone, dir)
+	object, at, err := r.pickFrame(ctx, zone, dir)
 	if err == nil && object.Name == "" {
-		return // The zone has nothing of that minute.
+		return // The window is empty in this bucket.
 	}
 	if err == nil {
-		err = r.check(ctx, zone, object, at)
+		err = r.verifyFrame(ctx, zone, object, at)
 	}
 	result := "ok"
 	if errors.Is(err, backends.ErrChecksum) {
@@ -42,7 +41,7 @@ func (r *Repairer) sample(ctx context.Context, p Plan) {
 			r.damaged[dir] = append(r.damaged[dir], d)
 		}
 		r.mu.Lock()
-		delete(r.minutes, dir)
+		delete(r.windows, dir)
 		r.mu.Unlock()
 	} else if err != nil {
 		result = "error"
@@ -50,10 +49,10 @@ func (r *Repairer) sample(ctx context.Context, p Plan) {
 	r.sampled.WithLabelValues(r.names[zone], result).Inc()
 }
 
-// pick returns any frame of a minute: an object and a position.
-func (r *Repairer) pick(ctx context.Context, zone int, dir string) (object backends.Object, at int64, err error) {
+// pickFrame selects a random object of a window and a random frame in it by reservoir sampling.
+func (r *Repairer) pickFrame(ctx context.Context, zone int, dir string) (object backends.Object, at int64, err error) {
 	n := 0
-	for o, err := range catalog.Objects(ctx, r.each[zone], dir) {
+	for o, err := range catalog.Objects(ctx, r.buckets[zone], dir) {
 		if err != nil {
 			return backends.Object{}, 0, err
 		}
@@ -69,7 +68,7 @@ func (r *Repairer) pick(ctx context.Context, zone int, dir string) (object backe
 	}
 	n = 0
 	end := int64(0)
-	for f, err := range catalog.Frames(ctx, r.each[zone], object, frame.IndexOnly) {
+	for f, err := range catalog.Frames(ctx, r.buckets[zone], object, frame.IndexOnly) {
 		if err != nil {
 			return object, end, err
 		}
@@ -81,10 +80,10 @@ func (r *Repairer) pick(ctx context.Context, zone int, dir string) (object backe
 	return object, at, nil
 }
 
-// check reads the frame that begins there.
-func (r *Repairer) check(ctx context.Context, zone int, o backends.Object, at int64) error {
+// verifyFrame reads the frame at the given position from one bucket.
+func (r *Repairer) verifyFrame(ctx context.Context, zone int, o backends.Object, at int64) error {
 	read := func(p []byte, off int64, valid func([]byte) error) error {
-		got, err := r.each[zone].ReadValid(ctx, o.Name, len(p), at+off, valid)
+		got, err := r.buckets[zone].ReadValid(ctx, o.Name, len(p), at+off, valid)
 		copy(p, got)
 		return err
 	}
