@@ -1,16 +1,14 @@
-// Package fence keeps two hosts from acknowledging copies of single replicas for the same broker.
+// Package fence prevents two hosts from acknowledging RF=1 uploads for the same broker.
 //
-// Kafka gives every start of a broker an epoch, higher than all before it. A restore ends all starts with epochs below one that
-// it gets from the controllers. Both sides write first, and look at what the other has written afterwards:
+// Kafka assigns a higher broker epoch at every registration. A restore obtains an epoch from the KRaft controllers and
+// fences all lower ones. Each side writes to a quorum of buckets first, then reads the other side's markers:
 //
-//	start    marks its epoch in a quorum of zones; then looks for restores, which must all be of lower epochs
-//	restore  marks its epoch in a quorum of zones; then looks for starts, and marks those below its epoch as over
-//	copy     is durable in a quorum of zones; then its start must not be marked as over
+//	register  writes <epoch>, then checks that no restore has a higher epoch
+//	restore   writes <epoch>-restore, then writes <e>-over for every registered epoch e below it
+//	upload    writes its frame, then checks that <epoch>-over does not exist
 //
-// So if both are at it at the same time, at least one of them sees the other. ADR 16 goes through the schedules.
-//
-// The marks are the objects below <cluster>/<broker>/epochs/: <epoch>, <epoch>-over and <epoch>-restore, with 19 digits. They are
-// never deleted.
+// In a race, at least one side therefore observes the other (ADR 16). Markers are stored in <cluster>/<broker>/epochs/
+// with 19-digit epochs, and are never deleted.
 package fence
 
 import (
@@ -30,7 +28,7 @@ import (
 	"github.com/walbridge/walbridge/server/incarnation"
 )
 
-// Zones are the stores; a *quorum.Bucket.
+// Zones stores the markers. It is implemented by *quorum.Bucket.
 type Zones interface {
 	backends.Bucket
 	Mark(ctx context.Context, name string, p []byte) error
@@ -38,13 +36,13 @@ type Zones interface {
 }
 
 const (
-	over     = "-over"
-	restored = "-restore"
-	// parallel is how many starts are ended at once.
-	parallel = 16
+	fencedSuffix  = "-over"
+	restoreSuffix = "-restore"
+	// concurrency limits parallel marker writes.
+	concurrency = 16
 )
 
-// Broker is a broker whose single replicas are stored.
+// Broker gives access to the fence markers of one broker.
 type Broker struct {
 	Zones   Zones
 	Cluster string
@@ -53,56 +51,58 @@ type Broker struct {
 
 func (b Broker) dir() string { return path.Join(frame.Dir(b.Cluster, b.ID), "epochs") }
 
-func (b Broker) name(epoch int64, suffix string) string {
+func (b Broker) markerName(epoch int64, suffix string) string {
 	return path.Join(b.dir(), fmt.Sprintf("%019d%s", epoch, suffix))
 }
 
-// marks are those of a broker: the epochs of its starts, and of the restores.
-type marks struct{ starts, restores []int64 }
+// markers lists the epochs of a broker's registrations and restores.
+type markers struct{ registrations, restores []int64 }
 
-func (b Broker) marks(ctx context.Context) (marks, error) { return b.marksIn(ctx, b.Zones) }
+func (b Broker) listMarkers(ctx context.Context) (markers, error) {
+	return b.listMarkersIn(ctx, b.Zones)
+}
 
-func (b Broker) marksIn(ctx context.Context, in backends.Bucket) (m marks, err error) {
-	for object, err := range in.List(ctx, b.dir()) {
+func (b Broker) listMarkersIn(ctx context.Context, bucket backends.Bucket) (m markers, err error) {
+	for object, err := range bucket.List(ctx, b.dir()) {
 		if err != nil {
-			return marks{}, fmt.Errorf("list fence markers of broker %d: %w", b.ID, err)
+			return markers{}, fmt.Errorf("list fence markers of broker %d: %w", b.ID, err)
 		}
 		name := path.Base(object.Name)
-		of, restore := strings.CutSuffix(name, restored)
-		epoch, err := strconv.ParseInt(of, 10, 64)
+		digits, restore := strings.CutSuffix(name, restoreSuffix)
+		epoch, err := strconv.ParseInt(digits, 10, 64)
 		switch {
-		case err != nil: // It is over, or not ours.
+		case err != nil: // A marker with fencedSuffix, or a foreign object.
 		case restore:
 			m.restores = append(m.restores, epoch)
 		default:
-			m.starts = append(m.starts, epoch)
+			m.registrations = append(m.registrations, epoch)
 		}
 	}
 	return m, nil
 }
 
-// last returns the epoch of the last restore, 0 if there was none.
-func (m marks) last() int64 { return slices.Max(append(m.restores, 0)) }
+// lastRestore returns the epoch of the last restore, 0 if there was none.
+func (m markers) lastRestore() int64 { return slices.Max(append(m.restores, 0)) }
 
-// Fence ends every start of the broker with an epoch below this one. What was acknowledged to them is durable when Raise
-// returns, and nothing more is. After an error, raise it again, with an epoch that is no lower.
-func (b Broker) Fence(ctx context.Context, epoch int64, by incarnation.Owner) error {
-	who, err := json.Marshal(by)
+// Fence fences all broker epochs below epoch. When it returns nil, every upload acknowledged to them is durable and no
+// later upload will be acknowledged. After an error, retry with the same or a higher epoch.
+func (b Broker) Fence(ctx context.Context, epoch int64, owner incarnation.Owner) error {
+	content, err := json.Marshal(owner)
 	if err != nil {
 		return err
 	}
-	if err := b.Zones.Mark(ctx, b.name(epoch, restored), who); err != nil {
+	if err := b.Zones.Mark(ctx, b.markerName(epoch, restoreSuffix), content); err != nil {
 		return err
 	}
-	m, err := b.marks(ctx)
+	m, err := b.listMarkers(ctx)
 	if err != nil {
 		return err
 	}
 	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(parallel)
-	for _, start := range m.starts {
-		if start < epoch {
-			group.Go(func() error { return b.Zones.Mark(ctx, b.name(start, over), who) })
+	group.SetLimit(concurrency)
+	for _, registered := range m.registrations {
+		if registered < epoch {
+			group.Go(func() error { return b.Zones.Mark(ctx, b.markerName(registered, fencedSuffix), content) })
 		}
 	}
 	return group.Wait()
@@ -111,10 +111,10 @@ func (b Broker) Fence(ctx context.Context, epoch int64, by incarnation.Owner) er
 // ErrFenced is wrapped by every *Error.
 var ErrFenced = errors.New("the broker was restored on another host")
 
-// Error says that a start of the broker is over, because its logs were restored.
+// Error reports that a broker epoch was fenced by a restore.
 type Error struct {
 	Broker int32
-	// Epoch is the start's, and By who restored the logs, as far as that is known.
+	// Epoch is the fenced epoch. RestoredBy is zero if the marker is unreadable.
 	Epoch      int64
 	RestoredBy incarnation.Owner
 }
@@ -126,30 +126,29 @@ func (e *Error) Error() string {
 
 func (e *Error) Unwrap() error { return ErrFenced }
 
-// over returns an *Error for a start, which a restore has marked.
-func (b Broker) over(ctx context.Context, epoch int64, mark string) error {
-	return &Error{Broker: b.ID, Epoch: epoch, RestoredBy: b.who(ctx, b.Zones, mark)}
+func (b Broker) fencedError(ctx context.Context, epoch int64, marker string) error {
+	return &Error{Broker: b.ID, Epoch: epoch, RestoredBy: b.readOwner(ctx, b.Zones, marker)}
 }
 
-// who returns what a mark says of the restore that made it. It is only shown.
-func (b Broker) who(ctx context.Context, in backends.Bucket, mark string) (by incarnation.Owner) {
-	for object, err := range in.List(ctx, b.dir()) {
-		if err != nil || object.Name != mark {
+// readOwner returns the process that wrote a marker. The result is informational, so errors are ignored.
+func (b Broker) readOwner(ctx context.Context, bucket backends.Bucket, marker string) (owner incarnation.Owner) {
+	for object, err := range bucket.List(ctx, b.dir()) {
+		if err != nil || object.Name != marker {
 			continue
 		}
 		content := make([]byte, object.Size)
-		if in.ReadAt(ctx, mark, content, 0) == nil {
-			_ = json.Unmarshal(content, &by)
+		if bucket.ReadAt(ctx, marker, content, 0) == nil {
+			_ = json.Unmarshal(content, &owner)
 		}
 	}
-	return by
+	return owner
 }
 
-// LastRestore returns who restored the broker last, as far as a single zone knows. The zero value is nobody.
+// LastRestore returns the process that last restored the broker according to one bucket, or the zero value if none did.
 func (b Broker) LastRestore(ctx context.Context, zone backends.Bucket) (incarnation.Owner, error) {
-	m, err := b.marksIn(ctx, zone)
-	if err != nil || m.last() == 0 {
+	m, err := b.listMarkersIn(ctx, zone)
+	if err != nil || m.lastRestore() == 0 {
 		return incarnation.Owner{}, err
 	}
-	return b.who(ctx, zone, b.name(m.last(), restored)), nil
+	return b.readOwner(ctx, zone, b.markerName(m.lastRestore(), restoreSuffix)), nil
 }

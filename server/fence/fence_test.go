@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/oklog/ulid/v2"
+	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
@@ -22,39 +23,37 @@ import (
 	"github.com/walbridge/walbridge/server/incarnation"
 )
 
-// world has three zones with an arbitrary latency of each operation. Every process has its own quorum of them.
-type world struct {
+// fixture has three buckets with random latencies. Each simulated process gets its own quorum client.
+type fixture struct {
 	t      *testing.T
 	random *rand.Rand
 	stores []*mem.Bucket
 	plans  []*faulty.Plan
 }
 
-func newWorld(t *testing.T, seed uint64) *world {
-	w := &world{t: t, random: rand.New(rand.NewPCG(seed, 0))}
+func newFixture(t *testing.T, seed uint64) *fixture {
+	fx := &fixture{t: t, random: rand.New(rand.NewPCG(seed, 0))}
 	for i := range 3 {
-		w.stores = append(w.stores, mem.New(mem.Options{}))
-		w.plans = append(w.plans, faulty.NewPlan(seed+uint64(i)))
-		w.plans[i].Set(faulty.Faults{Latency: faulty.LogNormal(5*time.Millisecond, 50*time.Millisecond)})
+		fx.stores = append(fx.stores, mem.New(mem.Options{}))
+		fx.plans = append(fx.plans, faulty.NewPlan(seed+uint64(i)))
+		fx.plans[i].Set(faulty.Faults{Latency: faulty.LogNormal(5*time.Millisecond, 50*time.Millisecond)})
 	}
-	return w
+	return fx
 }
 
-func (w *world) broker() fence.Broker {
+func (fx *fixture) broker() fence.Broker {
 	var zones []backends.Zone
-	for i, s := range w.stores {
-		zones = append(zones, backends.Zone{Name: string(rune('a' + i)), Bucket: faulty.Wrap(s, w.plans[i])})
+	for i, s := range fx.stores {
+		zones = append(zones, backends.Zone{Name: string(rune('a' + i)), Bucket: faulty.Wrap(s, fx.plans[i])})
 	}
 	b, err := quorum.New(zones, quorum.Options{})
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	w.t.Cleanup(func() { _ = b.Close() })
+	require.NoError(fx.t, err)
+	fx.t.Cleanup(func() { _ = b.Close() })
 	return fence.Broker{Zones: b, Cluster: "cluster", ID: 1}
 }
 
-// copy stores a frame as a daemon does, and reports whether it may be acknowledged.
-func store(ctx context.Context, g *fence.Guard, epoch int64, name string) error {
+// upload stores a frame like a daemon, and returns nil if it may be acknowledged.
+func upload(ctx context.Context, g *fence.Guard, epoch int64, name string) error {
 	if err := g.Admit(ctx, epoch); err != nil {
 		return err
 	}
@@ -69,26 +68,26 @@ func store(ctx context.Context, g *fence.Guard, epoch int64, name string) error 
 	return g.Confirm(ctx, epoch, frame.Extent{Object: frame.ObjectID{ULID: ulid.Make()}})
 }
 
-// Whatever the old host's daemon acknowledges, a restore finds: the daemon stores all the time, starts anew, and takes up a
-// start of the broker that had never stored anything, while the restore goes on and zones fail.
-func TestARestoreFindsAllThatIsAcknowledged(t *testing.T) {
+// A restore must find every upload that the old host acknowledges, despite concurrent uploads, daemon restarts,
+// first-time epoch registrations and bucket failures.
+func TestRestoreSeesAllAcknowledgedUploads(t *testing.T) {
 	for seed := range uint64(sim.Size(30, 100)) {
 		synctest.Test(t, func(t *testing.T) {
-			w := newWorld(t, seed)
+			fx := newFixture(t, seed)
 			var mu sync.Mutex
 			acknowledged := map[string]bool{}
 			var daemons sync.WaitGroup
-			first := w.random.Int64N(2) // The daemon may or may not have marked its broker's start before.
+			first := fx.random.Int64N(2) // The epoch may or may not be registered before the restore.
 			for daemon := range 2 {
-				begins := time.Duration(first+int64(daemon)) * time.Duration(w.random.IntN(60)) * time.Millisecond
-				pause := time.Duration(w.random.IntN(10)) * time.Millisecond
+				begins := time.Duration(first+int64(daemon)) * time.Duration(fx.random.IntN(60)) * time.Millisecond
+				pause := time.Duration(fx.random.IntN(10)) * time.Millisecond
 				daemons.Go(func() {
-					g := fence.NewGuard(w.broker())
+					g := fence.NewGuard(fx.broker())
 					time.Sleep(begins)
 					for i := range 30 {
 						time.Sleep(pause)
 						name := fmt.Sprintf("data/%d-%d", daemon, i)
-						if store(t.Context(), g, 7, name) == nil {
+						if upload(t.Context(), g, 7, name) == nil {
 							mu.Lock()
 							acknowledged[name] = true
 							mu.Unlock()
@@ -96,19 +95,15 @@ func TestARestoreFindsAllThatIsAcknowledged(t *testing.T) {
 					}
 				})
 			}
-			time.Sleep(time.Duration(w.random.IntN(150)) * time.Millisecond)
-			if w.random.IntN(2) == 0 {
-				w.plans[w.random.IntN(3)].Set(faulty.Faults{Fail: 1})
+			time.Sleep(time.Duration(fx.random.IntN(150)) * time.Millisecond)
+			if fx.random.IntN(2) == 0 {
+				fx.plans[fx.random.IntN(3)].Set(faulty.Faults{Fail: 1})
 			}
-			restore := w.broker()
-			if err := restore.Fence(t.Context(), 8, incarnation.Owner{Host: "new"}); err != nil {
-				t.Fatal(err)
-			}
+			restore := fx.broker()
+			require.NoError(t, restore.Fence(t.Context(), 8, incarnation.Owner{Host: "new"}))
 			found := map[string]bool{}
 			for object, err := range restore.Zones.List(t.Context(), "data") {
-				if err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, err)
 				found[object.Name] = true
 			}
 			daemons.Wait()
@@ -126,30 +121,28 @@ func TestARestoreFindsAllThatIsAcknowledged(t *testing.T) {
 
 func TestGuard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1)
-		old, late := fence.NewGuard(w.broker()), fence.NewGuard(w.broker())
+		fx := newFixture(t, 1)
+		old, other := fence.NewGuard(fx.broker()), fence.NewGuard(fx.broker())
 		want := func(g *fence.Guard, epoch int64, fenced bool) {
 			t.Helper()
-			err := store(t.Context(), g, epoch, "data/"+ulid.Make().String())
+			err := upload(t.Context(), g, epoch, "data/"+ulid.Make().String())
 			if errors.Is(err, fence.ErrFenced) != fenced || !fenced && err != nil {
-				t.Errorf("a copy from broker epoch %d: %v", epoch, err)
+				t.Errorf("upload from broker epoch %d: %v", epoch, err)
 			}
 			if g.IsCurrent(t.Context()) == fenced {
-				t.Errorf("after a copy from broker epoch %d: rightful is %t", epoch, fenced)
+				t.Errorf("after an upload from broker epoch %d: IsCurrent = %t", epoch, fenced)
 			}
 		}
 		want(old, 5, false)
 		want(old, 9, false) // The broker was restarted.
 		for _, epoch := range []int64{12, 20} {
-			if err := w.broker().Fence(t.Context(), epoch, incarnation.Owner{Host: "new", Started: "today"}); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, fx.broker().Fence(t.Context(), epoch, incarnation.Owner{Host: "new", Started: "today"}))
 			want(old, epoch-3, true)
-			want(late, epoch-1, true) // It had never stored anything.
-			want(late, epoch, false)  // The restored broker.
-			want(late, epoch+1, false)
+			want(other, epoch-1, true) // This epoch was never registered.
+			want(other, epoch, false)  // The restored broker.
+			want(other, epoch+1, false)
 		}
-		err := store(t.Context(), fence.NewGuard(w.broker()), 9, "data/last")
+		err := upload(t.Context(), fence.NewGuard(fx.broker()), 9, "data/last")
 		const message = `broker 1 was restored on host "new" at today; broker epoch 9 is fenced`
 		if err == nil || err.Error() != message {
 			t.Errorf("got %v, want %s", err, message)
@@ -157,18 +150,16 @@ func TestGuard(t *testing.T) {
 	})
 }
 
-// A copy is not acknowledged if nobody knows whether there was a restore.
-func TestGuardNeedsEnoughZones(t *testing.T) {
+// An upload must not be acknowledged if the fence marker cannot be checked.
+func TestGuardRequiresQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1)
-		g := fence.NewGuard(w.broker())
-		if err := store(t.Context(), g, 5, "data/1"); err != nil {
-			t.Fatal(err)
-		}
-		for _, p := range w.plans[:2] {
+		fx := newFixture(t, 1)
+		g := fence.NewGuard(fx.broker())
+		require.NoError(t, upload(t.Context(), g, 5, "data/1"))
+		for _, p := range fx.plans[:2] {
 			p.Set(faulty.Faults{Fail: 1}, faulty.Read)
 		}
-		if err := store(t.Context(), g, 5, "data/2"); err == nil || errors.Is(err, fence.ErrFenced) {
+		if err := upload(t.Context(), g, 5, "data/2"); err == nil || errors.Is(err, fence.ErrFenced) {
 			t.Errorf("got %v, want another error", err)
 		}
 	})

@@ -11,84 +11,85 @@ import (
 	"github.com/walbridge/walbridge/server/frame"
 )
 
-// timeout bounds how long the zones may take.
+// timeout bounds a fence check.
 const timeout = 10 * time.Second
 
-// fresh is how long after a look at the zones a copy is stored without another one first.
-const fresh = time.Second
+// checkTTL is how long Admit relies on the previous check.
+const checkTTL = time.Second
 
-// Guard decides which copies of single replicas a daemon may acknowledge. All methods are safe for concurrent use.
+// Guard decides whether a daemon may acknowledge RF=1 uploads. It is safe for concurrent use.
 type Guard struct {
 	Broker
 	shared singleflight.Group
 
 	mu    sync.Mutex
-	epoch int64 // of the last start that was admitted, -1 if none was
-	// looked is when the zones said last that the start is not over, by the wall clock: the other one may stop with the host.
-	looked time.Time
+	epoch int64 // last admitted broker epoch, or -1
+	// lastCheck is when the epoch was last seen unfenced. It is wall time, because the monotonic clock may stop during
+	// a suspend.
+	lastCheck time.Time
 }
 
-// NewGuard returns the guard of a daemon beside the broker.
+// NewGuard returns a Guard for the daemon's local broker.
 func NewGuard(b Broker) *Guard { return &Guard{Broker: b, epoch: -1} }
 
-// Admit must succeed before a copy from this start of the broker is stored. It fails with an *Error if the start is over. It
-// asks the zones if the start is new, and after a pause: a host that was frozen should not add to what a restored broker
-// stores. Only Confirm can exclude that.
+// Admit must succeed before an upload is stored. It returns an *Error if the broker epoch is fenced. It reads the
+// buckets only for a new epoch or after checkTTL, which usually stops a resumed host from writing. Only Confirm is
+// authoritative.
 func (g *Guard) Admit(ctx context.Context, epoch int64) error {
 	g.mu.Lock()
-	admitted, pause := g.epoch == epoch, time.Now().Round(0).Sub(g.looked)
+	admitted, elapsed := g.epoch == epoch, time.Now().Round(0).Sub(g.lastCheck)
 	g.mu.Unlock()
 	switch {
-	case admitted && pause >= 0 && pause < fresh:
+	case admitted && elapsed >= 0 && elapsed < checkTTL:
 		return nil
 	case admitted:
-		return g.share(ctx, fmt.Sprint("again ", epoch), func(ctx context.Context) error { return g.look(ctx, epoch) })
+		return g.doShared(ctx, fmt.Sprint("again ", epoch), func(ctx context.Context) error { return g.check(ctx, epoch) })
 	}
-	return g.share(ctx, fmt.Sprint("start ", epoch), func(ctx context.Context) error { return g.begin(ctx, epoch) })
+	return g.doShared(ctx, fmt.Sprint("start ", epoch), func(ctx context.Context) error { return g.register(ctx, epoch) })
 }
 
-func (g *Guard) begin(ctx context.Context, epoch int64) error {
+func (g *Guard) register(ctx context.Context, epoch int64) error {
 	now := time.Now().Round(0)
-	if err := g.Zones.Mark(ctx, g.name(epoch, ""), []byte("start\n")); err != nil {
+	if err := g.Zones.Mark(ctx, g.markerName(epoch, ""), []byte("start\n")); err != nil {
 		return err
 	}
-	m, err := g.marks(ctx)
+	m, err := g.listMarkers(ctx)
 	if err != nil {
 		return err
 	}
-	if last := m.last(); epoch < last {
-		return g.over(ctx, epoch, g.name(last, restored))
+	if last := m.lastRestore(); epoch < last {
+		return g.fencedError(ctx, epoch, g.markerName(last, restoreSuffix))
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.epoch, g.looked = epoch, now
+	g.epoch, g.lastCheck = epoch, now
 	return nil
 }
 
-// Confirm must succeed after a copy was stored, and before it is acknowledged. It fails with an *Error if the start is over.
-// The copies of a frame share one read in each zone.
+// Confirm must succeed after an upload is stored and before it is acknowledged. It returns an *Error if the broker
+// epoch is fenced. Uploads in the same frame share one read per bucket.
 func (g *Guard) Confirm(ctx context.Context, epoch int64, stored frame.Extent) error {
 	key := fmt.Sprint(epoch, stored.Object.ULID, stored.Position)
-	return g.share(ctx, key, func(ctx context.Context) error { return g.look(ctx, epoch) })
+	return g.doShared(ctx, key, func(ctx context.Context) error { return g.check(ctx, epoch) })
 }
 
-func (g *Guard) look(ctx context.Context, epoch int64) error {
-	now, mark := time.Now().Round(0), g.name(epoch, over)
-	marked, err := g.Zones.Marked(ctx, mark)
+func (g *Guard) check(ctx context.Context, epoch int64) error {
+	now, marker := time.Now().Round(0), g.markerName(epoch, fencedSuffix)
+	marked, err := g.Zones.Marked(ctx, marker)
 	switch {
 	case err != nil:
 		return err
 	case marked:
-		return g.over(ctx, epoch, mark)
+		return g.fencedError(ctx, epoch, marker)
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.looked = now
+	g.lastCheck = now
 	return nil
 }
 
-// share calls f once for all that wait for the same.
-func (g *Guard) share(ctx context.Context, key string, f func(context.Context) error) error {
+// doShared runs f once for all concurrent callers with the same key.
+func (g *Guard) doShared(ctx context.Context, key string, f func(context.Context) error) error {
 	done := g.shared.DoChan(key, func() (any, error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 		defer cancel()
@@ -102,11 +103,11 @@ func (g *Guard) share(ctx context.Context, key string, f func(context.Context) e
 	}
 }
 
-// IsCurrent reports whether the broker beside this daemon is known to be the one that was restored last, or was never restored. It
-// is not known after a restore until the broker has stored something.
+// IsCurrent reports whether the local broker is known not to be fenced. It returns false on a listing error, and after
+// a restore until the restored broker's first upload.
 func (g *Guard) IsCurrent(ctx context.Context) bool {
-	m, err := g.marks(ctx)
+	m, err := g.listMarkers(ctx)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return err == nil && max(g.epoch, 0) >= m.last()
+	return err == nil && max(g.epoch, 0) >= m.lastRestore()
 }

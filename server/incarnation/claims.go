@@ -13,7 +13,7 @@ import (
 	"github.com/walbridge/walbridge/server/frame"
 )
 
-// ClaimName is the name of the object by which a start takes a number.
+// ClaimName returns the name of the object that claims an incarnation number.
 func ClaimName(cluster string, broker int32, number uint32) string {
 	return path.Join(claimsDir(cluster, broker), fmt.Sprintf("%010d", number))
 }
@@ -22,8 +22,8 @@ func claimsDir(cluster string, broker int32) string {
 	return path.Join(frame.Dir(cluster, broker), "incarnations")
 }
 
-// Claims returns the numbers that b knows to be taken for the broker, with the lengths of their claims. A claim of length 0
-// was cut off. A single zone may lack some.
+// Claims maps the broker's claimed numbers to the lengths of their claims. Length 0 indicates an interrupted write. The
+// result may be incomplete if b is a single bucket.
 func Claims(ctx context.Context, b backends.Bucket, cluster string, broker int32) (map[uint32]int64, error) {
 	claims, dir := map[uint32]int64{}, claimsDir(cluster, broker)
 	for object, err := range b.List(ctx, dir) {
@@ -38,7 +38,7 @@ func Claims(ctx context.Context, b backends.Bucket, cluster string, broker int32
 	return claims, nil
 }
 
-// Read returns who took a number, given the length of the claim.
+// Read returns the owner of an incarnation. length is the value returned by Claims.
 func Read(ctx context.Context, b backends.Bucket, cluster string, broker int32, number uint32, length int64) (Owner, error) {
 	var owner Owner
 	name, body := ClaimName(cluster, broker, number), make([]byte, length)
@@ -51,8 +51,8 @@ func Read(ctx context.Context, b backends.Bucket, cluster string, broker int32, 
 	return owner, nil
 }
 
-// Last returns the highest number that b knows to be taken for the broker, and who took it; 0 if none was. A single zone
-// may lack the latest.
+// Last returns the highest complete claim in b and its owner, or 0 if there is none. A single bucket may miss the
+// latest.
 func Last(ctx context.Context, b backends.Bucket, cluster string, broker int32) (uint32, Owner, error) {
 	claims, err := Claims(ctx, b, cluster, broker)
 	if err != nil {
@@ -71,6 +71,6 @@ func Last(ctx context.Context, b backends.Bucket, cluster string, broker int32) 
 	return last, owner, err
 }
 
-// Time returns when the start that took the number began, by its own clock: at that time, or before if the clock was behind
-// that of an earlier start.
+// Time returns the start time encoded in an incarnation number. It is an upper bound if the daemon's clock was behind
+// that of an earlier incarnation.
 func Time(number uint32) time.Time { return epoch.Add(time.Duration(number) * time.Second) }

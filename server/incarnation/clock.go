@@ -2,18 +2,17 @@ package incarnation
 
 import "time"
 
-// Clock is the time of one start of a daemon: the wall clock's when it began, and since then what the monotonic clock adds.
-// The names of its objects tell this time. So it does not matter if the wall clock is put right meanwhile: no new object
-// ever looks older than one before it. The zero value is the wall clock.
+// Clock timestamps the object names of one daemon process. It adds monotonic elapsed time to the wall time at startup,
+// so a wall clock step cannot make new objects appear old. The zero value uses the wall clock.
 type Clock struct{ wall, began time.Time }
 
-// NewClock returns a clock that shows wall now.
+// NewClock returns a Clock whose current time is wall.
 func NewClock(wall time.Time) Clock { return Clock{wall: wall.Round(0), began: time.Now()} }
 
-// Now returns the time.
+// Now returns the current time.
 func (c Clock) Now() time.Time { return c.At(time.Now()) }
 
-// At returns what the clock showed when time.Now returned t.
+// At converts a result of time.Now to this clock.
 func (c Clock) At(t time.Time) time.Time {
 	if c.began.IsZero() {
 		return t
@@ -21,5 +20,5 @@ func (c Clock) At(t time.Time) time.Time {
 	return c.wall.Add(t.Sub(c.began))
 }
 
-// Started returns what the clock showed first.
+// Started returns the initial time.
 func (c Clock) Started() time.Time { return c.wall }

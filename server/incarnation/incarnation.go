@@ -1,9 +1,8 @@
-// Package incarnation gives every start of a daemon its own number, higher than those of all earlier starts for the
-// same broker. The number is part of the name of every object that the daemon writes, so two daemons that claim to be
-// the same broker never write the same name.
+// Package incarnation assigns increasing numbers to the successive daemon processes of a broker. The number is part of
+// every object name, so two daemons with the same broker ID never write the same object.
 //
-// A number is claimed in a quorum of zones. It also follows the clock, so that numbers keep growing after the zones
-// were emptied and no earlier claim is left.
+// A number is claimed in a quorum of buckets. It is derived from the clock, so numbers keep increasing even if the
+// buckets are emptied.
 package incarnation
 
 import (
@@ -18,23 +17,22 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
-// attempts limits how often Claim tries the next number. Each failure means that another start has taken it, or that an
-// earlier one was interrupted.
-const attempts = 100
+// maxAttempts limits the numbers that Claim tries after collisions with concurrent or interrupted claims.
+const maxAttempts = 100
 
-// Numbers from the clock are seconds since epoch, and end in 2153. After that, numbers are counted.
+// Numbers are seconds since epoch until the year 2153, and a plain counter after that.
 var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 const maxClock = math.MaxUint32 - 1<<28
 
-// Kind says what is stored under a number. It decides what may be deleted when.
+// Kind classifies an incarnation's data for GC. The values are part of the storage format.
 type Kind string
 
 const (
-	// Replicated is what other replicas have, too: it goes after the retention.
+	// Replicated data also exists on other brokers, and expires after the retention period.
 	Replicated Kind = "replicated"
-	// Unreplicated may be the only copy of something: it also stays as long as the broker's agent needs it. A claim that does not
-	// say its kind is treated as one of this.
+	// Unreplicated (RF=1) data may be the only copy, and is also retained while the agent pins it. A claim without a
+	// kind is treated as Unreplicated.
 	Unreplicated Kind = "single"
 )
 
@@ -46,7 +44,7 @@ func (k Kind) Label() string {
 	return string(k)
 }
 
-// Owner is what a claim holds: the kind, and for people who took the number.
+// Owner is the content of a claim. All fields except Kind are informational.
 type Owner struct {
 	Kind    Kind   `json:"kind,omitempty"`
 	Host    string `json:"host"`
@@ -55,7 +53,7 @@ type Owner struct {
 	Started string `json:"started"`
 }
 
-// Self returns what this process puts into a claim, but for the kind.
+// Self returns the Owner for this process, with Kind unset.
 func Self(version string) Owner {
 	host, err := os.Hostname()
 	if err != nil {
@@ -64,44 +62,44 @@ func Self(version string) Owner {
 	return Owner{Host: host, PID: os.Getpid(), Version: version, Started: time.Now().UTC().Format(time.RFC3339)}
 }
 
-// Claim takes the next number of the broker by creating an object in a quorum of zones that must not exist yet. The
-// claim is durable when Claim returns. If the outcome is unknown, the number is skipped, never used.
+// Claim durably claims the broker's next number with a create-if-absent write. A number whose write has an unknown
+// outcome is never used.
 func Claim(ctx context.Context, b backends.Bucket, cluster string, broker int32, owner Owner) (uint32, error) {
 	claims, err := Claims(ctx, b, cluster, broker)
 	if err != nil {
 		return 0, err
 	}
-	var taken uint32 // the highest number taken
+	var highest uint32
 	for n := range claims {
-		taken = max(taken, n)
+		highest = max(highest, n)
 	}
 	body, err := json.Marshal(owner)
 	if err != nil {
 		return 0, err
 	}
-	for range attempts {
-		if taken == math.MaxUint32 {
+	for range maxAttempts {
+		if highest == math.MaxUint32 {
 			return 0, fmt.Errorf("claim incarnation of broker %d: all %d numbers are taken", broker, uint32(math.MaxUint32))
 		}
-		taken = after(taken, time.Now())
-		err = create(ctx, b, ClaimName(cluster, broker, taken), body)
+		highest = nextNumber(highest, time.Now())
+		err = create(ctx, b, ClaimName(cluster, broker, highest), body)
 		if err == nil {
-			return taken, nil
+			return highest, nil
 		}
 		if !errors.Is(err, backends.ErrExists) {
 			break
 		}
 	}
-	return 0, fmt.Errorf("claim incarnation %d of broker %d: %w", taken, broker, err)
+	return 0, fmt.Errorf("claim incarnation %d of broker %d: %w", highest, broker, err)
 }
 
-// after returns the number to claim, given the highest one taken: the clock's, or the next one if the clock is behind
-// or out of range.
-func after(taken uint32, now time.Time) uint32 {
-	if seconds := now.Unix() - epoch.Unix(); seconds > int64(taken) && seconds <= maxClock {
+// nextNumber returns the number to claim, given the highest one taken: the clock's, or the next one if the clock is
+// behind or out of range.
+func nextNumber(highest uint32, now time.Time) uint32 {
+	if seconds := now.Unix() - epoch.Unix(); seconds > int64(highest) && seconds <= maxClock {
 		return uint32(seconds)
 	}
-	return taken + 1
+	return highest + 1
 }
 
 func create(ctx context.Context, b backends.Bucket, name string, body []byte) error {

@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
 	"github.com/walbridge/walbridge/backends/mem"
@@ -25,9 +27,7 @@ func zones(t *testing.T) (backends.Bucket, []*faulty.Plan) {
 		qs = append(qs, backends.Zone{Name: name, Bucket: faulty.Wrap(mem.New(caps), p)})
 	}
 	b, err := quorum.New(qs, quorum.Options{ZoneTimeout: 100 * time.Millisecond})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { _ = b.Close() })
 	return b, plans
 }
@@ -46,7 +46,7 @@ func wantClaim(t *testing.T, b backends.Bucket, broker int32, want uint32) {
 	}
 }
 
-// With a wrong clock, as after a power loss, starts are counted.
+// If the clock is out of range, numbers fall back to a counter.
 func TestClaimCountsPerBroker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // It is the year 2000.
 		b, _ := zones(t)
@@ -61,15 +61,13 @@ func TestClaimCountsPerBroker(t *testing.T) {
 		}
 		time.Sleep(100 * years)
 		last, err := claim(b, 1)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		wantClaim(t, b, 1, last+1)
 		wantClaim(t, b, 2, 2)
 	})
 }
 
-// Numbers grow over any number of restarts, even if the zones are emptied in between.
+// Numbers grow over any number of restarts, even if the buckets are emptied in between.
 func TestClaimGrowsAfterZonesAreEmptied(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)))
@@ -77,28 +75,24 @@ func TestClaimGrowsAfterZonesAreEmptied(t *testing.T) {
 		var last uint32
 		for start := range 20 {
 			number, err := claim(b, 1)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			if number <= last {
 				t.Fatalf("start %d: number %d after %d", start, number, last)
 			}
 			last = number
 			if start%5 == 4 {
-				empty(t, b)
+				deleteAll(t, b)
 			}
-			time.Sleep(time.Second) // as long as systemd waits
+			time.Sleep(time.Second) // systemd's restart delay
 		}
 	})
 }
 
-func empty(t *testing.T, b backends.Bucket) {
+func deleteAll(t *testing.T, b backends.Bucket) {
 	t.Helper()
 	var names []string
 	for o, err := range b.List(t.Context(), "") {
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		names = append(names, o.Name)
 	}
 	if deleted, err := b.Delete(t.Context(), names); err != nil || len(deleted) == 0 {
@@ -106,10 +100,10 @@ func empty(t *testing.T, b backends.Bucket) {
 	}
 }
 
-// However many starts compete, with a zone that is gone or loses its responses, no two get the same number.
+// Concurrent claims must get distinct numbers, even if a bucket is down or loses responses.
 func TestClaimIsExclusive(t *testing.T) {
 	for name, faults := range map[string]faulty.Faults{
-		"healthy": {}, "zone gone": {Fail: 1}, "lost answers": {LostAck: 0.5}, "hang": {Hang: 0.3},
+		"healthy": {}, "zone gone": {Fail: 1}, "lost responses": {LostAck: 0.5}, "hang": {Hang: 0.3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -130,7 +124,7 @@ func TestClaimIsExclusive(t *testing.T) {
 				for range starts {
 					n := <-got
 					if seen[n] {
-						t.Errorf("incarnation %d was given twice", n)
+						t.Errorf("incarnation %d was claimed twice", n)
 					}
 					seen[n] = true
 				}
@@ -139,7 +133,7 @@ func TestClaimIsExclusive(t *testing.T) {
 	}
 }
 
-func TestClaimNeedsAQuorum(t *testing.T) {
+func TestClaimRequiresQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, plans := zones(t)
 		for _, p := range plans[:2] {

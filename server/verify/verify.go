@@ -1,5 +1,5 @@
-// Package verify reads stored objects back from every zone and checks them: all bytes against their checksums, the record
-// batches against what the index says of them, and the zones' copies against each other.
+// Package verify audits stored objects. It reads every replica and checks bytes against checksums, record batches
+// against the index, and replicas against each other.
 package verify
 
 import (
@@ -18,90 +18,90 @@ import (
 	"github.com/walbridge/walbridge/server/frame"
 )
 
-// Options say what is verified. Cluster, Zones and Quorum must be set.
+// Options configures a Verifier. Cluster, Zones and Quorum are required.
 type Options struct {
 	Cluster string
-	// Broker is the one that wrote the objects; nil is every broker.
+	// Broker selects one broker's objects; nil selects all.
 	Broker *int32
-	// From and To bound the minutes in which the objects were opened; the zero Time is no bound.
+	// From and To select windows, inclusively. A zero Time is unbounded.
 	From, To time.Time
 	Zones    []backends.Zone
-	// Quorum is how many zones have a frame that was acknowledged, unless it was for followers only.
+	// Quorum is the number of replicas expected of an acknowledged frame. Relayed frames have only one.
 	Quorum int
-	// BytesPerSecond bounds what is read from all zones together; 0 is no bound.
+	// BytesPerSecond limits the total read rate; 0 is unlimited.
 	BytesPerSecond int64
-	// Frame, if set, gets every frame that is as it should be, and whether a quorum of zones has it. It is called by several
-	// goroutines at once, and its error ends the run.
-	OnFrame func(ctx context.Context, f *frame.Frame, quorum bool) error
+	// OnFrame, if set, is called concurrently for every valid frame. durable reports whether a quorum has the frame. An
+	// error aborts the run.
+	OnFrame func(ctx context.Context, f *frame.Frame, durable bool) error
 }
 
-// Report is what was found. Its fields are only ever added to.
+// Report is the result of a run. Its JSON form is CLI output and must stay backward compatible.
 type Report struct {
 	Windows int `json:"windows"`
 	Objects int `json:"objects"`
 	Frames  int `json:"frames"`
 	Entries int `json:"entries"`
-	// Bytes were read, from all zones together.
+	// Bytes is the total read from all buckets.
 	Bytes int64        `json:"bytes"`
 	Zones []ZoneReport `json:"zones"`
-	// BelowQuorum are frames that too few zones have. Each was never acknowledged, or has lost copies.
+	// BelowQuorum counts frames that were never acknowledged or have lost replicas.
 	BelowQuorum int `json:"frames_below_quorum"`
-	// Truncated counts copies of objects that end within a frame, as after a daemon was killed.
+	// Truncated counts replicas that end within a frame, as is normal after a daemon crash.
 	Truncated int `json:"truncated_replicas"`
-	// Corrupt counts what is wrong, and Problems has the first of it.
+	// Corrupt counts integrity violations. Problems describes the first 1,000.
 	Corrupt  int       `json:"corrupt"`
 	Problems []Problem `json:"problems"`
 }
 
-// ZoneReport is how a zone took part.
+// ZoneReport is the result for one bucket.
 type ZoneReport struct {
 	Name    string `json:"name"`
 	Objects int    `json:"objects"`
-	// Error is why the zone was not read to the end.
+	// Error is set if the bucket could not be read completely.
 	Error string `json:"error,omitempty"`
 }
 
-// Problem is something that must not be.
+// Problem is an integrity violation.
 type Problem struct {
-	// Zone is empty if it is the same in every zone, or between them.
+	// Zone is empty if the problem is not specific to one bucket.
 	Zone   string `json:"zone,omitempty"`
 	Object string `json:"object"`
 	Error  string `json:"error"`
 }
 
 const (
-	// maxProblems bounds the report: a zone whose disk is broken has as many as it has objects.
+	// maxProblems bounds the report, since a failed disk can corrupt every object.
 	maxProblems = 1000
-	// parallel is how many objects are read at once. Each holds two frames from each zone in memory.
-	parallel = 4
-	// timeout bounds a request to a zone, with whatever the store tries again.
+	// concurrency limits the objects read at a time. Each holds two frames per bucket in memory.
+	concurrency = 4
+	// timeout bounds a read or a listing, including backend retries.
 	timeout = time.Minute
 )
 
-// Progress is how far a run is.
+// Progress holds the counters of a running verification.
 type Progress struct {
 	Windows, TotalWindows int64
 	Bytes                 int64
 	Corrupt               int64
 }
 
-// Verifier is one run.
+// Verifier performs a single verification run.
 type Verifier struct {
-	opts  Options
-	zones []*zone
-	limit *rate.Limiter
+	opts    Options
+	zones   []*zone
+	limiter *rate.Limiter
 
-	minutes, of, bytes, corrupt atomic.Int64
+	windows, totalWindows, bytes, corrupt atomic.Int64
 
 	mu     sync.Mutex
 	report Report
 }
 
-// New returns a Verifier. It starts nothing.
+// New returns a Verifier. Call Run to start it.
 func New(opts Options) *Verifier {
 	v := &Verifier{opts: opts, report: Report{Problems: []Problem{}}}
 	if opts.BytesPerSecond > 0 {
-		v.limit = rate.NewLimiter(rate.Limit(opts.BytesPerSecond), int(min(opts.BytesPerSecond, 1<<30)))
+		v.limiter = rate.NewLimiter(rate.Limit(opts.BytesPerSecond), int(min(opts.BytesPerSecond, 1<<30)))
 	}
 	for _, z := range opts.Zones {
 		v.zones = append(v.zones, &zone{Zone: z, verifier: v})
@@ -109,13 +109,13 @@ func New(opts Options) *Verifier {
 	return v
 }
 
-// Progress may be called while Run runs.
+// Progress returns the current counters. It may be called concurrently with Run.
 func (v *Verifier) Progress() Progress {
-	return Progress{Windows: v.minutes.Load(), TotalWindows: v.of.Load(), Bytes: v.bytes.Load(), Corrupt: v.corrupt.Load()}
+	return Progress{Windows: v.windows.Load(), TotalWindows: v.totalWindows.Load(), Bytes: v.bytes.Load(), Corrupt: v.corrupt.Load()}
 }
 
-// Run reads minute by minute, the oldest first. What is wrong with stored data is in the report; an error means that not all
-// of it was looked at, and the report has what was. A zone that fails is left out from then on.
+// Run verifies the windows, oldest first. Corruption is reported in the Report; an error means that the Report is
+// incomplete. A bucket that fails is excluded from the rest of the run.
 func (v *Verifier) Run(ctx context.Context) (Report, error) {
 	err := v.run(ctx)
 	v.mu.Lock()
@@ -123,44 +123,42 @@ func (v *Verifier) Run(ctx context.Context) (Report, error) {
 	r := v.report
 	r.Bytes = v.bytes.Load()
 	for _, z := range v.zones {
-		of := ZoneReport{Name: z.Name, Objects: int(z.objects.Load())}
+		zoneReport := ZoneReport{Name: z.Name, Objects: int(z.objects.Load())}
 		if failed := z.failed.Load(); failed != nil {
-			of.Error = (*failed).Error()
+			zoneReport.Error = (*failed).Error()
 			err = errors.Join(err, fmt.Errorf("zone %s: %w", z.Name, *failed))
 		}
-		r.Zones = append(r.Zones, of)
+		r.Zones = append(r.Zones, zoneReport)
 	}
 	return r, err
 }
 
 func (v *Verifier) run(ctx context.Context) error {
-	minutes := v.list(ctx)
-	v.of.Store(int64(len(minutes)))
-	for _, dir := range minutes {
-		if err := v.minute(ctx, dir); err != nil {
+	windows := v.listWindows(ctx)
+	v.totalWindows.Store(int64(len(windows)))
+	for _, dir := range windows {
+		if err := v.verifyWindow(ctx, dir); err != nil {
 			return err
 		}
-		v.minutes.Add(1)
-		v.count(func(r *Report) { r.Windows++ })
+		v.windows.Add(1)
+		v.updateReport(func(r *Report) { r.Windows++ })
 	}
 	return ctx.Err()
 }
 
-// minute verifies the objects of a minute.
-func (v *Verifier) minute(ctx context.Context, dir string) error {
-	group, working := errgroup.WithContext(ctx)
-	group.SetLimit(parallel)
-	for name, sizes := range v.objects(ctx, dir) {
-		if working.Err() != nil {
+func (v *Verifier) verifyWindow(ctx context.Context, dir string) error {
+	group, groupCtx := errgroup.WithContext(ctx)
+	group.SetLimit(concurrency)
+	for name, sizes := range v.listObjects(ctx, dir) {
+		if groupCtx.Err() != nil {
 			break
 		}
-		group.Go(func() error { return v.object(working, name, sizes) })
+		group.Go(func() error { return v.verifyObject(groupCtx, name, sizes) })
 	}
 	return cmp.Or(group.Wait(), ctx.Err())
 }
 
-// wrong adds a problem to the report.
-func (v *Verifier) wrong(p Problem) {
+func (v *Verifier) addProblem(p Problem) {
 	v.corrupt.Add(1)
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -170,8 +168,7 @@ func (v *Verifier) wrong(p Problem) {
 	}
 }
 
-// count changes the report's figures.
-func (v *Verifier) count(change func(*Report)) {
+func (v *Verifier) updateReport(change func(*Report)) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	change(&v.report)

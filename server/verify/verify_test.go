@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/oklog/ulid/v2"
+	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
@@ -26,26 +27,25 @@ const cluster = "c"
 // now is when the tests' objects were opened. No more frames are added to them.
 var now = time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC)
 
-// rig is three zones.
-type rig struct {
+type fixture struct {
 	t     *testing.T
 	zones []backends.Zone
 }
 
-func newRig(t *testing.T) *rig {
-	r := &rig{t: t}
+func newFixture(t *testing.T) *fixture {
+	fx := &fixture{t: t}
 	for _, name := range []string{"a", "b", "c"} {
-		r.zones = append(r.zones, backends.Zone{Name: name, Bucket: mem.New(mem.Options{})})
+		fx.zones = append(fx.zones, backends.Zone{Name: name, Bucket: mem.New(mem.Options{})})
 	}
-	return r
+	return fx
 }
 
 func object(broker int32, opened time.Time) frame.ObjectID {
 	return frame.ObjectID{Broker: broker, Incarnation: 7, ULID: ulid.MustNew(ulid.Timestamp(opened), ulid.DefaultEntropy())}
 }
 
-// encode makes a frame of two record batches from an offset on.
-func (r *rig) encode(id frame.ObjectID, offset int64, change func(*framev1.Entry)) []byte {
+// encode returns a frame with two record batches that start at offset.
+func (fx *fixture) encode(id frame.ObjectID, offset int64, change func(*framev1.Entry)) []byte {
 	section := slices.Concat(segmenttest.Batch(offset, 3, 0, 5), segmenttest.Batch(offset+3, 2, 0, 6))
 	id16 := bytes.Repeat([]byte{1}, 16)
 	e := &framev1.Entry{
@@ -58,95 +58,86 @@ func (r *rig) encode(id frame.ObjectID, offset int64, change func(*framev1.Entry
 	}
 	f, err := frame.Encode(frame.Identity{ClusterID: cluster, BrokerID: id.Broker, Incarnation: id.Incarnation},
 		[]frame.Section{{Entry: e, Chunks: [][]byte{section}}})
-	if err != nil {
-		r.t.Fatal(err)
-	}
+	require.NoError(fx.t, err)
 	return f.Bytes
 }
 
 // put writes an object to a zone.
-func (r *rig) put(zone int, id frame.ObjectID, parts ...[]byte) {
-	w, err := r.zones[zone].Bucket.Create(r.t.Context(), id.Name(cluster))
-	if err != nil {
-		r.t.Fatal(err)
-	}
+func (fx *fixture) put(zone int, id frame.ObjectID, parts ...[]byte) {
+	w, err := fx.zones[zone].Bucket.Create(fx.t.Context(), id.Name(cluster))
+	require.NoError(fx.t, err)
 	for _, p := range parts {
-		if err := w.Append(r.t.Context(), p, backends.Checksum(p)); err != nil {
-			r.t.Fatal(err)
-		}
+		require.NoError(fx.t, w.Append(fx.t.Context(), p, backends.Checksum(p)))
 	}
 }
 
-func (r *rig) run(opts verify.Options) (verify.Report, error) {
-	opts.Cluster, opts.Zones, opts.Quorum = cluster, r.zones, 2
-	return verify.New(opts).Run(r.t.Context())
+func (fx *fixture) run(opts verify.Options) (verify.Report, error) {
+	opts.Cluster, opts.Zones, opts.Quorum = cluster, fx.zones, 2
+	return verify.New(opts).Run(fx.t.Context())
 }
 
 func relayed(e *framev1.Entry) {
 	*e = framev1.Entry{TopicId: e.TopicId, Relayed: true, LastOffset: e.LastOffset, Length: e.Length, Crc32C: e.Crc32C}
 }
 
-func TestWhatIsWrongIsFound(t *testing.T) {
+func TestRunReportsProblems(t *testing.T) {
 	id := object(1, now)
 	for _, tc := range []struct {
-		name string
-		put  func(r *rig, first, second []byte)
-		// want is the report without what every case has in common.
-		frames, below, unfinished int
-		problem                   string // "zone: text" of the only one
+		name                     string
+		put                      func(fx *fixture, first, second []byte)
+		frames, below, truncated int
+		problem                  string // "zone: text" of the only one
 	}{
-		{name: "all is well", frames: 2, put: func(r *rig, first, second []byte) {
+		{name: "healthy", frames: 2, put: func(fx *fixture, first, second []byte) {
 			for zone := range 3 {
-				r.put(zone, id, first, second)
+				fx.put(zone, id, first, second)
 			}
 		}},
-		{name: "a zone that was late", frames: 2, put: func(r *rig, first, second []byte) {
-			r.put(0, id, first, second)
-			r.put(1, id, first)
-			r.put(2, id, first, second)
+		{name: "straggler", frames: 2, put: func(fx *fixture, first, second []byte) {
+			fx.put(0, id, first, second)
+			fx.put(1, id, first)
+			fx.put(2, id, first, second)
 		}},
-		{name: "never acknowledged", frames: 2, below: 1, unfinished: 1, put: func(r *rig, first, second []byte) {
-			r.put(0, id, first, second)
-			r.put(1, id, first, second[:100])
+		{name: "never acknowledged", frames: 2, below: 1, truncated: 1, put: func(fx *fixture, first, second []byte) {
+			fx.put(0, id, first, second)
+			fx.put(1, id, first, second[:100])
 		}},
-		{name: "a loss of power", frames: 2, unfinished: 1, put: func(r *rig, first, second []byte) {
-			r.put(0, id, first, second)
-			r.put(1, id, first, second)
-			r.put(2, id, first, make([]byte, 4096))
+		{name: "power loss", frames: 2, truncated: 1, put: func(fx *fixture, first, second []byte) {
+			fx.put(0, id, first, second)
+			fx.put(1, id, first, second)
+			fx.put(2, id, first, make([]byte, 4096))
 		}},
-		{name: "for followers", frames: 1, put: func(r *rig, _, _ []byte) { r.put(1, id, r.encode(id, 0, relayed)) }},
-		{name: "a flipped bit", frames: 2, problem: "b: corrupt at offset", put: func(r *rig, first, second []byte) {
+		{name: "relayed", frames: 1, put: func(fx *fixture, _, _ []byte) { fx.put(1, id, fx.encode(id, 0, relayed)) }},
+		{name: "a flipped bit", frames: 2, problem: "b: corrupt at offset", put: func(fx *fixture, first, second []byte) {
 			flipped := bytes.Clone(second)
 			flipped[len(flipped)-1] ^= 4
-			r.put(0, id, first, second)
-			r.put(1, id, first, flipped)
-			r.put(2, id, first, second)
+			fx.put(0, id, first, second)
+			fx.put(1, id, first, flipped)
+			fx.put(2, id, first, second)
 		}},
-		{name: "different copies", frames: 1, problem: ": a and c have different frames at", put: func(r *rig, first, second []byte) {
-			r.put(0, id, first, second)
-			r.put(2, id, first, r.encode(id, 100, nil))
+		{name: "divergent replicas", frames: 1, problem: ": a and c have different frames at", put: func(fx *fixture, first, second []byte) {
+			fx.put(0, id, first, second)
+			fx.put(2, id, first, fx.encode(id, 100, nil))
 		}},
-		{name: "other batches than it says", frames: 1, problem: ": frame at 0: entry 0 (orders-0): the record batches end at offset 4, not 5",
-			put: func(r *rig, _, _ []byte) {
-				lie := r.encode(id, 0, func(e *framev1.Entry) { e.LastOffset++ })
-				r.put(0, id, lie)
-				r.put(1, id, lie)
+		{name: "index mismatch", frames: 1, problem: ": frame at 0: entry 0 (orders-0): the record batches end at offset 4, not 5",
+			put: func(fx *fixture, _, _ []byte) {
+				inconsistent := fx.encode(id, 0, func(e *framev1.Entry) { e.LastOffset++ })
+				fx.put(0, id, inconsistent)
+				fx.put(1, id, inconsistent)
 			}},
-		{name: "another broker's frame", frames: 1, problem: ": frame at 0: belongs to broker 2", put: func(r *rig, _, _ []byte) {
-			other := r.encode(object(2, now), 0, nil)
-			r.put(0, id, other)
-			r.put(1, id, other)
+		{name: "another broker's frame", frames: 1, problem: ": frame at 0: belongs to broker 2", put: func(fx *fixture, _, _ []byte) {
+			other := fx.encode(object(2, now), 0, nil)
+			fx.put(0, id, other)
+			fx.put(1, id, other)
 		}},
-		{name: "a pre-warmed object that was never used", put: func(r *rig, _, _ []byte) { r.put(0, id) }},
+		{name: "a pre-warmed object that was never used", put: func(fx *fixture, _, _ []byte) { fx.put(0, id) }},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			r := newRig(t)
-			tc.put(r, r.encode(id, 0, nil), r.encode(id, 5, nil))
-			report, err := r.run(verify.Options{})
-			if err != nil {
-				t.Fatal(err)
-			}
-			if report.Objects != 1 || report.Frames != tc.frames || report.BelowQuorum != tc.below || report.Truncated != tc.unfinished {
+			fx := newFixture(t)
+			tc.put(fx, fx.encode(id, 0, nil), fx.encode(id, 5, nil))
+			report, err := fx.run(verify.Options{})
+			require.NoError(t, err)
+			if report.Objects != 1 || report.Frames != tc.frames || report.BelowQuorum != tc.below || report.Truncated != tc.truncated {
 				t.Errorf("%+v", report)
 			}
 			problem := ""
@@ -160,12 +151,12 @@ func TestWhatIsWrongIsFound(t *testing.T) {
 	}
 }
 
-func TestOnlyWhatWasAskedForIsRead(t *testing.T) {
-	r := newRig(t)
+func TestRunFilters(t *testing.T) {
+	fx := newFixture(t)
 	for _, id := range []frame.ObjectID{
 		object(1, now), object(1, now.Add(time.Minute)), object(1, now.Add(2*time.Minute)), object(2, now.Add(time.Minute)),
 	} {
-		r.put(0, id, r.encode(id, 0, relayed))
+		fx.put(0, id, fx.encode(id, 0, relayed))
 	}
 	one := int32(1)
 	for want, opts := range map[int]verify.Options{
@@ -174,26 +165,26 @@ func TestOnlyWhatWasAskedForIsRead(t *testing.T) {
 		2: {From: now.Add(90 * time.Second), To: now.Add(time.Minute)},
 		1: {From: now.Add(2 * time.Minute)},
 	} {
-		if report, err := r.run(opts); err != nil || report.Objects != want {
+		if report, err := fx.run(opts); err != nil || report.Objects != want {
 			t.Errorf("%+v: %d objects, %v; want %d", opts, report.Objects, err, want)
 		}
 	}
 }
 
-// The others are verified to the end, and the missing zone is no reason to think that frames have too few copies.
-func TestAZoneFails(t *testing.T) {
-	r := newRig(t)
+// The other buckets are still verified, and the failed bucket does not make frames count as below quorum.
+func TestBucketFailure(t *testing.T) {
+	fx := newFixture(t)
 	for minute := range 3 {
 		id := object(1, now.Add(time.Duration(minute)*time.Minute))
 		for zone := range 2 {
-			r.put(zone, id, r.encode(id, 0, nil))
+			fx.put(zone, id, fx.encode(id, 0, nil))
 		}
 	}
 	broken := errors.New("the disk is gone")
 	plan := faulty.NewPlan(1)
 	plan.Set(faulty.Faults{Fail: 1, Err: broken}, faulty.Read)
-	r.zones[1].Bucket = faulty.Wrap(r.zones[1].Bucket, plan)
-	report, err := r.run(verify.Options{})
+	fx.zones[1].Bucket = faulty.Wrap(fx.zones[1].Bucket, plan)
+	report, err := fx.run(verify.Options{})
 	if !errors.Is(err, broken) {
 		t.Errorf("error %v", err)
 	}
@@ -202,56 +193,55 @@ func TestAZoneFails(t *testing.T) {
 	}
 }
 
-// A frame that is on its way to the other zones while they are read is none that they lack.
-func TestAFrameIsBeingWritten(t *testing.T) {
+func TestInflightFrameIsNotBelowQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t)
+		fx := newFixture(t)
 		id := object(1, time.Now())
-		f := r.encode(id, 0, nil)
-		r.put(0, id, f)
-		time.AfterFunc(100*time.Millisecond, func() { r.put(2, id, f) })
-		if report, err := r.run(verify.Options{}); err != nil || report.Frames != 1 || report.BelowQuorum != 0 {
+		f := fx.encode(id, 0, nil)
+		fx.put(0, id, f)
+		time.AfterFunc(100*time.Millisecond, func() { fx.put(2, id, f) })
+		if report, err := fx.run(verify.Options{}); err != nil || report.Frames != 1 || report.BelowQuorum != 0 {
 			t.Errorf("%+v, %v", report, err)
 		}
 	})
 }
 
-func TestItReadsNoFasterThanAllowed(t *testing.T) {
+func TestRateLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t)
+		fx := newFixture(t)
 		id := object(1, now)
-		f := r.encode(id, 0, nil)
-		r.put(0, id, slices.Repeat(f, 100))
-		r.put(1, id, slices.Repeat(f, 100))
-		began := time.Now()
+		f := fx.encode(id, 0, nil)
+		fx.put(0, id, slices.Repeat(f, 100))
+		fx.put(1, id, slices.Repeat(f, 100))
+		start := time.Now()
 		size := int64(100 * len(f))
-		report, err := r.run(verify.Options{BytesPerSecond: size / 10})
+		report, err := fx.run(verify.Options{BytesPerSecond: size / 10})
 		if err != nil || report.Frames != 100 {
 			t.Fatalf("%+v, %v", report, err)
 		}
-		if took := time.Since(began); took < 18*time.Second || report.Bytes < 2*size {
+		if took := time.Since(start); took < 18*time.Second || report.Bytes < 2*size {
 			t.Errorf("read %d bytes in %v", report.Bytes, took)
 		}
 	})
 }
 
-// What compares the frames with something else gets each once, and can end the run.
-func TestFramesArePassedOn(t *testing.T) {
-	r := newRig(t)
+// OnFrame receives each frame once and can abort the run.
+func TestOnFrame(t *testing.T) {
+	fx := newFixture(t)
 	id := object(1, now)
-	first, second := r.encode(id, 0, nil), r.encode(id, 5, nil)
-	r.put(0, id, first, second)
-	r.put(1, id, first)
+	first, second := fx.encode(id, 0, nil), fx.encode(id, 5, nil)
+	fx.put(0, id, first, second)
+	fx.put(1, id, first)
 	var got []bool
-	see := func(_ context.Context, f *frame.Frame, quorum bool) error {
-		got = append(got, quorum)
+	onFrame := func(_ context.Context, f *frame.Frame, durable bool) error {
+		got = append(got, durable)
 		return nil
 	}
-	if _, err := r.run(verify.Options{OnFrame: see}); err != nil || !slices.Equal(got, []bool{true, false}) {
+	if _, err := fx.run(verify.Options{OnFrame: onFrame}); err != nil || !slices.Equal(got, []bool{true, false}) {
 		t.Errorf("%v, %v", got, err)
 	}
-	enough := errors.New("enough")
-	if _, err := r.run(verify.Options{OnFrame: func(context.Context, *frame.Frame, bool) error { return enough }}); !errors.Is(err, enough) {
+	errStop := errors.New("enough")
+	if _, err := fx.run(verify.Options{OnFrame: func(context.Context, *frame.Frame, bool) error { return errStop }}); !errors.Is(err, errStop) {
 		t.Errorf("error %v", err)
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/walbridge/walbridge/server/catalog"
 )
 
-// zone is a Zone that takes part until it fails.
+// zone is the verification state of one bucket.
 type zone struct {
 	backends.Zone
 	verifier *Verifier
@@ -23,15 +23,15 @@ type zone struct {
 	failed   atomic.Pointer[error]
 }
 
-// fail leaves the zone out from now on. An end of the whole run is no failure of the zone.
+// fail excludes the bucket from the rest of the run, unless the run itself was canceled.
 func (z *zone) fail(ctx context.Context, err error) {
 	if ctx.Err() == nil {
 		z.failed.CompareAndSwap(nil, &err)
 	}
 }
 
-// each calls f for every zone that works, for all at once.
-func (v *Verifier) each(f func(i int, z *zone)) {
+// forEachZone calls f concurrently for every bucket that has not failed.
+func (v *Verifier) forEachZone(f func(i int, z *zone)) {
 	var all sync.WaitGroup
 	for i, z := range v.zones {
 		if z.failed.Load() == nil {
@@ -41,14 +41,14 @@ func (v *Verifier) each(f func(i int, z *zone)) {
 	all.Wait()
 }
 
-// list returns the directories of the minutes to be verified that any zone has, the oldest minute first.
-func (v *Verifier) list(ctx context.Context) []string {
+// listWindows returns the directories of the selected windows in any bucket, oldest first.
+func (v *Verifier) listWindows(ctx context.Context) []string {
 	var mu sync.Mutex
 	found := map[string]bool{}
 	from, to := v.opts.From.Truncate(time.Minute), v.opts.To
 	listCtx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	v.each(func(_ int, z *zone) {
+	v.forEachZone(func(_ int, z *zone) {
 		err := catalog.Walk(listCtx, z.Bucket, catalog.Root(v.opts.Cluster, v.opts.Broker), func(dir catalog.Dir) error {
 			if dir.Level == catalog.WindowLevel && !dir.Window.Before(from) && (to.IsZero() || !dir.Window.After(to)) {
 				mu.Lock()
@@ -66,17 +66,17 @@ func (v *Verifier) list(ctx context.Context) []string {
 	})
 }
 
-// absent is the size of an object in a zone that has not listed it.
+// absent is the size of a replica that does not exist.
 const absent = -1
 
-// objects lists a minute in every zone. It returns how long each object is in each zone.
-func (v *Verifier) objects(ctx context.Context, dir string) map[string][]int64 {
+// listObjects maps each object in a window to its size in each bucket.
+func (v *Verifier) listObjects(ctx context.Context, dir string) map[string][]int64 {
 	var mu sync.Mutex
 	objects := map[string][]int64{}
-	listing, cancel := context.WithTimeout(ctx, timeout)
+	listCtx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	v.each(func(i int, z *zone) {
-		for o, err := range catalog.Objects(listing, z.Bucket, dir) {
+	v.forEachZone(func(i int, z *zone) {
+		for o, err := range catalog.Objects(listCtx, z.Bucket, dir) {
 			if err != nil {
 				z.fail(ctx, err)
 				return

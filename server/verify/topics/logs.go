@@ -18,55 +18,54 @@ import (
 )
 
 const (
-	// timeout is how long a partition may be without a leader that answers.
-	timeout = time.Minute
-	// pause is the time between two looks for a leader.
-	pause = 200 * time.Millisecond
+	// timeout bounds the retries while a partition has no reachable leader.
+	timeout      = time.Minute
+	retryBackoff = 200 * time.Millisecond
 )
 
-// partition identifies a partition of a topic, and not of another one that had the name before.
+// partition is keyed by topic ID, because topic names can be reused.
 type partition struct {
 	topic kadm.TopicID
 	id    int32
 }
 
-// section is a run of offsets, and what the partition's leader has there.
+// section tracks the fetch of an offset range from the partition leader.
 type section struct {
 	partition partition
 	last      int64
-	// next is the first offset that was not read yet. In the end it is beyond last, or where the log ends.
+	// next is the next offset to fetch. When done, it exceeds last or is at the end of the log.
 	next int64
-	// log are whole batches.
+	// log holds the fetched batches.
 	log []byte
-	// limit is how many bytes are asked for.
-	limit int32
-	// one says that the first batch is enough.
-	one  bool
-	done bool
+	// maxBytes is the fetch size.
+	maxBytes int32
+	// firstOnly stops the fetch after one batch.
+	firstOnly bool
+	done      bool
 }
 
-// logs read the partitions' logs from their leaders, byte for byte. All methods are safe for concurrent use.
-type logs struct {
+// logReader fetches raw record batches from partition leaders. It is safe for concurrent use.
+type logReader struct {
 	client *kgo.Client
 	admin  *kadm.Client
 
 	mu sync.Mutex
-	// topics are those that exist, and nil for one that does not.
+	// topics caches metadata. A nil value marks a deleted topic.
 	topics map[kadm.TopicID]*kadm.TopicDetail
-	// starts are the log start offsets of those where something was looked for that has expired.
+	// starts caches the log start offsets of partitions that returned OFFSET_OUT_OF_RANGE.
 	starts    map[partition]int64
 	compacted map[string]bool
 }
 
-func newLogs(client *kgo.Client) *logs {
-	return &logs{
+func newLogReader(client *kgo.Client) *logReader {
+	return &logReader{
 		client: client, admin: kadm.NewClient(client), topics: map[kadm.TopicID]*kadm.TopicDetail{},
 		starts: map[partition]int64{}, compacted: map[string]bool{},
 	}
 }
 
 // topic returns nil if the topic was deleted.
-func (l *logs) topic(ctx context.Context, id kadm.TopicID) (*kadm.TopicDetail, error) {
+func (l *logReader) topic(ctx context.Context, id kadm.TopicID) (*kadm.TopicDetail, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if topic, known := l.topics[id]; known {
@@ -83,48 +82,47 @@ func (l *logs) topic(ctx context.Context, id kadm.TopicID) (*kadm.TopicDetail, e
 	return l.topics[id], nil
 }
 
-// forget has the topics looked up again.
-func (l *logs) forget() {
+func (l *logReader) invalidateMetadata() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	clear(l.topics)
 }
 
-// read reads what the leaders have of the sections.
-func (l *logs) read(ctx context.Context, sections []*section) error {
+// read fetches the sections, retrying on retriable errors.
+func (l *logReader) read(ctx context.Context, sections []*section) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	var last error
+	var lastErr error
 	for {
 		byLeader, err := l.byLeader(ctx, sections)
 		if err != nil {
-			return errors.Join(err, last)
+			return errors.Join(err, lastErr)
 		}
 		if len(byLeader) == 0 {
 			return nil
 		}
-		last = nil
-		for leader, of := range byLeader {
-			if err := l.fetch(ctx, leader, of); err != nil {
+		lastErr = nil
+		for leader, group := range byLeader {
+			if err := l.fetch(ctx, leader, group); err != nil {
 				if !kerr.IsRetriable(err) && !kgo.IsRetryableBrokerErr(err) {
 					return err
 				}
-				last = err
-				l.forget()
+				lastErr = err
+				l.invalidateMetadata()
 			}
 		}
-		if last != nil {
+		if lastErr != nil {
 			select {
-			case <-time.After(pause):
+			case <-time.After(retryBackoff):
 			case <-ctx.Done():
-				return fmt.Errorf("%w; last error: %w", ctx.Err(), last)
+				return fmt.Errorf("%w; last error: %w", ctx.Err(), lastErr)
 			}
 		}
 	}
 }
 
-// byLeader returns the sections that are to be read next: one of each partition, since a request names each once.
-func (l *logs) byLeader(ctx context.Context, sections []*section) (map[int32]map[partition]*section, error) {
+// byLeader groups unfinished sections by leader. It selects one per partition, the limit of a Fetch request.
+func (l *logReader) byLeader(ctx context.Context, sections []*section) (map[int32]map[partition]*section, error) {
 	all := map[int32]map[partition]*section{}
 	for _, s := range sections {
 		if start := l.start(s.partition); start > s.next {
@@ -152,8 +150,8 @@ func (l *logs) byLeader(ctx context.Context, sections []*section) (map[int32]map
 	return all, nil
 }
 
-// fetch sends one request, as a consumer does. It returns the last error of a partition.
-func (l *logs) fetch(ctx context.Context, leader int32, sections map[partition]*section) error {
+// fetch sends one consumer Fetch request and returns the last partition error.
+func (l *logReader) fetch(ctx context.Context, leader int32, sections map[partition]*section) error {
 	if leader < 0 {
 		return kerr.LeaderNotAvailable
 	}
@@ -162,16 +160,16 @@ func (l *logs) fetch(ctx context.Context, leader int32, sections map[partition]*
 	for p, s := range sections {
 		topic := kmsg.NewFetchRequestTopic()
 		topic.TopicID = p.topic
-		one := kmsg.NewFetchRequestTopicPartition()
-		one.Partition, one.FetchOffset, one.PartitionMaxBytes = p.id, s.next, s.limit
-		topic.Partitions = append(topic.Partitions, one)
+		part := kmsg.NewFetchRequestTopicPartition()
+		part.Partition, part.FetchOffset, part.PartitionMaxBytes = p.id, s.next, s.maxBytes
+		topic.Partitions = append(topic.Partitions, part)
 		request.Topics = append(request.Topics, topic)
 	}
-	answer, err := l.client.Broker(int(leader)).RetriableRequest(ctx, request)
+	raw, err := l.client.Broker(int(leader)).RetriableRequest(ctx, request)
 	if err != nil {
 		return fmt.Errorf("fetch from broker %d: %w", leader, err)
 	}
-	response := answer.(*kmsg.FetchResponse)
+	response := raw.(*kmsg.FetchResponse)
 	err = kerr.ErrorForCode(response.ErrorCode)
 	for _, topic := range response.Topics {
 		for i := range topic.Partitions {
@@ -181,20 +179,20 @@ func (l *logs) fetch(ctx context.Context, leader int32, sections map[partition]*
 			if s == nil {
 				return fmt.Errorf("broker %d returned unrequested partition %d of topic %v", leader, id.id, id.topic)
 			}
-			if of := l.add(ctx, s, p); of != nil {
-				err = fmt.Errorf("fetch partition %d of topic %v from broker %d: %w", id.id, id.topic, leader, of)
+			if partitionErr := l.handleResponse(ctx, s, p); partitionErr != nil {
+				err = fmt.Errorf("fetch partition %d of topic %v from broker %d: %w", id.id, id.topic, leader, partitionErr)
 			}
 		}
 	}
 	return err
 }
 
-// add takes what the leader has from s.next on.
-func (l *logs) add(ctx context.Context, s *section, p *kmsg.FetchResponseTopicPartition) error {
+// handleResponse appends the fetched batches to s.
+func (l *logReader) handleResponse(ctx context.Context, s *section, p *kmsg.FetchResponseTopicPartition) error {
 	switch err := kerr.ErrorForCode(p.ErrorCode); {
 	case errors.Is(err, kerr.OffsetOutOfRange):
 		start, err := l.findStart(ctx, s.partition)
-		s.done = err == nil && start <= s.next // The log was truncated before it.
+		s.done = err == nil && start <= s.next // The log was truncated below s.next.
 		return err
 	case err != nil:
 		return err
@@ -210,15 +208,15 @@ func (l *logs) add(ctx context.Context, s *section, p *kmsg.FetchResponseTopicPa
 		s.next = max(s.next, h.LastOffset+1)
 	}
 	if s.next == before {
-		s.limit = int32(min(2*int64(s.limit), 1<<30)) // Not even one whole batch.
+		s.maxBytes = int32(min(2*int64(s.maxBytes), 1<<30)) // The first batch did not fit.
 	}
-	s.done = s.next > s.last || s.one && len(s.log) > 0
+	s.done = s.next > s.last || s.firstOnly && len(s.log) > 0
 	return nil
 }
 
-// first returns the first offset of a gap at which the leader has a record, or one beyond the gap.
-func (l *logs) first(ctx context.Context, p partition, gap storedlog.Range) (int64, error) {
-	s := &section{partition: p, next: gap.First, last: gap.Last, limit: 1, one: true}
+// firstOffset returns the first offset in gap that exists in the leader's log, or gap.Last+1.
+func (l *logReader) firstOffset(ctx context.Context, p partition, gap storedlog.Range) (int64, error) {
+	s := &section{partition: p, next: gap.First, last: gap.Last, maxBytes: 1, firstOnly: true}
 	if err := l.read(ctx, []*section{s}); err != nil {
 		return 0, err
 	}
@@ -228,13 +226,13 @@ func (l *logs) first(ctx context.Context, p partition, gap storedlog.Range) (int
 	return gap.Last + 1, nil
 }
 
-func (l *logs) start(p partition) int64 {
+func (l *logReader) start(p partition) int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.starts[p]
 }
 
-func (l *logs) findStart(ctx context.Context, p partition) (int64, error) {
+func (l *logReader) findStart(ctx context.Context, p partition) (int64, error) {
 	topic, err := l.topic(ctx, p.topic)
 	if err != nil {
 		return 0, err
@@ -254,9 +252,9 @@ func (l *logs) findStart(ctx context.Context, p partition) (int64, error) {
 }
 
 // bounds returns the topics' log start offsets and high watermarks.
-func (l *logs) bounds(ctx context.Context, topics []string) (starts, ends kadm.ListedOffsets, err error) {
+func (l *logReader) bounds(ctx context.Context, topics []string) (starts, ends kadm.ListedOffsets, err error) {
 	if len(topics) == 0 {
-		return nil, nil, nil // Kafka would take that for all.
+		return nil, nil, nil // An empty list would select all topics.
 	}
 	if starts, err = l.admin.ListStartOffsets(ctx, topics...); err == nil {
 		ends, err = l.admin.ListEndOffsets(ctx, topics...)
@@ -264,8 +262,8 @@ func (l *logs) bounds(ctx context.Context, topics []string) (starts, ends kadm.L
 	return starts, ends, errors.Join(err, starts.Error(), ends.Error())
 }
 
-// isCompacted reports whether Kafka may write the topic's batches anew.
-func (l *logs) isCompacted(ctx context.Context, topic string) (bool, error) {
+// isCompacted reports whether the topic's cleanup.policy includes compact.
+func (l *logReader) isCompacted(ctx context.Context, topic string) (bool, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if compacted, known := l.compacted[topic]; known {
@@ -275,11 +273,11 @@ func (l *logs) isCompacted(ctx context.Context, topic string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	of, err := configs.On(topic, nil)
-	if err = errors.Join(err, of.Err); err != nil {
+	config, err := configs.On(topic, nil)
+	if err = errors.Join(err, config.Err); err != nil {
 		return false, fmt.Errorf("cleanup.policy of %s: %w", topic, err)
 	}
-	for _, c := range of.Configs {
+	for _, c := range config.Configs {
 		if c.Key == "cleanup.policy" {
 			l.compacted[topic] = strings.Contains(c.MaybeValue(), "compact")
 		}

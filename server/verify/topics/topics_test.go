@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -32,35 +33,25 @@ const topic = "orders"
 
 func newKafka(t *testing.T, replicas int16) *kafka {
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(3))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(cluster.Close)
 	client, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.DefaultProduceTopic(topic),
 		kgo.MetadataMinAge(10*time.Millisecond))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(client.Close)
 	k := &kafka{t: t, client: client, admin: kadm.NewClient(client)}
 	created, err := k.admin.CreateTopic(t.Context(), 1, replicas, nil, topic)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	k.id = created.ID
 	for i := range 10 {
 		var records []*kgo.Record
 		for j := range 3 {
 			records = append(records, kgo.StringRecord(fmt.Sprintf("record %d of batch %d", j, i)))
 		}
-		if err := client.ProduceSync(t.Context(), records...).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, client.ProduceSync(t.Context(), records...).FirstErr())
 	}
-	s := &section{partition: partition{k.id, 0}, last: 29, limit: 1 << 20}
-	if err := newLogs(client).read(t.Context(), []*section{s}); err != nil {
-		t.Fatal(err)
-	}
+	s := &section{partition: partition{k.id, 0}, last: 29, maxBytes: 1 << 20}
+	require.NoError(t, newLogReader(client).read(t.Context(), []*section{s}))
 	for b := range recordbatch.All(s.log) {
 		k.log = append(k.log, bytes.Clone(b))
 	}
@@ -70,14 +61,14 @@ func newKafka(t *testing.T, replicas int16) *kafka {
 	return k
 }
 
-// frame makes a frame of sections of so many batches each.
-func (k *kafka) frame(each int, batches ...[]byte) *frame.Frame {
+// frame encodes the batches with perSection batches in each section.
+func (k *kafka) frame(perSection int, batches ...[]byte) *frame.Frame {
 	var sections []frame.Section
-	for ; len(batches) > 0; batches = batches[min(each, len(batches)):] {
-		of := batches[:min(each, len(batches))]
-		first, _ := recordbatch.Parse(of[0])
-		last, _ := recordbatch.Parse(of[len(of)-1])
-		b := bytes.Join(of, nil)
+	for ; len(batches) > 0; batches = batches[min(perSection, len(batches)):] {
+		group := batches[:min(perSection, len(batches))]
+		first, _ := recordbatch.Parse(group[0])
+		last, _ := recordbatch.Parse(group[len(group)-1])
+		b := bytes.Join(group, nil)
 		id := bytes.Repeat([]byte{1}, 16)
 		sections = append(sections, frame.Section{Chunks: [][]byte{b}, Entry: &framev1.Entry{
 			TopicId: k.id[:], Topic: topic, SegmentId: id, Restorable: true, Lineage: []*framev1.EpochStart{{}},
@@ -86,29 +77,27 @@ func (k *kafka) frame(each int, batches ...[]byte) *frame.Frame {
 		}})
 	}
 	f, err := frame.Encode(frame.Identity{ClusterID: "c"}, sections)
-	if err != nil {
-		k.t.Fatal(err)
-	}
+	require.NoError(k.t, err)
 	return f
 }
 
-// changed returns a batch with another last byte, and the checksum for it.
-func changed(batch []byte) []byte {
+// modified changes a batch's last byte and updates its checksum.
+func modified(batch []byte) []byte {
 	b := bytes.Clone(batch)
 	b[len(b)-1]++
 	binary.BigEndian.PutUint32(b[recordbatch.CRCAt:], backends.Checksum(b[recordbatch.AttributesAt:]))
 	return b
 }
 
-// ofEpoch returns a batch as a leader of that epoch would have written it.
-func ofEpoch(epoch uint32, batch []byte) []byte {
-	b := changed(batch)
+// withEpoch returns a batch as a leader of that epoch would have written it.
+func withEpoch(epoch uint32, batch []byte) []byte {
+	b := modified(batch)
 	binary.BigEndian.PutUint32(b[recordbatch.LeaderEpochAt:], epoch)
 	return b
 }
 
-func TestStoredBatchesAreComparedWithTheLeaders(t *testing.T) {
-	everything := storedlog.Ranges{{First: 0, Last: 2}, {First: 15, Last: 20}}
+func TestComparison(t *testing.T) {
+	gaps := storedlog.Ranges{{First: 0, Last: 2}, {First: 15, Last: 20}}
 	for _, tc := range []struct {
 		name     string
 		replicas int16
@@ -116,24 +105,24 @@ func TestStoredBatchesAreComparedWithTheLeaders(t *testing.T) {
 		want     Report
 		missing  storedlog.Ranges
 	}{
-		{name: "all is there", replicas: 1, want: Report{Matched: 10}, put: func(k *kafka, c *Comparison) error {
+		{name: "complete", replicas: 1, want: Report{Matched: 10}, put: func(k *kafka, c *Comparison) error {
 			return c.CompareFrame(k.t.Context(), k.frame(3, k.log...), true)
 		}},
-		{name: "gaps", replicas: 1, want: Report{Matched: 7, Missing: 9}, missing: everything, put: func(k *kafka, c *Comparison) error {
+		{name: "gaps", replicas: 1, want: Report{Matched: 7, Missing: 9}, missing: gaps, put: func(k *kafka, c *Comparison) error {
 			return c.CompareFrame(k.t.Context(), k.frame(1, append(k.log[1:5:5], k.log[7:]...)...), true)
 		}},
-		{name: "only some zones have a part", replicas: 1, want: Report{Matched: 10, Missing: 9}, missing: everything,
+		{name: "below quorum", replicas: 1, want: Report{Matched: 10, Missing: 9}, missing: gaps,
 			put: func(k *kafka, c *Comparison) error {
 				if err := c.CompareFrame(k.t.Context(), k.frame(1, k.log[0], k.log[5], k.log[6]), false); err != nil {
 					return err
 				}
 				return c.CompareFrame(k.t.Context(), k.frame(1, append(k.log[1:5:5], k.log[7:]...)...), true)
 			}},
-		{name: "followers may skip", replicas: 3, want: Report{Matched: 7}, missing: everything[1:], put: func(k *kafka, c *Comparison) error {
+		{name: "replicated with gaps", replicas: 3, want: Report{Matched: 7}, missing: gaps[1:], put: func(k *kafka, c *Comparison) error {
 			return c.CompareFrame(k.t.Context(), k.frame(1, append(k.log[1:5:5], k.log[7:]...)...), true)
 		}},
-		{name: "other bytes", replicas: 1, want: Report{Matched: 10, Mismatched: 1}, put: func(k *kafka, c *Comparison) error {
-			return c.CompareFrame(k.t.Context(), k.frame(2, append(k.log[:10:10], changed(k.log[4]))...), true)
+		{name: "mismatch", replicas: 1, want: Report{Matched: 10, Mismatched: 1}, put: func(k *kafka, c *Comparison) error {
+			return c.CompareFrame(k.t.Context(), k.frame(2, append(k.log[:10:10], modified(k.log[4]))...), true)
 		}},
 		{name: "a compacted topic", replicas: 1, want: Report{Matched: 10, NotInLog: 1}, put: func(k *kafka, c *Comparison) error {
 			compact := "compact"
@@ -141,10 +130,10 @@ func TestStoredBatchesAreComparedWithTheLeaders(t *testing.T) {
 				[]kadm.AlterConfig{{Name: "cleanup.policy", Value: &compact}}, topic); err != nil {
 				return err
 			}
-			return c.CompareFrame(k.t.Context(), k.frame(2, append(k.log[:10:10], changed(k.log[4]))...), true)
+			return c.CompareFrame(k.t.Context(), k.frame(2, append(k.log[:10:10], modified(k.log[4]))...), true)
 		}},
 		{name: "truncated under another leader", replicas: 1, want: Report{Matched: 10, NotInLog: 1}, put: func(k *kafka, c *Comparison) error {
-			return c.CompareFrame(k.t.Context(), k.frame(2, append(k.log[:10:10], ofEpoch(9, k.log[4]))...), true)
+			return c.CompareFrame(k.t.Context(), k.frame(2, append(k.log[:10:10], withEpoch(9, k.log[4]))...), true)
 		}},
 		{name: "expired", replicas: 1, want: Report{Matched: 6, NotInLog: 4}, put: func(k *kafka, c *Comparison) error {
 			offsets := kadm.Offsets{}
@@ -158,13 +147,9 @@ func TestStoredBatchesAreComparedWithTheLeaders(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			k := newKafka(t, tc.replicas)
 			c := New(k.client)
-			if err := tc.put(k, c); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, tc.put(k, c))
 			got, err := c.Finish(t.Context(), true)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			if len(got.Partitions) != 1 || !reflect.DeepEqual(got.Partitions[0].Missing, tc.missing) {
 				t.Errorf("partitions %+v, want missing %v", got.Partitions, tc.missing)
 			}
@@ -178,19 +163,15 @@ func TestStoredBatchesAreComparedWithTheLeaders(t *testing.T) {
 	}
 }
 
-func TestADeletedTopic(t *testing.T) {
+func TestDeletedTopic(t *testing.T) {
 	k := newKafka(t, 1)
 	c := New(k.client)
 	f := k.frame(1, k.log...)
-	if err := c.CompareFrame(t.Context(), f, true); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, c.CompareFrame(t.Context(), f, true))
 	if _, err := k.admin.DeleteTopic(t.Context(), topic); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.CompareFrame(t.Context(), f, true); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, c.CompareFrame(t.Context(), f, true))
 	r, err := c.Finish(t.Context(), true)
 	if err != nil || r.Matched != 10 || r.NotInLog != 10 || len(r.Partitions) != 0 {
 		t.Errorf("%+v, %v", r, err)
