@@ -13,29 +13,28 @@ import (
 )
 
 const (
-	// maxRefusals limits how much of a report is kept, so that a status fits into a message.
-	maxRefusals = 1000
-	// mismatchKept is how long status shows that another broker was rejected. Agents report every 10 seconds.
-	mismatchKept = time.Minute
+	// maxIneligible limits the ineligible partitions kept from a report, so that the status fits in one message.
+	maxIneligible = 1000
+	// mismatchTTL is how long the status shows an identity mismatch. Agents report every 10 seconds.
+	mismatchTTL = time.Minute
 )
 
-// agent is what the daemon knows about the broker's agent.
-type agent struct {
-	mu       sync.Mutex
-	report   *walbridgev1.AgentReport
-	reported time.Time
-	refusals int
-	needed   *RetentionPins
+// agentState holds the latest report of the broker's agent.
+type agentState struct {
+	mu         sync.Mutex
+	report     *walbridgev1.AgentReport
+	reported   time.Time
+	ineligible int
+	pins       *RetentionPins
 	// mismatch describes the last rejection of another broker.
 	mismatch string
-	// refused has the time of the last rejection by kind.
-	refused map[mismatchKind]time.Time
+	// rejectedAt has the time of the last rejection by kind.
+	rejectedAt map[mismatchKind]time.Time
 }
 
-// mismatchKind is what differs.
 type mismatchKind struct{ cluster, broker bool }
 
-// ReportAgent keeps the report for GetStatus and the metrics, and what the agent needs for the sweep.
+// ReportAgent records the report for GetStatus and metrics, and its retention pins for GC.
 func (s *Service) ReportAgent(_ context.Context, r *walbridgev1.ReportAgentRequest) (*walbridgev1.ReportAgentResponse, error) {
 	if err := s.checkIdentity("report", r.GetClusterId(), r.GetBrokerId()); err != nil {
 		return nil, toStatus(err)
@@ -43,60 +42,60 @@ func (s *Service) ReportAgent(_ context.Context, r *walbridgev1.ReportAgentReque
 	if r.GetReport() == nil {
 		return nil, toStatus(fmt.Errorf("%w: no report", errInvalid))
 	}
-	needed, err := s.parseNeeded(r.GetReport().GetRetentionPins())
+	pins, err := s.parsePins(r.GetReport().GetRetentionPins())
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	s.agent.keep(r.GetReport(), needed)
+	s.agent.recordReport(r.GetReport(), pins)
 	return &walbridgev1.ReportAgentResponse{}, nil
 }
 
-// checkIdentity rejects requests of brokers that this daemon does not serve. Status shows it, and the log has one line:
-// such a broker stores nothing, and otherwise both sides would look healthy.
-func (s *Service) checkIdentity(what, cluster string, broker int32) error {
+// checkIdentity rejects requests from another broker or cluster. The mismatch is logged and shown in the status, since
+// both sides would otherwise appear healthy while no data is uploaded.
+func (s *Service) checkIdentity(operation, cluster string, broker int32) error {
 	kind := mismatchKind{cluster: cluster != s.opts.ClusterID, broker: broker != s.opts.BrokerID}
 	if kind == (mismatchKind{}) {
 		return nil
 	}
-	err := fmt.Errorf("%w: %s from broker %d of cluster %.100q, this daemon serves broker %d of cluster %q", errIdentity, what,
+	err := fmt.Errorf("%w: %s from broker %d of cluster %.100q, this daemon serves broker %d of cluster %q", errIdentity, operation,
 		broker, cluster, s.opts.BrokerID, s.opts.ClusterID)
-	if s.agent.refuse(kind, err.Error()) {
+	if s.agent.recordMismatch(kind, err.Error()) {
 		s.opts.Logger.Warn("broker rejected: correct cluster_id and broker_id, or the address in the broker's rwsm.config.target", "err", err)
 	}
 	return err
 }
 
-func (a *agent) keep(r *walbridgev1.AgentReport, needed *RetentionPins) {
+func (a *agentState) recordReport(r *walbridgev1.AgentReport, pins *RetentionPins) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	// The agent made this report after it had sent the one before. Without that nobody knows how old it is.
-	if needed != nil && a.report != nil {
-		needed.AsOf = a.reported
-		a.needed = needed
+	// A report is known only to be newer than the previous one, so the pins of the first report are ignored.
+	if pins != nil && a.report != nil {
+		pins.AsOf = a.reported
+		a.pins = pins
 	}
-	a.report, a.reported, a.refusals = r, time.Now(), len(r.GetIneligiblePartitions())
-	r.IneligiblePartitions = r.IneligiblePartitions[:min(len(r.IneligiblePartitions), maxRefusals)]
+	a.report, a.reported, a.ineligible = r, time.Now(), len(r.GetIneligiblePartitions())
+	r.IneligiblePartitions = r.IneligiblePartitions[:min(len(r.IneligiblePartitions), maxIneligible)]
 }
 
-// refuse records a rejection, and reports whether it is the first of its kind for some time.
-func (a *agent) refuse(kind mismatchKind, reason string) (first bool) {
+// recordMismatch reports whether this is the first mismatch of its kind within mismatchTTL.
+func (a *agentState) recordMismatch(kind mismatchKind, reason string) (first bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	first = time.Since(a.refused[kind]) > mismatchKept
-	if a.refused == nil {
-		a.refused = map[mismatchKind]time.Time{}
+	first = time.Since(a.rejectedAt[kind]) > mismatchTTL
+	if a.rejectedAt == nil {
+		a.rejectedAt = map[mismatchKind]time.Time{}
 	}
-	a.mismatch, a.refused[kind] = reason, time.Now()
+	a.mismatch, a.rejectedAt[kind] = reason, time.Now()
 	return first
 }
 
 // status returns the agent's part of GetStatus, nil if no agent has sent anything.
-func (a *agent) status() *walbridgev1.AgentStatus {
+func (a *agentState) status() *walbridgev1.AgentStatus {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	st := &walbridgev1.AgentStatus{Report: a.report}
-	for _, t := range a.refused {
-		if time.Since(t) <= mismatchKept {
+	for _, t := range a.rejectedAt {
+		if time.Since(t) <= mismatchTTL {
 			st.IdentityMismatch = a.mismatch
 		}
 	}
@@ -108,8 +107,8 @@ func (a *agent) status() *walbridgev1.AgentStatus {
 	return st
 }
 
-// register registers the metrics. None has a topic label.
-func (a *agent) register(registerer prometheus.Registerer) {
+// registerMetrics registers the metrics. None has a topic label.
+func (a *agentState) registerMetrics(registerer prometheus.Registerer) {
 	gauge := func(name, help string, value func() float64) {
 		registerer.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "walbridge_agent_" + name, Help: help}, value))
 	}
@@ -125,7 +124,7 @@ func (a *agent) register(registerer prometheus.Registerer) {
 	gauge("lag_records", "Records of the selected partitions that are not uploaded yet.",
 		locked(func() float64 { return float64(a.report.GetLagRecords()) }))
 	gauge("ineligible_partitions", "Selected topics and partitions that the agent cannot upload.",
-		locked(func() float64 { return float64(a.refusals) }))
+		locked(func() float64 { return float64(a.ineligible) }))
 	gauge("unrestorable_partitions", "RF=1 partitions whose logs are not fully uploaded yet.",
 		locked(func() float64 { return float64(len(a.report.GetUnrestorable())) }))
 	gauge("last_report_timestamp_seconds", "Unix time of the agent's last report, or 0.", locked(func() float64 {

@@ -8,19 +8,19 @@ import (
 	"github.com/walbridge/walbridge/server/segment"
 )
 
-// assembler splits the chunks of a copy into its sections, without copying them. It verifies each section against the
-// sender's checksum and its entry. It skips sections that already have bytes.
+// assembler splits the chunks of an upload into its sections, without copying them. It verifies each section against
+// the sender's checksum and its entry. It skips sections that already have bytes.
 type assembler struct {
 	sections []frame.Section
 	// chunked has the indices of the sections that come in chunks, and the checksums of complete ones.
 	chunked []int
 	crcs    []uint32
-	// current is the section of the next byte, as an index of chunked; missing is how many bytes it lacks.
-	current int
-	missing int64
-	check   *segment.Check
-	// wrong is the error of the first section that does not match its entry.
-	wrong error
+	// current indexes chunked; remaining is the number of bytes still expected for that section.
+	current   int
+	remaining int64
+	check     *segment.Check
+	// entryErr is the error of the first section that does not match its entry.
+	entryErr error
 }
 
 func newAssembler(sections []frame.Section) *assembler {
@@ -38,7 +38,7 @@ func newAssembler(sections []frame.Section) *assembler {
 func (a *assembler) begin() {
 	if a.current < len(a.chunked) {
 		e := a.sections[a.chunked[a.current]].Entry
-		a.missing, a.check = int64(e.GetLength()), segment.NewCheck(e)
+		a.remaining, a.check = int64(e.GetLength()), segment.NewCheck(e)
 	}
 }
 
@@ -46,10 +46,10 @@ func (a *assembler) begin() {
 func (a *assembler) end() {
 	crc, err := a.check.Finish()
 	a.crcs = append(a.crcs, crc)
-	if err != nil && a.wrong == nil {
+	if err != nil && a.entryErr == nil {
 		i := a.chunked[a.current]
 		e := a.sections[i].Entry
-		a.wrong = fmt.Errorf("%w: entry %d (%s-%d): %w", errInvalid, i, e.GetTopic(), e.GetPartition(), err)
+		a.entryErr = fmt.Errorf("%w: entry %d (%s-%d): %w", errInvalid, i, e.GetTopic(), e.GetPartition(), err)
 	}
 	a.current++
 	a.begin()
@@ -61,12 +61,12 @@ func (a *assembler) add(chunk []byte) error {
 		if a.current == len(a.chunked) {
 			return fmt.Errorf("%w: %d bytes more than the header declares", errInvalid, len(chunk))
 		}
-		part := chunk[:min(int64(len(chunk)), a.missing)]
+		part := chunk[:min(int64(len(chunk)), a.remaining)]
 		s := &a.sections[a.chunked[a.current]]
 		s.Chunks = append(s.Chunks, part)
 		a.check.Add(part)
 		chunk = chunk[len(part):]
-		if a.missing -= int64(len(part)); a.missing > 0 {
+		if a.remaining -= int64(len(part)); a.remaining > 0 {
 			break
 		}
 		a.end()
@@ -78,7 +78,7 @@ func (a *assembler) add(chunk []byte) error {
 func (a *assembler) finish(want []uint32) ([]frame.Section, error) {
 	if a.current < len(a.chunked) {
 		i := a.chunked[a.current]
-		return nil, fmt.Errorf("%w: truncated in entry %d, missing %d of %d bytes", errInvalid, i, a.missing,
+		return nil, fmt.Errorf("%w: truncated in entry %d, missing %d of %d bytes", errInvalid, i, a.remaining,
 			a.sections[i].Entry.GetLength())
 	}
 	if len(want) != len(a.chunked) {
@@ -92,6 +92,6 @@ func (a *assembler) finish(want []uint32) ([]frame.Section, error) {
 		}
 		e.Crc32C = want[j]
 	}
-	// Checksums first: bytes that were damaged on the way are not the client's mistake.
-	return a.sections, a.wrong
+	// Checksum errors take precedence: corruption in transit is not an invalid request.
+	return a.sections, a.entryErr
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/walbridge/walbridge/server/frame"
 )
 
-func unread(lengths ...uint32) []frame.Section {
+func emptySections(lengths ...uint32) []frame.Section {
 	var sections []frame.Section
 	for _, n := range lengths {
 		sections = append(sections, frame.Section{Entry: &framev1.Entry{Topic: "t", Length: n}})
@@ -31,7 +31,7 @@ func TestAssembleAnyChunks(t *testing.T) {
 	}
 	for seed := range uint64(500) {
 		r := rand.New(rand.NewPCG(seed, 0))
-		a := newAssembler(unread(lengths...))
+		a := newAssembler(emptySections(lengths...))
 		for rest := data; len(rest) > 0; {
 			n := 1 + r.IntN(len(rest))
 			if err := a.add(rest[:n]); err != nil {
@@ -54,7 +54,7 @@ func TestAssembleAnyChunks(t *testing.T) {
 	}
 }
 
-func TestAssembleRefuses(t *testing.T) {
+func TestAssembleRejectsInvalidInput(t *testing.T) {
 	data := []byte("abcdef")
 	crcs := []uint32{backends.Checksum(data[:2]), backends.Checksum(data[2:])}
 	for _, tc := range []struct {
@@ -72,7 +72,7 @@ func TestAssembleRefuses(t *testing.T) {
 		{"right", data, crcs, nil},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			a := newAssembler(unread(2, 4))
+			a := newAssembler(emptySections(2, 4))
 			err := a.add(tc.data)
 			if err == nil {
 				_, err = a.finish(tc.crcs)
@@ -85,7 +85,7 @@ func TestAssembleRefuses(t *testing.T) {
 }
 
 // Sections that already have their bytes are skipped, wherever they are.
-func TestAssembleAroundSectionsThatAreRead(t *testing.T) {
+func TestAssembleSkipsPreloadedSections(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		var want, data [][]byte
@@ -115,7 +115,7 @@ func TestAssembleAroundSectionsThatAreRead(t *testing.T) {
 			}
 		}
 		if a.add([]byte{1}) == nil {
-			t.Fatalf("seed %d: a byte too many was taken", seed)
+			t.Fatalf("seed %d: an extra byte was accepted", seed)
 		}
 	}
 }

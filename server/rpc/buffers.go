@@ -2,15 +2,15 @@ package rpc
 
 import "sync"
 
-// frameBytes is the maximum HTTP/2 frame that gRPC sends. Nearly all bytes of a copy arrive in frames of this size.
+// frameBytes is the maximum HTTP/2 frame that gRPC sends. Nearly all bytes of an upload arrive in frames of this size.
 const frameBytes = 16 << 10
 
-// buffers is the pool that gRPC receives into. gRPC's own pool clears every buffer before it is overwritten; in a
+// bufferPool is the pool that gRPC receives into. gRPC's own pool clears every buffer before it is overwritten; in a
 // daemon that mostly receives, that costs more than copying the bytes into the frame.
-type buffers struct{ frames sync.Pool }
+type bufferPool struct{ frames sync.Pool }
 
 // Get implements mem.BufferPool.
-func (b *buffers) Get(length int) *[]byte {
+func (b *bufferPool) Get(length int) *[]byte {
 	if length > frameBytes || length < frameBytes/2 { // Do not use long buffers for short frames.
 		p := make([]byte, length)
 		return &p
@@ -25,7 +25,7 @@ func (b *buffers) Get(length int) *[]byte {
 }
 
 // Put implements mem.BufferPool.
-func (b *buffers) Put(p *[]byte) {
+func (b *bufferPool) Put(p *[]byte) {
 	if cap(*p) == frameBytes {
 		b.frames.Put(p)
 	}

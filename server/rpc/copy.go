@@ -22,38 +22,37 @@ import (
 
 type copyStream = grpc.ClientStreamingServer[walbridgev1.CopyLogSegmentDataRequest, walbridgev1.CopyLogSegmentDataResponse]
 
-// CopyLogSegmentData responds when a quorum has stored the copy durably.
+// CopyLogSegmentData responds when a quorum has stored the upload durably.
 func (s *Service) CopyLogSegmentData(stream copyStream) error {
-	ctx, cancel := s.beforeCaller(stream.Context())
+	ctx, cancel := s.withUploadTimeout(stream.Context())
 	defer cancel()
 	ctx, evict := context.WithCancelCause(ctx)
 	defer evict(nil)
-	response, err := s.copy(ctx, stream, evict)
+	response, err := s.handleUpload(ctx, stream, evict)
 	if err != nil {
-		s.copiesFailed.Add(1)
+		s.uploadsFailed.Add(1)
 		return toStatus(err)
 	}
 	return stream.SendAndClose(response)
 }
 
-// beforeCaller returns a context that ends at the copy's timeout, and shortly before the caller's deadline, so that the
-// caller still gets the reason, such as the zone that failed.
-func (s *Service) beforeCaller(ctx context.Context) (context.Context, context.CancelFunc) {
-	left := s.opts.CopyTimeout
+// withUploadTimeout applies CopyTimeout, but expires shortly before the caller's deadline so that the caller still
+// receives the cause, such as a failed bucket.
+func (s *Service) withUploadTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	timeout := s.opts.CopyTimeout
 	if deadline, ok := ctx.Deadline(); ok {
-		const most = 500 * time.Millisecond
-		callers := time.Until(deadline)
-		left = min(left, callers-min(callers/10, most))
+		const maxMargin = 500 * time.Millisecond
+		remaining := time.Until(deadline)
+		timeout = min(timeout, remaining-min(remaining/10, maxMargin))
 	}
-	return context.WithTimeout(ctx, left)
+	return context.WithTimeout(ctx, timeout)
 }
 
-func (s *Service) copy(ctx context.Context, stream copyStream, evict func(error)) (*walbridgev1.CopyLogSegmentDataResponse, error) {
-	in := make(chan received, 1)
-	// Recv knows only the client's deadline, so it has its own goroutine. That ends with the stream, at the latest when
-	// this method returns. If nobody takes the result, its reservation is released here.
+func (s *Service) handleUpload(ctx context.Context, stream copyStream, evict func(error)) (*walbridgev1.CopyLogSegmentDataResponse, error) {
+	in := make(chan upload, 1)
+	// Recv honors only the client's deadline, so it runs on a goroutine that ends with the stream.
 	go func() { in <- s.receive(stream, evict) }()
-	var r received
+	var r upload
 	select {
 	case r = <-in:
 	case <-ctx.Done():
@@ -64,13 +63,13 @@ func (s *Service) copy(ctx context.Context, stream copyStream, evict func(error)
 	if r.err != nil {
 		return nil, r.err
 	}
-	s.inflight.arrive(r.reserved)
+	s.inflight.markReceived(r.reserved)
 	result, err := r.store.Copier.Copy(ctx, r.sections, r.waited)
 	if err != nil {
 		return nil, err
 	}
-	// The frame has its own copy of the bytes. After an error a lane may still read them, so then they are left to the
-	// garbage collector.
+	// The frame has its own copy of the bytes. After an error a writer may still read them, so then they are left to
+	// the garbage collector.
 	r.chunks.Free()
 	extent, err := result.Extent.AppendBinary(nil)
 	if err != nil {
@@ -84,7 +83,7 @@ func (s *Service) copy(ctx context.Context, stream copyStream, evict func(error)
 	return response, nil
 }
 
-// trace adds the copy's object and position to its span and to its line of the debug log.
+// trace adds the upload's object and position to its span and to its line of the debug log.
 func (s *Service) trace(ctx context.Context, x frame.Extent, entries int) {
 	span := trace.SpanFromContext(ctx)
 	debug := s.opts.Logger.Enabled(ctx, slog.LevelDebug)
@@ -99,8 +98,8 @@ func (s *Service) trace(ctx context.Context, x frame.Extent, entries int) {
 	}
 }
 
-// received is a received copy, or the error; release reserved in both cases.
-type received struct {
+// upload is a received request or a receive error. The reservation must be released in both cases.
+type upload struct {
 	store    *Store
 	id       []byte
 	sections []frame.Section
@@ -110,7 +109,7 @@ type received struct {
 	err      error
 }
 
-func (s *Service) receive(stream copyStream, evict func(error)) (r received) {
+func (s *Service) receive(stream copyStream, evict func(error)) (r upload) {
 	w, err := receiveNext(stream)
 	if err != nil {
 		r.err = err
@@ -138,7 +137,7 @@ func (s *Service) receive(stream copyStream, evict func(error)) (r received) {
 	}
 	r.id = header.GetCombinedSegmentId()
 	r.waited = time.Duration(header.GetWaitedMs()) * time.Millisecond
-	sections, err := s.sections(stream.Context(), header)
+	sections, err := s.loadSections(stream.Context(), header)
 	if err != nil {
 		r.err = err
 		return r
@@ -173,8 +172,8 @@ func (s *Service) receive(stream copyStream, evict func(error)) (r received) {
 	}
 }
 
-// sections returns the copy's sections. For those in the broker's files, it reads the bytes.
-func (s *Service) sections(ctx context.Context, h *walbridgev1.CopyHeader) ([]frame.Section, error) {
+// loadSections returns the upload's sections. For those in the broker's files, it reads the bytes.
+func (s *Service) loadSections(ctx context.Context, h *walbridgev1.CopyHeader) ([]frame.Section, error) {
 	sections := make([]frame.Section, len(h.GetEntries()))
 	for i, e := range h.GetEntries() {
 		sections[i].Entry = e
@@ -185,7 +184,7 @@ func (s *Service) sections(ctx context.Context, h *walbridgev1.CopyHeader) ([]fr
 		if from.GetPath() == "" {
 			continue
 		}
-		if !onThisHost(ctx) {
+		if !isLocalClient(ctx) {
 			return nil, fmt.Errorf("%w: the client is not on a unix socket", segment.ErrSource)
 		}
 		if ctx.Err() != nil {
@@ -201,15 +200,15 @@ func (s *Service) sections(ctx context.Context, h *walbridgev1.CopyHeader) ([]fr
 	return sections, nil
 }
 
-// onThisHost reports whether the client is on this host, and so sees the same files.
-func onThisHost(ctx context.Context) bool {
+// isLocalClient reports whether the client is on this host, and so sees the same files.
+func isLocalClient(ctx context.Context) bool {
 	p, ok := peer.FromContext(ctx)
 	return ok && p.Addr.Network() == "unix"
 }
 
 // receiveNext returns the next request.
-func receiveNext(stream copyStream) (*wire, error) {
-	var w wire
+func receiveNext(stream copyStream) (*rawRequest, error) {
+	var w rawRequest
 	if err := stream.RecvMsg(&w); err != nil {
 		if errors.Is(err, io.EOF) {
 			return nil, fmt.Errorf("%w: the stream ended before its trailer", errInvalid)
@@ -219,7 +218,7 @@ func receiveNext(stream copyStream) (*wire, error) {
 	return &w, nil
 }
 
-// checkHeader validates the header and returns the size of the copy.
+// checkHeader validates the header and returns the size of the upload.
 func (s *Service) checkHeader(h *walbridgev1.CopyHeader) (size int64, err error) {
 	if h == nil {
 		return 0, fmt.Errorf("%w: an upload must start with a header", errInvalid)

@@ -28,9 +28,9 @@ var (
 	errWaiting  = errors.New("not ready: the daemon is waiting")
 )
 
-// mapping is the only place that maps errors to gRPC codes; java-shim's StatusMapping is its counterpart. The first
-// match counts. All other errors are UNAVAILABLE: the outcome is unknown.
-var mapping = []struct {
+// statusMappings is the only mapping from errors to gRPC codes; its counterpart is StatusMapping in java-shim. The
+// first match wins. Other errors become UNAVAILABLE, meaning that the outcome is unknown.
+var statusMappings = []struct {
 	is     error
 	code   codes.Code
 	reason string
@@ -69,7 +69,7 @@ func toStatus(err error) error {
 	if errors.As(err, &corrupt) {
 		code, reason = codes.DataLoss, "CHECKSUM"
 	} else {
-		for _, m := range mapping {
+		for _, m := range statusMappings {
 			if errors.Is(err, m.is) {
 				code, reason = m.code, m.reason
 				break

@@ -53,10 +53,10 @@ func (s *Service) fetchSection(
 		return err
 	}
 	// The batches may have been archived. Archived sections are large, so only a few are read at a time.
-	if err := take(ctx, s.archived); err != nil {
+	if err := acquire(ctx, s.archiveSlots); err != nil {
 		return err
 	}
-	defer func() { <-s.archived }()
+	defer func() { <-s.archiveSlots }()
 	batches, err := catalog.FindBatches(ctx, s.opts.Bucket, x.Object.Name(s.opts.ClusterID), catalog.TopicID(ref.TopicID),
 		ref.Partition, storedlog.Range{First: r.GetBaseOffset(), Last: r.GetLastOffset()}, int64(ref.Length))
 	if err != nil {

@@ -10,16 +10,16 @@ func TestInflight(t *testing.T) {
 	f, c := newInflight(10), newConnection()
 	first := f.reserve(c, 10, nil)
 	if first == nil || f.reserve(c, 1, nil) != nil {
-		t.Error("ten bytes and no more fit")
+		t.Error("want a limit of exactly 10 bytes")
 	}
 	f.release(first)
-	f.release(first) // A second release does nothing.
+	f.release(first) // release is idempotent.
 	if f.used() != 0 || f.reserve(c, 5, nil) == nil || f.reserve(c, 6, nil) != nil || f.used() != 5 {
 		t.Errorf("after a release: %d in use", f.used())
 	}
 }
 
-// A connection that announces much and sends nothing gives way to connections that announce less, and only to those.
+// A stalled connection is evicted only in favor of connections with fewer reserved bytes.
 func TestInflightIsFair(t *testing.T) {
 	f, hostile, honest := newInflight(100), newConnection(), newConnection()
 	var evicted []int
@@ -32,13 +32,13 @@ func TestInflightIsFair(t *testing.T) {
 			evicted = append(evicted, i)
 		}))
 	}
-	f.arrive(held[0])
-	mine := f.reserve(honest, 10, func(error) { t.Error("the honest copy was evicted") })
+	f.markReceived(held[0])
+	mine := f.reserve(honest, 10, func(error) { t.Error("the honest upload was evicted") })
 	if mine == nil || len(evicted) != 1 || evicted[0] != 1 {
 		t.Fatalf("evicted %v, want the oldest that has not arrived", evicted)
 	}
 	if f.reserve(hostile, 25, nil) != nil {
-		t.Error("the greediest connection took another's place")
+		t.Error("the largest consumer evicted another upload")
 	}
 	f.release(held[1]) // When its handler ends later, its space has already been released.
 	if f.used() != 25+25+25+10 {
@@ -46,8 +46,8 @@ func TestInflightIsFair(t *testing.T) {
 	}
 }
 
-// For any sequence of calls the limit holds, and in the end nothing is left.
-func TestInflightAnySchedule(t *testing.T) {
+// The limit holds for any sequence of calls, and no reservation leaks.
+func TestInflightRandomSchedules(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		f := newInflight(1000)
@@ -62,7 +62,7 @@ func TestInflightAnySchedule(t *testing.T) {
 				all = append(all, f.reserve(connections[r.IntN(5)], r.Int64N(400), func(error) {}))
 			case 1:
 				if len(all) > 0 && all[len(all)-1] != nil {
-					f.arrive(all[len(all)-1])
+					f.markReceived(all[len(all)-1])
 				}
 			case 2:
 				if len(all) > 0 {

@@ -18,9 +18,8 @@ import (
 
 type listStream = grpc.ServerStreamingServer[walbridgev1.ListCombinedSegmentsResponse]
 
-// ListCombinedSegments streams header and index of every frame in the zones, in the order of the objects' names. It
-// lists minute by minute, so that memory stays small however much is stored, and so that an interrupted listing can
-// resume.
+// ListCombinedSegments streams the index of every stored frame in object name order. It lists one window at a time,
+// which bounds memory and lets a client resume with start_at.
 func (s *Service) ListCombinedSegments(r *walbridgev1.ListCombinedSegmentsRequest, stream listStream) error {
 	root := catalog.Root(s.opts.ClusterID, r.BrokerId)
 	return toStatus(catalog.Walk(stream.Context(), s.opts.Bucket, root, func(dir catalog.Dir) error {
@@ -28,19 +27,18 @@ func (s *Service) ListCombinedSegments(r *walbridgev1.ListCombinedSegmentsReques
 		case prefix < r.GetStartAt() && !strings.HasPrefix(r.GetStartAt(), prefix):
 			return fs.SkipDir
 		case dir.Level == catalog.WindowLevel:
-			return s.listMinute(dir.Path, r, stream)
+			return s.listWindow(dir.Path, r, stream)
 		}
 		return nil
 	}))
 }
 
-// listMinute lists the objects of one minute. Only one minute is listed at a time, for all clients: listings are for
-// operators and recovery, and must not slow down copies.
-func (s *Service) listMinute(dir string, r *walbridgev1.ListCombinedSegmentsRequest, stream listStream) error {
-	if err := take(stream.Context(), s.listing); err != nil {
+// listWindow streams one window. Listings are serialized across all clients so that they do not slow down uploads.
+func (s *Service) listWindow(dir string, r *walbridgev1.ListCombinedSegmentsRequest, stream listStream) error {
+	if err := acquire(stream.Context(), s.listSlots); err != nil {
 		return err
 	}
-	defer func() { <-s.listing }()
+	defer func() { <-s.listSlots }()
 	objects, err := catalog.SortedObjects(stream.Context(), s.opts.Bucket, dir)
 	if err != nil {
 		return fmt.Errorf("list %s: %w", dir, err)
@@ -67,8 +65,8 @@ func (s *Service) listObject(object backends.Object, id frame.ObjectID, topic st
 		case err != nil:
 			return fmt.Errorf("read %s: %w", object.Name, err)
 		}
-		ofTopic := func(e *framev1.Entry) bool { return e.GetTopic() == topic }
-		if topic != "" && !slices.ContainsFunc(f.Index.GetEntries(), ofTopic) {
+		hasTopic := func(e *framev1.Entry) bool { return e.GetTopic() == topic }
+		if topic != "" && !slices.ContainsFunc(f.Index.GetEntries(), hasTopic) {
 			continue
 		}
 		extent, err := f.Extent(id, f.Position).AppendBinary(nil)

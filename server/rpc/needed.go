@@ -8,28 +8,28 @@ import (
 	"github.com/walbridge/walbridge/server/frame"
 )
 
-// RetentionPins is what the broker's agent said last of the objects that may hold the only copy of something. Objects are compared
-// by incarnation and minute.
+// RetentionPins is the agent's latest report of the RF=1 objects that GC must retain. Objects are compared by
+// incarnation and window.
 type RetentionPins struct {
-	// First is the first object that the agent remembers, nil if it remembers all. What is older was stored from disks that
-	// the broker no longer has, and only an operator may delete it.
+	// First is the first object covered by the agent's checkpoint, or nil if it covers all. Older objects came from
+	// disks that the broker no longer has, and only an operator may delete them.
 	First *frame.ObjectID
-	// Oldest is the first object that the agent needs, nil if it needs none. All later ones are needed, too.
+	// Oldest is the oldest pinned object, or nil if there is none. All later objects are pinned, too.
 	Oldest *frame.ObjectID
-	// AsOf is when the report before it came. The agent may know nothing of a frame that was stored later, and it may never
-	// report again, so the object of such a frame is needed whatever the agent says.
+	// AsOf is the arrival time of the preceding report. The pins may not reflect later frames, so those are always
+	// retained.
 	AsOf time.Time
 }
 
-// RetentionPins returns nil until the agent has said what it needs. What it said stays in force until it says something else.
+// RetentionPins returns the latest pins, which never expire, or nil if they are not known yet.
 func (s *Service) RetentionPins() *RetentionPins {
 	s.agent.mu.Lock()
 	defer s.agent.mu.Unlock()
-	return s.agent.needed
+	return s.agent.pins
 }
 
-// parseNeeded returns nil if the agent does not say what it needs.
-func (s *Service) parseNeeded(n *walbridgev1.RetentionPins) (*RetentionPins, error) {
+// parsePins returns nil if the report has no pins.
+func (s *Service) parsePins(n *walbridgev1.RetentionPins) (*RetentionPins, error) {
 	if n == nil {
 		return nil, nil
 	}

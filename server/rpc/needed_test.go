@@ -9,13 +9,14 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/oklog/ulid/v2"
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/frame"
 )
 
-// What an agent said it needs holds until it says something else, and never for what was stored since the report before.
-func TestNeeded(t *testing.T) {
+// Pins stay in effect until they are replaced, and date from the preceding report.
+func TestRetentionPins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := New(Options{ClusterID: "c", BrokerID: 7, Logger: slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry()})
 		report := func(n *walbridgev1.RetentionPins) {
@@ -23,9 +24,7 @@ func TestNeeded(t *testing.T) {
 			_, err := s.ReportAgent(t.Context(), &walbridgev1.ReportAgentRequest{
 				ClusterId: "c", BrokerId: 7, Report: &walbridgev1.AgentReport{RetentionPins: n},
 			})
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			time.Sleep(10 * time.Second)
 		}
 		want := func(n *RetentionPins) {
@@ -35,13 +34,13 @@ func TestNeeded(t *testing.T) {
 			}
 		}
 		first, oldest := objectOf(7, 1), objectOf(7, 2)
-		said := &walbridgev1.RetentionPins{FirstExtent: extentOf(t, first), OldestExtent: extentOf(t, oldest)}
+		pins := &walbridgev1.RetentionPins{FirstExtent: extentOf(t, first), OldestExtent: extentOf(t, oldest)}
 
 		want(nil)
 		before := time.Now()
-		report(said)
-		want(nil) // The report may have been under way for any time.
-		report(said)
+		report(pins)
+		want(nil) // The age of the first report is unknown.
+		report(pins)
 		want(&RetentionPins{First: &first, Oldest: &oldest, AsOf: before})
 		report(nil)
 		want(&RetentionPins{First: &first, Oldest: &oldest, AsOf: before})
@@ -50,7 +49,7 @@ func TestNeeded(t *testing.T) {
 	})
 }
 
-func TestNeededRefuses(t *testing.T) {
+func TestReportRejectsInvalidPins(t *testing.T) {
 	s := New(Options{ClusterID: "c", BrokerID: 7, Logger: slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry()})
 	for name, n := range map[string]*walbridgev1.RetentionPins{
 		"no extent":            {OldestExtent: []byte("no extent")},
@@ -73,8 +72,6 @@ func objectOf(broker int32, incarnation uint32) frame.ObjectID {
 func extentOf(t *testing.T, id frame.ObjectID) []byte {
 	t.Helper()
 	b, err := frame.Extent{Object: id, Length: 100}.AppendBinary(nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return b
 }

@@ -1,5 +1,5 @@
-// Package rpc is the daemon's gRPC service. It validates requests, limits their memory, and maps errors. The
-// packages below it do the work: combine writes frames, fetch reads them, incarnation numbers the daemon's starts.
+// Package rpc implements the daemon's gRPC service. It validates requests, bounds their memory and maps errors to
+// status codes. Package combine writes the data, and package catalog reads it.
 package rpc
 
 import (
@@ -34,89 +34,88 @@ import (
 	"github.com/walbridge/walbridge/server/segment"
 )
 
-// Copier makes sections durable; a *combine.Combiner.
+// Copier stores sections durably. It is implemented by *combine.Combiner.
 type Copier interface {
 	Copy(ctx context.Context, sections []frame.Section, waited time.Duration) (combine.Result, error)
 	Stats() combine.Stats
 }
 
-// Bucket is what is stored, and the health of the zones; a *quorum.Bucket, or an *archive.Both.
+// Bucket provides stored data and bucket health. It is a *quorum.Bucket or an *archive.TieredBucket.
 type Bucket interface {
 	catalog.Store
 	Status() quorum.Status
 }
 
-// Relay proxies the broker's replica fetchers; a *relay.Relay.
+// Relay proxies the broker's replica fetchers. It is implemented by *relay.Relay.
 type Relay interface {
 	walbridgev1.RelayServiceServer
 	Status() *walbridgev1.RelayStatus
 	Topics() []*walbridgev1.RelayTopic
 }
 
-// Options configure a Service. Fields without a default are required.
+// Options configures a Service. Fields without a default are required.
 type Options struct {
 	ClusterID string
 	BrokerID  int32
 	Version   string
 	Bucket    Bucket
-	// HasArchive reports whether some of what is stored may have gone to an archive.
+	// HasArchive reports whether sections may have moved to an archive.
 	HasArchive bool
-	// MaxOpenTime is how long after its opening an object may still take frames.
+	// MaxOpenTime is how long an object accepts frames after it is opened.
 	MaxOpenTime time.Duration
-	// Relay carries followers' fetches; nil if it is off.
+	// Relay is nil if the relay is disabled.
 	Relay Relay
 	// URLs maps zones to their addresses, without secrets.
 	URLs map[string]string
-	// MaxInflightBytes limits the copies accepted and not yet answered, MaxCopyBytes each of them.
+	// MaxInflightBytes limits the total size of uploads in progress, and MaxCopyBytes the size of each.
 	MaxInflightBytes, MaxCopyBytes int64
-	// CopyTimeout limits a copy, from its header to its response.
+	// CopyTimeout limits an upload, from its header to its response.
 	CopyTimeout time.Duration
-	// GRPC has more options of the gRPC server: credentials, tracing.
+	// GRPC holds additional server options, such as credentials and tracing.
 	GRPC       []grpc.ServerOption
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
 }
 
-// Store stores copies. There is none until the daemon has an incarnation, which needs a quorum of zones.
+// Store holds the components that are available once the daemon has claimed an incarnation.
 type Store struct {
 	Incarnation uint32
 	Copier      Copier
 	// PoolStatus describes the pre-warmed writers.
 	PoolStatus func() *walbridgev1.PoolStatus
-	// GC deletes old data.
-	GC *gc.Collector
-	// Missing returns how many objects of single replicas each zone lacks.
+	GC         *gc.Collector
+	// Missing returns the number of missing RF=1 objects by zone name.
 	Missing func() map[string]int
 }
 
-// Service implements walbridge.v1.WalService. It answers from the start, and accepts copies once it has a Store.
+// Service implements walbridge.v1.WalService. It serves reads and status immediately, and accepts uploads after Open.
 type Service struct {
 	walbridgev1.UnimplementedWalServiceServer
 	opts       Options
 	started    time.Time
 	store      atomic.Pointer[Store]
 	waitingFor atomic.Pointer[string] // used while there is no store
-	agent      agent
+	agent      agentState
 	logs       *segment.Logs
 	fetcher    *catalog.Fetcher
 
-	inflight     *inflight
-	copiesFailed atomic.Uint64
-	sourceBytes  prometheus.Counter
-	listing      chan struct{}
-	archived     chan struct{} // reads from the archive
-	// stopping ends when the service stops. It ends streams that would otherwise continue.
+	inflight      *inflight
+	uploadsFailed atomic.Uint64
+	sourceBytes   prometheus.Counter
+	listSlots     chan struct{}
+	archiveSlots  chan struct{}
+	// stopping is canceled by Stop.
 	stopping context.Context
 	stop     context.CancelFunc
 }
 
-// New returns the service. It starts nothing.
+// New returns a Service and registers its metrics.
 func New(opts Options) *Service {
 	s := &Service{
-		opts: opts, started: time.Now(), inflight: newInflight(opts.MaxInflightBytes), listing: make(chan struct{}, 1),
-		archived: make(chan struct{}, 4),
-		logs:     segment.NewLogs(opts.ClusterID, opts.BrokerID),
-		fetcher:  catalog.NewFetcher(opts.ClusterID, opts.Bucket),
+		opts: opts, started: time.Now(), inflight: newInflight(opts.MaxInflightBytes), listSlots: make(chan struct{}, 1),
+		archiveSlots: make(chan struct{}, 4),
+		logs:         segment.NewLogs(opts.ClusterID, opts.BrokerID),
+		fetcher:      catalog.NewFetcher(opts.ClusterID, opts.Bucket),
 	}
 	s.stopping, s.stop = context.WithCancel(context.Background())
 	s.SetWaitReason("a quorum of zones")
@@ -129,19 +128,19 @@ func New(opts Options) *Service {
 		}, func() float64 { return float64(s.inflight.used()) }),
 		prometheus.NewCounterFunc(prometheus.CounterOpts{
 			Name: "walbridge_server_uploads_failed_total", Help: "Failed upload requests.",
-		}, func() float64 { return float64(s.copiesFailed.Load()) }),
+		}, func() float64 { return float64(s.uploadsFailed.Load()) }),
 	)
-	s.agent.register(opts.Registerer)
+	s.agent.registerMetrics(opts.Registerer)
 	return s
 }
 
-// SetWaitReason sets what the service is waiting for until Open is called.
+// SetWaitReason sets the reason that status and errors report until Open is called.
 func (s *Service) SetWaitReason(reason string) { s.waitingFor.Store(&reason) }
 
-// Open makes the service accept copies.
+// Open makes the service accept uploads.
 func (s *Service) Open(store Store) { s.store.Store(&store) }
 
-// Stop ends listings and similar streams, which could otherwise run for hours. Copies and fetches finish.
+// Stop ends listings and similar streams, which could otherwise run for hours. Uploads and fetches finish.
 func (s *Service) Stop() { s.stop() }
 
 // GRPC returns a gRPC server with s, health and reflection, and the health service to update.
@@ -161,10 +160,10 @@ func (s *Service) GRPC() (*grpc.Server, *health.Server) {
 		return s.opts.Logger.Enabled(ctx, slog.LevelDebug)
 	})
 	options := append(slices.Clone(s.opts.GRPC),
-		grpc.StatsHandler(connections{}),
+		grpc.StatsHandler(connectionTagger{}),
 		grpc.InTapHandle(admit),
 		grpc.ForceServerCodecV2(newCodec()),
-		experimental.BufferPool(&buffers{}),
+		experimental.BufferPool(&bufferPool{}),
 		grpc.MaxRecvMsgSize(maxMessageBytes),
 		grpc.MaxConcurrentStreams(maxStreams),
 		grpc.InitialWindowSize(windowBytes),

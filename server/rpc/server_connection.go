@@ -16,8 +16,8 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
-// Limits per connection. gRPC buffers each message before anyone knows what it is. Together with the limits on streams
-// and windows, these limit the memory of a connection that sends incomplete messages.
+// Per-connection limits. gRPC buffers a whole message before the handler can validate it, so these bound the memory of
+// a client that sends incomplete messages.
 const (
 	maxMessageBytes = 4 << 20
 	maxStreams      = 16
@@ -26,19 +26,19 @@ const (
 	maxReceiving = 4
 	// maxUnary is how many unary requests run at once; others are rejected.
 	maxUnary = 4
-	// maxReads is how many reads hold a frame at once; others wait.
+	// maxReads limits concurrent FetchLogSegment calls; others wait.
 	maxReads = 4
-	// readTimeout limits a read, even if its caller allows more: an abandoned stream holds a frame.
+	// readTimeout bounds a fetch regardless of the client's deadline, because an abandoned stream holds memory.
 	readTimeout = time.Minute
 	idleTimeout = 5 * time.Minute
 )
 
-// connection is the state of one client's connection. All resources of a client are limited per connection, and
-// listeners limit connections, so that one client cannot starve another.
+// connection holds the per-connection limits, which keep one client from monopolizing the daemon. Listeners limit the
+// number of connections.
 type connection struct {
 	receiving, reads chan struct{}
 	unary            atomic.Int32
-	// incoming has the copies that are still arriving, oldest first, and their total size; guarded by inflight's lock.
+	// incoming has the uploads that are still arriving, oldest first, and their total size; guarded by inflight's lock.
 	incoming      []*reservation
 	incomingBytes int64
 }
@@ -57,20 +57,20 @@ func connectionOf(ctx context.Context) *connection {
 	return newConnection()
 }
 
-// connections attaches its connection to every request. It implements stats.Handler.
-type connections struct{}
+// connectionTagger attaches its connection to every request. It implements stats.Handler.
+type connectionTagger struct{}
 
-func (connections) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context {
+func (connectionTagger) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context {
 	return context.WithValue(ctx, connectionKey{}, newConnection())
 }
 
-func (connections) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context { return ctx }
-func (connections) HandleRPC(context.Context, stats.RPCStats)                       {}
-func (connections) HandleConn(context.Context, stats.ConnStats)                     {}
+func (connectionTagger) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context { return ctx }
+func (connectionTagger) HandleRPC(context.Context, stats.RPCStats)                       {}
+func (connectionTagger) HandleConn(context.Context, stats.ConnStats)                     {}
 
 // admit rejects a unary request, before its message is received, if its connection has too many.
 func admit(ctx context.Context, info *tap.Info) (context.Context, error) {
-	if streaming(info.FullMethodName) || info.FullMethodName == walbridgev1.RelayService_Connect_FullMethodName {
+	if isStreaming(info.FullMethodName) || info.FullMethodName == walbridgev1.RelayService_Connect_FullMethodName {
 		return ctx, nil // All fetchers of a broker connect at once, and a request is small.
 	}
 	c := connectionOf(ctx)
@@ -91,8 +91,8 @@ var streamingMethods = func() map[string]bool {
 	return m
 }()
 
-// streaming reports whether a method's messages pass boundStream. Health's Watch and reflection are streams, too.
-func streaming(method string) bool {
+// isStreaming reports whether a method's messages pass boundStream. Health's Watch and reflection are streams, too.
+func isStreaming(method string) bool {
 	return streamingMethods[method] || method == walbridgev1.RelayService_Session_FullMethodName || strings.HasSuffix(method, "/Watch") || strings.HasPrefix(method, "/grpc.reflection.")
 }
 
@@ -110,8 +110,8 @@ func (s *Service) boundStream(srv any, stream grpc.ServerStream, info *grpc.Stre
 	// returns.
 	ctx, end := context.WithCancelCause(stream.Context())
 	defer end(nil)
-	fetches := info.FullMethod == walbridgev1.WalService_FetchLogSegment_FullMethodName // It holds a frame in memory.
-	if fetches {
+	isFetch := info.FullMethod == walbridgev1.WalService_FetchLogSegment_FullMethodName
+	if isFetch {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, readTimeout)
 		defer cancel()
@@ -120,14 +120,14 @@ func (s *Service) boundStream(srv any, stream grpc.ServerStream, info *grpc.Stre
 	}
 	done := make(chan error, 1)
 	go func() {
-		if fetches {
-			if err := take(ctx, bound.connection.reads); err != nil {
+		if isFetch {
+			if err := acquire(ctx, bound.connection.reads); err != nil {
 				done <- err
 				return
 			}
 			defer func() { <-bound.connection.reads }()
 		}
-		done <- handler(srv, &answer{bound, end})
+		done <- handler(srv, &responseStream{bound, end})
 	}()
 	select {
 	case err := <-done:
@@ -137,13 +137,13 @@ func (s *Service) boundStream(srv any, stream grpc.ServerStream, info *grpc.Stre
 	}
 }
 
-// answer is a response stream that ends if the client stops reading.
-type answer struct {
+// responseStream is a response stream that ends if the client stops reading.
+type responseStream struct {
 	*boundedStream
 	end context.CancelCauseFunc
 }
 
-func (a *answer) SendMsg(m any) error {
+func (a *responseStream) SendMsg(m any) error {
 	stalled := time.AfterFunc(readTimeout, func() { a.end(errStalled) })
 	defer stalled.Stop()
 	return a.boundedStream.SendMsg(m)
@@ -155,17 +155,17 @@ type boundedStream struct {
 }
 
 func (s *boundedStream) RecvMsg(m any) error {
-	if err := take(s.Context(), s.connection.receiving); err != nil {
+	if err := acquire(s.Context(), s.connection.receiving); err != nil {
 		return err
 	}
 	defer func() { <-s.connection.receiving }()
 	return s.ServerStream.RecvMsg(m)
 }
 
-// take acquires one of the places.
-func take(ctx context.Context, places chan struct{}) error {
+// acquire takes a semaphore slot, or returns a gRPC status error when ctx is done.
+func acquire(ctx context.Context, slots chan struct{}) error {
 	select {
-	case places <- struct{}{}:
+	case slots <- struct{}{}:
 		return nil
 	case <-ctx.Done():
 		return toStatus(ctx.Err())

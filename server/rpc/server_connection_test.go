@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
@@ -20,41 +21,37 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
-// slowZones answer when the test lets them.
-type slowZones struct {
+// blockingBucket blocks Status until unblock is closed.
+type blockingBucket struct {
 	Bucket
-	asked, answer chan struct{}
+	entered, unblock chan struct{}
 }
 
-func (z slowZones) Status() quorum.Status {
-	z.asked <- struct{}{}
-	<-z.answer
+func (z blockingBucket) Status() quorum.Status {
+	z.entered <- struct{}{}
+	<-z.unblock
 	return quorum.Status{}
 }
 
-// Unary requests are limited per connection, other connections are not affected, and places are released.
+// The limit does not affect other connections, and slots are released.
 func TestUnaryRequestsAreBoundedByConnection(t *testing.T) {
-	zones := slowZones{asked: make(chan struct{}, 100), answer: make(chan struct{})}
+	zones := blockingBucket{entered: make(chan struct{}, 100), unblock: make(chan struct{})}
 	s := New(Options{
 		Bucket: zones, Logger: slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry(),
 	})
 	g, _ := s.GRPC()
 	l, err := net.Listen("unix", filepath.Join(t.TempDir(), "s"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	go func() { _ = g.Serve(l) }()
 	defer g.Stop()
 	dial := func() walbridgev1.WalServiceClient {
 		conn, err := grpc.NewClient("unix:"+l.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		t.Cleanup(func() { conn.Close() })
 		return walbridgev1.NewWalServiceClient(conn)
 	}
 	greedy, other := dial(), dial()
-	ask := func(c walbridgev1.WalServiceClient) error {
+	getStatus := func(c walbridgev1.WalServiceClient) error {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		_, err := c.GetStatus(ctx, &walbridgev1.GetStatusRequest{})
@@ -63,44 +60,43 @@ func TestUnaryRequestsAreBoundedByConnection(t *testing.T) {
 	var all sync.WaitGroup
 	begin := func(c walbridgev1.WalServiceClient) {
 		all.Go(func() {
-			if err := ask(c); err != nil {
+			if err := getStatus(c); err != nil {
 				t.Error(err)
 			}
 		})
-		<-zones.asked
+		<-zones.entered
 	}
 	for range maxUnary {
 		begin(greedy)
 	}
-	if err := ask(greedy); status.Code(err) != codes.ResourceExhausted {
+	if err := getStatus(greedy); status.Code(err) != codes.ResourceExhausted {
 		t.Errorf("one more than %d: %v", maxUnary, err)
 	}
 	begin(other)
-	close(zones.answer)
+	close(zones.unblock)
 	all.Wait()
-	for ask(greedy) != nil { // Places are released shortly after the answers.
+	for getStatus(greedy) != nil { // Slots are released shortly after the responses.
 		if t.Context().Err() != nil {
-			t.Fatal("no place came back")
+			t.Fatal("no slot was released")
 		}
 	}
 }
 
-// endless is a stream whose client reads nothing, so that sending blocks.
-type endless struct {
+// stalledStream blocks in SendMsg, like a stream whose client has stopped reading.
+type stalledStream struct {
 	grpc.ServerStream
 	ctx context.Context
 }
 
-func (e endless) Context() context.Context { return e.ctx }
+func (e stalledStream) Context() context.Context { return e.ctx }
 
-func (e endless) SendMsg(any) error {
+func (e stalledStream) SendMsg(any) error {
 	<-e.ctx.Done()
 	return e.ctx.Err()
 }
 
-// Only requests that hold a frame must finish within a minute. A listing or a Watch may take hours, unless its client
-// stops reading or the service stops.
-func TestStreamsEnd(t *testing.T) {
+// Only fetches must finish within a minute. Other streams last until the client stalls or the service stops.
+func TestStreamTimeouts(t *testing.T) {
 	wait := func(d time.Duration) grpc.StreamHandler {
 		return func(_ any, stream grpc.ServerStream) error {
 			select {
@@ -123,7 +119,7 @@ func TestStreamsEnd(t *testing.T) {
 		{"watch", watch, wait(5 * time.Hour), 0, codes.OK, 5 * time.Hour},
 		{"list", walbridgev1.WalService_ListCombinedSegments_FullMethodName, wait(5 * time.Hour), 0, codes.OK, 5 * time.Hour},
 		{"watch, stop", watch, wait(5 * time.Hour), time.Hour, codes.Unavailable, time.Hour},
-		{"watch, nobody reads", watch, send, 0, codes.DeadlineExceeded, readTimeout},
+		{"watch, stalled client", watch, send, 0, codes.DeadlineExceeded, readTimeout},
 		{"fetch", walbridgev1.WalService_FetchLogSegment_FullMethodName, wait(time.Hour), 0, codes.DeadlineExceeded, readTimeout},
 		{"fetch, stop", walbridgev1.WalService_FetchLogSegment_FullMethodName, wait(time.Second), time.Millisecond, codes.OK, time.Second},
 	} {
@@ -135,9 +131,9 @@ func TestStreamsEnd(t *testing.T) {
 				}
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel() // Like gRPC when the interceptor returns.
-				began := time.Now()
-				err := s.boundStream(nil, endless{ctx: ctx}, &grpc.StreamServerInfo{FullMethod: tc.method, IsServerStream: true}, tc.handler)
-				if took := time.Since(began); status.Code(err) != tc.code || took != tc.after {
+				start := time.Now()
+				err := s.boundStream(nil, stalledStream{ctx: ctx}, &grpc.StreamServerInfo{FullMethod: tc.method, IsServerStream: true}, tc.handler)
+				if took := time.Since(start); status.Code(err) != tc.code || took != tc.after {
 					t.Errorf("ended after %v with %v, want %v after %v", took, err, tc.code, tc.after)
 				}
 			})

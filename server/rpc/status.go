@@ -10,7 +10,7 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
-// GetStatus answers from memory, without contacting the zones.
+// GetStatus returns the daemon's health and counters without accessing the buckets.
 func (s *Service) GetStatus(_ context.Context, request *walbridgev1.GetStatusRequest) (*walbridgev1.GetStatusResponse, error) {
 	zones := s.opts.Bucket.Status()
 	r := &walbridgev1.GetStatusResponse{
@@ -23,7 +23,7 @@ func (s *Service) GetStatus(_ context.Context, request *walbridgev1.GetStatusReq
 		Quorum:                uint32(zones.Quorum),
 		InflightBytes:         uint64(s.inflight.used()),
 		MaxInflightBytes:      uint64(s.inflight.max),
-		UploadsFailed:         s.copiesFailed.Load(),
+		UploadsFailed:         s.uploadsFailed.Load(),
 		FramesUnderReplicated: zones.UnderReplicated,
 		Agent:                 s.agent.status(),
 	}
@@ -43,11 +43,11 @@ func (s *Service) GetStatus(_ context.Context, request *walbridgev1.GetStatusReq
 	missing := map[string]int{}
 	if store := s.store.Load(); store != nil {
 		missing = store.Missing()
-		lanes := store.Copier.Stats()
+		stats := store.Copier.Stats()
 		r.Incarnation, r.Pool = store.Incarnation, store.PoolStatus()
-		r.FramesWritten, r.BytesWritten = lanes.Frames, lanes.Bytes
-		r.Writers = &walbridgev1.WriterStatus{Writers: uint32(lanes.Writers), Busy: uint32(lanes.Busy), Queued: uint32(lanes.Queued)}
-		r.Gc = sweepStatus(store.GC.Status())
+		r.FramesWritten, r.BytesWritten = stats.Frames, stats.Bytes
+		r.Writers = &walbridgev1.WriterStatus{Writers: uint32(stats.Writers), Busy: uint32(stats.Busy), Queued: uint32(stats.Queued)}
+		r.Gc = gcStatus(store.GC.Status())
 		r.Healthy = r.Healthy && r.Gc.HaltReason == ""
 	} else {
 		r.WaitingFor, r.Healthy = *s.waitingFor.Load(), false

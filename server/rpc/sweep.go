@@ -9,7 +9,7 @@ import (
 	"github.com/walbridge/walbridge/server/lifecycle/gc"
 )
 
-// RunGC deletes what is due, or says what is.
+// RunGC runs one GC pass, or only plans it for a dry run, and streams the decision for each window.
 func (s *Service) RunGC(r *walbridgev1.RunGCRequest, stream grpc.ServerStreamingServer[walbridgev1.RunGCResponse]) error {
 	store := s.store.Load()
 	if store == nil {
@@ -19,9 +19,9 @@ func (s *Service) RunGC(r *walbridgev1.RunGCRequest, stream grpc.ServerStreaming
 	if r.GetDryRun() {
 		do = store.GC.Plan
 	}
-	plan, failed := do(stream.Context())
+	plan, gcErr := do(stream.Context())
 	if plan == nil {
-		return toStatus(failed)
+		return toStatus(gcErr)
 	}
 	for _, m := range plan.Windows {
 		err := stream.Send(&walbridgev1.RunGCResponse{
@@ -31,10 +31,10 @@ func (s *Service) RunGC(r *walbridgev1.RunGCRequest, stream grpc.ServerStreaming
 			return err
 		}
 	}
-	return toStatus(failed)
+	return toStatus(gcErr)
 }
 
-func sweepStatus(s gc.Status) *walbridgev1.GCStatus {
+func gcStatus(s gc.Status) *walbridgev1.GCStatus {
 	st := &walbridgev1.GCStatus{Retention: durationpb.New(s.Retention)}
 	st.Archive = &walbridgev1.ArchiveStatus{PendingWindows: uint32(s.Archive.PendingWindows)}
 	if s.Archive.Err != nil {

@@ -17,7 +17,7 @@ import (
 
 type tailsStream = grpc.ServerStreamingServer[walbridgev1.ReadTailsResponse]
 
-// ReadTails streams what the broker's logs lack at their ends.
+// ReadTails streams the stored records that are missing from the ends of the broker's local logs.
 func (s *Service) ReadTails(r *walbridgev1.ReadTailsRequest, stream tailsStream) error {
 	return toStatus(s.readTails(r, stream))
 }
@@ -30,34 +30,34 @@ func (s *Service) readTails(r *walbridgev1.ReadTailsRequest, stream tailsStream)
 	if err != nil {
 		return err
 	}
-	// What earlier starts stored stays if the agent remembers nothing of it.
-	stays := uint32(0)
+	// Without a checkpoint, objects of earlier incarnations are retained.
+	retainedBefore := uint32(0)
 	if oldest == nil {
 		store := s.store.Load()
 		if store == nil {
-			return errWaiting // Or everything would be uploaded again.
+			return errWaiting // Responding now would make the agent upload everything again.
 		}
-		stays = store.Incarnation
+		retainedBefore = store.Incarnation
 	}
 	type partition struct {
 		topic  catalog.TopicID
 		number int32
 	}
-	asked := map[partition]int{}
+	requested := map[partition]int{}
 	for i, l := range r.GetLogs() {
 		if len(l.GetTopicId()) != len(catalog.TopicID{}) {
 			return fmt.Errorf("%w: logs[%d].topic_id has %d bytes, want 16", errInvalid, i, len(l.GetTopicId()))
 		}
-		asked[partition{catalog.TopicID(l.GetTopicId()), l.GetPartition()}] = i
+		requested[partition{catalog.TopicID(l.GetTopicId()), l.GetPartition()}] = i
 	}
-	looked := looking(stream)
-	defer looked()
-	if err := take(stream.Context(), s.listing); err != nil {
+	stopKeepalive := startKeepalive(stream)
+	defer stopKeepalive()
+	if err := acquire(stream.Context(), s.listSlots); err != nil {
 		return err
 	}
-	defer func() { <-s.listing }()
+	defer func() { <-s.listSlots }()
 	cat := catalog.New(s.opts.ClusterID, s.opts.Bucket, true, func(e *framev1.Entry) bool {
-		_, ok := asked[partition{catalog.TopicID(e.GetTopicId()), e.GetPartition()}]
+		_, ok := requested[partition{catalog.TopicID(e.GetTopicId()), e.GetPartition()}]
 		return ok
 	})
 	if err := cat.ReadSince(stream.Context(), s.opts.BrokerID, oldest, s.opts.MaxOpenTime); err != nil {
@@ -67,43 +67,42 @@ func (s *Service) readTails(r *walbridgev1.ReadTailsRequest, stream tailsStream)
 		s.opts.Logger.Warn("possible data loss: RF=1 objects are corrupt in all buckets",
 			"objects", cat.Corrupt, "first", cat.Problems[0].Object, "err", cat.Problems[0].Error)
 	}
-	looked()
-	var problem error
-	inRow := 0
+	stopKeepalive()
+	var lastErr error
+	failures := 0
 	for _, l := range cat.Logs() {
-		i := asked[partition{l.TopicID, l.ID}]
-		if inRow < maxUnreadTails {
-			err := s.sendTail(stream, i, r.GetLogs()[i], &l, stays)
+		i := requested[partition{l.TopicID, l.ID}]
+		if failures < maxTailFailures {
+			err := s.sendTail(stream, i, r.GetLogs()[i], &l, retainedBefore)
 			if err == nil {
-				inRow = 0
+				failures = 0
 				continue
 			}
-			problem = fmt.Errorf("tail of %s: %w", l, err)
-			inRow++
+			lastErr = fmt.Errorf("tail of %s: %w", l, err)
+			failures++
 		}
-		if err := stream.Send(&walbridgev1.ReadTailsResponse{Log: uint32(i), Error: problem.Error()}); err != nil {
+		if err := stream.Send(&walbridgev1.ReadTailsResponse{Log: uint32(i), Error: lastErr.Error()}); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// maxUnreadTails is how many logs in a row may be unreadable before no others are tried: each takes some seconds, and the zones may be the
-// reason.
-const maxUnreadTails = 10
+// maxTailFailures is the number of consecutive failures after which the remaining logs fail immediately. Each attempt
+// takes seconds, and the likely cause is a bucket outage.
+const maxTailFailures = 10
 
-// lookingEvery is how often the agent hears that the daemon still looks for the tails.
-const lookingEvery = 10 * time.Second
+const keepaliveInterval = 10 * time.Second
 
-// looking says so until the returned function is called.
-func looking(stream tailsStream) (done func()) {
+// startKeepalive sends keepalives until stop is called. stop is idempotent.
+func startKeepalive(stream tailsStream) (stop func()) {
 	ctx, cancel := context.WithCancel(stream.Context())
-	var saying sync.WaitGroup
-	saying.Go(func() {
+	var wg sync.WaitGroup
+	wg.Go(func() {
 		for {
 			select {
-			case <-time.After(lookingEvery):
-				_ = stream.Send(&walbridgev1.ReadTailsResponse{Keepalive: true}) // If that fails, the call ends.
+			case <-time.After(keepaliveInterval):
+				_ = stream.Send(&walbridgev1.ReadTailsResponse{Keepalive: true}) // A failed Send ends the RPC.
 			case <-ctx.Done():
 				return
 			}
@@ -111,18 +110,18 @@ func looking(stream tailsStream) (done func()) {
 	})
 	return func() {
 		cancel()
-		saying.Wait()
+		wg.Wait()
 	}
 }
 
-// sendTail sends what the i-th log lacks. It also says how much of the log needs no upload, if only incarnations before stays have stored
-// some of it.
-func (s *Service) sendTail(stream tailsStream, i int, local *walbridgev1.LocalLog, stored *catalog.Log, stays uint32) error {
-	var lineage []storedlog.Epoch
+// sendTail sends the missing tail of the i-th log. If all of its sections belong to incarnations below retainedBefore,
+// it also sends the durable end offset, below which the agent need not upload again.
+func (s *Service) sendTail(stream tailsStream, i int, local *walbridgev1.LocalLog, stored *catalog.Log, retainedBefore uint32) error {
+	var epochs []storedlog.Epoch
 	for _, e := range local.GetLineage() {
-		lineage = append(lineage, storedlog.Epoch{Epoch: e.GetEpoch(), Start: e.GetStartOffset()})
+		epochs = append(epochs, storedlog.Epoch{Epoch: e.GetEpoch(), Start: e.GetStartOffset()})
 	}
-	from, parts, same := stored.Tail(lineage, local.GetEndOffset())
+	from, parts, same := stored.Tail(epochs, local.GetEndOffset())
 	send := func(chunk []byte) error {
 		return stream.Send(&walbridgev1.ReadTailsResponse{
 			Log: uint32(i), StartOffset: &from, Chunk: chunk, Crc32C: backends.Checksum(chunk),
@@ -140,7 +139,7 @@ func (s *Service) sendTail(stream tailsStream, i int, local *walbridgev1.LocalLo
 	if err != nil || !same {
 		return err
 	}
-	if to := stored.DurableEnd(local.GetStartOffset(), stays); to > local.GetStartOffset() {
+	if to := stored.DurableEnd(local.GetStartOffset(), retainedBefore); to > local.GetStartOffset() {
 		return stream.Send(&walbridgev1.ReadTailsResponse{Log: uint32(i), StartOffset: &from, DurableEndOffset: to})
 	}
 	return nil

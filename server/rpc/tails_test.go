@@ -9,35 +9,34 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
-// listener counts how often the daemon says that it still looks.
-type listener struct {
+type keepaliveCounter struct {
 	tailsStream
 	ctx   context.Context
-	heard int
+	count int
 }
 
-func (l *listener) Context() context.Context { return l.ctx }
+func (l *keepaliveCounter) Context() context.Context { return l.ctx }
 
-func (l *listener) Send(m *walbridgev1.ReadTailsResponse) error {
+func (l *keepaliveCounter) Send(m *walbridgev1.ReadTailsResponse) error {
 	if m.GetKeepalive() {
-		l.heard++
+		l.count++
 	}
 	return nil
 }
 
-// An agent gives up on a daemon that is silent, and it can take hours to look through everything.
-func TestTheAgentHearsThatTheDaemonStillLooks(t *testing.T) {
+// A catalog scan can take hours, and the agent times out without keepalives.
+func TestReadTailsKeepalive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := &listener{ctx: t.Context()}
-		done := looking(l)
+		l := &keepaliveCounter{ctx: t.Context()}
+		done := startKeepalive(l)
 		time.Sleep(time.Hour + time.Second)
 		done()
-		if l.heard != 360 {
-			t.Errorf("heard %d times in an hour", l.heard)
+		if l.count != 360 {
+			t.Errorf("%d keepalives in an hour, want 360", l.count)
 		}
 		time.Sleep(time.Minute)
-		if done(); l.heard != 360 {
-			t.Error("it says so after it has found the tails")
+		if done(); l.count != 360 {
+			t.Error("keepalive sent after stop")
 		}
 	})
 }

@@ -13,13 +13,13 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
-// wire is a CopyLogSegmentDataRequest as received. Nearly all bytes that the daemon receives are in chunks. Ordinary
-// decoding would copy them twice before they are copied into the frame (ADR 2).
-type wire struct {
+// rawRequest is a CopyLogSegmentDataRequest as received. Nearly all bytes that the daemon receives are in chunks.
+// Ordinary decoding would copy them twice before they are copied into the frame (ADR 2).
+type rawRequest struct {
 	data mem.BufferSlice
 }
 
-// codec is gRPC's protobuf codec, except that it passes a *wire through.
+// codec is gRPC's protobuf codec, except that it passes a *rawRequest through.
 type codec struct {
 	encoding.CodecV2
 }
@@ -28,34 +28,34 @@ func newCodec() codec { return codec{encoding.GetCodecV2(proto.Name)} }
 
 // Unmarshal implements encoding.CodecV2.
 func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
-	w, ok := v.(*wire)
+	w, ok := v.(*rawRequest)
 	if !ok {
 		return c.CodecV2.Unmarshal(data, v)
 	}
-	// Freed when the copy is stored, see copy.
+	// Freed by handleUpload.
 	data.Ref()
 	w.data = slices.Clone(data)
 	return nil
 }
 
-// shortPiece is the size up to which a piece is copied, so that it does not keep a much larger buffer in memory.
-const shortPiece = 4 << 10
+// maxCopiedPiece is the size up to which a piece is copied, so that it does not keep a much larger buffer in memory.
+const maxCopiedPiece = 4 << 10
 
 // chunkNumber is the field number of `chunk`.
 var chunkNumber = (&walbridgev1.CopyLogSegmentDataRequest{}).ProtoReflect().Descriptor().Fields().ByName("chunk").Number()
 
 // chunk returns the pieces of a chunk's bytes, or false if the request is not a chunk. Afterwards data holds only the
 // buffers of the pieces; the others are freed.
-func (w *wire) chunk() (pieces [][]byte, ok bool) {
-	const longest = 1 + 10 // the tag and a varint
-	head := make([]byte, min(longest, w.data.Len()))
+func (w *rawRequest) chunk() (pieces [][]byte, ok bool) {
+	const maxPrefix = 1 + 10 // the tag and a varint
+	head := make([]byte, min(maxPrefix, w.data.Len()))
 	w.data.CopyTo(head)
 	number, kind, tag := protowire.ConsumeTag(head)
 	if tag < 0 || number != chunkNumber || kind != protowire.BytesType {
 		return nil, false
 	}
 	length, n := protowire.ConsumeVarint(head[tag:])
-	// Reject empty chunks: a client could send them forever, limited only by the copy's timeout.
+	// Reject empty chunks: a client could send them forever, limited only by the upload's timeout.
 	if n < 0 || length == 0 || uint64(tag+n)+length != uint64(w.data.Len()) {
 		return nil, false
 	}
@@ -65,7 +65,7 @@ func (w *wire) chunk() (pieces [][]byte, ok bool) {
 		p := b.ReadOnlyData()
 		k := min(skip, len(p))
 		p, skip = p[k:], skip-k
-		if len(p) <= shortPiece {
+		if len(p) <= maxCopiedPiece {
 			p = slices.Clone(p)
 			b.Free()
 		} else {
@@ -78,7 +78,7 @@ func (w *wire) chunk() (pieces [][]byte, ok bool) {
 }
 
 // message decodes a request that is not a chunk.
-func (w *wire) message() (*walbridgev1.CopyLogSegmentDataRequest, error) {
+func (w *rawRequest) message() (*walbridgev1.CopyLogSegmentDataRequest, error) {
 	m := &walbridgev1.CopyLogSegmentDataRequest{}
 	b := w.data.Materialize()
 	w.data.Free()

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/mem"
 	pb "google.golang.org/protobuf/proto"
 
@@ -22,7 +23,7 @@ func split(r *rand.Rand, b []byte) (s mem.BufferSlice) {
 }
 
 // However a request arrives, its pieces are its chunk, and other messages are decoded as usual.
-func TestWire(t *testing.T) {
+func TestCodec(t *testing.T) {
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		chunk := make([]byte, 1+r.IntN(100_000))
@@ -30,13 +31,9 @@ func TestWire(t *testing.T) {
 		b, err := pb.Marshal(&walbridgev1.CopyLogSegmentDataRequest{
 			Payload: &walbridgev1.CopyLogSegmentDataRequest_Chunk{Chunk: chunk},
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		var w wire
-		if err := newCodec().Unmarshal(split(r, b), &w); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
+		var w rawRequest
+		require.NoError(t, newCodec().Unmarshal(split(r, b), &w))
 		pieces, ok := w.chunk()
 		if !ok || !bytes.Equal(bytes.Join(pieces, nil), chunk) {
 			t.Fatalf("seed %d: a chunk of %d bytes came out as %v, %d bytes", seed, len(chunk), ok, len(bytes.Join(pieces, nil)))
@@ -47,9 +44,9 @@ func TestWire(t *testing.T) {
 		if b, err = pb.Marshal(want); err != nil {
 			t.Fatal(err)
 		}
-		w = wire{data: split(r, b)}
+		w = rawRequest{data: split(r, b)}
 		if _, ok := w.chunk(); ok {
-			t.Fatalf("seed %d: a trailer was taken for a chunk", seed)
+			t.Fatalf("seed %d: a trailer was parsed as a chunk", seed)
 		}
 		if got, err := w.message(); err != nil || !pb.Equal(got, want) {
 			t.Fatalf("seed %d: got %v, %v", seed, got, err)
@@ -57,8 +54,8 @@ func TestWire(t *testing.T) {
 	}
 }
 
-// FuzzWire checks that any bytes are a chunk only if protobuf agrees, and never cause a panic.
-func FuzzWire(f *testing.F) {
+// FuzzCodec checks that any bytes are a chunk only if protobuf agrees, and never cause a panic.
+func FuzzCodec(f *testing.F) {
 	for _, m := range []*walbridgev1.CopyLogSegmentDataRequest{
 		{},
 		{Payload: &walbridgev1.CopyLogSegmentDataRequest_Chunk{Chunk: []byte("abc")}},
@@ -66,20 +63,18 @@ func FuzzWire(f *testing.F) {
 		{Payload: &walbridgev1.CopyLogSegmentDataRequest_Trailer{Trailer: &walbridgev1.CopyTrailer{Crc32C: []uint32{1}}}},
 	} {
 		b, err := pb.Marshal(m)
-		if err != nil {
-			f.Fatal(err)
-		}
+		require.NoError(f, err)
 		f.Add(b, uint64(1))
 	}
 	f.Add([]byte{0x12, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01}, uint64(1))
 	f.Add([]byte{0x12, 0x03, 'a', 'b', 'c', 0x12, 0x00}, uint64(2))
 	f.Fuzz(func(t *testing.T, b []byte, seed uint64) {
-		w := wire{data: split(rand.New(rand.NewPCG(seed, 0)), b)}
+		w := rawRequest{data: split(rand.New(rand.NewPCG(seed, 0)), b)}
 		pieces, ok := w.chunk()
-		again := wire{data: split(rand.New(rand.NewPCG(seed, 0)), b)}
+		again := rawRequest{data: split(rand.New(rand.NewPCG(seed, 0)), b)}
 		m, err := again.message()
 		if ok && (err != nil || !bytes.Equal(m.GetChunk(), bytes.Join(pieces, nil))) {
-			t.Errorf("%x: taken for the chunk %x; protobuf says %v, %v", b, bytes.Join(pieces, nil), m, err)
+			t.Errorf("%x: parsed as chunk %x; protobuf returns %v, %v", b, bytes.Join(pieces, nil), m, err)
 		}
 	})
 }
