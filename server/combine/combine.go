@@ -1,10 +1,9 @@
-// Package combine makes copies durable. It packs concurrent copies into one frame, writes the frame with one append,
-// and returns to each copy where its sections are.
+// Package combine is the write path. It batches concurrent uploads into one frame, stores the frame with one append,
+// and returns the location of each upload's sections.
 //
-// Lanes do the work. Copies wait in one queue for all lanes, until the first has lingered long enough or a frame is
-// full (queue.go). So idle lanes do not split copies that fit into one frame; every frame costs a request in each zone.
-// A lane takes the copies of the next frame, encodes it, appends it to its object or to a new one, and answers the
-// callers (lane.go).
+// Uploads wait in one queue until the linger expires or a frame is full. A writer then encodes the frame, appends it to
+// an open object and completes the uploads. The queue is shared so that idle writers do not split a batch: every frame
+// costs one request per bucket.
 package combine
 
 import (
@@ -19,21 +18,21 @@ import (
 )
 
 var (
-	// ErrClosed is returned for copies after Run has ended, or interrupted by its end.
+	// ErrClosed is returned for uploads after Run has ended, or interrupted by its end.
 	ErrClosed = errors.New("combiner closed")
-	// ErrFull is returned if MaxQueued copies are waiting. The copy is not stored.
+	// ErrFull is returned if MaxQueued uploads are waiting. The upload is not stored.
 	ErrFull = errors.New("too many uploads queued")
 )
 
-// maxClosing is the maximum number of objects being closed. At the limit a lane waits, at most for CloseTimeout.
+// maxClosing is the maximum number of objects being closed. At the limit a writer waits, at most for CloseTimeout.
 const maxClosing = 256
 
-// Combiner packs copies into frames and writes them. All methods are safe for concurrent use.
+// Combiner packs uploads into frames and writes them. All methods are safe for concurrent use.
 type Combiner struct {
 	opts       Options
 	emptyFrame int64
 	queue      *queue
-	lanes      []*lane
+	writers    []*writer
 	closing    chan struct{}
 	background sync.WaitGroup
 	metrics    *metrics
@@ -45,11 +44,11 @@ type Location struct {
 	Position, Length uint32
 }
 
-// Result says where a copy is stored.
+// Result is the location of a stored upload.
 type Result struct {
-	// Extent is the frame with the copy, and possibly others.
+	// Extent is the frame with the upload, and possibly others.
 	Extent frame.Extent
-	// Entries has one location for each section of the copy, in order.
+	// Entries has one location for each section of the upload, in order.
 	Entries []Location
 }
 
@@ -73,32 +72,32 @@ func New(opts Options) (*Combiner, error) {
 		closing:    make(chan struct{}, maxClosing),
 	}
 	for range opts.Writers {
-		c.lanes = append(c.lanes, &lane{Combiner: c, since: time.Now()})
+		c.writers = append(c.writers, &writer{Combiner: c, since: time.Now()})
 	}
 	c.metrics = newMetrics(opts.Registerer, c.Stats)
 	return c, nil
 }
 
-// Run writes copies until ctx ends. Then it fails copies that no lane has taken with ErrClosed, cancels the others, and
-// returns when its goroutines are done. Call it once.
+// Run writes uploads until ctx is done. Then it fails uploads that no writer has taken with ErrClosed, cancels the
+// others, and returns when its goroutines are done. Call it once.
 func (c *Combiner) Run(ctx context.Context) {
-	var lanes sync.WaitGroup
-	for _, l := range c.lanes {
-		lanes.Go(func() { l.run(ctx) })
+	var writers sync.WaitGroup
+	for _, w := range c.writers {
+		writers.Go(func() { w.run(ctx) })
 	}
-	lanes.Wait()
-	for _, r := range c.queue.abandon() {
-		c.answer(r, Result{}, ErrClosed)
+	writers.Wait()
+	for _, r := range c.queue.drain() {
+		c.complete(r, Result{}, ErrClosed)
 	}
 	c.background.Wait()
 }
 
 // Copy stores sections in one frame, in order, and returns when the frame is durable. It fails at once if a section is
-// invalid, if the sections are too large (backends.ErrTooLarge), or if too many copies are waiting (ErrFull). After any
-// other error, including the end of ctx, it is unknown whether the sections are stored. Then copy them again:
+// invalid, if the sections are too large (backends.ErrTooLarge), or if too many uploads are waiting (ErrFull). After
+// any other error, including the end of ctx, it is unknown whether the sections are stored. Then upload them again:
 // duplicates are allowed.
 //
-// waited is the time that the copy has already waited at the broker; it counts towards the linger.
+// waited is the time that the upload has already waited at the broker; it counts towards the linger.
 //
 // The sections' bytes must never change afterwards, not even after an error.
 func (c *Combiner) Copy(ctx context.Context, sections []frame.Section, waited time.Duration) (Result, error) {
@@ -117,7 +116,7 @@ func (c *Combiner) Copy(ctx context.Context, sections []frame.Section, waited ti
 	case <-r.done:
 	case <-ctx.Done():
 		c.queue.remove(r)
-		if err := r.setback.Load(); err != nil {
+		if err := r.lastErr.Load(); err != nil {
 			return Result{}, fmt.Errorf("upload: %w; last attempt: %w", ctx.Err(), *err)
 		}
 		return Result{}, fmt.Errorf("upload: %w", ctx.Err())
@@ -128,8 +127,8 @@ func (c *Combiner) Copy(ctx context.Context, sections []frame.Section, waited ti
 	return r.result, nil
 }
 
-// check returns how many bytes the sections add to a frame. Sections that pass can be encoded, so one copy cannot make
-// a shared frame fail.
+// check returns how many bytes the sections add to a frame. Sections that pass can be encoded, so one upload cannot
+// make a shared frame fail.
 func (c *Combiner) check(sections []frame.Section) (size int64, err error) {
 	if len(sections) == 0 {
 		return 0, errors.New("no sections")
@@ -161,20 +160,20 @@ func (c *Combiner) check(sections []frame.Section) (size int64, err error) {
 	return size - c.emptyFrame, nil
 }
 
-func (c *Combiner) answer(r *request, result Result, err error) {
+func (c *Combiner) complete(r *request, result Result, err error) {
 	r.result, r.err = result, err
 	close(r.done)
 }
 
-// release closes o in the background.
-func (c *Combiner) release(o Object) {
+// closeAsync closes o in the background.
+func (c *Combiner) closeAsync(o Object) {
 	c.closing <- struct{}{}
 	c.background.Go(func() {
 		defer func() { <-c.closing }()
 		ctx, cancel := context.WithTimeout(context.Background(), c.opts.CloseTimeout)
 		defer cancel()
 		if err := o.Writer.Close(ctx); err != nil {
-			// Nothing depends on it: the appended bytes are durable.
+			// Harmless: the appended bytes are already durable.
 			c.opts.Logger.Debug("close failed", "op", "close", "object", o.ID.Name(c.opts.Identity.ClusterID), "err", err)
 		}
 	})

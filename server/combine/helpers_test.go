@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
 	"github.com/walbridge/walbridge/backends/mem"
@@ -38,13 +40,13 @@ func content(s frame.Section) string {
 	return string(b)
 }
 
-// opener turns an Opener into a source that keeps nothing ready.
+// opener adapts an Opener to a Source without pre-warming.
 type opener struct{ combine.Opener }
 
 func (o *opener) Get(ctx context.Context) (combine.Object, error) { return o.Open(ctx) }
 
-// rig is a running Combiner over a store in memory with injected faults.
-type rig struct {
+// fixture is a running Combiner over a store in memory with injected faults.
+type fixture struct {
 	*combine.Combiner
 	t     *testing.T
 	store *mem.Bucket
@@ -53,10 +55,10 @@ type rig struct {
 }
 
 // start runs a Combiner over a store; plan sets the latency of its appends. opts needs no identity, objects, caps.
-func start(t *testing.T, store *mem.Bucket, opts combine.Options) *rig {
+func start(t *testing.T, store *mem.Bucket, opts combine.Options) *fixture {
 	t.Helper()
-	r := &rig{t: t, store: store, plan: faulty.NewPlan(1)}
-	bucket := faulty.Wrap(store, r.plan)
+	fx := &fixture{t: t, store: store, plan: faulty.NewPlan(1)}
+	bucket := faulty.Wrap(store, fx.plan)
 	opts.Identity, opts.Caps = identity, bucket.Caps()
 	if opts.Objects == nil {
 		opts.Objects = &opener{combine.Opener{
@@ -64,12 +66,10 @@ func start(t *testing.T, store *mem.Bucket, opts combine.Options) *rig {
 		}}
 	}
 	c, err := combine.New(opts)
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.Combiner = c
-	r.stop = run(t, c.Run)
-	return r
+	require.NoError(t, err)
+	fx.Combiner = c
+	fx.stop = run(t, c.Run)
+	return fx
 }
 
 // run runs f until the returned function is called, which waits for f's end.
@@ -86,33 +86,27 @@ func run(t *testing.T, f func(context.Context)) (stop func()) {
 	}
 }
 
-// copy copies one section and checks that it can be read back.
-func (r *rig) copy(s frame.Section) combine.Result {
-	r.t.Helper()
-	result, err := r.Copy(r.t.Context(), []frame.Section{s}, 0)
-	if err != nil {
-		r.t.Fatal(err)
-	}
-	r.checkStored(result, s)
+// upload uploads one section and checks that it can be read back.
+func (fx *fixture) upload(s frame.Section) combine.Result {
+	fx.t.Helper()
+	result, err := fx.Copy(fx.t.Context(), []frame.Section{s}, 0)
+	require.NoError(fx.t, err)
+	fx.checkStored(result, s)
 	return result
 }
 
-// checkStored checks that the store has the sections where the result says.
-func (r *rig) checkStored(result combine.Result, sections ...frame.Section) {
-	r.t.Helper()
+// checkStored checks that the sections are stored at the result's location.
+func (fx *fixture) checkStored(result combine.Result, sections ...frame.Section) {
+	fx.t.Helper()
 	b := make([]byte, result.Extent.Length)
-	if err := r.store.ReadAt(r.t.Context(), name(result), b, result.Extent.Position); err != nil {
-		r.t.Fatal(err)
-	}
-	checkFrame(r.t, b, result, sections...)
+	require.NoError(fx.t, fx.store.ReadAt(fx.t.Context(), name(result), b, result.Extent.Position))
+	checkFrame(fx.t, b, result, sections...)
 }
 
 func checkFrame(t *testing.T, b []byte, result combine.Result, sections ...frame.Section) {
 	t.Helper()
 	f, err := frame.Decode(b)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if f.CRC32C != result.Extent.CRC32C || f.Index.Incarnation != identity.Incarnation {
 		t.Fatalf("extent %v of a frame with crc32c %08x by %v", result.Extent, f.CRC32C, f.Index)
 	}
@@ -126,16 +120,14 @@ func checkFrame(t *testing.T, b []byte, result combine.Result, sections ...frame
 	}
 }
 
-func name(r combine.Result) string { return r.Extent.Object.Name(identity.ClusterID) }
+func name(result combine.Result) string { return result.Extent.Object.Name(identity.ClusterID) }
 
 // objects returns the lengths of the store's objects by name.
-func (r *rig) objects() map[string]int64 {
-	r.t.Helper()
+func (fx *fixture) objects() map[string]int64 {
+	fx.t.Helper()
 	sizes := map[string]int64{}
-	for o, err := range r.store.List(r.t.Context(), "") {
-		if err != nil {
-			r.t.Fatal(err)
-		}
+	for o, err := range fx.store.List(fx.t.Context(), "") {
+		require.NoError(fx.t, err)
 		sizes[o.Name] = o.Size
 	}
 	return sizes

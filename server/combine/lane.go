@@ -11,8 +11,8 @@ import (
 	"github.com/walbridge/walbridge/server/frame"
 )
 
-// lane writes one frame at a time.
-type lane struct {
+// writer writes one frame at a time.
+type writer struct {
 	*Combiner
 	// object is the object for the next frame, nil if that needs a new one. Only run uses it.
 	object *openObject
@@ -22,69 +22,69 @@ type lane struct {
 	since time.Time
 }
 
-// openObject is an object with the lane's use of it.
+// openObject tracks an object's usage for rotation.
 type openObject struct {
 	Object
-	taken   time.Time
-	appends int
-	length  int64
+	acquired time.Time
+	appends  int
+	length   int64
 }
 
-func (l *lane) run(ctx context.Context) {
-	defer l.leaveObject()
+func (w *writer) run(ctx context.Context) {
+	defer w.closeObject()
 	for {
-		l.enter(Idle)
-		batch, err := l.next(ctx)
+		w.setState(Idle)
+		batch, err := w.next(ctx)
 		if err != nil {
 			return
 		}
-		l.enter(Encoding)
-		l.write(ctx, batch)
+		w.setState(Encoding)
+		w.write(ctx, batch)
 	}
 }
 
-// next returns the copies of the next frame. While it waits, it closes an object that becomes too old.
-func (l *lane) next(ctx context.Context) ([]*request, error) {
-	if l.object != nil {
-		young, cancel := context.WithDeadline(ctx, l.object.taken.Add(l.opts.Rotation.Age))
-		batch, err := l.queue.next(young)
+// next returns the uploads of the next frame. While it waits, it closes an object that becomes too old.
+func (w *writer) next(ctx context.Context) ([]*request, error) {
+	if w.object != nil {
+		ageCtx, cancel := context.WithDeadline(ctx, w.object.acquired.Add(w.opts.Rotation.Age))
+		batch, err := w.queue.next(ageCtx)
 		cancel()
 		if err == nil {
 			return batch, nil
 		}
-		l.leaveObject()
+		w.closeObject()
 	}
-	return l.queue.next(ctx)
+	return w.queue.next(ctx)
 }
 
-// write encodes batch as one frame, stores it, and answers all callers.
-func (l *lane) write(ctx context.Context, batch []*request) {
+// write stores batch as one frame and completes its requests.
+func (w *writer) write(ctx context.Context, batch []*request) {
 	var sections []frame.Section
 	for _, r := range batch {
 		sections = append(sections, r.sections...)
 		r.sections = nil // The frame has its own copy of the bytes.
 	}
-	f, err := frame.Encode(l.opts.Identity, sections)
+	f, err := frame.Encode(w.opts.Identity, sections)
 	if err != nil {
-		l.fail(batch, err)
+		w.fail(batch, err)
 		return
 	}
 	ctx, span := traceFrame(ctx, batch)
 	defer span.End()
-	wanted, cancel := untilAbandoned(ctx, batch, l.opts.FrameTimeout)
+	callersCtx, cancel := batchContext(ctx, batch, w.opts.FrameTimeout)
 	defer cancel()
-	extent, err := l.store(ctx, wanted, f, batch)
+	extent, err := w.store(ctx, callersCtx, f, batch)
 	if err != nil {
 		if ctx.Err() != nil {
 			err = fmt.Errorf("%w: %w", ErrClosed, err)
 		}
 		span.failed(err)
-		l.fail(batch, err)
+		w.fail(batch, err)
 		return
 	}
-	span.stored(l.opts.Identity.ClusterID, extent)
-	l.metrics.frame(f, len(batch))
-	l.totals.written(f, len(batch))
+	span.stored(w.opts.Identity.ClusterID, extent)
+	w.metrics.frame(f, len(batch))
+	w.totals.written(f, len(batch))
 	entries := f.Index.Entries
 	for _, r := range batch {
 		locations := make([]Location, r.entries)
@@ -92,20 +92,20 @@ func (l *lane) write(ctx context.Context, batch []*request) {
 			locations[i] = Location{Position: e.Position, Length: e.Length}
 		}
 		entries = entries[r.entries:]
-		l.answer(r, Result{Extent: extent, Entries: locations}, nil)
+		w.complete(r, Result{Extent: extent, Entries: locations}, nil)
 	}
 }
 
-func (l *lane) fail(batch []*request, err error) {
-	l.metrics.failures.WithLabelValues(reason(err)).Inc()
-	l.totals.failed()
+func (w *writer) fail(batch []*request, err error) {
+	w.metrics.failures.WithLabelValues(reason(err)).Inc()
+	w.totals.failed()
 	for _, r := range batch {
-		l.answer(r, Result{}, err)
+		w.complete(r, Result{}, err)
 	}
 }
 
-// untilAbandoned returns a context that is canceled when every caller of batch has gone, or after limit.
-func untilAbandoned(parent context.Context, batch []*request, limit time.Duration) (context.Context, context.CancelFunc) {
+// batchContext returns a context that is canceled when every caller of batch has canceled, or after limit.
+func batchContext(parent context.Context, batch []*request, limit time.Duration) (context.Context, context.CancelFunc) {
 	latest := time.Now().Add(limit)
 	var deadline time.Time
 	for _, r := range batch {
@@ -118,11 +118,11 @@ func untilAbandoned(parent context.Context, batch []*request, limit time.Duratio
 		}
 	}
 	ctx, cancel := context.WithDeadline(parent, deadline)
-	var left atomic.Int64
+	var canceled atomic.Int64
 	stops := make([]func() bool, len(batch))
 	for i, r := range batch {
 		stops[i] = context.AfterFunc(r.ctx, func() {
-			if left.Add(1) == int64(len(batch)) {
+			if canceled.Add(1) == int64(len(batch)) {
 				cancel()
 			}
 		})
@@ -135,95 +135,94 @@ func untilAbandoned(parent context.Context, batch []*request, limit time.Duratio
 	}
 }
 
-// store appends f, each time to another object, until an append succeeds, no caller waits any more, or another attempt
-// would fail, too.
-func (l *lane) store(ctx, wanted context.Context, f *frame.Frame, batch []*request) (frame.Extent, error) {
+// store appends f, retrying on a new object until it succeeds, all callers have canceled, or the error is permanent.
+func (w *writer) store(ctx, callersCtx context.Context, f *frame.Frame, batch []*request) (frame.Extent, error) {
 	for attempt := 1; ; attempt++ {
-		extent, err := l.attempt(ctx, wanted, f)
-		if err == nil || wanted.Err() != nil || !retryable(err, f) {
+		extent, err := w.attempt(ctx, callersCtx, f)
+		if err == nil || callersCtx.Err() != nil || !isRetryable(err, f) {
 			return extent, err
 		}
 		for _, r := range batch {
-			r.setback.Store(&err)
+			r.lastErr.Store(&err)
 		}
-		l.metrics.retries.WithLabelValues(reason(err)).Inc()
-		l.totals.retried()
-		l.enter(BackingOff)
+		w.metrics.retries.WithLabelValues(reason(err)).Inc()
+		w.totals.retried()
+		w.setState(BackingOff)
 		select {
 		case <-time.After(backoff(attempt, err, rand.Float64())):
-		case <-wanted.Done():
-			return frame.Extent{}, fmt.Errorf("%w; last attempt: %w", wanted.Err(), err)
+		case <-callersCtx.Done():
+			return frame.Extent{}, fmt.Errorf("%w; last attempt: %w", callersCtx.Err(), err)
 		}
 	}
 }
 
-// attempt appends f to the lane's object, or to a new one. An append in progress is not canceled when the callers go,
-// only by its timeout or ctx, because a canceled append would lose the object.
-func (l *lane) attempt(ctx, wanted context.Context, f *frame.Frame) (frame.Extent, error) {
-	if err := l.takeObject(wanted); err != nil {
+// attempt appends f to the current object or a new one. Callers cannot cancel an append in progress, because that would
+// make the object unusable.
+func (w *writer) attempt(ctx, callersCtx context.Context, f *frame.Frame) (frame.Extent, error) {
+	if err := w.ensureObject(callersCtx); err != nil {
 		return frame.Extent{}, err
 	}
-	l.enter(Appending)
+	w.setState(Appending)
 	now := time.Now()
-	deadline, _ := wanted.Deadline()
-	ctx, cancel := context.WithTimeout(ctx, attemptTime(deadline.Sub(now), l.opts.AttemptTimeout))
+	deadline, _ := callersCtx.Deadline()
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout(deadline.Sub(now), w.opts.AttemptTimeout))
 	defer cancel()
-	o := l.object
+	o := w.object
 	err := o.Writer.Append(ctx, f.Bytes, f.CRC32C)
-	l.metrics.append(time.Since(now), err)
+	w.metrics.append(time.Since(now), err)
 	if err != nil {
 		// The bytes may have been appended, so the position of the next frame would be unknown.
-		l.leaveObject()
+		w.closeObject()
 		return frame.Extent{}, fmt.Errorf("append %d bytes to object %s: %w", f.Size(), o.ID.ULID, err)
 	}
 	extent := f.Extent(o.ID, o.length)
 	o.appends++
 	o.length += f.Size()
-	if l.opts.Rotation.due(o, time.Now()) {
-		l.leaveObject()
+	if w.opts.Rotation.isDue(o, time.Now()) {
+		w.closeObject()
 	}
 	return extent, nil
 }
 
-func (l *lane) takeObject(ctx context.Context) error {
-	if l.object != nil && l.opts.Rotation.due(l.object, time.Now()) {
-		l.leaveObject()
+func (w *writer) ensureObject(ctx context.Context) error {
+	if w.object != nil && w.opts.Rotation.isDue(w.object, time.Now()) {
+		w.closeObject()
 	}
-	if l.object != nil {
+	if w.object != nil {
 		return nil
 	}
-	l.enter(Opening)
-	// It ends before the callers' deadline, so that they learn why there is no object.
+	w.setState(Opening)
+	// Time out before the callers do, so that they receive the cause.
 	deadline, _ := ctx.Deadline()
-	ctx, cancel := context.WithTimeout(ctx, attemptTime(time.Until(deadline), l.opts.AttemptTimeout))
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout(time.Until(deadline), w.opts.AttemptTimeout))
 	defer cancel()
-	o, err := l.opts.Objects.Get(ctx)
+	o, err := w.opts.Objects.Get(ctx)
 	if err != nil {
 		return fmt.Errorf("get an open object: %w", err)
 	}
-	l.object = &openObject{Object: o, taken: time.Now()}
+	w.object = &openObject{Object: o, acquired: time.Now()}
 	return nil
 }
 
-func (l *lane) leaveObject() {
-	if l.object != nil {
-		l.release(l.object.Object)
-		l.object = nil
+func (w *writer) closeObject() {
+	if w.object != nil {
+		w.closeAsync(w.object.Object)
+		w.object = nil
 	}
 }
 
-func (r Rotation) due(o *openObject, now time.Time) bool {
-	return o.appends >= r.Appends || o.length >= r.Bytes || now.Sub(o.taken) >= r.Age
+func (r Rotation) isDue(o *openObject, now time.Time) bool {
+	return o.appends >= r.Appends || o.length >= r.Bytes || now.Sub(o.acquired) >= r.Age
 }
 
-func (l *lane) enter(s State) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.state, l.since = s, time.Now()
+func (w *writer) setState(s State) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.state, w.since = s, time.Now()
 }
 
-func (l *lane) heartbeat() Heartbeat {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return Heartbeat{State: l.state, Since: l.since}
+func (w *writer) heartbeat() Heartbeat {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return Heartbeat{State: w.state, Since: w.since}
 }

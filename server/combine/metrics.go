@@ -10,12 +10,12 @@ import (
 )
 
 type metrics struct {
-	frameBytes, frameCopies prometheus.Histogram
-	appendSeconds           *prometheus.HistogramVec
-	retries, failures       *prometheus.CounterVec
+	frameBytes, frameUploads prometheus.Histogram
+	appendSeconds            *prometheus.HistogramVec
+	retries, failures        *prometheus.CounterVec
 }
 
-// newMetrics registers the package's metrics. A nil Registerer registers nothing.
+// newMetrics registers the package's metrics with reg, which may be nil.
 func newMetrics(reg prometheus.Registerer, stats func() Stats) *metrics {
 	auto := promauto.With(reg)
 	gauge := func(name, help string, value func(Stats) int) {
@@ -29,7 +29,7 @@ func newMetrics(reg prometheus.Registerer, stats func() Stats) *metrics {
 			Name: "walbridge_combine_frame_bytes", Help: "Size of a durable frame.",
 			Buckets: prometheus.ExponentialBuckets(1<<10, 4, 9),
 		}),
-		frameCopies: auto.NewHistogram(prometheus.HistogramOpts{
+		frameUploads: auto.NewHistogram(prometheus.HistogramOpts{
 			Name: "walbridge_combine_frame_uploads", Help: "Upload requests per durable frame.",
 			Buckets: prometheus.ExponentialBuckets(1, 2, 9),
 		}),
@@ -46,9 +46,9 @@ func newMetrics(reg prometheus.Registerer, stats func() Stats) *metrics {
 	}
 }
 
-func (m *metrics) frame(f *frame.Frame, copies int) {
+func (m *metrics) frame(f *frame.Frame, uploads int) {
 	m.frameBytes.Observe(float64(f.Size()))
-	m.frameCopies.Observe(float64(copies))
+	m.frameUploads.Observe(float64(uploads))
 }
 
 func (m *metrics) append(took time.Duration, err error) {

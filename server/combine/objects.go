@@ -21,7 +21,7 @@ type Object struct {
 
 // Source supplies objects: a *pool.LoadingQueue[Object] that loads them with an Opener.
 type Source interface {
-	// Get returns an object, which the caller must close, or fails at the latest when ctx ends.
+	// Get returns an object, which the caller must close, or fails at the latest when ctx is done.
 	Get(ctx context.Context) (Object, error)
 }
 
@@ -29,16 +29,15 @@ type Source interface {
 type Opener struct {
 	Bucket   backends.Bucket
 	Identity frame.Identity
-	// Clock is what the objects are named by. Default: the wall clock.
+	// Clock timestamps object names. Default: the wall clock.
 	Clock incarnation.Clock
-	// Logger gets what no caller is told.
+	// Logger receives the errors of Discard.
 	Logger *slog.Logger
 }
 
 // Open opens an object under a new name. It is a pool's Load.
 func (o *Opener) Open(ctx context.Context) (Object, error) {
-	// Not ulid.Make, whose entropy is monotonic: names that follow one another could be guessed, and collide where two
-	// daemons were cloned.
+	// Avoid ulid.Make: its monotonic entropy is predictable and could collide between cloned daemons.
 	u, err := ulid.New(ulid.Timestamp(o.Clock.Now()), rand.Reader)
 	if err != nil {
 		return Object{}, fmt.Errorf("open object: name: %w", err)
@@ -51,8 +50,8 @@ func (o *Opener) Open(ctx context.Context) (Object, error) {
 	return Object{ID: id, Writer: w}, nil
 }
 
-// Discard closes and deletes an object that was not used. It is a pool's Discard. One that it cannot delete stays, with
-// length 0, until its minute is deleted.
+// Discard closes and deletes an unused object. It is a pool's Discard. If the delete fails, GC removes the object
+// later.
 func (o *Opener) Discard(ctx context.Context, object Object) {
 	name := object.ID.Name(o.Identity.ClusterID)
 	if err := object.Writer.Close(ctx); err != nil {

@@ -10,76 +10,75 @@ import (
 	"github.com/walbridge/walbridge/server/frame"
 )
 
-// Options configure a Combiner. The zero value of a field is its default.
+// Options configures a Combiner. The zero value of a field is its default.
 type Options struct {
 	// Identity is written into every frame. Required.
 	Identity frame.Identity
-	// Objects supplies the lanes with open objects. Required.
+	// Objects supplies the writers with open objects. Required.
 	Objects Source
 	// Caps are those of the objects' bucket. Required.
 	Caps backends.Caps
 
 	// Writers is how many frames are written in parallel. Default 4.
 	Writers int
-	// Linger is how long the first copy of a frame waits for others to share it. Default 0: queued copies are written
-	// as soon as a lane is free.
+	// Linger is how long the first upload of a frame waits for others to share it. Default 0: queued uploads are
+	// written as soon as a writer is free.
 	Linger time.Duration
-	// MaxFrameBytes is the size at which a frame is written without waiting. Only a single larger copy exceeds it.
+	// MaxFrameBytes is the size at which a frame is written without waiting. Only a single larger upload exceeds it.
 	// Default 4 MiB; at most the maximum append.
 	MaxFrameBytes int64
-	// MaxCopyBytes is the maximum total size of a copy's sections. Default 64 MiB.
+	// MaxCopyBytes is the maximum total size of an upload's sections. Default 64 MiB.
 	MaxCopyBytes int64
-	// MaxQueued is the maximum number of copies waiting for a lane; others fail with ErrFull. The caller limits their
-	// bytes. Default 4096.
+	// MaxQueued is the maximum number of uploads waiting for a writer; others fail with ErrFull. The caller limits
+	// their bytes. Default 4096.
 	MaxQueued int
-	// Rotation says when a lane opens a new object.
+	// Rotation controls when a writer switches to a new object.
 	Rotation Rotation
 
 	// AttemptTimeout limits one append, so that there is time for another attempt. Default 3 seconds; less if the
-	// frame's copies have less time.
+	// frame's uploads have less time.
 	AttemptTimeout time.Duration
-	// FrameTimeout limits all attempts to write a frame, even if its copies have more time. Default 30 seconds.
+	// FrameTimeout limits all attempts to write a frame, even if its uploads have more time. Default 30 seconds.
 	FrameTimeout time.Duration
 	// CloseTimeout limits the closing of an object, which happens in the background. Default 5 seconds.
 	CloseTimeout time.Duration
 
-	// Logger gets errors that no caller sees. Default: no log.
+	// Logger receives background errors. Default: none.
 	Logger *slog.Logger
-	// Registerer gets the walbridge_combine_* metrics. Default: none.
+	// Registerer registers the walbridge_combine_* metrics. Default: none.
 	Registerer prometheus.Registerer
 }
 
-// Rotation says when a lane opens a new object: when it reaches the first of these limits. The zero value of a field is
-// its default.
+// Rotation holds the limits at which a writer switches to a new object. The zero value of a field selects its default.
 type Rotation struct {
 	// Appends is the maximum number of frames per object. Default 1; at most what the bucket supports.
 	Appends int
 	// Bytes is the length at which an object gets no more frames. Default 64 MiB.
 	Bytes int64
-	// Age is how long a lane keeps an object, whether used or not. Default 1 minute.
+	// Age is how long a writer keeps an object, whether used or not. Default 1 minute.
 	Age time.Duration
 }
 
 func (o Options) withDefaults() Options {
-	def(&o.Writers, 4)
-	def(&o.MaxFrameBytes, 4<<20)
+	setDefault(&o.Writers, 4)
+	setDefault(&o.MaxFrameBytes, 4<<20)
 	o.MaxFrameBytes = min(o.MaxFrameBytes, o.Caps.MaxAppend)
-	def(&o.MaxCopyBytes, 64<<20)
-	def(&o.MaxQueued, 4096)
-	def(&o.Rotation.Appends, 1)
+	setDefault(&o.MaxCopyBytes, 64<<20)
+	setDefault(&o.MaxQueued, 4096)
+	setDefault(&o.Rotation.Appends, 1)
 	o.Rotation.Appends = min(o.Rotation.Appends, o.Caps.Appends)
-	def(&o.Rotation.Bytes, 64<<20)
-	def(&o.Rotation.Age, time.Minute)
-	def(&o.AttemptTimeout, 3*time.Second)
-	def(&o.FrameTimeout, 30*time.Second)
-	def(&o.CloseTimeout, 5*time.Second)
+	setDefault(&o.Rotation.Bytes, 64<<20)
+	setDefault(&o.Rotation.Age, time.Minute)
+	setDefault(&o.AttemptTimeout, 3*time.Second)
+	setDefault(&o.FrameTimeout, 30*time.Second)
+	setDefault(&o.CloseTimeout, 5*time.Second)
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	return o
 }
 
-func def[V int | int64 | time.Duration](v *V, d V) {
+func setDefault[V int | int64 | time.Duration](v *V, d V) {
 	if *v == 0 {
 		*v = d
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/walbridge/walbridge/server/frame"
 )
 
-// request is one copy in progress.
+// request is one upload in progress.
 type request struct {
 	ctx      context.Context
 	sections []frame.Section
@@ -22,27 +22,27 @@ type request struct {
 	done   chan struct{}
 	result Result
 	err    error
-	// setback is the error of the last attempt, for callers that give up before the next one.
-	setback atomic.Pointer[error]
+	// lastErr is the error of the last attempt, for callers that give up before the next one.
+	lastErr atomic.Pointer[error]
 }
 
-// queue has the copies that no lane has taken yet, in FIFO order.
+// queue has the uploads that no writer has taken yet, in FIFO order.
 type queue struct {
-	full int64 // bytes of a full frame
-	max  int
-	// watching is held by the one lane that waits for copies. The next one first looks at what is left.
-	watching chan struct{}
-	// changed wakes that lane when a new copy is due first, or when there are enough for a full frame.
+	frameBytes int64 // bytes of a full frame
+	max        int
+	// consumer is a lock held by the one writer that is waiting for uploads.
+	consumer chan struct{}
+	// changed wakes that writer when a new upload is due first, or when there are enough for a full frame.
 	changed chan struct{}
 
 	mu      sync.Mutex
 	waiting []*request
-	bytes   int64 // total size of the waiting copies
+	bytes   int64 // total size of the waiting uploads
 	closed  bool
 }
 
-func newQueue(full int64, limit int) *queue {
-	return &queue{full: full, max: limit, watching: make(chan struct{}, 1), changed: make(chan struct{}, 1)}
+func newQueue(frameBytes int64, limit int) *queue {
+	return &queue{frameBytes: frameBytes, max: limit, consumer: make(chan struct{}, 1), changed: make(chan struct{}, 1)}
 }
 
 func (q *queue) put(r *request) error {
@@ -57,13 +57,13 @@ func (q *queue) put(r *request) error {
 	first := len(q.waiting) == 0 || r.due.Before(q.due())
 	q.waiting = append(q.waiting, r)
 	q.bytes += r.size
-	if first || q.bytes >= q.full {
+	if first || q.bytes >= q.frameBytes {
 		q.wake()
 	}
 	return nil
 }
 
-// remove removes r, whose caller has gone, unless a lane has taken it.
+// remove removes r, whose caller has canceled, unless a writer has taken it.
 func (q *queue) remove(r *request) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -73,17 +73,17 @@ func (q *queue) remove(r *request) {
 	}
 }
 
-// due returns when the linger of the first copy ends. The queue must not be empty.
+// due returns when the linger of the first upload ends. The queue must not be empty.
 func (q *queue) due() time.Time {
 	return slices.MinFunc(q.waiting, func(a, b *request) int { return a.due.Compare(b.due) }).due
 }
 
-// next returns the copies of the next frame, at least one. It waits for the first copy until ctx ends, then for others
-// until a linger ends or the frame is full.
+// next returns the uploads of the next frame, at least one. It waits for the first upload until ctx is done, then for
+// others until a linger ends or the frame is full.
 func (q *queue) next(ctx context.Context) ([]*request, error) {
 	select {
-	case q.watching <- struct{}{}:
-		defer func() { <-q.watching }()
+	case q.consumer <- struct{}{}:
+		defer func() { <-q.consumer }()
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
@@ -105,7 +105,7 @@ func (q *queue) next(ctx context.Context) ([]*request, error) {
 	}
 }
 
-// take returns the copies of the next frame, or when the next linger ends; the zero time if the queue is empty.
+// take returns the uploads of the next frame, or when the next linger ends; the zero time if the queue is empty.
 func (q *queue) take(now time.Time) (batch []*request, due time.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -113,11 +113,11 @@ func (q *queue) take(now time.Time) (batch []*request, due time.Time) {
 		return nil, time.Time{}
 	}
 	due = q.due()
-	if now.Before(due) && q.bytes < q.full {
+	if now.Before(due) && q.bytes < q.frameBytes {
 		return nil, due
 	}
 	n, bytes := 1, q.waiting[0].size
-	for n < len(q.waiting) && bytes+q.waiting[n].size <= q.full {
+	for n < len(q.waiting) && bytes+q.waiting[n].size <= q.frameBytes {
 		bytes += q.waiting[n].size
 		n++
 	}
@@ -127,8 +127,8 @@ func (q *queue) take(now time.Time) (batch []*request, due time.Time) {
 	return batch, due
 }
 
-// abandon empties and closes the queue.
-func (q *queue) abandon() []*request {
+// drain empties and closes the queue.
+func (q *queue) drain() []*request {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.closed = true

@@ -8,16 +8,16 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
-func TestAttemptTime(t *testing.T) {
+func TestAttemptTimeout(t *testing.T) {
 	const limit = 3 * time.Second
 	for left, want := range map[time.Duration]time.Duration{
 		time.Minute:            limit,
 		6 * time.Second:        limit,
 		2 * time.Second:        time.Second,
-		150 * time.Millisecond: shortestAttempt, // All but 50 ms: a second attempt could not succeed in those.
+		150 * time.Millisecond: minAttemptTimeout, // All but 50 ms: a second attempt could not succeed in those.
 		50 * time.Millisecond:  50 * time.Millisecond,
 	} {
-		if got := attemptTime(left, limit); got != want {
+		if got := attemptTimeout(left, limit); got != want {
 			t.Errorf("with %v left an attempt gets %v, want %v", left, got, want)
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
 	"github.com/walbridge/walbridge/backends/mem"
@@ -18,10 +20,9 @@ import (
 	"github.com/walbridge/walbridge/server/frame"
 )
 
-// TestAnySchedule checks the guarantee of the storage core: whatever the zones do and whichever callers give up, an
-// acknowledged copy is in a quorum of zones, byte for byte, so that any N-W+1 of them have it. And once the zones are
-// healthy again, copies succeed again. WALBRIDGE_SEED runs a single schedule.
-func TestAnySchedule(t *testing.T) {
+// Under random bucket faults and cancellations, every acknowledged upload must be intact in a quorum, and uploads must
+// succeed again after the buckets recover.
+func TestRandomSchedules(t *testing.T) {
 	n := sim.Size(50, 3000)
 	var acked, failed int
 	all := sim.Run(t, n, func(t *testing.T, seed uint64) {
@@ -33,9 +34,9 @@ func TestAnySchedule(t *testing.T) {
 	if !all || testing.Short() {
 		return
 	}
-	t.Logf("%d copies acknowledged, %d failed", acked, failed)
+	t.Logf("%d uploads acknowledged, %d failed", acked, failed)
 	if acked < 5*n || failed < n {
-		t.Errorf("%d copies acknowledged and %d failed in %d schedules: they test too little", acked, failed, n)
+		t.Errorf("%d uploads acknowledged and %d failed in %d schedules: insufficient coverage", acked, failed, n)
 	}
 }
 
@@ -44,7 +45,7 @@ const (
 	quorumSize = 2
 )
 
-// schedule is one run of the storage core over three zones with random faults.
+// schedule is one run of the storage core over three buckets with random faults.
 type schedule struct {
 	t      *testing.T
 	stores [zoneCount]*mem.Bucket
@@ -54,12 +55,12 @@ type schedule struct {
 
 	mu     sync.Mutex
 	random *rand.Rand
-	acked  []ackedCopy
+	acked  []ackedUpload
 	failed int
 	nextID int
 }
 
-type ackedCopy struct {
+type ackedUpload struct {
 	result   combine.Result
 	sections []frame.Section
 }
@@ -68,15 +69,15 @@ func newSchedule(t *testing.T, seed uint64) *schedule {
 	return &schedule{t: t, random: rand.New(rand.NewPCG(seed, 0))}
 }
 
-// below returns a random number from 0 to n-1.
-func (s *schedule) below(n int) int {
+// intN returns a random number from 0 to n-1.
+func (s *schedule) intN(n int) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.random.IntN(n)
 }
 
-func (s *schedule) time(most time.Duration) time.Duration {
-	return time.Duration(s.below(int(most) + 1))
+func (s *schedule) duration(limit time.Duration) time.Duration {
+	return time.Duration(s.intN(int(limit) + 1))
 }
 
 func (s *schedule) run() {
@@ -84,14 +85,14 @@ func (s *schedule) run() {
 	faults, noFaults := context.WithCancel(s.t.Context())
 	var chaos, callers sync.WaitGroup
 	for _, p := range s.plans {
-		chaos.Go(func() { s.misbehave(faults, p) })
+		chaos.Go(func() { s.injectFaults(faults, p) })
 	}
-	for range 1 + s.below(6) {
-		n, pause := 1+s.below(8), s.time(200*ms)
+	for range 1 + s.intN(6) {
+		n, pause := 1+s.intN(8), s.duration(200*ms)
 		callers.Go(func() {
 			for range n {
-				s.copyOnce()
-				time.Sleep(s.time(pause))
+				s.uploadOnce()
+				time.Sleep(s.duration(pause))
 			}
 		})
 	}
@@ -107,7 +108,7 @@ func (s *schedule) run() {
 
 // start starts the core with a random configuration; the returned function stops it.
 func (s *schedule) start() (stop func()) {
-	oneShot, appends := s.below(2) == 0, 1+s.below(4)
+	oneShot, appends := s.intN(2) == 0, 1+s.intN(4)
 	if oneShot {
 		appends = 1
 	}
@@ -118,28 +119,24 @@ func (s *schedule) start() (stop func()) {
 		zones = append(zones, backends.Zone{Name: string(rune('a' + i)), Bucket: faulty.Wrap(s.stores[i], s.plans[i])})
 	}
 	var err error
-	s.bucket, err = quorum.New(zones, quorum.Options{Quorum: quorumSize, MaxLateBytes: int64(1000 + s.below(100_000))})
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	s.bucket, err = quorum.New(zones, quorum.Options{Quorum: quorumSize, MaxLateBytes: int64(1000 + s.intN(100_000))})
+	require.NoError(s.t, err)
 	opener := &combine.Opener{Bucket: s.bucket, Identity: identity, Logger: slog.New(slog.DiscardHandler)}
 	objects := pool.New(pool.Options[combine.Object]{
-		Load: opener.Open, Discard: opener.Discard, MinDepth: 1 + s.below(3), LoadConcurrency: 1 + s.below(8),
-		MaxItemAge: time.Second + s.time(20*time.Second),
+		Load: opener.Open, Discard: opener.Discard, MinDepth: 1 + s.intN(3), LoadConcurrency: 1 + s.intN(8),
+		MaxItemAge: time.Second + s.duration(20*time.Second),
 	})
 	s.Combiner, err = combine.New(combine.Options{
 		Identity: identity, Objects: objects, Caps: s.bucket.Caps(),
-		Writers: 1 + s.below(4), Linger: s.time(15 * ms), MaxFrameBytes: int64(500 + s.below(5000)),
-		Rotation: combine.Rotation{Appends: 1 + s.below(5), Bytes: int64(1 + s.below(10_000)), Age: s.time(time.Second) + 1},
+		Writers: 1 + s.intN(4), Linger: s.duration(15 * ms), MaxFrameBytes: int64(500 + s.intN(5000)),
+		Rotation: combine.Rotation{Appends: 1 + s.intN(5), Bytes: int64(1 + s.intN(10_000)), Age: s.duration(time.Second) + 1},
 	})
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	require.NoError(s.t, err)
 	stopZones := run(s.t, func(ctx context.Context) { _ = s.bucket.Run(ctx) })
 	stopPool := run(s.t, objects.Run)
-	stopLanes := run(s.t, s.Run)
+	stopWriters := run(s.t, s.Run)
 	return func() {
-		stopLanes()
+		stopWriters()
 		stopPool()
 		stopZones()
 		if err := s.bucket.Close(); err != nil {
@@ -148,13 +145,13 @@ func (s *schedule) start() (stop func()) {
 	}
 }
 
-// misbehave changes a zone's faults until ctx ends; then the zone is healthy.
-func (s *schedule) misbehave(ctx context.Context, p *faulty.Plan) {
+// injectFaults changes a zone's faults until ctx is done; then the zone is healthy.
+func (s *schedule) injectFaults(ctx context.Context, p *faulty.Plan) {
 	ops := []faulty.Op{faulty.Create, faulty.Append, faulty.CloseWriter, faulty.Read, faulty.List, faulty.Delete}
 	for ctx.Err() == nil {
-		f := faulty.Faults{Latency: faulty.Exponential(1 + s.time(40*ms)), StuckFor: s.time(4 * time.Second)}
-		chance := float64(s.below(100)) / 100
-		switch s.below(10) {
+		f := faulty.Faults{Latency: faulty.Exponential(1 + s.duration(40*ms)), StuckFor: s.duration(4 * time.Second)}
+		chance := float64(s.intN(100)) / 100
+		switch s.intN(10) {
 		case 0:
 			f.Fail = chance
 		case 1:
@@ -168,16 +165,16 @@ func (s *schedule) misbehave(ctx context.Context, p *faulty.Plan) {
 		case 5:
 			f.Stuck = chance
 		}
-		switch s.below(4) {
+		switch s.intN(4) {
 		case 0:
 			p.Outage(f)
 		case 1:
 			p.Set(f)
 		default:
-			p.Set(f, ops[s.below(len(ops))])
+			p.Set(f, ops[s.intN(len(ops))])
 		}
 		select {
-		case <-time.After(s.time(time.Second)):
+		case <-time.After(s.duration(time.Second)):
 		case <-ctx.Done():
 		}
 		p.Recover()
@@ -187,8 +184,8 @@ func (s *schedule) misbehave(ctx context.Context, p *faulty.Plan) {
 
 func (s *schedule) sections() []frame.Section {
 	var sections []frame.Section
-	for range 1 + s.below(3) {
-		n := 1 + s.below(1+s.below(3000))
+	for range 1 + s.intN(3) {
+		n := 1 + s.intN(1+s.intN(3000))
 		s.mu.Lock()
 		s.nextID++
 		id := s.nextID
@@ -198,16 +195,16 @@ func (s *schedule) sections() []frame.Section {
 	return sections
 }
 
-func (s *schedule) copyOnce() {
-	ctx, cancel := context.WithTimeout(s.t.Context(), s.time(3*time.Second))
+func (s *schedule) uploadOnce() {
+	ctx, cancel := context.WithTimeout(s.t.Context(), s.duration(3*time.Second))
 	defer cancel()
-	if s.below(5) == 0 {
-		defer time.AfterFunc(s.time(100*ms), cancel).Stop()
+	if s.intN(5) == 0 {
+		defer time.AfterFunc(s.duration(100*ms), cancel).Stop()
 	}
-	sections, began := s.sections(), time.Now()
+	sections, startTime := s.sections(), time.Now()
 	result, err := s.Copy(ctx, sections, 0)
 	if d, _ := ctx.Deadline(); time.Now().After(d) {
-		s.t.Errorf("Copy returned %v after its deadline of %v", time.Since(d), d.Sub(began))
+		s.t.Errorf("Copy returned %v after its deadline of %v", time.Since(d), d.Sub(startTime))
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -215,22 +212,22 @@ func (s *schedule) copyOnce() {
 		s.failed++
 		return
 	}
-	s.acked = append(s.acked, ackedCopy{result, sections})
+	s.acked = append(s.acked, ackedUpload{result, sections})
 }
 
-// checkRecovery checks that copies and reads succeed after the zones have recovered.
+// checkRecovery checks that uploads and reads succeed after the buckets have recovered.
 func (s *schedule) checkRecovery() {
 	ctx, cancel := context.WithTimeout(s.t.Context(), 20*time.Second)
 	defer cancel()
 	sections := s.sections()
 	result, err := s.Copy(ctx, sections, 0)
 	if err != nil {
-		s.t.Errorf("zones are well again, but: %v", err)
+		s.t.Errorf("upload after recovery: %v", err)
 		return
 	}
-	s.acked = append(s.acked, ackedCopy{result, sections})
-	// With one zone gone, everything acknowledged is still readable.
-	s.plans[s.below(zoneCount)].Outage(faulty.Faults{Hang: 1})
+	s.acked = append(s.acked, ackedUpload{result, sections})
+	// With one bucket down, everything acknowledged is still readable.
+	s.plans[s.intN(zoneCount)].Outage(faulty.Faults{Hang: 1})
 	for _, a := range s.acked {
 		x := a.result.Extent
 		got, err := s.bucket.ReadValid(ctx, name(a.result), int(x.Length), x.Position, func(b []byte) error {
@@ -248,8 +245,8 @@ func (s *schedule) checkRecovery() {
 	}
 }
 
-func (s *schedule) checkStored(a ackedCopy) {
-	copies := 0
+func (s *schedule) checkStored(a ackedUpload) {
+	replicas := 0
 	for _, store := range s.stores {
 		b := make([]byte, a.result.Extent.Length)
 		if err := store.ReadAt(s.t.Context(), name(a.result), b, a.result.Extent.Position); err != nil {
@@ -259,9 +256,9 @@ func (s *schedule) checkStored(a ackedCopy) {
 			continue // Torn.
 		}
 		checkFrame(s.t, b, a.result, a.sections...)
-		copies++
+		replicas++
 	}
-	if copies < quorumSize {
-		s.t.Errorf("acknowledged extent %v is in %d zones, want %d", a.result.Extent, copies, quorumSize)
+	if replicas < quorumSize {
+		s.t.Errorf("acknowledged extent %v is in %d zones, want %d", a.result.Extent, replicas, quorumSize)
 	}
 }

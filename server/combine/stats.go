@@ -9,20 +9,20 @@ import (
 
 // Stats is a snapshot of a Combiner, with counts since New.
 type Stats struct {
-	// There are Lanes lanes, and Busy of them are writing a frame; Queued copies wait for a lane.
+	// Busy counts the Writers that are writing a frame. Queued counts the uploads waiting for one.
 	Writers, Busy, Queued int
-	// Frames were made durable, with Bytes and Copies in total. FailedFrames are not known to be durable.
+	// Frames, Bytes and Uploads count durable writes. FailedFrames are not known to be durable.
 	Frames, Bytes, Uploads, FailedFrames uint64
 	// Retries counts attempts after the first.
 	Retries uint64
 }
 
-// State is what a lane is doing.
+// State is a writer's current activity.
 type State int
 
-// The states of a lane.
+// The states of a writer.
 const (
-	Idle       State = iota // waiting for copies
+	Idle       State = iota // waiting for uploads
 	Encoding                // encoding a frame
 	Opening                 // waiting for an open object
 	Appending               // appending the frame
@@ -33,25 +33,26 @@ func (s State) String() string {
 	return [...]string{"idle", "encoding", "opening", "appending", "backing off"}[s]
 }
 
-// Heartbeat is the state of a lane and when it began. A lane that is in any state but Idle for longer than FrameTimeout
-// is stuck in a store call that ignores its context.
+// Heartbeat is the state of a writer and when it began. A writer that is in any state but Idle for longer than
+// FrameTimeout is stuck in a store call that ignores its context.
 type Heartbeat struct {
 	State State
 	Since time.Time
 }
 
-// Heartbeats returns one heartbeat for each lane.
+// Heartbeats returns one heartbeat for each writer.
 func (c *Combiner) Heartbeats() []Heartbeat {
-	beats := make([]Heartbeat, len(c.lanes))
-	for i, l := range c.lanes {
-		beats[i] = l.heartbeat()
+	heartbeats := make([]Heartbeat, len(c.writers))
+	for i, w := range c.writers {
+		heartbeats[i] = w.heartbeat()
 	}
-	return beats
+	return heartbeats
 }
 
+// Stats returns the current counters.
 func (c *Combiner) Stats() Stats {
 	s := c.totals.load()
-	s.Writers, s.Queued = len(c.lanes), c.queue.queued()
+	s.Writers, s.Queued = len(c.writers), c.queue.queued()
 	for _, b := range c.Heartbeats() {
 		if b.State != Idle {
 			s.Busy++
@@ -66,12 +67,12 @@ type totals struct {
 	stats Stats
 }
 
-func (t *totals) written(f *frame.Frame, copies int) {
+func (t *totals) written(f *frame.Frame, uploads int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.stats.Frames++
 	t.stats.Bytes += uint64(f.Size())
-	t.stats.Uploads += uint64(copies)
+	t.stats.Uploads += uint64(uploads)
 }
 
 func (t *totals) failed() {

@@ -10,26 +10,26 @@ import (
 	"github.com/walbridge/walbridge/server/frame"
 )
 
-// frameSpan is the span of a frame. It is a no-op if none of its copies is traced.
+// frameSpan is the span of a frame. It is a no-op if none of its uploads is traced.
 type frameSpan struct{ trace.Span }
 
-// traceFrame starts the span of batch's frame. A span has one parent, but a frame has many copies: the first traced
-// copy becomes the parent, and the others are linked in both directions. Spans started with the returned ctx are
+// traceFrame starts the span of batch's frame. A span has one parent, but a frame has many uploads: the first traced
+// upload becomes the parent, and the others are linked in both directions. Spans started with the returned ctx are
 // children of the frame's.
 func traceFrame(ctx context.Context, batch []*request) (context.Context, frameSpan) {
-	var copies []trace.Span
+	var uploads []trace.Span
 	for _, r := range batch {
 		if s := trace.SpanFromContext(r.ctx); s.IsRecording() {
-			copies = append(copies, s)
+			uploads = append(uploads, s)
 		}
 	}
-	if len(copies) == 0 {
+	if len(uploads) == 0 {
 		return ctx, frameSpan{trace.SpanFromContext(ctx)}
 	}
-	tracer := copies[0].TracerProvider().Tracer("github.com/walbridge/walbridge/server/combine")
-	ctx, span := tracer.Start(trace.ContextWithSpan(ctx, copies[0]), "combine.frame",
+	tracer := uploads[0].TracerProvider().Tracer("github.com/walbridge/walbridge/server/combine")
+	ctx, span := tracer.Start(trace.ContextWithSpan(ctx, uploads[0]), "combine.frame",
 		trace.WithAttributes(attribute.Int("walbridge.uploads", len(batch))))
-	for _, c := range copies[1:] {
+	for _, c := range uploads[1:] {
 		span.AddLink(trace.Link{SpanContext: c.SpanContext()})
 		c.AddLink(trace.Link{SpanContext: span.SpanContext()})
 	}

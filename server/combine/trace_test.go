@@ -18,22 +18,22 @@ import (
 	"github.com/walbridge/walbridge/server/frame"
 )
 
-// A frame's span is a child of its first traced copy, and linked to the others. Copies that are not traced are only
+// A frame's span is a child of its first traced upload, and linked to the others. Uploads that are not traced are only
 // counted.
 func TestFrameSpan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		spans := tracetest.NewSpanRecorder()
 		tracer := sdk.NewTracerProvider(sdk.WithSpanProcessor(spans)).Tracer("test")
-		r := start(t, mem.New(mem.Options{}), combine.Options{Linger: ms, Writers: 1})
-		defer r.stop()
-		copyAll := func(contexts ...context.Context) {
+		fx := start(t, mem.New(mem.Options{}), combine.Options{Linger: ms, Writers: 1})
+		defer fx.stop()
+		uploadAll := func(contexts ...context.Context) {
 			var all sync.WaitGroup
 			for i, ctx := range contexts {
-				all.Go(func() { _, _ = r.Copy(ctx, []frame.Section{section(i, 50)}, 0) })
-				synctest.Wait() // Copies arrive in this order.
+				all.Go(func() { _, _ = fx.Copy(ctx, []frame.Section{section(i, 50)}, 0) })
+				synctest.Wait() // Uploads arrive in this order.
 			}
 			all.Wait()
-			synctest.Wait() // The lane ends the span after it has answered.
+			synctest.Wait() // The span ends after the requests complete.
 		}
 		frames := func() (found []sdk.ReadOnlySpan) {
 			for _, s := range spans.Ended() {
@@ -43,17 +43,17 @@ func TestFrameSpan(t *testing.T) {
 			}
 			return found
 		}
-		copyAll(t.Context())
+		uploadAll(t.Context())
 		if n := len(spans.Ended()); n != 0 {
-			t.Errorf("%d spans of a frame that nobody traces", n)
+			t.Errorf("%d spans for an untraced frame", n)
 		}
 		first, firstSpan := tracer.Start(t.Context(), "first")
 		second, secondSpan := tracer.Start(t.Context(), "second")
-		copyAll(t.Context(), first, second)
+		uploadAll(t.Context(), first, second)
 		secondSpan.End()
 		f := frames()
 		if len(f) != 1 || f[0].Parent().SpanID() != firstSpan.SpanContext().SpanID() || f[0].Status().Code == codes.Error {
-			t.Fatalf("got %v, want one span below the first copy's", f)
+			t.Fatalf("got %v, want one span below the first upload's", f)
 		}
 		linked := func(s sdk.ReadOnlySpan) (ids []string) {
 			for _, l := range s.Links() {
@@ -62,14 +62,14 @@ func TestFrameSpan(t *testing.T) {
 			return ids
 		}
 		if got := linked(f[0]); !slices.Equal(got, []string{secondSpan.SpanContext().SpanID().String()}) {
-			t.Errorf("the frame is linked to %q, want the second copy", got)
+			t.Errorf("the frame is linked to %q, want the second upload", got)
 		}
 		ended := spans.Ended()
 		if got := linked(ended[len(ended)-1]); !slices.Equal(got, []string{f[0].SpanContext().SpanID().String()}) {
-			t.Errorf("the second copy is linked to %q, want the frame", got)
+			t.Errorf("the second upload is linked to %q, want the frame", got)
 		}
-		r.plan.Set(faulty.Faults{Fail: 1, Err: backends.ErrDenied}, faulty.Append)
-		copyAll(first)
+		fx.plan.Set(faulty.Faults{Fail: 1, Err: backends.ErrDenied}, faulty.Append)
+		uploadAll(first)
 		if f := frames(); len(f) != 2 || f[1].Status().Code != codes.Error {
 			t.Errorf("the span of a frame that failed: %v", f)
 		}

@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
@@ -46,32 +47,26 @@ func TestDecodeDetectsEveryLength(t *testing.T) {
 func TestDecodeIndexNeedsNoData(t *testing.T) {
 	want := sampleFrame(t)
 	f, err := DecodeIndex(want.Bytes[:want.Header.IndexEnd()])
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if f.CRC32C != want.CRC32C || f.Size() != want.Size() || !proto.Equal(f.Index, want.Index) || f.Bytes != nil {
 		t.Errorf("DecodeIndex = %+v, want %+v without bytes", f, want)
 	}
 }
 
-// The smallest valid entries: those of batches for followers.
+// Relayed entries are the smallest valid ones.
 func TestDecodeRelayed(t *testing.T) {
 	want, err := Encode(sampleIdentity, []Section{
 		section(&framev1.Entry{TopicId: bytes.Repeat([]byte{1}, 16), Relayed: true}, []byte("batches")),
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	got, err := Decode(want.Bytes)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if !proto.Equal(got.Index, want.Index) {
 		t.Errorf("Decode = %v, want %v", got.Index, want.Index)
 	}
 }
 
-func TestDecodeOfANewerVersion(t *testing.T) {
+func TestDecodeNewerVersion(t *testing.T) {
 	for _, i := range []int{4, 5, 6, 7, 24, 25, 26, 27} { // version, flags, reserved
 		b := sampleFrame(t).Bytes
 		b[i]++
@@ -87,22 +82,18 @@ func TestDecodeIgnoresUnknownFields(t *testing.T) {
 	unknown := protowire.AppendVarint(protowire.AppendTag(nil, 1000, protowire.VarintType), 1)
 	f.Index.ProtoReflect().SetUnknown(unknown)
 	f.Index.Entries[1].ProtoReflect().SetUnknown(unknown)
-	place(f.Index, HeaderSize+int64(proto.Size(f.Index)))
+	assignPositions(f.Index, HeaderSize+int64(proto.Size(f.Index)))
 	index, err := proto.Marshal(f.Index)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	decoded, err := Decode(seal(index, f.Bytes[f.Header.IndexEnd():]))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if string(decoded.Entry(1)) != "some records" {
 		t.Errorf("entry 1 is %q", decoded.Entry(1))
 	}
 }
 
 // These frames have correct checksums.
-func TestDecodeRefusesWhatEncodeWouldNotWrite(t *testing.T) {
+func TestDecodeRejectsInvalidIndex(t *testing.T) {
 	for name, change := range map[string]func(index *framev1.FrameIndex){
 		"no entries":           func(x *framev1.FrameIndex) { x.Entries = nil },
 		"an entry less":        func(x *framev1.FrameIndex) { x.Entries = x.Entries[:1] },
@@ -118,9 +109,7 @@ func TestDecodeRefusesWhatEncodeWouldNotWrite(t *testing.T) {
 		f := sampleFrame(t)
 		change(f.Index)
 		index, err := proto.Marshal(f.Index)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		// If the index became longer or shorter, the positions are off by the difference.
 		shift := uint32(len(index)) - f.Header.IndexLength
 		for _, e := range f.Index.Entries {
@@ -152,7 +141,7 @@ func TestDecodeHeaderBoundsItsLengths(t *testing.T) {
 	}
 }
 
-func TestDecodeOfAHostileIndexTakesLittleMemory(t *testing.T) {
+func TestDecodeBoundsAllocations(t *testing.T) {
 	repeat := func(b []byte) (all []byte) {
 		for len(all) < sim.Size(512<<10, 4<<20) {
 			all = append(all, b...)
@@ -171,9 +160,7 @@ func TestDecodeOfAHostileIndexTakesLittleMemory(t *testing.T) {
 		return protowire.AppendBytes(protowire.AppendTag(nil, fieldEntries, protowire.BytesType), e)
 	}
 	relayed, err := proto.Marshal(&framev1.Entry{TopicId: make([]byte, idSize), Position: 1, Length: 1, Relayed: true})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	start := protowire.AppendTag(nil, fieldLineage, protowire.BytesType)
 	for name, index := range map[string][]byte{
 		"empty entries":    repeat([]byte{fieldEntries<<3 | 2, 0}),

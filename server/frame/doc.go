@@ -1,10 +1,9 @@
-// Package frame is the storage format: the names of objects, the content of extents, and how frames are encoded,
-// decoded, and found by scanning an object. docs/format.md is its specification.
+// Package frame implements the storage format specified in docs/format.md: object names, extents, and the encoding,
+// decoding and scanning of frames.
 //
-// An object is a run of frames. A frame is a fixed header, an index, and sections: record batches, byte for byte as the
-// broker wrote them. All positions are relative to the frame's first byte, so a frame that is written twice has the
-// same bytes; only an [Extent] says where a frame lies.
+// An object is a sequence of frames. A frame consists of a fixed header, an index, and sections of unmodified record
+// batches. Positions are relative to the start of the frame, so its bytes do not depend on its location, which is
+// recorded in an [Extent].
 //
-// The package is pure: no I/O, no clock, no goroutines. Its functions are safe for concurrent use, and never change
-// anything that they have returned.
+// The package does no I/O. Its functions are safe for concurrent use and never modify values that they have returned.
 package frame

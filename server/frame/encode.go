@@ -60,11 +60,11 @@ func Encode(id Identity, sections []Section) (*Frame, error) {
 		return nil, fmt.Errorf("encode frame: %w", err)
 	}
 	index := newIndex(id, sections)
-	h, err := newHeader(len(index.Entries), proto.Size(index), length(index))
+	h, err := newHeader(len(index.Entries), proto.Size(index), dataLength(index))
 	if err != nil {
 		return nil, fmt.Errorf("encode frame: %w", err)
 	}
-	place(index, h.IndexEnd())
+	assignPositions(index, h.IndexEnd())
 
 	head := make([]byte, HeaderSize, h.IndexEnd())
 	head, err = proto.MarshalOptions{Deterministic: true, UseCachedSize: true}.MarshalAppend(head, index)
@@ -78,7 +78,7 @@ func Encode(id Identity, sections []Section) (*Frame, error) {
 	return f, nil
 }
 
-// parts returns what a frame consists of, in order.
+// parts returns the byte slices of a frame in order.
 func parts(head []byte, sections []Section) [][]byte {
 	n := 1
 	for _, s := range sections {
@@ -164,8 +164,8 @@ func newHeader(entries, index int, data uint64) (Header, error) {
 	return h, nil
 }
 
-// length returns the total length of the entries' sections.
-func length(index *framev1.FrameIndex) uint64 {
+// dataLength returns the total length of the entries' sections.
+func dataLength(index *framev1.FrameIndex) uint64 {
 	n := uint64(0)
 	for _, e := range index.Entries {
 		n += uint64(e.Length)
@@ -173,8 +173,8 @@ func length(index *framev1.FrameIndex) uint64 {
 	return n
 }
 
-// place sets the positions of the sections, back to back after an index that ends at position.
-func place(index *framev1.FrameIndex, position int64) {
+// assignPositions sets the positions of the sections, back to back after an index that ends at position.
+func assignPositions(index *framev1.FrameIndex, position int64) {
 	for _, e := range index.Entries {
 		e.Position = uint32(position)
 		position += int64(e.Length)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/walbridge/walbridge/backends"
@@ -25,9 +26,7 @@ func TestRoundTrip(t *testing.T) {
 			before = append(before, proto.CloneOf(s.Entry))
 		}
 		encoded, err := Encode(sampleIdentity, sections)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if size, err := Size(sampleIdentity, sections); size != int64(len(encoded.Bytes)) || err != nil {
 			t.Fatalf("Size = %d, %v, but the frame has %d bytes", size, err, len(encoded.Bytes))
 		}
@@ -35,9 +34,7 @@ func TestRoundTrip(t *testing.T) {
 			t.Fatalf("CRC32C %08x, want %08x", encoded.CRC32C, backends.Checksum(encoded.Bytes))
 		}
 		decoded, err := Decode(encoded.Bytes)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		checkSame(t, decoded, encoded)
 		for i, s := range sections {
 			if !bytes.Equal(decoded.Entry(i), joined(s)) {
@@ -61,9 +58,7 @@ func TestEveryFieldIsStored(t *testing.T) {
 	relayed, err := Encode(sampleIdentity, []Section{
 		section(&framev1.Entry{TopicId: bytes.Repeat([]byte{1}, 16), Relayed: true, Replicated: true}, []byte("batches")),
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	e, r := sampleFrame(t).Index.Entries[0].ProtoReflect(), relayed.Index.Entries[0].ProtoReflect()
 	fields := e.Descriptor().Fields()
 	for i := range fields.Len() {
@@ -73,32 +68,26 @@ func TestEveryFieldIsStored(t *testing.T) {
 	}
 }
 
-func TestEncodeIgnoresThePositionItIsGiven(t *testing.T) {
+func TestEncodeIgnoresInputPosition(t *testing.T) {
 	sections := sampleSections()
 	sections[0].Entry.Position = 12345
 	f, err := Encode(sampleIdentity, sections)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if !bytes.Equal(f.Bytes, sampleFrame(t).Bytes) {
-		t.Error("the frame depends on it")
+		t.Error("the frame depends on the input position")
 	}
 }
 
 func TestSizeIsAdditive(t *testing.T) {
 	rnd := random(t)
 	sum, err := Size(sampleIdentity, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	overhead := sum
 	var sections []Section
 	for range 50 {
 		s := randomSection(rnd, 1000)
 		alone, err := Size(sampleIdentity, []Section{s})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		sum += alone - overhead
 		sections = append(sections, s)
 		if together, err := Size(sampleIdentity, sections); together != sum || err != nil {
@@ -116,9 +105,7 @@ func TestEncodeAllocatesTheFrameOnce(t *testing.T) {
 	allocations := func(sections []Section) float64 {
 		return testing.AllocsPerRun(10, func() {
 			f, err := Encode(sampleIdentity, sections)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			if len(f.Bytes) != cap(f.Bytes) {
 				t.Fatalf("%d bytes in a buffer of %d", len(f.Bytes), cap(f.Bytes))
 			}
@@ -133,12 +120,12 @@ func TestEncodeAllocatesTheFrameOnce(t *testing.T) {
 	}
 }
 
-func TestEncodeRefuses(t *testing.T) {
+func TestEncodeRejectsInvalidInput(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(id *Identity, s []Section) []Section
 		want   string
 	}{
-		"a cluster that is no directory": {func(id *Identity, s []Section) []Section {
+		"an invalid cluster ID": {func(id *Identity, s []Section) []Section {
 			id.ClusterID = "a/b"
 			return s
 		}, "cluster id"},
@@ -171,19 +158,17 @@ func TestEncodeRefuses(t *testing.T) {
 	}
 }
 
-func TestBytesThatChangedInMemoryShow(t *testing.T) {
+func TestChecksumDetectsMemoryCorruption(t *testing.T) {
 	sections := sampleSections()
 	sections[0].Chunks[1][0] ^= 1 // after their checksum was verified
 	f, err := Encode(sampleIdentity, sections)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if f.CRC32C == backends.Checksum(f.Bytes) {
 		t.Error("the frame's checksum was taken from the changed bytes: no store would notice")
 	}
 }
 
-func TestEncodeRefusesWhatIsTooLarge(t *testing.T) {
+func TestEncodeRejectsOversizedFrame(t *testing.T) {
 	half := sampleSections()[0]
 	half.Entry.Length, half.Chunks = 1<<30, slices.Repeat([][]byte{make([]byte, 1<<20)}, 1<<10)
 	if _, err := Encode(sampleIdentity, []Section{half, half}); !errors.Is(err, ErrTooLarge) {

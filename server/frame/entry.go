@@ -15,12 +15,12 @@ const (
 // last, and the fields marked (R) if restorable is not set.
 //
 // It accepts everything that Kafka may do: the log start offset may lie within or after the batches (DeleteRecords),
-// and the lineage may end before leader_epoch, or start after batches from before message format 2.
+// and the epoch history may end before leader_epoch, or start after batches from before message format 2.
 func Validate(e *framev1.Entry) error {
 	switch {
 	case len(e.GetTopicId()) != idSize || [idSize]byte(e.GetTopicId()) == [idSize]byte{}:
 		return invalid("topic_id", "%.32x", e.GetTopicId(), "16 bytes, not all zero")
-	case !e.GetRelayed() && !legalTopic(e.GetTopic()):
+	case !e.GetRelayed() && !isLegalTopic(e.GetTopic()):
 		return invalid("topic", "%.300q", e.GetTopic(), `1 to 249 of a-z A-Z 0-9 . _ -, not "." or ".."`)
 	case e.GetPartition() < 0:
 		return invalid("partition", "%d", e.GetPartition(), "0 or more")
@@ -88,7 +88,7 @@ func validateLineage(e *framev1.Entry) error {
 }
 
 // BatchEpoch returns the leader epoch in which a restorable entry's batches were written. It may be older than that of
-// the leader that stored them. It is -1 if they lie before the lineage.
+// the leader that stored them. It is -1 if they lie before the epoch history.
 func BatchEpoch(e *framev1.Entry) int32 {
 	epoch := int32(-1)
 	for _, l := range e.GetLineage() {
@@ -99,7 +99,7 @@ func BatchEpoch(e *framev1.Entry) int32 {
 	return epoch
 }
 
-func legalTopic(topic string) bool {
+func isLegalTopic(topic string) bool {
 	if topic == "" || len(topic) > maxTopic || topic == "." || topic == ".." {
 		return false
 	}

@@ -65,10 +65,10 @@ func TestValidateNamesTheField(t *testing.T) {
 	}
 }
 
-func TestValidateAcceptsWhatKafkaMayDo(t *testing.T) {
+func TestValidateAcceptsEdgeCases(t *testing.T) {
 	for name, change := range map[string]func(e *framev1.Entry){
-		"as it is":                  func(*framev1.Entry) {},
-		"before its place is known": func(e *framev1.Entry) { e.Position, e.Crc32C = 0, 0 },
+		"unmodified":            func(*framev1.Entry) {},
+		"position not assigned": func(e *framev1.Entry) { e.Position, e.Crc32C = 0, 0 },
 		"relayed to followers": func(e *framev1.Entry) {
 			e.Relayed, e.Restorable, e.Topic, e.SegmentId = true, false, "", nil
 		},
@@ -82,7 +82,7 @@ func TestValidateAcceptsWhatKafkaMayDo(t *testing.T) {
 		"lineage ends before leader_epoch": func(e *framev1.Entry) { e.LeaderEpoch = 9 },
 		"batches of an earlier epoch":      func(e *framev1.Entry) { e.Lineage = lineage(2, 0, 5, e.LastOffset+1) },
 		"batches older than leader epochs": func(e *framev1.Entry) { e.Lineage = lineage(5, e.LastOffset+1) },
-		"last offset there can be":         func(e *framev1.Entry) { e.LastOffset = math.MaxInt64 },
+		"maximum offset":                   func(e *framev1.Entry) { e.LastOffset = math.MaxInt64 },
 		"not restorable": func(e *framev1.Entry) {
 			*e = framev1.Entry{TopicId: e.TopicId, Topic: e.Topic, SegmentId: e.SegmentId, Length: e.Length}
 		},

@@ -15,7 +15,7 @@ var (
 )
 
 // CorruptError reports bytes that are not a complete, unchanged frame. It is a backends.ErrChecksum, so that a reader
-// of several zones tries another copy.
+// of several buckets tries another replica.
 type CorruptError struct {
 	// Object is the name given to Scan; empty if a frame was decoded alone.
 	Object string
@@ -24,7 +24,7 @@ type CorruptError struct {
 	Offset int64
 	Reason string
 	// Truncated is set if the bytes may be correct but end too early: a torn append that was never acknowledged, an
-	// append in progress, or a copy that lost its end.
+	// append in progress, or a truncated replica.
 	Truncated bool
 }
 
@@ -48,15 +48,15 @@ func truncated(offset int64, format string, args ...any) *CorruptError {
 // InvalidError reports a value that is not allowed in any frame, extent or name.
 type InvalidError struct {
 	Field string
-	Value string // as shown to people
-	Want  string // what would be valid
+	Value string // formatted for display
+	Want  string // description of the valid values
 }
 
 func (e *InvalidError) Error() string {
 	return fmt.Sprintf("%s is %s, want %s", e.Field, e.Value, e.Want)
 }
 
-// invalid formats value with the verb; its precision limits what a hostile value can add to a log.
+// invalid formats value with verb, whose precision should bound the length of untrusted input.
 func invalid(field, verb string, value any, want string) error {
 	return &InvalidError{Field: field, Value: fmt.Sprintf(verb, value), Want: want}
 }

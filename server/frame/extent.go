@@ -17,8 +17,8 @@ const (
 
 const extentVersion = 1
 
-// Extent identifies a frame by its position and checksum. It does not say which zones have it, since slow zones may
-// store it later.
+// Extent identifies a frame by its position and checksum. It does not list buckets, since stragglers may store the
+// frame later.
 type Extent struct {
 	Object   ObjectID
 	Position int64  // of the frame's first byte in the object
@@ -90,7 +90,7 @@ func (e Extent) validate() error {
 	return e.Object.Validate()
 }
 
-// String returns the extent for humans.
+// String formats the extent for logs.
 func (e Extent) String() string {
 	return fmt.Sprintf("%d/%010d/%s@%d+%d crc32c %08x",
 		e.Object.Broker, e.Object.Incarnation, e.Object.ULID, e.Position, e.Length, e.CRC32C)

@@ -6,6 +6,8 @@ import (
 	"math"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/walbridge/walbridge/backends"
 )
 
@@ -14,9 +16,7 @@ var sampleExtent = Extent{Object: sampleObject, Position: 1 << 40, Length: 416, 
 func marshal(t testing.TB, e Extent) []byte {
 	t.Helper()
 	b, err := e.AppendBinary(nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return b
 }
 
@@ -68,7 +68,7 @@ func TestExtentDetectsEveryFlipAndLength(t *testing.T) {
 	}
 }
 
-func TestExtentOfANewerVersion(t *testing.T) {
+func TestExtentNewerVersion(t *testing.T) {
 	for i := range 4 { // the version and the reserved bytes
 		b := marshal(t, sampleExtent)
 		b[i]++
@@ -82,7 +82,7 @@ func TestExtentOfANewerVersion(t *testing.T) {
 	}
 }
 
-func TestExtentRefusesWhatCannotBe(t *testing.T) {
+func TestExtentRejectsInvalidFields(t *testing.T) {
 	for field, e := range map[string]Extent{
 		"length":           {Length: HeaderSize},
 		"position":         {Length: 100, Position: -1},

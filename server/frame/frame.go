@@ -13,7 +13,7 @@ const (
 	MaxIndex = 64 << 20
 )
 
-// Identity says who wrote a frame.
+// Identity identifies the writer of a frame.
 type Identity struct {
 	ClusterID   string
 	BrokerID    int32

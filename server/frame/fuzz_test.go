@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/walbridge/walbridge/backends"
@@ -22,11 +23,11 @@ func FuzzDecodeSealed(f *testing.F) {
 	f.Fuzz(func(t *testing.T, index, data []byte) { decodeAnything(t, seal(index, data)) })
 }
 
-// decodeAnything checks that b either fails with a documented error, or is what Encode returns for its content.
+// decodeAnything checks that b either fails with a documented error or round-trips through Encode.
 func decodeAnything(t *testing.T, b []byte) {
 	decoded, err := Decode(b)
 	if err != nil {
-		checkRefusal(t, err)
+		checkDecodeError(t, err)
 		return
 	}
 	if crc := backends.Checksum(b); decoded.CRC32C != crc || decoded.Size() != int64(len(b)) {
@@ -39,7 +40,7 @@ func decodeAnything(t *testing.T, b []byte) {
 	x := decoded.Index
 	encoded, err := Encode(Identity{ClusterID: x.ClusterId, BrokerID: x.BrokerId, Incarnation: x.Incarnation}, sections)
 	if err != nil {
-		t.Fatalf("Decode accepts what Encode refuses: %v", err)
+		t.Fatalf("Encode rejects a decoded frame: %v", err)
 	}
 	again, err := Decode(encoded.Bytes)
 	if err != nil || !proto.Equal(again.Index, encoded.Index) {
@@ -66,7 +67,7 @@ func FuzzScan(f *testing.F) {
 		}
 		for _, err := range []error{wholeErr, indexErr} {
 			if err != nil {
-				checkRefusal(t, err)
+				checkDecodeError(t, err)
 			}
 		}
 		if indexErr == nil && end != int64(len(b)) {
@@ -75,7 +76,7 @@ func FuzzScan(f *testing.F) {
 	})
 }
 
-func checkRefusal(t *testing.T, err error) {
+func checkDecodeError(t *testing.T, err error) {
 	_, ok := errors.AsType[*CorruptError](err)
 	if !ok && !errors.Is(err, ErrVersion) {
 		t.Fatalf("neither a *CorruptError nor ErrVersion: %v", err)
@@ -112,9 +113,7 @@ func FuzzParseName(f *testing.F) {
 		if again := id.Name(cluster); again != name {
 			t.Fatalf("%q is %v, which is %q", name, id, again)
 		}
-		if err := backends.CheckName(name); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, backends.CheckName(name))
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/require"
 
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 )
@@ -134,9 +135,7 @@ func TestGoldenFrame(t *testing.T) {
 	checkGolden(t, golden+"/frame.json", indented(t, describeFrame(encoded)))
 
 	decoded, err := Decode(read(t, golden+"/frame.bin"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	checkSame(t, decoded, encoded)
 }
 
@@ -145,9 +144,7 @@ func TestGoldenExtent(t *testing.T) {
 	checkGolden(t, golden+"/extent.json", indented(t, describeExtent(marshal(t, want), want)))
 
 	var stored goldenExtent
-	if err := json.Unmarshal(read(t, golden+"/extent.json"), &stored); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, json.Unmarshal(read(t, golden+"/extent.json"), &stored))
 	if got, err := ParseExtent(unhex(stored.Hex)); got != want || err != nil {
 		t.Errorf("ParseExtent = %v, %v, want %v", got, err, want)
 	}
@@ -160,15 +157,11 @@ func TestGoldenExtent(t *testing.T) {
 func checkGolden(t *testing.T, path string, want []byte) {
 	t.Helper()
 	if *update {
-		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(path, want, 0o644); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
+		require.NoError(t, os.WriteFile(path, want, 0o644))
 	}
 	if got := read(t, path); !bytes.Equal(got, want) {
-		t.Errorf("%s is not what the code makes; if that is meant, run go test ./server/frame -update:\n%s",
+		t.Errorf("%s is stale; if the change is intended, run go test ./server/frame -update:\n%s",
 			path, cmp.Diff(string(got), string(want)))
 	}
 }
@@ -176,18 +169,14 @@ func checkGolden(t *testing.T, path string, want []byte) {
 func read(t testing.TB, path string) []byte {
 	t.Helper()
 	b, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return b
 }
 
 func indented(t *testing.T, v any) []byte {
 	t.Helper()
 	b, err := json.MarshalIndent(v, "", "  ")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return append(b, '\n')
 }
 

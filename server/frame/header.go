@@ -15,7 +15,7 @@ const (
 	version = 1
 )
 
-// Header is a frame's header: what a reader needs to read the rest.
+// Header is the fixed-size start of a frame.
 type Header struct {
 	IndexLength uint32
 	IndexCRC32C uint32

@@ -15,9 +15,9 @@ import (
 // maxCluster leaves room in backends.MaxName for the rest of a name and for a prefix, and is the limit of file systems.
 const maxCluster = 255
 
-// minuteLayout is the directory for objects of one minute, so that stores without ordered listings can be listed minute
-// by minute.
-const minuteLayout = "20060102T1504"
+// windowLayout names the directory of a one-minute window. Windows allow incremental listing on backends whose listings
+// are unordered.
+const windowLayout = "20060102T1504"
 
 // maxTime is the first millisecond that does not fit minuteLayout: the year 10000.
 var maxTime = uint64(time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli())
@@ -25,7 +25,7 @@ var maxTime = uint64(time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli())
 // ObjectID names an object within a cluster. It takes 24 bytes of an extent.
 type ObjectID struct {
 	Broker      int32     // the broker whose daemon writes the object
-	Incarnation uint32    // the start of that daemon
+	Incarnation uint32    // that daemon's incarnation
 	ULID        ulid.ULID // unique; its time is when the object was opened
 }
 
@@ -58,16 +58,16 @@ func IncarnationDir(cluster string, broker int32, incarnation uint32) string {
 
 // WindowDir returns the directory of the objects that were opened in the minute of t.
 func WindowDir(cluster string, broker int32, incarnation uint32, t time.Time) string {
-	return IncarnationDir(cluster, broker, incarnation) + "/" + t.UTC().Format(minuteLayout)
+	return IncarnationDir(cluster, broker, incarnation) + "/" + t.UTC().Format(windowLayout)
 }
 
-// ParseWindowDir returns the minute of a directory from MinuteDir.
+// ParseWindowDir returns the start time of a directory from WindowDir.
 func ParseWindowDir(dir string) (time.Time, error) {
-	return time.Parse(minuteLayout, dir[strings.LastIndexByte(dir, '/')+1:])
+	return time.Parse(windowLayout, dir[strings.LastIndexByte(dir, '/')+1:])
 }
 
-// ParseName is the inverse of Name. It accepts only what Name returns, and rejects for example a minute that is not the
-// ULID's, an extra leading zero, or a ULID in lower case.
+// ParseName is the inverse of Name. It accepts only canonical names, and rejects, for example, a window that does not
+// match the ULID, an extra leading zero, or a lowercase ULID.
 func ParseName(name string) (cluster string, id ObjectID, err error) {
 	cluster, id, err = parseName(name)
 	if err != nil {

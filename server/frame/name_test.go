@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oklog/ulid/v2"
+	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
 )
@@ -26,9 +27,7 @@ func TestName(t *testing.T) {
 
 func TestNamesAtTheLimits(t *testing.T) {
 	last := ObjectID{Broker: math.MaxInt32, Incarnation: math.MaxUint32}
-	if err := last.ULID.SetTime(maxTime - 1); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, last.ULID.SetTime(maxTime-1))
 	for _, id := range []ObjectID{{}, last} {
 		name := id.Name(strings.Repeat("c", maxCluster))
 		if err := backends.CheckName(name); err != nil {
@@ -40,7 +39,7 @@ func TestNamesAtTheLimits(t *testing.T) {
 	}
 }
 
-func TestDirectoriesAreThoseOfTheName(t *testing.T) {
+func TestDirsArePrefixesOfName(t *testing.T) {
 	cluster, minute := sampleIdentity.ClusterID, ulid.Time(sampleObject.ULID.Time())
 	elsewhere := minute.In(time.FixedZone("", 5*3600+1800))
 	for _, dir := range []string{

@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/oklog/ulid/v2"
+	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/testing/protocmp"
 
@@ -67,9 +68,7 @@ func section(e *framev1.Entry, chunks ...[]byte) Section {
 func sampleFrame(t testing.TB) *Frame {
 	t.Helper()
 	f, err := Encode(sampleIdentity, sampleSections())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return f
 }
 

@@ -9,10 +9,9 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
-// ReadFunc fills p with an object's bytes from off, or fails, like a backends.Bucket's ReadAt with a ctx and a name.
-// Beyond the object's end it fails with backends.ErrRange. If valid is not nil, it returns an error for corrupt bytes.
-// A reader of several zones then tries another zone, since one may have the torn end of an append that the others have
-// completely. A reader of one zone ignores valid; Scan checks again.
+// ReadFunc fills p with an object's bytes from off, like backends.Bucket.ReadAt. It fails with backends.ErrRange beyond
+// the end of the object. valid, if not nil, returns an error for corrupt bytes, so that a quorum reader can try another
+// bucket. A single-bucket reader may ignore valid, because Scan verifies the bytes again.
 type ReadFunc func(p []byte, off int64, valid func(p []byte) error) error
 
 // Depth is how much of an object Scan reads.
@@ -97,7 +96,7 @@ func (s *scanner) header(position int64) (*Header, error) {
 		return err
 	})
 	if errors.Is(err, backends.ErrRange) {
-		// Less than a header is left. Is it nothing, or a partial one?
+		// Distinguish the end of the object from a partial header.
 		if err = s.read(s.head[:1], position, nil); errors.Is(err, backends.ErrRange) {
 			return nil, nil
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/walbridge/walbridge/backends"
@@ -16,9 +17,7 @@ func twoFrames(t testing.TB) ([]byte, []Scanned) {
 	t.Helper()
 	first := sampleFrame(t)
 	second, err := Encode(sampleIdentity, sampleSections()[1:])
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return slices.Concat(first.Bytes, second.Bytes), []Scanned{{0, first}, {first.Size(), second}}
 }
 
@@ -59,9 +58,7 @@ func TestScan(t *testing.T) {
 	eachDepth(t, func(t *testing.T, depth Depth) {
 		b, want := twoFrames(t)
 		got, err := collect(b, depth)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		checkFrames(t, got, want, depth)
 		for _, s := range got {
 			e := s.Extent(sampleObject, s.Position)
@@ -72,7 +69,7 @@ func TestScan(t *testing.T) {
 	})
 }
 
-func TestScanOfAnUnusedObject(t *testing.T) {
+func TestScanEmptyObject(t *testing.T) {
 	eachDepth(t, func(t *testing.T, depth Depth) {
 		if got, err := collect(nil, depth); len(got) != 0 || err != nil {
 			t.Errorf("%d frames, %v, want neither", len(got), err)
@@ -106,7 +103,7 @@ func TestScanDetectsEveryTruncation(t *testing.T) {
 	})
 }
 
-// A scan with IndexOnly cannot check what it does not read, but finds the same frames.
+// IndexOnly does not detect corrupt section data, but finds the same frames.
 func TestScanDetectsEveryFlip(t *testing.T) {
 	eachDepth(t, func(t *testing.T, depth Depth) {
 		b, want := twoFrames(t)
@@ -139,7 +136,7 @@ func TestScanDetectsEveryFlip(t *testing.T) {
 }
 
 // Some file systems leave zeros after an interrupted append.
-func TestScanOfZeros(t *testing.T) {
+func TestScanZeroFilledTail(t *testing.T) {
 	eachDepth(t, func(t *testing.T, depth Depth) {
 		b, want := twoFrames(t)
 		got, err := collect(append(b, make([]byte, 4096)...), depth)
@@ -150,7 +147,7 @@ func TestScanOfZeros(t *testing.T) {
 	})
 }
 
-func TestScanOfANewerVersion(t *testing.T) {
+func TestScanNewerVersion(t *testing.T) {
 	eachDepth(t, func(t *testing.T, depth Depth) {
 		b, want := twoFrames(t)
 		next := b[want[1].Position:]
@@ -165,7 +162,7 @@ func TestScanOfANewerVersion(t *testing.T) {
 }
 
 // Whichever read fails, the scan ends with its error and reports no corruption.
-func TestScanReportsErrorsOfTheStore(t *testing.T) {
+func TestScanReturnsReadErrors(t *testing.T) {
 	eachDepth(t, func(t *testing.T, depth Depth) {
 		b, _ := twoFrames(t)
 		for failing := 1; ; failing++ {
@@ -196,7 +193,7 @@ func TestScanReportsErrorsOfTheStore(t *testing.T) {
 	})
 }
 
-func TestScanStopsWhenToldTo(t *testing.T) {
+func TestScanStopsOnBreak(t *testing.T) {
 	b, _ := twoFrames(t)
 	calls := 0
 	read := func(p []byte, off int64, _ func([]byte) error) error {
@@ -212,7 +209,7 @@ func TestScanStopsWhenToldTo(t *testing.T) {
 }
 
 // A header can claim 2 GiB in an object of 32 bytes.
-func TestScanAllocatesOnlyForWhatIsThere(t *testing.T) {
+func TestScanBoundsAllocations(t *testing.T) {
 	h := Header{IndexLength: MaxIndex, DataLength: MaxSize - MaxIndex - HeaderSize}.append(nil)
 	read := func(p []byte, off int64, _ func([]byte) error) error {
 		if len(p) > HeaderSize {

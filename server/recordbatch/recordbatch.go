@@ -51,15 +51,15 @@ func Parse(b []byte) (Header, bool) {
 	return h, h.Size >= HeaderSize && h.BaseOffset >= 0 && delta >= 0 && h.LastOffset >= h.BaseOffset
 }
 
-// Transaction returns the producer whose transaction a batch belongs to, and whether the batch is the marker that ends it. It
-// reports false if the batch, or its header, belongs to none.
-func Transaction(batch []byte) (producer int64, ends, ok bool) {
+// Transaction returns a batch's producer ID, whether it is a control batch (a commit or abort marker), and whether it
+// is transactional. It reads only the header.
+func Transaction(batch []byte) (producer int64, isControl, isTransactional bool) {
 	const transactional, control = 1 << 4, 1 << 5
 	attributes := binary.BigEndian.Uint16(batch[AttributesAt:])
 	return int64(binary.BigEndian.Uint64(batch[ProducerIDAt:])), attributes&control != 0, attributes&transactional != 0
 }
 
-// All yields the whole batches that b begins with.
+// All yields the complete batches at the start of b.
 func All(b []byte) iter.Seq2[[]byte, Header] {
 	return func(yield func([]byte, Header) bool) {
 		for {

@@ -11,9 +11,9 @@ import (
 )
 
 // Check verifies that a section is exactly the record batches that its entry describes: complete batches of format v2
-// with correct CRCs, with the leader epoch that the lineage has for them, and with ascending offsets from base_offset
-// to last_offset. (Gaps are allowed: a topic that was compacted once has some.) That covers every byte: offsets,
-// length, epoch and format are checked directly, everything else by the CRC.
+// with correct CRCs, with the leader epoch that the epoch history has for them, and with ascending offsets from
+// base_offset to last_offset. (Gaps are allowed: a topic that was compacted once has some.) That covers every byte:
+// offsets, length, epoch and format are checked directly, everything else by the CRC.
 //
 // The bytes may come in pieces of any length, and are read once: the section's checksum is combined from those of its
 // batches. An entry that is not restorable does not describe its batches; its bytes only get a checksum.
@@ -41,7 +41,7 @@ func NewCheck(entry *framev1.Entry) *Check {
 
 // Add adds the next bytes.
 func (c *Check) Add(p []byte) {
-	for len(p) > 0 && c.checking() {
+	for len(p) > 0 && c.isChecking() {
 		if c.at < recordbatch.AttributesAt {
 			part := p[:min(len(p), recordbatch.AttributesAt-int(c.at))]
 			copy(c.header[c.at:], part)
@@ -67,8 +67,8 @@ func (c *Check) Add(p []byte) {
 	}
 }
 
-// checking reports whether batches are still being checked.
-func (c *Check) checking() bool { return c.err == nil && c.entry.GetRestorable() }
+// isChecking reports whether batches are still being checked.
+func (c *Check) isChecking() bool { return c.err == nil && c.entry.GetRestorable() }
 
 // begin checks the part of a batch that its CRC does not cover.
 func (c *Check) begin() error {
@@ -84,15 +84,16 @@ func (c *Check) begin() error {
 		return fmt.Errorf("the record batch at byte %d declares %d bytes, but %d are left", c.start, c.size, left)
 	case base < c.next || c.start == 0 && base != c.next:
 		return fmt.Errorf("the record batch at byte %d starts at offset %d, not %d", c.start, base, c.next)
-	case !c.ofLineage(epoch):
+	case !c.matchesEpochHistory(epoch):
 		return fmt.Errorf("the record batch at offset %d has leader epoch %d, which contradicts the epoch history %v", base,
 			epoch, c.entry.GetLineage())
 	}
 	return nil
 }
 
-// ofLineage reports whether the lineage has this epoch for the section. Batches before the lineage are older.
-func (c *Check) ofLineage(epoch int32) bool {
+// matchesEpochHistory reports whether the epoch history has this epoch for the section. Batches before the epoch
+// history are older.
+func (c *Check) matchesEpochHistory(epoch int32) bool {
 	if want := frame.BatchEpoch(c.entry); want >= 0 {
 		return epoch == want
 	}
@@ -128,12 +129,12 @@ func (c *Check) join() {
 // Finish returns the CRC-32C of the section, and an error if it does not match the entry. Otherwise it sets the entry's
 // max_timestamp_ms to that of the batches.
 func (c *Check) Finish() (crc uint32, err error) {
-	start, cut := c.start, c.at > 0
+	start, truncated := c.start, c.at > 0
 	c.join()
 	switch {
-	case !c.checking():
+	case !c.isChecking():
 		return c.crc, c.err
-	case cut:
+	case truncated:
 		return c.crc, fmt.Errorf("the record batch at byte %d is truncated", start)
 	case c.next-1 != c.entry.GetLastOffset():
 		return c.crc, fmt.Errorf("the record batches end at offset %d, not %d", c.next-1, c.entry.GetLastOffset())

@@ -16,12 +16,12 @@ import (
 const (
 	// maxDirs limits the cached log directories.
 	maxDirs = 64
-	// trusted is how long a log directory is used before its meta.properties is read again.
-	trusted = 10 * time.Second
+	// verifyTTL is how long a log directory is trusted before its meta.properties is read again.
+	verifyTTL = 10 * time.Second
 )
 
-// Logs finds out which directories are the broker's log directories: those whose meta.properties name its cluster and
-// id. So a client of the socket cannot make the daemon read any other file, whatever path it sends.
+// Logs restricts file access to the broker's log directories, identified by the cluster and node ID in meta.properties.
+// This prevents a client from making the daemon read arbitrary files. It is safe for concurrent use.
 type Logs struct {
 	cluster string
 	broker  int32
@@ -36,6 +36,7 @@ type logDir struct {
 	until    time.Time
 }
 
+// NewLogs returns the Logs of a broker.
 func NewLogs(cluster string, broker int32) *Logs {
 	return &Logs{cluster: cluster, broker: broker, known: map[string]logDir{}}
 }
@@ -58,49 +59,49 @@ func (l *Logs) verify(path string, dir *os.Root) error {
 	if err != nil {
 		return err
 	}
-	if l.knows(path, identity) {
+	if l.isCached(path, identity) {
 		return nil
 	}
-	cluster, broker, err := owner(dir)
+	cluster, broker, err := readOwner(dir)
 	if err != nil {
 		return err
 	}
 	if cluster != l.cluster || broker != strconv.Itoa(int(l.broker)) {
 		return fmt.Errorf("its meta.properties names broker %.100q of cluster %.100q", broker, cluster)
 	}
-	l.remember(path, identity)
+	l.cache(path, identity)
 	return nil
 }
 
-// knows reports whether the directory was recently checked. Another directory may be at its path now.
-func (l *Logs) knows(path string, identity os.FileInfo) bool {
+// isCached reports whether the directory was recently checked. Another directory may be at its path now.
+func (l *Logs) isCached(path string, identity os.FileInfo) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	known, ok := l.known[path]
 	return ok && time.Now().Before(known.until) && os.SameFile(known.identity, identity)
 }
 
-func (l *Logs) remember(path string, identity os.FileInfo) {
+func (l *Logs) cache(path string, identity os.FileInfo) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.known) >= maxDirs {
 		clear(l.known)
 	}
-	l.known[path] = logDir{identity: identity, until: time.Now().Add(trusted)}
+	l.known[path] = logDir{identity: identity, until: time.Now().Add(verifyTTL)}
 }
 
-// owner returns the cluster and broker in the directory's meta.properties.
-func owner(dir *os.Root) (cluster, broker string, err error) {
+// readOwner returns the cluster and broker in the directory's meta.properties.
+func readOwner(dir *os.Root) (cluster, broker string, err error) {
 	f, err := dir.OpenFile("meta.properties", os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return "", "", err
 	}
-	defer func() { _ = f.Close() }() // Nothing was written.
+	defer func() { _ = f.Close() }()
 	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
 		return "", "", errors.Join(errors.New("its meta.properties is not a regular file"), err)
 	}
-	const most = 64 << 10
-	lines := bufio.NewScanner(io.LimitReader(f, most))
+	const maxBytes = 64 << 10
+	lines := bufio.NewScanner(io.LimitReader(f, maxBytes))
 	for lines.Scan() {
 		switch key, value, _ := strings.Cut(lines.Text(), "="); strings.TrimSpace(key) {
 		case "cluster.id":

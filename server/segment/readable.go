@@ -8,14 +8,14 @@ import (
 	"syscall"
 )
 
-// Readable returns an error if copies cannot be read from a log directory. It opens one segment of each partition,
-// since some may be older than a change of the broker's umask.
+// Readable returns an error if the daemon cannot read a log directory. It opens one segment per partition, since some
+// may predate a change of the broker's umask.
 func (l *Logs) Readable(logDir string) error {
 	dir, err := l.openDir(logDir)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = dir.Close() }() // Nothing was written.
+	defer func() { _ = dir.Close() }()
 	partitions, err := fs.ReadDir(dir.FS(), ".")
 	if err != nil {
 		return err
@@ -27,7 +27,7 @@ func (l *Logs) Readable(logDir string) error {
 		files, err := fs.ReadDir(dir.FS(), p.Name())
 		for _, f := range files {
 			if path.Ext(f.Name()) == ".log" {
-				err = errors.Join(err, opens(dir, path.Join(p.Name(), f.Name())))
+				err = errors.Join(err, tryOpen(dir, path.Join(p.Name(), f.Name())))
 				break
 			}
 		}
@@ -38,7 +38,7 @@ func (l *Logs) Readable(logDir string) error {
 	return nil
 }
 
-func opens(dir *os.Root, segment string) error {
+func tryOpen(dir *os.Root, segment string) error {
 	f, err := dir.OpenFile(segment, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return err

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 func TestReadable(t *testing.T) {
@@ -13,17 +15,11 @@ func TestReadable(t *testing.T) {
 	for _, dir := range []string{ours, looped} {
 		segmentIn(t, dir, "orders", 3, []byte("batches"))
 	}
-	if err := os.Mkdir(filepath.Join(ours, "empty-0"), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Mkdir(filepath.Join(ours, "empty-0"), 0o700))
 	// Not even root can open a link to itself.
 	segment := segmentIn(t, looped, "clicks", 0)
-	if err := os.Remove(segment); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Symlink(filepath.Base(segment), segment); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Remove(segment))
+	require.NoError(t, os.Symlink(filepath.Base(segment), segment))
 	if err := logs.Readable(ours); err != nil {
 		t.Errorf("the broker's own: %v", err)
 	}

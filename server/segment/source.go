@@ -13,23 +13,23 @@ import (
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 )
 
-// ErrSource is returned if a file cannot be read, does not belong to the broker, or does not have what the entry
-// describes.
+// ErrSource is returned if a file is unreadable, does not belong to the broker, or does not match the entry.
 var ErrSource = errors.New("cannot read the section from the broker's file")
 
-// Reader reads the sections of one copy. It keeps their log directories open, so that each is looked up once. Close it
-// soon: an open directory prevents unmounting. It is not safe for concurrent use.
+// Reader reads the sections of one upload. It keeps their log directories open, so that each is looked up once. Close
+// it soon: an open directory prevents unmounting. It is not safe for concurrent use.
 type Reader struct {
 	logs *Logs
 	open map[string]*os.Root
 }
 
+// Reader returns a Reader for one upload. The caller must close it.
 func (l *Logs) Reader() *Reader { return &Reader{logs: l, open: map[string]*os.Root{}} }
 
 // Close closes the directories.
 func (r *Reader) Close() {
 	for _, dir := range r.open {
-		_ = dir.Close() // Nothing was written.
+		_ = dir.Close()
 	}
 }
 
@@ -82,7 +82,7 @@ func (r *Reader) read(path string, position uint64, entry *framev1.Entry) ([]byt
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = f.Close() }() // Nothing was written.
+	defer func() { _ = f.Close() }()
 	info, err := f.Stat()
 	if err != nil {
 		return nil, err

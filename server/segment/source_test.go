@@ -44,9 +44,7 @@ const (
 func newLogDir(t *testing.T, cluster string, broker int32) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "kafka")
-	if err := segmenttest.LogDir(dir, cluster, broker); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, segmenttest.LogDir(dir, cluster, broker))
 	return dir
 }
 
@@ -59,13 +57,11 @@ func segment(t *testing.T, content ...[]byte) string {
 func segmentIn(t *testing.T, dir, topic string, partition int32, content ...[]byte) string {
 	t.Helper()
 	path, err := segmenttest.Segment(dir, topic, partition, bytes.Join(content, nil))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return path
 }
 
-// read reads a section like a copy.
+// read reads a section like an upload.
 func read(path string, position uint64, entry *framev1.Entry) ([]byte, error) {
 	r := NewLogs(cluster, broker).Reader()
 	defer r.Close()
@@ -87,7 +83,7 @@ func TestRead(t *testing.T) {
 }
 
 // If any byte of a section is wrong, the section is rejected.
-func TestReadRefusesAnyWrongByte(t *testing.T) {
+func TestReadDetectsEveryCorruptByte(t *testing.T) {
 	b, entry := section()
 	path := segment(t, b)
 	for i := range b {
@@ -102,17 +98,13 @@ func TestReadRefusesAnyWrongByte(t *testing.T) {
 	}
 }
 
-func TestReadRefuses(t *testing.T) {
+func TestReadRejectsInvalidSource(t *testing.T) {
 	b, _ := section()
 	dir := filepath.Dir(segment(t))
 	pipe := filepath.Join(dir, "pipe.log")
-	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, syscall.Mkfifo(pipe, 0o600))
 	directory := filepath.Join(dir, "directory.log")
-	if err := os.Mkdir(directory, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Mkdir(directory, 0o700))
 	whole := segment(t, b)
 	for _, tc := range []struct {
 		name, path string
@@ -152,23 +144,17 @@ func TestReadRefuses(t *testing.T) {
 }
 
 // Only files of the entry's partition, in log directories of the broker, are read.
-func TestReadOnlyTheBrokersLogs(t *testing.T) {
+func TestReadIsConfinedToLogDirs(t *testing.T) {
 	b, entry := section()
 	right := newLogDir(t, cluster, broker)
 	segmentIn(t, right, "orders", 3, b)
 	elsewhere := filepath.Join(newLogDir(t, "another", broker), "orders-3")
 	linked := newLogDir(t, cluster, broker)
-	if err := os.Symlink(elsewhere, filepath.Join(linked, "orders-3")); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Symlink(elsewhere, filepath.Join(linked, "orders-3")))
 	linkedFile := newLogDir(t, cluster, broker)
 	other := segmentIn(t, newLogDir(t, "another", broker), "orders", 3, b)
-	if err := os.Mkdir(filepath.Join(linkedFile, "orders-3"), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Symlink(other, filepath.Join(linkedFile, "orders-3", "0.log")); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Mkdir(filepath.Join(linkedFile, "orders-3"), 0o755))
+	require.NoError(t, os.Symlink(other, filepath.Join(linkedFile, "orders-3", "0.log")))
 	plain := filepath.Join(t.TempDir(), "kafka")
 	for _, tc := range []struct{ name, path, want string }{
 		{"another cluster", other, `names broker "7" of cluster "another"`},
@@ -179,7 +165,7 @@ func TestReadOnlyTheBrokersLogs(t *testing.T) {
 		{"the log directory itself", filepath.Join(right, "0.log"), "the partition's directory is orders-3"},
 		{"a linked partition", filepath.Join(linked, "orders-3", "00000000000000000000.log"), "escapes"},
 		{"a linked file", filepath.Join(linkedFile, "orders-3", "0.log"), "escapes"},
-		{"a way out", right + "/orders-3/../../orders-3/0.log", "meta.properties"},
+		{"path traversal", right + "/orders-3/../../orders-3/0.log", "meta.properties"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			_, err := read(tc.path, 0, proto.CloneOf(entry))
@@ -201,24 +187,16 @@ func TestReadAfterTheDirectoryChanged(t *testing.T) {
 		_, err := r.Read(path, 0, proto.CloneOf(entry))
 		return err
 	}
-	if err := attempt(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, attempt())
 	dir := filepath.Dir(filepath.Dir(path))
-	if err := os.Rename(dir, dir+".old"); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Rename(dir, dir+".old"))
 	other := newLogDir(t, "another", broker)
 	segmentIn(t, other, "orders", 3, b)
-	if err := os.Symlink(other, dir); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Symlink(other, dir))
 	if err := attempt(); !errors.Is(err, ErrSource) {
 		t.Errorf("another broker's directory in its place: %v", err)
 	}
-	if err := os.Remove(dir); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Remove(dir))
 	if err := os.Symlink(dir+".old", dir); err != nil { // Log directories are often links.
 		t.Fatal(err)
 	}
@@ -253,7 +231,7 @@ func TestCheckAnyPieces(t *testing.T) {
 }
 
 // A topic that was compacted has gaps between its batches.
-func TestCheckTakesGaps(t *testing.T) {
+func TestCheckAcceptsOffsetGaps(t *testing.T) {
 	b := slices.Concat(segmenttest.Batch(100, 1, epoch, 70), segmenttest.Batch(104, 3, epoch, 80))
 	_, entry := section()
 	entry.Length = uint32(len(b))
@@ -266,7 +244,7 @@ func TestCheckTakesGaps(t *testing.T) {
 func FuzzCheck(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte, seal bool) {
 		_, entry := section()
-		if seal && len(b) >= recordbatch.HeaderSize { // Reach what is behind the first batch's checksum.
+		if seal && len(b) >= recordbatch.HeaderSize { // Get past the first batch's checksum.
 			binary.BigEndian.PutUint32(b[recordbatch.LengthAt:], uint32(len(b)-recordbatch.LogOverhead))
 			binary.BigEndian.PutUint32(b[recordbatch.CRCAt:], backends.Checksum(b[recordbatch.AttributesAt:]))
 		}
@@ -278,9 +256,7 @@ func FuzzCheck(f *testing.F) {
 		for rest := b; len(rest) > 0; {
 			var batch kmsg.RecordBatch
 			size := recordbatch.LogOverhead + int(int32(binary.BigEndian.Uint32(rest[recordbatch.LengthAt:])))
-			if err := batch.ReadFrom(rest[:size]); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, batch.ReadFrom(rest[:size]))
 			if batch.FirstOffset < next || batch.PartitionLeaderEpoch != epoch {
 				t.Fatalf("offset %d of epoch %d, want %d", batch.FirstOffset, batch.PartitionLeaderEpoch, next)
 			}
@@ -288,7 +264,7 @@ func FuzzCheck(f *testing.F) {
 			rest = rest[size:]
 		}
 		if next != entry.LastOffset+1 {
-			t.Fatalf("taken up to offset %d, want %d", next-1, entry.LastOffset)
+			t.Fatalf("accepted up to offset %d, want %d", next-1, entry.LastOffset)
 		}
 	})
 }

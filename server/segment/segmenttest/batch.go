@@ -1,4 +1,4 @@
-// Package segmenttest makes what a broker's log segments hold, for tests and benchmarks.
+// Package segmenttest builds record batches and log directories for tests and benchmarks.
 package segmenttest
 
 import (
@@ -14,13 +14,12 @@ import (
 // Overhead is the length of a record batch without its records.
 const Overhead = 61
 
-// Batch encodes a record batch of format v2, of as many records from an offset on.
+// Batch encodes a v2 record batch with the given base offset and record count.
 func Batch(offset int64, records, leaderEpoch int32, maxTimestamp int64) []byte {
 	return BatchOf(bytes.Repeat([]byte{byte(offset)}, 40), offset, records, leaderEpoch, maxTimestamp)
 }
 
-// BatchOf is Batch with the bytes that stand for the records: the daemon does not look into them, as they may be
-// compressed.
+// BatchOf is like Batch with a given payload, which is opaque to the daemon.
 func BatchOf(content []byte, offset int64, records, leaderEpoch int32, maxTimestamp int64) []byte {
 	b := kmsg.RecordBatch{
 		FirstOffset: offset, PartitionLeaderEpoch: leaderEpoch, Magic: 2, LastOffsetDelta: records - 1,
