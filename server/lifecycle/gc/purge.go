@@ -8,14 +8,12 @@ import (
 	"slices"
 	"sync"
 	"time"
-
-	"github.com/walbridge/walbridge/server/incarnation"
 )
 
 // Usage summarizes the stored data of one incarnation.
 type Usage struct {
-	Incarnation uint32           `json:"incarnation"`
-	Kind        incarnation.Kind `json:"kind"`
+	Incarnation uint32 `json:"incarnation"`
+	Kind        string `json:"kind"` // see incarnation.Kind.Label
 	// First and Last are its oldest and newest window, by its own clock.
 	First time.Time `json:"first"`
 	Last  time.Time `json:"last"`
@@ -70,7 +68,7 @@ func PlanPurge(ctx context.Context, opts Options, before time.Time) (*Purge, err
 	}
 	c.resolveKinds(ctx, listings, maps.Keys(windows))
 	for _, n := range slices.Sorted(maps.Keys(usage)) {
-		usage[n].Kind = c.kinds[n]
+		usage[n].Kind = c.kinds[n].Label()
 		p.Usage = append(p.Usage, *usage[n])
 	}
 	return p, nil
