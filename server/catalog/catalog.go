@@ -91,7 +91,10 @@ type Catalog struct {
 // New returns an empty Catalog that indexes the restorable entries accepted by filter. Calls to filter are serialized.
 // If unreplicatedOnly is set, only RF=1 data is indexed.
 func New(cluster string, store Store, unreplicatedOnly bool, filter func(*framev1.Entry) bool) *Catalog {
-	return &Catalog{cluster: cluster, store: store, unreplicatedOnly: unreplicatedOnly, filter: filter, Sections: map[Partition][]storedlog.Section{}}
+	return &Catalog{
+		cluster: cluster, store: store, unreplicatedOnly: unreplicatedOnly, filter: filter,
+		Sections: map[Partition][]storedlog.Section{},
+	}
 }
 
 // Objects returns the number of objects read so far. It may be called concurrently with Read.
@@ -152,7 +155,9 @@ func (c *Catalog) readWindow(ctx context.Context, s *incarnationKind, dir string
 }
 
 // readNewObjects indexes the window's unvisited objects and reports whether any was deleted after it was listed.
-func (c *Catalog) readNewObjects(ctx context.Context, s *incarnationKind, dir string, visited map[string]bool) (bool, error) {
+func (c *Catalog) readNewObjects(
+	ctx context.Context, s *incarnationKind, dir string, visited map[string]bool,
+) (bool, error) {
 	var deleted atomic.Bool
 	group, groupCtx := errgroup.WithContext(ctx)
 	group.SetLimit(concurrency)
@@ -194,8 +199,8 @@ func (c *Catalog) readObject(ctx context.Context, s *incarnationKind, id frame.O
 		}
 		x := f.Index
 		if x.GetClusterId() != c.cluster || x.GetBrokerId() != id.Broker || x.GetIncarnation() != id.Incarnation {
-			c.addProblem(listed.Name, fmt.Errorf("frame at %d belongs to broker %d, incarnation %d, cluster %s", f.Position,
-				x.GetBrokerId(), x.GetIncarnation(), x.GetClusterId()))
+			c.addProblem(listed.Name, fmt.Errorf("frame at %d belongs to broker %d, incarnation %d, cluster %s",
+				f.Position, x.GetBrokerId(), x.GetIncarnation(), x.GetClusterId()))
 			return nil
 		}
 		if e := x.GetEntries()[0]; e.GetRelayed() || e.GetReplicated() {

@@ -27,7 +27,8 @@ func TestReadCoalescing(t *testing.T) {
 		return storedlog.Part{Section: &storedlog.Section{Object: object, Position: at, Length: length}}
 	}
 	logs := [][]storedlog.Part{
-		{section("a", 100, 50), section("a", 400, 50), section("a", 400+maxGap+100, 10), section("b", 0, maxReadBytes+1), section("b", maxReadBytes+1, 1)},
+		{section("a", 100, 50), section("a", 400, 50), section("a", 400+maxGap+100, 10),
+			section("b", 0, maxReadBytes+1), section("b", maxReadBytes+1, 1)},
 		{section("a", 150, 50), section("a", 350, 50), section("c", 10, 10)},
 		{section("b", maxReadBytes+2, 9), section("a", 0, 10)}, // Storage order differs from log order.
 	}
@@ -133,7 +134,10 @@ func TestReadRequiresQuorum(t *testing.T) {
 func TestReadSinceIncludesLongLivedObjects(t *testing.T) {
 	f := catalogtest.New(t)
 	f.PutBatches(0, 0, 1, nil)
-	newest := frame.ObjectID{Broker: 1, Incarnation: 7, ULID: ulid.MustNew(ulid.Timestamp(catalogtest.Window.Add(8*time.Minute)), ulid.DefaultEntropy())}
+	newest := frame.ObjectID{
+		Broker: 1, Incarnation: 7, ULID: ulid.MustNew(ulid.Timestamp(catalogtest.Window.Add(8*time.Minute)),
+			ulid.DefaultEntropy()),
+	}
 	for maxOpenTime, want := range map[time.Duration]int{time.Minute: 0, 10 * time.Minute: 1} {
 		c := New(catalogtest.Cluster, f.Quorum(), true, func(*framev1.Entry) bool { return true })
 		if err := c.ReadSince(t.Context(), 1, &newest, maxOpenTime); err != nil || len(c.Logs()) != want {

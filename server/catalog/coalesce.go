@@ -48,9 +48,12 @@ func nextRead(logs [][]storedlog.Part) (*coalescedRead, []pendingPart) {
 	if first == nil {
 		return nil, nil
 	}
-	s := &coalescedRead{object: first.Object, start: first.Position, end: first.Position + int64(first.Length), done: make(chan struct{})}
+	s := &coalescedRead{
+		object: first.Object, start: first.Position, end: first.Position + int64(first.Length), done: make(chan struct{}),
+	}
 	within := func(p storedlog.Part, end int64) bool {
-		return p.Section.Object == s.object && p.Section.Position >= s.start && p.Section.Position+int64(p.Section.Length) <= end
+		return p.Section.Object == s.object && p.Section.Position >= s.start &&
+			p.Section.Position+int64(p.Section.Length) <= end
 	}
 	var near []*storedlog.Section
 	for _, parts := range logs {

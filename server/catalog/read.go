@@ -122,7 +122,8 @@ func readWithRetry(ctx context.Context, read func() error) error {
 
 // IsLost reports whether a read error is permanent: no quorum has the bytes, or every replica is corrupt.
 func IsLost(err error) bool {
-	return errors.Is(err, backends.ErrNotFound) || errors.Is(err, backends.ErrRange) || errors.Is(err, backends.ErrChecksum)
+	return errors.Is(err, backends.ErrNotFound) || errors.Is(err, backends.ErrRange) ||
+		errors.Is(err, backends.ErrChecksum)
 }
 
 // SectionReader reads and verifies sections in bulk. It is safe for concurrent use.
@@ -140,7 +141,9 @@ func NewSectionReader(store Store, limit int64) *SectionReader {
 // read returns a section's bytes after verifying every record batch.
 func (r *SectionReader) read(ctx context.Context, s *storedlog.Section) (b []byte, err error) {
 	err = readWithRetry(ctx, func() error {
-		b, err = r.store.ReadValid(ctx, s.Object, int(s.Length), s.Position, func(p []byte) error { return verifySection(s, p) })
+		b, err = r.store.ReadValid(ctx, s.Object, int(s.Length), s.Position, func(p []byte) error {
+			return verifySection(s, p)
+		})
 		return err
 	})
 	return b, err
@@ -210,7 +213,9 @@ func (r *SectionReader) ReadParts(ctx context.Context, logs ...[]storedlog.Part)
 }
 
 // prefetch issues coalesced reads for the logs whose iterators are still active.
-func (r *SectionReader) prefetch(ctx context.Context, logs [][]storedlog.Part, queues []chan pendingPart, ended []atomic.Bool) {
+func (r *SectionReader) prefetch(
+	ctx context.Context, logs [][]storedlog.Part, queues []chan pendingPart, ended []atomic.Bool,
+) {
 	for {
 		for i := range logs {
 			if ended[i].Load() {

@@ -14,7 +14,9 @@ import (
 
 // Rescan returns the matching sections that are currently in an object's window. Archiving moves sections to new
 // objects within the same window.
-func Rescan(ctx context.Context, store Store, object string, filter func(*framev1.Entry) bool) (all []storedlog.Section, err error) {
+func Rescan(
+	ctx context.Context, store Store, object string, filter func(*framev1.Entry) bool,
+) (all []storedlog.Section, err error) {
 	cluster, _, err := frame.ParseName(object)
 	if err != nil {
 		return nil, err
@@ -33,7 +35,8 @@ func FindBatches(ctx context.Context, store Store, object string, topic TopicID,
 	length int64,
 ) ([]byte, error) {
 	candidates, err := Rescan(ctx, store, object, func(e *framev1.Entry) bool {
-		return TopicID(e.GetTopicId()) == topic && e.GetPartition() == partition && e.GetBaseOffset() <= offsets.First && e.GetLastOffset() >= offsets.Last
+		return TopicID(e.GetTopicId()) == topic && e.GetPartition() == partition &&
+			e.GetBaseOffset() <= offsets.First && e.GetLastOffset() >= offsets.Last
 	})
 	if err != nil {
 		return nil, err
@@ -54,6 +57,6 @@ func FindBatches(ctx context.Context, store Store, object string, topic TopicID,
 			return found, nil
 		}
 	}
-	return nil, fmt.Errorf("offsets %d to %d of partition %d of topic id %s, stored in %s: %w", offsets.First, offsets.Last, partition, topic, object,
-		backends.ErrNotFound)
+	return nil, fmt.Errorf("offsets %d to %d of partition %d of topic id %s, stored in %s: %w",
+		offsets.First, offsets.Last, partition, topic, object, backends.ErrNotFound)
 }

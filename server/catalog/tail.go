@@ -36,14 +36,17 @@ const tailMemory = 16 << 20
 // ReadTail passes the record batches of each part to yield, and stops if yield fails. The bytes are valid only during
 // the call. An unreadable section that was never acknowledged ends the tail. If every replica of a section is corrupt
 // and no other section has its records, ReadTail calls onLost and continues after the gap.
-func (l *Log) ReadTail(ctx context.Context, store Store, parts []storedlog.Part, onLost func(Gap), yield func([]byte) error) error {
+func (l *Log) ReadTail(
+	ctx context.Context, store Store, parts []storedlog.Part, onLost func(Gap), yield func([]byte) error,
+) error {
 	sections := l.Sections
 	for len(parts) > 0 {
 		failed, err := readTail(ctx, store, parts, yield)
 		if failed == nil {
 			return err
 		}
-		wanted, last, durable := storedlog.Range{First: failed.First, Last: failed.Last}, parts[len(parts)-1].Last, failed.Section.Durable
+		wanted := storedlog.Range{First: failed.First, Last: failed.Last}
+		last, durable := parts[len(parts)-1].Last, failed.Section.Durable
 		reason := failed.Section.Object + ": " + err.Error()
 		sections, parts = storedlog.Without(sections, *failed.Section), nil
 		var available storedlog.Ranges
@@ -68,7 +71,9 @@ func (l *Log) ReadTail(ctx context.Context, store Store, parts []storedlog.Part,
 }
 
 // readTail stops at the first part that is corrupt or truncated, and returns it with the error.
-func readTail(ctx context.Context, store Store, parts []storedlog.Part, yield func([]byte) error) (failed *storedlog.Part, err error) {
+func readTail(
+	ctx context.Context, store Store, parts []storedlog.Part, yield func([]byte) error,
+) (failed *storedlog.Part, err error) {
 	for f := range NewSectionReader(store, tailMemory).ReadParts(ctx, parts)[0] {
 		if errors.Is(f.Err, backends.ErrChecksum) || errors.Is(f.Err, backends.ErrRange) {
 			return &f.Part, f.Err

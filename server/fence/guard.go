@@ -43,7 +43,9 @@ func (g *Guard) Admit(ctx context.Context, epoch int64) error {
 	case admitted && elapsed >= 0 && elapsed < checkTTL:
 		return nil
 	case admitted:
-		return g.doShared(ctx, fmt.Sprint("again ", epoch), func(ctx context.Context) error { return g.check(ctx, epoch) })
+		return g.doShared(ctx, fmt.Sprint("again ", epoch), func(ctx context.Context) error {
+			return g.check(ctx, epoch)
+		})
 	}
 	return g.doShared(ctx, fmt.Sprint("start ", epoch), func(ctx context.Context) error { return g.register(ctx, epoch) })
 }

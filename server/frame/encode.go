@@ -155,11 +155,13 @@ func newIndex(id Identity, sections []Section) *framev1.FrameIndex {
 // newHeader returns a frame's header without its checksum.
 func newHeader(entries, index int, data uint64) (Header, error) {
 	if index > MaxIndex {
-		return Header{}, fmt.Errorf("index of %d entries and %d bytes, at most %d: %w", entries, index, MaxIndex, ErrTooLarge)
+		return Header{}, fmt.Errorf("index of %d entries and %d bytes, at most %d: %w",
+			entries, index, MaxIndex, ErrTooLarge)
 	}
 	h := Header{IndexLength: uint32(index), DataLength: data}
 	if size := h.Size(); size > MaxSize {
-		return Header{}, fmt.Errorf("frame of %d entries and %d bytes, at most %d: %w", entries, size, MaxSize, ErrTooLarge)
+		return Header{}, fmt.Errorf("frame of %d entries and %d bytes, at most %d: %w",
+			entries, size, MaxSize, ErrTooLarge)
 	}
 	return h, nil
 }

@@ -82,7 +82,8 @@ func validateLineage(e *framev1.Entry) error {
 		}
 	}
 	if epoch > e.GetLeaderEpoch() {
-		return invalid("last epoch of the lineage", "%d", epoch, fmt.Sprintf("leader_epoch %d or less", e.GetLeaderEpoch()))
+		return invalid("last epoch of the lineage", "%d",
+			epoch, fmt.Sprintf("leader_epoch %d or less", e.GetLeaderEpoch()))
 	}
 	return nil
 }

@@ -39,7 +39,9 @@ func Claims(ctx context.Context, b backends.Bucket, cluster string, broker int32
 }
 
 // Read returns the owner of an incarnation. length is the value returned by Claims.
-func Read(ctx context.Context, b backends.Bucket, cluster string, broker int32, number uint32, length int64) (Owner, error) {
+func Read(
+	ctx context.Context, b backends.Bucket, cluster string, broker int32, number uint32, length int64,
+) (Owner, error) {
 	var owner Owner
 	name, body := ClaimName(cluster, broker, number), make([]byte, length)
 	if err := b.ReadAt(ctx, name, body, 0); err != nil {

@@ -79,7 +79,8 @@ func Claim(ctx context.Context, b backends.Bucket, cluster string, broker int32,
 	}
 	for range maxAttempts {
 		if highest == math.MaxUint32 {
-			return 0, fmt.Errorf("claim incarnation of broker %d: all %d numbers are taken", broker, uint32(math.MaxUint32))
+			return 0, fmt.Errorf("claim incarnation of broker %d: all %d numbers are taken",
+				broker, uint32(math.MaxUint32))
 		}
 		highest = nextNumber(highest, time.Now())
 		err = create(ctx, b, ClaimName(cluster, broker, highest), body)

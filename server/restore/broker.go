@@ -38,7 +38,9 @@ func (b *Broker) properties() string {
 
 // Check returns an error if the log directories cannot be restored into.
 func (b *Broker) Check() error {
-	unfinished := slices.ContainsFunc(b.Dirs, func(dir string) bool { return hasFile(dir, markerFile) && !hasFile(dir, metaFile) })
+	unfinished := slices.ContainsFunc(b.Dirs, func(dir string) bool {
+		return hasFile(dir, markerFile) && !hasFile(dir, metaFile)
+	})
 	for i, dir := range b.Dirs {
 		if slices.Contains(b.Dirs[:i], dir) {
 			return fmt.Errorf("duplicate log directory %s", dir)
@@ -77,8 +79,8 @@ func (b *Broker) checkDir(dir string, unfinished bool) error {
 	case ours && (file == markerFile || unfinished):
 		return nil
 	case err == nil && file == markerFile:
-		return fmt.Errorf("%s contains an unfinished restore of another broker (%s): finish it or empty the directory", dir,
-			strings.Join(strings.Fields(string(content)), ", "))
+		return fmt.Errorf("%s contains an unfinished restore of another broker (%s): finish it or empty the directory",
+			dir, strings.Join(strings.Fields(string(content)), ", "))
 	}
 	for _, f := range files {
 		if f.Name() != "lost+found" {

@@ -18,7 +18,9 @@ import (
 //
 // It fails if a restore is unsafe: the broker is still running, is also a KRaft controller (the metadata log is not
 // backed up), or was the last ISR member of a replicated partition.
-func (b *Broker) LostPartitions(ctx context.Context, client *kgo.Client) (_ map[catalog.Partition]bool, epoch int64, err error) {
+func (b *Broker) LostPartitions(
+	ctx context.Context, client *kgo.Client,
+) (_ map[catalog.Partition]bool, epoch int64, err error) {
 	topics, err := kadm.NewClient(client).Metadata(ctx)
 	if err != nil {
 		return nil, 0, fmt.Errorf("fetch cluster metadata: %w", err)
@@ -71,7 +73,9 @@ func CheckDescribeAccess(ctx context.Context, client *kgo.Client, topics []strin
 
 // unreplicatedPartitions returns the broker's RF=1 partitions. It fails if one of its replicated partitions is offline:
 // the broker would become leader with an empty log, and the followers would truncate theirs.
-func (b *Broker) unreplicatedPartitions(topics kadm.TopicDetails, reassignments kadm.ListPartitionReassignmentsResponses) (map[catalog.Partition]bool, error) {
+func (b *Broker) unreplicatedPartitions(
+	topics kadm.TopicDetails, reassignments kadm.ListPartitionReassignmentsResponses,
+) (map[catalog.Partition]bool, error) {
 	assigned := map[catalog.Partition]bool{}
 	for _, t := range topics.Sorted() {
 		for _, p := range t.Partitions.Sorted() {
@@ -115,9 +119,9 @@ func (b *Broker) describeQuorum(ctx context.Context, client *kgo.Client) (isVote
 				return false, 0, err
 			}
 			end = p.HighWatermark
-			isVoter = slices.ContainsFunc(p.CurrentVoters, func(v kmsg.DescribeQuorumResponseTopicPartitionReplicaState) bool {
-				return v.ReplicaID == b.ID
-			})
+			for _, voter := range p.CurrentVoters {
+				isVoter = isVoter || voter.ReplicaID == b.ID
+			}
 		}
 	}
 	if end <= 0 { // The controller was just elected.

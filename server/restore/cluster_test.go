@@ -40,7 +40,8 @@ func TestCheckDescribeAccess(t *testing.T) {
 	if err := CheckDescribeAccess(t.Context(), client, []string{"deleted"}); err != nil {
 		t.Error(err)
 	}
-	if err := CheckDescribeAccess(t.Context(), client, []string{"deleted", "hidden"}); err == nil || !strings.Contains(err.Error(), "topic hidden") {
+	if err := CheckDescribeAccess(t.Context(), client, []string{"deleted", "hidden"}); err == nil ||
+		!strings.Contains(err.Error(), "topic hidden") {
 		t.Errorf("%v", err)
 	}
 }
@@ -53,7 +54,9 @@ func TestRestoreRejectsOfflineReplicatedPartitions(t *testing.T) {
 			p.Topic, p.Partition = catalogtest.Topic, int32(i)
 			all[int32(i)] = p
 		}
-		return kadm.TopicDetails{catalogtest.Topic: {Topic: catalogtest.Topic, ID: kadm.TopicID(catalogtest.TopicID), Partitions: all}}
+		return kadm.TopicDetails{
+			catalogtest.Topic: {Topic: catalogtest.Topic, ID: kadm.TopicID(catalogtest.TopicID), Partitions: all},
+		}
 	}
 	lost := kadm.PartitionDetail{Leader: -1, Replicas: []int32{1}}
 	others := kadm.PartitionDetail{Leader: -1, Replicas: []int32{2, 3}}
@@ -63,11 +66,15 @@ func TestRestoreRejectsOfflineReplicatedPartitions(t *testing.T) {
 		t.Errorf("%v, %v", assigned, err)
 	}
 	last := kadm.PartitionDetail{Leader: -1, Replicas: []int32{1, 2}, ISR: []int32{1}}
-	if _, err := b.unreplicatedPartitions(topicWith(lost, last), nil); err == nil || !strings.Contains(err.Error(), "election-type unclean") {
+	if _, err := b.unreplicatedPartitions(topicWith(lost, last), nil); err == nil ||
+		!strings.Contains(err.Error(), "election-type unclean") {
 		t.Errorf("%v", err)
 	}
-	reassignments := kadm.ListPartitionReassignmentsResponses{catalogtest.Topic: {1: {AddingReplicas: []int32{2}, RemovingReplicas: []int32{1}}}}
-	if _, err := b.unreplicatedPartitions(topicWith(lost, last), reassignments); err == nil || !strings.Contains(err.Error(), "Cancel") ||
+	reassignments := kadm.ListPartitionReassignmentsResponses{
+		catalogtest.Topic: {1: {AddingReplicas: []int32{2}, RemovingReplicas: []int32{1}}},
+	}
+	if _, err := b.unreplicatedPartitions(topicWith(lost, last), reassignments); err == nil ||
+		!strings.Contains(err.Error(), "Cancel") ||
 		strings.Contains(err.Error(), "unclean") {
 		t.Errorf("got %v, want advice to cancel the reassignment", err)
 	}

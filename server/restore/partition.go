@@ -103,7 +103,8 @@ func (l *Log) result(have storedlog.Ranges, lost []catalog.Gap) Result {
 	w.Next = parts[len(parts)-1].Last + 1
 	for _, s := range l.Conflicting {
 		lost = append(lost, catalog.Gap{
-			Range: storedlog.Range{First: s.First, Last: s.Last}, Reason: s.Object + ": stored twice with different bytes",
+			Range:  storedlog.Range{First: s.First, Last: s.Last},
+			Reason: s.Object + ": stored twice with different bytes",
 		})
 	}
 	for _, gap := range have.Gaps(storedlog.Range{First: l.Offsets.First, Last: w.Next - 1}) {
@@ -168,7 +169,8 @@ func (w *Writer) Write(ctx context.Context, logs []Log) ([]Result, error) {
 
 // writeGroup returns once the group has been read, so that its fsyncs overlap with the next group's reads.
 func (w *Writer) writeGroup(ctx context.Context, writing *errgroup.Group, logs []Log, written []Result) error {
-	dirs, outs, parts := make([]string, len(logs)), make([]*segmentWriter, len(logs)), make([][]storedlog.Part, len(logs))
+	dirs, outs := make([]string, len(logs)), make([]*segmentWriter, len(logs))
+	parts := make([][]storedlog.Part, len(logs))
 	opening := errgroup.Group{}
 	opening.SetLimit(concurrency)
 	for i := range logs {
@@ -270,7 +272,9 @@ func (l *Log) hasGaps(have storedlog.Ranges, next int64) bool {
 }
 
 // copyLog writes a log's record batches. If a section is lost, it falls back to overlapping sections.
-func (w *Writer) copyLog(ctx context.Context, l *Log, out *segmentWriter, parts iter.Seq[catalog.PartData]) (lost []catalog.Gap, err error) {
+func (w *Writer) copyLog(
+	ctx context.Context, l *Log, out *segmentWriter, parts iter.Seq[catalog.PartData],
+) (lost []catalog.Gap, err error) {
 	log, sections := l.Log.Log, l.Sections
 	rescanned := map[string]bool{} // by window
 	for ; ; parts = w.reader.ReadParts(ctx, l.selectParts(log.Parts, out.next))[0] {
@@ -290,7 +294,9 @@ func (w *Writer) copyLog(ctx context.Context, l *Log, out *segmentWriter, parts 
 			if err != nil {
 				return nil, err
 			}
-			sections = slices.DeleteFunc(slices.Clone(sections), func(o storedlog.Section) bool { return path.Dir(o.Object) == window })
+			sections = slices.DeleteFunc(slices.Clone(sections), func(o storedlog.Section) bool {
+				return path.Dir(o.Object) == window
+			})
 			sections = append(sections, current...)
 			log = log.With(sections)
 			continue
@@ -304,7 +310,9 @@ func (w *Writer) copyLog(ctx context.Context, l *Log, out *segmentWriter, parts 
 }
 
 // writeParts stops at the first lost section and returns it.
-func (w *Writer) writeParts(ctx context.Context, parts iter.Seq[catalog.PartData], out *segmentWriter) (failed *storedlog.Section, err error) {
+func (w *Writer) writeParts(
+	ctx context.Context, parts iter.Seq[catalog.PartData], out *segmentWriter,
+) (failed *storedlog.Section, err error) {
 	for f := range parts {
 		if catalog.IsLost(f.Err) {
 			return f.Section, f.Err

@@ -347,7 +347,8 @@ func TestResumeWithFinishedDirectory(t *testing.T) {
 		_, err := b.Restore(t.Context(), NewWriter(f.Quorum()), logs)
 		return err
 	}
-	require.NoError(t, errors.Join(restore(), os.Rename(filepath.Join(b.Dirs[1], metaFile), filepath.Join(b.Dirs[1], markerFile))))
+	require.NoError(t, errors.Join(restore(), os.Rename(filepath.Join(b.Dirs[1], metaFile),
+		filepath.Join(b.Dirs[1], markerFile))))
 	want := files(t, b.Dirs[0])
 	require.NoError(t, restore())
 	if got := files(t, b.Dirs[0]); !maps.Equal(got, want) || !hasFile(b.Dirs[1], metaFile) || hasFile(b.Dirs[1], markerFile) {
@@ -383,7 +384,8 @@ func TestExportDoesNotResume(t *testing.T) {
 	logs[0].Dir = t.TempDir()
 	out, err := openSegments(logs[0].Path()+partialSuffix, 500)
 	if err == nil {
-		err = errors.Join(out.append(batch(0, 30), recordbatch.Header{BaseOffset: 30, LastOffset: 31, Size: len(batch(0, 30))}), out.finish())
+		err = errors.Join(out.append(batch(0, 30),
+			recordbatch.Header{BaseOffset: 30, LastOffset: 31, Size: len(batch(0, 30))}), out.finish())
 	}
 	require.NoError(t, err)
 	written, err := NewWriter(f.Quorum()).Write(t.Context(), logs)

@@ -35,7 +35,9 @@ type agentState struct {
 type mismatchKind struct{ cluster, broker bool }
 
 // ReportAgent records the report for GetStatus and metrics, and its retention pins for GC.
-func (s *Service) ReportAgent(_ context.Context, r *walbridgev1.ReportAgentRequest) (*walbridgev1.ReportAgentResponse, error) {
+func (s *Service) ReportAgent(
+	_ context.Context, r *walbridgev1.ReportAgentRequest,
+) (*walbridgev1.ReportAgentResponse, error) {
 	if err := s.checkIdentity("report", r.GetClusterId(), r.GetBrokerId()); err != nil {
 		return nil, toStatus(err)
 	}
@@ -57,8 +59,8 @@ func (s *Service) checkIdentity(operation, cluster string, broker int32) error {
 	if kind == (mismatchKind{}) {
 		return nil
 	}
-	err := fmt.Errorf("%w: %s from broker %d of cluster %.100q, this daemon serves broker %d of cluster %q", errIdentity, operation,
-		broker, cluster, s.opts.BrokerID, s.opts.ClusterID)
+	err := fmt.Errorf("%w: %s from broker %d of cluster %.100q, this daemon serves broker %d of cluster %q",
+		errIdentity, operation, broker, cluster, s.opts.BrokerID, s.opts.ClusterID)
 	if s.agent.recordMismatch(kind, err.Error()) {
 		s.opts.Logger.Warn("broker rejected: correct cluster_id and broker_id, or the address in the broker's rwsm.config.target", "err", err)
 	}
@@ -110,7 +112,8 @@ func (a *agentState) status() *walbridgev1.AgentStatus {
 // registerMetrics registers the metrics. None has a topic label.
 func (a *agentState) registerMetrics(registerer prometheus.Registerer) {
 	gauge := func(name, help string, value func() float64) {
-		registerer.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "walbridge_agent_" + name, Help: help}, value))
+		opts := prometheus.GaugeOpts{Name: "walbridge_agent_" + name, Help: help}
+		registerer.MustRegister(prometheus.NewGaugeFunc(opts, value))
 	}
 	locked := func(value func() float64) func() float64 {
 		return func() float64 {

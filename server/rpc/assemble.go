@@ -82,7 +82,8 @@ func (a *assembler) finish(want []uint32) ([]frame.Section, error) {
 			a.sections[i].Entry.GetLength())
 	}
 	if len(want) != len(a.chunked) {
-		return nil, fmt.Errorf("%w: trailer with %d checksums for %d entries in chunks", errInvalid, len(want), len(a.chunked))
+		return nil, fmt.Errorf("%w: trailer with %d checksums for %d entries in chunks",
+			errInvalid, len(want), len(a.chunked))
 	}
 	for j, i := range a.chunked {
 		e := a.sections[i].Entry

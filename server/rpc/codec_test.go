@@ -36,7 +36,8 @@ func TestCodec(t *testing.T) {
 		require.NoError(t, newCodec().Unmarshal(split(r, b), &w))
 		pieces, ok := w.chunk()
 		if !ok || !bytes.Equal(bytes.Join(pieces, nil), chunk) {
-			t.Fatalf("seed %d: a chunk of %d bytes came out as %v, %d bytes", seed, len(chunk), ok, len(bytes.Join(pieces, nil)))
+			t.Fatalf("seed %d: a chunk of %d bytes came out as %v, %d bytes",
+				seed, len(chunk), ok, len(bytes.Join(pieces, nil)))
 		}
 		want := &walbridgev1.CopyLogSegmentDataRequest{
 			Payload: &walbridgev1.CopyLogSegmentDataRequest_Trailer{Trailer: &walbridgev1.CopyTrailer{Crc32C: []uint32{r.Uint32()}}},

@@ -93,7 +93,8 @@ var streamingMethods = func() map[string]bool {
 
 // isStreaming reports whether a method's messages pass boundStream. Health's Watch and reflection are streams, too.
 func isStreaming(method string) bool {
-	return streamingMethods[method] || method == walbridgev1.RelayService_Session_FullMethodName || strings.HasSuffix(method, "/Watch") || strings.HasPrefix(method, "/grpc.reflection.")
+	return streamingMethods[method] || method == walbridgev1.RelayService_Session_FullMethodName ||
+		strings.HasSuffix(method, "/Watch") || strings.HasPrefix(method, "/grpc.reflection.")
 }
 
 // errStalled ends a stream if the client does not read its messages.
@@ -101,7 +102,9 @@ var errStalled = fmt.Errorf("the client read no message for %v: %w", readTimeout
 
 // boundStream limits the received messages of streams, and fetches in progress. Other streams, such as a listing or
 // Health's Watch, may last as long as the client reads and the server is not stopping.
-func (s *Service) boundStream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+func (s *Service) boundStream(
+	srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler,
+) error {
 	bound := &boundedStream{ServerStream: stream, connection: connectionOf(stream.Context())}
 	if info.IsClientStream {
 		return handler(srv, bound)

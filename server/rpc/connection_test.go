@@ -120,8 +120,10 @@ func TestStreamTimeouts(t *testing.T) {
 		{"list", walbridgev1.WalService_ListCombinedSegments_FullMethodName, wait(5 * time.Hour), 0, codes.OK, 5 * time.Hour},
 		{"watch, stop", watch, wait(5 * time.Hour), time.Hour, codes.Unavailable, time.Hour},
 		{"watch, stalled client", watch, send, 0, codes.DeadlineExceeded, readTimeout},
-		{"fetch", walbridgev1.WalService_FetchLogSegment_FullMethodName, wait(time.Hour), 0, codes.DeadlineExceeded, readTimeout},
-		{"fetch, stop", walbridgev1.WalService_FetchLogSegment_FullMethodName, wait(time.Second), time.Millisecond, codes.OK, time.Second},
+		{"fetch", walbridgev1.WalService_FetchLogSegment_FullMethodName, wait(time.Hour), 0, codes.DeadlineExceeded,
+			readTimeout},
+		{"fetch, stop", walbridgev1.WalService_FetchLogSegment_FullMethodName, wait(time.Second), time.Millisecond,
+			codes.OK, time.Second},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -132,7 +134,8 @@ func TestStreamTimeouts(t *testing.T) {
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel() // Like gRPC when the interceptor returns.
 				start := time.Now()
-				err := s.boundStream(nil, stalledStream{ctx: ctx}, &grpc.StreamServerInfo{FullMethod: tc.method, IsServerStream: true}, tc.handler)
+				err := s.boundStream(nil, stalledStream{ctx: ctx},
+					&grpc.StreamServerInfo{FullMethod: tc.method, IsServerStream: true}, tc.handler)
 				if took := time.Since(start); status.Code(err) != tc.code || took != tc.after {
 					t.Errorf("ended after %v with %v, want %v after %v", took, err, tc.code, tc.after)
 				}

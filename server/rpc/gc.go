@@ -25,7 +25,8 @@ func (s *Service) RunGC(r *walbridgev1.RunGCRequest, stream grpc.ServerStreaming
 	}
 	for _, m := range plan.Windows {
 		err := stream.Send(&walbridgev1.RunGCResponse{
-			Incarnation: m.Incarnation, Window: timestamppb.New(m.Time), Kind: m.Kind.Label(), Expired: m.Expired, Reason: m.Reason,
+			Incarnation: m.Incarnation, Window: timestamppb.New(m.Time), Kind: m.Kind.Label(), Expired: m.Expired,
+			Reason: m.Reason,
 		})
 		if err != nil {
 			return err

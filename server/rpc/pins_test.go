@@ -18,7 +18,8 @@ import (
 // Pins stay in effect until they are replaced, and date from the preceding report.
 func TestRetentionPins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := New(Options{ClusterID: "c", BrokerID: 7, Logger: slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry()})
+		s := New(Options{ClusterID: "c", BrokerID: 7, Logger: slog.New(slog.DiscardHandler),
+			Registerer: prometheus.NewRegistry()})
 		report := func(n *walbridgev1.RetentionPins) {
 			t.Helper()
 			_, err := s.ReportAgent(t.Context(), &walbridgev1.ReportAgentRequest{

@@ -11,7 +11,9 @@ import (
 )
 
 // GetStatus returns the daemon's health and counters without accessing the buckets.
-func (s *Service) GetStatus(_ context.Context, request *walbridgev1.GetStatusRequest) (*walbridgev1.GetStatusResponse, error) {
+func (s *Service) GetStatus(
+	_ context.Context, request *walbridgev1.GetStatusRequest,
+) (*walbridgev1.GetStatusResponse, error) {
 	zones := s.opts.Bucket.Status()
 	r := &walbridgev1.GetStatusResponse{
 		Version:               s.opts.Version,
@@ -46,15 +48,19 @@ func (s *Service) GetStatus(_ context.Context, request *walbridgev1.GetStatusReq
 		stats := store.Copier.Stats()
 		r.Incarnation, r.Pool = store.Incarnation, store.PoolStatus()
 		r.FramesWritten, r.BytesWritten = stats.Frames, stats.Bytes
-		r.Writers = &walbridgev1.WriterStatus{Writers: uint32(stats.Writers), Busy: uint32(stats.Busy), Queued: uint32(stats.Queued)}
+		r.Writers = &walbridgev1.WriterStatus{
+			Writers: uint32(stats.Writers), Busy: uint32(stats.Busy), Queued: uint32(stats.Queued),
+		}
 		r.Gc = gcStatus(store.GC.Status())
 		r.Healthy = r.Healthy && r.Gc.HaltReason == ""
 	} else {
 		r.WaitingFor, r.Healthy = *s.waitingFor.Load(), false
 	}
 	for _, z := range zones.Zones {
-		zone := &walbridgev1.ZoneStatus{Name: z.Name, Url: s.opts.URLs[z.Name], State: walbridgev1.ZoneState_ZONE_STATE_HEALTHY,
-			MissingObjects: uint64(missing[z.Name])}
+		zone := &walbridgev1.ZoneStatus{
+			Name: z.Name, Url: s.opts.URLs[z.Name], State: walbridgev1.ZoneState_ZONE_STATE_HEALTHY,
+			MissingObjects: uint64(missing[z.Name]),
+		}
 		if z.Down {
 			zone.State, r.Healthy = walbridgev1.ZoneState_ZONE_STATE_DOWN, false
 			zone.DownSince = timestamppb.New(z.DownSince)

@@ -116,7 +116,9 @@ func startKeepalive(stream tailsStream) (stop func()) {
 
 // sendTail sends the missing tail of the i-th log. If all of its sections belong to incarnations below retainedBefore,
 // it also sends the durable end offset, below which the agent need not upload again.
-func (s *Service) sendTail(stream tailsStream, i int, local *walbridgev1.LocalLog, stored *catalog.Log, retainedBefore uint32) error {
+func (s *Service) sendTail(
+	stream tailsStream, i int, local *walbridgev1.LocalLog, stored *catalog.Log, retainedBefore uint32,
+) error {
 	var epochs []storedlog.Epoch
 	for _, e := range local.GetLineage() {
 		epochs = append(epochs, storedlog.Epoch{Epoch: e.GetEpoch(), Start: e.GetStartOffset()})
@@ -133,8 +135,8 @@ func (s *Service) sendTail(stream tailsStream, i int, local *walbridgev1.LocalLo
 		}
 	}
 	err := stored.ReadTail(stream.Context(), s.opts.Bucket, parts, func(m catalog.Gap) {
-		s.opts.Logger.Error("data loss: records of an RF=1 partition are corrupt in all buckets", "partition", stored.String(),
-			"first_offset", m.First, "last_offset", m.Last, "err", m.Reason)
+		s.opts.Logger.Error("data loss: records of an RF=1 partition are corrupt in all buckets",
+			"partition", stored.String(), "first_offset", m.First, "last_offset", m.Last, "err", m.Reason)
 	}, func(batches []byte) error { return sendChunks(batches, send) })
 	if err != nil || !same {
 		return err

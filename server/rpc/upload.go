@@ -20,7 +20,8 @@ import (
 	"github.com/walbridge/walbridge/server/segment"
 )
 
-type copyStream = grpc.ClientStreamingServer[walbridgev1.CopyLogSegmentDataRequest, walbridgev1.CopyLogSegmentDataResponse]
+type copyStream = grpc.ClientStreamingServer[walbridgev1.CopyLogSegmentDataRequest,
+	walbridgev1.CopyLogSegmentDataResponse]
 
 // CopyLogSegmentData responds when a quorum has stored the upload durably.
 func (s *Service) CopyLogSegmentData(stream copyStream) error {
@@ -48,7 +49,9 @@ func (s *Service) withUploadTimeout(ctx context.Context) (context.Context, conte
 	return context.WithTimeout(ctx, timeout)
 }
 
-func (s *Service) handleUpload(ctx context.Context, stream copyStream, evict func(error)) (*walbridgev1.CopyLogSegmentDataResponse, error) {
+func (s *Service) handleUpload(
+	ctx context.Context, stream copyStream, evict func(error),
+) (*walbridgev1.CopyLogSegmentDataResponse, error) {
 	in := make(chan upload, 1)
 	// Recv honors only the client's deadline, so it runs on a goroutine that ends with the stream.
 	go func() { in <- s.receive(stream, evict) }()
@@ -132,7 +135,8 @@ func (s *Service) receive(stream copyStream, evict func(error)) (r upload) {
 	}
 	r.reserved = s.inflight.reserve(connectionOf(stream.Context()), size, evict)
 	if r.reserved == nil {
-		r.err = fmt.Errorf("%w: %d of %d bytes in use, the upload has %d", errFull, s.inflight.used(), s.inflight.max, size)
+		r.err = fmt.Errorf("%w: %d of %d bytes in use, the upload has %d",
+			errFull, s.inflight.used(), s.inflight.max, size)
 		return r
 	}
 	r.id = header.GetCombinedSegmentId()

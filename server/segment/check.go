@@ -79,14 +79,15 @@ func (c *Check) begin() error {
 	left := int64(c.entry.GetLength()) - c.start
 	switch {
 	case h[recordbatch.MagicAt] != recordbatch.Magic:
-		return fmt.Errorf("the record batch at byte %d has format v%d, not v%d", c.start, h[recordbatch.MagicAt], recordbatch.Magic)
+		return fmt.Errorf("the record batch at byte %d has format v%d, not v%d",
+			c.start, h[recordbatch.MagicAt], recordbatch.Magic)
 	case c.size < recordbatch.HeaderSize || c.size > left:
 		return fmt.Errorf("the record batch at byte %d declares %d bytes, but %d are left", c.start, c.size, left)
 	case base < c.next || c.start == 0 && base != c.next:
 		return fmt.Errorf("the record batch at byte %d starts at offset %d, not %d", c.start, base, c.next)
 	case !c.matchesEpochHistory(epoch):
-		return fmt.Errorf("the record batch at offset %d has leader epoch %d, which contradicts the epoch history %v", base,
-			epoch, c.entry.GetLineage())
+		return fmt.Errorf("the record batch at offset %d has leader epoch %d, which contradicts the epoch history %v",
+			base, epoch, c.entry.GetLineage())
 	}
 	return nil
 }

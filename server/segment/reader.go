@@ -78,7 +78,8 @@ func (r *Reader) read(path string, position uint64, entry *framev1.Entry) ([]byt
 		return nil, err
 	}
 	// Non-blocking, since the file may be a pipe.
-	f, err := dir.OpenFile(filepath.Join(filepath.Base(partition), filepath.Base(path)), os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	name := filepath.Join(filepath.Base(partition), filepath.Base(path))
+	f, err := dir.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return nil, err
 	}

@@ -27,7 +27,8 @@ const epoch = 4
 
 // section returns three batches, with offsets 100 to 106, and their entry.
 func section() ([]byte, *framev1.Entry) {
-	b := bytes.Join([][]byte{segmenttest.Batch(100, 3, epoch, 70), segmenttest.Batch(103, 1, epoch, 90), segmenttest.Batch(104, 3, epoch, 80)}, nil)
+	b := bytes.Join([][]byte{segmenttest.Batch(100, 3, epoch, 70), segmenttest.Batch(103, 1, epoch, 90),
+		segmenttest.Batch(104, 3, epoch, 80)}, nil)
 	return b, &framev1.Entry{
 		Topic: "orders", Partition: 3, Restorable: true, LeaderEpoch: epoch + 1,
 		Lineage: []*framev1.EpochStart{{Epoch: epoch}}, BaseOffset: 100, LastOffset: 106,
@@ -127,7 +128,8 @@ func TestReadRejectsInvalidSource(t *testing.T) {
 		{"earlier start", whole, 0, func(e *framev1.Entry) { e.BaseOffset-- }, "starts at offset 100, not 99"},
 		{"later end", whole, 0, func(e *framev1.Entry) { e.LastOffset++ }, "end at offset 106, not 107"},
 		{"twice", segment(t, segmenttest.Batch(100, 3, epoch, 70), segmenttest.Batch(102, 5, epoch, 80)), 0,
-			func(e *framev1.Entry) { e.Length = uint32(2 * len(segmenttest.Batch(0, 1, 0, 0))) }, "starts at offset 102, not 103"},
+			func(e *framev1.Entry) { e.Length = uint32(2 * len(segmenttest.Batch(0, 1, 0, 0))) },
+			"starts at offset 102, not 103"},
 		{"not restorable", whole, 0, func(e *framev1.Entry) { e.Restorable = false }, "does not describe"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

@@ -136,7 +136,8 @@ func (rs *replicaSet) recordError(ctx context.Context, z *zone, err error) {
 	case ok && corrupt.Truncated:
 		rs.v.updateReport(func(r *Report) { r.Truncated++ })
 	case ok, errors.Is(err, frame.ErrVersion):
-		rs.v.addProblem(Problem{Zone: z.Name, Object: rs.name, Error: strings.TrimPrefix(err.Error(), "object "+rs.name+" is ")})
+		rs.v.addProblem(Problem{Zone: z.Name, Object: rs.name,
+			Error: strings.TrimPrefix(err.Error(), "object "+rs.name+" is ")})
 	case errors.Is(err, backends.ErrNotFound):
 		rs.deleted = true
 	default:
@@ -166,8 +167,10 @@ func (rs *replicaSet) compare(position int64, frames []*frame.Frame) (f *frame.F
 // checkContent verifies that the frame's writer matches the object name and that its batches match the index.
 func (rs *replicaSet) checkContent(f *frame.Frame) error {
 	x := f.Index
-	if x.GetClusterId() != rs.v.opts.Cluster || x.GetBrokerId() != rs.id.Broker || x.GetIncarnation() != rs.id.Incarnation {
-		return fmt.Errorf("belongs to broker %d, incarnation %d, cluster %s", x.GetBrokerId(), x.GetIncarnation(), x.GetClusterId())
+	if x.GetClusterId() != rs.v.opts.Cluster || x.GetBrokerId() != rs.id.Broker ||
+		x.GetIncarnation() != rs.id.Incarnation {
+		return fmt.Errorf("belongs to broker %d, incarnation %d, cluster %s",
+			x.GetBrokerId(), x.GetIncarnation(), x.GetClusterId())
 	}
 	for i, e := range x.GetEntries() {
 		if err := checkEntry(e, f.Entry(i)); err != nil {

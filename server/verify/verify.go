@@ -111,7 +111,9 @@ func New(opts Options) *Verifier {
 
 // Progress returns the current counters. It may be called concurrently with Run.
 func (v *Verifier) Progress() Progress {
-	return Progress{Windows: v.windows.Load(), TotalWindows: v.totalWindows.Load(), Bytes: v.bytes.Load(), Corrupt: v.corrupt.Load()}
+	return Progress{
+		Windows: v.windows.Load(), TotalWindows: v.totalWindows.Load(), Bytes: v.bytes.Load(), Corrupt: v.corrupt.Load(),
+	}
 }
 
 // Run verifies the windows, oldest first. Corruption is reported in the Report; an error means that the Report is

@@ -115,21 +115,23 @@ func TestRunReportsProblems(t *testing.T) {
 			fx.put(1, id, first, flipped)
 			fx.put(2, id, first, second)
 		}},
-		{name: "divergent replicas", frames: 1, problem: ": a and c have different frames at", put: func(fx *fixture, first, second []byte) {
-			fx.put(0, id, first, second)
-			fx.put(2, id, first, fx.encode(id, 100, nil))
-		}},
+		{name: "divergent replicas", frames: 1, problem: ": a and c have different frames at",
+			put: func(fx *fixture, first, second []byte) {
+				fx.put(0, id, first, second)
+				fx.put(2, id, first, fx.encode(id, 100, nil))
+			}},
 		{name: "index mismatch", frames: 1, problem: ": frame at 0: entry 0 (orders-0): the record batches end at offset 4, not 5",
 			put: func(fx *fixture, _, _ []byte) {
 				inconsistent := fx.encode(id, 0, func(e *framev1.Entry) { e.LastOffset++ })
 				fx.put(0, id, inconsistent)
 				fx.put(1, id, inconsistent)
 			}},
-		{name: "another broker's frame", frames: 1, problem: ": frame at 0: belongs to broker 2", put: func(fx *fixture, _, _ []byte) {
-			other := fx.encode(object(2, now), 0, nil)
-			fx.put(0, id, other)
-			fx.put(1, id, other)
-		}},
+		{name: "another broker's frame", frames: 1, problem: ": frame at 0: belongs to broker 2",
+			put: func(fx *fixture, _, _ []byte) {
+				other := fx.encode(object(2, now), 0, nil)
+				fx.put(0, id, other)
+				fx.put(1, id, other)
+			}},
 		{name: "a pre-warmed object that was never used", put: func(fx *fixture, _, _ []byte) { fx.put(0, id) }},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -137,14 +139,16 @@ func TestRunReportsProblems(t *testing.T) {
 			tc.put(fx, fx.encode(id, 0, nil), fx.encode(id, 5, nil))
 			report, err := fx.run(verify.Options{})
 			require.NoError(t, err)
-			if report.Objects != 1 || report.Frames != tc.frames || report.BelowQuorum != tc.below || report.Truncated != tc.truncated {
+			if report.Objects != 1 || report.Frames != tc.frames || report.BelowQuorum != tc.below ||
+				report.Truncated != tc.truncated {
 				t.Errorf("%+v", report)
 			}
 			problem := ""
 			for _, p := range report.Problems {
 				problem += p.Zone + ": " + p.Error
 			}
-			if report.Corrupt != len(report.Problems) || (tc.problem == "") != (problem == "") || !strings.Contains(problem, tc.problem) {
+			if report.Corrupt != len(report.Problems) || (tc.problem == "") != (problem == "") ||
+				!strings.Contains(problem, tc.problem) {
 				t.Errorf("problems %+v, want %q", report.Problems, tc.problem)
 			}
 		})

@@ -70,7 +70,8 @@ func TestTailOfRandomHistories(t *testing.T) {
 				t.Fatalf("%+v plus tail at %d %+v = %+v, want a prefix of %+v", local, from, parts, recovered, leaderLog)
 			}
 			if from >= logStart && len(recovered) < len(leaderLog) && slices.Contains(stored, leaderLog[len(recovered)]) {
-				t.Fatalf("%+v with the tail from %d on is missing %+v, which is stored: %+v", local, from, leaderLog[len(recovered)], log)
+				t.Fatalf("%+v with the tail from %d on is missing %+v, which is stored: %+v",
+					local, from, leaderLog[len(recovered)], log)
 			}
 		}
 	})

@@ -107,7 +107,8 @@ func (a *Archiver) loadInventory(ctx context.Context, window string) (Inventory,
 // readBack verifies an archived object and adds its intact frames to the inventory.
 func (a *Archiver) readBack(ctx context.Context, o backends.Object, inventory Inventory) error {
 	for f, err := range catalog.Frames(ctx, a.archive, o, frame.Whole) {
-		if errors.Is(err, backends.ErrChecksum) || errors.Is(err, frame.ErrVersion) || errors.Is(err, backends.ErrNotFound) {
+		if errors.Is(err, backends.ErrChecksum) || errors.Is(err, frame.ErrVersion) ||
+			errors.Is(err, backends.ErrNotFound) {
 			return nil
 		}
 		if err != nil {

@@ -214,7 +214,8 @@ func newCrashFixture(t *testing.T) *crashFixture {
 		opened := start.Add(time.Duration(n) * 30 * time.Second)
 		for topic := range byte(2) {
 			s := storedlog.Section{First: 2 * n, Last: 2*n + 1, Leader: leader}
-			fx.put(fx.own, opened, int(n)%4, section(topic+1, s, []storedlogtest.Batch{{First: 2 * n, Last: 2*n + 1, ID: uint32(n)}}))
+			fx.put(fx.own, opened, int(n)%4, section(topic+1, s,
+				[]storedlogtest.Batch{{First: 2 * n, Last: 2*n + 1, ID: uint32(n)}}))
 		}
 	}
 	fx.pin = gc.Window{Incarnation: fx.own, Time: start}
@@ -226,8 +227,9 @@ func newCrashFixture(t *testing.T) *crashFixture {
 // runGC runs enough passes to archive and delete all due windows.
 func (fx *crashFixture) runGC(wrap func(backends.Bucket) backends.Bucket) {
 	opts := gc.Options{
-		ClusterID: cluster, BrokerID: broker, Quorum: 2, Clock: fx.clock, Incarnations: map[uint32]incarnation.Kind{fx.own: incarnation.Unreplicated},
-		Retention: time.Hour, Pins: func() *gc.RetentionPins { return &gc.RetentionPins{Oldest: fx.pin} },
+		ClusterID: cluster, BrokerID: broker, Quorum: 2, Clock: fx.clock,
+		Incarnations: map[uint32]incarnation.Kind{fx.own: incarnation.Unreplicated},
+		Retention:    time.Hour, Pins: func() *gc.RetentionPins { return &gc.RetentionPins{Oldest: fx.pin} },
 		Archive: &gc.Archive{Zone: backends.Zone{Name: "archive", Bucket: wrap(fx.stores[3])}, Store: fx.archiver(wrap).Store},
 	}
 	for i, z := range fx.stores[:3] {

@@ -60,8 +60,8 @@ func (fx *fixture) archiver(wrap func(backends.Bucket) backends.Bucket) *Archive
 func (fx *fixture) open(wrap func(backends.Bucket) backends.Bucket) *TieredBucket {
 	fx.t.Helper()
 	zones := fx.zones(wrap)
-	zonal, err := quorum.New(zones[:3], quorum.Options{})
-	archive, err2 := quorum.New(zones[3:], quorum.Options{})
+	zonal, err := quorum.New(zones[:3], quorum.Options{ReadTimeout: time.Minute})
+	archive, err2 := quorum.New(zones[3:], quorum.Options{ReadTimeout: time.Minute})
 	if err != nil || err2 != nil {
 		fx.t.Fatal(err, err2)
 	}

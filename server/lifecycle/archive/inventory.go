@@ -31,15 +31,18 @@ func (inv Inventory) has(leader string, e *framev1.Entry) bool {
 // sections conflict.
 func (inv Inventory) Missing(sections []frame.Section, maxBytes int64) ([]frame.Section, error) {
 	sections = slices.SortedFunc(slices.Values(sections), func(a, b frame.Section) int {
-		return cmp.Or(bytes.Compare(a.Entry.GetTopicId(), b.Entry.GetTopicId()), cmp.Compare(a.Entry.GetPartition(), b.Entry.GetPartition()),
-			cmp.Compare(a.Entry.GetBaseOffset(), b.Entry.GetBaseOffset()), cmp.Compare(b.Entry.GetLastOffset(), a.Entry.GetLastOffset()))
+		return cmp.Or(bytes.Compare(a.Entry.GetTopicId(), b.Entry.GetTopicId()),
+			cmp.Compare(a.Entry.GetPartition(), b.Entry.GetPartition()),
+			cmp.Compare(a.Entry.GetBaseOffset(), b.Entry.GetBaseOffset()),
+			cmp.Compare(b.Entry.GetLastOffset(), a.Entry.GetLastOffset()))
 	})
 	var missing []frame.Section
 	seen, last := Inventory{}, ""
 	for i, s := range sections {
 		key := leaderKey(s.Entry)
 		if i > 0 && conflicts(sections[i-1].Entry, s.Entry) {
-			return nil, fmt.Errorf("%w: the offsets %d to %d of %s-%d are stored twice with different bytes", backends.ErrChecksum,
+			return nil, fmt.Errorf("%w: the offsets %d to %d of %s-%d are stored twice with different bytes",
+				backends.ErrChecksum,
 				s.Entry.GetBaseOffset(), s.Entry.GetLastOffset(), s.Entry.GetTopic(), s.Entry.GetPartition())
 		}
 		if inv.has(key, s.Entry) || seen.has(key, s.Entry) {
@@ -77,8 +80,10 @@ func offsets(e *framev1.Entry) storedlog.Range {
 
 // conflicts reports whether two sections have the same offsets and epoch but different bytes.
 func conflicts(a, b *framev1.Entry) bool {
-	return a.GetRestorable() && b.GetRestorable() && a.GetPartition() == b.GetPartition() && bytes.Equal(a.GetTopicId(), b.GetTopicId()) &&
-		offsets(a) == offsets(b) && frame.BatchEpoch(a) == frame.BatchEpoch(b) && (a.GetLength() != b.GetLength() || a.GetCrc32C() != b.GetCrc32C())
+	return a.GetRestorable() && b.GetRestorable() && a.GetPartition() == b.GetPartition() &&
+		bytes.Equal(a.GetTopicId(), b.GetTopicId()) &&
+		offsets(a) == offsets(b) && frame.BatchEpoch(a) == frame.BatchEpoch(b) &&
+		(a.GetLength() != b.GetLength() || a.GetCrc32C() != b.GetCrc32C())
 }
 
 // canMerge reports whether b can be appended to a. A section must not span leader epochs.

@@ -79,11 +79,15 @@ func TestMissingMergesConsecutiveSections(t *testing.T) {
 		if first >= 6 {
 			epoch = 4
 		}
-		return section(1, storedlog.Section{First: first, Last: last, Leader: leader}, []storedlogtest.Batch{{First: first, Last: last, Epoch: epoch, ID: 9}})
+		return section(1, storedlog.Section{First: first, Last: last, Leader: leader},
+			[]storedlogtest.Batch{{First: first, Last: last, Epoch: epoch, ID: 9}})
 	}
 	other := newSection(2, 3)
 	other.Entry.Partition = 1
-	sections := []frame.Section{newSection(8, 9), newSection(4, 5), other, newSection(6, 7), newSection(0, 1), newSection(10, 13), newSection(2, 3), newSection(2, 3)}
+	sections := []frame.Section{
+		newSection(8, 9), newSection(4, 5), other, newSection(6, 7), newSection(0, 1), newSection(10, 13),
+		newSection(2, 3), newSection(2, 3),
+	}
 	show := func(sections []frame.Section) (ranges []storedlog.Range) {
 		for _, s := range sections {
 			ranges = append(ranges, offsets(s.Entry))
@@ -91,7 +95,8 @@ func TestMissingMergesConsecutiveSections(t *testing.T) {
 		return ranges
 	}
 	got, err := Inventory{}.Missing(sections, 1000)
-	if want := []storedlog.Range{{First: 0, Last: 5}, {First: 6, Last: 13}, {First: 2, Last: 3}}; err != nil || !slices.Equal(show(got), want) {
+	if want := []storedlog.Range{{First: 0, Last: 5}, {First: 6, Last: 13}, {First: 2, Last: 3}}; err != nil ||
+		!slices.Equal(show(got), want) {
 		t.Errorf("got %v, %v; want %v", show(got), err, want)
 	}
 	if !bytes.Equal(slices.Concat(got[0].Chunks...), slices.Concat(sections[4].Chunks[0], sections[6].Chunks[0], sections[1].Chunks[0])) {
@@ -99,7 +104,8 @@ func TestMissingMergesConsecutiveSections(t *testing.T) {
 	}
 	wrong := newSection(2, 3)
 	wrong.Entry.Crc32C++
-	if _, err := (Inventory{}).Missing(append(sections, wrong), 1000); err == nil || !strings.Contains(err.Error(), "2 to 3 of topic-1-0 are stored twice") {
+	if _, err := (Inventory{}).Missing(append(sections, wrong), 1000); err == nil ||
+		!strings.Contains(err.Error(), "2 to 3 of topic-1-0 are stored twice") {
 		t.Errorf("two different sections: %v", err)
 	}
 }

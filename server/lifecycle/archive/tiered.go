@@ -50,7 +50,9 @@ func (b *TieredBucket) ReadAt(ctx context.Context, name string, p []byte, off in
 }
 
 // ReadValid reads from the tier that has the object. Names are unique across tiers.
-func (b *TieredBucket) ReadValid(ctx context.Context, name string, length int, off int64, valid func([]byte) error) ([]byte, error) {
+func (b *TieredBucket) ReadValid(
+	ctx context.Context, name string, length int, off int64, valid func([]byte) error,
+) ([]byte, error) {
 	got, err := b.Bucket.ReadValid(ctx, name, length, off, valid)
 	if errors.Is(err, backends.ErrNotFound) {
 		archived, archiveErr := b.Archive.ReadValid(ctx, name, length, off, valid)

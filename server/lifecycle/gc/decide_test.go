@@ -60,7 +60,8 @@ func TestDecide(t *testing.T) {
 			now: "13:03", windows: []Window{window(before, "15:00")}, expired: []bool{true},
 		},
 		"a clock that was years behind for a while": {
-			now: "13:05", windows: []Window{window(earlier, "09:58"), {before, at("00:00").AddDate(-20, 0, 0)}}, expired: []bool{true, true},
+			now: "13:05", windows: []Window{window(earlier, "09:58"), {before, at("00:00").AddDate(-20, 0, 0)}},
+			expired: []bool{true, true},
 		},
 		"past retention is remembered": {
 			now: "12:34", pastRetention: map[uint32]time.Time{before: at("10:50")},
@@ -73,7 +74,8 @@ func TestDecide(t *testing.T) {
 			now: "15:00", windows: []Window{window(1, "12:30")}, expired: []bool{false}, reason: "cannot be read",
 		},
 		"RF=1 without an agent report": {
-			now: "15:00", kind: incarnation.Unreplicated, windows: []Window{window(own, "12:30")}, expired: []bool{false}, reason: "has not reported",
+			now: "15:00", kind: incarnation.Unreplicated, windows: []Window{window(own, "12:30")},
+			expired: []bool{false}, reason: "has not reported",
 		},
 		"RF=1 with pins": {
 			now: "15:00", kind: incarnation.Unreplicated, pins: &pins,
@@ -88,8 +90,9 @@ func TestDecide(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := State{
-				Now: at(tc.now), Started: at("12:00"), Incarnations: []uint32{own}, Retention: time.Hour, MaxOpenTime: 3 * time.Minute,
-				Pins: tc.pins, PastRetention: tc.pastRetention, Kinds: map[uint32]incarnation.Kind{},
+				Now: at(tc.now), Started: at("12:00"), Incarnations: []uint32{own}, Retention: time.Hour,
+				MaxOpenTime: 3 * time.Minute,
+				Pins:        tc.pins, PastRetention: tc.pastRetention, Kinds: map[uint32]incarnation.Kind{},
 			}
 			for _, n := range []uint32{own, before, earlier} {
 				f.Kinds[n] = cmp.Or(tc.kind, incarnation.Replicated)
@@ -97,7 +100,8 @@ func TestDecide(t *testing.T) {
 			got := Decide(f, tc.windows)
 			for i, d := range got {
 				if d.Window != tc.windows[i] || d.Expired != tc.expired[i] {
-					t.Errorf("%v: Expired = %v, want %v for %v: %s", d.Window, d.Expired, tc.expired[i], tc.windows[i], d.Reason)
+					t.Errorf("%v: Expired = %v, want %v for %v: %s",
+						d.Window, d.Expired, tc.expired[i], tc.windows[i], d.Reason)
 				}
 			}
 			for i, d := range got {

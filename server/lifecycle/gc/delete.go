@@ -38,7 +38,8 @@ type zone struct {
 
 func newZone(z backends.Zone, maxRate float64) *zone {
 	return &zone{
-		Zone: z, maxRate: rate.Limit(maxRate), limiter: rate.NewLimiter(rate.Limit(maxRate), deleteBatchSize), status: ZoneStatus{Name: z.Name},
+		Zone: z, maxRate: rate.Limit(maxRate), limiter: rate.NewLimiter(rate.Limit(maxRate), deleteBatchSize),
+		status: ZoneStatus{Name: z.Name},
 	}
 }
 

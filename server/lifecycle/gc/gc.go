@@ -72,7 +72,10 @@ type Collector struct {
 func New(opts Options) *Collector {
 	opts.DeletesPerSecond = cmp.Or(opts.DeletesPerSecond, 2000)
 	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
-	c := &Collector{opts: opts, archive: archiveState{archived: map[Window]bool{}, failed: map[Window]failure{}}, kinds: map[uint32]incarnation.Kind{}, pastRetention: map[uint32]time.Time{}}
+	c := &Collector{
+		opts: opts, archive: archiveState{archived: map[Window]bool{}, failed: map[Window]failure{}},
+		kinds: map[uint32]incarnation.Kind{}, pastRetention: map[uint32]time.Time{},
+	}
 	maps.Copy(c.kinds, opts.Incarnations) // Some backends briefly list a new claim with length 0.
 	for _, z := range opts.Zones {
 		c.zones = append(c.zones, newZone(z, opts.DeletesPerSecond))
@@ -134,7 +137,8 @@ func (c *Collector) retainedWindows(plan *Plan) (windows []string, unreachable [
 		if c.opts.Incarnations[d.Incarnation] == "" { // The previous daemon may have overlapped with this one.
 			closed = c.opts.Clock.Started()
 		}
-		if d.Kind == incarnation.Unreplicated && plan.inZones[d.Window] && !deleting[d.Window] && now.Sub(closed) >= c.opts.MaxOpenTime {
+		if d.Kind == incarnation.Unreplicated && plan.inZones[d.Window] && !deleting[d.Window] &&
+			now.Sub(closed) >= c.opts.MaxOpenTime {
 			windows = append(windows, c.dir(d.Window))
 		}
 	}
@@ -219,10 +223,11 @@ func (c *Collector) plan(ctx context.Context, archive bool) (*Plan, error) {
 	defer cancel()
 	c.resolveKinds(claimsCtx, zones, maps.Keys(windows)) // After a timeout, the next pass continues.
 	now := c.opts.Clock.Now()
-	plan := &Plan{zones: make([]bucketPlan, len(listings)), archive: map[Window]bool{}, inZones: map[Window]bool{}, Windows: Decide(State{
-		Now: now, Started: c.opts.Clock.Started(), Incarnations: own, Retention: c.opts.Retention, MaxOpenTime: c.opts.MaxOpenTime,
-		Kinds: c.kinds, Pins: c.opts.Pins(), PastRetention: c.pastRetention,
-	}, slices.Collect(maps.Keys(windows)))}
+	plan := &Plan{zones: make([]bucketPlan, len(listings)), archive: map[Window]bool{}, inZones: map[Window]bool{}}
+	plan.Windows = Decide(State{
+		Now: now, Started: c.opts.Clock.Started(), Incarnations: own, Retention: c.opts.Retention,
+		MaxOpenTime: c.opts.MaxOpenTime, Kinds: c.kinds, Pins: c.opts.Pins(), PastRetention: c.pastRetention,
+	}, slices.Collect(maps.Keys(windows)))
 	for _, d := range plan.Windows {
 		windows[d.Window] = d
 		if d.PastRetention {

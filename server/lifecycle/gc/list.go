@@ -91,7 +91,8 @@ func checkNotSuperseded(listings []listing, own []uint32, quorum int) error {
 		}
 	}
 	if len(unreachable) >= quorum {
-		return fmt.Errorf("too few reachable buckets to rule out a newer daemon for this broker: %w", errors.Join(unreachable...))
+		return fmt.Errorf("too few reachable buckets to rule out a newer daemon for this broker: %w",
+			errors.Join(unreachable...))
 	}
 	for n, zones := range newer {
 		if zones+len(unreachable) >= quorum {

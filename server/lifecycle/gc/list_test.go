@@ -61,7 +61,8 @@ func TestOwnKinds(t *testing.T) {
 	zone.put(t, objectName(7, clock.Now()), "frame")
 	plan, err := New(Options{
 		ClusterID: cluster, BrokerID: broker, Zones: []backends.Zone{{Bucket: zone.Bucket}}, Quorum: 1, Clock: clock,
-		Incarnations: map[uint32]incarnation.Kind{7: incarnation.Replicated}, Retention: time.Hour, Pins: func() *RetentionPins { return nil },
+		Incarnations: map[uint32]incarnation.Kind{7: incarnation.Replicated}, Retention: time.Hour,
+		Pins: func() *RetentionPins { return nil },
 	}).Plan(t.Context())
 	if err != nil || len(plan.Windows) != 1 || plan.Windows[0].Kind != incarnation.Replicated {
 		t.Errorf("got %+v, %v", plan, err)
@@ -123,8 +124,12 @@ func TestOnRetained(t *testing.T) {
 		var retained []string
 		c := New(Options{
 			ClusterID: cluster, BrokerID: broker, Zones: []backends.Zone{{Bucket: zone.Bucket}}, Quorum: 1, Clock: clock,
-			Incarnations: map[uint32]incarnation.Kind{10: incarnation.Replicated, 11: incarnation.Unreplicated}, Retention: 10 * time.Minute,
-			MaxOpenTime: 3 * time.Minute, Pins: func() *RetentionPins { return &RetentionPins{Oldest: Window{11, startTime.Add(5 * time.Minute)}} },
+			Incarnations: map[uint32]incarnation.Kind{10: incarnation.Replicated, 11: incarnation.Unreplicated},
+			Retention:    10 * time.Minute,
+			MaxOpenTime:  3 * time.Minute, Pins: func() *RetentionPins {
+				return &RetentionPins{Oldest: Window{11,
+					startTime.Add(5 * time.Minute)}}
+			},
 			OnRetained: func(windows []string, unreachable []bool) {
 				if len(unreachable) != 1 || unreachable[0] {
 					t.Errorf("unreachable = %t", unreachable)
@@ -137,14 +142,14 @@ func TestOnRetained(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { c.Run(ctx) })
-		for window := range 30 {
+		for minute := range 30 {
 			object(10)
 			object(11)
 			synctest.Wait()
 			// The last three windows are still open. Unpinned windows expire after 14 minutes.
 			mu.Lock()
-			if want := max(0, window-3); window < 10 && len(retained) != want && len(retained) != want+1 {
-				t.Errorf("after %d minutes, %d windows are retained: %q", window, len(retained), retained)
+			if want := max(0, minute-3); minute < 10 && len(retained) != want && len(retained) != want+1 {
+				t.Errorf("after %d minutes, %d windows are retained: %q", minute, len(retained), retained)
 			}
 			mu.Unlock()
 			time.Sleep(time.Minute)

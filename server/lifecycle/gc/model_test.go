@@ -206,7 +206,8 @@ func (m *model) start() {
 		zones = append(zones, backends.Zone{Name: string(rune('a' + i)), Bucket: faulty.Wrap(z, m.plans[i])})
 	}
 	c := New(Options{
-		ClusterID: cluster, BrokerID: broker, Zones: zones, Quorum: quorumSize, Clock: d.clock, Incarnations: own, Retention: retention,
+		ClusterID: cluster, BrokerID: broker, Zones: zones, Quorum: quorumSize, Clock: d.clock, Incarnations: own,
+		Retention:   retention,
 		MaxOpenTime: maxOpenTime, Pins: d.currentPins,
 	})
 	ctx, cancel := context.WithCancel(m.t.Context())
@@ -269,7 +270,8 @@ func (m *model) write() {
 	window := Window{o.id.Incarnation, ulid.Time(o.id.ULID.Time()).UTC().Truncate(time.Minute)}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.frames = append(m.frames, &ackedFrame{object: o.id.Name(cluster), at: now, unreplicated: o.unreplicated, window: window, steps: m.steps})
+	m.frames = append(m.frames, &ackedFrame{object: o.id.Name(cluster), at: now, unreplicated: o.unreplicated,
+		window: window, steps: m.steps})
 }
 
 // delayWrite completes an abandoned write at a random later time.

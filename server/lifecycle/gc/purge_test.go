@@ -41,7 +41,8 @@ func TestPurge(t *testing.T) {
 		}
 		slices.Sort(claims)
 		if remaining.err != nil || len(remaining.windows) != test.wantWindows || !slices.Equal(claims, test.wantClaims) {
-			t.Errorf("before %v: %d windows and claims %v remain (%v), want %d and %v", test.before, len(remaining.windows), claims,
+			t.Errorf("before %v: %d windows and claims %v remain (%v), want %d and %v",
+				test.before, len(remaining.windows), claims,
 				remaining.err, test.wantWindows, test.wantClaims)
 		}
 	}

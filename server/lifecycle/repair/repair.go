@@ -80,7 +80,8 @@ type windowState struct {
 // New returns a Repairer. Run starts it.
 func New(opts Options) (*Repairer, error) {
 	r := &Repairer{
-		logger: opts.Logger, windows: map[string]*windowState{}, damaged: map[string][]damage{}, plans: make(chan Plan, 1),
+		logger: opts.Logger, windows: map[string]*windowState{}, damaged: map[string][]damage{},
+		plans:       make(chan Plan, 1),
 		copyLimiter: rate.NewLimiter(bytesPerSecond, burst), listLimiter: rate.NewLimiter(windowsPerSecond, 1),
 	}
 	relaxed := quorum.Relaxed
@@ -289,7 +290,8 @@ func (r *Repairer) copyObject(ctx context.Context, task copyTask) (err error) {
 		return fmt.Errorf("%w: %w", errWriteRejected, err)
 	}
 	defer func() {
-		if err = errors.Join(err, w.Close(context.WithoutCancel(ctx))); err == nil || errors.Is(err, backends.ErrChecksum) && task.target == task.object {
+		err = errors.Join(err, w.Close(context.WithoutCancel(ctx)))
+		if err == nil || errors.Is(err, backends.ErrChecksum) && task.target == task.object {
 			return
 		}
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second) // Best-effort cleanup.

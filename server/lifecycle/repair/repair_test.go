@@ -48,7 +48,8 @@ func (fx *fixture) frame() *frame.Frame {
 	id, content := bytes.Repeat([]byte{1}, 16), fmt.Appendf(nil, "frame %d", fx.frames)
 	fx.frames++
 	f, err := frame.Encode(frame.Identity{ClusterID: cluster, BrokerID: broker, Incarnation: incarnation}, []frame.Section{{
-		Entry:  &framev1.Entry{TopicId: id, Topic: "t", SegmentId: id, Length: uint32(len(content)), Crc32C: backends.Checksum(content)},
+		Entry: &framev1.Entry{TopicId: id, Topic: "t", SegmentId: id, Length: uint32(len(content)),
+			Crc32C: backends.Checksum(content)},
 		Chunks: [][]byte{content},
 	}})
 	require.NoError(fx.t, err)
@@ -142,7 +143,8 @@ func TestRepairConverges(t *testing.T) {
 				fx.put(fx.random.IntN(4), frameCounts...)
 			}
 			for range 4 {
-				fx.plans[fx.random.IntN(3)].Set(faulty.Faults{Fail: 0.1, LostAck: 0.1, Latency: faulty.Constant(20 * time.Millisecond)})
+				fx.plans[fx.random.IntN(3)].Set(faulty.Faults{Fail: 0.1, LostAck: 0.1,
+					Latency: faulty.Constant(20 * time.Millisecond)})
 				unreachable := []bool{false, false, false}
 				unreachable[fx.random.IntN(3)] = fx.random.IntN(2) == 0
 				fx.run(fx.start(), time.Duration(fx.random.IntN(1500))*time.Millisecond, unreachable...)
@@ -255,7 +257,8 @@ func TestFailuresDoNotBlockOtherRepairs(t *testing.T) {
 		want := []string{bad, other}
 		slices.Sort(names)
 		if slices.Sort(want); !slices.Equal(names, want) || fx.missing(2) != 1 {
-			t.Errorf("zone c has %q and is missing %d frames, want %q and the corrupt one; log: %s", names, fx.missing(2), want, fx.log.String())
+			t.Errorf("zone c has %q and is missing %d frames, want %q and the corrupt one; log: %s",
+				names, fx.missing(2), want, fx.log.String())
 		}
 	})
 }

@@ -180,7 +180,8 @@ func (l *logReader) fetch(ctx context.Context, leader int32, sections map[partit
 				return fmt.Errorf("broker %d returned unrequested partition %d of topic %v", leader, id.id, id.topic)
 			}
 			if partitionErr := l.handleResponse(ctx, s, p); partitionErr != nil {
-				err = fmt.Errorf("fetch partition %d of topic %v from broker %d: %w", id.id, id.topic, leader, partitionErr)
+				err = fmt.Errorf("fetch partition %d of topic %v from broker %d: %w",
+					id.id, id.topic, leader, partitionErr)
 			}
 		}
 	}

@@ -198,11 +198,13 @@ func (c *Comparison) finish(ctx context.Context, fullScan bool) error {
 }
 
 // addPartition adds a partition to the report.
-func (c *Comparison) addPartition(ctx context.Context, topic *kadm.TopicDetail, id partition, start, end int64, fullScan bool) error {
+func (c *Comparison) addPartition(
+	ctx context.Context, topic *kadm.TopicDetail, id partition, start, end int64, fullScan bool,
+) error {
 	have := c.stored[id]
 	p := Partition{
-		Topic: topic.Topic, Partition: id.id, Replicas: len(topic.Partitions[id.id].Replicas), LogStart: start, LogEnd: end,
-		StoredFrom: have[0].First, StoredTo: have[len(have)-1].Last,
+		Topic: topic.Topic, Partition: id.id, Replicas: len(topic.Partitions[id.id].Replicas), LogStart: start,
+		LogEnd: end, StoredFrom: have[0].First, StoredTo: have[len(have)-1].Last,
 	}
 	within := storedlog.Range{First: max(p.StoredFrom, start), Last: p.StoredTo}
 	if fullScan && p.Replicas == 1 {

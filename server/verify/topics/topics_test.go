@@ -108,9 +108,10 @@ func TestComparison(t *testing.T) {
 		{name: "complete", replicas: 1, want: Report{Matched: 10}, put: func(k *kafka, c *Comparison) error {
 			return c.CompareFrame(k.t.Context(), k.frame(3, k.log...), true)
 		}},
-		{name: "gaps", replicas: 1, want: Report{Matched: 7, Missing: 9}, missing: gaps, put: func(k *kafka, c *Comparison) error {
-			return c.CompareFrame(k.t.Context(), k.frame(1, append(k.log[1:5:5], k.log[7:]...)...), true)
-		}},
+		{name: "gaps", replicas: 1, want: Report{Matched: 7, Missing: 9}, missing: gaps,
+			put: func(k *kafka, c *Comparison) error {
+				return c.CompareFrame(k.t.Context(), k.frame(1, append(k.log[1:5:5], k.log[7:]...)...), true)
+			}},
 		{name: "below quorum", replicas: 1, want: Report{Matched: 10, Missing: 9}, missing: gaps,
 			put: func(k *kafka, c *Comparison) error {
 				if err := c.CompareFrame(k.t.Context(), k.frame(1, k.log[0], k.log[5], k.log[6]), false); err != nil {
@@ -118,23 +119,26 @@ func TestComparison(t *testing.T) {
 				}
 				return c.CompareFrame(k.t.Context(), k.frame(1, append(k.log[1:5:5], k.log[7:]...)...), true)
 			}},
-		{name: "replicated with gaps", replicas: 3, want: Report{Matched: 7}, missing: gaps[1:], put: func(k *kafka, c *Comparison) error {
-			return c.CompareFrame(k.t.Context(), k.frame(1, append(k.log[1:5:5], k.log[7:]...)...), true)
-		}},
+		{name: "replicated with gaps", replicas: 3, want: Report{Matched: 7}, missing: gaps[1:],
+			put: func(k *kafka, c *Comparison) error {
+				return c.CompareFrame(k.t.Context(), k.frame(1, append(k.log[1:5:5], k.log[7:]...)...), true)
+			}},
 		{name: "mismatch", replicas: 1, want: Report{Matched: 10, Mismatched: 1}, put: func(k *kafka, c *Comparison) error {
 			return c.CompareFrame(k.t.Context(), k.frame(2, append(k.log[:10:10], modified(k.log[4]))...), true)
 		}},
-		{name: "a compacted topic", replicas: 1, want: Report{Matched: 10, NotInLog: 1}, put: func(k *kafka, c *Comparison) error {
-			compact := "compact"
-			if _, err := k.admin.AlterTopicConfigs(k.t.Context(),
-				[]kadm.AlterConfig{{Name: "cleanup.policy", Value: &compact}}, topic); err != nil {
-				return err
-			}
-			return c.CompareFrame(k.t.Context(), k.frame(2, append(k.log[:10:10], modified(k.log[4]))...), true)
-		}},
-		{name: "truncated under another leader", replicas: 1, want: Report{Matched: 10, NotInLog: 1}, put: func(k *kafka, c *Comparison) error {
-			return c.CompareFrame(k.t.Context(), k.frame(2, append(k.log[:10:10], withEpoch(9, k.log[4]))...), true)
-		}},
+		{name: "a compacted topic", replicas: 1, want: Report{Matched: 10, NotInLog: 1},
+			put: func(k *kafka, c *Comparison) error {
+				compact := "compact"
+				if _, err := k.admin.AlterTopicConfigs(k.t.Context(),
+					[]kadm.AlterConfig{{Name: "cleanup.policy", Value: &compact}}, topic); err != nil {
+					return err
+				}
+				return c.CompareFrame(k.t.Context(), k.frame(2, append(k.log[:10:10], modified(k.log[4]))...), true)
+			}},
+		{name: "truncated under another leader", replicas: 1, want: Report{Matched: 10, NotInLog: 1},
+			put: func(k *kafka, c *Comparison) error {
+				return c.CompareFrame(k.t.Context(), k.frame(2, append(k.log[:10:10], withEpoch(9, k.log[4]))...), true)
+			}},
 		{name: "expired", replicas: 1, want: Report{Matched: 6, NotInLog: 4}, put: func(k *kafka, c *Comparison) error {
 			offsets := kadm.Offsets{}
 			offsets.AddOffset(topic, 0, 12, -1)
