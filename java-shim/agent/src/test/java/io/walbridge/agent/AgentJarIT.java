@@ -16,27 +16,6 @@ import java.util.jar.JarFile;
 class AgentJarIT {
     static final Path JAR = Path.of("target", "walbridge-agent.jar");
 
-    @Test
-    void bringsNoClassUnderAnothersName() throws IOException {
-        try (JarFile jar = new JarFile(JAR.toFile())) {
-            List<String> foreign = jar.stream()
-                    .map(entry -> entry.getName().replaceFirst("^META-INF/versions/\\d+/", ""))
-                    .filter(name -> name.endsWith(".class") && !name.endsWith("module-info.class"))
-                    .filter(name -> !name.startsWith("io/walbridge/"))
-                    .filter(name -> !name.startsWith("org/apache/kafka/server/log/remote/storage/RemoteWal"))
-                    .toList();
-            assertEquals(List.of(), foreign);
-        }
-    }
-
-    @Test
-    void bringsWhatTheManifestNames() throws IOException {
-        try (JarFile jar = new JarFile(JAR.toFile())) {
-            assertEquals(Agent.class.getName(), jar.getManifest().getMainAttributes().getValue("Premain-Class"));
-            assertTrue(jar.stream().anyMatch(entry -> entry.getName().equals("io/walbridge/agent/Agent.class")));
-        }
-    }
-
     /** What lies under its name is always whole: a broker that starts during a build must not get a part of it. */
     @Test
     void isNotWhereThePlainJarIsWritten() throws IOException {

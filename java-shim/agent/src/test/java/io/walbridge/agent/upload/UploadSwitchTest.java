@@ -162,6 +162,15 @@ class UploadSwitchTest {
     }
 
     @Test
+    void staysDisabledIfTheConfigOrStorageClassIsInvalid() {
+        for (String key : List.of(RemoteWalManagerConfig.THREADS, RemoteWalManagerConfig.CLASS_NAME)) {
+            upload.reconfigure(configured(key, "invalid"));
+            assertThrows(IllegalStateException.class, () -> upload.setEnabled(true));
+            assertFalse(upload.isEnabled());
+        }
+    }
+
+    @Test
     void rejectsDurableAcksWithAStorageManagerThatCannotRecover() {
         broker.durableAcks = true;
         upload.configureFirst(config);
