@@ -62,10 +62,6 @@ public final class BrokerEvents {
         thread.start();
     }
 
-    static boolean isOff() {
-        return off;
-    }
-
     static void onDelta(Runnable listener) {
         DELTA_LISTENER.set(listener);
     }
