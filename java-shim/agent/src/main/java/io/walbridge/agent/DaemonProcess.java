@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent;
 
+import io.walbridge.agent.worker.Backoff;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -27,7 +28,7 @@ final class DaemonProcess implements AutoCloseable {
     private static final Logger LOG = LoggerFactory.getLogger(DaemonProcess.class);
 
     private final ProcessBuilder builder;
-    private final Duration firstPause;
+    private final Backoff backoff;
     private final CountDownLatch closed = new CountDownLatch(1);
     private final Thread thread = new Thread(this::run, "walbridge-daemon");
     private Process process;
@@ -38,13 +39,14 @@ final class DaemonProcess implements AutoCloseable {
                 .redirectOutput(ProcessBuilder.Redirect.INHERIT).redirectError(ProcessBuilder.Redirect.INHERIT);
         environment.forEach(builder.environment()::putIfAbsent);
         builder.environment().put("WALBRIDGE_STOP_AT_EOF", "true");
-        this.firstPause = firstPause;
+        backoff = new Backoff(firstPause, LONGEST_PAUSE);
         thread.setDaemon(true);
         thread.start();
     }
 
     private void run() {
-        Duration pause = firstPause;
+        int failures = 0;
+        Duration pause;
         try {
             do {
                 long began = System.nanoTime();
@@ -52,11 +54,9 @@ final class DaemonProcess implements AutoCloseable {
                 if (closed.getCount() == 0) {
                     return;
                 }
-                if (System.nanoTime() - began > LONGEST_PAUSE.toNanos()) {
-                    pause = firstPause;
-                }
+                failures = System.nanoTime() - began > LONGEST_PAUSE.toNanos() ? 1 : failures + 1;
+                pause = backoff.delay(failures);
                 LOG.warn("The daemon {}; restarting it in {} ms", ended, pause.toMillis());
-                pause = pause.multipliedBy(2).compareTo(LONGEST_PAUSE) < 0 ? pause.multipliedBy(2) : LONGEST_PAUSE;
             } while (!closed.await(pause.toMillis(), TimeUnit.MILLISECONDS));
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();

@@ -30,7 +30,7 @@ class PackagesTest {
             "checkpoint", Set.of("kafka", "worker"),
             "relay", Set.of("kafka", "worker"),
             "upload", Set.of("kafka", "worker", "checkpoint"),
-            "agent", Set.of("kafka", "relay", "upload"));
+            "agent", Set.of("kafka", "relay", "upload", "worker"));
 
     @Test
     void importEachOtherInOneDirection() throws IOException {

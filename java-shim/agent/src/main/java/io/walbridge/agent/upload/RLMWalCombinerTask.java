@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.upload;
 
+import io.walbridge.agent.worker.Backoff;
 import io.walbridge.agent.worker.WorkerLoop;
 import io.walbridge.shim.BrokerFencedException;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
@@ -23,8 +24,7 @@ import java.util.concurrent.ThreadLocalRandom;
  * <p>A section stays in a field until it is stored or given up, so that none is lost whatever a step throws.
  */
 final class RLMWalCombinerTask implements WorkerLoop.Step {
-    private static final long FIRST_BACKOFF_MS = 100;
-    private static final long MAX_BACKOFF_MS = 500;
+    private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(100), Duration.ofMillis(500));
     private static final int MAX_ATTEMPTS = 4;
     private static final Duration REST_AFTER_GIVING_UP = Duration.ofSeconds(1);
 
@@ -119,7 +119,7 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
     }
 
     private long backoffMs() {
-        long most = Math.min(FIRST_BACKOFF_MS << Math.min(failuresInARow - 1, 10), MAX_BACKOFF_MS);
+        long most = BACKOFF.delay(failuresInARow).toMillis();
         return most / 2 + ThreadLocalRandom.current().nextLong(most / 2 + 1);
     }
 }

@@ -5,6 +5,7 @@ import com.google.protobuf.ByteString;
 import io.walbridge.agent.checkpoint.NeededObjects;
 import io.walbridge.agent.kafka.LedPartition;
 import io.walbridge.agent.kafka.RecordBatches;
+import io.walbridge.agent.worker.Backoff;
 import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.proto.frame.v1.EpochStart;
 import io.walbridge.proto.v1.LocalLog;
@@ -39,8 +40,7 @@ final class Recovery implements Runnable {
         throw new RemoteStorageException("the storage manager cannot recover logs");
     };
 
-    private static final Duration FIRST_PAUSE = Duration.ofMillis(200);
-    private static final Duration LONGEST_PAUSE = Duration.ofSeconds(5);
+    private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(200), Duration.ofSeconds(5));
 
     private static final Logger LOG = LoggerFactory.getLogger(Recovery.class);
 
@@ -117,7 +117,7 @@ final class Recovery implements Runnable {
     }
 
     private void recoverWaiting() {
-        Duration pause = FIRST_PAUSE;
+        int failures = 0;
         for (List<LedPartition> logs = next(); !logs.isEmpty(); logs = next()) {
             Map<LedPartition, Throwable> failed = new LinkedHashMap<>();
             try {
@@ -127,7 +127,7 @@ final class Recovery implements Runnable {
             }
             failed.keySet().removeIf(led -> !led.stillLed()); // A broker that starts believes its old metadata at first.
             if (failed.size() < logs.size()) {
-                pause = FIRST_PAUSE;
+                failures = 0;
             }
             if (failed.isEmpty()) {
                 continue;
@@ -137,10 +137,9 @@ final class Recovery implements Runnable {
                 LOG.warn("WAL recovery failed for {} partitions (first: {}); rejecting their produce requests until it succeeds: {}", failed.size(), first.getKey(), first.getValue().toString());
                 LOG.debug("WAL recovery failed", first.getValue());
             }
-            if (isStoppedAfter(pause)) {
+            if (isStoppedAfter(BACKOFF.delay(++failures))) {
                 return;
             }
-            pause = pause.multipliedBy(2).compareTo(LONGEST_PAUSE) < 0 ? pause.multipliedBy(2) : LONGEST_PAUSE;
         }
     }
 
