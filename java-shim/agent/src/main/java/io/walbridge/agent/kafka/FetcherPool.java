@@ -39,6 +39,11 @@ public final class FetcherPool {
         public boolean isRelayed() {
             return id < 0;
         }
+
+        /** Returns the id of the corresponding fetcher on the other route. */
+        public int twinId() {
+            return -1 - id;
+        }
     }
 
     /** Selects the partitions to move. It runs under Kafka's locks and must not block. */
@@ -133,7 +138,7 @@ public final class FetcherPool {
         if (threads.get(key(source.leader, source.id)) != source.thread) {
             return null;
         }
-        int id = -1 - source.id;
+        int id = source.twinId();
         Thread twin = threads.get(key(source.leader, id));
         if (twin != null) {
             return twin.isAlive() && endpoint(twin).equals(endpoint(source.thread)) ? twin : null;

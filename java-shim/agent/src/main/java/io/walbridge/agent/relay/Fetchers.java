@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.relay;
 
+import io.walbridge.agent.kafka.FetcherPool.FetcherThread;
 import io.walbridge.agent.kafka.ReplicaFetchers;
 import io.walbridge.shim.RelayClient;
 import org.apache.kafka.clients.ClientResponse;
@@ -312,10 +313,10 @@ final class Fetchers implements ReplicaFetchers {
         if (!name.matches()) {
             return null;
         }
-        int id = Integer.parseInt(name.group(1));
-        int leader = Integer.parseInt(name.group(2));
-        LongPoll longPoll = longPolls.computeIfAbsent(List.of(leader, id < 0 ? -1 - id : id), any -> new LongPoll(System.nanoTime()));
-        return fetchers.computeIfAbsent(thread, any -> new Fetcher(leader, id < 0, longPoll));
+        var parsed = new FetcherThread(thread, Integer.parseInt(name.group(2)), Integer.parseInt(name.group(1)));
+        List<Integer> pair = List.of(parsed.leader(), parsed.isRelayed() ? parsed.twinId() : parsed.id());
+        LongPoll longPoll = longPolls.computeIfAbsent(pair, any -> new LongPoll(System.nanoTime()));
+        return fetchers.computeIfAbsent(thread, any -> new Fetcher(parsed.leader(), parsed.isRelayed(), longPoll));
     }
 
     private synchronized void report() {
