@@ -30,6 +30,7 @@ import java.util.Set;
 import java.util.TreeSet;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicLong;
+import java.util.function.LongSupplier;
 import java.util.function.Predicate;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
@@ -41,11 +42,13 @@ final class Fetchers implements ReplicaFetchers {
     private static final byte[] LOOPBACK = {127, 0, 0, 1};
     private static final Duration ANNOUNCE_TIMEOUT = Duration.ofMillis(100);
     /** Longer, since it is an error if this takes too long. */
-    private static final int CONNECT_TIMEOUT_MS = 300;
+    static final int CONNECT_TIMEOUT_MS = 300;
     private static final int PROOF_BYTES = 16;
 
     private static final Logger LOG = LoggerFactory.getLogger(Fetchers.class);
 
+    private final LongSupplier nanoClock;
+    private final int connectTimeoutMs;
     private final RelayClient daemon;
     private final Paths paths;
     private final boolean sasl;
@@ -72,8 +75,10 @@ final class Fetchers implements ReplicaFetchers {
      * @param onRelayed called when a connection leads to the daemon
      * @param betweenFetches called by each fetcher thread between two fetches
      */
-    Fetchers(RelayClient daemon, Paths paths, boolean sasl, Duration progressTimeout, Runnable onRelayed,
-             Runnable betweenFetches) {
+    Fetchers(RelayClient daemon, Paths paths, boolean sasl, Duration progressTimeout, int connectTimeoutMs,
+             Runnable onRelayed, Runnable betweenFetches, LongSupplier nanoClock) {
+        this.nanoClock = nanoClock;
+        this.connectTimeoutMs = connectTimeoutMs;
         this.daemon = daemon;
         this.paths = paths;
         this.sasl = sasl;
@@ -148,12 +153,12 @@ final class Fetchers implements ReplicaFetchers {
     }
 
     /** If the daemon has died, any process may have its port: it gets nothing before it has proved to be the daemon. */
-    private static void connect(SocketChannel channel, Announced announced) throws IOException {
+    private void connect(SocketChannel channel, Announced announced) throws IOException {
         try {
             channel.configureBlocking(true); // No selector has it yet.
             Socket socket = channel.socket();
-            socket.connect(announced.daemon, CONNECT_TIMEOUT_MS);
-            socket.setSoTimeout(CONNECT_TIMEOUT_MS);
+            socket.connect(announced.daemon, connectTimeoutMs);
+            socket.setSoTimeout(connectTimeoutMs);
             byte[] first = socket.getInputStream().readNBytes(announced.proof.length);
             if (!MessageDigest.isEqual(announced.proof, first)) {
                 throw new IOException("the listener failed to authenticate as the daemon");
@@ -189,7 +194,7 @@ final class Fetchers implements ReplicaFetchers {
         if (fetcher.relayed() != paths.isOpen(fetcher.leader())) {
             client.close(leader.idString());
         }
-        fetcher.requestSent(System.nanoTime());
+        fetcher.requestSent(nanoClock.getAsLong());
     }
 
     @Override
@@ -201,7 +206,7 @@ final class Fetchers implements ReplicaFetchers {
     public int maxWaitMs(int configuredMs) {
         Fetcher fetcher = fetcher(Thread.currentThread());
         return fetcher == null || fetcher.onRelayedRoute() ? configuredMs
-                : fetcher.longPoll().maxWaitMs(configuredMs, System.nanoTime());
+                : fetcher.longPoll().maxWaitMs(configuredMs, nanoClock.getAsLong());
     }
 
     @Override
@@ -212,7 +217,7 @@ final class Fetchers implements ReplicaFetchers {
         }
         fetcher.requestCompleted();
         if (response.responseBody() instanceof FetchResponse fetch && !fetch.data().responses().isEmpty()) {
-            fetcher.longPoll().recordActivity(fetcher.onRelayedRoute(), System.nanoTime());
+            fetcher.longPoll().recordActivity(fetcher.onRelayedRoute(), nanoClock.getAsLong());
         }
     }
 
@@ -226,7 +231,7 @@ final class Fetchers implements ReplicaFetchers {
         if (fetcher == null || !fetcher.relayed()) {
             return null;
         }
-        long now = System.nanoTime();
+        long now = nanoClock.getAsLong();
         fetcher.requestCompleted();
         paths.fallBack(fetcher.leader(), "a relayed request failed: " + thrown.getMessage());
         if (!(thrown instanceof IOException) || request.apiKey() != ApiKeys.FETCH || !fetcher.excuses(now)) {
@@ -245,7 +250,8 @@ final class Fetchers implements ReplicaFetchers {
     }
 
     /** Disconnects the fetchers whose request has exceeded the progress timeout. */
-    void cutOverdue(long now) {
+    void cutOverdue() {
+        long now = nanoClock.getAsLong();
         cut(fetcher -> fetcher.isOverdue(progressTimeout, now), "a fetch is overdue");
     }
 
@@ -315,7 +321,7 @@ final class Fetchers implements ReplicaFetchers {
         }
         var parsed = new FetcherThread(thread, Integer.parseInt(name.group(2)), Integer.parseInt(name.group(1)));
         List<Integer> pair = List.of(parsed.leader(), parsed.isRelayed() ? parsed.twinId() : parsed.id());
-        LongPoll longPoll = longPolls.computeIfAbsent(pair, any -> new LongPoll(System.nanoTime()));
+        LongPoll longPoll = longPolls.computeIfAbsent(pair, any -> new LongPoll(nanoClock.getAsLong()));
         return fetchers.computeIfAbsent(thread, any -> new Fetcher(parsed.leader(), parsed.isRelayed(), longPoll));
     }
 

@@ -17,6 +17,7 @@ import java.util.Optional;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Function;
+import java.util.function.LongSupplier;
 
 /**
  * Keeps the stream to the daemon open while the daemon's socket exists, whether or not this broker's own fetches are
@@ -31,19 +32,20 @@ final class Guide implements WorkerLoop.Step {
 
     private static final Logger LOG = LoggerFactory.getLogger(Guide.class);
 
+    private final LongSupplier nanoClock;
     private final RelayClient daemon;
     private final Function<Boolean, SessionRequest> view;
     private final Function<Boolean, Optional<TrafficReport>> traffic;
     private final Paths paths;
     private final Fetchers fetchers;
     private final Semaphore woken;
-    private final Heartbeat heartbeat = new Heartbeat(System.nanoTime());
+    private final Heartbeat heartbeat;
 
     private volatile Answers answers;
     private StreamObserver<SessionRequest> requests;
     private SessionRequest sent;
     private volatile boolean reportTraffic;
-    private volatile long openAgain = System.nanoTime();
+    private volatile long openAgain;
     private volatile String trouble = "";
     private String reported = "";
 
@@ -53,30 +55,37 @@ final class Guide implements WorkerLoop.Step {
      * @param woken a permit makes it look at once
      */
     Guide(RelayClient daemon, Function<Boolean, SessionRequest> view, Function<Boolean, Optional<TrafficReport>> traffic,
-          Paths paths, Fetchers fetchers, Semaphore woken) {
+          Paths paths, Fetchers fetchers, Semaphore woken, LongSupplier nanoClock) {
+        this.nanoClock = nanoClock;
         this.daemon = daemon;
         this.view = view;
         this.traffic = traffic;
         this.paths = paths;
         this.fetchers = fetchers;
         this.woken = woken;
+        openAgain = nanoClock.getAsLong();
+        heartbeat = new Heartbeat(openAgain);
     }
 
     @Override
     public void take() throws InterruptedException {
-        long now = System.nanoTime();
+        long now = nanoClock.getAsLong();
         long wait = pause(now);
-        long due = now + wait;
         woken.tryAcquire(wait, TimeUnit.NANOSECONDS);
         woken.drainPermits();
-        if (heartbeat.isSilent(due, System.nanoTime())) {
+        check(now + wait);
+    }
+
+    /** Enforces the timeouts and sends pending updates; {@code due} is when this check was scheduled. */
+    void check(long due) {
+        if (heartbeat.isSilent(due, nanoClock.getAsLong())) {
             if (answers != null) {
                 paths.close("the daemon missed its heartbeat");
             }
             fetchers.cut();
         }
         fetchers.clean();
-        fetchers.cutOverdue(System.nanoTime());
+        fetchers.cutOverdue();
         tell(view.apply(paths.enabled()).toBuilder().putAllFallbacks(paths.fallbacks()).build());
         report();
     }
@@ -95,7 +104,7 @@ final class Guide implements WorkerLoop.Step {
         if (now.getBrokersCount() == 0) {
             return;
         }
-        if (answers == null && System.nanoTime() - openAgain >= 0) {
+        if (answers == null && nanoClock.getAsLong() - openAgain >= 0) {
             if (!daemon.isThere()) {
                 trouble = "cannot find the Unix socket of the " + daemon;
                 return;
@@ -141,7 +150,7 @@ final class Guide implements WorkerLoop.Step {
     private final class Answers implements StreamObserver<SessionResponse> {
         @Override
         public void onNext(SessionResponse response) {
-            heartbeat.beats(System.nanoTime(), Duration.ofMillis(response.getHeartbeatTimeoutMillis()));
+            heartbeat.beats(nanoClock.getAsLong(), Duration.ofMillis(response.getHeartbeatTimeoutMillis()));
             paths.update(response);
             if (reportTraffic != response.getReportTraffic()) {
                 reportTraffic = response.getReportTraffic();
@@ -172,7 +181,7 @@ final class Guide implements WorkerLoop.Step {
             paths.close(why);
             reportTraffic = false;
             trouble = why;
-            openAgain = System.nanoTime() + pause.toNanos();
+            openAgain = nanoClock.getAsLong() + pause.toNanos();
             answers = null;
         }
     }

@@ -2,8 +2,8 @@
 package io.walbridge.agent.relay;
 
 import io.walbridge.agent.worker.Backoff;
-import io.walbridge.proto.v1.SessionResponse;
 import io.walbridge.proto.v1.RelayedTopic;
+import io.walbridge.proto.v1.SessionResponse;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -11,12 +11,14 @@ import java.util.HashMap;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.LongSupplier;
 import java.util.stream.Collectors;
 
 /** The follower's routing state: the reachable leaders, their relayed topics, and cooldowns. Thread-safe. */
 final class Paths {
     private static final Logger LOG = LoggerFactory.getLogger(Paths.class);
 
+    private final LongSupplier nanoClock;
     private final Runnable onChange;
     private final Map<Integer, Map<String, Set<Integer>>> routes = new ConcurrentHashMap<>();
     private final Map<Integer, Cooldown> cooldowns = new ConcurrentHashMap<>();
@@ -26,7 +28,8 @@ final class Paths {
     private volatile String closed = "the daemon has not responded yet";
 
     /** @param onChange called after each change, except the end of a cooldown; must not block */
-    Paths(Runnable onChange) {
+    Paths(Runnable onChange, LongSupplier nanoClock) {
+        this.nanoClock = nanoClock;
         this.onChange = onChange;
     }
 
@@ -74,7 +77,7 @@ final class Paths {
 
     /** Starts a cooldown for the leader, unless one is active. */
     synchronized void fallBack(int leader, String cause) {
-        Cooldown next = Cooldown.after(cooldowns.get(leader), backoff, cause, System.nanoTime());
+        Cooldown next = Cooldown.after(cooldowns.get(leader), backoff, cause, nanoClock.getAsLong());
         if (cooldowns.put(leader, next) != next) {
             LOG.warn("Falling back to direct fetches from broker {} for {} s: {}", leader, next.seconds(), cause);
             onChange.run();
@@ -85,7 +88,7 @@ final class Paths {
     Map<Integer, String> fallbacks() {
         Map<Integer, String> active = new HashMap<>();
         cooldowns.forEach((leader, cooldown) -> {
-            if (cooldown.isActive(System.nanoTime())) {
+            if (cooldown.isActive(nanoClock.getAsLong())) {
                 active.put(leader, cooldown.describe());
             }
         });
@@ -95,7 +98,7 @@ final class Paths {
     /** Whether fetches from the leader may use the daemon. */
     boolean isOpen(int leader) {
         Cooldown cooldown = cooldowns.get(leader);
-        return enabled && leaders.contains(leader) && (cooldown == null || !cooldown.isActive(System.nanoTime()));
+        return enabled && leaders.contains(leader) && (cooldown == null || !cooldown.isActive(nanoClock.getAsLong()));
     }
 
     /** Returns the leader's relayed topics, each with its lagging partitions. Empty unless the path is open. */

@@ -36,7 +36,7 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
     private final RelayClient daemon;
     private final Semaphore guideWoken = new Semaphore(0);
     private final Semaphore moverWoken = new Semaphore(0);
-    private final Paths paths = new Paths(this::wake);
+    private final Paths paths = new Paths(this::wake, System::nanoTime);
     private final TrafficReporter reporter;
     private final Fetchers fetchers;
     private final Guide guide;
@@ -62,9 +62,10 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
         LeaderTraffic traffic = view.newLeaderTraffic();
         PartitionMover mover = new PartitionMover(view.newFetcherPool(), paths, moverWoken);
         reporter = new TrafficReporter(traffic, progressTimeout);
-        fetchers = new Fetchers(daemon, paths, view.hasSasl(), progressTimeout, guideWoken::release, mover::pauseForHandoff);
+        fetchers = new Fetchers(daemon, paths, view.hasSasl(), progressTimeout, Fetchers.CONNECT_TIMEOUT_MS,
+                guideWoken::release, mover::pauseForHandoff, System::nanoTime);
         guide = new Guide(daemon, enabled -> view.now(enabled).toBuilder().setRoutingConfig(reporter.routingConfig()).build(),
-                reporter::poll, paths, fetchers, guideWoken);
+                reporter::poll, paths, fetchers, guideWoken, System::nanoTime);
         if (FetcherEvents.turnOn(fetchers, traffic)) {
             // Separate threads: the mover waits for the fetchers' locks, and the guide must be able to unblock a fetcher.
             start("walbridge-relay", guide);

@@ -7,6 +7,11 @@ import static org.junit.jupiter.api.Assertions.assertNotNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import com.google.protobuf.UnknownFieldSet;
+import io.grpc.Status;
+import io.grpc.stub.StreamObserver;
+import io.walbridge.proto.v1.BrokerEndpoint;
+import io.walbridge.proto.v1.SessionRequest;
 import io.walbridge.proto.v1.SessionResponse;
 import io.walbridge.shim.RelayClient;
 import org.apache.kafka.common.requests.FetchRequest;
@@ -21,23 +26,43 @@ import java.nio.ByteBuffer;
 import java.nio.channels.ServerSocketChannel;
 import java.nio.channels.SocketChannel;
 import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
 import java.util.Map;
+import java.util.Optional;
+import java.util.concurrent.Semaphore;
+import java.util.concurrent.TimeUnit;
 
 /** The test's thread is a replica fetcher, and the daemon has a path to its leader. */
 class FetchersTest {
     private final String name = Thread.currentThread().getName();
-    private final Paths paths = new Paths(() -> { });
+    private long now;
+    private final Paths paths = new Paths(() -> { }, () -> now);
     private ServerSocketChannel leader;
     private Daemon daemon;
     private Fetchers fetchers;
+    private Guide guide;
+
+    /** Waiting on this semaphore advances the fake clock. */
+    private final Semaphore woken = new Semaphore(0) {
+        @Override
+        public boolean tryAcquire(long timeout, TimeUnit unit) {
+            now += unit.toNanos(timeout);
+            return false;
+        }
+    };
 
     @BeforeEach
-    void start() throws IOException {
+    void start() throws Exception {
         leader = listen();
         daemon = new Daemon();
         paths.enable(true);
-        paths.update(SessionResponse.newBuilder().addLeaders(2).build());
-        fetchers = new Fetchers(daemon, paths, true, Duration.ofMinutes(1), () -> { }, () -> { });
+        fetchers = new Fetchers(daemon, paths, true, Relay.progressTimeout(30_000, 500), 60_000, () -> { }, () -> { },
+                () -> now);
+        var view = SessionRequest.newBuilder().addBrokers(BrokerEndpoint.newBuilder().setBrokerId(2)).build();
+        guide = new Guide(daemon, enabled -> view, requested -> Optional.empty(), paths, fetchers, woken, () -> now);
+        guide.take();
+        daemon.sendHeartbeat();
         Thread.currentThread().setName("ReplicaFetcherThread--1-2");
     }
 
@@ -87,14 +112,48 @@ class FetchersTest {
     }
 
     @Test
-    void cutsTheConnectionsToASilentDaemon() throws IOException {
+    void fallsBackFromAHungDaemonAfter300MsForOneSecond() throws Exception {
         try (SocketChannel channel = open()) {
             assertTrue(fetchers.connect(channel, address(leader)));
             assertTrue(fetchers.anyRelayed());
-            fetchers.cut();
+            long lastHeartbeat = now;
+            guide.take();
+            assertEquals(Duration.ofMillis(300), Duration.ofNanos(now - lastHeartbeat));
+            assertEquals(Map.of(2, "fallback for 1 s: the daemon missed its heartbeat"), paths.fallbacks());
             assertEquals(-1, channel.read(ByteBuffer.allocate(1)));
             assertFalse(fetchers.anyRelayed());
         }
+        daemon.sendHeartbeat();
+        try (SocketChannel channel = open()) {
+            now += Duration.ofSeconds(1).toNanos() - 1;
+            assertFalse(fetchers.connect(channel, address(leader)));
+            now++;
+            assertTrue(fetchers.connect(channel, address(leader)));
+        }
+    }
+
+    @Test
+    void staysDirectWhileTheDaemonIsHung() throws Exception {
+        guide.take();
+        now += Duration.ofHours(1).toNanos();
+        assertFalse(paths.isOpen(2));
+    }
+
+    @Test
+    void staysDirectIfTheDaemonHasNoRelayService() throws Exception {
+        daemon.streams.get(0).onError(Status.UNIMPLEMENTED.asRuntimeException());
+        guide.take();
+        assertFalse(paths.isOpen(2));
+        assertEquals("the daemon has no relay.listen", paths.whyDirect(2));
+        assertEquals(1, daemon.streams.size(), "reconnected without a backoff");
+    }
+
+    @Test
+    void ignoresUnknownFieldsFromANewerDaemon() {
+        var unknown = UnknownFieldSet.Field.newBuilder().addVarint(1).build();
+        daemon.streams.get(0).onNext(SessionResponse.newBuilder().addLeaders(3)
+                .setUnknownFields(UnknownFieldSet.newBuilder().addField(1000, unknown).build()).build());
+        assertTrue(paths.isOpen(3));
     }
 
     @Test
@@ -106,13 +165,15 @@ class FetchersTest {
     }
 
     @Test
-    void anOverdueFetchFallsBackDespiteHeartbeats() throws IOException {
+    void anOverdueFetchFallsBackDespiteHeartbeats() throws Exception {
         try (SocketChannel channel = open()) {
             assertTrue(fetchers.connect(channel, address(leader)));
             fetchers.beforeSend(null, null, FetchRequest.Builder.forReplica(Fetcher.FENCED_FETCH, 1, 1, 500, 1, Map.of()));
-            fetchers.cutOverdue(System.nanoTime());
+            now += Duration.ofMillis(2_500).toNanos() - 1;
+            daemon.sendHeartbeat();
+            guide.check(now);
             assertTrue(paths.isOpen(2));
-            fetchers.cutOverdue(System.nanoTime() + Duration.ofMinutes(1).toNanos());
+            guide.check(++now);
             assertEquals(Map.of(2, "fallback for 1 s: a fetch is overdue"), paths.fallbacks());
             assertEquals(-1, channel.read(ByteBuffer.allocate(1)));
         }
@@ -145,11 +206,44 @@ class FetchersTest {
     /** Takes one connection at a time. */
     private static final class Daemon extends RelayClient {
         private final ServerSocketChannel port = listen();
+        private final List<StreamObserver<SessionResponse>> streams = new ArrayList<>();
         private volatile SocketChannel accepted;
         private boolean proves = true;
 
         private Daemon() throws IOException {
             super("unix:///none");
+        }
+
+        void sendHeartbeat() {
+            streams.get(0).onNext(SessionResponse.newBuilder().addLeaders(2).build());
+        }
+
+        @Override
+        public boolean isThere() {
+            return true;
+        }
+
+        @Override
+        public StreamObserver<SessionRequest> session(StreamObserver<SessionResponse> responses) {
+            streams.add(responses);
+            return new StreamObserver<>() {
+                @Override
+                public void onNext(SessionRequest request) { }
+
+                @Override
+                public void onError(Throwable thrown) { }
+
+                @Override
+                public void onCompleted() { }
+            };
+        }
+
+        @Override
+        public void disconnect() { }
+
+        @Override
+        public String toString() {
+            return "daemon";
         }
 
         @Override
