@@ -8,6 +8,7 @@ import static org.junit.jupiter.api.Assertions.assertSame;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import net.bytebuddy.ByteBuddy;
+import net.bytebuddy.asm.Advice;
 import net.bytebuddy.dynamic.scaffold.subclass.ConstructorStrategy;
 import net.bytebuddy.implementation.InvocationHandlerAdapter;
 import net.bytebuddy.matcher.ElementMatchers;
@@ -16,12 +17,11 @@ import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.common.config.ConfigDef;
 import org.apache.kafka.common.errors.NotEnoughReplicasException;
-import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-import java.io.IOException;
 import java.lang.reflect.Field;
 import java.net.URLClassLoader;
 import java.nio.file.Path;
@@ -29,18 +29,20 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.locks.ReentrantReadWriteLock;
 
 /** How far {@link DurableAcks} lets high watermarks go, with objects of a stock Kafka's classes that answer as told. */
 class HighWatermarkTest {
     private static final TopicPartition NAME = new TopicPartition("t", 0);
+    @AutoClose
+    private static final URLClassLoader KAFKA = StockKafka.cached().get(0).loader();
 
     private final Map<String, Object> partitionResults = new HashMap<>();
     private final List<String> calls = new ArrayList<>();
     @TempDir
     private Path directory;
-    private URLClassLoader loader;
     private Object stored;
     private Object logEnd;
     private Object frozen;
@@ -53,9 +55,7 @@ class HighWatermarkTest {
 
     @BeforeEach
     void lead() throws Exception {
-        List<StockKafka> cached = StockKafka.cached();
-        loader = cached.get(0).loader();
-        Class<?> offset = loader.loadClass("org.apache.kafka.storage.internals.log.LogOffsetMetadata");
+        Class<?> offset = KAFKA.loadClass("org.apache.kafka.storage.internals.log.LogOffsetMetadata");
         stored = offset.getConstructor(long.class).newInstance(5);
         logEnd = offset.getConstructor(long.class).newInstance(9);
         frozen = offset.getField("UNKNOWN_OFFSET_METADATA").get(null);
@@ -73,10 +73,25 @@ class HighWatermarkTest {
         acks.setUploading(true);
     }
 
-    @AfterEach
-    void close() throws IOException {
-        if (loader != null) {
-            loader.close();
+    @Test
+    void adviceCapsTheHighWatermarkAtTheDurableOffset() throws Throwable {
+        // The stub returns the argument that Kafka's method would receive.
+        String hook = "maybeIncrementHighWatermark";
+        Class<?> advice = KafkaHooks.ForAcks.WOVEN.stream().filter(method -> method.name().equals(hook))
+                .findAny().orElseThrow().advice();
+        log = allocate(new ByteBuddy().subclass(log.getClass(), ConstructorStrategy.Default.NO_CONSTRUCTORS)
+                .method(ElementMatchers.named(hook))
+                .intercept(Advice.to(advice).wrap(InvocationHandlerAdapter.of((self, m, args) -> Optional.of(args[0]))))
+                .make().load(log.getClass().getClassLoader()).getLoaded());
+        partitionResults.put("leaderLogIfLocal", some(log));
+        acknowledge();
+        Field installed = AckEvents.class.getDeclaredField("acks");
+        installed.setAccessible(true);
+        installed.set(null, acks);
+        try {
+            assertEquals(Optional.of(stored), log.getClass().getMethod(hook, logEnd.getClass()).invoke(log, logEnd));
+        } finally {
+            installed.set(null, null);
         }
     }
 
@@ -201,7 +216,7 @@ class HighWatermarkTest {
     /** Keeps only the state on disk. The upload is off afterwards. */
     private void restart() throws Exception {
         Object replicaManager = stub(KafkaHooks.REPLICA_MANAGER, Map.of("onlinePartition", some(partition)));
-        acks = new DurableAcks(new KafkaHooks(loader), replicaManager, new BrokerMetadata(null, null) {
+        acks = new DurableAcks(new KafkaHooks(KAFKA), replicaManager, new BrokerMetadata(null, null) {
             @Override
             AbstractConfig config() {
                 return config;
@@ -224,11 +239,11 @@ class HighWatermarkTest {
     }
 
     private Object some(Object value) throws ReflectiveOperationException {
-        return loader.loadClass("scala.Some").getConstructor(Object.class).newInstance(value);
+        return KAFKA.loadClass("scala.Some").getConstructor(Object.class).newInstance(value);
     }
 
     private Object set(Object... elements) throws ReflectiveOperationException {
-        Object set = loader.loadClass("scala.collection.immutable.Set$EmptySet$").getField("MODULE$").get(null);
+        Object set = KAFKA.loadClass("scala.collection.immutable.Set$EmptySet$").getField("MODULE$").get(null);
         for (Object element : elements) {
             set = set.getClass().getMethod("incl", Object.class).invoke(set, element);
         }
@@ -237,12 +252,16 @@ class HighWatermarkTest {
 
     /** An object of a subclass whose methods of these names return these values. No constructor runs. */
     private Object stub(String type, Map<String, Object> results) throws ReflectiveOperationException {
-        Class<?> subclass = new ByteBuddy().subclass(loader.loadClass(type), ConstructorStrategy.Default.NO_CONSTRUCTORS)
+        Class<?> subclass = new ByteBuddy().subclass(KAFKA.loadClass(type), ConstructorStrategy.Default.NO_CONSTRUCTORS)
                 .method(ElementMatchers.namedOneOf(results.keySet().toArray(String[]::new)))
                 .intercept(InvocationHandlerAdapter.of((self, method, arguments) -> {
                     calls.add(method.getName());
                     return results.get(method.getName());
-                })).make().load(loader).getLoaded();
+                })).make().load(KAFKA).getLoaded();
+        return allocate(subclass);
+    }
+
+    private static Object allocate(Class<?> subclass) throws ReflectiveOperationException {
         Class<?> unsafe = Class.forName("sun.misc.Unsafe");
         Field instance = unsafe.getDeclaredField("theUnsafe");
         instance.setAccessible(true);

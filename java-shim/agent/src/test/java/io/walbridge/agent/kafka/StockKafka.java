@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.kafka;
 
+import static org.junit.jupiter.api.Assertions.assertFalse;
+
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.net.MalformedURLException;
@@ -18,9 +20,11 @@ public record StockKafka(String version, Path libs) {
     /** What is in the cache, the newest version first. */
     public static List<StockKafka> cached() {
         try (Stream<Path> versions = Files.list(CACHE)) {
-            return versions.filter(version -> Files.isDirectory(version.resolve("libs")))
+            List<StockKafka> cached = versions.filter(version -> Files.isDirectory(version.resolve("libs")))
                     .map(version -> new StockKafka(version.getFileName().toString(), version.resolve("libs")))
                     .sorted((a, b) -> b.version().compareTo(a.version())).toList();
+            assertFalse(cached.isEmpty(), "Kafka is not installed; run make kafka");
+            return cached;
         } catch (IOException e) {
             throw new UncheckedIOException("Kafka is not installed; run make kafka", e);
         }
@@ -51,7 +55,8 @@ public record StockKafka(String version, Path libs) {
         private static final List<String> NAMES =
                 List.of("org.apache.kafka.common.TopicPartition", "org.apache.kafka.common.Uuid",
                         "org.apache.kafka.common.config.AbstractConfig", "org.apache.kafka.common.Reconfigurable",
-                        "org.apache.kafka.common.metrics.Metrics");
+                        "org.apache.kafka.common.metrics.Metrics",
+                AckEvents.class.getName());
 
         private Shared() {
             super(ClassLoader.getPlatformClassLoader());
