@@ -35,6 +35,11 @@
     <bytebuddy.version>1.18.17</bytebuddy.version>
     <junit.version>6.1.3</junit.version>
     <slf4j.version>2.0.20</slf4j.version>
+
+    <!-- Test JVMs are too short-lived to benefit from the C2 compiler. -->
+    <argLine>-XX:TieredStopAtLevel=1 -XX:+UseSerialGC</argLine>
+    <excludedGroups>soak</excludedGroups>
+    <test.parallel>true</test.parallel>
   </properties>
 
   <dependencyManagement>
@@ -123,6 +128,18 @@
           <groupId>org.apache.maven.plugins</groupId>
           <artifactId>maven-surefire-plugin</artifactId>
           <version>3.5.6</version>
+          <configuration>
+            <properties>
+              <!-- More threads than cores, because the tests mostly wait for backoffs and timeouts. -->
+              <configurationParameters>
+                junit.jupiter.execution.parallel.enabled=${test.parallel}
+                junit.jupiter.execution.parallel.mode.classes.default=concurrent
+                junit.jupiter.execution.parallel.config.executor-service=worker_thread_pool
+                junit.jupiter.execution.parallel.config.strategy=fixed
+                junit.jupiter.execution.parallel.config.fixed.parallelism=8
+              </configurationParameters>
+            </properties>
+          </configuration>
         </plugin>
         <plugin>
           <groupId>org.apache.maven.plugins</groupId>
@@ -142,4 +159,21 @@
       </plugins>
     </pluginManagement>
   </build>
+
+  <profiles>
+    <!-- Adds the tests with wall-clock bounds, and runs one test at a time. -->
+    <profile>
+      <id>soak</id>
+      <activation>
+        <property>
+          <name>env.WALBRIDGE_TIER</name>
+          <value>soak</value>
+        </property>
+      </activation>
+      <properties>
+        <excludedGroups/>
+        <test.parallel>false</test.parallel>
+      </properties>
+    </profile>
+  </profiles>
 </project>

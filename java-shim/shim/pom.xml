@@ -15,6 +15,7 @@
 
   <properties>
     <protoc.platform>${os.detected.classifier}</protoc.platform>
+    <kafka.newest.phase>none</kafka.newest.phase>
   </properties>
 
   <dependencies>
@@ -105,7 +106,7 @@
         <artifactId>maven-surefire-plugin</artifactId>
         <configuration>
           <!-- Less than what the tests copy: a test that needs memory in proportion fails. -->
-          <argLine>-Xmx160m</argLine>
+          <argLine>${argLine} -Xmx160m</argLine>
           <systemPropertyVariables>
             <org.slf4j.simpleLogger.defaultLogLevel>warn</org.slf4j.simpleLogger.defaultLogLevel>
           </systemPropertyVariables>
@@ -113,6 +114,7 @@
         <executions>
           <execution>
             <id>kafka-newest</id>
+            <phase>${kafka.newest.phase}</phase>
             <goals>
               <goal>test</goal>
             </goals>
@@ -152,4 +154,14 @@
       </plugin>
     </plugins>
   </build>
+
+  <profiles>
+    <!-- Runs the tests a second time, against the newest Kafka. -->
+    <profile>
+      <id>integration</id>
+      <properties>
+        <kafka.newest.phase>test</kafka.newest.phase>
+      </properties>
+    </profile>
+  </profiles>
 </project>

@@ -16,6 +16,7 @@ import java.util.List;
 import java.util.Map;
 
 @Timeout(30)
+@SuppressWarnings("try")
 class DaemonProcessTest {
     @TempDir
     Path directory;

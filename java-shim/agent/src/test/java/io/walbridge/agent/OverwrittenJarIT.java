@@ -71,7 +71,7 @@ class OverwrittenJarIT {
     /** Runs the broker's stand-in, which must serve whatever the jar is, and returns what the agent says on stderr. */
     private List<String> reported(Path... arguments) throws Exception {
         List<String> command = new ArrayList<>(List.of(
-                Path.of(System.getProperty("java.home"), "bin", "java").toString(), "-javaagent:" + jar,
+                Path.of(System.getProperty("java.home"), "bin", "java").toString(), "-XX:TieredStopAtLevel=1", "-javaagent:" + jar,
                 "-cp", String.join(File.pathSeparator, from(kafka.Kafka.class), from(LoggerFactory.class)),
                 "kafka.Kafka"));
         for (Path argument : arguments) {

@@ -5,12 +5,24 @@ import java.util.Random;
 
 /** The randomness of a test: its seed is printed, and given by WALBRIDGE_SEED it is used again. */
 public final class Seed {
+    public static final boolean SOAK = "soak".equals(System.getenv("WALBRIDGE_TIER"));
+    private static final long SEED = seed();
+
     private Seed() {}
 
     public static Random random() {
-        String given = System.getenv("WALBRIDGE_SEED");
-        long seed = given == null ? System.nanoTime() : Long.parseLong(given);
-        System.out.println("WALBRIDGE_SEED=" + seed);
-        return new Random(seed);
+        return new Random(SEED);
+    }
+
+    /** Returns the length of a simulation: {@code soak} if WALBRIDGE_TIER=soak, otherwise a quarter of it. */
+    public static int iterations(int soak) {
+        return SOAK ? soak : soak / 4;
+    }
+
+    private static long seed() {
+        String given = System.getenv().getOrDefault("WALBRIDGE_SEED", "");
+        long seed = given.isEmpty() ? System.nanoTime() : Long.parseUnsignedLong(given);
+        System.out.println("WALBRIDGE_SEED=" + Long.toUnsignedString(seed));
+        return seed;
     }
 }

@@ -1,8 +1,14 @@
 package io.walbridge.shim;
 
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
 import io.walbridge.proto.v1.AgentReport;
 import io.walbridge.proto.v1.ReportAgentRequest;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
@@ -11,11 +17,6 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.LockSupport;
-
-import static org.junit.jupiter.api.Assertions.assertEquals;
-import static org.junit.jupiter.api.Assertions.assertFalse;
-import static org.junit.jupiter.api.Assertions.assertThrows;
-import static org.junit.jupiter.api.Assertions.assertTrue;
 
 @Timeout(60)
 class ConnectionTest {
@@ -28,9 +29,7 @@ class ConnectionTest {
     @Test
     void callsFailAtOnceWhileTheDaemonIsDown() {
         try (var client = Fixture.client(dir.resolve("s"))) {
-            long start = System.nanoTime();
-            var e = assertThrows(RemoteStorageException.class, () -> client.status(PATIENCE));
-            assertTrue(System.nanoTime() - start < TimeUnit.SECONDS.toNanos(5));
+            var e = assertThrows(RemoteStorageException.class, () -> client.status(Duration.ofDays(1)));
             assertTrue(e.getMessage().contains("UNAVAILABLE"), e.getMessage());
             assertTrue(e.getMessage().contains("unix:" + dir.resolve("s")), e.getMessage());
         }
@@ -38,23 +37,25 @@ class ConnectionTest {
 
     @Test
     void daemonComesBack() throws Exception {
-        // The best of some: a busy machine makes one slow, grpc's own backoff makes all of them.
-        long best = Long.MAX_VALUE;
-        for (int i = 0; i < 3 && best >= 1_000; i++) {
-            best = Math.min(best, reconnect());
-        }
-        assertTrue(best < 1_000, "reconnected after " + best + " ms");
+        reconnect(Duration.ofMillis(100));
+    }
+
+    /** After six seconds, gRPC's own backoff has grown to about four seconds. */
+    @Test
+    @Tag("soak")
+    void reconnectsWithinASecondAfterALongOutage() throws Exception {
+        long millis = reconnect(Duration.ofSeconds(6));
+        assertTrue(millis < 1_000, "reconnected after " + millis + " ms");
     }
 
     /** How many milliseconds a client takes to find a daemon that was away for some seconds. */
-    private long reconnect() throws Exception {
+    private long reconnect(Duration outage) throws Exception {
         try (var client = Fixture.client(dir.resolve("s"))) {
             FakeDaemon first = new FakeDaemon(dir.resolve("s"));
             assertEquals("fake", client.status(PATIENCE).getVersion());
             first.close();
-            // Long enough for grpc's own backoff to have grown to some 4 s, past what is allowed below.
             long down = System.nanoTime();
-            while (System.nanoTime() - down < TimeUnit.SECONDS.toNanos(6)) {
+            while (System.nanoTime() - down < outage.toNanos()) {
                 assertThrows(RemoteStorageException.class, () -> client.status(PATIENCE));
                 LockSupport.parkNanos(TimeUnit.MILLISECONDS.toNanos(20));
             }
@@ -81,19 +82,17 @@ class ConnectionTest {
     void closeIsIdempotentAndBoundedByRunningCalls() throws Exception {
         try (var daemon = new FakeDaemon(dir.resolve("s"))) {
             daemon.faults.hang = true;
-            var manager = Fixture.manager(daemon.socket, "copy.timeout.ms", 60_000);
+            var manager = Fixture.manager(daemon.socket, "copy.timeout.ms", 3_600_000);
             var segments = Fixture.segments(1);
             var copy = new Thread(() -> assertThrows(RemoteStorageException.class, () -> manager.copyLogSegmentData(
                     Fixture.combined(segments), TestRecords.list(TestRecords.inMemory(new byte[10])), segments)));
             copy.start();
             while (daemon.lastHeader == null) {
-                Thread.onSpinWait();
+                Thread.sleep(1);
             }
-            long start = System.nanoTime();
             manager.close();
             manager.close();
-            assertTrue(System.nanoTime() - start < TimeUnit.SECONDS.toNanos(30));
-            copy.join(5_000);
+            copy.join(30_000);
             assertFalse(copy.isAlive(), "the copy outlived its manager");
         }
     }

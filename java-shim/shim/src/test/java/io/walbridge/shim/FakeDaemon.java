@@ -83,7 +83,7 @@ final class FakeDaemon implements AutoCloseable {
     final AtomicLong chunkBytes = new AtomicLong();
     final AtomicLong bytesSent = new AtomicLong();
     /** Counted down when a client has cancelled a fetch. */
-    volatile CountDownLatch cancelled = new CountDownLatch(1);
+    final CountDownLatch cancelled = new CountDownLatch(1);
     volatile CopyHeader lastHeader;
     volatile ReportAgentRequest lastReport;
     /** The traceparent of each call, in their order; "" where one had none. */

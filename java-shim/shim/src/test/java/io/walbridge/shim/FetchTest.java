@@ -40,7 +40,7 @@ class FetchTest extends DaemonTest {
     @BeforeEach
     void connect() {
         daemon.extents.put(EXTENT, ByteString.copyFrom(bytes));
-        client = Fixture.client(daemon.socket, "fetch.timeout.ms", 5000);
+        client = Fixture.client(daemon.socket);
     }
 
     @AfterEach
@@ -118,7 +118,8 @@ class FetchTest extends DaemonTest {
     @Test
     void abandonedStreamTimesOut() throws Exception {
         client.close();
-        client = Fixture.client(daemon.socket, "fetch.timeout.ms", 500);
+        client = Fixture.client(daemon.socket, "fetch.timeout.ms", 3_000);
+        client.status(Duration.ofSeconds(30)); // Connect before the deadline starts.
         InputStream stream = client.fetch(EXTENT, whole());
         assertTrue(daemon.cancelled.await(30, TimeUnit.SECONDS), "the daemon was not told");
         var e = assertThrows(IOException.class, stream::readAllBytes);
@@ -148,10 +149,10 @@ class FetchTest extends DaemonTest {
     @Test
     void listAndStatus() throws Exception {
         List<ByteString> extents = new ArrayList<>();
-        client.list(ListCombinedSegmentsRequest.getDefaultInstance(), Duration.ofSeconds(5),
+        client.list(ListCombinedSegmentsRequest.getDefaultInstance(), Duration.ofSeconds(30),
                 frame -> extents.add(frame.getExtent()));
         assertEquals(List.of(EXTENT), extents);
-        assertTrue(client.status(Duration.ofSeconds(5)).getHealthy());
+        assertTrue(client.status(Duration.ofSeconds(30)).getHealthy());
     }
 
     /** The fetch fails before its last byte, wherever: an error overtakes the chunks that nobody has read yet. */

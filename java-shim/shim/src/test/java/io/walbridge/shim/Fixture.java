@@ -93,7 +93,7 @@ final class Fixture {
 
     private static long seed() {
         String given = System.getenv("WALBRIDGE_SEED");
-        long seed = given == null ? System.nanoTime() : Long.parseLong(given);
+        long seed = given == null || given.isEmpty() ? System.nanoTime() : Long.parseUnsignedLong(given);
         System.out.println("WALBRIDGE_SEED=" + seed);
         return seed;
     }

@@ -32,7 +32,7 @@ class InterruptTest extends DaemonTest {
             Thread copy = thread(result, () -> manager.copyLogSegmentData(Fixture.combined(segments),
                     TestRecords.list(TestRecords.inMemory(new byte[10])), segments));
             while (daemon.lastHeader == null) {
-                Thread.onSpinWait();
+                Thread.sleep(1);
             }
             copy.interrupt();
             Exception e = result.get(30, TimeUnit.SECONDS);
@@ -52,7 +52,7 @@ class InterruptTest extends DaemonTest {
             Thread copy = thread(result, () -> manager.copyLogSegmentData(Fixture.combined(segments),
                     TestRecords.list(records)));
             while (daemon.chunks.get() < 20) {
-                Thread.onSpinWait();
+                Thread.sleep(1);
             }
             copy.interrupt();
             assertEquals(RemoteStorageException.class, result.get(30, TimeUnit.SECONDS).getClass());

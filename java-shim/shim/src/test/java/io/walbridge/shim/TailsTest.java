@@ -44,6 +44,7 @@ class TailsTest extends DaemonTest {
     private List<ByteString> read(Duration silence) throws RemoteStorageException {
         List<ByteString> chunks = new ArrayList<>();
         try (var client = Fixture.client(daemon.socket)) {
+            client.status(Duration.ofSeconds(30)); // Connect before the timeout starts.
             client.tails(ReadTailsRequest.getDefaultInstance(), silence, tail -> chunks.add(tail.getChunk()));
         }
         return chunks;

@@ -19,7 +19,7 @@ class NeededMinutesTest {
     /** Copies end in any order, are repeated, and go to objects that were opened earlier than others. */
     @Test
     void neverLetsGoWhatTheLogHas() {
-        for (int run = 0; run < 2_000; run++) {
+        for (int run = 0; run < Seed.iterations(2_000); run++) {
             NeededMinutes log = new NeededMinutes();
             List<Section> sections = new ArrayList<>();
             long start = 0;

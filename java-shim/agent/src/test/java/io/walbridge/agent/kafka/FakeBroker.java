@@ -18,12 +18,13 @@ import java.util.Random;
 import java.util.Set;
 import java.util.TreeMap;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.atomic.AtomicReference;
 
 /** A broker in memory, with the events that a real one sees: appends, elections, truncation, retention. */
 public final class FakeBroker implements Broker {
-    private final List<FakePartition> partitions = new ArrayList<>();
+    private final List<FakePartition> partitions = new CopyOnWriteArrayList<>();
     private final AtomicLong leadershipVersion = new AtomicLong();
     private final AtomicReference<Runnable> onLeadershipChange = new AtomicReference<>();
     private final Map<String, Map<String, String>> topicConfigs = new ConcurrentHashMap<>();

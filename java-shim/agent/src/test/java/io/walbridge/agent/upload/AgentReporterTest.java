@@ -4,7 +4,6 @@ package io.walbridge.agent.upload;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.walbridge.agent.Seed;
 import io.walbridge.agent.kafka.FakeBroker.FakePartition;
 import io.walbridge.proto.v1.AgentReport;
 import org.apache.kafka.common.Uuid;
@@ -35,9 +34,9 @@ class AgentReporterTest extends UploadTest {
         compacted.compact();
         compacted.lead(1);
         storage.down = true;
+        append(partition, random, 3);
         start();
-        append(partition, Seed.random(), 3);
-        await(() -> manager.getPartitions() == 1);
+        await(() -> manager.getPartitions() == 1 && !manager.getIneligibleTopics().isEmpty());
         reporter = new AgentReporter(report -> {
             if (away) {
                 throw new RemoteStorageException("away");

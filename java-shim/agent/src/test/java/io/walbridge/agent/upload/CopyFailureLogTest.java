@@ -13,6 +13,7 @@ import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.parallel.Isolated;
 
 import java.io.ByteArrayOutputStream;
 import java.io.PrintStream;
@@ -22,6 +23,7 @@ import java.time.Duration;
 import java.util.List;
 import java.util.TreeMap;
 
+@Isolated("captures System.err")
 class CopyFailureLogTest {
     private final FakeBroker broker = new FakeBroker();
     private final PrintStream stderr = System.err;

@@ -4,20 +4,15 @@ package io.walbridge.agent.upload;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.walbridge.agent.Seed;
 import io.walbridge.agent.kafka.Broker.Refused;
 import io.walbridge.agent.kafka.FakeBroker.FakePartition;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-import java.util.Random;
-
 /** Producers with acks=all have their answers when their records are stored, and not before. */
 @Timeout(60)
 class DurableAcksTest extends UploadTest {
-    private final Random random = Seed.random();
-
     @BeforeEach
     void turnOn() {
         broker.durableAcks = true;
@@ -27,6 +22,7 @@ class DurableAcksTest extends UploadTest {
     void comeWhenRecordsAreStored() {
         FakePartition partition = lead(1).get(0);
         start();
+        await(() -> manager.getPartitions() == 1);
         for (int i = 0; i < 100; i++) {
             append(partition, random, 1 + random.nextInt(3));
             assertPromise(partition);

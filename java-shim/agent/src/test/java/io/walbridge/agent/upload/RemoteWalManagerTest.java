@@ -8,6 +8,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.agent.Seed;
 import io.walbridge.agent.kafka.FakeBroker.FakePartition;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
@@ -15,7 +16,6 @@ import java.time.Duration;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
-import java.util.Random;
 import java.util.Set;
 import java.util.concurrent.TimeUnit;
 import java.util.regex.Pattern;
@@ -24,24 +24,23 @@ import java.util.regex.Pattern;
 @Timeout(60)
 class RemoteWalManagerTest extends UploadTest {
     @Test
-    void storesWhatThereIsAndWhatComes() {
-        Random random = Seed.random();
+    void storesWhatThereIsAndWhatComes() throws InterruptedException {
         FakePartition partition = broker.create("t", 0);
         partition.lead(3);
         append(partition, random, 50);
         start();
         await(() -> manager.getLagRecords() == 0 && manager.walEnd("t", 0) == partition.end());
         append(partition, random, 50);
-        await(() -> manager.walEnd("t", 0) == partition.end());
+        awaitUploaded(partition);
         assertHoldsTheLog(partition);
+        stop();
         assertEquals(partition.batches().stream().mapToLong(batch -> batch.bytes().length).sum(), metrics.bytes());
         assertEquals(partition.end(), metrics.records());
-        assertEquals(0, manager.getBufferedBytes());
+        await(() -> manager.getBufferedBytes() == 0);
     }
 
     @Test
     void storesOnlyWhatIsSelectedAndLed() {
-        Random random = Seed.random();
         FakePartition other = broker.create("other", 0);
         other.lead(1);
         FakePartition compacted = broker.create("t-compacted", 0);
@@ -63,47 +62,46 @@ class RemoteWalManagerTest extends UploadTest {
     @Test
     void waitsForTheBrokerToRegister() {
         FakePartition partition = lead(1).get(0);
-        append(partition, Seed.random(), 10);
+        append(partition, random, 10);
         broker.epoch = -1;
         start();
         assertThrows(AssertionError.class,
                 () -> await(() -> manager.getPartitions() > 0 || !storage.stored.isEmpty(), Duration.ofMillis(300)));
         broker.epoch = 7;
-        await(() -> manager.walEnd("t", 0) == partition.end());
+        awaitUploaded(partition);
         assertTrue(storage.stored.stream().allMatch(section -> section.metadata().brokerEpoch() == 7));
     }
 
     /** Bytes cost the broker more, which an overload does not need. */
     @Test
     void failedCopiesDoNotStopCopiesFromFiles() {
-        Random random = Seed.random();
         FakePartition partition = lead(1).get(0);
         start();
         append(partition, random, 10);
-        await(() -> manager.walEnd("t", 0) == partition.end());
+        awaitUploaded(partition);
         storage.down = true;
-        append(partition, random, 10);
+        append(partition, random, 1);
         await(() -> metrics.failures() > 1);
         storage.down = false;
-        await(() -> manager.walEnd("t", 0) == partition.end());
+        awaitUploaded(partition);
         int fromFiles = storage.fromFiles.get();
         partition.append(random, 1000);
-        await(() -> manager.walEnd("t", 0) == partition.end());
+        awaitUploaded(partition);
         assertEquals(fromFiles + 1, storage.fromFiles.get());
     }
 
     /** As a client appends that waits for each answer. */
     @Test
+    @Tag("soak")
     void aLoneAppendDoesNotWaitForTheLinger() {
         config.put("walbridge.upload.linger.ms", "1000");
-        Random random = Seed.random();
         FakePartition partition = lead(1).get(0);
         start();
         await(() -> manager.getPartitions() == 1);
         long began = System.nanoTime();
         for (int i = 0; i < 20; i++) {
             partition.append(random, 1000);
-            await(() -> manager.walEnd("t", 0) == partition.end());
+            awaitUploaded(partition);
         }
         long took = TimeUnit.NANOSECONDS.toMillis(System.nanoTime() - began);
         assertTrue(took < 10_000, "20 appends took " + took + " ms");
@@ -112,17 +110,15 @@ class RemoteWalManagerTest extends UploadTest {
     @Test
     void readsWhereCopiesFromFilesAreNotWanted() {
         config.put("walbridge.upload.copy.from.files", "false");
-        Random random = Seed.random();
         FakePartition partition = lead(1).get(0);
         append(partition, random, 10);
         start();
-        await(() -> manager.walEnd("t", 0) == partition.end());
+        awaitUploaded(partition);
         assertEquals(0, storage.fromFiles.get());
     }
 
     @Test
     void anOutageHoldsNothingBackForEver() {
-        Random random = Seed.random();
         List<FakePartition> partitions = lead(20);
         storage.down = true;
         start();
@@ -136,7 +132,6 @@ class RemoteWalManagerTest extends UploadTest {
 
     @Test
     void memoryIsBoundedDuringAnOutage() {
-        Random random = Seed.random();
         config.put("walbridge.upload.buffer.bytes", String.valueOf(4 << 20));
         config.put("walbridge.upload.max.request.bytes", String.valueOf(2 << 20));
         List<FakePartition> partitions = lead(8);
@@ -150,12 +145,11 @@ class RemoteWalManagerTest extends UploadTest {
         await(() -> manager.getLagRecords() == 0);
         partitions.forEach(this::assertHoldsTheLog);
         assertTrue(storage.largestCopy.get() <= 2 << 20, storage.largestCopy + " bytes");
-        assertEquals(0, manager.getBufferedBytes());
+        await(() -> manager.getBufferedBytes() == 0);
     }
 
     @Test
     void replicatedPartitionsSkipWhatIsTooMuch() {
-        Random random = Seed.random();
         config.put("walbridge.upload.max.backlog.bytes", String.valueOf(4 << 20));
         config.put("walbridge.upload.buffer.bytes", String.valueOf(4 << 20));
         FakePartition single = lead(1).get(0);
@@ -184,19 +178,17 @@ class RemoteWalManagerTest extends UploadTest {
 
     @Test
     void aBatchLargerThanEveryBoundIsStoredAllTheSame() {
-        Random random = Seed.random();
         config.put("walbridge.upload.max.request.bytes", "1000");
         FakePartition partition = lead(1).get(0);
         partition.append(random, 5 << 20);
         start();
-        await(() -> manager.walEnd("t", 0) == partition.end());
+        awaitUploaded(partition);
         assertHoldsTheLog(partition);
-        assertEquals(0, manager.getBufferedBytes());
+        await(() -> manager.getBufferedBytes() == 0);
     }
 
     @Test
     void oneRefusedPartitionDoesNotHoldUpTheOthers() {
-        Random random = Seed.random();
         config.put("remote.wal.log.manager.combiner.thread.pool.size", "1");
         List<FakePartition> partitions = lead(10);
         storage.refused = segment -> segment.remoteLogSegmentId().topicIdPartition().partition() == 3;
@@ -213,7 +205,6 @@ class RemoteWalManagerTest extends UploadTest {
     /** What it throws cannot even be logged. */
     @Test
     void noErrorOfTheStorageEndsAThreadOrLosesASection() {
-        Random random = Seed.random();
         config.put("remote.wal.log.manager.combiner.thread.pool.size", "1");
         List<FakePartition> partitions = lead(10);
         storage.error = () -> new Error() {
@@ -230,7 +221,7 @@ class RemoteWalManagerTest extends UploadTest {
         storage.error = null;
         await(() -> manager.getLagRecords() == 0);
         partitions.forEach(this::assertHoldsTheLog);
-        assertEquals(0, manager.getBufferedBytes());
+        await(() -> manager.getBufferedBytes() == 0);
     }
 
     @Test
@@ -240,69 +231,65 @@ class RemoteWalManagerTest extends UploadTest {
         compacted.lead(1);
         lead(1);
         start();
-        await(() -> manager.getPartitions() == 1);
+        await(() -> manager.getPartitions() == 1 && !manager.getIneligibleTopics().isEmpty());
         assertEquals(Set.of("t-compacted"), manager.getIneligibleTopics().keySet());
         assertTrue(manager.getIneligibleTopics().get("t-compacted").contains("compacted"));
         manager.select(new TopicSelection(List.of(Pattern.compile("other"))));
-        await(() -> manager.getPartitions() == 0);
-        assertEquals(Map.of(), manager.getIneligibleTopics());
+        await(() -> manager.getPartitions() == 0 && manager.getIneligibleTopics().isEmpty());
     }
 
     @Test
-    void goesOnWhereItWasWhenItLeadsAgain() {
-        Random random = Seed.random();
+    void goesOnWhereItWasWhenItLeadsAgain() throws InterruptedException {
         FakePartition partition = lead(1).get(0);
         append(partition, random, 10);
         start();
-        await(() -> manager.walEnd("t", 0) == partition.end());
+        awaitUploaded(partition);
         partition.follow(2);
         await(() -> manager.getPartitions() == 0);
         assertEquals(-1, manager.walEnd("t", 0));
         append(partition, random, 10);
         partition.lead(3);
         append(partition, random, 10);
-        await(() -> manager.walEnd("t", 0) == partition.end());
+        awaitUploaded(partition);
         assertHoldsTheLog(partition);
+        stop();
         assertEquals(partition.end(), metrics.records(), "records are stored once");
     }
 
     @Test
     void storesAnewWhatWasTruncated() {
-        Random random = Seed.random();
         FakePartition partition = lead(1).get(0);
         append(partition, random, 10);
         start();
-        await(() -> manager.walEnd("t", 0) == partition.end());
+        awaitUploaded(partition);
         partition.follow(2);
         await(() -> manager.getPartitions() == 0);
         partition.truncate(4);
         append(partition, random, 8);
         partition.lead(3);
-        await(() -> manager.walEnd("t", 0) == partition.end());
+        awaitUploaded(partition);
         assertHoldsTheLog(partition);
     }
 
     @Test
     void beginsWithinABatch() {
-        Random random = Seed.random();
         FakePartition partition = lead(1).get(0);
         append(partition, random, 20);
         long middle = partition.batches().stream().filter(batch -> batch.lastOffset() > batch.baseOffset() + 1)
                 .skip(2).findFirst().orElseThrow().lastOffset();
         partition.deleteRecords(middle);
         start();
-        await(() -> manager.walEnd("t", 0) == partition.end());
+        awaitUploaded(partition);
         assertHoldsTheLog(partition);
         assertEquals(0, metrics.skippedRecords(), "nothing was wanted of what lay below the log start");
     }
 
     @Test
     void countsWhatWasDeletedBeforeItWasStored() {
-        Random random = Seed.random();
         config.put("walbridge.upload.buffer.bytes", String.valueOf(4 << 20));
         FakePartition partition = lead(1).get(0);
         storage.down = true;
-        append(partition, random, 20, 400_000);
+        append(partition, random, 60, 400_000);
         start();
         await(() -> metrics.failures() > 0);
         long deleted = partition.end();
@@ -319,13 +306,12 @@ class RemoteWalManagerTest extends UploadTest {
 
     @Test
     void closeStoresWhatIsLeft() throws InterruptedException {
-        Random random = Seed.random();
         storage.maxDelayMs = 20;
         List<FakePartition> partitions = lead(30);
         start();
         await(() -> manager.getPartitions() == 30);
         partitions.forEach(partition -> append(partition, random, 10));
-        manager.close(PATIENCE, Duration.ofSeconds(2));
+        manager.close(PATIENCE, PATIENCE);
         partitions.forEach(this::assertHoldsTheLog);
         assertTrue(storage.closed);
     }
@@ -334,14 +320,15 @@ class RemoteWalManagerTest extends UploadTest {
     void closeDoesNotWaitForAStorageThatIsDown() throws InterruptedException {
         FakePartition partition = lead(1).get(0);
         storage.down = true;
-        start();
-        append(partition, Seed.random(), 10);
+        ThreadGroup group = new ThreadGroup("upload"); // Inherited by the manager's threads.
+        Thread starter = new Thread(group, this::start);
+        starter.start();
+        starter.join();
+        append(partition, random, 10);
         await(() -> metrics.failures() > 0);
-        long start = System.nanoTime();
-        manager.close(PATIENCE, Duration.ofSeconds(2));
-        assertTrue(System.nanoTime() - start < Duration.ofSeconds(5).toNanos());
+        manager.close(Duration.ofDays(1), Duration.ofDays(1));
         assertFalse(Thread.getAllStackTraces().keySet().stream()
-                .anyMatch(thread -> thread.isAlive() && thread.getName().startsWith("walbridge-combiner")));
+                .anyMatch(thread -> thread.getThreadGroup() == group && thread.getName().startsWith("walbridge-combiner")));
     }
 
     /**
@@ -350,15 +337,13 @@ class RemoteWalManagerTest extends UploadTest {
      */
     @Test
     void keepsItsPromiseThroughEverything() throws InterruptedException {
-        Random random = Seed.random();
         storage.failures = 10;
         storage.maxDelayMs = 4;
         List<FakePartition> partitions = lead(6);
         int[] epochs = new int[partitions.size()];
         Arrays.fill(epochs, 1);
         start();
-        long end = System.nanoTime() + Duration.ofSeconds(8).toNanos();
-        for (int step = 0; System.nanoTime() < end; step++) {
+        for (int step = 0; step < Seed.iterations(8_000); step++) {
             int i = random.nextInt(partitions.size());
             FakePartition partition = partitions.get(i);
             switch (random.nextInt(100)) {

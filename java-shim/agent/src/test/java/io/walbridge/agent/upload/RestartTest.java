@@ -2,7 +2,6 @@
 package io.walbridge.agent.upload;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
-import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.agent.Seed;
 import io.walbridge.agent.checkpoint.Checkpoints;
@@ -21,13 +20,10 @@ import java.time.Duration;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
-import java.util.Random;
 
 /** The upload goes on after a restart of the broker, as far as the WAL and the log agree with the checkpoint. */
 @Timeout(60)
 class RestartTest extends UploadTest {
-    private final Random random = Seed.random();
-
     @TempDir
     Path logDirectory;
 
@@ -44,7 +40,7 @@ class RestartTest extends UploadTest {
         FakePartition partition = uploaded(50);
         restart();
         append(partition, random, 10);
-        awaitEnd(partition);
+        awaitUploaded(partition);
         assertEquals(partition.end(), records(), "records are stored once");
         await(() -> storage.fetches.get() == 1);
     }
@@ -57,12 +53,12 @@ class RestartTest extends UploadTest {
         long end = partition.end();
         start();
         append(partition, random, 10);
-        awaitEnd(partition);
+        awaitUploaded(partition);
         stop();
         Files.write(checkpoint(), older);
         storage.stored.removeIf(section -> section.metadata().startOffset() >= end);
         restart();
-        awaitEnd(partition);
+        awaitUploaded(partition);
         assertEquals(partition.end(), records(), "all that the older checkpoint knew is stored once");
     }
 
@@ -77,7 +73,7 @@ class RestartTest extends UploadTest {
         }
         partition.lead(3);
         append(partition, random, 10);
-        awaitEnd(partition);
+        awaitUploaded(partition);
         assertEquals(partition.end(), records(), "records are stored once");
     }
 
@@ -90,7 +86,7 @@ class RestartTest extends UploadTest {
         append(partition, random, 20);
         start();
         partition.lead(3);
-        awaitEnd(partition);
+        awaitUploaded(partition);
         assertHoldsTheLog(partition);
         await(() -> storage.fetches.get() == 1);
     }
@@ -127,7 +123,7 @@ class RestartTest extends UploadTest {
         assertEquals(partition.end() - stored, manager.getLagRecords());
         await(() -> metrics.failures() > 8); // The waits between attempts are as long as they get.
         storage.down = false;
-        await(() -> manager.walEnd("t", 0) == partition.end(), Duration.ofSeconds(4));
+        await(() -> manager.walEnd("t", 0) == partition.end(), Seed.SOAK ? Duration.ofSeconds(4) : PATIENCE);
         assertEquals(partition.end(), records(), "records are stored once");
     }
 
@@ -150,7 +146,7 @@ class RestartTest extends UploadTest {
         }
         storage.down = false;
         start();
-        awaitEnd(partition);
+        awaitUploaded(partition);
         assertEquals(partition.end(), records(), "records are stored once");
     }
 
@@ -160,7 +156,7 @@ class RestartTest extends UploadTest {
         stop();
         Files.write(checkpoint(), new byte[] {1, 2, 3});
         start();
-        awaitEnd(partition);
+        awaitUploaded(partition);
         assertEquals(2 * partition.end(), records(), "all records are stored twice");
         assertEquals(0, storage.fetches.get());
         stop();
@@ -176,7 +172,7 @@ class RestartTest extends UploadTest {
         partition.lead(1);
         append(partition, random, 5);
         start();
-        awaitEnd(partition);
+        awaitUploaded(partition);
         assertHoldsTheLog(partition);
         stop();
         List<StoredEnd> written = Checkpoints.read(logDirectory);
@@ -204,7 +200,7 @@ class RestartTest extends UploadTest {
         broker.logDirectories = Map.of(Uuid.randomUuid(), logDirectory, Uuid.randomUuid(), other);
         start();
         append(partition, random, 10);
-        awaitEnd(partition);
+        awaitUploaded(partition);
         assertEquals(partition.end(), records(), "records are stored once");
     }
 
@@ -217,7 +213,7 @@ class RestartTest extends UploadTest {
         Arrays.fill(epochs, 1);
         byte[] kept = null;
         start();
-        for (int step = 0; step < 3_000; step++) {
+        for (int step = 0; step < Seed.iterations(3_000); step++) {
             int i = random.nextInt(partitions.size());
             FakePartition partition = partitions.get(i);
             switch (random.nextInt(200)) {
@@ -257,18 +253,8 @@ class RestartTest extends UploadTest {
         FakePartition partition = lead(1).get(0);
         append(partition, random, batches);
         start();
-        awaitEnd(partition);
+        awaitUploaded(partition);
         return partition;
-    }
-
-    private void restart() throws InterruptedException {
-        stop();
-        start();
-    }
-
-    private void awaitEnd(FakePartition partition) {
-        await(() -> manager.walEnd("t", partition.id().partition()) == partition.end());
-        assertTrue(manager.getPartitions() > 0);
     }
 
     /** Records that all starts have stored. */

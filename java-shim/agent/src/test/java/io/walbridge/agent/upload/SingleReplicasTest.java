@@ -26,13 +26,11 @@ import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
-import java.util.Random;
 import java.util.Set;
 
 /** The store keeps the only copy of a log for as long as the log needs it. */
 @Timeout(120)
 class SingleReplicasTest extends UploadTest {
-    private final Random random = Seed.random();
     /** When the daemon got the last report. */
     private int reported;
 
@@ -72,13 +70,13 @@ class SingleReplicasTest extends UploadTest {
         partition.addReplica();
         restart();
         append(partition, random, 10);
-        awaitStored(partition);
+        awaitUploaded(partition);
         assertTrue(storage.stored.stream().noneMatch(FakeStorage.Stored::replicated));
         partition.replicate();
         await(() -> manager.getPartitions() == 1);
         await(() -> {
             append(partition, random, 1);
-            awaitStored(partition);
+            awaitUploaded(partition);
             return storage.stored.stream().anyMatch(FakeStorage.Stored::replicated);
         });
         // The replicas change while a partition moves, too, and then there is only one again.
@@ -92,7 +90,7 @@ class SingleReplicasTest extends UploadTest {
         partition.replicate();
         append(partition, random, 20);
         start();
-        awaitStored(partition);
+        awaitUploaded(partition);
         partition.removeReplicas();
         await(() -> {
             storage.stored.removeIf(FakeStorage.Stored::replicated);
@@ -121,9 +119,11 @@ class SingleReplicasTest extends UploadTest {
         long first = storage.minute.addAndGet(100) - 2;
         Files.write(disk.resolve(Checkpoints.NEEDED), new byte[] {1, 2, 3});
         Files.delete(otherDisk.resolve(Checkpoints.NEEDED));
+        storage.down = true;
         start();
         assertEquals(Optional.empty(), manager.needed(), "nobody knows what an earlier start stored");
-        awaitStored(partition);
+        storage.down = false;
+        awaitUploaded(partition);
         assertTrue(storage.stored.size() > stored);
         assertTrue(Extents.minute(manager.needed().orElseThrow().getFirstExtent().toByteArray()) >= first);
     }
@@ -137,7 +137,7 @@ class SingleReplicasTest extends UploadTest {
         Arrays.fill(epochs, 1);
         byte[] kept = null;
         start();
-        for (int step = 0; step < 4_000; step++) {
+        for (int step = 0; step < Seed.iterations(4_000); step++) {
             int i = random.nextInt(partitions.size());
             FakePartition partition = partitions.get(i);
             switch (random.nextInt(200)) {
@@ -237,18 +237,9 @@ class SingleReplicasTest extends UploadTest {
         FakePartition partition = lead(1).get(0);
         append(partition, random, 20);
         start();
-        awaitStored(partition);
+        awaitUploaded(partition);
         assertFalse(storage.stored.isEmpty());
         return partition;
-    }
-
-    private void awaitStored(FakePartition partition) {
-        await(() -> manager.walEnd("t", partition.id().partition()) == partition.end());
-    }
-
-    private void restart() throws InterruptedException {
-        stop();
-        start();
     }
 
     private long oldest() {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.upload;
 
+import static io.walbridge.agent.upload.UploadTest.await;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
@@ -14,17 +15,17 @@ import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.parallel.Isolated;
 
-import java.time.Duration;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Random;
-import java.util.function.BooleanSupplier;
 import java.util.stream.Collectors;
 
 /** Switching the upload, between a broker and a store in memory. */
 @Timeout(60)
+@Isolated("checks all threads of the JVM")
 class UploadSwitchTest {
     private final FakeBroker broker = new FakeBroker();
     private final Random random = Seed.random();
@@ -56,12 +57,14 @@ class UploadSwitchTest {
         await(this::caughtUp);
         for (int i = 0; i < 10; i++) {
             upload.setEnabled(false);
+            await(() -> SwitchedStorage.closed() == SwitchedStorage.made());
             assertFalse(upload.isEnabled());
             assertEquals(0, upload.getPartitions());
             append(5);
             upload.setEnabled(true);
             await(this::caughtUp);
         }
+        await(() -> upload.getRecords() >= partition.end());
         assertEquals(partition.end(), upload.getRecords(), "every record is stored once");
         assertEquals(11, SwitchedStorage.made());
     }
@@ -108,6 +111,7 @@ class UploadSwitchTest {
         append(5);
         upload.reconfigure(configured(RemoteWalManagerConfig.TOPICS, "t|u"));
         await(() -> upload.getPartitions() == 2 && upload.getLagRecords() == 0);
+        await(() -> upload.getRecords() >= partition.end() + other.end());
         assertEquals(partition.end() + other.end(), upload.getRecords(), "every record is stored once");
         assertEquals(1, SwitchedStorage.made());
     }
@@ -208,17 +212,5 @@ class UploadSwitchTest {
     private static List<String> threads() {
         return Thread.getAllStackTraces().keySet().stream().map(Thread::getName)
                 .filter(name -> name.startsWith("walbridge-")).collect(Collectors.toList());
-    }
-
-    private static void await(BooleanSupplier condition) {
-        long deadline = System.nanoTime() + Duration.ofSeconds(30).toNanos();
-        while (!condition.getAsBoolean()) {
-            assertTrue(System.nanoTime() < deadline, "it took too long");
-            try {
-                Thread.sleep(2);
-            } catch (InterruptedException e) {
-                throw new AssertionError(e);
-            }
-        }
     }
 }

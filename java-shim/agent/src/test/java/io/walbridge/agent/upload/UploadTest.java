@@ -5,6 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import io.walbridge.agent.Seed;
 import io.walbridge.agent.checkpoint.NeededObjects;
 import io.walbridge.agent.checkpoint.StoredEnds;
 import io.walbridge.agent.kafka.FakeBroker;
@@ -14,6 +15,8 @@ import io.walbridge.agent.kafka.RecordBatches;
 import io.walbridge.agent.upload.FakeStorage.Stored;
 import org.apache.kafka.common.TopicIdPartition;
 import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.parallel.Execution;
+import org.junit.jupiter.api.parallel.ExecutionMode;
 
 import java.nio.ByteBuffer;
 import java.time.Duration;
@@ -27,9 +30,11 @@ import java.util.Set;
 import java.util.function.BooleanSupplier;
 
 /** What tests of the whole upload share: a broker and a store in memory, and the upload between them. */
+@Execution(ExecutionMode.CONCURRENT)
 abstract class UploadTest {
     static final Duration PATIENCE = Duration.ofSeconds(30);
 
+    final Random random = Seed.random();
     final FakeBroker broker = new FakeBroker();
     final FakeStorage storage = new FakeStorage();
     final Map<String, String> config = new HashMap<>(Map.of("walbridge.upload.topics", "t.*"));
@@ -48,8 +53,17 @@ abstract class UploadTest {
     @AfterEach
     void stop() throws InterruptedException {
         if (manager != null) {
-            manager.close(Duration.ZERO, Duration.ofSeconds(2));
+            manager.close(Duration.ZERO, PATIENCE);
         }
+    }
+
+    void restart() throws InterruptedException {
+        stop();
+        start();
+    }
+
+    void awaitUploaded(FakePartition partition) {
+        await(() -> manager.walEnd("t", partition.id().partition()) == partition.end());
     }
 
     List<FakePartition> lead(int count) {
