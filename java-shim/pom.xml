@@ -152,9 +152,10 @@
           <version>3.6.2</version>
         </plugin>
         <plugin>
-          <groupId>org.xolstice.maven.plugins</groupId>
+          <groupId>io.github.ascopes</groupId>
           <artifactId>protobuf-maven-plugin</artifactId>
-          <version>0.6.1</version>
+          <!-- Later versions require Maven 3.9; Debian 12 has 3.8. -->
+          <version>3.10.3</version>
         </plugin>
       </plugins>
     </pluginManagement>

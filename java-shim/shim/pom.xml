@@ -14,7 +14,6 @@
   <name>Walbridge shim: RemoteWalStorageManager over gRPC</name>
 
   <properties>
-    <protoc.platform>${os.detected.classifier}</protoc.platform>
     <kafka.newest.phase>none</kafka.newest.phase>
   </properties>
 
@@ -64,39 +63,34 @@
   </dependencies>
 
   <build>
-    <extensions>
-      <!-- Sets os.detected.classifier, which names protoc's binary. -->
-      <extension>
-        <groupId>kr.motd.maven</groupId>
-        <artifactId>os-maven-plugin</artifactId>
-        <version>1.7.1</version>
-      </extension>
-    </extensions>
     <plugins>
       <plugin>
-        <groupId>org.xolstice.maven.plugins</groupId>
+        <groupId>io.github.ascopes</groupId>
         <artifactId>protobuf-maven-plugin</artifactId>
         <configuration>
-          <protoSourceRoot>${project.basedir}/../../proto</protoSourceRoot>
-          <includes>
-            <include>walbridge/**/*.proto</include>
-          </includes>
+          <protocVersion>${protobuf.version}</protocVersion>
+          <sourceDirectories>
+            <sourceDirectory>${project.basedir}/../../proto</sourceDirectory>
+          </sourceDirectories>
           <excludes>
-            <!-- What daemons say to each other. -->
+            <!-- The daemon-to-daemon protocol. -->
             <exclude>walbridge/relay/**</exclude>
           </excludes>
-          <!-- Nobody imports our messages from the jar. -->
-          <attachProtoSources>false</attachProtoSources>
-          <checkStaleness>true</checkStaleness>
-          <protocArtifact>com.google.protobuf:protoc:${protobuf.version}:exe:${protoc.platform}</protocArtifact>
-          <pluginId>grpc-java</pluginId>
-          <pluginArtifact>io.grpc:protoc-gen-grpc-java:${grpc.generator.version}:exe:${protoc.platform}</pluginArtifact>
+          <binaryMavenPlugins>
+            <binaryMavenPlugin>
+              <groupId>io.grpc</groupId>
+              <artifactId>protoc-gen-grpc-java</artifactId>
+              <version>${grpc.generator.version}</version>
+            </binaryMavenPlugin>
+          </binaryMavenPlugins>
+          <!-- Otherwise the classes of renamed messages stay behind and break the build. -->
+          <cleanOutputDirectories>true</cleanOutputDirectories>
+          <incrementalCompilation>false</incrementalCompilation>
         </configuration>
         <executions>
           <execution>
             <goals>
-              <goal>compile</goal>
-              <goal>compile-custom</goal>
+              <goal>generate</goal>
             </goals>
           </execution>
         </executions>
