@@ -2,6 +2,9 @@
 package io.walbridge.agent;
 
 import io.walbridge.agent.worker.Backoff;
+import org.apache.kafka.common.config.ConfigDef;
+import org.apache.kafka.common.config.ConfigDef.Importance;
+import org.apache.kafka.common.config.ConfigDef.Type;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -18,8 +21,10 @@ import java.util.concurrent.TimeUnit;
  * the JVM is killed.
  */
 final class DaemonProcess implements AutoCloseable {
-    /** The daemon's program and its arguments, separated by spaces. */
     static final String COMMAND = "walbridge.daemon.command";
+    static final ConfigDef DEFINITION = new ConfigDef().define(COMMAND, Type.STRING, "", Importance.LOW,
+            "If set, the agent runs this command as a child process and restarts it when it exits. Arguments are "
+                    + "split at whitespace, without quoting.");
 
     private static final Duration LONGEST_PAUSE = Duration.ofSeconds(30);
     /** A container ends with the broker, so the broker waits until the daemon has deleted its unused objects. */

@@ -29,7 +29,7 @@ public final class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
     /** What a chunk's message has besides the chunk, generously. */
     private static final int CHUNK_OVERHEAD = 1024;
 
-    private static final ConfigDef CONFIG = new ConfigDef()
+    public static final ConfigDef DEFINITION = new ConfigDef()
             .define(TARGET, Type.STRING, DEFAULT_TARGET,
                     ConfigDef.LambdaValidator.with(GrpcRemoteWalStorageManagerConfig::checkTarget,
                             () -> Target.FORMS),
@@ -53,11 +53,11 @@ public final class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
 
     /** @throws ConfigException if a key is unknown or missing, or if values are invalid or contradict each other */
     public GrpcRemoteWalStorageManagerConfig(Map<String, ?> originals) {
-        super(CONFIG, originals);
+        super(DEFINITION, originals);
         TreeSet<String> unknown = new TreeSet<>(originals.keySet());
-        unknown.removeAll(CONFIG.names());
+        unknown.removeAll(DEFINITION.names());
         if (!unknown.isEmpty()) {
-            throw new ConfigException("Unknown settings " + unknown + "; valid settings are " + new TreeSet<>(CONFIG.names()));
+            throw new ConfigException("Unknown settings " + unknown + "; valid settings are " + new TreeSet<>(DEFINITION.names()));
         }
         if (chunkBytes() > maxMessageBytes() - CHUNK_OVERHEAD) {
             throw new ConfigException(CHUNK_BYTES, chunkBytes(), "does not fit into " + MAX_MESSAGE_BYTES + " = "

@@ -26,7 +26,7 @@ import java.util.function.BooleanSupplier;
 public final class ZoneReplicaSelector implements ReplicaSelector {
     static final String SUBNETS = "walbridge.selector.subnets";
 
-    private static final ConfigDef DEFINITION = new ConfigDef().define(SUBNETS, Type.LIST, List.of(), Importance.HIGH,
+    public static final ConfigDef DEFINITION = new ConfigDef().define(SUBNETS, Type.LIST, List.of(), Importance.HIGH,
             "The racks of consumers that do not set client.rack: " + Subnets.FORM + ". The longest prefix wins.");
 
     /**

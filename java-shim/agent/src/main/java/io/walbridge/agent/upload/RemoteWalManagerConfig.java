@@ -14,7 +14,7 @@ import java.util.List;
 import java.util.Map;
 
 /** The agent's part of the broker's properties: the keys of KIP-1176, and a few that follow their naming. */
-final class RemoteWalManagerConfig extends AbstractConfig {
+public final class RemoteWalManagerConfig extends AbstractConfig {
     static final String ENABLE = "remote.log.wal.storage.system.enable";
     static final String CLASS_NAME = "remote.log.wal.storage.manager.class.name";
     static final String CLASS_PATH = "remote.log.wal.storage.manager.class.path";
@@ -30,7 +30,7 @@ final class RemoteWalManagerConfig extends AbstractConfig {
     static final String LINGER_MS = "walbridge.upload.linger.ms";
     static final String SHUTDOWN_TIMEOUT_MS = "walbridge.upload.shutdown.timeout.ms";
 
-    static final ConfigDef DEFINITION = new ConfigDef()
+    public static final ConfigDef DEFINITION = new ConfigDef()
             .define(ENABLE, Type.BOOLEAN, false, Importance.HIGH,
                     "Whether this broker uploads active log segments to the WAL.")
             .define(TOPICS, Type.LIST, List.of(), Importance.HIGH,
