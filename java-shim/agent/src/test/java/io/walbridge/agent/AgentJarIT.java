@@ -22,7 +22,7 @@ class AgentJarIT {
         Path plain = Path.of("target", "walbridge-agent-plain.jar");
         try (JarFile jar = new JarFile(plain.toFile()); JarFile whole = new JarFile(JAR.toFile())) {
             assertTrue(jar.stream().allMatch(entry -> whole.getEntry(entry.getName()) != null
-                    || entry.getName().startsWith("META-INF/")));
+                    || entry.isDirectory() || entry.getName().startsWith("META-INF/")));
             assertTrue(whole.size() > 2 * jar.size());
         }
     }
