@@ -159,6 +159,31 @@
         </plugin>
       </plugins>
     </pluginManagement>
+    <plugins>
+      <!-- Not bound to a phase: run spotless:check or spotless:apply. -->
+      <plugin>
+        <groupId>com.diffplug.spotless</groupId>
+        <artifactId>spotless-maven-plugin</artifactId>
+        <version>3.11.0</version>
+        <configuration>
+          <java>
+            <licenseHeader>
+              <content>// SPDX-License-Identifier: Apache-2.0</content>
+            </licenseHeader>
+            <removeUnusedImports/>
+            <forbidWildcardImports/>
+            <importOrder>
+              <order>\#,,java|javax</order>
+            </importOrder>
+            <indent>
+              <spaces>true</spaces>
+            </indent>
+            <trimTrailingWhitespace/>
+            <endWithNewline/>
+          </java>
+        </configuration>
+      </plugin>
+    </plugins>
   </build>
 
   <profiles>

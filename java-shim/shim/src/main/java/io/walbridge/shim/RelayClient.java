@@ -1,11 +1,12 @@
+// SPDX-License-Identifier: Apache-2.0
 package io.walbridge.shim;
 
 import com.google.protobuf.ByteString;
 import io.grpc.stub.StreamObserver;
 import io.walbridge.proto.v1.ConnectRequest;
+import io.walbridge.proto.v1.RelayServiceGrpc;
 import io.walbridge.proto.v1.SessionRequest;
 import io.walbridge.proto.v1.SessionResponse;
-import io.walbridge.proto.v1.RelayServiceGrpc;
 
 import java.nio.file.Files;
 import java.nio.file.Path;

@@ -1,3 +1,4 @@
+// SPDX-License-Identifier: Apache-2.0
 package io.walbridge.shim;
 
 import com.google.protobuf.ByteString;

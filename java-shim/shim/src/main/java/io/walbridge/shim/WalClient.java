@@ -1,3 +1,4 @@
+// SPDX-License-Identifier: Apache-2.0
 package io.walbridge.shim;
 
 import com.google.protobuf.ByteString;
@@ -8,7 +9,6 @@ import io.walbridge.proto.v1.CopyLogSegmentDataRequest;
 import io.walbridge.proto.v1.CopyLogSegmentDataResponse;
 import io.walbridge.proto.v1.EntryRange;
 import io.walbridge.proto.v1.FetchLogSegmentRequest;
-import io.walbridge.proto.v1.FetchLogSegmentResponse;
 import io.walbridge.proto.v1.GetStatusRequest;
 import io.walbridge.proto.v1.GetStatusResponse;
 import io.walbridge.proto.v1.ListCombinedSegmentsRequest;

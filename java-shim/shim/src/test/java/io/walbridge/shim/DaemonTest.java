@@ -1,3 +1,4 @@
+// SPDX-License-Identifier: Apache-2.0
 package io.walbridge.shim;
 
 import org.junit.jupiter.api.AfterEach;

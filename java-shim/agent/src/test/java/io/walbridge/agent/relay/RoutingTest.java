@@ -9,9 +9,9 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.agent.kafka.FetcherPool.FetcherThread;
 import io.walbridge.agent.worker.Backoff;
-import io.walbridge.proto.v1.SessionResponse;
 import io.walbridge.proto.v1.RelayedTopic;
 import io.walbridge.proto.v1.Routes;
+import io.walbridge.proto.v1.SessionResponse;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.config.ConfigException;
 import org.junit.jupiter.api.BeforeEach;
