@@ -30,7 +30,6 @@ export GOFLAGS += -trimpath -buildvcs=false
 RACE := env CGO_ENABLED=1
 
 KAFKAS  := $(sort $(patsubst $(HARNESS)/kafka/%/pom.xml,%,$(wildcard $(HARNESS)/kafka/*/pom.xml)))
-KAFKA   := $(lastword $(KAFKAS))
 MINUTES := 60
 SUITES  := relay upload recovery daemon compat packaging backends
 # RUN is a regular expression: do not expand a `$` in it.
