@@ -40,7 +40,7 @@ type Bucket interface {
 	// confirmed, even if err is not nil, so that a throttled caller makes progress.
 	Delete(ctx context.Context, names []string) (deleted []string, err error)
 
-	// Caps describes what the store can do. It never shrinks, but may grow when the store is opened.
+	// Caps returns the append limits. They never shrink, but may grow when a lazily opened bucket becomes available.
 	Caps() Caps
 
 	// Close releases the Bucket's resources. Close its Writers first.
@@ -63,8 +63,8 @@ type Writer interface {
 	// have read it. Appends beyond Caps.Appends or longer than Caps.MaxAppend fail without touching the store.
 	Append(ctx context.Context, p []byte, crc uint32) error
 
-	// Close releases the Writer and stores nothing; the object keeps what was appended. Call it once, also after an
-	// error. To discard the object, call Close, then Delete.
+	// Close releases the Writer without writing; appended data remains. Call it once, also after an error. To discard
+	// the object, call Close, then Delete.
 	Close(ctx context.Context) error
 }
 
@@ -74,17 +74,17 @@ type Object struct {
 	Name string
 	// Size is the object's length in bytes. It is a hint: some stores update it late.
 	Size int64
-	// Held is how much of the object a quorum of zones has, as far as they say. Only the quorum's listing sets it.
+	// DurableSize is the length, in bytes, that a quorum of buckets reports. Only a quorum listing sets it.
 	Held int64
 }
 
-// Caps describes what a store can do.
+// Caps holds a backend's append limits.
 type Caps struct {
 	// Appends is the number of Appends per object: 1 for a store that writes objects whole.
 	Appends int
 	// MaxAppend is the maximum length of one Append, in bytes.
 	MaxAppend int64
-	// Guessed means that the store is not open yet, and may do more.
+	// Provisional means that the bucket is not open yet, and its actual limits may be higher.
 	Guessed bool
 }
 

@@ -1,4 +1,4 @@
-// Package pool keeps items ready that are slow to make, such as objects opened in every zone.
+// Package pool pre-warms items that are slow to create, such as object writers.
 //
 // A [LoadingQueue] is a FIFO queue that fills itself. Its target depth follows from the rate of Gets and the duration
 // of a load (sizing.go), so that it does not run empty in a burst, and does not make items only to discard them.

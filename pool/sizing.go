@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// safety covers what a mean does not: slow loads, and Gets that come in bursts.
+// safety is the margin for slow loads and bursts of Gets.
 const (
 	safety = 2
 	// shortestWindow keeps a single Get from looking like thousands per second if a load takes microseconds.

@@ -7,16 +7,16 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/service"
 )
 
-// Account has the settings of a storage account that matter to a zone.
+// Account holds the storage account settings that affect latency and cost.
 type Account struct {
 	// Premium reports whether it is a premium block blob account. SKU is its kind of redundancy, such as Premium_ZRS.
 	Premium bool
 	SKU     string
-	// Keeps is how long deleted blobs are kept and charged for.
+	// SoftDeleteRetention is how long deleted blobs are retained and billed.
 	Keeps time.Duration
 }
 
-// Account asks for the account's settings. The daemon's permissions may not include that.
+// Account fetches the account's settings. It fails with ErrDenied if the daemon's role cannot read them.
 func (b *Bucket) Account(ctx context.Context) (a Account, err error) {
 	err = do(ctx, func(ctx context.Context) error {
 		info, err := b.service.GetAccountInfo(ctx, nil)

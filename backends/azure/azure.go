@@ -1,5 +1,5 @@
-// Package azure is a store in a container of an Azure Storage account. Use premium block blob accounts: others take tens of
-// milliseconds for each request.
+// Package azure stores objects in an Azure Storage container. Use a premium block blob account: other account types
+// need tens of milliseconds per request.
 //
 // Objects are append blobs. Create creates the blob, which a pool of writers does ahead of time. Append sends one block, on
 // the condition that the blob has the size that the Writer knows. So a blob never has a block twice, and of two writers at
@@ -25,8 +25,8 @@ import (
 
 const openTimeout = 10 * time.Second
 
-// Caps are the limits of an append blob. The service has taken blocks of 100 MB since its version 2022-11-02, and the SDK's
-// changelog says so; some of Microsoft's pages still say 4 MiB.
+// Caps are the limits of an append blob. Since API version 2022-11-02 a block may have 100 MB (source: the azblob
+// changelog; some Microsoft pages still list 4 MiB).
 var Caps = backends.Caps{Appends: 50_000, MaxAppend: 100_000_000}
 
 // Options configure a Bucket. Account and Container are required.
@@ -50,8 +50,8 @@ type Bucket struct {
 	tokens  *tokens // nil with an account key
 }
 
-// Open checks that the container is reachable with the credentials. Until Close it keeps a valid token at hand. It gives up
-// when ctx ends, and after 10 seconds at the latest.
+// Open checks that the container is reachable with the credentials, and refreshes the access token in the background
+// until Close. It fails when ctx is done, or after 10 seconds.
 func Open(ctx context.Context, o Options) (*Bucket, error) {
 	ctx, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()

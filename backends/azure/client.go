@@ -14,12 +14,12 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/service"
 )
 
-// keyVariable has the account's key, as for Azure's own tools.
+// keyVariable is the environment variable for the account key, as in the Azure CLI.
 const keyVariable = "AZURE_STORAGE_KEY"
 
 const (
-	// maxConnections limits a container's connections, and idleConnections those kept idle: enough for the writes of a
-	// lane, a burst of reads and their hedges. Go's default is two.
+	// The connection limits allow for concurrent writes plus a burst of hedged reads. Go's default is two idle
+	// connections.
 	maxConnections  = 1024
 	idleConnections = 256
 	idleTimeout     = time.Minute
@@ -47,7 +47,7 @@ func newHTTPClient() *http.Client {
 	return &http.Client{Transport: t}
 }
 
-// connect finds the credentials and logs whose they are.
+// connect resolves the credentials and logs their identity.
 func (b *Bucket) connect(ctx context.Context) error {
 	o := b.options
 	options := &service.ClientOptions{

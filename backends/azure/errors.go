@@ -34,14 +34,14 @@ func retryClass(err error) retry.Class {
 	if s := status(err); s != 0 {
 		return statuses[s] // retry.Permanent if the status is not in the map
 	}
-	// The SDK and its credentials mark what is hopeless.
+	// The SDK and its credential types mark non-retriable errors.
 	if _, hopeless := errors.AsType[interface {
 		error
 		NonRetriable()
 	}](err); hopeless || errors.Is(err, backends.ErrRange) {
 		return retry.Permanent
 	}
-	return retry.Transient // The response is missing, or not whole.
+	return retry.Transient // The response is missing or truncated.
 }
 
 // errNoContainer is not ErrNotFound, which is about objects.
@@ -85,7 +85,7 @@ func classify(err error) error {
 	return fmt.Errorf("%w: %w", sentinel, err)
 }
 
-// refusal is the SDK's error in one line: its own text has the whole response.
+// responseError formats the SDK's error on one line; the original includes the entire response.
 type refusal struct{ *azcore.ResponseError }
 
 func (r refusal) Error() string {

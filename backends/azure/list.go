@@ -63,8 +63,8 @@ func (b *Bucket) Dirs(ctx context.Context, dir string) (dirs []string, err error
 	return dirs, nil
 }
 
-// pages yields every page, or ends at the first error. A pager that has failed cannot go on, so each attempt has its own, which
-// starts at the marker that next has found in the page before.
+// pages yields every page and stops at the first error. A failed pager cannot be resumed, so each attempt creates a new
+// one at the marker that next extracted from the previous page.
 func pages[T any](
 	ctx context.Context, from func(marker *string) *runtime.Pager[T], next func(T) *string,
 ) iter.Seq2[T, error] {

@@ -24,8 +24,8 @@ const (
 // forStorage requests a token for any storage account.
 var forStorage = policy.TokenRequestOptions{Scopes: []string{"https://storage.azure.com/.default"}}
 
-// tokens keeps a valid token at hand. Otherwise the SDK would fetch one within a request, whose deadline may be too short for
-// that, time after time.
+// tokenRefresher refreshes the access token in the background. Otherwise the SDK would refresh it during a request,
+// whose deadline may always be too short.
 type tokens struct {
 	source azcore.TokenCredential
 	last   atomic.Pointer[azcore.AccessToken]
@@ -80,7 +80,7 @@ func (t *tokens) fetch(ctx context.Context, o policy.TokenRequestOptions) (azcor
 
 // GetToken implements azcore.TokenCredential.
 func (t *tokens) GetToken(ctx context.Context, o policy.TokenRequestOptions) (azcore.AccessToken, error) {
-	// With claims, the service has refused the last one.
+	// A claims challenge means that the service rejected the cached token.
 	if last := t.last.Load(); o.Claims == "" && time.Now().Before(last.ExpiresOn) {
 		return *last, nil
 	}
@@ -92,7 +92,7 @@ func (t *tokens) close() {
 	t.background.Wait()
 }
 
-// owner returns whose token it is, for the log.
+// owner returns the token's principal, for logging.
 func (t *tokens) owner() string {
 	var claims struct {
 		Resource    string `json:"xms_mirid"` // a managed identity

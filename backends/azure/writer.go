@@ -13,7 +13,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
-// crcTable is that of the CRC-64 of the service, CRC-64/NVME. It has no CRC-32C, and MD5 takes three times as long.
+// crcTable is for CRC-64/NVME. Azure does not support CRC-32C, and MD5 is three times slower.
 var crcTable = crc64.MakeTable(0x9a6c9329ac4bc9b5)
 
 // writer appends to one blob. It holds nothing open.
@@ -26,7 +26,7 @@ type writer struct {
 	dead   bool
 }
 
-// Create implements backends.Bucket. It makes one attempt: a second one could find the first one's blob and take it for
+// Create implements backends.Bucket. It is not retried, because a retry could mistake the first attempt's blob for
 // another writer's. If the response is lost, an empty blob remains.
 func (b *Bucket) Create(ctx context.Context, name string) (backends.Writer, error) {
 	w := &writer{bucket: b, name: name}
@@ -70,8 +70,8 @@ func (w *writer) append(ctx context.Context, p []byte, crc uint32) error {
 		TransactionalValidation:        blob.TransferValidationTypeCRC64(crc64.Checksum(p, crcTable)),
 		AppendPositionAccessConditions: &appendblob.AppendPositionAccessConditions{AppendPosition: &w.size},
 	}
-	// If an attempt was executed and its response lost, the next one finds another position. That does not say whose bytes are
-	// there, so the Append fails.
+	// After a lost response, the retry fails the append-position precondition. The existing bytes could be another
+	// writer's, so the Append fails.
 	return do(ctx, func(ctx context.Context) error {
 		_, err := w.blob.AppendBlock(ctx, streaming.NopCloser(bytes.NewReader(p)), options)
 		return err

@@ -67,7 +67,7 @@ type Bucket struct {
 // objects on another disk. If the directory is later replaced by another one on the same file system, the Bucket uses
 // that one, and the objects of the old one are gone.
 func Open(ctx context.Context, dir string) (*Bucket, error) {
-	// One call at a time: a file system that hangs keeps each of them, with its thread.
+	// Allow one call per path, because each call into a hung file system blocks a thread.
 	alone, _ := opening.LoadOrStore(dir, make(slots, 1))
 	p, err := detach(ctx, alone.(slots), func() (*place, error) { return openPlace(dir) }, func(p *place) { _ = p.close() })
 	if err != nil {
@@ -82,7 +82,7 @@ func Open(ctx context.Context, dir string) (*Bucket, error) {
 	}, nil
 }
 
-// opening has the slots of each path that was opened.
+// opening holds one semaphore per opened path.
 var opening sync.Map
 
 // Create implements backends.Bucket. When it returns, the object exists durably and is empty.

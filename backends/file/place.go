@@ -10,11 +10,11 @@ import (
 
 // errElsewhere means that another file system is mounted at the bucket's path, or none: then this is the disk below the
 // mount point, and the zone's objects must not go there.
-var errElsewhere = errors.New("another file system than the one it was opened in: mount the original again, or restart the " +
-	"daemon if this one is right")
+var errElsewhere = errors.New("a different file system than at startup: remount the original, or restart the " +
+"daemon if the change is intended")
 
-// place is the directory at a path. If the directory is replaced by another one on the same file system, for example
-// with rm -r and mkdir, place follows; it does not follow to another file system.
+// rootDir tracks the directory at a path. It follows a replacement on the same file system (rm -r, then mkdir), but not
+// a change of file system.
 type place struct {
 	path string
 

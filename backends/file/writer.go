@@ -47,7 +47,7 @@ func (w *writer) store(p []byte, off int64) error {
 	if err := w.bucket.datasync(w.file); err != nil {
 		return err
 	}
-	// The file or its directory was deleted: do not report bytes as stored that nobody can read.
+	// The file or its directory was deleted: do not acknowledge unreadable data.
 	root, err := w.bucket.place.here()
 	if err != nil {
 		return err

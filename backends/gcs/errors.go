@@ -18,8 +18,8 @@ func (b *Bucket) fail(ctx context.Context, op, name string, err error) error {
 
 // known adds the sentinel of package backends to err, if there is one.
 //
-// There is none for an object that another writer took over. The service's error for that is undocumented, and it uses
-// ABORTED for much else. Callers then use another object, which is always right.
+// A takeover by another writer has no sentinel: its error is undocumented, and ABORTED has many other causes. Callers
+// continue with a new object, which is always safe.
 func known(ctx context.Context, err error) error {
 	if ctxErr := ctx.Err(); ctxErr != nil {
 		// The SDK's error is from its own context.

@@ -43,7 +43,7 @@ func (b *Bucket) readAt(ctx context.Context, name string, p []byte, off int64) e
 		return err
 	}
 	defer r.Close()
-	// The metadata may say a wrong size; only reading shows whether p is available.
+	// The size in the metadata may be stale, so only the read itself proves that the range exists.
 	n, err := io.ReadFull(r, p)
 	switch {
 	case n > 0 && errors.Is(err, io.ErrUnexpectedEOF):

@@ -10,9 +10,9 @@ import (
 
 // Rules are the bucket's settings that delete or keep objects.
 type Rules struct {
-	// Deletes are the ages at which lifecycle rules delete our objects.
+	// Expirations are the ages at which lifecycle rules delete objects under the prefix.
 	Deletes []time.Duration
-	// Keeps is how long deleted objects are kept and charged for; with Versions they are kept forever.
+	// SoftDeleteRetention is how long deleted objects are retained and billed. With Versions, that is forever.
 	Keeps    time.Duration
 	Versions bool
 }

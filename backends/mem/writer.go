@@ -48,7 +48,7 @@ func (w *writer) append(ctx context.Context, p []byte, crc uint32) error {
 		}
 		w.object = o
 	}
-	// Deleted since: do not report bytes as stored that nobody can read.
+	// The object was deleted: do not acknowledge unreadable data.
 	if w.bucket.objects[w.name] != w.object {
 		return backends.ErrNotFound
 	}

@@ -17,7 +17,7 @@ type breaker struct {
 	from     time.Time // start of the interval: when the zone went down or, if later, was last tried
 }
 
-// breakerRule configures when a zone goes down, and how long it is left alone.
+// breakerRule configures the failure threshold and the cooldown.
 type breakerRule struct {
 	failures int
 	interval time.Duration
@@ -43,7 +43,7 @@ func (b breaker) failed(now time.Time, rule breakerRule) breaker {
 	return b
 }
 
-// leaveAloneFrom returns b with its interval starting at t, if the zone is down.
+// restartCooldown returns b with its cooldown starting at t, if the breaker is open.
 func (b breaker) leaveAloneFrom(t time.Time) breaker {
 	b.from = t
 	return b

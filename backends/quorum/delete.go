@@ -8,13 +8,12 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
-// Delete implements backends.Bucket. It deletes in every zone, and confirms only what every zone confirms: a copy that
-// remains in one zone would be listed and read again. So nothing is confirmed while a zone does not answer. What other
-// zones have deleted stays deleted, and the caller retries later. A zone that is down is asked at most once per
-// ProbeInterval.
+// Delete implements backends.Bucket. It confirms a name only if every zone has deleted it, because a remaining replica
+// would be listed and read again. While a zone is unreachable no name is confirmed, and the caller must retry later. A
+// zone that is down is tried at most once per ProbeInterval.
 //
-// In each zone, Delete waits until a closed Writer of the name has finished, so that Close followed by Delete leaves
-// nothing.
+// In each zone, Delete first waits for a closed Writer of that name to finish, so that Close followed by Delete leaves
+// no replica behind.
 func (b *Bucket) Delete(ctx context.Context, names []string) ([]string, error) {
 	for _, name := range names {
 		if err := backends.CheckName(name); err != nil {

@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// failure is the error of an operation that failed in too many zones. Its text has every zone's error. errors.Is
-// matches only what holds for the quorum: if one zone lacks the object, it is not ErrNotFound, and one zone's timeout
-// is not the end of the caller's ctx.
+// failure is the error of an operation that failed in too many zones. Its text includes every zone's error, but
+// errors.Is matches only quorum-level outcomes: an object missing from one zone is not ErrNotFound, and one zone's
+// timeout is not the caller's deadline.
 type failure struct {
 	what  string  // "append x"
 	is    []error // errors that hold for the quorum

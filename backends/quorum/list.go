@@ -20,9 +20,9 @@ const maxListed = 1 << 22
 // any zone reports. It holds all names below dir in memory before it yields the first, at most 4 million: list by hour,
 // not by year.
 //
-// Every acknowledged object is listed if N-W+1 zones complete their listings; with fewer, the listing fails. After
-// that, the other zones get 2 s to finish, or ZoneTimeout with Options.AwaitAll, and those that are away get no time.
-// Zones that fail are then ignored.
+// Every acknowledged object is listed if N-W+1 zones complete their listings; with fewer, List fails. The remaining
+// zones then get 2 s to finish (ZoneTimeout with Options.AwaitAll), unless they are known to be unreachable. Their
+// failures are ignored.
 func (b *Bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object, error] {
 	return func(yield func(backends.Object, error) bool) {
 		if err := backends.CheckDir(dir); err != nil {
@@ -76,7 +76,7 @@ func (b *Bucket) Dirs(ctx context.Context, dir string) ([]string, error) {
 	return slices.Sorted(maps.Keys(dirs)), nil
 }
 
-// listTimeout is how long a listing waits for zones without which it is complete.
+// listTimeout is how long a listing waits for stragglers once enough zones have responded.
 func (b *Bucket) listTimeout() time.Duration {
 	if b.opts.AwaitAll {
 		return b.opts.ZoneTimeout
@@ -138,7 +138,7 @@ type union struct {
 	full  bool
 }
 
-// add adds a zone's listing until that ends, or until nothing more is needed.
+// add merges a zone's listing until it ends or the result has been taken.
 func (u *union) add(objects iter.Seq2[backends.Object, error]) error {
 	for o, err := range objects {
 		if err != nil {
@@ -167,8 +167,7 @@ func (u *union) put(o backends.Object) bool {
 	return true
 }
 
-// take returns the merged listing, and whether it is complete. A zone that ignores its ctx and continues adds nothing
-// after this.
+// take returns the merged listing and whether it is complete. Later results from stragglers are discarded.
 func (u *union) take() (map[string][]int64, bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

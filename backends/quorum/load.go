@@ -1,6 +1,6 @@
 package quorum
 
-// load counts what a zone is doing. It is a value.
+// load counts a zone's operations in progress. It is an immutable value.
 type load struct {
 	ops       int   // operations in progress
 	late      int   // those whose callers have returned
@@ -17,7 +17,7 @@ type loadLimit struct {
 // admits reports whether the zone may start another operation.
 func (l load) admits(limit loadLimit) bool { return l.ops < limit.ops }
 
-// holds reports whether the zone may hold n more bytes for late operations.
+// holds reports whether the zone may hold n more bytes for stragglers.
 func (l load) holds(n int64, limit loadLimit) bool { return l.lateBytes+n <= limit.lateBytes }
 
 // begin returns l with one more operation.
@@ -39,7 +39,7 @@ func (l load) stick() load {
 	return l
 }
 
-// end returns l after an operation with n bytes has ended, given whether it was late and stuck.
+// end returns l after an operation with n bytes has ended, given whether it was a straggler and stuck.
 func (l load) end(n int64, late, stuck bool) load {
 	l.ops--
 	if late {

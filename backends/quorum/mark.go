@@ -9,9 +9,9 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
-// Mark makes sure that a quorum of zones has an object of that name, whoever wrote it: unlike Create, several callers may make
-// the same mark, and go on with one that was interrupted. p, which must not be empty, is for people: zones may have another
-// caller's.
+// Mark ensures that a marker object exists in a quorum of zones. Unlike Create it is idempotent: concurrent callers may
+// write the same marker, or complete an interrupted one. p must not be empty. It is informational only, because a zone
+// may hold another caller's content.
 func (b *Bucket) Mark(ctx context.Context, name string, p []byte) error {
 	what := "mark " + name
 	if err := b.check(ctx, name); err != nil {
@@ -35,14 +35,14 @@ func (b *Bucket) Mark(ctx context.Context, name string, p []byte) error {
 	return nil
 }
 
-// Marked reports whether a zone has a mark. If not, no quorum of zones had it when Marked was called. It asks all zones at
-// once, so it takes as long as one read.
+// Marked reports whether any zone has the marker. False guarantees that no quorum had it when Marked was called. It
+// reads from all zones concurrently.
 func (b *Bucket) Marked(ctx context.Context, name string) (bool, error) {
 	what := "look for " + name
 	if err := b.check(ctx, name); err != nil {
 		return false, fmt.Errorf("quorum: %s: %w", what, err)
 	}
-	enough := len(b.zones) - b.opts.Quorum + 1 // Any so many have one in common with each quorum.
+	enough := len(b.zones) - b.opts.Quorum + 1 // Any set of this size intersects every quorum.
 	zones := slices.DeleteFunc(slices.Clone(b.zones), (*zone).broken)
 	if len(zones) < enough {
 		zones = b.zones
@@ -68,7 +68,7 @@ func (b *Bucket) Marked(ctx context.Context, name string) (bool, error) {
 	return false, nil
 }
 
-// poll is the same operation in several zones at once.
+// poll is one operation running concurrently in several zones.
 type poll struct {
 	what    string
 	ops     []*op
@@ -76,13 +76,13 @@ type poll struct {
 	errs    []error
 }
 
-// reply is the answer of the i-th zone asked.
+// reply is the result from the i-th polled zone.
 type reply struct {
 	i   int
 	err error
 }
 
-// ask begins an operation in the zones. Like every operation it goes on if the caller does not wait for it.
+// ask starts an operation in the zones. It continues even if the caller stops waiting.
 func (b *Bucket) ask(ctx context.Context, kind opKind, what string, zones []*zone,
 	f func(context.Context, backends.Bucket) error,
 ) *poll {
@@ -104,7 +104,7 @@ func (b *Bucket) ask(ctx context.Context, kind opKind, what string, zones []*zon
 	return p
 }
 
-// next returns a zone's answer, or one without a meaning if ctx has ended.
+// next returns the next zone's result. The result is undefined if ctx is done.
 func (p *poll) next(ctx context.Context) (int, error) {
 	select {
 	case r := <-p.answers:

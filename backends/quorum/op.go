@@ -9,16 +9,16 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
-// opKind is what an op's result says about the health of its zone.
+// opKind determines how an op's result affects its zone's health.
 type opKind int
 
 const (
 	// opSweep is a listing or a deletion. It does not count, because stores throttle these separately.
 	opSweep opKind = iota
-	// opRead counts against the zone if it fails, unless the zone throttles. Its success proves the zone healthy if that is only read.
+	// opRead counts as a failure unless it was throttled. Its success closes the breaker only of a zone that is never
+	// written.
 	opRead
-	// opOpen is an opening or a close. It counts against the zone if it fails. Its success proves nothing, since some
-	// stores do not contact the service for it.
+	// opOpen is a Create or Close. Only its failure counts, because some backends do not contact the service for it.
 	opOpen
 	// opWrite is an append or a probe. It counts against the zone if it fails, and proves the zone healthy if it
 	// succeeds.
@@ -36,9 +36,8 @@ func (k opKind) blames(err error) bool {
 	return !isAnswer(err)
 }
 
-// op is one call into a zone's store, made between begin and end. The caller gets exactly one report: from end or, if
-// the store does not answer in time, before it. So nobody waits forever for a store that ignores its ctx, except the
-// goroutine that called it, which is counted.
+// op is one backend call, made between begin and end. The caller gets exactly one report: from end, or earlier from the
+// watchdog. A backend that ignores its ctx therefore blocks only the calling goroutine, which counts as stuck.
 type op struct {
 	zone    *zone
 	kind    opKind
@@ -121,8 +120,8 @@ func (o *op) end(err error) {
 	}
 }
 
-// leave marks the op as late: its caller has returned. The op continues unless the zone would then hold more than
-// MaxLateBytes; in that case leave cancels it and returns false. It does nothing if the op has ended.
+// leave marks the op as a straggler: its caller has returned. If the zone would then exceed MaxLateBytes, leave cancels
+// the op and returns false. It is a no-op after end.
 func (o *op) leave() bool {
 	o.zone.mu.Lock()
 	defer o.zone.mu.Unlock()

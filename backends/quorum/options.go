@@ -25,13 +25,13 @@ type Options struct {
 	ReadTimeout time.Duration
 	// SweepTimeout limits a Delete, and the listing of one zone. Default 30 s.
 	SweepTimeout time.Duration
-	// AwaitAll has listings wait up to ZoneTimeout for every zone that is not down, for callers that delete or repair what zones
-	// have.
+	// AwaitAll makes listings wait up to ZoneTimeout for every zone that is not down. GC and repair need it.
 	AwaitAll bool
-	// ReadOnly means that nothing is written. Then Quorum may be 1: every zone has to answer before something counts as missing.
+	// ReadOnly declares that the caller never writes. Quorum may then be 1, so that an object counts as missing only if
+	// every zone reports it missing.
 	ReadOnly bool
-	// Grace is how long after its timeout an operation may take to return. One that takes longer is stuck: it counts as
-	// failed, and its goroutine is left alone. Default 250 ms.
+	// Grace is how long after its timeout an operation may take to return. After that it is stuck: it counts as failed,
+	// and its goroutine is abandoned. Default 250 ms.
 	Grace time.Duration
 	// HedgeDelay is how long a read waits for a zone before it asks the next one, too. Default 20 ms; negative: until
 	// the zone has failed.
@@ -50,7 +50,7 @@ type Options struct {
 
 	// BreakerFailures is the number of consecutive failures after which a zone is down. Default 5.
 	BreakerFailures int
-	// ProbeInterval is how long a zone that is down is left alone between two tries. Default 1 s.
+	// ProbeInterval is the cooldown between attempts on a zone that is down. Default 1 s.
 	ProbeInterval time.Duration
 	// IdleInterval is how long a zone may be idle before it is checked with one small read. Default 15 s.
 	IdleInterval time.Duration
@@ -63,7 +63,7 @@ type Options struct {
 	Registerer prometheus.Registerer
 }
 
-// Relaxed has whole objects read and written, for which nobody waits.
+// Relaxed configures long timeouts for background jobs that read and write whole objects.
 var Relaxed = Options{
 	AwaitAll: true, ZoneTimeout: time.Minute, ReadTimeout: time.Minute, SweepTimeout: 5 * time.Minute, HedgeDelay: 5 * time.Second,
 }

@@ -69,11 +69,11 @@ func (z *zone) nextProbe() (time.Duration, probeKind) {
 // prober probes a zone.
 type prober struct {
 	*zone
-	// left are objects that may be there: their probes were interrupted, or could not delete them.
+	// leftovers are objects of probes that were interrupted or failed to delete them.
 	left []string
 }
 
-// mostLeft bounds how many are tried again.
+// mostLeft limits the number of leftovers whose deletion is retried.
 const mostLeft = 100
 
 // probe probes the zone and records the result.
@@ -111,8 +111,8 @@ func (z *zone) leaveAloneFrom(t time.Time) {
 	z.breaker = z.breaker.leaveAloneFrom(t)
 }
 
-// writeAndDelete writes a small object and deletes it, with all that is left. Less would not do: a zone that can list may be full or
-// read-only, and some stores create an object only with its first bytes. A zone that deletes nothing can still take writes.
+// writeAndDelete writes a small object, then deletes it and any leftovers. Only a write proves health: a bucket that
+// can be listed may be full or read-only. A failed delete does not fail the probe.
 func writeAndDelete(ctx context.Context, bucket backends.Bucket, name string, left []string, deleted chan<- struct{}) error {
 	if err := backends.Write(ctx, bucket, name, []byte("probe")); err != nil {
 		return err

@@ -29,7 +29,7 @@ type Bucket struct {
 type Status struct {
 	// Quorum is how many zones must hold a frame.
 	Quorum int
-	// UnderReplicated is the number of acknowledged frames that some zones lack, since New.
+	// UnderReplicated counts acknowledged frames that are missing from at least one zone, since New.
 	UnderReplicated uint64
 	Zones           []ZoneStatus
 }
@@ -119,7 +119,7 @@ func (b *Bucket) checkOpen(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// Caps implements backends.Bucket: what every zone supports. It may grow when a zone is opened late.
+// Caps implements backends.Bucket. It returns the minimum over all zones, which may grow when a zone is opened late.
 func (b *Bucket) Caps() backends.Caps {
 	all := backends.Caps{Appends: math.MaxInt, MaxAppend: math.MaxInt64}
 	for _, z := range b.zones {

@@ -10,14 +10,13 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
-// ReadAt implements backends.Bucket. It asks the local zone first, then the next one if that fails or is slow, and
-// zones that are away last. One zone that has the bytes is enough. If none has them:
+// ReadAt implements backends.Bucket. It reads from the local zone first, hedges to the next if that fails or is slow,
+// and tries unreachable zones last. One replica is sufficient. Errors:
 //
-//   - ErrNotFound or ErrRange mean that the bytes were never acknowledged, or are deleted: no zone that answered has them,
-//     and at least N-W+1 answered, so no quorum can have them. The remaining zones are asked, too, since one of them may
-//     have what a replaced zone has lost. They get HedgeDelay; zones that are down are asked once in a ProbeInterval.
-//   - ErrChecksum means that all zones answered, and that every copy is corrupt.
-//   - With any other error, the bytes may be in a zone that did not answer.
+//   - ErrNotFound or ErrRange: the range was never acknowledged, or was deleted. At least N-W+1 zones reported it
+//     missing, so no quorum has it. The other zones are still tried for HedgeDelay, in case a bucket was replaced.
+//   - ErrChecksum: all zones responded, and every replica is corrupt.
+//   - Any other error: the range may exist in a zone that did not respond.
 func (b *Bucket) ReadAt(ctx context.Context, name string, p []byte, off int64) error {
 	got, err := b.ReadValid(ctx, name, len(p), off, nil)
 	copy(p, got)
@@ -139,13 +138,13 @@ func (r *read) failure() error {
 	return readFailure(r.what, r.errs, len(r.bucket.zones), r.bucket.opts.Quorum)
 }
 
-// claim returns what the answers prove so far, see readClaim.
+// claim returns the outcome that the responses so far prove; see readClaim.
 func (r *read) claim() error { return readClaim(r.errs, len(r.bucket.zones), r.bucket.opts.Quorum) }
 
-// slowest is how many bytes per second a zone that is well gives at least. Timeouts are for the first byte.
+// slowest is the minimum throughput of a healthy bucket, in bytes per second. Timeouts apply to the first byte.
 const slowest = 32 << 20
 
-// within returns the time for all bytes, if the first one may take d.
+// within adds the transfer time to the time to first byte d.
 func (r *read) within(d time.Duration) time.Duration {
 	return d + (time.Duration(r.n) * time.Second / slowest).Truncate(time.Millisecond)
 }
@@ -204,8 +203,8 @@ func readFailure(what string, errs []error, zones, quorum int) error {
 	return f
 }
 
-// readClaim returns what is certain, whatever the remaining zones answer: that no quorum has the bytes (ErrNotFound,
-// ErrRange), that every copy is corrupt (ErrChecksum), or nil.
+// readClaim returns the outcome that the remaining zones cannot change: no quorum has the range (ErrNotFound,
+// ErrRange), or every replica is corrupt (ErrChecksum). It returns nil while the outcome is open.
 func readClaim(errs []error, zones, quorum int) error {
 	missing, short, corrupt := count(errs, backends.ErrNotFound), count(errs, backends.ErrRange),
 		count(errs, backends.ErrChecksum)

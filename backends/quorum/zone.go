@@ -24,9 +24,9 @@ type zone struct {
 
 	mu      sync.Mutex
 	breaker breaker
-	// written says that the zone was written to. Of one that is only read, a read shows that it is back.
+	// written is true once the zone has been written to. Until then, a successful read closes the breaker.
 	written bool
-	// listings has the failures of listings, which say nothing of writes.
+	// listings is a separate breaker, because failed listings do not imply failing writes.
 	listings    breaker
 	heard       time.Time // when it last answered, failed, or was probed
 	load        load
@@ -75,7 +75,7 @@ func reasonOf(err error) string {
 	return reasonError
 }
 
-// answers are errors that a healthy zone may return: they are about an object, not about the zone.
+// objectErrors concern one object, and can come from a healthy zone.
 var answers = []error{
 	backends.ErrExists, backends.ErrNotFound, backends.ErrRange, backends.ErrChecksum, backends.ErrName,
 	backends.ErrClosed, backends.ErrTooLarge, backends.ErrTooMany,
@@ -109,7 +109,7 @@ func (z *zone) broken() bool {
 	return z.breaker.state(time.Now(), z.opts.breakerRule()) != closed
 }
 
-// try reports whether the zone may be asked for what others lack: if it is not down, or has been left alone for an interval.
+// try reports whether the zone may be contacted: it is up, or its cooldown has elapsed.
 func (z *zone) try() bool {
 	z.mu.Lock()
 	defer z.mu.Unlock()
@@ -121,10 +121,10 @@ func (z *zone) try() bool {
 	return state != open
 }
 
-// listingRule has others wait for a zone only once in a while, after some of its listings have failed or taken too long.
+// listingRule limits how often listings wait for a zone whose previous listings failed or timed out.
 var listingRule = breakerRule{failures: 3, interval: 10 * time.Second}
 
-// away reports whether the zone is down, or has missed the last listings. A command that only reads finds out by these.
+// away reports whether the zone is down or failed its recent listings, the only signal for read-only commands.
 func (z *zone) away() bool {
 	z.mu.Lock()
 	defer z.mu.Unlock()
@@ -160,7 +160,7 @@ func (z *zone) failed(err error) {
 	}
 }
 
-// succeeded records that the zone is well. The caller holds mu.
+// succeeded records a success and closes the breaker. The caller holds mu.
 func (z *zone) succeeded() {
 	if z.breaker.state(time.Now(), z.opts.breakerRule()) != closed {
 		z.opts.Logger.Info("zone is back", "zone", z.name, "down", time.Since(z.downSince).Round(time.Millisecond))

@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// maxConnections limits a bucket's connections, and idleConnections those kept idle: enough for the writes of a
-	// lane, a burst of reads and their hedges. Go's default is two.
+	// The connection limits allow for concurrent writes plus a burst of hedged reads. Go's default is two idle
+	// connections.
 	maxConnections  = 1024
 	idleConnections = 256
 

@@ -20,7 +20,7 @@ const (
 	probeBytes = 256 << 10
 )
 
-// objects writes, reads, lists and deletes a few objects, and checks whether the store keeps its promises about them.
+// objects writes, reads, lists and deletes a few objects, and checks the storage semantics that Walbridge relies on.
 func (d *diagnosis) objects() bool {
 	dir := "doctor/" + ulid.MustNew(ulid.Now(), rand.Reader).String()
 	content := make([]byte, probeBytes)
@@ -95,8 +95,7 @@ func (d *diagnosis) measure(what, action string, names []string, do func(name st
 	return true
 }
 
-// promise checks that the store rejects what it must reject: an existing name, and bytes that were changed on the way.
-// Some S3-compatible servers ignore one or the other.
+// promise checks that the server enforces If-None-Match and CRC-32C. Some S3-compatible servers ignore them.
 func (d *diagnosis) promise(taken, wrong string, content []byte, crc uint32) bool {
 	if err := d.append(taken, content, crc); errors.Is(err, backends.ErrExists) {
 		d.add(backends.OK, "conditional writes", "a name that is taken is refused")

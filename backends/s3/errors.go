@@ -20,7 +20,7 @@ import (
 // errShort is returned for a body that is shorter than its Content-Length.
 var errShort = errors.New("the response was truncated")
 
-// codes are S3 error codes that say more than the status. Responses to HEAD have no body and so no code.
+// codes are the S3 error codes that are more specific than their status. HEAD responses have no body, so no code.
 var codes = map[string]retry.Class{
 	"RequestTimeout":       retry.Transient, // 400: the body arrived too slowly
 	"IncompleteBody":       retry.Transient, // 400

@@ -28,9 +28,9 @@ type grant struct {
 	lifetime time.Duration
 }
 
-// keeper keeps credentials fresh: those of the chain, or the session of a directory bucket. It fetches them once per
-// lifetime for all requests, ahead of time and on its own context. The SDK's cache waits until the old ones have almost
-// expired, and fetches on the context of one request; if that is canceled, all the others fail, too.
+// keeper refreshes the default chain's credentials, or a directory bucket's session, in the background at half of their
+// lifetime. The SDK's cache instead refreshes just before expiry on one request's context, and fails all waiting
+// requests if that one is canceled.
 type keeper struct {
 	what  string
 	fetch func(context.Context) (grant, error)

@@ -5,13 +5,13 @@
 // Create does nothing. S3 Express supports appends, but an append takes as long as a PUT, and other servers ignore its
 // header and overwrite the object. So there is one Append per object.
 //
-// Retries. An operation is retried, with the same name and bytes, until its ctx ends. The first attempt gets half of
-// the time, so that another one is possible if it hangs. The SDK's own retries are off. If the store says that the
-// object exists, a stamp in its metadata shows whether an earlier attempt created it and only its response was lost.
+// Retries. An operation is retried with the same name and content until ctx is done; the SDK's own retries are
+// disabled. If the object already exists, a stamp in its metadata identifies an earlier attempt whose response was
+// lost.
 //
-// Warming up. There is no writer to open ahead of time. Instead, a background task keeps ready what the first byte
-// would wait for: credentials and the session of a directory bucket, renewed at half of their lifetime, and
-// connections. Create waits for the credentials, so a pool of writers shows whether the zone is writable.
+// Pre-warming. S3 has no writer to open in advance. Instead, background tasks keep credentials, the directory bucket's
+// session and connections ready. Create waits for the credentials, so the writer pool shows whether the bucket is
+// writable.
 //
 // Other servers must support conditional writes and CRC-32C. Diagnose checks that.
 package s3
@@ -47,7 +47,8 @@ type Options struct {
 
 	// Region is the bucket's region. Default: that of the environment or the profile.
 	Region string
-	// Endpoint is the URL of a server other than Amazon's. Requests use path style: <endpoint>/<bucket>/<key>.
+	// Endpoint is the URL of an S3-compatible server. Requests use path style, <endpoint>/<bucket>/<key>, except that
+	// the SDK addresses a directory bucket as a subdomain if the endpoint is a host name.
 	Endpoint string
 	// Profile is the profile of the shared configuration files. Default: that of the environment.
 	Profile string
