@@ -107,6 +107,6 @@ var (
 	// ErrClosed is returned for an Append after Close or after a failed Append.
 	ErrClosed = errors.New("writer closed")
 	// ErrTooLarge and ErrTooMany are returned for an Append beyond Caps.
-	ErrTooLarge = errors.New("append larger than the store takes")
-	ErrTooMany  = errors.New("more appends than the store takes")
+	ErrTooLarge = errors.New("append exceeds the backend's size limit")
+	ErrTooMany  = errors.New("object has reached the backend's append limit")
 )

@@ -92,8 +92,8 @@ type LoadingQueue[T any] struct {
 }
 
 type item[T any] struct {
-	value T
-	born  time.Time
+	value   T
+	created time.Time
 }
 
 // waiter is one blocked Get. Its channel has room for one item, so that sending never blocks. It is closed with the
@@ -140,7 +140,7 @@ func (q *LoadingQueue[T]) take(ctx context.Context, now time.Time) (v T, w *wait
 	}
 	defer q.wake()
 	q.drain.add(now, q.latency.mean())
-	q.discardAged(now)
+	q.discardExpired(now)
 	if len(q.ready) == 0 {
 		w = &waiter[T]{items: make(chan T, 1)}
 		q.waiters = append(q.waiters, w)

@@ -5,9 +5,7 @@ import (
 	"errors"
 	"maps"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -16,6 +14,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/walbridge/walbridge/integration/harness/sim"
 	"github.com/walbridge/walbridge/pool"
 )
 
@@ -28,7 +27,7 @@ type source struct {
 	mu               sync.Mutex
 	started          []time.Time
 	running, highest int
-	born             map[int]time.Time
+	created          map[int]time.Time
 	discarded        map[int]int
 }
 
@@ -61,10 +60,10 @@ func (s *source) load(ctx context.Context) (int, error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.born == nil {
-		s.born = map[int]time.Time{}
+	if s.created == nil {
+		s.created = map[int]time.Time{}
 	}
-	s.born[n] = s.started[n]
+	s.created[n] = s.started[n]
 	return n, nil
 }
 
@@ -127,7 +126,7 @@ func TestSteadyDrainNeverWaits(t *testing.T) {
 	})
 }
 
-// Gets at random times, as from many lanes, and loads of very different durations.
+// Gets at random times, as from many writers, and loads of very different durations.
 func TestUnsteadyDrainRarelyWaits(t *testing.T) {
 	random := seeded(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -163,7 +162,7 @@ func TestUnsteadyDrainRarelyWaits(t *testing.T) {
 	})
 }
 
-func TestBurstThatComesAgainFindsTheQueuePrepared(t *testing.T) {
+func TestRepeatedBurstDoesNotWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &source{}
 		q, stop := run(t, pool.Options[int]{Load: s.load, LoadConcurrency: 64})
@@ -300,7 +299,7 @@ func TestEachWaiterHasALoad(t *testing.T) {
 	})
 }
 
-func TestItemIsTooOldAtTheVeryMoment(t *testing.T) {
+func TestItemExpiresAtMaxAge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &source{}
 		q, stop := run(t, pool.Options[int]{Load: s.load, Discard: s.discard, MaxItemAge: time.Minute})
@@ -312,7 +311,7 @@ func TestItemIsTooOldAtTheVeryMoment(t *testing.T) {
 				v := get(t, q)
 				s.mu.Lock()
 				defer s.mu.Unlock()
-				if age := time.Since(s.born[v]); age >= time.Minute {
+				if age := time.Since(s.created[v]); age >= time.Minute {
 					t.Errorf("got an item %v old", age)
 				}
 			})
@@ -321,7 +320,7 @@ func TestItemIsTooOldAtTheVeryMoment(t *testing.T) {
 	})
 }
 
-func TestItemThatIsOldWhenItComes(t *testing.T) {
+func TestItemExpiresDuringLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &source{latency: func(n int) time.Duration {
 			if n == 0 {
@@ -340,7 +339,7 @@ func TestItemThatIsOldWhenItComes(t *testing.T) {
 	})
 }
 
-// A third of the loads fails; the others must still keep up with the Gets.
+// A third of the loads fail; the others must still keep up with the Gets.
 func TestSomeLoadsFail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &source{fail: func(n int) error {
@@ -552,7 +551,7 @@ func anySchedule(t *testing.T, random *rand.Rand) {
 				if err == nil {
 					s.mu.Lock()
 					used[v]++
-					if age := time.Since(s.born[v]); age >= maxAge {
+					if age := time.Since(s.created[v]); age >= maxAge {
 						t.Errorf("got an item %v old, at most %v is allowed", age, maxAge)
 					}
 					s.mu.Unlock()
@@ -569,14 +568,14 @@ func anySchedule(t *testing.T, random *rand.Rand) {
 	if s.highest > opts.LoadConcurrency {
 		t.Errorf("%d loads at once, at most %d are allowed", s.highest, opts.LoadConcurrency)
 	}
-	for v := range s.born {
+	for v := range s.created {
 		if used[v]+s.discarded[v] != 1 {
 			t.Errorf("item %d handed out %d times and discarded %d times", v, used[v], s.discarded[v])
 		}
 	}
 	st := q.Stats()
 	want := pool.Stats{
-		Loaded: uint64(len(s.born)), HandedOut: uint64(len(used)),
+		Loaded: uint64(len(s.created)), HandedOut: uint64(len(used)),
 		DiscardedAged: st.DiscardedAged, DiscardedClosed: uint64(len(s.discarded)) - st.DiscardedAged,
 		LoadErrors: st.LoadErrors, LastError: st.LastError, LastErrorTime: st.LastErrorTime,
 	}
@@ -608,7 +607,7 @@ func TestMetrics(t *testing.T) {
 				got[name] = m.GetCounter().GetValue() + m.GetGauge().GetValue() + float64(m.GetHistogram().GetSampleCount())
 			}
 		}
-		loaded := float64(len(s.born))
+		loaded := float64(len(s.created))
 		want := map[string]float64{
 			"walbridge_pool_depth": 0, "walbridge_pool_target": 0, "walbridge_pool_loading": 0, "walbridge_pool_waiting": 0,
 			"walbridge_pool_loaded_total": loaded, "walbridge_pool_load_seconds": loaded,
@@ -621,19 +620,7 @@ func TestMetrics(t *testing.T) {
 	})
 }
 
-// seeded returns a random source and prints its seed: WALBRIDGE_SEED, if set.
-func seeded(t *testing.T) *rand.Rand {
-	t.Helper()
-	seed := rand.Uint64()
-	if s := os.Getenv("WALBRIDGE_SEED"); s != "" {
-		var err error
-		if seed, err = strconv.ParseUint(s, 10, 64); err != nil {
-			t.Fatal(err)
-		}
-	}
-	t.Logf("WALBRIDGE_SEED=%d", seed)
-	return rand.New(rand.NewPCG(seed, 0))
-}
+func seeded(t *testing.T) *rand.Rand { return rand.New(rand.NewPCG(sim.Seed(t), 0)) }
 
 // With OnDemand, a queue that is never used loads nothing.
 func TestOnDemand(t *testing.T) {

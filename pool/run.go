@@ -34,7 +34,7 @@ func (q *LoadingQueue[T]) Run(ctx context.Context) {
 func (q *LoadingQueue[T]) step(ctx context.Context, now time.Time) (next time.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.discardAged(now)
+	q.discardExpired(now)
 	next = now.Add(q.opts.MaxItemAge)
 	expected := 0
 	// count counts an item as available for future Gets until end, and schedules the next step then.
@@ -45,9 +45,9 @@ func (q *LoadingQueue[T]) step(ctx context.Context, now time.Time) (next time.Ti
 		}
 	}
 	for _, i := range q.ready {
-		next = earlier(next, i.born.Add(q.opts.MaxItemAge))
+		next = earlier(next, i.created.Add(q.opts.MaxItemAge))
 		// Replace an item before it expires, or a queue that was filled at once would be empty at once.
-		count(i.born.Add(q.opts.MaxItemAge - q.latency.ahead(q.opts.MaxItemAge)))
+		count(i.created.Add(q.opts.MaxItemAge - q.latency.ahead(q.opts.MaxItemAge)))
 	}
 	for l := range q.loading {
 		// A load that takes much longer than usual may hang, so start another one.
@@ -91,7 +91,7 @@ func (q *LoadingQueue[T]) load(ctx context.Context, l *load) {
 	switch i := (item[T]{v, l.started}); {
 	case q.closed:
 		q.discard(v, &q.stats.DiscardedClosed)
-	case q.aged(i, now):
+	case q.isExpired(i, now):
 		q.discard(v, &q.stats.DiscardedAged)
 	case len(q.waiters) > 0:
 		q.waiters[0].items <- v
@@ -112,15 +112,15 @@ func (q *LoadingQueue[T]) failed(l *load, err error, now time.Time) {
 	q.retryAt = now.Add(backoff(q.failures, rand.Float64()))
 }
 
-func (q *LoadingQueue[T]) aged(i item[T], now time.Time) bool {
-	return now.Sub(i.born) >= q.opts.MaxItemAge
+func (q *LoadingQueue[T]) isExpired(i item[T], now time.Time) bool {
+	return now.Sub(i.created) >= q.opts.MaxItemAge
 }
 
-// discardAged removes old items from ready. They can be anywhere in it, since loads end in any order.
-func (q *LoadingQueue[T]) discardAged(now time.Time) {
+// discardExpired removes old items from ready. They can be anywhere in it, since loads end in any order.
+func (q *LoadingQueue[T]) discardExpired(now time.Time) {
 	kept := q.ready[:0]
 	for _, i := range q.ready {
-		if q.aged(i, now) {
+		if q.isExpired(i, now) {
 			q.discard(i.value, &q.stats.DiscardedAged)
 		} else {
 			kept = append(kept, i)

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// safety is the margin for slow loads and bursts of Gets.
+// safetyFactor is the margin for slow loads and bursts of Gets.
 const (
-	safety = 2
+	safetyFactor = 2
 	// shortestWindow keeps a single Get from looking like thousands per second if a load takes microseconds.
 	shortestWindow = 10 * time.Millisecond
 	// peakWindow is how fast a past peak is forgotten, so that the queue is ready if a burst repeats. That is cheap:
@@ -20,7 +20,7 @@ const (
 // depth returns how many items should be ready or loading: minDepth, plus the Gets during one load (rate * latency)
 // times safety, at most maxDepth.
 func depth(rate float64, latency time.Duration, minDepth, maxDepth int) int {
-	during := safety * rate * latency.Seconds()
+	during := safetyFactor * rate * latency.Seconds()
 	// Compare as floats: a large value does not fit an int.
 	if during >= float64(maxDepth-minDepth) {
 		return maxDepth

@@ -37,7 +37,7 @@ func (b *Bucket) Account(ctx context.Context) (a Account, err error) {
 		return nil
 	})
 	if err != nil {
-		return Account{}, b.fail("ask for the account's settings of", "", err)
+		return Account{}, b.fail("get account settings for", "", err)
 	}
 	return a, nil
 }

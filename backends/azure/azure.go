@@ -47,7 +47,7 @@ type Bucket struct {
 	service *service.Client
 	client  *container.Client
 	http    *http.Client
-	tokens  *tokens // nil with an account key
+	tokens  *tokenRefresher // nil with an account key
 }
 
 // Open checks that the container is reachable with the credentials, and refreshes the access token in the background

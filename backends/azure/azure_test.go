@@ -36,7 +36,7 @@ func TestParseURL(t *testing.T) {
 		"azblob://walbridge/Zone":                            "3 to 63 lower-case letters",
 		"azblob://walbridge/a--b":                            "single hyphens",
 		"azblob://walbridge/wal/../c":                        "prefix",
-		"azblob://walbridge/wal?region=west":                 "the only one is endpoint",
+		"azblob://walbridge/wal?region=west":                 "only endpoint is supported",
 		"azblob://walbridge/wal?endpoint=host":               "https://host or http://host:port/account",
 		"azblob://walbridge/wal/" + strings.Repeat("p", 512): "at most 511",
 	} {
@@ -74,11 +74,11 @@ func (i identity) GetToken(ctx context.Context, _ policy.TokenRequestOptions) (a
 	return azcore.AccessToken{Token: "header." + claims + ".signature", ExpiresOn: time.Now().Add(time.Hour)}, nil
 }
 
-// No request waits for a token, for as long as the credentials have one.
+// Requests never wait for a token refresh.
 func TestTokens(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const works = 12 * time.Hour
-		kept, err := keepToken(t.Context(), identity{until: time.Now().Add(works)}, slog.New(slog.DiscardHandler))
+		kept, err := startTokenRefresher(t.Context(), identity{until: time.Now().Add(works)}, slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -89,7 +89,7 @@ func TestTokens(t *testing.T) {
 		hurried := func() error {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 			defer cancel()
-			token, err := kept.GetToken(ctx, forStorage)
+			token, err := kept.GetToken(ctx, storageScope)
 			if err == nil && time.Now().After(token.ExpiresOn) {
 				err = errors.New("expired")
 			}

@@ -22,8 +22,8 @@ import (
 // errAny is an error without a sentinel that a caller could act on.
 var errAny = errors.New("any error")
 
-// soon is longer than any operation takes that succeeds, and short enough to wait for those that hang.
-const soon = 2 * time.Second
+// opTimeout is longer than any operation takes that succeeds, and short enough to wait for those that hang.
+const opTimeout = 2 * time.Second
 
 // suite has one server for all tests, and a directory for each.
 type suite struct {
@@ -71,9 +71,9 @@ func (s *suite) open(t *testing.T) backends.Bucket {
 
 func put(t *testing.T, b backends.Bucket, name, content string) backends.Writer {
 	t.Helper()
-	w, err := b.Create(within(t, soon), name)
+	w, err := b.Create(within(t, opTimeout), name)
 	if err == nil {
-		err = w.Append(within(t, soon), []byte(content), backends.Checksum([]byte(content)))
+		err = w.Append(within(t, opTimeout), []byte(content), backends.Checksum([]byte(content)))
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -84,15 +84,15 @@ func put(t *testing.T, b backends.Bucket, name, content string) backends.Writer 
 func wantContent(t *testing.T, b backends.Bucket, name, want string) {
 	t.Helper()
 	got := make([]byte, len(want))
-	if err := b.ReadAt(within(t, soon), name, got, 0); err != nil || string(got) != want {
+	if err := b.ReadAt(within(t, opTimeout), name, got, 0); err != nil || string(got) != want {
 		t.Errorf("%s has %.30q, error %v, want %.30q", name, got, err, want)
 	}
-	if err := b.ReadAt(within(t, soon), name, make([]byte, 1), int64(len(want))); !errors.Is(err, backends.ErrRange) {
+	if err := b.ReadAt(within(t, opTimeout), name, make([]byte, 1), int64(len(want))); !errors.Is(err, backends.ErrRange) {
 		t.Errorf("%s does not end after %d bytes: %v", name, len(want), err)
 	}
 }
 
-// matches reports whether err is what a caller should see: nil, a sentinel, or an error without one.
+// matches reports whether err is the expected error: nil, a sentinel, or an error without one.
 func matches(err, want error) bool {
 	if want != errAny {
 		return errors.Is(err, want)
@@ -118,7 +118,7 @@ func (s *suite) append(t *testing.T) {
 		"internal error": {azurite.Internal, nil, true},
 		"reset":          {azurite.Reset, nil, true},
 		"hangs":          {azurite.Hang, nil, true},
-		"lost answer":    {azurite.Lost, errAny, true},
+		"lost response":  {azurite.Lost, errAny, true},
 		"no answer":      {azurite.Mute, errAny, true},
 		"sent twice":     {azurite.Twice, errAny, true},
 		"wrong bytes":    {azurite.Flipped, backends.ErrChecksum, false},
@@ -129,7 +129,7 @@ func (s *suite) append(t *testing.T) {
 			first, second := strings.Repeat("first ", 100), strings.Repeat("second", 30_000)
 			w := put(t, b, "a", first)
 			s.Inject(azurite.Append, tc.fault)
-			err := w.Append(within(t, soon), []byte(second), backends.Checksum([]byte(second)))
+			err := w.Append(within(t, opTimeout), []byte(second), backends.Checksum([]byte(second)))
 			if !matches(err, tc.want) {
 				t.Errorf("Append: %v, want %v", err, tc.want)
 			}
@@ -138,11 +138,11 @@ func (s *suite) append(t *testing.T) {
 				content += second
 			}
 			if err == nil {
-				if err := w.Append(within(t, soon), []byte("third"), backends.Checksum([]byte("third"))); err != nil {
+				if err := w.Append(within(t, opTimeout), []byte("third"), backends.Checksum([]byte("third"))); err != nil {
 					t.Errorf("the next Append: %v", err)
 				}
 				content += "third"
-			} else if err := w.Append(within(t, soon), nil, 0); !errors.Is(err, backends.ErrClosed) {
+			} else if err := w.Append(within(t, opTimeout), nil, 0); !errors.Is(err, backends.ErrClosed) {
 				t.Errorf("Append after a failed one: %v, want ErrClosed", err)
 			}
 			wantContent(t, b, "a", content)
@@ -191,7 +191,7 @@ func (s *suite) read(t *testing.T) {
 		wantContent(t, b, "a", content)
 		s.Inject(azurite.List, fault)
 		n := 0
-		for o, err := range b.List(within(t, soon), "") {
+		for o, err := range b.List(within(t, opTimeout), "") {
 			if err != nil || o.Size != int64(len(content)) {
 				t.Errorf("List with fault %d: %v, %v", fault, o, err)
 			}
@@ -212,16 +212,16 @@ func (s *suite) delete(t *testing.T) {
 		put(t, b, names[i], "x")
 	}
 	s.Inject(azurite.Delete, azurite.Busy, azurite.Lost, azurite.Reset, azurite.Twice, azurite.Internal)
-	deleted, err := b.Delete(within(t, soon), names)
+	deleted, err := b.Delete(within(t, opTimeout), names)
 	if err != nil || len(deleted) != len(names) {
 		t.Errorf("Delete confirms %d of %d, %v", len(deleted), len(names), err)
 	}
-	for o, err := range b.List(within(t, soon), "") {
+	for o, err := range b.List(within(t, opTimeout), "") {
 		t.Errorf("still there: %v, %v", o, err)
 	}
 }
 
-// Everything ends with its ctx while the service is mute, and works as soon as it is back.
+// Operations time out while the service is unresponsive, and succeed once it recovers.
 func (s *suite) outage(t *testing.T) {
 	b := s.open(t)
 	defer b.Close()
@@ -251,7 +251,7 @@ func (s *suite) opens(t *testing.T) {
 			t.Fatal(err)
 		}
 		o.Logger = slog.New(slog.NewTextHandler(&log, nil))
-		b, err := azure.Open(within(t, soon), o)
+		b, err := azure.Open(within(t, opTimeout), o)
 		if err == nil {
 			b.Close()
 		}
@@ -275,7 +275,7 @@ func (s *suite) opens(t *testing.T) {
 func (s *suite) account(t *testing.T) {
 	b := s.open(t)
 	defer b.Close()
-	a, err := b.(*azure.Bucket).Account(within(t, soon))
+	a, err := b.(*azure.Bucket).Account(within(t, opTimeout))
 	if err != nil || a.Premium || a.SKU == "" || a.Keeps != 0 {
 		t.Errorf("Azurite is a standard account that keeps nothing: %+v, %v", a, err)
 	}

@@ -74,7 +74,7 @@ func (b *Bucket) connect(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if b.tokens, err = keepToken(ctx, chain, log); err != nil {
+		if b.tokens, err = startTokenRefresher(ctx, chain, log); err != nil {
 			return fmt.Errorf("%s is not set, and there is no identity: %w", keyVariable, err)
 		}
 		if b.service, err = service.NewClient(o.service(), b.tokens, options); err != nil {
@@ -83,6 +83,6 @@ func (b *Bucket) connect(ctx context.Context) error {
 		identity, source = b.tokens.owner(), "DefaultAzureCredential"
 	}
 	b.client = b.service.NewContainerClient(o.Container)
-	log.Info("identity of a zone", "identity", identity, "source", source)
+	log.Info("bucket credentials resolved", "identity", identity, "source", source)
 	return nil
 }

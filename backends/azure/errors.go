@@ -35,10 +35,10 @@ func retryClass(err error) retry.Class {
 		return statuses[s] // retry.Permanent if the status is not in the map
 	}
 	// The SDK and its credential types mark non-retriable errors.
-	if _, hopeless := errors.AsType[interface {
+	if _, isPermanent := errors.AsType[interface {
 		error
 		NonRetriable()
-	}](err); hopeless || errors.Is(err, backends.ErrRange) {
+	}](err); isPermanent || errors.Is(err, backends.ErrRange) {
 		return retry.Permanent
 	}
 	return retry.Transient // The response is missing or truncated.
@@ -74,7 +74,7 @@ func classify(err error) error {
 	if !ok {
 		return err
 	}
-	err = refusal{r}
+	err = responseError{r}
 	sentinel, ok := sentinelCodes[bloberror.Code(r.ErrorCode)]
 	if !ok {
 		sentinel = sentinelStatuses[r.StatusCode]
@@ -86,9 +86,9 @@ func classify(err error) error {
 }
 
 // responseError formats the SDK's error on one line; the original includes the entire response.
-type refusal struct{ *azcore.ResponseError }
+type responseError struct{ *azcore.ResponseError }
 
-func (r refusal) Error() string {
+func (r responseError) Error() string {
 	text := fmt.Sprintf("status %d %s", r.StatusCode, r.ErrorCode)
 	if r.RawResponse != nil {
 		text += ", request " + r.RawResponse.Header.Get("X-Ms-Request-Id")
@@ -96,7 +96,7 @@ func (r refusal) Error() string {
 	return text
 }
 
-func (r refusal) Unwrap() error { return r.ResponseError }
+func (r responseError) Unwrap() error { return r.ResponseError }
 
 // status returns the response's status, or 0 if there was no response.
 func status(err error) int {

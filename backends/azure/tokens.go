@@ -21,12 +21,12 @@ const (
 	tokenTimeout  = 30 * time.Second
 )
 
-// forStorage requests a token for any storage account.
-var forStorage = policy.TokenRequestOptions{Scopes: []string{"https://storage.azure.com/.default"}}
+// storageScope requests a token for any storage account.
+var storageScope = policy.TokenRequestOptions{Scopes: []string{"https://storage.azure.com/.default"}}
 
 // tokenRefresher refreshes the access token in the background. Otherwise the SDK would refresh it during a request,
 // whose deadline may always be too short.
-type tokens struct {
+type tokenRefresher struct {
 	source azcore.TokenCredential
 	last   atomic.Pointer[azcore.AccessToken]
 
@@ -34,10 +34,10 @@ type tokens struct {
 	background sync.WaitGroup
 }
 
-// keepToken waits for the first token.
-func keepToken(ctx context.Context, source azcore.TokenCredential, log *slog.Logger) (*tokens, error) {
-	t := &tokens{source: source}
-	if _, err := t.fetch(ctx, forStorage); err != nil {
+// startTokenRefresher waits for the first token.
+func startTokenRefresher(ctx context.Context, source azcore.TokenCredential, log *slog.Logger) (*tokenRefresher, error) {
+	t := &tokenRefresher{source: source}
+	if _, err := t.fetch(ctx, storageScope); err != nil {
 		return nil, err
 	}
 	life, stop := context.WithCancel(context.Background())
@@ -46,7 +46,7 @@ func keepToken(ctx context.Context, source azcore.TokenCredential, log *slog.Log
 	return t, nil
 }
 
-func (t *tokens) renew(ctx context.Context, log *slog.Logger) {
+func (t *tokenRefresher) renew(ctx context.Context, log *slog.Logger) {
 	tick := time.NewTicker(tokenInterval)
 	defer tick.Stop()
 	for failed := false; ; {
@@ -56,21 +56,21 @@ func (t *tokens) renew(ctx context.Context, log *slog.Logger) {
 		case <-tick.C:
 		}
 		bounded, cancel := context.WithTimeout(ctx, tokenTimeout)
-		_, err := t.fetch(bounded, forStorage)
+		_, err := t.fetch(bounded, storageScope)
 		cancel()
 		switch {
 		case ctx.Err() != nil:
 			return
 		case err != nil:
-			log.Warn("cannot renew; retrying", "what", "token", "expires", t.last.Load().ExpiresOn, "err", err)
+			log.Warn("cannot refresh credentials; retrying", "kind", "token", "expires", t.last.Load().ExpiresOn, "err", err)
 		case failed:
-			log.Info("renewed", "what", "token")
+			log.Info("renewed", "kind", "token")
 		}
 		failed = err != nil
 	}
 }
 
-func (t *tokens) fetch(ctx context.Context, o policy.TokenRequestOptions) (azcore.AccessToken, error) {
+func (t *tokenRefresher) fetch(ctx context.Context, o policy.TokenRequestOptions) (azcore.AccessToken, error) {
 	token, err := t.source.GetToken(ctx, o)
 	if err == nil {
 		t.last.Store(&token)
@@ -79,7 +79,7 @@ func (t *tokens) fetch(ctx context.Context, o policy.TokenRequestOptions) (azcor
 }
 
 // GetToken implements azcore.TokenCredential.
-func (t *tokens) GetToken(ctx context.Context, o policy.TokenRequestOptions) (azcore.AccessToken, error) {
+func (t *tokenRefresher) GetToken(ctx context.Context, o policy.TokenRequestOptions) (azcore.AccessToken, error) {
 	// A claims challenge means that the service rejected the cached token.
 	if last := t.last.Load(); o.Claims == "" && time.Now().Before(last.ExpiresOn) {
 		return *last, nil
@@ -87,13 +87,13 @@ func (t *tokens) GetToken(ctx context.Context, o policy.TokenRequestOptions) (az
 	return t.fetch(ctx, o)
 }
 
-func (t *tokens) close() {
+func (t *tokenRefresher) close() {
 	t.stop()
 	t.background.Wait()
 }
 
 // owner returns the token's principal, for logging.
-func (t *tokens) owner() string {
+func (t *tokenRefresher) owner() string {
 	var claims struct {
 		Resource    string `json:"xms_mirid"` // a managed identity
 		User        string `json:"upn"`

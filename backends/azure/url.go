@@ -36,7 +36,7 @@ func ParseURL(zone string) (Options, error) {
 	o := Options{Account: u.Host, Container: name, Prefix: prefix}
 	for key, values := range query {
 		if key != "endpoint" || len(values) != 1 || values[0] == "" {
-			return Options{}, fmt.Errorf("zone %q: parameter %s: the only one is endpoint, once, with a value", zone, key)
+			return Options{}, fmt.Errorf("zone %q: parameter %s: only endpoint is supported, once, with a value", zone, key)
 		}
 		o.Endpoint = values[0]
 	}

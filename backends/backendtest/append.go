@@ -106,8 +106,8 @@ func appendAfterClose(t testing.TB, b backends.Bucket) {
 	}
 }
 
-// After its object was deleted, a Writer may fail or create the object again. It must not report bytes as stored that
-// nobody can read.
+// After its object was deleted, a Writer may fail or create the object again. It must not acknowledge data that
+// cannot be read.
 func appendAfterDelete(t testing.TB, b backends.Bucket) {
 	const name = "append/a"
 	w := create(t, b, name)
@@ -123,7 +123,7 @@ func appendTooMany(t testing.TB, b backends.Bucket) {
 	const name = "append/a"
 	appends := b.Caps().Appends
 	if appends > countedAppends {
-		t.Skipf("the store takes %d Appends", appends)
+		t.Skipf("the limit of %d Appends is too high to test", appends)
 	}
 	w := create(t, b, name)
 	want := pattern(name, appends)
@@ -142,7 +142,7 @@ func appendTooLarge(t testing.TB, b backends.Bucket) {
 	const name = "append/a"
 	largest := b.Caps().MaxAppend
 	if largest > largeAppend {
-		t.Skipf("the store takes Appends of %d bytes", largest)
+		t.Skipf("the limit of %d bytes per Append is too high to test", largest)
 	}
 	w := create(t, b, name)
 	if err := appendTo(deadline(t), w, make([]byte, largest+1)); !errors.Is(err, backends.ErrTooLarge) {

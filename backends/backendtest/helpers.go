@@ -121,7 +121,7 @@ func list(t testing.TB, b backends.Bucket, dir string) []string {
 	return slices.Compact(names)
 }
 
-// wantList checks what is listed below dir.
+// wantList checks the listing of dir.
 func wantList(t testing.TB, b backends.Bucket, dir string, want ...string) {
 	t.Helper()
 	want = slices.Sorted(slices.Values(want))

@@ -43,7 +43,7 @@ func listBoundaries(t testing.TB, b backends.Bucket) {
 // The stores' test servers have pages of at most 100 objects.
 func listMany(t testing.TB, b backends.Bucket) { ListMany(t, b, 120) }
 
-// ListMany wants n new objects listed, all of them once, and then deletes them. It is for servers that have longer pages
+// ListMany checks that n new objects are each listed once, and then deletes them. It is for servers that have longer pages
 // than the suite has objects.
 func ListMany(t testing.TB, b backends.Bucket, n int) {
 	const dirs = 3
@@ -90,7 +90,7 @@ func listStop(t testing.TB, b backends.Bucket) {
 	wantList(t, b, "list", "list/0", "list/1", "list/2", "list/3", "list/4")
 }
 
-// Deleting what is being listed, as the retention does, neither blocks nor fails the listing, and hides nothing else.
+// Deleting objects during a listing, as GC does, does not block it, fail it or hide other objects.
 func listDeleteDuring(t testing.TB, b backends.Bucket) {
 	const n = 40
 	var want []string

@@ -117,10 +117,10 @@ func lists(breakIt func(backends.Bucket, context.Context, string) listing,
 	}
 }
 
-// listing is what a List returns.
+// listing is the result of List.
 type listing = iter.Seq2[backends.Object, error]
 
-// filtered lists what keep lets through.
+// filtered lists the objects that keep accepts.
 func filtered(seq listing, keep func(backends.Object) bool,
 ) listing {
 	return func(yield func(backends.Object, error) bool) {
@@ -214,13 +214,13 @@ var mutants = []mutant{
 		}}
 	}), []string{"Append/Large", "Append/TooLarge"}},
 
-	{"the checksum is not looked at", writers(func(w backends.Writer) *brokenWriter {
+	{"the checksum is not checked", writers(func(w backends.Writer) *brokenWriter {
 		return &brokenWriter{Writer: w, append: func(ctx context.Context, p []byte, _ uint32) error {
 			return w.Append(ctx, p, backends.Checksum(p))
 		}}
 	}), []string{"Append/Checksum"}},
 
-	{"the checksum is looked at afterwards", writers(func(w backends.Writer) *brokenWriter {
+	{"the checksum is checked afterwards", writers(func(w backends.Writer) *brokenWriter {
 		return &brokenWriter{Writer: w, append: func(ctx context.Context, p []byte, crc uint32) error {
 			if err := w.Append(ctx, p, backends.Checksum(p)); err != nil {
 				return err
@@ -255,7 +255,7 @@ var mutants = []mutant{
 		return &brokenWriter{Writer: w, close: func(context.Context) error { return nil }}
 	}), []string{"Append/AfterClose"}},
 
-	{"an Append to a deleted object is lost in silence", writers(func(w backends.Writer) *brokenWriter {
+	{"an Append to a deleted object is silently lost", writers(func(w backends.Writer) *brokenWriter {
 		return &brokenWriter{Writer: w, append: func(ctx context.Context, p []byte, crc uint32) error {
 			if err := w.Append(ctx, p, crc); !errors.Is(err, backends.ErrNotFound) {
 				return err
@@ -264,15 +264,15 @@ var mutants = []mutant{
 		}}
 	}), []string{"Append/AfterDelete"}},
 
-	{"more Appends than told", func(b backends.Bucket) backends.Bucket {
+	{"more Appends than Caps reports", func(b backends.Bucket) backends.Bucket {
 		return &broken{Bucket: b, caps: func() backends.Caps { return backends.Caps{Appends: 2, MaxAppend: 2 << 20} }}
 	}, []string{"Append/TooMany"}},
 
-	{"larger Appends than told", func(b backends.Bucket) backends.Bucket {
+	{"larger Appends than Caps reports", func(b backends.Bucket) backends.Bucket {
 		return &broken{Bucket: b, caps: func() backends.Caps { return backends.Caps{Appends: 4, MaxAppend: 1 << 20} }}
 	}, []string{"Append/TooLarge"}},
 
-	{"a read takes what is there", func(b backends.Bucket) backends.Bucket {
+	{"a read returns partial results", func(b backends.Bucket) backends.Bucket {
 		return &broken{Bucket: b, readAt: func(ctx context.Context, name string, p []byte, off int64) error {
 			for {
 				err := b.ReadAt(ctx, name, p, off)
@@ -342,7 +342,7 @@ var mutants = []mutant{
 		}
 	}), []string{"List/Stop"}},
 
-	{"List fails on what is deleted", lists(func(b backends.Bucket, ctx context.Context, dir string) listing {
+	{"List fails on deleted objects", lists(func(b backends.Bucket, ctx context.Context, dir string) listing {
 		return func(yield func(backends.Object, error) bool) {
 			for o, err := range b.List(ctx, dir) {
 				if !yield(o, errors.Join(err, b.ReadAt(ctx, o.Name, nil, 0))) {
@@ -356,7 +356,7 @@ var mutants = []mutant{
 		}
 	}), []string{"List/DeleteDuring"}},
 
-	{"deleting nothing is an error", func(b backends.Bucket) backends.Bucket {
+	{"deleting a missing object is an error", func(b backends.Bucket) backends.Bucket {
 		return &broken{Bucket: b, delete: func(ctx context.Context, names []string) ([]string, error) {
 			for i, name := range names {
 				if err := b.ReadAt(ctx, name, nil, 0); errors.Is(err, backends.ErrNotFound) {
@@ -367,7 +367,7 @@ var mutants = []mutant{
 		}}
 	}, []string{"Delete/Gone", "Delete/Directory"}},
 
-	{"a directory is deleted with what is in it", func(b backends.Bucket) backends.Bucket {
+	{"a directory is deleted recursively", func(b backends.Bucket) backends.Bucket {
 		return &broken{Bucket: b, delete: func(ctx context.Context, names []string) ([]string, error) {
 			for _, name := range names {
 				for o := range b.List(ctx, name) {

@@ -5,7 +5,7 @@
 //		backendtest.Run(t, func(t *testing.T) backends.Bucket { return mem.New(mem.Options{}) })
 //	}
 //
-// Stores may differ in three ways, and the suite adapts to what it finds: the number and length of Appends per object
+// Stores may differ in three ways, and the suite adapts to them: the number and length of Appends per object
 // (Caps), whether an object exists before its first Append, and whether Create or the first Append returns ErrExists.
 package backendtest
 

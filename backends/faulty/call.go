@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// fate is the fault of one operation.
-type fate int
+// faultKind is the fault of one operation.
+type faultKind int
 
 const (
-	none fate = iota
+	none faultKind = iota
 	fail
 	torn
 	lostAck
@@ -22,13 +22,13 @@ const (
 
 // call is one operation and its random draws.
 type call struct {
-	op       Op
-	name     string
-	fate     fate
-	latency  time.Duration
-	at       uint64 // where a Torn operation ends, or which bit Corrupt flips
-	err      error
-	stuckFor time.Duration
+	op        Op
+	name      string
+	faultKind faultKind
+	latency   time.Duration
+	at        uint64 // where a Torn operation ends, or which bit Corrupt flips
+	err       error
+	stuckFor  time.Duration
 }
 
 // step is an operation, a part of it, or its corrupted form.
@@ -39,7 +39,7 @@ func (c *call) run(ctx context.Context, whole, part, corrupted step) error {
 	if err := sleep(ctx, c.latency); err != nil {
 		return c.wrap(err)
 	}
-	switch c.fate {
+	switch c.faultKind {
 	case fail:
 		return c.wrap(c.err)
 	case torn:

@@ -93,7 +93,7 @@ func (z *zone) stored(t *testing.T, name string) []byte {
 	return nil
 }
 
-// outcome is what a fault lets through to its caller and to the store.
+// outcome is a fault's effect on the caller and on the backend.
 type outcome struct {
 	faults faulty.Faults
 	err    error
@@ -112,8 +112,8 @@ var outcomes = map[string]outcome{
 	"too slow": {faulty.Faults{Latency: faulty.Constant(time.Hour)}, context.DeadlineExceeded, deadline, false},
 }
 
-// suffer runs run on a zone whose op suffers o's fault, and checks the error and the time it takes.
-func suffer(t *testing.T, op faulty.Op, run func(context.Context, *zone, outcome) error) {
+// runWithFault runs run on a zone with o's fault injected into op, and checks the error and the time it takes.
+func runWithFault(t *testing.T, op faulty.Op, run func(context.Context, *zone, outcome) error) {
 	for name, o := range outcomes {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -138,7 +138,7 @@ func suffer(t *testing.T, op faulty.Op, run func(context.Context, *zone, outcome
 }
 
 func TestAppend(t *testing.T) {
-	suffer(t, faulty.Append, func(ctx context.Context, z *zone, o outcome) error {
+	runWithFault(t, faulty.Append, func(ctx context.Context, z *zone, o outcome) error {
 		w, err := z.Create(ctx, name)
 		if err != nil {
 			t.Fatal(err)
@@ -158,7 +158,7 @@ func TestAppend(t *testing.T) {
 }
 
 func TestCreate(t *testing.T) {
-	suffer(t, faulty.Create, func(ctx context.Context, z *zone, o outcome) error {
+	runWithFault(t, faulty.Create, func(ctx context.Context, z *zone, o outcome) error {
 		w, err := z.Create(ctx, name)
 		if (w != nil) != (err == nil) {
 			t.Errorf("Create = %v, %v", w, err)
@@ -171,7 +171,7 @@ func TestCreate(t *testing.T) {
 }
 
 func TestRead(t *testing.T) {
-	suffer(t, faulty.Read, func(ctx context.Context, z *zone, _ outcome) error {
+	runWithFault(t, faulty.Read, func(ctx context.Context, z *zone, _ outcome) error {
 		p := make([]byte, len(content))
 		err := z.ReadAt(ctx, "dir/old0", p, 0)
 		if err == nil && !bytes.Equal(p, content) {
@@ -182,7 +182,7 @@ func TestRead(t *testing.T) {
 }
 
 func TestList(t *testing.T) {
-	suffer(t, faulty.List, func(ctx context.Context, z *zone, o outcome) error {
+	runWithFault(t, faulty.List, func(ctx context.Context, z *zone, o outcome) error {
 		n, last := list(ctx, z)
 		if (n == 10) != o.done {
 			t.Errorf("listed %d of 10 objects, want all: %v", n, o.done)
@@ -202,7 +202,7 @@ func list(ctx context.Context, b backends.Bucket) (n int, last error) {
 }
 
 func TestDelete(t *testing.T) {
-	suffer(t, faulty.Delete, func(ctx context.Context, z *zone, o outcome) error {
+	runWithFault(t, faulty.Delete, func(ctx context.Context, z *zone, o outcome) error {
 		deleted, err := z.Delete(ctx, []string{"dir/old0"})
 		if gone := z.stored(t, "dir/old0") == nil; gone != o.done {
 			t.Errorf("object gone: %v, want %v", gone, o.done)
@@ -214,9 +214,9 @@ func TestDelete(t *testing.T) {
 	})
 }
 
-// A CloseWriter releases the Writer, whatever it answers.
+// A CloseWriter releases the Writer, even if it fails.
 func TestCloseWriter(t *testing.T) {
-	suffer(t, faulty.CloseWriter, func(ctx context.Context, z *zone, _ outcome) error {
+	runWithFault(t, faulty.CloseWriter, func(ctx context.Context, z *zone, _ outcome) error {
 		w, err := z.Create(ctx, name)
 		if err != nil {
 			t.Fatal(err)

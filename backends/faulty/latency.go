@@ -15,8 +15,8 @@ func Constant(d time.Duration) Latency {
 }
 
 // Uniform is uniformly distributed from least to most, inclusive.
-func Uniform(least, most time.Duration) Latency {
-	return func(r *rand.Rand) time.Duration { return least + time.Duration(r.Int64N(int64(most-least)+1)) }
+func Uniform(lower, upper time.Duration) Latency {
+	return func(r *rand.Rand) time.Duration { return lower + time.Duration(r.Int64N(int64(upper-lower)+1)) }
 }
 
 // Exponential has this mean and a long tail: 1 % take more than 4.6 times the mean.

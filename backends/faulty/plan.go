@@ -35,7 +35,7 @@ func (o Op) String() string {
 // fault; if the probabilities add up to more than 1, the first fields win.
 type Faults struct {
 	// Latency is the delay before anything else; nil means none. If ctx ends first, the operation fails with ctx's
-	// error and does nothing.
+	// error and has no effect.
 	Latency Latency
 
 	// Fail fails without doing anything. (A CloseWriter always releases the Writer.)
@@ -45,7 +45,7 @@ type Faults struct {
 	Torn float64
 	// LostAck does everything and fails, as if the response was lost. A Delete confirms nothing.
 	LostAck float64
-	// Hang does nothing until ctx ends, and fails with its error. If ctx never ends, it never returns.
+	// Hang blocks until ctx ends, and fails with its error. If ctx never ends, it never returns.
 	Hang float64
 	// Mute does everything, then hangs until ctx ends, as if no response came.
 	Mute float64
@@ -74,9 +74,9 @@ type Plan struct {
 
 // kind is the state of one Op. Latency has its own random source, since it may draw any number of times.
 type kind struct {
-	faults        Faults
-	luck, latency *rand.Rand
-	count         int
+	faults             Faults
+	faultRand, latency *rand.Rand
+	count              int
 }
 
 // NewPlan returns a Plan without faults.
@@ -84,7 +84,7 @@ func NewPlan(seed uint64) *Plan {
 	p := new(Plan)
 	for i := range p.kinds {
 		stream := uint64(2 * i)
-		p.kinds[i].luck = rand.New(rand.NewPCG(seed, stream))
+		p.kinds[i].faultRand = rand.New(rand.NewPCG(seed, stream))
 		p.kinds[i].latency = rand.New(rand.NewPCG(seed, stream+1))
 	}
 	return p
@@ -135,12 +135,12 @@ func (p *Plan) draw(op Op, name string) call {
 	}
 	// Every operation makes the same number of draws, so that its faults do not affect the next one's.
 	c := call{
-		op:       op,
-		name:     name,
-		fate:     f.fate(k.luck.Float64()),
-		at:       k.luck.Uint64(),
-		err:      cmp.Or(f.Err, ErrInjected),
-		stuckFor: f.StuckFor,
+		op:        op,
+		name:      name,
+		faultKind: f.faultKind(k.faultRand.Float64()),
+		at:        k.faultRand.Uint64(),
+		err:       cmp.Or(f.Err, ErrInjected),
+		stuckFor:  f.StuckFor,
 	}
 	if f.Latency != nil {
 		c.latency = f.Latency(k.latency)
@@ -148,17 +148,17 @@ func (p *Plan) draw(op Op, name string) call {
 	return c
 }
 
-// fate returns the fault for a draw u in [0, 1).
-func (f *Faults) fate(u float64) fate {
+// faultKind returns the fault for a draw u in [0, 1).
+func (f *Faults) faultKind(u float64) faultKind {
 	for _, c := range []struct {
-		fate
+		faultKind
 		chance float64
 	}{
 		{fail, f.Fail}, {torn, f.Torn}, {lostAck, f.LostAck}, {hang, f.Hang}, {mute, f.Mute}, {stuck, f.Stuck},
 		{corrupt, f.Corrupt},
 	} {
 		if u < c.chance {
-			return c.fate
+			return c.faultKind
 		}
 		u -= c.chance
 	}

@@ -21,7 +21,7 @@ func BenchmarkCreate(b *testing.B) {
 	}
 }
 
-// BenchmarkAppend appends to one object, like a lane between rotations.
+// BenchmarkAppend appends to one object, like a combiner's writer between rotations.
 func BenchmarkAppend(b *testing.B) {
 	for _, size := range sizes {
 		b.Run(fmt.Sprintf("%dKiB", size>>10), func(b *testing.B) {

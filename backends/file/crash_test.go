@@ -11,9 +11,10 @@ import (
 	"strings"
 	"testing"
 
+	"go.uber.org/goleak"
+
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/file"
-	"go.uber.org/goleak"
 )
 
 // appenderDir, if set, makes the test binary the process that TestKilled kills.
@@ -85,7 +86,7 @@ func TestKilled(t *testing.T) {
 		var name string
 		var end int
 		if _, err := fmt.Sscan(lines.Text(), &name, &end); err != nil {
-			t.Fatalf("the process says %q", lines.Text())
+			t.Fatalf("unexpected output %q", lines.Text())
 		}
 		durable[name] = end
 		if n == 50 {

@@ -39,12 +39,12 @@ func sameDir(names []string) []string {
 }
 
 func (b *Bucket) deleteIn(dir string, names []string) error {
-	root, err := b.place.here()
+	root, err := b.rootDir.current()
 	if err != nil {
 		return err
 	}
 	d, err := root.Open(dir)
-	if gone(err) {
+	if isNotExist(err) {
 		return nil
 	}
 	if err != nil {
@@ -56,7 +56,7 @@ func (b *Bucket) deleteIn(dir string, names []string) error {
 	}
 	for _, name := range names {
 		err := unlink(root, d, name)
-		if err == nil || gone(err) {
+		if err == nil || isNotExist(err) {
 			continue
 		}
 		if info, err2 := root.Lstat(name); err2 == nil && info.IsDir() {

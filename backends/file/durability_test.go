@@ -134,18 +134,18 @@ func TestSyncFails(t *testing.T) {
 }
 
 // If a disk hangs, every Append returns when its ctx ends, at most maxCalls Appends are in the kernel, and reads and
-// closes continue. When the disk answers, everything is released.
+// closes continue. When the disk recovers, everything is released.
 func TestStuckDisk(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		b := mustOpen(t, dir)
 		var mu sync.Mutex
-		inKernel, most := 0, 0
+		inKernel, peak := 0, 0
 		answer := make(chan struct{})
 		b.datasync = func(*os.File) error {
 			mu.Lock()
 			inKernel++
-			most = max(most, inKernel)
+			peak = max(peak, inKernel)
 			mu.Unlock()
 			<-answer
 			return nil
@@ -167,8 +167,8 @@ func TestStuckDisk(t *testing.T) {
 			cancel()
 		}
 		mu.Lock()
-		if most != maxCalls {
-			t.Errorf("%d system calls at once, want %d", most, maxCalls)
+		if peak != maxCalls {
+			t.Errorf("%d system calls at once, want %d", peak, maxCalls)
 		}
 		mu.Unlock()
 		if err := b.ReadAt(t.Context(), "a/AA", make([]byte, 5), 0); err != nil {

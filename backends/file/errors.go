@@ -21,7 +21,7 @@ var sentinels = []struct{ system, contract error }{
 
 // fail adds the operation, the file and the sentinel to err.
 func (b *Bucket) fail(op, name string, err error) error {
-	where := fmt.Sprintf("file: %s %s", op, filepath.Join(b.place.path, name))
+	where := fmt.Sprintf("file: %s %s", op, filepath.Join(b.rootDir.path, name))
 	if path, ok := err.(*fs.PathError); ok {
 		err = path.Err // its path is already in the message
 	}
@@ -33,5 +33,7 @@ func (b *Bucket) fail(op, name string, err error) error {
 	return fmt.Errorf("%s: %w", where, err)
 }
 
-// gone reports whether nothing exists at a path. A parent directory may be missing, or may be a file.
-func gone(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) }
+// isNotExist reports whether err means that the path does not exist. A parent directory may be missing, or may be a file.
+func isNotExist(err error) bool {
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
+}

@@ -1,19 +1,19 @@
-// Package file is a store in a directory of a file system: a zone's shared file system (EFS, Filestore, NFS, CephFS),
+// Package file stores objects in a directory of a file system: a zone's shared file system (EFS, Filestore, NFS, CephFS),
 // or a local disk. An object is a regular file under its own name, so cp, ls and backup tools work on a bucket.
 //
 // Durability. An Append is written and synced (fdatasync on Linux) before it returns. A Create syncs the new file, its
 // directory and all parent directories up to the bucket's, even if another process created them. The bucket's own
-// directory is not synced into its parent. Bytes may be readable before they are durable, which is harmless: nobody
-// knows of them yet.
+// directory is not synced into its parent. Bytes may be readable before they are durable, which is harmless: no extent
+// refers to them yet.
 //
 // Torn writes. An Append writes only after the existing bytes, never over them, so earlier Appends stay readable
 // whatever happens. This relies on the disk not losing bytes of a sector that is rewritten with the same content. After
 // the last whole Append, a crash may leave a partial one or zeros. The frame's checksums detect that, and no extent
 // refers to it.
 //
-// Sharing. Any number of processes may use a directory. Every ReadAt opens the file again, so that NFS asks the server
+// Sharing. Any number of processes may use a directory. Every ReadAt opens the file again, so that NFS revalidates it
 // (close-to-open consistency). Files that cannot be objects, such as those that start with a dot, are neither listed
-// nor readable. Nothing leads out of the directory, not even a symbolic link (os.Root).
+// nor readable. No name escapes the directory, not even a symbolic link (os.Root).
 //
 // Names. There can be no object a next to an object a/b, and no part of a name is longer than 255 bytes.
 //
@@ -34,8 +34,9 @@ import (
 	"path"
 	"sync"
 
-	"github.com/walbridge/walbridge/backends"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/walbridge/walbridge/backends"
 )
 
 const (
@@ -55,7 +56,7 @@ const (
 
 // Bucket is a directory, see Open.
 type Bucket struct {
-	place *place
+	rootDir *rootDir
 
 	appends, others slots
 
@@ -69,12 +70,12 @@ type Bucket struct {
 func Open(ctx context.Context, dir string) (*Bucket, error) {
 	// Allow one call per path, because each call into a hung file system blocks a thread.
 	alone, _ := opening.LoadOrStore(dir, make(slots, 1))
-	p, err := detach(ctx, alone.(slots), func() (*place, error) { return openPlace(dir) }, func(p *place) { _ = p.close() })
+	p, err := detach(ctx, alone.(slots), func() (*rootDir, error) { return openRootDir(dir) }, func(p *rootDir) { _ = p.close() })
 	if err != nil {
 		return nil, fmt.Errorf("file: open bucket: %w", err)
 	}
 	return &Bucket{
-		place:    p,
+		rootDir:  p,
 		appends:  make(slots, maxCalls),
 		others:   make(slots, maxCalls),
 		sync:     fsync,
@@ -98,7 +99,7 @@ func (b *Bucket) Create(ctx context.Context, name string) (backends.Writer, erro
 }
 
 func (b *Bucket) create(name string) (*writer, error) {
-	root, err := b.place.here()
+	root, err := b.rootDir.current()
 	if err != nil {
 		return nil, err
 	}
@@ -141,7 +142,7 @@ func createFile(root *os.Root, name string) (*os.File, error) {
 func (b *Bucket) syncNew(root *os.Root, f *os.File, dir string) error {
 	var group errgroup.Group
 	group.Go(func() error { return b.sync(f) })
-	for d := range above(dir) {
+	for d := range ancestors(dir) {
 		group.Go(func() error { return b.syncDir(root, d) })
 	}
 	return group.Wait()
@@ -155,8 +156,8 @@ func (b *Bucket) syncDir(root *os.Root, dir string) error {
 	return cmp.Or(b.sync(d), d.Close())
 }
 
-// above yields dir and its parents, up to the bucket's directory.
-func above(dir string) iter.Seq[string] {
+// ancestors yields dir and its parents, up to the bucket's directory.
+func ancestors(dir string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for yield(dir) && dir != "." {
 			dir = path.Dir(dir)
@@ -171,8 +172,8 @@ func (b *Bucket) Caps() backends.Caps {
 
 // Close implements backends.Bucket. It does not wait for system calls that outlived their ctx.
 func (b *Bucket) Close() error {
-	if err := b.place.close(); err != nil {
-		return fmt.Errorf("file: close bucket %s: %w", b.place.path, err)
+	if err := b.rootDir.close(); err != nil {
+		return fmt.Errorf("file: close bucket %s: %w", b.rootDir.path, err)
 	}
 	return nil
 }

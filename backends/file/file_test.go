@@ -74,7 +74,7 @@ func TestPlainFiles(t *testing.T) {
 	}
 }
 
-// Files that are not objects are not listed, and nothing leads out of the bucket.
+// Files that are not objects are not listed, and no name escapes the bucket.
 func TestForeignFiles(t *testing.T) {
 	outside := t.TempDir()
 	secret := filepath.Join(outside, "secret")
@@ -130,7 +130,7 @@ func TestLongPart(t *testing.T) {
 
 func TestDenied(t *testing.T) {
 	if os.Geteuid() == 0 {
-		t.Skip("root is denied nothing")
+		t.Skip("root bypasses file permissions")
 	}
 	dir := t.TempDir()
 	b := open(t, dir)

@@ -23,7 +23,7 @@ func (b *Bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object
 			yield(backends.Object{}, b.fail("list", dir, err))
 			return
 		}
-		root, err := detach(ctx, b.others, b.place.here, func(*os.Root) {})
+		root, err := detach(ctx, b.others, b.rootDir.current, func(*os.Root) {})
 		if err != nil {
 			yield(backends.Object{}, b.fail("list", dir, err))
 			return
@@ -62,12 +62,12 @@ func (b *Bucket) Dirs(ctx context.Context, dir string) ([]string, error) {
 }
 
 func (b *Bucket) dirs(dir string) ([]string, error) {
-	root, err := b.place.here()
+	root, err := b.rootDir.current()
 	if err != nil {
 		return nil, err
 	}
 	entries, err := fs.ReadDir(root.FS(), cmp.Or(dir, "."))
-	if err != nil && !gone(err) {
+	if err != nil && !isNotExist(err) {
 		return nil, err
 	}
 	var dirs []string
@@ -97,7 +97,7 @@ func (w *walk) next() ([]backends.Object, error) {
 			return nil, err
 		}
 		entries, err := w.file.ReadDir(page)
-		if errors.Is(err, io.EOF) || gone(err) {
+		if errors.Is(err, io.EOF) || isNotExist(err) {
 			w.close()
 			continue
 		}
@@ -126,7 +126,7 @@ func (w *walk) open() (err error) {
 		w.name, w.pending = w.pending[last], w.pending[:last]
 		if w.dir, err = w.root.OpenRoot(w.name); err != nil {
 			w.dir = nil
-			if info, err2 := w.root.Lstat(w.name); !gone(err2) && (err2 != nil || info.IsDir()) {
+			if info, err2 := w.root.Lstat(w.name); !isNotExist(err2) && (err2 != nil || info.IsDir()) {
 				return err
 			}
 			continue
@@ -150,7 +150,7 @@ func (w *walk) objects(entries []fs.DirEntry) ([]backends.Object, error) {
 			w.pending = append(w.pending, name)
 		case e.Type().IsRegular():
 			info, err := w.dir.Lstat(e.Name())
-			if gone(err) {
+			if isNotExist(err) {
 				continue
 			}
 			if err != nil {

@@ -34,12 +34,12 @@ func (b *Bucket) ReadAt(ctx context.Context, name string, p []byte, off int64) e
 }
 
 func (b *Bucket) read(name string, off, n int64, dst *target) error {
-	root, err := b.place.here()
+	root, err := b.rootDir.current()
 	if err != nil {
 		return err
 	}
 	f, err := root.Open(name)
-	if gone(err) {
+	if isNotExist(err) {
 		return backends.ErrNotFound
 	}
 	if err != nil {

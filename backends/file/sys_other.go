@@ -26,5 +26,5 @@ func unlink(root *os.Root, _ *os.File, name string) error {
 	return root.Remove(name)
 }
 
-// rmdir does nothing: this platform has no call that removes directories but never files.
+// rmdir is a no-op: this platform has no call that removes directories but never files.
 func rmdir(*os.File, string) error { return errors.ErrUnsupported }

@@ -48,7 +48,7 @@ func (w *writer) store(p []byte, off int64) error {
 		return err
 	}
 	// The file or its directory was deleted: do not acknowledge unreadable data.
-	root, err := w.bucket.place.here()
+	root, err := w.bucket.rootDir.current()
 	if err != nil {
 		return err
 	}

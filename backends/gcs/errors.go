@@ -13,14 +13,14 @@ import (
 
 // fail adds the operation, the object and the sentinel to err.
 func (b *Bucket) fail(ctx context.Context, op, name string, err error) error {
-	return fmt.Errorf("gcs: %s gs://%s/%s: %w", op, b.opts.Bucket, b.object(name), known(ctx, err))
+	return fmt.Errorf("gcs: %s gs://%s/%s: %w", op, b.opts.Bucket, b.object(name), classify(ctx, err))
 }
 
-// known adds the sentinel of package backends to err, if there is one.
+// classify adds the sentinel of package backends to err, if there is one.
 //
 // A takeover by another writer has no sentinel: its error is undocumented, and ABORTED has many other causes. Callers
 // continue with a new object, which is always safe.
-func known(ctx context.Context, err error) error {
+func classify(ctx context.Context, err error) error {
 	if ctxErr := ctx.Err(); ctxErr != nil {
 		// The SDK's error is from its own context.
 		return fmt.Errorf("%w: %w", ctxErr, err)

@@ -15,5 +15,5 @@ func OverJSON(client *storage.Client, o Options) (*Bucket, error) {
 	}, nil
 }
 
-// RulesOf is what a bucket with these attributes does to the objects in a directory.
+// RulesOf exposes rulesOf to tests.
 var RulesOf = rulesOf

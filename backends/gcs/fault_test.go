@@ -23,7 +23,7 @@ import (
 	"github.com/walbridge/walbridge/backends/gcs/gcstest"
 )
 
-var ( // What befalls a stream.
+var ( // Stream faults.
 	unavailableBefore = gcstest.Fault{Code: codes.Unavailable}
 	unavailableAfter  = gcstest.Fault{Code: codes.Unavailable, Applied: true}
 	internalAfter     = gcstest.Fault{Code: codes.Internal, Applied: true}
@@ -61,7 +61,7 @@ func TestCreateFaults(t *testing.T) {
 			b := open(t, s, gcs.Options{Bucket: "zonal"})
 			defer close(t, b)
 			s.Inject(gcstest.Create, c.fault)
-			w, err := b.Create(patience(t, c.fault), "a")
+			w, err := b.Create(faultContext(t, c.fault), "a")
 			if !matches(err, c.want) {
 				t.Fatalf("Create: error %v, want %v", err, c.want)
 			}
@@ -114,7 +114,7 @@ func TestAppendFaults(t *testing.T) {
 				first, second, third := random(size), random(size), random(size)
 				appendAll(t, w, first)
 				s.Inject(gcstest.Append, c.fault)
-				err = w.Append(patience(t, c.fault), []byte(second), backends.Checksum([]byte(second)))
+				err = w.Append(faultContext(t, c.fault), []byte(second), backends.Checksum([]byte(second)))
 				if !matches(err, c.want) {
 					t.Fatalf("Append: error %v, want %v", err, c.want)
 				}
@@ -122,8 +122,8 @@ func TestAppendFaults(t *testing.T) {
 				case err == nil:
 					appendAll(t, w, third)
 					wantContent(t, b, "a", first+second+third)
-				case c.fault.Silent && c.fault.Applied: // A busy server may still be at it.
-					wantBeginning(t, b, "a", first)
+				case c.fault.Silent && c.fault.Applied: // A busy server may still be applying it.
+					wantPrefix(t, b, "a", first)
 				case c.fault.Applied:
 					wantContent(t, b, "a", first+second)
 				default:
@@ -285,7 +285,7 @@ func TestPutFaults(t *testing.T) {
 			if fault.Applied {
 				wantContent(t, b, "a", "x")
 			} else if err := b.ReadAt(deadline(t), "a", nil, 0); !errors.Is(err, backends.ErrNotFound) {
-				t.Errorf("ReadAt of what was not written: error %v", err)
+				t.Errorf("ReadAt of an unwritten object: error %v", err)
 			}
 		})
 	}
@@ -373,7 +373,7 @@ func TestReadRefusedEarly(t *testing.T) {
 	}
 }
 
-// refusedStream is what gRPC returns for a stream that the service has closed before the client sends.
+// refusedStream imitates a stream that the service has closed before the client sends.
 type refusedStream struct{ grpc.ClientStream }
 
 func (refusedStream) SendMsg(any) error { return io.EOF }
@@ -406,8 +406,8 @@ func deadline(t testing.TB) context.Context {
 	return ctx
 }
 
-// patience returns a shorter deadline for a silent service.
-func patience(t testing.TB, fault gcstest.Fault) context.Context {
+// faultContext returns a shorter deadline for a silent service.
+func faultContext(t testing.TB, fault gcstest.Fault) context.Context {
 	if !fault.Silent {
 		return deadline(t)
 	}
@@ -444,7 +444,7 @@ func close(t testing.TB, b *gcs.Bucket) {
 }
 
 // wantContent checks that the object has exactly these bytes.
-func wantBeginning(t testing.TB, b *gcs.Bucket, name, want string) {
+func wantPrefix(t testing.TB, b *gcs.Bucket, name, want string) {
 	t.Helper()
 	got := make([]byte, len(want))
 	if err := b.ReadAt(deadline(t), name, got, 0); err != nil || !bytes.Equal(got, []byte(want)) {
@@ -454,7 +454,7 @@ func wantBeginning(t testing.TB, b *gcs.Bucket, name, want string) {
 
 func wantContent(t testing.TB, b *gcs.Bucket, name, want string) {
 	t.Helper()
-	wantBeginning(t, b, name, want)
+	wantPrefix(t, b, name, want)
 	if err := b.ReadAt(deadline(t), name, make([]byte, 1), int64(len(want))); !errors.Is(err, backends.ErrRange) {
 		t.Errorf("ReadAt(%s) behind its %d bytes: error %v, want ErrRange", name, len(want), err)
 	}

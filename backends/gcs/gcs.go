@@ -1,17 +1,17 @@
-// Package gcs is a store in a Google Cloud Storage bucket: a zonal one (Rapid Storage), or an ordinary regional one.
+// Package gcs stores objects in a Google Cloud Storage bucket: a zonal one (Rapid Storage), or an ordinary regional one.
 //
 // Objects in a zonal bucket support appends. Creating and finalizing an object is slow (40 ms each); flushing to an
 // open one is fast (1 ms). So Create creates the object and waits for it, which a pool of writers does ahead of time.
 // Append writes, flushes, and checks that the service has exactly the expected bytes. Objects are never finalized. An
 // object is readable as soon as Append returns; its size and checksum in listings may lag.
 //
-// A regional bucket stores objects whole. Create does nothing, there are no empty objects, and the one Append writes
+// A regional bucket stores objects whole. Create is a no-op, there are no empty objects, and the one Append writes
 // the object if its name is free. It takes as long as creating and finalizing.
 //
 // Durability is that of the bucket: one zone, or a region.
 //
 // Retries. If a stream breaks, the SDK reopens it and sends unconfirmed bytes again, a few times within milliseconds.
-// After any other error the Writer is dead, and its caller uses another one. If the service does not answer, calls wait
+// After any other error the Writer is dead, and its caller uses another one. If the service does not respond, calls wait
 // until ctx ends, so every call needs a deadline. The SDK must not retry when throttled. It also must not repeat the
 // write of a whole object: it would find its own first attempt and report that the name is taken.
 package gcs
@@ -95,7 +95,7 @@ type Bucket struct {
 	writers, calls          slots
 }
 
-// Open finds out the bucket's kind. It needs the permission storage.buckets.get, and create, get, list and delete on
+// Open detects the bucket's kind. It needs the permission storage.buckets.get, and create, get, list and delete on
 // objects.
 func Open(ctx context.Context, o Options) (*Bucket, error) {
 	b, err := open(ctx, o)
@@ -122,7 +122,7 @@ func open(ctx context.Context, o Options) (_ *Bucket, err error) {
 	b.writes = b.writeClient.Bucket(o.Bucket)
 	attrs, err := b.writes.Attrs(ctx)
 	if err != nil {
-		return nil, known(ctx, err)
+		return nil, classify(ctx, err)
 	}
 	if b.zonal, err = zonal(attrs, o.Mode); err != nil {
 		return nil, err
@@ -150,7 +150,7 @@ func zonal(attrs *storage.BucketAttrs, want Mode) (bool, error) {
 	is := attrs.LocationType == "zone" || attrs.StorageClass == "RAPID"
 	if want == Zonal && !is || want == Regional && is {
 		return false, fmt.Errorf("mode=%s: the bucket is in %s (location type %s) and of class %s; "+
-			"only a bucket in a zone, of class RAPID, takes appends, and it takes nothing else",
+			"use mode=zonal for zonal RAPID buckets and mode=regional for all others",
 			want, attrs.Location, attrs.LocationType, attrs.StorageClass)
 	}
 	return is, nil

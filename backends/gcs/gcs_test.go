@@ -49,7 +49,7 @@ func TestConformance(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			backendtest.Run(t, func(t *testing.T) backends.Bucket {
 				b := open(t, start(t, c.server), c.bucket)
-				t.Cleanup(func() { _ = b.Close() }) // A check that is skipped does not come to it.
+				t.Cleanup(func() { _ = b.Close() }) // Skipped checks do not close the bucket.
 				return b
 			})
 		})

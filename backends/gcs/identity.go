@@ -47,7 +47,7 @@ func account(file []byte) string {
 	return cmp.Or(f.ClientEmail, f.Impersonation, f.Audience, f.Type)
 }
 
-// instanceAccount asks the metadata server for the service account of this machine.
+// instanceAccount queries the metadata server for the service account of this machine.
 func instanceAccount(ctx context.Context) string {
 	const url = "http://metadata.google.internal/computeMetadata/v1/instance/service-accounts/default/email"
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)

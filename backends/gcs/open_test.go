@@ -22,7 +22,7 @@ func TestOpen(t *testing.T) {
 		bucket  string
 		mode    gcs.Mode
 		appends bool
-		refusal string
+		wantErr string
 	}{
 		{"zonal", "", true, ""},
 		{"zonal", gcs.Zonal, true, ""},
@@ -38,9 +38,9 @@ func TestOpen(t *testing.T) {
 		b, err := gcs.Open(deadline(t), gcs.Options{
 			Bucket: c.bucket, Mode: c.mode, Logger: slog.New(slog.NewTextHandler(&log, nil)), ClientOptions: s.ClientOptions(),
 		})
-		if c.refusal != "" {
-			if err == nil || !strings.Contains(err.Error(), c.refusal) {
-				t.Errorf("Open of %q in mode %q: error %v, want one with %q", c.bucket, c.mode, err, c.refusal)
+		if c.wantErr != "" {
+			if err == nil || !strings.Contains(err.Error(), c.wantErr) {
+				t.Errorf("Open of %q in mode %q: error %v, want one with %q", c.bucket, c.mode, err, c.wantErr)
 			}
 			continue
 		}
@@ -164,7 +164,7 @@ func TestLostZone(t *testing.T) {
 	closeWriter(t, w)
 }
 
-// A Delete that is throttled halfway confirms what it has deleted.
+// A Delete that is throttled halfway confirms the objects deleted so far.
 func TestDeleteThrottled(t *testing.T) {
 	s := start(t, gcstest.Options{})
 	b := open(t, s, gcs.Options{Bucket: "regional"})

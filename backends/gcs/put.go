@@ -59,7 +59,7 @@ func (b *Bucket) put(ctx context.Context, name string, p []byte, crc uint32) err
 	}
 	a := w.Attrs()
 	if a == nil {
-		return errors.New("the stream ended without an answer") // The SDK treats that as success.
+		return errors.New("the stream ended without a response") // The SDK treats that as success.
 	}
 	if a.Size != int64(len(p)) || a.CRC32C != crc {
 		return fmt.Errorf("the object has %d bytes with CRC-32C %08x, should have %d with %08x",

@@ -26,21 +26,21 @@ func rulesOf(attrs *storage.BucketAttrs, prefix string) Rules {
 		r.Keeps = attrs.SoftDeletePolicy.RetentionDuration
 	}
 	for _, rule := range attrs.Lifecycle.Rules {
-		if c := rule.Condition; rule.Action.Type == storage.DeleteAction && ofCurrent(c) && ofPrefix(c, prefix) {
+		if c := rule.Condition; rule.Action.Type == storage.DeleteAction && matchesLiveObjects(c) && matchesPrefix(c, prefix) {
 			r.Deletes = append(r.Deletes, time.Duration(c.AgeInDays)*24*time.Hour)
 		}
 	}
 	return r
 }
 
-// ofCurrent reports whether a rule can apply to objects that were neither deleted nor given a custom time.
-func ofCurrent(c storage.LifecycleCondition) bool {
+// matchesLiveObjects reports whether a rule can apply to objects that were neither deleted nor given a custom time.
+func matchesLiveObjects(c storage.LifecycleCondition) bool {
 	return c.Liveness != storage.Archived && c.NumNewerVersions == 0 && c.DaysSinceNoncurrentTime == 0 &&
 		c.NoncurrentTimeBefore.IsZero() && c.CustomTimeBefore.IsZero() && c.DaysSinceCustomTime == 0
 }
 
-// ofPrefix reports whether a rule can apply to objects in the directory dir.
-func ofPrefix(c storage.LifecycleCondition, dir string) bool {
+// matchesPrefix reports whether a rule can apply to objects in the directory dir.
+func matchesPrefix(c storage.LifecycleCondition, dir string) bool {
 	if dir != "" {
 		dir += "/"
 	}

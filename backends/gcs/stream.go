@@ -10,15 +10,15 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 )
 
-// errNoAnswer wraps an error that makes the SDK retry.
-var errNoAnswer = fmt.Errorf("the service closed the stream without an answer: %w", io.ErrUnexpectedEOF)
+// errNoResponse wraps an error that makes the SDK retry.
+var errNoResponse = fmt.Errorf("the service closed the stream without a response: %w", io.ErrUnexpectedEOF)
 
 // readStream returns the service's error of a failed read, so that the SDK retries if it makes sense. If the service
 // closes a stream before the request is sent, gRPC fails SendMsg with a bare io.EOF and returns the reason only from
 // RecvMsg, which the SDK then does not call.
 type readStream struct {
 	grpc.ClientStream
-	answered bool
+	responded bool
 }
 
 // interceptRead turns every stream of a client into a readStream. Do not use it for clients that write: they receive
@@ -46,9 +46,9 @@ func (s *readStream) SendMsg(m any) error {
 
 func (s *readStream) RecvMsg(m any) error {
 	err := s.ClientStream.RecvMsg(m)
-	if errors.Is(err, io.EOF) && !s.answered {
-		return errNoAnswer
+	if errors.Is(err, io.EOF) && !s.responded {
+		return errNoResponse
 	}
-	s.answered = s.answered || err == nil
+	s.responded = s.responded || err == nil
 	return err
 }

@@ -1,4 +1,4 @@
-// Package mem is a store in memory, for tests. It can behave like a store with appends (GCS Rapid, a file system) or
+// Package mem is an in-memory backend, for tests. It can behave like a store with appends (GCS Rapid, a file system) or
 // like one that writes objects whole (S3).
 //
 // It starts no goroutine, does no I/O and never blocks except on a short mutex, so it works in a testing/synctest
@@ -25,12 +25,12 @@ type Options struct {
 	Appends int
 	// MaxAppend is the maximum length of an Append in bytes; 0 means unlimited.
 	MaxAppend int64
-	// CreateOnAppend creates an object with its first Append, as on S3: Create does nothing, there are no empty
+	// CreateOnAppend creates an object with its first Append, as on S3: Create is a no-op, there are no empty
 	// objects, and Append returns ErrExists.
 	CreateOnAppend bool
 }
 
-// Bucket is a store in memory. Close keeps the objects, so a test can simulate a restart on the same Bucket.
+// Bucket is an in-memory backend. Close keeps the objects, so a test can simulate a restart on the same Bucket.
 type Bucket struct {
 	caps           backends.Caps
 	createOnAppend bool

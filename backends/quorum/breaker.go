@@ -44,7 +44,7 @@ func (b breaker) failed(now time.Time, rule breakerRule) breaker {
 }
 
 // restartCooldown returns b with its cooldown starting at t, if the breaker is open.
-func (b breaker) leaveAloneFrom(t time.Time) breaker {
+func (b breaker) restartCooldown(t time.Time) breaker {
 	b.from = t
 	return b
 }

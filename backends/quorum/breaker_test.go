@@ -33,7 +33,7 @@ func TestBreakerStates(t *testing.T) {
 	if due := b.due(at(900*time.Millisecond), rule); due != 100*time.Millisecond {
 		t.Fatalf("due in %v, want 100 ms", due)
 	}
-	b = b.leaveAloneFrom(at(2 * time.Second))
+	b = b.restartCooldown(at(2 * time.Second))
 	want(2*time.Second, open)
 	want(3*time.Second, halfOpen)
 	b = b.failed(at(3*time.Second), rule) // the try itself fails
@@ -45,7 +45,7 @@ func TestBreakerStates(t *testing.T) {
 }
 
 // For any sequence of events: a breaker is closed if and only if there were fewer consecutive failures than the rule
-// says; it is open at most for the interval; and failures while it is open do not prolong that.
+// allows; it is open at most for the interval; and failures while it is open do not prolong that.
 func TestBreakerRandom(t *testing.T) {
 	seed := sim.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
@@ -59,7 +59,7 @@ func TestBreakerRandom(t *testing.T) {
 			b, since = b.succeeded(), 0
 		case 1:
 			if before == halfOpen {
-				b = b.leaveAloneFrom(now)
+				b = b.restartCooldown(now)
 			}
 		default:
 			due := b.due(now, rule)

@@ -68,11 +68,11 @@ func TestConformanceFaulty(t *testing.T) {
 		"all":        {Fail: 0.1, Torn: 0.1, LostAck: 0.1, Hang: 0.1, Mute: 0.1, Stuck: 0.1, StuckFor: 3 * ms},
 		"lies":       {Corrupt: 1},
 	} {
-		for _, sick := range []int{0, 2} { // the local zone, and another
-			t.Run(fmt.Sprintf("%s/zone %d", name, sick), func(t *testing.T) {
+		for _, faultyZone := range []int{0, 2} { // the local zone, and another
+			t.Run(fmt.Sprintf("%s/zone %d", name, faultyZone), func(t *testing.T) {
 				t.Parallel()
 				backendtest.Run(t, func(t *testing.T) backends.Bucket {
-					plan := faulty.NewPlan(uint64(sick))
+					plan := faulty.NewPlan(uint64(faultyZone))
 					plan.Set(f, sickOps...)
 					if f.Corrupt > 0 {
 						plan.Set(faulty.Faults{}, faulty.Append)
@@ -80,7 +80,7 @@ func TestConformanceFaulty(t *testing.T) {
 					stores := []backends.Bucket{
 						mem.New(mem.Options{}), mem.New(mem.Options{}), mem.New(mem.Options{}),
 					}
-					stores[sick] = impatient{faulty.Wrap(stores[sick], plan)}
+					stores[faultyZone] = timeoutBucket{faulty.Wrap(stores[faultyZone], plan)}
 					const never = time.Minute
 					return &checked{Bucket: newTest(t, Options{
 						ZoneTimeout: never, ReadTimeout: never, MaxLag: never, HedgeDelay: ms, BreakerFailures: math.MaxInt,
@@ -91,27 +91,27 @@ func TestConformanceFaulty(t *testing.T) {
 	}
 }
 
-// impatient is a store with its own timeouts.
-type impatient struct{ backends.Bucket }
+// timeoutBucket is a store with its own timeouts.
+type timeoutBucket struct{ backends.Bucket }
 
-func (b impatient) timeout(ctx context.Context) (context.Context, context.CancelFunc) {
+func (b timeoutBucket) timeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(ctx, 2*ms)
 }
 
-func (b impatient) Create(ctx context.Context, name string) (backends.Writer, error) {
+func (b timeoutBucket) Create(ctx context.Context, name string) (backends.Writer, error) {
 	ctx, cancel := b.timeout(ctx)
 	defer cancel()
 	w, err := b.Bucket.Create(ctx, name)
-	return impatientWriter{w, b}, err
+	return timeoutWriter{w, b}, err
 }
 
-func (b impatient) ReadAt(ctx context.Context, name string, p []byte, off int64) error {
+func (b timeoutBucket) ReadAt(ctx context.Context, name string, p []byte, off int64) error {
 	ctx, cancel := b.timeout(ctx)
 	defer cancel()
 	return b.Bucket.ReadAt(ctx, name, p, off)
 }
 
-func (b impatient) List(ctx context.Context, dir string) iter.Seq2[backends.Object, error] {
+func (b timeoutBucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object, error] {
 	return func(yield func(backends.Object, error) bool) {
 		ctx, cancel := b.timeout(ctx)
 		defer cancel()
@@ -119,30 +119,30 @@ func (b impatient) List(ctx context.Context, dir string) iter.Seq2[backends.Obje
 	}
 }
 
-func (b impatient) Dirs(ctx context.Context, dir string) ([]string, error) {
+func (b timeoutBucket) Dirs(ctx context.Context, dir string) ([]string, error) {
 	ctx, cancel := b.timeout(ctx)
 	defer cancel()
 	return b.Bucket.Dirs(ctx, dir)
 }
 
-type impatientWriter struct {
+type timeoutWriter struct {
 	backends.Writer
-	bucket impatient
+	bucket timeoutBucket
 }
 
-func (w impatientWriter) Append(ctx context.Context, p []byte, crc uint32) error {
+func (w timeoutWriter) Append(ctx context.Context, p []byte, crc uint32) error {
 	ctx, cancel := w.bucket.timeout(ctx)
 	defer cancel()
 	return w.Writer.Append(ctx, p, crc)
 }
 
-func (w impatientWriter) Close(ctx context.Context) error {
+func (w timeoutWriter) Close(ctx context.Context) error {
 	ctx, cancel := w.bucket.timeout(ctx)
 	defer cancel()
 	return w.Writer.Close(ctx)
 }
 
-// checked is a Bucket that reads with ReadValid what was appended through it, like a reader with an extent.
+// checked is a Bucket that verifies reads against the appended data, like a reader with an extent.
 type checked struct {
 	*Bucket
 
@@ -186,7 +186,7 @@ func (c *checked) ReadAt(ctx context.Context, name string, p []byte, off int64) 
 	return c.Bucket.ReadAt(ctx, name, p, off)
 }
 
-// is approves of these bytes only.
+// is returns a check that accepts only these bytes.
 func is(want []byte) func([]byte) error {
 	return func(got []byte) error {
 		if !bytes.Equal(got, want) {

@@ -20,40 +20,40 @@ func (b *Bucket) Delete(ctx context.Context, names []string) ([]string, error) {
 			return nil, fmt.Errorf("quorum: delete %s: %w", name, err)
 		}
 	}
-	what := fmt.Sprintf("delete %d objects", len(names))
+	operation := fmt.Sprintf("delete %d objects", len(names))
 	if err := b.checkOpen(ctx); err != nil {
-		return nil, fmt.Errorf("quorum: %s: %w", what, err)
+		return nil, fmt.Errorf("quorum: %s: %w", operation, err)
 	}
 	var group sync.WaitGroup
 	deleted, errs := make([][]string, len(b.zones)), make([]error, len(b.zones))
 	for i := range b.zones {
-		group.Go(func() { deleted[i], errs[i] = b.deleteIn(ctx, i, what, names) })
+		group.Go(func() { deleted[i], errs[i] = b.deleteIn(ctx, i, operation, names) })
 	}
 	group.Wait() // All of them end with ctx.
 	confirmed := inAll(names, deleted)
 	if len(b.zones) > count(errs, nil) {
-		return confirmed, &failure{what: what, is: sweepSentinels(ctx, errs), zones: errs}
+		return confirmed, &failure{operation: operation, is: bulkSentinels(ctx, errs), zones: errs}
 	}
 	return confirmed, nil
 }
 
 // deleteIn deletes names in zone i and returns those that it confirms.
-func (b *Bucket) deleteIn(ctx context.Context, i int, what string, names []string) ([]string, error) {
+func (b *Bucket) deleteIn(ctx context.Context, i int, operation string, names []string) ([]string, error) {
 	z := b.zones[i]
-	if reason := z.unfit(0); reason == reasonBreaker {
-		return nil, fmt.Errorf("zone %s: %s: the zone is down", z.name, what)
+	if reason := z.skipReason(0); reason == reasonBreaker {
+		return nil, fmt.Errorf("zone %s: %s: the zone is down", z.name, operation)
 	}
 	ctx, cancel := context.WithTimeout(ctx, b.opts.SweepTimeout)
 	defer cancel()
 	for _, name := range names {
 		if w := b.writers.get(name); w != nil {
-			if err := w.wait(ctx, w.zones[i].quiet); err != nil {
+			if err := w.wait(ctx, w.zones[i].isIdle); err != nil {
 				return nil, fmt.Errorf("zone %s: delete %s: its writer is still busy: %w", z.name, name, err)
 			}
 		}
 	}
 	result := make(chan []string, 1)
-	err := z.call(ctx, opSweep, what, b.opts.SweepTimeout, func(ctx context.Context) error {
+	err := z.call(ctx, opBulk, operation, b.opts.SweepTimeout, func(ctx context.Context) error {
 		deleted, err := z.bucket.Delete(ctx, names)
 		result <- deleted
 		return err

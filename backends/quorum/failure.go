@@ -9,14 +9,14 @@ import (
 // errors.Is matches only quorum-level outcomes: an object missing from one zone is not ErrNotFound, and one zone's
 // timeout is not the caller's deadline.
 type failure struct {
-	what  string  // "append x"
-	is    []error // errors that hold for the quorum
-	zones []error // each zone's error, nil if it succeeded
+	operation string  // "append x"
+	is        []error // errors that hold for the quorum
+	zones     []error // each zone's error, nil if it succeeded
 }
 
 func (f *failure) Error() string {
 	var b strings.Builder
-	b.WriteString("quorum: " + f.what)
+	b.WriteString("quorum: " + f.operation)
 	for _, err := range f.is {
 		b.WriteString(": " + err.Error())
 	}

@@ -13,9 +13,9 @@ var (
 	errSilent = errors.New("no answer yet")
 )
 
-// dumbRead returns what a failed read may claim. It tries every possibility for the silent zones: if the bytes were
+// oracleRead returns the sentinel that a failed read may report. It tries every possibility for the silent zones: if the bytes were
 // committed, a quorum has them, and a zone that reports that it lacks them is not part of it.
-func dumbRead(errs []error, quorum int) error {
+func oracleRead(errs []error, quorum int) error {
 	silent, corrupt, short := 0, 0, 0
 	for _, err := range errs {
 		switch err {
@@ -61,11 +61,11 @@ func TestReadFailure(t *testing.T) {
 				return
 			}
 			for quorum := n/2 + 1; quorum <= n; quorum++ {
-				answers := slices.DeleteFunc(slices.Clone(errs), func(err error) bool { return err == errSilent })
-				want, err := dumbRead(errs, quorum), readFailure("read x", answers, n, quorum)
+				responses := slices.DeleteFunc(slices.Clone(errs), func(err error) bool { return err == errSilent })
+				want, err := oracleRead(errs, quorum), readFailure("read x", responses, n, quorum)
 				for _, claim := range claims {
 					if errors.Is(err, claim) != (claim == want) {
-						t.Fatalf("zones say %v, quorum %d: %v, want %v", errs, quorum, err, want)
+						t.Fatalf("zones return %v, quorum %d: %v, want %v", errs, quorum, err, want)
 					}
 				}
 			}
@@ -77,10 +77,10 @@ func TestReadFailure(t *testing.T) {
 func TestReadFailureOfAll(t *testing.T) {
 	for _, sentinel := range []error{backends.ErrDenied, backends.ErrThrottled} {
 		if err := readFailure("read x", []error{sentinel, sentinel}, 2, 2); !errors.Is(err, sentinel) {
-			t.Errorf("all zones say %v: %v", sentinel, err)
+			t.Errorf("all zones return %v: %v", sentinel, err)
 		}
 		if err := readFailure("read x", []error{sentinel, errDead}, 2, 2); errors.Is(err, sentinel) {
-			t.Errorf("one zone says %v: %v", sentinel, err)
+			t.Errorf("one zone returns %v: %v", sentinel, err)
 		}
 	}
 }

@@ -53,11 +53,11 @@ func (b *Bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object
 
 // Dirs implements backends.Bucket. Like List, it merges the results of all zones.
 func (b *Bucket) Dirs(ctx context.Context, dir string) ([]string, error) {
-	what := "list directories of " + dir
+	operation := "list directories of " + dir
 	if err := cmp.Or(backends.CheckDir(dir), b.checkOpen(ctx)); err != nil {
-		return nil, fmt.Errorf("quorum: %s: %w", what, err)
+		return nil, fmt.Errorf("quorum: %s: %w", operation, err)
 	}
-	dirs, err := b.union(ctx, what, func(ctx context.Context, zone backends.Bucket) iter.Seq2[backends.Object, error] {
+	dirs, err := b.union(ctx, operation, func(ctx context.Context, zone backends.Bucket) iter.Seq2[backends.Object, error] {
 		return func(yield func(backends.Object, error) bool) {
 			names, err := zone.Dirs(ctx, dir)
 			for _, name := range names {
@@ -85,7 +85,7 @@ func (b *Bucket) listTimeout() time.Duration {
 }
 
 // union runs a listing in all zones and merges the results.
-func (b *Bucket) union(ctx context.Context, what string,
+func (b *Bucket) union(ctx context.Context, operation string,
 	list func(context.Context, backends.Bucket) iter.Seq2[backends.Object, error],
 ) (map[string][]int64, error) {
 	sweep, cancel := context.WithCancel(ctx)
@@ -93,27 +93,27 @@ func (b *Bucket) union(ctx context.Context, what string,
 	bad, drop := context.WithCancel(sweep)
 	defer drop()
 	u := &union{sizes: make(map[string][]int64)}
-	answers := make(chan error, len(b.zones))
+	responses := make(chan error, len(b.zones))
 	for _, z := range b.zones {
-		wait, until := !z.away(), sweep
+		wait, until := !z.isUnreachable(), sweep
 		if !wait {
 			until = bad
 		}
 		go func() {
-			err := z.call(until, opSweep, what, b.opts.SweepTimeout, func(ctx context.Context) error {
+			err := z.call(until, opBulk, operation, b.opts.SweepTimeout, func(ctx context.Context) error {
 				return u.add(list(ctx, z.bucket))
 			})
 			if ctx.Err() == nil && (wait || err == nil) {
 				z.listed(err)
 			}
-			answers <- err
+			responses <- err
 		}()
 	}
-	f := &failure{what: what}
+	f := &failure{operation: operation}
 	needed := len(b.zones) - b.opts.Quorum + 1
 	listed := 0
 	for range b.zones {
-		if err := <-answers; err != nil {
+		if err := <-responses; err != nil {
 			f.zones = append(f.zones, err)
 		} else if listed++; listed == needed {
 			drop()
@@ -123,9 +123,9 @@ func (b *Bucket) union(ctx context.Context, what string,
 	sizes, whole := u.take()
 	switch {
 	case !whole:
-		return sizes, fmt.Errorf("quorum: %s: more than %d objects", what, maxListed)
+		return sizes, fmt.Errorf("quorum: %s: more than %d objects", operation, maxListed)
 	case listed < needed:
-		f.is = sweepSentinels(ctx, f.zones)
+		f.is = bulkSentinels(ctx, f.zones)
 		return sizes, f
 	}
 	return sizes, nil
@@ -176,9 +176,9 @@ func (u *union) take() (map[string][]int64, bool) {
 	return sizes, !u.full
 }
 
-// sweepSentinels returns the errors that hold for a whole List or Delete: the end of ctx, or the error that all zones
+// bulkSentinels returns the errors that hold for a whole List or Delete: the end of ctx, or the error that all zones
 // report.
-func sweepSentinels(ctx context.Context, errs []error) []error {
+func bulkSentinels(ctx context.Context, errs []error) []error {
 	if err := ctx.Err(); err != nil {
 		return []error{err}
 	}

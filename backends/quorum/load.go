@@ -2,23 +2,23 @@ package quorum
 
 // load counts a zone's operations in progress. It is an immutable value.
 type load struct {
-	ops       int   // operations in progress
-	late      int   // those whose callers have returned
-	lateBytes int64 // bytes held by late operations
-	stuck     int   // operations that timed out and are still running
+	ops            int   // operations in progress
+	stragglers     int   // those whose callers have returned
+	stragglerBytes int64 // bytes held by stragglers
+	stuck          int   // operations that timed out and are still running
 }
 
 // loadLimit limits a load.
 type loadLimit struct {
-	ops       int
-	lateBytes int64
+	ops            int
+	stragglerBytes int64
 }
 
 // admits reports whether the zone may start another operation.
 func (l load) admits(limit loadLimit) bool { return l.ops < limit.ops }
 
 // holds reports whether the zone may hold n more bytes for stragglers.
-func (l load) holds(n int64, limit loadLimit) bool { return l.lateBytes+n <= limit.lateBytes }
+func (l load) holds(n int64, limit loadLimit) bool { return l.stragglerBytes+n <= limit.stragglerBytes }
 
 // begin returns l with one more operation.
 func (l load) begin() load {
@@ -26,15 +26,15 @@ func (l load) begin() load {
 	return l
 }
 
-// leave returns l after the caller of an operation with n bytes has returned.
-func (l load) leave(n int64) load {
-	l.late++
-	l.lateBytes += n
+// detach returns l after the caller of an operation with n bytes has returned.
+func (l load) detach(n int64) load {
+	l.stragglers++
+	l.stragglerBytes += n
 	return l
 }
 
-// stick returns l after an operation has timed out.
-func (l load) stick() load {
+// markStuck returns l after an operation has timed out.
+func (l load) markStuck() load {
 	l.stuck++
 	return l
 }
@@ -43,8 +43,8 @@ func (l load) stick() load {
 func (l load) end(n int64, late, stuck bool) load {
 	l.ops--
 	if late {
-		l.late--
-		l.lateBytes -= n
+		l.stragglers--
+		l.stragglerBytes -= n
 	}
 	if stuck {
 		l.stuck--

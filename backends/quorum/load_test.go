@@ -28,16 +28,16 @@ func TestLoadRandom(t *testing.T) {
 			l = l.end(o.bytes, o.late, o.stuck)
 		case r.IntN(2) == 0 && !under[i].late:
 			under[i].late = true
-			l = l.leave(under[i].bytes)
+			l = l.detach(under[i].bytes)
 		case !under[i].stuck:
 			under[i].stuck = true
-			l = l.stick()
+			l = l.markStuck()
 		}
 		want := load{ops: len(under)}
 		for _, o := range under {
 			if o.late {
-				want.late++
-				want.lateBytes += o.bytes
+				want.stragglers++
+				want.stragglerBytes += o.bytes
 			}
 			if o.stuck {
 				want.stuck++
@@ -50,12 +50,12 @@ func TestLoadRandom(t *testing.T) {
 }
 
 func TestLoadLimit(t *testing.T) {
-	limit := loadLimit{ops: 2, lateBytes: 10}
+	limit := loadLimit{ops: 2, stragglerBytes: 10}
 	l := load{}.begin()
 	if !l.admits(limit) || l.begin().admits(limit) {
 		t.Error("a zone must admit two operations, and no third")
 	}
-	if l = l.leave(4); !l.holds(6, limit) || l.holds(7, limit) {
+	if l = l.detach(4); !l.holds(6, limit) || l.holds(7, limit) {
 		t.Error("a zone that holds 4 bytes must hold 6 more, and not 7")
 	}
 	if l = l.end(4, true, false); !l.holds(10, limit) || l.holds(11, limit) {

@@ -13,14 +13,14 @@ import (
 // write the same marker, or complete an interrupted one. p must not be empty. It is informational only, because a zone
 // may hold another caller's content.
 func (b *Bucket) Mark(ctx context.Context, name string, p []byte) error {
-	what := "mark " + name
+	operation := "mark " + name
 	if err := b.check(ctx, name); err != nil {
-		return fmt.Errorf("quorum: %s: %w", what, err)
+		return fmt.Errorf("quorum: %s: %w", operation, err)
 	}
-	there := b.ask(ctx, opWrite, what, b.zones, func(ctx context.Context, zone backends.Bucket) error {
+	there := b.dispatch(ctx, opWrite, operation, b.zones, func(ctx context.Context, zone backends.Bucket) error {
 		return backends.Write(ctx, zone, name, p)
 	})
-	defer there.leave()
+	defer there.detach()
 	tally := NewTally(len(b.zones), b.opts.Quorum)
 	for tally.Verdict() == Possible {
 		i, err := there.next(ctx)
@@ -38,19 +38,19 @@ func (b *Bucket) Mark(ctx context.Context, name string, p []byte) error {
 // Marked reports whether any zone has the marker. False guarantees that no quorum had it when Marked was called. It
 // reads from all zones concurrently.
 func (b *Bucket) Marked(ctx context.Context, name string) (bool, error) {
-	what := "look for " + name
+	operation := "look for " + name
 	if err := b.check(ctx, name); err != nil {
-		return false, fmt.Errorf("quorum: %s: %w", what, err)
+		return false, fmt.Errorf("quorum: %s: %w", operation, err)
 	}
 	enough := len(b.zones) - b.opts.Quorum + 1 // Any set of this size intersects every quorum.
-	zones := slices.DeleteFunc(slices.Clone(b.zones), (*zone).broken)
+	zones := slices.DeleteFunc(slices.Clone(b.zones), (*zone).isDown)
 	if len(zones) < enough {
 		zones = b.zones
 	}
-	there := b.ask(ctx, opRead, what, zones, func(ctx context.Context, zone backends.Bucket) error {
+	there := b.dispatch(ctx, opRead, operation, zones, func(ctx context.Context, zone backends.Bucket) error {
 		return zone.ReadAt(ctx, name, make([]byte, 1), 0)
 	})
-	defer there.leave()
+	defer there.detach()
 	without := NewTally(len(zones), enough)
 	for without.Verdict() == Possible {
 		i, err := there.next(ctx)
@@ -70,10 +70,10 @@ func (b *Bucket) Marked(ctx context.Context, name string) (bool, error) {
 
 // poll is one operation running concurrently in several zones.
 type poll struct {
-	what    string
-	ops     []*op
-	answers chan reply
-	errs    []error
+	operation string
+	ops       []*op
+	responses chan reply
+	errs      []error
 }
 
 // reply is the result from the i-th polled zone.
@@ -82,18 +82,18 @@ type reply struct {
 	err error
 }
 
-// ask starts an operation in the zones. It continues even if the caller stops waiting.
-func (b *Bucket) ask(ctx context.Context, kind opKind, what string, zones []*zone,
+// dispatch starts an operation in the zones. It continues even if the caller stops waiting.
+func (b *Bucket) dispatch(ctx context.Context, kind opKind, operation string, zones []*zone,
 	f func(context.Context, backends.Bucket) error,
 ) *poll {
-	p := &poll{what: what, answers: make(chan reply, len(zones)), errs: make([]error, len(zones))}
+	p := &poll{operation: operation, responses: make(chan reply, len(zones)), errs: make([]error, len(zones))}
 	timeout := b.opts.ReadTimeout
 	if kind == opWrite {
 		timeout = b.opts.ZoneTimeout
 	}
 	for i, z := range zones {
-		report := func(err error) { p.answers <- reply{i, err} }
-		o, err := z.begin(ctx, kind, what, 0, timeout, report)
+		report := func(err error) { p.responses <- reply{i, err} }
+		o, err := z.begin(ctx, kind, operation, 0, timeout, report)
 		if err != nil {
 			report(err)
 			continue
@@ -107,7 +107,7 @@ func (b *Bucket) ask(ctx context.Context, kind opKind, what string, zones []*zon
 // next returns the next zone's result. The result is undefined if ctx is done.
 func (p *poll) next(ctx context.Context) (int, error) {
 	select {
-	case r := <-p.answers:
+	case r := <-p.responses:
 		p.errs[r.i] = r.err
 		return r.i, r.err
 	case <-ctx.Done():
@@ -115,10 +115,12 @@ func (p *poll) next(ctx context.Context) (int, error) {
 	}
 }
 
-func (p *poll) leave() {
+func (p *poll) detach() {
 	for _, o := range p.ops {
-		o.leave()
+		o.detach()
 	}
 }
 
-func (p *poll) failure(is ...error) error { return &failure{what: p.what, is: is, zones: p.errs} }
+func (p *poll) failure(is ...error) error {
+	return &failure{operation: p.operation, is: is, zones: p.errs}
+}

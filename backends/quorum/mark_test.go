@@ -17,7 +17,7 @@ func TestMark(t *testing.T) {
 	}
 	inBubble(t, 3, Options{}, func(t *testing.T, z *cluster) {
 		lacks(t, z, "x", true)
-		for _, down := range []int{a, b, c} { // One zone after the other is away.
+		for _, down := range []int{a, b, c} { // Each zone fails in turn.
 			z.plans[down].Set(dead, faulty.Create, faulty.Append)
 			if err := z.Mark(t.Context(), "x", []byte("by")); err != nil {
 				t.Errorf("mark again, without zone %d: %v", down, err)

@@ -83,7 +83,7 @@ const (
 	resultAbsent   = "absent"
 	resultChecksum = "checksum"
 	resultCanceled = "canceled"
-	resultBusy     = "busy" // the zone was too busy to be asked
+	resultBusy     = "busy" // the zone was at its MaxOps limit
 )
 
 var results = []string{

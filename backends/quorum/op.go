@@ -13,8 +13,8 @@ import (
 type opKind int
 
 const (
-	// opSweep is a listing or a deletion. It does not count, because stores throttle these separately.
-	opSweep opKind = iota
+	// opBulk is a listing or a deletion. It does not count, because stores throttle these separately.
+	opBulk opKind = iota
 	// opRead counts as a failure unless it was throttled. Its success closes the breaker only of a zone that is never
 	// written.
 	opRead
@@ -25,26 +25,26 @@ const (
 	opWrite
 )
 
-// blames reports whether err, which is not nil, counts against the zone.
-func (k opKind) blames(err error) bool {
+// countsAsFailure reports whether err, which is not nil, counts against the zone.
+func (k opKind) countsAsFailure(err error) bool {
 	switch k {
-	case opSweep:
+	case opBulk:
 		return false
 	case opRead:
-		return !isAnswer(err) && !errors.Is(err, backends.ErrThrottled)
+		return !isObjectError(err) && !errors.Is(err, backends.ErrThrottled)
 	}
-	return !isAnswer(err)
+	return !isObjectError(err)
 }
 
 // op is one backend call, made between begin and end. The caller gets exactly one report: from end, or earlier from the
 // watchdog. A backend that ignores its ctx therefore blocks only the calling goroutine, which counts as stuck.
 type op struct {
-	zone    *zone
-	kind    opKind
-	what    string // "append x"
-	bytes   int64  // the bytes that the store holds while the op runs
-	timeout time.Duration
-	report  func(error)
+	zone      *zone
+	kind      opKind
+	operation string // "append x"
+	bytes     int64  // the bytes that the store holds while the op runs
+	timeout   time.Duration
+	report    func(error)
 
 	// ctx ends with the timeout. It has the caller's values, such as its trace, but not its end: an op continues when
 	// its caller returns.
@@ -57,17 +57,17 @@ type op struct {
 }
 
 // begin starts an op. It fails if the zone has MaxOps operations in progress.
-func (z *zone) begin(ctx context.Context, kind opKind, what string, bytes int64, timeout time.Duration,
+func (z *zone) begin(ctx context.Context, kind opKind, operation string, bytes int64, timeout time.Duration,
 	report func(error),
 ) (*op, error) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	if !z.load.admits(z.opts.loadLimit()) {
-		return nil, fmt.Errorf("zone %s: %s: %w (%d)", z.name, what, errBusy, z.load.ops)
+		return nil, fmt.Errorf("zone %s: %s: %w (%d)", z.name, operation, errBusy, z.load.ops)
 	}
 	z.load = z.load.begin()
 	z.written = z.written || kind == opOpen || kind == opWrite
-	o := &op{zone: z, kind: kind, what: what, bytes: bytes, timeout: timeout, report: report}
+	o := &op{zone: z, kind: kind, operation: operation, bytes: bytes, timeout: timeout, report: report}
 	o.ctx, o.cancel = context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	o.watchdog = time.AfterFunc(timeout+z.opts.Grace, o.abandon)
 	return o, nil
@@ -75,24 +75,24 @@ func (z *zone) begin(ctx context.Context, kind opKind, what string, bytes int64,
 
 // abandon reports a timeout for an op that does not return although its ctx has ended.
 func (o *op) abandon() {
-	err := o.wrap(fmt.Errorf("%w after %v, no answer", errTimeout, o.timeout))
+	err := o.wrap(fmt.Errorf("%w after %v, no response", errTimeout, o.timeout))
 	o.zone.mu.Lock()
 	if o.ended {
 		o.zone.mu.Unlock()
 		return
 	}
 	o.reported = true
-	o.zone.load = o.zone.load.stick()
-	if o.kind.blames(err) {
+	o.zone.load = o.zone.load.markStuck()
+	if o.kind.countsAsFailure(err) {
 		o.zone.failed(err)
 	}
 	o.zone.mu.Unlock()
 	o.report(err)
 }
 
-// end reports the store's answer, with the zone's name, unless the op was abandoned.
+// end reports the backend's result, with the zone's name, unless the op was abandoned.
 func (o *op) end(err error) {
-	if err != nil && !isAnswer(err) && o.ctx.Err() == context.DeadlineExceeded {
+	if err != nil && !isObjectError(err) && o.ctx.Err() == context.DeadlineExceeded {
 		err = fmt.Errorf("%w after %v", errTimeout, o.timeout)
 	}
 	err = o.wrap(err)
@@ -102,13 +102,13 @@ func (o *op) end(err error) {
 	o.ended = true
 	reported := o.reported
 	if o.kind != opOpen && !o.aborted {
-		o.zone.heard = time.Now()
+		o.zone.lastActivity = time.Now()
 	}
 	o.zone.load = o.zone.load.end(o.bytes, o.late, reported)
 	switch {
 	case reported: // It has failed already.
 	case err != nil:
-		if !o.aborted && o.kind.blames(err) {
+		if !o.aborted && o.kind.countsAsFailure(err) {
 			o.zone.failed(err)
 		}
 	case o.kind == opWrite, o.kind == opRead && !o.zone.written:
@@ -120,9 +120,9 @@ func (o *op) end(err error) {
 	}
 }
 
-// leave marks the op as a straggler: its caller has returned. If the zone would then exceed MaxLateBytes, leave cancels
+// detach marks the op as a straggler: its caller has returned. If the zone would then exceed MaxLateBytes, leave cancels
 // the op and returns false. It is a no-op after end.
-func (o *op) leave() bool {
+func (o *op) detach() bool {
 	o.zone.mu.Lock()
 	defer o.zone.mu.Unlock()
 	if o.ended || o.late {
@@ -130,7 +130,7 @@ func (o *op) leave() bool {
 	}
 	fits := o.zone.load.holds(o.bytes, o.zone.opts.loadLimit())
 	o.late = true
-	o.zone.load = o.zone.load.leave(o.bytes)
+	o.zone.load = o.zone.load.detach(o.bytes)
 	if !fits {
 		o.aborted = true
 		o.cancel()
@@ -140,7 +140,7 @@ func (o *op) leave() bool {
 
 // abort is leave for an op whose result is useless: it is canceled, which does not count against the zone.
 func (o *op) abort() {
-	o.leave()
+	o.detach()
 	o.zone.mu.Lock()
 	defer o.zone.mu.Unlock()
 	o.aborted = true
@@ -151,5 +151,5 @@ func (o *op) wrap(err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("zone %s: %s: %w", o.zone.name, o.what, err)
+	return fmt.Errorf("zone %s: %s: %w", o.zone.name, o.operation, err)
 }

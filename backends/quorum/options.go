@@ -33,7 +33,7 @@ type Options struct {
 	// Grace is how long after its timeout an operation may take to return. After that it is stuck: it counts as failed,
 	// and its goroutine is abandoned. Default 250 ms.
 	Grace time.Duration
-	// HedgeDelay is how long a read waits for a zone before it asks the next one, too. Default 20 ms; negative: until
+	// HedgeDelay is how long a read waits for a zone before it hedges to the next one. Default 20 ms; negative: until
 	// the zone has failed.
 	HedgeDelay time.Duration
 
@@ -44,7 +44,7 @@ type Options struct {
 
 	// MaxLateBytes limits, per zone, the bytes held by operations whose callers have returned. Default 32 MiB.
 	MaxLateBytes int64
-	// MaxOps limits, per zone, the operations in progress, late or not, and so the goroutines that a hung store can
+	// MaxOps limits, per zone, the operations in progress, including stragglers, and so the goroutines that a hung store can
 	// block. At the limit the zone gets no more operations. Default 1024.
 	MaxOps int
 
@@ -130,5 +130,5 @@ func (o Options) breakerRule() breakerRule {
 }
 
 func (o Options) loadLimit() loadLimit {
-	return loadLimit{ops: o.MaxOps, lateBytes: o.MaxLateBytes}
+	return loadLimit{ops: o.MaxOps, stragglerBytes: o.MaxLateBytes}
 }

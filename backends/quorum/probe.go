@@ -35,7 +35,7 @@ func (z *zone) watch(ctx context.Context) {
 		due := time.NewTimer(wait)
 		select {
 		case <-due.C:
-		case <-z.broke: // The next probe is due sooner.
+		case <-z.tripped: // The next probe is due sooner.
 		case <-ctx.Done():
 		}
 		due.Stop()
@@ -61,20 +61,20 @@ func (z *zone) nextProbe() (time.Duration, probeKind) {
 	case z.breaker.state(now, rule) != closed:
 		return z.breaker.due(now, rule), writeProbe
 	case z.breaker.failures > 0:
-		return z.heard.Add(z.opts.ProbeInterval).Sub(now), writeProbe
+		return z.lastActivity.Add(z.opts.ProbeInterval).Sub(now), writeProbe
 	}
-	return z.heard.Add(z.opts.IdleInterval).Sub(now), readProbe
+	return z.lastActivity.Add(z.opts.IdleInterval).Sub(now), readProbe
 }
 
 // prober probes a zone.
 type prober struct {
 	*zone
 	// leftovers are objects of probes that were interrupted or failed to delete them.
-	left []string
+	leftovers []string
 }
 
-// mostLeft limits the number of leftovers whose deletion is retried.
-const mostLeft = 100
+// maxLeftovers limits the number of leftovers whose deletion is retried.
+const maxLeftovers = 100
 
 // probe probes the zone and records the result.
 func (p *prober) probe(ctx context.Context, kind probeKind) {
@@ -84,40 +84,40 @@ func (p *prober) probe(ctx context.Context, kind probeKind) {
 			return p.bucket.ReadAt(ctx, name, make([]byte, 1), 0)
 		})
 	} else {
-		p.leaveAloneFrom(time.Now().Add(p.opts.ZoneTimeout + p.opts.Grace))
-		left := append(slices.Clone(p.left[max(0, len(p.left)-mostLeft):]), name)
-		p.left = left
+		p.restartCooldown(time.Now().Add(p.opts.ZoneTimeout + p.opts.Grace))
+		leftovers := append(slices.Clone(p.leftovers[max(0, len(p.leftovers)-maxLeftovers):]), name)
+		p.leftovers = leftovers
 		deleted := make(chan struct{}, 1)
 		_ = p.call(ctx, opWrite, "probe "+name, p.opts.ZoneTimeout, func(ctx context.Context) error { // It may go on after this.
-			return writeAndDelete(ctx, p.bucket, name, left, deleted)
+			return writeAndDelete(ctx, p.bucket, name, leftovers, deleted)
 		})
 		select {
 		case <-deleted:
-			p.left = nil
+			p.leftovers = nil
 		default:
 		}
-		p.leaveAloneFrom(time.Now())
+		p.restartCooldown(time.Now())
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.heard = time.Now() // Even if it was too busy to be asked.
+	p.lastActivity = time.Now() // Even if it was at its MaxOps limit.
 }
 
-// leaveAloneFrom keeps real writes away from a zone that is down for an interval from t, because a probe is in
+// restartCooldown keeps real writes away from a zone that is down for an interval from t, because a probe is in
 // progress.
-func (z *zone) leaveAloneFrom(t time.Time) {
+func (z *zone) restartCooldown(t time.Time) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
-	z.breaker = z.breaker.leaveAloneFrom(t)
+	z.breaker = z.breaker.restartCooldown(t)
 }
 
 // writeAndDelete writes a small object, then deletes it and any leftovers. Only a write proves health: a bucket that
 // can be listed may be full or read-only. A failed delete does not fail the probe.
-func writeAndDelete(ctx context.Context, bucket backends.Bucket, name string, left []string, deleted chan<- struct{}) error {
+func writeAndDelete(ctx context.Context, bucket backends.Bucket, name string, leftovers []string, deleted chan<- struct{}) error {
 	if err := backends.Write(ctx, bucket, name, []byte("probe")); err != nil {
 		return err
 	}
-	if _, err := bucket.Delete(ctx, left); err == nil {
+	if _, err := bucket.Delete(ctx, leftovers); err == nil {
 		deleted <- struct{}{}
 	}
 	return nil

@@ -38,7 +38,7 @@ func TestIdleZoneDies(t *testing.T) {
 }
 
 // Occasional failures of a zone that is read but not written do not add up.
-func TestFailuresOfADay(t *testing.T) {
+func TestSporadicFailuresDoNotAccumulate(t *testing.T) {
 	inBubble(t, 3, Options{}, func(t *testing.T, z *cluster) {
 		z.running(t)
 		for range 20 {
@@ -46,7 +46,7 @@ func TestFailuresOfADay(t *testing.T) {
 			z.ReadAt(t.Context(), "x", make([]byte, 1), 0)
 			z.plans[a].Set(takes(5 * ms))
 			if s := z.Status().Zones[a]; s.Down {
-				t.Fatalf("status %+v, want it well", s)
+				t.Fatalf("status %+v, want it healthy", s)
 			}
 			time.Sleep(time.Hour)
 		}

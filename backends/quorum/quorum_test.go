@@ -67,7 +67,7 @@ func TestNew(t *testing.T) {
 			t.Errorf("Caps() of %d zones = %+v, want %+v", n, got, want)
 		}
 		if warned := strings.Contains(log.String(), "if one is down, writes fail"); warned != (n == 2) {
-			t.Errorf("%d zones: the log says %q", n, log.String())
+			t.Errorf("%d zones: unexpected log %q", n, log.String())
 		}
 		if err := b.Close(); err != nil {
 			t.Error(err)
@@ -141,13 +141,13 @@ func TestCreateExcludes(t *testing.T) {
 					}
 				}
 				if copies < quorum {
-					t.Errorf("round %d: %d zones hold what the winner wrote, want %d of %d", round, copies, quorum, n)
+					t.Errorf("round %d: %d zones hold the winner's data, want %d of %d", round, copies, quorum, n)
 				}
 			}
 		})
 	}
 	if won < 100 {
-		t.Errorf("%d of 500 rounds had a winner: the test shows nothing", won)
+		t.Errorf("%d of 500 rounds had a winner: insufficient coverage", won)
 	}
 }
 
@@ -183,7 +183,7 @@ func TestCreateInOneProcess(t *testing.T) {
 			}
 			time.Sleep(time.Second)
 			if _, err := z.Create(t.Context(), name); !errors.Is(err, backends.ErrExists) {
-				t.Fatalf("Create of what is there: error %v, want ErrExists", err)
+				t.Fatalf("Create of an existing object: error %v, want ErrExists", err)
 			}
 		}
 	})

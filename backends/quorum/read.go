@@ -26,51 +26,51 @@ func (b *Bucket) ReadAt(ctx context.Context, name string, p []byte, off int64) e
 // ReadValid is ReadAt with a check, and returns the bytes without copying them. valid, unless it is nil, returns an error that
 // wraps ErrChecksum if the bytes are corrupt. It is called concurrently. A zone with a corrupt copy is treated like one that fails.
 func (b *Bucket) ReadValid(ctx context.Context, name string, length int, off int64, valid func([]byte) error) ([]byte, error) {
-	what := fmt.Sprintf("read %s at %d+%d", name, off, length)
+	operation := fmt.Sprintf("read %s at %d+%d", name, off, length)
 	if err := b.check(ctx, name); err != nil {
-		return nil, fmt.Errorf("quorum: %s: %w", what, err)
+		return nil, fmt.Errorf("quorum: %s: %w", operation, err)
 	}
 	if valid == nil {
 		valid = func([]byte) error { return nil }
 	}
 	r := &read{
-		bucket: b, what: what, name: name, n: length, off: off, check: valid,
-		order: b.readOrder(), answers: make(chan answer, len(b.zones)),
+		bucket: b, operation: operation, name: name, n: length, off: off, check: valid,
+		order: b.readOrder(), responses: make(chan response, len(b.zones)),
 	}
 	return r.run(ctx)
 }
 
 // readOrder returns the zones in the order in which to read them.
 func (b *Bucket) readOrder() []*zone {
-	var well, away []*zone
+	var well, isUnreachable []*zone
 	for _, z := range b.zones {
-		if z.away() {
-			away = append(away, z)
+		if z.isUnreachable() {
+			isUnreachable = append(isUnreachable, z)
 		} else {
 			well = append(well, z)
 		}
 	}
-	return append(well, away...)
+	return append(well, isUnreachable...)
 }
 
-// read reads one range, asking one zone after the other. It is not safe for concurrent use.
+// read reads one range, trying the zones in order. It is not safe for concurrent use.
 type read struct {
-	bucket *Bucket
-	what   string
-	name   string
-	n      int
-	off    int64
-	check  func([]byte) error
+	bucket    *Bucket
+	operation string
+	name      string
+	n         int
+	off       int64
+	check     func([]byte) error
 
-	order   []*zone // zones not asked yet
-	asked   int
-	ops     []*op
-	answers chan answer // one answer per zone asked; never blocks
-	errs    []error
+	order     []*zone // zones not tried yet
+	contacted int
+	ops       []*op
+	responses chan response // one response per zone; never blocks
+	errs      []error
 }
 
-// answer is a zone's answer to a read.
-type answer struct {
+// response is the result of a read from one zone.
+type response struct {
 	p   []byte
 	err error
 }
@@ -79,14 +79,14 @@ func (r *read) run(ctx context.Context) ([]byte, error) {
 	// Let the other reads finish: they show whether their zones are healthy, and have been paid for.
 	defer func() {
 		for _, o := range r.ops {
-			o.leave()
+			o.detach()
 		}
 	}()
 	hedge := time.NewTimer(r.hedgeDelay())
 	defer hedge.Stop()
-	for r.next(ctx); r.claim() == nil && len(r.errs) < r.asked; {
+	for r.next(ctx); r.claim() == nil && len(r.errs) < r.contacted; {
 		select {
-		case a := <-r.answers:
+		case a := <-r.responses:
 			if a.err == nil {
 				return a.p, nil
 			}
@@ -103,29 +103,29 @@ func (r *read) run(ctx context.Context) ([]byte, error) {
 			for _, o := range r.ops {
 				o.abort()
 			}
-			return nil, &failure{what: r.what, is: []error{ctx.Err()}, zones: r.errs}
+			return nil, &failure{operation: r.operation, is: []error{ctx.Err()}, zones: r.errs}
 		}
 		hedge.Reset(r.hedgeDelay())
 	}
 	return r.last(ctx)
 }
 
-// last asks the remaining zones although no quorum can have the bytes: one may still have a copy if another zone lost
+// last tries the remaining zones although no quorum can have the bytes: one may still have a copy if another zone lost
 // its own and was replaced. That is rare and the zones may be down, so it waits at most for HedgeDelay.
 func (r *read) last(ctx context.Context) ([]byte, error) {
 	r.order = slices.DeleteFunc(r.order, func(z *zone) bool { return !z.try() })
 	for r.next(ctx) {
 	}
-	over := time.NewTimer(r.hedgeDelay())
-	defer over.Stop()
-	for len(r.errs) < r.asked {
+	returned := time.NewTimer(r.hedgeDelay())
+	defer returned.Stop()
+	for len(r.errs) < r.contacted {
 		select {
-		case a := <-r.answers:
+		case a := <-r.responses:
 			if a.err == nil {
 				return a.p, nil
 			}
 			r.errs = append(r.errs, a.err)
-		case <-over.C:
+		case <-returned.C:
 			return nil, r.failure()
 		case <-ctx.Done():
 			return nil, r.failure()
@@ -135,28 +135,28 @@ func (r *read) last(ctx context.Context) ([]byte, error) {
 }
 
 func (r *read) failure() error {
-	return readFailure(r.what, r.errs, len(r.bucket.zones), r.bucket.opts.Quorum)
+	return readFailure(r.operation, r.errs, len(r.bucket.zones), r.bucket.opts.Quorum)
 }
 
 // claim returns the outcome that the responses so far prove; see readClaim.
 func (r *read) claim() error { return readClaim(r.errs, len(r.bucket.zones), r.bucket.opts.Quorum) }
 
-// slowest is the minimum throughput of a healthy bucket, in bytes per second. Timeouts apply to the first byte.
-const slowest = 32 << 20
+// minThroughput is the minimum throughput of a healthy bucket, in bytes per second. Timeouts apply to the first byte.
+const minThroughput = 32 << 20
 
-// within adds the transfer time to the time to first byte d.
-func (r *read) within(d time.Duration) time.Duration {
-	return d + (time.Duration(r.n) * time.Second / slowest).Truncate(time.Millisecond)
+// withTransferTime adds the transfer time to the time to first byte d.
+func (r *read) withTransferTime(d time.Duration) time.Duration {
+	return d + (time.Duration(r.n) * time.Second / minThroughput).Truncate(time.Millisecond)
 }
 
 func (r *read) hedgeDelay() time.Duration {
 	if d := r.bucket.opts.HedgeDelay; d > 0 {
-		return r.within(d)
+		return r.withTransferTime(d)
 	}
-	return r.within(r.bucket.opts.ReadTimeout) + r.bucket.opts.Grace // By then the zone has failed.
+	return r.withTransferTime(r.bucket.opts.ReadTimeout) + r.bucket.opts.Grace // By then the zone has failed.
 }
 
-// next asks the next zone, if there is one. Each zone reads into its own buffer: a slow one must not write into the
+// next starts a read from the next zone, if there is one. Each zone reads into its own buffer: a slow one must not write into the
 // caller's after the read has returned.
 func (r *read) next(ctx context.Context) bool {
 	if len(r.order) == 0 {
@@ -164,16 +164,16 @@ func (r *read) next(ctx context.Context) bool {
 	}
 	z := r.order[0]
 	r.order = r.order[1:]
-	r.asked++
+	r.contacted++
 	p := make([]byte, r.n)
 	report := func(err error) {
 		z.metrics.read(err)
 		if errors.Is(err, backends.ErrChecksum) {
 			z.opts.Logger.Warn("corrupt data", "zone", z.name, "object", r.name, "op", "read", "err", err)
 		}
-		r.answers <- answer{p: p, err: err}
+		r.responses <- response{p: p, err: err}
 	}
-	o, err := z.begin(ctx, opRead, r.what, int64(r.n), r.within(r.bucket.opts.ReadTimeout), report)
+	o, err := z.begin(ctx, opRead, r.operation, int64(r.n), r.withTransferTime(r.bucket.opts.ReadTimeout), report)
 	if err != nil {
 		report(err)
 		return true
@@ -189,9 +189,9 @@ func (r *read) next(ctx context.Context) bool {
 	return true
 }
 
-// readFailure returns the error of a read that no zone could serve, given the errors of those that answered.
-func readFailure(what string, errs []error, zones, quorum int) error {
-	f := &failure{what: what, zones: errs}
+// readFailure returns the error of a read that no zone could serve, given the errors of those that responded.
+func readFailure(operation string, errs []error, zones, quorum int) error {
+	f := &failure{operation: operation, zones: errs}
 	if claim := readClaim(errs, zones, quorum); claim != nil {
 		f.is = append(f.is, claim)
 	}

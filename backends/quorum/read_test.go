@@ -128,7 +128,7 @@ func TestReadBroken(t *testing.T) {
 	})
 }
 
-func TestReadLeft(t *testing.T) {
+func TestReadCanceled(t *testing.T) {
 	withObject(t, Options{HedgeDelay: -1}, func(t *testing.T, z *cluster) {
 		z.plans[a].Set(hangs, faulty.Read)
 		ctx, cancel := context.WithTimeout(t.Context(), 100*ms)
@@ -205,7 +205,7 @@ func TestReadAbsent(t *testing.T) {
 		wantPlain(t, z.ReadAt(t.Context(), "x", long, 0)) // both may have it
 		wantPlain(t, z.ReadAt(t.Context(), "y", long, 0))
 		if _, err := z.readX(t.Context()); err == nil {
-			t.Error("read of two zones that do not answer, and one without the object, succeeds")
+			t.Error("read of two zones that do not respond, and one without the object, succeeds")
 		}
 		z.plans[a].Outage(faulty.Faults{Fail: 1, Err: backends.ErrDenied})
 		z.plans[b].Outage(faulty.Faults{Fail: 1, Err: backends.ErrDenied})
@@ -226,7 +226,7 @@ func TestReadAbsentOfDeadZone(t *testing.T) {
 				wantError(t, z.ReadAt(t.Context(), "x", make([]byte, 1), int64(len(frame(1)))), backends.ErrRange)
 				wantError(t, z.ReadAt(t.Context(), "y", make([]byte, 1), 0), backends.ErrNotFound)
 				if d := time.Since(start); d > most {
-					t.Errorf("zone %d is dead: two reads of what is not there took %v, want at most %v", dead, d, most)
+					t.Errorf("zone %d is dead: two reads of a missing range took %v, want at most %v", dead, d, most)
 				}
 			}
 			for range 5 {
@@ -239,8 +239,8 @@ func TestReadAbsentOfDeadZone(t *testing.T) {
 	}
 }
 
-// A process that only reads finds out that a zone is back, even if it needs it only for what the others lack.
-func TestReadFromZoneThatIsBack(t *testing.T) {
+// A read-only process detects a recovered zone, even if it reads only missing objects from it.
+func TestReadFromRecoveredZone(t *testing.T) {
 	for back := range 3 {
 		withObject(t, Options{}, func(t *testing.T, z *cluster) {
 			var stores []backends.Bucket
@@ -413,7 +413,7 @@ func TestDelete(t *testing.T) {
 		wantError(t, func() error { _, err := z.readX(t.Context()); return err }(), backends.ErrNotFound)
 		z.plans[c].Recover()
 
-		// Only what every zone confirms is confirmed.
+		// A name is confirmed only if every zone has deleted it.
 		z.plans[c].Set(faulty.Faults{Torn: 1, Err: backends.ErrThrottled}, faulty.Delete)
 		confirmed := make(map[string]bool)
 		for range 10 {
@@ -445,7 +445,7 @@ func TestDelete(t *testing.T) {
 			_, err := z.Delete(t.Context(), names)
 			return err
 		}))
-		// Nobody waits for a zone that is down.
+		// Delete does not wait for a zone that is down.
 		z.plans[c].Outage(dead)
 		for i := range 5 {
 			z.put(fmt.Sprintf("dead/%d", i), frame(i))

@@ -10,31 +10,31 @@ import (
 
 // round is one request of a writer to its zones: to open the object, or to append a frame. It is guarded by writer.mu.
 type round struct {
-	kind opKind          // opOpen, or opWrite of p
-	what string          // "append x"
-	ctx  context.Context // the zones see its values
-	p    []byte
-	crc  uint32
+	kind      opKind          // opOpen, or opWrite of p
+	operation string          // "append x"
+	ctx       context.Context // the zones see its values
+	p         []byte
+	crc       uint32
 
-	tally   Tally
-	decided chan struct{} // closed when the verdict is no longer Possible
-	ops     []*op         // each zone's operation, nil if it was not asked
-	errs    []error       // why each zone has not done it
-	spare   []string      // why a zone is held in reserve
-	over    bool          // the caller has returned
-	acked   bool          // the caller was told that it is committed
+	tally    Tally
+	decided  chan struct{} // closed when the verdict is no longer Possible
+	ops      []*op         // each zone's operation, nil if none was started
+	errs     []error       // why each zone has not done it
+	spare    []string      // why a zone is held in reserve
+	returned bool          // the caller has returned
+	acked    bool          // the caller was told that it is committed
 }
 
-func newRound(ctx context.Context, kind opKind, what string, zones, quorum int) *round {
+func newRound(ctx context.Context, kind opKind, operation string, zones, quorum int) *round {
 	return &round{
-		ctx:     ctx,
-		kind:    kind,
-		what:    what,
-		tally:   NewTally(zones, quorum),
-		decided: make(chan struct{}),
-		ops:     make([]*op, zones),
-		errs:    make([]error, zones),
-		spare:   make([]string, zones),
+		ctx:       ctx,
+		kind:      kind,
+		operation: operation,
+		tally:     NewTally(zones, quorum),
+		decided:   make(chan struct{}),
+		ops:       make([]*op, zones),
+		errs:      make([]error, zones),
+		spare:     make([]string, zones),
 	}
 }
 
@@ -50,7 +50,7 @@ func (r *round) vote(i int, err error) {
 	}
 }
 
-// short reports whether the zones asked so far cannot form a quorum, even if all of them succeed.
+// short reports whether the zones contacted so far cannot form a quorum, even if all of them succeed.
 func (r *round) short() bool {
 	n := r.tally.Copies()
 	for i, o := range r.ops {
@@ -63,7 +63,7 @@ func (r *round) short() bool {
 
 // lost returns the error if there can be no quorum.
 func (r *round) lost() error {
-	f := &failure{what: r.what, zones: slices.Clone(r.errs)}
+	f := &failure{operation: r.operation, zones: slices.Clone(r.errs)}
 	if count(r.errs, backends.ErrExists) > 0 {
 		f.is = append(f.is, backends.ErrExists) // One zone is enough: the name is taken.
 	}
@@ -81,5 +81,5 @@ func (r *round) lost() error {
 
 // unfinished returns the error if the caller stopped waiting before the verdict.
 func (r *round) unfinished(err error) error {
-	return &failure{what: r.what, is: []error{err}, zones: append(slices.Clone(r.errs), errors.New("undecided"))}
+	return &failure{operation: r.operation, is: []error{err}, zones: append(slices.Clone(r.errs), errors.New("undecided"))}
 }

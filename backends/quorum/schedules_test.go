@@ -25,7 +25,7 @@ import (
 //   - a zone has the frames of an object in order from the first one, without a gap, until it is dropped;
 //   - after a failed append, a zone gets nothing more for the object except one close;
 //   - every acknowledged frame had W successful appends at that moment;
-//   - nobody waits longer than the timeouts allow, and nothing is left running.
+//   - no call exceeds its timeout, and no goroutine leaks.
 func TestSchedules(t *testing.T) {
 	seed, schedules := sim.Seed(t), uint64(2000)
 	if testing.Short() {
@@ -48,7 +48,7 @@ func TestSchedules(t *testing.T) {
 	}
 	t.Logf("%d appends acknowledged, %d not", total.acked, total.refused)
 	if total.acked < int(schedules) || total.refused < int(schedules)/10 {
-		t.Errorf("%d appends acknowledged, %d not: the test shows nothing", total.acked, total.refused)
+		t.Errorf("%d appends acknowledged, %d not: insufficient coverage", total.acked, total.refused)
 	}
 }
 
@@ -71,7 +71,7 @@ type schedule struct {
 	outcomes
 }
 
-// object is what was done with one name.
+// object is the history of one name.
 type object struct {
 	all     []byte // all frames, in order
 	acked   int    // how much of it was acknowledged
@@ -141,7 +141,7 @@ func randomFaults(r *rand.Rand, op faulty.Op) faulty.Faults {
 	case 6:
 		f.Stuck, f.StuckFor = rate, pick(r, 50*ms, time.Second)
 	case 7:
-		if op == faulty.Read { // A zone that acknowledges other bytes than it got is beyond what a quorum can detect.
+		if op == faulty.Read { // A zone that acknowledges other bytes than it got cannot be detected by a quorum.
 			f.Corrupt = rate
 		}
 	}
@@ -254,7 +254,7 @@ func (s *schedule) inTime(name string, f func() error) error {
 	start := time.Now()
 	err := f()
 	most := s.opts.ZoneTimeout + s.opts.Grace + max(s.opts.MaxLag, 0)
-	// Zones in reserve are asked after the others have failed.
+	// Zones in reserve are tried after the others have failed.
 	if d := time.Since(start); d > 2*most {
 		s.t.Errorf("%s took %v, want at most %v: %v", name, d, 2*most, err)
 	}

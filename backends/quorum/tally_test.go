@@ -16,9 +16,9 @@ const (
 	no
 )
 
-// dumbVerdict is the definition, by brute force: the result is decided if every possible combination of the missing
+// oracleVerdict is the definition, by brute force: the result is decided if every possible combination of the missing
 // votes ends with a quorum, or none does.
-func dumbVerdict(votes []vote, quorum int) Verdict {
+func oracleVerdict(votes []vote, quorum int) Verdict {
 	var with, without bool
 	var walk func(i, copies int)
 	walk = func(i, copies int) {
@@ -69,7 +69,7 @@ func checkTally(t *testing.T, votes []vote, quorum int) {
 			t.Fatalf("votes %v, quorum %d: the second vote of zone %d counts", votes, quorum, zone)
 		}
 	}
-	if got, want := tally.Verdict(), dumbVerdict(votes, quorum); got != want {
+	if got, want := tally.Verdict(), oracleVerdict(votes, quorum); got != want {
 		t.Errorf("votes %v, quorum %d: %v, want %v", votes, quorum, got, want)
 	}
 	if got, want := tally.Copies(), votesFor(votes, yes); got != want {
@@ -138,7 +138,7 @@ func TestTallyQuick(t *testing.T) {
 				}
 			}
 			verdict := tally.Verdict()
-			if verdict != dumbVerdict(votes, b.quorum) || before != Possible && verdict != before {
+			if verdict != oracleVerdict(votes, b.quorum) || before != Possible && verdict != before {
 				return false
 			}
 			before = verdict

@@ -22,7 +22,7 @@ type writer struct {
 	appends int
 	back    time.Time     // when the last Create or Append returned
 	running int           // zones with a goroutine
-	changed chan struct{} // closed when a zone's state changes; nil if nobody waits
+	changed chan struct{} // closed when a zone's state changes; nil without waiters
 }
 
 // create opens name in the zones and returns a writer when a quorum of them has opened it.
@@ -35,9 +35,9 @@ func (b *Bucket) create(ctx context.Context, name string) (*writer, error) {
 	w.mu.Lock()
 	for i := range w.zones {
 		w.zones[i].w, w.zones[i].zone = w, b.zones[i]
-		w.ask(r, i)
+		w.dispatch(r, i)
 	}
-	w.recruit(r)
+	w.useReserves(r)
 	w.mu.Unlock()
 	if err := w.await(ctx, r); err != nil {
 		w.finish()
@@ -56,10 +56,10 @@ func (b *Bucket) create(ctx context.Context, name string) (*writer, error) {
 func (w *writer) Append(ctx context.Context, p []byte, crc uint32) error {
 	r := newRound(ctx, opWrite, "append "+w.name, len(w.zones), w.bucket.opts.Quorum)
 	r.p, r.crc = p, crc
-	w.awaitLate(ctx)
+	w.awaitStragglers(ctx)
 	err := w.start(ctx, r)
 	if err != nil {
-		err = fmt.Errorf("quorum: %s: %w", r.what, err)
+		err = fmt.Errorf("quorum: %s: %w", r.operation, err)
 	} else {
 		err = w.await(ctx, r)
 	}
@@ -70,9 +70,9 @@ func (w *writer) Append(ctx context.Context, p []byte, crc uint32) error {
 	return err
 }
 
-// awaitLate waits up to MaxLag for zones that are still busy with the previous frame. Otherwise the slowest healthy
+// awaitStragglers waits up to MaxLag for zones that are still busy with the previous frame. Otherwise the slowest healthy
 // zone would miss most objects whose frames follow one another closely.
-func (w *writer) awaitLate(ctx context.Context) {
+func (w *writer) awaitStragglers(ctx context.Context) {
 	w.mu.Lock()
 	deadline := w.back.Add(w.bucket.opts.MaxLag)
 	w.mu.Unlock()
@@ -110,28 +110,28 @@ func (w *writer) start(ctx context.Context, r *round) error {
 	for i := range w.zones {
 		zw := &w.zones[i]
 		if zw.busy() {
-			zw.leave(reasonLag, fmt.Errorf("zone %s: dropped from %s: still busy with the previous frame", zw.zone.name, w.name))
+			zw.drop(reasonLag, fmt.Errorf("zone %s: dropped from %s: still busy with the previous frame", zw.zone.name, w.name))
 		}
 		if zw.state == ready {
-			w.ask(r, i)
+			w.dispatch(r, i)
 		} else {
-			w.vote(r, i, zw.left)
+			w.vote(r, i, zw.dropErr)
 		}
 	}
-	w.recruit(r)
+	w.useReserves(r)
 	return nil
 }
 
-// ask asks zone i, or holds it in reserve if it is unfit. The caller holds mu.
-func (w *writer) ask(r *round, i int) {
-	if r.spare[i] = w.zones[i].zone.unfit(int64(len(r.p))); r.spare[i] == "" {
+// dispatch sends r to zone i, or holds the zone in reserve if it is down or overloaded. The caller holds mu.
+func (w *writer) dispatch(r *round, i int) {
+	if r.spare[i] = w.zones[i].zone.skipReason(int64(len(r.p))); r.spare[i] == "" {
 		w.put(r, i)
 	}
 }
 
-// recruit asks all zones in reserve if there can be no quorum without them. The caller holds mu.
-func (w *writer) recruit(r *round) {
-	if r.over || !r.short() {
+// useReserves sends r to all zones in reserve if there can be no quorum without them. The caller holds mu.
+func (w *writer) useReserves(r *round) {
+	if r.returned || !r.short() {
 		return
 	}
 	for i := range w.zones {
@@ -145,11 +145,11 @@ func (w *writer) recruit(r *round) {
 // put gives zone i its task for r. The caller holds mu.
 func (w *writer) put(r *round, i int) {
 	zw := &w.zones[i]
-	o, err := zw.zone.begin(r.ctx, r.kind, r.what, int64(len(r.p)), w.bucket.opts.ZoneTimeout, func(err error) {
+	o, err := zw.zone.begin(r.ctx, r.kind, r.operation, int64(len(r.p)), w.bucket.opts.ZoneTimeout, func(err error) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		w.vote(r, i, err)
-		w.recruit(r)
+		w.useReserves(r)
 	})
 	if err != nil {
 		w.vote(r, i, err)
@@ -162,7 +162,7 @@ func (w *writer) put(r *round, i int) {
 // vote counts the vote of zone i, and drops the zone from the object if err is not nil. The caller holds mu.
 func (w *writer) vote(r *round, i int, err error) {
 	if err != nil {
-		w.zones[i].leave(reasonOf(err), err)
+		w.zones[i].drop(reasonOf(err), err)
 	} else {
 		w.zones[i].done()
 	}
@@ -186,17 +186,17 @@ func (w *writer) await(ctx context.Context, r *round) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	verdict := r.tally.Verdict()
-	r.over = true
+	r.returned = true
 	w.back = time.Now()
 	for i := range w.zones {
 		zw := &w.zones[i]
 		if reason := r.spare[i]; reason != "" && verdict == Committed {
-			err := fmt.Errorf("zone %s: skipped for %s: %s", zw.zone.name, r.what, reason)
-			zw.leave(reason, err)
+			err := fmt.Errorf("zone %s: skipped for %s: %s", zw.zone.name, r.operation, reason)
+			zw.drop(reason, err)
 			r.vote(i, err)
 		}
-		if o := r.ops[i]; o != nil && !o.leave() {
-			zw.leave(reasonLateBytes, fmt.Errorf("zone %s: dropped from %s: too far behind", zw.zone.name, w.name))
+		if o := r.ops[i]; o != nil && !o.detach() {
+			zw.drop(reasonStragglerBytes, fmt.Errorf("zone %s: dropped from %s: too far behind", zw.zone.name, w.name))
 		}
 	}
 	switch verdict {

@@ -72,7 +72,7 @@ func TestLostEarly(t *testing.T) {
 }
 
 // A zone that ignores the end of its ctx delays the decision at most by its timeout and the grace.
-func TestLostToDeaf(t *testing.T) {
+func TestStuckZoneTimesOut(t *testing.T) {
 	inBubble(t, 3, Options{}, func(t *testing.T, z *cluster) {
 		w := z.create("x")
 		z.plans[a].Set(hangs, faulty.Append)
@@ -88,7 +88,7 @@ func TestLostToDeaf(t *testing.T) {
 	})
 }
 
-func TestAppendLeft(t *testing.T) {
+func TestAppendCanceled(t *testing.T) {
 	inBubble(t, 3, Options{}, func(t *testing.T, z *cluster) {
 		w := z.create("x")
 		z.plans[a].Set(takes(time.Second), faulty.Append)
@@ -106,7 +106,7 @@ func TestAppendLeft(t *testing.T) {
 	})
 }
 
-func TestCreateLeft(t *testing.T) {
+func TestCreateCanceled(t *testing.T) {
 	inBubble(t, 3, Options{}, func(t *testing.T, z *cluster) {
 		z.plans[a].Set(takes(time.Second), faulty.Create)
 		z.plans[b].Set(hangs, faulty.Create)
@@ -188,7 +188,7 @@ func TestLateOpening(t *testing.T) {
 	})
 }
 
-// A Writer with too few zones left asks none of them.
+// A Writer with too few zones left fails without contacting them.
 func TestTooFewLeft(t *testing.T) {
 	inBubble(t, 3, Options{MaxLag: -1}, func(t *testing.T, z *cluster) {
 		w := z.create("x")
@@ -250,8 +250,8 @@ func TestBreaker(t *testing.T) {
 	})
 }
 
-// A zone that takes writes is of use, even if it deletes nothing.
-func TestAZoneReturnsWithoutDeletes(t *testing.T) {
+// A zone recovers if writes succeed, even if deletes fail.
+func TestZoneRecoversWithoutDeletes(t *testing.T) {
 	inBubble(t, 3, Options{}, func(t *testing.T, z *cluster) {
 		z.running(t)
 		z.plans[c].Outage(dead)
@@ -312,7 +312,7 @@ func TestBreakerEvidence(t *testing.T) {
 	})
 }
 
-// Zones that are down are asked if there is no quorum without them.
+// Zones that are down are tried if there is no quorum without them.
 func TestAllBroken(t *testing.T) {
 	inBubble(t, 3, Options{}, func(t *testing.T, z *cluster) {
 		for i := range 3 {
@@ -353,7 +353,7 @@ func TestBrokenSincePreWarmed(t *testing.T) {
 		}
 		z.wantMetric(abandoned+1, "abandoned_replicas_total", "c", "breaker")
 		z.plans[a].Set(dead, faulty.Append)
-		mustAppend(t, second, frame(1)) // a fails, so c is asked
+		mustAppend(t, second, frame(1)) // a fails, so c is tried
 		z.wantStored(c, "second", 1)
 		mustClose(t, first)
 		mustClose(t, second)
@@ -361,7 +361,7 @@ func TestBrokenSincePreWarmed(t *testing.T) {
 }
 
 // A store that never returns and ignores its ctx blocks a limited number of goroutines and bytes.
-func TestDeafZone(t *testing.T) {
+func TestStuckZone(t *testing.T) {
 	const limit = 20
 	inBubble(t, 3, Options{MaxOps: limit, BreakerFailures: 1 << 30}, func(t *testing.T, z *cluster) {
 		z.plans[c].Set(faulty.Faults{Stuck: 1, StuckFor: time.Minute})
@@ -372,7 +372,7 @@ func TestDeafZone(t *testing.T) {
 		}
 		time.Sleep(3 * time.Second)
 		if n := z.plans[c].Count(faulty.Create); n != limit {
-			t.Errorf("%d operations in a zone that answers nothing, want %d", n, limit)
+			t.Errorf("%d operations in an unresponsive zone, want %d", n, limit)
 		}
 		if s := z.Status().Zones[c]; s.StuckOps != limit || s.LateOps != limit {
 			t.Errorf("status %+v, want %d stuck", s, limit)
@@ -388,7 +388,7 @@ func TestDeafZone(t *testing.T) {
 }
 
 // The limit also holds if the hung zones are needed for a quorum.
-func TestDeafZones(t *testing.T) {
+func TestStuckQuorum(t *testing.T) {
 	const limit = 20
 	inBubble(t, 3, Options{MaxOps: limit}, func(t *testing.T, z *cluster) {
 		for _, i := range []int{b, c} {
@@ -410,7 +410,7 @@ func TestDeafZones(t *testing.T) {
 }
 
 // The bytes held for a hung zone are limited; beyond the limit its copies are abandoned.
-func TestLateBytes(t *testing.T) {
+func TestStragglerBytes(t *testing.T) {
 	const size, limit = 100, 1000
 	inBubble(t, 3, Options{MaxLateBytes: limit, BreakerFailures: 1 << 30}, func(t *testing.T, z *cluster) {
 		z.plans[c].Set(hangs, faulty.Append)
@@ -427,7 +427,7 @@ func TestLateBytes(t *testing.T) {
 			t.Errorf("%d appends in zone c, want %d", n, limit/size)
 		}
 		z.wantMetric(50-limit/size, "abandoned_replicas_total", "c", "straggler_bytes")
-		// If there is no other zone it is asked anyway, since an append whose caller waits is not late.
+		// If there is no other zone it is tried anyway, since an append whose caller waits is not late.
 		z.plans[a].Outage(dead)
 		z.plans[c].Set(takes(5*ms), faulty.Append)
 		z.put("needed", frame(1))
@@ -440,7 +440,7 @@ func TestLateBytes(t *testing.T) {
 }
 
 // Appends that become late together exceed the limit, and are then canceled.
-func TestLateBytesCancel(t *testing.T) {
+func TestStragglerBytesCancel(t *testing.T) {
 	inBubble(t, 3, Options{MaxLateBytes: 150}, func(t *testing.T, z *cluster) {
 		z.plans[c].Set(hangs, faulty.Append)
 		first, second := z.create("first"), z.create("second")
@@ -487,7 +487,7 @@ func TestDiscard(t *testing.T) {
 	})
 }
 
-// A Close that hangs delays nobody, and is counted.
+// A Close that hangs does not block the caller, and is counted.
 func TestCloseHangs(t *testing.T) {
 	inBubble(t, 3, Options{}, func(t *testing.T, z *cluster) {
 		z.plans[c].Set(hangs, faulty.CloseWriter)
@@ -525,7 +525,7 @@ func TestBucketClose(t *testing.T) {
 		z.plans[c].Set(faulty.Faults{Stuck: 1, StuckFor: time.Minute}, faulty.Append)
 		z.put("x", frame(1))
 		if err := took(t, 4500*ms, z.Close); err == nil {
-			t.Error("Close with a zone that does not answer succeeds")
+			t.Error("Close with a zone that does not respond succeeds")
 		}
 		time.Sleep(time.Minute)
 	})

@@ -17,8 +17,8 @@ type zone struct {
 	bucket  backends.Bucket
 	opts    *Options
 	metrics *zoneMetrics
-	// broke wakes the prober when the zone goes down.
-	broke chan struct{}
+	// tripped wakes the prober when the zone goes down.
+	tripped chan struct{}
 	// running counts the zone's goroutines, including stuck ones.
 	running group
 
@@ -27,33 +27,33 @@ type zone struct {
 	// written is true once the zone has been written to. Until then, a successful read closes the breaker.
 	written bool
 	// listings is a separate breaker, because failed listings do not imply failing writes.
-	listings    breaker
-	heard       time.Time // when it last answered, failed, or was probed
-	load        load
-	lastErr     error // the last failure since the zone was last down, if any
-	lastErrTime time.Time
-	downSince   time.Time // zero unless it is down
+	listings     breaker
+	lastActivity time.Time // when it last responded, failed, or was probed
+	load         load
+	lastErr      error // the last failure since the zone was last down, if any
+	lastErrTime  time.Time
+	downSince    time.Time // zero unless it is down
 }
 
 func newZone(z backends.Zone, opts *Options, m *metrics) *zone {
-	zone := &zone{name: z.Name, bucket: z.Bucket, opts: opts, broke: make(chan struct{}, 1)}
+	zone := &zone{name: z.Name, bucket: z.Bucket, opts: opts, tripped: make(chan struct{}, 1)}
 	zone.metrics = m.ofZone(zone)
 	return zone
 }
 
 // Why an object is missing or incomplete in a zone.
 const (
-	reasonError     = "error"           // an operation failed
-	reasonTimeout   = "timeout"         // an operation took too long
-	reasonLag       = "lag"             // it was still busy with the previous frame
-	reasonDisagree  = "disagree"        // it has other content than this writer wrote
-	reasonLateBytes = "straggler_bytes" // it holds MaxLateBytes for late operations
-	reasonBusy      = "busy"            // it has MaxOps operations in progress
-	reasonBreaker   = "breaker"         // it is down
+	reasonError          = "error"           // an operation failed
+	reasonTimeout        = "timeout"         // an operation took too long
+	reasonLag            = "lag"             // it was still busy with the previous frame
+	reasonDisagree       = "disagree"        // it has other content than this writer wrote
+	reasonStragglerBytes = "straggler_bytes" // it holds MaxLateBytes for stragglers
+	reasonBusy           = "busy"            // it has MaxOps operations in progress
+	reasonBreaker        = "breaker"         // it is down
 )
 
 var reasons = []string{
-	reasonError, reasonTimeout, reasonLag, reasonDisagree, reasonLateBytes, reasonBusy, reasonBreaker,
+	reasonError, reasonTimeout, reasonLag, reasonDisagree, reasonStragglerBytes, reasonBusy, reasonBreaker,
 }
 
 var (
@@ -69,41 +69,41 @@ func reasonOf(err error) string {
 		return reasonTimeout
 	case errors.Is(err, errBusy):
 		return reasonBusy
-	case isAnswer(err):
+	case isObjectError(err):
 		return reasonDisagree
 	}
 	return reasonError
 }
 
 // objectErrors concern one object, and can come from a healthy zone.
-var answers = []error{
+var objectErrors = []error{
 	backends.ErrExists, backends.ErrNotFound, backends.ErrRange, backends.ErrChecksum, backends.ErrName,
 	backends.ErrClosed, backends.ErrTooLarge, backends.ErrTooMany,
 }
 
-// isAnswer reports whether err is such an error, which does not count against the zone.
-func isAnswer(err error) bool {
-	return slices.ContainsFunc(answers, func(answer error) bool { return errors.Is(err, answer) })
+// isObjectError reports whether err is such an error, which does not count against the zone.
+func isObjectError(err error) bool {
+	return slices.ContainsFunc(objectErrors, func(response error) bool { return errors.Is(err, response) })
 }
 
-// unfit returns why the zone should not get n bytes to write, or "". An unfit zone is asked only if there is no quorum
+// skipReason returns why the zone should not get n bytes to write, or "". Such a zone is used only if there is no quorum
 // without it.
-func (z *zone) unfit(n int64) string {
+func (z *zone) skipReason(n int64) string {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	switch {
 	case z.breaker.state(time.Now(), z.opts.breakerRule()) == open:
 		return reasonBreaker
 	case !z.load.holds(n, z.opts.loadLimit()):
-		return reasonLateBytes
+		return reasonStragglerBytes
 	case !z.load.admits(z.opts.loadLimit()):
 		return reasonBusy
 	}
 	return ""
 }
 
-// broken reports whether the zone is down: it failed too often, and no write has succeeded since.
-func (z *zone) broken() bool {
+// isDown reports whether the zone is down: it failed too often, and no write has succeeded since.
+func (z *zone) isDown() bool {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	return z.breaker.state(time.Now(), z.opts.breakerRule()) != closed
@@ -116,7 +116,7 @@ func (z *zone) try() bool {
 	now := time.Now()
 	state := z.breaker.state(now, z.opts.breakerRule())
 	if state == halfOpen {
-		z.breaker = z.breaker.leaveAloneFrom(now)
+		z.breaker = z.breaker.restartCooldown(now)
 	}
 	return state != open
 }
@@ -124,8 +124,8 @@ func (z *zone) try() bool {
 // listingRule limits how often listings wait for a zone whose previous listings failed or timed out.
 var listingRule = breakerRule{failures: 3, interval: 10 * time.Second}
 
-// away reports whether the zone is down or failed its recent listings, the only signal for read-only commands.
-func (z *zone) away() bool {
+// isUnreachable reports whether the zone is down or failed its recent listings, the only signal for read-only commands.
+func (z *zone) isUnreachable() bool {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	return z.breaker.state(time.Now(), z.opts.breakerRule()) != closed ||
@@ -151,10 +151,10 @@ func (z *zone) failed(err error) {
 	z.lastErr, z.lastErrTime = err, now
 	if before == closed && z.breaker.state(now, rule) != closed {
 		z.downSince = now
-		z.opts.Logger.Warn("zone is down: it gets no writes until it answers", "zone", z.name, "err", err,
+		z.opts.Logger.Warn("bucket is down; circuit breaker open until a probe succeeds", "zone", z.name, "err", err,
 			"failures", z.breaker.failures)
 		select {
-		case z.broke <- struct{}{}:
+		case z.tripped <- struct{}{}:
 		default:
 		}
 	}
@@ -163,7 +163,7 @@ func (z *zone) failed(err error) {
 // succeeded records a success and closes the breaker. The caller holds mu.
 func (z *zone) succeeded() {
 	if z.breaker.state(time.Now(), z.opts.breakerRule()) != closed {
-		z.opts.Logger.Info("zone is back", "zone", z.name, "down", time.Since(z.downSince).Round(time.Millisecond))
+		z.opts.Logger.Info("bucket recovered", "zone", z.name, "down", time.Since(z.downSince).Round(time.Millisecond))
 		z.lastErr, z.lastErrTime, z.downSince = nil, time.Time{}, time.Time{}
 	}
 	z.breaker = z.breaker.succeeded()
@@ -178,28 +178,28 @@ func (z *zone) status() ZoneStatus {
 		DownSince:     z.downSince,
 		LastError:     z.lastErr,
 		LastErrorTime: z.lastErrTime,
-		LateOps:       z.load.late,
-		LateBytes:     z.load.lateBytes,
+		LateOps:       z.load.stragglers,
+		LateBytes:     z.load.stragglerBytes,
 		StuckOps:      z.load.stuck,
 	}
 }
 
 // call runs f in its own goroutine and waits for its result, up to timeout or the end of ctx, which cancels it. f may
 // outlive the call.
-func (z *zone) call(ctx context.Context, kind opKind, what string, timeout time.Duration,
+func (z *zone) call(ctx context.Context, kind opKind, operation string, timeout time.Duration,
 	f func(ctx context.Context) error,
 ) error {
-	answer := make(chan error, 1)
-	o, err := z.begin(ctx, kind, what, 0, timeout, func(err error) { answer <- err })
+	response := make(chan error, 1)
+	o, err := z.begin(ctx, kind, operation, 0, timeout, func(err error) { response <- err })
 	if err != nil {
 		return err
 	}
 	z.running.run(func() { o.end(f(o.ctx)) })
 	select {
-	case err := <-answer:
+	case err := <-response:
 		return err
 	case <-ctx.Done():
 		o.abort()
-		return fmt.Errorf("zone %s: %s: %w", z.name, what, ctx.Err())
+		return fmt.Errorf("zone %s: %s: %w", z.name, operation, ctx.Err())
 	}
 }

@@ -204,7 +204,7 @@ func wantError(t *testing.T, err, want error) {
 	}
 }
 
-// wantPlain checks that err claims nothing: "unavailable, outcome unknown".
+// wantPlain checks that err wraps no sentinel: "unavailable, outcome unknown".
 func wantPlain(t *testing.T, err error) {
 	t.Helper()
 	if err == nil {
@@ -212,7 +212,7 @@ func wantPlain(t *testing.T, err error) {
 	}
 	for _, sentinel := range append([]error{
 		backends.ErrDenied, backends.ErrThrottled, context.DeadlineExceeded, context.Canceled,
-	}, answers...) {
+	}, objectErrors...) {
 		if errors.Is(err, sentinel) {
 			t.Errorf("error %v claims %v", err, sentinel)
 		}

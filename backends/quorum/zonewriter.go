@@ -10,11 +10,11 @@ import (
 type zoneState int
 
 const (
-	unasked   zoneState = iota
-	opening             // the object is being opened
-	ready               // it has all frames so far and accepts the next
-	appending           // a frame is being appended
-	gone                // it was dropped from the object
+	notStarted zoneState = iota
+	opening              // the object is being opened
+	ready                // it has all frames so far and accepts the next
+	appending            // a frame is being appended
+	dropped              // it was dropped from the object
 )
 
 // zoneWriter is one zone's part of a writer. One goroutine opens, appends and closes, in this order; nothing else calls
@@ -26,8 +26,8 @@ type zoneWriter struct {
 	state   zoneState
 	running bool // the goroutine
 	tasks   chan task
-	// left is why the zone was dropped from the object, and reason the same as a label. The first reason stays.
-	left    error
+	// dropErr is why the zone was dropped from the object, and reason the same as a label. The first reason stays.
+	dropErr error
 	reason  string
 	counted bool
 }
@@ -66,7 +66,7 @@ func (zw *zoneWriter) run(open task, tasks <-chan task) {
 	zw.close(store)
 }
 
-// close closes the store's Writer. Nobody waits for it, so it counts as late from the start.
+// close closes the store's Writer. No caller waits for it, so it counts as a straggler from the start.
 func (zw *zoneWriter) close(store backends.Writer) {
 	o, err := zw.zone.begin(context.Background(), opOpen, "close "+zw.w.name, 0, zw.zone.opts.ZoneTimeout,
 		zw.zone.metrics.closed)
@@ -74,7 +74,7 @@ func (zw *zoneWriter) close(store backends.Writer) {
 		zw.zone.metrics.closed(err)
 		return
 	}
-	o.leave()
+	o.detach()
 	o.end(store.Close(o.ctx))
 }
 
@@ -92,16 +92,16 @@ func (zw *zoneWriter) exit() {
 
 // done records that the zone has finished its task. The caller holds mu.
 func (zw *zoneWriter) done() {
-	if zw.state != gone {
+	if zw.state != dropped {
 		zw.state = ready
 		zw.w.wake()
 	}
 }
 
-// leave drops the zone from the object. The caller holds mu.
-func (zw *zoneWriter) leave(reason string, err error) {
-	if zw.left == nil {
-		zw.left, zw.reason = err, reason
+// drop drops the zone from the object. The caller holds mu.
+func (zw *zoneWriter) drop(reason string, err error) {
+	if zw.dropErr == nil {
+		zw.dropErr, zw.reason = err, reason
 		if zw.w.opened {
 			zw.count()
 		}
@@ -111,7 +111,7 @@ func (zw *zoneWriter) leave(reason string, err error) {
 
 // count counts the zone's copy as abandoned if the zone was dropped. The caller holds mu.
 func (zw *zoneWriter) count() {
-	if zw.left != nil && !zw.counted {
+	if zw.dropErr != nil && !zw.counted {
 		zw.counted = true
 		zw.zone.metrics.abandoned(zw.reason)
 	}
@@ -119,16 +119,16 @@ func (zw *zoneWriter) count() {
 
 // release lets the goroutine end after its current task. The caller holds mu.
 func (zw *zoneWriter) release() {
-	if zw.state != gone && zw.tasks != nil {
+	if zw.state != dropped && zw.tasks != nil {
 		close(zw.tasks)
 	}
-	zw.state = gone
+	zw.state = dropped
 	zw.w.wake()
 }
 
 // busy reports whether a participating zone is still busy with its task. The caller holds mu.
 func (zw *zoneWriter) busy() bool { return zw.state == opening || zw.state == appending }
 
-// quiet reports whether the zone's store has no call in progress, and gets none before the next Append. The caller
+// isIdle reports whether the zone's store has no call in progress, and gets none before the next Append. The caller
 // holds mu.
-func (zw *zoneWriter) quiet() bool { return !zw.running || zw.state == ready }
+func (zw *zoneWriter) isIdle() bool { return !zw.running || zw.state == ready }

@@ -53,11 +53,11 @@ func newBucket(ctx context.Context, o Options) (*Bucket, error) {
 		b.http.Transport.(*http.Transport).DialContext = o.dial
 	}
 	_, b.express = zoneID(o.Bucket)
-	b.base = newKeeper("credentials", fetchFrom(cfg.Credentials), o.Logger)
+	b.base = newRefresher("credentials", fetchFrom(cfg.Credentials), o.Logger)
 	b.credentials = b.base
 	b.client = s3.NewFromConfig(cfg, b.clientOptions)
 	if b.express {
-		b.credentials = newKeeper("session of the directory bucket", b.createSession, o.Logger)
+		b.credentials = newRefresher("session of the directory bucket", b.createSession, o.Logger)
 	}
 	b.start()
 	return b, nil
@@ -143,7 +143,7 @@ func (b *Bucket) clientOptions(o *s3.Options) {
 	}
 }
 
-// fetchFrom adapts the credentials chain to keeper. The chain's own cache would return old credentials until they have
+// fetchFrom adapts the credentials chain to refresher. The chain's own cache would return old credentials until they have
 // almost expired.
 func fetchFrom(p aws.CredentialsProvider) func(context.Context) (grant, error) {
 	return func(ctx context.Context) (grant, error) {

@@ -76,6 +76,6 @@ func TestAssumeRole(t *testing.T) {
 		t.Errorf("STS was asked for %q", form)
 	}
 	if text := log.String(); !strings.Contains(text, role) || !strings.Contains(text, "AssumeRoleProvider") {
-		t.Errorf("the log does not say which role:\n%s", text)
+		t.Errorf("the log lacks the role:\n%s", text)
 	}
 }

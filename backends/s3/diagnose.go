@@ -17,7 +17,7 @@ import (
 // clockWarning is the clock difference that is worth a warning; the store rejects requests above 15 minutes.
 const clockWarning = 30 * time.Second
 
-// Diagnose checks a zone: identity, region, clocks, permissions, whether the store keeps its promises, latencies, and
+// Diagnose checks a zone: identity, region, clocks, permissions, storage semantics, latencies, and
 // bucket rules that delete or keep the wrong objects. retention is how long objects must live; 0 means unknown. It
 // writes a few small objects below <prefix>/doctor and deletes them. It returns at the latest when ctx ends, with its
 // findings so far.
@@ -51,7 +51,7 @@ func (d *diagnosis) add(s backends.Verdict, check, format string, args ...any) {
 	d.findings = append(d.findings, backends.Finding{Verdict: s, Check: check, Detail: detail})
 }
 
-// identity reports who the requests come from. Amazon answers that for everybody; other servers lack the call.
+// identity reports who the requests come from. STS needs no permission for that; other servers lack the call.
 func (d *diagnosis) identity() bool {
 	c, err := d.b.base.Retrieve(d.ctx)
 	if err != nil {
@@ -63,7 +63,7 @@ func (d *diagnosis) identity() bool {
 		service := sts.NewFromConfig(d.b.config, func(o *sts.Options) { o.Credentials = d.b.base })
 		out, err := service.GetCallerIdentity(d.ctx, &sts.GetCallerIdentityInput{})
 		if err != nil {
-			who += fmt.Sprintf(" (its name could not be asked for: %v)", err)
+			who += fmt.Sprintf(" (GetCallerIdentity failed: %v)", err)
 		} else {
 			who += ", " + aws.ToString(out.Arn)
 		}
@@ -74,7 +74,7 @@ func (d *diagnosis) identity() bool {
 
 // place reports the bucket's kind and location, and compares the clocks.
 func (d *diagnosis) place() bool {
-	kind := "plain S3: requests take some 100 ms, S3 Express One Zone some 5 ms"
+	kind := "plain S3: requests take about 100 ms, compared with about 5 ms on S3 Express One Zone"
 	if id, express := zoneID(d.b.options.Bucket); express {
 		kind = "S3 Express One Zone in zone " + id
 	} else if d.b.options.Endpoint != "" {
@@ -95,9 +95,9 @@ func (d *diagnosis) head() bool {
 		return err
 	})
 	d.clocks(out)
-	switch region := elsewhere(err); {
+	switch region := redirectRegion(err); {
 	case region != "" && region != d.b.config.Region:
-		d.add(backends.Problem, "region", "the bucket is in %s, the zone's URL says %s", region, d.b.config.Region)
+		d.add(backends.Problem, "region", "the bucket is in %s, but the URL specifies %s", region, d.b.config.Region)
 	case errors.Is(err, backends.ErrNotFound):
 		d.add(backends.Problem, "bucket", "there is no bucket %s in region %s", d.b.options.Bucket, d.b.config.Region)
 	case errors.Is(err, backends.ErrDenied):
@@ -139,13 +139,13 @@ func (d *diagnosis) session() bool {
 	_, err := d.b.credentials.Retrieve(d.ctx)
 	switch {
 	case errors.Is(err, backends.ErrDenied):
-		d.denied("make a session", sessionAction, err)
+		d.denied("create a session", sessionAction, err)
 		return false
 	case err != nil:
 		d.add(backends.Problem, "session", "%v", err)
 		return false
 	}
-	d.add(backends.OK, "session", "made in %v", time.Since(start).Round(time.Millisecond))
+	d.add(backends.OK, "session", "created in %v", time.Since(start).Round(time.Millisecond))
 	return d.head()
 }
 

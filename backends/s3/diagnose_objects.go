@@ -37,7 +37,7 @@ func (d *diagnosis) objects() bool {
 	return d.measure("write 256 KiB", putAction, names, func(name string) error {
 		return d.append(name, content, crc)
 	}) &&
-		d.promise(names[0], wrong, content, crc) &&
+		d.checkSemantics(names[0], wrong, content, crc) &&
 		d.measure("read 256 KiB", getAction, names, func(name string) error {
 			return d.b.ReadAt(d.ctx, name, read, 0)
 		}) &&
@@ -71,17 +71,17 @@ func (d *diagnosis) list(dir string) error {
 }
 
 // measure runs one operation for each name and reports its latency.
-func (d *diagnosis) measure(what, action string, names []string, do func(name string) error) bool {
+func (d *diagnosis) measure(subject, action string, names []string, do func(name string) error) bool {
 	var times []time.Duration
 	for _, name := range names {
 		start := time.Now()
 		err := do(name)
 		switch {
 		case errors.Is(err, backends.ErrDenied):
-			d.denied(what, action, err)
+			d.denied(subject, action, err)
 			return false
 		case err != nil:
-			d.add(backends.Problem, what, "%v", err)
+			d.add(backends.Problem, subject, "%v", err)
 			return false
 		}
 		times = append(times, time.Since(start))
@@ -91,23 +91,23 @@ func (d *diagnosis) measure(what, action string, names []string, do func(name st
 	for i, t := range times {
 		text[i] = fmt.Sprintf("%.1f", float64(t)/float64(time.Millisecond))
 	}
-	d.add(backends.OK, what, "took %s ms", strings.Join(text, ", "))
+	d.add(backends.OK, subject, "took %s ms", strings.Join(text, ", "))
 	return true
 }
 
-// promise checks that the server enforces If-None-Match and CRC-32C. Some S3-compatible servers ignore them.
-func (d *diagnosis) promise(taken, wrong string, content []byte, crc uint32) bool {
+// checkSemantics checks that the server enforces If-None-Match and CRC-32C. Some S3-compatible servers ignore them.
+func (d *diagnosis) checkSemantics(taken, wrong string, content []byte, crc uint32) bool {
 	if err := d.append(taken, content, crc); errors.Is(err, backends.ErrExists) {
-		d.add(backends.OK, "conditional writes", "a name that is taken is refused")
+		d.add(backends.OK, "conditional writes", "If-None-Match is enforced")
 	} else {
-		d.add(backends.Problem, "conditional writes", "a second write of the same name came to %q, not to a refusal: "+
+		d.add(backends.Problem, "conditional writes", "a second write of the same name was not rejected (result: %q): "+
 			"the store ignores If-None-Match, and two writers could overwrite each other's objects", fmt.Sprint(err))
 	}
 	if err := d.append(wrong, content, crc^1); errors.Is(err, backends.ErrChecksum) {
-		d.add(backends.OK, "checksums", "bytes that do not match their CRC-32C are refused")
+		d.add(backends.OK, "checksums", "CRC-32C is enforced")
 	} else {
-		d.add(backends.Problem, "checksums", "a write with a wrong checksum came to %q, not to a refusal: "+
-			"the store would keep what was damaged or cut off on the way", fmt.Sprint(err))
+		d.add(backends.Problem, "checksums", "a write with a wrong checksum was not rejected (result: %q): "+
+			"the server would store corrupt or truncated uploads", fmt.Sprint(err))
 	}
 	return context.Cause(d.ctx) == nil
 }

@@ -30,7 +30,7 @@ func (d *diagnosis) lifecycle() {
 		d.add(backends.OK, "lifecycle", "the bucket has no rules")
 		return
 	case err != nil:
-		d.unseen("lifecycle", lifecycleAction, err)
+		d.notChecked("lifecycle", lifecycleAction, err)
 		return
 	}
 	before := len(d.findings)
@@ -50,14 +50,14 @@ func (d *diagnosis) rule(rule types.LifecycleRule) {
 		d.add(backends.Problem, "lifecycle", "rule %q deletes everything at %v: remove it", id, *e.Date)
 	} else if e != nil && e.Days != nil {
 		if age := time.Duration(*e.Days) * 24 * time.Hour; age < d.retention {
-			d.add(backends.Problem, "lifecycle", "rule %q deletes objects after %v, and they must live %v: remove it", id, age, d.retention)
+			d.add(backends.Problem, "lifecycle", "rule %q deletes objects after %v, but retention is %v: remove it", id, age, d.retention)
 		} else {
-			d.add(backends.Warning, "lifecycle", "rule %q deletes objects after %v, also those that partitions with one replica still need: "+
-				"remove it, the daemon deletes what is not needed", id, age)
+			d.add(backends.Warning, "lifecycle", "rule %q deletes objects after %v, including RF=1 data that may be the only copy: "+
+				"remove it to avoid data loss; the daemon's GC deletes expired objects", id, age)
 		}
 	}
 	if len(rule.Transitions) > 0 {
-		d.add(backends.Problem, "lifecycle", "rule %q moves objects to another storage class, where reading them takes long: "+
+		d.add(backends.Problem, "lifecycle", "rule %q moves objects to another storage class, which has slow reads: "+
 			"remove it", id)
 	}
 }
@@ -86,20 +86,20 @@ func (d *diagnosis) versioning() {
 	out, err := d.b.client.GetBucketVersioning(d.ctx, &s3.GetBucketVersioningInput{Bucket: &d.b.options.Bucket})
 	switch {
 	case err != nil:
-		d.unseen("versioning", versionAction, err)
+		d.notChecked("versioning", versionAction, err)
 	case out.Status == types.BucketVersioningStatusEnabled:
-		d.add(backends.Warning, "versioning", "it is on: every object that is deleted stays and is paid for; "+
+		d.add(backends.Warning, "versioning", "enabled: deleted objects are retained and billed; "+
 			"suspend it, or expire noncurrent versions after a day")
 	default:
-		d.add(backends.OK, "versioning", "it is off")
+		d.add(backends.OK, "versioning", "disabled")
 	}
 }
 
-// unseen reports a check that was not possible.
-func (d *diagnosis) unseen(check, action string, err error) {
+// notChecked reports a check that was not possible.
+func (d *diagnosis) notChecked(check, action string, err error) {
 	if errors.Is(classify(err), backends.ErrDenied) {
-		d.add(backends.OK, check, "not looked at: that takes %s", action)
+		d.add(backends.OK, check, "not checked: requires %s", action)
 		return
 	}
-	d.add(backends.OK, check, "not looked at: %v", err)
+	d.add(backends.OK, check, "not checked: %v", err)
 }

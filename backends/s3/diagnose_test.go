@@ -6,8 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/grpc/test/bufconn"
-
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/s3"
 	"github.com/walbridge/walbridge/backends/s3/s3test"
@@ -30,7 +28,7 @@ func TestDiagnoseExpress(t *testing.T) {
 		want      string // part of "check: detail"
 	}{
 		"healthy":   {severity: backends.OK, want: "zone use1-az4"},
-		"session":   {severity: backends.OK, want: "session: made in"},
+		"session":   {severity: backends.OK, want: "session: created in"},
 		"identity":  {severity: backends.OK, want: "identity: access key " + s3test.AccessKey},
 		"latencies": {severity: backends.OK, want: "write 256 KiB: took "},
 		"no session": {
@@ -49,12 +47,12 @@ func TestDiagnoseExpress(t *testing.T) {
 			server:   s3test.Options{Skew: -time.Hour},
 			severity: backends.Problem, want: "clock: the store's clock is -1h0m",
 		},
-		"careless with names": {
-			fault:    s3test.Fault{Op: s3test.PutObject, Kind: s3test.Careless},
+		"ignores If-None-Match": {
+			fault:    s3test.Fault{Op: s3test.PutObject, Kind: s3test.IgnoreChecks},
 			severity: backends.Problem, want: "conditional writes: a second write",
 		},
-		"careless with bytes": {
-			fault:    s3test.Fault{Op: s3test.PutObject, Kind: s3test.Careless},
+		"ignores checksums": {
+			fault:    s3test.Fault{Op: s3test.PutObject, Kind: s3test.IgnoreChecks},
 			severity: backends.Problem, want: "checksums: a write with a wrong checksum",
 		},
 		"expires": {
@@ -63,19 +61,19 @@ func TestDiagnoseExpress(t *testing.T) {
 		},
 		"expires, retention not known": {
 			server:   s3test.Options{Lifecycle: rules(`<Prefix/>` + oneDay)},
-			severity: backends.Warning, want: `lifecycle: rule "tidy" deletes objects after 24h0m0s, also those`,
+			severity: backends.Warning, want: `lifecycle: rule "tidy" deletes objects after 24h0m0s, including RF=1`,
 		},
 		"expires later": {
 			server:    s3test.Options{Lifecycle: rules(`<Prefix/><Expiration><Days>3</Days></Expiration>`)},
-			retention: twoDays, severity: backends.Warning, want: `lifecycle: rule "tidy" deletes objects after 72h0m0s, also those`,
+			retention: twoDays, severity: backends.Warning, want: `lifecycle: rule "tidy" deletes objects after 72h0m0s, including RF=1`,
 		},
 		"expires elsewhere": {
 			server:    s3test.Options{Lifecycle: rules(`<Filter><Prefix>logs/</Prefix></Filter>` + oneDay)},
 			retention: twoDays, severity: backends.OK, want: "lifecycle: no rule",
 		},
-		"rules not to be seen": {
+		"lifecycle denied": {
 			fault:    s3test.Fault{Op: s3test.GetLifecycle, Kind: s3test.Denied},
-			severity: backends.OK, want: "lifecycle: not looked at",
+			severity: backends.OK, want: "lifecycle: not checked",
 		},
 	} {
 		runVirtual(t, name, func(t *testing.T) {
@@ -121,7 +119,7 @@ func TestDiagnoseDenied(t *testing.T) {
 		http.MethodHead: "s3:ListBucket", http.MethodPut: "s3:PutObject", http.MethodGet: "s3:GetObject",
 	} {
 		runVirtual(t, method, func(t *testing.T) {
-			network := bufconn.Listen(256 << 10)
+			network := newPipeListener()
 			store := map[string]bool{}
 			server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				switch {

@@ -73,7 +73,7 @@ func retryClass(err error, express bool) retry.Class {
 
 // The sentinels of package backends for S3's errors, by code, otherwise by status.
 var sentinelCodes = map[string]error{
-	"NoSuchBucket":                nil, // 404, but it says nothing about an object
+	"NoSuchBucket":                nil, // 404, but not a missing object
 	"BadDigest":                   backends.ErrChecksum,
 	"InvalidDigest":               backends.ErrChecksum,
 	"XAmzContentChecksumMismatch": backends.ErrChecksum,
@@ -107,7 +107,7 @@ func classify(err error) error {
 	if ok && strings.Contains(api.ErrorMessage(), "x-amz-checksum-") {
 		sentinel = backends.ErrChecksum // the checksum is well-formed, so it does not match
 	}
-	if region := elsewhere(err); region != "" {
+	if region := redirectRegion(err); region != "" {
 		err = fmt.Errorf("the bucket is in region %s: %w", region, err)
 	}
 	if sentinel == nil || errors.Is(err, sentinel) {
@@ -132,8 +132,8 @@ func code(err error) string {
 	return ""
 }
 
-// elsewhere returns the bucket's region if the request went to another one.
-func elsewhere(err error) string {
+// redirectRegion returns the bucket's region if the request went to another one.
+func redirectRegion(err error) string {
 	r, ok := errors.AsType[*awshttp.ResponseError](err)
 	if !ok || r.Response == nil {
 		return ""

@@ -24,8 +24,8 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/sim"
 )
 
-// soon is the deadline of an operation. An attempt that hangs takes half of it.
-const soon = 10 * time.Second
+// opTimeout is the deadline of an operation. An attempt that hangs takes half of it.
+const opTimeout = 10 * time.Second
 
 // within returns a ctx like a quorum's.
 func within(t *testing.T, d time.Duration) context.Context {
@@ -36,7 +36,7 @@ func within(t *testing.T, d time.Duration) context.Context {
 
 func mustPut(t *testing.T, b backends.Bucket, name string, p []byte) {
 	t.Helper()
-	if err := backends.Write(within(t, soon), b, name, p); err != nil {
+	if err := backends.Write(within(t, opTimeout), b, name, p); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -44,14 +44,14 @@ func mustPut(t *testing.T, b backends.Bucket, name string, p []byte) {
 func wantContent(t *testing.T, b backends.Bucket, name string, want []byte) {
 	t.Helper()
 	got := make([]byte, len(want))
-	if err := b.ReadAt(within(t, soon), name, got, 0); err != nil || !bytes.Equal(got, want) {
+	if err := b.ReadAt(within(t, opTimeout), name, got, 0); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("%s: other bytes, or %v", name, err)
 	}
 }
 
 func names(t *testing.T, b backends.Bucket, dir string) (names []string) {
 	t.Helper()
-	for o, err := range b.List(within(t, soon), dir) {
+	for o, err := range b.List(within(t, opTimeout), dir) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -65,12 +65,12 @@ func names(t *testing.T, b backends.Bucket, dir string) (names []string) {
 var transient = map[string]s3test.Kind{
 	"slow down": s3test.SlowDown, "internal error": s3test.Internal, "bad gateway": s3test.BadGateway,
 	"aborted": s3test.Aborted, "slow body": s3test.SlowBody, "session ends": s3test.SessionEnds, "reset": s3test.Reset,
-	"hang": s3test.Hang, "lost answer": s3test.Lost, "lost answer, hang": s3test.LostThenHang,
+	"hang": s3test.Hang, "lost response": s3test.Lost, "lost response, hang": s3test.LostThenHang,
 }
 
 // If something fails once or twice, an Append still succeeds, and the object has the appended bytes: after a lost
 // response, the object is not mistaken for another writer's.
-func TestAppendGetsOverFaults(t *testing.T) {
+func TestAppendRetries(t *testing.T) {
 	faults := map[string]s3test.Kind{"conflict": s3test.Conflict, "sent twice": s3test.SentTwice}
 	for name, kind := range transient {
 		faults[name] = kind
@@ -88,10 +88,10 @@ func TestAppendGetsOverFaults(t *testing.T) {
 				server.Inject(s3test.Fault{Op: s3test.PutObject, Kind: kind, Times: times})
 				mustPut(t, b, object, want)
 				if n := server.Heal(); n != 0 && (kind != s3test.SentTwice || times == 1) {
-					t.Errorf("%d faults are left: the test tested nothing", n)
+					t.Errorf("%d faults are left: they were not triggered", n)
 				}
 				wantContent(t, b, object, want)
-				if err := backends.Write(within(t, soon), b, object, []byte("other")); !errors.Is(err, backends.ErrExists) {
+				if err := backends.Write(within(t, opTimeout), b, object, []byte("other")); !errors.Is(err, backends.ErrExists) {
 					t.Errorf("another creator: %v, want ErrExists", err)
 				}
 				wantContent(t, b, object, want)
@@ -101,7 +101,7 @@ func TestAppendGetsOverFaults(t *testing.T) {
 }
 
 // The same for operations that only read or delete.
-func TestOthersGetOverFaults(t *testing.T) {
+func TestReadListDeleteRetry(t *testing.T) {
 	want := bytes.Repeat([]byte("content"), 10_000)
 	for name, kind := range transient {
 		runVirtual(t, name, func(t *testing.T) {
@@ -113,7 +113,7 @@ func TestOthersGetOverFaults(t *testing.T) {
 			server.Inject(s3test.Fault{Op: s3test.GetObject, Kind: kind, Times: 1})
 			wantContent(t, b, "dir/0", want)
 			server.Inject(s3test.Fault{Op: s3test.HeadObject, Kind: kind, Times: 1})
-			if err := b.ReadAt(within(t, soon), "dir/0", nil, 5); err != nil {
+			if err := b.ReadAt(within(t, opTimeout), "dir/0", nil, 5); err != nil {
 				t.Error(err)
 			}
 			server.Inject(s3test.Fault{Op: s3test.ListObjects, Kind: kind, Times: 1})
@@ -122,11 +122,11 @@ func TestOthersGetOverFaults(t *testing.T) {
 			}
 			server.Inject(s3test.Fault{Op: s3test.DeleteObjects, Kind: kind, Times: 1})
 			all := names(t, b, "dir")
-			if deleted, err := b.Delete(within(t, soon), all); err != nil || len(deleted) != 5 {
+			if deleted, err := b.Delete(within(t, opTimeout), all); err != nil || len(deleted) != 5 {
 				t.Errorf("deleted %q, %v", deleted, err)
 			}
 			if n := server.Heal(); n != 0 {
-				t.Errorf("%d faults are left: the test tested nothing", n)
+				t.Errorf("%d faults are left: they were not triggered", n)
 			}
 		})
 	}
@@ -153,7 +153,7 @@ func TestRandomFaults(t *testing.T) {
 			var errs [2]error
 			var group sync.WaitGroup
 			for j := range errs {
-				group.Go(func() { errs[j] = backends.Write(within(t, soon), b, name, want[j]) })
+				group.Go(func() { errs[j] = backends.Write(within(t, opTimeout), b, name, want[j]) })
 			}
 			group.Wait()
 			server.Heal()
@@ -224,7 +224,7 @@ func TestReadFaults(t *testing.T) {
 			server.Inject(s3test.Fault{Op: s3test.GetObject, Kind: tc.kind, Times: tc.times})
 			defer server.Heal()
 			p := make([]byte, len(want))
-			allowed := soon
+			allowed := opTimeout
 			if tc.times < 0 {
 				allowed = time.Second // Until then it retries.
 			}
@@ -243,7 +243,7 @@ func TestReadFaults(t *testing.T) {
 	}
 }
 
-// errUnknown stands for any error that claims nothing about the object.
+// errUnknown stands for any error without a sentinel.
 var errUnknown = errors.New("unknown")
 
 // With a store that throttles, each request has fewer keys, and the caller gets every deleted one.
@@ -254,8 +254,8 @@ func TestDeleteProgress(t *testing.T) {
 		want  int // confirmed in the end
 		err   error
 	}{
-		"throttled keys":     {s3test.Fault{Kind: s3test.Some, Times: 4}, n, nil},
-		"keys left out":      {s3test.Fault{Kind: s3test.SomeForgotten, Times: 2}, n, nil},
+		"throttled keys":     {s3test.Fault{Kind: s3test.SomeThrottled, Times: 4}, n, nil},
+		"keys left out":      {s3test.Fault{Kind: s3test.SomeOmitted, Times: 2}, n, nil},
 		"denied keys":        {s3test.Fault{Kind: s3test.SomeDenied, Times: 1}, n / 2, backends.ErrDenied},
 		"throttled for good": {s3test.Fault{Kind: s3test.SlowDown, Times: -1}, 0, backends.ErrThrottled},
 	} {
@@ -299,7 +299,7 @@ func TestSessions(t *testing.T) {
 		var group sync.WaitGroup
 		for i := range 64 {
 			group.Go(func() {
-				if err := backends.Write(within(t, soon), b, fmt.Sprintf("cold/%d", i), []byte("x")); err != nil {
+				if err := backends.Write(within(t, opTimeout), b, fmt.Sprintf("cold/%d", i), []byte("x")); err != nil {
 					t.Error(err)
 				}
 			})
@@ -313,9 +313,9 @@ func TestSessions(t *testing.T) {
 			mustPut(t, b, fmt.Sprintf("steady/%d", i), []byte("x"))
 			time.Sleep(life / 20)
 		}
-		most := 1 + 2*int(time.Since(start)/life+1)
-		if n := server.Calls(s3test.CreateSession); n < 2 || n > most {
-			t.Errorf("%d sessions in %v, %d writes and lifetimes of %v; want 2 to %d", n, time.Since(start), i, life, most)
+		atMost := 1 + 2*int(time.Since(start)/life+1)
+		if n := server.Calls(s3test.CreateSession); n < 2 || n > atMost {
+			t.Errorf("%d sessions in %v, %d writes and lifetimes of %v; want 2 to %d", n, time.Since(start), i, life, atMost)
 		}
 		server.RevokeSessions()
 		mustPut(t, b, "revoked", []byte("x"))
@@ -332,7 +332,7 @@ func TestClockSkew(t *testing.T) {
 	}
 }
 
-// If a zone rejects sessions, the error says so, also for a pool that opens writers.
+// If a zone rejects sessions, Open, Append and Create fail with ErrDenied.
 func TestSessionDenied(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := startExpress(t, s3test.Options{SessionLife: time.Second})
@@ -369,7 +369,7 @@ func TestWarmConnections(t *testing.T) {
 		var group sync.WaitGroup
 		for i := range 8 {
 			group.Go(func() {
-				if err := backends.Write(within(t, soon), b, fmt.Sprintf("burst/%d", i), []byte("x")); err != nil {
+				if err := backends.Write(within(t, opTimeout), b, fmt.Sprintf("burst/%d", i), []byte("x")); err != nil {
 					t.Error(err)
 				}
 			})
@@ -430,7 +430,7 @@ func TestIdentityIsLogged(t *testing.T) {
 }
 
 // Close ends everything.
-func TestCloseLeavesNothing(t *testing.T) {
+func TestCloseStopsGoroutines(t *testing.T) {
 	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
 	server := startExpress(t, s3test.Options{})
 	b := open(t, options(server))
@@ -442,11 +442,11 @@ func TestCloseLeavesNothing(t *testing.T) {
 }
 
 // An invalid request makes its test fail.
-func TestFakeComplains(t *testing.T) {
+func TestFakeRejectsInvalidRequests(t *testing.T) {
 	environment(t, s3test.AccessKey, s3test.SecretKey)
 	var complaints []string
 	var mu sync.Mutex
-	server, err := s3test.Start(s3test.Options{Complain: func(format string, args ...any) {
+	server, err := s3test.Start(s3test.Options{OnViolation: func(format string, args ...any) {
 		mu.Lock()
 		defer mu.Unlock()
 		complaints = append(complaints, fmt.Sprintf(format, args...))

@@ -1,11 +1,12 @@
 package s3_test
 
 import (
+	"context"
+	"net"
 	"testing"
 	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
-	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/backendtest"
@@ -13,18 +14,52 @@ import (
 	"github.com/walbridge/walbridge/backends/s3/s3test"
 )
 
+// pipeListener is an in-memory network. gRPC's bufconn does not fit: its deadlines race with net/http's use of them.
+type pipeListener struct {
+	conns  chan net.Conn
+	ctx    context.Context
+	cancel context.CancelFunc
+}
+
+func newPipeListener() *pipeListener {
+	ctx, cancel := context.WithCancel(context.Background())
+	return &pipeListener{make(chan net.Conn), ctx, cancel}
+}
+
+func (l *pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
+func (l *pipeListener) Close() error   { l.cancel(); return nil }
+
+func (l *pipeListener) Accept() (net.Conn, error) {
+	select {
+	case conn := <-l.conns:
+		return conn, nil
+	case <-l.ctx.Done():
+		return nil, net.ErrClosed
+	}
+}
+
+func (l *pipeListener) DialContext(context.Context) (net.Conn, error) {
+	client, server := net.Pipe()
+	select {
+	case l.conns <- server:
+		return client, nil
+	case <-l.ctx.Done():
+		return nil, net.ErrClosed
+	}
+}
+
 // fake is a directory bucket on an in-memory network, so that it also works under synctest.
 type fake struct {
 	*s3test.Server
-	network *bufconn.Listener
+	network *pipeListener
 }
 
 // startExpress starts a directory bucket that fails the test on an invalid request, and exports its credentials.
 func startExpress(t *testing.T, o s3test.Options) fake {
 	t.Helper()
 	environment(t, s3test.AccessKey, s3test.SecretKey)
-	network := bufconn.Listen(256 << 10)
-	o.Complain, o.Listener = t.Errorf, network
+	network := newPipeListener()
+	o.OnViolation, o.Listener = t.Errorf, network
 	s, err := s3test.Start(o)
 	require.NoError(t, err)
 	t.Cleanup(s.Close)

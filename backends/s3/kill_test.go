@@ -66,7 +66,7 @@ func TestKilledClient(t *testing.T) {
 			b := open(t, parse(t, zone))
 			defer b.Close()
 			found := map[string]bool{}
-			for o, err := range b.List(within(t, soon), "killed") {
+			for o, err := range b.List(within(t, opTimeout), "killed") {
 				if err != nil {
 					t.Fatal(err)
 				}

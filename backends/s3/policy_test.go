@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// The example policies grant exactly what this package needs.
+// The example policies grant exactly the required actions.
 func TestPolicies(t *testing.T) {
 	for file, want := range map[string][]string{
 		"policy-express.json": {"s3express:CreateSession"},

@@ -22,7 +22,7 @@ func (b *Bucket) ReadAt(ctx context.Context, name string, p []byte, off int64) e
 	case off < 0 || off > math.MaxInt64-int64(len(p)):
 		err = backends.ErrRange
 	case len(p) == 0:
-		err = b.reaches(ctx, name, off)
+		err = b.checkOffset(ctx, name, off)
 	default:
 		err = b.do(ctx, func(ctx context.Context) error { return b.get(ctx, name, p, off) })
 	}
@@ -32,8 +32,8 @@ func (b *Bucket) ReadAt(ctx context.Context, name string, p []byte, off int64) e
 	return nil
 }
 
-// reaches checks that off is not beyond the object's end, for an empty range: HTTP cannot request one.
-func (b *Bucket) reaches(ctx context.Context, name string, off int64) error {
+// checkOffset checks that off is not beyond the object's end, for an empty range: HTTP cannot request one.
+func (b *Bucket) checkOffset(ctx context.Context, name string, off int64) error {
 	key := b.key(name)
 	return b.do(ctx, func(ctx context.Context) error {
 		head, err := b.client.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b.options.Bucket, Key: &key})
@@ -90,7 +90,7 @@ func contentRange(out *s3.GetObjectOutput, off, last int64) (size int64, err err
 func check(stamp string, p []byte) error {
 	want, ok := stampedChecksum(stamp)
 	if got := backends.Checksum(p); ok && got != want {
-		return fmt.Errorf("%w: the object's is %08x, that of the bytes read %08x", backends.ErrChecksum, want, got)
+		return fmt.Errorf("%w: stored CRC-32C %08x, computed %08x", backends.ErrChecksum, want, got)
 	}
 	return nil
 }

@@ -19,18 +19,18 @@ import (
 	"github.com/walbridge/walbridge/backends/internal/retry"
 )
 
-// answered returns the SDK's error for a response; code is "" if the response has no body.
-func answered(status int, code string) error {
+// responseError returns the SDK's error for a response; code is "" if the response has no body.
+func responseError(status int, code string) error {
 	var err error = errors.New("no body")
 	if code != "" {
-		err = &smithy.GenericAPIError{Code: code, Message: "said the store"}
+		err = &smithy.GenericAPIError{Code: code, Message: "injected"}
 	}
 	return &awshttp.ResponseError{ResponseError: &smithyhttp.ResponseError{
 		Response: &smithyhttp.Response{Response: &http.Response{StatusCode: status, Header: http.Header{}}}, Err: err,
 	}}
 }
 
-func TestJudgeAndClassify(t *testing.T) {
+func TestErrorClassification(t *testing.T) {
 	for _, tc := range []struct {
 		name     string
 		err      error
@@ -38,31 +38,31 @@ func TestJudgeAndClassify(t *testing.T) {
 		express  retry.Class
 		sentinel error
 	}{
-		{"slow down", answered(503, "SlowDown"), retry.Throttled, retry.Throttled, backends.ErrThrottled},
-		{"503 of a HEAD", answered(503, ""), retry.Throttled, retry.Throttled, backends.ErrThrottled},
-		{"429", answered(429, ""), retry.Throttled, retry.Throttled, backends.ErrThrottled},
-		{"internal error", answered(500, "InternalError"), retry.Transient, retry.Transient, nil},
-		{"bad gateway", answered(502, ""), retry.Transient, retry.Transient, nil},
-		{"gateway timeout", answered(504, ""), retry.Transient, retry.Transient, nil},
-		{"slow body", answered(400, "RequestTimeout"), retry.Transient, retry.Transient, nil},
-		{"cut body", answered(400, "IncompleteBody"), retry.Transient, retry.Transient, nil},
-		{"conditional conflict", answered(409, "ConditionalRequestConflict"), retry.Transient, retry.Transient, nil},
-		{"aborted", answered(409, "OperationAborted"), retry.Transient, retry.Transient, nil},
-		{"409 of a HEAD", answered(409, "Conflict"), retry.Transient, retry.Transient, nil},
-		{"400 of a HEAD", answered(400, "BadRequest"), retry.StaleCredentials, retry.StaleCredentials, nil},
-		{"exists", answered(412, "PreconditionFailed"), retry.Permanent, retry.Permanent, backends.ErrExists},
-		{"no key", answered(404, "NoSuchKey"), retry.Permanent, retry.Permanent, backends.ErrNotFound},
-		{"404 of a HEAD", answered(404, ""), retry.Permanent, retry.Permanent, backends.ErrNotFound},
-		{"no bucket", answered(404, "NoSuchBucket"), retry.Permanent, retry.Permanent, nil},
-		{"range", answered(416, "InvalidRange"), retry.Permanent, retry.Permanent, backends.ErrRange},
-		{"digest", answered(400, "BadDigest"), retry.Permanent, retry.Permanent, backends.ErrChecksum},
-		{"denied", answered(403, "AccessDenied"), retry.Permanent, retry.StaleCredentials, backends.ErrDenied},
-		{"403 of a HEAD", answered(403, ""), retry.Permanent, retry.StaleCredentials, backends.ErrDenied},
-		{"expired", answered(400, "ExpiredToken"), retry.StaleCredentials, retry.StaleCredentials, backends.ErrDenied},
-		{"rotated", answered(403, "InvalidAccessKeyId"), retry.StaleCredentials, retry.StaleCredentials, backends.ErrDenied},
-		{"skewed", answered(403, "RequestTimeTooSkewed"), retry.Permanent, retry.StaleCredentials, backends.ErrDenied},
-		{"not implemented", answered(501, "NotImplemented"), retry.Permanent, retry.Permanent, nil},
-		{"moved", answered(301, "PermanentRedirect"), retry.Permanent, retry.Permanent, nil},
+		{"slow down", responseError(503, "SlowDown"), retry.Throttled, retry.Throttled, backends.ErrThrottled},
+		{"503 of a HEAD", responseError(503, ""), retry.Throttled, retry.Throttled, backends.ErrThrottled},
+		{"429", responseError(429, ""), retry.Throttled, retry.Throttled, backends.ErrThrottled},
+		{"internal error", responseError(500, "InternalError"), retry.Transient, retry.Transient, nil},
+		{"bad gateway", responseError(502, ""), retry.Transient, retry.Transient, nil},
+		{"gateway timeout", responseError(504, ""), retry.Transient, retry.Transient, nil},
+		{"slow body", responseError(400, "RequestTimeout"), retry.Transient, retry.Transient, nil},
+		{"cut body", responseError(400, "IncompleteBody"), retry.Transient, retry.Transient, nil},
+		{"conditional conflict", responseError(409, "ConditionalRequestConflict"), retry.Transient, retry.Transient, nil},
+		{"aborted", responseError(409, "OperationAborted"), retry.Transient, retry.Transient, nil},
+		{"409 of a HEAD", responseError(409, "Conflict"), retry.Transient, retry.Transient, nil},
+		{"400 of a HEAD", responseError(400, "BadRequest"), retry.StaleCredentials, retry.StaleCredentials, nil},
+		{"exists", responseError(412, "PreconditionFailed"), retry.Permanent, retry.Permanent, backends.ErrExists},
+		{"no key", responseError(404, "NoSuchKey"), retry.Permanent, retry.Permanent, backends.ErrNotFound},
+		{"404 of a HEAD", responseError(404, ""), retry.Permanent, retry.Permanent, backends.ErrNotFound},
+		{"no bucket", responseError(404, "NoSuchBucket"), retry.Permanent, retry.Permanent, nil},
+		{"range", responseError(416, "InvalidRange"), retry.Permanent, retry.Permanent, backends.ErrRange},
+		{"digest", responseError(400, "BadDigest"), retry.Permanent, retry.Permanent, backends.ErrChecksum},
+		{"denied", responseError(403, "AccessDenied"), retry.Permanent, retry.StaleCredentials, backends.ErrDenied},
+		{"403 of a HEAD", responseError(403, ""), retry.Permanent, retry.StaleCredentials, backends.ErrDenied},
+		{"expired", responseError(400, "ExpiredToken"), retry.StaleCredentials, retry.StaleCredentials, backends.ErrDenied},
+		{"rotated", responseError(403, "InvalidAccessKeyId"), retry.StaleCredentials, retry.StaleCredentials, backends.ErrDenied},
+		{"skewed", responseError(403, "RequestTimeTooSkewed"), retry.Permanent, retry.StaleCredentials, backends.ErrDenied},
+		{"not implemented", responseError(501, "NotImplemented"), retry.Permanent, retry.Permanent, nil},
+		{"moved", responseError(301, "PermanentRedirect"), retry.Permanent, retry.Permanent, nil},
 		{"connection", &smithyhttp.RequestSendError{Err: errors.New("refused")}, retry.Transient, retry.Transient, nil},
 		{"garbled", &smithy.DeserializationError{Err: errors.New("EOF")}, retry.Transient, retry.Transient, nil},
 		{"cut off", io.ErrUnexpectedEOF, retry.Transient, retry.Transient, nil},
@@ -91,20 +91,20 @@ func TestJudgeAndClassify(t *testing.T) {
 	}
 }
 
-func TestWrongRegionIsSaid(t *testing.T) {
-	err := answered(301, "PermanentRedirect")
+func TestRedirectRegion(t *testing.T) {
+	err := responseError(301, "PermanentRedirect")
 	r, _ := errors.AsType[*awshttp.ResponseError](err)
 	r.Response.Header.Set("X-Amz-Bucket-Region", "eu-west-1")
-	if got := elsewhere(err); got != "eu-west-1" {
+	if got := redirectRegion(err); got != "eu-west-1" {
 		t.Errorf("got %q", got)
 	}
 }
 
-// trying runs a test of do in virtual time, with credentials that are always available.
-func trying(t *testing.T, test func(t *testing.T, b *Bucket)) {
+// withBucket runs a test of do in virtual time, with credentials that are always available.
+func withBucket(t *testing.T, test func(t *testing.T, b *Bucket)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &source{lifetime: time.Hour}
-		b := &Bucket{clock: newClock(), credentials: newKeeper("session", s.fetch, slog.New(slog.DiscardHandler))}
+		b := &Bucket{clock: newClock(), credentials: newRefresher("session", s.fetch, slog.New(slog.DiscardHandler))}
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go b.credentials.run(ctx)
@@ -119,15 +119,15 @@ func trying(t *testing.T, test func(t *testing.T, b *Bucket)) {
 // throttles.
 func TestDoUntilTheDeadline(t *testing.T) {
 	for name, tc := range map[string]struct {
-		op          func(context.Context) error
-		least, most int
+		op              func(context.Context) error
+		atLeast, atMost int
 	}{
-		"fails":     {func(context.Context) error { return answered(500, "InternalError") }, 6, 14},
-		"throttles": {func(context.Context) error { return answered(503, "SlowDown") }, 4, 9},
+		"fails":     {func(context.Context) error { return responseError(500, "InternalError") }, 6, 14},
+		"throttles": {func(context.Context) error { return responseError(503, "SlowDown") }, 4, 9},
 		"hangs":     {func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }, 2, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			trying(t, func(t *testing.T, b *Bucket) {
+			withBucket(t, func(t *testing.T, b *Bucket) {
 				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 				defer cancel()
 				start, n := time.Now(), 0
@@ -135,8 +135,8 @@ func TestDoUntilTheDeadline(t *testing.T) {
 				if err == nil || time.Since(start) > 2*time.Second {
 					t.Errorf("%v after %v", err, time.Since(start))
 				}
-				if n < tc.least || n > tc.most {
-					t.Errorf("%d attempts, want %d to %d", n, tc.least, tc.most)
+				if n < tc.atLeast || n > tc.atMost {
+					t.Errorf("%d attempts, want %d to %d", n, tc.atLeast, tc.atMost)
 				}
 			})
 		})
@@ -144,7 +144,7 @@ func TestDoUntilTheDeadline(t *testing.T) {
 }
 
 func TestDoWithoutDeadline(t *testing.T) {
-	trying(t, func(t *testing.T, b *Bucket) {
+	withBucket(t, func(t *testing.T, b *Bucket) {
 		start := time.Now()
 		err := b.do(t.Context(), func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() })
 		if err == nil || time.Since(start) > retry.MaxDuration {
@@ -154,9 +154,9 @@ func TestDoWithoutDeadline(t *testing.T) {
 }
 
 func TestDoFinal(t *testing.T) {
-	trying(t, func(t *testing.T, b *Bucket) {
+	withBucket(t, func(t *testing.T, b *Bucket) {
 		n := 0
-		err := b.do(t.Context(), func(context.Context) error { n++; return answered(403, "AccessDenied") })
+		err := b.do(t.Context(), func(context.Context) error { n++; return responseError(403, "AccessDenied") })
 		if !errors.Is(err, backends.ErrDenied) || n != 1 {
 			t.Errorf("%d attempts, %v", n, err)
 		}
@@ -165,13 +165,13 @@ func TestDoFinal(t *testing.T) {
 
 // Rejected credentials are renewed once per operation, which is retried with the new ones.
 func TestDoRenews(t *testing.T) {
-	trying(t, func(t *testing.T, b *Bucket) {
+	withBucket(t, func(t *testing.T, b *Bucket) {
 		var keys []string
 		op := func(context.Context) error {
 			c, err := b.credentials.Retrieve(t.Context())
 			keys = append(keys, c.AccessKeyID)
 			if err != nil || c.AccessKeyID == "key1" {
-				return answered(400, "ExpiredToken")
+				return responseError(400, "ExpiredToken")
 			}
 			return nil
 		}
@@ -181,7 +181,7 @@ func TestDoRenews(t *testing.T) {
 		keys = nil
 		err := b.do(t.Context(), func(context.Context) error {
 			keys = append(keys, "")
-			return answered(400, "ExpiredToken")
+			return responseError(400, "ExpiredToken")
 		})
 		if !errors.Is(err, backends.ErrDenied) || len(keys) != 2 {
 			t.Errorf("%d attempts, %v", len(keys), err)
@@ -191,13 +191,13 @@ func TestDoRenews(t *testing.T) {
 
 // The error shows both the caller's cancellation and the failure before it.
 func TestDoCanceled(t *testing.T) {
-	trying(t, func(t *testing.T, b *Bucket) {
+	withBucket(t, func(t *testing.T, b *Bucket) {
 		ctx, cancel := context.WithCancel(t.Context())
-		err := b.do(ctx, func(context.Context) error { cancel(); return answered(500, "InternalError") })
+		err := b.do(ctx, func(context.Context) error { cancel(); return responseError(500, "InternalError") })
 		if !errors.Is(err, context.Canceled) || code(err) != "InternalError" {
 			t.Errorf("got %v", err)
 		}
 	})
 }
 
-var _ aws.CredentialsProvider = (*keeper)(nil)
+var _ aws.CredentialsProvider = (*refresher)(nil)

@@ -1,8 +1,8 @@
-// Package s3 is a store in a bucket of Amazon S3: S3 Express One Zone (a directory bucket, whose name ends in --<zone
+// Package s3 stores objects in Amazon S3: S3 Express One Zone (a directory bucket, whose name ends in --<zone
 // id>--x-s3), plain S3, or an S3-compatible server.
 //
 // An object is written whole, with one PUT that has If-None-Match and the caller's CRC-32C, which the store verifies;
-// Create does nothing. S3 Express supports appends, but an append takes as long as a PUT, and other servers ignore its
+// Create is a no-op. S3 Express supports appends, but an append takes as long as a PUT, and other servers ignore its
 // header and overwrite the object. So there is one Append per object.
 //
 // Retries. An operation is retried with the same name and content until ctx is done; the SDK's own retries are
@@ -78,7 +78,7 @@ type Bucket struct {
 	clock   *clock
 	config  aws.Config
 	// credentials sign object requests. base creates sessions; it may be the same.
-	credentials, base *keeper
+	credentials, base *refresher
 
 	stop       context.CancelFunc
 	background sync.WaitGroup
@@ -105,7 +105,7 @@ func (b *Bucket) check(ctx context.Context) error {
 	if err != nil {
 		return b.fail("find the credentials for", "", err)
 	}
-	b.options.Logger.Info("identity of a zone", "bucket", b.options.Bucket, "access_key", id.AccessKeyID,
+	b.options.Logger.Info("bucket credentials resolved", "bucket", b.options.Bucket, "access_key", id.AccessKeyID,
 		"account", id.AccountID, "source", id.Source, "role", b.options.RoleARN, "express", b.express)
 	return b.headBucket(ctx)
 }

@@ -75,29 +75,29 @@ func TestConformanceS3Mock(t *testing.T) {
 	server := startS3Mock(t, "zone-b")
 	// S3Mock checks for an existing object and stores the new one in two steps, so allow only one at a time.
 	var one sync.Mutex
-	conformance(t, server.URL(), "zone-b", func(b backends.Bucket) backends.Bucket { return &oneByOne{b, &one} })
+	conformance(t, server.URL(), "zone-b", func(b backends.Bucket) backends.Bucket { return &serialized{b, &one} })
 }
 
-// oneByOne appends to one object at a time.
-type oneByOne struct {
+// serialized appends to one object at a time.
+type serialized struct {
 	backends.Bucket
 	one *sync.Mutex
 }
 
-func (b *oneByOne) Create(ctx context.Context, name string) (backends.Writer, error) {
+func (b *serialized) Create(ctx context.Context, name string) (backends.Writer, error) {
 	w, err := b.Bucket.Create(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	return &oneByOneWriter{w, b.one}, nil
+	return &serializedWriter{w, b.one}, nil
 }
 
-type oneByOneWriter struct {
+type serializedWriter struct {
 	backends.Writer
 	one *sync.Mutex
 }
 
-func (w *oneByOneWriter) Append(ctx context.Context, p []byte, crc uint32) error {
+func (w *serializedWriter) Append(ctx context.Context, p []byte, crc uint32) error {
 	w.one.Lock()
 	defer w.one.Unlock()
 	return w.Writer.Append(ctx, p, crc)
@@ -115,10 +115,10 @@ func conformance(t *testing.T, endpoint, bucket string, wrap func(backends.Bucke
 func TestOpenRefuses(t *testing.T) {
 	server := startVersitygw(t, "zone-a")
 	for name, o := range map[string]s3.Options{
-		"no bucket":     parse(t, zoneURL("zone-x", "", server.URL())),
-		"nobody there":  parse(t, zoneURL("zone-a", "", "http://127.0.0.1:1")),
-		"no region":     {Bucket: "zone-a"},
-		"an odd prefix": {Bucket: "zone-a", Prefix: "../zone-b", Endpoint: server.URL()},
+		"no bucket":          parse(t, zoneURL("zone-x", "", server.URL())),
+		"connection refused": parse(t, zoneURL("zone-a", "", "http://127.0.0.1:1")),
+		"no region":          {Bucket: "zone-a"},
+		"an odd prefix":      {Bucket: "zone-a", Prefix: "../zone-b", Endpoint: server.URL()},
 	} {
 		b, err := s3.Open(within(t, time.Second), o)
 		if err == nil {
@@ -129,7 +129,7 @@ func TestOpenRefuses(t *testing.T) {
 		}
 	}
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "wrong")
-	_, err := s3.Open(within(t, soon), parse(t, zoneURL("zone-a", "", server.URL())))
+	_, err := s3.Open(within(t, opTimeout), parse(t, zoneURL("zone-a", "", server.URL())))
 	if !errors.Is(err, backends.ErrDenied) {
 		t.Errorf("a wrong secret: %v, want ErrDenied", err)
 	}
@@ -140,8 +140,8 @@ func TestDiagnoseS3Mock(t *testing.T) {
 	server := startS3Mock(t, "zone-b")
 	o := parse(t, zoneURL("zone-b", "wal", server.URL()))
 	findings := s3.Diagnose(within(t, time.Minute), o, time.Hour)
-	wantFinding(t, findings, backends.OK, "conditional writes: a name that is taken is refused")
-	wantFinding(t, findings, backends.OK, "versioning: it is off")
+	wantFinding(t, findings, backends.OK, "conditional writes: If-None-Match is enforced")
+	wantFinding(t, findings, backends.OK, "versioning: disabled")
 
 	client := sdk.New(sdk.Options{
 		BaseEndpoint: aws.String(server.URL()), UsePathStyle: true, Region: "us-east-1",
@@ -163,6 +163,6 @@ func TestDiagnoseS3Mock(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	wantFinding(t, s3.Diagnose(within(t, time.Minute), o, time.Hour), backends.Warning, "versioning: it is on")
+	wantFinding(t, s3.Diagnose(within(t, time.Minute), o, time.Hour), backends.Warning, "versioning: enabled")
 	wantFinding(t, s3.Diagnose(within(t, time.Minute), o, 48*time.Hour), backends.Problem, `lifecycle: rule "tidy"`)
 }

@@ -84,14 +84,14 @@ func (o *Options) validate() error {
 		return fmt.Errorf("prefix: %d bytes, at most %d", len(o.Prefix), maxPrefix)
 	}
 	if o.ZoneID() != "" && o.KMSKey != "" {
-		return errors.New("kms_key: a directory bucket takes no other key than its own: set that when you create the bucket")
+		return errors.New("kms_key: not supported for a directory bucket; set the key when you create the bucket")
 	}
 	if o.ExternalID != "" && o.RoleARN == "" {
 		return errors.New("external_id without role_arn")
 	}
 	for key, value := range o.Metadata {
 		if !printable(key) || !printable(value) || strings.EqualFold(key, stampKey) {
-			return fmt.Errorf("metadata %q: %q: must be printable ASCII, under a key that is not the store's own",
+			return fmt.Errorf("metadata %q: %q: must be printable ASCII, and the key must not be reserved",
 				key, value)
 		}
 	}

@@ -33,14 +33,14 @@ func TestParseURLRefuses(t *testing.T) {
 		"s3://b/a/../c":                      "prefix",
 		"s3://b/a//c":                        "prefix",
 		"s3://b/" + strings.Repeat("p", 512): "prefix",
-		"s3://b--use1-az4--x-s3?kms_key=k":   "kms_key: a directory bucket takes no other key",
+		"s3://b--use1-az4--x-s3?kms_key=k":   "kms_key: not supported for a directory bucket",
 		"s3://b?regoin=x":                    "regoin: must be one of endpoint, external_id, kms_key",
 		"s3://b?region=":                     "region",
 		"s3://b?region=a&region=b":           "region",
 		"s3://b?endpoint=127.0.0.1:7070":     "http://host:port",
 		"s3://b?external_id=x":               "role_arn",
 		"s3://b?meta.=x":                     "unknown parameter",
-		"s3://b?meta.Walbridge=x":            "not the store's own",
+		"s3://b?meta.Walbridge=x":            "must not be reserved",
 		"s3://b?meta.a=b%0Ac":                "printable",
 	} {
 		if _, err := ParseURL(zone); err == nil || !strings.Contains(err.Error(), want) {

@@ -83,7 +83,7 @@ func (b *Bucket) put(ctx context.Context, key string, p []byte, crc uint32) erro
 		attempt.Body = bytes.NewReader(p)
 		_, err := b.client.PutObject(ctx, &attempt, unsignedPayload)
 		if status(err) == http.StatusPreconditionFailed {
-			return b.mine(ctx, key, stamp, int64(len(p)), err)
+			return b.checkOwnStamp(ctx, key, stamp, int64(len(p)), err)
 		}
 		return err
 	})
@@ -107,9 +107,9 @@ func unsignedPayload(o *s3.Options) {
 	o.APIOptions = append(o.APIOptions, v4.SwapComputePayloadSHA256ForUnsignedPayloadMiddleware)
 }
 
-// mine returns nil if the object has the stamp: an earlier attempt of this put created it, or the request was
+// checkOwnStamp returns nil if the object has the stamp: an earlier attempt of this put created it, or the request was
 // duplicated on the way. Otherwise another writer created it, and mine returns refused.
-func (b *Bucket) mine(ctx context.Context, key, stamp string, size int64, refused error) error {
+func (b *Bucket) checkOwnStamp(ctx context.Context, key, stamp string, size int64, refused error) error {
 	head, err := b.client.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b.options.Bucket, Key: &key})
 	switch {
 	case status(err) == http.StatusNotFound:
@@ -119,7 +119,7 @@ func (b *Bucket) mine(ctx context.Context, key, stamp string, size int64, refuse
 	case head.Metadata[stampKey] != stamp:
 		return refused
 	case head.ContentLength == nil || *head.ContentLength != size:
-		return fmt.Errorf("%w: the object is ours and of another length than %d", backends.ErrChecksum, size)
+		return fmt.Errorf("%w: the stored object's length is not %d", backends.ErrChecksum, size)
 	}
 	return nil
 }

@@ -82,8 +82,8 @@ func (s *Server) Restore(bucket string) {
 
 var errLost = status.Error(codes.Unavailable, "injected: the bucket's zone is lost")
 
-// around runs an operation on the object name with its fault, if there is one. do is called with mu held.
-func (s *Server) around(ctx context.Context, op Op, name string, do func() error) error {
+// withFault runs an operation on the object name with its fault, if there is one. do is called with mu held.
+func (s *Server) withFault(ctx context.Context, op Op, name string, do func() error) error {
 	s.mu.Lock()
 	fault, due := Fault{Applied: true}, false
 	if queue := s.faults[op]; len(queue) > 0 {
@@ -134,8 +134,8 @@ func (s *Server) redirect(op Op, name string) error {
 	}).Err()
 }
 
-// arrive fails if the client of name was redirected and comes back without its token.
-func (s *Server) arrive(ctx context.Context, name string) error {
+// checkRoutingToken fails if the client of name was redirected and comes back without its token.
+func (s *Server) checkRoutingToken(ctx context.Context, name string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	token := s.routes[name]

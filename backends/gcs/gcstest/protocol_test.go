@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// client speaks the protocol with no SDK in between, so that it can be wrong.
+// client speaks the protocol with no SDK in between, so that it can violate it.
 type client struct {
 	t      *testing.T
 	server *Server
@@ -164,7 +164,7 @@ func TestObjectChecksums(t *testing.T) {
 	}
 }
 
-// An object that is written whole is not made unless its writer says that it is whole.
+// A non-appendable object is created only by finish_write.
 func TestUnfinished(t *testing.T) {
 	w := newClient(t, Options{}).open()
 	w.send(data(spec("regional", false), 0, "abc", false))
@@ -174,7 +174,7 @@ func TestUnfinished(t *testing.T) {
 	w.wantEnd(codes.InvalidArgument)
 }
 
-// A writer that comes back may send again what is stored, if it is the same.
+// A reconnecting writer may resend stored bytes if they are identical.
 func TestResend(t *testing.T) {
 	for name, c := range map[string]struct {
 		p    string
@@ -196,7 +196,7 @@ func TestResend(t *testing.T) {
 	}
 }
 
-// Who comes with the writer's handle is the writer; who comes without fences it, also when it comes back.
+// A stream with the write handle resumes the writer; one without it fences the writer permanently.
 func TestFencing(t *testing.T) {
 	w, made := newClient(t, Options{FencedCode: codes.FailedPrecondition}).create()
 	other := w.open()
@@ -223,7 +223,7 @@ func TestFinalized(t *testing.T) {
 	again.wantEnd(codes.FailedPrecondition)
 }
 
-// A bucket takes the kind of object that it is for, and a name once.
+// A bucket rejects the wrong object kind and duplicate names.
 func TestBuckets(t *testing.T) {
 	c := newClient(t, Options{})
 	for bucket, appendable := range map[string]bool{"zonal": false, "regional": true} {

@@ -25,7 +25,7 @@ func (s *Server) bidiRead(stream grpc.ServerStream) error {
 		}
 		if spec := req.message("read_object_spec"); first {
 			bucket, name = spec.string("bucket"), spec.string("object")
-			if err := s.arrive(stream.Context(), name); err != nil {
+			if err := s.checkRoutingToken(stream.Context(), name); err != nil {
 				return err
 			}
 		}
@@ -85,7 +85,7 @@ type byteRange struct {
 // open returns the bytes from off. A length of 0 means all of them; a range beyond the end is cut.
 func (s *Server) open(stream grpc.ServerStream, bucket, name string, off, length int64) (r byteRange, err error) {
 	pause(stream.Context(), s.opts.Latency.Read)
-	err = s.around(stream.Context(), Read, name, func() error {
+	err = s.withFault(stream.Context(), Read, name, func() error {
 		o, err := s.get(bucket, name)
 		if err != nil {
 			return err

@@ -60,7 +60,7 @@ func stream(name string, handle func(*Server, grpc.ServerStream) error) grpc.Str
 
 // call is around for a call without a stream: it cannot end early, so it succeeds instead.
 func (s *Server) call(ctx context.Context, op Op, name string, do func() error) error {
-	if err := s.around(ctx, op, name, do); !errors.Is(err, errEnd) {
+	if err := s.withFault(ctx, op, name, do); !errors.Is(err, errEnd) {
 		return err
 	}
 	return nil

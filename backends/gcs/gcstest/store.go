@@ -27,9 +27,9 @@ type object struct {
 	data       []byte // shorter than size if the server discards data
 	size       int64
 	crc        uint32
-	// told is the size in the metadata, which lags until a stream is closed.
-	told      int64
-	finalized bool
+	// listedSize is the size in the metadata, which lags until a stream is closed.
+	listedSize int64
+	finalized  bool
 	// handle identifies the object's current writer; a writer that was taken over has an old one.
 	handle string
 	owner  *writeStream
@@ -108,4 +108,4 @@ func (o *object) resource() message {
 
 // metadata describes o as listings do: the size and the checksum of an object that is not finalized lag. The caller
 // holds mu.
-func (o *object) metadata() message { return o.resource().set("size", o.told) }
+func (o *object) metadata() message { return o.resource().set("size", o.listedSize) }

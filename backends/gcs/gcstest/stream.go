@@ -87,7 +87,7 @@ func (w *writeStream) leave() {
 	defer w.server.mu.Unlock()
 	delete(w.server.streams, w)
 	if o := w.object; o != nil && o.owner == w {
-		o.owner, o.told = nil, o.size
+		o.owner, o.listedSize = nil, o.size
 	}
 }
 
@@ -153,7 +153,7 @@ func (w *writeStream) open(req message) error {
 			return nil
 		}
 		pause(w.ctx, w.server.opts.Latency.Create)
-		if err := w.server.around(w.ctx, Create, resource.string("name"), w.create); err != nil {
+		if err := w.server.withFault(w.ctx, Create, resource.string("name"), w.create); err != nil {
 			return err
 		}
 	case req.has("append_object_spec"):
@@ -168,14 +168,14 @@ func (w *writeStream) open(req message) error {
 	default:
 		return status.Error(codes.InvalidArgument, "the first message names no object")
 	}
-	return w.answer(func(resp message) {
+	return w.respond(func(resp message) {
 		resp.set("resource", w.object.resource()).
 			set("write_handle", newMessage("BidiWriteHandle").set("handle", []byte(w.handle)))
 	})
 }
 
 func (w *writeStream) find(bucket, name string) (err error) {
-	if err := w.server.arrive(w.ctx, name); err != nil {
+	if err := w.server.checkRoutingToken(w.ctx, name); err != nil {
 		return err
 	}
 	w.server.mu.Lock()
@@ -190,8 +190,8 @@ func (w *writeStream) find(bucket, name string) (err error) {
 	return nil
 }
 
-// answer sends a response; fill is called with mu held.
-func (w *writeStream) answer(fill func(resp message)) error {
+// respond sends a response; fill is called with mu held.
+func (w *writeStream) respond(fill func(resp message)) error {
 	resp := newMessage("BidiWriteObjectResponse")
 	w.server.mu.Lock()
 	fill(resp)

@@ -53,7 +53,7 @@ func (w *writeStream) fenced(o *object) error {
 	return status.Errorf(w.server.opts.FencedCode, "object %q was taken over by another writer", o.name)
 }
 
-// receive adds the data of a message. Data may repeat what is stored, because a client that lost a response sends the
+// receive adds the data of a message. Data may repeat stored bytes, because a client that lost a response sends the
 // data again, but only at the start of a stream and only with the same bytes.
 func (w *writeStream) receive(req message) error {
 	data, off := req.message("checksummed_data"), req.int("write_offset")
@@ -93,14 +93,14 @@ func (w *writeStream) receive(req message) error {
 func (w *writeStream) flush(lookup bool) error {
 	if len(w.pending) > 0 {
 		w.pauseForData()
-		if err := w.server.around(w.ctx, Append, w.object.name, w.store); err != nil {
+		if err := w.server.withFault(w.ctx, Append, w.object.name, w.store); err != nil {
 			return err
 		}
 	}
 	if !lookup {
 		return nil
 	}
-	return w.answer(func(resp message) { resp.set("persisted_size", w.object.size) })
+	return w.respond(func(resp message) { resp.set("persisted_size", w.object.size) })
 }
 
 func (w *writeStream) pauseForData() {
@@ -135,10 +135,10 @@ func (w *writeStream) finalize() error {
 		return err
 	}
 	pause(w.ctx, w.server.opts.Latency.Finalize)
-	if err := w.server.around(w.ctx, Finalize, w.object.name, w.seal); err != nil {
+	if err := w.server.withFault(w.ctx, Finalize, w.object.name, w.seal); err != nil {
 		return err
 	}
-	return w.answer(func(resp message) { resp.set("resource", w.object.resource()) })
+	return w.respond(func(resp message) { resp.set("resource", w.object.resource()) })
 }
 
 // seal marks the object as finalized. The caller holds mu.
@@ -149,7 +149,7 @@ func (w *writeStream) seal() error {
 	if w.checksum != nil && *w.checksum != w.object.crc {
 		return status.Errorf(codes.InvalidArgument, "object %q has another checksum", w.object.name)
 	}
-	w.object.finalized, w.object.told = true, w.object.size
+	w.object.finalized, w.object.listedSize = true, w.object.size
 	return nil
 }
 
@@ -158,7 +158,7 @@ func (w *writeStream) put() error {
 	pause(w.ctx, w.server.opts.Latency.Create)
 	w.pauseForData()
 	pause(w.ctx, w.server.opts.Latency.Finalize)
-	err := w.server.around(w.ctx, Finalize, w.spec.message("resource").string("name"), func() error {
+	err := w.server.withFault(w.ctx, Finalize, w.spec.message("resource").string("name"), func() error {
 		var crc uint32
 		for _, p := range w.pending {
 			crc = crc32.Update(crc, castagnoli, p)
@@ -174,5 +174,5 @@ func (w *writeStream) put() error {
 	if err != nil {
 		return err
 	}
-	return w.answer(func(resp message) { resp.set("resource", w.object.resource()) })
+	return w.respond(func(resp message) { resp.set("resource", w.object.resource()) })
 }

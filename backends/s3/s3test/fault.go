@@ -30,14 +30,14 @@ const (
 	LostThenHang  // the request is executed, but there is no response until the client gives up
 	SentTwice     // the request is executed twice, as by a proxy; the client gets the second response
 	Slow          // the request is executed half a second late
-	Careless      // PutObject: condition and checksum are ignored
+	IgnoreChecks  // PutObject: condition and checksum are ignored
 	Truncated     // the connection is reset in the middle of the response's body
 	Flipped       // one bit of the response's body is wrong
 	WrongRange    // the response has a range that starts one byte later
 	NoRange       // the response has the whole object
-	Some          // DeleteObjects: every other key fails with SlowDown
+	SomeThrottled // DeleteObjects: every other key fails with SlowDown
 	SomeDenied    // DeleteObjects: every other key fails with AccessDenied
-	SomeForgotten // DeleteObjects: every other key is neither deleted nor mentioned
+	SomeOmitted   // DeleteObjects: every other key is neither deleted nor mentioned
 )
 
 // Fault makes the next requests fail, of one operation or of all.
@@ -66,7 +66,7 @@ func (s *Server) Heal() int {
 	return n
 }
 
-var answers = map[Kind]apiError{
+var errorResponses = map[Kind]apiError{
 	SlowDown: {http.StatusServiceUnavailable, "SlowDown", "Please reduce your request rate."},
 	Internal: {http.StatusInternalServerError, "InternalError", "We encountered an internal error."},
 	Conflict: {http.StatusConflict, "ConditionalRequestConflict", "The conditional request cannot succeed now."},
@@ -78,7 +78,7 @@ var answers = map[Kind]apiError{
 
 // pass handles faults that do not execute the request. It reports whether to execute it.
 func (s *Server) pass(w http.ResponseWriter, r *http.Request, q request, fault Kind) bool {
-	if a, ok := answers[fault]; ok {
+	if a, ok := errorResponses[fault]; ok {
 		_, _ = io.Copy(io.Discard, r.Body)
 		s.wait(r, q.op)
 		if fault == Moved {
@@ -112,8 +112,8 @@ func (s *Server) pass(w http.ResponseWriter, r *http.Request, q request, fault K
 	return false
 }
 
-// answer sends the response, or what the fault makes of it.
-func (s *Server) answer(w http.ResponseWriter, r *http.Request, fault Kind, send func()) {
+// respond sends the response, modified by the fault.
+func (s *Server) respond(w http.ResponseWriter, r *http.Request, fault Kind, send func()) {
 	switch fault {
 	case Lost:
 		reset(w)

@@ -45,11 +45,11 @@ func (s *Server) lifecycle(w http.ResponseWriter, r *http.Request) {
 func (s *Server) put(w http.ResponseWriter, r *http.Request, q request, fault Kind) {
 	content := make([]byte, max(r.ContentLength, 0))
 	if _, err := io.ReadFull(r.Body, content); err != nil {
-		return // the client is gone: store nothing
+		panic(http.ErrAbortHandler) // Returning would send 200 OK for an object that was not stored.
 	}
 	s.wait(r, q.op)
 	e := s.checkPut(r, content)
-	if fault == Careless {
+	if fault == IgnoreChecks {
 		e = nil
 		r.Header.Del("If-None-Match")
 	}
@@ -59,7 +59,7 @@ func (s *Server) put(w http.ResponseWriter, r *http.Request, q request, fault Ki
 	if e == nil && fault == SentTwice {
 		e = s.create(r, q.key, content)
 	}
-	s.answer(w, r, fault, func() {
+	s.respond(w, r, fault, func() {
 		if e != nil {
 			e.write(w, r)
 			return
@@ -74,12 +74,12 @@ func (s *Server) checkPut(r *http.Request, content []byte) *apiError {
 		"If-None-Match": "*", "Content-Encoding": "", "Expect": "", "X-Amz-Write-Offset-Bytes": "",
 	} {
 		if got := r.Header.Get(name); got != want {
-			s.options.Complain("s3test: PutObject with %s %q, want %q", name, got, want)
+			s.options.OnViolation("s3test: PutObject with %s %q, want %q", name, got, want)
 		}
 	}
 	sum := r.Header.Get("X-Amz-Checksum-Crc32c")
 	if sum == "" {
-		s.options.Complain("s3test: PutObject without its CRC-32C")
+		s.options.OnViolation("s3test: PutObject without its CRC-32C")
 		return nil
 	}
 	crc := crc32.Checksum(content, crc32.MakeTable(crc32.Castagnoli))
@@ -144,7 +144,7 @@ func (s *Server) get(w http.ResponseWriter, r *http.Request, q request, fault Ki
 		content, status = content[first:last+1], http.StatusPartialContent
 	}
 	w.Header().Set("Content-Length", strconv.Itoa(len(content)))
-	s.answer(w, r, fault, func() { send(w, r, status, content, fault) })
+	s.respond(w, r, fault, func() { send(w, r, status, content, fault) })
 }
 
 func parseRange(header string, size int64) (first, last int64, ok bool) {
@@ -175,18 +175,18 @@ func (s *Server) list(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
 	prefix := query.Get("prefix")
 	if prefix != "" && !strings.HasSuffix(prefix, "/") || query.Has("start-after") || query.Get("delimiter") != "/" && query.Has("delimiter") {
-		s.options.Complain("s3test: a directory bucket cannot list %s", r.URL.RawQuery)
+		s.options.OnViolation("s3test: a directory bucket cannot list %s", r.URL.RawQuery)
 		(&apiError{http.StatusBadRequest, "InvalidRequest", r.URL.RawQuery}).write(w, r)
 		return
 	}
-	type entry struct{ place, key string }
+	type entry struct{ sortKey, key string }
 	var entries []entry
 	dirs := map[string]bool{}
 	result := listResult{Name: s.options.Bucket, Prefix: prefix, MaxKeys: s.options.PageSize}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for key := range s.objects {
-		e := entry{place(key), key}
+		e := entry{sortKey(key), key}
 		if !strings.HasPrefix(key, prefix) {
 			continue
 		}
@@ -196,16 +196,16 @@ func (s *Server) list(w http.ResponseWriter, r *http.Request) {
 				continue
 			}
 			dirs[dir] = true
-			e = entry{place(dir), dir}
+			e = entry{sortKey(dir), dir}
 		}
-		if e.place > query.Get("continuation-token") {
+		if e.sortKey > query.Get("continuation-token") {
 			entries = append(entries, e)
 		}
 	}
-	slices.SortFunc(entries, func(a, b entry) int { return strings.Compare(a.place, b.place) })
+	slices.SortFunc(entries, func(a, b entry) int { return strings.Compare(a.sortKey, b.sortKey) })
 	if len(entries) > s.options.PageSize {
 		entries = entries[:s.options.PageSize]
-		result.IsTruncated, result.NextContinuationToken = true, entries[len(entries)-1].place
+		result.IsTruncated, result.NextContinuationToken = true, entries[len(entries)-1].sortKey
 	}
 	for _, e := range entries {
 		if dirs[e.key] {
@@ -221,24 +221,24 @@ func (s *Server) list(w http.ResponseWriter, r *http.Request) {
 func (s *Server) delete(w http.ResponseWriter, r *http.Request, fault Kind) {
 	var in deleteRequest
 	if err := xml.NewDecoder(r.Body).Decode(&in); err != nil || len(in.Objects) > 1000 || len(in.Objects) == 0 {
-		s.options.Complain("s3test: DeleteObjects of %d keys: %v", len(in.Objects), err)
+		s.options.OnViolation("s3test: DeleteObjects of %d keys: %v", len(in.Objects), err)
 		(&apiError{http.StatusBadRequest, "MalformedXML", "1 to 1000 keys"}).write(w, r)
 		return
 	}
 	if !slices.ContainsFunc(slices.Collect(maps.Keys(r.Header)), func(name string) bool {
 		return strings.HasPrefix(name, "X-Amz-Checksum-") || name == "Content-Md5"
 	}) {
-		s.options.Complain("s3test: DeleteObjects without a checksum")
+		s.options.OnViolation("s3test: DeleteObjects without a checksum")
 	}
 	var out deleteResult
 	s.mu.Lock()
 	for i, o := range in.Objects {
 		switch {
-		case i%2 == 1 && fault == Some:
+		case i%2 == 1 && fault == SomeThrottled:
 			out.Errors = append(out.Errors, keyError{o.Key, "SlowDown", "Please reduce your request rate."})
 		case i%2 == 1 && fault == SomeDenied:
 			out.Errors = append(out.Errors, keyError{o.Key, "AccessDenied", "Access Denied"})
-		case i%2 == 1 && fault == SomeForgotten:
+		case i%2 == 1 && fault == SomeOmitted:
 		default:
 			s.size -= len(s.objects[o.Key].content)
 			delete(s.objects, o.Key)
@@ -246,5 +246,5 @@ func (s *Server) delete(w http.ResponseWriter, r *http.Request, fault Kind) {
 		}
 	}
 	s.mu.Unlock()
-	s.answer(w, r, fault, func() { writeXML(w, out) })
+	s.respond(w, r, fault, func() { writeXML(w, out) })
 }

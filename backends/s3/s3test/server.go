@@ -2,7 +2,7 @@
 // listings, prefixes that are whole directories, conditional writes, checksums, and faults in all of these.
 //
 // It verifies the signature of every request, that object requests are signed with a session and CreateSession without
-// one, and that a PUT has its checksum and condition. It reports violations to Options.Complain, so that the test fails
+// one, and that a PUT has its checksum and condition. It reports violations to Options.OnViolation, so that the test fails
 // and not only the request.
 package s3test
 
@@ -63,9 +63,9 @@ type Options struct {
 	// Latency is the latency by operation.
 	Latency map[string]time.Duration
 	// Observe is called after every request, with the times of its arrival and its response.
-	Observe func(op string, came, answered time.Time)
-	// Complain reports an invalid request, for example testing.T.Errorf. Default: no-op.
-	Complain func(format string, args ...any)
+	Observe func(op string, received, responded time.Time)
+	// OnViolation reports an invalid request, for example testing.T.Errorf. Default: no-op.
+	OnViolation func(format string, args ...any)
 }
 
 // Server is one bucket behind one endpoint. All methods are safe for concurrent use.
@@ -109,8 +109,8 @@ func Start(o Options) (*Server, error) {
 	if o.PageSize == 0 {
 		o.PageSize = 1000
 	}
-	if o.Complain == nil {
-		o.Complain = func(string, ...any) {}
+	if o.OnViolation == nil {
+		o.OnViolation = func(string, ...any) {}
 	}
 	l := o.Listener
 	if l == nil {
@@ -197,8 +197,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Date", s.now().UTC().Format(http.TimeFormat))
 	w.Header().Set("X-Amz-Request-Id", fmt.Sprintf("%016d", s.last.Add(1)))
 	q := s.parse(r)
-	if came := time.Now(); s.options.Observe != nil {
-		defer func() { s.options.Observe(q.op, came, time.Now()) }()
+	if received := time.Now(); s.options.Observe != nil {
+		defer func() { s.options.Observe(q.op, received, time.Now()) }()
 	}
 	fault := s.begin(q.op)
 	if !s.pass(w, r, q, fault) {
@@ -296,13 +296,13 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, q request, fault 
 		s.wait(r, q.op)
 		s.delete(w, r, fault)
 	default:
-		s.options.Complain("s3test: a request that a directory bucket does not know: %s", q.key)
+		s.options.OnViolation("s3test: a request that a directory bucket does not know: %s", q.key)
 		(&apiError{http.StatusNotImplemented, "NotImplemented", q.key}).write(w, r)
 	}
 }
 
-// place returns a key's sort position in listings: unrelated to the order of keys, and unaffected by deletes.
-func place(key string) string {
+// sortKey returns a key's sort position in listings: unrelated to the order of keys, and unaffected by deletes.
+func sortKey(key string) string {
 	h := fnv.New64a()
 	h.Write([]byte(key))
 	return fmt.Sprintf("%016x", h.Sum64())

@@ -36,7 +36,7 @@ var (
 func (s *Server) authenticate(r *http.Request, q request) *apiError {
 	at, err := time.Parse(dateFormat, r.Header.Get("X-Amz-Date"))
 	if err != nil {
-		s.options.Complain("s3test: %s has no date: %v", q.op, err)
+		s.options.OnViolation("s3test: %s has no date: %v", q.op, err)
 		return badSignature
 	}
 	if skew := s.now().Sub(at); skew.Abs() > largestSkew {
@@ -44,7 +44,7 @@ func (s *Server) authenticate(r *http.Request, q request) *apiError {
 	}
 	a, err := parseAuthorization(r.Header.Get("Authorization"))
 	if err != nil || a.scope[1] != Region || a.scope[2] != service {
-		s.options.Complain("s3test: %s is not signed for %s in %s: %q (%v)", q.op, service, Region, a.scope, err)
+		s.options.OnViolation("s3test: %s is not signed for %s in %s: %q (%v)", q.op, service, Region, a.scope, err)
 		return badSignature
 	}
 	secret, e := s.secret(r, q, a.key)
@@ -52,7 +52,7 @@ func (s *Server) authenticate(r *http.Request, q request) *apiError {
 		return e
 	}
 	if err := checkSignature(r, secret, a, at); err != nil {
-		s.options.Complain("s3test: %s: %v", q.op, err)
+		s.options.OnViolation("s3test: %s: %v", q.op, err)
 		return badSignature
 	}
 	return nil
@@ -66,7 +66,7 @@ func (s *Server) secret(r *http.Request, q request, key string) (aws.Credentials
 	if q.op == CreateSession || token == "" {
 		bucket := q.op == CreateSession || q.op == GetLifecycle
 		if !bucket {
-			s.options.Complain("s3test: %s without a session", q.op)
+			s.options.OnViolation("s3test: %s without a session", q.op)
 		}
 		if key != AccessKey || !bucket {
 			return aws.Credentials{}, badKey

@@ -28,13 +28,13 @@ type grant struct {
 	lifetime time.Duration
 }
 
-// keeper refreshes the default chain's credentials, or a directory bucket's session, in the background at half of their
+// refresher refreshes the default chain's credentials, or a directory bucket's session, in the background at half of their
 // lifetime. The SDK's cache instead refreshes just before expiry on one request's context, and fails all waiting
 // requests if that one is canceled.
-type keeper struct {
-	what  string
-	fetch func(context.Context) (grant, error)
-	log   *slog.Logger
+type refresher struct {
+	subject string
+	fetch   func(context.Context) (grant, error)
+	log     *slog.Logger
 
 	wake    chan struct{} // wakes run after an eviction
 	stopped chan struct{} // closed when run has ended
@@ -47,15 +47,15 @@ type keeper struct {
 	fetched chan struct{} // closed at the end of the next fetch
 }
 
-func newKeeper(what string, fetch func(context.Context) (grant, error), log *slog.Logger) *keeper {
-	return &keeper{
-		what: what, fetch: fetch, log: log,
+func newRefresher(subject string, fetch func(context.Context) (grant, error), log *slog.Logger) *refresher {
+	return &refresher{
+		subject: subject, fetch: fetch, log: log,
 		wake: make(chan struct{}, 1), stopped: make(chan struct{}), fetched: make(chan struct{}),
 	}
 }
 
 // Retrieve implements aws.CredentialsProvider. It returns valid credentials at once, or waits for the next fetch.
-func (k *keeper) Retrieve(ctx context.Context) (aws.Credentials, error) {
+func (k *refresher) Retrieve(ctx context.Context) (aws.Credentials, error) {
 	for {
 		c, ok, fetched := k.get()
 		if ok {
@@ -69,9 +69,9 @@ func (k *keeper) Retrieve(ctx context.Context) (aws.Credentials, error) {
 				}
 			}
 		case <-k.stopped:
-			return aws.Credentials{}, fmt.Errorf("%s: the bucket is closed", k.what)
+			return aws.Credentials{}, fmt.Errorf("%s: the bucket is closed", k.subject)
 		case <-ctx.Done():
-			err := fmt.Errorf("wait for %s: %w", k.what, ctx.Err())
+			err := fmt.Errorf("wait for %s: %w", k.subject, ctx.Err())
 			if last := k.lastError(); last != nil {
 				err = fmt.Errorf("%w; %w", err, last)
 			}
@@ -80,21 +80,21 @@ func (k *keeper) Retrieve(ctx context.Context) (aws.Credentials, error) {
 	}
 }
 
-func (k *keeper) get() (c aws.Credentials, ok bool, fetched <-chan struct{}) {
+func (k *refresher) get() (c aws.Credentials, ok bool, fetched <-chan struct{}) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	ok = k.valid && (k.expires.IsZero() || time.Now().Before(k.expires))
 	return k.current, ok, k.fetched
 }
 
-func (k *keeper) lastError() error {
+func (k *refresher) lastError() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.err
 }
 
 // evict drops c, which the store has rejected, unless it has been replaced already.
-func (k *keeper) evict(c aws.Credentials) {
+func (k *refresher) evict(c aws.Credentials) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if !k.valid || k.current.AccessKeyID != c.AccessKeyID || k.current.SessionToken != c.SessionToken {
@@ -108,7 +108,7 @@ func (k *keeper) evict(c aws.Credentials) {
 }
 
 // run fetches credentials until ctx ends.
-func (k *keeper) run(ctx context.Context) {
+func (k *refresher) run(ctx context.Context) {
 	defer close(k.stopped)
 	backoff := firstBackoff
 	for ctx.Err() == nil {
@@ -129,22 +129,22 @@ func (k *keeper) run(ctx context.Context) {
 	}
 }
 
-func (k *keeper) try(ctx context.Context) (grant, error) {
+func (k *refresher) try(ctx context.Context) (grant, error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
 	g, err := k.fetch(ctx)
 	if err != nil {
-		return grant{}, fmt.Errorf("%s: %w", k.what, err)
+		return grant{}, fmt.Errorf("%s: %w", k.subject, err)
 	}
 	return g, nil
 }
 
 // store makes g the current credentials. Their lifetime starts when they were requested.
-func (k *keeper) store(g grant, asked time.Time) {
+func (k *refresher) store(g grant, asked time.Time) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.err != nil {
-		k.log.Info("renewed", "what", k.what)
+		k.log.Info("renewed", "kind", k.subject)
 	}
 	k.current, k.valid, k.err = g.Credentials, true, nil
 	k.expires = time.Time{}
@@ -154,24 +154,24 @@ func (k *keeper) store(g grant, asked time.Time) {
 	k.next()
 }
 
-func (k *keeper) failed(err error) {
+func (k *refresher) failed(err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.err == nil {
-		k.log.Warn("cannot renew; retrying", "what", k.what, "err", err)
+		k.log.Warn("cannot refresh credentials; retrying", "kind", k.subject, "err", err)
 	}
 	k.err = err
 	k.next()
 }
 
 // next wakes the callers that wait for a fetch. The caller holds mu.
-func (k *keeper) next() {
+func (k *refresher) next() {
 	close(k.fetched)
 	k.fetched = make(chan struct{})
 }
 
 // awaitRenewal waits for half of the lifetime or for an eviction, but at least for fetchPause.
-func (k *keeper) awaitRenewal(ctx context.Context, lifetime time.Duration) {
+func (k *refresher) awaitRenewal(ctx context.Context, lifetime time.Duration) {
 	retry.Sleep(ctx, fetchPause)
 	var half <-chan time.Time // nil if the lifetime is unlimited
 	if lifetime > 0 {

@@ -42,21 +42,21 @@ func TestReplacedDirectory(t *testing.T) {
 				"read": readErr, "delete": deleteErr, "list": listErr, "create": backends.Write(t.Context(), b, "a/new", []byte("content")),
 			} {
 				if err == nil || errors.Is(err, backends.ErrNotFound) || !strings.Contains(err.Error(), "does not exist") {
-					t.Errorf("%s without a directory: %v, want one that says so", op, err)
+					t.Errorf("%s without a directory: %v, want an error that names the cause", op, err)
 				}
 			}
 			if err := os.Mkdir(dir, 0o700); err != nil {
 				t.Fatal(err)
 			}
 			if err := w.Append(t.Context(), []byte("x"), backends.Checksum([]byte("x"))); !errors.Is(err, backends.ErrNotFound) {
-				t.Errorf("an append to what was in the old directory: %v, want ErrNotFound", err)
+				t.Errorf("an append to an object in the old directory: %v, want ErrNotFound", err)
 			}
 			mustPut(t, b, "a/new", "content")
 			if _, err := os.Stat(filepath.Join(dir, "a", "new")); err != nil {
 				t.Errorf("the object is not in the new directory: %v", err)
 			}
 			if err := b.ReadAt(t.Context(), "a/old", make([]byte, 7), 0); !errors.Is(err, backends.ErrNotFound) {
-				t.Errorf("what was in the old directory: %v, want ErrNotFound", err)
+				t.Errorf("an object in the old directory: %v, want ErrNotFound", err)
 			}
 		})
 	}

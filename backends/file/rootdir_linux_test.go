@@ -32,8 +32,8 @@ func TestOtherFileSystem(t *testing.T) {
 		t.Fatal(err)
 	}
 	err = backends.Write(t.Context(), bucket, "a/b", []byte("content"))
-	if err == nil || !strings.Contains(err.Error(), "restart the daemon if this one is right") {
-		t.Errorf("Create: %v, want one that says what to do", err)
+	if err == nil || !strings.Contains(err.Error(), "restart the daemon if the change is intended") {
+		t.Errorf("Create: %v, want an error with the remedy", err)
 	}
 	if entries, err := os.ReadDir(other); err != nil || len(entries) > 0 {
 		t.Errorf("the other file system holds %v, %v", entries, err)

@@ -35,10 +35,10 @@ func (s *source) fetch(ctx context.Context) (grant, error) {
 	return grant{aws.Credentials{AccessKeyID: fmt.Sprint("key", n)}, s.lifetime}, nil
 }
 
-// kept runs a test of a keeper in virtual time.
-func kept(t *testing.T, s *source, test func(t *testing.T, k *keeper)) {
+// withRefresher runs a test of a refresher in virtual time.
+func withRefresher(t *testing.T, s *source, test func(t *testing.T, k *refresher)) {
 	synctest.Test(t, func(t *testing.T) {
-		k := newKeeper("session", s.fetch, slog.New(slog.DiscardHandler))
+		k := newRefresher("session", s.fetch, slog.New(slog.DiscardHandler))
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go k.run(ctx)
@@ -46,7 +46,7 @@ func kept(t *testing.T, s *source, test func(t *testing.T, k *keeper)) {
 	})
 }
 
-func mustRetrieve(t *testing.T, k *keeper) aws.Credentials {
+func mustRetrieve(t *testing.T, k *refresher) aws.Credentials {
 	t.Helper()
 	c, err := k.Retrieve(t.Context())
 	if err != nil {
@@ -56,9 +56,9 @@ func mustRetrieve(t *testing.T, k *keeper) aws.Credentials {
 }
 
 // One fetch serves any number of concurrent callers.
-func TestKeeperFetchesOnce(t *testing.T) {
+func TestRefresherFetchesOnce(t *testing.T) {
 	s := &source{takes: 40 * time.Millisecond, lifetime: 5 * time.Minute}
-	kept(t, s, func(t *testing.T, k *keeper) {
+	withRefresher(t, s, func(t *testing.T, k *refresher) {
 		var group sync.WaitGroup
 		for range 64 {
 			group.Go(func() {
@@ -75,9 +75,9 @@ func TestKeeperFetchesOnce(t *testing.T) {
 }
 
 // Under steady load no caller waits for a fetch, and there are two in each lifetime.
-func TestKeeperRenewsAhead(t *testing.T) {
+func TestRefresherRenewsAhead(t *testing.T) {
 	s := &source{takes: 40 * time.Millisecond, lifetime: 10 * time.Second}
-	kept(t, s, func(t *testing.T, k *keeper) {
+	withRefresher(t, s, func(t *testing.T, k *refresher) {
 		mustRetrieve(t, k)
 		for start := time.Now(); time.Since(start) < 30*time.Second; time.Sleep(5 * time.Millisecond) {
 			asked := time.Now()
@@ -93,9 +93,9 @@ func TestKeeperRenewsAhead(t *testing.T) {
 }
 
 // If a caller is canceled, only that caller stops waiting.
-func TestKeeperOutlivesCallers(t *testing.T) {
+func TestRefresherOutlivesCallers(t *testing.T) {
 	s := &source{takes: time.Second, lifetime: time.Minute}
-	kept(t, s, func(t *testing.T, k *keeper) {
+	withRefresher(t, s, func(t *testing.T, k *refresher) {
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
 		if _, err := k.Retrieve(ctx); !errors.Is(err, context.DeadlineExceeded) {
@@ -109,9 +109,9 @@ func TestKeeperOutlivesCallers(t *testing.T) {
 }
 
 // Valid credentials survive a failed fetch. After they have expired, callers get the error until the next success.
-func TestKeeperOutage(t *testing.T) {
+func TestRefresherOutage(t *testing.T) {
 	s := &source{lifetime: 10 * time.Second}
-	kept(t, s, func(t *testing.T, k *keeper) {
+	withRefresher(t, s, func(t *testing.T, k *refresher) {
 		mustRetrieve(t, k)
 		down := errors.New("no route")
 		s.fail.Store(&down)
@@ -138,9 +138,9 @@ func TestKeeperOutage(t *testing.T) {
 }
 
 // Rejected credentials are replaced once, whoever reports them and however often.
-func TestKeeperEvicts(t *testing.T) {
+func TestRefresherEvicts(t *testing.T) {
 	s := &source{takes: 10 * time.Millisecond, lifetime: 5 * time.Minute}
-	kept(t, s, func(t *testing.T, k *keeper) {
+	withRefresher(t, s, func(t *testing.T, k *refresher) {
 		old := mustRetrieve(t, k)
 		time.Sleep(time.Minute)
 		for range 10 {
@@ -154,10 +154,10 @@ func TestKeeperEvicts(t *testing.T) {
 	})
 }
 
-// However often credentials are rejected, the source is asked at most once a second.
-func TestKeeperEvictionsArePaced(t *testing.T) {
+// However often credentials are rejected, the source is tried at most once a second.
+func TestRefresherEvictionsArePaced(t *testing.T) {
 	s := &source{lifetime: 5 * time.Minute}
-	kept(t, s, func(t *testing.T, k *keeper) {
+	withRefresher(t, s, func(t *testing.T, k *refresher) {
 		for start := time.Now(); time.Since(start) < 10*time.Second; {
 			k.evict(mustRetrieve(t, k))
 		}
@@ -168,9 +168,9 @@ func TestKeeperEvictionsArePaced(t *testing.T) {
 }
 
 // A source that hangs is abandoned after its timeout.
-func TestKeeperHang(t *testing.T) {
+func TestRefresherHang(t *testing.T) {
 	s := &source{takes: time.Hour, lifetime: time.Minute}
-	kept(t, s, func(t *testing.T, k *keeper) {
+	withRefresher(t, s, func(t *testing.T, k *refresher) {
 		start := time.Now()
 		if _, err := k.Retrieve(t.Context()); !errors.Is(err, context.DeadlineExceeded) || time.Since(start) != fetchTimeout {
 			t.Errorf("got %v after %v", err, time.Since(start))
