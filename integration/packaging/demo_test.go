@@ -23,7 +23,7 @@ func TestDemo(t *testing.T) {
 		args = append(args, "-phase", "6s", "-force-relay") // A busy machine may not reach the routing threshold.
 	}
 	output, savedPercent := runDemo(t, demo, args...)
-	if fixture.Soak() { // The saving depends on spare CPU. The README calls less than 70 % low.
+	if fixture.Soak() { // The saving depends on spare CPU. The demo reports less than 70 % as low.
 		assert.GreaterOrEqual(t, savedPercent, 70.0)
 	}
 	assert.NoError(t, xml.Unmarshal([]byte(fixture.ReadFile(t, filepath.Join(dir, "demo.svg"))), new(struct{})))

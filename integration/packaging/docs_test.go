@@ -41,7 +41,7 @@ func TestDocumentedCommands(t *testing.T) {
 			kind, script := block[1], block[2]
 			assert.Contains(t, []string{"sh by-ci", "sh build", "sh demo", "sh installed"}, kind, path)
 			assert.NotRegexp(t, placeholder, script, "%s: placeholder in a command", path)
-			if strings.Contains(script, "apt install ./") {
+			if strings.Contains(script, "apt install ./") && strings.Contains(script, "systemctl enable") {
 				install = cmp.Or(install, script)
 			}
 		}
@@ -56,6 +56,8 @@ func TestDocumentedCommands(t *testing.T) {
 	forEachScript(t, "installed", func(t *testing.T, script string) {
 		if !strings.Contains(script, "apt install ./") {
 			script = install + script
+		} else if script != install { // The AWS guide runs with the default file:// buckets instead of S3.
+			script = "mkdir -p /srv/walbridge/zone-{a,b,c}\n" + script
 		}
 		runInRoot(t, socketdir.New(t), script)
 	})

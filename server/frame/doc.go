@@ -1,4 +1,4 @@
-// Package frame implements the storage format specified in docs/format.md: object names, extents, and the encoding,
+// Package frame implements the storage format specified in docs/reference/format.md: object names, extents, and the encoding,
 // decoding and scanning of frames.
 //
 // An object is a sequence of frames. A frame consists of a fixed header, an index, and sections of unmodified record

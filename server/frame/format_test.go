@@ -11,7 +11,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
-const formatDoc = "../../docs/format.md"
+const formatDoc = "../../docs/reference/format.md"
 
 // The example is at the end of the document.
 func TestFormatExampleIsFresh(t *testing.T) {

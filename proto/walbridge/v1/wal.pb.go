@@ -377,7 +377,7 @@ func (x *CopyTrailer) GetCrc32C() []uint32 {
 type CopyLogSegmentDataResponse struct {
 	state             protoimpl.MessageState `protogen:"open.v1"`
 	CombinedSegmentId []byte                 `protobuf:"bytes,1,opt,name=combined_segment_id,json=combinedSegmentId,proto3" json:"combined_segment_id,omitempty"`
-	// The location of the frame with these sections: at most 64 bytes, see docs/format.md. The agent decodes it only to
+	// The location of the frame with these sections: at most 64 bytes, see docs/reference/format.md. The agent decodes it only to
 	// order objects.
 	Extent []byte `protobuf:"bytes,2,opt,name=extent,proto3" json:"extent,omitempty"`
 	// One for each section, in the header's order.

@@ -1,5 +1,5 @@
 // Package storedlog reconstructs a partition's log from its stored sections, following the rules under "Duplicates" in
-// docs/format.md. It does no I/O.
+// docs/reference/format.md. It does no I/O.
 package storedlog
 
 import (

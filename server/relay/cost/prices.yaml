@@ -17,7 +17,7 @@ clouds:
       written_gb: {usd: 0.0032, date: 2025-04-10, source: "https://aws.amazon.com/s3/faqs/"}
       read_gb: {usd: 0.0006, date: 2025-04-10, source: "https://aws.amazon.com/s3/faqs/"}
       stored_gb_month: {usd: 0.11, date: 2025-04-10, source: "https://aws.amazon.com/s3/faqs/"}
-      # According to an AWS engineer. All savings depend on this; docs/savings.md describes how to verify it.
+      # According to an AWS engineer. All savings depend on this; docs/guides/savings.md describes how to verify it.
       bucket_cross_zone_gb: {usd: 0, date: 2026-07-19, source: "https://github.com/aws-samples/sample-s3-hybrid-cache/issues/13"}
 
   # S3 Express prices vary across the other regions.

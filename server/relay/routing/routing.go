@@ -1,5 +1,5 @@
 // Package routing decides, on the leader, which topics replicate through object storage and which replicate directly.
-// The policy is a pure function of the previous decisions and a traffic sample. See docs/adr/0020-routing.md.
+// The policy is a pure function of the previous decisions and a traffic sample. See docs/design/adr/0020-routing.md.
 package routing
 
 import (

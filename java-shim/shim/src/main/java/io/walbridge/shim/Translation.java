@@ -26,7 +26,7 @@ import java.util.Optional;
 /** The KIP's metadata as the service's messages, and back. */
 public final class Translation {
 
-    /** The longest extent there is, see docs/format.md. */
+    /** The longest extent there is, see docs/reference/format.md. */
     private static final int MAX_EXTENT = 64;
 
     private Translation() {

@@ -11,7 +11,7 @@ import java.util.TreeMap;
 
 /**
  * The leader epochs by which a reader of the WAL tells what is the log and what Kafka has truncated from it, as
- * docs/format.md has it: those of the newest entry.
+ * docs/reference/format.md has it: those of the newest entry.
  */
 final class Lineage {
     private final NavigableMap<Integer, Long> starts;

@@ -20,7 +20,7 @@ record StoreMinute(long incarnation, long minute, ByteString extent) implements 
     /** What another storage manager or a later daemon answered with. It comes before all others. */
     static final StoreMinute UNKNOWN = new StoreMinute(-1, 0, ByteString.EMPTY);
 
-    // See "Extent" in docs/format.md.
+    // See "Extent" in docs/reference/format.md.
     private static final int EXTENT_BYTES = 48;
     private static final byte EXTENT_VERSION = 1;
     private static final int INCARNATION_AT = 8;

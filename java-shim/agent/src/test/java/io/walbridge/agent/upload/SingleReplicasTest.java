@@ -187,7 +187,7 @@ class SingleReplicasTest extends UploadTest {
         }
     }
 
-    /** Deletes what may go by the rules of docs/adr/0012-life-cycle.md, but for the retention. */
+    /** Deletes what may go by the rules of docs/design/adr/0012-retention.md, but for the retention. */
     private void sweep() {
         Optional<RetentionPins> report = manager.needed();
         int asOf = reported;
