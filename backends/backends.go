@@ -75,7 +75,7 @@ type Object struct {
 	// Size is the object's length in bytes. It is a hint: some stores update it late.
 	Size int64
 	// DurableSize is the length, in bytes, that a quorum of buckets reports. Only a quorum listing sets it.
-	Held int64
+	DurableSize int64
 }
 
 // Caps holds a backend's append limits.
@@ -85,11 +85,11 @@ type Caps struct {
 	// MaxAppend is the maximum length of one Append, in bytes.
 	MaxAppend int64
 	// Provisional means that the bucket is not open yet, and its actual limits may be higher.
-	Guessed bool
+	Provisional bool
 }
 
 // Single reports whether every object is a single append.
-func (c Caps) Single() bool { return c.Appends == 1 && !c.Guessed }
+func (c Caps) Single() bool { return c.Appends == 1 && !c.Provisional }
 
 // Names are relative, slash-separated, and at most MaxName bytes long. They consist of a-z A-Z 0-9 . _ - in parts that
 // are not empty and do not start with a dot. Every Bucket rejects other names with ErrName, see CheckName.

@@ -155,7 +155,7 @@ func corePool(ctx context.Context) ([]Row, error) {
 	<-done
 	return []Row{
 		atMost("core.pool_wait_p99", "ms", quantile(waits, 0.99), 1),
-		atMost("core.pool_churn", "created/used", float64(stats.Loaded)/float64(stats.HandedOut), 1.2),
+		atMost("core.pool_churn", "created/used", float64(stats.Loaded)/float64(stats.Acquired), 1.2),
 	}, nil
 }
 

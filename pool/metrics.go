@@ -12,8 +12,8 @@ type Stats struct {
 	// Depth items are ready, Loading are being made, and Waiting Gets have none. The queue aims for Target items, ready
 	// or loading.
 	Depth, Target, Loading, Waiting int
-	// Loaded is the sum of HandedOut, DiscardedAged, DiscardedClosed and the items that are ready.
-	Loaded, HandedOut, DiscardedAged, DiscardedClosed uint64
+	// Loaded is the sum of Acquired, DiscardedExpired, DiscardedClosed and the items that are ready.
+	Loaded, Acquired, DiscardedExpired, DiscardedClosed uint64
 	// LoadErrors counts failed loads; LastError is the last error, nil if there was none.
 	LoadErrors    uint64
 	LastError     error
@@ -49,10 +49,10 @@ func newMetrics(reg prometheus.Registerer, stats func() Stats) *metrics {
 	gauge("loading", "Object writers being opened.", func(s Stats) int { return s.Loading })
 	gauge("waiting", "Callers waiting for an object writer.", func(s Stats) int { return s.Waiting })
 	counter("loaded_total", "Object writers opened.", nil, func(s Stats) uint64 { return s.Loaded })
-	counter("acquired_total", "Object writers acquired.", nil, func(s Stats) uint64 { return s.HandedOut })
+	counter("acquired_total", "Object writers acquired.", nil, func(s Stats) uint64 { return s.Acquired })
 	counter("load_errors_total", "Failures to open an object writer.", nil, func(s Stats) uint64 { return s.LoadErrors })
 	const discarded, help = "discarded_total", "Object writers discarded unused."
-	counter(discarded, help, prometheus.Labels{"reason": "expired"}, func(s Stats) uint64 { return s.DiscardedAged })
+	counter(discarded, help, prometheus.Labels{"reason": "expired"}, func(s Stats) uint64 { return s.DiscardedExpired })
 	counter(discarded, help, prometheus.Labels{"reason": "closed"}, func(s Stats) uint64 { return s.DiscardedClosed })
 	seconds := []float64{.0001, .00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5}
 	return &metrics{

@@ -148,7 +148,7 @@ func (q *LoadingQueue[T]) take(ctx context.Context, now time.Time) (v T, w *wait
 	}
 	v = q.ready[0].value
 	q.ready = slices.Delete(q.ready, 0, 1)
-	q.stats.HandedOut++
+	q.stats.Acquired++
 	return v, nil, nil
 }
 

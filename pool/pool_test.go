@@ -156,8 +156,8 @@ func TestUnsteadyDrainRarelyWaits(t *testing.T) {
 		if p99 := waits[len(waits)*99/100]; p99 > time.Millisecond {
 			t.Errorf("p99 of a Get is %v", p99)
 		}
-		if st := q.Stats(); float64(st.Loaded)/float64(st.HandedOut) > 1.2 {
-			t.Errorf("%d items made for %d used", st.Loaded, st.HandedOut)
+		if st := q.Stats(); float64(st.Loaded)/float64(st.Acquired) > 1.2 {
+			t.Errorf("%d items made for %d used", st.Loaded, st.Acquired)
 		}
 	})
 }
@@ -575,8 +575,8 @@ func anySchedule(t *testing.T, random *rand.Rand) {
 	}
 	st := q.Stats()
 	want := pool.Stats{
-		Loaded: uint64(len(s.created)), HandedOut: uint64(len(used)),
-		DiscardedAged: st.DiscardedAged, DiscardedClosed: uint64(len(s.discarded)) - st.DiscardedAged,
+		Loaded: uint64(len(s.created)), Acquired: uint64(len(used)),
+		DiscardedExpired: st.DiscardedExpired, DiscardedClosed: uint64(len(s.discarded)) - st.DiscardedExpired,
 		LoadErrors: st.LoadErrors, LastError: st.LastError, LastErrorTime: st.LastErrorTime,
 	}
 	if st != want {

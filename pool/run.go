@@ -92,11 +92,11 @@ func (q *LoadingQueue[T]) load(ctx context.Context, l *load) {
 	case q.closed:
 		q.discard(v, &q.stats.DiscardedClosed)
 	case q.isExpired(i, now):
-		q.discard(v, &q.stats.DiscardedAged)
+		q.discard(v, &q.stats.DiscardedExpired)
 	case len(q.waiters) > 0:
 		q.waiters[0].items <- v
 		q.waiters = q.waiters[1:]
-		q.stats.HandedOut++
+		q.stats.Acquired++
 	default:
 		q.ready = append(q.ready, i)
 	}
@@ -121,7 +121,7 @@ func (q *LoadingQueue[T]) discardExpired(now time.Time) {
 	kept := q.ready[:0]
 	for _, i := range q.ready {
 		if q.isExpired(i, now) {
-			q.discard(i.value, &q.stats.DiscardedAged)
+			q.discard(i.value, &q.stats.DiscardedExpired)
 		} else {
 			kept = append(kept, i)
 		}

@@ -13,7 +13,7 @@ type Account struct {
 	Premium bool
 	SKU     string
 	// SoftDeleteRetention is how long deleted blobs are retained and billed.
-	Keeps time.Duration
+	SoftDeleteRetention time.Duration
 }
 
 // Account fetches the account's settings. It fails with ErrDenied if the daemon's role cannot read them.
@@ -32,7 +32,7 @@ func (b *Bucket) Account(ctx context.Context) (a Account, err error) {
 			return err
 		}
 		if kept := settings.DeleteRetentionPolicy; kept != nil && kept.Days != nil && kept.Enabled != nil && *kept.Enabled {
-			a.Keeps = time.Duration(*kept.Days) * 24 * time.Hour
+			a.SoftDeleteRetention = time.Duration(*kept.Days) * 24 * time.Hour
 		}
 		return nil
 	})

@@ -276,7 +276,7 @@ func (s *suite) account(t *testing.T) {
 	b := s.open(t)
 	defer b.Close()
 	a, err := b.(*azure.Bucket).Account(within(t, opTimeout))
-	if err != nil || a.Premium || a.SKU == "" || a.Keeps != 0 {
+	if err != nil || a.Premium || a.SKU == "" || a.SoftDeleteRetention != 0 {
 		t.Errorf("Azurite is a standard account that keeps nothing: %+v, %v", a, err)
 	}
 }

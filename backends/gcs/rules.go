@@ -11,10 +11,10 @@ import (
 // Rules are the bucket's settings that delete or keep objects.
 type Rules struct {
 	// Expirations are the ages at which lifecycle rules delete objects under the prefix.
-	Deletes []time.Duration
+	Expirations []time.Duration
 	// SoftDeleteRetention is how long deleted objects are retained and billed. With Versions, that is forever.
-	Keeps    time.Duration
-	Versions bool
+	SoftDeleteRetention time.Duration
+	Versions            bool
 }
 
 // Rules returns the rules at the time when the bucket was opened.
@@ -23,11 +23,11 @@ func (b *Bucket) Rules() Rules { return b.rules }
 func rulesOf(attrs *storage.BucketAttrs, prefix string) Rules {
 	r := Rules{Versions: attrs.VersioningEnabled}
 	if attrs.SoftDeletePolicy != nil {
-		r.Keeps = attrs.SoftDeletePolicy.RetentionDuration
+		r.SoftDeleteRetention = attrs.SoftDeletePolicy.RetentionDuration
 	}
 	for _, rule := range attrs.Lifecycle.Rules {
 		if c := rule.Condition; rule.Action.Type == storage.DeleteAction && matchesLiveObjects(c) && matchesPrefix(c, prefix) {
-			r.Deletes = append(r.Deletes, time.Duration(c.AgeInDays)*24*time.Hour)
+			r.Expirations = append(r.Expirations, time.Duration(c.AgeInDays)*24*time.Hour)
 		}
 	}
 	return r

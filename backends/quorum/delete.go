@@ -43,7 +43,7 @@ func (b *Bucket) deleteIn(ctx context.Context, i int, operation string, names []
 	if reason := z.skipReason(0); reason == reasonBreaker {
 		return nil, fmt.Errorf("zone %s: %s: the zone is down", z.name, operation)
 	}
-	ctx, cancel := context.WithTimeout(ctx, b.opts.SweepTimeout)
+	ctx, cancel := context.WithTimeout(ctx, b.opts.BulkTimeout)
 	defer cancel()
 	for _, name := range names {
 		if w := b.writers.get(name); w != nil {
@@ -53,7 +53,7 @@ func (b *Bucket) deleteIn(ctx context.Context, i int, operation string, names []
 		}
 	}
 	result := make(chan []string, 1)
-	err := z.call(ctx, opBulk, operation, b.opts.SweepTimeout, func(ctx context.Context) error {
+	err := z.call(ctx, opBulk, operation, b.opts.BulkTimeout, func(ctx context.Context) error {
 		deleted, err := z.bucket.Delete(ctx, names)
 		result <- deleted
 		return err

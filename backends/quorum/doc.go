@@ -13,7 +13,7 @@ Each zone of a Writer is one goroutine that opens, appends and closes. A zone is
   - an append fails, or the zone has other content than this Writer wrote: another length, another owner, another object
     (a store that notices this returns an error);
   - it is still busy with the previous frame, or with opening, when the next frame comes, and stays so for MaxLag;
-  - it holds MaxLateBytes for stragglers, or has MaxOps operations in progress;
+  - it holds MaxStragglerBytes for stragglers, or has MaxOps operations in progress;
   - it is down.
 
 A dropped zone never gets a later frame of that object and never votes on one. So a frame has the same position in every
@@ -21,8 +21,8 @@ zone that has it, and each zone has the frames from the first up to some later o
 Writer with fewer than W zones fails at once. Missing copies are counted, but never re-created under a used name.
 
 No operation is canceled when a caller returns, because it has its quorum or because its ctx has ended. The zones' operations
-continue until their own timeouts, which is how a hung zone is noticed. MaxLateBytes and MaxOps limit them. The bytes of
-an Append count as straggler bytes from its return; before that, the caller limits them. So a zone holds at most MaxLateBytes, plus
+continue until their own timeouts, which is how a hung zone is noticed. MaxStragglerBytes and MaxOps limit them. The bytes of
+an Append count as straggler bytes from its return; before that, the caller limits them. So a zone holds at most MaxStragglerBytes, plus
 the Appends that were in progress when it reached the limit.
 
 A store should return when its ctx ends. If it does not, the operation counts as failed after its timeout and Grace, and

@@ -39,7 +39,7 @@ func (b *Bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object
 		for name, in := range sizes {
 			o := backends.Object{Name: name, Size: in[0]}
 			if len(in) >= b.opts.Quorum {
-				o.Held = in[b.opts.Quorum-1]
+				o.DurableSize = in[b.opts.Quorum-1]
 			}
 			if !yield(o, nil) {
 				return
@@ -100,7 +100,7 @@ func (b *Bucket) union(ctx context.Context, operation string,
 			until = bad
 		}
 		go func() {
-			err := z.call(until, opBulk, operation, b.opts.SweepTimeout, func(ctx context.Context) error {
+			err := z.call(until, opBulk, operation, b.opts.BulkTimeout, func(ctx context.Context) error {
 				return u.add(list(ctx, z.bucket))
 			})
 			if ctx.Err() == nil && (wait || err == nil) {

@@ -111,9 +111,9 @@ func (m *metrics) ofZone(z *zone) *zoneMetrics {
 		return 0
 	})
 	gauge("straggler_bytes", "Memory held by straggler operations.",
-		func(s ZoneStatus) float64 { return float64(s.LateBytes) })
+		func(s ZoneStatus) float64 { return float64(s.StragglerBytes) })
 	gauge("straggler_ops", "Bucket operations still running after their caller has returned.",
-		func(s ZoneStatus) float64 { return float64(s.LateOps) })
+		func(s ZoneStatus) float64 { return float64(s.StragglerOps) })
 	gauge("stuck_ops", "Bucket operations that timed out but have not returned.",
 		func(s ZoneStatus) float64 { return float64(s.StuckOps) })
 	return &zoneMetrics{

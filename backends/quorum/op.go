@@ -120,7 +120,7 @@ func (o *op) end(err error) {
 	}
 }
 
-// detach marks the op as a straggler: its caller has returned. If the zone would then exceed MaxLateBytes, leave cancels
+// detach marks the op as a straggler: its caller has returned. If the zone would then exceed MaxStragglerBytes, leave cancels
 // the op and returns false. It is a no-op after end.
 func (o *op) detach() bool {
 	o.zone.mu.Lock()

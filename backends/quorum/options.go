@@ -23,8 +23,8 @@ type Options struct {
 	ZoneTimeout time.Duration
 	// ReadTimeout limits one read from one zone, which gets a second more for each 32 MiB. Default 1 s.
 	ReadTimeout time.Duration
-	// SweepTimeout limits a Delete, and the listing of one zone. Default 30 s.
-	SweepTimeout time.Duration
+	// BulkTimeout limits a Delete, and the listing of one zone. Default 30 s.
+	BulkTimeout time.Duration
 	// AwaitAll makes listings wait up to ZoneTimeout for every zone that is not down. GC and repair need it.
 	AwaitAll bool
 	// ReadOnly declares that the caller never writes. Quorum may then be 1, so that an object counts as missing only if
@@ -42,8 +42,8 @@ type Options struct {
 	// does not wait.
 	MaxLag time.Duration
 
-	// MaxLateBytes limits, per zone, the bytes held by operations whose callers have returned. Default 32 MiB.
-	MaxLateBytes int64
+	// MaxStragglerBytes limits, per zone, the bytes held by operations whose callers have returned. Default 32 MiB.
+	MaxStragglerBytes int64
 	// MaxOps limits, per zone, the operations in progress, including stragglers, and so the goroutines that a hung store can
 	// block. At the limit the zone gets no more operations. Default 1024.
 	MaxOps int
@@ -65,7 +65,7 @@ type Options struct {
 
 // Relaxed configures long timeouts for background jobs that read and write whole objects.
 var Relaxed = Options{
-	AwaitAll: true, ZoneTimeout: time.Minute, ReadTimeout: time.Minute, SweepTimeout: 5 * time.Minute, HedgeDelay: 5 * time.Second,
+	AwaitAll: true, ZoneTimeout: time.Minute, ReadTimeout: time.Minute, BulkTimeout: 5 * time.Minute, HedgeDelay: 5 * time.Second,
 }
 
 // withDefaults returns o with all defaults, or an error if it is not valid for the zones.
@@ -73,11 +73,11 @@ func (o Options) withDefaults(zones []backends.Zone) (Options, error) {
 	o.Quorum = cmp.Or(o.Quorum, len(zones)/2+1)
 	o.ZoneTimeout = cmp.Or(o.ZoneTimeout, 2*time.Second)
 	o.ReadTimeout = cmp.Or(o.ReadTimeout, time.Second)
-	o.SweepTimeout = cmp.Or(o.SweepTimeout, 30*time.Second)
+	o.BulkTimeout = cmp.Or(o.BulkTimeout, 30*time.Second)
 	o.Grace = cmp.Or(o.Grace, 250*time.Millisecond)
 	o.HedgeDelay = cmp.Or(o.HedgeDelay, 20*time.Millisecond)
 	o.MaxLag = cmp.Or(o.MaxLag, 20*time.Millisecond)
-	o.MaxLateBytes = cmp.Or(o.MaxLateBytes, 32<<20)
+	o.MaxStragglerBytes = cmp.Or(o.MaxStragglerBytes, 32<<20)
 	o.MaxOps = cmp.Or(o.MaxOps, 1024)
 	o.BreakerFailures = cmp.Or(o.BreakerFailures, 5)
 	o.ProbeInterval = cmp.Or(o.ProbeInterval, time.Second)
@@ -112,15 +112,15 @@ func (o Options) check(zones []backends.Zone) error {
 		return fmt.Errorf("quorum: probe directory: %w", err)
 	}
 	for name, d := range map[string]time.Duration{
-		"ZoneTimeout": o.ZoneTimeout, "ReadTimeout": o.ReadTimeout, "SweepTimeout": o.SweepTimeout, "Grace": o.Grace,
+		"ZoneTimeout": o.ZoneTimeout, "ReadTimeout": o.ReadTimeout, "BulkTimeout": o.BulkTimeout, "Grace": o.Grace,
 		"ProbeInterval": o.ProbeInterval, "IdleInterval": o.IdleInterval,
 	} {
 		if d < 0 {
 			return fmt.Errorf("quorum: %s is %v, want a positive duration", name, d)
 		}
 	}
-	if o.MaxLateBytes < 0 || o.MaxOps < 0 || o.BreakerFailures < 0 {
-		return fmt.Errorf("quorum: MaxLateBytes, MaxOps or BreakerFailures is negative")
+	if o.MaxStragglerBytes < 0 || o.MaxOps < 0 || o.BreakerFailures < 0 {
+		return fmt.Errorf("quorum: MaxStragglerBytes, MaxOps or BreakerFailures is negative")
 	}
 	return nil
 }
@@ -130,5 +130,5 @@ func (o Options) breakerRule() breakerRule {
 }
 
 func (o Options) loadLimit() loadLimit {
-	return loadLimit{ops: o.MaxOps, stragglerBytes: o.MaxLateBytes}
+	return loadLimit{ops: o.MaxOps, stragglerBytes: o.MaxStragglerBytes}
 }

@@ -46,9 +46,9 @@ type ZoneStatus struct {
 	// one.
 	LastError     error
 	LastErrorTime time.Time
-	// LateOps and LateBytes count operations that continue after their callers have returned.
-	LateOps   int
-	LateBytes int64
+	// StragglerOps and StragglerBytes count operations that continue after their callers have returned.
+	StragglerOps   int
+	StragglerBytes int64
 	// StuckOps counts operations that timed out and are still running.
 	StuckOps int
 }
@@ -125,7 +125,7 @@ func (b *Bucket) Caps() backends.Caps {
 	for _, z := range b.zones {
 		caps := z.bucket.Caps()
 		all.Appends, all.MaxAppend = min(all.Appends, caps.Appends), min(all.MaxAppend, caps.MaxAppend)
-		all.Guessed = all.Guessed || caps.Guessed
+		all.Provisional = all.Provisional || caps.Provisional
 	}
 	return all
 }

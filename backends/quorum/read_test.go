@@ -305,7 +305,7 @@ func (c *cluster) list(ctx context.Context, dir string) (map[string]int64, error
 				c.t.Errorf("%s is listed twice", o.Name)
 			}
 			sizes[o.Name] = o.Size
-			if o.Held > o.Size {
+			if o.DurableSize > o.Size {
 				c.t.Errorf("a quorum has more of %s than there is: %+v", o.Name, o)
 			}
 		}

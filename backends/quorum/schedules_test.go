@@ -86,18 +86,18 @@ func newSchedule(t *testing.T, r *rand.Rand) *schedule {
 	}
 	s.quorum = n/2 + 1 + r.IntN(n-n/2)
 	s.opts = Options{
-		Quorum:          s.quorum,
-		ZoneTimeout:     100 * ms,
-		ReadTimeout:     50 * ms,
-		SweepTimeout:    200 * ms,
-		Grace:           20 * ms,
-		HedgeDelay:      pick(r, -1, 5*ms),
-		MaxLag:          pick(r, -1, 2*ms, 5*ms),
-		MaxLateBytes:    pick[int64](r, 1, 100, 1<<20),
-		MaxOps:          pick(r, 3, 10, 1000),
-		BreakerFailures: pick(r, 1, 3, 1000),
-		ProbeInterval:   pick(r, 20*ms, 200*ms),
-		Registerer:      s.registry,
+		Quorum:            s.quorum,
+		ZoneTimeout:       100 * ms,
+		ReadTimeout:       50 * ms,
+		BulkTimeout:       200 * ms,
+		Grace:             20 * ms,
+		HedgeDelay:        pick(r, -1, 5*ms),
+		MaxLag:            pick(r, -1, 2*ms, 5*ms),
+		MaxStragglerBytes: pick[int64](r, 1, 100, 1<<20),
+		MaxOps:            pick(r, 3, 10, 1000),
+		BreakerFailures:   pick(r, 1, 3, 1000),
+		ProbeInterval:     pick(r, 20*ms, 200*ms),
+		Registerer:        s.registry,
 	}
 	var stores []backends.Bucket
 	for range n {
@@ -281,7 +281,7 @@ func (s *schedule) remove(name string) {
 func (s *schedule) check() {
 	time.Sleep(10 * time.Second) // All faults are over.
 	for _, status := range s.bucket.Status().Zones {
-		if status.LateOps != 0 || status.LateBytes != 0 || status.StuckOps != 0 {
+		if status.StragglerOps != 0 || status.StragglerBytes != 0 || status.StuckOps != 0 {
 			s.t.Errorf("in the end %+v", status)
 		}
 	}

@@ -374,7 +374,7 @@ func TestStuckZone(t *testing.T) {
 		if n := z.plans[c].Count(faulty.Create); n != limit {
 			t.Errorf("%d operations in an unresponsive zone, want %d", n, limit)
 		}
-		if s := z.Status().Zones[c]; s.StuckOps != limit || s.LateOps != limit {
+		if s := z.Status().Zones[c]; s.StuckOps != limit || s.StragglerOps != limit {
 			t.Errorf("status %+v, want %d stuck", s, limit)
 		}
 		z.wantMetric(9*limit, "abandoned_replicas_total", "c", "busy")
@@ -412,14 +412,14 @@ func TestStuckQuorum(t *testing.T) {
 // The bytes held for a hung zone are limited; beyond the limit its copies are abandoned.
 func TestStragglerBytes(t *testing.T) {
 	const size, limit = 100, 1000
-	inBubble(t, 3, Options{MaxLateBytes: limit, BreakerFailures: 1 << 30}, func(t *testing.T, z *cluster) {
+	inBubble(t, 3, Options{MaxStragglerBytes: limit, BreakerFailures: 1 << 30}, func(t *testing.T, z *cluster) {
 		z.plans[c].Set(hangs, faulty.Append)
 		for i := range 50 {
 			w := z.create(fmt.Sprint("x/", i))
 			time.Sleep(10 * ms)
 			mustAppend(t, w, make([]byte, size))
 			mustClose(t, w)
-			if held := z.Status().Zones[c].LateBytes; held > limit {
+			if held := z.Status().Zones[c].StragglerBytes; held > limit {
 				t.Fatalf("%d bytes held, want at most %d", held, limit)
 			}
 		}
@@ -441,7 +441,7 @@ func TestStragglerBytes(t *testing.T) {
 
 // Appends that become late together exceed the limit, and are then canceled.
 func TestStragglerBytesCancel(t *testing.T) {
-	inBubble(t, 3, Options{MaxLateBytes: 150}, func(t *testing.T, z *cluster) {
+	inBubble(t, 3, Options{MaxStragglerBytes: 150}, func(t *testing.T, z *cluster) {
 		z.plans[c].Set(hangs, faulty.Append)
 		first, second := z.create("first"), z.create("second")
 		time.Sleep(time.Second)

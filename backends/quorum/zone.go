@@ -47,7 +47,7 @@ const (
 	reasonTimeout        = "timeout"         // an operation took too long
 	reasonLag            = "lag"             // it was still busy with the previous frame
 	reasonDisagree       = "disagree"        // it has other content than this writer wrote
-	reasonStragglerBytes = "straggler_bytes" // it holds MaxLateBytes for stragglers
+	reasonStragglerBytes = "straggler_bytes" // it holds MaxStragglerBytes for stragglers
 	reasonBusy           = "busy"            // it has MaxOps operations in progress
 	reasonBreaker        = "breaker"         // it is down
 )
@@ -173,14 +173,14 @@ func (z *zone) status() ZoneStatus {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	return ZoneStatus{
-		Name:          z.name,
-		Down:          z.breaker.state(time.Now(), z.opts.breakerRule()) != closed,
-		DownSince:     z.downSince,
-		LastError:     z.lastErr,
-		LastErrorTime: z.lastErrTime,
-		LateOps:       z.load.stragglers,
-		LateBytes:     z.load.stragglerBytes,
-		StuckOps:      z.load.stuck,
+		Name:           z.name,
+		Down:           z.breaker.state(time.Now(), z.opts.breakerRule()) != closed,
+		DownSince:      z.downSince,
+		LastError:      z.lastErr,
+		LastErrorTime:  z.lastErrTime,
+		StragglerOps:   z.load.stragglers,
+		StragglerBytes: z.load.stragglerBytes,
+		StuckOps:       z.load.stuck,
 	}
 }
 

@@ -93,7 +93,7 @@ func parseS3(bucketURL string) (Location, error) {
 func parseGCS(bucketURL string) (Location, error) {
 	o, err := gcs.ParseURL(bucketURL)
 	// Without a mode in the URL, append support is unknown until the bucket is opened.
-	caps := backends.Caps{Appends: 1, MaxAppend: maxAppend, Guessed: o.Mode == ""}
+	caps := backends.Caps{Appends: 1, MaxAppend: maxAppend, Provisional: o.Mode == ""}
 	if o.Mode == gcs.Zonal {
 		caps.Appends = math.MaxInt
 	}

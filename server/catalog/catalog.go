@@ -222,7 +222,7 @@ func (c *Catalog) add(object backends.Object, f frame.Scanned) {
 		}
 		p := PartitionOf(e)
 		sections := storedlog.Append(c.Sections[p], e, object.Name, f.Position)
-		sections[len(sections)-1].Durable = f.Position+f.Size() <= object.Held
+		sections[len(sections)-1].Durable = f.Position+f.Size() <= object.DurableSize
 		c.Sections[p] = sections
 	}
 }

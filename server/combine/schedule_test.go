@@ -119,7 +119,7 @@ func (s *schedule) start() (stop func()) {
 		zones = append(zones, backends.Zone{Name: string(rune('a' + i)), Bucket: faulty.Wrap(s.stores[i], s.plans[i])})
 	}
 	var err error
-	s.bucket, err = quorum.New(zones, quorum.Options{Quorum: quorumSize, MaxLateBytes: int64(1000 + s.intN(100_000))})
+	s.bucket, err = quorum.New(zones, quorum.Options{Quorum: quorumSize, MaxStragglerBytes: int64(1000 + s.intN(100_000))})
 	require.NoError(s.t, err)
 	opener := &combine.Opener{Bucket: s.bucket, Identity: identity, Logger: slog.New(slog.DiscardHandler)}
 	objects := pool.New(pool.Options[combine.Object]{

@@ -66,7 +66,7 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 	c := opts.Config
 	zones, err := quorum.New(opts.Zones, quorum.Options{
 		Quorum: c.Quorum, Local: c.LocalZone, ZoneTimeout: time.Duration(c.Timeouts.Write),
-		ReadTimeout: time.Duration(c.Timeouts.Read), MaxLateBytes: int64(c.Limits.StragglerBytes),
+		ReadTimeout: time.Duration(c.Timeouts.Read), MaxStragglerBytes: int64(c.Limits.StragglerBytes),
 		Logger: opts.Logger, Registerer: opts.Registerer,
 	})
 	if err != nil {

@@ -135,8 +135,8 @@ func (w *writers) poolStatus() *walbridgev1.PoolStatus {
 		st.Target += uint32(s.Target)
 		st.Loading += uint32(s.Loading)
 		st.Created += s.Loaded
-		st.Acquired += s.HandedOut
-		st.Discarded += s.DiscardedAged + s.DiscardedClosed
+		st.Acquired += s.Acquired
+		st.Discarded += s.DiscardedExpired + s.DiscardedClosed
 		st.Failed += s.LoadErrors
 	}
 	return st

@@ -68,8 +68,8 @@ func (ck *checker) checkAzureAccount(check string, a azure.Account) {
 	if !a.Premium {
 		ck.warn(check, "use a premium block blob account", "SKU %s has a latency of tens of milliseconds", a.SKU)
 	}
-	if a.Keeps > 0 {
-		ck.warn(check, "disable blob soft delete", "deleted objects are retained and billed for %v", a.Keeps)
+	if a.SoftDeleteRetention > 0 {
+		ck.warn(check, "disable blob soft delete", "deleted objects are retained and billed for %v", a.SoftDeleteRetention)
 	}
 }
 
@@ -120,7 +120,7 @@ func (ck *checker) checkRoundTrip(ctx context.Context, check string, b backends.
 // checkGCSRules checks a GCS bucket's lifecycle, soft delete and versioning settings.
 func (ck *checker) checkGCSRules(check string, r gcs.Rules) {
 	const remove = "remove the lifecycle rule; the daemon deletes expired objects"
-	for _, age := range r.Deletes {
+	for _, age := range r.Expirations {
 		if retention := time.Duration(ck.config.Retention); age < retention {
 			ck.fail(check, remove, "risk of data loss: a lifecycle rule deletes objects after %v, but retention is %v",
 				age, retention)
@@ -128,8 +128,8 @@ func (ck *checker) checkGCSRules(check string, r gcs.Rules) {
 			ck.warn(check, remove, "risk of data loss for RF=1 topics: a lifecycle rule deletes objects after %v", age)
 		}
 	}
-	if r.Keeps > 0 {
-		ck.warn(check, "disable soft delete", "deleted objects are retained and billed for %v", r.Keeps)
+	if r.SoftDeleteRetention > 0 {
+		ck.warn(check, "disable soft delete", "deleted objects are retained and billed for %v", r.SoftDeleteRetention)
 	}
 	if r.Versions {
 		ck.warn(check, "disable object versioning", "deleted objects are retained and billed as noncurrent versions")

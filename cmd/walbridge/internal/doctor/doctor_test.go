@@ -163,7 +163,7 @@ func TestAzureAccount(t *testing.T) {
 	var ck checker
 	ck.checkAzureAccount("zone a", azure.Account{Premium: true, SKU: "Premium_ZRS"})
 	require.Empty(t, ck.findings)
-	ck.checkAzureAccount("zone a", azure.Account{SKU: "Standard_LRS", Keeps: 7 * 24 * time.Hour})
+	ck.checkAzureAccount("zone a", azure.Account{SKU: "Standard_LRS", SoftDeleteRetention: 7 * 24 * time.Hour})
 	require.Len(t, ck.findings, 2)
 	require.Zero(t, CountProblems(ck.findings))
 }
@@ -173,7 +173,7 @@ func TestGCSRules(t *testing.T) {
 	ck.checkGCSRules("zone a", gcs.Rules{})
 	require.Empty(t, ck.findings)
 	ck.checkGCSRules("zone a", gcs.Rules{
-		Deletes: []time.Duration{24 * time.Hour, 48 * time.Hour}, Keeps: time.Hour, Versions: true,
+		Expirations: []time.Duration{24 * time.Hour, 48 * time.Hour}, SoftDeleteRetention: time.Hour, Versions: true,
 	})
 	var got []backends.Verdict
 	for _, f := range ck.findings {

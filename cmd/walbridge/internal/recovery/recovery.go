@@ -60,7 +60,7 @@ func usageErrorf(format string, args ...any) error { return UsageError{fmt.Error
 func (j Job) openStore() (catalog.Store, error) {
 	c := j.Config
 	buckets := j.Open(c.Buckets())
-	options := quorum.Options{ReadTimeout: 10 * time.Second, HedgeDelay: time.Second, SweepTimeout: 10 * time.Minute}
+	options := quorum.Options{ReadTimeout: 10 * time.Second, HedgeDelay: time.Second, BulkTimeout: 10 * time.Minute}
 	zoneOptions := options
 	zoneOptions.Quorum, zoneOptions.Local = c.Quorum, c.LocalZone
 	zones, err := quorum.New(buckets[:len(c.Zones)], zoneOptions)
