@@ -77,7 +77,7 @@ type outputFormat string
 
 func (f *outputFormat) addFlag(cmd *cobra.Command) {
 	*f = "text"
-	cmd.Flags().Var(f, "output", "output outputFormat: text or json")
+	cmd.Flags().Var(f, "output", "output format: text or json")
 }
 
 func (f *outputFormat) Set(text string) error {

@@ -189,7 +189,7 @@ func (v *statusView) addGC(s *walbridgev1.GCStatus) {
 	for _, z := range s.GetZones() {
 		v.add("", "zone %s: %d objects deleted", z.GetName(), z.GetDeletedObjects())
 		if z.GetLastError() != "" {
-			v.add("", "zone %s: %s", z.GetName(), z.GetLastError())
+			v.add("", "  last error: %s", z.GetLastError())
 		}
 	}
 	if a := s.GetArchive(); a.GetPendingWindows() > 0 || a.GetLastError() != "" {
