@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -70,7 +71,7 @@ func runDemo(ctx context.Context, opts options, out *progress) (summary string, 
 		return "", err
 	}
 	defer c.close()
-	if err := c.runPhases(ctx, opts.phase); err != nil {
+	if err := c.runPhases(ctx, opts); err != nil {
 		return "", err
 	}
 	if err := c.writeChart(filepath.Join(dir, "demo.svg"), opts.svg); err != nil {
@@ -116,14 +117,18 @@ func start(ctx context.Context, dir string, opts options, out *progress) (_ *clu
 	if c.store, err = stores[opts.zones](ctx, dir); err != nil {
 		return nil, err
 	}
-	var brokers kafka.Config
-	if opts.forceRelay {
-		brokers.Properties = map[string]string{"walbridge.topics.include": bulkTopic}
-	}
-	c.bed, err = testbed.Start(ctx, testbed.Config{
+	cfg := testbed.Config{
 		Dir: filepath.Join(dir, "run"), Append: 5 * time.Millisecond, Read: 4 * time.Millisecond,
-		Kafka: brokers, Buckets: c.store.urls, Env: c.store.env, Relay: c.store.relay,
-	})
+		Buckets: c.store.urls, Env: c.store.env, Relay: c.store.relay,
+	}
+	if opts.busyHost {
+		cfg.Kafka.Properties = map[string]string{
+			"walbridge.topics.include": bulkTopic, "walbridge.relay.cooldown.max.ms": "2000",
+		}
+		cfg.Relay = map[string]string{"store_timeout": "1s"}
+		maps.Copy(cfg.Relay, c.store.relay)
+	}
+	c.bed, err = testbed.Start(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -134,8 +139,8 @@ func start(ctx context.Context, dir string, opts options, out *progress) (_ *clu
 		return nil, err
 	}
 	out.logf("started three stock Kafka %s brokers in three zones; buckets: %s", kafka.Newest, c.store.name)
-	if c.store.relay != nil {
-		out.logf("this store is too slow for the default relay settings; using %v", c.store.relay)
+	if cfg.Relay != nil {
+		out.logf("using non-default relay settings: %v", cfg.Relay)
 	}
 	if c.orders, err = startJavaProducer(ctx, filepath.Join(dir, "run"), c.bed); err != nil {
 		return nil, err
@@ -157,7 +162,7 @@ func start(ctx context.Context, dir string, opts options, out *progress) (_ *clu
 }
 
 // runPhases runs the phases and prints a table row for each.
-func (c *cluster) runPhases(ctx context.Context, length time.Duration) error {
+func (c *cluster) runPhases(ctx context.Context, opts options) error {
 	const row = "%-21s %10s %17s %17s %17s"
 	zone := c.bed.Zones[leaderID-1] // The leader's daemon writes to this zone's bucket.
 	if err := c.measure(ctx, warmUp); err != nil {
@@ -177,7 +182,11 @@ func (c *cluster) runPhases(ctx context.Context, length time.Duration) error {
 		if err := phase.begin(); err != nil {
 			return fmt.Errorf("%s: %w", phase.name, errors.Join(err, c.bed.ExitErr()))
 		}
-		if err := c.measure(ctx, length); err != nil {
+		err := c.measure(ctx, opts.phase)
+		if err == nil && opts.busyHost && i == 1 {
+			err = c.measureUntilRelayed(ctx)
+		}
+		if err != nil {
 			return fmt.Errorf("%s: %w", phase.name, err)
 		}
 		s := sum(c.meter.phases[i].samples)
@@ -205,6 +214,16 @@ func (c *cluster) measure(ctx context.Context, length time.Duration) error {
 		}
 		if len(c.meter.phases) > 1 { // Walbridge is enabled.
 			c.pollStatus(ctx, s.duration)
+		}
+	}
+	return nil
+}
+
+// measureUntilRelayed extends the current phase, by at most two minutes, until 1 MB has gone through object storage.
+func (c *cluster) measureUntilRelayed(ctx context.Context) error {
+	for start := time.Now(); c.diagnosis.storedBytes() < 1e6 && time.Since(start) < 2*time.Minute; {
+		if err := c.measure(ctx, sampleInterval); err != nil {
+			return err
 		}
 	}
 	return nil

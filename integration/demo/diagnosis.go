@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
@@ -40,6 +41,7 @@ func (d *diagnosis) observe(broker int, status *walbridgev1.RelayStatus, elapsed
 	}
 	for _, p := range status.GetPeers() {
 		if reason := cmp.Or(p.GetCooldownReason(), p.GetFallbackReason()); reason != "" && p.GetBrokerId() == leaderID {
+			reason, _, _ = strings.Cut(reason, "; peer error") // This suffix changes every second.
 			d.durations[fmt.Sprintf("broker %d fetched directly (%s)", broker, reason)] += elapsed
 		}
 	}

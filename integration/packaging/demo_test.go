@@ -20,7 +20,7 @@ func TestDemo(t *testing.T) {
 	dir := filepath.Join(checkout, ".cache", "demo")
 	args := []string{"-work-dir", dir}
 	if !fixture.Soak() {
-		args = append(args, "-phase", "6s", "-force-relay") // A busy machine may not reach the routing threshold.
+		args = append(args, "-phase", "5s", "-busy-host")
 	}
 	output, savedPercent := runDemo(t, demo, args...)
 	if fixture.Soak() { // The saving depends on spare CPU. The demo reports less than 70 % as low.
