@@ -133,7 +133,7 @@ func TestWatchdog(t *testing.T) {
 	systemd.expect(t, "WATCHDOG=1")
 	systemd.discard(t)
 	stopDaemon(t, d)
-	require.NoError(t, checkContains(<-log, "zone is down", "stuck; withholding systemd watchdog pings"))
+	require.NoError(t, checkContains(<-log, "bucket is down", "writer stuck; withholding systemd watchdog pings"))
 }
 
 func fillPipe(t *testing.T, path string) {
