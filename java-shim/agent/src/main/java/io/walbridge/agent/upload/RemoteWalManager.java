@@ -144,6 +144,7 @@ final class RemoteWalManager {
         checkpointer.load(resumption);
         broker.onLeadershipChange(onLeadershipChange);
         callerThreads.forEach(Thread::start);
+        growth.wake(); // The first scan must not wait for an event.
         scannerThread.start();
         checkpointThread.start();
     }

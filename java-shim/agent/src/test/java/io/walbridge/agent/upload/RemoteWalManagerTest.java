@@ -154,9 +154,9 @@ class RemoteWalManagerTest extends UploadTest {
         config.put("walbridge.upload.buffer.bytes", String.valueOf(4 << 20));
         FakePartition single = lead(1).get(0);
         storage.down = true;
-        start();
         // The single one fills the memory, so that the other waits in its log.
         append(single, random, 60, 300_000);
+        start();
         await(() -> manager.getBufferedBytes() > 3 << 20);
         FakePartition replicated = broker.create("t", 1);
         replicated.replicate();
