@@ -5,9 +5,8 @@ import java.lang.instrument.Instrumentation;
 import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
- * The entry point of {@code -javaagent:walbridge-agent.jar}. KAFKA_OPTS reaches every tool of Kafka, so anything but a
- * broker is left alone. Nothing of Kafka is loaded here: other agents in the same command line come first or last as
- * they please.
+ * The entry point of {@code -javaagent:walbridge-agent.jar}. It is inactive outside brokers, because KAFKA_OPTS also
+ * applies to Kafka's tools. It loads no Kafka class, so its order relative to other agents does not matter.
  */
 public final class Agent {
     private static final AtomicBoolean INSTALLED = new AtomicBoolean();
@@ -20,15 +19,15 @@ public final class Agent {
             try {
                 AgentLifecycle.install(jvm);
             } catch (Throwable e) {
-                // Beyond premain it would end the JVM.
+                // An exception from premain would terminate the JVM.
                 reportOff(e);
             }
         }
     }
 
     /**
-     * Says on stderr that the agent does not work. Where its jar was written over in place, no class of it can be
-     * loaded any more: this needs none but what is loaded already, and no logger.
+     * Reports a failure on stderr. It uses no logger and only classes that are already loaded, because class loading
+     * fails once the jar has been overwritten in place.
      */
     static void reportOff(Throwable why) {
         System.err.println("Walbridge is disabled: the agent failed with " + why.getClass().getName()

@@ -15,20 +15,19 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
 /**
- * Starts and stops the {@link AgentRuntime} with the broker. It is made in premain, so neither a class of Kafka nor the
- * logger may be loaded before the broker has begun.
+ * Starts and stops the {@link AgentRuntime} with the broker. It is created in premain, so it must not load Kafka's
+ * classes or the logger before the broker starts.
  */
 final class AgentLifecycle implements BrokerLifecycle {
     private static final Duration START_WAIT = Duration.ofSeconds(1);
 
     private CompletableFuture<Optional<AgentRuntime>> started;
 
-    /** Has the classes of the broker woven as they are loaded. */
     static void install(Instrumentation jvm) {
         jvm.addTransformer(new KafkaTransformer(new AgentLifecycle()));
     }
 
-    /** Returns at once: the agent starts on a thread of its own. */
+    /** Starts the agent asynchronously. */
     @Override
     public void created(Object replicaManager, Object[] arguments) {
         CompletableFuture<Optional<AgentRuntime>> starting = new CompletableFuture<>();
@@ -47,7 +46,7 @@ final class AgentLifecycle implements BrokerLifecycle {
         }
     }
 
-    /** What the logs hold is stored first; {@link UploadSwitch#close} says how long that takes at most. */
+    /** Flushes the upload, within the time limit of {@link UploadSwitch#close}. */
     @Override
     public void shuttingDown() {
         if (started == null) {

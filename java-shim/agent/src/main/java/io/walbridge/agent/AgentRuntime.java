@@ -28,7 +28,7 @@ import java.util.Optional;
 import javax.management.JMException;
 import javax.management.ObjectName;
 
-/** Ties the upload and the relay to a broker: its configuration, its metrics, JMX. Each works without the other. */
+/** Connects the upload and the relay, which are independent, to the broker's configuration, metrics and JMX. */
 final class AgentRuntime {
     private static final String MBEAN = "walbridge:type=RemoteWalManager";
     private static final String RELAY_MBEAN = "walbridge:type=Relay";
@@ -37,7 +37,7 @@ final class AgentRuntime {
 
     private final KafkaBroker broker;
     private final UploadSwitch upload;
-    /** What is to be undone, the last first. */
+    /** Run in reverse order of registration. */
     private final Deque<Undo> undo = new ArrayDeque<>();
 
     private interface Undo {
@@ -58,11 +58,9 @@ final class AgentRuntime {
     }
 
     /**
-     * Starts the upload, if the configuration wants it. Where something does not fit there is one line in the broker's
-     * log, and the broker runs as if it had no agent.
+     * Starts the agent. If this Kafka version is unsupported, logs an error and returns empty.
      *
-     * @param arguments of the ReplicaManager's constructor, the broker's registry of metrics among them
-     * @throws Exception where something fails that ought not to
+     * @param arguments the ReplicaManager's constructor arguments, which include the broker's metrics registry
      */
     static Optional<AgentRuntime> start(Object replicaManager, Object[] arguments) throws Exception {
         try {
@@ -74,7 +72,7 @@ final class AgentRuntime {
                     .findFirst().orElseThrow();
             AgentRuntime runtime = new AgentRuntime(KafkaBroker.of(replicaManager), metrics);
             runtime.daemon();
-            // Asked for now that we are told of changes: none is missed.
+            // Read the configuration after registering for changes, so that none is missed.
             runtime.upload.configureFirst(runtime.broker.config());
             runtime.relay();
             return Optional.of(runtime);
@@ -85,7 +83,7 @@ final class AgentRuntime {
         }
     }
 
-    /** Starts the daemon too, if the configuration has a command for that. */
+    /** Starts the daemon as a child process, if configured. */
     private void daemon() {
         Map<String, Object> properties = broker.config();
         Object command = properties.get(DaemonProcess.COMMAND);
@@ -105,7 +103,7 @@ final class AgentRuntime {
         undo.push(daemon::close);
     }
 
-    /** Starts the relay. Without it fetches are direct, which is no reason to stop the upload. */
+    /** A failure leaves fetches direct and does not affect the upload. */
     private void relay() {
         try {
             Relay relay = new Relay(broker.clusterView(), broker.config());
@@ -122,7 +120,7 @@ final class AgentRuntime {
         }
     }
 
-    /** Has it told of changes of the broker's configuration, and shows it over JMX. */
+    /** Registers a component for dynamic reconfiguration and with JMX. */
     private void tie(Reconfigurable part, String mbean) throws JMException {
         broker.addReconfigurable(part);
         undo.push(() -> broker.removeReconfigurable(part));
@@ -131,7 +129,7 @@ final class AgentRuntime {
         undo.push(() -> ManagementFactory.getPlatformMBeanServer().unregisterMBean(name));
     }
 
-    /** Stops the upload, after what the logs hold has been stored, and leaves nothing behind. */
+    /** Flushes and stops the upload, then releases all resources. */
     void close() throws InterruptedException {
         try {
             upload.close();
@@ -150,7 +148,7 @@ final class AgentRuntime {
         }
     }
 
-    /** A Kafka that has these classes would use them for itself, and they might not be the ones we were built with. */
+    /** Whether Kafka has its own KIP-1176 classes, which may be incompatible with ours. */
     private static boolean shippedByKafka() {
         CodeSource ours = RemoteWalStorageManager.class.getProtectionDomain().getCodeSource();
         CodeSource kafka = RemoteStorageManager.class.getProtectionDomain().getCodeSource();

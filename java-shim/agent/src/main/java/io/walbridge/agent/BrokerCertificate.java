@@ -10,8 +10,8 @@ import java.util.Map;
 import java.util.Objects;
 
 /**
- * The certificate that a broker shows other brokers, for the daemon that its agent starts: daemons show it each other. Only
- * for brokers that have it as text (PEM) in their configuration, as Strimzi's do.
+ * Exports the inter-broker listener's certificate for mTLS between daemons. Only inline PEM in the broker's
+ * configuration is supported, as Strimzi uses.
  */
 final class BrokerCertificate {
     private static final Map<String, String> KEYS = Map.of(
@@ -21,7 +21,7 @@ final class BrokerCertificate {
 
     private BrokerCertificate() {}
 
-    /** Writes files that only this user can read, and returns the daemon's environment for them; empty if there are none. */
+    /** Writes PEM files to a private directory and returns the daemon's environment variables; empty without PEM. */
     static Map<String, String> write(Map<String, ?> broker) throws IOException {
         String listener = Objects.requireNonNullElse(broker.get("inter.broker.listener.name"), "").toString();
         String prefix = "listener.name." + listener.toLowerCase(Locale.ROOT) + ".";

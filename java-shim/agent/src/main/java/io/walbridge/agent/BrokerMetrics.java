@@ -9,17 +9,14 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.function.LongSupplier;
 
-/**
- * The upload's figures among the broker's own metrics, in the group remote-wal-manager-metrics: every MetricsReporter
- * of the broker sees them there.
- */
+/** Registers the upload's metrics with the broker, so that every MetricsReporter receives them. */
 final class BrokerMetrics implements AutoCloseable {
     private static final String GROUP = "remote-wal-manager-metrics";
 
     private final Metrics registry;
     private final List<MetricName> added = new ArrayList<>();
 
-    /** Adds all of them, or none where it throws. */
+    /** Registers all metrics, or none if it throws. */
     BrokerMetrics(Metrics registry, RemoteWalManagerMXBean upload) {
         this.registry = registry;
         try {

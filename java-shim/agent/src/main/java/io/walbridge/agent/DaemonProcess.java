@@ -16,9 +16,8 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Runs the daemon as a child of the broker, for containers that nothing else may start it in. If it ends, it is started
- * again. It writes where the broker's JVM writes, and stops when its standard input ends: the kernel sees to that also if
- * the JVM is killed.
+ * Supervises the daemon as a child of the broker, for containers that cannot have a sidecar. The daemon inherits stdout
+ * and stderr. It exits when its stdin is closed, which also happens if the JVM is killed.
  */
 final class DaemonProcess implements AutoCloseable {
     static final String COMMAND = "walbridge.daemon.command";
@@ -27,7 +26,7 @@ final class DaemonProcess implements AutoCloseable {
                     + "split at whitespace, without quoting.");
 
     private static final Duration LONGEST_PAUSE = Duration.ofSeconds(30);
-    /** A container ends with the broker, so the broker waits until the daemon has deleted its unused objects. */
+    /** The container exits with the broker, so give the daemon time to delete its unused objects. */
     private static final Duration STOP = Duration.ofSeconds(5);
 
     private static final Logger LOG = LoggerFactory.getLogger(DaemonProcess.class);
@@ -38,7 +37,7 @@ final class DaemonProcess implements AutoCloseable {
     private final Thread thread = new Thread(this::run, "walbridge-daemon");
     private Process process;
 
-    /** @param environment what the daemon is told of the broker, unless the broker's own environment says otherwise */
+    /** @param environment defaults for variables that the broker's own environment does not set */
     DaemonProcess(String command, Map<String, String> environment, Duration firstPause) {
         builder = new ProcessBuilder(List.of(command.trim().split("\\s+")))
                 .redirectOutput(ProcessBuilder.Redirect.INHERIT).redirectError(ProcessBuilder.Redirect.INHERIT);
@@ -68,7 +67,7 @@ final class DaemonProcess implements AutoCloseable {
         }
     }
 
-    /** Returns how it ended. */
+    /** Runs the daemon and describes its exit. */
     private String runOnce() throws InterruptedException {
         try {
             Process started = start();
@@ -88,7 +87,7 @@ final class DaemonProcess implements AutoCloseable {
         return process;
     }
 
-    /** Has the daemon stop as on SIGTERM, and waits for it, but not for long. */
+    /** Stops the daemon gracefully and waits up to five seconds for it to exit. */
     @Override
     public void close() {
         try {

@@ -15,19 +15,17 @@ import java.util.Deque;
 import java.util.concurrent.TimeUnit;
 
 /**
- * One call of any kind, driven by the thread that made it. Both ways are bounded: {@link #send} waits while the
- * transport is not ready for more, and at most {@link #AHEAD} replies are held for {@link #next}. All waiting ends with
- * the call, at its deadline at the latest, also that of a caller that has gone away. A call without one is for
- * {@link #next(Duration)}.
+ * A blocking gRPC call with flow control: {@link #send} waits for the transport, and at most {@link #PREFETCH}
+ * responses are buffered. Every wait ends at the call's deadline; without one, use {@link #next(Duration)}.
  *
- * <p>Of a method whose type says that the client sends one message, the messages go all at once, at the half close:
- * grpc wakes its thread and calls the kernel for each message of a client's stream, and once for those together.
+ * <p>If the method type has a single request, gRPC flushes all messages together at the half-close. That saves a thread
+ * wakeup and a system call per message.
  *
- * <p>{@link #close} may be called by any thread, the other methods by one at a time.
+ * <p>Only {@link #close} is thread-safe.
  */
 final class BlockingCall<Q, R> implements AutoCloseable {
 
-    /** One reply being read, and one on its way. */
+    /** One response being read and one in transit. */
     static final int AHEAD = 2;
 
     private final ClientCall<Q, R> call;
@@ -35,10 +33,10 @@ final class BlockingCall<Q, R> implements AutoCloseable {
     private final Deque<R> replies = new ArrayDeque<>(AHEAD);
     private Status end;
     private Metadata trailers;
-    /** The caller needs no replies before the end. */
+    /** Avoids waking a caller that only waits for completion. */
     private boolean awaitsEnd;
 
-    /** @param timeout null if the call may take any time */
+    /** @param timeout null for no deadline */
     BlockingCall(Channel channel, MethodDescriptor<Q, R> method, Duration timeout, Trace trace) {
         call = channel.newCall(method, timeout == null ? CallOptions.DEFAULT : CallOptions.DEFAULT.withDeadlineAfter(timeout));
         atOnce = method.getType().clientSendsOneMessage();
@@ -48,19 +46,19 @@ final class BlockingCall<Q, R> implements AutoCloseable {
         }
     }
 
-    /** Sends the only message of a call that has one. */
+    /** Sends the only request and half-closes the call. */
     void ask(Q message) {
         call.sendMessage(message);
         halfClose();
     }
 
     /**
-     * Sends one message, as soon as the transport takes it, or puts it to those that go at once; then it must be small.
-     * False if the call has ended; {@link #next} says why.
+     * Sends a message. Single-flush calls buffer it without flow control, so they must be small. Returns false if the
+     * call has ended; {@link #next} then throws its error.
      */
     boolean send(Q message) throws InterruptedException {
         synchronized (this) {
-            while (end == null && !atOnce && !call.isReady()) { // Of what goes at once grpc never tells that it is ready.
+            while (end == null && !atOnce && !call.isReady()) { // Single-flush calls get no onReady.
                 wait();
             }
             if (end != null) {
@@ -71,7 +69,6 @@ final class BlockingCall<Q, R> implements AutoCloseable {
         return true;
     }
 
-    /** Tells the server that no more messages follow. */
     void halfClose() {
         call.halfClose();
         if (atOnce) {
@@ -100,7 +97,7 @@ final class BlockingCall<Q, R> implements AutoCloseable {
         return reply;
     }
 
-    /** The same, but fails with DEADLINE_EXCEEDED if nothing comes for that long. */
+    /** Like {@link #next()}, but fails with DEADLINE_EXCEEDED after the idle timeout. */
     R next(Duration silence) throws InterruptedException, StatusException {
         long deadline = System.nanoTime() + silence.toNanos();
         synchronized (this) {
@@ -115,7 +112,7 @@ final class BlockingCall<Q, R> implements AutoCloseable {
         return next();
     }
 
-    /** Returns the only reply of a call that has one, once that has ended well; null if there was none. */
+    /** Waits for the call to succeed and returns its only response, or null. */
     synchronized R only() throws InterruptedException, StatusException {
         awaitsEnd = true;
         while (end == null) {
@@ -134,7 +131,7 @@ final class BlockingCall<Q, R> implements AutoCloseable {
         }
     }
 
-    /** Cancels the call if it has not ended, and drops the replies that nobody has taken. */
+    /** Cancels the call if it is active, and discards buffered responses. */
     @Override
     public void close() {
         synchronized (this) {
@@ -170,7 +167,7 @@ final class BlockingCall<Q, R> implements AutoCloseable {
                 end = status;
                 trailers = metadata;
                 if (!status.isOk()) {
-                    // The whole call has failed, and its caller may never come for them.
+                    // Free the responses, because the caller may have abandoned the call.
                     replies.clear();
                 }
                 BlockingCall.this.notifyAll();

@@ -3,7 +3,7 @@ package io.walbridge.shim;
 
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 
-/** This broker was restored on another host since it started. Nothing that it stores counts any more. */
+/** Thrown if this broker was fenced by a restore on another host. Its further uploads are ignored. */
 public final class BrokerFencedException extends RemoteStorageException {
     private static final long serialVersionUID = 1L;
 

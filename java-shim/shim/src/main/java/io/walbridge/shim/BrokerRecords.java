@@ -28,18 +28,16 @@ final class BrokerRecords {
             method(FILE, "readInto", MethodType.methodType(void.class, ByteBuffer.class, int.class));
 
     private static final MethodHandle FILE_FILE = method(FILE, "file", MethodType.methodType(File.class));
-    /** Where in the file they begin; null where this Kafka does not tell. */
+    /** The start position of a FileRecords slice. Null if this Kafka version lacks the field. */
     private static final MethodHandle FILE_START = start();
 
     private BrokerRecords() {
     }
 
     /**
-     * Returns the section that is all of {@code records} as it is now: what is appended to them later is not part of
-     * it.
+     * Wraps the current content of {@code records}, excluding later appends.
      *
-     * @param records the running Kafka's MemoryRecords, read in place, or FileRecords, read through {@code reads}
-     * @throws IllegalArgumentException if they are anything else
+     * @throws IllegalArgumentException unless they are MemoryRecords or FileRecords
      */
     static Section section(Object records, FileReads reads) {
         if (MEMORY.isInstance(records)) {
@@ -137,7 +135,7 @@ final class BrokerRecords {
             return MethodHandles.privateLookupIn(FILE, MethodHandles.lookup()).findGetter(FILE, "start", int.class)
                     .asType(MethodType.methodType(int.class, Object.class));
         } catch (ReflectiveOperationException e) {
-            return null; // Its field, not a part of its API: without it the bytes are sent.
+            return null; // The field is private. Without it, records are sent over the socket.
         }
     }
 

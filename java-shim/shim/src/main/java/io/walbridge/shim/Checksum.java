@@ -5,7 +5,7 @@ import com.google.protobuf.ByteString;
 
 import java.util.zip.CRC32C;
 
-/** CRC-32C as the service's messages carry it. */
+/** Computes the CRC-32C of a chunk. */
 final class Checksum {
 
     private Checksum() {

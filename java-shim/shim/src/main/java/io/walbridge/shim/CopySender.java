@@ -15,9 +15,8 @@ import java.util.List;
 import java.util.zip.CRC32C;
 
 /**
- * Sends one copy: the header, in chunks the bytes of those sections that have no source in it, the trailer. Each byte
- * is read once, and its checksum is taken from the very bytes that are sent. A chunk holds parts of as many sections as
- * fit, so that a thousand small ones do not make a thousand messages.
+ * Streams one upload request: the header, the bytes of sections without a file source, and the trailer. Each byte is
+ * read once, so checksums cover exactly the bytes sent. Small sections share chunks.
  */
 final class CopySender {
 
@@ -32,9 +31,9 @@ final class CopySender {
     }
 
     /**
-     * Sends everything. False if the call ended before.
+     * Returns false if the call ended early.
      *
-     * @throws IOException if a section cannot be read to its end; the daemon then got no trailer and stores nothing
+     * @throws IOException if a section cannot be read; without the trailer, the daemon discards the request
      */
     boolean send(CopyHeader header, List<? extends Section> sections) throws IOException, InterruptedException {
         if (!call.send(CopyLogSegmentDataRequest.newBuilder().setHeader(header).build())) {

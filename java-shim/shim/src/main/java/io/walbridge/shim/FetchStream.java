@@ -13,9 +13,8 @@ import java.nio.ByteBuffer;
 import java.util.Objects;
 
 /**
- * The bytes of one fetch. It ends after exactly the bytes that were asked for, each chunk checked: a checksum that does
- * not match, a stream that ends early or goes on too long, and any error of the daemon's is an IOException, whose cause
- * is the exception that Kafka knows. Closing it cancels the call at once. For one thread at a time.
+ * The response stream of one fetch. A checksum mismatch, a wrong length or a daemon error causes an IOException that
+ * wraps a RemoteStorageException. Closing it cancels the call. Not thread-safe.
  */
 final class FetchStream extends InputStream {
 
@@ -35,7 +34,7 @@ final class FetchStream extends InputStream {
         this.missing = length;
     }
 
-    /** Waits for the first bytes, so that a fetch that fails at the daemon fails before there is a stream. */
+    /** Waits for the first chunk, so that early errors are thrown before the stream is returned. */
     void awaitFirst() throws RemoteStorageException {
         nextChunk();
     }
@@ -93,14 +92,14 @@ final class FetchStream extends InputStream {
             failure = receive();
         }
         if (failure != null) {
-            // For good: a reader that goes on after an error must not find an end of file.
+            // The failure is sticky, so that a later read cannot mistake it for EOF.
             chunk = NOTHING;
             call.close();
             throw failure;
         }
     }
 
-    /** Takes the next chunk, or the end; returns what is wrong with it. */
+    /** Receives the next chunk or EOF. Returns the error, or null. */
     private RemoteStorageException receive() {
         FetchLogSegmentResponse reply;
         try {

@@ -8,10 +8,8 @@ import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 
 /**
- * Reads the broker's log files on threads that nobody interrupts. An interrupt during a read of a FileChannel closes
- * the channel, and that channel is the broker's own: it would take the whole segment from every other reader.
- *
- * <p>A thread serves one copy at a time, so that there are about as many as there are concurrent copies of FileRecords.
+ * Reads log files on threads that are never interrupted. An interrupt would close the FileChannel, which the broker
+ * shares. There is about one thread per concurrent read.
  */
 final class FileReads implements AutoCloseable {
 
@@ -21,7 +19,7 @@ final class FileReads implements AutoCloseable {
         return thread;
     });
 
-    /** Returns what {@code read} returns. An interrupt ends the waiting and leaves the read to finish by itself. */
+    /** Runs the read and waits for its result. An interrupt ends the wait but not the read. */
     <T> T call(Callable<T> read) throws IOException, InterruptedException {
         try {
             return threads.submit(read).get();
@@ -34,7 +32,7 @@ final class FileReads implements AutoCloseable {
         }
     }
 
-    /** Ends the threads as they become idle, and waits for none. Reads after it fail. */
+    /** Rejects new reads, without waiting for active ones. */
     @Override
     public void close() {
         threads.shutdown();

@@ -27,28 +27,27 @@ import java.util.Map;
 import java.util.function.Consumer;
 
 /**
- * A {@link RemoteWalStorageManager} that leaves everything to the Walbridge daemon. It translates, and no more: what
- * {@link WalClient} says of deadlines, errors, interrupts and memory holds here too.
+ * A {@link RemoteWalStorageManager} that delegates to the Walbridge daemon. See {@link WalClient} for deadlines,
+ * errors, interrupts and memory use.
  *
- * <p>The copies' custom metadata is the daemon's extent, at most 64 bytes. A repeated copy is stored again rather than
- * overwritten, with an extent of its own; both can be read.
+ * <p>The custom metadata of a copy is its extent, at most 64 bytes. A retried copy gets a new extent, and both remain
+ * readable.
  *
- * <p>FileRecords that come with their segments' metadata are read by the daemon itself if it listens on a socket of
- * this host. If it cannot, or if the file does not hold what the metadata says, their bytes are sent in a second call,
- * as those of MemoryRecords always are.
+ * <p>Over a Unix socket, FileRecords with segment metadata are passed as file ranges that the daemon reads itself. If
+ * that fails, a second call sends the bytes, as for MemoryRecords.
  */
 public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManager {
 
     private static final long MAX_WAITED_MS = 60_000;
     private static final Duration REPORT_TIMEOUT = Duration.ofSeconds(5);
-    /** Older daemons send nothing while they look for the tails. Newer ones say every few seconds that they still do. */
+    /** Long enough for older daemons, which send no keepalives. */
     private static final Duration TAILS_SILENCE = Duration.ofMinutes(10);
 
     private GrpcRemoteWalStorageManagerConfig config;
     private WalClient client;
     private FileReads fileReads;
 
-    /** Takes the settings of {@link GrpcRemoteWalStorageManagerConfig}; it does not connect yet. */
+    /** See {@link GrpcRemoteWalStorageManagerConfig}. The connection is opened lazily. */
     @Override
     public void configure(Map<String, ?> configs) {
         config = new GrpcRemoteWalStorageManagerConfig(configs);
@@ -56,7 +55,7 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
         fileReads = new FileReads();
     }
 
-    /** Copies with nothing known but the segments' ids: what is stored can be read, and not be restored. */
+    /** Copies without segment metadata. The data can be fetched, but not used to restore a log. */
     @Override
     public RemoteWalCombinedLogSegmentMetadataUpdate copyLogSegmentData(
             RemoteWalCombinedLogSegmentMetadata combined, List<Records> recordsList) throws RemoteStorageException {
@@ -98,8 +97,8 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
     }
 
     /**
-     * Reads what the zones have beyond the ends of this broker's logs, as wal.proto says. It fails if the daemon is silent
-     * for ten minutes.
+     * Streams the WAL's records beyond the ends of the logs; see ReadTails in wal.proto. Times out after ten idle
+     * minutes.
      */
     public void readTails(ByteString oldestExtent, List<LocalLog> logs, Consumer<ReadTailsResponse> handler)
             throws RemoteStorageException {
@@ -111,7 +110,7 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
                 .build(), TAILS_SILENCE, handler);
     }
 
-    /** Tells the daemon how this broker's agent is. It waits for five seconds at most. */
+    /** Sends the agent's status, with a timeout of five seconds. */
     public void report(AgentReport report) throws RemoteStorageException {
         client.report(ReportAgentRequest.newBuilder()
                 .setClusterId(config.clusterId())
@@ -129,7 +128,7 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
         }
     }
 
-    /** How long the copy has waited, bounded because the clock may have been set in between. */
+    /** The time already spent lingering, clamped in case the clock has changed. */
     private static int waitedMs(RemoteWalCombinedLogSegmentMetadata combined) {
         long waited = System.currentTimeMillis() - combined.eventTimestampMs();
         return (int) Math.max(0, Math.min(waited, MAX_WAITED_MS));
@@ -149,7 +148,7 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
         return sections;
     }
 
-    /** Where the daemon finds the sections that are parts of files; empty where it is to get bytes. */
+    /** Returns the sections' file locations, or an empty list if all bytes must be sent. */
     private List<Source> sources(List<Section> sections) {
         if (!client.isLocal()) {
             return List.of();

@@ -12,8 +12,9 @@ import java.util.Map;
 import java.util.TreeSet;
 
 /**
- * The settings of {@link GrpcRemoteWalStorageManager} and of {@link WalClient}. In a broker's configuration they stand
- * under {@code remote.log.wal.storage.manager.impl.prefix}; {@code cluster.id} and {@code broker.id} the broker adds.
+ * The configuration of {@link GrpcRemoteWalStorageManager} and {@link WalClient}. In the broker's properties the keys
+ * have the prefix {@code remote.log.wal.storage.manager.impl.prefix}. The agent adds {@code cluster.id} and {@code
+ * broker.id}.
  */
 public final class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
 
@@ -27,7 +28,7 @@ public final class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
     public static final String CLUSTER_ID = "cluster.id";
     public static final String BROKER_ID = "broker.id";
 
-    /** What a chunk's message has besides the chunk, generously. */
+    /** An upper bound of the bytes that a message adds to its chunk. */
     private static final int CHUNK_OVERHEAD = 1024;
 
     public static final ConfigDef DEFINITION = new ConfigDef()

@@ -3,16 +3,15 @@ package io.walbridge.shim;
 
 import io.walbridge.proto.v1.EntryRange;
 
-/** What a range of an entry amounts to. */
 final class Ranges {
 
     private Ranges() {
     }
 
     /**
-     * The bytes that the daemon answers a range with: its end is inclusive, and beyond the entry's end it means that.
+     * Returns the length of a range. Its end is inclusive and is clamped to the entry.
      *
-     * @throws IllegalArgumentException if the range is negative, inverted or begins beyond the entry's end
+     * @throws IllegalArgumentException if the range is negative, inverted or starts beyond the entry
      */
     static int length(EntryRange range) {
         long entry = Integer.toUnsignedLong(range.getEntry().getLength());

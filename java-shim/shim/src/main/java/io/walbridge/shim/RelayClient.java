@@ -13,10 +13,7 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.util.concurrent.TimeUnit;
 
-/**
- * The daemon's relay service, which it has on its unix socket only. There is no thread and no connection before the
- * first call. Thread-safe.
- */
+/** A client for the daemon's RelayService, which is only served on the Unix socket. Connects lazily. Thread-safe. */
 public class RelayClient implements AutoCloseable {
 
     private static final int MAX_MESSAGE_BYTES = 1 << 20;
@@ -24,27 +21,26 @@ public class RelayClient implements AutoCloseable {
     private final Target target;
     private volatile WalChannel channel;
 
-    /** @throws IllegalArgumentException if {@code target} is not valid; the message says why */
+    /** @throws IllegalArgumentException if {@code target} is invalid */
     public RelayClient(String target) {
         this.target = Target.parse(target);
     }
 
-    /** Reports whether the target is a unix socket that exists. */
     public boolean isThere() {
         return target.isUnix() && Files.exists(Path.of(target.path()));
     }
 
-    /** Opens the stream that {@code relay.proto} describes. {@code responses} is called on grpc's thread. */
+    /** Opens the Session stream of relay.proto. {@code responses} runs on gRPC's event loop and must not block. */
     public StreamObserver<SessionRequest> session(StreamObserver<SessionResponse> responses) {
         return RelayServiceGrpc.newStub(channel()).session(responses);
     }
 
     /**
-     * Announces a connection to the daemon.
+     * Announces a fetcher connection to the daemon.
      *
-     * @param proof what the daemon will send first over that connection
-     * @return the port on 127.0.0.1 that leads to the leader
-     * @throws io.grpc.StatusRuntimeException if the path to the leader does not work, or there is no answer in time
+     * @param proof a nonce that the daemon sends first on that connection, to authenticate itself
+     * @return the port on 127.0.0.1 that is relayed to the leader
+     * @throws io.grpc.StatusRuntimeException if the peer link to the leader is down or the call times out
      */
     public int connect(int leader, int sourcePort, byte[] proof, Duration timeout) {
         return RelayServiceGrpc.newBlockingStub(channel())
@@ -54,7 +50,7 @@ public class RelayClient implements AutoCloseable {
                 .getPort();
     }
 
-    /** Holds no connection until the next call. Takes no lock: {@link #close} may be waiting for the call that calls this. */
+    /** Disconnects until the next call. Lock-free, because {@link #close} may be waiting for the calling callback. */
     public void disconnect() {
         WalChannel now = channel;
         if (now != null) {
@@ -62,7 +58,7 @@ public class RelayClient implements AutoCloseable {
         }
     }
 
-    /** Ends running calls, at once if the daemon answers. Idempotent. */
+    /** Waits up to five seconds for active calls, then cancels them. Idempotent. */
     @Override
     public synchronized void close() {
         if (channel != null) {

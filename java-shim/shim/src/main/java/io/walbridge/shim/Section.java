@@ -6,13 +6,13 @@ import io.walbridge.proto.v1.Source;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 
-/** The bytes of one section of a partition's log, as {@link WalClient#copy} sends them: once, from first to last. */
+/** The bytes of a log section, which {@link WalClient#copy} reads sequentially. */
 public interface Section {
 
     /** The section's length in bytes. It is constant. */
     int sizeInBytes();
 
-    /** Where in a file of the broker's log the section lies; the default instance where it lies in none. */
+    /** The section's location in a segment file, or the default instance if it is in memory. */
     default Source source() {
         return Source.getDefaultInstance();
     }

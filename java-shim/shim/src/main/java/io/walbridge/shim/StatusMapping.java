@@ -15,10 +15,8 @@ import java.lang.invoke.MethodHandles;
 import java.lang.invoke.MethodType;
 
 /**
- * The one place where what the daemon answers becomes an exception of Kafka's.
- *
- * <p>The message of each is {@code <what was tried>: <code> (<reason>): <the daemon's message>}; the reason is that of
- * the {@code google.rpc.ErrorInfo} that came with it, see wal.proto, and is left out where none came.
+ * Maps gRPC statuses to Kafka's exceptions. Messages have the form {@code operation: code (reason): description}, where
+ * the optional reason comes from {@code google.rpc.ErrorInfo}; see wal.proto.
  */
 final class StatusMapping {
 
@@ -27,7 +25,7 @@ final class StatusMapping {
     /** {@code (String, Throwable)}: RetriableRemoteStorageException, or its superclass before Kafka 4.2. */
     private static final MethodHandle RETRIABLE = retriable();
 
-    /** The daemon cannot read a section's file, or finds something else there. The bytes it would take. */
+    /** The daemon cannot read a section's file or found different content. Sending the bytes may succeed. */
     private static final String SOURCE = "SOURCE";
 
     /** The broker was restored on another host. */
@@ -40,7 +38,6 @@ final class StatusMapping {
         return reason(e).equals(SOURCE);
     }
 
-    /** What a call that ended with {@code e} throws. {@code what} names what was tried, on which object. */
     static RemoteStorageException exception(String what, StatusException e) {
         Status status = e.getStatus();
         String reason = reason(e);
@@ -59,7 +56,7 @@ final class StatusMapping {
         };
     }
 
-    /** What an interrupted call throws. It sets the thread's interrupt flag again. */
+    /** Restores the interrupt flag and returns the exception to throw. */
     static RemoteStorageException interrupted(String what, InterruptedException e) {
         Thread.currentThread().interrupt();
         return new RemoteStorageException(what + ": interrupted", e);
@@ -68,7 +65,7 @@ final class StatusMapping {
     private static String description(Status status) {
         String description = status.getDescription() == null ? "no message" : status.getDescription();
         Throwable cause = status.getCause();
-        // "io exception" alone tells nobody that the socket is not there.
+        // The description alone is just "io exception" if the socket is missing.
         return cause == null ? description : description + ": " + cause;
     }
 

@@ -18,7 +18,7 @@ record Target(String path, String dns) {
     /** Longer paths do not fit into Linux's sockaddr_un. */
     private static final int MAX_PATH = 107;
 
-    /** @throws IllegalArgumentException if {@code target} has none of the {@link #FORMS}; the message says why */
+    /** @throws IllegalArgumentException if {@code target} has none of the {@link #FORMS} */
     static Target parse(String target) {
         if (target.startsWith("unix:")) {
             String path = target.substring("unix:".length());
@@ -31,7 +31,7 @@ record Target(String path, String dns) {
             }
             return new Target(path, null);
         }
-        String dns = target.replaceFirst("^tcp://", "dns:///"); // What the daemon's listen calls tcp, gRPC calls dns.
+        String dns = target.replaceFirst("^tcp://", "dns:///"); // gRPC's scheme for TCP targets is dns.
         if (dns.startsWith("dns:///")) {
             try {
                 URI address = new URI("dns://" + dns.substring("dns:///".length())).parseServerAuthority();

@@ -6,10 +6,9 @@ import io.grpc.Metadata;
 import java.util.concurrent.ThreadLocalRandom;
 
 /**
- * The trace of one call, in the words of W3C Trace Context. Nothing is recorded here: the daemon's spans, and below
- * them the zones', go on with the trace, and an error that names it leads to them.
+ * The W3C Trace Context of one call. Only the daemon records spans; the shim includes the trace id in errors.
  *
- * @param parent the traceparent header, or null for a call that begins no trace
+ * @param parent the traceparent header, or null if the call is not sampled
  */
 record Trace(String parent) {
 
@@ -17,13 +16,13 @@ record Trace(String parent) {
 
     static final Trace NONE = new Trace(null);
 
-    /** Begins a trace for {@code share} of the calls, from 0 for none to 1 for all. */
+    /** Starts a trace with the given probability, from 0 to 1. */
     static Trace begin(double share) {
         ThreadLocalRandom random = ThreadLocalRandom.current();
         if (random.nextDouble() >= share) {
             return NONE;
         }
-        // Neither id may be all zeros; the last bit says that the trace is sampled.
+        // Neither id may be zero. The trailing 01 is the sampled flag.
         return new Trace(String.format("00-%016x%016x-%016x-01", random.nextLong(), random.nextLong() | 1,
                 random.nextLong() | 1));
     }
@@ -36,7 +35,7 @@ record Trace(String parent) {
         return headers;
     }
 
-    /** What an error's message says of it. */
+    /** Returns the suffix for error messages. */
     @Override
     public String toString() {
         return parent == null ? "" : " (trace " + parent.substring(3, 35) + ")";

@@ -23,21 +23,21 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 
-/** The KIP's metadata as the service's messages, and back. */
+/** Converts between the KIP's metadata classes and protobuf messages. */
 public final class Translation {
 
-    /** The longest extent there is, see docs/reference/format.md. */
+    /** The maximum extent size in bytes; see docs/format.md. */
     private static final int MAX_EXTENT = 64;
 
     private Translation() {
     }
 
-    /** An entry of which only the id is known. It cannot be restored. */
+    /** Builds an entry without restore metadata. */
     static Entry entry(RemoteLogSegmentId id, int length) {
         return identified(id, length).build();
     }
 
-    /** An entry with all that a restore needs. */
+    /** Builds a restorable entry. */
     static Entry entry(RemoteWalLogSegmentMetadata segment, int length, boolean replicated) {
         Entry.Builder entry = identified(segment.remoteLogSegmentId(), length)
                 .setRestorable(true)
@@ -55,7 +55,6 @@ public final class Translation {
         return entry.build();
     }
 
-    /** The range of a copied segment that KIP-1176's positions name. */
     static EntryRange range(RemoteWalLogSegmentMetadata segment, int startPosition, int endPosition)
             throws RemoteStorageException {
         TopicIdPartition partition = segment.topicIdPartition();
@@ -77,7 +76,7 @@ public final class Translation {
                 .build();
     }
 
-    /** What a copy returned, in the KIP's terms: the extent is the custom metadata. */
+    /** Validates and converts a response. The extent becomes the custom metadata. */
     static RemoteWalCombinedLogSegmentMetadataUpdate update(RemoteWalCombinedLogSegmentMetadata copied,
                                                             List<Entry> entries,
                                                             CopyLogSegmentDataResponse response,
@@ -107,7 +106,7 @@ public final class Translation {
                 RemoteLogSegmentState.COPY_SEGMENT_FINISHED, copied.brokerId(), eventTimestampMs);
     }
 
-    /** An id as the service's messages have it: 16 bytes, big-endian. */
+    /** Encodes an id as 16 big-endian bytes. */
     public static ByteString bytes(Uuid id) {
         return ByteString.copyFrom(ByteBuffer.allocate(2 * Long.BYTES)
                 .putLong(id.getMostSignificantBits())

@@ -24,9 +24,8 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
 
 /**
- * The connection to the daemon: one, on one thread of its own. It connects at the first call, and again by itself
- * after the daemon was away; while it cannot, calls fail at once, and each has it try again, at most ten times a
- * second.
+ * A lazy connection to the daemon with its own event loop thread. While the daemon is down, calls fail fast and trigger
+ * up to ten reconnects per second.
  */
 final class WalChannel extends Channel implements AutoCloseable {
 
@@ -39,7 +38,6 @@ final class WalChannel extends Channel implements AutoCloseable {
     private final ManagedChannel channel;
     private final AtomicLong lastReconnect = new AtomicLong(System.nanoTime() - RECONNECT_NANOS);
 
-    /** @param threadName what the name of its thread begins with */
     WalChannel(Target target, int maxMessageBytes, String threadName) {
         DefaultThreadFactory threads = new DefaultThreadFactory(threadName, true);
         NettyChannelBuilder builder;
@@ -52,9 +50,9 @@ final class WalChannel extends Channel implements AutoCloseable {
             thread = new MultiThreadIoEventLoopGroup(1, threads, EpollIoHandler.newFactory());
             builder = NettyChannelBuilder.forAddress(new DomainSocketAddress(target.path()))
                     .channelType(EpollDomainSocketChannel.class, DomainSocketAddress.class)
-                    // What grpc sets, a unix socket does not know, and netty warns of it at each connection.
+                    // gRPC sets this by default, and Netty warns that Unix sockets do not support it.
                     .withOption(ChannelOption.SO_KEEPALIVE, null)
-                    // What a broker copies every 10 ms fits into the socket at once; Linux gives what it allows.
+                    // Fits a typical upload request in one write. Linux caps it at net.core.wmem_max.
                     .withOption(ChannelOption.SO_SNDBUF, SEND_BUFFER_BYTES)
                     // A path is not a valid :authority.
                     .overrideAuthority("localhost");
@@ -65,9 +63,9 @@ final class WalChannel extends Channel implements AutoCloseable {
         channel = builder
                 .eventLoopGroup(thread)
                 .usePlaintext()
-                // What arrives is put into queues, which needs no thread of its own.
+                // The callbacks never block.
                 .directExecutor()
-                // Whoever calls the shim retries. A second place would multiply the attempts, and keep every chunk.
+                // Callers retry. Retrying here too would multiply the attempts and buffer every chunk.
                 .disableRetry()
                 .maxInboundMessageSize(maxMessageBytes)
                 .build();
@@ -84,7 +82,7 @@ final class WalChannel extends Channel implements AutoCloseable {
         return channel.authority();
     }
 
-    /** Cuts grpc's backoff short, which grows to two minutes: the daemon is on this host, and back in seconds. */
+    /** Resets gRPC's backoff, which grows to two minutes, because a local daemon restarts within seconds. */
     private void reconnect() {
         if (channel.getState(false) != ConnectivityState.TRANSIENT_FAILURE) {
             return;
@@ -96,12 +94,12 @@ final class WalChannel extends Channel implements AutoCloseable {
         }
     }
 
-    /** Ends the connection when no call needs it any more; the next call makes a new one. */
+    /** Closes the connection once it is idle. The next call reconnects. */
     void disconnect() {
         channel.enterIdle();
     }
 
-    /** Lets running calls finish for some seconds, then cancels them. Idempotent. An interrupt cuts it short. */
+    /** Waits up to five seconds, or until interrupted, for active calls, then cancels them. Idempotent. */
     @Override
     public void close() {
         channel.shutdown();

@@ -29,28 +29,25 @@ import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Consumer;
 
 /**
- * The daemon's service, for threads that wait for their answer.
+ * A blocking client for the daemon's WalService. Thread-safe.
  *
- * <p>All methods may be called by many threads at once. Each call ends at its deadline at the latest; one that may
- * take long has none, and ends if the daemon is silent for too long. While the daemon cannot be reached a call fails at
- * once with UNAVAILABLE; nothing is retried here. An interrupt cancels the call, which fails with the thread's interrupt
- * flag set. What is sent and received is bounded by flow control: a call holds a few messages, or 1 MiB, whatever its
- * length.
+ * <p>Every call has a deadline or an idle timeout, and is not retried. While the daemon is unreachable, calls fail fast
+ * with UNAVAILABLE. An interrupt cancels the call and leaves the interrupt flag set. Flow control limits each call's
+ * memory to a few messages, or 1 MiB.
  *
- * <p>Every error of the daemon's is a {@link RemoteStorageException}: a RemoteResourceNotFoundException where the
- * object is in no zone, a RetriableRemoteStorageException (since Kafka 4.2) where the same call may succeed later.
+ * <p>Daemon errors are thrown as {@link RemoteStorageException}: RemoteResourceNotFoundException if no bucket has the
+ * object, and RetriableRemoteStorageException (since Kafka 4.2) if a retry may succeed.
  */
 public final class WalClient implements AutoCloseable {
 
     private static final MethodDescriptor<CopyLogSegmentDataRequest, CopyLogSegmentDataResponse> COPY =
             WalServiceGrpc.getCopyLogSegmentDataMethod();
-    /** A copy of at most SHORT_BYTES goes all at once, for which grpc must not know that it is a stream. */
+    /** Declared as unary, so that gRPC sends requests of up to SHORT_BYTES in a single flush. */
     private static final MethodDescriptor<CopyLogSegmentDataRequest, CopyLogSegmentDataResponse> SHORT_COPY =
             COPY.toBuilder().setType(MethodDescriptor.MethodType.UNARY).build();
 
     private static final long SHORT_BYTES = 1 << 20;
 
-    /** Between two log lines that say why the daemon does not read files. */
     private static final Duration REFUSAL_LOG_PERIOD = Duration.ofMinutes(10);
 
     private static final Logger LOG = LoggerFactory.getLogger(WalClient.class);
@@ -65,7 +62,7 @@ public final class WalClient implements AutoCloseable {
     private final boolean local;
     private final AtomicLong refusalLogged = new AtomicLong(System.nanoTime() - REFUSAL_LOG_PERIOD.toNanos());
 
-    /** Connects at the first call. Of {@code config}, the identity is not used: calls bring theirs. */
+    /** Connects lazily. Ignores the cluster and broker ids in {@code config}, because requests carry their own. */
     public WalClient(GrpcRemoteWalStorageManagerConfig config) {
         daemon = "daemon at " + config.target();
         channel = new WalChannel(config.target(), config.maxMessageBytes(), "walbridge-io");
@@ -78,13 +75,12 @@ public final class WalClient implements AutoCloseable {
     }
 
     /**
-     * Copies {@code sections}, described by {@code header}'s entries in the same order. A quorum of zones holds them
-     * durably when it returns; after an exception they must be treated as not stored. A repeated copy is stored again,
-     * with an extent of its own.
+     * Uploads the sections that the header's entries describe. On return they are durable in a quorum of buckets; after
+     * an exception they must be treated as not stored. A retry gets a new extent.
      *
-     * <p>Sections that have a source in the header are read by the daemon. If it refuses to, all of them are sent.
+     * <p>The daemon reads sections that have a source in the header. If it cannot, all sections are sent as bytes.
      *
-     * @throws IllegalArgumentException if the header does not describe the sections, or exceeds max.message.bytes
+     * @throws IllegalArgumentException if the header does not match the sections or exceeds max.message.bytes
      */
     public CopyLogSegmentDataResponse copy(CopyHeader header, List<? extends Section> sections)
             throws RemoteStorageException {
@@ -137,7 +133,7 @@ public final class WalClient implements AutoCloseable {
         }
     }
 
-    /** Whether a copy may name the files of its sections: the daemon is on this host. */
+    /** Whether the daemon runs on this host and so may read segment files. */
     boolean isLocal() {
         return local;
     }
@@ -153,11 +149,10 @@ public final class WalClient implements AutoCloseable {
     }
 
     /**
-     * Reads a range of one entry of {@code extent}. The stream ends after exactly the range's bytes, each chunk checked
-     * by its CRC-32C; anything else is an IOException. It must be read to its end within fetch.timeout.ms, and closed,
-     * which cancels what is still to come.
+     * Reads a range of one entry. The stream throws IOException on a CRC-32C or length mismatch. The caller must
+     * consume it within fetch.timeout.ms and close it.
      *
-     * @throws IllegalArgumentException if the range is negative, inverted or begins beyond the entry's end
+     * @throws IllegalArgumentException if the range is negative, inverted or starts beyond the entry
      */
     public InputStream fetch(ByteString extent, EntryRange range) throws RemoteStorageException {
         Trace trace = Trace.begin(traceSample);
@@ -171,20 +166,14 @@ public final class WalClient implements AutoCloseable {
         return stream;
     }
 
-    /**
-     * Lists what is stored and hands each frame to {@code handler}, on this thread. That may take any time, but fails if the
-     * daemon sends nothing for {@code silence}.
-     */
+    /** Passes each stored frame to the handler, on the calling thread. */
     public void list(ListCombinedSegmentsRequest request, Duration silence,
                      Consumer<ListCombinedSegmentsResponse> handler) throws RemoteStorageException {
         each(daemon + ": list of combined segments", WalServiceGrpc.getListCombinedSegmentsMethod(), request, silence,
                 handler::accept);
     }
 
-    /**
-     * Reads what a broker's logs lack at their ends, in the same way. Each chunk is checked by its CRC-32C. That the daemon
-     * is still looking does not get to {@code handler}.
-     */
+    /** Passes the missing log tails to the handler, on the calling thread. Verifies checksums and drops keepalives. */
     public void tails(ReadTailsRequest request, Duration silence, Consumer<ReadTailsResponse> handler)
             throws RemoteStorageException {
         String what = daemon + ": read of the tails of " + request.getLogsCount() + " logs";
@@ -202,7 +191,6 @@ public final class WalClient implements AutoCloseable {
         void take(R answer) throws RemoteStorageException;
     }
 
-    /** Makes a call with one request and many answers. */
     private <Q, R> void each(String what, MethodDescriptor<Q, R> method, Q request, Duration silence, Handler<R> handler)
             throws RemoteStorageException {
         try (var call = start(method, request, null, Trace.NONE)) {
@@ -216,13 +204,11 @@ public final class WalClient implements AutoCloseable {
         }
     }
 
-    /** Tells how the daemon is, within {@code timeout}. */
     public GetStatusResponse status(Duration timeout) throws RemoteStorageException {
         return ask("status of the daemon", WalServiceGrpc.getGetStatusMethod(), GetStatusRequest.getDefaultInstance(),
                 timeout);
     }
 
-    /** Tells the daemon how a broker's agent is, within {@code timeout}. */
     public void report(ReportAgentRequest request, Duration timeout) throws RemoteStorageException {
         ask("report of broker " + request.getBrokerId(), WalServiceGrpc.getReportAgentMethod(), request, timeout);
     }
@@ -233,7 +219,6 @@ public final class WalClient implements AutoCloseable {
         channel.close();
     }
 
-    /** Makes a call with one request and one answer. */
     private <Q, R> R ask(String name, MethodDescriptor<Q, R> method, Q request, Duration timeout)
             throws RemoteStorageException {
         String what = daemon + ": " + name;

@@ -12,15 +12,11 @@ import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
 /**
- * The command line: options with a value each.
+ * The command line. Exactly one of topics and starts is non-empty.
  *
- * @param target    where the daemon listens
- * @param clusterId the Kafka cluster's id
- * @param brokerId  the broker whose log is compared
- * @param logDirs   the broker's log directories
- * @param topics    the topics to check, all of their partitions; empty where there are partitions
- * @param starts    the partitions to check, by name (topic-partition), each with its log start offset; empty where
- *                  there are topics, whose logs start with a segment
+ * @param target the daemon's address
+ * @param topics the topics to check from their first segment
+ * @param starts the log start offset of each topic-partition to check
  */
 record Arguments(String target, String clusterId, int brokerId, List<Path> logDirs, Set<String> topics,
                  Map<String, Long> starts) {

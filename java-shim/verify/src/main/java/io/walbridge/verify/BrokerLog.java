@@ -17,13 +17,9 @@ import java.util.NavigableMap;
 import java.util.TreeMap;
 import java.util.stream.Stream;
 
-/**
- * One partition's log as the broker's files have it. It is read as it is when opened; the broker may run, but should
- * not append, roll or delete.
- */
+/** Reads a partition's segment files. The broker may be running, but must not append, roll or delete. */
 final class BrokerLog implements Closeable {
 
-    /** Where a record batch lies. */
     private record Location(FileRecords segment, int position, int length, long lastOffset) { }
 
     private final Path dir;
@@ -33,7 +29,7 @@ final class BrokerLog implements Closeable {
     private final Uuid topicId;
     private final long start;
 
-    /** @param startOffset the log start, which may lie within a segment; -1 where it is the first segment's */
+    /** @param startOffset the log start offset, or -1 for the first segment's base offset */
     BrokerLog(Path dir, long startOffset) throws IOException {
         this.dir = dir;
         topicId = readTopicId();
@@ -79,7 +75,7 @@ final class BrokerLog implements Closeable {
         return batches.isEmpty() ? start : Math.max(start, batches.lastEntry().getValue().lastOffset + 1);
     }
 
-    /** The bytes of the batch with that base offset; null where there is none. */
+    /** Returns the batch with this base offset, or null. */
     ByteBuffer batch(long baseOffset) throws IOException {
         Location at = batches.get(baseOffset);
         if (at == null) {

@@ -6,7 +6,7 @@ import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
 
 import java.io.IOException;
 
-/** Reads what is stored of an entry, all of it. */
+/** Reads a complete entry from the WAL. */
 @FunctionalInterface
 interface EntryReader {
     byte[] read(RemoteWalLogSegmentMetadata entry) throws IOException, RemoteStorageException;

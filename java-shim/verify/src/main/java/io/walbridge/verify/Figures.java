@@ -7,7 +7,7 @@ import java.util.Map;
 import java.util.TreeMap;
 import java.util.stream.Collectors;
 
-/** What was verified, counted. Not safe for concurrent use: each partition has its own, added up at the end. */
+/** Counts the verified data. Not thread-safe. */
 final class Figures {
     private int partitions;
     private long records;
@@ -32,7 +32,7 @@ final class Figures {
         bytes += length;
     }
 
-    /** Counts the bytes of a batch of the log, once, however often it is stored. */
+    /** Counts a batch's size, excluding duplicates. */
     void log(int length) {
         logBytes += length;
     }

@@ -18,10 +18,7 @@ import javax.management.remote.JMXConnector;
 import javax.management.remote.JMXConnectorFactory;
 import javax.management.remote.JMXServiceURL;
 
-/**
- * {@code Jmx PID [true|false]}: switches the upload of the broker with that process id, if asked to, and prints all
- * attributes of the agent's MBean as one JSON object.
- */
+/** {@code Jmx PID [true|false]} optionally enables or disables a broker's upload, then prints its MBean as JSON. */
 public final class Jmx {
     private static final String MBEAN = "walbridge:type=RemoteWalManager";
 
@@ -47,7 +44,7 @@ public final class Jmx {
     }
 
     private static String json(Object value) {
-        if (value instanceof TabularData table) { // Before Map, which some implementations are, too.
+        if (value instanceof TabularData table) { // Before Map, which TabularDataSupport also implements.
             return json(map(table.values()));
         } else if (value instanceof Map<?, ?> map) {
             return map.entrySet().stream().map(e -> json(e.getKey().toString()) + ":" + json(e.getValue()))
@@ -60,7 +57,7 @@ public final class Jmx {
         return "\"" + value.toString().replace("\\", "\\\\").replace("\"", "\\\"") + "\"";
     }
 
-    /** How JMX carries a map: rows of key and value. */
+    /** Converts the rows of an MXBean map. */
     private static Map<String, Object> map(Collection<?> rows) {
         Map<String, Object> map = new TreeMap<>();
         for (Object row : rows) {

@@ -9,10 +9,7 @@ import java.util.Map;
 import java.util.NavigableMap;
 import java.util.TreeMap;
 
-/**
- * The leader epochs by which a reader of the WAL tells what is the log and what Kafka has truncated from it, as
- * docs/reference/format.md has it: those of the newest entry.
- */
+/** The newest entry's leader epoch history, which identifies truncated batches (docs/format.md). */
 final class Lineage {
     private final NavigableMap<Integer, Long> starts;
 
@@ -27,14 +24,14 @@ final class Lineage {
                 .map(RemoteWalLogSegmentMetadata::segmentLeaderEpochs).orElseGet(TreeMap::new));
     }
 
-    /** The epoch of an entry's batches: the last of its lineage that starts no later than they do; -1 for none. */
+    /** Returns the leader epoch of an entry's batches, or -1. */
     static int batchEpoch(RemoteWalLogSegmentMetadata entry) {
         return entry.segmentLeaderEpochs().entrySet().stream()
                 .filter(epoch -> epoch.getValue() <= entry.startOffset())
                 .mapToInt(Map.Entry::getKey).max().orElse(-1);
     }
 
-    /** Whether a batch of the epoch is the log's: it lies between the epoch's start and the next one's. */
+    /** Whether the batch lies within its epoch's offset range, and so was not truncated. */
     boolean holds(int epoch, long baseOffset, long lastOffset) {
         Long start = starts.get(epoch);
         Map.Entry<Integer, Long> next = starts.higherEntry(epoch);
@@ -43,7 +40,7 @@ final class Lineage {
                 && (next == null || lastOffset < next.getValue());
     }
 
-    /** The start offset of an epoch; null where there is no such epoch. */
+    /** Returns the epoch's start offset, or null. */
     Long start(int epoch) {
         return starts.get(epoch);
     }

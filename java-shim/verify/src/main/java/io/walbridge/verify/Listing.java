@@ -26,12 +26,11 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.stream.Collectors;
 
-/** What the daemon lists: every stored entry, as the KIP's metadata, by partition. */
+/** The WAL entries of one broker, by partition. */
 final class Listing {
     private final Set<String> objects = new HashSet<>();
     private final Map<TopicPartition, List<RemoteWalLogSegmentMetadata>> entries = new HashMap<>();
 
-    /** Lists what the broker stored, within {@code timeout}. */
     static Listing of(WalClient client, int brokerId, Duration timeout) throws RemoteStorageException {
         Listing listing = new Listing();
         client.list(ListCombinedSegmentsRequest.newBuilder().setBrokerId(brokerId).build(), timeout, listing::add);
@@ -51,8 +50,7 @@ final class Listing {
     }
 
     private void add(ListCombinedSegmentsResponse frame) {
-        // A problem is not an error here: an append that was cut off was not acknowledged, and offsets that are missing
-        // are found when the log is compared.
+        // Skip unreadable frames. A torn append was never acknowledged, and the comparison detects any gap.
         if (!frame.hasIndex()) {
             return;
         }

@@ -11,8 +11,8 @@ import java.util.HashMap;
 import java.util.Map;
 
 /**
- * Reads all that a broker stored back through the shim and compares it with the broker's own segment files. Prints one
- * line of JSON: the figures of what was verified, status 0, or the first thing that is wrong, status 1.
+ * Reads a broker's WAL through the shim and compares it with the segment files. Prints one line of JSON: a summary with
+ * exit code 0, or the first mismatch with exit code 1.
  */
 public final class Main {
     private static final Duration LIST_TIMEOUT = Duration.ofSeconds(30);

@@ -17,8 +17,8 @@ import java.util.concurrent.TimeUnit;
 import java.util.stream.Collectors;
 
 /**
- * A metrics reporter as anybody might configure one in a broker: it keeps the metrics of the agent's group in the file
- * that {@code verify.metrics.file} names, a line of name and value for each, not older than a fifth of a second.
+ * A MetricsReporter for tests. Every 100 ms it writes the agent's metrics to {@code verify.metrics.file}, one "name
+ * value" line each.
  */
 public final class MetricsFile implements MetricsReporter {
     private static final String GROUP = "remote-wal-manager-metrics";
@@ -74,7 +74,7 @@ public final class MetricsFile implements MetricsReporter {
             Files.writeString(next, lines);
             Files.move(next, file, StandardCopyOption.ATOMIC_MOVE);
         } catch (IOException e) {
-            throw new IllegalStateException("cannot write " + file, e); // Ends the reporting: the test sees that.
+            throw new IllegalStateException("cannot write " + file, e); // Stops the updates, which fails the test.
         }
     }
 }

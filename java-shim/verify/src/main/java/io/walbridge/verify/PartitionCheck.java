@@ -16,17 +16,15 @@ import java.util.Locale;
 import java.util.Map;
 
 /**
- * Checks all stored entries of one partition against the broker's log. It puts the log together as a reader of the WAL
- * would: entries of another topic id are of another topic, and batches that the newest lineage does not have are not
- * the log's any more. What is left must be the log, byte for byte, from its start to its end, and valid for Kafka down
- * to each record.
+ * Reconstructs a partition from its WAL entries, ignoring other topic ids and truncated batches. The result must equal
+ * the broker's log byte for byte, and pass Kafka's record validation.
  */
 final class PartitionCheck {
     private final BrokerLog log;
     private final EntryReader reader;
     private final Figures figures = new Figures();
     private Lineage lineage;
-    /** The first offset that no entry so far holds. */
+    /** The first offset not yet covered by an entry. */
     private long covered;
 
     PartitionCheck(BrokerLog log, EntryReader reader) {
@@ -54,12 +52,12 @@ final class PartitionCheck {
         return figures;
     }
 
-    /** Every epoch that the log has batches of begins where the WAL says. */
+    /** Checks that every non-empty epoch has the same start offset in the WAL and the log. */
     private void checkLineage() throws MismatchException {
         for (Map.Entry<Integer, Long> epoch : log.epochs().entrySet()) {
             long start = epoch.getValue();
             Long stored = lineage.start(epoch.getKey());
-            // Kafka moves an epoch's start when the log start passes it, and has epochs of which nothing was written.
+            // Kafka moves an epoch's start offset when the log start passes it, and also records empty epochs.
             boolean written = log.epochs().higherEntry(epoch.getKey()) == null ? start < log.end()
                     : start < log.epochs().higherEntry(epoch.getKey()).getValue();
             if (written && start > log.start() && (stored == null || stored != start)) {

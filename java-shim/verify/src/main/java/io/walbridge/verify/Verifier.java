@@ -23,7 +23,7 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
 
-/** Checks every partition that the broker has or that is stored, a few at a time. */
+/** Checks partitions in parallel. */
 final class Verifier {
     private static final int PARALLEL = 4;
     private static final Pattern PARTITION_DIR = Pattern.compile("(.+)-(\\d+)");
@@ -36,7 +36,7 @@ final class Verifier {
         this.reader = reader;
     }
 
-    /** Checks every partition of the topics, whose logs start with a segment. */
+    /** Checks every partition of the topics from its first segment. */
     Figures topics(List<Path> logDirs, Set<String> topics) throws Exception {
         Map<TopicPartition, Path> logs = find(logDirs, partition -> topics.contains(partition.topic()));
         for (TopicPartition partition : listing.partitions()) {
@@ -79,7 +79,7 @@ final class Verifier {
         try (BrokerLog log = new BrokerLog(dir, start)) {
             return new PartitionCheck(log, reader).run(entries);
         } catch (RuntimeException e) {
-            // What Kafka's own code finds does not say where.
+            // Kafka's exceptions do not name the partition.
             throw new IOException(dir.getFileName() + ": " + e.getMessage(), e);
         }
     }

@@ -21,12 +21,12 @@ import java.util.NavigableMap;
 import java.util.Optional;
 import java.util.TreeMap;
 
-/** The agent's checkpoint in a log directory, beside Kafka's own: a version and the stored ends. For one thread at a time. */
+/** The upload checkpoint in one log directory. Not thread-safe. */
 final class CheckpointFile {
     static final String NAME = "walbridge-checkpoint";
 
     private static final int VERSION = 1;
-    /** Leader epochs of an entry; a longer lineage loses its oldest, which at worst means more to upload. */
+    /** Older leader epochs are dropped, which at worst causes a re-upload. */
     private static final int MAX_EPOCHS = 64;
 
     private final ChecksummedFile file;
@@ -35,7 +35,7 @@ final class CheckpointFile {
         file = new ChecksummedFile(logDirectory.resolve(NAME));
     }
 
-    /** What was written last; nothing where nothing was. An IOException says what is wrong with the file. */
+    /** Returns the positions, or an empty list if the file is missing. Throws IOException if it is invalid. */
     List<StoredEnd> read() throws IOException {
         byte[] bytes = file.read();
         if (bytes == null) {
@@ -56,7 +56,7 @@ final class CheckpointFile {
         }
     }
 
-    /** Replaces the file; the new one is on the disk before it takes the place of the old one. */
+    /** Replaces the file atomically. */
     void write(Collection<StoredEnd> ends) throws IOException {
         ByteArrayOutputStream bytes = new ByteArrayOutputStream();
         try (DataOutputStream out = new DataOutputStream(bytes)) {

@@ -23,9 +23,8 @@ import java.util.function.Supplier;
 import java.util.stream.Stream;
 
 /**
- * Writes how far partitions are stored into the log directories, every few seconds and at the end, so that the next
- * start of the broker goes on there. What it writes holds for the WAL whatever becomes of the logs; to lose it, or the
- * last seconds of it, means to upload more.
+ * Writes upload positions to the log directories, periodically and at shutdown, so that uploads resume after a restart.
+ * A lost or stale checkpoint only causes duplicate uploads.
  */
 public final class Checkpointer implements Runnable {
     private static final Duration PERIOD = Duration.ofSeconds(5);
@@ -38,14 +37,13 @@ public final class Checkpointer implements Runnable {
     private final NeededFiles neededFiles;
     private final LogThrottle throttle;
     private final CountDownLatch stopped = new CountDownLatch(1);
-    /** What each directory's file is known to hold. */
+    /** The last content read from or written to each directory. */
     private final Map<Path, Set<StoredEnd>> written = new HashMap<>();
 
     /**
-     * @param directories the log directories, by their ids
-     * @param ends what to write; of two of the same partition the later one counts
-     * @param needed is written, too
-     * @param update is run each time before that
+     * @param directories the log directories by directory id
+     * @param positions the positions to write; the last one of each partition wins
+     * @param beforeWrite runs before each checkpoint
      */
     public Checkpointer(Map<Uuid, Path> directories, Supplier<Stream<StoredEnd>> ends, NeededObjects needed,
                         Runnable update, LogThrottle throttle) {
@@ -56,7 +54,7 @@ public final class Checkpointer implements Runnable {
         this.throttle = throttle;
     }
 
-    /** Reads every directory's file, before run is called. Partitions that the broker has no log of are left out. */
+    /** Loads the checkpoints of partitions that still have a local log. Must be called before {@link #run}. */
     public void load(Resumption resumption) {
         neededFiles.load();
         for (Path directory : directories.values()) {
@@ -70,7 +68,7 @@ public final class Checkpointer implements Runnable {
         }
     }
 
-    /** Makes run write once more and return. */
+    /** Makes {@link #run} write a final checkpoint and return. */
     public void stop() {
         stopped.countDown();
     }
@@ -120,7 +118,7 @@ public final class Checkpointer implements Runnable {
         }
     }
 
-    /** The one that held the log then. Any other would do: they are all read. */
+    /** Prefers the log's own directory. Any other works too, because all are loaded. */
     private Path directory(StoredEnd end) {
         return directories.getOrDefault(end.section().logDirId(), directories.values().iterator().next());
     }

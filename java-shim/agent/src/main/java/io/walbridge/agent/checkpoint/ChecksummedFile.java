@@ -12,9 +12,7 @@ import java.nio.file.StandardOpenOption;
 import java.util.Arrays;
 import java.util.zip.CRC32C;
 
-/**
- * A file with a CRC-32C at its end. It appears by one rename, so there is a whole one, or none. For one thread at a time.
- */
+/** A file with a trailing CRC-32C that is replaced atomically. Not thread-safe. */
 final class ChecksummedFile {
     /** A checkpoint of a hundred thousand partitions takes about 25 MB. */
     private static final long MAX_BYTES = 128L * 1024 * 1024;
@@ -27,7 +25,7 @@ final class ChecksummedFile {
         temporary = path.resolveSibling(path.getFileName() + ".tmp");
     }
 
-    /** What was written last; null where nothing was. An IOException says what is wrong with the file. */
+    /** Returns the content, or null if the file is missing. Throws IOException if it is corrupt. */
     byte[] read() throws IOException {
         byte[] bytes;
         try {
@@ -46,7 +44,7 @@ final class ChecksummedFile {
         return Arrays.copyOf(bytes, length);
     }
 
-    /** Replaces the file; the new one is on the disk before it takes the place of the old one. */
+    /** Writes and syncs a temporary file, then renames it. */
     void write(byte[] content) throws IOException {
         ByteBuffer buffer = ByteBuffer.allocate(content.length + Integer.BYTES);
         buffer.put(content).putInt(crc(content, content.length)).flip();

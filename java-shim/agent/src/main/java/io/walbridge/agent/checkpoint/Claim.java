@@ -4,8 +4,8 @@ package io.walbridge.agent.checkpoint;
 import java.util.concurrent.atomic.AtomicReference;
 
 /**
- * How far a log is said to be stored, by a checkpoint of an earlier start. The upload goes on from there at once, and
- * {@link Resumption} finds out meanwhile whether the WAL holds what lies below. Thread-safe.
+ * A position from which an upload resumes. A checkpointed position is used optimistically while {@link Resumption}
+ * verifies it against the WAL. Thread-safe.
  */
 public final class Claim {
     private enum State { OPEN, BEING_CHECKED, TRUE, FALSE }
@@ -13,7 +13,6 @@ public final class Claim {
     private final StoredEnd end;
     private final AtomicReference<State> state;
 
-    /** An open claim. */
     Claim(StoredEnd end) {
         this(end, State.OPEN);
     }
@@ -23,7 +22,7 @@ public final class Claim {
         this.state = new AtomicReference<>(state);
     }
 
-    /** What this process has stored itself needs no check. */
+    /** Wraps a position that this process uploaded, which needs no verification. */
     public static Claim known(StoredEnd end) {
         return new Claim(end, State.TRUE);
     }
@@ -40,7 +39,7 @@ public final class Claim {
         return state.get() == State.FALSE;
     }
 
-    /** Reports whether the caller is to check the claim, and then to call settle or reopen. */
+    /** If this returns true, the caller must verify the position and call completeCheck or abortCheck. */
     boolean beginCheck() {
         return state.compareAndSet(State.OPEN, State.BEING_CHECKED);
     }
@@ -49,7 +48,6 @@ public final class Claim {
         state.set(holds ? State.TRUE : State.FALSE);
     }
 
-    /** The check has come to no result. */
     void reopen() {
         state.set(State.OPEN);
     }

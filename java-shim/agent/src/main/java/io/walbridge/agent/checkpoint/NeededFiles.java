@@ -14,8 +14,8 @@ import java.util.LinkedHashMap;
 import java.util.Map;
 
 /**
- * Keeps what is needed in every log directory, and all of it in each: a disk that is replaced must not take with it where
- * the only copy of its logs is. For one thread at a time.
+ * Persists the retention pins. Every log directory gets all pins, so that losing a disk does not unpin the only
+ * remaining copy of its logs. Not thread-safe.
  */
 final class NeededFiles {
     static final String NAME = "walbridge-needed";
@@ -24,9 +24,9 @@ final class NeededFiles {
 
     private final NeededObjects needed;
     private final LogThrottle throttle;
-    /** What each file is known to hold, but for its number. */
+    /** The content of each file, without its sequence number. */
     private final Map<ChecksummedFile, byte[]> written = new LinkedHashMap<>();
-    /** Each file begins with one. The highest is the latest, whatever the clock says. */
+    /** Written at the start of each file, to identify the latest one without relying on the clock. */
     private long number;
 
     NeededFiles(Collection<Path> directories, NeededObjects needed, LogThrottle throttle) {
@@ -35,7 +35,7 @@ final class NeededFiles {
         directories.forEach(directory -> written.put(new ChecksummedFile(directory.resolve(NAME)), new byte[0]));
     }
 
-    /** Reads the latest file, unless this process knows more itself. */
+    /** Loads the latest file, unless this process already tracks pins. */
     void load() {
         ByteBuffer latest = null;
         for (ChecksummedFile file : written.keySet()) {
@@ -59,7 +59,7 @@ final class NeededFiles {
         }
     }
 
-    /** Writes what has changed. What fails is tried again the next time. */
+    /** Writes the pins if they have changed. The next call retries any failed write. */
     void write() {
         try {
             byte[] now = needed.write();

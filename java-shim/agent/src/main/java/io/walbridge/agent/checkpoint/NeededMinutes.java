@@ -6,24 +6,26 @@ import java.util.NavigableMap;
 import java.util.TreeMap;
 
 /**
- * Where in the store the log of a single replica is, in a few steps: what lies below a step's offset, down to that of the
- * step before, is in the step's minute or in later ones. Sections may be added in any order and any number of times.
- * Where it is not exact it says too early a minute, never one too late. For one thread at a time.
+ * A sparse index from the offsets of an RF=1 log to the time windows that contain them. The offsets between the
+ * previous step and a step's own offset are in that step's window or a later one.
+ *
+ * <p>Sections may be added repeatedly and in any order. Lookups may return too early a window, but never too late a
+ * one. Not thread-safe.
  */
 final class NeededMinutes {
-    /** With so many the store keeps about a seventh more than is needed, at most. */
+    /** Limits the excess retention to about one seventh. */
     static final int MAX_STEPS = 20;
-    /** The last ones stay exact: after a loss of power, all that was stored since is looked through for a log's end. */
+    /** The latest steps are never merged, which keeps the scan short when a log tail is recovered. */
     private static final int EXACT = 4;
 
-    /** Offsets and minutes both ascend. */
+    /** Both offsets and windows are ascending. */
     private final TreeMap<Long, StoreMinute> steps = new TreeMap<>();
 
-    /** A section that ends before the offset to is in the minute. */
+    /** Records that the window contains a section whose exclusive end offset is {@code to}. */
     void add(long to, StoreMinute minute) {
         Map.Entry<Long, StoreMinute> after = steps.ceilingEntry(to);
         if (after != null && after.getValue().compareTo(minute) <= 0) {
-            return; // That is kept for as long, and keeps this one.
+            return; // A later offset already pins this window.
         }
         Map.Entry<Long, StoreMinute> before = steps.floorEntry(to);
         while (before != null && before.getValue().compareTo(minute) >= 0) {
@@ -36,20 +38,19 @@ final class NeededMinutes {
         }
     }
 
-    /** Nothing below offset is needed any more. */
+    /** Drops the steps that only cover earlier offsets. */
     void startsAt(long offset) {
         steps.headMap(offset, true).clear();
     }
 
     /**
-     * There may be more in the minute, or later: what was stored after this had been written to a file, and before the
-     * broker died.
+     * Pins any sections, in this window or later, that were uploaded between the last write of the pins and a crash.
      */
     void mayHaveMore(StoreMinute minute) {
         add(Long.MAX_VALUE, minute);
     }
 
-    /** The log's end is known again, and nothing that it lacks is looked for. */
+    /** Bounds the step added by {@link #addOpenEnd}, once the log end offset is known. */
     void endsAt(long offset) {
         StoreMinute more = steps.remove(Long.MAX_VALUE);
         if (more != null) {
@@ -57,13 +58,13 @@ final class NeededMinutes {
         }
     }
 
-    /** The first minute that may have something from offset on; null if none has. */
+    /** Returns the first window that may contain this offset or a later one, or null. */
     StoreMinute from(long offset) {
         Map.Entry<Long, StoreMinute> step = steps.higherEntry(offset);
         return step == null ? null : step.getValue();
     }
 
-    /** The first minute that is needed; null if none is. */
+    /** Returns the oldest pinned window, or null. */
     StoreMinute oldest() {
         return steps.isEmpty() ? null : steps.firstEntry().getValue();
     }
@@ -72,10 +73,7 @@ final class NeededMinutes {
         return steps;
     }
 
-    /**
-     * Makes one step of the two whose minutes are closest, but for the last ones: the first one's minute is needed for a little
-     * longer.
-     */
+    /** Merges the two steps whose windows are closest, which pins the earlier window slightly longer. */
     private void joinClosest() {
         long first = steps.firstKey();
         long second = first;

@@ -28,50 +28,47 @@ import java.util.TreeMap;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Which objects of the store may hold the only copy of something. Of a single replica that is uploaded the store has to
- * keep what its log has. What is not uploaded any more, since the partition moved away, has got other replicas or was
- * deselected, stays for the topic's retention, until somebody else has surely stored it. ADR 12 has the reasons.
+ * Tracks the objects that GC must retain because they may hold the only copy of RF=1 records (ADR 12).
  *
- * <p>Only time that the broker runs counts, so neither a clock that is set nor a broker that is away for long makes
- * anything look expired. Thread-safe; nothing here waits.
+ * <p>While a partition is uploaded, its pins follow the log start offset. If it is reassigned, gains replicas or is
+ * deselected, they last for the topic's retention. Only broker uptime counts towards that, so neither a clock change
+ * nor downtime expires a pin. Thread-safe.
  */
 public final class NeededObjects {
     /** How long a topic must be missing from the cluster's metadata to count as deleted. */
     static final Duration DELETED = Duration.ofMinutes(10);
-    /** The most that counts between two calls of update: after a longer pause nobody knows what has happened. */
+    /** Caps the time counted between two updates, because metadata may be stale after a longer pause. */
     static final Duration LONGEST_STEP = Duration.ofMinutes(1);
 
     private static final int VERSION = 2;
 
     private final Map<TopicIdPartition, Replica> replicas = new HashMap<>();
-    /** The first minute that is remembered, and the last. Null if there is none. */
+    /** The first and last windows ever tracked, or null. */
     private StoreMinute first;
     private StoreMinute last;
-    /** The last minute that an earlier process recorded. */
+    /** The last window that an earlier process recorded. */
     private StoreMinute lastAtStart = StoreMinute.UNKNOWN;
     private long updatedNanos = System.nanoTime();
 
-    /** The upload of a partition, as far as it matters here. */
+    /** The state of a partition's upload. */
     public interface Upload {
         LedPartition led();
 
-        /** Whether other replicas have what is uploaded. */
         boolean replicated();
 
-        /** Everything below is stored, as far as the log needs it. */
+        /** The exclusive end offset of the uploaded records. */
         long walEnd();
     }
 
-    /** What is known of one partition. */
     private static final class Replica {
         final NeededMinutes log = new NeededMinutes();
-        /** Everything below is stored, as far as the log needed it. */
+        /** The exclusive end offset of the uploaded records. */
         long end;
-        /** What lies below was not needed when the log was last looked at, and may have been deleted. */
+        /** Earlier offsets are unpinned and may have been deleted. */
         long from;
         /** The log end when this record was created. Earlier offsets may be in objects that it does not list. */
         long untrackedEnd;
-        /** How long it stays when it is not uploaded any more. */
+        /** The remaining retention, which counts down once the partition is no longer uploaded. */
         long keepMs;
         long deletedMs;
 
@@ -79,7 +76,7 @@ public final class NeededObjects {
             this.keepMs = keepMs;
         }
 
-        /** Reports whether it has had its time, after so much more of it. */
+        /** Counts the elapsed time and returns whether the pins have expired. */
         boolean isOver(long elapsedMs, boolean deleted) {
             keepMs -= elapsedMs;
             deletedMs = deleted ? deletedMs + elapsedMs : 0;
@@ -87,15 +84,12 @@ public final class NeededObjects {
         }
     }
 
-    /**
-     * A section of a single replica was copied, which ends before the offset to. Must be called before it counts as
-     * stored.
-     */
+    /** Pins an RF=1 section with the exclusive end offset {@code to}. Call this before treating it as durable. */
     public synchronized void stored(LedPartition led, long to, Optional<CustomMetadata> copied) {
         replica(led).log.add(to, share(StoreMinute.of(copied)));
     }
 
-    /** The same minute as one object, as far as that is cheap: there is one for each step of each partition. */
+    /** Updates first and last, and reuses the latest instance to save memory. */
     private StoreMinute share(StoreMinute minute) {
         if (minute.isUnknown()) {
             return StoreMinute.UNKNOWN;
@@ -127,8 +121,8 @@ public final class NeededObjects {
     }
 
     /**
-     * An extent in the first object that may have something beyond the ends of these logs, whose upload has not begun yet.
-     * Empty if any may: the broker may have died before anything was written down.
+     * Returns an extent in the oldest window that may hold records beyond the ends of these logs, whose uploads have
+     * not started. It is empty if any window may, as after a crash before the pins were written.
      */
     public synchronized ByteString beyond(List<LedPartition> logs) {
         return logs.stream().map(this::beyond).min(Comparator.naturalOrder()).orElse(StoreMinute.UNKNOWN).extent();
@@ -148,23 +142,20 @@ public final class NeededObjects {
         return minute == null ? latest : minute;
     }
 
-    /** Whether the log needs again what it did not need before: its remote tier was switched off. */
+    /** Whether the log depends on unpinned offsets again, because tiered storage was disabled. */
     public synchronized boolean lacks(LedPartition led) {
         Replica replica = replicas.get(led.id());
         return replica != null && led.neededFrom() < replica.from;
     }
 
-    /**
-     * Where the upload of a single replica goes on that is stored up to offset: earlier if nobody here remembers where
-     * the rest is, for then nobody would keep it.
-     */
+    /** Returns where to resume an RF=1 upload that had reached offset. Unpinned records are uploaded again. */
     public synchronized long resumeAt(LedPartition led, long offset) {
         Replica replica = replicas.get(led.id());
         long from = led.neededFrom();
         return replica == null || from < replica.from ? from : Math.max(from, Math.min(offset, replica.end));
     }
 
-    /** The upload of a single replica begins at offset. */
+    /** Records that an RF=1 upload starts at offset. */
     public synchronized void begin(LedPartition led, long offset) {
         boolean tracked = knows(led.id());
         Replica replica = replica(led);
@@ -172,13 +163,13 @@ public final class NeededObjects {
         if (!tracked) {
             replica.untrackedEnd = logEnd;
         }
-        replica.log.endsAt(logEnd >= replica.end ? logEnd : replica.end + 1); // A shorter log has lost something.
+        replica.log.endsAt(logEnd >= replica.end ? logEnd : replica.end + 1); // A shorter log lost records.
         replica.end = offset;
         replica.from = 0;
         replica.keepMs = led.retentionMs();
     }
 
-    /** From offset on the log is stored as that of a replicated partition, also what is appended in place of the old. */
+    /** Records that the log is uploaded as replicated, and so without pins, from offset on. */
     public synchronized void beginReplicated(TopicIdPartition id, long offset) {
         Replica replica = replicas.get(id);
         if (replica != null) {
@@ -186,7 +177,7 @@ public final class NeededObjects {
         }
     }
 
-    /** The upload has come so far, and may end now. */
+    /** Records an upload's end offset. Call this before stopping the upload. */
     public synchronized void reached(Upload upload) {
         Replica replica = replicas.get(upload.led().id());
         if (replica != null && !upload.replicated()) {
@@ -194,7 +185,7 @@ public final class NeededObjects {
         }
     }
 
-    /** Lets go what is not needed any more. To be called every few seconds. */
+    /** Releases expired pins. Call this every few seconds. */
     public synchronized void update(List<? extends Upload> uploads, Broker broker, long nowNanos) {
         long elapsedMs = Math.min(Duration.ofNanos(nowNanos - updatedNanos).toMillis(), LONGEST_STEP.toMillis());
         updatedNanos = nowNanos;
@@ -208,7 +199,7 @@ public final class NeededObjects {
                 && one.getValue().isOver(elapsedMs, !broker.hasTopic(one.getKey().topicId())));
     }
 
-    /** False if the partition is led no more: its log may be another one by now, which says nothing. */
+    /** Returns false after a leader change, when the log's offsets can no longer be trusted. */
     private boolean follow(Upload upload) {
         LedPartition led = upload.led();
         long from = led.neededFrom();
@@ -228,7 +219,7 @@ public final class NeededObjects {
         return true;
     }
 
-    /** What the daemon is told; empty if nobody knows. */
+    /** Returns the pins for the daemon, or empty if they are unknown. */
     public synchronized Optional<RetentionPins> report() {
         StoreMinute oldest = replicas.values().stream().map(replica -> replica.log.oldest()).filter(Objects::nonNull)
                 .min(Comparator.naturalOrder()).orElse(null);
@@ -242,7 +233,7 @@ public final class NeededObjects {
         return Optional.of(needed.build());
     }
 
-    /** Everything, as read takes it. The same as long as nothing changes but the time within a minute. */
+    /** Retention is rounded up to minutes, so that the result rarely changes for idle partitions. */
     synchronized byte[] write() throws IOException {
         Map<StoreMinute, Integer> minutes = new TreeMap<>();
         ByteArrayOutputStream bytes = new ByteArrayOutputStream();
@@ -279,10 +270,7 @@ public final class NeededObjects {
         return bytes.toByteArray();
     }
 
-    /**
-     * Takes what an earlier start of the broker wrote. That start may have stored more before it died, in the last
-     * minute that it knew or later.
-     */
+    /** Restores an earlier process's pins. That process may have uploaded more, in its last known window or later. */
     synchronized void read(byte[] written) throws IOException {
         DataInputStream in = new DataInputStream(new ByteArrayInputStream(written));
         int version = in.readInt();

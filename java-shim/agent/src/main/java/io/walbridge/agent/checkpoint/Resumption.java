@@ -23,9 +23,8 @@ import java.util.concurrent.Executor;
 import java.util.concurrent.atomic.AtomicLong;
 
 /**
- * Checks what checkpoints of an earlier start claim to be stored. A claim is true if its section can be read back from
- * the WAL and is, if the log still has it, the log's own bytes. While the storage does not answer it stays open,
- * however long that takes. Thread-safe.
+ * Verifies checkpointed upload positions. A position is valid if its section can be read from the WAL and matches the
+ * local log, if that still contains it. It stays unverified while storage is unavailable. Thread-safe.
  */
 public final class Resumption {
     private static final Logger LOG = LoggerFactory.getLogger(Resumption.class);
@@ -36,16 +35,14 @@ public final class Resumption {
     private final Map<TopicIdPartition, Claim> claims = new ConcurrentHashMap<>();
     private final AtomicLong refuted = new AtomicLong();
 
-    /**
-     * @param executor reads sections back, on threads that are never interrupted: an interrupt would close a log's file
-     */
+    /** @param executor its threads must never be interrupted, because that would close a segment's file channel */
     public Resumption(RemoteWalStorageManager storage, Executor executor, LogThrottle throttle) {
         this.storage = storage;
         this.executor = executor;
         this.throttle = throttle;
     }
 
-    /** Takes what a checkpoint says. Of several for the same partition the latest counts. */
+    /** Adds a checkpointed position. The latest one of each partition wins. */
     public void claim(StoredEnd end) {
         claims.merge(end.id(), new Claim(end), (one, other) -> isLater(other.end(), one.end()) ? other : one);
     }
@@ -56,26 +53,21 @@ public final class Resumption {
         return epoch > other || epoch == other && end.offset() > than.offset();
     }
 
-    /** The claim for the partition; null if there is none, or if it was false. */
+    /** Returns the partition's resume point, or null if it has none or it was invalid. */
     public Claim claim(TopicIdPartition id) {
         return claims.get(id);
     }
 
-    /** What has not turned out to be false. */
+    /** Returns the valid and the unverified positions. */
     public List<StoredEnd> ends() {
         return claims.values().stream().map(Claim::end).toList();
     }
 
-    /** How many claims have turned out to be false. */
     public long refuted() {
         return refuted.get();
     }
 
-    /**
-     * Has an open claim for the partition checked, off this thread.
-     *
-     * @param replicated whether other replicas have what the claim says is stored
-     */
+    /** Verifies a resume point asynchronously, unless that is done or in progress. */
     public void check(LedPartition led, boolean replicated, Claim claim) {
         if (claim.beginCheck()) {
             try {
@@ -109,14 +101,13 @@ public final class Resumption {
         }
     }
 
-    /** Whether the section is in the WAL, and the log's own if the log has it. */
     private boolean holds(LedPartition led, boolean replicated, StoredEnd end) throws IOException, RemoteStorageException {
         RemoteWalLogSegmentMetadata section = end.section();
         ByteBuffer stored;
         try (InputStream in = storage.fetchLogSegment(section, 0, Integer.MAX_VALUE)) {
             stored = ByteBuffer.wrap(in.readAllBytes());
         } catch (RemoteResourceNotFoundException e) {
-            return replicated; // It has had its time. Of a single replica the WAL keeps what the log needs.
+            return replicated; // Replicated sections expire, but RF=1 sections are pinned.
         }
         List<RecordBatches.Run> runs = RecordBatches.split(stored);
         if (runs.size() != 1 || !runs.get(0).bytes().equals(stored)

@@ -10,14 +10,15 @@ import java.util.Comparator;
 import java.util.Optional;
 
 /**
- * The objects of the store that one start of the daemon opened within a minute. They are deleted together. The order is
- * that of the daemon: first by its starts, since clocks can be put back, then by time. It comes from an extent and never
- * from a clock of ours, because an object can be opened long before it takes a section.
+ * The objects that one daemon incarnation opened within one minute, which GC deletes together. Windows are ordered by
+ * incarnation first, because clocks can go backwards. The time comes from an extent, because an object may be opened
+ * long before it is written.
  *
- * @param extent of a frame in one of these objects, by which the daemon knows them
+ * @param minute minutes since the Unix epoch
+ * @param extent any extent in the window, which identifies it to the daemon
  */
 record StoreMinute(long incarnation, long minute, ByteString extent) implements Comparable<StoreMinute> {
-    /** What another storage manager or a later daemon answered with. It comes before all others. */
+    /** An unrecognized extent, from another storage manager or a newer daemon. Sorts first. */
     static final StoreMinute UNKNOWN = new StoreMinute(-1, 0, ByteString.EMPTY);
 
     // See "Extent" in docs/reference/format.md.
@@ -29,7 +30,7 @@ record StoreMinute(long incarnation, long minute, ByteString extent) implements 
     private static final Comparator<StoreMinute> ORDER =
             Comparator.comparingLong(StoreMinute::incarnation).thenComparingLong(StoreMinute::minute);
 
-    /** That of the frame which a copy returned as its metadata. */
+    /** Returns the window of the extent in an upload response. */
     static StoreMinute of(Optional<CustomMetadata> copied) {
         return of(copied.map(CustomMetadata::value).orElse(new byte[0]));
     }
@@ -53,7 +54,7 @@ record StoreMinute(long incarnation, long minute, ByteString extent) implements 
         return ORDER.compare(this, other);
     }
 
-    /** Whichever extents name them. */
+    /** Ignores the extent. */
     @Override
     public boolean equals(Object other) {
         return other instanceof StoreMinute that && compareTo(that) == 0;

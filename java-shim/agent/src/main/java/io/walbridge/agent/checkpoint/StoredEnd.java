@@ -8,10 +8,10 @@ import java.util.Map;
 import java.util.NavigableMap;
 
 /**
- * How far a log was stored once. It tells of the WAL, not of the log: the log may have been truncated since.
+ * The progress of a partition's upload. The local log may have been truncated since.
  *
- * @param section a section that was stored then; its leader epochs are the lineage that the log had
- * @param offset where the upload had got to: everything below was stored, but for what it skipped
+ * @param section an uploaded section, which carries the log's leader epoch history at that time
+ * @param offset the exclusive end offset of the uploaded records; there may be skipped ranges below it
  */
 public record StoredEnd(RemoteWalLogSegmentMetadata section, long offset) {
     public TopicIdPartition id() {
@@ -19,9 +19,8 @@ public record StoredEnd(RemoteWalLogSegmentMetadata section, long offset) {
     }
 
     /**
-     * How far the content of a log as it is now is stored. Two logs that both hold batches of a leader epoch agree on
-     * everything up to where the first of them ends that epoch (Kafka's log matching), so the last common epoch
-     * decides. What lies beyond has been truncated since, and perhaps written anew.
+     * Returns the offset up to which the current log is uploaded. As in follower truncation (KIP-279), two logs match
+     * up to the smaller end offset of their last common leader epoch.
      */
     public long within(NavigableMap<Integer, Long> now, long logStartOffset, long logEndOffset) {
         NavigableMap<Integer, Long> lineage = section.segmentLeaderEpochs();

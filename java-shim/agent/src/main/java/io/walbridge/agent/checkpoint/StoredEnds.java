@@ -9,11 +9,10 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * How far partitions were stored that are not uploaded now, in case they come back: one for each name, so that a topic
- * that is created anew takes the place of the old one. Thread-safe.
+ * The positions of stopped uploads, kept so that they can resume. A recreated topic replaces the positions of its
+ * predecessor. Thread-safe.
  */
 public final class StoredEnds {
-    /** How many are kept, the latest. */
     static final int MAX = 100_000;
 
     private final Map<TopicPartition, StoredEnd> ends = new LinkedHashMap<>() {
@@ -30,7 +29,7 @@ public final class StoredEnds {
         ends.put(end.id().topicPartition(), end);
     }
 
-    /** Null where there is none for just this topic id. */
+    /** Returns null if there is no position with this topic id. */
     public synchronized StoredEnd get(TopicIdPartition id) {
         StoredEnd end = ends.get(id.topicPartition());
         return end != null && end.id().equals(id) ? end : null;

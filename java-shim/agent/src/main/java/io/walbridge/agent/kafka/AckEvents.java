@@ -7,23 +7,23 @@ import org.slf4j.LoggerFactory;
 
 import java.util.Arrays;
 
-/** What the woven appends of partitions call: public, since the calls come from Kafka's own packages. */
+/** Entry points for the durable acks advice. Public because the advice is inlined into Kafka's classes. */
 public final class AckEvents {
-    /** The broker's setting for {@link DurableAcks}. It counts from the start: until then Kafka has answered producers. */
+    /** Enables {@link DurableAcks}. Read only at broker startup. */
     public static final String ENABLE = "walbridge.durable.acks.enable";
     /** The broker property that selects the topics to upload, and thereby those with durable acks. */
     public static final String TOPICS = "walbridge.upload.topics";
 
     private static final Logger LOG = LoggerFactory.getLogger(AckEvents.class);
 
-    /** Null if Kafka alone decides about acks. */
+    /** Null if durable acks are disabled. */
     private static volatile DurableAcks acks;
     private static volatile boolean broken;
 
     private AckEvents() {}
 
     /**
-     * Returns why the partition takes no records now, or null if it does. On the thread of a request.
+     * Returns the error with which to reject an append, or null. Runs on a request handler thread.
      *
      * @param origin an AppendOrigin
      */
@@ -32,13 +32,13 @@ public final class AckEvents {
         return now == null ? null : now.refusal(partition, origin.name().equals("CLIENT"), requiredAcks);
     }
 
-    /** Returns how far a log's high watermark may go that Kafka is about to raise. Both are LogOffsetMetadata. */
+    /** Caps a proposed high watermark. It and the result are LogOffsetMetadata. */
     public static Object limited(Object log, Object highWatermark) {
         DurableAcks now = acks;
         return now == null ? highWatermark : now.limited(log, highWatermark);
     }
 
-    /** The broker has made its ReplicaManager, and leads nothing yet. */
+    /** Called when the ReplicaManager is created, before the broker leads any partition. */
     static void created(Object replicaManager, Object[] arguments) {
         if (!isEnabled(arguments)) {
             return;
@@ -64,12 +64,12 @@ public final class AckEvents {
                 .anyMatch(value -> value != null && !value.toString().trim().equalsIgnoreCase("false"));
     }
 
-    /** Null if it is off. */
+    /** Returns null if durable acks are disabled. */
     static DurableAcks acks() {
         return acks;
     }
 
-    /** Half of the hooks would be worse than none. */
+    /** Records that a class could not be instrumented. Running with only some hooks is unsafe. */
     static void breakDown() {
         broken = true;
     }

@@ -18,7 +18,7 @@ import java.net.InetSocketAddress;
 import java.nio.channels.SelectionKey;
 import java.nio.channels.SocketChannel;
 
-/** What is woven into the broker: the bodies of these methods are copied into those that {@link KafkaHooks} lists. */
+/** Byte Buddy advice, which is inlined into the broker methods listed in {@link KafkaHooks}. */
 final class Advices {
     private Advices() {}
 
@@ -62,7 +62,7 @@ final class Advices {
         }
     }
 
-    /** For Partition.appendRecordsToLeader, whose own is skipped if the partition takes no records now. */
+    /** For Partition.appendRecordsToLeader. Skips the original method if the append is rejected. */
     static final class Appending {
         private Appending() {}
 
@@ -91,7 +91,7 @@ final class Advices {
         }
     }
 
-    /** For Selector.doConnect, whose own is skipped if the channel is connected then. */
+    /** For Selector.doConnect. Skips the original method if the channel was connected to the daemon. */
     static final class Connecting {
         private Connecting() {}
 
@@ -107,7 +107,7 @@ final class Advices {
         }
     }
 
-    /** For SslChannelBuilder.buildChannel, whose own is skipped if there is a channel then. */
+    /** For SslChannelBuilder.buildChannel. Substitutes plaintext on loopback connections to the daemon. */
     static final class Channel {
         private Channel() {}
 

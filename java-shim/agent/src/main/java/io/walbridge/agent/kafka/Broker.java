@@ -8,7 +8,7 @@ import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
 
-/** What the upload needs of the broker that it runs in. Thread-safe; nothing here waits for another thread. */
+/** The upload's view of the broker. Thread-safe. */
 public interface Broker {
     String clusterId();
 
@@ -23,19 +23,18 @@ public interface Broker {
      */
     boolean hasStarted();
 
-    /** Grows whenever the led partitions or their selection may have changed, except when a log moves to another directory. */
+    /** Increases whenever leadership or topic selection may have changed, but not when a log changes directory. */
     long leadershipVersion();
 
-    /** Has listener called whenever leadership may have changed, on a thread that must not wait; there is one listener. */
+    /** Sets the single listener for possible leadership changes. It must not block. */
     void onLeadershipChange(Runnable listener);
 
-    /** Ends that, if listener is still the one. */
     void removeOnLeadershipChange(Runnable listener);
 
-    /** The partitions that this broker leads now and whose log is online. */
+    /** Returns the online partitions that this broker leads. */
     List<LedPartition> led();
 
-    /** Whether the cluster's metadata has the topic, as far as this broker knows; true while it knows nothing. */
+    /** Whether the cluster metadata contains the topic. Also true before any metadata is loaded. */
     boolean hasTopic(Uuid id);
 
     /** The configuration that is set on the topic, unparsed and without defaults. */
@@ -44,24 +43,25 @@ public interface Broker {
     /** The log directories, by their ids. */
     Map<Uuid, Path> logDirectories();
 
-    /** Whether producers with acks=all wait for {@link LedPartition#stored}. */
+    /** Whether acks=all requests wait for {@link LedPartition#markDurable}. */
     boolean hasDurableAcks();
 
     /** Sets whether the upload is running. While it is not, partitions that require durable acks reject records. */
     void setUploading(boolean running);
 
-    /** The number of led partitions that reject records because they await recovery or durable acks are unavailable. */
+    /**
+     * The number of leader partitions that reject records, pending recovery or because durable acks are unavailable.
+     */
     int blockedPartitions();
 
-    /** Producers to partitions whose records wait for the store. */
+    /** Which produce requests are rejected on partitions with durable acks. */
     enum Refused { NONE, ACKS_ALL, ALL }
 
-    /** Has these producers try again later. Does nothing without durable acks. */
+    /** Rejects these requests with a retriable error. Has no effect without durable acks. */
     void refuse(Refused producers);
 
-    /** What the disk of a log directory has room for. */
     long freeBytes(Uuid logDirectory);
 
-    /** Record batches as this Kafka's own Records: its class moved between 4.2 and 4.3, so it has no name here. */
+    /** Wraps batches in Kafka's Records, typed as Object because the class moved in Kafka 4.3. */
     Object records(ByteBuffer batches);
 }

@@ -6,11 +6,11 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.atomic.AtomicReference;
 
-/** What the woven classes call: public, since the calls come from Kafka's own packages. */
+/** Entry points for the lifecycle and append advice. Public because it is inlined into Kafka's classes. */
 public final class BrokerEvents {
     private static final AtomicLong DELTAS_APPLIED = new AtomicLong();
     private static final AtomicReference<Runnable> DELTA_LISTENER = new AtomicReference<>();
-    /** By kafka.cluster.Partition, which is equal to another of the same name. */
+    /** Keyed by kafka.cluster.Partition, whose equals compares topic and partition number. */
     private static final Map<Object, Runnable> APPEND_LISTENERS = new ConcurrentHashMap<>();
 
     private static volatile BrokerLifecycle lifecycle;
@@ -18,7 +18,7 @@ public final class BrokerEvents {
 
     private BrokerEvents() {}
 
-    /** The broker has made its ReplicaManager, with these arguments. */
+    /** Called after the ReplicaManager's constructor, with its arguments. */
     public static synchronized void created(Object replicaManager, Object[] arguments) {
         AckEvents.created(replicaManager, arguments);
         if (!off) {
@@ -26,7 +26,7 @@ public final class BrokerEvents {
         }
     }
 
-    /** The broker has taken over a change of the cluster's metadata. On its metadata thread, which must not wait. */
+    /** Called on the metadata thread after a metadata delta is applied. Must not block. */
     public static void deltaApplied() {
         DELTAS_APPLIED.incrementAndGet();
         Runnable listener = DELTA_LISTENER.get();
@@ -35,7 +35,7 @@ public final class BrokerEvents {
         }
     }
 
-    /** Records were appended to a partition that this broker leads. On the thread of a request, which must not wait. */
+    /** Called on a request handler thread after a leader append. Must not block. */
     public static void appended(Object partition) {
         Runnable listener = APPEND_LISTENERS.get(partition);
         if (listener != null) {
@@ -43,17 +43,17 @@ public final class BrokerEvents {
         }
     }
 
-    /** The broker shuts its ReplicaManager down. */
+    /** Called before the ReplicaManager shuts down. */
     public static synchronized void shuttingDown() {
         lifecycle.shuttingDown();
     }
 
-    /** What is woven in drops its errors, so this class has to be there before: the call loads it. */
+    /** Also loads this class early. Inside the advice, a failure to load it would be suppressed. */
     static void tell(BrokerLifecycle listener) {
         lifecycle = listener;
     }
 
-    /** A class of the broker could not be woven: nothing is uploaded, half of it would be worse. Returns at once. */
+    /** Stops the agent asynchronously after a class could not be instrumented. */
     static void turnOff(BrokerLifecycle listener) {
         lifecycle = listener;
         off = true;

@@ -9,7 +9,7 @@ import org.apache.kafka.common.config.AbstractConfig;
 import java.util.Map;
 import java.util.Optional;
 
-/** What the daemon must know of the cluster, as the broker has it in its cache of the metadata. For one thread. */
+/** Extracts the cluster metadata that the daemon needs from the broker's metadata cache. Not thread-safe. */
 public final class ClusterView {
     private final KafkaHooks hooks;
     private final KafkaHooks.ForRelay relay;
@@ -18,7 +18,7 @@ public final class ClusterView {
     private final String listener;
     private final SessionRequest self;
     private SessionRequest last;
-    /** The image that it was read from. */
+    /** The MetadataImage from which {@link #last} was built. */
     private Object image;
 
     ClusterView(KafkaHooks hooks, KafkaHooks.ForRelay relay, Object replicaManager, String clusterId, int brokerId) {
@@ -51,12 +51,12 @@ public final class ClusterView {
         return new LeaderTraffic(hooks, relay, replicaManager);
     }
 
-    /** Whether brokers log in to each other. */
+    /** Whether the inter-broker listener uses SASL. */
     public boolean hasSasl() {
         return self.getSecurityProtocol().startsWith("SASL");
     }
 
-    /** The view now: the same object as last time if nothing has changed. There are no brokers before the first ones. */
+    /** Returns the current metadata, as the same instance if unchanged. It lists no brokers until it is loaded. */
     public SessionRequest now(boolean enabled) {
         return HookCallException.call(() -> {
             Object newest = (Object) hooks.image.invokeExact(metadataCache);

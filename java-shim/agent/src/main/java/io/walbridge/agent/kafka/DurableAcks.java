@@ -27,11 +27,11 @@ import java.util.concurrent.locks.ReentrantReadWriteLock;
 import java.util.regex.Pattern;
 
 /**
- * Limits the high watermark of RF=1 partitions to what the WAL holds, so that producers with acks=all and consumers wait for it.
- * See ADR 19.
+ * Caps the high watermark of RF=1 partitions at the WAL end offset, so that acks=all producers and consumers wait for
+ * the upload (ADR 19).
  *
- * <p>This class fails closed: it determines which logs require durable acks without the upload's help, and rejects their appends
- * until they are recovered and while the upload is not running.
+ * <p>This class fails closed: it determines which logs require durable acks independently of the upload, and rejects
+ * their appends until they are recovered and while the upload is not running.
  */
 final class DurableAcks {
     /** The limit of a log whose high watermark is not limited. */
@@ -111,7 +111,7 @@ final class DurableAcks {
         try {
             Object leaderLog = (Object) hooks.leaderLogIfLocal.invokeExact(partition);
             if (!(boolean) hooks.isDefined.invokeExact(leaderLog)) {
-                // Kafka says so, too, unless it becomes the leader at this moment. Then it would append.
+                // Do not defer to Kafka, which would append if the broker became leader after this check.
                 return new NotLeaderOrFollowerException("not the leader of " + hooks.topicPartition.invoke(partition));
             }
             Object log = (Object) hooks.get.invokeExact(leaderLog);
@@ -148,11 +148,11 @@ final class DurableAcks {
         return new NotEnoughReplicasException("Durable acks for " + name + " are unavailable because " + reason);
     }
 
-    /** The coordinator of transactions sends a refused marker again at once, hundreds of times a second. */
+    /** Throttles the transaction coordinator, which resends rejected markers without a backoff. */
     private void slowDown() {
         long now = System.nanoTime();
         long last = pauseEnd.get();
-        // Once for all markers of a request.
+        // Pause only once for all markers of a request.
         if (now - last > PAUSE_NANOS / 50 && pauseEnd.compareAndSet(last, now + PAUSE_NANOS)) {
             LockSupport.parkNanos(PAUSE_NANOS);
         }
@@ -235,7 +235,7 @@ final class DurableAcks {
         return state.recovery.get() == RecoveryState.PENDING;
     }
 
-    /** The log itself cannot tell: a power failure may leave it empty, or remove its directory. */
+    /** Uses the cluster metadata, because a power failure may leave an old log empty or remove its directory. */
     private boolean isNew(Object partition, LogState state) throws Throwable {
         Object topicId = (Object) hooks.topicId.invokeExact(partition);
         return (boolean) hooks.isDefined.invokeExact(topicId)
@@ -264,13 +264,13 @@ final class DurableAcks {
         return ((File) (Object) forAcks.logDirectory.invokeExact(log)).toPath();
     }
 
-    /** Null if the broker has none of that name. */
+    /** Returns null if the partition is not online on this broker. */
     private Object partition(TopicPartition name) throws Throwable {
         Object partition = (Object) forAcks.onlinePartition.invokeExact(replicaManager, (Object) name);
         return (boolean) hooks.isDefined.invokeExact(partition) ? (Object) hooks.get.invokeExact(partition) : null;
     }
 
-    /** Everything of the log below offset is stored. The caller must hold no lock of Kafka's and never be interrupted. */
+    /** See {@link LedPartition#markDurable}. The caller must not hold any of Kafka's locks. */
     void stored(Object partition, Object log, long offset) throws Throwable {
         LogState state = state(log);
         synchronized (state) {
@@ -310,7 +310,7 @@ final class DurableAcks {
         }
     }
 
-    /** Has Kafka look how far the high watermark can go now, and answer those who wait for that. */
+    /** Recomputes the high watermark and completes the delayed requests that wait for it. */
     private void raise(Object partition, Object log) throws Throwable {
         Lock lock = lock(partition);
         boolean raised = false;
@@ -327,21 +327,20 @@ final class DurableAcks {
         }
     }
 
-    /** Whether the partition is led with this log: it may have moved to another disk. The caller must hold the lock. */
+    /** Whether this is still the leader's log, which may have moved to another disk. Requires the lock. */
     private boolean isLogOf(Object partition, Object log) throws Throwable {
         Object current = (Object) hooks.leaderLogIfLocal.invokeExact(partition);
         return (boolean) hooks.isDefined.invokeExact(current) && (Object) hooks.get.invokeExact(current) == log;
     }
 
-    /** Something that is done to a log while its partition is led. */
     interface Change {
         void apply(KafkaHooks.ForAcks forAcks) throws Throwable;
     }
 
-    /** Keeps Kafka from changing who leads the partition, and with which log, meanwhile. */
+    /** Modifies a log under recovery, while excluding leader changes and log directory moves. */
     void change(LedPartition led, Object partition, Object log, Change change) {
         HookCallException.call(() -> {
-            // Appending takes it as well, and whoever moves a log to another disk takes it before the other lock.
+            // Kafka's lock order: futureLogLock, which the append also takes, before leaderIsrUpdateLock.
             synchronized ((Object) forAcks.futureLogLock.invokeExact(partition)) {
                 Lock lock = lock(partition);
                 lock.lock();
@@ -361,7 +360,7 @@ final class DurableAcks {
         });
     }
 
-    /** What keeps Kafka from changing who leads the partition. */
+    /** Returns the lock that excludes leader changes. */
     private Lock lock(Object partition) throws Throwable {
         return ((ReentrantReadWriteLock) (Object) forAcks.leaderIsrUpdateLock.invokeExact(partition)).readLock();
     }
@@ -375,7 +374,6 @@ final class DurableAcks {
         });
     }
 
-    /** Has these producers try again later, since too much waits to be stored. */
     void refuse(Refused producers) {
         refused = producers;
     }

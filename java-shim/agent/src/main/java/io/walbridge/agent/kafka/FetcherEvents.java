@@ -19,7 +19,7 @@ import java.nio.channels.SelectionKey;
 import java.nio.channels.SocketChannel;
 import java.util.Map;
 
-/** What the woven classes of replica fetchers call: public, since the calls come from Kafka's own packages. */
+/** Entry points for the relay's advice. Public because the advice is inlined into Kafka's classes. */
 public final class FetcherEvents {
     /** Null while there is no relay. */
     private static volatile ReplicaFetchers fetchers;
@@ -28,13 +28,13 @@ public final class FetcherEvents {
 
     private FetcherEvents() {}
 
-    /** A thread of the broker is about to connect the channel to the address; returns whether it leads to the daemon now. */
+    /** Called before any outbound connection. Returns true if it connected the channel to the daemon instead. */
     public static boolean connects(SocketChannel channel, InetSocketAddress address) throws IOException {
         ReplicaFetchers now = fetchers;
         return now != null && now.connect(channel, address);
     }
 
-    /** A new connection is about to get TLS; returns a channel without it if the daemon is at the other end, or null. */
+    /** Returns a plaintext channel for a loopback connection to the daemon, or null to keep TLS. */
     public static KafkaChannel plainChannel(String id, SelectionKey key, int maxReceiveSize, MemoryPool memory,
                                             ChannelMetadataRegistry registry) throws IOException {
         if (!endsAtDaemon(key)) {
@@ -46,7 +46,7 @@ public final class FetcherEvents {
         }
     }
 
-    /** The same for a connection that gets SASL, too. */
+    /** Like {@link #plainChannel}, for SASL_SSL. */
     public static TransportLayer plainTransport(SelectionKey key) throws IOException {
         return endsAtDaemon(key) ? new PlaintextTransportLayer(key) : null;
     }
@@ -94,13 +94,13 @@ public final class FetcherEvents {
         }
     }
 
-    /** A replica fetcher's request has failed; returns the response to go on with, or null if the failure stands. */
+    /** See {@link ReplicaFetchers#afterFailure}. */
     public static ClientResponse failed(AbstractRequest.Builder<?> request, Throwable thrown) {
         ReplicaFetchers now = fetchers;
         return now == null ? null : now.afterFailure(request, thrown);
     }
 
-    /** Kafka has defined the settings of topics. One that it does not know it would refuse, or drop from its metadata. */
+    /** Registers the KIP's topic configuration, which Kafka would otherwise reject or drop as unknown. */
     public static void topicConfigsDefined(ConfigDef settings) {
         // Not a BOOLEAN: DescribeConfigs would then show true or false for a topic that is routed automatically.
         settings.define(TopicRules.TOPIC_KEY, ConfigDef.Type.STRING, TopicRules.AUTO,
@@ -108,7 +108,7 @@ public final class FetcherEvents {
                 "Whether this topic replicates through Walbridge's object storage: true, false or auto. False also stops its WAL upload, unless it has durable acks.");
     }
 
-    /** Half of the hooks would be worse than none. */
+    /** Records that a class could not be instrumented. Running with only some hooks is unsafe. */
     static void breakDown() {
         broken = true;
         fetchers = null;
@@ -118,7 +118,7 @@ public final class FetcherEvents {
         return broken;
     }
 
-    /** Returns false, and does nothing, if a class could not be woven. All must have been loaded. */
+    /** Activates the hooks, or returns false if instrumentation failed. All hooked classes must be loaded. */
     public static boolean turnOn(ReplicaFetchers replicaFetchers, LeaderTraffic leaderTraffic) {
         if (!broken) {
             fetchers = replicaFetchers;

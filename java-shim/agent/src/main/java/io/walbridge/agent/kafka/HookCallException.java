@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.kafka;
 
-/** A checked exception that came out of a hook whose signature declares none. */
+/** Wraps a checked exception thrown by a hook. */
 final class HookCallException extends RuntimeException {
     private static final long serialVersionUID = 1L;
 
@@ -9,12 +9,11 @@ final class HookCallException extends RuntimeException {
         super(cause);
     }
 
-    /** Something that calls hooks. */
     interface Call<T> {
         T call() throws Throwable;
     }
 
-    /** Returns what the call returns. It must cast what each hook returns, as everywhere: invokeExact goes by that. */
+    /** Runs code that calls hooks. It must cast each result, because the cast determines invokeExact's signature. */
     static <T> T call(Call<T> call) {
         try {
             return call.call();
@@ -23,7 +22,7 @@ final class HookCallException extends RuntimeException {
         }
     }
 
-    /** Throws what a hook threw, unchanged where that is unchecked. */
+    /** Rethrows unchecked exceptions and wraps checked ones. */
     static RuntimeException rethrow(Throwable thrown) {
         if (thrown instanceof RuntimeException e) {
             throw e;

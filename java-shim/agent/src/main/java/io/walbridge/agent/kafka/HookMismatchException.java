@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.kafka;
 
-/** This Kafka is not as the agent expects it; the message names the hook. */
+/** Thrown if this Kafka version lacks a hook or has changed its signature. The message names the hook. */
 public final class HookMismatchException extends Exception {
     private static final long serialVersionUID = 1L;
 

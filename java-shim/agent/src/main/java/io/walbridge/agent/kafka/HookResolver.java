@@ -24,7 +24,7 @@ class HookResolver {
         this.loader = loader;
     }
 
-    /** The first of the names that exists: Kafka moves classes between versions. */
+    /** Returns the first class that exists. Kafka moves classes between versions. */
     final Class<?> type(String... names) throws HookMismatchException {
         ClassNotFoundException missing = null;
         for (String name : names) {
@@ -37,7 +37,7 @@ class HookResolver {
         throw new HookMismatchException("class " + String.join(" or ", names), missing);
     }
 
-    /** A method, public or not, of the class or of what it inherits from, whose result is of the type or narrower. */
+    /** Finds a declared or public inherited method whose return type is assignable to {@code result}. */
     final MethodHandle method(Class<?> owner, String name, Class<?> result, Class<?>... parameters)
             throws HookMismatchException {
         String hook = owner.getName() + "." + name + "(" + signature(parameters) + "): " + result.getTypeName();
@@ -52,16 +52,16 @@ class HookResolver {
         }
     }
 
-    /** In 4.3 Kafka moved its classes of records to a package named internal. */
+    /** Finds a record class. Kafka 4.3 moved them to an internal package. */
     final Class<?> recordType(String name) throws HookMismatchException {
         return type("org.apache.kafka.common.record.internal." + name, "org.apache.kafka.common.record." + name);
     }
 
-    /** Checks that all of them are there, and has their classes loaded, since they are woven then. */
+    /** Checks that the methods exist. This loads, and therefore instruments, their classes. */
     final void woven(List<WovenMethod> methods) throws HookMismatchException {
         for (WovenMethod woven : methods) {
             Class<?> owner = type(woven.type());
-            boolean named = !woven.name().startsWith("<"); // Every class has the others.
+            boolean named = !woven.name().startsWith("<"); // Skip constructors and static initializers.
             if (named && Arrays.stream(owner.getDeclaredMethods()).noneMatch(m -> m.getName().equals(woven.name()))) {
                 throw new HookMismatchException(owner.getName() + "." + woven.name(),
                         new NoSuchMethodException("no method has this name"));
@@ -79,7 +79,7 @@ class HookResolver {
         }
     }
 
-    /** A field of the class, whose type is the given one or narrower. */
+    /** Finds a field whose type is assignable to {@code type}. */
     final MethodHandle getter(Class<?> owner, String name, Class<?> type) throws HookMismatchException {
         String hook = owner.getName() + "." + name + ": " + type.getTypeName();
         try {

@@ -15,14 +15,14 @@ import java.util.List;
 import java.util.Map;
 import java.util.stream.Collectors;
 
-/** The broker behind a kafka.server.ReplicaManager. */
+/** Implements {@link Broker} on top of kafka.server.ReplicaManager. */
 public final class KafkaBroker implements Broker {
     private final KafkaHooks hooks;
     private final Object replicaManager;
     private final String clusterId;
     private final int id;
     private final Map<Uuid, Path> logDirectories;
-    /** Null if Kafka alone decides about acks. */
+    /** Null if durable acks are disabled. */
     private final DurableAcks acks = AckEvents.acks();
     private final BrokerMetadata metadata;
     private Object seenDurableTopics;
@@ -48,8 +48,8 @@ public final class KafkaBroker implements Broker {
     }
 
     /**
-     * The broker's whole configuration, with what was set dynamically. It waits for a change that is being taken over,
-     * so that whoever has been added before misses none.
+     * Returns the broker's properties, including dynamic ones. Waits for a reconfiguration in progress, so that a
+     * previously registered Reconfigurable misses no change.
      */
     public Map<String, Object> config() {
         return HookCallException.call(() -> {
@@ -59,7 +59,7 @@ public final class KafkaBroker implements Broker {
         });
     }
 
-    /** Has reconfigurable told of every dynamic change of its keys, by a thread that must not wait. */
+    /** Registers for dynamic configuration changes. The callbacks must not block. */
     public void addReconfigurable(Reconfigurable reconfigurable) {
         try {
             Object config = (Object) hooks.config.invokeExact(replicaManager);
@@ -78,11 +78,7 @@ public final class KafkaBroker implements Broker {
         }
     }
 
-    /**
-     * What the relay must know of the cluster.
-     *
-     * @throws HookMismatchException naming the first hook that is not as expected
-     */
+    /** @throws HookMismatchException if one of the relay's hooks is missing */
     public ClusterView clusterView() throws HookMismatchException {
         KafkaHooks.ForRelay relay = new KafkaHooks.ForRelay(replicaManager.getClass().getClassLoader());
         return new ClusterView(hooks, relay, replicaManager, clusterId, id);
@@ -154,7 +150,7 @@ public final class KafkaBroker implements Broker {
         });
     }
 
-    /** The partition as it is led now; null where it no longer is, or changes at this moment. */
+    /** Returns null if this broker is no longer the leader, or leadership is changing. */
     private KafkaLedPartition led(Object partition) throws Throwable {
         int leaderEpoch = (int) hooks.getLeaderEpoch.invokeExact(partition);
         Object log = (Object) hooks.leaderLogIfLocal.invokeExact(partition);

@@ -21,25 +21,23 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.concurrent.locks.ReentrantReadWriteLock;
 
 /**
- * Everything that the agent uses of the broker's own classes, in one table: first the methods that call the agent, then
- * what the agent calls. A line has the class, the name, the type of the result, and the parameters. They are the same in
- * Kafka 4.0 to 4.4 unless a comment says otherwise.
+ * Lists every Kafka internal that the agent uses: first the instrumented methods, then the members that it calls. They
+ * are identical in Kafka 4.0 to 4.4 unless noted.
  *
- * <p>All of it is checked before anything is started: either this Kafka has every hook with the signature given here, or
- * the agent stays off. If only one of {@link ForRelay} is missing, the upload works and fetches are direct. If only one of
- * {@link ForAcks} is missing, a broker with durable acks does not start.
+ * <p>All hooks are resolved at startup, and a mismatch disables the agent. A mismatch in {@link ForRelay} disables only
+ * the relay. A mismatch in {@link ForAcks} halts a broker that has durable acks enabled.
  */
 final class KafkaHooks extends HookResolver {
     static final String REPLICA_MANAGER = "kafka.server.ReplicaManager";
 
-    /** What calls the agent. Parameters that it does not use differ between versions. */
+    /** Matched by name only, because parameters that the advice does not use differ between versions. */
     static final List<WovenMethod> WOVEN = List.of(
             // The broker starts and shuts down.
             new WovenMethod(REPLICA_MANAGER, "<init>", Advices.Created.class),
             new WovenMethod(REPLICA_MANAGER, "shutdown", Advices.ShuttingDown.class),
-            // What it leads may have changed.
+            // Leadership may have changed.
             new WovenMethod(REPLICA_MANAGER, "applyDelta", Advices.DeltaApplied.class),
-            // A log that it leads has grown.
+            // A leader has appended records.
             new WovenMethod("kafka.cluster.Partition", "appendRecordsToLeader", Advices.Appended.class));
 
     // Scala's collections.
@@ -55,12 +53,12 @@ final class KafkaHooks extends HookResolver {
     final MethodHandle get = method(option, "get", Object.class);
     final MethodHandle apply = method(function, "apply", Object.class);
 
-    // The broker: its epoch and what it leads.
+    // The broker epoch and the leader partitions.
     private final Class<?> replicaManager = type(REPLICA_MANAGER);
     final MethodHandle brokerEpochSupplier = method(replicaManager, "brokerEpochSupplier", function);
     final MethodHandle leaderPartitionsIterator = method(replicaManager, "leaderPartitionsIterator", iterator);
 
-    // Its configuration, with dynamic changes.
+    // The broker's configuration, including dynamic changes.
     private final Class<?> kafkaConfig = type("kafka.server.KafkaConfig");
     private final Class<?> dynamicBrokerConfig = type("kafka.server.DynamicBrokerConfig");
     final MethodHandle config = method(replicaManager, "config", AbstractConfig.class);
@@ -71,7 +69,7 @@ final class KafkaHooks extends HookResolver {
     final MethodHandle removeReconfigurable =
             method(kafkaConfig, "removeReconfigurable", void.class, Reconfigurable.class);
 
-    // The cluster's metadata: which topics there are.
+    // Topic metadata.
     private final Class<?> cache = type(
             "org.apache.kafka.metadata.KRaftMetadataCache", "kafka.server.metadata.KRaftMetadataCache");
     private final Class<?> metadataImage = type("org.apache.kafka.image.MetadataImage");
@@ -110,7 +108,7 @@ final class KafkaHooks extends HookResolver {
     final MethodHandle remoteReplicas = method(partition, "remoteReplicas", iterable);
     final MethodHandle inSyncReplicaIds = method(partition, "inSyncReplicaIds", iterable);
 
-    // Its log. In this order: 4.0 has a class of the new name, too, with only some static methods.
+    // The log. The order matters: Kafka 4.0 already has the new class, but with only static methods.
     private final Class<?> unifiedLog = type(
             "kafka.log.UnifiedLog", "org.apache.kafka.storage.internals.log.UnifiedLog");
     private final Class<?> epochCache = type("org.apache.kafka.storage.internals.epoch.LeaderEpochFileCache");
@@ -124,7 +122,7 @@ final class KafkaHooks extends HookResolver {
     final MethodHandle leaderEpochCache = method(unifiedLog, "leaderEpochCache", epochCache);
     final MethodHandle epochWithOffsets = method(epochCache, "epochWithOffsets", NavigableMap.class);
 
-    // Where an offset is in the log's files.
+    // The file position of an offset.
     private final Class<?> logOffset = type("org.apache.kafka.storage.internals.log.LogOffsetMetadata");
     final MethodHandle logEndOffsetMetadata = method(unifiedLog, "logEndOffsetMetadata", logOffset);
     final MethodHandle offsetMetadata = method(unifiedLog, "maybeConvertToOffsetMetadata", logOffset, long.class);
@@ -132,7 +130,7 @@ final class KafkaHooks extends HookResolver {
     final MethodHandle segmentBaseOffset = getter(logOffset, "segmentBaseOffset", long.class);
     final MethodHandle positionInSegment = getter(logOffset, "relativePositionInSegment", int.class);
 
-    // Its segments, and the record batches in their files.
+    // Log segments and their records.
     private final Class<?> logSegment = type("org.apache.kafka.storage.internals.log.LogSegment");
     private final Class<?> records = recordType("Records");
     private final Class<?> memoryRecords = recordType("MemoryRecords");
@@ -164,7 +162,7 @@ final class KafkaHooks extends HookResolver {
         constructorTaking(replicaManager, Metrics.class);
     }
 
-    /** What only {@link DurableAcks} needs. */
+    /** The hooks for {@link DurableAcks}. */
     static final class ForAcks extends HookResolver {
         private static final String HIGH_WATERMARK = "maybeIncrementHighWatermark";
 
@@ -206,10 +204,10 @@ final class KafkaHooks extends HookResolver {
         }
     }
 
-    /** What only the relay needs. */
+    /** The hooks for the relay. */
     static final class ForRelay extends HookResolver {
         static final List<WovenMethod> WOVEN = List.of(
-                // A replica fetcher connects. If the daemon is at the other end, the connection gets neither TLS nor SASL.
+                // A replica fetcher connects. Loopback connections to the daemon skip TLS.
                 new WovenMethod("org.apache.kafka.common.network.Selector", "doConnect", Advices.Connecting.class),
                 new WovenMethod("org.apache.kafka.common.network.SslChannelBuilder", "buildChannel",
                         Advices.Channel.class),
@@ -226,7 +224,7 @@ final class KafkaHooks extends HookResolver {
                 // Kafka defines the settings of topics.
                 new WovenMethod("org.apache.kafka.storage.internals.log.LogConfig", "<clinit>", Advices.Defined.class));
 
-        // How brokers reach each other.
+        // The inter-broker listener.
         private final Class<?> kafkaConfig = type("kafka.server.KafkaConfig");
         private final Class<?> listener = type("org.apache.kafka.common.network.ListenerName");
         final MethodHandle listenerName = method(kafkaConfig, "interBrokerListenerName", listener);

@@ -12,14 +12,14 @@ import java.util.Collection;
 import java.util.NavigableMap;
 import java.util.Objects;
 
-/** A kafka.cluster.Partition and its UnifiedLog, through handles. */
+/** Wraps a kafka.cluster.Partition and its UnifiedLog. */
 final class KafkaLedPartition implements LedPartition {
     private final KafkaHooks hooks;
     private final Object partition;
     private final Object log;
     private final TopicIdPartition id;
     private final int leaderEpoch;
-    /** Null if Kafka alone decides about acks. */
+    /** Null if durable acks are disabled. */
     private final DurableAcks acks;
     private volatile ReadEnd readEnd;
 
@@ -44,8 +44,8 @@ final class KafkaLedPartition implements LedPartition {
     }
 
     /**
-     * Kafka sets leader and epoch one after the other, so neither alone tells. An epoch never comes back: if it is the
-     * same before and after, whoever led in between led in it.
+     * Kafka does not update the leader and the epoch atomically. Epochs only increase, so checking the epoch before and
+     * after the leader gives a consistent result.
      */
     @Override
     public boolean stillLed() {
@@ -86,7 +86,7 @@ final class KafkaLedPartition implements LedPartition {
         return HookCallException.call(() -> {
             long start = logStartOffset();
             if (!(boolean) hooks.remoteLogEnabled.invokeExact(log)) {
-                return start; // Whatever the tier had is gone.
+                return start; // Any tiered segments are gone.
             }
             long local = (long) hooks.localLogStartOffset.invokeExact(log);
             long tier = (long) hooks.highestOffsetInRemoteStorage.invokeExact(log) + 1;
@@ -143,9 +143,9 @@ final class KafkaLedPartition implements LedPartition {
     }
 
     /**
-     * Where a read came to the log's end, at offset.
+     * The position at which a read reached the log end.
      *
-     * @param records what it got, a slice of the segment's file, and at which position of the file that begins
+     * @param records the FileRecords slice that was read, which starts at file position {@code begin}
      */
     private record ReadEnd(Object records, int begin, long segment, int position, long offset) {
         ReadEnd movedTo(KafkaHooks hooks, Object end) throws Throwable {
@@ -175,8 +175,8 @@ final class KafkaLedPartition implements LedPartition {
     }
 
     /**
-     * Reads what has been appended since the last read. Kafka looks a position up by reading batch headers, some
-     * system calls each, which costs more than the bytes. Null where the log does not simply go on.
+     * Continues the previous read, or returns null if that is not possible. This avoids Kafka's offset lookup, which
+     * scans batch headers and costs more than the read itself.
      */
     private ByteBuffer readOn(ReadEnd from, long offset, int maxBytes) throws Throwable {
         Object end = (Object) hooks.logEndOffsetMetadata.invokeExact(log);
@@ -209,7 +209,7 @@ final class KafkaLedPartition implements LedPartition {
         Object fetched = (Object) hooks.read.invokeExact(log, offset, maxBytes, toLogEnd, true);
         Object records = (Object) hooks.fetchedRecords.invokeExact(fetched);
         if (!hooks.fileRecords.isInstance(records)) {
-            return ByteBuffer.allocate(0); // Kafka's MemoryRecords.EMPTY: nothing from offset on.
+            return ByteBuffer.allocate(0); // MemoryRecords.EMPTY: offset is the log end.
         }
         ByteBuffer bytes = ByteBuffer.allocate((int) hooks.sizeInBytes.invokeExact(records));
         hooks.readInto.invokeExact(records, (Object) bytes, 0);

@@ -9,8 +9,8 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * Has the broker's classes call the agent, by the advice that {@link KafkaHooks} lists. What is woven in cannot throw.
- * The JVM asks for every class that it loads, also for those behind lambdas: here is none before it is one of ours.
+ * Applies the advice listed in {@link KafkaHooks}. The JVM calls it for every class, including those that implement
+ * lambdas, so it must not use lambdas until a class has matched.
  */
 public final class KafkaTransformer implements ClassFileTransformer {
     private static final String MAIN = "kafka.Kafka";
@@ -49,7 +49,7 @@ public final class KafkaTransformer implements ClassFileTransformer {
             return Weaver.weave(loader, name, classFile, methods);
         } catch (RuntimeException | Error e) {
             off = true;
-            lifecycle.failed(e); // Before anything that may throw: the JVM drops that.
+            lifecycle.failed(e); // First, because the JVM discards anything that the next lines throw.
             LoggerFactory.getLogger(KafkaTransformer.class).error("Walbridge is disabled: cannot instrument {}", name, e);
             BrokerEvents.turnOff(lifecycle);
             return null;
@@ -59,7 +59,7 @@ public final class KafkaTransformer implements ClassFileTransformer {
     private static byte[] weaveForRelay(ClassLoader loader, String name, byte[] classFile) {
         List<WovenMethod> methods = of(name, KafkaHooks.ForRelay.WOVEN);
         try {
-            // What is woven in drops its errors, so FetcherEvents has to be there before: this loads it.
+            // This also loads FetcherEvents early. Inside the advice, a failure to load it would be suppressed.
             return methods.isEmpty() || FetcherEvents.isBroken() ? null
                     : Weaver.weave(loader, name, classFile, methods);
         } catch (RuntimeException | Error e) {
@@ -82,7 +82,7 @@ public final class KafkaTransformer implements ClassFileTransformer {
         }
     }
 
-    /** Where this Kafka has no such class, nothing else of the agent is ever called, and nothing else could tell. */
+    /** Without this class no advice would ever run, and the agent would be silently inactive. */
     private static void checkReplicaManager(ClassLoader loader) {
         if (loader.getResource(KafkaHooks.REPLICA_MANAGER.replace('.', '/').concat(".class")) == null) {
             LoggerFactory.getLogger(KafkaTransformer.class).error("Walbridge is disabled: Kafka {} lacks the hook class {}",

@@ -5,7 +5,7 @@ import java.io.IOException;
 import java.io.InputStream;
 import java.util.Properties;
 
-/** The running Kafka's version, as its jar says; the class that tells it moved in 4.4. */
+/** Reads Kafka's version from its jar, because AppInfoParser moved in Kafka 4.4. */
 public final class KafkaVersion {
     private static final String RESOURCE = "/kafka/kafka-version.properties";
 
@@ -18,7 +18,7 @@ public final class KafkaVersion {
                 properties.load(in);
             }
         } catch (IOException e) {
-            // It only goes into a message.
+            // The version is only informational.
         }
         return properties.getProperty("version", "of unknown version");
     }

@@ -9,16 +9,18 @@ import java.nio.ByteBuffer;
 import java.util.NavigableMap;
 
 /**
- * A partition that this broker leads, in one leader epoch, with one log. Equal to another where partition, log and
- * epoch are the same. Thread-safe.
+ * A partition that this broker leads, bound to one leader epoch and one log. Instances are equal if all three match.
+ * Thread-safe.
+ *
+ * <p>A thread that reads or modifies the log must never be interrupted: that would close the segment's file channel.
  */
 public interface LedPartition {
     /**
-     * Whole record batches of this leader epoch at the log's end, where they are in the log's file.
+     * Complete record batches of the current leader epoch in the active segment.
      *
      * @param records Kafka's FileRecords
      * @param end the offset after the last batch
-     * @param maxTimestamp at least the largest of the records' timestamps
+     * @param maxTimestamp an upper bound of the record timestamps
      */
     record FileRange(Object records, int sizeInBytes, long end, long maxTimestamp) {}
 
@@ -27,8 +29,8 @@ public interface LedPartition {
     int leaderEpoch();
 
     /**
-     * Whether this broker has led the partition without a break since this object was made. While it does, the log is
-     * not truncated: bytes that were read before a call that returns true are the log's.
+     * Whether this broker is still the leader in this epoch. If so, the log has not been truncated, and bytes read
+     * before this call are valid.
      */
     boolean stillLed();
 
@@ -36,52 +38,52 @@ public interface LedPartition {
 
     long logEndOffset();
 
-    /** Consumers see the records below it, and producers with acks=all have their answers for them. */
     long highWatermark();
 
-    /** Where what the WAL has to hold begins: at the log start, or after what the topic's remote tier has (KIP-405). */
+    /**
+     * The first offset that the WAL must retain: the log start, or the first offset not in tiered storage (KIP-405).
+     */
     long neededFrom();
 
     /** The topic's retention.ms; Long.MAX_VALUE if it has none. */
     long retentionMs();
 
-    /** The bytes of the log from offset to its end; all of them where the log starts later. */
+    /** The size of the log from offset to its end, or of the whole log if it starts later. */
     long bytesFrom(long offset);
 
-    /** Whether other brokers have or get a replica. */
+    /** Whether another replica is assigned, in the ISR or not. */
     boolean replicated();
 
-    /** Whether another broker's replica is in sync. */
+    /** Whether the ISR contains a follower. */
     boolean hasReplicaInSync();
 
     /**
-     * Reads from the batch that holds offset on, at most maxBytes, but at least one whole batch. The last batch may be
-     * cut off. The bytes are a copy; none where offset is the log's end.
+     * Copies up to maxBytes, but at least one complete batch, starting with the batch that contains offset. The last
+     * batch may be partial. The result is empty at the log end.
      *
-     * @throws org.apache.kafka.common.errors.OffsetOutOfRangeException where offset is not in the log
+     * @throws org.apache.kafka.common.errors.OffsetOutOfRangeException if offset is not in the log
      */
     ByteBuffer read(long offset, int maxBytes) throws IOException;
 
     /**
-     * What has been appended from offset on, without reading it. Null where that is more than maxBytes, or where the
-     * last read or call of this did not come to the log's end at offset, or where the log does not simply go on.
+     * Locates the records from offset to the log end without reading them. Returns null if they exceed maxBytes, the
+     * segment has rolled, or the previous read or call did not reach the log end at offset.
      */
     FileRange appended(long offset, int maxBytes);
 
     /**
-     * Everything of the log below offset is stored. Producers with acks=all get their answers for that, and consumers the
-     * records; from the first call on they wait for it. Must be called on a thread that is never interrupted. Does nothing
-     * without durable acks.
+     * Caps the high watermark at offset, below which all records are durable, and completes delayed requests. Has no
+     * effect without durable acks.
      */
     void stored(long offset);
 
     /**
-     * Removes the limit that {@link #stored} set, with the same restriction on the thread. The high watermark rises only if the log
-     * neither requires durable acks nor needs recovery. May flush the log.
+     * Removes the cap set by {@link #markDurable}. The high watermark rises only if the log neither requires durable
+     * acks nor needs recovery. May flush the log.
      */
     void releaseAcks();
 
-    /** Lets Kafka acknowledge records that are not stored, until the next call of {@link #stored}; on the same kind of thread. */
+    /** Lets Kafka acknowledge records that are not uploaded, until the next {@link #markDurable}. */
     void suspendDurableAcks();
 
     /** Whether durable acks are configured for the topic, and this is its only replica. */
@@ -96,22 +98,18 @@ public interface LedPartition {
     /** Records that the log was reconciled with the WAL. This holds for the life of the process. */
     void markRecovered();
 
-    /**
-     * Drops the records from offset on. Only during recovery, on a thread that is never interrupted, as the two methods
-     * below. They throw an exception if this broker does not lead the partition any more.
-     */
+    /** Truncates the log to offset. Like the next two methods, it throws unless this leader's log is under recovery. */
     void truncate(long offset);
 
-    /** Appends a record batch with the offsets and the leader epoch that it has. Only after truncate, and before beginEpoch. */
+    /** Appends a batch with its original offsets and leader epoch. Call it between truncate and beginEpoch. */
     void append(ByteBuffer batch);
 
-    /** Has the present leader epoch begin at the log's end. */
+    /** Starts the current leader epoch at the log end offset. */
     void beginEpoch();
 
-    /** Has listener called after every append, on the thread that appends; there is one listener of a partition. */
+    /** Sets the partition's single append listener, which runs on the appending thread. */
     void onAppend(Runnable listener);
 
-    /** Ends that, if listener is still the one. */
     void removeOnAppend(Runnable listener);
 
     /** The start offset of every leader epoch of the log. */

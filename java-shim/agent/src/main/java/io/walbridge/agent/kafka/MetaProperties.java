@@ -16,7 +16,7 @@ import java.util.Objects;
 import java.util.Properties;
 import java.util.stream.Stream;
 
-/** Who this broker is, from its properties and from the meta.properties of its log directories. */
+/** Reads the broker's identity from its configuration and its meta.properties files. */
 final class MetaProperties {
     private static final Logger LOG = LoggerFactory.getLogger(MetaProperties.class);
 
@@ -27,7 +27,7 @@ final class MetaProperties {
         return Integer.parseInt(id.toString().trim());
     }
 
-    /** The cluster's id, from the first log directory that can be read: others may be broken. */
+    /** Returns the cluster id from the first readable log directory. */
     static String clusterId(Map<String, ?> broker) throws IOException {
         List<Path> directories = Stream.concat(logDirs(broker), metadataLogDir(broker)).toList();
         IOException failure = null;

@@ -6,8 +6,8 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * Cuts bytes of a log into runs of whole record batches, each of one leader epoch. It reads the batch headers (format
- * v2: the only one that a broker of Kafka 4 writes) itself, since Kafka's own classes for it moved between 4.2 and 4.3.
+ * Splits log bytes into runs of record batches with the same leader epoch. It parses the v2 batch headers itself,
+ * because Kafka's record classes moved in 4.3.
  */
 public final class RecordBatches {
     private static final int LENGTH = 8;
@@ -24,18 +24,16 @@ public final class RecordBatches {
     private RecordBatches() {}
 
     /**
-     * Consecutive whole batches of one leader epoch.
+     * Consecutive complete batches of one leader epoch.
      *
-     * @param bytes the batches, from position to limit, as the log holds them
-     * @param baseOffset the first batch's base offset
-     * @param lastOffset the last batch's last offset, inclusive
-     * @param maxTimestamp the largest record timestamp, milliseconds since 1970; -1 where there is none
-     * @param records how many records the batches hold, control records among them
+     * @param lastOffset inclusive
+     * @param maxTimestamp in Unix milliseconds, or -1
+     * @param records the record count, including control records
      */
     public record Run(ByteBuffer bytes, int leaderEpoch, long baseOffset, long lastOffset, long maxTimestamp,
                       long records) {}
 
-    /** The first batch; null if it is cut off. */
+    /** Returns the first batch, or null if it is incomplete. */
     public static ByteBuffer first(ByteBuffer bytes) {
         int at = bytes.position();
         if (bytes.remaining() < HEADER) {
@@ -47,10 +45,9 @@ public final class RecordBatches {
     }
 
     /**
-     * Splits bytes where the leader epoch changes. A batch that is cut off at the end is left out; the result is
-     * empty where the first one is.
+     * Splits bytes at leader epoch changes, ignoring a trailing partial batch.
      *
-     * @throws CorruptBatchException where the bytes are no record batches of format v2
+     * @throws CorruptBatchException if the bytes are not v2 record batches
      */
     public static List<Run> split(ByteBuffer bytes) {
         List<Run> runs = new ArrayList<>(1);
@@ -105,7 +102,6 @@ public final class RecordBatches {
         }
     }
 
-    /** The log holds something that cannot go to the WAL. */
     static final class CorruptBatchException extends RuntimeException {
         private static final long serialVersionUID = 1L;
 

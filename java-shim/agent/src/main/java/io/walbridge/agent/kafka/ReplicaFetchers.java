@@ -10,20 +10,17 @@ import java.io.IOException;
 import java.net.InetSocketAddress;
 import java.nio.channels.SocketChannel;
 
-/** Decides where the broker's replica fetchers connect to. It is asked on the thread that it decides for. */
+/** Intercepts the connections and requests of replica fetchers. Each method runs on the affected thread. */
 public interface ReplicaFetchers {
     /**
-     * Connects this thread's new channel to the daemon if its fetches are to go there.
+     * Connects the channel to the daemon if this thread's fetches are relayed.
      *
-     * @return whether it did; if not, Kafka is to connect the channel to the leader
-     * @throws IOException if the way to the daemon fails; the channel is closed then
+     * @return false if Kafka should connect it to the leader
+     * @throws IOException if connecting to the daemon fails, which closes the channel
      */
     boolean connect(SocketChannel channel, InetSocketAddress leader) throws IOException;
 
-    /**
-     * Whether this thread's new connection stays on this host and ends at the daemon, which takes plain text there and
-     * itself speaks TLS to others.
-     */
+    /** Whether this is a loopback connection to the daemon. It is plaintext; daemons use TLS between hosts. */
     boolean endsAtDaemon(SocketChannel channel) throws IOException;
 
     /** This thread has no request in flight and holds no lock. The call may block briefly. */
@@ -38,10 +35,6 @@ public interface ReplicaFetchers {
     /** This thread is about to send a request. */
     void beforeSend(NetworkClient client, Node leader, AbstractRequest.Builder<?> request);
 
-    /**
-     * This thread's request has failed.
-     *
-     * @return the response to go on with, or null if the failure stands
-     */
+    /** Called after a failed request. Returns a substitute response, or null to propagate the failure. */
     ClientResponse afterFailure(AbstractRequest.Builder<?> request, Throwable thrown);
 }

@@ -11,11 +11,10 @@ import net.bytebuddy.pool.TypePool;
 
 import java.util.List;
 
-/** Copies advice into a class that is being loaded, without loading any other. */
+/** Inlines advice into a class that is being loaded, without loading other classes. */
 final class Weaver {
     private Weaver() {}
 
-    /** @param methods all of the class of that name */
     static byte[] weave(ClassLoader loader, String name, byte[] classFile, List<WovenMethod> methods) {
         ClassFileLocator locator = new ClassFileLocator.Compound(ClassFileLocator.Simple.of(name, classFile),
                 ClassFileLocator.ForClassLoader.of(loader),

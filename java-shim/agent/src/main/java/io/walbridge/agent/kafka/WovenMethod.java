@@ -2,9 +2,8 @@
 package io.walbridge.agent.kafka;
 
 /**
- * A method of the broker that calls the agent.
+ * A broker method and the advice to inline into it.
  *
- * @param name as class files have it: that of a constructor is {@code <init>}
- * @param advice is copied into the method
+ * @param name the JVM's name for the method, such as {@code <init>}
  */
 record WovenMethod(String type, String name, Class<?> advice) {}

@@ -4,19 +4,19 @@ package io.walbridge.agent.relay;
 import java.net.InetSocketAddress;
 import java.time.Duration;
 
-/** The state of one replica fetcher thread. Only that thread changes it; times are those of System.nanoTime. */
+/** The state of one replica fetcher thread, which is its only writer. Timestamps are System.nanoTime values. */
 final class Fetcher {
     static final Duration BETWEEN_EXCUSES = Duration.ofSeconds(1);
     /**
-     * The first version of a fetch that carries the follower's broker epoch. Without it a leader could count an old
-     * fetch, which was stuck in a frozen daemon, for a follower that has restarted with a shorter log since.
+     * The first Fetch version with the follower's broker epoch (KIP-903). Without it, a leader could accept a stale
+     * fetch from a frozen daemon after the follower has restarted with a shorter log.
      */
     static final short FENCED_FETCH = 15;
 
     private final int leader;
     private final boolean relayedRoute;
     private final LongPoll longPoll;
-    /** The port of this host where the daemon takes its connection; 0 if that leads to the leader. */
+    /** The daemon's loopback port, or 0 if the connection is direct. */
     private volatile int daemonPort;
     private volatile long sentAt;
     private volatile boolean inFlight;
@@ -43,7 +43,7 @@ final class Fetcher {
         return leader;
     }
 
-    /** Whether its connection leads to the daemon. */
+    /** Whether the fetcher is connected to the daemon. */
     boolean relayed() {
         return daemonPort != 0;
     }
@@ -70,12 +70,11 @@ final class Fetcher {
         daemonPort = port;
     }
 
-    /** Whether a connection to this address ends at the daemon: never if it leaves the host. */
     boolean endsAtDaemon(InetSocketAddress remote) {
         return relayed() && remote.getAddress().isLoopbackAddress() && remote.getPort() == daemonPort;
     }
 
-    /** Whether Kafka may fetch again at once after a failure. A failure that lasts must run into Kafka's back-off. */
+    /** Allows one immediate retry per second. Persistent failures must still trigger Kafka's backoff. */
     boolean excuses(long now) {
         if (excused && now - excusedAt < BETWEEN_EXCUSES.toNanos()) {
             return false;

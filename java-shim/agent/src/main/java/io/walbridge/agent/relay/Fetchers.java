@@ -36,12 +36,12 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 
-/** The broker's replica fetchers: connects those of the relayed route to the daemon. Thread-safe. */
+/** Connects relayed fetchers to the daemon, and disconnects them on timeouts. Thread-safe. */
 final class Fetchers implements ReplicaFetchers {
     private static final Pattern THREAD = Pattern.compile("ReplicaFetcherThread-(-?\\d+)-(\\d+)");
     private static final byte[] LOOPBACK = {127, 0, 0, 1};
     private static final Duration ANNOUNCE_TIMEOUT = Duration.ofMillis(100);
-    /** Longer, since it is an error if this takes too long. */
+    /** Longer than the announcement's timeout, because exceeding it fails the fetch. */
     static final int CONNECT_TIMEOUT_MS = 300;
     private static final int PROOF_BYTES = 16;
 
@@ -59,20 +59,20 @@ final class Fetchers implements ReplicaFetchers {
     /** By leader and id of the direct fetcher. */
     private final Map<List<Integer>, LongPoll> longPolls = new ConcurrentHashMap<>();
     private final Map<Thread, Fetcher> fetchers = new ConcurrentHashMap<>();
-    /** The connections that lead to the daemon and were not cut. */
+    /** The open connections to the daemon. */
     private final Map<Thread, SocketChannel> relayed = new ConcurrentHashMap<>();
     private final AtomicLong redirected = new AtomicLong();
     private final AtomicLong declined = new AtomicLong();
     private final AtomicLong excused = new AtomicLong();
     private final AtomicLong cuts = new AtomicLong();
     private boolean warmedUp;
-    /** What the broker's log says. */
+    /** The relayed leaders as last logged. */
     private Set<Integer> reported = Set.of();
 
     /**
-     * @param sasl whether brokers log in to each other
-     * @param progressTimeout how long a request through the daemon may take
-     * @param onRelayed called when a connection leads to the daemon
+     * @param sasl whether the inter-broker listener uses SASL
+     * @param progressTimeout the timeout of a relayed request
+     * @param onRelayed called when a fetcher connects to the daemon
      * @param betweenFetches called by each fetcher thread between two fetches
      */
     Fetchers(RelayClient daemon, Paths paths, boolean sasl, Duration progressTimeout, int connectTimeoutMs,
@@ -130,17 +130,18 @@ final class Fetchers implements ReplicaFetchers {
         return proof;
     }
 
-    /** A connection that the daemon waits for, and what it will send first. */
+    /** The daemon's address for one connection, and the nonce with which it authenticates itself. */
     private record Announced(InetSocketAddress daemon, byte[] proof) {}
 
-    /** Returns null if the daemon declines. */
+    /** Returns null if the daemon rejects the connection or times out. */
     private Announced announce(SocketChannel channel, InetSocketAddress leader, Fetcher fetcher) {
         try {
-            // Kerberos asks for a ticket to the host that the socket names. For SASL, Kafka looks for a name that is missing.
+            // Kerberos derives the service principal from the socket's host name. Like Kafka, do a reverse lookup only
+            // for SASL.
             String name = sasl ? leader.getAddress().getHostName() : leader.getHostString();
             InetAddress host = InetAddress.getByAddress(name, LOOPBACK);
             byte[] proof = newProof();
-            channel.bind(null); // It can still connect to any address.
+            channel.bind(null); // A wildcard bind still allows connecting to the leader.
             int source = ((InetSocketAddress) channel.getLocalAddress()).getPort();
             int port = daemon.connect(fetcher.leader(), source, proof, ANNOUNCE_TIMEOUT);
             fetcher.connectsToDaemon(port);
@@ -152,10 +153,10 @@ final class Fetchers implements ReplicaFetchers {
         }
     }
 
-    /** If the daemon has died, any process may have its port: it gets nothing before it has proved to be the daemon. */
+    /** Authenticates the daemon before sending anything. If it has died, another process may own its port. */
     private void connect(SocketChannel channel, Announced announced) throws IOException {
         try {
-            channel.configureBlocking(true); // No selector has it yet.
+            channel.configureBlocking(true); // Not yet registered with a selector.
             Socket socket = channel.socket();
             socket.connect(announced.daemon, connectTimeoutMs);
             socket.setSoTimeout(connectTimeoutMs);
@@ -171,17 +172,14 @@ final class Fetchers implements ReplicaFetchers {
         }
     }
 
-    /** The channel's own address decides: nothing unencrypted may leave this host. */
+    /** Checks the channel's actual address, so that plaintext never leaves the host. */
     @Override
     public boolean endsAtDaemon(SocketChannel channel) throws IOException {
         Fetcher fetcher = fetchers.get(Thread.currentThread());
         return fetcher != null && fetcher.endsAtDaemon((InetSocketAddress) channel.getRemoteAddress());
     }
 
-    /**
-     * Closes the connection of a fetcher that is to move. Between two requests this is no error to Kafka: the next request
-     * opens a new connection.
-     */
+    /** Closes the connection if the route has changed. Between requests, Kafka reconnects without an error. */
     @Override
     public void beforeSend(NetworkClient client, Node leader, AbstractRequest.Builder<?> request) {
         Fetcher fetcher = fetcher(Thread.currentThread());
@@ -222,8 +220,8 @@ final class Fetchers implements ReplicaFetchers {
     }
 
     /**
-     * Kafka would now wait for replica.fetch.backoff.ms with all partitions of the fetcher. To a fetch session that is
-     * unknown it answers with a new fetch at once.
+     * Substitutes a fetch session error, which Kafka retries immediately. After an IOException it would delay all of
+     * the fetcher's partitions by replica.fetch.backoff.ms.
      */
     @Override
     public ClientResponse afterFailure(AbstractRequest.Builder<?> request, Throwable thrown) {
@@ -263,11 +261,11 @@ final class Fetchers implements ReplicaFetchers {
             }
             paths.fallBack(fetcher.leader(), cause);
             try {
-                // To close it from here would not wake the fetcher.
+                // Closing the channel would not wake the fetcher's selector.
                 channel.shutdownInput();
                 cuts.incrementAndGet();
             } catch (NotYetConnectedException e) {
-                return; // It is cut the next time, unless the daemon answers again.
+                return; // Retried by the next check.
             } catch (IOException e) {
                 LOG.debug("The connection of {} is already closed", thread.getName(), e);
             }
@@ -275,7 +273,6 @@ final class Fetchers implements ReplicaFetchers {
         });
     }
 
-    /** Forgets the fetchers that have ended. */
     void clean() {
         if (fetchers.keySet().removeIf(thread -> !thread.isAlive())) {
             relayed.keySet().retainAll(fetchers.keySet());
@@ -287,7 +284,6 @@ final class Fetchers implements ReplicaFetchers {
         return !relayed.isEmpty();
     }
 
-    /** The leaders with a fetcher whose connection leads to the daemon. */
     Set<Integer> relayedLeaders() {
         return fetchers.values().stream().filter(Fetcher::relayed).map(Fetcher::leader)
                 .collect(Collectors.toCollection(TreeSet::new));
@@ -309,7 +305,7 @@ final class Fetchers implements ReplicaFetchers {
         return cuts.get();
     }
 
-    /** Null if the thread is no replica fetcher. */
+    /** Returns null if the thread is not a replica fetcher. */
     private Fetcher fetcher(Thread thread) {
         Fetcher known = fetchers.get(thread);
         if (known != null) {

@@ -20,13 +20,13 @@ import java.util.function.Function;
 import java.util.function.LongSupplier;
 
 /**
- * Keeps the stream to the daemon open while the daemon's socket exists, whether or not this broker's own fetches are
- * relayed: the daemon needs the view for other brokers' fetches too. It watches over the daemon while there are
- * connections through it.
+ * Maintains the Session stream to the local daemon, and enforces the heartbeat and fetch timeouts. The stream stays
+ * open even if this broker's own fetches are direct, because the daemon needs the cluster metadata to serve other
+ * followers.
  */
 final class Guide implements WorkerLoop.Step {
     private static final Duration SHORTEST = Duration.ofMillis(10);
-    /** While nothing is relayed. A daemon that cannot be reached is tried each time; until it is, twice as often. */
+    /** The check interval while no fetch is relayed. It is halved while reconnecting with the relay enabled. */
     private static final Duration IDLE = Duration.ofSeconds(1);
     private static final Duration AFTER_REFUSAL = Duration.ofSeconds(10);
 
@@ -50,9 +50,9 @@ final class Guide implements WorkerLoop.Step {
     private String reported = "";
 
     /**
-     * @param view what to tell the daemon, by whether fetches may be relayed
+     * @param view returns the cluster metadata, given whether the relay is enabled
      * @param traffic see {@link TrafficReporter#poll}
-     * @param woken a permit makes it look at once
+     * @param wakeup a permit triggers a check
      */
     Guide(RelayClient daemon, Function<Boolean, SessionRequest> view, Function<Boolean, Optional<TrafficReport>> traffic,
           Paths paths, Fetchers fetchers, Semaphore woken, LongSupplier nanoClock) {
@@ -130,7 +130,7 @@ final class Guide implements WorkerLoop.Step {
         }
     }
 
-    /** Of a daemon that nobody wants there is nothing to say. */
+    /** Logs each new error once, and only while the relay is enabled. */
     private void report() {
         String now = paths.enabled() ? trouble : "";
         if (!now.equals(reported) && !now.isEmpty()) {
@@ -139,14 +139,14 @@ final class Guide implements WorkerLoop.Step {
         reported = now;
     }
 
-    /** Ends the stream. For the thread that took the steps, or after it has ended. */
+    /** Cancels the stream. Must not run concurrently with {@link #runOnce}. */
     void close() {
         if (answers != null) {
             ((ClientCallStreamObserver<SessionRequest>) requests).cancel("the broker is shutting down", null);
         }
     }
 
-    /** What one stream brings, on grpc's thread. */
+    /** Runs on gRPC's event loop. */
     private final class Answers implements StreamObserver<SessionResponse> {
         @Override
         public void onNext(SessionResponse response) {

@@ -3,14 +3,13 @@ package io.walbridge.agent.relay;
 
 import java.time.Duration;
 
-/** Decides whether the daemon has fallen silent. Times are those of System.nanoTime. */
+/** Detects missed heartbeats of the daemon. Timestamps are System.nanoTime values. */
 final class Heartbeat {
-    /** The least time that the daemon may be silent. One that does not say how long it may be means this. */
+    /** Also applies if the daemon sends no timeout. */
     static final Duration SILENCE = Duration.ofMillis(300);
-    /** A question that is later than that means that this JVM stood still, and heard nothing for that reason. */
+    /** A check that is delayed by more than this indicates a JVM pause, and restarts the timeout. */
     static final Duration LATE = Duration.ofMillis(100);
 
-    /** When the daemon was heard last, and how long it may be silent from then on. */
     private volatile long beat;
     private volatile long patience = SILENCE.toNanos();
     private long listensSince;
@@ -20,25 +19,21 @@ final class Heartbeat {
         listensSince = now;
     }
 
-    /**
-     * The daemon was heard.
-     *
-     * @param silence how long it may take until it is heard again
-     */
+    /** Records a heartbeat and the timeout for the next one. */
     void beats(long now, Duration silence) {
         patience = Math.max(silence.toNanos(), SILENCE.toNanos());
         beat = now;
     }
 
-    /** How long it takes, if nothing is heard meanwhile, until the daemon counts as silent; negative if it does. */
+    /** Returns the time until the timeout, which is negative once it has passed. */
     long nanosLeft(long now) {
         return patience - Math.min(now - beat, now - listensSince);
     }
 
     /**
-     * To be asked by one thread, when {@link #nanosLeft} have passed or earlier.
+     * Must be called by a single thread, at the latest after {@link #nanosLeft}.
      *
-     * @param due when it was to be asked
+     * @param due when this check was scheduled
      */
     boolean isSilent(long due, long now) {
         if (now - due > LATE.toNanos()) {

@@ -44,10 +44,9 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
     private boolean reconfigured;
 
     /**
-     * Starts, with all fetches direct.
+     * Starts the relay's threads. All fetches are direct until it is configured.
      *
-     * @param properties the broker's
-     * @throws ConfigException if the daemon's address is not valid
+     * @throws ConfigException if the daemon's address is invalid
      */
     public Relay(ClusterView view, Map<String, ?> properties) {
         String target = Objects.requireNonNullElse(properties.get(TARGET),
@@ -67,7 +66,7 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
         guide = new Guide(daemon, enabled -> view.now(enabled).toBuilder().setRoutingConfig(reporter.routingConfig()).build(),
                 reporter::poll, paths, fetchers, guideWoken, System::nanoTime);
         if (FetcherEvents.turnOn(fetchers, traffic)) {
-            // Separate threads: the mover waits for the fetchers' locks, and the guide must be able to unblock a fetcher.
+            // Separate threads: the mover waits for the fetchers' locks, and the session must be able to unblock them.
             start("walbridge-relay", guide);
             start("walbridge-relay-mover", mover);
         }
@@ -94,7 +93,7 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
         moverWoken.release();
     }
 
-    /** Takes the configuration that the broker has now, unless a change of it has come already. */
+    /** Applies the initial configuration, unless a dynamic update has already arrived. */
     public synchronized void configureFirst(Map<String, ?> properties) {
         if (!reconfigured) {
             apply(properties);
@@ -109,7 +108,7 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
         return RelayConfig.DEFINITION.names();
     }
 
-    /** Refuses nothing: Kafka would then take over none of its own changes either that came with it, see ADR 5. */
+    /** Accepts everything, because a rejection would also discard Kafka's own changes in the same update (ADR 5). */
     @Override
     public void validateReconfiguration(Map<String, ?> configs) {}
 
@@ -130,7 +129,7 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
         }
     }
 
-    /** Leaves nothing behind. What is relayed at this moment stays so until its fetcher ends. */
+    /** Stops the threads and the session. Relayed connections stay open until their fetchers exit. */
     @Override
     public void close() {
         FetcherEvents.turnOff();

@@ -3,7 +3,7 @@ package io.walbridge.agent.relay;
 
 import java.util.Set;
 
-/** How the broker's replica fetchers reach their leaders, as {@code walbridge:type=Relay}. */
+/** The relay's follower-side metrics, registered as {@code walbridge:type=Relay}. */
 public interface RelayMXBean {
     /** Whether fetches may go through the daemon: walbridge.relay.enable. */
     boolean isEnabled();
@@ -11,15 +11,15 @@ public interface RelayMXBean {
     /** The leaders whose fetches go through the daemon now. */
     Set<Integer> getRelayedLeaders();
 
-    /** Connections that were led to the daemon. */
+    /** Connections routed to the daemon since the broker started. */
     long getRelayedConnections();
 
-    /** Connections that went to the leader because the daemon declined them, or did not answer in time. */
+    /** Connections that went directly to the leader because the daemon rejected them or timed out. */
     long getRejectedConnections();
 
-    /** Fetches that failed on their way through the daemon and were repeated without Kafka's back-off. */
+    /** Failed relayed fetches that were retried without replica.fetch.backoff.ms. */
     long getImmediateRetries();
 
-    /** Connections that were cut because the daemon missed its heartbeat or a fetch was overdue. */
+    /** Connections aborted because the daemon missed its heartbeat or a fetch was overdue. */
     long getAbortedConnections();
 }

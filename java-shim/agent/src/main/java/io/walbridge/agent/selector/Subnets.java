@@ -11,7 +11,7 @@ import java.util.Set;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
-/** The racks of subnets. */
+/** Maps IP addresses to racks by longest prefix match. Immutable. */
 final class Subnets {
     static final String FORM = "a list of SUBNET=RACK, such as 10.0.0.0/20=zone-a,2001:db8:1::/48=zone-b";
 
@@ -19,7 +19,7 @@ final class Subnets {
 
     private final List<Subnet> longestFirst;
 
-    /** @throws IllegalArgumentException saying which entry is wrong, and how */
+    /** @throws IllegalArgumentException if an entry is invalid or a duplicate */
     Subnets(List<String> entries) {
         longestFirst = entries.stream().map(Subnet::parse)
                 .sorted(Comparator.comparingInt(Subnet::prefix).reversed()).toList();
@@ -31,7 +31,7 @@ final class Subnets {
         }
     }
 
-    /** The rack of the smallest subnet that has the address; null if there is none. */
+    /** Returns null if no subnet contains the address. */
     String rack(InetAddress address) {
         byte[] bytes = address.getAddress();
         for (Subnet subnet : longestFirst) {
@@ -42,7 +42,6 @@ final class Subnets {
         return null;
     }
 
-    /** The address with only the first bits. */
     private static byte[] masked(byte[] address, int bits) {
         byte[] masked = new byte[address.length];
         for (int i = 0; i < masked.length; i++) {
@@ -51,7 +50,7 @@ final class Subnets {
         return masked;
     }
 
-    /** @param first its lowest address */
+    /** @param first the network address */
     private record Subnet(byte[] first, int prefix, String rack) {
 
         static Subnet parse(String entry) {
@@ -76,13 +75,13 @@ final class Subnets {
             try {
                 return InetAddress.getByAddress(first).getHostAddress() + "/" + prefix;
             } catch (UnknownHostException e) {
-                throw new IllegalStateException(e); // Only of another length.
+                throw new IllegalStateException(e); // Unreachable: the length is valid.
             }
         }
 
         private static byte[] address(String literal) {
             try {
-                // In brackets nothing is taken for a host name, and IPv4 addresses have a form in IPv6.
+                // Brackets prevent a DNS lookup. They require IPv6 syntax, hence the IPv4-mapped form.
                 String prefix = literal.contains(":") ? "[" : "[::ffff:";
                 return InetAddress.getByName(prefix + literal + "]").getAddress();
             } catch (UnknownHostException e) {

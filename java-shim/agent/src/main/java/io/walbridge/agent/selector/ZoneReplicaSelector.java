@@ -19,9 +19,9 @@ import java.util.SplittableRandom;
 import java.util.function.BooleanSupplier;
 
 /**
- * Has consumers read from a replica in their own zone, for the broker's {@code replica.selector.class}. A consumer's
- * zone is its {@code client.rack} or, if it sets none, the rack of its address's subnet. Kafka offers only replicas that
- * are in sync and have the offset that the consumer wants.
+ * A {@code replica.selector.class} (KIP-392) that redirects consumers to a replica in their own AZ. A consumer's rack
+ * is its {@code client.rack} or, if that is unset, the rack of its subnet. Kafka only offers in-sync replicas that have
+ * the requested offset.
  */
 public final class ZoneReplicaSelector implements ReplicaSelector {
     static final String SUBNETS = "walbridge.selector.subnets";
@@ -29,26 +29,22 @@ public final class ZoneReplicaSelector implements ReplicaSelector {
     public static final ConfigDef DEFINITION = new ConfigDef().define(SUBNETS, Type.LIST, List.of(), Importance.HIGH,
             "The racks of consumers that do not set client.rack: " + Subnets.FORM + ". The longest prefix wins.");
 
-    /**
-     * A replica may lag by 30 s and still be in sync. One that lags by more than this is not chosen, so consumers stop
-     * trying a dead broker long before its session ends.
-     */
+    /** Much stricter than the ISR's 30 s, so that consumers avoid a dead broker long before its session expires. */
     static final long MOST_LAG_MS = 2_000;
 
     private final BooleanSupplier sending;
     private Subnets subnets = new Subnets(List.of());
 
-    /** For Kafka. */
     public ZoneReplicaSelector() {
         this(ZoneReplicaSelector::oneTenthOfTheTime);
     }
 
-    /** @param sending whether consumers are sent to other replicas now */
+    /** @param shouldRedirect whether consumers are currently redirected to followers */
     ZoneReplicaSelector(BooleanSupplier sending) {
         this.sending = sending;
     }
 
-    /** @throws ConfigException if the subnets are invalid: the broker logs it and does not start */
+    /** @throws ConfigException if the subnets are invalid, which fails broker startup */
     @Override
     public void configure(Map<String, ?> broker) {
         List<String> entries = new AbstractConfig(DEFINITION, broker, false).getList(SUBNETS);
@@ -81,17 +77,17 @@ public final class ZoneReplicaSelector implements ReplicaSelector {
     }
 
     /**
-     * A consumer that is sent to another replica gets no records with that answer. Some clients ignore it, and some
-     * come back because that replica's broker has just died. The leader serves both nine tenths of the time, in slices
-     * of 100 ms. Others leave after a second or so and stay away for minutes.
+     * A response with a preferred read replica has no records. Clients that ignore it, or whose replica has just died,
+     * would starve, so only one in ten 100 ms slices redirects. Other clients move within about a second and keep the
+     * replica for minutes.
      */
     private static boolean oneTenthOfTheTime() {
         return new SplittableRandom(System.currentTimeMillis() / 100).nextInt(10) == 0;
     }
 
     /**
-     * Share groups read from leaders only. Kafka asks for a replica all the same, and reads nothing if it gets another
-     * one. Only the callers show that it is a share group's fetch.
+     * Share groups only read from leaders, but Kafka still calls the selector and returns no records if it picks a
+     * follower. Only the call stack identifies a share fetch.
      */
     private static boolean isForShareGroup() {
         return StackWalker.getInstance().walk(callers -> callers

@@ -15,9 +15,8 @@ import java.util.Map;
 import java.util.Objects;
 
 /**
- * Tells the daemon how the agent is, for walbridge status, doctor and the metrics: at the start, after a change, and
- * every ten seconds. Nothing depends on it, so what fails is only tried again: a daemon of an older version knows no
- * reports, and one that refuses the broker refuses its copies, too, which the broker's log says.
+ * Sends the upload's status and retention pins to the daemon after each change, and every ten seconds. Failures are
+ * retried and only logged at debug level, because failed uploads already report the same causes.
  */
 final class AgentReporter implements WorkerLoop.Step {
     private static final Duration LOOK = Duration.ofSeconds(1);
@@ -31,12 +30,11 @@ final class AgentReporter implements WorkerLoop.Step {
     private final AgentReport agent;
     private final RemoteWalManager manager;
     private final CopyMetrics metrics;
-    /** What was reported last, but for the lag; null if that failed. */
+    /** The last report without its lag, or null if sending it failed. */
     private AgentReport reported;
     private long reportedNanos;
     private long failedCopies;
 
-    /** Takes reports. */
     interface Daemon {
         void report(AgentReport report) throws RemoteStorageException;
     }
@@ -60,7 +58,6 @@ final class AgentReporter implements WorkerLoop.Step {
         Thread.sleep(LOOK.toMillis());
     }
 
-    /** Reports if it is time to. */
     void look(long now) {
         AgentReport.Builder report = agent.toBuilder().setPartitions(manager.getPartitions());
         manager.getIneligibleTopics().entrySet().stream().sorted(Map.Entry.comparingByKey()).limit(MAX_NAMES)
@@ -70,7 +67,7 @@ final class AgentReporter implements WorkerLoop.Step {
         manager.conflictingTopics().limit(MAX_NAMES).forEach(report::addConflictingTopics);
         manager.needed().ifPresent(report::setRetentionPins);
         AgentReport withoutLag = report.build();
-        // After a failed copy the daemon may be another process, which has no report yet.
+        // After a failed upload the daemon may have restarted and lost the report.
         long failed = metrics.failures();
         if (withoutLag.equals(reported) && failed == failedCopies && now - reportedNanos < PERIOD.toNanos()) {
             return;

@@ -21,13 +21,12 @@ import java.util.List;
 import java.util.NavigableMap;
 import java.util.TreeMap;
 
-/** Copies sections of many partitions as one combined log segment. Thread-safe where the storage manager is. */
+/** Uploads sections of many partitions as one combined log segment. Thread-safe. */
 final class CombinedCopy {
     private final Broker broker;
     private final RemoteWalStorageManager storage;
     private final NeededObjects needed;
 
-    /** @param needed is told where the sections of single replicas are */
     CombinedCopy(Broker broker, RemoteWalStorageManager storage, NeededObjects needed) {
         this.broker = broker;
         this.storage = storage;
@@ -35,10 +34,10 @@ final class CombinedCopy {
     }
 
     /**
-     * Copies what of the sections is still led. All of it is durable on return; after an exception nothing is known.
+     * Uploads the sections of partitions that this broker still leads. After an exception the outcome is unknown.
      *
-     * @param sections all of replicated partitions, or all of single replicas
-     * @return the sections copied; the others are of no use to anybody
+     * @param sections must not mix replicated and RF=1 partitions
+     * @return the sections that are now durable
      */
     List<StoredSection> copy(List<WalSection> sections) throws RemoteStorageException {
         Uuid combinedSegmentId = Uuid.randomUuid();
@@ -53,7 +52,7 @@ final class CombinedCopy {
                 RemoteWalLogSegmentMetadata segment = describe(section, now, id(combinedSegmentId, segments.size() + 1))
                         .createWithUpdate(combinedSegmentId);
                 copied.add(section);
-                // A producer may wait for it, so it has waited long enough.
+                // A timestamp of 0 skips the daemon's linger, because a producer may be waiting.
                 since = section.partition().holdsAcks() ? 0 : Math.min(since, section.since());
                 segments.add(segment);
                 entries.add(new RemoteLogSegmentMetadataEntry(segment.remoteLogSegmentId(), -1, -1));
@@ -81,7 +80,7 @@ final class CombinedCopy {
         return stored;
     }
 
-    /** As unique as the combined segment's, without another 16 random bytes for each section. */
+    /** Derives a section id from the combined segment's id, which is cheaper than a random one. */
     private static Uuid id(Uuid combinedSegmentId, int number) {
         return new Uuid(combinedSegmentId.getMostSignificantBits(),
                 combinedSegmentId.getLeastSignificantBits() + number);
@@ -96,10 +95,7 @@ final class CombinedCopy {
                 led.segmentBytes());
     }
 
-    /**
-     * Where the log start lies within a batch, Kafka has moved the start of the first epoch there. The batch is of that
-     * epoch as a whole.
-     */
+    /** If the log starts inside a batch, Kafka moves the first epoch's start there. Extends it to the whole batch. */
     private static NavigableMap<Integer, Long> lineage(WalSection section) {
         NavigableMap<Integer, Long> lineage = section.partition().lineage();
         RecordBatches.Run batches = section.batches();
@@ -111,7 +107,7 @@ final class CombinedCopy {
         return whole;
     }
 
-    /** Believes a storage manager only where it says that it has stored exactly what it was given. */
+    /** Checks that the response has exactly the requested ids and lengths. */
     private static void check(RemoteWalCombinedLogSegmentMetadata combined, List<WalSection> copied,
                               RemoteWalCombinedLogSegmentMetadataUpdate update) throws RemoteStorageException {
         List<RemoteLogSegmentMetadataEntry> places =
@@ -129,7 +125,6 @@ final class CombinedCopy {
         }
     }
 
-    /** Where the section of that number is. */
     private static RemoteWalLogSegmentMetadataUpdate placed(RemoteWalCombinedLogSegmentMetadataUpdate update, int i) {
         RemoteLogSegmentMetadataEntry place = update.remoteLogSegmentMetadataEntries().get(i);
         return new RemoteWalLogSegmentMetadataUpdate(place.remoteLogSegmentId(), update.eventTimestampMs(),
@@ -137,7 +132,7 @@ final class CombinedCopy {
                 update.topicIdPartition(), place.startFilePosition(), place.endFilePosition());
     }
 
-    /** The list's elements are Records of the running Kafka, whatever package that class is in. */
+    /** The elements are the running Kafka's Records, whose package depends on the version. */
     @SuppressWarnings("unchecked")
     private static List<Records> asRecords(List<?> records) {
         return (List<Records>) records;

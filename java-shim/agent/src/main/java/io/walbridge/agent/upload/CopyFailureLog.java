@@ -9,12 +9,12 @@ import org.slf4j.LoggerFactory;
 import java.util.List;
 import java.util.concurrent.atomic.AtomicReference;
 
-/** Says in the broker's log that copies fail and why, and when they work again. Thread-safe. */
+/** Logs upload failures, rate-limited, and the subsequent recovery. Thread-safe. */
 final class CopyFailureLog {
     private static final Logger LOG = LoggerFactory.getLogger(CopyFailureLog.class);
 
     private final LogThrottle throttle;
-    /** Which the last line about a failure names, until it is stored: others may be while it still is refused. */
+    /** The partition in the last logged failure. Only its own upload counts as a recovery. */
     private final AtomicReference<WalPartition> failing = new AtomicReference<>();
 
     CopyFailureLog(LogThrottle throttle) {
@@ -22,7 +22,7 @@ final class CopyFailureLog {
     }
 
     void failed(List<WalSection> sections, Throwable failure) {
-        // Another reason is worth a line at once; a code of gRPC is one of 17, whatever the messages say.
+        // Throttle by gRPC status code, so that a new cause is logged immediately.
         if (throttle.allows(Status.fromThrowable(failure).getCode())) {
             WalSection first = sections.get(0);
             failing.set(first.partition());

@@ -4,7 +4,7 @@ package io.walbridge.agent.upload;
 import java.util.List;
 import java.util.concurrent.atomic.LongAdder;
 
-/** Counts what went to the WAL, and what never will, since the broker's start. Thread-safe. */
+/** Upload counters since the broker started. Thread-safe. */
 final class CopyMetrics {
     private final LongAdder copies = new LongAdder();
     private final LongAdder failures = new LongAdder();
@@ -31,20 +31,20 @@ final class CopyMetrics {
         failing = true;
     }
 
-    /** Records that do not go to the WAL any more; bytes is 0 where the log has lost them, too. */
+    /** Counts records that will never be uploaded. The size is 0 if they were deleted from the log. */
     void skipped(long records, long bytes) {
         skippedRecords.add(records);
         skippedBytes.add(bytes);
     }
 
-    /** Some records of the section, or none, are not stored and not read again. */
+    /** Counts the records of an abandoned section that will not be read again. */
     void skipped(long records, WalSection section) {
         if (records > 0) {
             skipped(records, section.sizeInBytes());
         }
     }
 
-    /** Whether the last copy that ended has failed. */
+    /** Whether the most recently completed upload request failed. */
     boolean failing() {
         return failing;
     }

@@ -8,17 +8,17 @@ import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.locks.LockSupport;
 
 /**
- * The partitions whose logs have grown, from the threads that append to the one that reads. Appending threads never
- * wait here. Holds each partition about once, see {@link WalPartition#grew}.
+ * Passes partitions with new records from the appending threads, which never block, to the single scanner thread.
+ * {@link WalPartition#markDirty} suppresses duplicates.
  */
 final class GrownPartitions {
     private final Queue<WalPartition> grown = new ConcurrentLinkedQueue<>();
-    /** When the first of them grew, milliseconds since 1970; 0 where nobody has. */
+    /** When the first partition was added, in Unix milliseconds, or 0. */
     private volatile long since;
     private volatile Thread waiting;
     private volatile boolean woken;
     private volatile Thread lingering;
-    /** Nothing had grown when the last section was stored. */
+    /** Whether no partition was dirty when the last upload completed. */
     private volatile boolean quiet;
 
     void add(WalPartition partition) {
@@ -29,7 +29,7 @@ final class GrownPartitions {
         LockSupport.unpark(waiting);
     }
 
-    /** Moves what has grown since the last time, and returns when the first of that grew, in milliseconds since 1970. */
+    /** Drains the partitions and returns when the first was added, in Unix milliseconds. */
     long drainTo(Collection<WalPartition> partitions) {
         quiet = false;
         long first = since == 0 ? System.currentTimeMillis() : since;
@@ -41,13 +41,15 @@ final class GrownPartitions {
         return first;
     }
 
-    /** Ends the waiting, or the next one, though nothing has grown. */
+    /** Makes the current or next {@link #await} return. */
     void wake() {
         woken = true;
         LockSupport.unpark(waiting);
     }
 
-    /** All that was read is stored. If nothing has grown meanwhile, the next append is a lone one: the linger ends. */
+    /**
+     * Called when no upload is in flight. Ends the linger if no partition is dirty, so the next append is not delayed.
+     */
     void allStored() {
         if (grown.isEmpty()) {
             quiet = true;
@@ -55,7 +57,7 @@ final class GrownPartitions {
         }
     }
 
-    /** Waits so that what grows meanwhile is read together, unless there is nothing to wait for. For one thread. */
+    /** Waits for more appends to batch, unless the upload is idle. */
     void linger(Duration time) {
         long end = System.nanoTime() + time.toNanos();
         lingering = Thread.currentThread();
@@ -65,13 +67,13 @@ final class GrownPartitions {
         lingering = null;
     }
 
-    /** Waits until something has grown or wake is called, or for the time, or for no reason. For one thread. */
+    /** Waits for a dirty partition, {@link #wake} or the timeout. May return spuriously. */
     void await(Duration atMost) {
         waiting = Thread.currentThread();
         if (grown.isEmpty() && !woken) {
             LockSupport.parkNanos(this, atMost.toNanos());
         }
         waiting = null;
-        woken = false; // Before the thread looks at what it was woken for.
+        woken = false; // Reset before the caller checks for work.
     }
 }

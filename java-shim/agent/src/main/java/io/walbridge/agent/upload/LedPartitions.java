@@ -27,15 +27,12 @@ import java.util.Set;
 import java.util.TreeMap;
 import java.util.concurrent.Executor;
 
-/**
- * The uploads of what this broker leads and selects: one {@link WalPartition} for each partition, leader epoch and log.
- * Thread-safe.
- */
+/** Maintains a {@link WalPartition} for each selected partition that this broker leads. Thread-safe. */
 final class LedPartitions {
     private static final Logger LOG = LoggerFactory.getLogger(LedPartitions.class);
-    /** If more is left to store of a restored log, all of it is stored again. */
+    /** A restored log with more bytes than this left to upload is uploaded in full. */
     private static final long MOST_UNHELD = 64 * 1024 * 1024;
-    /** When a partition is tried again that could not be uploaded. */
+    /** The delay before retrying an upload that failed to start. */
     private static final Duration RETRY = Duration.ofSeconds(1);
 
     private final Broker broker;
@@ -55,15 +52,14 @@ final class LedPartitions {
     private volatile List<WalPartition> current = List.of();
     private volatile Map<String, String> refused = Map.of();
     private volatile Set<String> conflicts = Set.of();
-    /** The refusals that are in the broker's log. */
     private final Map<String, String> loggedRefusals = new HashMap<>();
     private String loggedFailure;
     private long refreshed = System.nanoTime();
 
     /**
-     * @param remembered gets how far a partition is stored that is uploaded no more, in case it comes back
-     * @param acks is for {@link WalPartition}s of single replicas
-     * @param maxBacklog is how many bytes producers with acks=all may wait for
+     * @param stoppedUploads receives the position of each stopped upload, so that it can resume
+     * @param acks runs the high watermark updates for durable acks
+     * @param maxBacklog the backlog in bytes above which acks=all requests are rejected
      */
     LedPartitions(Broker broker, TopicSelection selection, GrownPartitions growth, StoredEnds remembered,
                   Resumption resumption, NeededObjects needed, Recovery recovery, Executor acks, long maxBacklog) {
@@ -83,7 +79,7 @@ final class LedPartitions {
         return current;
     }
 
-    /** The topics that are selected and do not go to the WAL all the same, with the reasons. */
+    /** The selected topics that cannot be uploaded, with the reasons. */
     Map<String, String> refused() {
         return refused;
     }
@@ -93,25 +89,24 @@ final class LedPartitions {
         return conflicts;
     }
 
-    /** Selects other topics, from the next refresh on. */
+    /** Changes the topic selection, effective at the next refresh. */
     synchronized void select(TopicSelection other) {
         selection = other;
         seen = -1;
     }
 
-    /** Has the next refresh ask the broker again. */
+    /** Forces the next {@link #refreshIfChanged} to refresh. */
     synchronized void changed() {
         seen = -1;
     }
 
-    /** Ends all uploads for good. */
+    /** Stops all uploads permanently. */
     synchronized void end() {
         ended = true;
         uploads.values().forEach(needed::reached);
         retain(Set.of());
     }
 
-    /** Asks the broker what it leads now, if that may have changed since the last time. */
     synchronized void refreshIfChanged() {
         boolean again = loggedFailure != null && System.nanoTime() - refreshed > RETRY.toNanos();
         if (broker.leadershipVersion() != seen || resumption.refuted() != refutedClaims || again) {
@@ -119,14 +114,14 @@ final class LedPartitions {
         }
     }
 
-    /** Asks the broker what it leads now. */
+    /** Starts and stops uploads to match the current leadership and topic selection. */
     synchronized void refresh() {
         if (ended || !broker.hasStarted()) {
             return;
         }
         refreshed = System.nanoTime();
         long version = broker.leadershipVersion();
-        seen = -1; // If this fails, there is another attempt soon.
+        seen = -1; // Retry soon if this refresh throws.
         refutedClaims = resumption.refuted();
         Set<TopicIdPartition> uploaded = new HashSet<>();
         Map<String, String> refusals = new HashMap<>();
@@ -140,13 +135,13 @@ final class LedPartitions {
                     uploaded.add(led.id());
                 }
             } catch (RuntimeException e) {
-                failure = led + ": " + e; // The others go on.
+                failure = led + ": " + e; // Continue with the other partitions.
             }
         }
         retain(uploaded);
         refused = Map.copyOf(refusals);
         conflicts = Set.copyOf(conflicting);
-        // An append that nobody told of, whatever the reason, is found here at the latest.
+        // A safety net for missed append notifications.
         current.stream().filter(WalPartition::hasUnread).forEach(WalPartition::grew);
         current.forEach(this::check);
         recovery.recover(lacking);
@@ -157,13 +152,13 @@ final class LedPartitions {
         seen = version;
     }
 
-    /** Reports whether the partition is uploaded now. If it has to be recovered first, it is added to lacking. */
+    /** Returns whether the partition is being uploaded. Adds it to unrecovered if it needs recovery first. */
     private boolean follow(LedPartition led, boolean selected, List<LedPartition> lacking) {
         WalPartition known = uploads.get(led.id());
         boolean replicated = selected && replicated(led, known);
         boolean goesOn = selected && known != null && goesOn(known, led, replicated);
         if (known != null && !goesOn) {
-            known.end(); // First: a copy of it that is under way must not decide about acks any more.
+            known.end(); // First, so that its in-flight requests cannot move the high watermark.
         }
         if (led.needsRecovery()) { // Even if the topic is no longer selected.
             if (!recovery.isWhole(led)) {
@@ -181,7 +176,7 @@ final class LedPartitions {
         return begin(led, replicated, known);
     }
 
-    /** False if it has ended, in another epoch, and if the WAL lacks something below where the upload began. */
+    /** False if the upload was stopped, the epoch or replication changed, or the WAL is missing earlier records. */
     private boolean goesOn(WalPartition upload, LedPartition led, boolean replicated) {
         return !upload.hasEnded() && upload.led().equals(led) && upload.replicated() == replicated
                 && (upload.resumedFrom() == null || !upload.resumedFrom().isFalse())
@@ -189,8 +184,8 @@ final class LedPartitions {
     }
 
     /**
-     * Whether other replicas have what the log has. The first one that is added to a single replica does not until it
-     * is in sync. One that has fallen out of sync was there before, and Kafka's replication is trusted with it.
+     * An RF=1 partition counts as replicated only once an added replica joins the ISR. A replicated partition stays so
+     * when its ISR shrinks.
      */
     private boolean replicated(LedPartition led, WalPartition known) {
         boolean wasSingle = known == null ? needed.knows(led.id()) : !known.replicated();
@@ -203,7 +198,7 @@ final class LedPartitions {
         }
     }
 
-    /** Ends all other uploads, and remembers how far they got. */
+    /** Stops all other uploads and saves their positions. */
     private void retain(Set<TopicIdPartition> uploaded) {
         uploads.forEach((id, upload) -> {
             if (!uploaded.contains(id)) {
@@ -218,14 +213,11 @@ final class LedPartitions {
         current = List.copyOf(uploads.values());
     }
 
-    /**
-     * Goes on where an earlier upload of the partition got to, as far as the log still holds that. False if it is to be
-     * tried again.
-     */
+    /** Starts an upload, resuming from an earlier position if the log still matches. False after a leader change. */
     private boolean begin(LedPartition led, boolean replicated, WalPartition before) {
         StoredEnd stored = before != null ? before.storedEnd() : remembered.get(led.id());
         Claim claim = stored != null ? Claim.known(stored) : resumption.claim(led.id());
-        // A copy: combiners read it at once, and a TreeMap's headMap is not safe even for that (it counts on the side).
+        // Copy the view: TreeMap.headMap caches its size, so even concurrent reads are unsafe.
         NavigableMap<Integer, Long> lineage = new TreeMap<>(led.lineage().headMap(led.leaderEpoch(), true));
         long start = led.neededFrom();
         if (claim != null) {
@@ -233,7 +225,7 @@ final class LedPartitions {
         }
         if (!replicated) {
             start = needed.resumeAt(led, start);
-            // The last offset is stored again: what the checkpoint says next is a section of this upload.
+            // Upload the last offset again, so that the next checkpoint has a section to refer to.
             long held = Math.min(recovery.heldTo(led), led.logEndOffset()) - 1;
             if (held > start && led.bytesFrom(held) <= MOST_UNHELD) {
                 start = held;
@@ -244,7 +236,7 @@ final class LedPartitions {
         }
         WalPartition upload = new WalPartition(led, replicated, lineage, growth, start, claim,
                 replicated || !broker.hasDurableAcks() ? null : acks);
-        upload.begin(maxBacklog); // First: if it fails, what is remembered of the log has to stay for the next attempt.
+        upload.begin(maxBacklog); // First, so that a failure leaves the pins unchanged for the retry.
         if (replicated) {
             needed.beginReplicated(led.id(), start);
         } else {
@@ -255,8 +247,8 @@ final class LedPartitions {
     }
 
     /**
-     * Has producers with acks=all try again later while too much waits for the store that they wait for. Kafka deletes nothing
-     * of that, so before it fills a disk, all others have to try again, too.
+     * Rejects acks=all requests while the durable acks backlog exceeds its limit. Kafka cannot delete records above the
+     * high watermark, so all requests are rejected before the backlog fills a disk.
      */
     void boundAcks() {
         Map<Uuid, Long> waiting = new HashMap<>();
@@ -264,7 +256,7 @@ final class LedPartitions {
             try {
                 waiting.merge(upload.led().logDirId(), upload.unacknowledgedBytes(), Long::sum);
             } catch (RuntimeException e) {
-                LOG.debug("Cannot measure the upload backlog of {}", upload, e); // Reading it will say why.
+                LOG.debug("Cannot measure the upload backlog of {}", upload, e); // The reader reports the error.
             }
         }
         long all = waiting.values().stream().mapToLong(Long::longValue).sum();
@@ -303,7 +295,7 @@ final class LedPartitions {
             return true;
         }
         refusals.put(topic, refusal.get());
-        // Once, also where this broker leads none of the topic for a while.
+        // Log once, even across leader changes.
         if (!refusal.get().equals(loggedRefusals.put(topic, refusal.get()))) {
             LOG.warn("Topic {} is not uploaded: {}", topic, refusal.get());
         }

@@ -3,10 +3,7 @@ package io.walbridge.agent.upload;
 
 import java.util.concurrent.atomic.AtomicLong;
 
-/**
- * Bounds the bytes that are read from the log and not yet stored. What finds no room stays in the log, to be read
- * later. Thread-safe.
- */
+/** Limits the bytes that are read from the logs but not yet uploaded. Thread-safe. */
 final class MemoryBudget {
     private final long max;
     private final AtomicLong held = new AtomicLong();
@@ -15,7 +12,6 @@ final class MemoryBudget {
         this.max = max;
     }
 
-    /** Takes room for bytes; false, and nothing taken, where that would go beyond the bound. */
     boolean tryReserve(long bytes) {
         long now;
         do {
@@ -27,10 +23,7 @@ final class MemoryBudget {
         return true;
     }
 
-    /**
-     * Corrects a reservation that was a guess. It may go beyond the bound, by one record batch for each reader: a
-     * batch is never split.
-     */
+    /** Corrects an estimated reservation. Batches are never split, so each reader may exceed the limit by one batch. */
     void adjust(long bytes) {
         held.addAndGet(bytes);
     }

@@ -16,20 +16,17 @@ import java.util.Set;
 import java.util.concurrent.Executor;
 
 /**
- * Makes {@link RLMWalTask}s for the partitions that have something to read, as soon as there is room for it. It
- * sleeps until an append or a change of leadership, so that partitions that do not grow cost nothing, and then looks,
- * once in a linger, at those that have grown; a lone append does not wait. Its thread must never be interrupted, since
- * it looks into logs.
+ * Schedules {@link RLMWalTask}s for dirty partitions, at most once per linger period. It sleeps until an append or a
+ * leader change, so idle partitions use no CPU. Its thread accesses logs and must never be interrupted.
  */
 final class PartitionScanner implements WorkerLoop.Step {
-    /** How often it looks about where nobody wakes it. */
     private static final Duration IDLE = Duration.ofSeconds(1);
-    /** For what no change of leadership announces: a log in another directory, a topic now compacted. */
+    /** Detects changes that have no event, such as a log directory move or a new cleanup policy. */
     private static final Duration REFRESH = Duration.ofSeconds(5);
-    /** The same while no log grows: to look at a thousand partitions takes more than an idle broker does. */
+    /** Applies while there are no appends, to keep the CPU usage of an idle broker low. */
     private static final Duration IDLE_REFRESH = Duration.ofSeconds(60);
     private static final Duration MEASURE = Duration.ofSeconds(1);
-    /** Of one task: what is read with one task goes as one copy, where it fits. */
+    /** The maximum partitions per task. A task's sections share an upload request if they fit. */
     private static final int TASK_PARTITIONS = 128;
 
     private static final Logger LOG = LoggerFactory.getLogger(PartitionScanner.class);
@@ -44,7 +41,7 @@ final class PartitionScanner implements WorkerLoop.Step {
     private final Executor readers;
     private final CopyMetrics metrics;
     private final LogThrottle throttle;
-    /** The partitions with something to read, those first that have waited longest. */
+    /** Partitions with unread records, longest waiting first. */
     private final Set<WalPartition> unread = new LinkedHashSet<>();
     private long refreshed = System.nanoTime();
     private boolean grown = true;
@@ -74,7 +71,6 @@ final class PartitionScanner implements WorkerLoop.Step {
         growth.linger(linger);
     }
 
-    /** Reports whether everything is read that the last pass found: another pass would find nothing. */
     private boolean nothingUnread() {
         if (unread.stream().anyMatch(WalPartition::hasUnread)) {
             return false;
@@ -116,14 +112,14 @@ final class PartitionScanner implements WorkerLoop.Step {
         }
     }
 
-    /** Where too much waits in the logs, lets replicated partitions skip it. A single replica never does. */
+    /** Makes replicated partitions skip to their log end if the backlog is too large. RF=1 partitions never skip. */
     private void skipAhead() {
         List<SkipAhead.Unread> measured = new ArrayList<>();
         for (WalPartition partition : unread) {
             try {
                 measure(partition).ifPresent(measured::add);
             } catch (RuntimeException e) {
-                LOG.debug("Cannot measure the upload backlog of {}", partition, e); // Reading it will say why.
+                LOG.debug("Cannot measure the upload backlog of {}", partition, e); // The reader reports the error.
             }
         }
         for (SkipAhead.Unread skip : SkipAhead.choose(measured, maxBacklog)) {
@@ -152,7 +148,7 @@ final class PartitionScanner implements WorkerLoop.Step {
         try {
             readers.execute(task);
         } catch (RuntimeException | Error e) {
-            task.drop(); // No thread could be made: another pass tries again.
+            task.drop(); // Thread creation failed; the next scan retries.
             throw e;
         }
     }

@@ -13,15 +13,12 @@ import java.util.List;
 import java.util.concurrent.ThreadLocalRandom;
 
 /**
- * KIP-1176's RLMWalCombinerTask: copies whatever is queued as one combined log segment, and never waits for more: the
- * scanner and the daemon do. Many run at once, each taking a step at a time.
+ * KIP-1176's RLMWalCombinerTask: uploads the queued sections as one combined log segment. Several run in parallel. They
+ * do not linger; the scanner and the daemon do.
  *
- * <p>A copy that fails is tried again in halves, so that one section that the storage refuses cannot hold up the
- * others; when the storage comes back after an outage this costs a handful of extra copies. A single section that keeps
- * failing is given up: its partition rests and then reads it again from the log. All these waits are short, so that the
- * upload goes on within two seconds of the storage's return.
- *
- * <p>A section stays in a field until it is stored or given up, so that none is lost whatever a step throws.
+ * <p>A failed request is split in half and retried, so that one rejected section cannot block the others. A single
+ * section that keeps failing is abandoned and later re-read from the log. The backoffs are short enough to resume
+ * within two seconds of an outage's end.
  */
 final class RLMWalCombinerTask implements WorkerLoop.Step {
     private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(100), Duration.ofMillis(500));
@@ -35,9 +32,9 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
     private final CopyMetrics metrics;
     private final CopyFailureLog log;
     private final int maxBytes;
-    /** What is to be copied, a batch as one copy, the first one next. */
+    /** The pending requests. They are kept in a field so that an exception cannot lose a section. */
     private final Deque<List<WalSection>> batches = new ArrayDeque<>();
-    /** Of the first batch, where that is a single section. */
+    /** The failed attempts of the first batch. */
     private int attempts;
     private int failuresInARow;
 
@@ -52,7 +49,7 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
         this.maxBytes = maxBytes;
     }
 
-    /** Copies the next batch once. An interrupt ends the waiting, and the copying where the storage lets it. */
+    /** Makes one attempt to upload the next batch. Interruptible. */
     @Override
     public void take() throws InterruptedException {
         if (batches.isEmpty()) {
@@ -103,7 +100,7 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
         }
     }
 
-    /** Decides what comes next before it tells of the failure: the telling may fail as well. */
+    /** Updates the state before logging, which may itself throw. */
     private void failed(List<WalSection> batch, Throwable failure) {
         metrics.failed();
         failuresInARow++;

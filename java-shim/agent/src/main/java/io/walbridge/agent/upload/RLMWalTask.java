@@ -16,29 +16,28 @@ import java.util.Iterator;
 import java.util.List;
 
 /**
- * KIP-1176's RLMWalTask, for many partitions: finds where in their files what they have appended is, or reads it, and
- * queues that for the combiner tasks. It runs whenever there is something to read, on a thread that must never be
- * interrupted: an interrupt during a read closes the segment's file channel under the broker.
+ * KIP-1176's RLMWalTask, for many partitions: locates or reads their new records and queues them for the combiners. Its
+ * thread must never be interrupted, because that would close the broker's segment file channel.
  */
 final class RLMWalTask implements Runnable {
-    /** Bytes that are read of a partition at a time, and about those that are queued together. */
+    /** The size of one read, and the approximate number of bytes queued together. */
     static final int READ_BYTES = 1024 * 1024;
     private static final Duration REST_AFTER_ERROR = Duration.ofSeconds(1);
 
     private static final Logger LOG = LoggerFactory.getLogger(RLMWalTask.class);
 
-    /** Those that are still to be dealt with. */
+    /** The partitions not yet processed. */
     private final List<WalPartition> partitions;
     private final long since;
     private final SectionQueue queue;
     private final MemoryBudget buffered;
     private final CopyMetrics metrics;
     private final LogThrottle throttle;
-    /** What is read and not queued yet, and its bytes. */
+    /** The sections not yet queued. */
     private final List<WalSection> sections = new ArrayList<>();
     private long bytes;
 
-    /** @param since when the first of the partitions grew, in milliseconds since 1970 */
+    /** @param since the time of the first append, in Unix milliseconds */
     RLMWalTask(List<WalPartition> partitions, long since, SectionQueue queue, MemoryBudget buffered, CopyMetrics metrics,
                LogThrottle throttle) {
         partitions.forEach(WalPartition::readerSubmitted);
@@ -51,8 +50,8 @@ final class RLMWalTask implements Runnable {
     }
 
     /**
-     * Queues what is found in files, which takes no reading and so no thread of its own. Returns whether that was all:
-     * else the task has still to be run, or dropped.
+     * Queues the records that can be passed as file ranges, without reading them. If this returns false, the caller
+     * must run or cancel the task.
      */
     boolean find() {
         partitions.removeIf(this::found);
@@ -72,7 +71,7 @@ final class RLMWalTask implements Runnable {
                 add(WalSection.of(partition, partition.next(), inFile, since));
             }
         } catch (RuntimeException | Error e) {
-            LOG.debug("Cannot locate the appended records of {}", partition, e); // Reading it will say why.
+            LOG.debug("Cannot locate the appended records of {}", partition, e); // The reader reports the error.
             return false;
         }
         partition.readerReturned();
@@ -105,7 +104,7 @@ final class RLMWalTask implements Runnable {
         try {
             readSections(partition);
         } catch (OffsetOutOfRangeException e) {
-            // Retention or truncation moved the log under the read; the next one begins at the new log start.
+            // Retention or truncation raced with the read. The next read begins at the new log start offset.
             LOG.debug("Offset {} is no longer in the log of {}", partition.next(), partition, e);
         } catch (IOException | RuntimeException | Error e) {
             partition.rest(REST_AFTER_ERROR);
@@ -129,7 +128,7 @@ final class RLMWalTask implements Runnable {
             ByteBuffer read = led.read(from, READ_BYTES);
             List<RecordBatches.Run> runs = RecordBatches.split(read);
             if (!led.stillLed()) {
-                return; // The log may have been truncated under the read.
+                return; // The log may have been truncated during the read.
             }
             if (runs.isEmpty() && read.hasRemaining()) {
                 throw new IOException("the record batch at offset " + from + " is truncated");
@@ -165,7 +164,7 @@ final class RLMWalTask implements Runnable {
         section.partition().sectionRead(section);
     }
 
-    /** Queues what has been read. What finds no room is read again later. */
+    /** Sections that do not fit into the queue are re-read later. */
     private void queue() {
         int queued = queue.offer(sections);
         for (WalSection section : sections.subList(queued, sections.size())) {

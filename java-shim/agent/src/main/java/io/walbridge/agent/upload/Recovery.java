@@ -30,9 +30,9 @@ import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
 
 /**
- * Brings the logs of single replicas to the end of what is stored before they take records: a loss of power may have cut
- * them off, and new records would get offsets that were acknowledged. What is longer stays. While the store does not answer,
- * these logs wait, and no others.
+ * Restores the tails of RF=1 logs from the WAL before they accept records. After a power failure a log may lack
+ * acknowledged records, whose offsets must not be reused. A log that is ahead of the WAL is left unchanged. A storage
+ * outage blocks only the logs under recovery.
  */
 final class Recovery implements Runnable {
     /** For other storage managers, which {@link StorageManagerLoader} accepts only without durable acks. */
@@ -50,21 +50,18 @@ final class Recovery implements Runnable {
     private final Runnable recovered;
     private final LogThrottle throttle;
     private final CountDownLatch stopped = new CountDownLatch(1);
-    /** Logs that are whole, with up to where the daemon has said that the store holds them; 0 if it has not. */
+    /** The recovered logs and their durable end offsets, which are 0 if unknown. */
     private final Map<LedPartition, Long> whole = new HashMap<>();
     private List<LedPartition> waiting = new ArrayList<>();
     private boolean running;
 
-    /** Reads what logs lack at their ends, as the daemon's ReadTails. */
+    /** The daemon's ReadTails RPC. */
     interface Store {
         void readTails(ByteString oldestExtent, List<LocalLog> logs, Consumer<ReadTailsResponse> handler)
                 throws RemoteStorageException;
     }
 
-    /**
-     * @param executor runs this, on a thread that is never interrupted
-     * @param recovered is told when logs are whole
-     */
+    /** @param executor its threads must never be interrupted */
     Recovery(Store store, NeededObjects needed, Executor executor, Runnable recovered, LogThrottle throttle) {
         this.store = store;
         this.needed = needed;
@@ -73,20 +70,17 @@ final class Recovery implements Runnable {
         this.throttle = throttle;
     }
 
-    /** Reports whether the log has all that is stored of it. */
     synchronized boolean isWhole(LedPartition led) {
         return whole.containsKey(led);
     }
 
-    /**
-     * Returns up to where the store surely holds the log, from its start on; 0 if nobody knows. Only the first call returns it.
-     */
+    /** Removes and returns the offset up to which the WAL holds the log without gaps, or 0 if unknown. */
     synchronized long heldTo(LedPartition led) {
         Long held = whole.remove(led);
         return held == null ? 0 : held;
     }
 
-    /** Recovers these logs, and no others any more. Returns at once. */
+    /** Replaces the list of logs to recover, and recovers them asynchronously. */
     synchronized void recover(List<LedPartition> logs) {
         waiting = logs;
         if (!running && !logs.isEmpty()) {
@@ -94,7 +88,7 @@ final class Recovery implements Runnable {
             try {
                 executor.execute(this);
             } catch (RuntimeException | Error e) {
-                running = false; // No thread could be made: the next refresh tries again.
+                running = false; // Thread creation failed; the next refresh retries.
                 throw e;
             }
         }
@@ -110,7 +104,7 @@ final class Recovery implements Runnable {
             recoverWaiting();
         } catch (RuntimeException | Error e) {
             synchronized (this) {
-                running = false; // Telling of an error can fail as well, such as for want of memory.
+                running = false; // Even logging can throw, for example an OutOfMemoryError.
             }
             throw e;
         }
@@ -125,7 +119,7 @@ final class Recovery implements Runnable {
             } catch (RemoteStorageException | RuntimeException | Error e) {
                 logs.forEach(led -> failed.put(led, e));
             }
-            failed.keySet().removeIf(led -> !led.stillLed()); // A broker that starts believes its old metadata at first.
+            failed.keySet().removeIf(led -> !led.stillLed()); // A starting broker may act on stale metadata.
             if (failed.size() < logs.size()) {
                 failures = 0;
             }
@@ -169,11 +163,11 @@ final class Recovery implements Runnable {
         try {
             return stopped.await(pause.toMillis(), TimeUnit.MILLISECONDS);
         } catch (InterruptedException e) {
-            return true; // Nobody interrupts this thread.
+            return true; // Unreachable: this thread is never interrupted.
         }
     }
 
-    /** Returns up to where the store holds the logs that it holds from their start on. Adds the logs that took nothing to failed. */
+    /** Appends the missing tails and returns the known durable end offsets. Adds per-log errors to failed. */
     private Map<LedPartition, Long> extend(List<LedPartition> logs, Map<LedPartition, Throwable> failed)
             throws RemoteStorageException {
         Tails tails = new Tails(logs, failed);
@@ -182,7 +176,7 @@ final class Recovery implements Runnable {
         } finally {
             tails.endLog();
         }
-        return needed.retainsEarlierObjects() ? tails.held : Map.of(); // Unpinned objects must not replace an upload.
+        return needed.retainsEarlierObjects() ? tails.held : Map.of(); // GC may delete unpinned objects.
     }
 
     private static LocalLog describe(LedPartition led) {
@@ -191,21 +185,21 @@ final class Recovery implements Runnable {
                 .setStartOffset(led.neededFrom()).setEndOffset(end)
                 .setTopicId(Translation.bytes(led.id().topicId()));
         led.lineage().forEach((epoch, start) -> {
-            if (start < end) { // The present epoch has no records yet.
+            if (start < end) { // The current epoch has no records yet.
                 log.addLineage(EpochStart.newBuilder().setEpoch(epoch).setStartOffset(start));
             }
         });
         return log.build();
     }
 
-    /** Appends the batches of one log after the other. */
+    /** Appends the streamed tails, one log at a time. */
     private static final class Tails implements Consumer<ReadTailsResponse> {
         private final List<LedPartition> logs;
         private final Map<LedPartition, Throwable> failed;
         private final Map<LedPartition, Long> held = new HashMap<>();
         private LedPartition current;
         private long end;
-        /** A batch that is not whole yet. */
+        /** A partial batch from the previous chunk. */
         private ByteString rest = ByteString.EMPTY;
 
         private Tails(List<LedPartition> logs, Map<LedPartition, Throwable> failed) {
@@ -224,7 +218,7 @@ final class Recovery implements Runnable {
                     extend(led, tail);
                 }
             } catch (RuntimeException e) {
-                failed.put(led, e); // The others go on.
+                failed.put(led, e); // Continue with the other logs.
                 endLog();
             }
         }
@@ -248,7 +242,7 @@ final class Recovery implements Runnable {
             rest = ByteString.copyFrom(bytes);
         }
 
-        /** New records of the log belong to the present leader epoch again. */
+        /** Restores the current leader epoch, which the truncation removed. */
         void endLog() {
             LedPartition led = current;
             current = null;

@@ -34,9 +34,8 @@ import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
 /**
- * Uploads the partitions that this broker leads to the WAL: the scanner finds what has grown, RLMWalTasks read it,
- * RLMWalCombinerTasks copy it. What cannot be stored stays in the logs, and nothing here ever waits in a thread of
- * the broker, but for {@link #close}.
+ * Uploads this broker's leader partitions to the WAL: the scanner finds dirty partitions, RLMWalTasks read them, and
+ * RLMWalCombinerTasks upload the sections. Any backlog stays in the logs. Only {@link #close} blocks its caller.
  */
 final class RemoteWalManager {
     private static final Duration LOG_PERIOD = Duration.ofSeconds(30);
@@ -62,17 +61,14 @@ final class RemoteWalManager {
     private final WorkerLoop scanner;
     private final Thread scannerThread;
     private final Thread checkpointThread;
-    /** The combiners, and the reporter if the storage is a daemon of ours. They may be interrupted. */
+    /** The combiners and the reporter, which call the storage manager and may be interrupted. */
     private final List<WorkerLoop> callers = new ArrayList<>();
     private final List<Thread> callerThreads = new ArrayList<>();
 
     /**
-     * Starts nothing yet.
+     * The metrics, positions and pins outlive this manager, so that a later one can resume.
      *
-     * @param storage configured already, and closed by {@link #close}
-     * @param metrics counts what is done
-     * @param remembered where earlier uploads of this process got to, and where this one gets to
-     * @param needed what earlier uploads of this process stored of single replicas, and what this one stores
+     * @param storage already configured; {@link #close} closes it
      */
     RemoteWalManager(RemoteWalManagerConfig config, Broker broker, RemoteWalStorageManager storage,
                      CopyMetrics metrics, StoredEnds remembered, NeededObjects needed) {
@@ -119,7 +115,7 @@ final class RemoteWalManager {
         growth.wake();
     }
 
-    /** Runs what answers producers, on a thread that is never interrupted. */
+    /** Returns the executor for high watermark updates, whose thread is never interrupted. */
     private Executor answers(LogThrottle throttle) {
         Executor thread = onDemand(1, threadFactory("walbridge-acks-"));
         return answer -> thread.execute(() -> {
@@ -139,7 +135,7 @@ final class RemoteWalManager {
         callerThreads.add(factory.newThread(caller));
     }
 
-    /** What fails here, such as for want of a thread, has to be followed by {@link #close}. */
+    /** Starts the threads. If this throws, the caller must call {@link #close}. */
     void start() {
         checkpointer.load(resumption);
         broker.onLeadershipChange(onLeadershipChange);
@@ -149,18 +145,17 @@ final class RemoteWalManager {
         checkpointThread.start();
     }
 
-    /** Selects other topics, within some milliseconds. */
+    /** Changes the topic selection asynchronously. */
     void select(TopicSelection topics) {
         partitions.select(topics);
         growth.wake();
     }
 
     /**
-     * Stops the upload for good. Where copies work, it first waits until everything is stored that the logs hold.
+     * Flushes the backlog, unless uploads are failing, and stops permanently.
      *
-     * @param flush how long that may take
-     * @param stop how long the threads and the storage manager may take to end after that; they are left behind if
-     *     they do not
+     * @param flush the timeout for the flush
+     * @param stop the timeout for stopping the threads and the storage manager, after which they are abandoned
      */
     void close(Duration flush, Duration stop) throws InterruptedException {
         try {
@@ -180,7 +175,7 @@ final class RemoteWalManager {
         broker.removeOnLeadershipChange(onLeadershipChange);
         growth.wake();
         callerThreads.forEach(Thread::interrupt);
-        // On a thread of its own, since nobody knows how long a storage manager takes.
+        // Use a separate thread, because closing the storage manager may block indefinitely.
         Thread end = threadFactory("walbridge-end-").newThread(() -> end(deadline));
         end.start();
         join(end, deadline);
@@ -189,7 +184,7 @@ final class RemoteWalManager {
     private void end(long deadline) {
         try {
             join(scannerThread, deadline);
-            readers.shutdown(); // Not shutdownNow: an interrupt during a read would close the segment's file channel.
+            readers.shutdown(); // Not shutdownNow: an interrupt would close a segment's file channel.
             resumers.shutdown();
             for (Thread caller : callerThreads) {
                 join(caller, deadline);
@@ -208,12 +203,12 @@ final class RemoteWalManager {
         needed.update(partitions.current(), broker, System.nanoTime());
     }
 
-    /** Which objects of the store are needed; empty if nobody knows. */
+    /** Returns the retention pins, or empty if they are unknown. */
     Optional<RetentionPins> needed() {
         return needed.report();
     }
 
-    /** The latest of each partition last. */
+    /** Ordered so that each partition's latest position comes last. */
     private Stream<StoredEnd> storedEnds() {
         Stream<StoredEnd> uploads = partitions.current().stream().map(WalPartition::storedEnd).filter(Objects::nonNull);
         return Stream.of(resumption.ends().stream(), remembered.all().stream(), uploads).flatMap(ends -> ends);
@@ -234,7 +229,7 @@ final class RemoteWalManager {
         return true;
     }
 
-    /** The figures are those of {@link RemoteWalManagerMXBean}. */
+    /** The getters are documented in {@link RemoteWalManagerMXBean}. */
     long getBufferedBytes() {
         return buffered.held();
     }
@@ -243,7 +238,7 @@ final class RemoteWalManager {
         return (int) led().count();
     }
 
-    /** The partitions with one replica that could not be restored now. */
+    /** The RF=1 partitions that cannot currently be restored from the WAL. */
     Stream<String> unrestorable() {
         return led().filter(one -> !one.replicated() && !one.isWhole()).map(RemoteWalManager::name).sorted();
     }
@@ -278,12 +273,12 @@ final class RemoteWalManager {
         return partition.led().id().topicPartition().toString();
     }
 
-    /** What has been found deposed does not count, even before the scanner notices. */
+    /** Omits partitions whose leadership was lost since the last refresh. */
     private Stream<WalPartition> led() {
         return partitions.current().stream().filter(partition -> partition.led().stillLed());
     }
 
-    /** Threads that end when there is nothing to do. */
+    /** Returns a pool whose idle threads exit. */
     private static ExecutorService onDemand(int most, ThreadFactory factory) {
         ThreadPoolExecutor executor =
                 new ThreadPoolExecutor(most, most, 1, TimeUnit.SECONDS, new LinkedBlockingQueue<>(), factory);
@@ -291,7 +286,7 @@ final class RemoteWalManager {
         return executor;
     }
 
-    /** Daemon threads, with the class loader that the storage manager's own classes expect. */
+    /** Creates daemon threads with the storage manager's context class loader. */
     private ThreadFactory threadFactory(String prefix) {
         AtomicInteger number = new AtomicInteger();
         return task -> {

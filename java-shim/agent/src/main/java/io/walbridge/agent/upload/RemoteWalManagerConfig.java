@@ -13,7 +13,7 @@ import org.apache.kafka.common.config.ConfigException;
 import java.util.List;
 import java.util.Map;
 
-/** The agent's part of the broker's properties: the keys of KIP-1176, and a few that follow their naming. */
+/** The upload's broker properties: those of KIP-1176, and Walbridge's own. */
 public final class RemoteWalManagerConfig extends AbstractConfig {
     static final String ENABLE = "remote.log.wal.storage.system.enable";
     static final String CLASS_NAME = "remote.log.wal.storage.manager.class.name";
@@ -70,10 +70,7 @@ public final class RemoteWalManagerConfig extends AbstractConfig {
 
     private final TopicSelection selection;
 
-    /**
-     * @param broker all of the broker's properties
-     * @throws ConfigException naming the key, where a value cannot be used or a key of ours does not exist
-     */
+    /** @throws ConfigException if a value is invalid, or a key with one of the upload's prefixes is unknown */
     RemoteWalManagerConfig(Map<String, ?> broker) {
         super(DEFINITION, broker, false);
         String prefix = getString(IMPL_PREFIX);
@@ -100,12 +97,11 @@ public final class RemoteWalManagerConfig extends AbstractConfig {
         return getList(TopicRules.EXCLUDE);
     }
 
-    /** The patterns that select topics, as they were written. */
+    /** The unparsed topic patterns. */
     List<String> topicNames() {
         return getList(TOPICS);
     }
 
-    /** The keys for the storage manager. */
     Map<String, Object> storageManagerConfig() {
         return originalsWithPrefix(getString(IMPL_PREFIX));
     }

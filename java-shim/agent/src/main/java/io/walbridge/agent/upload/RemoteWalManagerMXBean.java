@@ -5,76 +5,68 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * The upload to the WAL, over JMX. Counters run from the broker's start; what describes the present is 0 or empty while
- * the upload is off.
+ * The WAL upload's JMX interface, registered as {@code walbridge:type=RemoteWalManager}. Counters accumulate since the
+ * broker started. Gauges are 0 or empty while the upload is disabled.
  */
 public interface RemoteWalManagerMXBean {
-    /** Whether the upload runs. */
     boolean isEnabled();
 
     /**
-     * Switches the upload on, where it goes on from where it got to, or off, which drops what is under way; returns
-     * when that is done. It holds until the broker's end, or until remote.log.wal.storage.system.enable is changed.
+     * Resumes the upload, or stops it without flushing, and waits for the change. It lasts until the broker restarts or
+     * remote.log.wal.storage.system.enable changes.
      *
-     * @throws IllegalStateException where it does not start; the broker's log has the reason, too
+     * @throws IllegalStateException if the upload cannot start
      */
     void setEnabled(boolean enabled);
 
-    /** The expressions that select topics. */
+    /** The patterns in walbridge.upload.topics. */
     List<String> getTopics();
 
-    /** The topics that are selected and do not go to the WAL all the same, each with the reason. */
+    /** The selected topics that cannot be uploaded, with the reasons. */
     Map<String, String> getIneligibleTopics();
 
     /** RF=1 partitions that reject records because they await recovery or durable acks are unavailable; also while off. */
     int getBlockedPartitions();
 
-    /** Copies that were stored; each holds sections of one or many partitions. */
+    /** Successful upload requests. Each contains sections of one or more partitions. */
     long getUploadRequests();
 
-    /** Copies that failed and were tried again. */
+    /** Failed upload requests, which are retried. */
     long getFailedUploadRequests();
 
-    /** Sections of partitions that were stored. */
+    /** Sections uploaded. */
     long getSections();
 
-    /** Records that were stored, those of transactions' control batches among them. */
+    /** Records uploaded, including transaction markers. */
     long getRecords();
 
-    /** Bytes of record batches that were stored. */
+    /** Bytes of record batches uploaded. */
     long getBytes();
 
-    /**
-     * Records that never go to the WAL, counted by offsets: their partition skipped ahead, or they were deleted from
-     * the log before they were read.
-     */
+    /** Offsets missing from the WAL because the backlog was too large, or retention deleted them before the upload. */
     long getSkippedRecords();
 
-    /** The bytes of those that partitions skipped. */
+    /** Bytes skipped because the backlog was too large. */
     long getSkippedBytes();
 
-    /** Bytes that are read from the logs and not yet stored. */
+    /** Bytes read from the logs but not yet uploaded. */
     long getBufferedBytes();
 
-    /** Partitions that are led by this broker and go to the WAL. */
+    /** Partitions being uploaded. */
     int getPartitions();
 
-    /** Records of the logs that are not yet known to be stored, of all these partitions. */
+    /** Records not yet uploaded, summed over all partitions. */
     long getLagRecords();
 
     /**
-     * From where on each of these partitions was uploaded without a gap, up to its WAL end, by name (topic-partition):
-     * where the upload began in this leader epoch, or where it skipped to. What has been deleted from the zones since
-     * counts, too.
+     * The WAL start offset by topic-partition: where the upload began in this leader epoch, or last skipped to. It does
+     * not reflect GC.
      */
     Map<String, Long> getWalStarts();
 
-    /** The WAL end of each of these partitions, by name. */
+    /** The WAL end offset by topic-partition. */
     Map<String, Long> getWalEnds();
 
-    /**
-     * The WAL end of one partition: everything of the log from its WAL start up to it is stored durably. -1 where the
-     * partition is not one of these.
-     */
+    /** The exclusive end of the contiguous durable range from the WAL start, or -1 if the partition is not uploaded. */
     long walEnd(String topic, int partition);
 }

@@ -9,10 +9,8 @@ import java.util.Queue;
 import java.util.concurrent.locks.LockSupport;
 
 /**
- * The sections that wait for a combiner, in the order in which they were read. What goes in together wakes one
- * combiner, and it takes all of that, but never sections of replicated partitions together with those of single replicas:
- * the store keeps the two apart. It also counts those that a combiner has taken and not finished. Bounded, and
- * thread-safe.
+ * A bounded queue of sections for the combiners. One offer wakes one combiner. Replicated and RF=1 sections are never
+ * taken together, because they go to separate objects. Thread-safe.
  */
 final class SectionQueue {
     private final int max;
@@ -20,17 +18,17 @@ final class SectionQueue {
     private final Queue<WalSection> single = new ArrayDeque<>();
     /** Which kind was taken last. */
     private boolean lastReplicated;
-    /** The combiners with nothing to do. Who came last is woken first: the processor still has what it works with. */
+    /** Waiting combiners, woken in LIFO order for CPU cache locality. */
     private final Deque<Thread> idle = new ArrayDeque<>();
 
-    /** Offered, and neither stored nor given up yet. */
+    /** Sections that are queued or being uploaded. */
     private int underWay;
 
     SectionQueue(int max) {
         this.max = max;
     }
 
-    /** Adds the first of sections, as many as there is room for, and returns how many those are. */
+    /** Adds the longest prefix that fits and returns its length. */
     synchronized int offer(List<WalSection> sections) {
         int fit = Math.min(sections.size(), max - waiting());
         for (WalSection section : sections.subList(0, fit)) {
@@ -43,11 +41,11 @@ final class SectionQueue {
         return fit;
     }
 
-    /** Waits for a section and takes those behind it, up to maxBytes; a single section may be larger. */
+    /** Blocks until sections are queued and takes up to maxBytes of them, but at least one. */
     List<WalSection> take(int maxBytes) throws InterruptedException {
         while (true) {
             synchronized (this) {
-                idle.remove(Thread.currentThread()); // It is still there where nobody has woken it.
+                idle.remove(Thread.currentThread()); // Still listed after a spurious wakeup.
                 if (waiting() > 0) {
                     return first(maxBytes);
                 }
@@ -65,7 +63,7 @@ final class SectionQueue {
     }
 
     private List<WalSection> first(int maxBytes) {
-        // In turn, so that neither kind waits for the other.
+        // Alternate, so that neither kind starves.
         lastReplicated = single.isEmpty() || !lastReplicated && !replicated.isEmpty();
         Queue<WalSection> waiting = lastReplicated ? replicated : single;
         List<WalSection> taken = new ArrayList<>();
@@ -77,12 +75,12 @@ final class SectionQueue {
             bytes += next.sizeInBytes();
         }
         if (waiting() > 0) {
-            LockSupport.unpark(idle.pollLast()); // Whoever offered these woke only this one.
+            LockSupport.unpark(idle.pollLast()); // The offer woke only this thread.
         }
         return taken;
     }
 
-    /** So many of those taken are stored or given up. Reports whether nothing is under way any more. */
+    /** Counts sections as uploaded or abandoned. Returns true if none remain in flight. */
     synchronized boolean finished(int sections) {
         underWay -= sections;
         return underWay == 0;

@@ -5,22 +5,14 @@ import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.List;
 
-/**
- * Decides which partitions skip ahead to their log's end, since too much waits in the logs: those with most first,
- * until the rest fits. Followers have read by then what lies behind, and what they read next is at the log's end.
- */
+/** Chooses the partitions that skip to their log end when the upload backlog exceeds its limit. */
 final class SkipAhead {
     private SkipAhead() {}
 
-    /**
-     * What of a partition's log is not read yet.
-     *
-     * @param bytes from the next offset that is to be read to the log's end
-     * @param end the log's end
-     */
+    /** A partition's unread bytes, up to the log end offset {@code end}. */
     record Unread(WalPartition partition, long bytes, long end) {}
 
-    /** Those that skip, so that the others together have no more than max bytes. */
+    /** Returns the largest backlogs, as few as possible, so that the others total at most max bytes. */
     static List<Unread> choose(List<Unread> all, long max) {
         List<Unread> largestFirst = new ArrayList<>(all);
         largestFirst.sort(Comparator.comparingLong(Unread::bytes).reversed());

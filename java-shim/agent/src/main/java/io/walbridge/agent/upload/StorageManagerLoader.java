@@ -20,8 +20,8 @@ import java.util.Map;
 import java.util.stream.Stream;
 
 /**
- * Makes the configured RemoteWalStorageManager. A class path of its own comes first, so that an implementation can
- * bring other versions of what the broker uses; what the two share, Kafka's classes and the logger's, never does.
+ * Loads the configured RemoteWalStorageManager. Loading is child-first, so that it can bring its own library versions,
+ * except for the JDK, Kafka and SLF4J.
  */
 final class StorageManagerLoader extends URLClassLoader {
     private static final Logger LOG = LoggerFactory.getLogger(StorageManagerLoader.class);
@@ -33,9 +33,9 @@ final class StorageManagerLoader extends URLClassLoader {
     }
 
     /**
-     * Creates and configures the storage manager. Besides its own keys it is told cluster.id and broker.id.
+     * Creates the storage manager and configures it with its own properties, cluster.id and broker.id.
      *
-     * @throws ConfigException where there is no such class, or it cannot be used, or refuses its configuration
+     * @throws ConfigException if the class cannot be instantiated or rejects its configuration
      */
     static RemoteWalStorageManager create(RemoteWalManagerConfig config, Broker broker) {
         RemoteWalStorageManager storage = create(config.getString(RemoteWalManagerConfig.CLASS_NAME),
@@ -53,7 +53,6 @@ final class StorageManagerLoader extends URLClassLoader {
         return storage;
     }
 
-    /** What a storage manager is configured with. */
     static Map<String, Object> properties(RemoteWalManagerConfig config, Broker broker) {
         Map<String, Object> properties = config.storageManagerConfig();
         properties.put("cluster.id", broker.clusterId());
@@ -61,7 +60,7 @@ final class StorageManagerLoader extends URLClassLoader {
         return properties;
     }
 
-    /** Closes a storage manager, and the jars that only it was using. */
+    /** Closes a storage manager and its class loader. */
     static void close(RemoteWalStorageManager storage) {
         try {
             storage.close();

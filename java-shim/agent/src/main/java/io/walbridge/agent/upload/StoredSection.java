@@ -3,5 +3,5 @@ package io.walbridge.agent.upload;
 
 import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
 
-/** A section that a quorum holds, and the metadata by which it can be read back. */
+/** A durable section and the metadata for fetching it. */
 record StoredSection(WalSection section, RemoteWalLogSegmentMetadata metadata) {}

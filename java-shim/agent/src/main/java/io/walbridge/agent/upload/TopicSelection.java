@@ -9,7 +9,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.regex.Pattern;
 
-/** Which topics go to the WAL: those whose whole name one of the expressions matches, and that are not excluded or refused. */
+/** Selects the topics to upload: those that match a pattern and are neither excluded nor ineligible. */
 final class TopicSelection {
     private final List<Pattern> topics;
     private final TopicRules rules;
@@ -33,7 +33,7 @@ final class TopicSelection {
         return topics.stream().anyMatch(pattern -> pattern.matcher(topic).matches());
     }
 
-    /** Why a topic that matches is refused all the same; empty where it is taken. */
+    /** Returns why the topic cannot be uploaded, or empty if it can. */
     static Optional<String> refusal(String topic, boolean compacted) {
         if (topic.startsWith("__")) {
             return Optional.of("it is an internal topic");

@@ -25,14 +25,12 @@ import java.util.concurrent.TimeoutException;
 import java.util.function.Function;
 
 /**
- * Switches the upload on and off while the broker runs: by the broker's configuration, which can be changed
- * dynamically, and over JMX. The later word counts. What outlives a switch is here: counters, and how far each
- * partition was stored. While the upload is off it has no thread, no connection and no buffer.
+ * Starts and stops the upload at runtime, through dynamic configuration or JMX; the latest change wins. It keeps the
+ * counters, positions and pins across restarts of the upload. A disabled upload has no threads, connections or buffers.
  *
- * <p>Everything is switched on one thread, which is there only while it has something to do.
+ * <p>Thread-safe: all changes run on a single-threaded executor.
  */
 public final class UploadSwitch implements RemoteWalManagerMXBean, Reconfigurable {
-    /** How long the threads of the upload may take to end. */
     private static final Duration STOP = Duration.ofSeconds(1);
     private static final Duration JMX_WAIT = Duration.ofSeconds(30);
     private static final Duration KEEP_THREAD = Duration.ofSeconds(1);
@@ -44,13 +42,12 @@ public final class UploadSwitch implements RemoteWalManagerMXBean, Reconfigurabl
     private final StoredEnds storedEnds = new StoredEnds();
     private final NeededObjects needed = new NeededObjects();
     private final ThreadPoolExecutor thread;
-    /** The last configuration that was valid; null where none was. */
+    /** The last valid configuration, or null. */
     private volatile RemoteWalManagerConfig config;
     /** Null while the upload is off. */
     private volatile RemoteWalManager manager;
     private volatile boolean reconfigured;
 
-    /** The upload is off. */
     public UploadSwitch(Broker broker) {
         this.broker = broker;
         thread = new ThreadPoolExecutor(1, 1, KEEP_THREAD.toMillis(), TimeUnit.MILLISECONDS,
@@ -63,7 +60,7 @@ public final class UploadSwitch implements RemoteWalManagerMXBean, Reconfigurabl
         thread.allowCoreThreadTimeOut(true);
     }
 
-    /** Takes the configuration that the broker has now, unless a change of it has come already. Does not wait. */
+    /** Applies the initial configuration asynchronously, unless a dynamic update has already arrived. */
     public void configureFirst(Map<String, ?> properties) {
         thread.execute(() -> {
             if (!reconfigured) {
@@ -72,10 +69,7 @@ public final class UploadSwitch implements RemoteWalManagerMXBean, Reconfigurabl
         });
     }
 
-    /**
-     * Stops the upload for good, after what the logs hold has been stored. It takes shutdown.timeout.ms, and two
-     * seconds for what does not end. Idempotent.
-     */
+    /** Flushes and stops the upload, within walbridge.upload.shutdown.timeout.ms plus two seconds. Idempotent. */
     public void close() throws InterruptedException {
         RemoteWalManagerConfig last = config;
         Duration flush = last == null ? Duration.ZERO
@@ -97,11 +91,11 @@ public final class UploadSwitch implements RemoteWalManagerMXBean, Reconfigurabl
         return RemoteWalManagerConfig.DEFINITION.names();
     }
 
-    /** Refuses nothing: Kafka would then take over none of its own changes either that came with it, see ADR 5. */
+    /** Accepts everything, because a rejection would also discard Kafka's own changes in the same update (ADR 5). */
     @Override
     public void validateReconfiguration(Map<String, ?> configs) {}
 
-    /** Called on the broker's metadata thread, which must not wait. */
+    /** Runs on the broker's metadata thread and must not block. */
     @Override
     public void reconfigure(Map<String, ?> configs) {
         reconfigured = true;
@@ -155,7 +149,7 @@ public final class UploadSwitch implements RemoteWalManagerMXBean, Reconfigurabl
         }
     }
 
-    /** All of it or nothing: what fails half-way leaves neither a thread nor a storage manager behind. */
+    /** If this throws, all threads and the storage manager are released. */
     private void switchOn() throws InterruptedException {
         if (manager != null) {
             return;
@@ -194,7 +188,7 @@ public final class UploadSwitch implements RemoteWalManagerMXBean, Reconfigurabl
 
     @Override
     public void setEnabled(boolean enabled) {
-        // An exception must not bring a class that the caller over JMX does not have.
+        // Do not chain causes: the JMX client may not have their classes.
         try {
             waitFor(() -> {
                 if (config == null) {

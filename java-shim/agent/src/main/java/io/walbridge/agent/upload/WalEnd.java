@@ -5,23 +5,20 @@ import java.util.Map;
 import java.util.TreeMap;
 
 /**
- * The contiguous range of what a quorum holds of one partition within one leader epoch: every offset of the log from
- * its start to its end is stored. It begins anew where the upload skips ahead. Copies of one partition run in parallel
- * and finish in any order; ranges may overlap, since a copy that was given up is read and copied again. Thread-safe.
+ * The contiguous range of durable offsets of one partition in one leader epoch. Uploads complete in any order and may
+ * overlap after retries. Thread-safe.
  */
 final class WalEnd {
     private long start;
     private long end;
-    /** Stored ranges beyond a gap: start to end, exclusive; disjoint and not touching each other. */
+    /** Durable ranges beyond a gap, from start to exclusive end. They neither overlap nor touch. */
     private final TreeMap<Long, Long> ahead = new TreeMap<>();
 
-    /** @param start where the upload begins */
     WalEnd(long start) {
         this.start = start;
         end = start;
     }
 
-    /** The first offset of the range, which is empty where that is its end. */
     synchronized long start() {
         return start;
     }
@@ -31,7 +28,7 @@ final class WalEnd {
         return end;
     }
 
-    /** Notes that [from, to) is stored. */
+    /** Records that [from, to) is durable. */
     synchronized void stored(long from, long to) {
         if (to <= end) {
             return;
@@ -55,13 +52,13 @@ final class WalEnd {
         }
     }
 
-    /** Notes that nothing below offset is needed any more. */
+    /** Advances the start, which closes any gap below offset. */
     synchronized void logStart(long offset) {
         stored(Math.min(end, offset), offset);
         start = Math.max(start, offset);
     }
 
-    /** Begins anew at offset: nothing that is stored or under way reaches beyond it. */
+    /** Resets to an empty range at offset. No completed or in-flight upload may extend beyond it. */
     synchronized void restart(long offset) {
         ahead.clear();
         start = offset;

@@ -15,12 +15,13 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
 
 /**
- * The upload of one led partition in one leader epoch: how far it has been read, and how far it is stored. At most one
- * reader works on it at a time, and only after a combiner has taken what was read before: what a busy partition appends
- * meanwhile waits in its log, not in memory, and then goes as one section.
+ * The upload state of one partition in one leader epoch.
+ *
+ * <p>It has at most one reader, which starts only after a combiner has taken the previous sections. Records appended in
+ * the meantime stay in the log and become one section.
  */
 final class WalPartition implements NeededObjects.Upload {
-    /** So many bytes are stored in a moment. */
+    /** A backlog that uploads quickly enough for producers to wait for it. */
     static final int SOON_STORED = 1024 * 1024;
 
     private final LedPartition led;
@@ -30,30 +31,28 @@ final class WalPartition implements NeededObjects.Upload {
     private final Runnable onAppend = this::grew;
     private final WalEnd walEnd;
     private final Claim resumedFrom;
-    /** The reader, until it returns, and the sections that no combiner has taken yet. */
+    /** The active reader plus the queued sections. */
     private final AtomicInteger pending = new AtomicInteger();
     private volatile long next;
-    /** Nothing below it is read any more. */
+    /** Earlier offsets are never re-read. */
     private long skippedTo = -1;
     private volatile long restUntilNanos = System.nanoTime();
     private volatile boolean grown;
     private volatile boolean ended;
     private volatile RemoteWalLogSegmentMetadata lastStored;
-    /** Runs what answers producers; null if Kafka alone does. */
+    /** Runs high watermark updates. Null without durable acks. */
     private final Executor acks;
-    /** Whether acks has been given something to run. Its lock is held while that runs. */
+    /** Whether an update is scheduled. Its monitor is held while the update runs. */
     private final AtomicBoolean answering = new AtomicBoolean();
     private volatile boolean holdsAcks;
-    /** The log can be restored once it is stored up to here. MAX_VALUE while Kafka alone still acknowledges what shall be durable. */
+    /** The log is restorable once it is uploaded to this offset. MAX_VALUE until durable acks take effect. */
     private volatile long trustedEnd = Long.MAX_VALUE;
 
     /**
-     * @param replicated whether other replicas have what is uploaded; otherwise the store may have the only copy
-     * @param lineage the log's leader epochs up to the current one; they stay as they are while the epoch lasts
-     * @param start where the upload begins
-     * @param resumedFrom what start was found from; null if that is the log start
-     * @param acks is given what has producers with acks=all answered, for a thread that is never interrupted; null if they
-     *     do not wait for the upload
+     * @param epochHistory the start offset of each leader epoch, up to the current one
+     * @param start the first offset to upload
+     * @param resumedFrom the origin of start, or null for the log start
+     * @param acks its thread must never be interrupted; null without durable acks
      */
     WalPartition(LedPartition led, boolean replicated, NavigableMap<Integer, Long> lineage, GrownPartitions growth,
                  long start, Claim resumedFrom, Executor acks) {
@@ -90,15 +89,12 @@ final class WalPartition implements NeededObjects.Upload {
         return walEnd.get();
     }
 
-    /** What the upload began with; null if it began at the log start. */
+    /** Returns null if the upload began at the log start. */
     Claim resumedFrom() {
         return resumedFrom;
     }
 
-    /**
-     * How far the partition is stored, to go on from there in another epoch; null if nothing is, or while it is not
-     * known whether everything below the upload's begin is.
-     */
+    /** Returns the position for a later resume, or null if there is none or the resume point is not verified. */
     StoredEnd storedEnd() {
         RemoteWalLogSegmentMetadata section = lastStored;
         if (resumedFrom != null && !resumedFrom.isTrue()) {
@@ -115,23 +111,19 @@ final class WalPartition implements NeededObjects.Upload {
         return next;
     }
 
-    /** How many offsets of the log are not known to be stored. */
+    /** The number of offsets not yet durable. */
     long lag() {
         long end = led.logEndOffset();
         return Math.max(0, end - Math.max(walEnd.get(), Math.min(end, led.neededFrom())));
     }
 
-    /**
-     * If this fails, the upload has not begun.
-     *
-     * @param maxBacklog is how many bytes producers may wait for
-     */
+    /** Starts the upload. If this throws, no append listener is registered. */
     void begin(long maxBacklog) {
         if (acks == null) {
             trustedEnd = led.logEndOffset();
         }
         if (acks != null && hasMuchUnstored(maxBacklog)) {
-            led.suspendDurableAcks(); // It may take hours to store.
+            led.suspendDurableAcks(); // Catching up may take hours.
         } else {
             holdAcks();
         }
@@ -140,9 +132,9 @@ final class WalPartition implements NeededObjects.Upload {
     }
 
     /**
-     * Whether Kafka alone has acknowledged much that the store lacks: the log is new to it, or was not uploaded for a while.
-     * What nobody has acknowledged does not count: its producers wait for the store, however long that takes. Nor does what
-     * may have been stored since the last checkpoint.
+     * Whether many acknowledged bytes are missing from the WAL, because the log is newly selected or the upload was
+     * disabled. Unacknowledged records do not count: their producers must keep waiting. A resumed upload gets the
+     * larger threshold, because its checkpoint may be stale.
      */
     private boolean hasMuchUnstored(long maxBacklog) {
         long acknowledged = led.highWatermark();
@@ -150,19 +142,16 @@ final class WalPartition implements NeededObjects.Upload {
             return acknowledged > next && led.bytesFrom(next) - led.bytesFrom(acknowledged)
                     > (next <= led.neededFrom() ? SOON_STORED : maxBacklog);
         } catch (CorruptRecordException e) {
-            return true; // The upload cannot get beyond it.
+            return true; // The upload cannot pass the corrupt batch.
         }
     }
 
-    /** Whether the log can be restored from its start on, but for what is on its way. */
+    /** Whether the log can be restored from its start, except for in-flight records. */
     boolean isWhole() {
         return walEnd.get() >= trustedEnd && (resumedFrom == null || resumedFrom.isTrue());
     }
 
-    /**
-     * The partition is led no more, or another upload of it begins. What is under way ends by itself, and decides nothing
-     * about acks after this returns.
-     */
+    /** Stops the upload. In-flight requests may complete, but no longer move the high watermark. */
     void end() {
         synchronized (answering) {
             ended = true;
@@ -174,7 +163,7 @@ final class WalPartition implements NeededObjects.Upload {
         return ended;
     }
 
-    /** There is more to read. Called after every append, so it is cheap where that is known already. */
+    /** Called after every append, so it must be cheap if the partition is already dirty. */
     void grew() {
         if (!grown) {
             grown = true;
@@ -182,7 +171,7 @@ final class WalPartition implements NeededObjects.Upload {
         }
     }
 
-    /** Whoever looks for something to read calls this first, so that no append after it goes unnoticed. */
+    /** Call this before checking for unread records, so that no append is missed. */
     void growthSeen() {
         grown = false;
     }
@@ -191,7 +180,7 @@ final class WalPartition implements NeededObjects.Upload {
         return !ended && next < led.logEndOffset();
     }
 
-    /** Whether nobody is reading, nothing waits for a combiner, and the partition is not at rest. */
+    /** Whether the partition has no reader, no queued section and no active backoff. */
     boolean readable(long nowNanos) {
         return pending.get() == 0 && nowNanos - restUntilNanos >= 0;
     }
@@ -204,7 +193,7 @@ final class WalPartition implements NeededObjects.Upload {
         pending.decrementAndGet();
     }
 
-    /** A section has been read; its reader is going to queue it. */
+    /** Called before the reader queues the section. */
     void sectionRead(WalSection section) {
         pending.incrementAndGet();
         advance(section.from(), section.to());
@@ -223,13 +212,13 @@ final class WalPartition implements NeededObjects.Upload {
         answer();
     }
 
-    /** Has producers answered that wait for what is stored. */
+    /** Completes delayed produce requests whose records are now durable, asynchronously. */
     private void answer() {
         if (holdsAcks && answering.compareAndSet(false, true)) {
             try {
                 acks.execute(this::answerNow);
             } catch (RuntimeException | Error e) {
-                answering.set(false); // No thread could be made: the next attempt must not count on this one.
+                answering.set(false); // Thread creation failed; let the next call retry.
                 throw e;
             }
         }
@@ -241,13 +230,13 @@ final class WalPartition implements NeededObjects.Upload {
             if (!ended) {
                 led.stored(walEnd.get());
                 if (trustedEnd == Long.MAX_VALUE) {
-                    trustedEnd = led.logEndOffset(); // From here on Kafka acknowledges only what is stored.
+                    trustedEnd = led.logEndOffset(); // Later offsets are acknowledged only when durable.
                 }
             }
         }
     }
 
-    /** The bytes that producers with acks=all wait for, at most. */
+    /** An upper bound of the bytes that acks=all producers are waiting for. */
     long unacknowledgedBytes() {
         long end = walEnd.get();
         return holdsAcks && end < led.logEndOffset() ? led.bytesFrom(end) : 0;
@@ -257,7 +246,7 @@ final class WalPartition implements NeededObjects.Upload {
         pending.decrementAndGet();
     }
 
-    /** The WAL needs nothing below offset. Returns how many offsets below it were never read. */
+    /** Advances the first required offset, and returns how many earlier offsets were never read. */
     synchronized long logStart(long offset) {
         long lost = Math.max(0, offset - next);
         walEnd.logStart(offset);
@@ -266,8 +255,7 @@ final class WalPartition implements NeededObjects.Upload {
     }
 
     /**
-     * Reads nothing below offset any more, the log's end a moment ago; the WAL's range begins there. Returns how many
-     * offsets are left out.
+     * Skips to a recent log end offset, restarts the durable range there, and returns the number of offsets skipped.
      */
     synchronized long skipTo(long offset) {
         long skipped = Math.max(0, offset - next);
@@ -279,7 +267,7 @@ final class WalPartition implements NeededObjects.Upload {
         return skipped;
     }
 
-    /** A quorum holds the section. It counts only while the leader epoch lasts: then the log still holds it, too. */
+    /** Records a durable section. It is ignored after a leader change, because the log may have been truncated. */
     void stored(WalSection section, RemoteWalLogSegmentMetadata metadata) {
         if (led.stillLed()) {
             walEnd.stored(section.from(), section.to());
@@ -291,8 +279,8 @@ final class WalPartition implements NeededObjects.Upload {
     }
 
     /**
-     * The section was not stored and is dropped: after the rest it is read again from the log, unless the partition has
-     * skipped it since. Returns how many of its offsets are left out.
+     * Drops a section that was not uploaded. It is re-read after the delay, unless the partition has skipped past it.
+     * Returns the number of its offsets that were skipped.
      */
     synchronized long givenUp(WalSection section, Duration rest) {
         long again = Math.max(section.from(), skippedTo);
@@ -304,12 +292,11 @@ final class WalPartition implements NeededObjects.Upload {
         return Math.min(again, section.to()) - section.from();
     }
 
-    /** Leaves the partition alone for a while. */
     void rest(Duration rest) {
         restUntilNanos = System.nanoTime() + rest.toNanos();
     }
 
-    /** Does nothing where a section below has been given up since this one was read. */
+    /** Has no effect if an earlier section was abandoned after this one was read. */
     private synchronized void advance(long from, long to) {
         if (next == from) {
             next = to;

@@ -5,17 +5,17 @@ import io.walbridge.agent.kafka.LedPartition;
 import io.walbridge.agent.kafka.RecordBatches;
 
 /**
- * Whole record batches of one partition on their way to the WAL.
+ * Complete record batches of one partition that are waiting for upload.
  *
- * @param from the first offset that the section covers. It is less than the first batch's base offset where the log
- *     has a gap, and greater where the log start lies within that batch.
- * @param inFile where the log's file has the batches, which then have no bytes; null where they were read
- * @param reserved the bytes that it counts for among those buffered
- * @param since when the oldest of what was read with it was appended, about, in milliseconds since 1970
+ * @param from the first offset covered: below the base offset after a gap in the log, and above it if the log starts
+ *     inside the first batch
+ * @param inFile the location of the batches if they were not read into memory, otherwise null
+ * @param reserved the bytes reserved from the {@link MemoryBudget}
+ * @param since the approximate time of the oldest append in the same scan, in Unix milliseconds
  */
 record WalSection(WalPartition partition, long from, RecordBatches.Run batches, LedPartition.FileRange inFile,
                   long reserved, long since) {
-    /** A section that nobody has read yet. */
+    /** Creates a section that refers to a file range. */
     static WalSection of(WalPartition partition, long from, LedPartition.FileRange inFile, long since) {
         RecordBatches.Run batches = new RecordBatches.Run(null, partition.led().leaderEpoch(), from, inFile.end() - 1,
                 inFile.maxTimestamp(), inFile.end() - from);

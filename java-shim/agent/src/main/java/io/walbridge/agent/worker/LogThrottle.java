@@ -5,7 +5,7 @@ import java.time.Duration;
 import java.util.LinkedHashMap;
 import java.util.Map;
 
-/** Lets one line through per subject and period, for what can repeat at every attempt. Thread-safe. */
+/** Limits repeated log messages to one per subject and period. Thread-safe. */
 public final class LogThrottle {
     private static final int MAX_SUBJECTS = 1000;
 

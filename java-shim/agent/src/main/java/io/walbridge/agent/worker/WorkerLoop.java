@@ -11,7 +11,7 @@ import java.util.concurrent.locks.LockSupport;
  * Runs a step in a loop until stopped. If the step throws, the exception is logged and the loop continues.
  */
 public final class WorkerLoop implements Runnable {
-    /** So that what throws at once does not keep a core busy. */
+    /** Prevents a busy loop if the step keeps throwing. */
     private static final Duration PAUSE = Duration.ofMillis(500);
 
     private static final Logger LOG = LoggerFactory.getLogger(WorkerLoop.class);
@@ -20,7 +20,6 @@ public final class WorkerLoop implements Runnable {
     private final LogThrottle throttle;
     private volatile boolean stopped;
 
-    /** One round of the work. */
     public interface Step {
         void take() throws InterruptedException;
     }
@@ -30,7 +29,7 @@ public final class WorkerLoop implements Runnable {
         this.throttle = throttle;
     }
 
-    /** Makes run return after the step that it is in. Whoever may interrupt the thread can end that, too. */
+    /** Makes {@link #run} return after the current step. Does not interrupt it. */
     public void stop() {
         stopped = true;
     }
@@ -54,7 +53,7 @@ public final class WorkerLoop implements Runnable {
                 LOG.error("Unexpected error in thread {}; continuing", Thread.currentThread().getName(), thrown);
             }
         } catch (Throwable again) {
-            // Most likely there is no memory left, and nothing to be said.
+            // Logging failed too, probably with an OutOfMemoryError.
         }
         LockSupport.parkNanos(PAUSE.toNanos());
     }

@@ -10,42 +10,26 @@ import java.util.Objects;
 import java.util.Optional;
 
 /**
- * It describes the metadata about a combined log segment in the remote storage: sections of the active log segments of
+ * Describes the metadata about a combined log segment in the remote storage: sections of the active log segments of
  * many topic partitions, stored as one object. Immutable.
  */
 public class RemoteWalCombinedLogSegmentMetadata extends RemoteLogMetadata {
 
-    /**
-     * Universally unique remote log segment id.
-     */
     private final Uuid combinedSegmentId;
-
     private final List<RemoteLogSegmentMetadataEntry> remoteLogSegmentMetadataEntries;
-
-    /**
-     * Custom metadata.
-     */
     private final Optional<CustomMetadata> customMetadata;
-
-    /**
-     * It indicates the state in which the action is executed on this segment.
-     */
     private final RemoteLogSegmentState state;
-
-    /**
-     * Whether other replicas have all of its log segments.
-     */
     private final boolean replicated;
 
     /**
-     * Creates an instance with the given metadata of a combined log segment, which may hold the only copy of something.
+     * Creates an instance with the given metadata of a combined log segment of RF=1 partitions.
      *
      * @param combinedSegmentId               Universally unique id of the combined log segment.
      * @param remoteLogSegmentMetadataEntries Entry for each log segment, at least one.
      * @param customMetadata                  Custom metadata, as the storage returned it.
      * @param state                           State of the combined log segment.
      * @param brokerId                        Broker id from which this event is generated.
-     * @param eventTimestampMs                Epoch time in milli seconds since which the combined log segment waits to
+     * @param eventTimestampMs                Epoch time in milliseconds since which the combined log segment waits to
      *                                        be copied to the remote storage.
      */
     public RemoteWalCombinedLogSegmentMetadata(Uuid combinedSegmentId,
@@ -83,7 +67,7 @@ public class RemoteWalCombinedLogSegmentMetadata extends RemoteLogMetadata {
      * @param combinedSegmentId               Universally unique id of the combined log segment.
      * @param remoteLogSegmentMetadataEntries Entry for each log segment, at least one.
      * @param brokerId                        Broker id from which this event is generated.
-     * @param eventTimestampMs                Epoch time in milli seconds since which the combined log segment waits to
+     * @param eventTimestampMs                Epoch time in milliseconds since which the combined log segment waits to
      *                                        be copied to the remote storage.
      * @param replicated                      Whether other replicas have all of its log segments.
      */
@@ -96,9 +80,7 @@ public class RemoteWalCombinedLogSegmentMetadata extends RemoteLogMetadata {
                 RemoteLogSegmentState.COPY_SEGMENT_STARTED, brokerId, eventTimestampMs, replicated);
     }
 
-    /**
-     * Like the other constructor, for log segments of which this may become the only copy.
-     */
+    /** Like the other constructor, for log segments of RF=1 partitions. */
     public RemoteWalCombinedLogSegmentMetadata(Uuid combinedSegmentId,
                                                List<RemoteLogSegmentMetadataEntry> remoteLogSegmentMetadataEntries,
                                                int brokerId,
@@ -106,23 +88,17 @@ public class RemoteWalCombinedLogSegmentMetadata extends RemoteLogMetadata {
         this(combinedSegmentId, remoteLogSegmentMetadataEntries, brokerId, eventTimestampMs, false);
     }
 
-    /**
-     * @return unique id of this combined log segment.
-     */
+    /** @return unique id of this combined log segment. */
     public Uuid combinedSegmentId() {
         return combinedSegmentId;
     }
 
-    /**
-     * @return the entry of each log segment, in the order of the segments; unmodifiable and not empty.
-     */
+    /** @return the entry of each log segment, in the order of the segments; unmodifiable and not empty. */
     public List<RemoteLogSegmentMetadataEntry> remoteLogSegmentMetadataEntries() {
         return remoteLogSegmentMetadataEntries;
     }
 
-    /**
-     * @return Custom metadata.
-     */
+    /** @return Custom metadata. */
     public Optional<CustomMetadata> customMetadata() {
         return customMetadata;
     }
@@ -141,17 +117,14 @@ public class RemoteWalCombinedLogSegmentMetadata extends RemoteLogMetadata {
     }
 
     /**
-     * @return whether other replicas have all of its log segments. Those that do not are needed for longer, and a
-     *         combined log segment never has both. Not in the KIP.
+     * @return whether its partitions are replicated. RF=1 data is retained longer, so a combined log segment never
+     *         mixes the two. Not in the KIP.
      */
     public boolean replicated() {
         return replicated;
     }
 
-    /**
-     * A combined log segment belongs to many partitions. This is the first entry's: the one that, where a record of
-     * this metadata must be kept with a single partition, is that partition.
-     */
+    /** A combined log segment belongs to many partitions. Returns that of the first entry. */
     @Override
     public TopicIdPartition topicIdPartition() {
         return remoteLogSegmentMetadataEntries.get(0).remoteLogSegmentId().topicIdPartition();
@@ -236,23 +209,17 @@ public class RemoteWalCombinedLogSegmentMetadata extends RemoteLogMetadata {
             this.endFilePosition = endFilePosition;
         }
 
-        /**
-         * @return unique id of this entry's log segment.
-         */
+        /** @return unique id of this entry's log segment. */
         public RemoteLogSegmentId remoteLogSegmentId() {
             return remoteLogSegmentId;
         }
 
-        /**
-         * @return position of the segment's first byte in the combined segment, or -1.
-         */
+        /** @return position of the segment's first byte in the combined segment, or -1. */
         public long startFilePosition() {
             return startFilePosition;
         }
 
-        /**
-         * @return position of the segment's last byte in the combined segment, inclusive, or -1.
-         */
+        /** @return position of the segment's last byte in the combined segment, inclusive, or -1. */
         public long endFilePosition() {
             return endFilePosition;
         }

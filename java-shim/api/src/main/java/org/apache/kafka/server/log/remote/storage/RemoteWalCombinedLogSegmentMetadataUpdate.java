@@ -11,27 +11,15 @@ import java.util.Objects;
 import java.util.Optional;
 
 /**
- * It describes the metadata update about a combined log segment in the remote storage. It captures the start and end
+ * Describes the metadata update about a combined log segment in the remote storage. It captures the start and end
  * file position for each log segment in the combined log segment and is constructed when
  * {@link RemoteWalStorageManager#copyLogSegmentData} is called. Immutable.
  */
 public class RemoteWalCombinedLogSegmentMetadataUpdate extends RemoteLogMetadata {
 
-    /**
-     * Universally unique remote log segment id.
-     */
     private final Uuid combinedSegmentId;
-
     private final List<RemoteLogSegmentMetadataEntry> remoteLogSegmentMetadataEntries;
-
-    /**
-     * Custom metadata.
-     */
     private final Optional<CustomMetadata> customMetadata;
-
-    /**
-     * It indicates the state in which the action is executed on this segment.
-     */
     private final RemoteLogSegmentState state;
 
     /**
@@ -42,7 +30,7 @@ public class RemoteWalCombinedLogSegmentMetadataUpdate extends RemoteLogMetadata
      * @param customMetadata                  Custom metadata, as the storage returned it.
      * @param state                           State of the combined log segment.
      * @param brokerId                        Broker id from which this event is generated.
-     * @param eventTimestampMs                Epoch time in milli seconds at which the combined log segment is copied to
+     * @param eventTimestampMs                Epoch time in milliseconds at which the combined log segment is copied to
      *                                        the remote storage.
      */
     public RemoteWalCombinedLogSegmentMetadataUpdate(
@@ -62,37 +50,27 @@ public class RemoteWalCombinedLogSegmentMetadataUpdate extends RemoteLogMetadata
         this.state = Objects.requireNonNull(state, "state can not be null");
     }
 
-    /**
-     * @return unique id of the combined log segment.
-     */
+    /** @return unique id of the combined log segment. */
     public Uuid combinedSegmentId() {
         return combinedSegmentId;
     }
 
-    /**
-     * @return the entry of each log segment, in the order of the segments; unmodifiable and not empty.
-     */
+    /** @return the entry of each log segment, in the order of the segments; unmodifiable and not empty. */
     public List<RemoteLogSegmentMetadataEntry> remoteLogSegmentMetadataEntries() {
         return remoteLogSegmentMetadataEntries;
     }
 
-    /**
-     * @return Custom metadata.
-     */
+    /** @return Custom metadata. */
     public Optional<CustomMetadata> customMetadata() {
         return customMetadata;
     }
 
-    /**
-     * @return the state of the combined log segment.
-     */
+    /** @return the state of the combined log segment. */
     public RemoteLogSegmentState state() {
         return state;
     }
 
-    /**
-     * The first entry's partition, as in {@link RemoteWalCombinedLogSegmentMetadata#topicIdPartition()}.
-     */
+    /** The first entry's partition, as in {@link RemoteWalCombinedLogSegmentMetadata#topicIdPartition()}. */
     @Override
     public TopicIdPartition topicIdPartition() {
         return remoteLogSegmentMetadataEntries.get(0).remoteLogSegmentId().topicIdPartition();

@@ -13,7 +13,7 @@ import java.util.Optional;
 import java.util.TreeMap;
 
 /**
- * It describes the metadata about a section of an active log segment in the remote storage: consecutive record batches
+ * Describes the metadata about a section of an active log segment in the remote storage: consecutive record batches
  * of one partition, all of one leader epoch. The KIP uses this class and does not define it; here it has all that a
  * restore of the section needs. Immutable.
  *
@@ -23,36 +23,18 @@ import java.util.TreeMap;
  */
 public class RemoteWalLogSegmentMetadata extends RemoteLogMetadata {
 
-    /**
-     * Universally unique remote log segment id.
-     */
     private final RemoteLogSegmentId remoteLogSegmentId;
-
     private final long startOffset;
     private final long endOffset;
     private final long maxTimestampMs;
     private final long brokerEpoch;
     private final int leaderEpoch;
-
-    /**
-     * LeaderEpoch vs offset for messages within and before this section.
-     */
     private final NavigableMap<Integer, Long> segmentLeaderEpochs;
-
     private final long logStartOffset;
     private final Uuid logDirId;
     private final int segmentBytes;
-
-    /**
-     * Custom metadata of the combined log segment.
-     */
     private final Optional<CustomMetadata> customMetadata;
-
-    /**
-     * It indicates the state in which the action is executed on this segment.
-     */
     private final RemoteLogSegmentState state;
-
     private final Optional<Uuid> combinedSegmentId;
     private final long startFilePosition;
     private final long endFilePosition;
@@ -60,16 +42,16 @@ public class RemoteWalLogSegmentMetadata extends RemoteLogMetadata {
     /**
      * Creates an instance with the given metadata of a section.
      *
-     * <p>{@code segmentLeaderEpochs} is the partition's whole lineage up to {@code leaderEpoch}, and not only the part
+     * <p>{@code segmentLeaderEpochs} is the partition's epoch history up to {@code leaderEpoch}, and not only the part
      * that falls into the section, since a restored log must start with all of it.
      *
      * @param remoteLogSegmentId  Universally unique remote log segment id.
      * @param startOffset         Start offset of the section, inclusive.
      * @param endOffset           End offset of the section, inclusive.
-     * @param maxTimestampMs      Maximum record timestamp of the section in milli seconds, or -1 if it has none.
+     * @param maxTimestampMs      Maximum record timestamp of the section in milliseconds, or -1 if it has none.
      * @param brokerId            Broker id from which this event is generated.
      * @param brokerEpoch         KRaft epoch of that broker.
-     * @param eventTimestampMs    Epoch time in milli seconds at which the section is copied to the remote storage.
+     * @param eventTimestampMs    Epoch time in milliseconds at which the section is copied to the remote storage.
      * @param leaderEpoch         Leader epoch of the partition under which the section is copied.
      * @param segmentLeaderEpochs Leader epochs of the partition and their start offsets, up to leaderEpoch; not empty.
      * @param logStartOffset      Log start offset of the partition.
@@ -134,10 +116,10 @@ public class RemoteWalLogSegmentMetadata extends RemoteLogMetadata {
      * @param remoteLogSegmentId  Universally unique remote log segment id.
      * @param startOffset         Start offset of the section, inclusive.
      * @param endOffset           End offset of the section, inclusive.
-     * @param maxTimestampMs      Maximum record timestamp of the section in milli seconds, or -1 if it has none.
+     * @param maxTimestampMs      Maximum record timestamp of the section in milliseconds, or -1 if it has none.
      * @param brokerId            Broker id from which this event is generated.
      * @param brokerEpoch         KRaft epoch of that broker.
-     * @param eventTimestampMs    Epoch time in milli seconds at which the section is copied to the remote storage.
+     * @param eventTimestampMs    Epoch time in milliseconds at which the section is copied to the remote storage.
      * @param leaderEpoch         Leader epoch of the partition under which the section is copied.
      * @param segmentLeaderEpochs Leader epochs of the partition and their start offsets, up to leaderEpoch; not empty.
      * @param logStartOffset      Log start offset of the partition.
@@ -187,94 +169,70 @@ public class RemoteWalLogSegmentMetadata extends RemoteLogMetadata {
         this.endFilePosition = endFilePosition;
     }
 
-    /**
-     * @return unique id of this section.
-     */
+    /** @return unique id of this section. */
     public RemoteLogSegmentId remoteLogSegmentId() {
         return remoteLogSegmentId;
     }
 
-    /**
-     * @return Start offset of this section (inclusive).
-     */
+    /** @return Start offset of this section (inclusive). */
     public long startOffset() {
         return startOffset;
     }
 
-    /**
-     * @return End offset of this section (inclusive).
-     */
+    /** @return End offset of this section (inclusive). */
     public long endOffset() {
         return endOffset;
     }
 
-    /**
-     * @return Maximum record timestamp of this section in milli seconds, or -1 if it has none.
-     */
+    /** @return Maximum record timestamp of this section in milliseconds, or -1 if it has none. */
     public long maxTimestampMs() {
         return maxTimestampMs;
     }
 
-    /**
-     * @return KRaft epoch of the broker that copied this section.
-     */
+    /** @return KRaft epoch of the broker that copied this section. */
     public long brokerEpoch() {
         return brokerEpoch;
     }
 
-    /**
-     * @return Leader epoch of the partition under which this section was copied.
-     */
+    /** @return Leader epoch of the partition under which this section was copied. */
     public int leaderEpoch() {
         return leaderEpoch;
     }
 
     /**
-     * @return Map of leader epoch vs start offset, the partition's whole lineage up to {@link #leaderEpoch()};
+     * @return Map of leader epoch vs start offset, the partition's epoch history up to {@link #leaderEpoch()};
      * unmodifiable and not empty.
      */
     public NavigableMap<Integer, Long> segmentLeaderEpochs() {
         return segmentLeaderEpochs;
     }
 
-    /**
-     * @return Log start offset of the partition when this section was copied.
-     */
+    /** @return Log start offset of the partition when this section was copied. */
     public long logStartOffset() {
         return logStartOffset;
     }
 
-    /**
-     * @return Id of the log directory that holds the partition.
-     */
+    /** @return Id of the log directory that holds the partition. */
     public Uuid logDirId() {
         return logDirId;
     }
 
-    /**
-     * @return the topic's segment.bytes.
-     */
+    /** @return the topic's segment.bytes. */
     public int segmentBytes() {
         return segmentBytes;
     }
 
-    /**
-     * @return Custom metadata of the combined log segment.
-     */
+    /** @return Custom metadata of the combined log segment. */
     public Optional<CustomMetadata> customMetadata() {
         return customMetadata;
     }
 
-    /**
-     * @return the state of this section.
-     */
+    /** @return the state of this section. */
     public RemoteLogSegmentState state() {
         return state;
     }
 
-    /**
-     * @return unique id of the combined log segment to which this section belongs.
-     */
+    /** @return unique id of the combined log segment to which this section belongs. */
     public Optional<Uuid> combinedSegmentId() {
         return combinedSegmentId;
     }

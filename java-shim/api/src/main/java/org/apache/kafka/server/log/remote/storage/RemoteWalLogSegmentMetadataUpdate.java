@@ -9,42 +9,24 @@ import java.util.Objects;
 import java.util.Optional;
 
 /**
- * It describes the metadata update about a section of an active log segment in the remote storage: where in which
+ * Describes the metadata update about a section of an active log segment in the remote storage: where in which
  * combined log segment it has been stored. Immutable.
  */
 public class RemoteWalLogSegmentMetadataUpdate extends RemoteLogMetadata {
 
-    /**
-     * Universally unique remote log segment id.
-     */
     private final RemoteLogSegmentId remoteLogSegmentId;
-
-    /**
-     * Custom metadata.
-     */
     private final Optional<CustomMetadata> customMetadata;
-
-    /**
-     * It indicates the state in which the action is executed on this segment.
-     */
     private final RemoteLogSegmentState state;
-
-    /**
-     * Universally unique id of the combined log segment.
-     */
     private final Uuid combinedSegmentId;
-
     private final TopicIdPartition combinedCoordinatorTopicPartition;
-
     private final long startFilePosition;
-
     private final long endFilePosition;
 
     /**
      * Creates an instance with the given update of a log segment.
      *
      * @param remoteLogSegmentId                Universally unique remote log segment id.
-     * @param eventTimestampMs                  Epoch time in milli seconds at which the log segment is copied to the
+     * @param eventTimestampMs                  Epoch time in milliseconds at which the log segment is copied to the
      *                                          remote storage.
      * @param customMetadata                    Custom metadata of the combined log segment.
      * @param state                             State of the remote log segment.
@@ -75,51 +57,37 @@ public class RemoteWalLogSegmentMetadataUpdate extends RemoteLogMetadata {
         this.endFilePosition = endFilePosition;
     }
 
-    /**
-     * @return unique id of the log segment.
-     */
+    /** @return unique id of the log segment. */
     public RemoteLogSegmentId remoteLogSegmentId() {
         return remoteLogSegmentId;
     }
 
-    /**
-     * @return Custom metadata of the combined log segment.
-     */
+    /** @return Custom metadata of the combined log segment. */
     public Optional<CustomMetadata> customMetadata() {
         return customMetadata;
     }
 
-    /**
-     * @return the state of the log segment.
-     */
+    /** @return the state of the log segment. */
     public RemoteLogSegmentState state() {
         return state;
     }
 
-    /**
-     * @return unique id of the combined log segment.
-     */
+    /** @return unique id of the combined log segment. */
     public Uuid combinedSegmentId() {
         return combinedSegmentId;
     }
 
-    /**
-     * @return the partition with which the combined log segment's metadata is kept.
-     */
+    /** @return the partition with which the combined log segment's metadata is kept. */
     public TopicIdPartition combinedCoordinatorTopicPartition() {
         return combinedCoordinatorTopicPartition;
     }
 
-    /**
-     * @return position of the segment's first byte in the combined segment.
-     */
+    /** @return position of the segment's first byte in the combined segment. */
     public long startFilePosition() {
         return startFilePosition;
     }
 
-    /**
-     * @return position of the segment's last byte in the combined segment, inclusive.
-     */
+    /** @return position of the segment's last byte in the combined segment, inclusive. */
     public long endFilePosition() {
         return endFilePosition;
     }

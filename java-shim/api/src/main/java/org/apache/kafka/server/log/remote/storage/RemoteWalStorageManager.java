@@ -12,11 +12,10 @@ import java.util.List;
  * KIP-1176's counterpart of {@link RemoteStorageManager} for active (write-ahead) log segments: stores sections of the
  * active segments of many partitions as one combined segment, and reads them back.
  *
- * <p>The two methods that the KIP prints are here as it prints them. The printed {@code copyLogSegmentData} knows only
- * the ids of the segments, and not what a restore needs (offsets, epochs, the lineage); for that there is an overload,
- * which by default falls back to the printed method.
+ * <p>The two abstract methods have the KIP's signatures. Its {@code copyLogSegmentData} lacks the offsets and leader
+ * epochs that a restore needs, so an overload adds them. By default the overload delegates to the KIP's method.
  *
- * <p>{@code Records} is erased from the signatures, which is what lets one jar serve every Kafka: 4.3 moved the class
+ * <p>{@code Records} is erased from the signatures, so one jar supports all Kafka versions: 4.3 moved the class
  * to {@code org.apache.kafka.common.record.internal}. An implementation for all versions takes the elements as objects.
  *
  * <p>All methods may be called by many threads at once, after {@link #configure} has returned and until
@@ -43,8 +42,8 @@ public interface RemoteWalStorageManager extends Configurable, Closeable {
             List<Records> recordsList) throws RemoteStorageException;
 
     /**
-     * Like {@link #copyLogSegmentData(RemoteWalCombinedLogSegmentMetadata, List)}, with all that is known of each
-     * segment, so that what is stored can be restored with no other metadata. Not in the KIP.
+     * Like {@link #copyLogSegmentData(RemoteWalCombinedLogSegmentMetadata, List)}, with the metadata of each
+     * segment, so that logs can be restored from the stored data alone. Not in the KIP.
      *
      * @param remoteWalCombinedLogSegmentMetadata metadata about the combined remote wal log segment.
      * @param recordsList                         a list of {@link Records} to be copied
