@@ -9,7 +9,7 @@
   <artifactId>walbridge-parent</artifactId>
   <version>0.1.0</version>
   <packaging>pom</packaging>
-  <name>Walbridge, the Java side</name>
+  <name>Walbridge</name>
 
   <modules>
     <module>api</module>
@@ -21,15 +21,14 @@
   <properties>
     <maven.compiler.release>17</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
-    <!-- Fixed, so that the same sources give the same jar. -->
+    <!-- For reproducible builds. -->
     <project.build.outputTimestamp>2026-11-30T00:00:00Z</project.build.outputTimestamp>
 
-    <!-- The oldest supported Kafka, against which everything is compiled, and the newest, on which the shim's tests
-         run too: between them classes have moved. -->
+    <!-- Code is compiled against the oldest supported Kafka. -Pintegration also tests the shim on the newest. -->
     <kafka.version>4.0.2</kafka.version>
     <kafka.newest.version>4.4.0</kafka.newest.version>
     <grpc.version>1.85.0</grpc.version>
-    <!-- The newest whose binary the registry serves; what it generates runs on every later grpc. -->
+    <!-- Generated stubs are compatible with later gRPC runtimes. -->
     <grpc.generator.version>1.83.1</grpc.generator.version>
     <protobuf.version>4.36.2</protobuf.version>
     <bytebuddy.version>1.18.17</bytebuddy.version>
@@ -68,7 +67,7 @@
         <type>pom</type>
         <scope>import</scope>
       </dependency>
-      <!-- What a broker brings itself: never bundled. -->
+      <!-- Provided by the broker. -->
       <dependency>
         <groupId>org.apache.kafka</groupId>
         <artifactId>kafka-clients</artifactId>

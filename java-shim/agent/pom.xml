@@ -11,7 +11,7 @@
     <version>0.1.0</version>
   </parent>
   <artifactId>walbridge-agent</artifactId>
-  <name>Walbridge agent: the broker half, and the one jar that is installed</name>
+  <name>Walbridge agent</name>
 
   <dependencies>
     <dependency>
@@ -47,8 +47,7 @@
   </dependencies>
 
   <build>
-    <!-- The plain jar has a name of its own, and the shaded one is moved to its place when it is whole: a broker may
-         start from it at any time. -->
+    <!-- A separate name, so that a broker that starts during a build never loads the unshaded jar. -->
     <finalName>walbridge-agent-plain</finalName>
     <plugins>
       <plugin>
@@ -65,7 +64,7 @@
               <createDependencyReducedPom>false</createDependencyReducedPom>
               <artifactSet>
                 <excludes>
-                  <!-- Annotations: nothing reads them at run time. -->
+                  <!-- Compile-time annotations. -->
                   <exclude>com.google.android:annotations</exclude>
                   <exclude>com.google.code.findbugs:jsr305</exclude>
                   <exclude>com.google.errorprone:error_prone_annotations</exclude>
@@ -89,21 +88,21 @@
                   </excludes>
                 </filter>
                 <filter>
-                  <!-- The same text as byte-buddy's. -->
+                  <!-- Duplicates Byte Buddy's license file. -->
                   <artifact>com.google.guava:failureaccess</artifact>
                   <excludes>
                     <exclude>META-INF/LICENSE</exclude>
                   </excludes>
                 </filter>
                 <filter>
-                  <!-- Of Google's common messages, google.rpc.Status and its details. -->
+                  <!-- Only google.rpc.Status and its details are used. -->
                   <artifact>com.google.api.grpc:proto-google-common-protos</artifact>
                   <includes>
                     <include>com/google/rpc/*</include>
                   </includes>
                 </filter>
                 <filter>
-                  <!-- The daemon is reached without TLS: the native TLS libraries are 15 MB. -->
+                  <!-- The connection to the daemon is plaintext, so omit 15 MB of native TLS libraries. -->
                   <artifact>io.grpc:grpc-netty-shaded</artifact>
                   <excludes>
                     <exclude>META-INF/native/*tcnative*</exclude>
@@ -127,7 +126,7 @@
                   <pattern>net.bytebuddy</pattern>
                   <shadedPattern>io.walbridge.shaded.net.bytebuddy</shadedPattern>
                 </relocation>
-                <!-- Netty derives the name of its native library from the package that it finds itself in. -->
+                <!-- Netty derives the name of its native library from its relocated package. -->
                 <relocation>
                   <pattern>META-INF/native/libio_grpc_netty_shaded</pattern>
                   <shadedPattern>META-INF/native/libio_walbridge_shaded_io_grpc_netty_shaded</shadedPattern>
@@ -157,7 +156,7 @@
               <goal>verify</goal>
             </goals>
             <configuration>
-              <!-- What the tests start themselves runs from the shaded jar; here its parts are enough. -->
+              <!-- The tests use the unshaded classes, and load the shaded jar explicitly. -->
               <classesDirectory>${project.build.outputDirectory}</classesDirectory>
             </configuration>
           </execution>

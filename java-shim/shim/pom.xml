@@ -99,7 +99,7 @@
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-surefire-plugin</artifactId>
         <configuration>
-          <!-- Less than what the tests copy: a test that needs memory in proportion fails. -->
+          <!-- Smaller than the largest test upload, so that unbounded buffering fails. -->
           <argLine>${argLine} -Xmx160m</argLine>
           <systemPropertyVariables>
             <org.slf4j.simpleLogger.defaultLogLevel>warn</org.slf4j.simpleLogger.defaultLogLevel>

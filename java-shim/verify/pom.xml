@@ -11,10 +11,10 @@
     <version>0.1.0</version>
   </parent>
   <artifactId>walbridge-verify</artifactId>
-  <name>Walbridge verify: compares what is stored with a broker's log; for tests, not shipped</name>
+  <name>Walbridge test tools: WAL verifier and JMX client</name>
 
   <properties>
-    <!-- It judges by the newest Kafka's own record code, whichever Kafka wrote the log. -->
+    <!-- Records are always validated with the newest Kafka's classes. -->
     <kafka.version>4.4.0</kafka.version>
   </properties>
 
@@ -46,8 +46,7 @@
   <build>
     <finalName>walbridge-verify-plain</finalName>
     <plugins>
-      <!-- It runs with walbridge-agent.jar, the shim that brokers run, and so must call the libraries that were
-           relocated in there. -->
+      <!-- The verifier uses the shim in walbridge-agent.jar, so it needs the same relocation. -->
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-shade-plugin</artifactId>

@@ -7,11 +7,11 @@ import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 
-/** Stands in for the broker's main class: writes over the agent's jar, in place, and then serves. */
+/** A stub of the broker's main class that overwrites the agent's jar in place. */
 public final class Kafka {
     private Kafka() {}
 
-    /** @param arguments the jar, and what is written over it; none leaves it alone */
+    /** @param arguments optionally, the jar and the file to overwrite it with */
     public static void main(String[] arguments) throws IOException {
         if (arguments.length > 0) {
             Files.write(Path.of(arguments[0]), Files.readAllBytes(Path.of(arguments[1])));

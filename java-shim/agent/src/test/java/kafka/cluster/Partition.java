@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package kafka.cluster;
 
-/** Stands in for the broker's other class that is woven. */
+/** A stub of the instrumented Kafka class. */
 public final class Partition {
     public String appendRecordsToLeader() {
         return "served";

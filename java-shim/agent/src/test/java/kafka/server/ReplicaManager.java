@@ -3,7 +3,7 @@ package kafka.server;
 
 import kafka.cluster.Partition;
 
-/** Stands in for the broker's class that is woven, and uses the other one. */
+/** A stub of the instrumented Kafka class. */
 public final class ReplicaManager {
     public String serve() {
         return new Partition().appendRecordsToLeader();

@@ -12,13 +12,12 @@ import java.util.List;
 import java.util.concurrent.TimeUnit;
 import java.util.jar.JarFile;
 
-/** The jar that is installed. */
 class AgentJarIT {
     static final Path JAR = Path.of("target", "walbridge-agent.jar");
 
-    /** What lies under its name is always whole: a broker that starts during a build must not get a part of it. */
+    /** A broker that starts during a build must never see the unshaded jar under the final name. */
     @Test
-    void isNotWhereThePlainJarIsWritten() throws IOException {
+    void plainJarHasASeparateName() throws IOException {
         Path plain = Path.of("target", "walbridge-agent-plain.jar");
         try (JarFile jar = new JarFile(plain.toFile()); JarFile whole = new JarFile(JAR.toFile())) {
             assertTrue(jar.stream().allMatch(entry -> whole.getEntry(entry.getName()) != null
@@ -27,9 +26,9 @@ class AgentJarIT {
         }
     }
 
-    /** KAFKA_OPTS reaches every tool: the agent must not even need Kafka's jars there, nor say anything. */
+    /** KAFKA_OPTS also applies to Kafka's tools, where the agent must load no further classes. */
     @Test
-    void leavesOtherJvmsAlone() throws Exception {
+    void isInactiveOutsideBrokers() throws Exception {
         Process java = new ProcessBuilder(Path.of(System.getProperty("java.home"), "bin", "java").toString(),
                 "-javaagent:" + JAR.toAbsolutePath(), "-Xlog:class+load:stdout:tags", "-version")
                 .redirectErrorStream(true).start();

@@ -13,7 +13,7 @@ import java.util.Map;
 
 class BrokerCertificateTest {
     @Test
-    void itIsTheOneForOtherBrokers() throws IOException {
+    void exportsTheInterBrokerCertificate() throws IOException {
         Map<String, String> environment = BrokerCertificate.write(Map.of(
                 "inter.broker.listener.name", "REPLICATION-9091",
                 "ssl.keystore.key", "for clients",
@@ -28,7 +28,7 @@ class BrokerCertificateTest {
     }
 
     @Test
-    void aBrokerWithoutOneNeedsNone() throws IOException {
+    void skipsTheExportWithoutAKeyStore() throws IOException {
         assertEquals(Map.of(), BrokerCertificate.write(Map.of("ssl.truststore.certificates", "trusted")));
     }
 

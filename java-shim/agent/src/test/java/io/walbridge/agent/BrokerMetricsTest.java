@@ -20,7 +20,7 @@ class BrokerMetricsTest {
     private final UploadSwitch upload = new UploadSwitch(new FakeBroker());
 
     @Test
-    void allAreAddedAndRemoved() {
+    void registersAndRemovesAllMetrics() {
         try (Metrics registry = new Metrics()) {
             BrokerMetrics metrics = new BrokerMetrics(registry, upload);
             assertTrue(names(registry).containsAll(List.of("enabled", "bytes-total", "skipped-records-total")));
@@ -32,7 +32,7 @@ class BrokerMetricsTest {
     }
 
     @Test
-    void noneIsLeftWhereOneIsThereAlready() {
+    void rollsBackOnANameConflict() {
         try (Metrics registry = new Metrics()) {
             MetricName taken = registry.metricName("lag-records", GROUP);
             registry.addMetric(taken, (config, now) -> 1.0);

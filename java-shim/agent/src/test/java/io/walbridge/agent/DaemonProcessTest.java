@@ -22,7 +22,7 @@ class DaemonProcessTest {
     Path directory;
 
     @Test
-    void itKnowsTheBrokerAndStopsWithIt() throws Exception {
+    void passesTheEnvironmentAndStopsOnClose() throws Exception {
         Path log = directory.resolve("log");
         try (DaemonProcess daemon = daemon("""
                 echo "broker $WALBRIDGE_BROKER_ID, $1" >> %s
@@ -31,11 +31,11 @@ class DaemonProcessTest {
                 """.formatted(log, log), Duration.ofMillis(1))) {
             await(log, 1);
         }
-        assertEquals(List.of("broker 7, --config", "stopped"), Files.readAllLines(log), "close waits for it");
+        assertEquals(List.of("broker 7, --config", "stopped"), Files.readAllLines(log), "close must wait for the exit");
     }
 
     @Test
-    void itIsStartedAgainLessAndLessOften() throws Exception {
+    void restartsWithExponentialBackoff() throws Exception {
         Path log = directory.resolve("log");
         long began = System.nanoTime();
         try (DaemonProcess daemon = daemon("echo started >> %s; exit 2".formatted(log), Duration.ofMillis(50))) {
@@ -46,7 +46,7 @@ class DaemonProcessTest {
     }
 
     @Test
-    void aProgramThatIsMissingDoesNotKeepTheBrokerFromStopping() {
+    void missingExecutableDoesNotBlockClose() {
         new DaemonProcess("/nonexistent serve", Map.of(), Duration.ofMinutes(1)).close();
     }
 

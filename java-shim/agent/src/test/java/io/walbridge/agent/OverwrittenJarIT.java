@@ -23,7 +23,7 @@ import java.util.jar.JarEntry;
 import java.util.jar.JarFile;
 import java.util.jar.JarOutputStream;
 
-/** A jar that is not what it was, under a JVM that runs from it: the broker serves, and one line on stderr tells. */
+/** If the agent's jar is overwritten in place, the broker keeps running and the agent reports it on stderr. */
 class OverwrittenJarIT {
     private static final String AGENT = Agent.class.getName().replace('.', '/') + ".class";
 
@@ -37,23 +37,22 @@ class OverwrittenJarIT {
     }
 
     @Test
-    void isNotReportedWhereItIsWhole() throws Exception {
+    void intactJarReportsNoError() throws Exception {
         assertEquals(List.of(), reported());
     }
 
     @Test
-    void truncated() throws Exception {
+    void reportsATruncatedJar() throws Exception {
         assertReported(reported(jar, Files.createFile(directory.resolve("empty"))));
     }
 
     @Test
-    void overwrittenByAnother() throws Exception {
+    void reportsAnOverwrittenJar() throws Exception {
         assertReported(reported(jar, Path.of("target", "walbridge-agent-plain.jar")));
     }
 
-    /** As where it is overwritten before premain has run. */
     @Test
-    void withoutWhatPremainNeeds() throws Exception {
+    void reportsClassesMissingInPremain() throws Exception {
         try (JarFile whole = new JarFile(AgentJarIT.JAR.toFile());
                 OutputStream out = Files.newOutputStream(jar);
                 JarOutputStream part = new JarOutputStream(out, whole.getManifest())) {
@@ -68,7 +67,7 @@ class OverwrittenJarIT {
                 + "the jar may have been overwritten in place"), lines);
     }
 
-    /** Runs the broker's stand-in, which must serve whatever the jar is, and returns what the agent says on stderr. */
+    /** Runs the stub broker, which must succeed, and returns the agent's lines from stderr. */
     private List<String> reported(Path... arguments) throws Exception {
         List<String> command = new ArrayList<>(List.of(
                 Path.of(System.getProperty("java.home"), "bin", "java").toString(), "-XX:TieredStopAtLevel=1", "-javaagent:" + jar,

@@ -17,12 +17,11 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
 
-/** The agent's packages import each other in one direction, so that each can be read without those above it. */
 class PackagesTest {
     private static final Path AGENT = Path.of("src", "main", "java", "io", "walbridge", "agent");
     private static final Pattern IMPORT = Pattern.compile("import io\\.walbridge\\.agent\\.(\\w+)\\.\\w+;");
 
-    /** No package may import one that imports it, directly or not. */
+    /** The allowed dependencies of each package. */
     private static final Map<String, Set<String>> IMPORTS = Map.of(
             "kafka", Set.of(),
             "worker", Set.of(),
@@ -33,7 +32,7 @@ class PackagesTest {
             "agent", Set.of("kafka", "relay", "upload", "worker"));
 
     @Test
-    void importEachOtherInOneDirection() throws IOException {
+    void dependenciesAreAcyclic() throws IOException {
         Map<String, Set<String>> imports = new HashMap<>();
         for (Path file : sources()) {
             Set<String> some = imports.computeIfAbsent(file.getParent().getFileName().toString(), k -> new HashSet<>());

@@ -3,7 +3,7 @@ package io.walbridge.agent;
 
 import java.util.Random;
 
-/** The randomness of a test: its seed is printed, and given by WALBRIDGE_SEED it is used again. */
+/** The seed and length of randomized tests. Set WALBRIDGE_SEED to replay the printed seed. */
 public final class Seed {
     public static final boolean SOAK = "soak".equals(System.getenv("WALBRIDGE_TIER"));
     private static final long SEED = seed();

@@ -40,7 +40,7 @@ import java.util.jar.JarEntry;
 import java.util.jar.JarFile;
 import java.util.regex.Pattern;
 
-/** The one jar that is installed: nothing in it may meet Kafka's own classes, and it must work as it is. */
+/** The shaded jar must be self-contained and must not conflict with Kafka's class path. */
 @Timeout(60)
 class ShadedJarIT {
 
@@ -57,7 +57,7 @@ class ShadedJarIT {
     Path dir;
 
     @Test
-    void holdsNothingButItsOwnPackages() throws IOException {
+    void containsOnlyOwnAndRelocatedClasses() throws IOException {
         try (JarFile jar = new JarFile(JAR.toFile())) {
             List<String> foreign = jar.stream().filter(entry -> !entry.isDirectory()).map(JarEntry::getName)
                     .filter(name -> ALLOWED.stream().noneMatch(allowed -> allowed.matcher(name).matches())).toList();
@@ -112,7 +112,7 @@ class ShadedJarIT {
         }
     }
 
-    /** What {@code WalClient.status} of the jar, and no other copy of it, is answered. */
+    /** Calls {@code WalClient.status} with the shaded jar's classes and returns the version. */
     private static String version(ClassLoader jar, String target) throws Exception {
         Class<?> configClass = jar.loadClass("io.walbridge.shim.GrpcRemoteWalStorageManagerConfig");
         Class<?> clientClass = jar.loadClass("io.walbridge.shim.WalClient");
@@ -128,7 +128,7 @@ class ShadedJarIT {
         }
     }
 
-    /** A loader with what a broker has of it on its class path, and the jar. */
+    /** Returns a loader with only the jar and the dependencies that a broker provides. */
     private static URLClassLoader brokerWithTheJar() throws IOException {
         return new URLClassLoader(new URL[] {
             JAR.toUri().toURL(),

@@ -3,7 +3,7 @@ package kafka.server.share;
 
 import java.util.concurrent.Callable;
 
-/** Stands in for the broker's own, which reads records for share groups. */
+/** A stub that puts Kafka's share fetch package on the call stack. */
 public final class DelayedShareFetch {
     private DelayedShareFetch() {}
 

@@ -28,7 +28,7 @@ class ConnectionTest {
     Path dir;
 
     @Test
-    void callsFailAtOnceWhileTheDaemonIsDown() {
+    void callsFailFastWhileTheDaemonIsDown() {
         try (var client = Fixture.client(dir.resolve("s"))) {
             var e = assertThrows(RemoteStorageException.class, () -> client.status(Duration.ofDays(1)));
             assertTrue(e.getMessage().contains("UNAVAILABLE"), e.getMessage());
@@ -37,7 +37,7 @@ class ConnectionTest {
     }
 
     @Test
-    void daemonComesBack() throws Exception {
+    void reconnectsAfterADaemonRestart() throws Exception {
         reconnect(Duration.ofMillis(100));
     }
 
@@ -49,7 +49,7 @@ class ConnectionTest {
         assertTrue(millis < 1_000, "reconnected after " + millis + " ms");
     }
 
-    /** How many milliseconds a client takes to find a daemon that was away for some seconds. */
+    /** Returns the milliseconds from the end of the outage to the first successful call. */
     private long reconnect(Duration outage) throws Exception {
         try (var client = Fixture.client(dir.resolve("s"))) {
             FakeDaemon first = new FakeDaemon(dir.resolve("s"));
@@ -70,7 +70,7 @@ class ConnectionTest {
     }
 
     @Test
-    void reportsForTheBrokerThatItIsConfiguredFor() throws Exception {
+    void reportCarriesTheConfiguredIdentity() throws Exception {
         AgentReport report = AgentReport.newBuilder().setAgentVersion("1").setLagRecords(5).build();
         try (var daemon = new FakeDaemon(dir.resolve("s")); var manager = Fixture.manager(daemon.socket)) {
             manager.report(report);
@@ -80,7 +80,7 @@ class ConnectionTest {
     }
 
     @Test
-    void closeIsIdempotentAndBoundedByRunningCalls() throws Exception {
+    void closeIsIdempotentAndCancelsHungCalls() throws Exception {
         try (var daemon = new FakeDaemon(dir.resolve("s"))) {
             daemon.faults.hang = true;
             var manager = Fixture.manager(daemon.socket, "copy.timeout.ms", 3_600_000);

@@ -34,7 +34,7 @@ import java.util.stream.IntStream;
 class CopyTest extends DaemonTest {
 
     @Test
-    void saysHowLongItHasWaited() throws Exception {
+    void headerCarriesTheLingerTime() throws Exception {
         var segments = Fixture.segments(1);
         var records = TestRecords.list(TestRecords.inMemory(Fixture.bytes(10)));
         try (var manager = Fixture.manager(daemon.socket)) {
@@ -50,7 +50,7 @@ class CopyTest extends DaemonTest {
     }
 
     @Test
-    void whatIsCopiedCanBeFetched() throws Exception {
+    void copiedSectionsCanBeFetched() throws Exception {
         byte[] memory = Fixture.bytes(1_000_003);
         byte[] file = Fixture.bytes(700_001);
         byte[] tiny = Fixture.bytes(1);
@@ -74,7 +74,7 @@ class CopyTest extends DaemonTest {
     }
 
     @Test
-    void headerHasAllThatARestoreNeeds() throws Exception {
+    void headerCarriesRestoreMetadata() throws Exception {
         var segments = Fixture.segments(1);
         RemoteWalLogSegmentMetadata segment = segments.get(0);
         try (var manager = Fixture.manager(daemon.socket)) {
@@ -105,7 +105,7 @@ class CopyTest extends DaemonTest {
     }
 
     @Test
-    void printedMethodCopiesWhatCannotBeRestored() throws Exception {
+    void kipMethodWritesUnrestorableEntries() throws Exception {
         var segments = Fixture.segments(1);
         byte[] bytes = Fixture.bytes(5000);
         try (var manager = Fixture.manager(daemon.socket)) {
@@ -155,7 +155,6 @@ class CopyTest extends DaemonTest {
         assertTrue(daemon.extents.isEmpty());
     }
 
-    /** What the daemon reads itself the shim neither reads nor sends. */
     @Test
     void daemonReadsTheFilesOfSegments() throws Exception {
         byte[] memory = Fixture.bytes(10_000);
@@ -178,9 +177,9 @@ class CopyTest extends DaemonTest {
         }
     }
 
-    /** A copy whose file is refused is stored all the same, and says nothing about the next one. */
+    /** The fallback applies to one request only. */
     @Test
-    void bytesAreSentOfFilesThatTheDaemonCannotRead() throws Exception {
+    void sendsBytesIfTheDaemonCannotReadTheFile() throws Exception {
         byte[] file = Fixture.bytes(20_000);
         Object records = TestRecords.inFile(Files.write(dir.resolve("0.log"), file).toFile());
         var segments = Fixture.segments(1);
@@ -196,13 +195,12 @@ class CopyTest extends DaemonTest {
         }
     }
 
-    /** Bytes would only add to what is wrong. */
     @Test
-    void noOtherErrorTurnsFilesIntoBytes() throws Exception {
+    void otherErrorsDoNotFallBackToBytes() throws Exception {
         Object records = TestRecords.inFile(Files.write(dir.resolve("0.log"), Fixture.bytes(20_000)).toFile());
         var segments = Fixture.segments(1);
         try (var manager = Fixture.manager(daemon.socket)) {
-            daemon.faults.status = FakeDaemon.error(Status.Code.RESOURCE_EXHAUSTED, "FULL", "no room");
+            daemon.faults.status = FakeDaemon.error(Status.Code.RESOURCE_EXHAUSTED, "FULL", "buffer full");
             for (int i = 0; i < 3; i++) {
                 assertThrows(RemoteStorageException.class, () -> manager.copyLogSegmentData(
                         Fixture.combined(segments), TestRecords.list(records), segments));
@@ -228,7 +226,7 @@ class CopyTest extends DaemonTest {
     }
 
     @Test
-    void answerThatDoesNotFitIsAnError() throws Exception {
+    void rejectsAMismatchedResponse() throws Exception {
         daemon.faults.wrongLocation = true;
         var segments = Fixture.segments(1);
         try (var manager = Fixture.manager(daemon.socket)) {
@@ -239,7 +237,7 @@ class CopyTest extends DaemonTest {
     }
 
     @Test
-    void contradictionsAreRefused() throws Exception {
+    void rejectsInconsistentArguments() throws Exception {
         var segments = Fixture.segments(2);
         Object some = TestRecords.inMemory(new byte[10]);
         Object none = TestRecords.inMemory(new byte[0]);
@@ -257,7 +255,7 @@ class CopyTest extends DaemonTest {
     }
 
     @Test
-    void headerLargerThanAMessageIsRefused() throws Exception {
+    void rejectsAnOversizedHeader() throws Exception {
         var segments = Fixture.segments(100);
         Object[] records = new Object[100];
         for (int i = 0; i < records.length; i++) {
@@ -271,7 +269,7 @@ class CopyTest extends DaemonTest {
     }
 
     @Test
-    void daemonThatStopsReadingStopsTheCopy() throws Exception {
+    void appliesFlowControl() throws Exception {
         daemon.faults.dontRead = true;
         AtomicLong read = new AtomicLong();
         byte[] chunk = new byte[256 * 1024];
@@ -314,7 +312,7 @@ class CopyTest extends DaemonTest {
     }
 
     @Test
-    void manyCopiesAtOnce() throws Exception {
+    void supportsConcurrentCopies() throws Exception {
         try (var manager = Fixture.manager(daemon.socket)) {
             boolean same = IntStream.range(0, 32).parallel().allMatch(i -> {
                 try {

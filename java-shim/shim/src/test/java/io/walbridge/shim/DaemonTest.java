@@ -8,7 +8,7 @@ import org.junit.jupiter.api.io.TempDir;
 import java.io.IOException;
 import java.nio.file.Path;
 
-/** Each test has a daemon of its own. */
+/** Starts a fake daemon for each test. */
 abstract class DaemonTest {
 
     @TempDir

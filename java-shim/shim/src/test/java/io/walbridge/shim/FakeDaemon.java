@@ -64,13 +64,13 @@ import java.util.logging.Level;
 import java.util.logging.Logger;
 import java.util.zip.CRC32C;
 
-/** A daemon on a unix socket that keeps what it is given in memory, and misbehaves as told. */
+/** An in-memory daemon on a Unix socket, with fault injection. */
 final class FakeDaemon implements AutoCloseable {
 
-    /** Where the first entry lies in each extent: not at its beginning, as in a real frame. */
+    /** The first entry's position. It is not zero, because a real frame starts with a header. */
     static final int FIRST_POSITION = 77;
 
-    /** Kept, so that its level is: streams that break are what tests are about, and not worth a warning each. */
+    /** Silences warnings about deliberately broken streams. The strong reference preserves the level. */
     private static final Logger GRPC = Logger.getLogger("io.grpc");
 
     static {
@@ -87,29 +87,29 @@ final class FakeDaemon implements AutoCloseable {
     final CountDownLatch cancelled = new CountDownLatch(1);
     volatile CopyHeader lastHeader;
     volatile ReportAgentRequest lastReport;
-    /** The traceparent of each call, in their order; "" where one had none. */
+    /** The traceparent header of each call, or "". */
     final Queue<String> traces = new ConcurrentLinkedQueue<>();
 
     private final Threads threads = new Threads();
     private final Server server;
 
-    /** What the daemon does wrong. Set before the call. */
+    /** Set these before the call. */
     static final class Faults {
         volatile StatusRuntimeException status;
-        /** The message of a fetch from which on the fault is; messages count from 0. */
+        /** The index of the first faulty fetch response. */
         volatile int from;
         volatile boolean wrongCrc;
         volatile boolean shortByOne;
         volatile boolean longByOne;
         volatile boolean hang;
         volatile boolean die;
-        /** Copies are taken and dropped. */
+        /** Accepts uploads without storing them. */
         volatile boolean discard;
         volatile boolean dontRead;
         volatile boolean wrongLocation;
-        /** It cannot read the broker's files. */
+        /** Rejects file sources. */
         volatile boolean noFiles;
-        /** How long it looks for tails. Every half a second it says that it still does. */
+        /** How long ReadTails sends keepalives before its result. */
         volatile Duration looks = Duration.ZERO;
         volatile int chunkBytes = 10_000;
     }
@@ -163,13 +163,13 @@ final class FakeDaemon implements AutoCloseable {
         threads.shutdownGracefully(0, 1, TimeUnit.SECONDS);
     }
 
-    /** Breaks the connections as the death of a process does, with no word to the clients. */
+    /** Closes the connections abruptly, like a crash. */
     private void die() {
-        // Past the pipeline, which would say goodbye and wait for the streams.
+        // Bypass the pipeline, which would send GOAWAY and drain the streams.
         threads.connections.forEach(c -> c.eventLoop().execute(() -> c.unsafe().close(c.voidPromise())));
     }
 
-    /** The one place where grpc lets us see its connections. */
+    /** Captures the connections, which gRPC does not expose. */
     private static final class Threads extends MultiThreadIoEventLoopGroup {
         private final Queue<Channel> connections = new ConcurrentLinkedQueue<>();
 
@@ -265,7 +265,7 @@ final class FakeDaemon implements AutoCloseable {
         }
     }
 
-    /** Takes one copy, with its own idea of what a whole one is. */
+    /** Receives and validates one upload request. */
     private final class Copy implements StreamObserver<CopyLogSegmentDataRequest> {
         private final ServerCallStreamObserver<CopyLogSegmentDataResponse> answer;
         private final ByteString.Output bytes = ByteString.newOutput();
@@ -365,7 +365,7 @@ final class FakeDaemon implements AutoCloseable {
         }
     }
 
-    /** Sends one fetch's bytes as fast as the client takes them. */
+    /** Streams a fetch response with flow control. */
     private final class Chunks {
         private final ByteString bytes;
         private final ServerCallStreamObserver<FetchLogSegmentResponse> answer;

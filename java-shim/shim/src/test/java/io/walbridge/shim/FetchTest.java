@@ -64,33 +64,33 @@ class FetchTest extends DaemonTest {
     }
 
     @Test
-    void shortAnswerIsAnError() throws Exception {
+    void shortResponseIsAnError() throws Exception {
         daemon.faults.shortByOne = true;
         assertFails("1 bytes short", SIZE - 1);
     }
 
     @Test
-    void longAnswerIsAnError() throws Exception {
+    void longResponseIsAnError() throws Exception {
         daemon.faults.longByOne = true;
         assertFails("longer than the requested range", SIZE);
     }
 
     @Test
-    void daemonThatDiesIsAnError() throws Exception {
+    void daemonCrashIsAnError() throws Exception {
         daemon.faults.die = true;
         daemon.faults.from = 3;
         assertFails("UNAVAILABLE", 30_000);
     }
 
     @Test
-    void errorInTheMiddleIsAnError() throws Exception {
+    void propagatesAMidStreamError() throws Exception {
         daemon.faults.status = FakeDaemon.error(Status.Code.DATA_LOSS, "CHECKSUM", "zone a: object x");
         daemon.faults.from = 2;
         assertFails("DATA_LOSS (CHECKSUM): zone a: object x", 20_000);
     }
 
     @Test
-    void daemonThatHangsIsGivenUp() throws Exception {
+    void timesOutIfTheDaemonHangs() throws Exception {
         client.close();
         client = Fixture.client(daemon.socket, "fetch.timeout.ms", 500);
         daemon.faults.hang = true;
@@ -110,7 +110,7 @@ class FetchTest extends DaemonTest {
         InputStream stream = client.fetch(EXTENT, whole());
         assertEquals(bytes[0] & 0xff, stream.read());
         stream.close();
-        assertTrue(daemon.cancelled.await(30, TimeUnit.SECONDS), "the daemon was not told");
+        assertTrue(daemon.cancelled.await(30, TimeUnit.SECONDS), "the call was not cancelled");
         assertThrows(IOException.class, stream::read);
         stream.close();
         assertTrue(daemon.bytesSent.get() < SIZE, "sent: " + daemon.bytesSent);
@@ -122,26 +122,26 @@ class FetchTest extends DaemonTest {
         client = Fixture.client(daemon.socket, "fetch.timeout.ms", 3_000);
         client.status(Duration.ofSeconds(30)); // Connect before the deadline starts.
         InputStream stream = client.fetch(EXTENT, whole());
-        assertTrue(daemon.cancelled.await(30, TimeUnit.SECONDS), "the daemon was not told");
+        assertTrue(daemon.cancelled.await(30, TimeUnit.SECONDS), "the call was not cancelled");
         var e = assertThrows(IOException.class, stream::readAllBytes);
         assertTrue(e.getMessage().contains("DEADLINE_EXCEEDED"), e.getMessage());
     }
 
     @Test
-    void slowReaderHoldsTheDaemonBack() throws Exception {
+    void slowReaderAppliesBackpressure() throws Exception {
         int size = 32 << 20;
         daemon.extents.put(EXTENT, UnsafeByteOperations.unsafeWrap(new byte[size]));
         daemon.faults.chunkBytes = 256 * 1024;
         try (InputStream stream = client.fetch(EXTENT, range(0, size, 0, size))) {
             stream.read();
             long sent = settled();
-            assertTrue(sent < 8 << 20, "sent to a reader that reads nothing: " + sent);
+            assertTrue(sent < 8 << 20, "bytes sent to a stalled reader: " + sent);
             assertEquals(size - 1, stream.skip(size));
         }
     }
 
     @Test
-    void impossibleRangesAreRefused() {
+    void rejectsInvalidRanges() {
         for (EntryRange range : List.of(range(0, 10, -1, 5), range(0, 10, 6, 5), range(0, 10, 10, 20))) {
             assertThrows(IllegalArgumentException.class, () -> client.fetch(EXTENT, range));
         }
@@ -156,14 +156,14 @@ class FetchTest extends DaemonTest {
         assertTrue(client.status(Duration.ofSeconds(30)).getHealthy());
     }
 
-    /** The fetch fails before its last byte, wherever: an error overtakes the chunks that nobody has read yet. */
+    /** The error may surface early, because it discards buffered chunks. */
     private void assertFails(String how, int bytesBefore) throws Exception {
         ByteArrayOutputStream got = new ByteArrayOutputStream();
         RemoteStorageException failure;
         try (InputStream stream = client.fetch(EXTENT, whole())) {
             IOException e = assertThrows(IOException.class, () -> stream.transferTo(got));
             failure = assertInstanceOf(RemoteStorageException.class, e.getCause());
-            assertThrows(IOException.class, stream::read, "reading on must not find an end of file");
+            assertThrows(IOException.class, stream::read, "a read after the error must not return EOF");
         } catch (RemoteStorageException e) {
             failure = e;
         }
@@ -172,7 +172,7 @@ class FetchTest extends DaemonTest {
         assertArrayEquals(Arrays.copyOf(bytes, got.size()), got.toByteArray());
     }
 
-    /** What the daemon has sent once it sends no more: the same for 200 ms. */
+    /** Returns the bytes sent, once the count is stable for 200 ms. */
     private long settled() throws InterruptedException {
         long before = -1;
         while (before != daemon.bytesSent.get()) {

@@ -78,7 +78,7 @@ final class Fixture {
         return new RemoteWalCombinedLogSegmentMetadata(Uuid.randomUuid(), entries, BROKER, timestamp, true);
     }
 
-    /** The segments with the places that a copy gave them, as the KIP's RLMWalCombineTask makes them. */
+    /** Applies the positions from an upload response to the segments. */
     static List<RemoteWalLogSegmentMetadata> copied(List<RemoteWalLogSegmentMetadata> segments,
                                                     RemoteWalCombinedLogSegmentMetadataUpdate update) {
         List<RemoteWalLogSegmentMetadata> copied = new ArrayList<>();

@@ -18,7 +18,7 @@ import java.nio.file.Path;
 import java.util.HexFormat;
 import java.util.zip.CRC32C;
 
-/** A reader of docs/reference/format.md in another language than the daemon's, on the vectors that the daemon's code made. */
+/** An independent reader of docs/format.md, checked against the Go implementation's test vectors. */
 class GoldenFrameTest {
 
     private static final Path VECTORS = Path.of("../../proto/walbridge/frame/v1/testdata");

@@ -39,7 +39,7 @@ class InterruptTest extends DaemonTest {
             Exception e = result.get(30, TimeUnit.SECONDS);
             assertEquals(RemoteStorageException.class, e.getClass());
             assertTrue(e.getMessage().endsWith("interrupted"), e.getMessage());
-            assertTrue(daemon.cancelled.await(30, TimeUnit.SECONDS), "the daemon was not told");
+            assertTrue(daemon.cancelled.await(30, TimeUnit.SECONDS), "the call was not cancelled");
         }
     }
 
@@ -76,7 +76,7 @@ class InterruptTest extends DaemonTest {
             reader.interrupt();
             Exception e = result.get(30, TimeUnit.SECONDS);
             assertInstanceOf(InterruptedIOException.class, e);
-            assertTrue(daemon.cancelled.await(30, TimeUnit.SECONDS), "the daemon was not told");
+            assertTrue(daemon.cancelled.await(30, TimeUnit.SECONDS), "the call was not cancelled");
             assertThrows(IOException.class, stream::read);
         }
     }
@@ -86,7 +86,7 @@ class InterruptTest extends DaemonTest {
         try (var client = Fixture.client(daemon.socket)) {
             Thread.currentThread().interrupt();
             assertThrows(RemoteStorageException.class, () -> client.status(Duration.ofSeconds(5)));
-            assertTrue(Thread.interrupted(), "the flag is lost");
+            assertTrue(Thread.interrupted(), "the interrupt flag was cleared");
         }
     }
 
@@ -94,7 +94,7 @@ class InterruptTest extends DaemonTest {
         void run() throws Exception;
     }
 
-    /** Runs {@code action} and hands out its exception, if the thread still knows that it was interrupted. */
+    /** Runs the action on a new thread. The result is its exception, provided that the interrupt flag is still set. */
     private static Thread thread(CompletableFuture<Exception> result, Action action) {
         Thread thread = new Thread(() -> {
             try {
@@ -104,7 +104,7 @@ class InterruptTest extends DaemonTest {
                 if (Thread.currentThread().isInterrupted()) {
                     result.complete(e);
                 } else {
-                    result.completeExceptionally(new AssertionError("the flag is lost", e));
+                    result.completeExceptionally(new AssertionError("the interrupt flag was cleared", e));
                 }
             }
         });

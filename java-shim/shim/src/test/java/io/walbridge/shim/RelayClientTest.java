@@ -30,9 +30,9 @@ class RelayClientTest {
     @TempDir
     Path dir;
 
-    /** The kernel connects to a process that stands still: neither a fetcher nor the broker's end may wait for it. */
+    /** The kernel still accepts connections for a frozen process. */
     @Test
-    void aMuteDaemonHoldsNothingUp() throws Exception {
+    void hungDaemonBlocksNeitherConnectNorClose() throws Exception {
         Path socket = dir.resolve("s");
         try (var mute = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
             mute.bind(UnixDomainSocketAddress.of(socket));
@@ -48,9 +48,9 @@ class RelayClientTest {
         }
     }
 
-    /** What ends a call may disconnect on grpc's thread, while the broker waits for that call. */
+    /** A gRPC callback may call disconnect while close is waiting for that callback. */
     @Test
-    void disconnectsWhileItCloses() throws Exception {
+    void disconnectDoesNotWaitForClose() throws Exception {
         Path socket = dir.resolve("s");
         try (var mute = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
             mute.bind(UnixDomainSocketAddress.of(socket));
@@ -65,7 +65,7 @@ class RelayClientTest {
     }
 
     @Test
-    void onlyASocketThatExistsIsThere() {
+    void detectsAMissingSocket() {
         assertFalse(new RelayClient("unix://" + dir.resolve("none")).isThere());
         assertFalse(new RelayClient("dns:///localhost:9477").isThere());
         assertThrows(IllegalArgumentException.class, () -> new RelayClient("localhost"));

@@ -37,7 +37,7 @@ class StatusMappingTest {
     }
 
     @Test
-    void aBrokerThatWasRestoredElsewhereIsTold() throws Exception {
+    void mapsFencedToBrokerFencedException() throws Exception {
         var segments = Fixture.segments(1);
         try (var daemon = new FakeDaemon(dir.resolve("s")); var manager = Fixture.manager(daemon.socket)) {
             daemon.faults.status = FakeDaemon.error(Status.Code.FAILED_PRECONDITION, "FENCED", "restored on host b");
@@ -54,7 +54,7 @@ class StatusMappingTest {
         };
     }
 
-    /** The class is there since Kafka 4.2; which Kafka this is says another class, which is there until 4.2. */
+    /** RetriableRemoteStorageException exists since Kafka 4.2. */
     private static Class<?> retriable() {
         String name = "org.apache.kafka.server.log.remote.storage.RetriableRemoteStorageException";
         try {

@@ -17,7 +17,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.TimeUnit;
 
-/** The daemon may have to read the indexes of all that is stored before it knows the end of a log. */
+/** ReadTails has an idle timeout instead of a deadline, because it may scan every frame index. */
 @Timeout(60)
 class TailsTest extends DaemonTest {
 
@@ -29,17 +29,17 @@ class TailsTest extends DaemonTest {
     }
 
     @Test
-    void mayTakeAnyTimeWhileTheDaemonSaysThatItReads() throws Exception {
+    void keepalivesResetTheIdleTimeout() throws Exception {
         daemon.faults.looks = Duration.ofSeconds(5);
-        assertEquals(List.of(TAIL), read(Duration.ofSeconds(4)), "only what brings something");
+        assertEquals(List.of(TAIL), read(Duration.ofSeconds(4)), "keepalives must not reach the handler");
     }
 
     @Test
-    void failIfTheDaemonIsSilent() throws Exception {
+    void failsAfterTheIdleTimeout() throws Exception {
         daemon.faults.hang = true;
         var e = assertThrows(RemoteStorageException.class, () -> read(Duration.ofMillis(100)));
         assertTrue(e.getMessage().contains("DEADLINE_EXCEEDED"), e.getMessage());
-        assertTrue(daemon.cancelled.await(30, TimeUnit.SECONDS), "the daemon was not told");
+        assertTrue(daemon.cancelled.await(30, TimeUnit.SECONDS), "the call was not cancelled");
     }
 
     private List<ByteString> read(Duration silence) throws RemoteStorageException {

@@ -19,7 +19,7 @@ import java.util.stream.IntStream;
 class TraceTest extends DaemonTest {
 
     @Test
-    void noCallBeginsATraceUnlessToldTo() throws Exception {
+    void tracingIsDisabledByDefault() throws Exception {
         try (var manager = Fixture.manager(daemon.socket)) {
             copyAndFetch(manager);
             daemon.faults.status = unavailable();
@@ -30,7 +30,7 @@ class TraceTest extends DaemonTest {
     }
 
     @Test
-    void copyAndFetchBeginTracesOfTheirOwn() throws Exception {
+    void eachCallStartsItsOwnTrace() throws Exception {
         try (var manager = Fixture.manager(daemon.socket, "trace.sample", 1)) {
             copyAndFetch(manager);
         }
@@ -51,7 +51,7 @@ class TraceTest extends DaemonTest {
     }
 
     @Test
-    void shareIsKept() {
+    void honorsTheSampleRatio() {
         long begun = IntStream.range(0, 10_000).filter(i -> Trace.begin(0.1) != Trace.NONE).count();
         assertTrue(begun > 700 && begun < 1_300, begun + " of 10,000 at 10 %");
     }

@@ -49,7 +49,7 @@ class PartitionCheckTest {
     }
 
     @Test
-    void acceptsWhatIsTheLogs() throws Exception {
+    void acceptsAMatchingWal() throws Exception {
         store(0, 0, 2, batch(0, 0, 3));
         store(0, 3, 4, batch(3, 0, 2));
         store(1, 5, 5, commit(5, 1));
@@ -61,7 +61,7 @@ class PartitionCheckTest {
     }
 
     @Test
-    void countsWhatIsStoredTwiceOnce() throws Exception {
+    void countsDuplicatesOnce() throws Exception {
         store(0, 0, 4, batch(0, 0, 3), batch(3, 0, 2));
         store(0, 3, 4, batch(3, 0, 2));
         store(1, 5, 5, commit(5, 1));
@@ -71,7 +71,7 @@ class PartitionCheckTest {
     }
 
     @Test
-    void acceptsTheTailOfADeposedLeader() throws Exception {
+    void acceptsTheTruncatedTailOfAFormerLeader() throws Exception {
         store(0, 0, 7, batch(0, 0, 3), batch(3, 0, 2), batch(5, 0, 3));
         store(1, 5, 5, commit(5, 1));
         Figures figures = check();
@@ -108,7 +108,7 @@ class PartitionCheckTest {
     }
 
     @Test
-    void findsATailThatOnlyADeposedLeaderStored() {
+    void findsADivergentTail() {
         store(0, 0, 7, batch(0, 0, 3), batch(3, 0, 2), batch(5, 0, 3));
         assertMismatch("of the batch of offset 5 differs from the log");
     }
@@ -139,7 +139,7 @@ class PartitionCheckTest {
     }
 
     @Test
-    void ignoresWhatLiesBelowTheLogStart() throws Exception {
+    void ignoresBatchesBelowTheLogStart() throws Exception {
         logStart = 3;
         store(0, 0, 2, batch(0, 0, 1), batch(1, 0, 2)); // not the log's batches
         store(0, 3, 4, batch(3, 0, 2));
@@ -149,7 +149,7 @@ class PartitionCheckTest {
 
     /** The entry was copied by the leader of epoch 1; its batches are of epoch 0. */
     @Test
-    void acceptsWhatALaterLeaderStored() throws Exception {
+    void acceptsBatchesUploadedByALaterLeader() throws Exception {
         store(1, 0, 4, batch(0, 0, 3), batch(3, 0, 2));
         store(1, 5, 5, commit(5, 1));
         assertEquals(5, check().records());
@@ -164,7 +164,7 @@ class PartitionCheckTest {
     }
 
     @Test
-    void findsWhatAReaderWouldTakeForTheLog() {
+    void findsBatchesBeyondTheLogEnd() {
         store(0, 0, 4, batch(0, 0, 3), batch(3, 0, 2));
         store(1, 5, 5, commit(5, 1));
         store(1, 6, 7, batch(6, 1, 2));
@@ -172,7 +172,7 @@ class PartitionCheckTest {
     }
 
     @Test
-    void findsAnEpochThatStartsElsewhere() throws IOException {
+    void findsAWrongEpochStartOffset() throws IOException {
         Files.writeString(dir.resolve("leader-epoch-checkpoint"), "0\n2\n0 0\n1 4\n");
         store(0, 0, 4, batch(0, 0, 3), batch(3, 0, 2));
         store(1, 5, 5, commit(5, 1));

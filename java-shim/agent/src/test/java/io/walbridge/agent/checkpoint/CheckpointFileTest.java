@@ -26,7 +26,7 @@ class CheckpointFileTest {
     Path directory;
 
     @Test
-    void readsWhatWasWrittenLast() throws IOException {
+    void readsTheLatestWrite() throws IOException {
         CheckpointFile file = new CheckpointFile(directory);
         file.write(ends(3));
         List<StoredEnd> ends = ends(7);
@@ -43,7 +43,7 @@ class CheckpointFileTest {
     }
 
     @Test
-    void refusesEveryDamagedByteAndEveryLength() throws IOException {
+    void rejectsCorruptionAndTruncation() throws IOException {
         new CheckpointFile(directory).write(ends(2));
         byte[] right = Files.readAllBytes(path());
         for (int at = 0; at < right.length; at++) {
@@ -56,7 +56,7 @@ class CheckpointFileTest {
     }
 
     @Test
-    void refusesAnotherVersion() throws IOException {
+    void rejectsAnUnknownVersion() throws IOException {
         new CheckpointFile(directory).write(ends(2));
         ByteBuffer bytes = ByteBuffer.wrap(Files.readAllBytes(path()));
         bytes.putInt(0, 2);
@@ -66,7 +66,6 @@ class CheckpointFileTest {
         assertTrue(assertRefused(bytes.array()).getMessage().contains("unsupported version 2, expected 1"));
     }
 
-    /** Only the oldest epochs are left out: what the later ones prove stays as it was. */
     @Test
     void keepsTheLatestOfManyEpochs() throws IOException {
         TreeMap<Integer, Long> lineage = new TreeMap<>();

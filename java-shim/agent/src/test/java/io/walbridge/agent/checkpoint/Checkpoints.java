@@ -5,7 +5,7 @@ import java.io.IOException;
 import java.nio.file.Path;
 import java.util.List;
 
-/** Reads what the agent has written to a log directory. */
+/** Gives other test packages access to checkpoint files. */
 public final class Checkpoints {
     public static final String NEEDED = NeededFiles.NAME;
 

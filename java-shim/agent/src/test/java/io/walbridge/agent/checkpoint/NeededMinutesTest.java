@@ -16,9 +16,9 @@ class NeededMinutesTest {
 
     private record Section(long to, long minute) {}
 
-    /** Copies end in any order, are repeated, and go to objects that were opened earlier than others. */
+    /** Uploads complete out of order, are retried, and may go to objects that were opened earlier. */
     @Test
-    void neverLetsGoWhatTheLogHas() {
+    void neverUnpinsRetainedOffsets() {
         for (int run = 0; run < Seed.iterations(2_000); run++) {
             NeededMinutes log = new NeededMinutes();
             List<Section> sections = new ArrayList<>();
@@ -43,12 +43,12 @@ class NeededMinutesTest {
         long oldest = sections.stream().filter(section -> section.to() > start).mapToLong(Section::minute).min()
                 .orElse(Long.MAX_VALUE);
         assertTrue(oldest == Long.MAX_VALUE || log.oldest() != null && log.oldest().minute() <= oldest,
-                () -> "minute " + oldest + " is needed, " + log.oldest() + " is said to be the oldest");
+                () -> "minute " + oldest + " must be pinned, but " + log.oldest() + " is the oldest pin");
         assertTrue(log.steps().size() <= NeededMinutes.MAX_STEPS);
     }
 
     @Test
-    void keepsLittleMoreThanIsNeeded() {
+    void boundsExcessRetention() {
         NeededMinutes log = new NeededMinutes();
         int week = 7 * 24 * 60;
         for (long now = 1; now < 5 * week; now++) {
@@ -57,9 +57,9 @@ class NeededMinutesTest {
             long oldest = log.oldest().minute();
             assertTrue(oldest > now - week - week / 6, "after " + now + " minutes minute " + oldest + " is still kept");
         }
-        log.mayHaveMore(minute(5 * week)); // The broker has started again.
+        log.mayHaveMore(minute(5 * week)); // Simulates a broker restart.
         long lookedAt = log.from(5 * week - 3).minute();
-        assertTrue(lookedAt > 5 * week - 5, "all since minute " + lookedAt + " is looked at");
+        assertTrue(lookedAt > 5 * week - 5, "recovery would scan from minute " + lookedAt + " onwards");
     }
 
     private static StoreMinute minute(long minute) {

@@ -20,7 +20,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.Random;
 
-/** Schedules in which something that is needed could be named too new. The log's start is moved by its remote tier. */
+/** Scenarios that could release a pin too early. Tiered storage advances the first required offset. */
 class NeededObjectsTest {
     private static final long NONE = -1;
 
@@ -38,14 +38,14 @@ class NeededObjectsTest {
     }
 
     @Test
-    void nobodyKnowsWhatIsNeededBeforeTheFirstCopy() {
+    void pinsAreUnknownBeforeTheFirstUpload() {
         assertEquals(Optional.empty(), needed.report());
         store(100, 10);
         assertTrue(needed.report().isPresent());
     }
 
     @Test
-    void needsWhatTheLogHas() {
+    void pinsFollowTheLogStart() {
         store(100, 10);
         store(200, 20);
         assertNeeds(10);
@@ -57,18 +57,18 @@ class NeededObjectsTest {
         assertNeeds(NONE);
     }
 
-    /** An object can be opened long before it takes a section. */
+    /** An object may be opened long before it is written. */
     @Test
-    void needsTheObjectAndNotTheTimeOfTheCopy() {
+    void pinsByObjectCreationTime() {
         store(100, 10);
         store(200, 7);
         partition.tier(100);
         assertNeeds(7);
     }
 
-    /** The daemon was started again, and its clock is an hour behind. */
+    /** The daemon restarts with its clock an hour behind. */
     @Test
-    void ordersByTheDaemonsStartsBeforeTheClock() {
+    void ordersByIncarnationBeforeTime() {
         store(100, 100);
         needed.stored(partition.led(), 200, extent(2, 40));
         assertNeeds(100);
@@ -76,9 +76,9 @@ class NeededObjectsTest {
         assertNeeds(40);
     }
 
-    /** Its new leader has yet to store the log, and may die before it has. */
+    /** The new leader may fail before it has uploaded the log. */
     @Test
-    void whatMovedAwayStaysForTheRetention() {
+    void reassignedPartitionStaysPinnedForItsRetention() {
         store(100, 10);
         partition.follow(2);
         pass(Duration.ofMinutes(59));
@@ -87,9 +87,8 @@ class NeededObjectsTest {
         assertNeeds(NONE);
     }
 
-    /** The log of a follower is another one: that it starts later says nothing. */
     @Test
-    void aLogThatIsLedNoMoreSaysNothing() {
+    void ignoresTheLogStartOfAFollower() {
         store(100, 10);
         partition.follow(2);
         partition.tier(100);
@@ -97,7 +96,7 @@ class NeededObjectsTest {
     }
 
     @Test
-    void whatMovedAwayWithoutARetentionStays() {
+    void infiniteRetentionNeverExpires() {
         partition.retentionMs = Long.MAX_VALUE;
         store(100, 10);
         assertNeeds(10);
@@ -106,9 +105,8 @@ class NeededObjectsTest {
         assertNeeds(10);
     }
 
-    /** The broker is stopped again before any time has passed. */
     @Test
-    void whatHasNoRetentionOutlivesAShortStart() throws IOException {
+    void infiniteRetentionSurvivesAnImmediateRestart() throws IOException {
         partition.retentionMs = Long.MAX_VALUE;
         store(100, 10);
         assertNeeds(10);
@@ -117,9 +115,9 @@ class NeededObjectsTest {
         assertNeeds(10);
     }
 
-    /** Its upload has begun, but is not in the list yet. */
+    /** The upload has started but is not yet passed to update. */
     @Test
-    void whatComesBackHasItsRetentionAgain() {
+    void regainingLeadershipResetsTheRetention() {
         store(100, 10);
         partition.follow(2);
         pass(Duration.ofMinutes(59));
@@ -130,9 +128,8 @@ class NeededObjectsTest {
         assertNeeds(10);
     }
 
-    /** Nobody knows what happened meanwhile, or whether the clock is right. */
     @Test
-    void aLongPauseDoesNotCount() {
+    void longPauseDoesNotExpirePins() {
         store(100, 10);
         partition.follow(2);
         now += Duration.ofDays(30).toNanos();
@@ -142,7 +139,7 @@ class NeededObjectsTest {
     }
 
     @Test
-    void aRestartForgetsNothing() throws IOException {
+    void pinsSurviveRestarts() throws IOException {
         store(100, 10);
         partition.follow(2);
         for (int i = 0; i < 5; i++) {
@@ -154,9 +151,9 @@ class NeededObjectsTest {
         assertNeeds(NONE);
     }
 
-    /** The disk with the log is lost with the broker, and all that was known of it is some seconds old. */
+    /** The broker crashes and loses the log's disk; the pin file is a few seconds old. */
     @Test
-    void needsWhatWasStoredAfterTheLastWrite() throws IOException {
+    void pinsUploadsMissingFromAStalePinFile() throws IOException {
         store(100, 10);
         partition.tier(100);
         assertNeeds(NONE);
@@ -167,9 +164,8 @@ class NeededObjectsTest {
         assertNeeds(10);
     }
 
-    /** If the log is there it is known again what it has. */
     @Test
-    void whatWasStoredAfterTheLastWriteGoesWithTheLog() throws IOException {
+    void boundsTheOpenEndOnceTheLogIsKnown() throws IOException {
         partition.append(new Random(1), 1000);
         long end = partition.end();
         store(end, 10);
@@ -182,9 +178,9 @@ class NeededObjectsTest {
         assertNeeds(NONE);
     }
 
-    /** What the broker died before writing down is stored again, since nobody keeps it. */
+    /** Records uploaded after the last write of the pins are uploaded again. */
     @Test
-    void goesOnWhereItRemembers() throws IOException {
+    void resumesAtThePinnedEnd() throws IOException {
         store(100, 10);
         needed.reached(upload);
         byte[] written = needed.write();
@@ -195,9 +191,9 @@ class NeededObjectsTest {
         assertEquals(0, needed.resumeAt(partition.led(), 200));
     }
 
-    /** The log was truncated then, and what took the old one's place was stored for the retention only. */
+    /** The log was truncated and rewritten while it was replicated, and those uploads are not pinned. */
     @Test
-    void doesNotCountWhatWasStoredAsReplicated() {
+    void resumesBeforeReplicatedUploads() {
         store(100, 10);
         needed.reached(upload);
         needed.beginReplicated(partition.id(), 60);
@@ -205,7 +201,7 @@ class NeededObjectsTest {
     }
 
     @Test
-    void whatADeletedTopicHadGoesSoon() {
+    void deletedTopicExpiresAfterAGracePeriod() {
         store(100, 10);
         partition.follow(2);
         for (int i = 0; i < 3; i++) { // A broker can lack metadata for a while.
@@ -220,9 +216,9 @@ class NeededObjectsTest {
         assertNeeds(NONE);
     }
 
-    /** Kafka then deletes what the tier had, and the log has the only copy of what it still holds. */
+    /** Kafka then deletes the tiered segments, which leaves the local log as the only copy. */
     @Test
-    void noticesThatTheRemoteTierIsGone() {
+    void detectsDisabledTieredStorage() {
         store(100, 10);
         partition.tier(80);
         assertNeeds(10);
@@ -232,9 +228,8 @@ class NeededObjectsTest {
         assertEquals(50, needed.resumeAt(partition.led(), 100));
     }
 
-    /** What a later daemon answers, or another storage manager. */
     @Test
-    void saysNothingOfWhatItCannotOrder() {
+    void unrecognizedExtentMakesThePinsUnknown() {
         store(100, 10);
         needed.stored(partition.led(), 200, Optional.of(new CustomMetadata(new byte[] {2, 0, 0, 0, 0})));
         assertEquals(Optional.empty(), needed.report());
@@ -243,9 +238,9 @@ class NeededObjectsTest {
         assertNeeds(30);
     }
 
-    /** The broker got new disks: what it stored before is not known to be of no use. */
+    /** After a disk replacement, GC must retain the windows that precede the tracked ones. */
     @Test
-    void saysSinceWhenItRemembers() {
+    void reportsTheFirstTrackedWindow() {
         store(100, 10);
         store(200, 9);
         partition.tier(200);
@@ -254,15 +249,15 @@ class NeededObjectsTest {
         assertEquals(9, minute(needed.report().orElseThrow().getFirstExtent()));
     }
 
-    /** The zones were away when the broker started, and took something else before they said what the log lacks. */
+    /** After an outage at startup, other partitions may upload before a log is recovered. */
     @Test
-    void whatOthersStoreMeanwhileHidesNothing() throws IOException {
+    void otherUploadsDoNotAdvanceTheRecoveryStart() throws IOException {
         FakePartition unknown = broker.create("unknown", 0);
         unknown.lead(1);
         List<LedPartition> logs = List.of(unknown.led());
         assertEquals(ByteString.EMPTY, needed.beyond(logs));
         store(100, 10);
-        assertEquals(ByteString.EMPTY, needed.beyond(logs), "the broker may have died before it wrote anything down");
+        assertEquals(ByteString.EMPTY, needed.beyond(logs), "the broker may have crashed before writing its pins");
         restart(needed.write());
         assertEquals(10, minute(needed.beyond(logs)));
         store(200, 20);
@@ -286,7 +281,7 @@ class NeededObjectsTest {
         upload = new Upload(partition.led(), offset);
     }
 
-    /** The log up to offset is stored, the last part of it in the minute. */
+    /** Records an upload up to the offset, in the given window. */
     private void store(long to, long minute) {
         needed.stored(upload.led(), to, extent(1, minute));
         upload = new Upload(upload.led(), to);

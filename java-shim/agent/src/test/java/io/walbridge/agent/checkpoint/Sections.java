@@ -11,7 +11,7 @@ import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
 import java.util.NavigableMap;
 import java.util.Optional;
 
-/** Makes the metadata of sections that were stored. */
+/** Builds the metadata of uploaded sections. */
 public final class Sections {
     private Sections() {}
 

@@ -12,34 +12,34 @@ import java.util.TreeMap;
 
 class StoredEndTest {
     @Test
-    void goesOnWhereItWasIfTheLogIsTheSame() {
+    void resumesAtThePositionInAnUnchangedLog() {
         assertEquals(80, end(80, 3, 0).within(lineage(3, 0), 0, 100));
     }
 
     @Test
-    void goesOnAcrossALaterEpoch() {
+    void resumesAcrossALaterEpoch() {
         assertEquals(80, end(80, 3, 0).within(lineage(3, 0, 5, 90), 0, 120));
     }
 
     @Test
-    void goesBackToWhereAnotherLeaderTookOver() {
+    void rewindsToTheDivergingOffset() {
         assertEquals(60, end(80, 3, 0).within(lineage(3, 0, 5, 60), 0, 120));
     }
 
     @Test
-    void goesBackToTheEndOfAShorterLog() {
+    void rewindsToTheEndOfAShorterLog() {
         assertEquals(70, end(80, 3, 0).within(lineage(3, 0), 0, 70));
     }
 
-    /** The log holds an epoch between two stored ones: what was stored from there on is another leader's. */
+    /** The log has epoch 4, which the WAL lacks, so they diverge at its start. */
     @Test
-    void goesBackToTheLastCommonEpoch() {
+    void rewindsToTheLastCommonEpoch() {
         assertEquals(90, end(150, 3, 0, 5, 100)
                 .within(lineage(3, 0, 4, 90, 6, 120), 0, 200));
     }
 
     @Test
-    void beginsAtTheLogStartWhereNothingIsCommon() {
+    void rewindsToTheLogStartWithoutACommonEpoch() {
         assertEquals(40, end(80, 3, 0).within(lineage(7, 40), 40, 100));
     }
 

@@ -4,7 +4,7 @@ package io.walbridge.agent.kafka;
 import java.nio.ByteBuffer;
 import java.util.Random;
 
-/** Record batches of format v2: a true header, and anything for records. */
+/** Builds v2 record batches with realistic headers and arbitrary payloads. */
 final class Batches {
     static final int HEADER = 61;
 

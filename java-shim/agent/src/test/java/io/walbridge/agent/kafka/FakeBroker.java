@@ -22,7 +22,7 @@ import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.atomic.AtomicReference;
 
-/** A broker in memory, with the events that a real one sees: appends, elections, truncation, retention. */
+/** An in-memory broker with appends, leader elections, truncation and retention. */
 public final class FakeBroker implements Broker {
     private final List<FakePartition> partitions = new CopyOnWriteArrayList<>();
     private final AtomicLong leadershipVersion = new AtomicLong();
@@ -145,13 +145,11 @@ public final class FakeBroker implements Broker {
         return batches;
     }
 
-    /** What nobody has read yet. */
+    /** Stands in for FileRecords. */
     public record InFile(ByteBuffer bytes) {}
 
-    /** One batch of a fake log. */
     public record Batch(long baseOffset, long lastOffset, int leaderEpoch, byte[] bytes) {}
 
-    /** A partition and its log. */
     public static final class FakePartition {
         private final TopicIdPartition id;
         private final Runnable leadershipChanged;
@@ -164,13 +162,13 @@ public final class FakeBroker implements Broker {
         private boolean replicated;
         private boolean replicaInSync;
         private long tierEnd;
-        /** How far producers with acks=all have their answers; -1 if Kafka decides. */
+        /** The cap on the high watermark, or -1 if there is none. */
         public volatile long acknowledged = -1;
         private long highWatermark;
         public volatile boolean needsRecovery;
         public volatile boolean requiresDurableAcks;
         public volatile boolean hadDurableAcks;
-        /** How many batches it refuses that the store has. */
+        /** The number of recovery appends to reject. */
         public int refusals;
         public volatile long retentionMs = Duration.ofDays(7).toMillis();
         private Runnable onAppend;
@@ -203,7 +201,7 @@ public final class FakeBroker implements Broker {
             leadershipChanged.run();
         }
 
-        /** Another broker gets a replica, and has nothing yet. */
+        /** Adds a replica that is not yet in the ISR. */
         public synchronized void addReplica() {
             replicated = true;
             leadershipChanged.run();
@@ -215,7 +213,7 @@ public final class FakeBroker implements Broker {
             leadershipChanged.run();
         }
 
-        /** The remote tier has everything below offset; 0 switches it off. */
+        /** Moves the records below offset to tiered storage; 0 disables it. */
         public synchronized void tier(long offset) {
             tierEnd = offset;
             leadershipChanged.run();
@@ -225,7 +223,7 @@ public final class FakeBroker implements Broker {
             return onAppend != null;
         }
 
-        /** Appends as the leader of the epoch, be it this broker or another one. */
+        /** Appends a batch in the current epoch, as leader or follower. */
         public synchronized void append(Random random, int maxPayload) {
             lineage.putIfAbsent(leaderEpoch, end());
             byte[] bytes = Batches.random(random, end(), leaderEpoch, maxPayload);
@@ -246,7 +244,7 @@ public final class FakeBroker implements Broker {
             lineage.values().removeIf(start -> start >= end());
         }
 
-        /** As DeleteRecords does: perhaps into the middle of a batch. */
+        /** Like DeleteRecords, may move the log start into a batch. */
         public synchronized void deleteRecords(long before) {
             logStart = Math.max(logStart, Math.min(before, end()));
             Map.Entry<Integer, Long> first = lineage.entrySet().stream().filter(epoch -> epoch.getValue() <= logStart)
@@ -262,7 +260,6 @@ public final class FakeBroker implements Broker {
             return log.isEmpty() ? logStart : Math.max(logStart, last().lastOffset() + 1);
         }
 
-        /** What the log holds from its start on. */
         public synchronized List<Batch> batches() {
             return log.stream().filter(batch -> batch.lastOffset() >= logStart).toList();
         }
@@ -435,7 +432,7 @@ public final class FakeBroker implements Broker {
         public void append(ByteBuffer batch) {
             synchronized (partition) {
                 if (partition.refusals-- > 0) {
-                    throw new RecordBatchTooLargeException("it takes nothing");
+                    throw new RecordBatchTooLargeException("injected failure");
                 }
                 RecordBatches.Run run = RecordBatches.split(batch).get(0);
                 byte[] bytes = new byte[batch.remaining()];

@@ -33,7 +33,7 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.locks.ReentrantReadWriteLock;
 
-/** How far {@link DurableAcks} lets high watermarks go, with objects of a stock Kafka's classes that answer as told. */
+/** Tests the high watermark cap of {@link DurableAcks} against stubs of real Kafka classes. */
 class HighWatermarkTest {
     private static final TopicPartition NAME = new TopicPartition("t", 0);
     @AutoClose
@@ -112,7 +112,7 @@ class HighWatermarkTest {
     }
 
     @Test
-    void decidesNothingBeforeTheBrokerHasStarted() throws Throwable {
+    void defersTheRecoveryDecisionUntilTheBrokerHasStarted() throws Throwable {
         started = false;
         config = config(AckEvents.TOPICS, "");
         acks.limited(log, logEnd);
@@ -250,7 +250,7 @@ class HighWatermarkTest {
         return set;
     }
 
-    /** An object of a subclass whose methods of these names return these values. No constructor runs. */
+    /** Returns an instance whose named methods return fixed results. No constructor runs. */
     private Object stub(String type, Map<String, Object> results) throws ReflectiveOperationException {
         Class<?> subclass = new ByteBuddy().subclass(KAFKA.loadClass(type), ConstructorStrategy.Default.NO_CONSTRUCTORS)
                 .method(ElementMatchers.namedOneOf(results.keySet().toArray(String[]::new)))

@@ -36,7 +36,7 @@ class KafkaHooksTest {
         }));
     }
 
-    /** Advice that does not fit a method cannot be woven into it. */
+    /** Weaving fails if the advice does not match the method's signature. */
     @TestFactory
     Stream<DynamicTest> everyCachedKafkaCanBeWoven() {
         List<StockKafka> cached = StockKafka.cached();

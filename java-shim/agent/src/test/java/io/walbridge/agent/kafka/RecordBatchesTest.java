@@ -34,7 +34,7 @@ class RecordBatchesTest {
     }
 
     @Test
-    void refusesOldFormats() {
+    void rejectsOldFormats() {
         byte[] old = Batches.batch(42, 1, 1, 0, new byte[1]);
         old[16] = 1;
         Exception refusal = assertThrows(RecordBatches.CorruptBatchException.class,
@@ -43,15 +43,14 @@ class RecordBatchesTest {
     }
 
     @Test
-    void refusesALengthThatCannotBe() {
+    void rejectsAnInvalidLength() {
         byte[] bad = Batches.batch(42, 1, 1, 0, new byte[1]);
         ByteBuffer.wrap(bad).putInt(8, -12);
         assertThrows(RecordBatches.CorruptBatchException.class, () -> RecordBatches.split(ByteBuffer.wrap(bad)));
     }
 
-    /** However the bytes are cut off: whole batches only, all of them, each in a run of its epoch. */
     @Test
-    void keepsWholeBatchesOnly() {
+    void dropsATrailingPartialBatch() {
         Random random = Seed.random();
         for (int round = 0; round < 500; round++) {
             List<byte[]> batches = new ArrayList<>();

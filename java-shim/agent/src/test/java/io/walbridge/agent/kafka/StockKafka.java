@@ -13,11 +13,11 @@ import java.nio.file.Path;
 import java.util.List;
 import java.util.stream.Stream;
 
-/** The jars of a stock Kafka, as the integration tests keep them; see integration/harness/kafka. */
+/** A Kafka distribution installed by integration/harness/kafka. */
 public record StockKafka(String version, Path libs) {
     private static final Path CACHE = Path.of("..", "..", ".cache", "kafka");
 
-    /** What is in the cache, the newest version first. */
+    /** Returns the installed versions, newest first. Fails if there are none. */
     public static List<StockKafka> cached() {
         try (Stream<Path> versions = Files.list(CACHE)) {
             List<StockKafka> cached = versions.filter(version -> Files.isDirectory(version.resolve("libs")))
@@ -30,7 +30,7 @@ public record StockKafka(String version, Path libs) {
         }
     }
 
-    /** A loader that shares the classes of kafka-clients that the agent compiles against, and only them. */
+    /** Returns an isolated loader that shares only the classes passed between the agent and the broker. */
     public URLClassLoader loader() {
         return new URLClassLoader(urls(), new Shared());
     }

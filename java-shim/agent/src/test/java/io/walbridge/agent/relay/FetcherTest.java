@@ -29,9 +29,9 @@ class FetcherTest {
         assertFalse(fetcher.isOverdue(timeout, now));
     }
 
-    /** What ends at the daemon is not encrypted on its way there. */
+    /** Connections to the daemon are plaintext. */
     @Test
-    void onlyTheDaemonsPortOnThisHostIsTheDaemon() {
+    void daemonConnectionRequiresLoopbackAndTheAnnouncedPort() {
         InetSocketAddress daemon = new InetSocketAddress("127.0.0.1", 40000);
         assertFalse(fetcher.endsAtDaemon(daemon));
         fetcher.connectsToDaemon(40000);
@@ -43,7 +43,7 @@ class FetcherTest {
     }
 
     @Test
-    void excusesOneFailurePerSecond() {
+    void allowsOneImmediateRetryPerSecond() {
         assertTrue(fetcher.excuses(now));
         pass(Fetcher.BETWEEN_EXCUSES.minusNanos(1));
         assertFalse(fetcher.excuses(now));

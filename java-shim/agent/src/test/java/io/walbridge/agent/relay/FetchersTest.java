@@ -33,7 +33,7 @@ import java.util.Optional;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 
-/** The test's thread is a replica fetcher, and the daemon has a path to its leader. */
+/** The test thread acts as a relayed fetcher for leader 2, with a fake daemon and a fake clock. */
 class FetchersTest {
     private final String name = Thread.currentThread().getName();
     private long now;
@@ -73,22 +73,21 @@ class FetchersTest {
         leader.close();
     }
 
-    /** What ends at the daemon is not encrypted on its way there. Wherever the channel really leads decides. */
     @Test
-    void aConnectionToTheLeaderNeverEndsAtTheDaemon() throws IOException {
+    void connectionToTheLeaderKeepsTls() throws IOException {
         try (SocketChannel relayed = open(); SocketChannel astray = open()) {
             assertTrue(fetchers.connect(relayed, address(leader)));
             assertEquals(address(daemon.port), relayed.getRemoteAddress());
-            assertFalse(relayed.isBlocking(), "Kafka's selector takes no other");
+            assertFalse(relayed.isBlocking(), "Kafka's selector requires a non-blocking channel");
             assertTrue(fetchers.endsAtDaemon(relayed));
             astray.connect(address(leader));
             assertFalse(fetchers.endsAtDaemon(astray));
         }
     }
 
-    /** Kerberos asks for a ticket to the host that the socket names. */
+    /** Kerberos derives the service principal from the socket's host name. */
     @Test
-    void theSocketNamesTheLeadersHost() throws IOException {
+    void socketKeepsTheLeadersHostName() throws IOException {
         InetAddress named = InetAddress.getByAddress("broker-2.example", new byte[] {127, 0, 0, 1});
         try (SocketChannel channel = open()) {
             assertTrue(fetchers.connect(channel, new InetSocketAddress(named, 9092)));
@@ -96,9 +95,9 @@ class FetchersTest {
         }
     }
 
-    /** The daemon may have died, and any process may listen at its port: it would get the brokers' password. */
+    /** A process that took over a dead daemon's port would otherwise receive the broker's SASL credentials. */
     @Test
-    void whoeverCannotProveToBeTheDaemonGetsNothing() throws IOException {
+    void rejectsAnUnauthenticatedListener() throws IOException {
         daemon.proves = false;
         try (SocketChannel channel = open()) {
             assertThrows(IOException.class, () -> fetchers.connect(channel, address(leader)));
@@ -107,7 +106,7 @@ class FetchersTest {
         var fetch = FetchRequest.Builder.forReplica(Fetcher.FENCED_FETCH, 1, 1, 500, 1, Map.of());
         try (SocketChannel next = open()) {
             assertNotNull(fetchers.afterFailure(fetch, new IOException("connection failed")), "Kafka would back off");
-            assertFalse(fetchers.connect(next, address(leader)), "the next one goes to the leader");
+            assertFalse(fetchers.connect(next, address(leader)), "the next connection must be direct");
         }
     }
 
@@ -188,7 +187,7 @@ class FetchersTest {
         }
     }
 
-    /** As Kafka has it when it connects. */
+    /** Opens a non-blocking channel, as Kafka does. */
     private static SocketChannel open() throws IOException {
         SocketChannel channel = SocketChannel.open();
         channel.configureBlocking(false);
@@ -203,7 +202,6 @@ class FetchersTest {
         return (InetSocketAddress) listener.getLocalAddress();
     }
 
-    /** Takes one connection at a time. */
     private static final class Daemon extends RelayClient {
         private final ServerSocketChannel port = listen();
         private final List<StreamObserver<SessionResponse>> streams = new ArrayList<>();

@@ -16,7 +16,7 @@ class HeartbeatTest {
     private long now;
 
     @Test
-    void aDaemonThatBeatsIsNotSilent() {
+    void regularHeartbeatsPreventATimeout() {
         for (int i = 0; i < 100; i++) {
             if (i % 2 == 0) {
                 heartbeat.beats(now, Duration.ZERO);
@@ -26,35 +26,35 @@ class HeartbeatTest {
     }
 
     @Test
-    void silenceIsNoticedWhenTheDaemonSaid() {
+    void expiresAfterTheAdvertisedTimeout() {
         heartbeat.beats(now, Duration.ZERO);
         for (int i = 0; i < 5; i++) {
             assertFalse(tick(), "after " + now);
         }
         assertEquals(TICK, heartbeat.nanosLeft(now));
         assertTrue(tick());
-        assertTrue(tick(), "it lasts");
+        assertTrue(tick(), "must stay expired");
         heartbeat.beats(now, Duration.ZERO);
-        assertFalse(tick(), "until the daemon is heard");
+        assertFalse(tick(), "a heartbeat must reset the timeout");
         heartbeat.beats(now, Heartbeat.SILENCE.multipliedBy(2));
         for (int i = 0; i < 11; i++) {
-            assertFalse(tick(), "it may be silent for longer now");
+            assertFalse(tick(), "the longer timeout must apply");
         }
         assertTrue(tick());
     }
 
-    /** Schedule 7 of the relay: after a garbage collection the last beat is old, and the daemon well. */
+    /** After a GC pause the last heartbeat is old, although the daemon is healthy. */
     @Test
-    void aPauseOfThisJvmIsNotTheDaemons() {
+    void jvmPauseRestartsTheTimeout() {
         heartbeat.beats(now, Duration.ZERO);
         assertFalse(tick());
         long due = now + TICK;
         now = due + Duration.ofSeconds(1).toNanos();
         assertFalse(heartbeat.isSilent(due, now));
         for (int i = 0; i < 5; i++) {
-            assertFalse(tick(), "it waits anew");
+            assertFalse(tick(), "expired too early");
         }
-        assertTrue(tick(), "and no longer");
+        assertTrue(tick(), "expired too late");
     }
 
     private boolean tick() {

@@ -26,7 +26,7 @@ class SubnetsTest {
     }
 
     @Test
-    void aPrefixOfNothingIsEveryAddressOfItsKind() throws Exception {
+    void zeroLengthPrefixMatchesItsAddressFamily() throws Exception {
         Subnets subnets = new Subnets(List.of("0.0.0.0/0=four", "::/0=six"));
         assertEquals("four", subnets.rack(InetAddress.getByName("203.0.113.9")));
         assertEquals("six", subnets.rack(InetAddress.getByName("2001:db8::9")));
@@ -45,7 +45,7 @@ class SubnetsTest {
         "x::1/20=a,                   \"x::1\" is not an IP address",
         "10.0.17.0/20=a,              has host bits set; the subnet is 10.0.16.0/20",
         "10.0.0.0/20=a;10.0.0.0/20=b, 10.0.0.0/20 is listed twice"})
-    void saysWhatIsWrong(String entries, String why) {
+    void rejectsInvalidEntries(String entries, String why) {
         Exception e = assertThrows(IllegalArgumentException.class, () -> new Subnets(List.of(entries.split(";"))));
         assertTrue(e.getMessage().contains(why), e.getMessage());
     }

@@ -42,7 +42,7 @@ class ZoneReplicaSelectorTest {
     }
 
     @Test
-    void believesTheClientFirst() throws Exception {
+    void clientRackOverridesTheSubnet() throws Exception {
         assertEquals(leader, selected("a", IN_B, leader, follower));
         assertEquals(follower, selected("b", "10.0.0.9", leader, follower));
         assertEquals(leader, selected("elsewhere", IN_B, leader, follower));
@@ -54,13 +54,13 @@ class ZoneReplicaSelectorTest {
     }
 
     @Test
-    void choosesTheLeaderIfNothingIsNear() throws Exception {
+    void choosesTheLeaderWithoutALocalReplica() throws Exception {
         assertEquals(leader, selected("", "10.0.32.9", leader, follower));
         assertEquals(leader, selected("", "192.0.2.1", leader, follower));
         assertEquals(leader, selected("", IN_B, leader, new DefaultReplicaView(Node.noNode(), 100, 0)));
     }
 
-    /** Such a replica stays in sync for 30 s, or for ever if it lags a little less than that. */
+    /** A lagging replica stays in the ISR for 30 s, or indefinitely if it lags slightly less. */
     @Test
     void avoidsAReplicaThatLags() throws Exception {
         ReplicaView lagging = replica(2, "b", 100, 2_001);
@@ -69,14 +69,14 @@ class ZoneReplicaSelectorTest {
     }
 
     @Test
-    void choosesTheReplicaThatHasMost() throws Exception {
+    void choosesTheMostCaughtUpReplica() throws Exception {
         ReplicaView most = replica(3, "b", 99, 10);
         assertEquals(most, selected("", IN_B, leader, replica(2, "b", 98, 0), most));
     }
 
     /** A client that ignores the preferred replica still gets records. */
     @Test
-    void servesFromTheLeaderInBetween() throws Exception {
+    void redirectsOnlyPartOfTheTime() throws Exception {
         sending = false;
         assertEquals(leader, selected("", IN_B, leader, follower));
         ZoneReplicaSelector real = new ZoneReplicaSelector();
@@ -94,7 +94,7 @@ class ZoneReplicaSelectorTest {
         assertTrue(toFollower, "never to the follower");
     }
 
-    /** Kafka would read nothing for a share group that it cannot send to another replica. */
+    /** Share consumers cannot be redirected and would get no records. */
     @Test
     void keepsShareGroupsAtTheLeader() throws Exception {
         assertEquals(leader, DelayedShareFetch.read(() -> selected("", IN_B, leader, follower)));
@@ -108,7 +108,7 @@ class ZoneReplicaSelectorTest {
     }
 
     @Test
-    void aBadValueNamesKeyAndValueAndWhatIsValid() {
+    void errorNamesTheKeyValueAndFormat() {
         Exception e = assertThrows(ConfigException.class,
                 () -> selector.configure(Map.of("walbridge.selector.subnets", "10.0.0.0/20=a,10.0.17.0/20=b")));
         assertEquals("Invalid value 10.0.0.0/20=a,10.0.17.0/20=b for configuration walbridge.selector.subnets: "

@@ -46,7 +46,7 @@ class AgentReporterTest extends UploadTest {
     }
 
     @Test
-    void saysHowTheAgentIs() {
+    void reportsTheUploadStatus() {
         look(Duration.ZERO);
         AgentReport report = reports.get(0);
         assertEquals(List.of(Path.of("logs").toAbsolutePath().toString()), report.getLogDirsList());
@@ -75,7 +75,7 @@ class AgentReporterTest extends UploadTest {
     }
 
     @Test
-    void triesAgainWhatFailed() {
+    void retriesAFailedReport() {
         away = true;
         look(Duration.ZERO);
         away = false;

@@ -41,7 +41,7 @@ class CopyFailureLogTest {
     }
 
     @Test
-    void anotherReasonHasALineAtOnce() {
+    void logsANewCauseImmediately() {
         List<WalSection> sections = List.of(section(lead(0)));
         for (int i = 0; i < 3; i++) {
             log.failed(sections, failure(Status.UNAVAILABLE, "attempt " + i));
@@ -56,23 +56,22 @@ class CopyFailureLogTest {
     }
 
     @Test
-    void saysOnceThatCopiesWorkAgain() {
+    void logsTheRecoveryOnce() {
         FakePartition first = lead(0);
         WalSection refused = section(first);
         WalSection other = section(lead(1));
         log.stored(List.of(refused));
         log.failed(List.of(refused, other), failure(Status.UNAVAILABLE, "away"));
         log.stored(List.of(other));
-        assertEquals(1, lines().size(), "the partition that the line names is not stored yet");
+        assertEquals(1, lines().size(), "the failed partition is not uploaded yet");
         log.stored(List.of(other, refused));
         log.stored(List.of(other, refused));
         assertEquals(2, lines().size());
         assertTrue(lines().get(1).contains("has recovered"), lines().get(1));
     }
 
-    /** Another broker has it now, so it will never be stored here. */
     @Test
-    void doesNotWaitForAPartitionThatIsLedNoMore() {
+    void logsTheRecoveryAfterALeaderChange() {
         FakePartition partition = lead(0);
         log.failed(List.of(section(partition)), failure(Status.UNAVAILABLE, "away"));
         partition.follow(2);

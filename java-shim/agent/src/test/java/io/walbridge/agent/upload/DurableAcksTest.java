@@ -10,16 +10,16 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-/** Producers with acks=all have their answers when their records are stored, and not before. */
+/** Records are acknowledged to acks=all producers only once they are durable. */
 @Timeout(60)
 class DurableAcksTest extends UploadTest {
     @BeforeEach
-    void turnOn() {
+    void enableDurableAcks() {
         broker.durableAcks = true;
     }
 
     @Test
-    void comeWhenRecordsAreStored() {
+    void acknowledgesUploadedRecords() {
         FakePartition partition = lead(1).get(0);
         start();
         await(() -> manager.getPartitions() == 1);
@@ -33,7 +33,7 @@ class DurableAcksTest extends UploadTest {
     }
 
     @Test
-    void waitWhileTheStoreFails() {
+    void withholdsAcksDuringAnOutage() {
         FakePartition partition = lead(1).get(0);
         start();
         append(partition, random, 3);
@@ -47,9 +47,8 @@ class DurableAcksTest extends UploadTest {
         await(() -> partition.acknowledged == partition.end());
     }
 
-    /** However much of a log waits for the store: as long as nobody has acknowledged it, another upload does not, either. */
     @Test
-    void waitForTheStoreInTheNextLeaderEpochToo() {
+    void largeBacklogStaysUnacknowledgedInTheNextEpoch() {
         FakePartition partition = lead(1).get(0);
         storage.down = true;
         start();
@@ -58,15 +57,15 @@ class DurableAcksTest extends UploadTest {
         partition.lead(2);
         long before = metrics.failures();
         await(() -> metrics.failures() > before + 3);
-        assertEquals(0, partition.led().highWatermark(), "consumers see what is not stored");
+        assertEquals(0, partition.led().highWatermark(), "records that are not durable are visible");
         storage.down = false;
         await(() -> partition.acknowledged == partition.end());
         assertHoldsTheLog(partition);
     }
 
-    /** The upload was off for hours: producers do not wait for what Kafka has acknowledged meanwhile. */
+    /** Producers do not wait for a backlog that was acknowledged while the upload was disabled. */
     @Test
-    void areKafkasWhileTheUploadCatchesUp() {
+    void suspendsDurableAcksWhileCatchingUp() {
         config.put("walbridge.upload.max.backlog.bytes", "1000000");
         FakePartition partition = lead(1).get(0);
         start();
@@ -84,9 +83,8 @@ class DurableAcksTest extends UploadTest {
         await(() -> partition.acknowledged == partition.end());
     }
 
-    /** It can take hours to store a log that is new to the store. */
     @Test
-    void areKafkasUntilTheWholeLogIsStored() {
+    void suspendsDurableAcksDuringTheInitialUpload() {
         config.put("remote.wal.log.manager.combiner.thread.pool.size", "1");
         FakePartition partition = lead(1).get(0);
         append(partition, random, 50, 500_000);
@@ -98,9 +96,8 @@ class DurableAcksTest extends UploadTest {
         await(() -> partition.acknowledged == partition.end());
     }
 
-    /** Whoever reads that a partition is restorable counts on what was acknowledged. */
     @Test
-    void makeALogRestorableOnlyOnceTheyWait() {
+    void logIsRestorableOnlyOnceDurableAcksApply() {
         config.put("remote.wal.log.manager.combiner.thread.pool.size", "1");
         config.put("walbridge.upload.max.request.bytes", "100000");
         storage.maxDelayMs = 5;
@@ -110,16 +107,16 @@ class DurableAcksTest extends UploadTest {
         start();
         await(() -> {
             if (manager.walEnd("t", 0) < first + 100) {
-                append(partition, random, 5, 100_000); // The upload gets that far, and not to the log's end.
+                append(partition, random, 5, 100_000); // Keeps the upload behind the log end.
             }
             boolean restorable = manager.getPartitions() == 1 && manager.unrestorable().findAny().isEmpty();
-            assertTrue(!restorable || partition.acknowledged >= 0, "Kafka alone acknowledges records");
+            assertTrue(!restorable || partition.acknowledged >= 0, "restorable while durable acks are suspended");
             return restorable;
         });
     }
 
     @Test
-    void areKafkasForReplicatedPartitions() {
+    void doesNotCapReplicatedPartitions() {
         FakePartition partition = lead(1).get(0);
         start();
         await(() -> partition.acknowledged == 0);
@@ -131,7 +128,7 @@ class DurableAcksTest extends UploadTest {
     }
 
     @Test
-    void areRefusedWhileTooMuchWaits() {
+    void rejectsProducersWhileTheBacklogIsTooLarge() {
         config.put("walbridge.upload.max.backlog.bytes", "10000");
         FakePartition partition = lead(1).get(0);
         start();
@@ -141,7 +138,7 @@ class DurableAcksTest extends UploadTest {
         assertEquals(Refused.NONE, broker.refused);
         append(partition, random, 50);
         await(() -> broker.refused == Refused.ACKS_ALL);
-        broker.freeBytes = 10_000; // Kafka deletes nothing that waits, whatever the topic's retention.
+        broker.freeBytes = 10_000; // Retention cannot delete records above the high watermark.
         await(() -> broker.refused == Refused.ALL);
         storage.down = false;
         await(() -> broker.refused == Refused.NONE && partition.acknowledged == partition.end());

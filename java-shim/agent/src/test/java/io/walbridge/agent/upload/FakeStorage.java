@@ -27,24 +27,23 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Predicate;
 import java.util.function.Supplier;
 
-/** A store in memory that can be slow, fail before or after it has stored, and answer rubbish. */
+/** In-memory storage that can be slow, fail before or after storing, and return invalid responses. */
 final class FakeStorage implements RemoteWalStorageManager {
-    /** What was stored, in the order of completion; the bytes are a copy. */
     record Stored(RemoteWalLogSegmentMetadata metadata, byte[] bytes, boolean replicated, long minute) {}
 
     final ConcurrentLinkedQueue<Stored> stored = new ConcurrentLinkedQueue<>();
     final AtomicInteger largestCopy = new AtomicInteger();
     final AtomicInteger fetches = new AtomicInteger();
-    /** Copies that fail, of 100. */
+    /** The percentage of uploads that fail. */
     volatile int failures;
     volatile int maxDelayMs;
     volatile boolean down;
     final AtomicInteger fromFiles = new AtomicInteger();
     volatile Predicate<RemoteWalLogSegmentMetadata> refused = segment -> false;
-    /** What every copy throws; null where none is to. */
+    /** If set, every upload throws this error. */
     volatile Supplier<Error> error;
     volatile boolean closed;
-    /** The minute that objects are opened in now, or up to two before. */
+    /** Uploads go to this time window or one of the two before it. */
     final AtomicInteger minute = new AtomicInteger(100);
 
     @Override
@@ -119,7 +118,7 @@ final class FakeStorage implements RemoteWalStorageManager {
     @Override
     public RemoteWalCombinedLogSegmentMetadataUpdate copyLogSegmentData(
             RemoteWalCombinedLogSegmentMetadata combined, List<Records> recordsList) {
-        throw new AssertionError("the agent must use the method that knows the offsets");
+        throw new AssertionError("the agent must use the overload with segment metadata");
     }
 
     @Override

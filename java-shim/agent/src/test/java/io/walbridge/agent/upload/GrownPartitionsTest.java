@@ -16,16 +16,15 @@ class GrownPartitionsTest {
     private final GrownPartitions growth = new GrownPartitions();
 
     @Test
-    void theLingerEndsWhenAllIsStoredAndNothingHasGrown() throws InterruptedException {
+    void lingerEndsWhenTheUploadIsIdle() throws InterruptedException {
         Thread lingering = new Thread(() -> growth.linger(Duration.ofDays(1)));
         lingering.start();
         growth.allStored();
         lingering.join();
     }
 
-    /** Under load there is one copy in a linger. */
     @Test
-    void theLingerLastsWhileLogsGrow() {
+    void lingerContinuesWhilePartitionsAreDirty() {
         growth.drainTo(new ArrayList<>());
         FakeBroker.FakePartition partition = new FakeBroker().create("t", 0);
         growth.add(new WalPartition(partition.led(), false, new TreeMap<>(), growth, 0, null, null));

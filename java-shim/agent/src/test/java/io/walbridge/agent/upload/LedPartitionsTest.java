@@ -29,14 +29,14 @@ import java.util.Random;
 import java.util.Set;
 import java.util.regex.Pattern;
 
-/** Who decides how far producers with acks=all have their answers, while uploads begin and end. */
+/** Tests which upload controls the high watermark while uploads start and stop. */
 class LedPartitionsTest {
     private static final long KAFKA_DECIDES = -1;
 
     private final Random random = Seed.random();
     private final FakeBroker broker = new FakeBroker();
     private final NeededObjects needed = new NeededObjects();
-    /** What is still to be run by the thread that answers producers. */
+    /** Pending high watermark updates. */
     private final Queue<Runnable> answers = new ArrayDeque<>();
     private final Resumption resumption =
             new Resumption(new FakeStorage(), Runnable::run, new LogThrottle(Duration.ZERO));
@@ -49,7 +49,7 @@ class LedPartitionsTest {
     private boolean answersAtOnce;
     private boolean noThreads;
 
-    /** A copy is under way: its upload has something to say when it ends. */
+    /** Starts an upload and leaves its high watermark update pending. */
     @BeforeEach
     void upload() {
         broker.durableAcks = true;
@@ -112,9 +112,9 @@ class LedPartitionsTest {
         assertEquals(Set.of(), partitions.conflicts());
     }
 
-    /** The whole log has to be stored again, for which producers do not wait. */
+    /** Durable acks are suspended while the whole log is re-uploaded. */
     @Test
-    void anEndedUploadDoesNotOnceAnotherBeginsAtTheLogStart() {
+    void ignoresAStaleAckAfterARestartFromTheLogStart() {
         WalPartition before = partitions.current().get(0);
         partition.tier(0);
         partitions.refresh();
@@ -124,7 +124,7 @@ class LedPartitionsTest {
     }
 
     @Test
-    void anEndedUploadDoesNotWhileAnotherBegins() {
+    void ignoresAStaleAckDuringARefresh() {
         FakePartition next = broker.create("t", 1);
         next.lead(1);
         partition.tier(0);
@@ -135,7 +135,7 @@ class LedPartitionsTest {
     }
 
     @Test
-    void anEndedUploadDoesNotOnceAnotherReplicaIsInSync() {
+    void ignoresAStaleAckOnceAFollowerJoinsTheIsr() {
         partition.replicate();
         partitions.refresh();
         answerAll();
@@ -143,7 +143,7 @@ class LedPartitionsTest {
     }
 
     @Test
-    void anEndedUploadDoesNotOnceItsTopicIsDeselected() {
+    void ignoresAStaleAckOnceTheTopicIsDeselected() {
         partitions.select(topics("u"));
         partitions.refresh();
         answerAll();
@@ -151,7 +151,7 @@ class LedPartitionsTest {
     }
 
     @Test
-    void anEndedUploadDoesNotOnceAllAreSwitchedOff() {
+    void ignoresAStaleAckOnceTheUploadIsDisabled() {
         partitions.end();
         broker.setUploading(false);
         answerAll();
@@ -159,7 +159,7 @@ class LedPartitionsTest {
     }
 
     @Test
-    void anUploadDoesAgainOnceThereCanBeThreads() {
+    void resumesAcksAfterThreadCreationFails() {
         answerAll();
         WalPartition upload = partitions.current().get(0);
         long from = partition.end();
@@ -173,9 +173,9 @@ class LedPartitionsTest {
         assertEquals(partition.end(), partition.acknowledged);
     }
 
-    /** The zones lack what was stored of it, so it has to begin once more. */
+    /** The checkpointed section is missing from the WAL, which restarts the upload. */
     @Test
-    void anUploadThatCouldNotBeginDoesSoon() {
+    void retriesAnUploadThatFailedToStart() {
         WalPartition other = partitions.current().get(0);
         FakePartition next = broker.create("t", 1);
         next.lead(1);
@@ -184,7 +184,7 @@ class LedPartitionsTest {
         partitions.refresh();
         noThreads = true;
         assertThrows(OutOfMemoryError.class, partitions::refreshIfChanged);
-        assertFalse(next.hasListener(), "half of an upload");
+        assertFalse(next.hasListener(), "the failed upload leaked its listener");
         noThreads = false;
         partitions.refreshIfChanged();
         assertEquals(2, partitions.current().size());

@@ -34,7 +34,7 @@ import java.util.Queue;
 import java.util.Random;
 import java.util.function.Consumer;
 
-/** A log that a loss of power has cut off gets back what is stored. */
+/** Tests the recovery of a log that lost its tail in a power failure. */
 @Timeout(60)
 class RecoveryTest {
     private final Random random = Seed.random();
@@ -44,7 +44,7 @@ class RecoveryTest {
     private FakePartition partition;
     private List<Batch> whole;
     private int failures;
-    /** There is an error that cannot even be logged. */
+    /** Injects an exception whose toString throws. */
     private boolean unspeakable;
     private int recovered;
     private long held;
@@ -52,7 +52,7 @@ class RecoveryTest {
             new LogThrottle(Duration.ZERO));
 
     @BeforeEach
-    void cutOff() {
+    void loseLogTail() {
         partition = broker.create("t", 0);
         partition.lead(1);
         for (int i = 0; i < 30; i++) {
@@ -71,7 +71,7 @@ class RecoveryTest {
             throw new RemoteStorageException("down") {
                 @Override
                 public String toString() {
-                    throw new OutOfMemoryError("no memory to say so");
+                    throw new OutOfMemoryError("injected");
                 }
             };
         }
@@ -79,7 +79,7 @@ class RecoveryTest {
             throw new RemoteStorageException("down");
         }
         asked.addAll(logs);
-        handler.accept(ReadTailsResponse.getDefaultInstance()); // As a later daemon may: it means nothing here.
+        handler.accept(ReadTailsResponse.getDefaultInstance()); // An unknown response type from a newer daemon.
         ByteArrayOutputStream missing = new ByteArrayOutputStream();
         whole.stream().filter(batch -> batch.baseOffset() >= logs.get(0).getEndOffset())
                 .forEach(batch -> missing.writeBytes(batch.bytes()));
@@ -95,7 +95,7 @@ class RecoveryTest {
     }
 
     @Test
-    void bringsTheLogToTheEndOfWhatIsStored() {
+    void restoresTheMissingTail() {
         LedPartition led = partition.led();
         assertFalse(recovery.isWhole(led));
         recovery.recover(new ArrayList<>(List.of(led)));
@@ -108,18 +108,18 @@ class RecoveryTest {
         }
         assertEquals(partition.end(), led.lineage().get(3));
         assertEquals(0, led.lineage().get(1));
-        assertEquals(1, asked.get(0).getLineageCount(), "the present leader epoch has no records");
+        assertEquals(1, asked.get(0).getLineageCount(), "the current leader epoch has no records");
     }
 
     @Test
-    void tellsHowMuchNeedsNoUpload() {
+    void reportsTheDurableEndOffsetOnce() {
         held = 7;
         LedPartition led = partition.led();
         recovery.recover(new ArrayList<>(List.of(led)));
         assertTrue(recovery.isWhole(led));
-        assertEquals(whole.size(), partition.batches().size(), "this message brings no records");
+        assertEquals(whole.size(), partition.batches().size(), "the durable end offset must not change the log");
         assertEquals(7, recovery.heldTo(led));
-        assertFalse(recovery.isWhole(led), "another upload needs another look");
+        assertFalse(recovery.isWhole(led), "the result must be consumed");
         assertEquals(0, recovery.heldTo(led));
     }
 
@@ -138,7 +138,7 @@ class RecoveryTest {
     }
 
     @Test
-    void waitsForTheStore() {
+    void retriesUntilStorageIsAvailable() {
         failures = 2;
         LedPartition led = partition.led();
         recovery.recover(new ArrayList<>(List.of(led)));
@@ -147,9 +147,9 @@ class RecoveryTest {
         assertEquals(whole.size(), partition.batches().size());
     }
 
-    /** Such as a batch that is longer than the topic allows by now. */
+    /** For example, a batch may exceed a lowered max.message.bytes. */
     @Test
-    void bringsOtherLogsToTheirEndsIfOneTakesNothing() {
+    void oneFailingLogDoesNotBlockOthers() {
         FakePartition other = broker.create("u", 0);
         other.lead(3);
         other.needsRecovery = true;
@@ -160,7 +160,7 @@ class RecoveryTest {
         Recovery both = new Recovery((oldest, logs, handler) -> {
             calls[0]++;
             readTails(oldest, logs, handler);
-            assertEquals(calls[0] < 2, both(logs), "what is whole is not asked for again");
+            assertEquals(calls[0] < 2, both(logs), "a recovered log must not be requested again");
         }, needed, Runnable::run, () -> recovered++, new LogThrottle(Duration.ZERO));
         both.recover(new ArrayList<>(List.of(stubborn, other.led())));
         assertEquals(3, calls[0]);
@@ -174,7 +174,7 @@ class RecoveryTest {
     }
 
     @Test
-    void leavesAloneWhatIsLedNoMore() {
+    void skipsALogAfterALeaderChange() {
         failures = 1;
         LedPartition led = partition.led();
         partition.follow(4);
@@ -184,7 +184,7 @@ class RecoveryTest {
     }
 
     @Test
-    void beginsAgainAfterItCouldNot() {
+    void restartsAfterAnOutOfMemoryError() {
         Queue<Runnable> threads = new ArrayDeque<>();
         boolean[] noThreads = {true};
         Recovery later = new Recovery(this::readTails, needed, task -> {

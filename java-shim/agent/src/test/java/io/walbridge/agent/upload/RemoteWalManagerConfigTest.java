@@ -25,7 +25,7 @@ class RemoteWalManagerConfigTest {
         RemoteWalManagerConfig config = new RemoteWalManagerConfig(Map.of(
                 "remote.log.wal.storage.system.enable", "true",
                 "walbridge.upload.topics", "orders, log-.*",
-                "walbridge.relay.enable", "the relay's own",
+                "walbridge.relay.enable", "ignored by the upload",
                 "rwsm.config.target", "unix:///run/w.sock",
                 "log.dirs", "/var/lib/kafka"));
         assertTrue(config.enabled());
@@ -37,7 +37,7 @@ class RemoteWalManagerConfigTest {
     }
 
     @Test
-    void thePrefixCanBeChosen() {
+    void supportsACustomPrefix() {
         RemoteWalManagerConfig config = new RemoteWalManagerConfig(Map.of(
                 "remote.log.wal.storage.manager.impl.prefix", "remote.log.wal.mine.",
                 "remote.log.wal.mine.target", "x"));
@@ -61,7 +61,7 @@ class RemoteWalManagerConfigTest {
         "walbridge.upload.topic, orders",
         "walbridge.durable.acks, true",
     })
-    void refusesWhatItCannotUseAndNamesTheKey(String key, String value) {
+    void rejectsInvalidAndUnknownProperties(String key, String value) {
         Exception refusal = assertThrows(ConfigException.class, () -> new RemoteWalManagerConfig(Map.of(key, value)));
         assertTrue(refusal.getMessage().contains(key), refusal.getMessage());
     }

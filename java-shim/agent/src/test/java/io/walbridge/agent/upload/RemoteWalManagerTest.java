@@ -20,11 +20,10 @@ import java.util.Set;
 import java.util.concurrent.TimeUnit;
 import java.util.regex.Pattern;
 
-/** The whole upload, between a broker and a store in memory. */
 @Timeout(60)
 class RemoteWalManagerTest extends UploadTest {
     @Test
-    void storesWhatThereIsAndWhatComes() throws InterruptedException {
+    void uploadsExistingAndNewRecords() throws InterruptedException {
         FakePartition partition = broker.create("t", 0);
         partition.lead(3);
         append(partition, random, 50);
@@ -40,7 +39,7 @@ class RemoteWalManagerTest extends UploadTest {
     }
 
     @Test
-    void storesOnlyWhatIsSelectedAndLed() {
+    void uploadsOnlySelectedLeaderPartitions() {
         FakePartition other = broker.create("other", 0);
         other.lead(1);
         FakePartition compacted = broker.create("t-compacted", 0);
@@ -72,9 +71,9 @@ class RemoteWalManagerTest extends UploadTest {
         assertTrue(storage.stored.stream().allMatch(section -> section.metadata().brokerEpoch() == 7));
     }
 
-    /** Bytes cost the broker more, which an overload does not need. */
+    /** Sending bytes instead would add CPU load during an overload. */
     @Test
-    void failedCopiesDoNotStopCopiesFromFiles() {
+    void keepsUsingFileRangesAfterFailures() {
         FakePartition partition = lead(1).get(0);
         start();
         append(partition, random, 10);
@@ -90,10 +89,10 @@ class RemoteWalManagerTest extends UploadTest {
         assertEquals(fromFiles + 1, storage.fromFiles.get());
     }
 
-    /** As a client appends that waits for each answer. */
+    /** Simulates a synchronous producer. */
     @Test
     @Tag("soak")
-    void aLoneAppendDoesNotWaitForTheLinger() {
+    void appendDoesNotLingerWhenIdle() {
         config.put("walbridge.upload.linger.ms", "1000");
         FakePartition partition = lead(1).get(0);
         start();
@@ -108,7 +107,7 @@ class RemoteWalManagerTest extends UploadTest {
     }
 
     @Test
-    void readsWhereCopiesFromFilesAreNotWanted() {
+    void sendsBytesIfCopyFromFilesIsDisabled() {
         config.put("walbridge.upload.copy.from.files", "false");
         FakePartition partition = lead(1).get(0);
         append(partition, random, 10);
@@ -118,7 +117,7 @@ class RemoteWalManagerTest extends UploadTest {
     }
 
     @Test
-    void anOutageHoldsNothingBackForEver() {
+    void catchesUpAfterAnOutage() {
         List<FakePartition> partitions = lead(20);
         storage.down = true;
         start();
@@ -149,12 +148,12 @@ class RemoteWalManagerTest extends UploadTest {
     }
 
     @Test
-    void replicatedPartitionsSkipWhatIsTooMuch() {
+    void replicatedPartitionsSkipAnExcessiveBacklog() {
         config.put("walbridge.upload.max.backlog.bytes", String.valueOf(4 << 20));
         config.put("walbridge.upload.buffer.bytes", String.valueOf(4 << 20));
         FakePartition single = lead(1).get(0);
         storage.down = true;
-        // The single one fills the memory, so that the other waits in its log.
+        // The RF=1 partition fills the buffer, so the other partition's backlog stays in its log.
         append(single, random, 60, 300_000);
         start();
         await(() -> manager.getBufferedBytes() > 3 << 20);
@@ -171,13 +170,13 @@ class RemoteWalManagerTest extends UploadTest {
         append(replicated, random, 5);
         await(() -> manager.getLagRecords() == 0);
         assertPromise(replicated);
-        assertEquals(skippedTo, manager.getWalStarts().get("t-1"), "the gap is never claimed");
+        assertEquals(skippedTo, manager.getWalStarts().get("t-1"), "the WAL range must exclude the gap");
         assertTrue(metrics.skippedRecords() <= skippedTo && metrics.skippedBytes() > 4 << 20);
         assertHoldsTheLog(single);
     }
 
     @Test
-    void aBatchLargerThanEveryBoundIsStoredAllTheSame() {
+    void uploadsAnOversizedBatch() {
         config.put("walbridge.upload.max.request.bytes", "1000");
         FakePartition partition = lead(1).get(0);
         partition.append(random, 5 << 20);
@@ -188,7 +187,7 @@ class RemoteWalManagerTest extends UploadTest {
     }
 
     @Test
-    void oneRefusedPartitionDoesNotHoldUpTheOthers() {
+    void oneRejectedPartitionDoesNotBlockOthers() {
         config.put("remote.wal.log.manager.combiner.thread.pool.size", "1");
         List<FakePartition> partitions = lead(10);
         storage.refused = segment -> segment.remoteLogSegmentId().topicIdPartition().partition() == 3;
@@ -202,9 +201,8 @@ class RemoteWalManagerTest extends UploadTest {
         partitions.forEach(this::assertHoldsTheLog);
     }
 
-    /** What it throws cannot even be logged. */
     @Test
-    void noErrorOfTheStorageEndsAThreadOrLosesASection() {
+    void survivesAnErrorThatCannotBeLogged() {
         config.put("remote.wal.log.manager.combiner.thread.pool.size", "1");
         List<FakePartition> partitions = lead(10);
         storage.error = () -> new Error() {
@@ -225,7 +223,7 @@ class RemoteWalManagerTest extends UploadTest {
     }
 
     @Test
-    void tellsWhichTopicsAreRefused() {
+    void reportsIneligibleTopics() {
         FakePartition compacted = broker.create("t-compacted", 0);
         compacted.compact();
         compacted.lead(1);
@@ -239,7 +237,7 @@ class RemoteWalManagerTest extends UploadTest {
     }
 
     @Test
-    void goesOnWhereItWasWhenItLeadsAgain() throws InterruptedException {
+    void resumesAfterRegainingLeadership() throws InterruptedException {
         FakePartition partition = lead(1).get(0);
         append(partition, random, 10);
         start();
@@ -257,7 +255,7 @@ class RemoteWalManagerTest extends UploadTest {
     }
 
     @Test
-    void storesAnewWhatWasTruncated() {
+    void reuploadsTruncatedOffsets() {
         FakePartition partition = lead(1).get(0);
         append(partition, random, 10);
         start();
@@ -281,11 +279,11 @@ class RemoteWalManagerTest extends UploadTest {
         start();
         awaitUploaded(partition);
         assertHoldsTheLog(partition);
-        assertEquals(0, metrics.skippedRecords(), "nothing was wanted of what lay below the log start");
+        assertEquals(0, metrics.skippedRecords(), "offsets below the log start must not count as skipped");
     }
 
     @Test
-    void countsWhatWasDeletedBeforeItWasStored() {
+    void countsRecordsDeletedBeforeTheirUpload() {
         config.put("walbridge.upload.buffer.bytes", String.valueOf(4 << 20));
         FakePartition partition = lead(1).get(0);
         storage.down = true;
@@ -305,7 +303,7 @@ class RemoteWalManagerTest extends UploadTest {
     }
 
     @Test
-    void closeStoresWhatIsLeft() throws InterruptedException {
+    void closeFlushesTheBacklog() throws InterruptedException {
         storage.maxDelayMs = 20;
         List<FakePartition> partitions = lead(30);
         start();
@@ -331,12 +329,9 @@ class RemoteWalManagerTest extends UploadTest {
                 .anyMatch(thread -> thread.getThreadGroup() == group && thread.getName().startsWith("walbridge-combiner")));
     }
 
-    /**
-     * Appends, elections, truncation and retention at random, on a store that fails every tenth time in every way.
-     * At every moment the WAL end is a promise: what the log holds below it is stored.
-     */
+    /** Simulates random appends, elections, truncation and retention, with 10% of uploads failing. */
     @Test
-    void keepsItsPromiseThroughEverything() throws InterruptedException {
+    void walRangeIsDurableUnderRandomFaults() throws InterruptedException {
         storage.failures = 10;
         storage.maxDelayMs = 4;
         List<FakePartition> partitions = lead(6);

@@ -21,7 +21,7 @@ import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 
-/** The upload goes on after a restart of the broker, as far as the WAL and the log agree with the checkpoint. */
+/** Tests resuming from a checkpoint after a broker restart. */
 @Timeout(60)
 class RestartTest extends UploadTest {
     @TempDir
@@ -36,7 +36,7 @@ class RestartTest extends UploadTest {
     }
 
     @Test
-    void uploadsOnlyWhatIsNew() throws Exception {
+    void uploadsOnlyNewRecords() throws Exception {
         FakePartition partition = uploaded(50);
         restart();
         append(partition, random, 10);
@@ -46,7 +46,7 @@ class RestartTest extends UploadTest {
     }
 
     @Test
-    void uploadsAgainWhatAnOlderCheckpointDoesNotKnow() throws Exception {
+    void resumesFromAStaleCheckpoint() throws Exception {
         FakePartition partition = uploaded(50);
         stop();
         byte[] older = Files.readAllBytes(checkpoint());
@@ -59,12 +59,12 @@ class RestartTest extends UploadTest {
         storage.stored.removeIf(section -> section.metadata().startOffset() >= end);
         restart();
         awaitUploaded(partition);
-        assertEquals(partition.end(), records(), "all that the older checkpoint knew is stored once");
+        assertEquals(partition.end(), records(), "checkpointed records must be stored once");
     }
 
-    /** After a controlled shutdown the broker leads nothing any more. */
+    /** A controlled shutdown moves all leaderships away first. */
     @Test
-    void remembersWhatItDoesNotLead() throws Exception {
+    void keepsThePositionsOfFollowerPartitions() throws Exception {
         FakePartition partition = uploaded(50);
         partition.follow(2);
         await(() -> manager.getPartitions() == 0);
@@ -78,7 +78,7 @@ class RestartTest extends UploadTest {
     }
 
     @Test
-    void uploadsAnewWhatWasTruncatedMeanwhile() throws Exception {
+    void reuploadsOffsetsTruncatedDuringTheRestart() throws Exception {
         FakePartition partition = uploaded(50);
         partition.follow(2);
         stop();
@@ -91,9 +91,9 @@ class RestartTest extends UploadTest {
         await(() -> storage.fetches.get() == 1);
     }
 
-    /** A power loss takes the log's tail, and it is written anew in the same epoch: no lineage tells. */
+    /** After a power failure the tail is rewritten in the same epoch, so the epoch history shows no divergence. */
     @Test
-    void uploadsEverythingWhereTheLogHasOtherBytes() throws Exception {
+    void reuploadsALogThatDiffersFromTheWal() throws Exception {
         FakePartition partition = uploaded(50);
         stop();
         partition.truncate(10);
@@ -112,7 +112,7 @@ class RestartTest extends UploadTest {
     }
 
     @Test
-    void countsItsLagWhileTheStorageIsDownAndThenGoesOnAtOnce() throws Exception {
+    void reportsLagDuringAnOutageAndThenResumes() throws Exception {
         FakePartition partition = uploaded(50);
         long stored = partition.end();
         stop();
@@ -121,13 +121,12 @@ class RestartTest extends UploadTest {
         start();
         await(() -> manager.getPartitions() == 1);
         assertEquals(partition.end() - stored, manager.getLagRecords());
-        await(() -> metrics.failures() > 8); // The waits between attempts are as long as they get.
+        await(() -> metrics.failures() > 8); // The backoff has reached its maximum.
         storage.down = false;
         await(() -> manager.walEnd("t", 0) == partition.end(), Seed.SOAK ? Duration.ofSeconds(4) : PATIENCE);
         assertEquals(partition.end(), records(), "records are stored once");
     }
 
-    /** However often the broker restarts meanwhile. */
     @Test
     void keepsTheCheckpointWhileTheStorageIsDown() throws Exception {
         FakePartition partition = uploaded(50);
@@ -151,7 +150,7 @@ class RestartTest extends UploadTest {
     }
 
     @Test
-    void ignoresADamagedCheckpoint() throws Exception {
+    void ignoresACorruptCheckpoint() throws Exception {
         FakePartition partition = uploaded(50);
         stop();
         Files.write(checkpoint(), new byte[] {1, 2, 3});
@@ -164,7 +163,7 @@ class RestartTest extends UploadTest {
     }
 
     @Test
-    void uploadsATopicThatWasCreatedAnew() throws Exception {
+    void uploadsARecreatedTopic() throws Exception {
         FakePartition old = uploaded(50);
         stop();
         old.follow(2);
@@ -180,7 +179,7 @@ class RestartTest extends UploadTest {
     }
 
     @Test
-    void forgetsWhatTheBrokerHasNoLogOf() throws Exception {
+    void dropsThePositionsOfDeletedLogs() throws Exception {
         uploaded(50).follow(2);
         stop();
         Files.delete(logDirectory.resolve("t-0"));
@@ -189,7 +188,6 @@ class RestartTest extends UploadTest {
         assertEquals(List.of(), Checkpoints.read(logDirectory));
     }
 
-    /** Everything of a log directory that was moved from is read at the next start, too. */
     @Test
     void findsACheckpointInAnyLogDirectory() throws Exception {
         FakePartition partition = uploaded(50);
@@ -204,9 +202,9 @@ class RestartTest extends UploadTest {
         assertEquals(partition.end(), records(), "records are stored once");
     }
 
-    /** Everything at random, and restarts with checkpoints of any age. */
+    /** Simulates random log events, and restarts with stale checkpoints. */
     @Test
-    void keepsItsPromiseThroughRestarts() throws Exception {
+    void walRangeIsDurableAcrossRandomRestarts() throws Exception {
         storage.failures = 10;
         List<FakePartition> partitions = lead(6);
         int[] epochs = new int[partitions.size()];
@@ -244,11 +242,11 @@ class RestartTest extends UploadTest {
         storage.failures = 0;
         await(() -> manager.getPartitions() == partitions.size() && manager.getLagRecords() == 0);
         partitions.forEach(this::assertPromise);
-        // Also what a checkpoint was wrong about, once that is known.
+        // Includes the ranges that are re-uploaded after a checkpoint proves invalid.
         partitions.forEach(partition -> await(() -> lacks(partition) == null));
     }
 
-    /** A partition that is stored to its end. */
+    /** Returns a fully uploaded partition. */
     private FakePartition uploaded(int batches) {
         FakePartition partition = lead(1).get(0);
         append(partition, random, batches);
@@ -257,7 +255,7 @@ class RestartTest extends UploadTest {
         return partition;
     }
 
-    /** Records that all starts have stored. */
+    /** Counts the records uploaded across all restarts. */
     private long records() {
         return storage.stored.stream()
                 .mapToLong(section -> section.metadata().endOffset() - section.metadata().startOffset() + 1).sum();

@@ -41,7 +41,7 @@ class ResumptionTest {
     }
 
     @Test
-    void aClaimStaysOpenWhileTheStorageDoesNotAnswer() {
+    void staysUnverifiedDuringAnOutage() {
         storage.down = true;
         StoredEnd end = end(partition.id(), 1, 10);
         resumption.claim(end);
@@ -53,9 +53,8 @@ class ResumptionTest {
         assertEquals(List.of(end), resumption.ends());
     }
 
-    /** Nobody else has the records. */
     @Test
-    void whatIsGoneOfASingleReplicaIsForgotten() {
+    void missingUnreplicatedSectionIsInvalid() {
         Claim claim = checked(false);
         assertTrue(claim.isFalse());
         assertNull(resumption.claim(partition.id()));
@@ -63,15 +62,15 @@ class ResumptionTest {
         assertEquals(1, resumption.refuted());
     }
 
-    /** The last section of an idle partition goes after the retention, too. */
+    /** The last section of an idle replicated partition expires normally. */
     @Test
-    void whatIsGoneOfAReplicatedPartitionWasStored() {
+    void missingReplicatedSectionIsValid() {
         Claim claim = checked(true);
         assertTrue(claim.isTrue());
         assertSame(claim, resumption.claim(partition.id()));
     }
 
-    /** A claim of a section that is gone. */
+    /** Verifies a resume point whose section is missing. */
     private Claim checked(boolean replicated) {
         resumption.claim(end(partition.id(), 1, 10));
         Claim claim = resumption.claim(partition.id());
@@ -80,7 +79,7 @@ class ResumptionTest {
     }
 
     @Test
-    void decidesNothingForAPartitionThatIsLedNoMore() {
+    void staysUnverifiedAfterALeaderChange() {
         resumption.claim(end(partition.id(), 1, 10));
         Claim claim = resumption.claim(partition.id());
         LedPartition led = partition.led();
@@ -91,7 +90,7 @@ class ResumptionTest {
 
     /** Log directories may have checkpoints of different ages. */
     @Test
-    void keepsTheLatestClaim() {
+    void keepsTheLatestPosition() {
         StoredEnd latest = end(partition.id(), 3, 20);
         for (StoredEnd end : List.of(end(partition.id(), 2, 30), latest, end(partition.id(), 3, 10))) {
             resumption.claim(end);
@@ -100,14 +99,13 @@ class ResumptionTest {
     }
 
     @Test
-    void ignoresAClaimForAnotherTopicOfTheName() {
+    void ignoresAnotherTopicId() {
         resumption.claim(end(new TopicIdPartition(Uuid.randomUuid(), 0, "t"), 1, 10));
         assertNull(resumption.claim(partition.id()));
     }
 
-    /** An upload that was switched off and on again knows what it has stored. */
     @Test
-    void whatThisProcessHasStoredNeedsNoCheck() {
+    void trustsPositionsFromThisProcess() {
         partition.replicate();
         StoredEnds known = new StoredEnds();
         known.put(end(partition.id(), 1, 10));

@@ -21,18 +21,18 @@ import java.util.concurrent.CompletableFuture;
 @Timeout(60)
 class SectionQueueTest {
     @Test
-    void whatGoesInTogetherIsTakenTogetherUpToTheBytes() throws Exception {
+    void batchesUpToMaxBytes() throws Exception {
         SectionQueue queue = new SectionQueue(10);
         List<WalSection> sections = List.of(section(400), section(400), section(400), section(2000), section(1));
         assertEquals(5, queue.offer(sections));
         assertEquals(sections.subList(0, 2), queue.take(1000));
         assertEquals(sections.subList(2, 3), queue.take(1000));
-        assertEquals(sections.subList(3, 4), queue.take(1000), "one alone may be larger");
+        assertEquals(sections.subList(3, 4), queue.take(1000), "a single section may exceed the limit");
         assertEquals(sections.subList(4, 5), queue.take(1000));
     }
 
     @Test
-    void takesAsManyAsThereIsRoomFor() throws Exception {
+    void acceptsUpToItsCapacity() throws Exception {
         SectionQueue queue = new SectionQueue(3);
         List<WalSection> sections = List.of(section(1), section(2), section(3), section(4));
         assertEquals(0, queue.offer(List.of()));
@@ -44,9 +44,9 @@ class SectionQueueTest {
         assertTrue(queue.hasRoom());
     }
 
-    /** One offer wakes one taker; what that leaves must not wait for the next offer. */
+    /** An offer wakes only one combiner. */
     @Test
-    void whatOneLeavesWakesAnother() throws Exception {
+    void remainingSectionsWakeAnotherCombiner() throws Exception {
         SectionQueue queue = new SectionQueue(10);
         BlockingQueue<List<WalSection>> taken = new ArrayBlockingQueue<>(3);
         for (int i = 0; i < 3; i++) {
@@ -65,7 +65,7 @@ class SectionQueueTest {
     }
 
     @Test
-    void anInterruptEndsTheWaitingAndLosesNothing() throws Exception {
+    void staysUsableAfterAnInterrupt() throws Exception {
         SectionQueue queue = new SectionQueue(10);
         CompletableFuture<Throwable> ended = new CompletableFuture<>();
         Thread waiting = new Thread(() -> {
@@ -83,9 +83,8 @@ class SectionQueueTest {
         assertEquals(1, queue.take(1000).size());
     }
 
-    /** The store keeps the two kinds apart. Neither waits for the other, however much of that there is. */
     @Test
-    void sectionsOfTheTwoKindsAreTakenInTurn() throws Exception {
+    void alternatesBetweenReplicatedAndUnreplicatedSections() throws Exception {
         SectionQueue queue = new SectionQueue(10);
         WalSection[] single = {section(400), section(400), section(400)};
         WalSection[] replicated = {section(400, true), section(400, true), section(400, true)};

@@ -28,7 +28,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 
-/** The store keeps the only copy of a log for as long as the log needs it. */
+/** The WAL must retain the records of an RF=1 partition for as long as its log does. */
 @Timeout(120)
 class SingleReplicasTest extends UploadTest {
     /** When the daemon got the last report. */
@@ -48,7 +48,7 @@ class SingleReplicasTest extends UploadTest {
     }
 
     @Test
-    void areCopiedApartFromReplicatedPartitions() {
+    void uploadsSeparatelyFromReplicatedPartitions() {
         List<FakePartition> partitions = lead(4);
         partitions.get(1).replicate();
         partitions.get(3).replicate();
@@ -62,9 +62,9 @@ class SingleReplicasTest extends UploadTest {
         partitions.forEach(this::assertHoldsTheLog);
     }
 
-    /** A reassignment may take hours, and the new replica may never get there. */
+    /** A reassignment may take hours, or never complete. */
     @Test
-    void staySingleUntilAnotherReplicaIsInSync() throws Exception {
+    void staysUnreplicatedUntilAFollowerJoinsTheIsr() throws Exception {
         FakePartition partition = uploaded();
         int before = storage.minute.getAndAdd(100);
         partition.addReplica();
@@ -79,13 +79,13 @@ class SingleReplicasTest extends UploadTest {
             awaitUploaded(partition);
             return storage.stored.stream().anyMatch(FakeStorage.Stored::replicated);
         });
-        // The replicas change while a partition moves, too, and then there is only one again.
-        assertTrue(oldest() <= before, "what the single replica needed stays");
+        // A reassignment adds a replica only temporarily.
+        assertTrue(oldest() <= before, "the RF=1 objects must stay pinned");
     }
 
-    /** What was stored before is deleted after the retention. */
+    /** The earlier, replicated uploads are not pinned. */
     @Test
-    void areStoredFromTheirStartWhenTheOtherReplicasAreRemoved() {
+    void reuploadsWhenTheReplicationFactorDropsToOne() {
         FakePartition partition = lead(1).get(0);
         partition.replicate();
         append(partition, random, 20);
@@ -99,7 +99,7 @@ class SingleReplicasTest extends UploadTest {
     }
 
     @Test
-    void areStillKnownAfterADiskIsLost() throws Exception {
+    void pinsSurviveADiskFailure() throws Exception {
         uploaded().follow(2);
         long before = oldest();
         for (Path lost : List.of(disk, otherDisk)) {
@@ -110,9 +110,8 @@ class SingleReplicasTest extends UploadTest {
         }
     }
 
-    /** Nobody would keep what is not remembered. */
     @Test
-    void areStoredAnewIfNothingIsRemembered() throws Exception {
+    void reuploadsIfAllPinFilesAreLost() throws Exception {
         FakePartition partition = uploaded();
         stop();
         long stored = storage.stored.size();
@@ -121,16 +120,16 @@ class SingleReplicasTest extends UploadTest {
         Files.delete(otherDisk.resolve(Checkpoints.NEEDED));
         storage.down = true;
         start();
-        assertEquals(Optional.empty(), manager.needed(), "nobody knows what an earlier start stored");
+        assertEquals(Optional.empty(), manager.needed(), "the pins must be unknown");
         storage.down = false;
         awaitUploaded(partition);
         assertTrue(storage.stored.size() > stored);
         assertTrue(Extents.minute(manager.needed().orElseThrow().getFirstExtent().toByteArray()) >= first);
     }
 
-    /** A daemon deletes whatever a report lets it, at once. Everything that happens to logs happens, and restarts. */
+    /** Simulates random log events and restarts, while GC immediately deletes every unpinned section. */
     @Test
-    void loseNothingThatTheirLogsNeed() throws Exception {
+    void gcNeverDeletesRetainedRecords() throws Exception {
         storage.failures = 10;
         List<FakePartition> partitions = lead(4);
         int[] epochs = new int[partitions.size()];
@@ -155,12 +154,12 @@ class SingleReplicasTest extends UploadTest {
                     } else {
                         partition.removeReplicas();
                     }
-                    kept = null; // Files are some seconds old at most.
+                    kept = null; // Pin files are at most a few seconds stale.
                 }
                 case 8 -> {
                     stop();
                     Path file = disk.resolve(Checkpoints.NEEDED);
-                    if (kept != null && random.nextBoolean()) { // The broker died before it wrote the last one.
+                    if (kept != null && random.nextBoolean()) { // A crash before the last write.
                         Files.write(file, kept);
                         Files.write(otherDisk.resolve(Checkpoints.NEEDED), kept);
                     } else if (Files.exists(file)) {
@@ -187,7 +186,7 @@ class SingleReplicasTest extends UploadTest {
         }
     }
 
-    /** Deletes what may go by the rules of docs/design/adr/0012-retention.md, but for the retention. */
+    /** Applies the GC rules of ADR 12 with zero retention. */
     private void sweep() {
         Optional<RetentionPins> report = manager.needed();
         int asOf = reported;
@@ -202,10 +201,9 @@ class SingleReplicasTest extends UploadTest {
                 && section.minute() < oldest - 2);
     }
 
-    /** What a single replica has stored, as far as its log goes back, is still there. */
     private void assertKept(FakePartition partition) {
         if (!partition.led().replicated()) {
-            await(() -> holdsWhatItSays(partition)); // It may take a moment to see that it is single again.
+            await(() -> holdsWhatItSays(partition)); // A change to RF=1 is detected asynchronously.
         }
     }
 

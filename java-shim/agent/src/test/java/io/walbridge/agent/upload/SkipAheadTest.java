@@ -14,21 +14,20 @@ import java.util.Random;
 
 class SkipAheadTest {
     @Test
-    void nothingSkipsWhatFits() {
+    void keepsABacklogWithinTheLimit() {
         assertEquals(List.of(), SkipAhead.choose(List.of(), 0));
         assertEquals(List.of(), SkipAhead.choose(unread(60, 40), 100));
     }
 
     @Test
-    void thoseWithMostSkipFirst() {
+    void skipsTheLargestBacklogsFirst() {
         List<Unread> all = unread(10, 500, 30, 200);
         assertEquals(List.of(all.get(1), all.get(3)), SkipAhead.choose(all, 100));
         assertEquals(List.of(all.get(1)), SkipAhead.choose(all, 240));
     }
 
-    /** What is left fits, and none skipped in vain. */
     @Test
-    void skipsAsFewAsItCan() {
+    void skipsTheFewestPartitions() {
         Random random = Seed.random();
         for (int round = 0; round < 1000; round++) {
             List<Unread> all = new ArrayList<>();

@@ -15,7 +15,7 @@ import java.util.Map;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.atomic.AtomicInteger;
 
-/** A FakeStorage that is made by name, as the configuration asks for it. The counters are of all there were. */
+/** A FakeStorage that is instantiated by class name. The counters cover all instances. */
 public final class SwitchedStorage implements RemoteWalStorageManager {
     private static final AtomicInteger MADE = new AtomicInteger();
     private static final AtomicInteger CLOSED = new AtomicInteger();
@@ -47,7 +47,7 @@ public final class SwitchedStorage implements RemoteWalStorageManager {
         failToConfigure = fail;
     }
 
-    /** While it is mute, copies and the closing wait, whoever interrupts them. */
+    /** While hung, uploads and close block uninterruptibly. */
     static void mute(boolean mute) {
         unmuted.countDown();
         unmuted = new CountDownLatch(mute ? 1 : 0);
@@ -57,7 +57,7 @@ public final class SwitchedStorage implements RemoteWalStorageManager {
     public void configure(Map<String, ?> configs) {
         MADE.incrementAndGet();
         if (failToConfigure) {
-            throw new ConfigException("asked to fail");
+            throw new ConfigException("injected failure");
         }
     }
 
@@ -72,7 +72,7 @@ public final class SwitchedStorage implements RemoteWalStorageManager {
     @Override
     public RemoteWalCombinedLogSegmentMetadataUpdate copyLogSegmentData(
             RemoteWalCombinedLogSegmentMetadata combined, List<Records> recordsList) {
-        throw new AssertionError("the agent must use the method that knows the offsets");
+        throw new AssertionError("the agent must use the overload with segment metadata");
     }
 
     @Override

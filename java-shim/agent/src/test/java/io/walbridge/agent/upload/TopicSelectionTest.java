@@ -29,7 +29,7 @@ class TopicSelectionTest {
     }
 
     @Test
-    void refusesInternalAndCompactedTopics() {
+    void internalAndCompactedTopicsAreIneligible() {
         assertEquals(Optional.empty(), TopicSelection.refusal("orders", false));
         assertTrue(TopicSelection.refusal("__consumer_offsets", true).orElseThrow().contains("internal"));
         assertTrue(TopicSelection.refusal("__transaction_state", false).orElseThrow().contains("internal"));

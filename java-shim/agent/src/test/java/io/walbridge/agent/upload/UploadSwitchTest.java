@@ -23,7 +23,6 @@ import java.util.Map;
 import java.util.Random;
 import java.util.stream.Collectors;
 
-/** Switching the upload, between a broker and a store in memory. */
 @Timeout(60)
 @Isolated("checks all threads of the JVM")
 class UploadSwitchTest {
@@ -52,7 +51,7 @@ class UploadSwitchTest {
     }
 
     @Test
-    void goesOnWhereItWasWhenItIsSwitchedOnAgain() {
+    void resumesWhenReenabled() {
         upload.configureFirst(config);
         await(this::caughtUp);
         for (int i = 0; i < 10; i++) {
@@ -70,7 +69,7 @@ class UploadSwitchTest {
     }
 
     @Test
-    void whileItIsOffThereIsNoThreadAndNothingIsCalledOnAppends() {
+    void disablingRemovesThreadsAndListeners() {
         upload.configureFirst(config);
         await(this::caughtUp);
         upload.setEnabled(false);
@@ -79,28 +78,28 @@ class UploadSwitchTest {
     }
 
     @Test
-    void theConfigurationSwitchesAndTheLaterWordCounts() {
+    void latestConfigOrJmxChangeWins() {
         upload.configureFirst(configured(RemoteWalManagerConfig.ENABLE, "false"));
         upload.reconfigure(configured(RemoteWalManagerConfig.ENABLE, "true"));
         await(this::caughtUp);
         upload.setEnabled(false);
         upload.reconfigure(configured(RemoteWalManagerConfig.TOPICS, "t,u"));
         await(() -> upload.getTopics().equals(List.of("t", "u")));
-        assertFalse(upload.isEnabled(), "another key does not switch it on");
+        assertFalse(upload.isEnabled(), "an unrelated change enabled the upload");
         upload.setEnabled(true);
         upload.reconfigure(configured(RemoteWalManagerConfig.ENABLE, "false"));
         await(() -> !upload.isEnabled());
     }
 
     @Test
-    void aChangeThatComesBeforeTheFirstConfigurationIsNotUndoneByIt() {
+    void initialConfigDoesNotOverrideADynamicUpdate() {
         upload.reconfigure(configured(RemoteWalManagerConfig.ENABLE, "true"));
         upload.configureFirst(configured(RemoteWalManagerConfig.ENABLE, "false"));
         await(this::caughtUp);
     }
 
     @Test
-    void topicsChangeWithoutAStop() {
+    void changesTopicsWithoutARestart() {
         FakePartition other = broker.create("u", 0);
         other.lead(1);
         other.append(random, 100);
@@ -143,19 +142,19 @@ class UploadSwitchTest {
     }
 
     @Test
-    void aValueThatCannotBeUsedChangesNothing() {
+    void ignoresInvalidValues() {
         upload.configureFirst(config);
         await(this::caughtUp);
         upload.reconfigure(configured(RemoteWalManagerConfig.TOPICS, "a(b"));
         upload.reconfigure(configured(RemoteWalManagerConfig.ENABLE, "perhaps"));
-        upload.setEnabled(true); // After the other two.
+        upload.setEnabled(true); // Waits for both reconfigurations.
         assertEquals(List.of("t"), upload.getTopics());
         append(5);
         await(this::caughtUp);
     }
 
     @Test
-    void whatFailsHalfWayLeavesNothingBehind() {
+    void failedStartReleasesItsResources() {
         SwitchedStorage.failToConfigure(true);
         upload.configureFirst(config);
         assertThrows(IllegalStateException.class, () -> upload.setEnabled(true));
@@ -183,13 +182,12 @@ class UploadSwitchTest {
         assertFalse(broker.uploading);
     }
 
-    /** A storage manager that neither answers nor lets itself be closed. */
     @Test
-    void aMuteStorageHoldsUpTheEndForItsTimeOnly() throws InterruptedException {
+    void closeTimesOutIfStorageHangs() throws InterruptedException {
         SwitchedStorage.mute(true);
         upload.configureFirst(configured(RemoteWalManagerConfig.SHUTDOWN_TIMEOUT_MS, "100"));
         await(() -> SwitchedStorage.waiting() > 0);
-        upload.close(); // It returns, while the storage is mute.
+        upload.close();
         SwitchedStorage.mute(false);
     }
 

@@ -29,7 +29,7 @@ import java.util.Random;
 import java.util.Set;
 import java.util.function.BooleanSupplier;
 
-/** What tests of the whole upload share: a broker and a store in memory, and the upload between them. */
+/** Runs a RemoteWalManager between an in-memory broker and in-memory storage. */
 @Execution(ExecutionMode.CONCURRENT)
 abstract class UploadTest {
     static final Duration PATIENCE = Duration.ofSeconds(30);
@@ -42,7 +42,7 @@ abstract class UploadTest {
     RemoteWalManager manager;
     NeededObjects needed;
 
-    /** As a start of the broker: nothing is known of an earlier one. */
+    /** Simulates a broker start, without in-memory state from earlier ones. */
     void start() {
         metrics = new CopyMetrics();
         manager = new RemoteWalManager(new RemoteWalManagerConfig(config), broker, storage, metrics,
@@ -86,7 +86,7 @@ abstract class UploadTest {
         }
     }
 
-    /** What lies between the WAL start and the WAL end is stored. They are asked for in the order that is safe. */
+    /** Reads the WAL end before the WAL start, because both may advance concurrently. */
     void assertPromise(FakePartition partition) {
         synchronized (partition) {
             long walEnd = manager.walEnd("t", partition.id().partition());
@@ -95,7 +95,7 @@ abstract class UploadTest {
             for (Batch batch : partition.batches()) {
                 assertTrue(batch.lastOffset() >= walEnd || batch.baseOffset() < walStart
                                 || stored.contains(ByteBuffer.wrap(batch.bytes())),
-                        () -> partition.id() + " lacks " + batch + " of the WAL's " + walStart + " to " + walEnd);
+                        () -> partition.id() + " lacks " + batch + " in the WAL range " + walStart + " to " + walEnd);
             }
         }
     }
@@ -111,7 +111,7 @@ abstract class UploadTest {
                 .findFirst().orElse(null);
     }
 
-    /** Every batch that was stored, by partition; each section must be what its metadata says. */
+    /** Returns the uploaded batches by partition, and checks each section against its metadata. */
     Map<TopicIdPartition, Set<ByteBuffer>> stored() {
         Map<TopicIdPartition, Set<ByteBuffer>> batches = new HashMap<>();
         for (Stored section : storage.stored) {
@@ -125,7 +125,7 @@ abstract class UploadTest {
             assertEquals(section.metadata().leaderEpoch(), section.metadata().segmentLeaderEpochs().lastKey());
             assertTrue(section.metadata().segmentLeaderEpochs().containsKey(run.leaderEpoch()));
             assertTrue(section.metadata().segmentLeaderEpochs().values().stream()
-                    .noneMatch(start -> start > run.baseOffset() && start <= run.lastOffset()), "an epoch in a batch");
+                    .noneMatch(start -> start > run.baseOffset() && start <= run.lastOffset()), "an epoch starts inside a section");
             Set<ByteBuffer> of = batches.computeIfAbsent(
                     section.metadata().remoteLogSegmentId().topicIdPartition(), id -> new HashSet<>());
             for (int at = 0; at < section.bytes().length; ) {
@@ -144,7 +144,7 @@ abstract class UploadTest {
     static void await(BooleanSupplier condition, Duration patience) {
         long deadline = System.nanoTime() + patience.toNanos();
         while (!condition.getAsBoolean()) {
-            assertTrue(System.nanoTime() < deadline, "it took too long");
+            assertTrue(System.nanoTime() < deadline, "timed out waiting for the condition");
             try {
                 Thread.sleep(2);
             } catch (InterruptedException e) {

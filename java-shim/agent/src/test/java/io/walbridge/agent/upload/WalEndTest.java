@@ -28,7 +28,7 @@ class WalEndTest {
     }
 
     @Test
-    void aLogStartBelowTheEndChangesNothing() {
+    void logStartBelowTheEndKeepsTheEnd() {
         WalEnd end = new WalEnd(0);
         end.stored(0, 40);
         end.logStart(35);
@@ -36,14 +36,14 @@ class WalEndTest {
     }
 
     @Test
-    void beginsAnewWhereItSkips() {
+    void restartDiscardsEarlierRanges() {
         WalEnd end = new WalEnd(0);
         end.stored(0, 10);
         end.stored(20, 30);
         end.restart(50);
         assertEquals(50, end.start());
         assertEquals(50, end.get());
-        end.stored(10, 20); // was under way
+        end.stored(10, 20); // In flight during the restart.
         assertEquals(50, end.start());
         assertEquals(50, end.get());
         end.stored(50, 60);
@@ -51,7 +51,7 @@ class WalEndTest {
         assertEquals(60, end.get());
     }
 
-    /** Ranges in any order, overlapping, against a set of single offsets. */
+    /** Compares random overlapping ranges with a BitSet model. */
     @Test
     void agreesWithASetOfOffsets() {
         Random random = Seed.random();

@@ -16,25 +16,24 @@ class WorkerLoopTest {
     private void step() throws InterruptedException {
         switch (++steps) {
             case 1 -> throw new IllegalStateException("any exception");
-            case 2 -> throw new InterruptedException("nobody stops it");
+            case 2 -> throw new InterruptedException("interrupted without a stop");
             case 3 -> throw new Unspeakable();
             default -> loop.stop();
         }
     }
 
     @Test
-    void nothingButAStopEndsIt() {
+    void continuesAfterAnyThrowableUntilStopped() {
         loop.run();
         assertEquals(4, steps);
     }
 
-    /** As out of memory: to tell of it fails as well. */
     private static final class Unspeakable extends Error {
         private static final long serialVersionUID = 1L;
 
         @Override
         public String toString() {
-            throw new OutOfMemoryError("no room for the message");
+            throw new OutOfMemoryError("injected");
         }
     }
 }

@@ -22,7 +22,6 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 
-/** The three classes of metadata, and how a copy takes one to the other. */
 class RemoteWalMetadataTest {
 
     private static final Uuid TOPIC = new Uuid(1, 2);
@@ -73,7 +72,7 @@ class RemoteWalMetadataTest {
         assertThrows(IllegalArgumentException.class, () -> combined.createWithUpdate(other));
     }
 
-    /** Each differs from the first in one field: none may be equal to another, nor print alike. */
+    /** Each value differs from the first in one field, which must affect equals and toString. */
     @Test
     void everyFieldTakesPartInEquals() {
         var none = Optional.<CustomMetadata>empty();
@@ -138,7 +137,7 @@ class RemoteWalMetadataTest {
     }
 
     @Test
-    void whatIsGivenIsCopied() {
+    void constructorsMakeDefensiveCopies() {
         Map<Integer, Long> epochs = new HashMap<>(Map.of(0, 0L));
         var section = new RemoteWalLogSegmentMetadata(FIRST, 5, 9, 1, 1, 1, 1, 1, epochs, 1, TOPIC, 1);
         epochs.put(1, 7L);
@@ -152,7 +151,7 @@ class RemoteWalMetadataTest {
     }
 
     @Test
-    void nonsenseIsRefused() {
+    void rejectsInvalidArguments() {
         var epochs = Map.of(0, 0L);
         assertThrows(IllegalArgumentException.class,
                 () -> new RemoteWalLogSegmentMetadata(FIRST, -1, 9, 1, 1, 1, 1, 1, epochs, 1, TOPIC, 1));
@@ -167,7 +166,7 @@ class RemoteWalMetadataTest {
     }
 
     @Test
-    void overloadFallsBackToThePrintedMethod() throws RemoteStorageException {
+    void overloadDelegatesToTheKipMethod() throws RemoteStorageException {
         var combined = new RemoteWalCombinedLogSegmentMetadata(COMBINED,
                 List.of(new RemoteLogSegmentMetadataEntry(FIRST, -1, -1)), 1, 100);
         var update = new RemoteWalCombinedLogSegmentMetadataUpdate(COMBINED,
@@ -200,7 +199,7 @@ class RemoteWalMetadataTest {
         assertEquals(values.size(), new HashSet<>(values).size(), () -> "equal: " + values);
         Set<String> printed = new HashSet<>();
         values.forEach(value -> printed.add(value.toString()));
-        assertEquals(values.size(), printed.size(), () -> "printed alike: " + values);
+        assertEquals(values.size(), printed.size(), () -> "duplicate toString: " + values);
     }
 
     private static RemoteWalLogSegmentMetadata section() {
