@@ -34,7 +34,6 @@ public final class Checkpointer implements Runnable {
     private final Map<Uuid, Path> directories;
     private final Supplier<Stream<StoredEnd>> ends;
     private final Runnable update;
-    private final NeededFiles neededFiles;
     private final LogThrottle throttle;
     private final CountDownLatch stopped = new CountDownLatch(1);
     /** The last content read from or written to each directory. */
@@ -45,18 +44,16 @@ public final class Checkpointer implements Runnable {
      * @param positions the positions to write; the last one of each partition wins
      * @param beforeWrite runs before each checkpoint
      */
-    public Checkpointer(Map<Uuid, Path> directories, Supplier<Stream<StoredEnd>> ends, NeededObjects needed,
+    public Checkpointer(Map<Uuid, Path> directories, Supplier<Stream<StoredEnd>> ends,
                         Runnable update, LogThrottle throttle) {
         this.directories = new LinkedHashMap<>(directories);
         this.ends = ends;
         this.update = update;
-        neededFiles = new NeededFiles(directories.values(), needed, throttle);
         this.throttle = throttle;
     }
 
     /** Loads the checkpoints of partitions that still have a local log. Must be called before {@link #run}. */
     public void load(Resumption resumption) {
-        neededFiles.load();
         for (Path directory : directories.values()) {
             try {
                 List<StoredEnd> read = new CheckpointFile(directory).read();
@@ -81,7 +78,6 @@ public final class Checkpointer implements Runnable {
                 last = stopped.await(PERIOD.toNanos(), TimeUnit.NANOSECONDS);
                 try {
                     update.run();
-                    neededFiles.write();
                     write();
                 } catch (RuntimeException | Error e) {
                     if (throttle.allows(Checkpointer.class)) {

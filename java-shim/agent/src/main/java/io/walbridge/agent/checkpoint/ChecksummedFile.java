@@ -13,20 +13,20 @@ import java.util.Arrays;
 import java.util.zip.CRC32C;
 
 /** A file with a trailing CRC-32C that is replaced atomically. Not thread-safe. */
-final class ChecksummedFile {
+public final class ChecksummedFile {
     /** A checkpoint of a hundred thousand partitions takes about 25 MB. */
     private static final long MAX_BYTES = 128L * 1024 * 1024;
 
     private final Path path;
     private final Path temporary;
 
-    ChecksummedFile(Path path) {
+    public ChecksummedFile(Path path) {
         this.path = path;
         temporary = path.resolveSibling(path.getFileName() + ".tmp");
     }
 
     /** Returns the content, or null if the file is missing. Throws IOException if it is corrupt. */
-    byte[] read() throws IOException {
+    public byte[] read() throws IOException {
         byte[] bytes;
         try {
             long size = Files.size(path);
@@ -45,7 +45,7 @@ final class ChecksummedFile {
     }
 
     /** Writes and syncs a temporary file, then renames it. */
-    void write(byte[] content) throws IOException {
+    public void write(byte[] content) throws IOException {
         ByteBuffer buffer = ByteBuffer.allocate(content.length + Integer.BYTES);
         buffer.put(content).putInt(crc(content, content.length)).flip();
         try (FileChannel channel = FileChannel.open(temporary, StandardOpenOption.CREATE, StandardOpenOption.WRITE,

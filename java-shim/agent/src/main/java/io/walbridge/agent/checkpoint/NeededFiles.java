@@ -17,8 +17,8 @@ import java.util.Map;
  * Persists the retention pins. Every log directory gets all pins, so that losing a disk does not unpin the only
  * remaining copy of its logs. Not thread-safe.
  */
-final class NeededFiles {
-    static final String NAME = "walbridge-needed";
+public final class NeededFiles {
+    public static final String NAME = "walbridge-needed";
 
     private static final Logger LOG = LoggerFactory.getLogger(NeededFiles.class);
 
@@ -29,14 +29,14 @@ final class NeededFiles {
     /** Written at the start of each file, to identify the latest one without relying on the clock. */
     private long number;
 
-    NeededFiles(Collection<Path> directories, NeededObjects needed, LogThrottle throttle) {
+    public NeededFiles(Collection<Path> directories, NeededObjects needed, LogThrottle throttle) {
         this.needed = needed;
         this.throttle = throttle;
         directories.forEach(directory -> written.put(new ChecksummedFile(directory.resolve(NAME)), new byte[0]));
     }
 
     /** Loads the latest file, unless this process already tracks pins. */
-    void load() {
+    public void load() {
         ByteBuffer latest = null;
         for (ChecksummedFile file : written.keySet()) {
             try {
@@ -60,7 +60,7 @@ final class NeededFiles {
     }
 
     /** Writes the pins if they have changed. The next call retries any failed write. */
-    void write() {
+    public void write() {
         try {
             byte[] now = needed.write();
             if (written.values().stream().allMatch(before -> Arrays.equals(before, now))) {

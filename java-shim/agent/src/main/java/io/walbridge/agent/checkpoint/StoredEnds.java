@@ -35,12 +35,6 @@ public final class StoredEnds {
         return end != null && end.id().equals(id) ? end : null;
     }
 
-    synchronized void remove(TopicIdPartition id) {
-        if (get(id) != null) {
-            ends.remove(id.topicPartition());
-        }
-    }
-
     /** Oldest first. */
     public synchronized List<StoredEnd> all() {
         return List.copyOf(ends.values());

@@ -5,6 +5,8 @@ import io.walbridge.agent.worker.Backoff;
 import io.walbridge.agent.worker.WorkerLoop;
 import io.walbridge.shim.BrokerFencedException;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 
 import java.time.Duration;
 import java.util.ArrayDeque;
@@ -24,6 +26,8 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
     private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(100), Duration.ofMillis(500));
     private static final int MAX_ATTEMPTS = 4;
     private static final Duration REST_AFTER_GIVING_UP = Duration.ofSeconds(1);
+
+    private static final Logger LOG = LoggerFactory.getLogger(RLMWalCombinerTask.class);
 
     private final SectionQueue queue;
     private final CombinedCopy copy;
@@ -61,7 +65,11 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
             stored.forEach(one -> one.section().partition().stored(one.section(), one.metadata()));
             metrics.copied(stored);
         } catch (BrokerFencedException e) {
-            OldHost.leave(e);
+            // Two brokers with one id would compete for the same partitions. A controlled shutdown would wait minutes
+            // for the controllers, which no longer accept this broker epoch.
+            LOG.error("This broker is fenced because it was restored on another host; halting. Do not restart it on "
+                    + "this host: {}", e.getMessage());
+            Runtime.getRuntime().halt(1);
         } catch (RemoteStorageException | RuntimeException | Error e) {
             if (Thread.interrupted()) {
                 throw new InterruptedException();

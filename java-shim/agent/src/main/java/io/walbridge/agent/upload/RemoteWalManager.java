@@ -2,6 +2,7 @@
 package io.walbridge.agent.upload;
 
 import io.walbridge.agent.checkpoint.Checkpointer;
+import io.walbridge.agent.checkpoint.NeededFiles;
 import io.walbridge.agent.checkpoint.NeededObjects;
 import io.walbridge.agent.checkpoint.Resumption;
 import io.walbridge.agent.checkpoint.StoredEnd;
@@ -52,6 +53,7 @@ final class RemoteWalManager {
     private final LedPartitions partitions;
     private final StoredEnds remembered;
     private final NeededObjects needed;
+    private final NeededFiles neededFiles;
     private final Resumption resumption;
     private final Recovery recovery;
     private final Checkpointer checkpointer;
@@ -86,7 +88,8 @@ final class RemoteWalManager {
         long maxBacklog = config.getLong(RemoteWalManagerConfig.MAX_BACKLOG_BYTES);
         partitions = new LedPartitions(broker, config.selection(), growth, remembered, resumption,
                 needed, recovery, answers(throttle), maxBacklog);
-        checkpointer = new Checkpointer(broker.logDirectories(), this::storedEnds, needed, this::updateNeeded,
+        neededFiles = new NeededFiles(broker.logDirectories().values(), needed, throttle);
+        checkpointer = new Checkpointer(broker.logDirectories(), this::storedEnds, this::updateNeeded,
                 throttle);
         checkpointThread = threadFactory("walbridge-checkpoint-").newThread(checkpointer);
         buffered = new MemoryBudget(config.getLong(RemoteWalManagerConfig.BUFFER_BYTES));
@@ -137,6 +140,7 @@ final class RemoteWalManager {
 
     /** Starts the threads. If this throws, the caller must call {@link #close}. */
     void start() {
+        neededFiles.load();
         checkpointer.load(resumption);
         broker.onLeadershipChange(onLeadershipChange);
         callerThreads.forEach(Thread::start);
@@ -201,6 +205,7 @@ final class RemoteWalManager {
 
     private void updateNeeded() {
         needed.update(partitions.current(), broker, System.nanoTime());
+        neededFiles.write();
     }
 
     /** Returns the retention pins, or empty if they are unknown. */

@@ -7,8 +7,6 @@ import java.util.List;
 
 /** Gives other test packages access to checkpoint files. */
 public final class Checkpoints {
-    public static final String NEEDED = NeededFiles.NAME;
-
     private Checkpoints() {}
 
     public static List<StoredEnd> read(Path logDirectory) throws IOException {

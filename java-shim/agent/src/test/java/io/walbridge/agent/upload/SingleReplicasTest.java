@@ -6,8 +6,8 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.agent.Seed;
-import io.walbridge.agent.checkpoint.Checkpoints;
 import io.walbridge.agent.checkpoint.Extents;
+import io.walbridge.agent.checkpoint.NeededFiles;
 import io.walbridge.agent.kafka.FakeBroker.Batch;
 import io.walbridge.agent.kafka.FakeBroker.FakePartition;
 import io.walbridge.proto.v1.RetentionPins;
@@ -104,7 +104,7 @@ class SingleReplicasTest extends UploadTest {
         long before = oldest();
         for (Path lost : List.of(disk, otherDisk)) {
             stop();
-            Files.delete(lost.resolve(Checkpoints.NEEDED));
+            Files.delete(lost.resolve(NeededFiles.NAME));
             start();
             assertEquals(before, oldest());
         }
@@ -116,8 +116,8 @@ class SingleReplicasTest extends UploadTest {
         stop();
         long stored = storage.stored.size();
         long first = storage.minute.addAndGet(100) - 2;
-        Files.write(disk.resolve(Checkpoints.NEEDED), new byte[] {1, 2, 3});
-        Files.delete(otherDisk.resolve(Checkpoints.NEEDED));
+        Files.write(disk.resolve(NeededFiles.NAME), new byte[] {1, 2, 3});
+        Files.delete(otherDisk.resolve(NeededFiles.NAME));
         storage.down = true;
         start();
         assertEquals(Optional.empty(), manager.needed(), "the pins must be unknown");
@@ -158,10 +158,10 @@ class SingleReplicasTest extends UploadTest {
                 }
                 case 8 -> {
                     stop();
-                    Path file = disk.resolve(Checkpoints.NEEDED);
+                    Path file = disk.resolve(NeededFiles.NAME);
                     if (kept != null && random.nextBoolean()) { // A crash before the last write.
                         Files.write(file, kept);
-                        Files.write(otherDisk.resolve(Checkpoints.NEEDED), kept);
+                        Files.write(otherDisk.resolve(NeededFiles.NAME), kept);
                     } else if (Files.exists(file)) {
                         kept = Files.readAllBytes(file);
                     }
