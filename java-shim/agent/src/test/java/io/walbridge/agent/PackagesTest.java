@@ -27,8 +27,9 @@ class PackagesTest {
             "worker", Set.of(),
             "selector", Set.of(),
             "checkpoint", Set.of("kafka", "worker"),
+            "retention", Set.of("kafka", "worker", "checkpoint"),
             "relay", Set.of("kafka", "worker"),
-            "upload", Set.of("kafka", "worker", "checkpoint"),
+            "upload", Set.of("kafka", "worker", "checkpoint", "retention"),
             "agent", Set.of("kafka", "relay", "upload", "worker"));
 
     @Test

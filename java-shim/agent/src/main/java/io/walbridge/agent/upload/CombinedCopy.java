@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.upload;
 
-import io.walbridge.agent.checkpoint.NeededObjects;
+import io.walbridge.agent.retention.NeededObjects;
 import io.walbridge.agent.kafka.Broker;
 import io.walbridge.agent.kafka.LedPartition;
 import io.walbridge.agent.kafka.RecordBatches;

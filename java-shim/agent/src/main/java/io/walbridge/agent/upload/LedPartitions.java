@@ -2,7 +2,7 @@
 package io.walbridge.agent.upload;
 
 import io.walbridge.agent.checkpoint.Claim;
-import io.walbridge.agent.checkpoint.NeededObjects;
+import io.walbridge.agent.retention.NeededObjects;
 import io.walbridge.agent.checkpoint.Resumption;
 import io.walbridge.agent.checkpoint.StoredEnd;
 import io.walbridge.agent.checkpoint.StoredEnds;

@@ -2,7 +2,7 @@
 package io.walbridge.agent.upload;
 
 import com.google.protobuf.ByteString;
-import io.walbridge.agent.checkpoint.NeededObjects;
+import io.walbridge.agent.retention.NeededObjects;
 import io.walbridge.agent.kafka.LedPartition;
 import io.walbridge.agent.kafka.RecordBatches;
 import io.walbridge.agent.worker.Backoff;

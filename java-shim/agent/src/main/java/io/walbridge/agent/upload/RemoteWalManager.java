@@ -2,8 +2,8 @@
 package io.walbridge.agent.upload;
 
 import io.walbridge.agent.checkpoint.Checkpointer;
-import io.walbridge.agent.checkpoint.NeededFiles;
-import io.walbridge.agent.checkpoint.NeededObjects;
+import io.walbridge.agent.retention.NeededFiles;
+import io.walbridge.agent.retention.NeededObjects;
 import io.walbridge.agent.checkpoint.Resumption;
 import io.walbridge.agent.checkpoint.StoredEnd;
 import io.walbridge.agent.checkpoint.StoredEnds;

@@ -8,7 +8,7 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.agent.Seed;
-import io.walbridge.agent.checkpoint.NeededObjects;
+import io.walbridge.agent.retention.NeededObjects;
 import io.walbridge.agent.checkpoint.Resumption;
 import io.walbridge.agent.checkpoint.Sections;
 import io.walbridge.agent.checkpoint.StoredEnd;

@@ -9,8 +9,8 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import com.google.protobuf.ByteString;
 import io.walbridge.agent.Seed;
-import io.walbridge.agent.checkpoint.Extents;
-import io.walbridge.agent.checkpoint.NeededObjects;
+import io.walbridge.agent.retention.Extents;
+import io.walbridge.agent.retention.NeededObjects;
 import io.walbridge.agent.kafka.FakeBroker;
 import io.walbridge.agent.kafka.FakeBroker.Batch;
 import io.walbridge.agent.kafka.FakeBroker.FakePartition;

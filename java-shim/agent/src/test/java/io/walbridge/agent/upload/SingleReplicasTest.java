@@ -6,8 +6,8 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.agent.Seed;
-import io.walbridge.agent.checkpoint.Extents;
-import io.walbridge.agent.checkpoint.NeededFiles;
+import io.walbridge.agent.retention.Extents;
+import io.walbridge.agent.retention.NeededFiles;
 import io.walbridge.agent.kafka.FakeBroker.Batch;
 import io.walbridge.agent.kafka.FakeBroker.FakePartition;
 import io.walbridge.proto.v1.RetentionPins;

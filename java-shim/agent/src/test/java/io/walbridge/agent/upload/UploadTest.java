@@ -6,7 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.agent.Seed;
-import io.walbridge.agent.checkpoint.NeededObjects;
+import io.walbridge.agent.retention.NeededObjects;
 import io.walbridge.agent.checkpoint.StoredEnds;
 import io.walbridge.agent.kafka.FakeBroker;
 import io.walbridge.agent.kafka.FakeBroker.Batch;

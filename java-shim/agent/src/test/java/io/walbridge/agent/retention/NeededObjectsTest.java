@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-package io.walbridge.agent.checkpoint;
+package io.walbridge.agent.retention;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-package io.walbridge.agent.checkpoint;
+package io.walbridge.agent.retention;
 
 import com.google.protobuf.ByteString;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentMetadata.CustomMetadata;

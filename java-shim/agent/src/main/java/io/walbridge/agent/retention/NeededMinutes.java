@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-package io.walbridge.agent.checkpoint;
+package io.walbridge.agent.retention;
 
 import java.util.Map;
 import java.util.NavigableMap;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-package io.walbridge.agent.checkpoint;
+package io.walbridge.agent.retention;
 
+import io.walbridge.agent.checkpoint.ChecksummedFile;
 import io.walbridge.agent.worker.LogThrottle;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
