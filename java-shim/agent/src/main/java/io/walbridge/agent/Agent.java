@@ -20,7 +20,7 @@ public final class Agent {
                 AgentLifecycle.install(jvm);
             } catch (Throwable e) {
                 // An exception from premain would terminate the JVM.
-                reportOff(e);
+                reportDisabled(e);
             }
         }
     }
@@ -29,9 +29,9 @@ public final class Agent {
      * Reports a failure on stderr. It uses no logger and only classes that are already loaded, because class loading
      * fails once the jar has been overwritten in place.
      */
-    static void reportOff(Throwable why) {
-        System.err.println("Walbridge is disabled: the agent failed with " + why.getClass().getName()
-                + (why instanceof LinkageError ? "; the jar may have been overwritten in place" : ""));
+    static void reportDisabled(Throwable reason) {
+        System.err.println("Walbridge is disabled: the agent failed with " + reason.getClass().getName()
+                + (reason instanceof LinkageError ? "; the jar may have been overwritten in place" : ""));
     }
 
     /** @param command the main class and its arguments */

@@ -76,7 +76,7 @@ final class AgentLifecycle implements BrokerLifecycle {
     }
 
     @Override
-    public void failed(Throwable why) {
-        Agent.reportOff(why);
+    public void failed(Throwable reason) {
+        Agent.reportDisabled(reason);
     }
 }

@@ -38,9 +38,9 @@ final class AgentRuntime {
     private final KafkaBroker broker;
     private final UploadSwitch upload;
     /** Run in reverse order of registration. */
-    private final Deque<Undo> undo = new ArrayDeque<>();
+    private final Deque<Cleanup> cleanups = new ArrayDeque<>();
 
-    private interface Undo {
+    private interface Cleanup {
         void run() throws JMException;
     }
 
@@ -48,11 +48,11 @@ final class AgentRuntime {
         this.broker = broker;
         upload = new UploadSwitch(broker);
         try {
-            tie(upload, MBEAN);
-            BrokerMetrics figures = new BrokerMetrics(metrics, upload);
-            undo.push(figures::close);
+            register(upload, MBEAN);
+            BrokerMetrics brokerMetrics = new BrokerMetrics(metrics, upload);
+            cleanups.push(brokerMetrics::close);
         } catch (JMException | RuntimeException | Error e) {
-            untie();
+            runCleanups();
             throw e;
         }
     }
@@ -71,10 +71,10 @@ final class AgentRuntime {
             Metrics metrics = Arrays.stream(arguments).filter(Metrics.class::isInstance).map(Metrics.class::cast)
                     .findFirst().orElseThrow();
             AgentRuntime runtime = new AgentRuntime(KafkaBroker.of(replicaManager), metrics);
-            runtime.daemon();
+            runtime.startDaemon();
             // Read the configuration after registering for changes, so that none is missed.
-            runtime.upload.configureFirst(runtime.broker.config());
-            runtime.relay();
+            runtime.upload.configureInitial(runtime.broker.config());
+            runtime.startRelay();
             return Optional.of(runtime);
         } catch (HookMismatchException e) {
             LOG.error("Walbridge is disabled: Kafka {} lacks the hook {} ({})", KafkaVersion.get(), e.getMessage(),
@@ -84,7 +84,7 @@ final class AgentRuntime {
     }
 
     /** Starts the daemon as a child process, if configured. */
-    private void daemon() {
+    private void startDaemon() {
         Map<String, Object> properties = broker.config();
         Object command = properties.get(DaemonProcess.COMMAND);
         if (command == null || command.toString().isBlank()) {
@@ -100,16 +100,16 @@ final class AgentRuntime {
         environment.put("WALBRIDGE_BROKER_ID", String.valueOf(broker.id()));
         environment.put("WALBRIDGE_LOCAL_ZONE", Objects.requireNonNullElse(properties.get("broker.rack"), "").toString());
         DaemonProcess daemon = new DaemonProcess(command.toString(), environment, Duration.ofSeconds(1));
-        undo.push(daemon::close);
+        cleanups.push(daemon::close);
     }
 
     /** A failure leaves fetches direct and does not affect the upload. */
-    private void relay() {
+    private void startRelay() {
         try {
             Relay relay = new Relay(broker.clusterView(), broker.config());
-            undo.push(relay::close);
-            tie(relay, RELAY_MBEAN);
-            relay.configureFirst(broker.config());
+            cleanups.push(relay::close);
+            register(relay, RELAY_MBEAN);
+            relay.configureInitial(broker.config());
         } catch (HookMismatchException e) {
             LOG.error("The relay is disabled: Kafka {} lacks the hook {} ({})", KafkaVersion.get(), e.getMessage(),
                     e.getCause().toString());
@@ -121,12 +121,12 @@ final class AgentRuntime {
     }
 
     /** Registers a component for dynamic reconfiguration and with JMX. */
-    private void tie(Reconfigurable part, String mbean) throws JMException {
-        broker.addReconfigurable(part);
-        undo.push(() -> broker.removeReconfigurable(part));
+    private void register(Reconfigurable component, String mbean) throws JMException {
+        broker.addReconfigurable(component);
+        cleanups.push(() -> broker.removeReconfigurable(component));
         ObjectName name = new ObjectName(mbean);
-        ManagementFactory.getPlatformMBeanServer().registerMBean(part, name);
-        undo.push(() -> ManagementFactory.getPlatformMBeanServer().unregisterMBean(name));
+        ManagementFactory.getPlatformMBeanServer().registerMBean(component, name);
+        cleanups.push(() -> ManagementFactory.getPlatformMBeanServer().unregisterMBean(name));
     }
 
     /** Flushes and stops the upload, then releases all resources. */
@@ -134,14 +134,14 @@ final class AgentRuntime {
         try {
             upload.close();
         } finally {
-            untie();
+            runCleanups();
         }
     }
 
-    private void untie() {
-        while (!undo.isEmpty()) {
+    private void runCleanups() {
+        while (!cleanups.isEmpty()) {
             try {
-                undo.pop().run();
+                cleanups.pop().run();
             } catch (JMException | RuntimeException e) {
                 LOG.warn("Cannot unregister a Walbridge component from the broker", e);
             }

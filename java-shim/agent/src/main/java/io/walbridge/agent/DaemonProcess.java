@@ -25,9 +25,9 @@ final class DaemonProcess implements AutoCloseable {
             "If set, the agent runs this command as a child process and restarts it when it exits. Arguments are "
                     + "split at whitespace, without quoting.");
 
-    private static final Duration LONGEST_PAUSE = Duration.ofSeconds(30);
+    private static final Duration MAX_BACKOFF = Duration.ofSeconds(30);
     /** The container exits with the broker, so give the daemon time to delete its unused objects. */
-    private static final Duration STOP = Duration.ofSeconds(5);
+    private static final Duration STOP_TIMEOUT = Duration.ofSeconds(5);
 
     private static final Logger LOG = LoggerFactory.getLogger(DaemonProcess.class);
 
@@ -38,30 +38,30 @@ final class DaemonProcess implements AutoCloseable {
     private Process process;
 
     /** @param environment defaults for variables that the broker's own environment does not set */
-    DaemonProcess(String command, Map<String, String> environment, Duration firstPause) {
+    DaemonProcess(String command, Map<String, String> environment, Duration initialBackoff) {
         builder = new ProcessBuilder(List.of(command.trim().split("\\s+")))
                 .redirectOutput(ProcessBuilder.Redirect.INHERIT).redirectError(ProcessBuilder.Redirect.INHERIT);
         environment.forEach(builder.environment()::putIfAbsent);
         builder.environment().put("WALBRIDGE_STOP_AT_EOF", "true");
-        backoff = new Backoff(firstPause, LONGEST_PAUSE);
+        backoff = new Backoff(initialBackoff, MAX_BACKOFF);
         thread.setDaemon(true);
         thread.start();
     }
 
     private void run() {
         int failures = 0;
-        Duration pause;
+        Duration delay;
         try {
             do {
-                long began = System.nanoTime();
-                String ended = runOnce();
+                long startedAt = System.nanoTime();
+                String outcome = runOnce();
                 if (closed.getCount() == 0) {
                     return;
                 }
-                failures = System.nanoTime() - began > LONGEST_PAUSE.toNanos() ? 1 : failures + 1;
-                pause = backoff.delay(failures);
-                LOG.warn("The daemon {}; restarting it in {} ms", ended, pause.toMillis());
-            } while (!closed.await(pause.toMillis(), TimeUnit.MILLISECONDS));
+                failures = System.nanoTime() - startedAt > MAX_BACKOFF.toNanos() ? 1 : failures + 1;
+                delay = backoff.delay(failures);
+                LOG.warn("The daemon {}; restarting it in {} ms", outcome, delay.toMillis());
+            } while (!closed.await(delay.toMillis(), TimeUnit.MILLISECONDS));
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
         }
@@ -97,7 +97,7 @@ final class DaemonProcess implements AutoCloseable {
                     process.getOutputStream().close();
                 }
             }
-            thread.join(STOP.toMillis());
+            thread.join(STOP_TIMEOUT.toMillis());
         } catch (IOException e) {
             LOG.debug("The daemon has already exited", e);
         } catch (InterruptedException e) {

@@ -140,9 +140,9 @@ class ShadedJarIT {
 
     private static final class StatusOnly extends WalServiceGrpc.WalServiceImplBase {
         @Override
-        public void getStatus(GetStatusRequest request, StreamObserver<GetStatusResponse> answer) {
-            answer.onNext(GetStatusResponse.newBuilder().setVersion("over the socket").build());
-            answer.onCompleted();
+        public void getStatus(GetStatusRequest request, StreamObserver<GetStatusResponse> responses) {
+            responses.onNext(GetStatusResponse.newBuilder().setVersion("over the socket").build());
+            responses.onCompleted();
         }
     }
 }

@@ -26,11 +26,11 @@ import java.util.concurrent.TimeUnit;
 final class BlockingCall<Q, R> implements AutoCloseable {
 
     /** One response being read and one in transit. */
-    static final int AHEAD = 2;
+    static final int PREFETCH = 2;
 
     private final ClientCall<Q, R> call;
-    private final boolean atOnce;
-    private final Deque<R> replies = new ArrayDeque<>(AHEAD);
+    private final boolean singleFlush;
+    private final Deque<R> replies = new ArrayDeque<>(PREFETCH);
     private Status end;
     private Metadata trailers;
     /** Avoids waking a caller that only waits for completion. */
@@ -39,15 +39,15 @@ final class BlockingCall<Q, R> implements AutoCloseable {
     /** @param timeout null for no deadline */
     BlockingCall(Channel channel, MethodDescriptor<Q, R> method, Duration timeout, Trace trace) {
         call = channel.newCall(method, timeout == null ? CallOptions.DEFAULT : CallOptions.DEFAULT.withDeadlineAfter(timeout));
-        atOnce = method.getType().clientSendsOneMessage();
+        singleFlush = method.getType().clientSendsOneMessage();
         call.start(new Replies(), trace.headers());
-        if (!atOnce) {
-            call.request(AHEAD);
+        if (!singleFlush) {
+            call.request(PREFETCH);
         }
     }
 
     /** Sends the only request and half-closes the call. */
-    void ask(Q message) {
+    void sendAndHalfClose(Q message) {
         call.sendMessage(message);
         halfClose();
     }
@@ -58,7 +58,7 @@ final class BlockingCall<Q, R> implements AutoCloseable {
      */
     boolean send(Q message) throws InterruptedException {
         synchronized (this) {
-            while (end == null && !atOnce && !call.isReady()) { // Single-flush calls get no onReady.
+            while (end == null && !singleFlush && !call.isReady()) { // Single-flush calls get no onReady.
                 wait();
             }
             if (end != null) {
@@ -71,8 +71,8 @@ final class BlockingCall<Q, R> implements AutoCloseable {
 
     void halfClose() {
         call.halfClose();
-        if (atOnce) {
-            call.request(AHEAD);
+        if (singleFlush) {
+            call.request(PREFETCH);
         }
     }
 
@@ -98,13 +98,13 @@ final class BlockingCall<Q, R> implements AutoCloseable {
     }
 
     /** Like {@link #next()}, but fails with DEADLINE_EXCEEDED after the idle timeout. */
-    R next(Duration silence) throws InterruptedException, StatusException {
-        long deadline = System.nanoTime() + silence.toNanos();
+    R next(Duration idleTimeout) throws InterruptedException, StatusException {
+        long deadline = System.nanoTime() + idleTimeout.toNanos();
         synchronized (this) {
             while (end == null && replies.isEmpty()) {
                 long left = deadline - System.nanoTime();
                 if (left <= 0) {
-                    throw Status.DEADLINE_EXCEEDED.withDescription("no response for " + silence).asException();
+                    throw Status.DEADLINE_EXCEEDED.withDescription("no response for " + idleTimeout).asException();
                 }
                 TimeUnit.NANOSECONDS.timedWait(this, left);
             }
@@ -113,7 +113,7 @@ final class BlockingCall<Q, R> implements AutoCloseable {
     }
 
     /** Waits for the call to succeed and returns its only response, or null. */
-    synchronized R only() throws InterruptedException, StatusException {
+    synchronized R awaitResponse() throws InterruptedException, StatusException {
         awaitsEnd = true;
         while (end == null) {
             wait();

@@ -18,19 +18,19 @@ import java.util.Objects;
  */
 final class FetchStream extends InputStream {
 
-    private static final ByteBuffer NOTHING = ByteBuffer.allocate(0);
+    private static final ByteBuffer EMPTY = ByteBuffer.allocate(0);
 
     private final BlockingCall<FetchLogSegmentRequest, FetchLogSegmentResponse> call;
-    private final String what;
+    private final String operation;
     private long missing;
-    private ByteBuffer chunk = NOTHING;
+    private ByteBuffer chunk = EMPTY;
     private boolean ended;
     private boolean closed;
     private RemoteStorageException failure;
 
-    FetchStream(BlockingCall<FetchLogSegmentRequest, FetchLogSegmentResponse> call, String what, long length) {
+    FetchStream(BlockingCall<FetchLogSegmentRequest, FetchLogSegmentResponse> call, String operation, long length) {
         this.call = call;
-        this.what = what;
+        this.operation = operation;
         this.missing = length;
     }
 
@@ -41,7 +41,7 @@ final class FetchStream extends InputStream {
 
     @Override
     public int read() throws IOException {
-        return more() ? chunk.get() & 0xff : -1;
+        return fill() ? chunk.get() & 0xff : -1;
     }
 
     @Override
@@ -50,7 +50,7 @@ final class FetchStream extends InputStream {
         if (length == 0) {
             return 0;
         }
-        if (!more()) {
+        if (!fill()) {
             return -1;
         }
         int n = Math.min(length, chunk.remaining());
@@ -66,13 +66,13 @@ final class FetchStream extends InputStream {
     @Override
     public void close() {
         closed = true;
-        chunk = NOTHING;
+        chunk = EMPTY;
         call.close();
     }
 
-    private boolean more() throws IOException {
+    private boolean fill() throws IOException {
         if (closed) {
-            throw new IOException(what + ": the stream is closed");
+            throw new IOException(operation + ": the stream is closed");
         }
         try {
             while (!ended && !chunk.hasRemaining()) {
@@ -93,7 +93,7 @@ final class FetchStream extends InputStream {
         }
         if (failure != null) {
             // The failure is sticky, so that a later read cannot mistake it for EOF.
-            chunk = NOTHING;
+            chunk = EMPTY;
             call.close();
             throw failure;
         }
@@ -105,21 +105,21 @@ final class FetchStream extends InputStream {
         try {
             reply = call.next();
         } catch (StatusException e) {
-            return StatusMapping.exception(what, e);
+            return StatusMapping.exception(operation, e);
         } catch (InterruptedException e) {
-            return StatusMapping.interrupted(what, e);
+            return StatusMapping.interrupted(operation, e);
         }
         if (reply == null) {
             ended = missing == 0;
-            return ended ? null : new RemoteStorageException(what + ": the response is " + missing + " bytes short");
+            return ended ? null : new RemoteStorageException(operation + ": the response is " + missing + " bytes short");
         }
         chunk = reply.getChunk().asReadOnlyByteBuffer();
         missing -= chunk.remaining();
         if (missing < 0) {
-            return new RemoteStorageException(what + ": the response is longer than the requested range");
+            return new RemoteStorageException(operation + ": the response is longer than the requested range");
         }
         if (Checksum.of(reply.getChunk()) != reply.getCrc32C()) {
-            return new RemoteStorageException(what + ": CRC-32C mismatch in the daemon's response");
+            return new RemoteStorageException(operation + ": CRC-32C mismatch in the daemon's response");
         }
         return null;
     }

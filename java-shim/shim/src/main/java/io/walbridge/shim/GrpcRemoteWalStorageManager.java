@@ -41,7 +41,7 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
     private static final long MAX_WAITED_MS = 60_000;
     private static final Duration REPORT_TIMEOUT = Duration.ofSeconds(5);
     /** Long enough for older daemons, which send no keepalives. */
-    private static final Duration TAILS_SILENCE = Duration.ofMinutes(10);
+    private static final Duration TAILS_IDLE_TIMEOUT = Duration.ofMinutes(10);
 
     private GrpcRemoteWalStorageManagerConfig config;
     private WalClient client;
@@ -107,7 +107,7 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
                 .setBrokerId(config.brokerId())
                 .setOldestExtent(oldestExtent)
                 .addAllLogs(logs)
-                .build(), TAILS_SILENCE, handler);
+                .build(), TAILS_IDLE_TIMEOUT, handler);
     }
 
     /** Sends the agent's status, with a timeout of five seconds. */

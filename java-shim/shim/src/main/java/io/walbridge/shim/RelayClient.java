@@ -26,7 +26,7 @@ public class RelayClient implements AutoCloseable {
         this.target = Target.parse(target);
     }
 
-    public boolean isThere() {
+    public boolean socketExists() {
         return target.isUnix() && Files.exists(Path.of(target.path()));
     }
 

@@ -34,14 +34,14 @@ final class StatusMapping {
     private StatusMapping() {
     }
 
-    static boolean isSource(StatusException e) {
+    static boolean isSourceError(StatusException e) {
         return reason(e).equals(SOURCE);
     }
 
-    static RemoteStorageException exception(String what, StatusException e) {
+    static RemoteStorageException exception(String operation, StatusException e) {
         Status status = e.getStatus();
         String reason = reason(e);
-        String message = what + ": " + status.getCode() + (reason.isEmpty() ? "" : " (" + reason + ")") + ": "
+        String message = operation + ": " + status.getCode() + (reason.isEmpty() ? "" : " (" + reason + ")") + ": "
                 + description(status);
         if (reason.equals(FENCED)) {
             return new BrokerFencedException(message, e);
@@ -57,9 +57,9 @@ final class StatusMapping {
     }
 
     /** Restores the interrupt flag and returns the exception to throw. */
-    static RemoteStorageException interrupted(String what, InterruptedException e) {
+    static RemoteStorageException interrupted(String operation, InterruptedException e) {
         Thread.currentThread().interrupt();
-        return new RemoteStorageException(what + ": interrupted", e);
+        return new RemoteStorageException(operation + ": interrupted", e);
     }
 
     private static String description(Status status) {

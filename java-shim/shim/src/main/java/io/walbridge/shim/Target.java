@@ -35,9 +35,9 @@ record Target(String path, String dns) {
         if (dns.startsWith("dns:///")) {
             try {
                 URI address = new URI("dns://" + dns.substring("dns:///".length())).parseServerAuthority();
-                boolean only = address.getPath().isEmpty() && address.getQuery() == null
+                boolean hostAndPortOnly = address.getPath().isEmpty() && address.getQuery() == null
                         && address.getFragment() == null && address.getUserInfo() == null;
-                if (only && address.getHost() != null && address.getPort() > 0 && address.getPort() < 1 << 16) {
+                if (hostAndPortOnly && address.getHost() != null && address.getPort() > 0 && address.getPort() < 1 << 16) {
                     return new Target(null, dns);
                 }
             } catch (URISyntaxException e) {

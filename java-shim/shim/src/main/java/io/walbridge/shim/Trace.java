@@ -17,9 +17,9 @@ record Trace(String parent) {
     static final Trace NONE = new Trace(null);
 
     /** Starts a trace with the given probability, from 0 to 1. */
-    static Trace begin(double share) {
+    static Trace begin(double ratio) {
         ThreadLocalRandom random = ThreadLocalRandom.current();
-        if (random.nextDouble() >= share) {
+        if (random.nextDouble() >= ratio) {
             return NONE;
         }
         // Neither id may be zero. The trailing 01 is the sampled flag.

@@ -34,12 +34,12 @@ public final class Translation {
 
     /** Builds an entry without restore metadata. */
     static Entry entry(RemoteLogSegmentId id, int length) {
-        return identified(id, length).build();
+        return baseEntry(id, length).build();
     }
 
     /** Builds a restorable entry. */
     static Entry entry(RemoteWalLogSegmentMetadata segment, int length, boolean replicated) {
-        Entry.Builder entry = identified(segment.remoteLogSegmentId(), length)
+        Entry.Builder entry = baseEntry(segment.remoteLogSegmentId(), length)
                 .setRestorable(true)
                 .setReplicated(replicated)
                 .setBrokerEpoch(segment.brokerEpoch())
@@ -81,27 +81,27 @@ public final class Translation {
                                                             List<Entry> entries,
                                                             CopyLogSegmentDataResponse response,
                                                             long eventTimestampMs) throws RemoteStorageException {
-        String what = "copy of " + copied.combinedSegmentId();
+        String operation = "copy of " + copied.combinedSegmentId();
         int extent = response.getExtent().size();
         if (!response.getCombinedSegmentId().equals(bytes(copied.combinedSegmentId()))
                 || response.getEntriesCount() != entries.size() || extent == 0 || extent > MAX_EXTENT) {
-            throw new RemoteStorageException(what + ": the response does not match the request: it has " + response.getEntriesCount()
+            throw new RemoteStorageException(operation + ": the response does not match the request: it has " + response.getEntriesCount()
                     + " entries and an extent of " + extent + " bytes");
         }
-        List<RemoteLogSegmentMetadataEntry> places = new ArrayList<>(entries.size());
+        List<RemoteLogSegmentMetadataEntry> locations = new ArrayList<>(entries.size());
         for (int i = 0; i < entries.size(); i++) {
-            EntryLocation place = response.getEntries(i);
-            if (place.getLength() != entries.get(i).getLength()) {
-                throw new RemoteStorageException(what + ": the daemon stored "
-                        + Integer.toUnsignedLong(place.getLength()) + " bytes of section " + i + ", not "
+            EntryLocation location = response.getEntries(i);
+            if (location.getLength() != entries.get(i).getLength()) {
+                throw new RemoteStorageException(operation + ": the daemon stored "
+                        + Integer.toUnsignedLong(location.getLength()) + " bytes of section " + i + ", not "
                         + entries.get(i).getLength());
             }
-            long start = Integer.toUnsignedLong(place.getPosition());
-            places.add(new RemoteLogSegmentMetadataEntry(
+            long start = Integer.toUnsignedLong(location.getPosition());
+            locations.add(new RemoteLogSegmentMetadataEntry(
                     copied.remoteLogSegmentMetadataEntries().get(i).remoteLogSegmentId(),
-                    start, start + place.getLength() - 1));
+                    start, start + location.getLength() - 1));
         }
-        return new RemoteWalCombinedLogSegmentMetadataUpdate(copied.combinedSegmentId(), places,
+        return new RemoteWalCombinedLogSegmentMetadataUpdate(copied.combinedSegmentId(), locations,
                 Optional.of(new CustomMetadata(response.getExtent().toByteArray())),
                 RemoteLogSegmentState.COPY_SEGMENT_FINISHED, copied.brokerId(), eventTimestampMs);
     }
@@ -123,7 +123,7 @@ public final class Translation {
         return new Uuid(buffer.getLong(), buffer.getLong());
     }
 
-    private static Entry.Builder identified(RemoteLogSegmentId id, int length) {
+    private static Entry.Builder baseEntry(RemoteLogSegmentId id, int length) {
         TopicIdPartition partition = id.topicIdPartition();
         return Entry.newBuilder()
                 .setTopicId(bytes(partition.topicId()))

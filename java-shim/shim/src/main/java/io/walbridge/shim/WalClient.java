@@ -48,7 +48,7 @@ public final class WalClient implements AutoCloseable {
 
     private static final long SHORT_BYTES = 1 << 20;
 
-    private static final Duration REFUSAL_LOG_PERIOD = Duration.ofMinutes(10);
+    private static final Duration SOURCE_LOG_PERIOD = Duration.ofMinutes(10);
 
     private static final Logger LOG = LoggerFactory.getLogger(WalClient.class);
 
@@ -60,7 +60,7 @@ public final class WalClient implements AutoCloseable {
     private final int maxMessageBytes;
     private final double traceSample;
     private final boolean local;
-    private final AtomicLong refusalLogged = new AtomicLong(System.nanoTime() - REFUSAL_LOG_PERIOD.toNanos());
+    private final AtomicLong sourceErrorLoggedAt = new AtomicLong(System.nanoTime() - SOURCE_LOG_PERIOD.toNanos());
 
     /** Connects lazily. Ignores the cluster and broker ids in {@code config}, because requests carry their own. */
     public WalClient(GrpcRemoteWalStorageManagerConfig config) {
@@ -90,18 +90,18 @@ public final class WalClient implements AutoCloseable {
             try {
                 return send(header, sections, trace);
             } catch (StatusException e) {
-                if (header.getSourcesCount() == 0 || !StatusMapping.isSource(e)) {
+                if (header.getSourcesCount() == 0 || !StatusMapping.isSourceError(e)) {
                     throw e;
                 }
-                logRefusal(e);
+                logSourceError(e);
                 return send(header.toBuilder().clearSources().build(), sections, trace);
             }
         } catch (StatusException e) {
-            throw StatusMapping.exception(copying(header, trace), e);
+            throw StatusMapping.exception(describeCopy(header, trace), e);
         } catch (InterruptedException e) {
-            throw StatusMapping.interrupted(copying(header, trace), e);
+            throw StatusMapping.interrupted(describeCopy(header, trace), e);
         } catch (IOException e) {
-            throw new RemoteStorageException(copying(header, trace) + ": read the broker's log: " + e.getMessage(), e);
+            throw new RemoteStorageException(describeCopy(header, trace) + ": read the broker's log: " + e.getMessage(), e);
         }
     }
 
@@ -116,20 +116,20 @@ public final class WalClient implements AutoCloseable {
             if (sent) {
                 call.halfClose();
             }
-            CopyLogSegmentDataResponse response = call.only();
+            CopyLogSegmentDataResponse response = call.awaitResponse();
             if (!sent || response == null) {
-                throw new RemoteStorageException(copying(header, trace) + ": the daemon closed the call "
+                throw new RemoteStorageException(describeCopy(header, trace) + ": the daemon closed the call "
                         + (sent ? "without a response" : "before the request was complete"));
             }
             return response;
         }
     }
 
-    private void logRefusal(StatusException refusal) {
+    private void logSourceError(StatusException error) {
         long now = System.nanoTime();
-        long last = refusalLogged.get();
-        if (now - last >= REFUSAL_LOG_PERIOD.toNanos() && refusalLogged.compareAndSet(last, now)) {
-            LOG.warn("The {} cannot read a log segment of this broker; sending the records over the socket instead, which uses more broker CPU: {}", daemon, refusal.getStatus().getDescription());
+        long last = sourceErrorLoggedAt.get();
+        if (now - last >= SOURCE_LOG_PERIOD.toNanos() && sourceErrorLoggedAt.compareAndSet(last, now)) {
+            LOG.warn("The {} cannot read a log segment of this broker; sending the records over the socket instead, which uses more broker CPU: {}", daemon, error.getStatus().getDescription());
         }
     }
 
@@ -143,7 +143,7 @@ public final class WalClient implements AutoCloseable {
         return header.getSourcesCount() > 0 && !header.getSources(index).getPath().isEmpty();
     }
 
-    private String copying(CopyHeader header, Trace trace) {
+    private String describeCopy(CopyHeader header, Trace trace) {
         return daemon + ": copy of " + header.getEntriesCount() + " sections of broker " + header.getBrokerId() + " as "
                 + Translation.uuid(header.getCombinedSegmentId()) + trace;
     }
@@ -156,30 +156,30 @@ public final class WalClient implements AutoCloseable {
      */
     public InputStream fetch(ByteString extent, EntryRange range) throws RemoteStorageException {
         Trace trace = Trace.begin(traceSample);
-        String what = daemon + ": fetch of partition " + range.getPartition() + " of topic id "
+        String operation = daemon + ": fetch of partition " + range.getPartition() + " of topic id "
                 + Translation.uuid(range.getTopicId()) + trace;
         int length = Ranges.length(range);
         var request = FetchLogSegmentRequest.newBuilder().setExtent(extent).setRange(range).build();
         var call = start(WalServiceGrpc.getFetchLogSegmentMethod(), request, fetchTimeout, trace);
-        FetchStream stream = new FetchStream(call, what, length);
+        FetchStream stream = new FetchStream(call, operation, length);
         stream.awaitFirst();
         return stream;
     }
 
     /** Passes each stored frame to the handler, on the calling thread. */
-    public void list(ListCombinedSegmentsRequest request, Duration silence,
+    public void list(ListCombinedSegmentsRequest request, Duration idleTimeout,
                      Consumer<ListCombinedSegmentsResponse> handler) throws RemoteStorageException {
-        each(daemon + ": list of combined segments", WalServiceGrpc.getListCombinedSegmentsMethod(), request, silence,
+        streamingCall(daemon + ": list of combined segments", WalServiceGrpc.getListCombinedSegmentsMethod(), request, idleTimeout,
                 handler::accept);
     }
 
     /** Passes the missing log tails to the handler, on the calling thread. Verifies checksums and drops keepalives. */
-    public void tails(ReadTailsRequest request, Duration silence, Consumer<ReadTailsResponse> handler)
+    public void tails(ReadTailsRequest request, Duration idleTimeout, Consumer<ReadTailsResponse> handler)
             throws RemoteStorageException {
-        String what = daemon + ": read of the tails of " + request.getLogsCount() + " logs";
-        each(what, WalServiceGrpc.getReadTailsMethod(), request, silence, tail -> {
+        String operation = daemon + ": read of the tails of " + request.getLogsCount() + " logs";
+        streamingCall(operation, WalServiceGrpc.getReadTailsMethod(), request, idleTimeout, tail -> {
             if (Checksum.of(tail.getChunk()) != tail.getCrc32C()) {
-                throw new RemoteStorageException(what + ": CRC-32C mismatch in the daemon's response");
+                throw new RemoteStorageException(operation + ": CRC-32C mismatch in the daemon's response");
             }
             if (!tail.getKeepalive()) {
                 handler.accept(tail);
@@ -188,29 +188,29 @@ public final class WalClient implements AutoCloseable {
     }
 
     private interface Handler<R> {
-        void take(R answer) throws RemoteStorageException;
+        void accept(R response) throws RemoteStorageException;
     }
 
-    private <Q, R> void each(String what, MethodDescriptor<Q, R> method, Q request, Duration silence, Handler<R> handler)
+    private <Q, R> void streamingCall(String operation, MethodDescriptor<Q, R> method, Q request, Duration idleTimeout, Handler<R> handler)
             throws RemoteStorageException {
         try (var call = start(method, request, null, Trace.NONE)) {
-            for (R answer = call.next(silence); answer != null; answer = call.next(silence)) {
-                handler.take(answer);
+            for (R response = call.next(idleTimeout); response != null; response = call.next(idleTimeout)) {
+                handler.accept(response);
             }
         } catch (StatusException e) {
-            throw StatusMapping.exception(what, e);
+            throw StatusMapping.exception(operation, e);
         } catch (InterruptedException e) {
-            throw StatusMapping.interrupted(what, e);
+            throw StatusMapping.interrupted(operation, e);
         }
     }
 
     public GetStatusResponse status(Duration timeout) throws RemoteStorageException {
-        return ask("status of the daemon", WalServiceGrpc.getGetStatusMethod(), GetStatusRequest.getDefaultInstance(),
+        return unaryCall("status of the daemon", WalServiceGrpc.getGetStatusMethod(), GetStatusRequest.getDefaultInstance(),
                 timeout);
     }
 
     public void report(ReportAgentRequest request, Duration timeout) throws RemoteStorageException {
-        ask("report of broker " + request.getBrokerId(), WalServiceGrpc.getReportAgentMethod(), request, timeout);
+        unaryCall("report of broker " + request.getBrokerId(), WalServiceGrpc.getReportAgentMethod(), request, timeout);
     }
 
     /** Lets running calls finish for at most five seconds, then cancels them. Idempotent. */
@@ -219,25 +219,25 @@ public final class WalClient implements AutoCloseable {
         channel.close();
     }
 
-    private <Q, R> R ask(String name, MethodDescriptor<Q, R> method, Q request, Duration timeout)
+    private <Q, R> R unaryCall(String name, MethodDescriptor<Q, R> method, Q request, Duration timeout)
             throws RemoteStorageException {
-        String what = daemon + ": " + name;
+        String operation = daemon + ": " + name;
         try (var call = start(method, request, timeout, Trace.NONE)) {
-            R answer = call.only();
-            if (answer == null) {
-                throw new RemoteStorageException(what + ": the daemon closed the call without a response");
+            R response = call.awaitResponse();
+            if (response == null) {
+                throw new RemoteStorageException(operation + ": the daemon closed the call without a response");
             }
-            return answer;
+            return response;
         } catch (StatusException e) {
-            throw StatusMapping.exception(what, e);
+            throw StatusMapping.exception(operation, e);
         } catch (InterruptedException e) {
-            throw StatusMapping.interrupted(what, e);
+            throw StatusMapping.interrupted(operation, e);
         }
     }
 
     private <Q, R> BlockingCall<Q, R> start(MethodDescriptor<Q, R> method, Q request, Duration timeout, Trace trace) {
         BlockingCall<Q, R> call = new BlockingCall<>(channel, method, timeout, trace);
-        call.ask(request);
+        call.sendAndHalfClose(request);
         return call;
     }
 

@@ -22,7 +22,7 @@ import java.util.concurrent.locks.LockSupport;
 @Timeout(60)
 class ConnectionTest {
 
-    private static final Duration PATIENCE = Duration.ofSeconds(20);
+    private static final Duration TIMEOUT = Duration.ofSeconds(20);
 
     @TempDir
     Path dir;
@@ -53,16 +53,16 @@ class ConnectionTest {
     private long reconnect(Duration outage) throws Exception {
         try (var client = Fixture.client(dir.resolve("s"))) {
             FakeDaemon first = new FakeDaemon(dir.resolve("s"));
-            assertEquals("fake", client.status(PATIENCE).getVersion());
+            assertEquals("fake", client.status(TIMEOUT).getVersion());
             first.close();
             long down = System.nanoTime();
             while (System.nanoTime() - down < outage.toNanos()) {
-                assertThrows(RemoteStorageException.class, () -> client.status(PATIENCE));
+                assertThrows(RemoteStorageException.class, () -> client.status(TIMEOUT));
                 LockSupport.parkNanos(TimeUnit.MILLISECONDS.toNanos(20));
             }
             FakeDaemon second = new FakeDaemon(dir.resolve("s"));
             long up = System.nanoTime();
-            untilAnswered(client);
+            awaitStatus(client);
             long took = TimeUnit.NANOSECONDS.toMillis(System.nanoTime() - up);
             second.close();
             return took;
@@ -103,11 +103,11 @@ class ConnectionTest {
         new GrpcRemoteWalStorageManager().close();
     }
 
-    private static void untilAnswered(WalClient client) {
+    private static void awaitStatus(WalClient client) {
         long deadline = System.nanoTime() + TimeUnit.SECONDS.toNanos(20);
         while (true) {
             try {
-                client.status(PATIENCE);
+                client.status(TIMEOUT);
                 return;
             } catch (RemoteStorageException e) {
                 assertTrue(System.nanoTime() < deadline, e.getMessage());

@@ -110,7 +110,7 @@ final class FakeDaemon implements AutoCloseable {
         /** Rejects file sources. */
         volatile boolean noFiles;
         /** How long ReadTails sends keepalives before its result. */
-        volatile Duration looks = Duration.ZERO;
+        volatile Duration scanTime = Duration.ZERO;
         volatile int chunkBytes = 10_000;
     }
 
@@ -190,25 +190,25 @@ final class FakeDaemon implements AutoCloseable {
         @Override
         public StreamObserver<CopyLogSegmentDataRequest> copyLogSegmentData(
                 StreamObserver<CopyLogSegmentDataResponse> observer) {
-            var answer = (ServerCallStreamObserver<CopyLogSegmentDataResponse>) observer;
-            answer.setOnCancelHandler(() -> cancelled.countDown());
+            var responses = (ServerCallStreamObserver<CopyLogSegmentDataResponse>) observer;
+            responses.setOnCancelHandler(() -> cancelled.countDown());
             if (faults.dontRead) {
-                answer.disableAutoRequest();
+                responses.disableAutoRequest();
             }
-            return new Copy(answer);
+            return new Copy(responses);
         }
 
         @Override
         public void fetchLogSegment(FetchLogSegmentRequest request, StreamObserver<FetchLogSegmentResponse> observer) {
-            var answer = (ServerCallStreamObserver<FetchLogSegmentResponse>) observer;
-            answer.setOnCancelHandler(() -> cancelled.countDown());
+            var responses = (ServerCallStreamObserver<FetchLogSegmentResponse>) observer;
+            responses.setOnCancelHandler(() -> cancelled.countDown());
             if (faults.status != null && faults.from == 0) {
-                answer.onError(faults.status);
+                responses.onError(faults.status);
                 return;
             }
             ByteString stored = extents.get(request.getExtent());
             if (stored == null) {
-                answer.onError(error(io.grpc.Status.Code.NOT_FOUND, "NOT_FOUND", "no such object"));
+                responses.onError(error(io.grpc.Status.Code.NOT_FOUND, "NOT_FOUND", "no such object"));
                 return;
             }
             ByteString bytes = range(stored, request.getRange());
@@ -218,44 +218,44 @@ final class FakeDaemon implements AutoCloseable {
             if (faults.longByOne) {
                 bytes = bytes.concat(ByteString.copyFromUtf8("x"));
             }
-            new Chunks(bytes, answer).start();
+            new Chunks(bytes, responses).start();
         }
 
         @Override
         public void listCombinedSegments(ListCombinedSegmentsRequest request,
-                                         StreamObserver<ListCombinedSegmentsResponse> answer) {
+                                         StreamObserver<ListCombinedSegmentsResponse> responses) {
             extents.keySet().forEach(extent ->
-                    answer.onNext(ListCombinedSegmentsResponse.newBuilder().setExtent(extent).build()));
-            answer.onCompleted();
+                    responses.onNext(ListCombinedSegmentsResponse.newBuilder().setExtent(extent).build()));
+            responses.onCompleted();
         }
 
         @Override
-        public void getStatus(GetStatusRequest request, StreamObserver<GetStatusResponse> answer) {
-            answer.onNext(GetStatusResponse.newBuilder().setVersion("fake").setHealthy(true).build());
-            answer.onCompleted();
+        public void getStatus(GetStatusRequest request, StreamObserver<GetStatusResponse> responses) {
+            responses.onNext(GetStatusResponse.newBuilder().setVersion("fake").setHealthy(true).build());
+            responses.onCompleted();
         }
 
         @Override
-        public void reportAgent(ReportAgentRequest request, StreamObserver<ReportAgentResponse> answer) {
+        public void reportAgent(ReportAgentRequest request, StreamObserver<ReportAgentResponse> responses) {
             lastReport = request;
-            answer.onNext(ReportAgentResponse.getDefaultInstance());
-            answer.onCompleted();
+            responses.onNext(ReportAgentResponse.getDefaultInstance());
+            responses.onCompleted();
         }
 
         @Override
         public void readTails(ReadTailsRequest request, StreamObserver<ReadTailsResponse> observer) {
-            var answer = (ServerCallStreamObserver<ReadTailsResponse>) observer;
-            answer.setOnCancelHandler(() -> cancelled.countDown());
+            var responses = (ServerCallStreamObserver<ReadTailsResponse>) observer;
+            responses.setOnCancelHandler(() -> cancelled.countDown());
             if (faults.hang) {
                 return;
             }
-            for (long left = faults.looks.toMillis(); left > 0; left -= 500) {
+            for (long left = faults.scanTime.toMillis(); left > 0; left -= 500) {
                 LockSupport.parkNanos(TimeUnit.MILLISECONDS.toNanos(500));
-                answer.onNext(ReadTailsResponse.newBuilder().setKeepalive(true).build());
+                responses.onNext(ReadTailsResponse.newBuilder().setKeepalive(true).build());
             }
-            extents.values().forEach(tail -> answer.onNext(
+            extents.values().forEach(tail -> responses.onNext(
                     ReadTailsResponse.newBuilder().setStartOffset(7).setChunk(tail).setCrc32C(crc(tail)).build()));
-            answer.onCompleted();
+            responses.onCompleted();
         }
 
         private ByteString range(ByteString stored, EntryRange range) {
@@ -267,13 +267,13 @@ final class FakeDaemon implements AutoCloseable {
 
     /** Receives and validates one upload request. */
     private final class Copy implements StreamObserver<CopyLogSegmentDataRequest> {
-        private final ServerCallStreamObserver<CopyLogSegmentDataResponse> answer;
+        private final ServerCallStreamObserver<CopyLogSegmentDataResponse> responses;
         private final ByteString.Output bytes = ByteString.newOutput();
         private CopyHeader header;
         private List<Integer> crcs;
 
-        Copy(ServerCallStreamObserver<CopyLogSegmentDataResponse> answer) {
-            this.answer = answer;
+        Copy(ServerCallStreamObserver<CopyLogSegmentDataResponse> responses) {
+            this.responses = responses;
         }
 
         @Override
@@ -283,7 +283,7 @@ final class FakeDaemon implements AutoCloseable {
                     header = request.getHeader();
                     lastHeader = header;
                     if (faults.status != null) {
-                        answer.onError(faults.status);
+                        responses.onError(faults.status);
                     }
                 }
                 case CHUNK -> {
@@ -308,7 +308,7 @@ final class FakeDaemon implements AutoCloseable {
                 return;
             }
             if (crcs == null) {
-                answer.onError(error(io.grpc.Status.Code.INVALID_ARGUMENT, "INVALID", "no trailer"));
+                responses.onError(error(io.grpc.Status.Code.INVALID_ARGUMENT, "INVALID", "no trailer"));
                 return;
             }
             ByteString extent = extent();
@@ -323,14 +323,14 @@ final class FakeDaemon implements AutoCloseable {
                 Entry entry = header.getEntries(i);
                 if (WalClient.hasSource(header, i)) {
                     if (faults.noFiles) {
-                        answer.onError(error(io.grpc.Status.Code.FAILED_PRECONDITION, "SOURCE", "section " + i));
+                        responses.onError(error(io.grpc.Status.Code.FAILED_PRECONDITION, "SOURCE", "section " + i));
                         return;
                     }
                     stored = stored.concat(read(header.getSources(i), entry.getLength()));
                 } else if (!faults.discard) {
                     ByteString section = sent.substring(at, at + entry.getLength());
                     if (crc(section) != crcs.get(chunked)) {
-                        answer.onError(error(io.grpc.Status.Code.DATA_LOSS, "CHECKSUM", "section " + i));
+                        responses.onError(error(io.grpc.Status.Code.DATA_LOSS, "CHECKSUM", "section " + i));
                         return;
                     }
                     stored = stored.concat(section);
@@ -342,8 +342,8 @@ final class FakeDaemon implements AutoCloseable {
                 position += entry.getLength();
             }
             extents.put(extent, ByteString.copyFrom(new byte[FIRST_POSITION]).concat(stored));
-            answer.onNext(response.build());
-            answer.onCompleted();
+            responses.onNext(response.build());
+            responses.onCompleted();
         }
 
         private ByteString read(Source source, int length) {
@@ -368,47 +368,47 @@ final class FakeDaemon implements AutoCloseable {
     /** Streams a fetch response with flow control. */
     private final class Chunks {
         private final ByteString bytes;
-        private final ServerCallStreamObserver<FetchLogSegmentResponse> answer;
+        private final ServerCallStreamObserver<FetchLogSegmentResponse> responses;
         private int sent;
         private int at;
-        private boolean over;
+        private boolean done;
 
-        Chunks(ByteString bytes, ServerCallStreamObserver<FetchLogSegmentResponse> answer) {
+        Chunks(ByteString bytes, ServerCallStreamObserver<FetchLogSegmentResponse> responses) {
             this.bytes = bytes;
-            this.answer = answer;
+            this.responses = responses;
         }
 
         void start() {
-            answer.setOnReadyHandler(this::more);
+            responses.setOnReadyHandler(this::more);
             more();
         }
 
         private void more() {
-            while (!over && answer.isReady() && at < bytes.size()) {
+            while (!done && responses.isReady() && at < bytes.size()) {
                 boolean faulty = sent >= faults.from;
                 if (faulty && faults.hang) {
                     return;
                 }
                 if (faulty && faults.die) {
-                    over = true;
+                    done = true;
                     die();
                     return;
                 }
                 if (faulty && faults.status != null) {
-                    over = true;
-                    answer.onError(faults.status);
+                    done = true;
+                    responses.onError(faults.status);
                     return;
                 }
                 ByteString chunk = bytes.substring(at, Math.min(bytes.size(), at + faults.chunkBytes));
-                answer.onNext(FetchLogSegmentResponse.newBuilder().setChunk(chunk)
+                responses.onNext(FetchLogSegmentResponse.newBuilder().setChunk(chunk)
                         .setCrc32C(crc(chunk) + (faulty && faults.wrongCrc ? 1 : 0)).build());
                 at += chunk.size();
                 bytesSent.addAndGet(chunk.size());
                 sent++;
             }
-            if (!over && at == bytes.size()) {
-                over = true;
-                answer.onCompleted();
+            if (!done && at == bytes.size()) {
+                done = true;
+                responses.onCompleted();
             }
         }
     }

@@ -50,7 +50,7 @@ class GrpcRemoteWalStorageManagerConfigTest {
         "unix:///0123456789012345678901234567890123456789012345678901234567890123456789012345678901234567890123456789"
                 + "01234567"})
     void invalidTargets(String target) {
-        assertRefused(Map.of("target", target), "target");
+        assertRejected(Map.of("target", target), "target");
     }
 
     @ParameterizedTest
@@ -69,7 +69,7 @@ class GrpcRemoteWalStorageManagerConfigTest {
         "copy.timeout, 5",
     })
     void invalidValuesAreNamed(String key, String value) {
-        assertRefused(Map.of(key, value), key);
+        assertRejected(Map.of(key, value), key);
     }
 
     @ParameterizedTest
@@ -81,7 +81,7 @@ class GrpcRemoteWalStorageManagerConfigTest {
         assertTrue(e.getMessage().contains(key), e.getMessage());
     }
 
-    private static void assertRefused(Map<String, String> settings, String key) {
+    private static void assertRejected(Map<String, String> settings, String key) {
         var e = assertThrows(ConfigException.class, () -> config(settings));
         assertTrue(e.getMessage().contains(key), e.getMessage());
     }

@@ -34,14 +34,14 @@ class RelayClientTest {
     @Test
     void hungDaemonBlocksNeitherConnectNorClose() throws Exception {
         Path socket = dir.resolve("s");
-        try (var mute = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
-            mute.bind(UnixDomainSocketAddress.of(socket));
+        try (var hung = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
+            hung.bind(UnixDomainSocketAddress.of(socket));
             RelayClient client = new RelayClient("unix://" + socket);
-            assertTrue(client.isThere());
+            assertTrue(client.socketExists());
             var requests = (ClientCallStreamObserver<SessionRequest>) client.session(new Ignored());
             requests.onNext(SessionRequest.getDefaultInstance());
-            var late = assertThrows(StatusRuntimeException.class, () -> client.connect(1, 2, new byte[1], Duration.ofMillis(50)));
-            assertEquals(Status.Code.DEADLINE_EXCEEDED, late.getStatus().getCode());
+            var timeout = assertThrows(StatusRuntimeException.class, () -> client.connect(1, 2, new byte[1], Duration.ofMillis(50)));
+            assertEquals(Status.Code.DEADLINE_EXCEEDED, timeout.getStatus().getCode());
             requests.cancel("the test ends", null);
             boolean soak = "soak".equals(System.getenv("WALBRIDGE_TIER"));
             assertTimeout(Duration.ofSeconds(soak ? 3 : 30), client::close);
@@ -52,8 +52,8 @@ class RelayClientTest {
     @Test
     void disconnectDoesNotWaitForClose() throws Exception {
         Path socket = dir.resolve("s");
-        try (var mute = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
-            mute.bind(UnixDomainSocketAddress.of(socket));
+        try (var hung = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
+            hung.bind(UnixDomainSocketAddress.of(socket));
             RelayClient client = new RelayClient("unix://" + socket);
             var requests = (ClientCallStreamObserver<SessionRequest>) client.session(new Ignored());
             synchronized (client) { // The lock that close holds.
@@ -66,8 +66,8 @@ class RelayClientTest {
 
     @Test
     void detectsAMissingSocket() {
-        assertFalse(new RelayClient("unix://" + dir.resolve("none")).isThere());
-        assertFalse(new RelayClient("dns:///localhost:9477").isThere());
+        assertFalse(new RelayClient("unix://" + dir.resolve("none")).socketExists());
+        assertFalse(new RelayClient("dns:///localhost:9477").socketExists());
         assertThrows(IllegalArgumentException.class, () -> new RelayClient("localhost"));
     }
 

@@ -30,7 +30,7 @@ class TailsTest extends DaemonTest {
 
     @Test
     void keepalivesResetTheIdleTimeout() throws Exception {
-        daemon.faults.looks = Duration.ofSeconds(5);
+        daemon.faults.scanTime = Duration.ofSeconds(5);
         assertEquals(List.of(TAIL), read(Duration.ofSeconds(4)), "keepalives must not reach the handler");
     }
 
@@ -42,11 +42,11 @@ class TailsTest extends DaemonTest {
         assertTrue(daemon.cancelled.await(30, TimeUnit.SECONDS), "the call was not cancelled");
     }
 
-    private List<ByteString> read(Duration silence) throws RemoteStorageException {
+    private List<ByteString> read(Duration idleTimeout) throws RemoteStorageException {
         List<ByteString> chunks = new ArrayList<>();
         try (var client = Fixture.client(daemon.socket)) {
             client.status(Duration.ofSeconds(30)); // Connect before the timeout starts.
-            client.tails(ReadTailsRequest.getDefaultInstance(), silence, tail -> chunks.add(tail.getChunk()));
+            client.tails(ReadTailsRequest.getDefaultInstance(), idleTimeout, tail -> chunks.add(tail.getChunk()));
         }
         return chunks;
     }

@@ -22,7 +22,7 @@ record Arguments(String target, String clusterId, int brokerId, List<Path> logDi
                  Map<String, Long> starts) {
     private static final Set<String> OPTIONS =
             new TreeSet<>(Set.of("--target", "--cluster-id", "--broker-id", "--log-dirs"));
-    private static final Set<String> WHAT = new TreeSet<>(Set.of("--topics", "--partitions"));
+    private static final Set<String> SELECTORS = new TreeSet<>(Set.of("--topics", "--partitions"));
 
     static Arguments parse(String... args) {
         Map<String, String> given = new HashMap<>();
@@ -33,8 +33,8 @@ record Arguments(String target, String clusterId, int brokerId, List<Path> logDi
         missing.removeAll(given.keySet());
         Set<String> other = new TreeSet<>(given.keySet());
         other.removeAll(OPTIONS);
-        if (args.length != 2 * given.size() || !missing.isEmpty() || other.size() != 1 || !WHAT.containsAll(other)) {
-            throw new IllegalArgumentException("expected all of " + OPTIONS + " and one of " + WHAT
+        if (args.length != 2 * given.size() || !missing.isEmpty() || other.size() != 1 || !SELECTORS.containsAll(other)) {
+            throw new IllegalArgumentException("expected all of " + OPTIONS + " and one of " + SELECTORS
                     + ", each with a value; got " + Arrays.toString(args));
         }
         return new Arguments(given.get("--target"), given.get("--cluster-id"),

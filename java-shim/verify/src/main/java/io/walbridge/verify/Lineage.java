@@ -32,7 +32,7 @@ final class Lineage {
     }
 
     /** Whether the batch lies within its epoch's offset range, and so was not truncated. */
-    boolean holds(int epoch, long baseOffset, long lastOffset) {
+    boolean contains(int epoch, long baseOffset, long lastOffset) {
         Long start = starts.get(epoch);
         Map.Entry<Integer, Long> next = starts.higherEntry(epoch);
         // The first epoch's start moves with the log start, perhaps into a batch.

@@ -21,18 +21,18 @@ public final class Main {
 
     public static void main(String[] args) {
         int status = 0;
-        String answer;
+        String output;
         try {
-            answer = verify(Arguments.parse(args)).json();
+            output = verify(Arguments.parse(args)).json();
         } catch (MismatchException e) {
-            answer = error(e.getMessage());
+            output = error(e.getMessage());
             status = 1;
         } catch (Exception e) {
             e.printStackTrace();
-            answer = error(e.toString());
+            output = error(e.toString());
             status = 1;
         }
-        System.out.println(answer);
+        System.out.println(output);
         System.exit(status);
     }
 

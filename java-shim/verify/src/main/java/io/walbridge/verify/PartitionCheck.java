@@ -22,8 +22,8 @@ import java.util.Map;
 final class PartitionCheck {
     private final BrokerLog log;
     private final EntryReader reader;
-    private final Figures figures = new Figures();
-    private Lineage lineage;
+    private final Figures summary = new Figures();
+    private Lineage epochHistory;
     /** The first offset not yet covered by an entry. */
     private long covered;
 
@@ -40,23 +40,23 @@ final class PartitionCheck {
                 .sorted(Comparator.comparingLong(RemoteWalLogSegmentMetadata::startOffset)
                         .thenComparingInt(RemoteWalLogSegmentMetadata::leaderEpoch))
                 .toList();
-        lineage = Lineage.newest(entries);
+        epochHistory = Lineage.newest(entries);
         for (RemoteWalLogSegmentMetadata entry : entries) {
             check(entry, reader.read(entry));
         }
         if (covered != log.end()) {
             throw new MismatchException("%s: stored up to offset %d, but the log ends at %d", log, covered, log.end());
         }
-        checkLineage();
-        figures.partition();
-        return figures;
+        checkEpochHistory();
+        summary.partition();
+        return summary;
     }
 
     /** Checks that every non-empty epoch has the same start offset in the WAL and the log. */
-    private void checkLineage() throws MismatchException {
+    private void checkEpochHistory() throws MismatchException {
         for (Map.Entry<Integer, Long> epoch : log.epochs().entrySet()) {
             long start = epoch.getValue();
-            Long stored = lineage.start(epoch.getKey());
+            Long stored = epochHistory.start(epoch.getKey());
             // Kafka moves an epoch's start offset when the log start passes it, and also records empty epochs.
             boolean written = log.epochs().higherEntry(epoch.getKey()) == null ? start < log.end()
                     : start < log.epochs().higherEntry(epoch.getKey()).getValue();
@@ -79,8 +79,8 @@ final class PartitionCheck {
                         batch.partitionLeaderEpoch());
             }
             next = batch.nextOffset();
-            if (!lineage.holds(epoch, batch.baseOffset(), batch.lastOffset())) {
-                figures.truncated();
+            if (!epochHistory.contains(epoch, batch.baseOffset(), batch.lastOffset())) {
+                summary.truncated();
             } else if (batch.lastOffset() >= log.start()) {
                 compare(batch);
                 cover(batch);
@@ -90,7 +90,7 @@ final class PartitionCheck {
             throw new MismatchException("%s: entry %d-%d of %d bytes holds whole batches up to offset %d, in %d bytes",
                     log, entry.startOffset(), entry.endOffset(), stored.length, next - 1, records.validBytes());
         }
-        figures.entry(stored.length);
+        summary.entry(stored.length);
     }
 
     private void compare(MutableRecordBatch batch) throws MismatchException, IOException {
@@ -115,7 +115,7 @@ final class PartitionCheck {
         if (batch.lastOffset() < covered) {
             return;
         }
-        figures.log(batch.sizeInBytes());
+        summary.log(batch.sizeInBytes());
         batch.ensureValid();
         long n = 0;
         String control = null;
@@ -131,9 +131,9 @@ final class PartitionCheck {
             n++;
         }
         if (control != null) {
-            figures.control(control, n);
+            summary.control(control, n);
         } else {
-            figures.data(batch, n);
+            summary.data(batch, n);
         }
         covered = batch.nextOffset();
     }

@@ -53,11 +53,11 @@ class PartitionCheckTest {
         store(0, 0, 2, batch(0, 0, 3));
         store(0, 3, 4, batch(3, 0, 2));
         store(1, 5, 5, commit(5, 1));
-        Figures figures = check();
-        assertEquals(5, figures.records());
-        assertEquals(1, figures.controlRecords());
-        assertEquals(3, figures.entries());
-        assertEquals(Map.of("gzip", 2L, "plain", 2L, "commit", 1L), figures.batches());
+        Figures summary = check();
+        assertEquals(5, summary.records());
+        assertEquals(1, summary.controlRecords());
+        assertEquals(3, summary.entries());
+        assertEquals(Map.of("gzip", 2L, "plain", 2L, "commit", 1L), summary.batches());
     }
 
     @Test
@@ -65,18 +65,18 @@ class PartitionCheckTest {
         store(0, 0, 4, batch(0, 0, 3), batch(3, 0, 2));
         store(0, 3, 4, batch(3, 0, 2));
         store(1, 5, 5, commit(5, 1));
-        Figures figures = check();
-        assertEquals(5, figures.records());
-        assertEquals(3, figures.entries());
+        Figures summary = check();
+        assertEquals(5, summary.records());
+        assertEquals(3, summary.entries());
     }
 
     @Test
     void acceptsTheTruncatedTailOfAFormerLeader() throws Exception {
         store(0, 0, 7, batch(0, 0, 3), batch(3, 0, 2), batch(5, 0, 3));
         store(1, 5, 5, commit(5, 1));
-        Figures figures = check();
-        assertEquals(5, figures.records());
-        assertEquals(1, figures.truncatedBatches());
+        Figures summary = check();
+        assertEquals(5, summary.records());
+        assertEquals(1, summary.truncatedBatches());
     }
 
     @Test
@@ -197,10 +197,10 @@ class PartitionCheckTest {
     }
 
     private static RemoteWalLogSegmentMetadata metadata(Uuid topic, int epoch, long base, long last) {
-        Map<Integer, Long> lineage = epoch == 0 ? Map.of(0, 0L) : Map.of(0, 0L, 1, 5L);
+        Map<Integer, Long> epochHistory = epoch == 0 ? Map.of(0, 0L) : Map.of(0, 0L, 1, 5L);
         return new RemoteWalLogSegmentMetadata(
                 new RemoteLogSegmentId(new TopicIdPartition(topic, 0, "t"), Uuid.randomUuid()),
-                base, last, -1, 1, 1, 1, epoch, lineage, 0, Uuid.randomUuid(), 1 << 20);
+                base, last, -1, 1, 1, 1, epoch, epochHistory, 0, Uuid.randomUuid(), 1 << 20);
     }
 
     private static byte[] bytes(ByteBuffer... batches) {

@@ -46,35 +46,35 @@ final class CheckpointFile {
             if (version != VERSION) {
                 throw new IOException(file + " has unsupported version " + version + ", expected " + VERSION);
             }
-            List<StoredEnd> ends = new ArrayList<>();
+            List<StoredEnd> positions = new ArrayList<>();
             for (int left = in.readInt(); left > 0; left--) {
-                ends.add(readEnd(in));
+                positions.add(readPosition(in));
             }
-            return ends;
+            return positions;
         } catch (IllegalArgumentException e) {
             throw new IOException(file + " has an invalid entry: " + e.getMessage(), e);
         }
     }
 
     /** Replaces the file atomically. */
-    void write(Collection<StoredEnd> ends) throws IOException {
+    void write(Collection<StoredEnd> positions) throws IOException {
         ByteArrayOutputStream bytes = new ByteArrayOutputStream();
         try (DataOutputStream out = new DataOutputStream(bytes)) {
             out.writeInt(VERSION);
-            out.writeInt(ends.size());
-            for (StoredEnd end : ends) {
-                writeEnd(out, end);
+            out.writeInt(positions.size());
+            for (StoredEnd position : positions) {
+                writePosition(out, position);
             }
         }
         file.write(bytes.toByteArray());
     }
 
-    private static void writeEnd(DataOutputStream out, StoredEnd end) throws IOException {
-        RemoteWalLogSegmentMetadata section = end.section();
-        out.writeUTF(end.id().topic());
-        writeUuid(out, end.id().topicId());
-        out.writeInt(end.id().partition());
-        out.writeLong(end.offset());
+    private static void writePosition(DataOutputStream out, StoredEnd position) throws IOException {
+        RemoteWalLogSegmentMetadata section = position.section();
+        out.writeUTF(position.id().topic());
+        writeUuid(out, position.id().topicId());
+        out.writeInt(position.id().partition());
+        out.writeLong(position.offset());
         writeUuid(out, section.remoteLogSegmentId().id());
         out.writeLong(section.startOffset());
         out.writeLong(section.endOffset());
@@ -101,25 +101,25 @@ final class CheckpointFile {
         out.writeLong(section.endFilePosition());
     }
 
-    private static StoredEnd readEnd(DataInputStream in) throws IOException {
+    private static StoredEnd readPosition(DataInputStream in) throws IOException {
         String topic = in.readUTF();
         Uuid topicId = readUuid(in);
         TopicIdPartition id = new TopicIdPartition(topicId, in.readInt(), topic);
         long offset = in.readLong();
         RemoteWalLogSegmentMetadata section = new RemoteWalLogSegmentMetadata(
                 new RemoteLogSegmentId(id, readUuid(in)), in.readLong(), in.readLong(), in.readLong(), in.readInt(),
-                in.readLong(), in.readLong(), in.readInt(), readLineage(in), in.readLong(), readUuid(in), in.readInt(),
+                in.readLong(), in.readLong(), in.readInt(), readEpochHistory(in), in.readLong(), readUuid(in), in.readInt(),
                 readCustomMetadata(in), RemoteLogSegmentState.COPY_SEGMENT_FINISHED, Optional.of(readUuid(in)),
                 in.readLong(), in.readLong());
         return new StoredEnd(section, offset);
     }
 
-    private static NavigableMap<Integer, Long> readLineage(DataInputStream in) throws IOException {
-        NavigableMap<Integer, Long> lineage = new TreeMap<>();
+    private static NavigableMap<Integer, Long> readEpochHistory(DataInputStream in) throws IOException {
+        NavigableMap<Integer, Long> epochHistory = new TreeMap<>();
         for (int left = in.readInt(); left > 0; left--) {
-            lineage.put(in.readInt(), in.readLong());
+            epochHistory.put(in.readInt(), in.readLong());
         }
-        return lineage;
+        return epochHistory;
     }
 
     private static Optional<CustomMetadata> readCustomMetadata(DataInputStream in) throws IOException {

@@ -32,8 +32,8 @@ public final class Checkpointer implements Runnable {
     private static final Logger LOG = LoggerFactory.getLogger(Checkpointer.class);
 
     private final Map<Uuid, Path> directories;
-    private final Supplier<Stream<StoredEnd>> ends;
-    private final Runnable update;
+    private final Supplier<Stream<StoredEnd>> positions;
+    private final Runnable beforeWrite;
     private final LogThrottle throttle;
     private final CountDownLatch stopped = new CountDownLatch(1);
     /** The last content read from or written to each directory. */
@@ -44,21 +44,21 @@ public final class Checkpointer implements Runnable {
      * @param positions the positions to write; the last one of each partition wins
      * @param beforeWrite runs before each checkpoint
      */
-    public Checkpointer(Map<Uuid, Path> directories, Supplier<Stream<StoredEnd>> ends,
-                        Runnable update, LogThrottle throttle) {
+    public Checkpointer(Map<Uuid, Path> directories, Supplier<Stream<StoredEnd>> positions,
+                        Runnable beforeWrite, LogThrottle throttle) {
         this.directories = new LinkedHashMap<>(directories);
-        this.ends = ends;
-        this.update = update;
+        this.positions = positions;
+        this.beforeWrite = beforeWrite;
         this.throttle = throttle;
     }
 
     /** Loads the checkpoints of partitions that still have a local log. Must be called before {@link #run}. */
-    public void load(Resumption resumption) {
+    public void load(Resumption verifier) {
         for (Path directory : directories.values()) {
             try {
                 List<StoredEnd> read = new CheckpointFile(directory).read();
                 written.put(directory, Set.copyOf(read));
-                read.stream().filter(this::hasLog).forEach(resumption::claim);
+                read.stream().filter(this::hasLog).forEach(verifier::add);
             } catch (IOException | RuntimeException e) {
                 LOG.warn("Ignoring an invalid upload checkpoint; uploading logs from their start: {}", e.toString());
             }
@@ -77,7 +77,7 @@ public final class Checkpointer implements Runnable {
             do {
                 last = stopped.await(PERIOD.toNanos(), TimeUnit.NANOSECONDS);
                 try {
-                    update.run();
+                    beforeWrite.run();
                     write();
                 } catch (RuntimeException | Error e) {
                     if (throttle.allows(Checkpointer.class)) {
@@ -95,17 +95,17 @@ public final class Checkpointer implements Runnable {
             return;
         }
         Map<TopicPartition, StoredEnd> latest = new HashMap<>();
-        ends.get().forEach(end -> latest.put(end.id().topicPartition(), end));
+        positions.get().forEach(position -> latest.put(position.id().topicPartition(), position));
         Map<Path, Set<StoredEnd>> all = new HashMap<>();
-        latest.values().forEach(end -> all.computeIfAbsent(directory(end), path -> new HashSet<>()).add(end));
+        latest.values().forEach(position -> all.computeIfAbsent(directory(position), path -> new HashSet<>()).add(position));
         for (Path directory : directories.values()) {
-            Set<StoredEnd> now = all.getOrDefault(directory, Set.of());
-            if (now.equals(written.getOrDefault(directory, Set.of()))) {
+            Set<StoredEnd> current = all.getOrDefault(directory, Set.of());
+            if (current.equals(written.getOrDefault(directory, Set.of()))) {
                 continue;
             }
             try {
-                new CheckpointFile(directory).write(now);
-                written.put(directory, now);
+                new CheckpointFile(directory).write(current);
+                written.put(directory, current);
             } catch (IOException | RuntimeException e) {
                 if (throttle.allows(directory)) {
                     LOG.warn("Cannot write an upload checkpoint to {}; retrying: {}", directory, e.toString());
@@ -115,12 +115,12 @@ public final class Checkpointer implements Runnable {
     }
 
     /** Prefers the log's own directory. Any other works too, because all are loaded. */
-    private Path directory(StoredEnd end) {
-        return directories.getOrDefault(end.section().logDirId(), directories.values().iterator().next());
+    private Path directory(StoredEnd position) {
+        return directories.getOrDefault(position.section().logDirId(), directories.values().iterator().next());
     }
 
-    private boolean hasLog(StoredEnd end) {
-        String name = end.id().topicPartition().toString();
+    private boolean hasLog(StoredEnd position) {
+        String name = position.id().topicPartition().toString();
         return directories.values().stream().anyMatch(directory -> Files.isDirectory(directory.resolve(name)));
     }
 }

@@ -8,47 +8,47 @@ import java.util.concurrent.atomic.AtomicReference;
  * verifies it against the WAL. Thread-safe.
  */
 public final class Claim {
-    private enum State { OPEN, BEING_CHECKED, TRUE, FALSE }
+    private enum State { UNVERIFIED, VERIFYING, VALID, INVALID }
 
-    private final StoredEnd end;
+    private final StoredEnd position;
     private final AtomicReference<State> state;
 
-    Claim(StoredEnd end) {
-        this(end, State.OPEN);
+    Claim(StoredEnd position) {
+        this(position, State.UNVERIFIED);
     }
 
-    private Claim(StoredEnd end, State state) {
-        this.end = end;
+    private Claim(StoredEnd position, State state) {
+        this.position = position;
         this.state = new AtomicReference<>(state);
     }
 
     /** Wraps a position that this process uploaded, which needs no verification. */
-    public static Claim known(StoredEnd end) {
-        return new Claim(end, State.TRUE);
+    public static Claim verified(StoredEnd position) {
+        return new Claim(position, State.VALID);
     }
 
-    public StoredEnd end() {
-        return end;
+    public StoredEnd position() {
+        return position;
     }
 
-    public boolean isTrue() {
-        return state.get() == State.TRUE;
+    public boolean isValid() {
+        return state.get() == State.VALID;
     }
 
-    public boolean isFalse() {
-        return state.get() == State.FALSE;
+    public boolean isInvalid() {
+        return state.get() == State.INVALID;
     }
 
     /** If this returns true, the caller must verify the position and call completeCheck or abortCheck. */
     boolean beginCheck() {
-        return state.compareAndSet(State.OPEN, State.BEING_CHECKED);
+        return state.compareAndSet(State.UNVERIFIED, State.VERIFYING);
     }
 
-    void settle(boolean holds) {
-        state.set(holds ? State.TRUE : State.FALSE);
+    void completeCheck(boolean valid) {
+        state.set(valid ? State.VALID : State.INVALID);
     }
 
-    void reopen() {
-        state.set(State.OPEN);
+    void abortCheck() {
+        state.set(State.UNVERIFIED);
     }
 }

@@ -32,8 +32,8 @@ public final class Resumption {
     private final RemoteWalStorageManager storage;
     private final Executor executor;
     private final LogThrottle throttle;
-    private final Map<TopicIdPartition, Claim> claims = new ConcurrentHashMap<>();
-    private final AtomicLong refuted = new AtomicLong();
+    private final Map<TopicIdPartition, Claim> resumePoints = new ConcurrentHashMap<>();
+    private final AtomicLong invalidCount = new AtomicLong();
 
     /** @param executor its threads must never be interrupted, because that would close a segment's file channel */
     public Resumption(RemoteWalStorageManager storage, Executor executor, LogThrottle throttle) {
@@ -43,66 +43,66 @@ public final class Resumption {
     }
 
     /** Adds a checkpointed position. The latest one of each partition wins. */
-    public void claim(StoredEnd end) {
-        claims.merge(end.id(), new Claim(end), (one, other) -> isLater(other.end(), one.end()) ? other : one);
+    public void add(StoredEnd position) {
+        resumePoints.merge(position.id(), new Claim(position), (one, other) -> isLater(other.position(), one.position()) ? other : one);
     }
 
-    private static boolean isLater(StoredEnd end, StoredEnd than) {
-        int epoch = end.section().leaderEpoch();
+    private static boolean isLater(StoredEnd position, StoredEnd than) {
+        int epoch = position.section().leaderEpoch();
         int other = than.section().leaderEpoch();
-        return epoch > other || epoch == other && end.offset() > than.offset();
+        return epoch > other || epoch == other && position.offset() > than.offset();
     }
 
     /** Returns the partition's resume point, or null if it has none or it was invalid. */
-    public Claim claim(TopicIdPartition id) {
-        return claims.get(id);
+    public Claim get(TopicIdPartition id) {
+        return resumePoints.get(id);
     }
 
     /** Returns the valid and the unverified positions. */
-    public List<StoredEnd> ends() {
-        return claims.values().stream().map(Claim::end).toList();
+    public List<StoredEnd> positions() {
+        return resumePoints.values().stream().map(Claim::position).toList();
     }
 
-    public long refuted() {
-        return refuted.get();
+    public long invalidCount() {
+        return invalidCount.get();
     }
 
     /** Verifies a resume point asynchronously, unless that is done or in progress. */
-    public void check(LedPartition led, boolean replicated, Claim claim) {
-        if (claim.beginCheck()) {
+    public void check(LedPartition leader, boolean replicated, Claim resumePoint) {
+        if (resumePoint.beginCheck()) {
             try {
-                executor.execute(() -> settle(led, replicated, claim));
+                executor.execute(() -> verify(leader, replicated, resumePoint));
             } catch (RuntimeException | Error e) {
-                claim.reopen();
+                resumePoint.abortCheck();
                 throw e;
             }
         }
     }
 
-    private void settle(LedPartition led, boolean replicated, Claim claim) {
+    private void verify(LedPartition leader, boolean replicated, Claim resumePoint) {
         try {
-            boolean holds = holds(led, replicated, claim.end());
-            if (!led.stillLed()) {
-                claim.reopen();
-            } else if (holds) {
-                claim.settle(true);
+            boolean valid = isValid(leader, replicated, resumePoint.position());
+            if (!leader.isStillLeader()) {
+                resumePoint.abortCheck();
+            } else if (valid) {
+                resumePoint.completeCheck(true);
             } else {
-                LOG.warn("The last uploaded section of {} is missing from the WAL or differs from the log; re-uploading the log from its start", led);
-                claims.remove(led.id(), claim);
-                claim.settle(false);
-                refuted.incrementAndGet();
+                LOG.warn("The last uploaded section of {} is missing from the WAL or differs from the log; re-uploading the log from its start", leader);
+                resumePoints.remove(leader.id(), resumePoint);
+                resumePoint.completeCheck(false);
+                invalidCount.incrementAndGet();
             }
         } catch (IOException | RemoteStorageException | RuntimeException | Error e) {
-            claim.reopen();
+            resumePoint.abortCheck();
             if (throttle.allows(Resumption.class)) {
-                LOG.warn("Cannot verify the upload checkpoint of {}; retrying: {}", led, e.toString());
+                LOG.warn("Cannot verify the upload checkpoint of {}; retrying: {}", leader, e.toString());
                 LOG.debug("Checkpoint verification failed", e);
             }
         }
     }
 
-    private boolean holds(LedPartition led, boolean replicated, StoredEnd end) throws IOException, RemoteStorageException {
-        RemoteWalLogSegmentMetadata section = end.section();
+    private boolean isValid(LedPartition leader, boolean replicated, StoredEnd position) throws IOException, RemoteStorageException {
+        RemoteWalLogSegmentMetadata section = position.section();
         ByteBuffer stored;
         try (InputStream in = storage.fetchLogSegment(section, 0, Integer.MAX_VALUE)) {
             stored = ByteBuffer.wrap(in.readAllBytes());
@@ -115,10 +115,10 @@ public final class Resumption {
                 || runs.get(0).lastOffset() != section.endOffset()) {
             return false;
         }
-        long logStart = led.neededFrom();
-        NavigableMap<Integer, Long> lineage = led.lineage().headMap(led.leaderEpoch(), true);
-        boolean logHasIt = section.startOffset() >= logStart
-                && section.endOffset() < end.within(lineage, logStart, led.logEndOffset());
-        return !logHasIt || led.read(section.startOffset(), stored.remaining()).equals(stored);
+        long logStart = leader.firstRequiredOffset();
+        NavigableMap<Integer, Long> epochHistory = leader.epochHistory().headMap(leader.leaderEpoch(), true);
+        boolean inLocalLog = section.startOffset() >= logStart
+                && section.endOffset() < position.resumeOffset(epochHistory, logStart, leader.logEndOffset());
+        return !inLocalLog || leader.read(section.startOffset(), stored.remaining()).equals(stored);
     }
 }

@@ -22,19 +22,19 @@ public record StoredEnd(RemoteWalLogSegmentMetadata section, long offset) {
      * Returns the offset up to which the current log is uploaded. As in follower truncation (KIP-279), two logs match
      * up to the smaller end offset of their last common leader epoch.
      */
-    public long within(NavigableMap<Integer, Long> now, long logStartOffset, long logEndOffset) {
-        NavigableMap<Integer, Long> lineage = section.segmentLeaderEpochs();
-        for (int epoch : lineage.descendingKeySet()) {
-            if (now.containsKey(epoch)) {
-                long common = Math.min(endOf(epoch, lineage, offset), endOf(epoch, now, logEndOffset));
+    public long resumeOffset(NavigableMap<Integer, Long> currentHistory, long logStartOffset, long logEndOffset) {
+        NavigableMap<Integer, Long> epochHistory = section.segmentLeaderEpochs();
+        for (int epoch : epochHistory.descendingKeySet()) {
+            if (currentHistory.containsKey(epoch)) {
+                long common = Math.min(endOf(epoch, epochHistory, offset), endOf(epoch, currentHistory, logEndOffset));
                 return Math.max(logStartOffset, Math.min(offset, common));
             }
         }
         return logStartOffset;
     }
 
-    private static long endOf(int epoch, NavigableMap<Integer, Long> lineage, long logEnd) {
-        Map.Entry<Integer, Long> next = lineage.higherEntry(epoch);
+    private static long endOf(int epoch, NavigableMap<Integer, Long> epochHistory, long logEnd) {
+        Map.Entry<Integer, Long> next = epochHistory.higherEntry(epoch);
         return next == null ? logEnd : next.getValue();
     }
 }

@@ -15,7 +15,7 @@ import java.util.Map;
 public final class StoredEnds {
     static final int MAX = 100_000;
 
-    private final Map<TopicPartition, StoredEnd> ends = new LinkedHashMap<>() {
+    private final Map<TopicPartition, StoredEnd> positions = new LinkedHashMap<>() {
         private static final long serialVersionUID = 1L;
 
         @Override
@@ -24,19 +24,19 @@ public final class StoredEnds {
         }
     };
 
-    public synchronized void put(StoredEnd end) {
-        ends.remove(end.id().topicPartition());
-        ends.put(end.id().topicPartition(), end);
+    public synchronized void put(StoredEnd position) {
+        positions.remove(position.id().topicPartition());
+        positions.put(position.id().topicPartition(), position);
     }
 
     /** Returns null if there is no position with this topic id. */
     public synchronized StoredEnd get(TopicIdPartition id) {
-        StoredEnd end = ends.get(id.topicPartition());
-        return end != null && end.id().equals(id) ? end : null;
+        StoredEnd position = positions.get(id.topicPartition());
+        return position != null && position.id().equals(id) ? position : null;
     }
 
     /** Oldest first. */
     public synchronized List<StoredEnd> all() {
-        return List.copyOf(ends.values());
+        return List.copyOf(positions.values());
     }
 }

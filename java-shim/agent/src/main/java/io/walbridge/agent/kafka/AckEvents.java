@@ -27,15 +27,15 @@ public final class AckEvents {
      *
      * @param origin an AppendOrigin
      */
-    public static RuntimeException refusal(Object partition, Enum<?> origin, int requiredAcks) {
-        DurableAcks now = acks;
-        return now == null ? null : now.refusal(partition, origin.name().equals("CLIENT"), requiredAcks);
+    public static RuntimeException appendError(Object partition, Enum<?> origin, int requiredAcks) {
+        DurableAcks current = acks;
+        return current == null ? null : current.appendError(partition, origin.name().equals("CLIENT"), requiredAcks);
     }
 
     /** Caps a proposed high watermark. It and the result are LogOffsetMetadata. */
-    public static Object limited(Object log, Object highWatermark) {
-        DurableAcks now = acks;
-        return now == null ? highWatermark : now.limited(log, highWatermark);
+    public static Object capHighWatermark(Object log, Object highWatermark) {
+        DurableAcks current = acks;
+        return current == null ? highWatermark : current.capHighWatermark(log, highWatermark);
     }
 
     /** Called when the ReplicaManager is created, before the broker leads any partition. */
@@ -70,7 +70,7 @@ public final class AckEvents {
     }
 
     /** Records that a class could not be instrumented. Running with only some hooks is unsafe. */
-    static void breakDown() {
+    static void markBroken() {
         broken = true;
     }
 

@@ -69,13 +69,13 @@ final class Advices {
         @Advice.OnMethodEnter(skipOn = Advice.OnNonDefaultValue.class, suppress = Throwable.class)
         static RuntimeException enter(@Advice.This Object partition, @Advice.Argument(1) Enum<?> origin,
                                       @Advice.Argument(2) int requiredAcks) {
-            return AckEvents.refusal(partition, origin, requiredAcks);
+            return AckEvents.appendError(partition, origin, requiredAcks);
         }
 
         @Advice.OnMethodExit(onThrowable = Throwable.class)
-        static void exit(@Advice.Enter RuntimeException refusal, @Advice.Thrown(readOnly = false) Throwable thrown) {
-            if (refusal != null) {
-                thrown = refusal;
+        static void exit(@Advice.Enter RuntimeException error, @Advice.Thrown(readOnly = false) Throwable thrown) {
+            if (error != null) {
+                thrown = error;
             }
         }
     }
@@ -87,7 +87,7 @@ final class Advices {
         @Advice.OnMethodEnter(suppress = Throwable.class)
         static void enter(@Advice.This Object log,
                           @Advice.Argument(value = 0, readOnly = false, typing = Assigner.Typing.DYNAMIC) Object to) {
-            to = AckEvents.limited(log, to);
+            to = AckEvents.capHighWatermark(log, to);
         }
     }
 
@@ -98,12 +98,12 @@ final class Advices {
         @Advice.OnMethodEnter(skipOn = Advice.OnNonDefaultValue.class, suppress = Throwable.class)
         static boolean enter(@Advice.Argument(0) SocketChannel channel,
                              @Advice.Argument(1) InetSocketAddress address) throws IOException {
-            return FetcherEvents.connects(channel, address);
+            return FetcherEvents.tryConnect(channel, address);
         }
 
         @Advice.OnMethodExit
-        static void exit(@Advice.Enter boolean connects, @Advice.Return(readOnly = false) boolean connected) {
-            connected |= connects;
+        static void exit(@Advice.Enter boolean relayed, @Advice.Return(readOnly = false) boolean connected) {
+            connected |= relayed;
         }
     }
 

@@ -32,7 +32,7 @@ public interface Broker {
     void removeOnLeadershipChange(Runnable listener);
 
     /** Returns the online partitions that this broker leads. */
-    List<LedPartition> led();
+    List<LedPartition> leaderPartitions();
 
     /** Whether the cluster metadata contains the topic. Also true before any metadata is loaded. */
     boolean hasTopic(Uuid id);
@@ -55,10 +55,10 @@ public interface Broker {
     int blockedPartitions();
 
     /** Which produce requests are rejected on partitions with durable acks. */
-    enum Refused { NONE, ACKS_ALL, ALL }
+    enum Backpressure { NONE, REJECT_ACKS_ALL, REJECT_ALL }
 
     /** Rejects these requests with a retriable error. Has no effect without durable acks. */
-    void refuse(Refused producers);
+    void setBackpressure(Backpressure level);
 
     long freeBytes(Uuid logDirectory);
 

@@ -14,14 +14,14 @@ public final class BrokerEvents {
     private static final Map<Object, Runnable> APPEND_LISTENERS = new ConcurrentHashMap<>();
 
     private static volatile BrokerLifecycle lifecycle;
-    private static volatile boolean off;
+    private static volatile boolean disabled;
 
     private BrokerEvents() {}
 
     /** Called after the ReplicaManager's constructor, with its arguments. */
     public static synchronized void created(Object replicaManager, Object[] arguments) {
         AckEvents.created(replicaManager, arguments);
-        if (!off) {
+        if (!disabled) {
             lifecycle.created(replicaManager, arguments);
         }
     }
@@ -49,14 +49,14 @@ public final class BrokerEvents {
     }
 
     /** Also loads this class early. Inside the advice, a failure to load it would be suppressed. */
-    static void tell(BrokerLifecycle listener) {
+    static void setLifecycle(BrokerLifecycle listener) {
         lifecycle = listener;
     }
 
     /** Stops the agent asynchronously after a class could not be instrumented. */
-    static void turnOff(BrokerLifecycle listener) {
+    static void disable(BrokerLifecycle listener) {
         lifecycle = listener;
-        off = true;
+        disabled = true;
         Thread thread = new Thread(BrokerEvents::shuttingDown, "walbridge-stop");
         thread.setDaemon(true);
         thread.start();

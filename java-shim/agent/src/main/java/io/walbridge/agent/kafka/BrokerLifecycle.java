@@ -10,5 +10,5 @@ public interface BrokerLifecycle {
     void shuttingDown();
 
     /** Called if a broker class cannot be instrumented. Loading further agent classes may fail too. */
-    void failed(Throwable why);
+    void failed(Throwable reason);
 }

@@ -57,7 +57,7 @@ public final class ClusterView {
     }
 
     /** Returns the current metadata, as the same instance if unchanged. It lists no brokers until it is loaded. */
-    public SessionRequest now(boolean enabled) {
+    public SessionRequest snapshot(boolean enabled) {
         return HookCallException.call(() -> {
             Object newest = (Object) hooks.image.invokeExact(metadataCache);
             if (last == null || newest != image || enabled != last.getEnabled()) {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.kafka;
 
-import io.walbridge.agent.kafka.Broker.Refused;
+import io.walbridge.agent.kafka.Broker.Backpressure;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.config.AbstractConfig;
@@ -52,7 +52,7 @@ final class DurableAcks {
     /** By UnifiedLog. */
     private final Map<Object, LogState> states = Collections.synchronizedMap(new WeakHashMap<>());
     private volatile boolean uploading;
-    private volatile Refused refused = Refused.NONE;
+    private volatile Backpressure backpressure = Backpressure.NONE;
     private final AtomicLong pauseEnd = new AtomicLong(System.nanoTime());
     private volatile long nextLogNanos = System.nanoTime();
 
@@ -107,7 +107,7 @@ final class DurableAcks {
      *
      * @param fromClient false for the markers that end transactions
      */
-    RuntimeException refusal(Object partition, boolean fromClient, int requiredAcks) {
+    RuntimeException appendError(Object partition, boolean fromClient, int requiredAcks) {
         try {
             Object leaderLog = (Object) hooks.leaderLogIfLocal.invokeExact(partition);
             if (!(boolean) hooks.isDefined.invokeExact(leaderLog)) {
@@ -119,14 +119,14 @@ final class DurableAcks {
             if (limit == frozen) {
                 if (isBlocked(partition, log)) {
                     if (!fromClient) {
-                        slowDown();
+                        throttleMarkers();
                     }
                     return blockedError(state(log).name);
                 }
                 BrokerEvents.deltaApplied(); // The upload does not track this log yet.
             }
-            boolean refuses = refused == Refused.ALL || refused == Refused.ACKS_ALL && requiredAcks == ACKS_ALL;
-            return limit != UNLIMITED && refuses && fromClient
+            boolean rejects = backpressure == Backpressure.REJECT_ALL || backpressure == Backpressure.REJECT_ACKS_ALL && requiredAcks == ACKS_ALL;
+            return limit != UNLIMITED && rejects && fromClient
                     ? new NotEnoughReplicasException("The WAL upload backlog is too large") : null;
         } catch (Throwable e) {
             // The advice would suppress the exception and append.
@@ -149,7 +149,7 @@ final class DurableAcks {
     }
 
     /** Throttles the transaction coordinator, which resends rejected markers without a backoff. */
-    private void slowDown() {
+    private void throttleMarkers() {
         long now = System.nanoTime();
         long last = pauseEnd.get();
         // Pause only once for all markers of a request.
@@ -159,7 +159,7 @@ final class DurableAcks {
     }
 
     /** Returns how far the log's high watermark may rise. */
-    Object limited(Object log, Object highWatermark) {
+    Object capHighWatermark(Object log, Object highWatermark) {
         try {
             LogState state = state(log);
             Object partition = partition(state.name);
@@ -271,7 +271,7 @@ final class DurableAcks {
     }
 
     /** See {@link LedPartition#markDurable}. The caller must not hold any of Kafka's locks. */
-    void stored(Object partition, Object log, long offset) throws Throwable {
+    void markDurable(Object partition, Object log, long offset) throws Throwable {
         LogState state = state(log);
         synchronized (state) {
             if (!state.marked && offset > 0) {
@@ -280,13 +280,13 @@ final class DurableAcks {
             }
         }
         state.limit = (Object) hooks.offsetMetadata.invokeExact(log, offset);
-        raise(partition, log);
+        advanceHighWatermark(partition, log);
     }
 
     /** See {@link LedPartition#suspendDurableAcks}. */
     void suspend(Object partition, Object log) throws Throwable {
         state(log).limit = UNLIMITED;
-        raise(partition, log);
+        advanceHighWatermark(partition, log);
     }
 
     /** See {@link LedPartition#releaseAcks}. */
@@ -299,7 +299,7 @@ final class DurableAcks {
         }
         if (wasLimited) {
             state.heldBack = false;
-            raise(partition, log);
+            advanceHighWatermark(partition, log);
         }
         synchronized (state) {
             if (state.marked) {
@@ -311,7 +311,7 @@ final class DurableAcks {
     }
 
     /** Recomputes the high watermark and completes the delayed requests that wait for it. */
-    private void raise(Object partition, Object log) throws Throwable {
+    private void advanceHighWatermark(Object partition, Object log) throws Throwable {
         Lock lock = lock(partition);
         boolean raised = false;
         lock.lock();
@@ -338,18 +338,18 @@ final class DurableAcks {
     }
 
     /** Modifies a log under recovery, while excluding leader changes and log directory moves. */
-    void change(LedPartition led, Object partition, Object log, Change change) {
+    void change(LedPartition leader, Object partition, Object log, Change change) {
         HookCallException.call(() -> {
             // Kafka's lock order: futureLogLock, which the append also takes, before leaderIsrUpdateLock.
             synchronized ((Object) forAcks.futureLogLock.invokeExact(partition)) {
                 Lock lock = lock(partition);
                 lock.lock();
                 try {
-                    if (!led.stillLed() || !isLogOf(partition, log)) {
-                        throw new NotLeaderOrFollowerException(led + " is no longer led by this broker");
+                    if (!leader.isStillLeader() || !isLogOf(partition, log)) {
+                        throw new NotLeaderOrFollowerException(leader + " is no longer led by this broker");
                     }
                     if (!needsRecovery(partition, log)) {
-                        throw new IllegalStateException(led + " is already recovered");
+                        throw new IllegalStateException(leader + " is already recovered");
                     }
                     change.apply(forAcks);
                 } finally {
@@ -374,14 +374,14 @@ final class DurableAcks {
         });
     }
 
-    void refuse(Refused producers) {
-        refused = producers;
+    void setBackpressure(Backpressure level) {
+        backpressure = level;
     }
 
     /** See {@link Broker#setUploading}. */
     void setUploading(boolean running) {
         retain(Set.of());
-        refused = Refused.NONE;
+        backpressure = Backpressure.NONE;
         uploading = running;
     }
 }

@@ -29,15 +29,15 @@ public final class FetcherEvents {
     private FetcherEvents() {}
 
     /** Called before any outbound connection. Returns true if it connected the channel to the daemon instead. */
-    public static boolean connects(SocketChannel channel, InetSocketAddress address) throws IOException {
-        ReplicaFetchers now = fetchers;
-        return now != null && now.connect(channel, address);
+    public static boolean tryConnect(SocketChannel channel, InetSocketAddress address) throws IOException {
+        ReplicaFetchers current = fetchers;
+        return current != null && current.connect(channel, address);
     }
 
     /** Returns a plaintext channel for a loopback connection to the daemon, or null to keep TLS. */
     public static KafkaChannel plainChannel(String id, SelectionKey key, int maxReceiveSize, MemoryPool memory,
                                             ChannelMetadataRegistry registry) throws IOException {
-        if (!endsAtDaemon(key)) {
+        if (!isDaemonConnection(key)) {
             return null;
         }
         try (PlaintextChannelBuilder plain = new PlaintextChannelBuilder(null)) {
@@ -48,56 +48,56 @@ public final class FetcherEvents {
 
     /** Like {@link #plainChannel}, for SASL_SSL. */
     public static TransportLayer plainTransport(SelectionKey key) throws IOException {
-        return endsAtDaemon(key) ? new PlaintextTransportLayer(key) : null;
+        return isDaemonConnection(key) ? new PlaintextTransportLayer(key) : null;
     }
 
-    private static boolean endsAtDaemon(SelectionKey key) throws IOException {
-        ReplicaFetchers now = fetchers;
-        return now != null && now.endsAtDaemon((SocketChannel) key.channel());
+    private static boolean isDaemonConnection(SelectionKey key) throws IOException {
+        ReplicaFetchers current = fetchers;
+        return current != null && current.isDaemonConnection((SocketChannel) key.channel());
     }
 
     /** A replica fetcher is about to send a request. */
     public static void sending(NetworkClient client, Node leader, AbstractRequest.Builder<?> request) {
-        ReplicaFetchers now = fetchers;
-        if (now != null) {
-            now.beforeSend(client, leader, request);
+        ReplicaFetchers current = fetchers;
+        if (current != null) {
+            current.beforeSend(client, leader, request);
         }
     }
 
     /** A replica fetcher has received a response. */
     public static void received(ClientResponse response) {
-        ReplicaFetchers now = fetchers;
-        if (now != null) {
-            now.afterResponse(response);
+        ReplicaFetchers current = fetchers;
+        if (current != null) {
+            current.afterResponse(response);
         }
     }
 
     /** A replica fetcher has no request in flight and holds no lock. */
     public static void betweenFetches() {
-        ReplicaFetchers now = fetchers;
-        if (now != null) {
-            now.betweenFetches();
+        ReplicaFetchers current = fetchers;
+        if (current != null) {
+            current.betweenFetches();
         }
     }
 
     /** Returns the maximum wait for the Fetch request that this thread is building. */
     public static int maxWaitMs(int configuredMs) {
-        ReplicaFetchers now = fetchers;
-        return now == null ? configuredMs : now.maxWaitMs(configuredMs);
+        ReplicaFetchers current = fetchers;
+        return current == null ? configuredMs : current.maxWaitMs(configuredMs);
     }
 
     /** A leader is about to append records. */
     public static void producing(Object partition, Object records, int requiredAcks) throws Throwable {
-        LeaderTraffic now = traffic;
-        if (now != null) {
-            now.record(partition, records, requiredAcks);
+        LeaderTraffic current = traffic;
+        if (current != null) {
+            current.record(partition, records, requiredAcks);
         }
     }
 
     /** See {@link ReplicaFetchers#afterFailure}. */
     public static ClientResponse failed(AbstractRequest.Builder<?> request, Throwable thrown) {
-        ReplicaFetchers now = fetchers;
-        return now == null ? null : now.afterFailure(request, thrown);
+        ReplicaFetchers current = fetchers;
+        return current == null ? null : current.afterFailure(request, thrown);
     }
 
     /** Registers the KIP's topic configuration, which Kafka would otherwise reject or drop as unknown. */
@@ -109,7 +109,7 @@ public final class FetcherEvents {
     }
 
     /** Records that a class could not be instrumented. Running with only some hooks is unsafe. */
-    static void breakDown() {
+    static void markBroken() {
         broken = true;
         fetchers = null;
     }
@@ -119,7 +119,7 @@ public final class FetcherEvents {
     }
 
     /** Activates the hooks, or returns false if instrumentation failed. All hooked classes must be loaded. */
-    public static boolean turnOn(ReplicaFetchers replicaFetchers, LeaderTraffic leaderTraffic) {
+    public static boolean enable(ReplicaFetchers replicaFetchers, LeaderTraffic leaderTraffic) {
         if (!broken) {
             fetchers = replicaFetchers;
             traffic = leaderTraffic;
@@ -127,7 +127,7 @@ public final class FetcherEvents {
         return !broken;
     }
 
-    public static void turnOff() {
+    public static void disable() {
         fetchers = null;
         traffic = null;
     }

@@ -127,31 +127,31 @@ public final class KafkaBroker implements Broker {
     }
 
     @Override
-    public List<LedPartition> led() {
-        List<KafkaLedPartition> led = leaders();
+    public List<LedPartition> leaderPartitions() {
+        List<KafkaLedPartition> leader = leaders();
         if (acks != null) {
-            acks.retain(led.stream().map(KafkaLedPartition::log).collect(Collectors.toSet()));
+            acks.retain(leader.stream().map(KafkaLedPartition::log).collect(Collectors.toSet()));
         }
-        return List.copyOf(led);
+        return List.copyOf(leader);
     }
 
     private List<KafkaLedPartition> leaders() {
         return HookCallException.call(() -> {
-            List<KafkaLedPartition> led = new ArrayList<>();
+            List<KafkaLedPartition> leader = new ArrayList<>();
             Object partitions = (Object) hooks.leaderPartitionsIterator.invokeExact(replicaManager);
             while ((boolean) hooks.hasNext.invokeExact(partitions)) {
                 Object partition = (Object) hooks.next.invokeExact(partitions);
-                KafkaLedPartition now = led(partition);
+                KafkaLedPartition now = wrap(partition);
                 if (now != null) {
-                    led.add(now);
+                    leader.add(now);
                 }
             }
-            return led;
+            return leader;
         });
     }
 
     /** Returns null if this broker is no longer the leader, or leadership is changing. */
-    private KafkaLedPartition led(Object partition) throws Throwable {
+    private KafkaLedPartition wrap(Object partition) throws Throwable {
         int leaderEpoch = (int) hooks.getLeaderEpoch.invokeExact(partition);
         Object log = (Object) hooks.leaderLogIfLocal.invokeExact(partition);
         Object topicId = (Object) hooks.topicId.invokeExact(partition);
@@ -160,9 +160,9 @@ public final class KafkaBroker implements Broker {
         }
         TopicPartition name = (TopicPartition) (Object) hooks.topicPartition.invokeExact(partition);
         Uuid id = (Uuid) (Object) hooks.get.invokeExact(topicId);
-        KafkaLedPartition led = new KafkaLedPartition(hooks, partition, (Object) hooks.get.invokeExact(log),
+        KafkaLedPartition leader = new KafkaLedPartition(hooks, partition, (Object) hooks.get.invokeExact(log),
                 new TopicIdPartition(id, name), leaderEpoch, acks);
-        return led.stillLed() ? led : null;
+        return leader.isStillLeader() ? leader : null;
     }
 
     @Override
@@ -209,9 +209,9 @@ public final class KafkaBroker implements Broker {
     }
 
     @Override
-    public void refuse(Refused producers) {
+    public void setBackpressure(Backpressure level) {
         if (acks != null) {
-            acks.refuse(producers);
+            acks.setBackpressure(level);
         }
     }
 

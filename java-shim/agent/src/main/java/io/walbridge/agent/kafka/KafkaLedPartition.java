@@ -48,7 +48,7 @@ final class KafkaLedPartition implements LedPartition {
      * after the leader gives a consistent result.
      */
     @Override
-    public boolean stillLed() {
+    public boolean isStillLeader() {
         try {
             return (int) hooks.getLeaderEpoch.invokeExact(partition) == leaderEpoch
                     && (boolean) hooks.isLeader.invokeExact(partition)
@@ -82,7 +82,7 @@ final class KafkaLedPartition implements LedPartition {
     }
 
     @Override
-    public long neededFrom() {
+    public long firstRequiredOffset() {
         return HookCallException.call(() -> {
             long start = logStartOffset();
             if (!(boolean) hooks.remoteLogEnabled.invokeExact(log)) {
@@ -116,7 +116,7 @@ final class KafkaLedPartition implements LedPartition {
     }
 
     @Override
-    public boolean replicated() {
+    public boolean isReplicated() {
         return HookCallException.call(() -> {
             Object others = (Object) hooks.remoteReplicas.invokeExact(partition);
             return !(boolean) hooks.isEmpty.invokeExact(others);
@@ -133,8 +133,8 @@ final class KafkaLedPartition implements LedPartition {
     public ByteBuffer read(long offset, int maxBytes) throws IOException {
         try {
             ReadEnd before = readEnd;
-            ByteBuffer bytes = before == null ? null : readOn(before, offset, maxBytes);
-            return bytes == null ? find(offset, maxBytes) : bytes;
+            ByteBuffer bytes = before == null ? null : continueRead(before, offset, maxBytes);
+            return bytes == null ? seekAndRead(offset, maxBytes) : bytes;
         } catch (IOException e) {
             throw e;
         } catch (Throwable e) {
@@ -159,7 +159,7 @@ final class KafkaLedPartition implements LedPartition {
         try {
             ReadEnd from = readEnd;
             Object end = (Object) hooks.logEndOffsetMetadata.invokeExact(log);
-            int size = grown(from, end, offset, maxBytes);
+            int size = appendedBytes(from, end, offset, maxBytes);
             Object segment = (Object) hooks.activeSegment.invokeExact(log);
             if (size == 0 || (long) hooks.baseOffset.invokeExact(segment) != from.segment) {
                 return null;
@@ -178,9 +178,9 @@ final class KafkaLedPartition implements LedPartition {
      * Continues the previous read, or returns null if that is not possible. This avoids Kafka's offset lookup, which
      * scans batch headers and costs more than the read itself.
      */
-    private ByteBuffer readOn(ReadEnd from, long offset, int maxBytes) throws Throwable {
+    private ByteBuffer continueRead(ReadEnd from, long offset, int maxBytes) throws Throwable {
         Object end = (Object) hooks.logEndOffsetMetadata.invokeExact(log);
-        int size = grown(from, end, offset, maxBytes);
+        int size = appendedBytes(from, end, offset, maxBytes);
         if (size == 0) {
             return null;
         }
@@ -194,7 +194,7 @@ final class KafkaLedPartition implements LedPartition {
     }
 
     /** Bytes appended since the previous read, or 0 if that read did not end at offset or the segment has rolled. */
-    private int grown(ReadEnd from, Object end, long offset, int maxBytes) throws Throwable {
+    private int appendedBytes(ReadEnd from, Object end, long offset, int maxBytes) throws Throwable {
         if (from == null || offset != from.offset
                 || (long) hooks.segmentBaseOffset.invokeExact(end) != from.segment) {
             return 0;
@@ -203,7 +203,7 @@ final class KafkaLedPartition implements LedPartition {
         return size > 0 && size <= maxBytes ? size : 0;
     }
 
-    private ByteBuffer find(long offset, int maxBytes) throws Throwable {
+    private ByteBuffer seekAndRead(long offset, int maxBytes) throws Throwable {
         readEnd = null;
         Object toLogEnd = (Object) hooks.readToLogEnd.invokeExact();
         Object fetched = (Object) hooks.read.invokeExact(log, offset, maxBytes, toLogEnd, true);
@@ -225,10 +225,10 @@ final class KafkaLedPartition implements LedPartition {
     }
 
     @Override
-    public void stored(long offset) {
+    public void markDurable(long offset) {
         try {
-            if (acks != null && stillLed()) {
-                acks.stored(partition, log, offset);
+            if (acks != null && isStillLeader()) {
+                acks.markDurable(partition, log, offset);
             }
         } catch (Throwable e) {
             throw HookCallException.rethrow(e);
@@ -322,7 +322,7 @@ final class KafkaLedPartition implements LedPartition {
 
     @Override
     @SuppressWarnings("unchecked")
-    public NavigableMap<Integer, Long> lineage() {
+    public NavigableMap<Integer, Long> epochHistory() {
         return HookCallException.call(() -> {
             Object cache = (Object) hooks.leaderEpochCache.invokeExact(log);
             return (NavigableMap<Integer, Long>) (Object) hooks.epochWithOffsets.invokeExact(cache);
@@ -345,7 +345,7 @@ final class KafkaLedPartition implements LedPartition {
     }
 
     @Override
-    public boolean compacted() {
+    public boolean isCompacted() {
         return logConfig().getList(TopicConfig.CLEANUP_POLICY_CONFIG).contains(TopicConfig.CLEANUP_POLICY_COMPACT);
     }
 

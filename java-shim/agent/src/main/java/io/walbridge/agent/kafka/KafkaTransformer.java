@@ -45,13 +45,13 @@ public final class KafkaTransformer implements ClassFileTransformer {
             if (methods.isEmpty()) {
                 return null;
             }
-            BrokerEvents.tell(lifecycle);
+            BrokerEvents.setLifecycle(lifecycle);
             return Weaver.weave(loader, name, classFile, methods);
         } catch (RuntimeException | Error e) {
             off = true;
             lifecycle.failed(e); // First, because the JVM discards anything that the next lines throw.
             LoggerFactory.getLogger(KafkaTransformer.class).error("Walbridge is disabled: cannot instrument {}", name, e);
-            BrokerEvents.turnOff(lifecycle);
+            BrokerEvents.disable(lifecycle);
             return null;
         }
     }
@@ -63,7 +63,7 @@ public final class KafkaTransformer implements ClassFileTransformer {
             return methods.isEmpty() || FetcherEvents.isBroken() ? null
                     : Weaver.weave(loader, name, classFile, methods);
         } catch (RuntimeException | Error e) {
-            FetcherEvents.breakDown();
+            FetcherEvents.markBroken();
             LoggerFactory.getLogger(KafkaTransformer.class).error("The relay is disabled: cannot instrument {}", name, e);
             return null;
         }
@@ -75,7 +75,7 @@ public final class KafkaTransformer implements ClassFileTransformer {
             return methods.isEmpty() || AckEvents.isBroken() ? null
                     : Weaver.weave(loader, name, classFile, methods);
         } catch (RuntimeException | Error e) {
-            AckEvents.breakDown();
+            AckEvents.markBroken();
             LoggerFactory.getLogger(KafkaTransformer.class)
                     .error("Durable acks are not supported: cannot instrument {}", name, e);
             return null;

@@ -32,7 +32,7 @@ public interface LedPartition {
      * Whether this broker is still the leader in this epoch. If so, the log has not been truncated, and bytes read
      * before this call are valid.
      */
-    boolean stillLed();
+    boolean isStillLeader();
 
     long logStartOffset();
 
@@ -43,7 +43,7 @@ public interface LedPartition {
     /**
      * The first offset that the WAL must retain: the log start, or the first offset not in tiered storage (KIP-405).
      */
-    long neededFrom();
+    long firstRequiredOffset();
 
     /** The topic's retention.ms; Long.MAX_VALUE if it has none. */
     long retentionMs();
@@ -52,7 +52,7 @@ public interface LedPartition {
     long bytesFrom(long offset);
 
     /** Whether another replica is assigned, in the ISR or not. */
-    boolean replicated();
+    boolean isReplicated();
 
     /** Whether the ISR contains a follower. */
     boolean hasReplicaInSync();
@@ -75,7 +75,7 @@ public interface LedPartition {
      * Caps the high watermark at offset, below which all records are durable, and completes delayed requests. Has no
      * effect without durable acks.
      */
-    void stored(long offset);
+    void markDurable(long offset);
 
     /**
      * Removes the cap set by {@link #markDurable}. The high watermark rises only if the log neither requires durable
@@ -113,12 +113,12 @@ public interface LedPartition {
     void removeOnAppend(Runnable listener);
 
     /** The start offset of every leader epoch of the log. */
-    NavigableMap<Integer, Long> lineage();
+    NavigableMap<Integer, Long> epochHistory();
 
     /** The id of the log directory that holds the log. */
     Uuid logDirId();
 
     int segmentBytes();
 
-    boolean compacted();
+    boolean isCompacted();
 }

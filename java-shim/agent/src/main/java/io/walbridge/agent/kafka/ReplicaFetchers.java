@@ -21,7 +21,7 @@ public interface ReplicaFetchers {
     boolean connect(SocketChannel channel, InetSocketAddress leader) throws IOException;
 
     /** Whether this is a loopback connection to the daemon. It is plaintext; daemons use TLS between hosts. */
-    boolean endsAtDaemon(SocketChannel channel) throws IOException;
+    boolean isDaemonConnection(SocketChannel channel) throws IOException;
 
     /** This thread has no request in flight and holds no lock. The call may block briefly. */
     void betweenFetches();

@@ -6,12 +6,12 @@ import java.time.Duration;
 
 /** The state of one replica fetcher thread, which is its only writer. Timestamps are System.nanoTime values. */
 final class Fetcher {
-    static final Duration BETWEEN_EXCUSES = Duration.ofSeconds(1);
+    static final Duration IMMEDIATE_RETRY_INTERVAL = Duration.ofSeconds(1);
     /**
      * The first Fetch version with the follower's broker epoch (KIP-903). Without it, a leader could accept a stale
      * fetch from a frozen daemon after the follower has restarted with a shorter log.
      */
-    static final short FENCED_FETCH = 15;
+    static final short MIN_FETCH_VERSION = 15;
 
     private final int leader;
     private final boolean relayedRoute;
@@ -20,8 +20,8 @@ final class Fetcher {
     private volatile int daemonPort;
     private volatile long sentAt;
     private volatile boolean inFlight;
-    private boolean excused;
-    private long excusedAt;
+    private boolean retried;
+    private long retriedAt;
 
     /** @param longPoll shared with the twin on the other route */
     Fetcher(int leader, boolean relayedRoute, LongPoll longPoll) {
@@ -44,7 +44,7 @@ final class Fetcher {
     }
 
     /** Whether the fetcher is connected to the daemon. */
-    boolean relayed() {
+    boolean isRelayed() {
         return daemonPort != 0;
     }
 
@@ -59,28 +59,28 @@ final class Fetcher {
 
     /** Whether a request through the daemon has been in flight for at least the timeout. */
     boolean isOverdue(Duration timeout, long now) {
-        return relayed() && inFlight && now - sentAt >= timeout.toNanos();
+        return isRelayed() && inFlight && now - sentAt >= timeout.toNanos();
     }
 
-    void connectsDirectly() {
+    void markDirect() {
         daemonPort = 0;
     }
 
-    void connectsToDaemon(int port) {
+    void markRelayed(int port) {
         daemonPort = port;
     }
 
-    boolean endsAtDaemon(InetSocketAddress remote) {
-        return relayed() && remote.getAddress().isLoopbackAddress() && remote.getPort() == daemonPort;
+    boolean isDaemonConnection(InetSocketAddress remote) {
+        return isRelayed() && remote.getAddress().isLoopbackAddress() && remote.getPort() == daemonPort;
     }
 
     /** Allows one immediate retry per second. Persistent failures must still trigger Kafka's backoff. */
-    boolean excuses(long now) {
-        if (excused && now - excusedAt < BETWEEN_EXCUSES.toNanos()) {
+    boolean tryImmediateRetry(long now) {
+        if (retried && now - retriedAt < IMMEDIATE_RETRY_INTERVAL.toNanos()) {
             return false;
         }
-        excused = true;
-        excusedAt = now;
+        retried = true;
+        retriedAt = now;
         return true;
     }
 }

@@ -50,7 +50,7 @@ final class Fetchers implements ReplicaFetchers {
     private final LongSupplier nanoClock;
     private final int connectTimeoutMs;
     private final RelayClient daemon;
-    private final Paths paths;
+    private final Paths routing;
     private final boolean sasl;
     private final SecureRandom random = new SecureRandom();
     private final Runnable onRelayed;
@@ -61,10 +61,10 @@ final class Fetchers implements ReplicaFetchers {
     private final Map<Thread, Fetcher> fetchers = new ConcurrentHashMap<>();
     /** The open connections to the daemon. */
     private final Map<Thread, SocketChannel> relayed = new ConcurrentHashMap<>();
-    private final AtomicLong redirected = new AtomicLong();
-    private final AtomicLong declined = new AtomicLong();
-    private final AtomicLong excused = new AtomicLong();
-    private final AtomicLong cuts = new AtomicLong();
+    private final AtomicLong relayedConnections = new AtomicLong();
+    private final AtomicLong rejectedConnections = new AtomicLong();
+    private final AtomicLong immediateRetries = new AtomicLong();
+    private final AtomicLong abortedConnections = new AtomicLong();
     private boolean warmedUp;
     /** The relayed leaders as last logged. */
     private Set<Integer> reported = Set.of();
@@ -75,12 +75,12 @@ final class Fetchers implements ReplicaFetchers {
      * @param onRelayed called when a fetcher connects to the daemon
      * @param betweenFetches called by each fetcher thread between two fetches
      */
-    Fetchers(RelayClient daemon, Paths paths, boolean sasl, Duration progressTimeout, int connectTimeoutMs,
+    Fetchers(RelayClient daemon, Paths routing, boolean sasl, Duration progressTimeout, int connectTimeoutMs,
              Runnable onRelayed, Runnable betweenFetches, LongSupplier nanoClock) {
         this.nanoClock = nanoClock;
         this.connectTimeoutMs = connectTimeoutMs;
         this.daemon = daemon;
-        this.paths = paths;
+        this.routing = routing;
         this.sasl = sasl;
         this.progressTimeout = progressTimeout;
         this.onRelayed = onRelayed;
@@ -95,16 +95,16 @@ final class Fetchers implements ReplicaFetchers {
             return false;
         }
         relayed.remove(thread);
-        fetcher.connectsDirectly();
-        Announced announced = paths.isOpen(fetcher.leader()) ? announce(channel, leader, fetcher) : null;
-        report();
-        if (announced == null) {
+        fetcher.markDirect();
+        Announcement announcement = routing.isOpen(fetcher.leader()) ? announce(channel, leader, fetcher) : null;
+        logRouteChanges();
+        if (announcement == null) {
             return false;
         }
         relayed.put(thread, channel);
-        redirected.incrementAndGet();
+        relayedConnections.incrementAndGet();
         onRelayed.run();
-        connect(channel, announced);
+        connect(channel, announcement);
         return true;
     }
 
@@ -131,10 +131,10 @@ final class Fetchers implements ReplicaFetchers {
     }
 
     /** The daemon's address for one connection, and the nonce with which it authenticates itself. */
-    private record Announced(InetSocketAddress daemon, byte[] proof) {}
+    private record Announcement(InetSocketAddress daemon, byte[] proof) {}
 
     /** Returns null if the daemon rejects the connection or times out. */
-    private Announced announce(SocketChannel channel, InetSocketAddress leader, Fetcher fetcher) {
+    private Announcement announce(SocketChannel channel, InetSocketAddress leader, Fetcher fetcher) {
         try {
             // Kerberos derives the service principal from the socket's host name. Like Kafka, do a reverse lookup only
             // for SASL.
@@ -144,29 +144,29 @@ final class Fetchers implements ReplicaFetchers {
             channel.bind(null); // A wildcard bind still allows connecting to the leader.
             int source = ((InetSocketAddress) channel.getLocalAddress()).getPort();
             int port = daemon.connect(fetcher.leader(), source, proof, ANNOUNCE_TIMEOUT);
-            fetcher.connectsToDaemon(port);
-            return new Announced(new InetSocketAddress(host, port), proof);
+            fetcher.markRelayed(port);
+            return new Announcement(new InetSocketAddress(host, port), proof);
         } catch (IOException | RuntimeException e) {
-            paths.fallBack(fetcher.leader(), "cannot open a relayed connection: " + e.getMessage());
-            declined.incrementAndGet();
+            routing.fallBack(fetcher.leader(), "cannot open a relayed connection: " + e.getMessage());
+            rejectedConnections.incrementAndGet();
             return null;
         }
     }
 
     /** Authenticates the daemon before sending anything. If it has died, another process may own its port. */
-    private void connect(SocketChannel channel, Announced announced) throws IOException {
+    private void connect(SocketChannel channel, Announcement announcement) throws IOException {
         try {
             channel.configureBlocking(true); // Not yet registered with a selector.
             Socket socket = channel.socket();
-            socket.connect(announced.daemon, connectTimeoutMs);
+            socket.connect(announcement.daemon, connectTimeoutMs);
             socket.setSoTimeout(connectTimeoutMs);
-            byte[] first = socket.getInputStream().readNBytes(announced.proof.length);
-            if (!MessageDigest.isEqual(announced.proof, first)) {
+            byte[] first = socket.getInputStream().readNBytes(announcement.proof.length);
+            if (!MessageDigest.isEqual(announcement.proof, first)) {
                 throw new IOException("the listener failed to authenticate as the daemon");
             }
             channel.configureBlocking(false);
         } catch (IOException | RuntimeException e) {
-            LOG.warn("Cannot connect to the daemon at {}: {}", announced.daemon, e.toString());
+            LOG.warn("Cannot connect to the daemon at {}: {}", announcement.daemon, e.toString());
             channel.close();
             throw e;
         }
@@ -174,9 +174,9 @@ final class Fetchers implements ReplicaFetchers {
 
     /** Checks the channel's actual address, so that plaintext never leaves the host. */
     @Override
-    public boolean endsAtDaemon(SocketChannel channel) throws IOException {
+    public boolean isDaemonConnection(SocketChannel channel) throws IOException {
         Fetcher fetcher = fetchers.get(Thread.currentThread());
-        return fetcher != null && fetcher.endsAtDaemon((InetSocketAddress) channel.getRemoteAddress());
+        return fetcher != null && fetcher.isDaemonConnection((InetSocketAddress) channel.getRemoteAddress());
     }
 
     /** Closes the connection if the route has changed. Between requests, Kafka reconnects without an error. */
@@ -186,10 +186,10 @@ final class Fetchers implements ReplicaFetchers {
         if (fetcher == null || !fetcher.onRelayedRoute()) {
             return;
         }
-        if (request.apiKey() == ApiKeys.FETCH && request.latestAllowedVersion() < Fetcher.FENCED_FETCH) {
-            paths.fallBack(fetcher.leader(), "metadata.version is too old: fetches carry no broker epoch");
+        if (request.apiKey() == ApiKeys.FETCH && request.latestAllowedVersion() < Fetcher.MIN_FETCH_VERSION) {
+            routing.fallBack(fetcher.leader(), "metadata.version is too old: fetches carry no broker epoch");
         }
-        if (fetcher.relayed() != paths.isOpen(fetcher.leader())) {
+        if (fetcher.isRelayed() != routing.isOpen(fetcher.leader())) {
             client.close(leader.idString());
         }
         fetcher.requestSent(nanoClock.getAsLong());
@@ -226,16 +226,16 @@ final class Fetchers implements ReplicaFetchers {
     @Override
     public ClientResponse afterFailure(AbstractRequest.Builder<?> request, Throwable thrown) {
         Fetcher fetcher = fetcher(Thread.currentThread());
-        if (fetcher == null || !fetcher.relayed()) {
+        if (fetcher == null || !fetcher.isRelayed()) {
             return null;
         }
         long now = nanoClock.getAsLong();
         fetcher.requestCompleted();
-        paths.fallBack(fetcher.leader(), "a relayed request failed: " + thrown.getMessage());
-        if (!(thrown instanceof IOException) || request.apiKey() != ApiKeys.FETCH || !fetcher.excuses(now)) {
+        routing.fallBack(fetcher.leader(), "a relayed request failed: " + thrown.getMessage());
+        if (!(thrown instanceof IOException) || request.apiKey() != ApiKeys.FETCH || !fetcher.tryImmediateRetry(now)) {
             return null;
         }
-        excused.incrementAndGet();
+        immediateRetries.incrementAndGet();
         short version = request.latestAllowedVersion();
         long clock = System.currentTimeMillis();
         return new ClientResponse(new RequestHeader(ApiKeys.FETCH, version, "", 0), null, "", clock, clock, false, null,
@@ -243,27 +243,27 @@ final class Fetchers implements ReplicaFetchers {
     }
 
     /** Disconnects all fetchers from the daemon, even in the middle of a fetch. */
-    void cut() {
-        cut(fetcher -> true, "the daemon missed its heartbeat");
+    void abort() {
+        abort(fetcher -> true, "the daemon missed its heartbeat");
     }
 
     /** Disconnects the fetchers whose request has exceeded the progress timeout. */
-    void cutOverdue() {
+    void abortOverdue() {
         long now = nanoClock.getAsLong();
-        cut(fetcher -> fetcher.isOverdue(progressTimeout, now), "a fetch is overdue");
+        abort(fetcher -> fetcher.isOverdue(progressTimeout, now), "a fetch is overdue");
     }
 
-    private void cut(Predicate<Fetcher> selected, String cause) {
+    private void abort(Predicate<Fetcher> selected, String cause) {
         relayed.forEach((thread, channel) -> {
             Fetcher fetcher = fetchers.get(thread);
             if (!thread.isAlive() || !selected.test(fetcher)) {
                 return;
             }
-            paths.fallBack(fetcher.leader(), cause);
+            routing.fallBack(fetcher.leader(), cause);
             try {
                 // Closing the channel would not wake the fetcher's selector.
                 channel.shutdownInput();
-                cuts.incrementAndGet();
+                abortedConnections.incrementAndGet();
             } catch (NotYetConnectedException e) {
                 return; // Retried by the next check.
             } catch (IOException e) {
@@ -273,10 +273,10 @@ final class Fetchers implements ReplicaFetchers {
         });
     }
 
-    void clean() {
+    void removeDeadThreads() {
         if (fetchers.keySet().removeIf(thread -> !thread.isAlive())) {
             relayed.keySet().retainAll(fetchers.keySet());
-            report();
+            logRouteChanges();
         }
     }
 
@@ -285,24 +285,24 @@ final class Fetchers implements ReplicaFetchers {
     }
 
     Set<Integer> relayedLeaders() {
-        return fetchers.values().stream().filter(Fetcher::relayed).map(Fetcher::leader)
+        return fetchers.values().stream().filter(Fetcher::isRelayed).map(Fetcher::leader)
                 .collect(Collectors.toCollection(TreeSet::new));
     }
 
-    long redirected() {
-        return redirected.get();
+    long relayedConnections() {
+        return relayedConnections.get();
     }
 
-    long declined() {
-        return declined.get();
+    long rejectedConnections() {
+        return rejectedConnections.get();
     }
 
-    long excused() {
-        return excused.get();
+    long immediateRetries() {
+        return immediateRetries.get();
     }
 
-    long cuts() {
-        return cuts.get();
+    long abortedConnections() {
+        return abortedConnections.get();
     }
 
     /** Returns null if the thread is not a replica fetcher. */
@@ -321,12 +321,12 @@ final class Fetchers implements ReplicaFetchers {
         return fetchers.computeIfAbsent(thread, any -> new Fetcher(parsed.leader(), parsed.isRelayed(), longPoll));
     }
 
-    private synchronized void report() {
+    private synchronized void logRouteChanges() {
         Set<Integer> now = relayedLeaders();
         now.stream().filter(leader -> !reported.contains(leader)).forEach(leader ->
                 LOG.info("Fetches from broker {} go through the {}", leader, daemon));
         reported.stream().filter(leader -> !now.contains(leader)).forEach(leader ->
-                LOG.info("Fetches from broker {} no longer go through the daemon: {}", leader, paths.whyDirect(leader)));
+                LOG.info("Fetches from broker {} no longer go through the daemon: {}", leader, routing.directReason(leader)));
         reported = now;
     }
 }

@@ -25,10 +25,10 @@ import java.util.function.LongSupplier;
  * followers.
  */
 final class Guide implements WorkerLoop.Step {
-    private static final Duration SHORTEST = Duration.ofMillis(10);
+    private static final Duration MIN_INTERVAL = Duration.ofMillis(10);
     /** The check interval while no fetch is relayed. It is halved while reconnecting with the relay enabled. */
-    private static final Duration IDLE = Duration.ofSeconds(1);
-    private static final Duration AFTER_REFUSAL = Duration.ofSeconds(10);
+    private static final Duration IDLE_INTERVAL = Duration.ofSeconds(1);
+    private static final Duration REJECTION_BACKOFF = Duration.ofSeconds(10);
 
     private static final Logger LOG = LoggerFactory.getLogger(Guide.class);
 
@@ -36,18 +36,18 @@ final class Guide implements WorkerLoop.Step {
     private final RelayClient daemon;
     private final Function<Boolean, SessionRequest> view;
     private final Function<Boolean, Optional<TrafficReport>> traffic;
-    private final Paths paths;
+    private final Paths routing;
     private final Fetchers fetchers;
-    private final Semaphore woken;
+    private final Semaphore wakeup;
     private final Heartbeat heartbeat;
 
-    private volatile Answers answers;
+    private volatile ResponseObserver responses;
     private StreamObserver<SessionRequest> requests;
     private SessionRequest sent;
     private volatile boolean reportTraffic;
-    private volatile long openAgain;
-    private volatile String trouble = "";
-    private String reported = "";
+    private volatile long reconnectAt;
+    private volatile String error = "";
+    private String loggedError = "";
 
     /**
      * @param view returns the cluster metadata, given whether the relay is enabled
@@ -55,68 +55,68 @@ final class Guide implements WorkerLoop.Step {
      * @param wakeup a permit triggers a check
      */
     Guide(RelayClient daemon, Function<Boolean, SessionRequest> view, Function<Boolean, Optional<TrafficReport>> traffic,
-          Paths paths, Fetchers fetchers, Semaphore woken, LongSupplier nanoClock) {
+          Paths routing, Fetchers fetchers, Semaphore wakeup, LongSupplier nanoClock) {
         this.nanoClock = nanoClock;
         this.daemon = daemon;
         this.view = view;
         this.traffic = traffic;
-        this.paths = paths;
+        this.routing = routing;
         this.fetchers = fetchers;
-        this.woken = woken;
-        openAgain = nanoClock.getAsLong();
-        heartbeat = new Heartbeat(openAgain);
+        this.wakeup = wakeup;
+        reconnectAt = nanoClock.getAsLong();
+        heartbeat = new Heartbeat(reconnectAt);
     }
 
     @Override
-    public void take() throws InterruptedException {
+    public void runOnce() throws InterruptedException {
         long now = nanoClock.getAsLong();
-        long wait = pause(now);
-        woken.tryAcquire(wait, TimeUnit.NANOSECONDS);
-        woken.drainPermits();
+        long wait = nanosUntilCheck(now);
+        wakeup.tryAcquire(wait, TimeUnit.NANOSECONDS);
+        wakeup.drainPermits();
         check(now + wait);
     }
 
     /** Enforces the timeouts and sends pending updates; {@code due} is when this check was scheduled. */
     void check(long due) {
-        if (heartbeat.isSilent(due, nanoClock.getAsLong())) {
-            if (answers != null) {
-                paths.close("the daemon missed its heartbeat");
+        if (heartbeat.isExpired(due, nanoClock.getAsLong())) {
+            if (responses != null) {
+                routing.close("the daemon missed its heartbeat");
             }
-            fetchers.cut();
+            fetchers.abort();
         }
-        fetchers.clean();
-        fetchers.cutOverdue();
-        tell(view.apply(paths.enabled()).toBuilder().putAllFallbacks(paths.fallbacks()).build());
-        report();
+        fetchers.removeDeadThreads();
+        fetchers.abortOverdue();
+        sendUpdate(view.apply(routing.isEnabled()).toBuilder().putAllFallbacks(routing.fallbacks()).build());
+        logError();
     }
 
-    private long pause(long now) {
+    private long nanosUntilCheck(long now) {
         if (fetchers.anyRelayed()) {
-            return Math.max(heartbeat.nanosLeft(now), SHORTEST.toNanos());
+            return Math.max(heartbeat.nanosLeft(now), MIN_INTERVAL.toNanos());
         }
         if (reportTraffic) {
             return TrafficReporter.INTERVAL.toNanos();
         }
-        return paths.enabled() && answers == null ? IDLE.toNanos() / 2 : IDLE.toNanos();
+        return routing.isEnabled() && responses == null ? IDLE_INTERVAL.toNanos() / 2 : IDLE_INTERVAL.toNanos();
     }
 
-    private void tell(SessionRequest now) {
-        if (now.getBrokersCount() == 0) {
+    private void sendUpdate(SessionRequest request) {
+        if (request.getBrokersCount() == 0) {
             return;
         }
-        if (answers == null && nanoClock.getAsLong() - openAgain >= 0) {
-            if (!daemon.isThere()) {
-                trouble = "cannot find the Unix socket of the " + daemon;
+        if (responses == null && nanoClock.getAsLong() - reconnectAt >= 0) {
+            if (!daemon.socketExists()) {
+                error = "cannot find the Unix socket of the " + daemon;
                 return;
             }
             sent = null;
-            answers = new Answers();
-            requests = daemon.session(answers);
+            responses = new ResponseObserver();
+            requests = daemon.session(responses);
         }
-        if (answers == null) {
+        if (responses == null) {
             return;
         }
-        if (now.getEnabled()) {
+        if (request.getEnabled()) {
             fetchers.warmUp();
         }
         // gRPC would buffer messages for a frozen daemon without limit.
@@ -124,39 +124,39 @@ final class Guide implements WorkerLoop.Step {
             return;
         }
         Optional<TrafficReport> report = traffic.apply(reportTraffic);
-        if (report.isPresent() || !now.equals(sent)) {
-            requests.onNext(report.map(due -> now.toBuilder().setTraffic(due).build()).orElse(now));
-            sent = now;
+        if (report.isPresent() || !request.equals(sent)) {
+            requests.onNext(report.map(due -> request.toBuilder().setTraffic(due).build()).orElse(request));
+            sent = request;
         }
     }
 
     /** Logs each new error once, and only while the relay is enabled. */
-    private void report() {
-        String now = paths.enabled() ? trouble : "";
-        if (!now.equals(reported) && !now.isEmpty()) {
-            LOG.warn("Fetches are direct although {} is true: {}", RelayConfig.ENABLE, now);
+    private void logError() {
+        String current = routing.isEnabled() ? error : "";
+        if (!current.equals(loggedError) && !current.isEmpty()) {
+            LOG.warn("Fetches are direct although {} is true: {}", RelayConfig.ENABLE, current);
         }
-        reported = now;
+        loggedError = current;
     }
 
     /** Cancels the stream. Must not run concurrently with {@link #runOnce}. */
     void close() {
-        if (answers != null) {
+        if (responses != null) {
             ((ClientCallStreamObserver<SessionRequest>) requests).cancel("the broker is shutting down", null);
         }
     }
 
     /** Runs on gRPC's event loop. */
-    private final class Answers implements StreamObserver<SessionResponse> {
+    private final class ResponseObserver implements StreamObserver<SessionResponse> {
         @Override
         public void onNext(SessionResponse response) {
-            heartbeat.beats(nanoClock.getAsLong(), Duration.ofMillis(response.getHeartbeatTimeoutMillis()));
-            paths.update(response);
+            heartbeat.record(nanoClock.getAsLong(), Duration.ofMillis(response.getHeartbeatTimeoutMillis()));
+            routing.update(response);
             if (reportTraffic != response.getReportTraffic()) {
                 reportTraffic = response.getReportTraffic();
-                woken.release();
+                wakeup.release();
             }
-            trouble = "";
+            error = "";
         }
 
         @Override
@@ -164,25 +164,25 @@ final class Guide implements WorkerLoop.Step {
             Status status = Status.fromThrowable(thrown);
             if (status.getCode() == Status.Code.UNAVAILABLE) {
                 String cause = status.getCause() == null ? "" : ": " + status.getCause();
-                end(daemon + ": " + status.getDescription() + cause, Duration.ZERO);
+                onClosed(daemon + ": " + status.getDescription() + cause, Duration.ZERO);
                 return;
             }
-            end(status.getCode() == Status.Code.UNIMPLEMENTED ? "the " + daemon + " has no relay.listen"
-                    : daemon + ": " + status.getCode() + ": " + status.getDescription(), AFTER_REFUSAL);
+            onClosed(status.getCode() == Status.Code.UNIMPLEMENTED ? "the " + daemon + " has no relay.listen"
+                    : daemon + ": " + status.getCode() + ": " + status.getDescription(), REJECTION_BACKOFF);
             daemon.disconnect();
         }
 
         @Override
         public void onCompleted() {
-            end(daemon + " closed the session", Duration.ZERO);
+            onClosed(daemon + " closed the session", Duration.ZERO);
         }
 
-        private void end(String why, Duration pause) {
-            paths.close(why);
+        private void onClosed(String reason, Duration backoff) {
+            routing.close(reason);
             reportTraffic = false;
-            trouble = why;
-            openAgain = nanoClock.getAsLong() + pause.toNanos();
-            answers = null;
+            error = reason;
+            reconnectAt = nanoClock.getAsLong() + backoff.toNanos();
+            responses = null;
         }
     }
 }

@@ -6,28 +6,28 @@ import java.time.Duration;
 /** Detects missed heartbeats of the daemon. Timestamps are System.nanoTime values. */
 final class Heartbeat {
     /** Also applies if the daemon sends no timeout. */
-    static final Duration SILENCE = Duration.ofMillis(300);
+    static final Duration MIN_TIMEOUT = Duration.ofMillis(300);
     /** A check that is delayed by more than this indicates a JVM pause, and restarts the timeout. */
-    static final Duration LATE = Duration.ofMillis(100);
+    static final Duration PAUSE_THRESHOLD = Duration.ofMillis(100);
 
-    private volatile long beat;
-    private volatile long patience = SILENCE.toNanos();
-    private long listensSince;
+    private volatile long lastHeartbeat;
+    private volatile long timeoutNanos = MIN_TIMEOUT.toNanos();
+    private long monitoringSince;
 
     Heartbeat(long now) {
-        beat = now;
-        listensSince = now;
+        lastHeartbeat = now;
+        monitoringSince = now;
     }
 
     /** Records a heartbeat and the timeout for the next one. */
-    void beats(long now, Duration silence) {
-        patience = Math.max(silence.toNanos(), SILENCE.toNanos());
-        beat = now;
+    void record(long now, Duration timeout) {
+        timeoutNanos = Math.max(timeout.toNanos(), MIN_TIMEOUT.toNanos());
+        lastHeartbeat = now;
     }
 
     /** Returns the time until the timeout, which is negative once it has passed. */
     long nanosLeft(long now) {
-        return patience - Math.min(now - beat, now - listensSince);
+        return timeoutNanos - Math.min(now - lastHeartbeat, now - monitoringSince);
     }
 
     /**
@@ -35,9 +35,9 @@ final class Heartbeat {
      *
      * @param due when this check was scheduled
      */
-    boolean isSilent(long due, long now) {
-        if (now - due > LATE.toNanos()) {
-            listensSince = now;
+    boolean isExpired(long due, long now) {
+        if (now - due > PAUSE_THRESHOLD.toNanos()) {
+            monitoringSince = now;
         }
         return nanosLeft(now) <= 0;
     }

@@ -27,8 +27,8 @@ final class PartitionMover implements WorkerLoop.Step {
     private static final Duration HANDOFF_TIMEOUT = Duration.ofMillis(25);
 
     private final FetcherPool pool;
-    private final Paths paths;
-    private final Semaphore woken;
+    private final Paths routing;
+    private final Semaphore wakeup;
     /** The threads that should pause before their next fetch, each with the source of its new partitions. */
     private final Map<Thread, FetcherThread> awaited = new ConcurrentHashMap<>();
     private final Map<Thread, Handoff> paused = new ConcurrentHashMap<>();
@@ -36,11 +36,11 @@ final class PartitionMover implements WorkerLoop.Step {
 
     private record Handoff(FetcherThread source, CountDownLatch done) {}
 
-    /** @param woken a permit triggers a scan */
-    PartitionMover(FetcherPool pool, Paths paths, Semaphore woken) {
+    /** @param wakeup a permit triggers a scan */
+    PartitionMover(FetcherPool pool, Paths routing, Semaphore wakeup) {
         this.pool = pool;
-        this.paths = paths;
-        this.woken = woken;
+        this.routing = routing;
+        this.wakeup = wakeup;
     }
 
     /** Called by every replica fetcher thread between two fetches. */
@@ -52,7 +52,7 @@ final class PartitionMover implements WorkerLoop.Step {
         }
         Handoff handoff = new Handoff(source, new CountDownLatch(1));
         paused.put(thread, handoff);
-        woken.release();
+        wakeup.release();
         try {
             handoff.done.await(HANDOFF_TIMEOUT.toNanos(), TimeUnit.NANOSECONDS);
         } catch (InterruptedException e) {
@@ -63,12 +63,12 @@ final class PartitionMover implements WorkerLoop.Step {
     }
 
     @Override
-    public void take() throws InterruptedException {
-        woken.tryAcquire(interval.toNanos(), TimeUnit.NANOSECONDS);
-        woken.drainPermits();
+    public void runOnce() throws InterruptedException {
+        wakeup.tryAcquire(interval.toNanos(), TimeUnit.NANOSECONDS);
+        wakeup.drainPermits();
         awaited.keySet().removeIf(thread -> !thread.isAlive());
         List<FetcherThread> fetchers = pool.fetchers();
-        if (!paths.enabled() && fetchers.stream().noneMatch(FetcherThread::isRelayed)) {
+        if (!routing.isEnabled() && fetchers.stream().noneMatch(FetcherThread::isRelayed)) {
             interval = IDLE_INTERVAL;
             return;
         }
@@ -89,19 +89,19 @@ final class PartitionMover implements WorkerLoop.Step {
     }
 
     private void move(FetcherThread source) {
-        if (source.isRelayed() || !paths.relayedTopics(source.leader()).isEmpty()) {
-            pool.move(source, misplaced(paths, source), paused::containsKey).ifPresent(twin -> awaited.put(twin, source));
+        if (source.isRelayed() || !routing.relayedTopics(source.leader()).isEmpty()) {
+            pool.move(source, misplaced(routing, source), paused::containsKey).ifPresent(twin -> awaited.put(twin, source));
         }
     }
 
     /** Selects the partitions that belong on the other route. A relayed partition that lags also starts a cooldown. */
-    static PartitionFilter misplaced(Paths paths, FetcherThread source) {
-        Map<String, Set<Integer>> topics = paths.relayedTopics(source.leader());
+    static PartitionFilter misplaced(Paths routing, FetcherThread source) {
+        Map<String, Set<Integer>> topics = routing.relayedTopics(source.leader());
         return (partition, atHighWatermark) -> {
             Set<Integer> lagging = topics.get(partition.topic());
             boolean lags = lagging != null && lagging.contains(partition.partition());
             if (lags && source.isRelayed()) {
-                paths.fallBack(source.leader(), "partition " + partition + " is lagging");
+                routing.fallBack(source.leader(), "partition " + partition + " is lagging");
             }
             return source.isRelayed() != (lagging != null && !lags && atHighWatermark);
         };

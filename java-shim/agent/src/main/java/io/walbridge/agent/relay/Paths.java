@@ -25,7 +25,7 @@ final class Paths {
     private volatile Backoff backoff = RelayConfig.cooldown(Map.of());
     private volatile boolean enabled;
     private volatile Set<Integer> leaders = Set.of();
-    private volatile String closed = "the daemon has not responded yet";
+    private volatile String unreachableReason = "the daemon has not responded yet";
 
     /** @param onChange called after each change, except the end of a cooldown; must not block */
     Paths(Runnable onChange, LongSupplier nanoClock) {
@@ -33,11 +33,11 @@ final class Paths {
         this.onChange = onChange;
     }
 
-    boolean enabled() {
+    boolean isEnabled() {
         return enabled;
     }
 
-    void enable(boolean enable) {
+    void setEnabled(boolean enable) {
         enabled = enable;
         onChange.run();
     }
@@ -50,7 +50,7 @@ final class Paths {
     /** Applies a message from the daemon, which lists all reachable leaders but only the routes that have changed. */
     void update(SessionResponse response) {
         Set<Integer> reachable = Set.copyOf(response.getLeadersList());
-        closed = "the daemon has no healthy peer link to the leader";
+        unreachableReason = "the daemon has no healthy peer link to the leader";
         if (reachable.equals(leaders) && response.getRoutesCount() == 0) {
             return;
         }
@@ -67,8 +67,8 @@ final class Paths {
     }
 
     /** Marks all leaders as unreachable until the next {@link #update}. */
-    void close(String why) {
-        closed = why;
+    void close(String reason) {
+        unreachableReason = reason;
         if (!leaders.isEmpty()) {
             leaders = Set.of();
             onChange.run();
@@ -107,10 +107,10 @@ final class Paths {
     }
 
     /** Explains why no fetcher of the leader uses the daemon. */
-    String whyDirect(int leader) {
+    String directReason(int leader) {
         if (!enabled) {
             return RelayConfig.ENABLE + " is not true";
         }
-        return isOpen(leader) ? "no partition is relayed" : fallbacks().getOrDefault(leader, closed);
+        return isOpen(leader) ? "no partition is relayed" : fallbacks().getOrDefault(leader, unreachableReason);
     }
 }

@@ -29,17 +29,17 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
     private static final String TARGET = "rwsm.config." + GrpcRemoteWalStorageManagerConfig.TARGET;
 
     private static final Duration LOG_PERIOD = Duration.ofSeconds(30);
-    private static final Duration STOP = Duration.ofSeconds(1);
+    private static final Duration STOP_TIMEOUT = Duration.ofSeconds(1);
 
     private static final Logger LOG = LoggerFactory.getLogger(Relay.class);
 
     private final RelayClient daemon;
-    private final Semaphore guideWoken = new Semaphore(0);
-    private final Semaphore moverWoken = new Semaphore(0);
-    private final Paths paths = new Paths(this::wake, System::nanoTime);
+    private final Semaphore sessionWakeup = new Semaphore(0);
+    private final Semaphore moverWakeup = new Semaphore(0);
+    private final Paths routing = new Paths(this::wake, System::nanoTime);
     private final TrafficReporter reporter;
     private final Fetchers fetchers;
-    private final Guide guide;
+    private final Guide session;
     private final Map<Thread, WorkerLoop> workers = new HashMap<>();
     private boolean reconfigured;
 
@@ -59,15 +59,15 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
         Duration progressTimeout = progressTimeout(view.config().getLong("replica.lag.time.max.ms"),
                 view.config().getInt("replica.fetch.wait.max.ms"));
         LeaderTraffic traffic = view.newLeaderTraffic();
-        PartitionMover mover = new PartitionMover(view.newFetcherPool(), paths, moverWoken);
+        PartitionMover mover = new PartitionMover(view.newFetcherPool(), routing, moverWakeup);
         reporter = new TrafficReporter(traffic, progressTimeout);
-        fetchers = new Fetchers(daemon, paths, view.hasSasl(), progressTimeout, Fetchers.CONNECT_TIMEOUT_MS,
-                guideWoken::release, mover::pauseForHandoff, System::nanoTime);
-        guide = new Guide(daemon, enabled -> view.now(enabled).toBuilder().setRoutingConfig(reporter.routingConfig()).build(),
-                reporter::poll, paths, fetchers, guideWoken, System::nanoTime);
-        if (FetcherEvents.turnOn(fetchers, traffic)) {
+        fetchers = new Fetchers(daemon, routing, view.hasSasl(), progressTimeout, Fetchers.CONNECT_TIMEOUT_MS,
+                sessionWakeup::release, mover::pauseForHandoff, System::nanoTime);
+        session = new Guide(daemon, enabled -> view.snapshot(enabled).toBuilder().setRoutingConfig(reporter.routingConfig()).build(),
+                reporter::poll, routing, fetchers, sessionWakeup, System::nanoTime);
+        if (FetcherEvents.enable(fetchers, traffic)) {
             // Separate threads: the mover waits for the fetchers' locks, and the session must be able to unblock them.
-            start("walbridge-relay", guide);
+            start("walbridge-relay", session);
             start("walbridge-relay-mover", mover);
         }
     }
@@ -89,12 +89,12 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
     }
 
     private void wake() {
-        guideWoken.release();
-        moverWoken.release();
+        sessionWakeup.release();
+        moverWakeup.release();
     }
 
     /** Applies the initial configuration, unless a dynamic update has already arrived. */
-    public synchronized void configureFirst(Map<String, ?> properties) {
+    public synchronized void configureInitial(Map<String, ?> properties) {
         if (!reconfigured) {
             apply(properties);
         }
@@ -121,8 +121,8 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
     private void apply(Map<String, ?> properties) {
         reporter.configure(properties);
         try {
-            paths.enable(RelayConfig.isEnabled(properties));
-            paths.setCooldown(RelayConfig.cooldown(properties));
+            routing.setEnabled(RelayConfig.isEnabled(properties));
+            routing.setCooldown(RelayConfig.cooldown(properties));
             RelayConfig.checkKeys(properties);
         } catch (ConfigException e) {
             LOG.error("Ignoring invalid relay configuration: {}", e.getMessage());
@@ -132,23 +132,23 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
     /** Stops the threads and the session. Relayed connections stay open until their fetchers exit. */
     @Override
     public void close() {
-        FetcherEvents.turnOff();
+        FetcherEvents.disable();
         workers.values().forEach(WorkerLoop::stop);
         wake();
         try {
             for (Thread thread : workers.keySet()) {
-                thread.join(STOP.toMillis());
+                thread.join(STOP_TIMEOUT.toMillis());
             }
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
         }
-        guide.close();
+        session.close();
         daemon.close();
     }
 
     @Override
     public boolean isEnabled() {
-        return paths.enabled();
+        return routing.isEnabled();
     }
 
     @Override
@@ -158,21 +158,21 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
 
     @Override
     public long getRelayedConnections() {
-        return fetchers.redirected();
+        return fetchers.relayedConnections();
     }
 
     @Override
     public long getRejectedConnections() {
-        return fetchers.declined();
+        return fetchers.rejectedConnections();
     }
 
     @Override
     public long getImmediateRetries() {
-        return fetchers.excused();
+        return fetchers.immediateRetries();
     }
 
     @Override
     public long getAbortedConnections() {
-        return fetchers.cuts();
+        return fetchers.abortedConnections();
     }
 }

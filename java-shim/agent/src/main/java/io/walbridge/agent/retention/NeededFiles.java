@@ -23,15 +23,15 @@ public final class NeededFiles {
 
     private static final Logger LOG = LoggerFactory.getLogger(NeededFiles.class);
 
-    private final NeededObjects needed;
+    private final NeededObjects pins;
     private final LogThrottle throttle;
     /** The content of each file, without its sequence number. */
     private final Map<ChecksummedFile, byte[]> written = new LinkedHashMap<>();
     /** Written at the start of each file, to identify the latest one without relying on the clock. */
-    private long number;
+    private long sequence;
 
-    public NeededFiles(Collection<Path> directories, NeededObjects needed, LogThrottle throttle) {
-        this.needed = needed;
+    public NeededFiles(Collection<Path> directories, NeededObjects pins, LogThrottle throttle) {
+        this.pins = pins;
         this.throttle = throttle;
         directories.forEach(directory -> written.put(new ChecksummedFile(directory.resolve(NAME)), new byte[0]));
     }
@@ -42,19 +42,19 @@ public final class NeededFiles {
         for (ChecksummedFile file : written.keySet()) {
             try {
                 byte[] content = file.read();
-                if (content != null && ByteBuffer.wrap(content).getLong() > number) {
+                if (content != null && ByteBuffer.wrap(content).getLong() > sequence) {
                     latest = ByteBuffer.wrap(content);
-                    number = latest.getLong();
+                    sequence = latest.getLong();
                 }
             } catch (IOException | RuntimeException e) {
                 LOG.warn("Ignoring an unreadable retention pin file: {}", e.toString());
             }
         }
-        if (latest == null || !needed.isEmpty()) {
+        if (latest == null || !pins.isEmpty()) {
             return;
         }
         try {
-            needed.read(Arrays.copyOfRange(latest.array(), latest.position(), latest.limit()));
+            pins.deserialize(Arrays.copyOfRange(latest.array(), latest.position(), latest.limit()));
         } catch (IOException | RuntimeException e) {
             LOG.warn("Cannot parse the retention pins; GC will retain all RF=1 objects from before this restart: {}", e.toString());
         }
@@ -63,24 +63,24 @@ public final class NeededFiles {
     /** Writes the pins if they have changed. The next call retries any failed write. */
     public void write() {
         try {
-            byte[] now = needed.write();
-            if (written.values().stream().allMatch(before -> Arrays.equals(before, now))) {
+            byte[] serialized = pins.serialize();
+            if (written.values().stream().allMatch(before -> Arrays.equals(before, serialized))) {
                 return;
             }
-            number++;
-            byte[] content = ByteBuffer.allocate(Long.BYTES + now.length).putLong(number).put(now).array();
+            sequence++;
+            byte[] content = ByteBuffer.allocate(Long.BYTES + serialized.length).putLong(sequence).put(serialized).array();
             for (Map.Entry<ChecksummedFile, byte[]> file : written.entrySet()) {
-                write(file, content, now);
+                write(file, content, serialized);
             }
         } catch (IOException e) {
             LOG.debug("Cannot serialize the retention pins", e);
         }
     }
 
-    private void write(Map.Entry<ChecksummedFile, byte[]> file, byte[] content, byte[] now) {
+    private void write(Map.Entry<ChecksummedFile, byte[]> file, byte[] content, byte[] serialized) {
         try {
             file.getKey().write(content);
-            file.setValue(now);
+            file.setValue(serialized);
         } catch (IOException | RuntimeException e) {
             file.setValue(new byte[0]);
             if (throttle.allows(file.getKey())) {

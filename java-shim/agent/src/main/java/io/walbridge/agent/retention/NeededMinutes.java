@@ -16,45 +16,45 @@ final class NeededMinutes {
     /** Limits the excess retention to about one seventh. */
     static final int MAX_STEPS = 20;
     /** The latest steps are never merged, which keeps the scan short when a log tail is recovered. */
-    private static final int EXACT = 4;
+    private static final int EXACT_STEPS = 4;
 
     /** Both offsets and windows are ascending. */
     private final TreeMap<Long, StoreMinute> steps = new TreeMap<>();
 
     /** Records that the window contains a section whose exclusive end offset is {@code to}. */
-    void add(long to, StoreMinute minute) {
+    void add(long to, StoreMinute window) {
         Map.Entry<Long, StoreMinute> after = steps.ceilingEntry(to);
-        if (after != null && after.getValue().compareTo(minute) <= 0) {
+        if (after != null && after.getValue().compareTo(window) <= 0) {
             return; // A later offset already pins this window.
         }
         Map.Entry<Long, StoreMinute> before = steps.floorEntry(to);
-        while (before != null && before.getValue().compareTo(minute) >= 0) {
+        while (before != null && before.getValue().compareTo(window) >= 0) {
             steps.remove(before.getKey());
             before = steps.floorEntry(to);
         }
-        steps.put(to, minute);
+        steps.put(to, window);
         if (steps.size() > MAX_STEPS) {
-            joinClosest();
+            mergeClosest();
         }
     }
 
     /** Drops the steps that only cover earlier offsets. */
-    void startsAt(long offset) {
+    void trimBefore(long offset) {
         steps.headMap(offset, true).clear();
     }
 
     /**
      * Pins any sections, in this window or later, that were uploaded between the last write of the pins and a crash.
      */
-    void mayHaveMore(StoreMinute minute) {
-        add(Long.MAX_VALUE, minute);
+    void addOpenEnd(StoreMinute window) {
+        add(Long.MAX_VALUE, window);
     }
 
     /** Bounds the step added by {@link #addOpenEnd}, once the log end offset is known. */
-    void endsAt(long offset) {
-        StoreMinute more = steps.remove(Long.MAX_VALUE);
-        if (more != null) {
-            add(offset, more);
+    void closeOpenEnd(long offset) {
+        StoreMinute openEnd = steps.remove(Long.MAX_VALUE);
+        if (openEnd != null) {
+            add(offset, openEnd);
         }
     }
 
@@ -74,19 +74,19 @@ final class NeededMinutes {
     }
 
     /** Merges the two steps whose windows are closest, which pins the earlier window slightly longer. */
-    private void joinClosest() {
+    private void mergeClosest() {
         long first = steps.firstKey();
         long second = first;
         long closest = Long.MAX_VALUE;
         Map.Entry<Long, StoreMinute> before = steps.firstEntry();
-        int left = steps.size() - EXACT - 1;
+        int left = steps.size() - EXACT_STEPS - 1;
         for (Map.Entry<Long, StoreMinute> step : steps.tailMap(first, false).entrySet()) {
             if (left-- == 0) {
                 break;
             }
-            long apart = step.getValue().minute() - before.getValue().minute();
-            if (apart < closest) {
-                closest = apart;
+            long distance = step.getValue().minute() - before.getValue().minute();
+            if (distance < closest) {
+                closest = distance;
                 first = before.getKey();
                 second = step.getKey();
             }

@@ -30,18 +30,18 @@ public final class ZoneReplicaSelector implements ReplicaSelector {
             "The racks of consumers that do not set client.rack: " + Subnets.FORM + ". The longest prefix wins.");
 
     /** Much stricter than the ISR's 30 s, so that consumers avoid a dead broker long before its session expires. */
-    static final long MOST_LAG_MS = 2_000;
+    static final long MAX_LAG_MS = 2_000;
 
-    private final BooleanSupplier sending;
+    private final BooleanSupplier shouldRedirect;
     private Subnets subnets = new Subnets(List.of());
 
     public ZoneReplicaSelector() {
-        this(ZoneReplicaSelector::oneTenthOfTheTime);
+        this(ZoneReplicaSelector::isRedirectSlice);
     }
 
     /** @param shouldRedirect whether consumers are currently redirected to followers */
-    ZoneReplicaSelector(BooleanSupplier sending) {
-        this.sending = sending;
+    ZoneReplicaSelector(BooleanSupplier shouldRedirect) {
+        this.shouldRedirect = shouldRedirect;
     }
 
     /** @throws ConfigException if the subnets are invalid, which fails broker startup */
@@ -60,14 +60,14 @@ public final class ZoneReplicaSelector implements ReplicaSelector {
     public Optional<ReplicaView> select(TopicPartition partition, ClientMetadata client, PartitionView view) {
         Optional<ReplicaView> leader = Optional.of(view.leader());
         String rack = rack(client);
-        if (rack == null || rack.equals(view.leader().endpoint().rack()) || !sending.getAsBoolean()) {
+        if (rack == null || rack.equals(view.leader().endpoint().rack()) || !shouldRedirect.getAsBoolean()) {
             return leader;
         }
-        Optional<ReplicaView> near = view.replicas().stream()
+        Optional<ReplicaView> local = view.replicas().stream()
                 .filter(replica -> rack.equals(replica.endpoint().rack()))
-                .filter(replica -> replica.timeSinceLastCaughtUpMs() <= MOST_LAG_MS)
+                .filter(replica -> replica.timeSinceLastCaughtUpMs() <= MAX_LAG_MS)
                 .max(ReplicaView.comparator());
-        return near.isPresent() && !isForShareGroup() ? near : leader;
+        return local.isPresent() && !isForShareGroup() ? local : leader;
     }
 
     /** The client's rack; null if it is unknown. */
@@ -81,7 +81,7 @@ public final class ZoneReplicaSelector implements ReplicaSelector {
      * would starve, so only one in ten 100 ms slices redirects. Other clients move within about a second and keep the
      * replica for minutes.
      */
-    private static boolean oneTenthOfTheTime() {
+    private static boolean isRedirectSlice() {
         return new SplittableRandom(System.currentTimeMillis() / 100).nextInt(10) == 0;
     }
 

@@ -19,7 +19,7 @@ import java.util.Objects;
  * retried and only logged at debug level, because failed uploads already report the same causes.
  */
 final class AgentReporter implements WorkerLoop.Step {
-    private static final Duration LOOK = Duration.ofSeconds(1);
+    private static final Duration POLL_INTERVAL = Duration.ofSeconds(1);
     private static final Duration PERIOD = Duration.ofSeconds(10);
     /** A report has to fit into one message. */
     private static final int MAX_NAMES = 1_000;
@@ -53,19 +53,19 @@ final class AgentReporter implements WorkerLoop.Step {
     }
 
     @Override
-    public void take() throws InterruptedException {
-        look(System.nanoTime());
-        Thread.sleep(LOOK.toMillis());
+    public void runOnce() throws InterruptedException {
+        reportIfDue(System.nanoTime());
+        Thread.sleep(POLL_INTERVAL.toMillis());
     }
 
-    void look(long now) {
+    void reportIfDue(long now) {
         AgentReport.Builder report = agent.toBuilder().setPartitions(manager.getPartitions());
         manager.getIneligibleTopics().entrySet().stream().sorted(Map.Entry.comparingByKey()).limit(MAX_NAMES)
-                .map(refused -> IneligiblePartition.newBuilder().setTopic(refused.getKey()).setReason(refused.getValue()))
+                .map(topic -> IneligiblePartition.newBuilder().setTopic(topic.getKey()).setReason(topic.getValue()))
                 .forEach(report::addIneligiblePartitions);
         manager.unrestorable().limit(MAX_NAMES).forEach(report::addUnrestorable);
         manager.conflictingTopics().limit(MAX_NAMES).forEach(report::addConflictingTopics);
-        manager.needed().ifPresent(report::setRetentionPins);
+        manager.pins().ifPresent(report::setRetentionPins);
         AgentReport withoutLag = report.build();
         // After a failed upload the daemon may have restarted and lost the report.
         long failed = metrics.failures();

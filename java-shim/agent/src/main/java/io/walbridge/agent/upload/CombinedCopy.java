@@ -25,12 +25,12 @@ import java.util.TreeMap;
 final class CombinedCopy {
     private final Broker broker;
     private final RemoteWalStorageManager storage;
-    private final NeededObjects needed;
+    private final NeededObjects pins;
 
-    CombinedCopy(Broker broker, RemoteWalStorageManager storage, NeededObjects needed) {
+    CombinedCopy(Broker broker, RemoteWalStorageManager storage, NeededObjects pins) {
         this.broker = broker;
         this.storage = storage;
-        this.needed = needed;
+        this.pins = pins;
     }
 
     /**
@@ -48,12 +48,12 @@ final class CombinedCopy {
         List<RemoteLogSegmentMetadataEntry> entries = new ArrayList<>(sections.size());
         List<Object> records = new ArrayList<>(sections.size());
         for (WalSection section : sections) {
-            if (section.partition().led().stillLed()) {
+            if (section.partition().leader().isStillLeader()) {
                 RemoteWalLogSegmentMetadata segment = describe(section, now, id(combinedSegmentId, segments.size() + 1))
                         .createWithUpdate(combinedSegmentId);
                 copied.add(section);
                 // A timestamp of 0 skips the daemon's linger, because a producer may be waiting.
-                since = section.partition().holdsAcks() ? 0 : Math.min(since, section.since());
+                since = section.partition().hasDurableAcks() ? 0 : Math.min(since, section.since());
                 segments.add(segment);
                 entries.add(new RemoteLogSegmentMetadataEntry(segment.remoteLogSegmentId(), -1, -1));
                 records.add(section.inFile() == null
@@ -71,11 +71,11 @@ final class CombinedCopy {
                 storage.copyLogSegmentData(combined, asRecords(records), segments);
         check(combined, copied, update);
         if (!replicated) {
-            copied.forEach(section -> needed.stored(section.partition().led(), section.to(), update.customMetadata()));
+            copied.forEach(section -> pins.pin(section.partition().leader(), section.to(), update.customMetadata()));
         }
         List<StoredSection> stored = new ArrayList<>(copied.size());
         for (int i = 0; i < copied.size(); i++) {
-            stored.add(new StoredSection(copied.get(i), segments.get(i).createWithUpdate(placed(update, i))));
+            stored.add(new StoredSection(copied.get(i), segments.get(i).createWithUpdate(sectionUpdate(update, i))));
         }
         return stored;
     }
@@ -87,22 +87,22 @@ final class CombinedCopy {
     }
 
     private RemoteWalLogSegmentMetadata describe(WalSection section, long now, Uuid id) {
-        LedPartition led = section.partition().led();
+        LedPartition leader = section.partition().leader();
         RecordBatches.Run batches = section.batches();
-        return new RemoteWalLogSegmentMetadata(new RemoteLogSegmentId(led.id(), id),
+        return new RemoteWalLogSegmentMetadata(new RemoteLogSegmentId(leader.id(), id),
                 batches.baseOffset(), batches.lastOffset(), batches.maxTimestamp(), broker.id(), broker.epoch(), now,
-                led.leaderEpoch(), lineage(section), led.logStartOffset(), led.logDirId(),
-                led.segmentBytes());
+                leader.leaderEpoch(), epochHistory(section), leader.logStartOffset(), leader.logDirId(),
+                leader.segmentBytes());
     }
 
     /** If the log starts inside a batch, Kafka moves the first epoch's start there. Extends it to the whole batch. */
-    private static NavigableMap<Integer, Long> lineage(WalSection section) {
-        NavigableMap<Integer, Long> lineage = section.partition().lineage();
+    private static NavigableMap<Integer, Long> epochHistory(WalSection section) {
+        NavigableMap<Integer, Long> epochHistory = section.partition().epochHistory();
         RecordBatches.Run batches = section.batches();
-        if (lineage.firstKey() != batches.leaderEpoch() || lineage.firstEntry().getValue() <= batches.baseOffset()) {
-            return lineage;
+        if (epochHistory.firstKey() != batches.leaderEpoch() || epochHistory.firstEntry().getValue() <= batches.baseOffset()) {
+            return epochHistory;
         }
-        NavigableMap<Integer, Long> whole = new TreeMap<>(lineage);
+        NavigableMap<Integer, Long> whole = new TreeMap<>(epochHistory);
         whole.put(batches.leaderEpoch(), batches.baseOffset());
         return whole;
     }
@@ -110,26 +110,26 @@ final class CombinedCopy {
     /** Checks that the response has exactly the requested ids and lengths. */
     private static void check(RemoteWalCombinedLogSegmentMetadata combined, List<WalSection> copied,
                               RemoteWalCombinedLogSegmentMetadataUpdate update) throws RemoteStorageException {
-        List<RemoteLogSegmentMetadataEntry> places =
+        List<RemoteLogSegmentMetadataEntry> locations =
                 update == null ? List.of() : update.remoteLogSegmentMetadataEntries();
-        boolean same = update != null && update.combinedSegmentId().equals(combined.combinedSegmentId())
-                && places.size() == copied.size();
-        for (int i = 0; same && i < places.size(); i++) {
-            RemoteLogSegmentMetadataEntry place = places.get(i);
-            RemoteLogSegmentId asked = combined.remoteLogSegmentMetadataEntries().get(i).remoteLogSegmentId();
-            same = place.remoteLogSegmentId().equals(asked)
-                    && place.endFilePosition() - place.startFilePosition() + 1 == copied.get(i).sizeInBytes();
+        boolean matches = update != null && update.combinedSegmentId().equals(combined.combinedSegmentId())
+                && locations.size() == copied.size();
+        for (int i = 0; matches && i < locations.size(); i++) {
+            RemoteLogSegmentMetadataEntry location = locations.get(i);
+            RemoteLogSegmentId requested = combined.remoteLogSegmentMetadataEntries().get(i).remoteLogSegmentId();
+            matches = location.remoteLogSegmentId().equals(requested)
+                    && location.endFilePosition() - location.startFilePosition() + 1 == copied.get(i).sizeInBytes();
         }
-        if (!same) {
+        if (!matches) {
             throw new RemoteStorageException("The storage manager's response does not match the upload request: " + update);
         }
     }
 
-    private static RemoteWalLogSegmentMetadataUpdate placed(RemoteWalCombinedLogSegmentMetadataUpdate update, int i) {
-        RemoteLogSegmentMetadataEntry place = update.remoteLogSegmentMetadataEntries().get(i);
-        return new RemoteWalLogSegmentMetadataUpdate(place.remoteLogSegmentId(), update.eventTimestampMs(),
+    private static RemoteWalLogSegmentMetadataUpdate sectionUpdate(RemoteWalCombinedLogSegmentMetadataUpdate update, int i) {
+        RemoteLogSegmentMetadataEntry location = update.remoteLogSegmentMetadataEntries().get(i);
+        return new RemoteWalLogSegmentMetadataUpdate(location.remoteLogSegmentId(), update.eventTimestampMs(),
                 update.customMetadata(), update.state(), update.brokerId(), update.combinedSegmentId(),
-                update.topicIdPartition(), place.startFilePosition(), place.endFilePosition());
+                update.topicIdPartition(), location.startFilePosition(), location.endFilePosition());
     }
 
     /** The elements are the running Kafka's Records, whose package depends on the version. */

@@ -34,13 +34,13 @@ final class CopyFailureLog {
 
     void stored(List<WalSection> sections) {
         WalPartition failed = failing.get();
-        if (failed != null && (!failed.led().stillLed() || contains(sections, failed))
+        if (failed != null && (!failed.leader().isStillLeader() || contains(sections, failed))
                 && failing.compareAndSet(failed, null)) {
             LOG.info("WAL upload has recovered");
         }
     }
 
     private static boolean contains(List<WalSection> sections, WalPartition partition) {
-        return sections.stream().anyMatch(section -> section.partition().led().id().equals(partition.led().id()));
+        return sections.stream().anyMatch(section -> section.partition().leader().id().equals(partition.leader().id()));
     }
 }

@@ -17,8 +17,8 @@ final class CopyMetrics {
 
     void copied(List<StoredSection> stored) {
         copies.increment();
-        for (StoredSection one : stored) {
-            WalSection section = one.section();
+        for (StoredSection uploaded : stored) {
+            WalSection section = uploaded.section();
             sections.increment();
             records.add(section.batches().records());
             bytes.add(section.sizeInBytes());
@@ -45,7 +45,7 @@ final class CopyMetrics {
     }
 
     /** Whether the most recently completed upload request failed. */
-    boolean failing() {
+    boolean isFailing() {
         return failing;
     }
 

@@ -12,30 +12,30 @@ import java.util.concurrent.locks.LockSupport;
  * {@link WalPartition#markDirty} suppresses duplicates.
  */
 final class GrownPartitions {
-    private final Queue<WalPartition> grown = new ConcurrentLinkedQueue<>();
+    private final Queue<WalPartition> dirty = new ConcurrentLinkedQueue<>();
     /** When the first partition was added, in Unix milliseconds, or 0. */
     private volatile long since;
     private volatile Thread waiting;
     private volatile boolean woken;
     private volatile Thread lingering;
     /** Whether no partition was dirty when the last upload completed. */
-    private volatile boolean quiet;
+    private volatile boolean idle;
 
     void add(WalPartition partition) {
         if (since == 0) {
             since = System.currentTimeMillis();
         }
-        grown.add(partition);
+        dirty.add(partition);
         LockSupport.unpark(waiting);
     }
 
     /** Drains the partitions and returns when the first was added, in Unix milliseconds. */
     long drainTo(Collection<WalPartition> partitions) {
-        quiet = false;
+        idle = false;
         long first = since == 0 ? System.currentTimeMillis() : since;
         since = 0;
-        for (WalPartition partition = grown.poll(); partition != null; partition = grown.poll()) {
-            partition.growthSeen();
+        for (WalPartition partition = dirty.poll(); partition != null; partition = dirty.poll()) {
+            partition.clearDirty();
             partitions.add(partition);
         }
         return first;
@@ -50,9 +50,9 @@ final class GrownPartitions {
     /**
      * Called when no upload is in flight. Ends the linger if no partition is dirty, so the next append is not delayed.
      */
-    void allStored() {
-        if (grown.isEmpty()) {
-            quiet = true;
+    void onUploadsDrained() {
+        if (dirty.isEmpty()) {
+            idle = true;
             LockSupport.unpark(lingering);
         }
     }
@@ -61,17 +61,17 @@ final class GrownPartitions {
     void linger(Duration time) {
         long end = System.nanoTime() + time.toNanos();
         lingering = Thread.currentThread();
-        for (long left = time.toNanos(); left > 0 && !quiet; left = end - System.nanoTime()) {
+        for (long left = time.toNanos(); left > 0 && !idle; left = end - System.nanoTime()) {
             LockSupport.parkNanos(this, left);
         }
         lingering = null;
     }
 
     /** Waits for a dirty partition, {@link #wake} or the timeout. May return spuriously. */
-    void await(Duration atMost) {
+    void await(Duration timeout) {
         waiting = Thread.currentThread();
-        if (grown.isEmpty() && !woken) {
-            LockSupport.parkNanos(this, atMost.toNanos());
+        if (dirty.isEmpty() && !woken) {
+            LockSupport.parkNanos(this, timeout.toNanos());
         }
         waiting = null;
         woken = false; // Reset before the caller checks for work.

@@ -7,7 +7,7 @@ import io.walbridge.agent.checkpoint.Resumption;
 import io.walbridge.agent.checkpoint.StoredEnd;
 import io.walbridge.agent.checkpoint.StoredEnds;
 import io.walbridge.agent.kafka.Broker;
-import io.walbridge.agent.kafka.Broker.Refused;
+import io.walbridge.agent.kafka.Broker.Backpressure;
 import io.walbridge.agent.kafka.LedPartition;
 import io.walbridge.agent.kafka.TopicRules;
 import org.apache.kafka.common.TopicIdPartition;
@@ -31,28 +31,28 @@ import java.util.concurrent.Executor;
 final class LedPartitions {
     private static final Logger LOG = LoggerFactory.getLogger(LedPartitions.class);
     /** A restored log with more bytes than this left to upload is uploaded in full. */
-    private static final long MOST_UNHELD = 64 * 1024 * 1024;
+    private static final long MAX_RESUME_BYTES = 64 * 1024 * 1024;
     /** The delay before retrying an upload that failed to start. */
-    private static final Duration RETRY = Duration.ofSeconds(1);
+    private static final Duration RETRY_INTERVAL = Duration.ofSeconds(1);
 
     private final Broker broker;
-    private final GrownPartitions growth;
-    private final StoredEnds remembered;
-    private final Resumption resumption;
-    private final NeededObjects needed;
+    private final GrownPartitions dirtyPartitions;
+    private final StoredEnds stoppedUploads;
+    private final Resumption verifier;
+    private final NeededObjects pins;
     private final Recovery recovery;
     private final Executor acks;
     private final long maxBacklog;
-    private Refused refusedProducers = Refused.NONE;
+    private Backpressure backpressure = Backpressure.NONE;
     private TopicSelection selection;
-    private long seen = -1;
-    private long refutedClaims;
-    private boolean ended;
+    private long seenVersion = -1;
+    private long seenInvalidCount;
+    private boolean stopped;
     private final Map<TopicIdPartition, WalPartition> uploads = new HashMap<>();
     private volatile List<WalPartition> current = List.of();
-    private volatile Map<String, String> refused = Map.of();
+    private volatile Map<String, String> ineligibleTopics = Map.of();
     private volatile Set<String> conflicts = Set.of();
-    private final Map<String, String> loggedRefusals = new HashMap<>();
+    private final Map<String, String> loggedIneligible = new HashMap<>();
     private String loggedFailure;
     private long refreshed = System.nanoTime();
 
@@ -61,14 +61,14 @@ final class LedPartitions {
      * @param acks runs the high watermark updates for durable acks
      * @param maxBacklog the backlog in bytes above which acks=all requests are rejected
      */
-    LedPartitions(Broker broker, TopicSelection selection, GrownPartitions growth, StoredEnds remembered,
-                  Resumption resumption, NeededObjects needed, Recovery recovery, Executor acks, long maxBacklog) {
+    LedPartitions(Broker broker, TopicSelection selection, GrownPartitions dirtyPartitions, StoredEnds stoppedUploads,
+                  Resumption verifier, NeededObjects pins, Recovery recovery, Executor acks, long maxBacklog) {
         this.broker = broker;
         this.selection = selection;
-        this.growth = growth;
-        this.remembered = remembered;
-        this.resumption = resumption;
-        this.needed = needed;
+        this.dirtyPartitions = dirtyPartitions;
+        this.stoppedUploads = stoppedUploads;
+        this.verifier = verifier;
+        this.pins = pins;
         this.recovery = recovery;
         this.acks = acks;
         this.maxBacklog = maxBacklog;
@@ -80,8 +80,8 @@ final class LedPartitions {
     }
 
     /** The selected topics that cannot be uploaded, with the reasons. */
-    Map<String, String> refused() {
-        return refused;
+    Map<String, String> ineligibleTopics() {
+        return ineligibleTopics;
     }
 
     /** The topics that are excluded, but are uploaded because they have durable acks. */
@@ -92,109 +92,109 @@ final class LedPartitions {
     /** Changes the topic selection, effective at the next refresh. */
     synchronized void select(TopicSelection other) {
         selection = other;
-        seen = -1;
+        seenVersion = -1;
     }
 
     /** Forces the next {@link #refreshIfChanged} to refresh. */
-    synchronized void changed() {
-        seen = -1;
+    synchronized void invalidate() {
+        seenVersion = -1;
     }
 
     /** Stops all uploads permanently. */
-    synchronized void end() {
-        ended = true;
-        uploads.values().forEach(needed::reached);
+    synchronized void stop() {
+        stopped = true;
+        uploads.values().forEach(pins::recordProgress);
         retain(Set.of());
     }
 
     synchronized void refreshIfChanged() {
-        boolean again = loggedFailure != null && System.nanoTime() - refreshed > RETRY.toNanos();
-        if (broker.leadershipVersion() != seen || resumption.refuted() != refutedClaims || again) {
+        boolean retryDue = loggedFailure != null && System.nanoTime() - refreshed > RETRY_INTERVAL.toNanos();
+        if (broker.leadershipVersion() != seenVersion || verifier.invalidCount() != seenInvalidCount || retryDue) {
             refresh();
         }
     }
 
     /** Starts and stops uploads to match the current leadership and topic selection. */
     synchronized void refresh() {
-        if (ended || !broker.hasStarted()) {
+        if (stopped || !broker.hasStarted()) {
             return;
         }
         refreshed = System.nanoTime();
         long version = broker.leadershipVersion();
-        seen = -1; // Retry soon if this refresh throws.
-        refutedClaims = resumption.refuted();
+        seenVersion = -1; // Retry soon if this refresh throws.
+        seenInvalidCount = verifier.invalidCount();
         Set<TopicIdPartition> uploaded = new HashSet<>();
-        Map<String, String> refusals = new HashMap<>();
+        Map<String, String> ineligible = new HashMap<>();
         Set<String> conflicting = new HashSet<>();
-        List<LedPartition> lacking = new ArrayList<>();
-        uploads.values().forEach(needed::reached);
+        List<LedPartition> unrecovered = new ArrayList<>();
+        uploads.values().forEach(pins::recordProgress);
         String failure = null;
-        for (LedPartition led : broker.led()) {
+        for (LedPartition leader : broker.leaderPartitions()) {
             try {
-                if (follow(led, selected(led, refusals, conflicting), lacking)) {
-                    uploaded.add(led.id());
+                if (reconcile(leader, isSelected(leader, ineligible, conflicting), unrecovered)) {
+                    uploaded.add(leader.id());
                 }
             } catch (RuntimeException e) {
-                failure = led + ": " + e; // Continue with the other partitions.
+                failure = leader + ": " + e; // Continue with the other partitions.
             }
         }
         retain(uploaded);
-        refused = Map.copyOf(refusals);
+        ineligibleTopics = Map.copyOf(ineligible);
         conflicts = Set.copyOf(conflicting);
         // A safety net for missed append notifications.
-        current.stream().filter(WalPartition::hasUnread).forEach(WalPartition::grew);
+        current.stream().filter(WalPartition::hasUnread).forEach(WalPartition::markDirty);
         current.forEach(this::check);
-        recovery.recover(lacking);
+        recovery.recover(unrecovered);
         if (failure != null && !failure.equals(loggedFailure)) {
             LOG.warn("Cannot start the WAL upload of some partitions; retrying. Last error: {}", failure);
         }
         loggedFailure = failure;
-        seen = version;
+        seenVersion = version;
     }
 
     /** Returns whether the partition is being uploaded. Adds it to unrecovered if it needs recovery first. */
-    private boolean follow(LedPartition led, boolean selected, List<LedPartition> lacking) {
-        WalPartition known = uploads.get(led.id());
-        boolean replicated = selected && replicated(led, known);
-        boolean goesOn = selected && known != null && goesOn(known, led, replicated);
-        if (known != null && !goesOn) {
-            known.end(); // First, so that its in-flight requests cannot move the high watermark.
+    private boolean reconcile(LedPartition leader, boolean selected, List<LedPartition> unrecovered) {
+        WalPartition existing = uploads.get(leader.id());
+        boolean replicated = selected && replicated(leader, existing);
+        boolean canContinue = selected && existing != null && canContinue(existing, leader, replicated);
+        if (existing != null && !canContinue) {
+            existing.stop(); // First, so that its in-flight requests cannot move the high watermark.
         }
-        if (led.needsRecovery()) { // Even if the topic is no longer selected.
-            if (!recovery.isWhole(led)) {
-                lacking.add(led);
+        if (leader.needsRecovery()) { // Even if the topic is no longer selected.
+            if (!recovery.isRecovered(leader)) {
+                unrecovered.add(leader);
                 return false;
             }
-            led.markRecovered();
+            leader.markRecovered();
         }
         if (!selected || replicated) {
-            led.releaseAcks();
+            leader.releaseAcks();
         }
-        if (goesOn || !selected) {
-            return goesOn;
+        if (canContinue || !selected) {
+            return canContinue;
         }
-        return begin(led, replicated, known);
+        return begin(leader, replicated, existing);
     }
 
     /** False if the upload was stopped, the epoch or replication changed, or the WAL is missing earlier records. */
-    private boolean goesOn(WalPartition upload, LedPartition led, boolean replicated) {
-        return !upload.hasEnded() && upload.led().equals(led) && upload.replicated() == replicated
-                && (upload.resumedFrom() == null || !upload.resumedFrom().isFalse())
-                && (replicated || !needed.lacks(led));
+    private boolean canContinue(WalPartition upload, LedPartition leader, boolean replicated) {
+        return !upload.isStopped() && upload.leader().equals(leader) && upload.replicated() == replicated
+                && (upload.resumedFrom() == null || !upload.resumedFrom().isInvalid())
+                && (replicated || !pins.needsReupload(leader));
     }
 
     /**
      * An RF=1 partition counts as replicated only once an added replica joins the ISR. A replicated partition stays so
      * when its ISR shrinks.
      */
-    private boolean replicated(LedPartition led, WalPartition known) {
-        boolean wasSingle = known == null ? needed.knows(led.id()) : !known.replicated();
-        return led.hasReplicaInSync() || led.replicated() && !wasSingle && !led.requiresDurableAcks();
+    private boolean replicated(LedPartition leader, WalPartition existing) {
+        boolean wasUnreplicated = existing == null ? pins.isTracked(leader.id()) : !existing.replicated();
+        return leader.hasReplicaInSync() || leader.isReplicated() && !wasUnreplicated && !leader.requiresDurableAcks();
     }
 
     private void check(WalPartition upload) {
         if (upload.resumedFrom() != null) {
-            resumption.check(upload.led(), upload.replicated(), upload.resumedFrom());
+            verifier.check(upload.leader(), upload.replicated(), upload.resumedFrom());
         }
     }
 
@@ -202,10 +202,10 @@ final class LedPartitions {
     private void retain(Set<TopicIdPartition> uploaded) {
         uploads.forEach((id, upload) -> {
             if (!uploaded.contains(id)) {
-                upload.end();
-                StoredEnd stored = upload.storedEnd();
+                upload.stop();
+                StoredEnd stored = upload.position();
                 if (stored != null) {
-                    remembered.put(stored);
+                    stoppedUploads.put(stored);
                 }
             }
         });
@@ -214,35 +214,35 @@ final class LedPartitions {
     }
 
     /** Starts an upload, resuming from an earlier position if the log still matches. False after a leader change. */
-    private boolean begin(LedPartition led, boolean replicated, WalPartition before) {
-        StoredEnd stored = before != null ? before.storedEnd() : remembered.get(led.id());
-        Claim claim = stored != null ? Claim.known(stored) : resumption.claim(led.id());
+    private boolean begin(LedPartition leader, boolean replicated, WalPartition before) {
+        StoredEnd stored = before != null ? before.position() : stoppedUploads.get(leader.id());
+        Claim resumePoint = stored != null ? Claim.verified(stored) : verifier.get(leader.id());
         // Copy the view: TreeMap.headMap caches its size, so even concurrent reads are unsafe.
-        NavigableMap<Integer, Long> lineage = new TreeMap<>(led.lineage().headMap(led.leaderEpoch(), true));
-        long start = led.neededFrom();
-        if (claim != null) {
-            start = claim.end().within(lineage, start, led.logEndOffset());
+        NavigableMap<Integer, Long> epochHistory = new TreeMap<>(leader.epochHistory().headMap(leader.leaderEpoch(), true));
+        long start = leader.firstRequiredOffset();
+        if (resumePoint != null) {
+            start = resumePoint.position().resumeOffset(epochHistory, start, leader.logEndOffset());
         }
         if (!replicated) {
-            start = needed.resumeAt(led, start);
+            start = pins.resumeAt(leader, start);
             // Upload the last offset again, so that the next checkpoint has a section to refer to.
-            long held = Math.min(recovery.heldTo(led), led.logEndOffset()) - 1;
-            if (held > start && led.bytesFrom(held) <= MOST_UNHELD) {
-                start = held;
+            long lastDurable = Math.min(recovery.takeDurableEnd(leader), leader.logEndOffset()) - 1;
+            if (lastDurable > start && leader.bytesFrom(lastDurable) <= MAX_RESUME_BYTES) {
+                start = lastDurable;
             }
         }
-        if (!led.stillLed()) {
+        if (!leader.isStillLeader()) {
             return false;
         }
-        WalPartition upload = new WalPartition(led, replicated, lineage, growth, start, claim,
+        WalPartition upload = new WalPartition(leader, replicated, epochHistory, dirtyPartitions, start, resumePoint,
                 replicated || !broker.hasDurableAcks() ? null : acks);
         upload.begin(maxBacklog); // First, so that a failure leaves the pins unchanged for the retry.
         if (replicated) {
-            needed.beginReplicated(led.id(), start);
+            pins.beginReplicated(leader.id(), start);
         } else {
-            needed.begin(led, start);
+            pins.begin(leader, start);
         }
-        uploads.put(led.id(), upload);
+        uploads.put(leader.id(), upload);
         return true;
     }
 
@@ -250,36 +250,36 @@ final class LedPartitions {
      * Rejects acks=all requests while the durable acks backlog exceeds its limit. Kafka cannot delete records above the
      * high watermark, so all requests are rejected before the backlog fills a disk.
      */
-    void boundAcks() {
+    void updateBackpressure() {
         Map<Uuid, Long> waiting = new HashMap<>();
         for (WalPartition upload : current) {
             try {
-                waiting.merge(upload.led().logDirId(), upload.unacknowledgedBytes(), Long::sum);
+                waiting.merge(upload.leader().logDirId(), upload.unacknowledgedBytes(), Long::sum);
             } catch (RuntimeException e) {
                 LOG.debug("Cannot measure the upload backlog of {}", upload, e); // The reader reports the error.
             }
         }
         long all = waiting.values().stream().mapToLong(Long::longValue).sum();
-        Refused producers = all > maxBacklog ? Refused.ACKS_ALL : Refused.NONE;
+        Backpressure level = all > maxBacklog ? Backpressure.REJECT_ACKS_ALL : Backpressure.NONE;
         if (waiting.entrySet().stream().anyMatch(disk -> disk.getValue() > broker.freeBytes(disk.getKey()))) {
-            producers = Refused.ALL;
+            level = Backpressure.REJECT_ALL;
         }
-        if (producers == refusedProducers) {
+        if (level == backpressure) {
             return;
         }
-        refusedProducers = producers;
-        broker.refuse(producers);
-        switch (producers) {
+        backpressure = level;
+        broker.setBackpressure(level);
+        switch (level) {
             case NONE -> LOG.info("WAL upload has caught up; accepting produce requests again");
-            case ACKS_ALL -> LOG.warn("WAL upload backlog of RF=1 partitions ({} bytes) exceeds the limit; rejecting acks=all produce requests with NOT_ENOUGH_REPLICAS until it catches up", all);
-            case ALL -> LOG.warn("WAL upload backlog of RF=1 partitions ({} bytes) exceeds the free disk space; rejecting all their produce requests with NOT_ENOUGH_REPLICAS until it catches up", all);
+            case REJECT_ACKS_ALL -> LOG.warn("WAL upload backlog of RF=1 partitions ({} bytes) exceeds the limit; rejecting acks=all produce requests with NOT_ENOUGH_REPLICAS until it catches up", all);
+            case REJECT_ALL -> LOG.warn("WAL upload backlog of RF=1 partitions ({} bytes) exceeds the free disk space; rejecting all their produce requests with NOT_ENOUGH_REPLICAS until it catches up", all);
         }
     }
 
-    private boolean selected(LedPartition led, Map<String, String> refusals, Set<String> conflicting) {
-        String topic = led.id().topic();
+    private boolean isSelected(LedPartition leader, Map<String, String> ineligible, Set<String> conflicting) {
+        String topic = leader.id().topic();
         boolean excluded = selection.excludes(topic, broker.topicConfig(topic));
-        if (led.requiresDurableAcks()) {
+        if (leader.requiresDurableAcks()) {
             if (excluded && conflicting.add(topic) && !conflicts.contains(topic)) {
                 LOG.warn("Topic {} is excluded by {} or {}, but its upload continues because it has durable acks. Remove it from {} "
                         + "to stop both", topic, TopicRules.TOPIC_KEY, TopicRules.EXCLUDE, RemoteWalManagerConfig.TOPICS);
@@ -289,15 +289,15 @@ final class LedPartitions {
         if (excluded || !selection.matches(topic)) {
             return false;
         }
-        Optional<String> refusal = TopicSelection.refusal(topic, led.compacted());
-        if (refusal.isEmpty()) {
-            loggedRefusals.remove(topic);
+        Optional<String> reason = TopicSelection.ineligibilityReason(topic, leader.isCompacted());
+        if (reason.isEmpty()) {
+            loggedIneligible.remove(topic);
             return true;
         }
-        refusals.put(topic, refusal.get());
+        ineligible.put(topic, reason.get());
         // Log once, even across leader changes.
-        if (!refusal.get().equals(loggedRefusals.put(topic, refusal.get()))) {
-            LOG.warn("Topic {} is not uploaded: {}", topic, refusal.get());
+        if (!reason.get().equals(loggedIneligible.put(topic, reason.get()))) {
+            LOG.warn("Topic {} is not uploaded: {}", topic, reason.get());
         }
         return false;
     }

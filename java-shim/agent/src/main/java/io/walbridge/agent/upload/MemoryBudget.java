@@ -36,7 +36,7 @@ final class MemoryBudget {
         return held.get();
     }
 
-    boolean hasRoom(long bytes) {
+    boolean hasCapacity(long bytes) {
         return held.get() + bytes <= max;
     }
 }

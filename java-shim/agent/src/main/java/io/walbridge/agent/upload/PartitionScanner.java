@@ -20,19 +20,19 @@ import java.util.concurrent.Executor;
  * leader change, so idle partitions use no CPU. Its thread accesses logs and must never be interrupted.
  */
 final class PartitionScanner implements WorkerLoop.Step {
-    private static final Duration IDLE = Duration.ofSeconds(1);
+    private static final Duration IDLE_INTERVAL = Duration.ofSeconds(1);
     /** Detects changes that have no event, such as a log directory move or a new cleanup policy. */
-    private static final Duration REFRESH = Duration.ofSeconds(5);
+    private static final Duration REFRESH_INTERVAL = Duration.ofSeconds(5);
     /** Applies while there are no appends, to keep the CPU usage of an idle broker low. */
-    private static final Duration IDLE_REFRESH = Duration.ofSeconds(60);
-    private static final Duration MEASURE = Duration.ofSeconds(1);
+    private static final Duration IDLE_REFRESH_INTERVAL = Duration.ofSeconds(60);
+    private static final Duration BACKLOG_INTERVAL = Duration.ofSeconds(1);
     /** The maximum partitions per task. A task's sections share an upload request if they fit. */
     private static final int TASK_PARTITIONS = 128;
 
     private static final Logger LOG = LoggerFactory.getLogger(PartitionScanner.class);
 
     private final LedPartitions partitions;
-    private final GrownPartitions growth;
+    private final GrownPartitions dirtyPartitions;
     private final SectionQueue queue;
     private final MemoryBudget buffered;
     private final boolean fromFiles;
@@ -44,14 +44,14 @@ final class PartitionScanner implements WorkerLoop.Step {
     /** Partitions with unread records, longest waiting first. */
     private final Set<WalPartition> unread = new LinkedHashSet<>();
     private long refreshed = System.nanoTime();
-    private boolean grown = true;
+    private boolean active = true;
     private long nextMeasure = refreshed;
 
-    PartitionScanner(LedPartitions partitions, GrownPartitions growth, SectionQueue queue, MemoryBudget buffered,
+    PartitionScanner(LedPartitions partitions, GrownPartitions dirtyPartitions, SectionQueue queue, MemoryBudget buffered,
                      boolean fromFiles, long maxBacklog, Duration linger, Executor readers, CopyMetrics metrics,
                      LogThrottle throttle) {
         this.partitions = partitions;
-        this.growth = growth;
+        this.dirtyPartitions = dirtyPartitions;
         this.queue = queue;
         this.buffered = buffered;
         this.fromFiles = fromFiles;
@@ -63,15 +63,15 @@ final class PartitionScanner implements WorkerLoop.Step {
     }
 
     @Override
-    public void take() {
-        if (nothingUnread()) {
-            growth.await(IDLE);
+    public void runOnce() {
+        if (clearIfAllRead()) {
+            dirtyPartitions.await(IDLE_INTERVAL);
         }
         scan(System.nanoTime());
-        growth.linger(linger);
+        dirtyPartitions.linger(linger);
     }
 
-    private boolean nothingUnread() {
+    private boolean clearIfAllRead() {
         if (unread.stream().anyMatch(WalPartition::hasUnread)) {
             return false;
         }
@@ -80,41 +80,41 @@ final class PartitionScanner implements WorkerLoop.Step {
     }
 
     private void scan(long now) {
-        if (now - refreshed >= (grown ? REFRESH : IDLE_REFRESH).toNanos()) {
+        if (now - refreshed >= (active ? REFRESH_INTERVAL : IDLE_REFRESH_INTERVAL).toNanos()) {
             refreshed = now;
-            grown = false;
+            active = false;
             partitions.refresh();
         } else {
             partitions.refreshIfChanged();
         }
-        long since = growth.drainTo(unread);
-        grown |= !unread.isEmpty();
+        long since = dirtyPartitions.drainTo(unread);
+        active |= !unread.isEmpty();
         unread.removeIf(partition -> !partition.hasUnread());
         if (now - nextMeasure >= 0) {
-            nextMeasure = now + MEASURE.toNanos();
+            nextMeasure = now + BACKLOG_INTERVAL.toNanos();
             skipAhead();
-            partitions.boundAcks();
+            partitions.updateBackpressure();
         }
-        if (!queue.hasRoom() || !buffered.hasRoom(RLMWalTask.READ_BYTES)) {
+        if (!queue.hasCapacity() || !buffered.hasCapacity(RLMWalTask.READ_BYTES)) {
             return;
         }
         List<WalPartition> readable = new ArrayList<>();
         for (WalPartition partition : unread) {
-            if (partition.readable(now)) {
+            if (partition.isReadable(now)) {
                 readable.add(partition);
             }
         }
         for (int from = 0; from < readable.size(); from += TASK_PARTITIONS) {
-            List<WalPartition> some = readable.subList(from, Math.min(from + TASK_PARTITIONS, readable.size()));
-            takeUp(some, since);
-            some.forEach(unread::remove);
-            unread.addAll(some);
+            List<WalPartition> group = readable.subList(from, Math.min(from + TASK_PARTITIONS, readable.size()));
+            submit(group, since);
+            group.forEach(unread::remove);
+            unread.addAll(group);
         }
     }
 
     /** Makes replicated partitions skip to their log end if the backlog is too large. RF=1 partitions never skip. */
     private void skipAhead() {
-        List<SkipAhead.Unread> measured = new ArrayList<>();
+        List<SkipAhead.Backlog> measured = new ArrayList<>();
         for (WalPartition partition : unread) {
             try {
                 measure(partition).ifPresent(measured::add);
@@ -122,7 +122,7 @@ final class PartitionScanner implements WorkerLoop.Step {
                 LOG.debug("Cannot measure the upload backlog of {}", partition, e); // The reader reports the error.
             }
         }
-        for (SkipAhead.Unread skip : SkipAhead.choose(measured, maxBacklog)) {
+        for (SkipAhead.Backlog skip : SkipAhead.choose(measured, maxBacklog)) {
             long records = skip.partition().skipTo(skip.end());
             metrics.skipped(records, skip.bytes());
             if (throttle.allows(SkipAhead.class)) {
@@ -131,24 +131,24 @@ final class PartitionScanner implements WorkerLoop.Step {
         }
     }
 
-    private static Optional<SkipAhead.Unread> measure(WalPartition partition) {
+    private static Optional<SkipAhead.Backlog> measure(WalPartition partition) {
         if (!partition.replicated()) {
             return Optional.empty();
         }
-        LedPartition led = partition.led();
-        long end = led.logEndOffset();
-        return Optional.of(new SkipAhead.Unread(partition, led.bytesFrom(partition.next()), end));
+        LedPartition leader = partition.leader();
+        long end = leader.logEndOffset();
+        return Optional.of(new SkipAhead.Backlog(partition, leader.bytesFrom(partition.next()), end));
     }
 
-    private void takeUp(List<WalPartition> some, long since) {
-        RLMWalTask task = new RLMWalTask(some, since, queue, buffered, metrics, throttle);
-        if (fromFiles && task.find()) {
+    private void submit(List<WalPartition> group, long since) {
+        RLMWalTask task = new RLMWalTask(group, since, queue, buffered, metrics, throttle);
+        if (fromFiles && task.enqueueFileRanges()) {
             return;
         }
         try {
             readers.execute(task);
         } catch (RuntimeException | Error e) {
-            task.drop(); // Thread creation failed; the next scan retries.
+            task.cancel(); // Thread creation failed; the next scan retries.
             throw e;
         }
     }

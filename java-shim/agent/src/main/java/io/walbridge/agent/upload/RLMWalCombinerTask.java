@@ -25,14 +25,14 @@ import java.util.concurrent.ThreadLocalRandom;
 final class RLMWalCombinerTask implements WorkerLoop.Step {
     private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(100), Duration.ofMillis(500));
     private static final int MAX_ATTEMPTS = 4;
-    private static final Duration REST_AFTER_GIVING_UP = Duration.ofSeconds(1);
+    private static final Duration REREAD_DELAY = Duration.ofSeconds(1);
 
     private static final Logger LOG = LoggerFactory.getLogger(RLMWalCombinerTask.class);
 
     private final SectionQueue queue;
     private final CombinedCopy copy;
     private final MemoryBudget buffered;
-    private final GrownPartitions growth;
+    private final GrownPartitions dirtyPartitions;
     private final CopyMetrics metrics;
     private final CopyFailureLog log;
     private final int maxBytes;
@@ -40,14 +40,14 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
     private final Deque<List<WalSection>> batches = new ArrayDeque<>();
     /** The failed attempts of the first batch. */
     private int attempts;
-    private int failuresInARow;
+    private int consecutiveFailures;
 
-    RLMWalCombinerTask(SectionQueue queue, CombinedCopy copy, MemoryBudget buffered, GrownPartitions growth,
+    RLMWalCombinerTask(SectionQueue queue, CombinedCopy copy, MemoryBudget buffered, GrownPartitions dirtyPartitions,
                        CopyMetrics metrics, CopyFailureLog log, int maxBytes) {
         this.queue = queue;
         this.copy = copy;
         this.buffered = buffered;
-        this.growth = growth;
+        this.dirtyPartitions = dirtyPartitions;
         this.metrics = metrics;
         this.log = log;
         this.maxBytes = maxBytes;
@@ -55,7 +55,7 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
 
     /** Makes one attempt to upload the next batch. Interruptible. */
     @Override
-    public void take() throws InterruptedException {
+    public void runOnce() throws InterruptedException {
         if (batches.isEmpty()) {
             nextBatch();
         }
@@ -78,8 +78,8 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
             Thread.sleep(backoffMs());
             return;
         }
-        failuresInARow = 0;
-        done(batch);
+        consecutiveFailures = 0;
+        complete(batch);
         log.stored(batch);
     }
 
@@ -99,32 +99,32 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
         attempts = 0;
     }
 
-    private void done(List<WalSection> batch) {
+    private void complete(List<WalSection> batch) {
         batches.poll();
         attempts = 0;
         batch.forEach(section -> buffered.release(section.reserved()));
         if (queue.finished(batch.size())) {
-            growth.allStored();
+            dirtyPartitions.onUploadsDrained();
         }
     }
 
     /** Updates the state before logging, which may itself throw. */
     private void failed(List<WalSection> batch, Throwable failure) {
         metrics.failed();
-        failuresInARow++;
+        consecutiveFailures++;
         attempts++;
         if (batch.size() > 1) {
             halve(batch);
         } else if (attempts >= MAX_ATTEMPTS) {
             WalSection section = batch.get(0);
-            metrics.skipped(section.partition().givenUp(section, REST_AFTER_GIVING_UP), section);
-            done(batch);
+            metrics.skipped(section.partition().abandon(section, REREAD_DELAY), section);
+            complete(batch);
         }
         log.failed(batch, failure);
     }
 
     private long backoffMs() {
-        long most = BACKOFF.delay(failuresInARow).toMillis();
-        return most / 2 + ThreadLocalRandom.current().nextLong(most / 2 + 1);
+        long max = BACKOFF.delay(consecutiveFailures).toMillis();
+        return max / 2 + ThreadLocalRandom.current().nextLong(max / 2 + 1);
     }
 }

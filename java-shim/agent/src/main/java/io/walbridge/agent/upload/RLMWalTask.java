@@ -22,7 +22,7 @@ import java.util.List;
 final class RLMWalTask implements Runnable {
     /** The size of one read, and the approximate number of bytes queued together. */
     static final int READ_BYTES = 1024 * 1024;
-    private static final Duration REST_AFTER_ERROR = Duration.ofSeconds(1);
+    private static final Duration ERROR_BACKOFF = Duration.ofSeconds(1);
 
     private static final Logger LOG = LoggerFactory.getLogger(RLMWalTask.class);
 
@@ -53,21 +53,21 @@ final class RLMWalTask implements Runnable {
      * Queues the records that can be passed as file ranges, without reading them. If this returns false, the caller
      * must run or cancel the task.
      */
-    boolean find() {
-        partitions.removeIf(this::found);
-        queue();
+    boolean enqueueFileRanges() {
+        partitions.removeIf(this::addFileRange);
+        enqueue();
         return partitions.isEmpty();
     }
 
-    private boolean found(WalPartition partition) {
+    private boolean addFileRange(WalPartition partition) {
         try {
-            LedPartition led = partition.led();
+            LedPartition leader = partition.leader();
             followLogStart(partition);
-            LedPartition.FileRange inFile = led.appended(partition.next(), READ_BYTES);
+            LedPartition.FileRange inFile = leader.appended(partition.next(), READ_BYTES);
             if (inFile == null) {
                 return false;
             }
-            if (led.stillLed()) {
+            if (leader.isStillLeader()) {
                 add(WalSection.of(partition, partition.next(), inFile, since));
             }
         } catch (RuntimeException | Error e) {
@@ -79,7 +79,7 @@ final class RLMWalTask implements Runnable {
     }
 
     /** Leaves the partitions to another task. */
-    void drop() {
+    void cancel() {
         partitions.forEach(WalPartition::readerReturned);
         partitions.clear();
     }
@@ -91,12 +91,12 @@ final class RLMWalTask implements Runnable {
             while (left.hasNext()) {
                 read(left.next());
                 if (bytes >= READ_BYTES) {
-                    queue();
+                    enqueue();
                 }
             }
         } finally {
             left.forEachRemaining(WalPartition::readerReturned);
-            queue();
+            enqueue();
         }
     }
 
@@ -107,8 +107,8 @@ final class RLMWalTask implements Runnable {
             // Retention or truncation raced with the read. The next read begins at the new log start offset.
             LOG.debug("Offset {} is no longer in the log of {}", partition.next(), partition, e);
         } catch (IOException | RuntimeException | Error e) {
-            partition.rest(REST_AFTER_ERROR);
-            if (throttle.allows(partition.led().id())) {
+            partition.backOff(ERROR_BACKOFF);
+            if (throttle.allows(partition.leader().id())) {
                 LOG.warn("Cannot read {} from offset {} for the upload; retrying", partition, partition.next(), e);
             }
         } finally {
@@ -117,43 +117,43 @@ final class RLMWalTask implements Runnable {
     }
 
     private void readSections(WalPartition partition) throws IOException {
-        LedPartition led = partition.led();
+        LedPartition leader = partition.leader();
         followLogStart(partition);
         if (!buffered.tryReserve(READ_BYTES)) {
             return;
         }
-        long held = READ_BYTES;
+        long reserved = READ_BYTES;
         try {
             long from = partition.next();
-            ByteBuffer read = led.read(from, READ_BYTES);
+            ByteBuffer read = leader.read(from, READ_BYTES);
             List<RecordBatches.Run> runs = RecordBatches.split(read);
-            if (!led.stillLed()) {
+            if (!leader.isStillLeader()) {
                 return; // The log may have been truncated during the read.
             }
             if (runs.isEmpty() && read.hasRemaining()) {
                 throw new IOException("the record batch at offset " + from + " is truncated");
             }
-            buffered.adjust(read.capacity() - held);
-            held = read.capacity();
+            buffered.adjust(read.capacity() - reserved);
+            reserved = read.capacity();
             for (int i = 0; i < runs.size(); i++) {
                 RecordBatches.Run run = runs.get(i);
-                long share = i == runs.size() - 1 ? held : run.bytes().remaining();
+                long share = i == runs.size() - 1 ? reserved : run.bytes().remaining();
                 WalSection section = new WalSection(partition, from, run, null, share, since);
                 add(section);
-                held -= share;
+                reserved -= share;
                 from = section.to();
             }
         } finally {
-            buffered.release(held);
+            buffered.release(reserved);
         }
     }
 
     private void followLogStart(WalPartition partition) {
-        LedPartition led = partition.led();
-        long from = led.neededFrom();
+        LedPartition leader = partition.leader();
+        long from = leader.firstRequiredOffset();
         long lost = partition.logStart(from);
         metrics.skipped(lost, 0);
-        if (lost > 0 && throttle.allows(led.id())) {
+        if (lost > 0 && throttle.allows(leader.id())) {
             LOG.warn("WAL gap, possible data loss: {} records of {} below offset {} were deleted from the log or moved to tiered storage before they were uploaded, and cannot be restored from the WAL", lost, partition, from);
         }
     }
@@ -165,11 +165,11 @@ final class RLMWalTask implements Runnable {
     }
 
     /** Sections that do not fit into the queue are re-read later. */
-    private void queue() {
+    private void enqueue() {
         int queued = queue.offer(sections);
         for (WalSection section : sections.subList(queued, sections.size())) {
             section.partition().sectionTaken();
-            section.partition().givenUp(section, Duration.ZERO);
+            section.partition().abandon(section, Duration.ZERO);
             buffered.release(section.reserved());
         }
         sections.clear();

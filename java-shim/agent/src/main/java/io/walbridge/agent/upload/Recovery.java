@@ -45,13 +45,13 @@ final class Recovery implements Runnable {
     private static final Logger LOG = LoggerFactory.getLogger(Recovery.class);
 
     private final Store store;
-    private final NeededObjects needed;
+    private final NeededObjects pins;
     private final Executor executor;
-    private final Runnable recovered;
+    private final Runnable onRecovered;
     private final LogThrottle throttle;
     private final CountDownLatch stopped = new CountDownLatch(1);
     /** The recovered logs and their durable end offsets, which are 0 if unknown. */
-    private final Map<LedPartition, Long> whole = new HashMap<>();
+    private final Map<LedPartition, Long> recoveredLogs = new HashMap<>();
     private List<LedPartition> waiting = new ArrayList<>();
     private boolean running;
 
@@ -62,22 +62,22 @@ final class Recovery implements Runnable {
     }
 
     /** @param executor its threads must never be interrupted */
-    Recovery(Store store, NeededObjects needed, Executor executor, Runnable recovered, LogThrottle throttle) {
+    Recovery(Store store, NeededObjects pins, Executor executor, Runnable onRecovered, LogThrottle throttle) {
         this.store = store;
-        this.needed = needed;
+        this.pins = pins;
         this.executor = executor;
-        this.recovered = recovered;
+        this.onRecovered = onRecovered;
         this.throttle = throttle;
     }
 
-    synchronized boolean isWhole(LedPartition led) {
-        return whole.containsKey(led);
+    synchronized boolean isRecovered(LedPartition leader) {
+        return recoveredLogs.containsKey(leader);
     }
 
     /** Removes and returns the offset up to which the WAL holds the log without gaps, or 0 if unknown. */
-    synchronized long heldTo(LedPartition led) {
-        Long held = whole.remove(led);
-        return held == null ? 0 : held;
+    synchronized long takeDurableEnd(LedPartition leader) {
+        Long offset = recoveredLogs.remove(leader);
+        return offset == null ? 0 : offset;
     }
 
     /** Replaces the list of logs to recover, and recovers them asynchronously. */
@@ -117,9 +117,9 @@ final class Recovery implements Runnable {
             try {
                 finished(logs, extend(logs, failed), failed.keySet());
             } catch (RemoteStorageException | RuntimeException | Error e) {
-                logs.forEach(led -> failed.put(led, e));
+                logs.forEach(leader -> failed.put(leader, e));
             }
-            failed.keySet().removeIf(led -> !led.stillLed()); // A starting broker may act on stale metadata.
+            failed.keySet().removeIf(leader -> !leader.isStillLeader()); // A starting broker may act on stale metadata.
             if (failed.size() < logs.size()) {
                 failures = 0;
             }
@@ -139,23 +139,23 @@ final class Recovery implements Runnable {
 
     private synchronized List<LedPartition> next() {
         waiting = new ArrayList<>(waiting);
-        waiting.removeIf(led -> !led.stillLed() || !led.needsRecovery() || whole.containsKey(led));
+        waiting.removeIf(leader -> !leader.isStillLeader() || !leader.needsRecovery() || recoveredLogs.containsKey(leader));
         running = !waiting.isEmpty();
         return List.copyOf(waiting);
     }
 
-    private void finished(List<LedPartition> logs, Map<LedPartition, Long> held, Set<LedPartition> failed) {
+    private void finished(List<LedPartition> logs, Map<LedPartition, Long> durableEnds, Set<LedPartition> failed) {
         synchronized (this) {
-            whole.keySet().removeIf(led -> !led.stillLed());
-            for (LedPartition led : logs) {
-                if (!failed.contains(led)) {
-                    whole.put(led, held.getOrDefault(led, 0L));
-                    waiting.remove(led);
+            recoveredLogs.keySet().removeIf(leader -> !leader.isStillLeader());
+            for (LedPartition leader : logs) {
+                if (!failed.contains(leader)) {
+                    recoveredLogs.put(leader, durableEnds.getOrDefault(leader, 0L));
+                    waiting.remove(leader);
                 }
             }
         }
         if (failed.size() < logs.size()) {
-            recovered.run();
+            onRecovered.run();
         }
     }
 
@@ -170,21 +170,21 @@ final class Recovery implements Runnable {
     /** Appends the missing tails and returns the known durable end offsets. Adds per-log errors to failed. */
     private Map<LedPartition, Long> extend(List<LedPartition> logs, Map<LedPartition, Throwable> failed)
             throws RemoteStorageException {
-        Tails tails = new Tails(logs, failed);
+        TailAppender tails = new TailAppender(logs, failed);
         try {
-            store.readTails(needed.beyond(logs), logs.stream().map(Recovery::describe).toList(), tails);
+            store.readTails(pins.recoveryStart(logs), logs.stream().map(Recovery::describe).toList(), tails);
         } finally {
             tails.endLog();
         }
-        return needed.retainsEarlierObjects() ? tails.held : Map.of(); // GC may delete unpinned objects.
+        return pins.retainsEarlierObjects() ? tails.durableEnds : Map.of(); // GC may delete unpinned objects.
     }
 
-    private static LocalLog describe(LedPartition led) {
-        long end = led.logEndOffset();
-        LocalLog.Builder log = LocalLog.newBuilder().setPartition(led.id().partition())
-                .setStartOffset(led.neededFrom()).setEndOffset(end)
-                .setTopicId(Translation.bytes(led.id().topicId()));
-        led.lineage().forEach((epoch, start) -> {
+    private static LocalLog describe(LedPartition leader) {
+        long end = leader.logEndOffset();
+        LocalLog.Builder log = LocalLog.newBuilder().setPartition(leader.id().partition())
+                .setStartOffset(leader.firstRequiredOffset()).setEndOffset(end)
+                .setTopicId(Translation.bytes(leader.id().topicId()));
+        leader.epochHistory().forEach((epoch, start) -> {
             if (start < end) { // The current epoch has no records yet.
                 log.addLineage(EpochStart.newBuilder().setEpoch(epoch).setStartOffset(start));
             }
@@ -193,68 +193,68 @@ final class Recovery implements Runnable {
     }
 
     /** Appends the streamed tails, one log at a time. */
-    private static final class Tails implements Consumer<ReadTailsResponse> {
+    private static final class TailAppender implements Consumer<ReadTailsResponse> {
         private final List<LedPartition> logs;
         private final Map<LedPartition, Throwable> failed;
-        private final Map<LedPartition, Long> held = new HashMap<>();
+        private final Map<LedPartition, Long> durableEnds = new HashMap<>();
         private LedPartition current;
         private long end;
         /** A partial batch from the previous chunk. */
-        private ByteString rest = ByteString.EMPTY;
+        private ByteString partialBatch = ByteString.EMPTY;
 
-        private Tails(List<LedPartition> logs, Map<LedPartition, Throwable> failed) {
+        private TailAppender(List<LedPartition> logs, Map<LedPartition, Throwable> failed) {
             this.logs = logs;
             this.failed = failed;
         }
 
         @Override
         public void accept(ReadTailsResponse tail) {
-            LedPartition led = logs.get(tail.getLog());
+            LedPartition leader = logs.get(tail.getLog());
             try {
                 if (!tail.getError().isEmpty()) {
                     throw new KafkaStorageException(tail.getError());
                 }
-                if (tail.hasStartOffset() && !failed.containsKey(led)) {
-                    extend(led, tail);
+                if (tail.hasStartOffset() && !failed.containsKey(leader)) {
+                    extend(leader, tail);
                 }
             } catch (RuntimeException e) {
-                failed.put(led, e); // Continue with the other logs.
+                failed.put(leader, e); // Continue with the other logs.
                 endLog();
             }
         }
 
-        private void extend(LedPartition led, ReadTailsResponse tail) {
+        private void extend(LedPartition leader, ReadTailsResponse tail) {
             if (tail.getDurableEndOffset() > 0) {
-                held.put(led, tail.getDurableEndOffset());
+                durableEnds.put(leader, tail.getDurableEndOffset());
                 return;
             }
-            if (led != current) {
+            if (leader != current) {
                 endLog();
-                current = led;
-                end = led.logEndOffset();
-                led.truncate(tail.getStartOffset());
+                current = leader;
+                end = leader.logEndOffset();
+                leader.truncate(tail.getStartOffset());
             }
-            ByteBuffer bytes = ByteBuffer.wrap(rest.concat(tail.getChunk()).toByteArray());
+            ByteBuffer bytes = ByteBuffer.wrap(partialBatch.concat(tail.getChunk()).toByteArray());
             for (ByteBuffer batch = RecordBatches.first(bytes); batch != null; batch = RecordBatches.first(bytes)) {
                 bytes.position(bytes.position() + batch.remaining());
-                led.append(batch);
+                leader.append(batch);
             }
-            rest = ByteString.copyFrom(bytes);
+            partialBatch = ByteString.copyFrom(bytes);
         }
 
         /** Restores the current leader epoch, which the truncation removed. */
         void endLog() {
-            LedPartition led = current;
+            LedPartition leader = current;
             current = null;
-            rest = ByteString.EMPTY;
-            if (led == null) {
+            partialBatch = ByteString.EMPTY;
+            if (leader == null) {
                 return;
             }
             try {
-                led.beginEpoch();
-                LOG.info("Recovered {} from the WAL: the log end offset moved from {} to {}", led, end, led.logEndOffset());
+                leader.beginEpoch();
+                LOG.info("Recovered {} from the WAL: the log end offset moved from {} to {}", leader, end, leader.logEndOffset());
             } catch (RuntimeException e) {
-                failed.put(led, e);
+                failed.put(leader, e);
             }
         }
     }

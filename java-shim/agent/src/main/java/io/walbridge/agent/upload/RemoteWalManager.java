@@ -48,18 +48,18 @@ final class RemoteWalManager {
     private final RemoteWalStorageManager storage;
     private final CopyMetrics metrics;
     private final Broker broker;
-    private final GrownPartitions growth = new GrownPartitions();
-    private final Runnable onLeadershipChange = growth::wake;
+    private final GrownPartitions dirtyPartitions = new GrownPartitions();
+    private final Runnable onLeadershipChange = dirtyPartitions::wake;
     private final LedPartitions partitions;
-    private final StoredEnds remembered;
-    private final NeededObjects needed;
-    private final NeededFiles neededFiles;
-    private final Resumption resumption;
+    private final StoredEnds stoppedUploads;
+    private final NeededObjects pins;
+    private final NeededFiles pinFiles;
+    private final Resumption verifier;
     private final Recovery recovery;
     private final Checkpointer checkpointer;
     private final MemoryBudget buffered;
     private final ExecutorService readers;
-    private final ExecutorService resumers;
+    private final ExecutorService recoveryPool;
     private final WorkerLoop scanner;
     private final Thread scannerThread;
     private final Thread checkpointThread;
@@ -73,38 +73,38 @@ final class RemoteWalManager {
      * @param storage already configured; {@link #close} closes it
      */
     RemoteWalManager(RemoteWalManagerConfig config, Broker broker, RemoteWalStorageManager storage,
-                     CopyMetrics metrics, StoredEnds remembered, NeededObjects needed) {
+                     CopyMetrics metrics, StoredEnds stoppedUploads, NeededObjects pins) {
         this.storage = storage;
         this.metrics = metrics;
-        this.remembered = remembered;
-        this.needed = needed;
+        this.stoppedUploads = stoppedUploads;
+        this.pins = pins;
         SectionQueue queue = new SectionQueue(config.getInt(RemoteWalManagerConfig.COMBINER_QUEUE));
         LogThrottle throttle = new LogThrottle(LOG_PERIOD);
         this.broker = broker;
-        resumers = onDemand(RESUME_THREADS, threadFactory("walbridge-resume-"));
-        resumption = new Resumption(storage, resumers, throttle);
+        recoveryPool = onDemand(RESUME_THREADS, threadFactory("walbridge-resume-"));
+        verifier = new Resumption(storage, recoveryPool, throttle);
         recovery = new Recovery(storage instanceof GrpcRemoteWalStorageManager daemon ? daemon::readTails : Recovery.UNSUPPORTED,
-                needed, resumers, this::recovered, throttle);
+                pins, recoveryPool, this::onRecovered, throttle);
         long maxBacklog = config.getLong(RemoteWalManagerConfig.MAX_BACKLOG_BYTES);
-        partitions = new LedPartitions(broker, config.selection(), growth, remembered, resumption,
-                needed, recovery, answers(throttle), maxBacklog);
-        neededFiles = new NeededFiles(broker.logDirectories().values(), needed, throttle);
-        checkpointer = new Checkpointer(broker.logDirectories(), this::storedEnds, this::updateNeeded,
+        partitions = new LedPartitions(broker, config.selection(), dirtyPartitions, stoppedUploads, verifier,
+                pins, recovery, newAckExecutor(throttle), maxBacklog);
+        pinFiles = new NeededFiles(broker.logDirectories().values(), pins, throttle);
+        checkpointer = new Checkpointer(broker.logDirectories(), this::uploadPositions, this::updatePins,
                 throttle);
         checkpointThread = threadFactory("walbridge-checkpoint-").newThread(checkpointer);
         buffered = new MemoryBudget(config.getLong(RemoteWalManagerConfig.BUFFER_BYTES));
         readers = Executors.newFixedThreadPool(config.getInt(RemoteWalManagerConfig.THREADS),
                 threadFactory("walbridge-wal-task-"));
-        scanner = new WorkerLoop(new PartitionScanner(partitions, growth, queue, buffered,
+        scanner = new WorkerLoop(new PartitionScanner(partitions, dirtyPartitions, queue, buffered,
                 config.getBoolean(RemoteWalManagerConfig.COPY_FROM_FILES), maxBacklog,
                 Duration.ofMillis(config.getLong(RemoteWalManagerConfig.LINGER_MS)), readers, metrics, throttle),
                 throttle);
         scannerThread = threadFactory("walbridge-scanner-").newThread(scanner);
-        CombinedCopy copy = new CombinedCopy(broker, storage, needed);
+        CombinedCopy copy = new CombinedCopy(broker, storage, pins);
         CopyFailureLog log = new CopyFailureLog(throttle);
         ThreadFactory combinerFactory = threadFactory("walbridge-combiner-");
         for (int i = 0; i < config.getInt(RemoteWalManagerConfig.COMBINER_THREADS); i++) {
-            addCaller(new RLMWalCombinerTask(queue, copy, buffered, growth, metrics, log,
+            addCaller(new RLMWalCombinerTask(queue, copy, buffered, dirtyPartitions, metrics, log,
                     config.getInt(RemoteWalManagerConfig.COMBINER_MAX_BYTES)), combinerFactory, throttle);
         }
         if (storage instanceof GrpcRemoteWalStorageManager daemon) {
@@ -113,17 +113,17 @@ final class RemoteWalManager {
         }
     }
 
-    private void recovered() {
-        partitions.changed();
-        growth.wake();
+    private void onRecovered() {
+        partitions.invalidate();
+        dirtyPartitions.wake();
     }
 
     /** Returns the executor for high watermark updates, whose thread is never interrupted. */
-    private Executor answers(LogThrottle throttle) {
+    private Executor newAckExecutor(LogThrottle throttle) {
         Executor thread = onDemand(1, threadFactory("walbridge-acks-"));
-        return answer -> thread.execute(() -> {
+        return task -> thread.execute(() -> {
             try {
-                answer.run();
+                task.run();
             } catch (RuntimeException | Error e) {
                 if (throttle.allows(WalPartition.class)) {
                     LOG.warn("Cannot advance the high watermark for durable acks; retrying after the next upload", e);
@@ -140,11 +140,11 @@ final class RemoteWalManager {
 
     /** Starts the threads. If this throws, the caller must call {@link #close}. */
     void start() {
-        neededFiles.load();
-        checkpointer.load(resumption);
+        pinFiles.load();
+        checkpointer.load(verifier);
         broker.onLeadershipChange(onLeadershipChange);
         callerThreads.forEach(Thread::start);
-        growth.wake(); // The first scan must not wait for an event.
+        dirtyPartitions.wake(); // The first scan must not wait for an event.
         scannerThread.start();
         checkpointThread.start();
     }
@@ -152,7 +152,7 @@ final class RemoteWalManager {
     /** Changes the topic selection asynchronously. */
     void select(TopicSelection topics) {
         partitions.select(topics);
-        growth.wake();
+        dirtyPartitions.wake();
     }
 
     /**
@@ -163,7 +163,7 @@ final class RemoteWalManager {
      */
     void close(Duration flush, Duration stop) throws InterruptedException {
         try {
-            if (!flushed(flush)) {
+            if (!awaitFlush(flush)) {
                 LOG.warn("Stopping with {} records not yet uploaded; RF=1 partitions risk data loss if this broker's disk fails before the upload resumes", getLagRecords());
             }
         } finally {
@@ -177,23 +177,23 @@ final class RemoteWalManager {
         scanner.stop();
         recovery.stop();
         broker.removeOnLeadershipChange(onLeadershipChange);
-        growth.wake();
+        dirtyPartitions.wake();
         callerThreads.forEach(Thread::interrupt);
         // Use a separate thread, because closing the storage manager may block indefinitely.
-        Thread end = threadFactory("walbridge-end-").newThread(() -> end(deadline));
+        Thread end = threadFactory("walbridge-end-").newThread(() -> shutDown(deadline));
         end.start();
         join(end, deadline);
     }
 
-    private void end(long deadline) {
+    private void shutDown(long deadline) {
         try {
             join(scannerThread, deadline);
             readers.shutdown(); // Not shutdownNow: an interrupt would close a segment's file channel.
-            resumers.shutdown();
+            recoveryPool.shutdown();
             for (Thread caller : callerThreads) {
                 join(caller, deadline);
             }
-            partitions.end();
+            partitions.stop();
             checkpointer.stop();
             join(checkpointThread, deadline);
         } catch (InterruptedException e) {
@@ -203,30 +203,30 @@ final class RemoteWalManager {
         }
     }
 
-    private void updateNeeded() {
-        needed.update(partitions.current(), broker, System.nanoTime());
-        neededFiles.write();
+    private void updatePins() {
+        pins.update(partitions.current(), broker, System.nanoTime());
+        pinFiles.write();
     }
 
     /** Returns the retention pins, or empty if they are unknown. */
-    Optional<RetentionPins> needed() {
-        return needed.report();
+    Optional<RetentionPins> pins() {
+        return pins.report();
     }
 
     /** Ordered so that each partition's latest position comes last. */
-    private Stream<StoredEnd> storedEnds() {
-        Stream<StoredEnd> uploads = partitions.current().stream().map(WalPartition::storedEnd).filter(Objects::nonNull);
-        return Stream.of(resumption.ends().stream(), remembered.all().stream(), uploads).flatMap(ends -> ends);
+    private Stream<StoredEnd> uploadPositions() {
+        Stream<StoredEnd> uploads = partitions.current().stream().map(WalPartition::position).filter(Objects::nonNull);
+        return Stream.of(verifier.positions().stream(), stoppedUploads.all().stream(), uploads).flatMap(positions -> positions);
     }
 
     private static void join(Thread thread, long deadlineNanos) throws InterruptedException {
         thread.join(Math.max(1, TimeUnit.NANOSECONDS.toMillis(deadlineNanos - System.nanoTime())));
     }
 
-    private boolean flushed(Duration timeout) throws InterruptedException {
+    private boolean awaitFlush(Duration timeout) throws InterruptedException {
         long deadline = System.nanoTime() + timeout.toNanos();
         while (getLagRecords() > 0) {
-            if (metrics.failing() || System.nanoTime() - deadline >= 0) {
+            if (metrics.isFailing() || System.nanoTime() - deadline >= 0) {
                 return false;
             }
             Thread.sleep(POLL.toMillis());
@@ -240,34 +240,34 @@ final class RemoteWalManager {
     }
 
     int getPartitions() {
-        return (int) led().count();
+        return (int) activeUploads().count();
     }
 
     /** The RF=1 partitions that cannot currently be restored from the WAL. */
     Stream<String> unrestorable() {
-        return led().filter(one -> !one.replicated() && !one.isWhole()).map(RemoteWalManager::name).sorted();
+        return activeUploads().filter(upload -> !upload.replicated() && !upload.isRestorable()).map(RemoteWalManager::name).sorted();
     }
 
     long getLagRecords() {
-        return led().mapToLong(WalPartition::lag).sum();
+        return activeUploads().mapToLong(WalPartition::lag).sum();
     }
 
     Map<String, Long> getWalStarts() {
-        return led().collect(Collectors.toMap(RemoteWalManager::name, WalPartition::walStart));
+        return activeUploads().collect(Collectors.toMap(RemoteWalManager::name, WalPartition::walStart));
     }
 
     Map<String, Long> getWalEnds() {
-        return led().collect(Collectors.toMap(RemoteWalManager::name, WalPartition::walEnd));
+        return activeUploads().collect(Collectors.toMap(RemoteWalManager::name, WalPartition::walEnd));
     }
 
     long walEnd(String topic, int partition) {
         TopicPartition id = new TopicPartition(topic, partition);
-        return led().filter(upload -> upload.led().id().topicPartition().equals(id))
+        return activeUploads().filter(upload -> upload.leader().id().topicPartition().equals(id))
                 .mapToLong(WalPartition::walEnd).findAny().orElse(-1);
     }
 
     Map<String, String> getIneligibleTopics() {
-        return partitions.refused();
+        return partitions.ineligibleTopics();
     }
 
     Stream<String> conflictingTopics() {
@@ -275,18 +275,18 @@ final class RemoteWalManager {
     }
 
     private static String name(WalPartition partition) {
-        return partition.led().id().topicPartition().toString();
+        return partition.leader().id().topicPartition().toString();
     }
 
     /** Omits partitions whose leadership was lost since the last refresh. */
-    private Stream<WalPartition> led() {
-        return partitions.current().stream().filter(partition -> partition.led().stillLed());
+    private Stream<WalPartition> activeUploads() {
+        return partitions.current().stream().filter(partition -> partition.leader().isStillLeader());
     }
 
     /** Returns a pool whose idle threads exit. */
-    private static ExecutorService onDemand(int most, ThreadFactory factory) {
+    private static ExecutorService onDemand(int maxThreads, ThreadFactory factory) {
         ThreadPoolExecutor executor =
-                new ThreadPoolExecutor(most, most, 1, TimeUnit.SECONDS, new LinkedBlockingQueue<>(), factory);
+                new ThreadPoolExecutor(maxThreads, maxThreads, 1, TimeUnit.SECONDS, new LinkedBlockingQueue<>(), factory);
         executor.allowCoreThreadTimeOut(true);
         return executor;
     }

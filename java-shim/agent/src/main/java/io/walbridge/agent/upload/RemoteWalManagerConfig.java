@@ -98,7 +98,7 @@ public final class RemoteWalManagerConfig extends AbstractConfig {
     }
 
     /** The unparsed topic patterns. */
-    List<String> topicNames() {
+    List<String> topicPatterns() {
         return getList(TOPICS);
     }
 

@@ -15,14 +15,14 @@ import java.util.concurrent.locks.LockSupport;
 final class SectionQueue {
     private final int max;
     private final Queue<WalSection> replicated = new ArrayDeque<>();
-    private final Queue<WalSection> single = new ArrayDeque<>();
+    private final Queue<WalSection> unreplicated = new ArrayDeque<>();
     /** Which kind was taken last. */
     private boolean lastReplicated;
     /** Waiting combiners, woken in LIFO order for CPU cache locality. */
     private final Deque<Thread> idle = new ArrayDeque<>();
 
     /** Sections that are queued or being uploaded. */
-    private int underWay;
+    private int inFlight;
 
     SectionQueue(int max) {
         this.max = max;
@@ -32,9 +32,9 @@ final class SectionQueue {
     synchronized int offer(List<WalSection> sections) {
         int fit = Math.min(sections.size(), max - waiting());
         for (WalSection section : sections.subList(0, fit)) {
-            (section.partition().replicated() ? replicated : single).add(section);
+            (section.partition().replicated() ? replicated : unreplicated).add(section);
         }
-        underWay += fit;
+        inFlight += fit;
         if (fit > 0) {
             LockSupport.unpark(idle.pollLast());
         }
@@ -59,13 +59,13 @@ final class SectionQueue {
     }
 
     private int waiting() {
-        return replicated.size() + single.size();
+        return replicated.size() + unreplicated.size();
     }
 
     private List<WalSection> first(int maxBytes) {
         // Alternate, so that neither kind starves.
-        lastReplicated = single.isEmpty() || !lastReplicated && !replicated.isEmpty();
-        Queue<WalSection> waiting = lastReplicated ? replicated : single;
+        lastReplicated = unreplicated.isEmpty() || !lastReplicated && !replicated.isEmpty();
+        Queue<WalSection> waiting = lastReplicated ? replicated : unreplicated;
         List<WalSection> taken = new ArrayList<>();
         long bytes = 0;
         for (WalSection next = waiting.peek();
@@ -82,11 +82,11 @@ final class SectionQueue {
 
     /** Counts sections as uploaded or abandoned. Returns true if none remain in flight. */
     synchronized boolean finished(int sections) {
-        underWay -= sections;
-        return underWay == 0;
+        inFlight -= sections;
+        return inFlight == 0;
     }
 
-    synchronized boolean hasRoom() {
+    synchronized boolean hasCapacity() {
         return waiting() < max;
     }
 }

@@ -10,13 +10,13 @@ final class SkipAhead {
     private SkipAhead() {}
 
     /** A partition's unread bytes, up to the log end offset {@code end}. */
-    record Unread(WalPartition partition, long bytes, long end) {}
+    record Backlog(WalPartition partition, long bytes, long end) {}
 
     /** Returns the largest backlogs, as few as possible, so that the others total at most max bytes. */
-    static List<Unread> choose(List<Unread> all, long max) {
-        List<Unread> largestFirst = new ArrayList<>(all);
-        largestFirst.sort(Comparator.comparingLong(Unread::bytes).reversed());
-        long left = all.stream().mapToLong(Unread::bytes).sum();
+    static List<Backlog> choose(List<Backlog> all, long max) {
+        List<Backlog> largestFirst = new ArrayList<>(all);
+        largestFirst.sort(Comparator.comparingLong(Backlog::bytes).reversed());
+        long left = all.stream().mapToLong(Backlog::bytes).sum();
         int chosen = 0;
         while (left > max) {
             left -= largestFirst.get(chosen).bytes();

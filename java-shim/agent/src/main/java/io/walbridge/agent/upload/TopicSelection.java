@@ -34,7 +34,7 @@ final class TopicSelection {
     }
 
     /** Returns why the topic cannot be uploaded, or empty if it can. */
-    static Optional<String> refusal(String topic, boolean compacted) {
+    static Optional<String> ineligibilityReason(String topic, boolean compacted) {
         if (topic.startsWith("__")) {
             return Optional.of("it is an internal topic");
         }

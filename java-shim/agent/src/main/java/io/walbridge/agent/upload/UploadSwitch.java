@@ -31,17 +31,17 @@ import java.util.function.Function;
  * <p>Thread-safe: all changes run on a single-threaded executor.
  */
 public final class UploadSwitch implements RemoteWalManagerMXBean, Reconfigurable {
-    private static final Duration STOP = Duration.ofSeconds(1);
-    private static final Duration JMX_WAIT = Duration.ofSeconds(30);
-    private static final Duration KEEP_THREAD = Duration.ofSeconds(1);
+    private static final Duration STOP_TIMEOUT = Duration.ofSeconds(1);
+    private static final Duration JMX_TIMEOUT = Duration.ofSeconds(30);
+    private static final Duration KEEP_ALIVE = Duration.ofSeconds(1);
 
     private static final Logger LOG = LoggerFactory.getLogger(UploadSwitch.class);
 
     private final Broker broker;
     private final CopyMetrics metrics = new CopyMetrics();
-    private final StoredEnds storedEnds = new StoredEnds();
-    private final NeededObjects needed = new NeededObjects();
-    private final ThreadPoolExecutor thread;
+    private final StoredEnds uploadPositions = new StoredEnds();
+    private final NeededObjects pins = new NeededObjects();
+    private final ThreadPoolExecutor executor;
     /** The last valid configuration, or null. */
     private volatile RemoteWalManagerConfig config;
     /** Null while the upload is off. */
@@ -50,19 +50,19 @@ public final class UploadSwitch implements RemoteWalManagerMXBean, Reconfigurabl
 
     public UploadSwitch(Broker broker) {
         this.broker = broker;
-        thread = new ThreadPoolExecutor(1, 1, KEEP_THREAD.toMillis(), TimeUnit.MILLISECONDS,
+        executor = new ThreadPoolExecutor(1, 1, KEEP_ALIVE.toMillis(), TimeUnit.MILLISECONDS,
                 new LinkedBlockingQueue<>(), task -> {
-                    Thread made = new Thread(task, "walbridge-switch");
-                    made.setDaemon(true);
-                    made.setContextClassLoader(UploadSwitch.class.getClassLoader());
-                    return made;
+                    Thread thread = new Thread(task, "walbridge-switch");
+                    thread.setDaemon(true);
+                    thread.setContextClassLoader(UploadSwitch.class.getClassLoader());
+                    return thread;
                 });
-        thread.allowCoreThreadTimeOut(true);
+        executor.allowCoreThreadTimeOut(true);
     }
 
     /** Applies the initial configuration asynchronously, unless a dynamic update has already arrived. */
-    public void configureFirst(Map<String, ?> properties) {
-        thread.execute(() -> {
+    public void configureInitial(Map<String, ?> properties) {
+        executor.execute(() -> {
             if (!reconfigured) {
                 apply(properties);
             }
@@ -74,11 +74,11 @@ public final class UploadSwitch implements RemoteWalManagerMXBean, Reconfigurabl
         RemoteWalManagerConfig last = config;
         Duration flush = last == null ? Duration.ZERO
                 : Duration.ofMillis(last.getLong(RemoteWalManagerConfig.SHUTDOWN_TIMEOUT_MS));
-        if (!thread.isShutdown()) {
-            thread.submit(() -> switchOff(flush));
-            thread.shutdown();
+        if (!executor.isShutdown()) {
+            executor.submit(() -> stopUpload(flush));
+            executor.shutdown();
         }
-        if (!thread.awaitTermination(flush.plus(STOP).plus(STOP).toMillis(), TimeUnit.MILLISECONDS)) {
+        if (!executor.awaitTermination(flush.plus(STOP_TIMEOUT).plus(STOP_TIMEOUT).toMillis(), TimeUnit.MILLISECONDS)) {
             LOG.warn("Timed out waiting for the WAL upload to stop; continuing the broker's shutdown");
         }
     }
@@ -100,7 +100,7 @@ public final class UploadSwitch implements RemoteWalManagerMXBean, Reconfigurabl
     public void reconfigure(Map<String, ?> configs) {
         reconfigured = true;
         try {
-            thread.execute(() -> apply(configs));
+            executor.execute(() -> apply(configs));
         } catch (RejectedExecutionException e) {
             LOG.debug("The broker is shutting down", e);
         }
@@ -111,8 +111,8 @@ public final class UploadSwitch implements RemoteWalManagerMXBean, Reconfigurabl
         try {
             config = new RemoteWalManagerConfig(properties);
             if (before == null || before.enabled() != config.enabled()) {
-                follow(config.enabled());
-            } else if (!before.topicNames().equals(config.topicNames())
+                applyEnabled(config.enabled());
+            } else if (!before.topicPatterns().equals(config.topicPatterns())
                     || !before.excludedTopics().equals(config.excludedTopics())) {
                 select();
             }
@@ -132,11 +132,11 @@ public final class UploadSwitch implements RemoteWalManagerMXBean, Reconfigurabl
         }
     }
 
-    private void follow(boolean enabled) throws InterruptedException {
+    private void applyEnabled(boolean enabled) throws InterruptedException {
         if (enabled) {
-            switchOn();
+            startUpload();
         } else {
-            switchOff(Duration.ZERO);
+            stopUpload(Duration.ZERO);
             LOG.info("WAL upload is disabled: {} is not true", RemoteWalManagerConfig.ENABLE);
         }
     }
@@ -144,39 +144,39 @@ public final class UploadSwitch implements RemoteWalManagerMXBean, Reconfigurabl
     private void select() {
         if (manager != null) {
             manager.select(config.selection());
-            LOG.info("WAL upload topics changed to {}, excluding {}", config.topicNames(),
+            LOG.info("WAL upload topics changed to {}, excluding {}", config.topicPatterns(),
                     config.excludedTopics());
         }
     }
 
     /** If this throws, all threads and the storage manager are released. */
-    private void switchOn() throws InterruptedException {
+    private void startUpload() throws InterruptedException {
         if (manager != null) {
             return;
         }
         RemoteWalStorageManager storage = StorageManagerLoader.create(config, broker);
         RemoteWalManager starting = null;
         try {
-            starting = new RemoteWalManager(config, broker, storage, metrics, storedEnds, needed);
+            starting = new RemoteWalManager(config, broker, storage, metrics, uploadPositions, pins);
             broker.setUploading(true);
             starting.start();
             manager = starting;
         } finally {
             if (manager == null && starting != null) {
-                starting.close(Duration.ZERO, STOP);
+                starting.close(Duration.ZERO, STOP_TIMEOUT);
             } else if (manager == null) {
                 StorageManagerLoader.close(storage);
             }
         }
-        LOG.info("WAL upload started for topics {} of cluster {}, using {}", config.topicNames(),
+        LOG.info("WAL upload started for topics {} of cluster {}, using {}", config.topicPatterns(),
                 broker.clusterId(), storage.getClass().getName());
     }
 
-    private Void switchOff(Duration flush) throws InterruptedException {
-        RemoteWalManager ending = manager;
+    private Void stopUpload(Duration flush) throws InterruptedException {
+        RemoteWalManager stopping = manager;
         manager = null;
-        if (ending != null) {
-            ending.close(flush, STOP);
+        if (stopping != null) {
+            stopping.close(flush, STOP_TIMEOUT);
         }
         return null;
     }
@@ -196,9 +196,9 @@ public final class UploadSwitch implements RemoteWalManagerMXBean, Reconfigurabl
                 }
                 try {
                     if (enabled) {
-                        switchOn();
+                        startUpload();
                     } else {
-                        switchOff(Duration.ZERO);
+                        stopUpload(Duration.ZERO);
                         LOG.info("WAL upload is disabled over JMX");
                     }
                 } finally {
@@ -210,7 +210,7 @@ public final class UploadSwitch implements RemoteWalManagerMXBean, Reconfigurabl
             LOG.error("Cannot enable or disable the WAL upload over JMX", e.getCause());
             throw new IllegalStateException("Cannot enable or disable the WAL upload: " + e.getCause());
         } catch (TimeoutException e) {
-            throw new IllegalStateException("The WAL upload is still starting or stopping after " + JMX_WAIT);
+            throw new IllegalStateException("The WAL upload is still starting or stopping after " + JMX_TIMEOUT);
         } catch (RejectedExecutionException e) {
             throw new IllegalStateException("the broker is shutting down");
         } catch (InterruptedException e) {
@@ -220,19 +220,19 @@ public final class UploadSwitch implements RemoteWalManagerMXBean, Reconfigurabl
     }
 
     private void waitFor(Callable<Void> task) throws ExecutionException, TimeoutException, InterruptedException {
-        Future<Void> done = thread.submit(task);
-        done.get(JMX_WAIT.toMillis(), TimeUnit.MILLISECONDS);
+        Future<Void> done = executor.submit(task);
+        done.get(JMX_TIMEOUT.toMillis(), TimeUnit.MILLISECONDS);
     }
 
     @Override
     public List<String> getTopics() {
-        RemoteWalManagerConfig now = config;
-        return now == null ? List.of() : now.topicNames();
+        RemoteWalManagerConfig current = config;
+        return current == null ? List.of() : current.topicPatterns();
     }
 
     @Override
     public Map<String, String> getIneligibleTopics() {
-        return ask(RemoteWalManager::getIneligibleTopics, Map.of());
+        return query(RemoteWalManager::getIneligibleTopics, Map.of());
     }
 
     @Override
@@ -272,12 +272,12 @@ public final class UploadSwitch implements RemoteWalManagerMXBean, Reconfigurabl
 
     @Override
     public long getBufferedBytes() {
-        return ask(RemoteWalManager::getBufferedBytes, 0L);
+        return query(RemoteWalManager::getBufferedBytes, 0L);
     }
 
     @Override
     public int getPartitions() {
-        return ask(RemoteWalManager::getPartitions, 0);
+        return query(RemoteWalManager::getPartitions, 0);
     }
 
     @Override
@@ -287,26 +287,26 @@ public final class UploadSwitch implements RemoteWalManagerMXBean, Reconfigurabl
 
     @Override
     public long getLagRecords() {
-        return ask(RemoteWalManager::getLagRecords, 0L);
+        return query(RemoteWalManager::getLagRecords, 0L);
     }
 
     @Override
     public Map<String, Long> getWalStarts() {
-        return ask(RemoteWalManager::getWalStarts, Map.of());
+        return query(RemoteWalManager::getWalStarts, Map.of());
     }
 
     @Override
     public Map<String, Long> getWalEnds() {
-        return ask(RemoteWalManager::getWalEnds, Map.of());
+        return query(RemoteWalManager::getWalEnds, Map.of());
     }
 
     @Override
     public long walEnd(String topic, int partition) {
-        return ask(running -> running.walEnd(topic, partition), -1L);
+        return query(running -> running.walEnd(topic, partition), -1L);
     }
 
-    private <T> T ask(Function<RemoteWalManager, T> question, T whileOff) {
+    private <T> T query(Function<RemoteWalManager, T> getter, T ifDisabled) {
         RemoteWalManager running = manager;
-        return running == null ? whileOff : question.apply(running);
+        return running == null ? ifDisabled : getter.apply(running);
     }
 }

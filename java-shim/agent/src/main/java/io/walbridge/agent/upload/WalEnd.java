@@ -24,7 +24,7 @@ final class WalEnd {
     }
 
     /** The first offset after the range. */
-    synchronized long get() {
+    synchronized long end() {
         return end;
     }
 

@@ -22,31 +22,31 @@ import java.util.concurrent.atomic.AtomicInteger;
  */
 final class WalPartition implements NeededObjects.Upload {
     /** A backlog that uploads quickly enough for producers to wait for it. */
-    static final int SOON_STORED = 1024 * 1024;
+    static final int SMALL_BACKLOG_BYTES = 1024 * 1024;
 
-    private final LedPartition led;
+    private final LedPartition leader;
     private final boolean replicated;
-    private final NavigableMap<Integer, Long> lineage;
-    private final GrownPartitions growth;
-    private final Runnable onAppend = this::grew;
-    private final WalEnd walEnd;
+    private final NavigableMap<Integer, Long> epochHistory;
+    private final GrownPartitions dirtyPartitions;
+    private final Runnable onAppend = this::markDirty;
+    private final WalEnd durable;
     private final Claim resumedFrom;
     /** The active reader plus the queued sections. */
     private final AtomicInteger pending = new AtomicInteger();
     private volatile long next;
     /** Earlier offsets are never re-read. */
     private long skippedTo = -1;
-    private volatile long restUntilNanos = System.nanoTime();
-    private volatile boolean grown;
-    private volatile boolean ended;
+    private volatile long backoffUntilNanos = System.nanoTime();
+    private volatile boolean dirty;
+    private volatile boolean stopped;
     private volatile RemoteWalLogSegmentMetadata lastStored;
     /** Runs high watermark updates. Null without durable acks. */
     private final Executor acks;
     /** Whether an update is scheduled. Its monitor is held while the update runs. */
-    private final AtomicBoolean answering = new AtomicBoolean();
-    private volatile boolean holdsAcks;
+    private final AtomicBoolean ackScheduled = new AtomicBoolean();
+    private volatile boolean hasDurableAcks;
     /** The log is restorable once it is uploaded to this offset. MAX_VALUE until durable acks take effect. */
-    private volatile long trustedEnd = Long.MAX_VALUE;
+    private volatile long restorableAt = Long.MAX_VALUE;
 
     /**
      * @param epochHistory the start offset of each leader epoch, up to the current one
@@ -54,21 +54,21 @@ final class WalPartition implements NeededObjects.Upload {
      * @param resumedFrom the origin of start, or null for the log start
      * @param acks its thread must never be interrupted; null without durable acks
      */
-    WalPartition(LedPartition led, boolean replicated, NavigableMap<Integer, Long> lineage, GrownPartitions growth,
+    WalPartition(LedPartition leader, boolean replicated, NavigableMap<Integer, Long> epochHistory, GrownPartitions dirtyPartitions,
                  long start, Claim resumedFrom, Executor acks) {
-        this.led = led;
+        this.leader = leader;
         this.replicated = replicated;
-        this.lineage = lineage;
-        this.growth = growth;
-        this.walEnd = new WalEnd(start);
+        this.epochHistory = epochHistory;
+        this.dirtyPartitions = dirtyPartitions;
+        this.durable = new WalEnd(start);
         this.resumedFrom = resumedFrom;
         this.next = start;
         this.acks = acks;
     }
 
     @Override
-    public LedPartition led() {
-        return led;
+    public LedPartition leader() {
+        return leader;
     }
 
     @Override
@@ -76,17 +76,17 @@ final class WalPartition implements NeededObjects.Upload {
         return replicated;
     }
 
-    NavigableMap<Integer, Long> lineage() {
-        return lineage;
+    NavigableMap<Integer, Long> epochHistory() {
+        return epochHistory;
     }
 
     long walStart() {
-        return walEnd.start();
+        return durable.start();
     }
 
     @Override
     public long walEnd() {
-        return walEnd.get();
+        return durable.end();
     }
 
     /** Returns null if the upload began at the log start. */
@@ -95,15 +95,15 @@ final class WalPartition implements NeededObjects.Upload {
     }
 
     /** Returns the position for a later resume, or null if there is none or the resume point is not verified. */
-    StoredEnd storedEnd() {
+    StoredEnd position() {
         RemoteWalLogSegmentMetadata section = lastStored;
-        if (resumedFrom != null && !resumedFrom.isTrue()) {
+        if (resumedFrom != null && !resumedFrom.isValid()) {
             return null;
         }
         if (section != null) {
-            return new StoredEnd(section, walEnd.get());
+            return new StoredEnd(section, durable.end());
         }
-        return resumedFrom == null ? null : resumedFrom.end();
+        return resumedFrom == null ? null : resumedFrom.position();
     }
 
     /** The next offset to read. */
@@ -113,22 +113,22 @@ final class WalPartition implements NeededObjects.Upload {
 
     /** The number of offsets not yet durable. */
     long lag() {
-        long end = led.logEndOffset();
-        return Math.max(0, end - Math.max(walEnd.get(), Math.min(end, led.neededFrom())));
+        long end = leader.logEndOffset();
+        return Math.max(0, end - Math.max(durable.end(), Math.min(end, leader.firstRequiredOffset())));
     }
 
     /** Starts the upload. If this throws, no append listener is registered. */
     void begin(long maxBacklog) {
         if (acks == null) {
-            trustedEnd = led.logEndOffset();
+            restorableAt = leader.logEndOffset();
         }
-        if (acks != null && hasMuchUnstored(maxBacklog)) {
-            led.suspendDurableAcks(); // Catching up may take hours.
+        if (acks != null && hasLargeAckedBacklog(maxBacklog)) {
+            leader.suspendDurableAcks(); // Catching up may take hours.
         } else {
-            holdAcks();
+            enableDurableAcks();
         }
-        led.onAppend(onAppend);
-        grew();
+        leader.onAppend(onAppend);
+        markDirty();
     }
 
     /**
@@ -136,53 +136,53 @@ final class WalPartition implements NeededObjects.Upload {
      * disabled. Unacknowledged records do not count: their producers must keep waiting. A resumed upload gets the
      * larger threshold, because its checkpoint may be stale.
      */
-    private boolean hasMuchUnstored(long maxBacklog) {
-        long acknowledged = led.highWatermark();
+    private boolean hasLargeAckedBacklog(long maxBacklog) {
+        long acknowledged = leader.highWatermark();
         try {
-            return acknowledged > next && led.bytesFrom(next) - led.bytesFrom(acknowledged)
-                    > (next <= led.neededFrom() ? SOON_STORED : maxBacklog);
+            return acknowledged > next && leader.bytesFrom(next) - leader.bytesFrom(acknowledged)
+                    > (next <= leader.firstRequiredOffset() ? SMALL_BACKLOG_BYTES : maxBacklog);
         } catch (CorruptRecordException e) {
             return true; // The upload cannot pass the corrupt batch.
         }
     }
 
     /** Whether the log can be restored from its start, except for in-flight records. */
-    boolean isWhole() {
-        return walEnd.get() >= trustedEnd && (resumedFrom == null || resumedFrom.isTrue());
+    boolean isRestorable() {
+        return durable.end() >= restorableAt && (resumedFrom == null || resumedFrom.isValid());
     }
 
     /** Stops the upload. In-flight requests may complete, but no longer move the high watermark. */
-    void end() {
-        synchronized (answering) {
-            ended = true;
+    void stop() {
+        synchronized (ackScheduled) {
+            stopped = true;
         }
-        led.removeOnAppend(onAppend);
+        leader.removeOnAppend(onAppend);
     }
 
-    boolean hasEnded() {
-        return ended;
+    boolean isStopped() {
+        return stopped;
     }
 
     /** Called after every append, so it must be cheap if the partition is already dirty. */
-    void grew() {
-        if (!grown) {
-            grown = true;
-            growth.add(this);
+    void markDirty() {
+        if (!dirty) {
+            dirty = true;
+            dirtyPartitions.add(this);
         }
     }
 
     /** Call this before checking for unread records, so that no append is missed. */
-    void growthSeen() {
-        grown = false;
+    void clearDirty() {
+        dirty = false;
     }
 
     boolean hasUnread() {
-        return !ended && next < led.logEndOffset();
+        return !stopped && next < leader.logEndOffset();
     }
 
     /** Whether the partition has no reader, no queued section and no active backoff. */
-    boolean readable(long nowNanos) {
-        return pending.get() == 0 && nowNanos - restUntilNanos >= 0;
+    boolean isReadable(long nowNanos) {
+        return pending.get() == 0 && nowNanos - backoffUntilNanos >= 0;
     }
 
     void readerSubmitted() {
@@ -197,40 +197,40 @@ final class WalPartition implements NeededObjects.Upload {
     void sectionRead(WalSection section) {
         pending.incrementAndGet();
         advance(section.from(), section.to());
-        if (acks != null && !holdsAcks && section.to() >= led.logEndOffset()) {
-            holdAcks();
+        if (acks != null && !hasDurableAcks && section.to() >= leader.logEndOffset()) {
+            enableDurableAcks();
         }
     }
 
     /** Whether producers with acks=all wait for the upload. */
-    boolean holdsAcks() {
-        return holdsAcks;
+    boolean hasDurableAcks() {
+        return hasDurableAcks;
     }
 
-    private void holdAcks() {
-        holdsAcks = acks != null;
-        answer();
+    private void enableDurableAcks() {
+        hasDurableAcks = acks != null;
+        scheduleAcks();
     }
 
     /** Completes delayed produce requests whose records are now durable, asynchronously. */
-    private void answer() {
-        if (holdsAcks && answering.compareAndSet(false, true)) {
+    private void scheduleAcks() {
+        if (hasDurableAcks && ackScheduled.compareAndSet(false, true)) {
             try {
-                acks.execute(this::answerNow);
+                acks.execute(this::completeAcks);
             } catch (RuntimeException | Error e) {
-                answering.set(false); // Thread creation failed; let the next call retry.
+                ackScheduled.set(false); // Thread creation failed; let the next call retry.
                 throw e;
             }
         }
     }
 
-    private void answerNow() {
-        answering.set(false);
-        synchronized (answering) {
-            if (!ended) {
-                led.stored(walEnd.get());
-                if (trustedEnd == Long.MAX_VALUE) {
-                    trustedEnd = led.logEndOffset(); // Later offsets are acknowledged only when durable.
+    private void completeAcks() {
+        ackScheduled.set(false);
+        synchronized (ackScheduled) {
+            if (!stopped) {
+                leader.markDurable(durable.end());
+                if (restorableAt == Long.MAX_VALUE) {
+                    restorableAt = leader.logEndOffset(); // Later offsets are acknowledged only when durable.
                 }
             }
         }
@@ -238,8 +238,8 @@ final class WalPartition implements NeededObjects.Upload {
 
     /** An upper bound of the bytes that acks=all producers are waiting for. */
     long unacknowledgedBytes() {
-        long end = walEnd.get();
-        return holdsAcks && end < led.logEndOffset() ? led.bytesFrom(end) : 0;
+        long end = durable.end();
+        return hasDurableAcks && end < leader.logEndOffset() ? leader.bytesFrom(end) : 0;
     }
 
     void sectionTaken() {
@@ -249,7 +249,7 @@ final class WalPartition implements NeededObjects.Upload {
     /** Advances the first required offset, and returns how many earlier offsets were never read. */
     synchronized long logStart(long offset) {
         long lost = Math.max(0, offset - next);
-        walEnd.logStart(offset);
+        durable.logStart(offset);
         next += lost;
         return lost;
     }
@@ -262,19 +262,19 @@ final class WalPartition implements NeededObjects.Upload {
         if (skipped > 0) {
             next = offset;
             skippedTo = offset;
-            walEnd.restart(offset);
+            durable.restart(offset);
         }
         return skipped;
     }
 
     /** Records a durable section. It is ignored after a leader change, because the log may have been truncated. */
     void stored(WalSection section, RemoteWalLogSegmentMetadata metadata) {
-        if (led.stillLed()) {
-            walEnd.stored(section.from(), section.to());
-            if (section.to() <= walEnd.get()) {
+        if (leader.isStillLeader()) {
+            durable.stored(section.from(), section.to());
+            if (section.to() <= durable.end()) {
                 lastStored = metadata;
             }
-            answer();
+            scheduleAcks();
         }
     }
 
@@ -282,18 +282,18 @@ final class WalPartition implements NeededObjects.Upload {
      * Drops a section that was not uploaded. It is re-read after the delay, unless the partition has skipped past it.
      * Returns the number of its offsets that were skipped.
      */
-    synchronized long givenUp(WalSection section, Duration rest) {
-        long again = Math.max(section.from(), skippedTo);
-        if (again < section.to()) {
-            next = Math.min(next, again);
-            rest(rest);
-            grew();
+    synchronized long abandon(WalSection section, Duration delay) {
+        long rereadFrom = Math.max(section.from(), skippedTo);
+        if (rereadFrom < section.to()) {
+            next = Math.min(next, rereadFrom);
+            backOff(delay);
+            markDirty();
         }
-        return Math.min(again, section.to()) - section.from();
+        return Math.min(rereadFrom, section.to()) - section.from();
     }
 
-    void rest(Duration rest) {
-        restUntilNanos = System.nanoTime() + rest.toNanos();
+    void backOff(Duration delay) {
+        backoffUntilNanos = System.nanoTime() + delay.toNanos();
     }
 
     /** Has no effect if an earlier section was abandoned after this one was read. */
@@ -305,6 +305,6 @@ final class WalPartition implements NeededObjects.Upload {
 
     @Override
     public String toString() {
-        return led.toString();
+        return leader.toString();
     }
 }

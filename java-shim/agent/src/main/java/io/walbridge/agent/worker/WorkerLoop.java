@@ -21,7 +21,7 @@ public final class WorkerLoop implements Runnable {
     private volatile boolean stopped;
 
     public interface Step {
-        void take() throws InterruptedException;
+        void runOnce() throws InterruptedException;
     }
 
     public WorkerLoop(Step step, LogThrottle throttle) {
@@ -38,7 +38,7 @@ public final class WorkerLoop implements Runnable {
     public void run() {
         while (!stopped) {
             try {
-                step.take();
+                step.runOnce();
             } catch (InterruptedException e) {
                 LOG.debug("{} was interrupted", Thread.currentThread().getName());
             } catch (Throwable e) {

@@ -28,10 +28,10 @@ class CheckpointFileTest {
     @Test
     void readsTheLatestWrite() throws IOException {
         CheckpointFile file = new CheckpointFile(directory);
-        file.write(ends(3));
-        List<StoredEnd> ends = ends(7);
-        file.write(ends);
-        assertEquals(ends, new CheckpointFile(directory).read());
+        file.write(positions(3));
+        List<StoredEnd> positions = positions(7);
+        file.write(positions);
+        assertEquals(positions, new CheckpointFile(directory).read());
         try (Stream<Path> files = Files.list(directory)) {
             assertEquals(List.of(path()), files.toList());
         }
@@ -44,43 +44,43 @@ class CheckpointFileTest {
 
     @Test
     void rejectsCorruptionAndTruncation() throws IOException {
-        new CheckpointFile(directory).write(ends(2));
+        new CheckpointFile(directory).write(positions(2));
         byte[] right = Files.readAllBytes(path());
         for (int at = 0; at < right.length; at++) {
             byte[] wrong = right.clone();
             wrong[at] ^= 1;
-            assertRefused(wrong);
-            assertRefused(Arrays.copyOf(right, at));
+            assertRejected(wrong);
+            assertRejected(Arrays.copyOf(right, at));
         }
-        assertRefused(Arrays.copyOf(right, right.length + 1));
+        assertRejected(Arrays.copyOf(right, right.length + 1));
     }
 
     @Test
     void rejectsAnUnknownVersion() throws IOException {
-        new CheckpointFile(directory).write(ends(2));
+        new CheckpointFile(directory).write(positions(2));
         ByteBuffer bytes = ByteBuffer.wrap(Files.readAllBytes(path()));
         bytes.putInt(0, 2);
         CRC32C crc = new CRC32C();
         crc.update(bytes.array(), 0, bytes.capacity() - 4);
         bytes.putInt(bytes.capacity() - 4, (int) crc.getValue());
-        assertTrue(assertRefused(bytes.array()).getMessage().contains("unsupported version 2, expected 1"));
+        assertTrue(assertRejected(bytes.array()).getMessage().contains("unsupported version 2, expected 1"));
     }
 
     @Test
     void keepsTheLatestOfManyEpochs() throws IOException {
-        TreeMap<Integer, Long> lineage = new TreeMap<>();
+        TreeMap<Integer, Long> epochHistory = new TreeMap<>();
         for (int epoch = 0; epoch < 1000; epoch++) {
-            lineage.put(epoch, 10L * epoch);
+            epochHistory.put(epoch, 10L * epoch);
         }
-        StoredEnd end = new StoredEnd(Sections.stored(id(), lineage, 9_995, 9_999), 10_000);
+        StoredEnd end = new StoredEnd(Sections.stored(id(), epochHistory, 9_995, 9_999), 10_000);
         CheckpointFile file = new CheckpointFile(directory);
         file.write(List.of(end));
         StoredEnd read = file.read().get(0);
-        assertEquals(lineage.tailMap(936), read.section().segmentLeaderEpochs());
-        assertEquals(10_000, read.within(lineage, 0, 20_000));
+        assertEquals(epochHistory.tailMap(936), read.section().segmentLeaderEpochs());
+        assertEquals(10_000, read.resumeOffset(epochHistory, 0, 20_000));
     }
 
-    private IOException assertRefused(byte[] bytes) throws IOException {
+    private IOException assertRejected(byte[] bytes) throws IOException {
         Files.write(path(), bytes);
         return assertThrows(IOException.class, () -> new CheckpointFile(directory).read());
     }
@@ -89,16 +89,16 @@ class CheckpointFileTest {
         return directory.resolve("walbridge-checkpoint");
     }
 
-    private static List<StoredEnd> ends(int count) {
-        List<StoredEnd> ends = new ArrayList<>();
+    private static List<StoredEnd> positions(int count) {
+        List<StoredEnd> positions = new ArrayList<>();
         for (int i = 0; i < count; i++) {
-            TreeMap<Integer, Long> lineage = new TreeMap<>();
+            TreeMap<Integer, Long> epochHistory = new TreeMap<>();
             for (int epoch = 0; epoch <= i; epoch++) {
-                lineage.put(2 * epoch, 10L * epoch);
+                epochHistory.put(2 * epoch, 10L * epoch);
             }
-            ends.add(new StoredEnd(Sections.stored(id(), lineage, 90 + i, 98 + i), 100 + i));
+            positions.add(new StoredEnd(Sections.stored(id(), epochHistory, 90 + i, 98 + i), 100 + i));
         }
-        return ends;
+        return positions;
     }
 
     private static TopicIdPartition id() {

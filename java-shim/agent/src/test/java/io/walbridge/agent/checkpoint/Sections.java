@@ -15,10 +15,10 @@ import java.util.Optional;
 public final class Sections {
     private Sections() {}
 
-    public static RemoteWalLogSegmentMetadata stored(TopicIdPartition id, NavigableMap<Integer, Long> lineage, long base,
+    public static RemoteWalLogSegmentMetadata stored(TopicIdPartition id, NavigableMap<Integer, Long> epochHistory, long base,
                                               long last) {
         return new RemoteWalLogSegmentMetadata(new RemoteLogSegmentId(id, Uuid.randomUuid()), base, last, 1, 1, 5,
-                77, lineage.lastKey(), lineage, 0, Uuid.randomUuid(), 1 << 20,
+                77, epochHistory.lastKey(), epochHistory, 0, Uuid.randomUuid(), 1 << 20,
                 Optional.of(new CustomMetadata(new byte[48])), RemoteLogSegmentState.COPY_SEGMENT_FINISHED,
                 Optional.of(Uuid.randomUuid()), 100, 199);
     }

@@ -34,7 +34,7 @@ public final class FakeBroker implements Broker {
     public volatile boolean durableAcks;
     public volatile boolean started = true;
     public volatile boolean uploading;
-    public volatile Refused refused = Refused.NONE;
+    public volatile Backpressure backpressure = Backpressure.NONE;
     public volatile long freeBytes = Long.MAX_VALUE;
 
     public FakePartition create(String topic, int partition) {
@@ -83,8 +83,8 @@ public final class FakeBroker implements Broker {
     }
 
     @Override
-    public List<LedPartition> led() {
-        return partitions.stream().map(FakePartition::led).filter(LedPartition::stillLed).toList();
+    public List<LedPartition> leaderPartitions() {
+        return partitions.stream().map(FakePartition::leader).filter(LedPartition::isStillLeader).toList();
     }
 
     @Override
@@ -121,7 +121,7 @@ public final class FakeBroker implements Broker {
     public void setUploading(boolean running) {
         uploading = running;
         if (!running) {
-            led().forEach(LedPartition::releaseAcks);
+            leaderPartitions().forEach(LedPartition::releaseAcks);
         }
     }
 
@@ -131,8 +131,8 @@ public final class FakeBroker implements Broker {
     }
 
     @Override
-    public void refuse(Refused producers) {
-        refused = producers;
+    public void setBackpressure(Backpressure level) {
+        backpressure = level;
     }
 
     @Override
@@ -154,7 +154,7 @@ public final class FakeBroker implements Broker {
         private final TopicIdPartition id;
         private final Runnable leadershipChanged;
         private final List<Batch> log = new ArrayList<>();
-        private final NavigableMap<Integer, Long> lineage = new TreeMap<>();
+        private final NavigableMap<Integer, Long> epochHistory = new TreeMap<>();
         private int leaderEpoch = -1;
         private boolean leader;
         private long logStart;
@@ -169,7 +169,7 @@ public final class FakeBroker implements Broker {
         public volatile boolean requiresDurableAcks;
         public volatile boolean hadDurableAcks;
         /** The number of recovery appends to reject. */
-        public int refusals;
+        public int appendFailures;
         public volatile long retentionMs = Duration.ofDays(7).toMillis();
         private Runnable onAppend;
 
@@ -180,7 +180,7 @@ public final class FakeBroker implements Broker {
 
         public synchronized void lead(int epoch) {
             leaderEpoch = epoch;
-            lineage.put(epoch, end());
+            epochHistory.put(epoch, end());
             leader = true;
             leadershipChanged.run();
         }
@@ -225,7 +225,7 @@ public final class FakeBroker implements Broker {
 
         /** Appends a batch in the current epoch, as leader or follower. */
         public synchronized void append(Random random, int maxPayload) {
-            lineage.putIfAbsent(leaderEpoch, end());
+            epochHistory.putIfAbsent(leaderEpoch, end());
             byte[] bytes = Batches.random(random, end(), leaderEpoch, maxPayload);
             log.add(new Batch(end(), end() + ByteBuffer.wrap(bytes).getInt(23), leaderEpoch, bytes));
             if (acknowledged < 0 && !needsRecovery) {
@@ -241,17 +241,17 @@ public final class FakeBroker implements Broker {
             for (int i = 0; i < batches && !log.isEmpty() && last().baseOffset() >= logStart; i++) {
                 log.remove(log.size() - 1);
             }
-            lineage.values().removeIf(start -> start >= end());
+            epochHistory.values().removeIf(start -> start >= end());
         }
 
         /** Like DeleteRecords, may move the log start into a batch. */
         public synchronized void deleteRecords(long before) {
             logStart = Math.max(logStart, Math.min(before, end()));
-            Map.Entry<Integer, Long> first = lineage.entrySet().stream().filter(epoch -> epoch.getValue() <= logStart)
+            Map.Entry<Integer, Long> first = epochHistory.entrySet().stream().filter(epoch -> epoch.getValue() <= logStart)
                     .reduce((earlier, later) -> later).orElse(null);
             if (first != null) {
-                lineage.headMap(first.getKey(), false).clear();
-                lineage.put(first.getKey(), logStart);
+                epochHistory.headMap(first.getKey(), false).clear();
+                epochHistory.put(first.getKey(), logStart);
             }
             log.removeIf(batch -> batch.lastOffset() < logStart && batch != last());
         }
@@ -268,8 +268,8 @@ public final class FakeBroker implements Broker {
             return id;
         }
 
-        public synchronized LedPartition led() {
-            return new Led(this, leaderEpoch);
+        public synchronized LedPartition leader() {
+            return new FakeLeader(this, leaderEpoch);
         }
 
         private Batch last() {
@@ -277,14 +277,14 @@ public final class FakeBroker implements Broker {
         }
     }
 
-    private record Led(FakePartition partition, int leaderEpoch) implements LedPartition {
+    private record FakeLeader(FakePartition partition, int leaderEpoch) implements LedPartition {
         @Override
         public TopicIdPartition id() {
             return partition.id;
         }
 
         @Override
-        public boolean stillLed() {
+        public boolean isStillLeader() {
             synchronized (partition) {
                 return partition.leader && partition.leaderEpoch == leaderEpoch;
             }
@@ -310,7 +310,7 @@ public final class FakeBroker implements Broker {
         }
 
         @Override
-        public long neededFrom() {
+        public long firstRequiredOffset() {
             synchronized (partition) {
                 return Math.max(partition.logStart, partition.tierEnd);
             }
@@ -337,7 +337,7 @@ public final class FakeBroker implements Broker {
         }
 
         @Override
-        public boolean replicated() {
+        public boolean isReplicated() {
             synchronized (partition) {
                 return partition.replicated;
             }
@@ -348,7 +348,7 @@ public final class FakeBroker implements Broker {
             synchronized (partition) {
                 List<Batch> batches = partition.log.stream().filter(batch -> batch.baseOffset() >= offset).toList();
                 int size = batches.stream().mapToInt(batch -> batch.bytes().length).sum();
-                if (!stillLed() || batches.isEmpty() || size > maxBytes
+                if (!isStillLeader() || batches.isEmpty() || size > maxBytes
                         || batches.get(0).baseOffset() != offset
                         || batches.stream().anyMatch(batch -> batch.leaderEpoch() != leaderEpoch)) {
                     return null;
@@ -380,7 +380,7 @@ public final class FakeBroker implements Broker {
         }
 
         @Override
-        public void stored(long offset) {
+        public void markDurable(long offset) {
             synchronized (partition) {
                 partition.acknowledged = offset;
                 partition.highWatermark = Math.max(partition.highWatermark, Math.min(offset, partition.end()));
@@ -424,20 +424,20 @@ public final class FakeBroker implements Broker {
         public void truncate(long offset) {
             synchronized (partition) {
                 partition.log.removeIf(batch -> batch.lastOffset() >= offset);
-                partition.lineage.values().removeIf(start -> start >= offset);
+                partition.epochHistory.values().removeIf(start -> start >= offset);
             }
         }
 
         @Override
         public void append(ByteBuffer batch) {
             synchronized (partition) {
-                if (partition.refusals-- > 0) {
+                if (partition.appendFailures-- > 0) {
                     throw new RecordBatchTooLargeException("injected failure");
                 }
                 RecordBatches.Run run = RecordBatches.split(batch).get(0);
                 byte[] bytes = new byte[batch.remaining()];
                 batch.get(bytes);
-                partition.lineage.putIfAbsent(run.leaderEpoch(), run.baseOffset());
+                partition.epochHistory.putIfAbsent(run.leaderEpoch(), run.baseOffset());
                 partition.log.add(new Batch(run.baseOffset(), run.lastOffset(), run.leaderEpoch(), bytes));
             }
         }
@@ -445,7 +445,7 @@ public final class FakeBroker implements Broker {
         @Override
         public void beginEpoch() {
             synchronized (partition) {
-                partition.lineage.putIfAbsent(leaderEpoch, partition.end());
+                partition.epochHistory.putIfAbsent(leaderEpoch, partition.end());
             }
         }
 
@@ -464,9 +464,9 @@ public final class FakeBroker implements Broker {
         }
 
         @Override
-        public NavigableMap<Integer, Long> lineage() {
+        public NavigableMap<Integer, Long> epochHistory() {
             synchronized (partition) {
-                return new TreeMap<>(partition.lineage);
+                return new TreeMap<>(partition.epochHistory);
             }
         }
 
@@ -481,7 +481,7 @@ public final class FakeBroker implements Broker {
         }
 
         @Override
-        public boolean compacted() {
+        public boolean isCompacted() {
             synchronized (partition) {
                 return partition.compacted;
             }

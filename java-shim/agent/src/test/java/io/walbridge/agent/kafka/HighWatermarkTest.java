@@ -99,7 +99,7 @@ class HighWatermarkTest {
     void onlyRecoveryUnblocksALog() throws Throwable {
         acks.release(partition, log);
         acks.suspend(partition, log);
-        acks.stored(partition, log, 5);
+        acks.markDurable(partition, log, 5);
         assertBlocked();
         acks.markRecovered(log);
         assertAccepts(stored);
@@ -115,7 +115,7 @@ class HighWatermarkTest {
     void defersTheRecoveryDecisionUntilTheBrokerHasStarted() throws Throwable {
         started = false;
         config = config(AckEvents.TOPICS, "");
-        acks.limited(log, logEnd);
+        acks.capHighWatermark(log, logEnd);
         acks.release(partition, log);
         config = config(AckEvents.TOPICS, "t");
         started = true;
@@ -174,7 +174,7 @@ class HighWatermarkTest {
     void blocksAllTopicsOnlyUntilTheSelectionIsKnown() throws Throwable {
         started = false;
         config = config(AckEvents.TOPICS, "other");
-        acks.limited(log, logEnd);
+        acks.capHighWatermark(log, logEnd);
         config = config(AckEvents.TOPICS, "a(b");
         started = true;
         acks.markRecovered(log);
@@ -195,22 +195,22 @@ class HighWatermarkTest {
 
     private void acknowledge() throws Throwable {
         acks.markRecovered(log);
-        acks.stored(partition, log, 5);
+        acks.markDurable(partition, log, 5);
         assertAccepts(stored);
     }
 
     private void assertBlocked() {
         for (int requiredAcks : List.of(-1, 1)) {
-            RuntimeException error = acks.refusal(partition, true, requiredAcks);
+            RuntimeException error = acks.appendError(partition, true, requiredAcks);
             assertEquals(NotEnoughReplicasException.class, error.getClass());
             assertNull(error.getCause());
         }
-        assertSame(frozen, acks.limited(log, logEnd));
+        assertSame(frozen, acks.capHighWatermark(log, logEnd));
     }
 
     private void assertAccepts(Object limit) {
-        assertNull(acks.refusal(partition, true, -1));
-        assertSame(limit, acks.limited(log, logEnd));
+        assertNull(acks.appendError(partition, true, -1));
+        assertSame(limit, acks.capHighWatermark(log, logEnd));
     }
 
     /** Keeps only the state on disk. The upload is off afterwards. */

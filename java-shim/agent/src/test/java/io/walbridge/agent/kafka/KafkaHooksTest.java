@@ -25,7 +25,7 @@ import java.util.stream.Stream;
 
 class KafkaHooksTest {
     @TestFactory
-    Stream<DynamicTest> everyCachedKafkaHasThem() {
+    Stream<DynamicTest> hooksResolveOnEveryInstalledKafka() {
         List<StockKafka> cached = StockKafka.cached();
         return cached.stream().map(kafka -> DynamicTest.dynamicTest(kafka.version(), () -> {
             try (var loader = kafka.loader()) {

@@ -37,9 +37,9 @@ class RecordBatchesTest {
     void rejectsOldFormats() {
         byte[] old = Batches.batch(42, 1, 1, 0, new byte[1]);
         old[16] = 1;
-        Exception refusal = assertThrows(RecordBatches.CorruptBatchException.class,
+        Exception error = assertThrows(RecordBatches.CorruptBatchException.class,
                 () -> RecordBatches.split(ByteBuffer.wrap(old)));
-        assertTrue(refusal.getMessage().contains("offset 42 has format v1"), refusal.getMessage());
+        assertTrue(error.getMessage().contains("offset 42 has format v1"), error.getMessage());
     }
 
     @Test

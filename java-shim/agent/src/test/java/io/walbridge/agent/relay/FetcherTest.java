@@ -16,15 +16,15 @@ class FetcherTest {
     @Test
     void onlyARequestThroughTheDaemonCanBeOverdue() {
         Duration timeout = Relay.progressTimeout(30_000, 500);
-        fetcher.connectsToDaemon(9);
+        fetcher.markRelayed(9);
         fetcher.requestSent(now);
-        pass(Duration.ofMillis(2499));
+        advance(Duration.ofMillis(2499));
         assertFalse(fetcher.isOverdue(timeout, now));
-        pass(Duration.ofMillis(1));
+        advance(Duration.ofMillis(1));
         assertTrue(fetcher.isOverdue(timeout, now));
-        fetcher.connectsDirectly();
+        fetcher.markDirect();
         assertFalse(fetcher.isOverdue(timeout, now));
-        fetcher.connectsToDaemon(9);
+        fetcher.markRelayed(9);
         fetcher.requestCompleted();
         assertFalse(fetcher.isOverdue(timeout, now));
     }
@@ -33,26 +33,26 @@ class FetcherTest {
     @Test
     void daemonConnectionRequiresLoopbackAndTheAnnouncedPort() {
         InetSocketAddress daemon = new InetSocketAddress("127.0.0.1", 40000);
-        assertFalse(fetcher.endsAtDaemon(daemon));
-        fetcher.connectsToDaemon(40000);
-        assertTrue(fetcher.endsAtDaemon(daemon));
-        assertFalse(fetcher.endsAtDaemon(new InetSocketAddress("127.0.0.1", 9092)));
-        assertFalse(fetcher.endsAtDaemon(new InetSocketAddress("192.0.2.1", 40000)));
-        fetcher.connectsDirectly();
-        assertFalse(fetcher.endsAtDaemon(daemon));
+        assertFalse(fetcher.isDaemonConnection(daemon));
+        fetcher.markRelayed(40000);
+        assertTrue(fetcher.isDaemonConnection(daemon));
+        assertFalse(fetcher.isDaemonConnection(new InetSocketAddress("127.0.0.1", 9092)));
+        assertFalse(fetcher.isDaemonConnection(new InetSocketAddress("192.0.2.1", 40000)));
+        fetcher.markDirect();
+        assertFalse(fetcher.isDaemonConnection(daemon));
     }
 
     @Test
     void allowsOneImmediateRetryPerSecond() {
-        assertTrue(fetcher.excuses(now));
-        pass(Fetcher.BETWEEN_EXCUSES.minusNanos(1));
-        assertFalse(fetcher.excuses(now));
-        pass(Duration.ofNanos(1));
-        assertTrue(fetcher.excuses(now));
-        assertFalse(fetcher.excuses(now));
+        assertTrue(fetcher.tryImmediateRetry(now));
+        advance(Fetcher.IMMEDIATE_RETRY_INTERVAL.minusNanos(1));
+        assertFalse(fetcher.tryImmediateRetry(now));
+        advance(Duration.ofNanos(1));
+        assertTrue(fetcher.tryImmediateRetry(now));
+        assertFalse(fetcher.tryImmediateRetry(now));
     }
 
-    private void pass(Duration time) {
+    private void advance(Duration time) {
         now += time.toNanos();
     }
 }

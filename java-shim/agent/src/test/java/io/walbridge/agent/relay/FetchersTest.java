@@ -37,14 +37,14 @@ import java.util.concurrent.TimeUnit;
 class FetchersTest {
     private final String name = Thread.currentThread().getName();
     private long now;
-    private final Paths paths = new Paths(() -> { }, () -> now);
+    private final Paths routing = new Paths(() -> { }, () -> now);
     private ServerSocketChannel leader;
     private Daemon daemon;
     private Fetchers fetchers;
-    private Guide guide;
+    private Guide session;
 
     /** Waiting on this semaphore advances the fake clock. */
-    private final Semaphore woken = new Semaphore(0) {
+    private final Semaphore wakeup = new Semaphore(0) {
         @Override
         public boolean tryAcquire(long timeout, TimeUnit unit) {
             now += unit.toNanos(timeout);
@@ -56,12 +56,12 @@ class FetchersTest {
     void start() throws Exception {
         leader = listen();
         daemon = new Daemon();
-        paths.enable(true);
-        fetchers = new Fetchers(daemon, paths, true, Relay.progressTimeout(30_000, 500), 60_000, () -> { }, () -> { },
+        routing.setEnabled(true);
+        fetchers = new Fetchers(daemon, routing, true, Relay.progressTimeout(30_000, 500), 60_000, () -> { }, () -> { },
                 () -> now);
         var view = SessionRequest.newBuilder().addBrokers(BrokerEndpoint.newBuilder().setBrokerId(2)).build();
-        guide = new Guide(daemon, enabled -> view, requested -> Optional.empty(), paths, fetchers, woken, () -> now);
-        guide.take();
+        session = new Guide(daemon, enabled -> view, requested -> Optional.empty(), routing, fetchers, wakeup, () -> now);
+        session.runOnce();
         daemon.sendHeartbeat();
         Thread.currentThread().setName("ReplicaFetcherThread--1-2");
     }
@@ -75,13 +75,13 @@ class FetchersTest {
 
     @Test
     void connectionToTheLeaderKeepsTls() throws IOException {
-        try (SocketChannel relayed = open(); SocketChannel astray = open()) {
+        try (SocketChannel relayed = open(); SocketChannel direct = open()) {
             assertTrue(fetchers.connect(relayed, address(leader)));
             assertEquals(address(daemon.port), relayed.getRemoteAddress());
             assertFalse(relayed.isBlocking(), "Kafka's selector requires a non-blocking channel");
-            assertTrue(fetchers.endsAtDaemon(relayed));
-            astray.connect(address(leader));
-            assertFalse(fetchers.endsAtDaemon(astray));
+            assertTrue(fetchers.isDaemonConnection(relayed));
+            direct.connect(address(leader));
+            assertFalse(fetchers.isDaemonConnection(direct));
         }
     }
 
@@ -98,12 +98,12 @@ class FetchersTest {
     /** A process that took over a dead daemon's port would otherwise receive the broker's SASL credentials. */
     @Test
     void rejectsAnUnauthenticatedListener() throws IOException {
-        daemon.proves = false;
+        daemon.authentic = false;
         try (SocketChannel channel = open()) {
             assertThrows(IOException.class, () -> fetchers.connect(channel, address(leader)));
             assertFalse(channel.isOpen());
         }
-        var fetch = FetchRequest.Builder.forReplica(Fetcher.FENCED_FETCH, 1, 1, 500, 1, Map.of());
+        var fetch = FetchRequest.Builder.forReplica(Fetcher.MIN_FETCH_VERSION, 1, 1, 500, 1, Map.of());
         try (SocketChannel next = open()) {
             assertNotNull(fetchers.afterFailure(fetch, new IOException("connection failed")), "Kafka would back off");
             assertFalse(fetchers.connect(next, address(leader)), "the next connection must be direct");
@@ -116,9 +116,9 @@ class FetchersTest {
             assertTrue(fetchers.connect(channel, address(leader)));
             assertTrue(fetchers.anyRelayed());
             long lastHeartbeat = now;
-            guide.take();
+            session.runOnce();
             assertEquals(Duration.ofMillis(300), Duration.ofNanos(now - lastHeartbeat));
-            assertEquals(Map.of(2, "fallback for 1 s: the daemon missed its heartbeat"), paths.fallbacks());
+            assertEquals(Map.of(2, "fallback for 1 s: the daemon missed its heartbeat"), routing.fallbacks());
             assertEquals(-1, channel.read(ByteBuffer.allocate(1)));
             assertFalse(fetchers.anyRelayed());
         }
@@ -133,17 +133,17 @@ class FetchersTest {
 
     @Test
     void staysDirectWhileTheDaemonIsHung() throws Exception {
-        guide.take();
+        session.runOnce();
         now += Duration.ofHours(1).toNanos();
-        assertFalse(paths.isOpen(2));
+        assertFalse(routing.isOpen(2));
     }
 
     @Test
     void staysDirectIfTheDaemonHasNoRelayService() throws Exception {
         daemon.streams.get(0).onError(Status.UNIMPLEMENTED.asRuntimeException());
-        guide.take();
-        assertFalse(paths.isOpen(2));
-        assertEquals("the daemon has no relay.listen", paths.whyDirect(2));
+        session.runOnce();
+        assertFalse(routing.isOpen(2));
+        assertEquals("the daemon has no relay.listen", routing.directReason(2));
         assertEquals(1, daemon.streams.size(), "reconnected without a backoff");
     }
 
@@ -152,7 +152,7 @@ class FetchersTest {
         var unknown = UnknownFieldSet.Field.newBuilder().addVarint(1).build();
         daemon.streams.get(0).onNext(SessionResponse.newBuilder().addLeaders(3)
                 .setUnknownFields(UnknownFieldSet.newBuilder().addField(1000, unknown).build()).build());
-        assertTrue(paths.isOpen(3));
+        assertTrue(routing.isOpen(3));
     }
 
     @Test
@@ -167,13 +167,13 @@ class FetchersTest {
     void anOverdueFetchFallsBackDespiteHeartbeats() throws Exception {
         try (SocketChannel channel = open()) {
             assertTrue(fetchers.connect(channel, address(leader)));
-            fetchers.beforeSend(null, null, FetchRequest.Builder.forReplica(Fetcher.FENCED_FETCH, 1, 1, 500, 1, Map.of()));
+            fetchers.beforeSend(null, null, FetchRequest.Builder.forReplica(Fetcher.MIN_FETCH_VERSION, 1, 1, 500, 1, Map.of()));
             now += Duration.ofMillis(2_500).toNanos() - 1;
             daemon.sendHeartbeat();
-            guide.check(now);
-            assertTrue(paths.isOpen(2));
-            guide.check(++now);
-            assertEquals(Map.of(2, "fallback for 1 s: a fetch is overdue"), paths.fallbacks());
+            session.check(now);
+            assertTrue(routing.isOpen(2));
+            session.check(++now);
+            assertEquals(Map.of(2, "fallback for 1 s: a fetch is overdue"), routing.fallbacks());
             assertEquals(-1, channel.read(ByteBuffer.allocate(1)));
         }
     }
@@ -206,7 +206,7 @@ class FetchersTest {
         private final ServerSocketChannel port = listen();
         private final List<StreamObserver<SessionResponse>> streams = new ArrayList<>();
         private volatile SocketChannel accepted;
-        private boolean proves = true;
+        private boolean authentic = true;
 
         private Daemon() throws IOException {
             super("unix:///none");
@@ -217,7 +217,7 @@ class FetchersTest {
         }
 
         @Override
-        public boolean isThere() {
+        public boolean socketExists() {
             return true;
         }
 
@@ -246,7 +246,7 @@ class FetchersTest {
 
         @Override
         public int connect(int leader, int sourcePort, byte[] proof, Duration timeout) {
-            ByteBuffer sent = ByteBuffer.wrap(proves ? proof : new byte[proof.length]);
+            ByteBuffer sent = ByteBuffer.wrap(authentic ? proof : new byte[proof.length]);
             new Thread(() -> {
                 try {
                     accepted = port.accept();

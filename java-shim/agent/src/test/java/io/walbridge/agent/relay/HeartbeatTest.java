@@ -19,7 +19,7 @@ class HeartbeatTest {
     void regularHeartbeatsPreventATimeout() {
         for (int i = 0; i < 100; i++) {
             if (i % 2 == 0) {
-                heartbeat.beats(now, Duration.ZERO);
+                heartbeat.record(now, Duration.ZERO);
             }
             assertFalse(tick());
         }
@@ -27,16 +27,16 @@ class HeartbeatTest {
 
     @Test
     void expiresAfterTheAdvertisedTimeout() {
-        heartbeat.beats(now, Duration.ZERO);
+        heartbeat.record(now, Duration.ZERO);
         for (int i = 0; i < 5; i++) {
             assertFalse(tick(), "after " + now);
         }
         assertEquals(TICK, heartbeat.nanosLeft(now));
         assertTrue(tick());
         assertTrue(tick(), "must stay expired");
-        heartbeat.beats(now, Duration.ZERO);
+        heartbeat.record(now, Duration.ZERO);
         assertFalse(tick(), "a heartbeat must reset the timeout");
-        heartbeat.beats(now, Heartbeat.SILENCE.multipliedBy(2));
+        heartbeat.record(now, Heartbeat.MIN_TIMEOUT.multipliedBy(2));
         for (int i = 0; i < 11; i++) {
             assertFalse(tick(), "the longer timeout must apply");
         }
@@ -46,11 +46,11 @@ class HeartbeatTest {
     /** After a GC pause the last heartbeat is old, although the daemon is healthy. */
     @Test
     void jvmPauseRestartsTheTimeout() {
-        heartbeat.beats(now, Duration.ZERO);
+        heartbeat.record(now, Duration.ZERO);
         assertFalse(tick());
         long due = now + TICK;
         now = due + Duration.ofSeconds(1).toNanos();
-        assertFalse(heartbeat.isSilent(due, now));
+        assertFalse(heartbeat.isExpired(due, now));
         for (int i = 0; i < 5; i++) {
             assertFalse(tick(), "expired too early");
         }
@@ -59,6 +59,6 @@ class HeartbeatTest {
 
     private boolean tick() {
         now += TICK;
-        return heartbeat.isSilent(now, now);
+        return heartbeat.isExpired(now, now);
     }
 }

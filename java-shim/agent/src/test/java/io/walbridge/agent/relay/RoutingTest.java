@@ -26,12 +26,12 @@ class RoutingTest {
     private static final FetcherThread DIRECT = new FetcherThread(null, 2, 0);
     private static final FetcherThread RELAYED = new FetcherThread(null, 2, -1);
 
-    private final Paths paths = new Paths(() -> { }, () -> 0);
+    private final Paths routing = new Paths(() -> { }, () -> 0);
 
     @BeforeEach
     void receiveRoutes() {
-        paths.enable(true);
-        paths.update(SessionResponse.newBuilder().addLeaders(2).putRoutes(2, Routes.newBuilder()
+        routing.setEnabled(true);
+        routing.update(SessionResponse.newBuilder().addLeaders(2).putRoutes(2, Routes.newBuilder()
                 .addTopics(RelayedTopic.newBuilder().setName("bulk").addLaggingPartitions(1)).build()).build());
     }
 
@@ -44,22 +44,22 @@ class RoutingTest {
         assertFalse(moves(RELAYED, "bulk", 0, true));
         assertTrue(moves(RELAYED, "bulk", 0, false));
         assertTrue(moves(RELAYED, "other", 0, true));
-        assertEquals(Map.of(), paths.fallbacks());
+        assertEquals(Map.of(), routing.fallbacks());
     }
 
     @Test
     void aLaggingRelayedPartitionMakesItsLeaderDirect() {
         assertTrue(moves(RELAYED, "bulk", 1, true));
-        assertEquals(Map.of(2, "fallback for 1 s: partition bulk-1 is lagging"), paths.fallbacks());
+        assertEquals(Map.of(2, "fallback for 1 s: partition bulk-1 is lagging"), routing.fallbacks());
         assertTrue(moves(RELAYED, "bulk", 0, true));
     }
 
     /** The daemon does not resend unchanged routes. */
     @Test
     void routesSurviveAMissedHeartbeat() {
-        paths.close("test");
+        routing.close("test");
         assertTrue(moves(RELAYED, "bulk", 0, true));
-        paths.update(SessionResponse.newBuilder().addLeaders(2).build());
+        routing.update(SessionResponse.newBuilder().addLeaders(2).build());
         assertTrue(moves(DIRECT, "bulk", 0, true));
     }
 
@@ -108,6 +108,6 @@ class RoutingTest {
     }
 
     private boolean moves(FetcherThread source, String topic, int partition, boolean atHighWatermark) {
-        return PartitionMover.misplaced(paths, source).shouldMove(new TopicPartition(topic, partition), atHighWatermark);
+        return PartitionMover.misplaced(routing, source).shouldMove(new TopicPartition(topic, partition), atHighWatermark);
     }
 }

@@ -30,11 +30,11 @@ class NeededMinutesTest {
                 log.add(to, minute(minute));
                 if (random.nextInt(5) == 0) {
                     start = Math.max(start, step * 5L - random.nextInt(400));
-                    log.startsAt(start);
+                    log.trimBefore(start);
                 }
                 assertKeeps(log, sections, start);
             }
-            log.startsAt(1_000);
+            log.trimBefore(1_000);
             assertNull(log.oldest());
         }
     }
@@ -53,13 +53,13 @@ class NeededMinutesTest {
         int week = 7 * 24 * 60;
         for (long now = 1; now < 5 * week; now++) {
             log.add(now, minute(now));
-            log.startsAt(now - week);
+            log.trimBefore(now - week);
             long oldest = log.oldest().minute();
             assertTrue(oldest > now - week - week / 6, "after " + now + " minutes minute " + oldest + " is still kept");
         }
-        log.mayHaveMore(minute(5 * week)); // Simulates a broker restart.
-        long lookedAt = log.from(5 * week - 3).minute();
-        assertTrue(lookedAt > 5 * week - 5, "recovery would scan from minute " + lookedAt + " onwards");
+        log.addOpenEnd(minute(5 * week)); // Simulates a broker restart.
+        long scanStart = log.from(5 * week - 3).minute();
+        assertTrue(scanStart > 5 * week - 5, "recovery would scan from minute " + scanStart + " onwards");
     }
 
     private static StoreMinute minute(long minute) {

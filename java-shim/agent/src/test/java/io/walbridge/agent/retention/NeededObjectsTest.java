@@ -26,7 +26,7 @@ class NeededObjectsTest {
 
     private final FakeBroker broker = new FakeBroker();
     private final FakePartition partition = broker.create("t", 0);
-    private NeededObjects needed = new NeededObjects();
+    private NeededObjects pins = new NeededObjects();
     private Upload upload;
     private long now = System.nanoTime();
 
@@ -39,22 +39,22 @@ class NeededObjectsTest {
 
     @Test
     void pinsAreUnknownBeforeTheFirstUpload() {
-        assertEquals(Optional.empty(), needed.report());
+        assertEquals(Optional.empty(), pins.report());
         store(100, 10);
-        assertTrue(needed.report().isPresent());
+        assertTrue(pins.report().isPresent());
     }
 
     @Test
     void pinsFollowTheLogStart() {
         store(100, 10);
         store(200, 20);
-        assertNeeds(10);
+        assertOldestPin(10);
         partition.tier(99);
-        assertNeeds(10);
+        assertOldestPin(10);
         partition.tier(100);
-        assertNeeds(20);
+        assertOldestPin(20);
         partition.tier(200);
-        assertNeeds(NONE);
+        assertOldestPin(NONE);
     }
 
     /** An object may be opened long before it is written. */
@@ -63,17 +63,17 @@ class NeededObjectsTest {
         store(100, 10);
         store(200, 7);
         partition.tier(100);
-        assertNeeds(7);
+        assertOldestPin(7);
     }
 
     /** The daemon restarts with its clock an hour behind. */
     @Test
     void ordersByIncarnationBeforeTime() {
         store(100, 100);
-        needed.stored(partition.led(), 200, extent(2, 40));
-        assertNeeds(100);
+        pins.pin(partition.leader(), 200, extent(2, 40));
+        assertOldestPin(100);
         partition.tier(100);
-        assertNeeds(40);
+        assertOldestPin(40);
     }
 
     /** The new leader may fail before it has uploaded the log. */
@@ -81,10 +81,10 @@ class NeededObjectsTest {
     void reassignedPartitionStaysPinnedForItsRetention() {
         store(100, 10);
         partition.follow(2);
-        pass(Duration.ofMinutes(59));
-        assertNeeds(10);
-        pass(Duration.ofMinutes(2));
-        assertNeeds(NONE);
+        advance(Duration.ofMinutes(59));
+        assertOldestPin(10);
+        advance(Duration.ofMinutes(2));
+        assertOldestPin(NONE);
     }
 
     @Test
@@ -92,27 +92,27 @@ class NeededObjectsTest {
         store(100, 10);
         partition.follow(2);
         partition.tier(100);
-        assertNeeds(10);
+        assertOldestPin(10);
     }
 
     @Test
     void infiniteRetentionNeverExpires() {
         partition.retentionMs = Long.MAX_VALUE;
         store(100, 10);
-        assertNeeds(10);
+        assertOldestPin(10);
         partition.follow(2);
-        pass(Duration.ofDays(30));
-        assertNeeds(10);
+        advance(Duration.ofDays(30));
+        assertOldestPin(10);
     }
 
     @Test
     void infiniteRetentionSurvivesAnImmediateRestart() throws IOException {
         partition.retentionMs = Long.MAX_VALUE;
         store(100, 10);
-        assertNeeds(10);
+        assertOldestPin(10);
         partition.follow(2);
-        restart(needed.write());
-        assertNeeds(10);
+        restart(pins.serialize());
+        assertOldestPin(10);
     }
 
     /** The upload has started but is not yet passed to update. */
@@ -120,12 +120,12 @@ class NeededObjectsTest {
     void regainingLeadershipResetsTheRetention() {
         store(100, 10);
         partition.follow(2);
-        pass(Duration.ofMinutes(59));
+        advance(Duration.ofMinutes(59));
         partition.lead(3);
         begin(100);
-        now += NeededObjects.LONGEST_STEP.toNanos();
-        needed.update(List.of(), broker, now);
-        assertNeeds(10);
+        now += NeededObjects.MAX_ELAPSED.toNanos();
+        pins.update(List.of(), broker, now);
+        assertOldestPin(10);
     }
 
     @Test
@@ -133,9 +133,9 @@ class NeededObjectsTest {
         store(100, 10);
         partition.follow(2);
         now += Duration.ofDays(30).toNanos();
-        assertNeeds(10);
-        pass(Duration.ofMinutes(58));
-        assertNeeds(10);
+        assertOldestPin(10);
+        advance(Duration.ofMinutes(58));
+        assertOldestPin(10);
     }
 
     @Test
@@ -143,12 +143,12 @@ class NeededObjectsTest {
         store(100, 10);
         partition.follow(2);
         for (int i = 0; i < 5; i++) {
-            pass(Duration.ofMinutes(10));
-            restart(needed.write());
-            assertNeeds(10);
+            advance(Duration.ofMinutes(10));
+            restart(pins.serialize());
+            assertOldestPin(10);
         }
-        pass(Duration.ofMinutes(20));
-        assertNeeds(NONE);
+        advance(Duration.ofMinutes(20));
+        assertOldestPin(NONE);
     }
 
     /** The broker crashes and loses the log's disk; the pin file is a few seconds old. */
@@ -156,12 +156,12 @@ class NeededObjectsTest {
     void pinsUploadsMissingFromAStalePinFile() throws IOException {
         store(100, 10);
         partition.tier(100);
-        assertNeeds(NONE);
-        byte[] written = needed.write();
+        assertOldestPin(NONE);
+        byte[] written = pins.serialize();
         store(200, 10);
         partition.follow(2);
         restart(written);
-        assertNeeds(10);
+        assertOldestPin(10);
     }
 
     @Test
@@ -169,35 +169,35 @@ class NeededObjectsTest {
         partition.append(new Random(1), 1000);
         long end = partition.end();
         store(end, 10);
-        needed.reached(upload);
-        restart(needed.write());
-        begin(needed.resumeAt(partition.led(), end));
+        pins.recordProgress(upload);
+        restart(pins.serialize());
+        begin(pins.resumeAt(partition.leader(), end));
         assertEquals(end, upload.walEnd());
-        assertNeeds(10);
+        assertOldestPin(10);
         partition.tier(end);
-        assertNeeds(NONE);
+        assertOldestPin(NONE);
     }
 
     /** Records uploaded after the last write of the pins are uploaded again. */
     @Test
     void resumesAtThePinnedEnd() throws IOException {
         store(100, 10);
-        needed.reached(upload);
-        byte[] written = needed.write();
+        pins.recordProgress(upload);
+        byte[] written = pins.serialize();
         store(200, 20);
         restart(written);
-        assertEquals(100, needed.resumeAt(partition.led(), 200));
-        needed = new NeededObjects();
-        assertEquals(0, needed.resumeAt(partition.led(), 200));
+        assertEquals(100, pins.resumeAt(partition.leader(), 200));
+        pins = new NeededObjects();
+        assertEquals(0, pins.resumeAt(partition.leader(), 200));
     }
 
     /** The log was truncated and rewritten while it was replicated, and those uploads are not pinned. */
     @Test
     void resumesBeforeReplicatedUploads() {
         store(100, 10);
-        needed.reached(upload);
-        needed.beginReplicated(partition.id(), 60);
-        assertEquals(60, needed.resumeAt(partition.led(), 200));
+        pins.recordProgress(upload);
+        pins.beginReplicated(partition.id(), 60);
+        assertEquals(60, pins.resumeAt(partition.leader(), 200));
     }
 
     @Test
@@ -206,14 +206,14 @@ class NeededObjectsTest {
         partition.follow(2);
         for (int i = 0; i < 3; i++) { // A broker can lack metadata for a while.
             broker.deletedTopics.add(partition.id().topicId());
-            pass(Duration.ofMinutes(9));
-            assertNeeds(10);
+            advance(Duration.ofMinutes(9));
+            assertOldestPin(10);
             broker.deletedTopics.clear();
-            pass(Duration.ofMinutes(1));
+            advance(Duration.ofMinutes(1));
         }
         broker.deletedTopics.add(partition.id().topicId());
-        pass(NeededObjects.DELETED.plusMinutes(1));
-        assertNeeds(NONE);
+        advance(NeededObjects.DELETION_GRACE.plusMinutes(1));
+        assertOldestPin(NONE);
     }
 
     /** Kafka then deletes the tiered segments, which leaves the local log as the only copy. */
@@ -221,21 +221,21 @@ class NeededObjectsTest {
     void detectsDisabledTieredStorage() {
         store(100, 10);
         partition.tier(80);
-        assertNeeds(10);
-        assertFalse(needed.lacks(partition.led()));
+        assertOldestPin(10);
+        assertFalse(pins.needsReupload(partition.leader()));
         partition.tier(50);
-        assertTrue(needed.lacks(partition.led()));
-        assertEquals(50, needed.resumeAt(partition.led(), 100));
+        assertTrue(pins.needsReupload(partition.leader()));
+        assertEquals(50, pins.resumeAt(partition.leader(), 100));
     }
 
     @Test
     void unrecognizedExtentMakesThePinsUnknown() {
         store(100, 10);
-        needed.stored(partition.led(), 200, Optional.of(new CustomMetadata(new byte[] {2, 0, 0, 0, 0})));
-        assertEquals(Optional.empty(), needed.report());
+        pins.pin(partition.leader(), 200, Optional.of(new CustomMetadata(new byte[] {2, 0, 0, 0, 0})));
+        assertEquals(Optional.empty(), pins.report());
         store(300, 30);
         partition.tier(200);
-        assertNeeds(30);
+        assertOldestPin(30);
     }
 
     /** After a disk replacement, GC must retain the windows that precede the tracked ones. */
@@ -245,8 +245,8 @@ class NeededObjectsTest {
         store(200, 9);
         partition.tier(200);
         store(300, 20);
-        assertNeeds(20);
-        assertEquals(9, minute(needed.report().orElseThrow().getFirstExtent()));
+        assertOldestPin(20);
+        assertEquals(9, minute(pins.report().orElseThrow().getFirstExtent()));
     }
 
     /** After an outage at startup, other partitions may upload before a log is recovered. */
@@ -254,22 +254,22 @@ class NeededObjectsTest {
     void otherUploadsDoNotAdvanceTheRecoveryStart() throws IOException {
         FakePartition unknown = broker.create("unknown", 0);
         unknown.lead(1);
-        List<LedPartition> logs = List.of(unknown.led());
-        assertEquals(ByteString.EMPTY, needed.beyond(logs));
+        List<LedPartition> logs = List.of(unknown.leader());
+        assertEquals(ByteString.EMPTY, pins.recoveryStart(logs));
         store(100, 10);
-        assertEquals(ByteString.EMPTY, needed.beyond(logs), "the broker may have crashed before writing its pins");
-        restart(needed.write());
-        assertEquals(10, minute(needed.beyond(logs)));
+        assertEquals(ByteString.EMPTY, pins.recoveryStart(logs), "the broker may have crashed before writing its pins");
+        restart(pins.serialize());
+        assertEquals(10, minute(pins.recoveryStart(logs)));
         store(200, 20);
-        assertEquals(10, minute(needed.beyond(logs)));
-        needed.beyond(List.of());
-        assertEquals(10, minute(needed.beyond(logs)), "a log that gets its leader late");
+        assertEquals(10, minute(pins.recoveryStart(logs)));
+        pins.recoveryStart(List.of());
+        assertEquals(10, minute(pins.recoveryStart(logs)), "a log that gets its leader late");
         unknown.hadDurableAcks = true;
-        restart(needed.write());
-        assertEquals(ByteString.EMPTY, needed.beyond(logs), "a log that the previous process did not recover");
+        restart(pins.serialize());
+        assertEquals(ByteString.EMPTY, pins.recoveryStart(logs), "a log that the previous process did not recover");
     }
 
-    private record Upload(LedPartition led, long walEnd) implements NeededObjects.Upload {
+    private record Upload(LedPartition leader, long walEnd) implements NeededObjects.Upload {
         @Override
         public boolean replicated() {
             return false;
@@ -277,14 +277,14 @@ class NeededObjectsTest {
     }
 
     private void begin(long offset) {
-        needed.begin(partition.led(), offset);
-        upload = new Upload(partition.led(), offset);
+        pins.begin(partition.leader(), offset);
+        upload = new Upload(partition.leader(), offset);
     }
 
     /** Records an upload up to the offset, in the given window. */
     private void store(long to, long minute) {
-        needed.stored(upload.led(), to, extent(1, minute));
-        upload = new Upload(upload.led(), to);
+        pins.pin(upload.leader(), to, extent(1, minute));
+        upload = new Upload(upload.leader(), to);
     }
 
     private static Optional<CustomMetadata> extent(int incarnation, long minute) {
@@ -292,21 +292,21 @@ class NeededObjectsTest {
     }
 
     private void restart(byte[] written) throws IOException {
-        needed = new NeededObjects();
-        needed.read(written);
+        pins = new NeededObjects();
+        pins.deserialize(written);
         now = System.nanoTime();
     }
 
-    private void pass(Duration time) {
+    private void advance(Duration time) {
         for (long left = time.toSeconds(); left > 0; left -= 10) {
             now += Duration.ofSeconds(10).toNanos();
-            needed.update(List.of(upload), broker, now);
+            pins.update(List.of(upload), broker, now);
         }
     }
 
-    private void assertNeeds(long minute) {
-        needed.update(List.of(upload), broker, now);
-        RetentionPins report = needed.report().orElseThrow();
+    private void assertOldestPin(long minute) {
+        pins.update(List.of(upload), broker, now);
+        RetentionPins report = pins.report().orElseThrow();
         assertEquals(minute, report.getOldestExtent().isEmpty() ? NONE : minute(report.getOldestExtent()));
     }
 

@@ -45,8 +45,8 @@ class SubnetsTest {
         "x::1/20=a,                   \"x::1\" is not an IP address",
         "10.0.17.0/20=a,              has host bits set; the subnet is 10.0.16.0/20",
         "10.0.0.0/20=a;10.0.0.0/20=b, 10.0.0.0/20 is listed twice"})
-    void rejectsInvalidEntries(String entries, String why) {
+    void rejectsInvalidEntries(String entries, String reason) {
         Exception e = assertThrows(IllegalArgumentException.class, () -> new Subnets(List.of(entries.split(";"))));
-        assertTrue(e.getMessage().contains(why), e.getMessage());
+        assertTrue(e.getMessage().contains(reason), e.getMessage());
     }
 }

@@ -27,8 +27,8 @@ class ZoneReplicaSelectorTest {
     private final ReplicaView leader = replica(1, "a", 100, 0);
     private final ReplicaView follower = replica(2, "b", 100, 500);
 
-    private boolean sending = true;
-    private final ZoneReplicaSelector selector = new ZoneReplicaSelector(() -> sending);
+    private boolean shouldRedirect = true;
+    private final ZoneReplicaSelector selector = new ZoneReplicaSelector(() -> shouldRedirect);
 
     @BeforeEach
     void configure() {
@@ -77,7 +77,7 @@ class ZoneReplicaSelectorTest {
     /** A client that ignores the preferred replica still gets records. */
     @Test
     void redirectsOnlyPartOfTheTime() throws Exception {
-        sending = false;
+        shouldRedirect = false;
         assertEquals(leader, selected("", IN_B, leader, follower));
         ZoneReplicaSelector real = new ZoneReplicaSelector();
         real.configure(Map.of("walbridge.selector.subnets", "10.0.16.0/20=b"));

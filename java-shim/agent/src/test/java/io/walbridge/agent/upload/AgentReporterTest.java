@@ -21,7 +21,7 @@ import java.util.Map;
 @Timeout(60)
 class AgentReporterTest extends UploadTest {
     private final List<AgentReport> reports = new ArrayList<>();
-    private boolean away;
+    private boolean unavailable;
     private FakePartition partition;
     private AgentReporter reporter;
     private long now = Long.MAX_VALUE - 5;
@@ -38,7 +38,7 @@ class AgentReporterTest extends UploadTest {
         start();
         await(() -> manager.getPartitions() == 1 && !manager.getIneligibleTopics().isEmpty());
         reporter = new AgentReporter(report -> {
-            if (away) {
+            if (unavailable) {
                 throw new RemoteStorageException("away");
             }
             reports.add(report);
@@ -47,7 +47,7 @@ class AgentReporterTest extends UploadTest {
 
     @Test
     void reportsTheUploadStatus() {
-        look(Duration.ZERO);
+        reportIfDue(Duration.ZERO);
         AgentReport report = reports.get(0);
         assertEquals(List.of(Path.of("logs").toAbsolutePath().toString()), report.getLogDirsList());
         assertEquals(1, report.getPartitions());
@@ -57,34 +57,34 @@ class AgentReporterTest extends UploadTest {
         assertEquals(List.of(partition.id().topic() + "-" + partition.id().partition()), report.getUnrestorableList());
         storage.down = false;
         await(() -> manager.getLagRecords() == 0);
-        look(Duration.ZERO);
+        reportIfDue(Duration.ZERO);
         assertEquals(List.of(), reports.get(1).getUnrestorableList());
     }
 
     @Test
     void reportsAfterAChangeAndEveryTenSeconds() {
-        look(Duration.ZERO);
-        look(Duration.ofSeconds(9));
+        reportIfDue(Duration.ZERO);
+        reportIfDue(Duration.ofSeconds(9));
         assertEquals(1, reports.size());
-        look(Duration.ofSeconds(1));
+        reportIfDue(Duration.ofSeconds(1));
         assertEquals(2, reports.size());
         lead(1);
         await(() -> manager.getPartitions() == 2);
-        look(Duration.ZERO);
+        reportIfDue(Duration.ZERO);
         assertEquals(2, reports.get(2).getPartitions());
     }
 
     @Test
     void retriesAFailedReport() {
-        away = true;
-        look(Duration.ZERO);
-        away = false;
-        look(Duration.ZERO);
+        unavailable = true;
+        reportIfDue(Duration.ZERO);
+        unavailable = false;
+        reportIfDue(Duration.ZERO);
         assertEquals(1, reports.size());
     }
 
-    private void look(Duration later) {
+    private void reportIfDue(Duration later) {
         now += later.toNanos();
-        reporter.look(now);
+        reporter.reportIfDue(now);
     }
 }

@@ -58,14 +58,14 @@ class CopyFailureLogTest {
     @Test
     void logsTheRecoveryOnce() {
         FakePartition first = lead(0);
-        WalSection refused = section(first);
+        WalSection rejected = section(first);
         WalSection other = section(lead(1));
-        log.stored(List.of(refused));
-        log.failed(List.of(refused, other), failure(Status.UNAVAILABLE, "away"));
+        log.stored(List.of(rejected));
+        log.failed(List.of(rejected, other), failure(Status.UNAVAILABLE, "away"));
         log.stored(List.of(other));
         assertEquals(1, lines().size(), "the failed partition is not uploaded yet");
-        log.stored(List.of(other, refused));
-        log.stored(List.of(other, refused));
+        log.stored(List.of(other, rejected));
+        log.stored(List.of(other, rejected));
         assertEquals(2, lines().size());
         assertTrue(lines().get(1).contains("has recovered"), lines().get(1));
     }
@@ -94,7 +94,7 @@ class CopyFailureLogTest {
     }
 
     private static WalSection section(FakePartition partition) {
-        WalPartition upload = new WalPartition(partition.led(), false, new TreeMap<>(), new GrownPartitions(), 0, null, null);
+        WalPartition upload = new WalPartition(partition.leader(), false, new TreeMap<>(), new GrownPartitions(), 0, null, null);
         return new WalSection(upload, 0, new RecordBatches.Run(ByteBuffer.allocate(1), 0, 0, 0, 0, 1), null, 0, 0);
     }
 }

@@ -4,7 +4,7 @@ package io.walbridge.agent.upload;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.walbridge.agent.kafka.Broker.Refused;
+import io.walbridge.agent.kafka.Broker.Backpressure;
 import io.walbridge.agent.kafka.FakeBroker.FakePartition;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
@@ -25,11 +25,11 @@ class DurableAcksTest extends UploadTest {
         await(() -> manager.getPartitions() == 1);
         for (int i = 0; i < 100; i++) {
             append(partition, random, 1 + random.nextInt(3));
-            assertPromise(partition);
+            assertWalRangeUploaded(partition);
             assertTrue(partition.acknowledged <= manager.walEnd("t", 0));
         }
         await(() -> partition.acknowledged == partition.end());
-        assertHoldsTheLog(partition);
+        assertLogUploaded(partition);
     }
 
     @Test
@@ -57,10 +57,10 @@ class DurableAcksTest extends UploadTest {
         partition.lead(2);
         long before = metrics.failures();
         await(() -> metrics.failures() > before + 3);
-        assertEquals(0, partition.led().highWatermark(), "records that are not durable are visible");
+        assertEquals(0, partition.leader().highWatermark(), "records that are not durable are visible");
         storage.down = false;
         await(() -> partition.acknowledged == partition.end());
-        assertHoldsTheLog(partition);
+        assertLogUploaded(partition);
     }
 
     /** Producers do not wait for a backlog that was acknowledged while the upload was disabled. */
@@ -73,7 +73,7 @@ class DurableAcksTest extends UploadTest {
         await(() -> partition.acknowledged == partition.end());
         partition.follow(2);
         await(() -> manager.getPartitions() == 0);
-        partition.led().releaseAcks();
+        partition.leader().releaseAcks();
         append(partition, random, 50, 100_000);
         storage.down = true;
         partition.lead(3);
@@ -135,12 +135,12 @@ class DurableAcksTest extends UploadTest {
         await(() -> partition.acknowledged == 0);
         storage.down = true;
         append(partition, random, 5);
-        assertEquals(Refused.NONE, broker.refused);
+        assertEquals(Backpressure.NONE, broker.backpressure);
         append(partition, random, 50);
-        await(() -> broker.refused == Refused.ACKS_ALL);
+        await(() -> broker.backpressure == Backpressure.REJECT_ACKS_ALL);
         broker.freeBytes = 10_000; // Retention cannot delete records above the high watermark.
-        await(() -> broker.refused == Refused.ALL);
+        await(() -> broker.backpressure == Backpressure.REJECT_ALL);
         storage.down = false;
-        await(() -> broker.refused == Refused.NONE && partition.acknowledged == partition.end());
+        await(() -> broker.backpressure == Backpressure.NONE && partition.acknowledged == partition.end());
     }
 }

@@ -39,7 +39,7 @@ final class FakeStorage implements RemoteWalStorageManager {
     volatile int maxDelayMs;
     volatile boolean down;
     final AtomicInteger fromFiles = new AtomicInteger();
-    volatile Predicate<RemoteWalLogSegmentMetadata> refused = segment -> false;
+    volatile Predicate<RemoteWalLogSegmentMetadata> rejected = segment -> false;
     /** If set, every upload throws this error. */
     volatile Supplier<Error> error;
     volatile boolean closed;
@@ -55,7 +55,7 @@ final class FakeStorage implements RemoteWalStorageManager {
         if (thrown != null) {
             throw thrown.get();
         }
-        if (down || segments.stream().anyMatch(refused)) {
+        if (down || segments.stream().anyMatch(rejected)) {
             throw new RemoteStorageException("down");
         }
         boolean fails = ThreadLocalRandom.current().nextInt(100) < failures;

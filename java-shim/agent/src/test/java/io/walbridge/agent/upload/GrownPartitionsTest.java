@@ -13,24 +13,24 @@ import java.util.TreeMap;
 
 @Timeout(60)
 class GrownPartitionsTest {
-    private final GrownPartitions growth = new GrownPartitions();
+    private final GrownPartitions dirtyPartitions = new GrownPartitions();
 
     @Test
     void lingerEndsWhenTheUploadIsIdle() throws InterruptedException {
-        Thread lingering = new Thread(() -> growth.linger(Duration.ofDays(1)));
+        Thread lingering = new Thread(() -> dirtyPartitions.linger(Duration.ofDays(1)));
         lingering.start();
-        growth.allStored();
+        dirtyPartitions.onUploadsDrained();
         lingering.join();
     }
 
     @Test
     void lingerContinuesWhilePartitionsAreDirty() {
-        growth.drainTo(new ArrayList<>());
+        dirtyPartitions.drainTo(new ArrayList<>());
         FakeBroker.FakePartition partition = new FakeBroker().create("t", 0);
-        growth.add(new WalPartition(partition.led(), false, new TreeMap<>(), growth, 0, null, null));
-        growth.allStored();
+        dirtyPartitions.add(new WalPartition(partition.leader(), false, new TreeMap<>(), dirtyPartitions, 0, null, null));
+        dirtyPartitions.onUploadsDrained();
         long began = System.nanoTime();
-        growth.linger(Duration.ofMillis(50));
+        dirtyPartitions.linger(Duration.ofMillis(50));
         assertTrue(System.nanoTime() - began >= Duration.ofMillis(50).toNanos());
     }
 }

@@ -31,22 +31,22 @@ import java.util.regex.Pattern;
 
 /** Tests which upload controls the high watermark while uploads start and stop. */
 class LedPartitionsTest {
-    private static final long KAFKA_DECIDES = -1;
+    private static final long UNCAPPED = -1;
 
     private final Random random = Seed.random();
     private final FakeBroker broker = new FakeBroker();
-    private final NeededObjects needed = new NeededObjects();
+    private final NeededObjects pins = new NeededObjects();
     /** Pending high watermark updates. */
-    private final Queue<Runnable> answers = new ArrayDeque<>();
-    private final Resumption resumption =
+    private final Queue<Runnable> pendingAcks = new ArrayDeque<>();
+    private final Resumption verifier =
             new Resumption(new FakeStorage(), Runnable::run, new LogThrottle(Duration.ZERO));
     private final Queue<Runnable> recoveries = new ArrayDeque<>();
     private final Recovery recovery =
-            new Recovery((oldest, logs, handler) -> { }, needed, recoveries::add, () -> { }, new LogThrottle(Duration.ZERO));
+            new Recovery((oldest, logs, handler) -> { }, pins, recoveries::add, () -> { }, new LogThrottle(Duration.ZERO));
     private final LedPartitions partitions = new LedPartitions(broker, topics("t"), new GrownPartitions(), new StoredEnds(),
-            resumption, needed, recovery, this::answer, 1 << 30);
+            verifier, pins, recovery, this::submitAck, 1 << 30);
     private FakePartition partition;
-    private boolean answersAtOnce;
+    private boolean runsAcksInline;
     private boolean noThreads;
 
     /** Starts an upload and leaves its high watermark update pending. */
@@ -58,27 +58,27 @@ class LedPartitionsTest {
         UploadTest.append(partition, random, 50, 100_000);
         partition.tier(partition.end());
         partitions.refresh();
-        needed.update(partitions.current(), broker, System.nanoTime());
-        assertEquals(1, answers.size());
+        pins.update(partitions.current(), broker, System.nanoTime());
+        assertEquals(1, pendingAcks.size());
     }
 
     private static TopicSelection topics(String pattern) {
         return new TopicSelection(List.of(Pattern.compile(pattern)));
     }
 
-    private void answer(Runnable answer) {
+    private void submitAck(Runnable task) {
         if (noThreads) {
             throw new OutOfMemoryError("unable to create native thread");
         }
-        answers.add(answer);
-        if (answersAtOnce) {
-            answerAll();
+        pendingAcks.add(task);
+        if (runsAcksInline) {
+            runAcks();
         }
     }
 
-    private void answerAll() {
-        for (Runnable answer = answers.poll(); answer != null; answer = answers.poll()) {
-            answer.run();
+    private void runAcks() {
+        for (Runnable task = pendingAcks.poll(); task != null; task = pendingAcks.poll()) {
+            task.run();
         }
     }
 
@@ -119,8 +119,8 @@ class LedPartitionsTest {
         partition.tier(0);
         partitions.refresh();
         assertNotSame(before, partitions.current().get(0));
-        answerAll();
-        assertEquals(KAFKA_DECIDES, partition.acknowledged);
+        runAcks();
+        assertEquals(UNCAPPED, partition.acknowledged);
     }
 
     @Test
@@ -128,48 +128,48 @@ class LedPartitionsTest {
         FakePartition next = broker.create("t", 1);
         next.lead(1);
         partition.tier(0);
-        answersAtOnce = true; // When the second partition begins, after the first one.
+        runsAcksInline = true; // When the second partition begins, after the first one.
         partitions.refresh();
         assertEquals(0, next.acknowledged);
-        assertEquals(KAFKA_DECIDES, partition.acknowledged);
+        assertEquals(UNCAPPED, partition.acknowledged);
     }
 
     @Test
     void ignoresAStaleAckOnceAFollowerJoinsTheIsr() {
         partition.replicate();
         partitions.refresh();
-        answerAll();
-        assertEquals(KAFKA_DECIDES, partition.acknowledged);
+        runAcks();
+        assertEquals(UNCAPPED, partition.acknowledged);
     }
 
     @Test
     void ignoresAStaleAckOnceTheTopicIsDeselected() {
         partitions.select(topics("u"));
         partitions.refresh();
-        answerAll();
-        assertEquals(KAFKA_DECIDES, partition.acknowledged);
+        runAcks();
+        assertEquals(UNCAPPED, partition.acknowledged);
     }
 
     @Test
     void ignoresAStaleAckOnceTheUploadIsDisabled() {
-        partitions.end();
+        partitions.stop();
         broker.setUploading(false);
-        answerAll();
-        assertEquals(KAFKA_DECIDES, partition.acknowledged);
+        runAcks();
+        assertEquals(UNCAPPED, partition.acknowledged);
     }
 
     @Test
     void resumesAcksAfterThreadCreationFails() {
-        answerAll();
+        runAcks();
         WalPartition upload = partitions.current().get(0);
         long from = partition.end();
         UploadTest.append(partition, random, 1);
-        WalSection section = WalSection.of(upload, from, upload.led().appended(from, Integer.MAX_VALUE), 0);
+        WalSection section = WalSection.of(upload, from, upload.leader().appended(from, Integer.MAX_VALUE), 0);
         noThreads = true;
         assertThrows(OutOfMemoryError.class, () -> upload.stored(section, null));
         noThreads = false;
         upload.stored(section, null);
-        answerAll();
+        runAcks();
         assertEquals(partition.end(), partition.acknowledged);
     }
 
@@ -180,7 +180,7 @@ class LedPartitionsTest {
         FakePartition next = broker.create("t", 1);
         next.lead(1);
         UploadTest.append(next, random, 1);
-        resumption.claim(new StoredEnd(Sections.stored(next.id(), next.led().lineage(), 0, 0), 1));
+        verifier.add(new StoredEnd(Sections.stored(next.id(), next.leader().epochHistory(), 0, 0), 1));
         partitions.refresh();
         noThreads = true;
         assertThrows(OutOfMemoryError.class, partitions::refreshIfChanged);
@@ -189,6 +189,6 @@ class LedPartitionsTest {
         partitions.refreshIfChanged();
         assertEquals(2, partitions.current().size());
         assertTrue(partitions.current().contains(other));
-        assertTrue(partitions.current().stream().noneMatch(WalPartition::hasEnded));
+        assertTrue(partitions.current().stream().noneMatch(WalPartition::isStopped));
     }
 }

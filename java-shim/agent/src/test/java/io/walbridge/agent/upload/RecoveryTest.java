@@ -39,16 +39,16 @@ import java.util.function.Consumer;
 class RecoveryTest {
     private final Random random = Seed.random();
     private final FakeBroker broker = new FakeBroker();
-    private final NeededObjects needed = new NeededObjects();
-    private final List<LocalLog> asked = new ArrayList<>();
+    private final NeededObjects pins = new NeededObjects();
+    private final List<LocalLog> requested = new ArrayList<>();
     private FakePartition partition;
     private List<Batch> whole;
     private int failures;
     /** Injects an exception whose toString throws. */
-    private boolean unspeakable;
+    private boolean unloggable;
     private int recovered;
     private long held;
-    private final Recovery recovery = new Recovery(this::readTails, needed, Runnable::run, () -> recovered++,
+    private final Recovery recovery = new Recovery(this::readTails, pins, Runnable::run, () -> recovered++,
             new LogThrottle(Duration.ZERO));
 
     @BeforeEach
@@ -59,7 +59,7 @@ class RecoveryTest {
             partition.append(random, 2000);
         }
         whole = partition.batches();
-        needed.stored(partition.led(), partition.end(), Optional.of(new CustomMetadata(Extents.in(1, 100))));
+        pins.pin(partition.leader(), partition.end(), Optional.of(new CustomMetadata(Extents.in(1, 100))));
         partition.truncate(1 + random.nextInt(20));
         partition.lead(3);
         partition.needsRecovery = true;
@@ -67,7 +67,7 @@ class RecoveryTest {
 
     private void readTails(ByteString oldest, List<LocalLog> logs, Consumer<ReadTailsResponse> handler)
             throws RemoteStorageException {
-        if (unspeakable) {
+        if (unloggable) {
             throw new RemoteStorageException("down") {
                 @Override
                 public String toString() {
@@ -78,7 +78,7 @@ class RecoveryTest {
         if (failures-- > 0) {
             throw new RemoteStorageException("down");
         }
-        asked.addAll(logs);
+        requested.addAll(logs);
         handler.accept(ReadTailsResponse.getDefaultInstance()); // An unknown response type from a newer daemon.
         ByteArrayOutputStream missing = new ByteArrayOutputStream();
         whole.stream().filter(batch -> batch.baseOffset() >= logs.get(0).getEndOffset())
@@ -96,54 +96,54 @@ class RecoveryTest {
 
     @Test
     void restoresTheMissingTail() {
-        LedPartition led = partition.led();
-        assertFalse(recovery.isWhole(led));
-        recovery.recover(new ArrayList<>(List.of(led)));
+        LedPartition leader = partition.leader();
+        assertFalse(recovery.isRecovered(leader));
+        recovery.recover(new ArrayList<>(List.of(leader)));
         assertEquals(1, recovered);
-        assertTrue(recovery.isWhole(led));
+        assertTrue(recovery.isRecovered(leader));
         List<Batch> now = partition.batches();
         assertEquals(whole.size(), now.size());
         for (int i = 0; i < now.size(); i++) {
             assertArrayEquals(whole.get(i).bytes(), now.get(i).bytes());
         }
-        assertEquals(partition.end(), led.lineage().get(3));
-        assertEquals(0, led.lineage().get(1));
-        assertEquals(1, asked.get(0).getLineageCount(), "the current leader epoch has no records");
+        assertEquals(partition.end(), leader.epochHistory().get(3));
+        assertEquals(0, leader.epochHistory().get(1));
+        assertEquals(1, requested.get(0).getLineageCount(), "the current leader epoch has no records");
     }
 
     @Test
     void reportsTheDurableEndOffsetOnce() {
         held = 7;
-        LedPartition led = partition.led();
-        recovery.recover(new ArrayList<>(List.of(led)));
-        assertTrue(recovery.isWhole(led));
+        LedPartition leader = partition.leader();
+        recovery.recover(new ArrayList<>(List.of(leader)));
+        assertTrue(recovery.isRecovered(leader));
         assertEquals(whole.size(), partition.batches().size(), "the durable end offset must not change the log");
-        assertEquals(7, recovery.heldTo(led));
-        assertFalse(recovery.isWhole(led), "the result must be consumed");
-        assertEquals(0, recovery.heldTo(led));
+        assertEquals(7, recovery.takeDurableEnd(leader));
+        assertFalse(recovery.isRecovered(leader), "the result must be consumed");
+        assertEquals(0, recovery.takeDurableEnd(leader));
     }
 
     @Test
     void doesNotAssumeThatAnEmptyLogIsNew() {
         FakePartition empty = broker.create("u", 0);
         empty.lead(0);
-        assertFalse(recovery.isWhole(empty.led()));
+        assertFalse(recovery.isRecovered(empty.leader()));
     }
 
     @Test
     void skipsALogThatIsAlreadyRecovered() {
-        partition.led().markRecovered();
-        recovery.recover(List.of(partition.led()));
-        assertTrue(asked.isEmpty());
+        partition.leader().markRecovered();
+        recovery.recover(List.of(partition.leader()));
+        assertTrue(requested.isEmpty());
     }
 
     @Test
     void retriesUntilStorageIsAvailable() {
         failures = 2;
-        LedPartition led = partition.led();
-        recovery.recover(new ArrayList<>(List.of(led)));
+        LedPartition leader = partition.leader();
+        recovery.recover(new ArrayList<>(List.of(leader)));
         assertEquals(1, recovered);
-        assertTrue(recovery.isWhole(led));
+        assertTrue(recovery.isRecovered(leader));
         assertEquals(whole.size(), partition.batches().size());
     }
 
@@ -154,18 +154,18 @@ class RecoveryTest {
         other.lead(3);
         other.needsRecovery = true;
         other.append(random, 2000);
-        LedPartition stubborn = partition.led();
-        partition.refusals = 2;
+        LedPartition failing = partition.leader();
+        partition.appendFailures = 2;
         int[] calls = {0};
         Recovery both = new Recovery((oldest, logs, handler) -> {
             calls[0]++;
             readTails(oldest, logs, handler);
             assertEquals(calls[0] < 2, both(logs), "a recovered log must not be requested again");
-        }, needed, Runnable::run, () -> recovered++, new LogThrottle(Duration.ZERO));
-        both.recover(new ArrayList<>(List.of(stubborn, other.led())));
+        }, pins, Runnable::run, () -> recovered++, new LogThrottle(Duration.ZERO));
+        both.recover(new ArrayList<>(List.of(failing, other.leader())));
         assertEquals(3, calls[0]);
         assertEquals(2, recovered);
-        assertTrue(both.isWhole(stubborn) && both.isWhole(other.led()));
+        assertTrue(both.isRecovered(failing) && both.isRecovered(other.leader()));
         assertEquals(whole.size(), partition.batches().size());
     }
 
@@ -176,30 +176,30 @@ class RecoveryTest {
     @Test
     void skipsALogAfterALeaderChange() {
         failures = 1;
-        LedPartition led = partition.led();
+        LedPartition leader = partition.leader();
         partition.follow(4);
-        recovery.recover(new ArrayList<>(List.of(led)));
+        recovery.recover(new ArrayList<>(List.of(leader)));
         assertEquals(0, recovered);
-        assertTrue(asked.isEmpty());
+        assertTrue(requested.isEmpty());
     }
 
     @Test
     void restartsAfterAnOutOfMemoryError() {
         Queue<Runnable> threads = new ArrayDeque<>();
         boolean[] noThreads = {true};
-        Recovery later = new Recovery(this::readTails, needed, task -> {
+        Recovery later = new Recovery(this::readTails, pins, task -> {
             if (noThreads[0]) {
                 throw new OutOfMemoryError("unable to create native thread");
             }
             threads.add(task);
         }, () -> recovered++, new LogThrottle(Duration.ZERO));
-        List<LedPartition> logs = List.of(partition.led());
+        List<LedPartition> logs = List.of(partition.leader());
         assertThrows(OutOfMemoryError.class, () -> later.recover(logs));
         noThreads[0] = false;
         later.recover(logs);
-        unspeakable = true;
+        unloggable = true;
         assertThrows(OutOfMemoryError.class, threads.remove()::run);
-        unspeakable = false;
+        unloggable = false;
         later.recover(logs);
         threads.remove().run();
         assertEquals(1, recovered);

@@ -29,7 +29,7 @@ class RemoteWalManagerConfigTest {
                 "rwsm.config.target", "unix:///run/w.sock",
                 "log.dirs", "/var/lib/kafka"));
         assertTrue(config.enabled());
-        assertEquals(List.of("orders", "log-.*"), config.topicNames());
+        assertEquals(List.of("orders", "log-.*"), config.topicPatterns());
         assertTrue(config.selection().matches("log-web"));
         assertEquals(Map.of("target", "unix:///run/w.sock"), config.storageManagerConfig());
         assertEquals("io.walbridge.shim.GrpcRemoteWalStorageManager",
@@ -62,7 +62,7 @@ class RemoteWalManagerConfigTest {
         "walbridge.durable.acks, true",
     })
     void rejectsInvalidAndUnknownProperties(String key, String value) {
-        Exception refusal = assertThrows(ConfigException.class, () -> new RemoteWalManagerConfig(Map.of(key, value)));
-        assertTrue(refusal.getMessage().contains(key), refusal.getMessage());
+        Exception error = assertThrows(ConfigException.class, () -> new RemoteWalManagerConfig(Map.of(key, value)));
+        assertTrue(error.getMessage().contains(key), error.getMessage());
     }
 }

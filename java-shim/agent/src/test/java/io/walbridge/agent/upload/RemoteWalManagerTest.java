@@ -31,7 +31,7 @@ class RemoteWalManagerTest extends UploadTest {
         await(() -> manager.getLagRecords() == 0 && manager.walEnd("t", 0) == partition.end());
         append(partition, random, 50);
         awaitUploaded(partition);
-        assertHoldsTheLog(partition);
+        assertLogUploaded(partition);
         stop();
         assertEquals(partition.batches().stream().mapToLong(batch -> batch.bytes().length).sum(), metrics.bytes());
         assertEquals(partition.end(), metrics.records());
@@ -47,15 +47,15 @@ class RemoteWalManagerTest extends UploadTest {
         compacted.lead(1);
         FakePartition followed = broker.create("t", 1);
         followed.follow(1);
-        FakePartition led = broker.create("t", 0);
-        led.lead(1);
-        for (FakePartition partition : List.of(other, compacted, followed, led)) {
+        FakePartition leader = broker.create("t", 0);
+        leader.lead(1);
+        for (FakePartition partition : List.of(other, compacted, followed, leader)) {
             append(partition, random, 5);
         }
         start();
-        await(() -> manager.walEnd("t", 0) == led.end());
-        assertEquals(Map.of("t-0", led.end()), manager.getWalEnds());
-        assertEquals(Set.of(led.id()), stored().keySet());
+        await(() -> manager.walEnd("t", 0) == leader.end());
+        assertEquals(Map.of("t-0", leader.end()), manager.getWalEnds());
+        assertEquals(Set.of(leader.id()), stored().keySet());
     }
 
     @Test
@@ -126,7 +126,7 @@ class RemoteWalManagerTest extends UploadTest {
         assertTrue(storage.stored.isEmpty());
         storage.down = false;
         await(() -> manager.getLagRecords() == 0);
-        partitions.forEach(this::assertHoldsTheLog);
+        partitions.forEach(this::assertLogUploaded);
     }
 
     @Test
@@ -142,7 +142,7 @@ class RemoteWalManagerTest extends UploadTest {
         assertTrue(manager.getBufferedBytes() <= 4 << 20, manager.getBufferedBytes() + " bytes");
         storage.down = false;
         await(() -> manager.getLagRecords() == 0);
-        partitions.forEach(this::assertHoldsTheLog);
+        partitions.forEach(this::assertLogUploaded);
         assertTrue(storage.largestCopy.get() <= 2 << 20, storage.largestCopy + " bytes");
         await(() -> manager.getBufferedBytes() == 0);
     }
@@ -151,10 +151,10 @@ class RemoteWalManagerTest extends UploadTest {
     void replicatedPartitionsSkipAnExcessiveBacklog() {
         config.put("walbridge.upload.max.backlog.bytes", String.valueOf(4 << 20));
         config.put("walbridge.upload.buffer.bytes", String.valueOf(4 << 20));
-        FakePartition single = lead(1).get(0);
+        FakePartition unreplicated = lead(1).get(0);
         storage.down = true;
         // The RF=1 partition fills the buffer, so the other partition's backlog stays in its log.
-        append(single, random, 60, 300_000);
+        append(unreplicated, random, 60, 300_000);
         start();
         await(() -> manager.getBufferedBytes() > 3 << 20);
         FakePartition replicated = broker.create("t", 1);
@@ -169,10 +169,10 @@ class RemoteWalManagerTest extends UploadTest {
         storage.down = false;
         append(replicated, random, 5);
         await(() -> manager.getLagRecords() == 0);
-        assertPromise(replicated);
+        assertWalRangeUploaded(replicated);
         assertEquals(skippedTo, manager.getWalStarts().get("t-1"), "the WAL range must exclude the gap");
         assertTrue(metrics.skippedRecords() <= skippedTo && metrics.skippedBytes() > 4 << 20);
-        assertHoldsTheLog(single);
+        assertLogUploaded(unreplicated);
     }
 
     @Test
@@ -182,7 +182,7 @@ class RemoteWalManagerTest extends UploadTest {
         partition.append(random, 5 << 20);
         start();
         awaitUploaded(partition);
-        assertHoldsTheLog(partition);
+        assertLogUploaded(partition);
         await(() -> manager.getBufferedBytes() == 0);
     }
 
@@ -190,15 +190,15 @@ class RemoteWalManagerTest extends UploadTest {
     void oneRejectedPartitionDoesNotBlockOthers() {
         config.put("remote.wal.log.manager.combiner.thread.pool.size", "1");
         List<FakePartition> partitions = lead(10);
-        storage.refused = segment -> segment.remoteLogSegmentId().topicIdPartition().partition() == 3;
+        storage.rejected = segment -> segment.remoteLogSegmentId().topicIdPartition().partition() == 3;
         partitions.forEach(partition -> append(partition, random, 3));
         start();
         long expected = partitions.stream().filter(partition -> partition.id().partition() != 3)
                 .mapToLong(FakePartition::end).sum();
         await(() -> metrics.records() == expected);
-        storage.refused = segment -> false;
+        storage.rejected = segment -> false;
         await(() -> manager.getLagRecords() == 0);
-        partitions.forEach(this::assertHoldsTheLog);
+        partitions.forEach(this::assertLogUploaded);
     }
 
     @Test
@@ -218,7 +218,7 @@ class RemoteWalManagerTest extends UploadTest {
         await(() -> metrics.failures() >= 3);
         storage.error = null;
         await(() -> manager.getLagRecords() == 0);
-        partitions.forEach(this::assertHoldsTheLog);
+        partitions.forEach(this::assertLogUploaded);
         await(() -> manager.getBufferedBytes() == 0);
     }
 
@@ -249,7 +249,7 @@ class RemoteWalManagerTest extends UploadTest {
         partition.lead(3);
         append(partition, random, 10);
         awaitUploaded(partition);
-        assertHoldsTheLog(partition);
+        assertLogUploaded(partition);
         stop();
         assertEquals(partition.end(), metrics.records(), "records are stored once");
     }
@@ -266,7 +266,7 @@ class RemoteWalManagerTest extends UploadTest {
         append(partition, random, 8);
         partition.lead(3);
         awaitUploaded(partition);
-        assertHoldsTheLog(partition);
+        assertLogUploaded(partition);
     }
 
     @Test
@@ -278,7 +278,7 @@ class RemoteWalManagerTest extends UploadTest {
         partition.deleteRecords(middle);
         start();
         awaitUploaded(partition);
-        assertHoldsTheLog(partition);
+        assertLogUploaded(partition);
         assertEquals(0, metrics.skippedRecords(), "offsets below the log start must not count as skipped");
     }
 
@@ -299,7 +299,7 @@ class RemoteWalManagerTest extends UploadTest {
                 .filter(end -> end <= deleted).max().orElse(0);
         assertTrue(read < deleted && metrics.skippedRecords() >= deleted - read,
                 metrics.skippedRecords() + " of " + deleted + " counted, stored up to " + read);
-        assertHoldsTheLog(partition);
+        assertLogUploaded(partition);
     }
 
     @Test
@@ -309,8 +309,8 @@ class RemoteWalManagerTest extends UploadTest {
         start();
         await(() -> manager.getPartitions() == 30);
         partitions.forEach(partition -> append(partition, random, 10));
-        manager.close(PATIENCE, PATIENCE);
-        partitions.forEach(this::assertHoldsTheLog);
+        manager.close(TIMEOUT, TIMEOUT);
+        partitions.forEach(this::assertLogUploaded);
         assertTrue(storage.closed);
     }
 
@@ -353,13 +353,13 @@ class RemoteWalManagerTest extends UploadTest {
                 default -> partition.append(random, 2000);
             }
             if (step % 200 == 0) {
-                assertPromise(partition);
+                assertWalRangeUploaded(partition);
             }
             Thread.sleep(0, 500_000);
         }
         storage.failures = 0;
         await(() -> manager.getPartitions() == partitions.size() && manager.getLagRecords() == 0);
-        partitions.forEach(this::assertPromise);
-        partitions.forEach(this::assertHoldsTheLog);
+        partitions.forEach(this::assertWalRangeUploaded);
+        partitions.forEach(this::assertLogUploaded);
     }
 }

@@ -87,7 +87,7 @@ class RestartTest extends UploadTest {
         start();
         partition.lead(3);
         awaitUploaded(partition);
-        assertHoldsTheLog(partition);
+        assertLogUploaded(partition);
         await(() -> storage.fetches.get() == 1);
     }
 
@@ -99,7 +99,7 @@ class RestartTest extends UploadTest {
         partition.truncate(10);
         append(partition, random, 40);
         start();
-        await(() -> lacks(partition) == null);
+        await(() -> firstMissing(partition) == null);
     }
 
     @Test
@@ -108,7 +108,7 @@ class RestartTest extends UploadTest {
         stop();
         storage.stored.clear();
         start();
-        await(() -> lacks(partition) == null);
+        await(() -> firstMissing(partition) == null);
     }
 
     @Test
@@ -123,7 +123,7 @@ class RestartTest extends UploadTest {
         assertEquals(partition.end() - stored, manager.getLagRecords());
         await(() -> metrics.failures() > 8); // The backoff has reached its maximum.
         storage.down = false;
-        await(() -> manager.walEnd("t", 0) == partition.end(), Seed.SOAK ? Duration.ofSeconds(4) : PATIENCE);
+        await(() -> manager.walEnd("t", 0) == partition.end(), Seed.SOAK ? Duration.ofSeconds(4) : TIMEOUT);
         assertEquals(partition.end(), records(), "records are stored once");
     }
 
@@ -172,7 +172,7 @@ class RestartTest extends UploadTest {
         append(partition, random, 5);
         start();
         awaitUploaded(partition);
-        assertHoldsTheLog(partition);
+        assertLogUploaded(partition);
         stop();
         List<StoredEnd> written = Checkpoints.read(logDirectory);
         assertEquals(List.of(partition.id()), written.stream().map(StoredEnd::id).toList());
@@ -235,15 +235,15 @@ class RestartTest extends UploadTest {
                 default -> partition.append(random, 2000);
             }
             if (step % 100 == 0) {
-                assertPromise(partition);
+                assertWalRangeUploaded(partition);
             }
             Thread.sleep(0, 500_000);
         }
         storage.failures = 0;
         await(() -> manager.getPartitions() == partitions.size() && manager.getLagRecords() == 0);
-        partitions.forEach(this::assertPromise);
+        partitions.forEach(this::assertWalRangeUploaded);
         // Includes the ranges that are re-uploaded after a checkpoint proves invalid.
-        partitions.forEach(partition -> await(() -> lacks(partition) == null));
+        partitions.forEach(partition -> await(() -> firstMissing(partition) == null));
     }
 
     /** Returns a fully uploaded partition. */

@@ -32,7 +32,7 @@ class ResumptionTest {
     private final FakeStorage storage = new FakeStorage();
     private final FakeBroker broker = new FakeBroker();
     private final FakePartition partition = broker.create("t", 0);
-    private final Resumption resumption =
+    private final Resumption verifier =
             new Resumption(storage, Runnable::run, new LogThrottle(Duration.ofDays(1)));
 
     @BeforeEach
@@ -44,48 +44,48 @@ class ResumptionTest {
     void staysUnverifiedDuringAnOutage() {
         storage.down = true;
         StoredEnd end = end(partition.id(), 1, 10);
-        resumption.claim(end);
-        Claim claim = resumption.claim(partition.id());
+        verifier.add(end);
+        Claim resumePoint = verifier.get(partition.id());
         for (int i = 0; i < 5; i++) {
-            resumption.check(partition.led(), false, claim);
-            assertFalse(claim.isTrue() || claim.isFalse());
+            verifier.check(partition.leader(), false, resumePoint);
+            assertFalse(resumePoint.isValid() || resumePoint.isInvalid());
         }
-        assertEquals(List.of(end), resumption.ends());
+        assertEquals(List.of(end), verifier.positions());
     }
 
     @Test
     void missingUnreplicatedSectionIsInvalid() {
-        Claim claim = checked(false);
-        assertTrue(claim.isFalse());
-        assertNull(resumption.claim(partition.id()));
-        assertEquals(List.of(), resumption.ends());
-        assertEquals(1, resumption.refuted());
+        Claim resumePoint = checked(false);
+        assertTrue(resumePoint.isInvalid());
+        assertNull(verifier.get(partition.id()));
+        assertEquals(List.of(), verifier.positions());
+        assertEquals(1, verifier.invalidCount());
     }
 
     /** The last section of an idle replicated partition expires normally. */
     @Test
     void missingReplicatedSectionIsValid() {
-        Claim claim = checked(true);
-        assertTrue(claim.isTrue());
-        assertSame(claim, resumption.claim(partition.id()));
+        Claim resumePoint = checked(true);
+        assertTrue(resumePoint.isValid());
+        assertSame(resumePoint, verifier.get(partition.id()));
     }
 
     /** Verifies a resume point whose section is missing. */
     private Claim checked(boolean replicated) {
-        resumption.claim(end(partition.id(), 1, 10));
-        Claim claim = resumption.claim(partition.id());
-        resumption.check(partition.led(), replicated, claim);
-        return claim;
+        verifier.add(end(partition.id(), 1, 10));
+        Claim resumePoint = verifier.get(partition.id());
+        verifier.check(partition.leader(), replicated, resumePoint);
+        return resumePoint;
     }
 
     @Test
     void staysUnverifiedAfterALeaderChange() {
-        resumption.claim(end(partition.id(), 1, 10));
-        Claim claim = resumption.claim(partition.id());
-        LedPartition led = partition.led();
+        verifier.add(end(partition.id(), 1, 10));
+        Claim resumePoint = verifier.get(partition.id());
+        LedPartition leader = partition.leader();
         partition.follow(2);
-        resumption.check(led, false, claim);
-        assertFalse(claim.isTrue() || claim.isFalse());
+        verifier.check(leader, false, resumePoint);
+        assertFalse(resumePoint.isValid() || resumePoint.isInvalid());
     }
 
     /** Log directories may have checkpoints of different ages. */
@@ -93,15 +93,15 @@ class ResumptionTest {
     void keepsTheLatestPosition() {
         StoredEnd latest = end(partition.id(), 3, 20);
         for (StoredEnd end : List.of(end(partition.id(), 2, 30), latest, end(partition.id(), 3, 10))) {
-            resumption.claim(end);
+            verifier.add(end);
         }
-        assertEquals(List.of(latest), resumption.ends());
+        assertEquals(List.of(latest), verifier.positions());
     }
 
     @Test
     void ignoresAnotherTopicId() {
-        resumption.claim(end(new TopicIdPartition(Uuid.randomUuid(), 0, "t"), 1, 10));
-        assertNull(resumption.claim(partition.id()));
+        verifier.add(end(new TopicIdPartition(Uuid.randomUuid(), 0, "t"), 1, 10));
+        assertNull(verifier.get(partition.id()));
     }
 
     @Test
@@ -109,12 +109,12 @@ class ResumptionTest {
         partition.replicate();
         StoredEnds known = new StoredEnds();
         known.put(end(partition.id(), 1, 10));
-        resumption.claim(end(partition.id(), 1, 5));
+        verifier.add(end(partition.id(), 1, 5));
         LedPartitions partitions = new LedPartitions(broker, new TopicSelection(List.of(Pattern.compile("t"))),
-                new GrownPartitions(), known, resumption, new NeededObjects(),
+                new GrownPartitions(), known, verifier, new NeededObjects(),
                 new Recovery(null, null, null, null, null), Runnable::run, 1 << 30);
         partitions.refresh();
-        assertEquals(known.all(), partitions.current().stream().map(WalPartition::storedEnd).toList());
+        assertEquals(known.all(), partitions.current().stream().map(WalPartition::position).toList());
         assertEquals(0, storage.fetches.get());
     }
 

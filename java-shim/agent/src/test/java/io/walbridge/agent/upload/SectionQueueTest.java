@@ -36,12 +36,12 @@ class SectionQueueTest {
         SectionQueue queue = new SectionQueue(3);
         List<WalSection> sections = List.of(section(1), section(2), section(3), section(4));
         assertEquals(0, queue.offer(List.of()));
-        assertTrue(queue.hasRoom());
+        assertTrue(queue.hasCapacity());
         assertEquals(3, queue.offer(sections));
-        assertFalse(queue.hasRoom());
+        assertFalse(queue.hasCapacity());
         assertEquals(0, queue.offer(sections));
         assertEquals(sections.subList(0, 3), queue.take(1000));
-        assertTrue(queue.hasRoom());
+        assertTrue(queue.hasCapacity());
     }
 
     /** An offer wakes only one combiner. */
@@ -86,15 +86,15 @@ class SectionQueueTest {
     @Test
     void alternatesBetweenReplicatedAndUnreplicatedSections() throws Exception {
         SectionQueue queue = new SectionQueue(10);
-        WalSection[] single = {section(400), section(400), section(400)};
+        WalSection[] unreplicated = {section(400), section(400), section(400)};
         WalSection[] replicated = {section(400, true), section(400, true), section(400, true)};
-        queue.offer(List.of(single[0], replicated[0], single[1], single[2], replicated[1], replicated[2]));
+        queue.offer(List.of(unreplicated[0], replicated[0], unreplicated[1], unreplicated[2], replicated[1], replicated[2]));
         List<List<WalSection>> taken = new ArrayList<>();
         for (int i = 0; i < 4; i++) {
             taken.add(queue.take(1000));
         }
-        assertEquals(List.of(List.of(replicated[0], replicated[1]), List.of(single[0], single[1]),
-                List.of(replicated[2]), List.of(single[2])), taken);
+        assertEquals(List.of(List.of(replicated[0], replicated[1]), List.of(unreplicated[0], unreplicated[1]),
+                List.of(replicated[2]), List.of(unreplicated[2])), taken);
     }
 
     private static WalSection section(int bytes) {

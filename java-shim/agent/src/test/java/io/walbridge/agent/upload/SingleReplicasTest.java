@@ -59,7 +59,7 @@ class SingleReplicasTest extends UploadTest {
         await(() -> manager.getPartitions() == 4 && manager.getLagRecords() == 0);
         storage.stored.forEach(section ->
                 assertEquals(section.metadata().topicIdPartition().partition() % 2 == 1, section.replicated()));
-        partitions.forEach(this::assertHoldsTheLog);
+        partitions.forEach(this::assertLogUploaded);
     }
 
     /** A reassignment may take hours, or never complete. */
@@ -94,7 +94,7 @@ class SingleReplicasTest extends UploadTest {
         partition.removeReplicas();
         await(() -> {
             storage.stored.removeIf(FakeStorage.Stored::replicated);
-            return lacks(partition) == null;
+            return firstMissing(partition) == null;
         });
     }
 
@@ -120,11 +120,11 @@ class SingleReplicasTest extends UploadTest {
         Files.delete(otherDisk.resolve(NeededFiles.NAME));
         storage.down = true;
         start();
-        assertEquals(Optional.empty(), manager.needed(), "the pins must be unknown");
+        assertEquals(Optional.empty(), manager.pins(), "the pins must be unknown");
         storage.down = false;
         awaitUploaded(partition);
         assertTrue(storage.stored.size() > stored);
-        assertTrue(Extents.minute(manager.needed().orElseThrow().getFirstExtent().toByteArray()) >= first);
+        assertTrue(Extents.minute(manager.pins().orElseThrow().getFirstExtent().toByteArray()) >= first);
     }
 
     /** Simulates random log events and restarts, while GC immediately deletes every unpinned section. */
@@ -171,7 +171,7 @@ class SingleReplicasTest extends UploadTest {
             }
             if (step % 10 == 0) {
                 storage.minute.incrementAndGet();
-                sweep();
+                runGc();
                 assertKept(partition);
             }
             Thread.sleep(0, 500_000);
@@ -180,15 +180,15 @@ class SingleReplicasTest extends UploadTest {
         partitions.forEach(FakePartition::removeReplicas);
         await(() -> manager.getPartitions() == partitions.size() && manager.getLagRecords() == 0);
         for (FakePartition partition : partitions) {
-            await(() -> lacksSingle(partition, 0, Long.MAX_VALUE) == null);
-            sweep();
+            await(() -> firstMissingUnreplicated(partition, 0, Long.MAX_VALUE) == null);
+            runGc();
             assertKept(partition);
         }
     }
 
     /** Applies the GC rules of ADR 12 with zero retention. */
-    private void sweep() {
-        Optional<RetentionPins> report = manager.needed();
+    private void runGc() {
+        Optional<RetentionPins> report = manager.pins();
         int asOf = reported;
         reported = storage.minute.get();
         if (report.isEmpty()) {
@@ -202,33 +202,33 @@ class SingleReplicasTest extends UploadTest {
     }
 
     private void assertKept(FakePartition partition) {
-        if (!partition.led().replicated()) {
-            await(() -> holdsWhatItSays(partition)); // A change to RF=1 is detected asynchronously.
+        if (!partition.leader().isReplicated()) {
+            await(() -> isWalRangeRetained(partition)); // A change to RF=1 is detected asynchronously.
         }
     }
 
-    private boolean holdsWhatItSays(FakePartition partition) {
+    private boolean isWalRangeRetained(FakePartition partition) {
         synchronized (partition) {
             long walEnd = manager.walEnd("t", partition.id().partition());
             long walStart = manager.getWalStarts().getOrDefault("t-" + partition.id().partition(), walEnd);
-            return lacksSingle(partition, walStart, walEnd) == null;
+            return firstMissingUnreplicated(partition, walStart, walEnd) == null;
         }
     }
 
-    private Batch lacksSingle(FakePartition partition, long from, long to) {
-        Set<ByteBuffer> single = new HashSet<>();
+    private Batch firstMissingUnreplicated(FakePartition partition, long from, long to) {
+        Set<ByteBuffer> unreplicated = new HashSet<>();
         for (FakeStorage.Stored section : storage.stored) {
             if (!section.replicated() && section.metadata().topicIdPartition().equals(partition.id())) {
                 for (int at = 0; at < section.bytes().length; ) {
                     int size = ByteBuffer.wrap(section.bytes()).getInt(at + 8) + 12;
-                    single.add(ByteBuffer.wrap(section.bytes(), at, size).slice());
+                    unreplicated.add(ByteBuffer.wrap(section.bytes(), at, size).slice());
                     at += size;
                 }
             }
         }
         return partition.batches().stream()
                 .filter(batch -> batch.baseOffset() >= from && batch.lastOffset() < to)
-                .filter(batch -> !single.contains(ByteBuffer.wrap(batch.bytes()))).findFirst().orElse(null);
+                .filter(batch -> !unreplicated.contains(ByteBuffer.wrap(batch.bytes()))).findFirst().orElse(null);
     }
 
     private FakePartition uploaded() {
@@ -241,6 +241,6 @@ class SingleReplicasTest extends UploadTest {
     }
 
     private long oldest() {
-        return Extents.minute(manager.needed().orElseThrow().getOldestExtent().toByteArray());
+        return Extents.minute(manager.pins().orElseThrow().getOldestExtent().toByteArray());
     }
 }

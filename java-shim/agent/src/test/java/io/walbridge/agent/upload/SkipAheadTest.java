@@ -5,7 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.agent.Seed;
-import io.walbridge.agent.upload.SkipAhead.Unread;
+import io.walbridge.agent.upload.SkipAhead.Backlog;
 import org.junit.jupiter.api.Test;
 
 import java.util.ArrayList;
@@ -21,7 +21,7 @@ class SkipAheadTest {
 
     @Test
     void skipsTheLargestBacklogsFirst() {
-        List<Unread> all = unread(10, 500, 30, 200);
+        List<Backlog> all = unread(10, 500, 30, 200);
         assertEquals(List.of(all.get(1), all.get(3)), SkipAhead.choose(all, 100));
         assertEquals(List.of(all.get(1)), SkipAhead.choose(all, 240));
     }
@@ -30,22 +30,22 @@ class SkipAheadTest {
     void skipsTheFewestPartitions() {
         Random random = Seed.random();
         for (int round = 0; round < 1000; round++) {
-            List<Unread> all = new ArrayList<>();
+            List<Backlog> all = new ArrayList<>();
             for (int i = random.nextInt(20); i > 0; i--) {
-                all.add(new Unread(null, random.nextInt(1000), i));
+                all.add(new Backlog(null, random.nextInt(1000), i));
             }
             long max = random.nextInt(5000);
-            List<Unread> skip = SkipAhead.choose(all, max);
-            long left = all.stream().mapToLong(Unread::bytes).sum() - skip.stream().mapToLong(Unread::bytes).sum();
+            List<Backlog> skip = SkipAhead.choose(all, max);
+            long left = all.stream().mapToLong(Backlog::bytes).sum() - skip.stream().mapToLong(Backlog::bytes).sum();
             assertTrue(left <= max, () -> all + " less " + skip);
             assertTrue(skip.isEmpty() || left + skip.get(skip.size() - 1).bytes() > max, () -> all + " less " + skip);
         }
     }
 
-    private static List<Unread> unread(long... bytes) {
-        List<Unread> unread = new ArrayList<>();
+    private static List<Backlog> unread(long... bytes) {
+        List<Backlog> unread = new ArrayList<>();
         for (long each : bytes) {
-            unread.add(new Unread(null, each, 0));
+            unread.add(new Backlog(null, each, 0));
         }
         return unread;
     }

@@ -17,22 +17,22 @@ import java.util.concurrent.atomic.AtomicInteger;
 
 /** A FakeStorage that is instantiated by class name. The counters cover all instances. */
 public final class SwitchedStorage implements RemoteWalStorageManager {
-    private static final AtomicInteger MADE = new AtomicInteger();
+    private static final AtomicInteger CREATED = new AtomicInteger();
     private static final AtomicInteger CLOSED = new AtomicInteger();
     private static final AtomicInteger WAITING = new AtomicInteger();
     private static volatile boolean failToConfigure;
-    private static volatile CountDownLatch unmuted = new CountDownLatch(0);
+    private static volatile CountDownLatch released = new CountDownLatch(0);
 
     private final FakeStorage storage = new FakeStorage();
 
     static void reset() {
-        MADE.set(0);
+        CREATED.set(0);
         CLOSED.set(0);
         WAITING.set(0);
     }
 
-    static int made() {
-        return MADE.get();
+    static int created() {
+        return CREATED.get();
     }
 
     static int closed() {
@@ -48,14 +48,14 @@ public final class SwitchedStorage implements RemoteWalStorageManager {
     }
 
     /** While hung, uploads and close block uninterruptibly. */
-    static void mute(boolean mute) {
-        unmuted.countDown();
-        unmuted = new CountDownLatch(mute ? 1 : 0);
+    static void setHung(boolean hung) {
+        released.countDown();
+        released = new CountDownLatch(hung ? 1 : 0);
     }
 
     @Override
     public void configure(Map<String, ?> configs) {
-        MADE.incrementAndGet();
+        CREATED.incrementAndGet();
         if (failToConfigure) {
             throw new ConfigException("injected failure");
         }
@@ -87,7 +87,7 @@ public final class SwitchedStorage implements RemoteWalStorageManager {
     }
 
     private static void await() {
-        CountDownLatch latch = unmuted;
+        CountDownLatch latch = released;
         WAITING.incrementAndGet();
         boolean interrupted = false;
         while (true) {

@@ -30,9 +30,9 @@ class TopicSelectionTest {
 
     @Test
     void internalAndCompactedTopicsAreIneligible() {
-        assertEquals(Optional.empty(), TopicSelection.refusal("orders", false));
-        assertTrue(TopicSelection.refusal("__consumer_offsets", true).orElseThrow().contains("internal"));
-        assertTrue(TopicSelection.refusal("__transaction_state", false).orElseThrow().contains("internal"));
-        assertTrue(TopicSelection.refusal("orders", true).orElseThrow().contains("compacted"));
+        assertEquals(Optional.empty(), TopicSelection.ineligibilityReason("orders", false));
+        assertTrue(TopicSelection.ineligibilityReason("__consumer_offsets", true).orElseThrow().contains("internal"));
+        assertTrue(TopicSelection.ineligibilityReason("__transaction_state", false).orElseThrow().contains("internal"));
+        assertTrue(TopicSelection.ineligibilityReason("orders", true).orElseThrow().contains("compacted"));
     }
 }

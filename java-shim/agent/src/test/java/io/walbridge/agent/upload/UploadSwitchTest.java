@@ -47,16 +47,16 @@ class UploadSwitchTest {
     void close() throws InterruptedException {
         upload.close();
         await(() -> threads().isEmpty());
-        assertEquals(SwitchedStorage.made(), SwitchedStorage.closed(), "storage managers closed");
+        assertEquals(SwitchedStorage.created(), SwitchedStorage.closed(), "storage managers closed");
     }
 
     @Test
     void resumesWhenReenabled() {
-        upload.configureFirst(config);
+        upload.configureInitial(config);
         await(this::caughtUp);
         for (int i = 0; i < 10; i++) {
             upload.setEnabled(false);
-            await(() -> SwitchedStorage.closed() == SwitchedStorage.made());
+            await(() -> SwitchedStorage.closed() == SwitchedStorage.created());
             assertFalse(upload.isEnabled());
             assertEquals(0, upload.getPartitions());
             append(5);
@@ -65,12 +65,12 @@ class UploadSwitchTest {
         }
         await(() -> upload.getRecords() >= partition.end());
         assertEquals(partition.end(), upload.getRecords(), "every record is stored once");
-        assertEquals(11, SwitchedStorage.made());
+        assertEquals(11, SwitchedStorage.created());
     }
 
     @Test
     void disablingRemovesThreadsAndListeners() {
-        upload.configureFirst(config);
+        upload.configureInitial(config);
         await(this::caughtUp);
         upload.setEnabled(false);
         await(() -> threads().isEmpty());
@@ -79,7 +79,7 @@ class UploadSwitchTest {
 
     @Test
     void latestConfigOrJmxChangeWins() {
-        upload.configureFirst(configured(RemoteWalManagerConfig.ENABLE, "false"));
+        upload.configureInitial(configured(RemoteWalManagerConfig.ENABLE, "false"));
         upload.reconfigure(configured(RemoteWalManagerConfig.ENABLE, "true"));
         await(this::caughtUp);
         upload.setEnabled(false);
@@ -94,7 +94,7 @@ class UploadSwitchTest {
     @Test
     void initialConfigDoesNotOverrideADynamicUpdate() {
         upload.reconfigure(configured(RemoteWalManagerConfig.ENABLE, "true"));
-        upload.configureFirst(configured(RemoteWalManagerConfig.ENABLE, "false"));
+        upload.configureInitial(configured(RemoteWalManagerConfig.ENABLE, "false"));
         await(this::caughtUp);
     }
 
@@ -103,7 +103,7 @@ class UploadSwitchTest {
         FakePartition other = broker.create("u", 0);
         other.lead(1);
         other.append(random, 100);
-        upload.configureFirst(config);
+        upload.configureInitial(config);
         await(this::caughtUp);
         upload.reconfigure(configured(RemoteWalManagerConfig.TOPICS, "u"));
         await(() -> upload.getWalEnds().equals(Map.of("u-0", other.end())));
@@ -112,12 +112,12 @@ class UploadSwitchTest {
         await(() -> upload.getPartitions() == 2 && upload.getLagRecords() == 0);
         await(() -> upload.getRecords() >= partition.end() + other.end());
         assertEquals(partition.end() + other.end(), upload.getRecords(), "every record is stored once");
-        assertEquals(1, SwitchedStorage.made());
+        assertEquals(1, SwitchedStorage.created());
     }
 
     @Test
     void theTopicConfigStopsAndResumesTheUpload() {
-        upload.configureFirst(config);
+        upload.configureInitial(config);
         await(this::caughtUp);
         for (String value : List.of("false", "False", " FALSE ")) {
             broker.configureTopic("t", Map.of(TopicRules.TOPIC_KEY, value));
@@ -132,7 +132,7 @@ class UploadSwitchTest {
     void excludePatternsApplyToTopicsWithoutASetting() {
         broker.create("unselected", 0).lead(1);
         broker.configureTopic("unselected", Map.of(TopicRules.TOPIC_KEY, "true"));
-        upload.configureFirst(config);
+        upload.configureInitial(config);
         await(this::caughtUp);
         upload.reconfigure(configured(TopicRules.EXCLUDE, "a, t.*"));
         await(() -> upload.getPartitions() == 0);
@@ -143,7 +143,7 @@ class UploadSwitchTest {
 
     @Test
     void ignoresInvalidValues() {
-        upload.configureFirst(config);
+        upload.configureInitial(config);
         await(this::caughtUp);
         upload.reconfigure(configured(RemoteWalManagerConfig.TOPICS, "a(b"));
         upload.reconfigure(configured(RemoteWalManagerConfig.ENABLE, "perhaps"));
@@ -156,7 +156,7 @@ class UploadSwitchTest {
     @Test
     void failedStartReleasesItsResources() {
         SwitchedStorage.failToConfigure(true);
-        upload.configureFirst(config);
+        upload.configureInitial(config);
         assertThrows(IllegalStateException.class, () -> upload.setEnabled(true));
         assertFalse(upload.isEnabled());
         SwitchedStorage.failToConfigure(false);
@@ -176,7 +176,7 @@ class UploadSwitchTest {
     @Test
     void rejectsDurableAcksWithAStorageManagerThatCannotRecover() {
         broker.durableAcks = true;
-        upload.configureFirst(config);
+        upload.configureInitial(config);
         Exception error = assertThrows(IllegalStateException.class, () -> upload.setEnabled(true));
         assertTrue(error.getMessage().contains("cannot recover logs"), error.getMessage());
         assertFalse(broker.uploading);
@@ -184,11 +184,11 @@ class UploadSwitchTest {
 
     @Test
     void closeTimesOutIfStorageHangs() throws InterruptedException {
-        SwitchedStorage.mute(true);
-        upload.configureFirst(configured(RemoteWalManagerConfig.SHUTDOWN_TIMEOUT_MS, "100"));
+        SwitchedStorage.setHung(true);
+        upload.configureInitial(configured(RemoteWalManagerConfig.SHUTDOWN_TIMEOUT_MS, "100"));
         await(() -> SwitchedStorage.waiting() > 0);
         upload.close();
-        SwitchedStorage.mute(false);
+        SwitchedStorage.setHung(false);
     }
 
     private Map<String, String> configured(String key, String value) {

@@ -32,7 +32,7 @@ import java.util.function.BooleanSupplier;
 /** Runs a RemoteWalManager between an in-memory broker and in-memory storage. */
 @Execution(ExecutionMode.CONCURRENT)
 abstract class UploadTest {
-    static final Duration PATIENCE = Duration.ofSeconds(30);
+    static final Duration TIMEOUT = Duration.ofSeconds(30);
 
     final Random random = Seed.random();
     final FakeBroker broker = new FakeBroker();
@@ -40,20 +40,20 @@ abstract class UploadTest {
     final Map<String, String> config = new HashMap<>(Map.of("walbridge.upload.topics", "t.*"));
     CopyMetrics metrics;
     RemoteWalManager manager;
-    NeededObjects needed;
+    NeededObjects pins;
 
     /** Simulates a broker start, without in-memory state from earlier ones. */
     void start() {
         metrics = new CopyMetrics();
         manager = new RemoteWalManager(new RemoteWalManagerConfig(config), broker, storage, metrics,
-                new StoredEnds(), needed = new NeededObjects());
+                new StoredEnds(), pins = new NeededObjects());
         manager.start();
     }
 
     @AfterEach
     void stop() throws InterruptedException {
         if (manager != null) {
-            manager.close(Duration.ZERO, PATIENCE);
+            manager.close(Duration.ZERO, TIMEOUT);
         }
     }
 
@@ -87,7 +87,7 @@ abstract class UploadTest {
     }
 
     /** Reads the WAL end before the WAL start, because both may advance concurrently. */
-    void assertPromise(FakePartition partition) {
+    void assertWalRangeUploaded(FakePartition partition) {
         synchronized (partition) {
             long walEnd = manager.walEnd("t", partition.id().partition());
             long walStart = manager.getWalStarts().getOrDefault("t-" + partition.id().partition(), walEnd);
@@ -100,12 +100,12 @@ abstract class UploadTest {
         }
     }
 
-    void assertHoldsTheLog(FakePartition partition) {
-        assertNull(lacks(partition), () -> "the WAL lacks a batch of " + partition.id());
+    void assertLogUploaded(FakePartition partition) {
+        assertNull(firstMissing(partition), () -> "the WAL lacks a batch of " + partition.id());
     }
 
     /** The first batch of the log that is not stored; null if there is none. */
-    Batch lacks(FakePartition partition) {
+    Batch firstMissing(FakePartition partition) {
         Set<ByteBuffer> stored = stored().getOrDefault(partition.id(), Set.of());
         return partition.batches().stream().filter(batch -> !stored.contains(ByteBuffer.wrap(batch.bytes())))
                 .findFirst().orElse(null);
@@ -138,11 +138,11 @@ abstract class UploadTest {
     }
 
     static void await(BooleanSupplier condition) {
-        await(condition, PATIENCE);
+        await(condition, TIMEOUT);
     }
 
-    static void await(BooleanSupplier condition, Duration patience) {
-        long deadline = System.nanoTime() + patience.toNanos();
+    static void await(BooleanSupplier condition, Duration timeout) {
+        long deadline = System.nanoTime() + timeout.toNanos();
         while (!condition.getAsBoolean()) {
             assertTrue(System.nanoTime() < deadline, "timed out waiting for the condition");
             try {

@@ -12,43 +12,43 @@ import java.util.Random;
 class WalEndTest {
     @Test
     void waitsForTheGapToClose() {
-        WalEnd end = new WalEnd(10);
-        end.stored(15, 20);
-        assertEquals(10, end.get());
-        end.stored(10, 15);
-        assertEquals(20, end.get());
+        WalEnd range = new WalEnd(10);
+        range.stored(15, 20);
+        assertEquals(10, range.end());
+        range.stored(10, 15);
+        assertEquals(20, range.end());
     }
 
     @Test
     void aLogStartBeyondAGapClosesIt() {
-        WalEnd end = new WalEnd(0);
-        end.stored(30, 40);
-        end.logStart(35);
-        assertEquals(40, end.get());
+        WalEnd range = new WalEnd(0);
+        range.stored(30, 40);
+        range.logStart(35);
+        assertEquals(40, range.end());
     }
 
     @Test
     void logStartBelowTheEndKeepsTheEnd() {
-        WalEnd end = new WalEnd(0);
-        end.stored(0, 40);
-        end.logStart(35);
-        assertEquals(40, end.get());
+        WalEnd range = new WalEnd(0);
+        range.stored(0, 40);
+        range.logStart(35);
+        assertEquals(40, range.end());
     }
 
     @Test
     void restartDiscardsEarlierRanges() {
-        WalEnd end = new WalEnd(0);
-        end.stored(0, 10);
-        end.stored(20, 30);
-        end.restart(50);
-        assertEquals(50, end.start());
-        assertEquals(50, end.get());
-        end.stored(10, 20); // In flight during the restart.
-        assertEquals(50, end.start());
-        assertEquals(50, end.get());
-        end.stored(50, 60);
-        assertEquals(50, end.start());
-        assertEquals(60, end.get());
+        WalEnd range = new WalEnd(0);
+        range.stored(0, 10);
+        range.stored(20, 30);
+        range.restart(50);
+        assertEquals(50, range.start());
+        assertEquals(50, range.end());
+        range.stored(10, 20); // In flight during the restart.
+        assertEquals(50, range.start());
+        assertEquals(50, range.end());
+        range.stored(50, 60);
+        assertEquals(50, range.start());
+        assertEquals(60, range.end());
     }
 
     /** Compares random overlapping ranges with a BitSet model. */
@@ -57,20 +57,20 @@ class WalEndTest {
         Random random = Seed.random();
         for (int round = 0; round < 2000; round++) {
             int start = random.nextInt(20);
-            WalEnd end = new WalEnd(start);
+            WalEnd range = new WalEnd(start);
             BitSet stored = new BitSet();
             stored.set(0, start);
             for (int i = 0; i < 60; i++) {
                 int from = random.nextInt(200);
                 int to = from + 1 + random.nextInt(15);
                 if (random.nextInt(20) == 0) {
-                    end.logStart(from);
+                    range.logStart(from);
                     stored.set(0, from);
                 } else {
-                    end.stored(from, to);
+                    range.stored(from, to);
                     stored.set(from, to);
                 }
-                assertEquals(stored.nextClearBit(0), end.get(), "after [" + from + ", " + to + ") of round " + round);
+                assertEquals(stored.nextClearBit(0), range.end(), "after [" + from + ", " + to + ") of round " + round);
             }
         }
     }

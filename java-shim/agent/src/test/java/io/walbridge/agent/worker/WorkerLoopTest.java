@@ -17,7 +17,7 @@ class WorkerLoopTest {
         switch (++steps) {
             case 1 -> throw new IllegalStateException("any exception");
             case 2 -> throw new InterruptedException("interrupted without a stop");
-            case 3 -> throw new Unspeakable();
+            case 3 -> throw new UnloggableError();
             default -> loop.stop();
         }
     }
@@ -28,7 +28,7 @@ class WorkerLoopTest {
         assertEquals(4, steps);
     }
 
-    private static final class Unspeakable extends Error {
+    private static final class UnloggableError extends Error {
         private static final long serialVersionUID = 1L;
 
         @Override
