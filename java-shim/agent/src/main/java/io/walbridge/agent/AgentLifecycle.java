@@ -3,7 +3,7 @@ package io.walbridge.agent;
 
 import io.walbridge.agent.kafka.BrokerLifecycle;
 import io.walbridge.agent.kafka.KafkaTransformer;
-import io.walbridge.agent.upload.UploadSwitch;
+import io.walbridge.agent.upload.UploadController;
 import org.slf4j.LoggerFactory;
 
 import java.lang.instrument.Instrumentation;
@@ -46,7 +46,7 @@ final class AgentLifecycle implements BrokerLifecycle {
         }
     }
 
-    /** Flushes the upload, within the time limit of {@link UploadSwitch#close}. */
+    /** Flushes the upload, within the time limit of {@link UploadController#close}. */
     @Override
     public void shuttingDown() {
         if (started == null) {

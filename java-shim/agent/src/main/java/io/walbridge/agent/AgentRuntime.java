@@ -5,7 +5,7 @@ import io.walbridge.agent.kafka.HookMismatchException;
 import io.walbridge.agent.kafka.KafkaBroker;
 import io.walbridge.agent.kafka.KafkaVersion;
 import io.walbridge.agent.relay.Relay;
-import io.walbridge.agent.upload.UploadSwitch;
+import io.walbridge.agent.upload.UploadController;
 import org.apache.kafka.common.Reconfigurable;
 import org.apache.kafka.common.config.ConfigException;
 import org.apache.kafka.common.metrics.Metrics;
@@ -36,7 +36,7 @@ final class AgentRuntime {
     private static final Logger LOG = LoggerFactory.getLogger(AgentRuntime.class);
 
     private final KafkaBroker broker;
-    private final UploadSwitch upload;
+    private final UploadController upload;
     /** Run in reverse order of registration. */
     private final Deque<Cleanup> cleanups = new ArrayDeque<>();
 
@@ -46,7 +46,7 @@ final class AgentRuntime {
 
     private AgentRuntime(KafkaBroker broker, Metrics metrics) throws JMException {
         this.broker = broker;
-        upload = new UploadSwitch(broker);
+        upload = new UploadController(broker);
         try {
             register(upload, MBEAN);
             BrokerMetrics brokerMetrics = new BrokerMetrics(metrics, upload);

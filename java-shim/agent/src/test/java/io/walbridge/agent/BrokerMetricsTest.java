@@ -6,7 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.agent.kafka.FakeBroker;
-import io.walbridge.agent.upload.UploadSwitch;
+import io.walbridge.agent.upload.UploadController;
 import org.apache.kafka.common.MetricName;
 import org.apache.kafka.common.metrics.Metrics;
 import org.junit.jupiter.api.Test;
@@ -17,7 +17,7 @@ import java.util.stream.Collectors;
 class BrokerMetricsTest {
     private static final String GROUP = "remote-wal-manager-metrics";
 
-    private final UploadSwitch upload = new UploadSwitch(new FakeBroker());
+    private final UploadController upload = new UploadController(new FakeBroker());
 
     @Test
     void registersAndRemovesAllMetrics() {

@@ -63,7 +63,7 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
         List<Entry> entries = new ArrayList<>(sections.size());
         for (int i = 0; i < sections.size(); i++) {
             var id = combined.remoteLogSegmentMetadataEntries().get(i).remoteLogSegmentId();
-            entries.add(Translation.entry(id, sections.get(i).sizeInBytes()));
+            entries.add(ProtoMapping.entry(id, sections.get(i).sizeInBytes()));
         }
         return copy(combined, entries, sections, List.of());
     }
@@ -84,7 +84,7 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
                 throw new IllegalArgumentException("copy of " + combined.combinedSegmentId() + ": entry " + i + " is "
                         + id + " but its segment is " + segments.get(i).remoteLogSegmentId());
             }
-            entries.add(Translation.entry(segments.get(i), sections.get(i).sizeInBytes(), combined.replicated()));
+            entries.add(ProtoMapping.entry(segments.get(i), sections.get(i).sizeInBytes(), combined.replicated()));
         }
         return copy(combined, entries, sections, sources(sections));
     }
@@ -92,7 +92,7 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
     @Override
     public InputStream fetchLogSegment(RemoteWalLogSegmentMetadata segment, int startPosition, int endPosition)
             throws RemoteStorageException {
-        EntryRange range = Translation.range(segment, startPosition, endPosition);
+        EntryRange range = ProtoMapping.range(segment, startPosition, endPosition);
         return client.fetch(ByteString.copyFrom(segment.customMetadata().orElseThrow().value()), range);
     }
 
@@ -169,12 +169,12 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
         CopyHeader header = CopyHeader.newBuilder()
                 .setClusterId(config.clusterId())
                 .setBrokerId(config.brokerId())
-                .setCombinedSegmentId(Translation.bytes(combined.combinedSegmentId()))
+                .setCombinedSegmentId(ProtoMapping.bytes(combined.combinedSegmentId()))
                 .addAllEntries(entries)
                 .setWaitedMs(waitedMs(combined))
                 .addAllSources(sources)
                 .build();
         CopyLogSegmentDataResponse response = client.copy(header, sections);
-        return Translation.update(combined, entries, response, System.currentTimeMillis());
+        return ProtoMapping.update(combined, entries, response, System.currentTimeMillis());
     }
 }

@@ -145,7 +145,7 @@ public final class WalClient implements AutoCloseable {
 
     private String describeCopy(CopyHeader header, Trace trace) {
         return daemon + ": copy of " + header.getEntriesCount() + " sections of broker " + header.getBrokerId() + " as "
-                + Translation.uuid(header.getCombinedSegmentId()) + trace;
+                + ProtoMapping.uuid(header.getCombinedSegmentId()) + trace;
     }
 
     /**
@@ -157,7 +157,7 @@ public final class WalClient implements AutoCloseable {
     public InputStream fetch(ByteString extent, EntryRange range) throws RemoteStorageException {
         Trace trace = Trace.begin(traceSample);
         String operation = daemon + ": fetch of partition " + range.getPartition() + " of topic id "
-                + Translation.uuid(range.getTopicId()) + trace;
+                + ProtoMapping.uuid(range.getTopicId()) + trace;
         int length = Ranges.length(range);
         var request = FetchLogSegmentRequest.newBuilder().setExtent(extent).setRange(range).build();
         var call = start(WalServiceGrpc.getFetchLogSegmentMethod(), request, fetchTimeout, trace);

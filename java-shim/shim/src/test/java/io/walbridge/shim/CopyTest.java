@@ -84,10 +84,10 @@ class CopyTest extends DaemonTest {
         assertEquals("test-cluster", daemon.lastHeader.getClusterId());
         assertEquals(Fixture.BROKER, daemon.lastHeader.getBrokerId());
         assertEquals(Entry.newBuilder()
-                .setTopicId(Translation.bytes(segment.topicIdPartition().topicId()))
+                .setTopicId(ProtoMapping.bytes(segment.topicIdPartition().topicId()))
                 .setTopic("orders")
                 .setPartition(0)
-                .setSegmentId(Translation.bytes(segment.remoteLogSegmentId().id()))
+                .setSegmentId(ProtoMapping.bytes(segment.remoteLogSegmentId().id()))
                 .setRestorable(true)
                 .setBrokerEpoch(42)
                 .setLeaderEpoch(5)
@@ -97,7 +97,7 @@ class CopyTest extends DaemonTest {
                 .setLastOffset(200)
                 .setMaxTimestampMs(1_700_000_000_000L)
                 .setLogStartOffset(7)
-                .setLogDirId(Translation.bytes(segment.logDirId()))
+                .setLogDirId(ProtoMapping.bytes(segment.logDirId()))
                 .setSegmentBytes(1 << 30)
                 .setLength(9)
                 .setReplicated(true)

@@ -36,7 +36,7 @@ public final class Main {
         System.exit(status);
     }
 
-    private static Figures verify(Arguments arguments) throws Exception {
+    private static Summary verify(Arguments arguments) throws Exception {
         Map<String, Object> config = new HashMap<>();
         config.put(GrpcRemoteWalStorageManagerConfig.TARGET, arguments.target());
         config.put(GrpcRemoteWalStorageManagerConfig.CLUSTER_ID, arguments.clusterId());

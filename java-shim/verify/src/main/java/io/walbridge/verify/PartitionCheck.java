@@ -22,8 +22,8 @@ import java.util.Map;
 final class PartitionCheck {
     private final BrokerLog log;
     private final EntryReader reader;
-    private final Figures summary = new Figures();
-    private Lineage epochHistory;
+    private final Summary summary = new Summary();
+    private EpochHistory epochHistory;
     /** The first offset not yet covered by an entry. */
     private long covered;
 
@@ -33,14 +33,14 @@ final class PartitionCheck {
         covered = log.start();
     }
 
-    Figures run(List<RemoteWalLogSegmentMetadata> all)
+    Summary run(List<RemoteWalLogSegmentMetadata> all)
             throws MismatchException, IOException, RemoteStorageException {
         List<RemoteWalLogSegmentMetadata> entries = all.stream()
                 .filter(entry -> entry.topicIdPartition().topicId().equals(log.topicId()))
                 .sorted(Comparator.comparingLong(RemoteWalLogSegmentMetadata::startOffset)
                         .thenComparingInt(RemoteWalLogSegmentMetadata::leaderEpoch))
                 .toList();
-        epochHistory = Lineage.newest(entries);
+        epochHistory = EpochHistory.newest(entries);
         for (RemoteWalLogSegmentMetadata entry : entries) {
             check(entry, reader.read(entry));
         }
@@ -69,7 +69,7 @@ final class PartitionCheck {
 
     private void check(RemoteWalLogSegmentMetadata entry, byte[] stored) throws MismatchException, IOException {
         MemoryRecords records = MemoryRecords.readableRecords(ByteBuffer.wrap(stored));
-        int epoch = Lineage.batchEpoch(entry);
+        int epoch = EpochHistory.batchEpoch(entry);
         long next = entry.startOffset();
         for (MutableRecordBatch batch : records.batches()) {
             if (batch.baseOffset() != next || batch.partitionLeaderEpoch() != epoch) {

@@ -37,7 +37,7 @@ final class Verifier {
     }
 
     /** Checks every partition of the topics from its first segment. */
-    Figures topics(List<Path> logDirs, Set<String> topics) throws Exception {
+    Summary topics(List<Path> logDirs, Set<String> topics) throws Exception {
         Map<TopicPartition, Path> logs = find(logDirs, partition -> topics.contains(partition.topic()));
         for (TopicPartition partition : listing.partitions()) {
             if (topics.contains(partition.topic()) && !logs.containsKey(partition)) {
@@ -48,7 +48,7 @@ final class Verifier {
     }
 
     /** @param starts the partitions to check, by name, and their log start offsets */
-    Figures partitions(List<Path> logDirs, Map<String, Long> starts) throws Exception {
+    Summary partitions(List<Path> logDirs, Map<String, Long> starts) throws Exception {
         Map<TopicPartition, Path> logs = find(logDirs, partition -> starts.containsKey(partition.toString()));
         if (logs.size() != starts.size()) {
             throw new MismatchException("the broker has logs for %s, expected %s", logs.keySet(), starts.keySet());
@@ -56,15 +56,15 @@ final class Verifier {
         return run(logs, starts);
     }
 
-    private Figures run(Map<TopicPartition, Path> logs, Map<String, Long> starts) throws Exception {
+    private Summary run(Map<TopicPartition, Path> logs, Map<String, Long> starts) throws Exception {
         ExecutorService pool = Executors.newFixedThreadPool(PARALLEL);
         try {
-            List<Callable<Figures>> checks = new ArrayList<>();
+            List<Callable<Summary>> checks = new ArrayList<>();
             logs.forEach((partition, dir) -> checks.add(() ->
                     check(dir, starts.getOrDefault(partition.toString(), -1L), listing.entries(partition))));
-            Figures all = new Figures();
+            Summary all = new Summary();
             all.objects(listing.objects());
-            for (Future<Figures> check : pool.invokeAll(checks)) {
+            for (Future<Summary> check : pool.invokeAll(checks)) {
                 all.add(check.get());
             }
             return all;
@@ -75,7 +75,7 @@ final class Verifier {
         }
     }
 
-    private Figures check(Path dir, long start, List<RemoteWalLogSegmentMetadata> entries) throws Exception {
+    private Summary check(Path dir, long start, List<RemoteWalLogSegmentMetadata> entries) throws Exception {
         try (BrokerLog log = new BrokerLog(dir, start)) {
             return new PartitionCheck(log, reader).run(entries);
         } catch (RuntimeException e) {

@@ -53,7 +53,7 @@ class PartitionCheckTest {
         store(0, 0, 2, batch(0, 0, 3));
         store(0, 3, 4, batch(3, 0, 2));
         store(1, 5, 5, commit(5, 1));
-        Figures summary = check();
+        Summary summary = check();
         assertEquals(5, summary.records());
         assertEquals(1, summary.controlRecords());
         assertEquals(3, summary.entries());
@@ -65,7 +65,7 @@ class PartitionCheckTest {
         store(0, 0, 4, batch(0, 0, 3), batch(3, 0, 2));
         store(0, 3, 4, batch(3, 0, 2));
         store(1, 5, 5, commit(5, 1));
-        Figures summary = check();
+        Summary summary = check();
         assertEquals(5, summary.records());
         assertEquals(3, summary.entries());
     }
@@ -74,7 +74,7 @@ class PartitionCheckTest {
     void acceptsTheTruncatedTailOfAFormerLeader() throws Exception {
         store(0, 0, 7, batch(0, 0, 3), batch(3, 0, 2), batch(5, 0, 3));
         store(1, 5, 5, commit(5, 1));
-        Figures summary = check();
+        Summary summary = check();
         assertEquals(5, summary.records());
         assertEquals(1, summary.truncatedBatches());
     }
@@ -184,7 +184,7 @@ class PartitionCheckTest {
         assertTrue(e.getMessage().contains(part), e.getMessage());
     }
 
-    private Figures check() throws Exception {
+    private Summary check() throws Exception {
         try (BrokerLog log = new BrokerLog(dir, logStart)) {
             return new PartitionCheck(log, stored::get).run(entries);
         }

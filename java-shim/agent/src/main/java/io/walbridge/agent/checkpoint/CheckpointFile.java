@@ -36,7 +36,7 @@ final class CheckpointFile {
     }
 
     /** Returns the positions, or an empty list if the file is missing. Throws IOException if it is invalid. */
-    List<StoredEnd> read() throws IOException {
+    List<UploadPosition> read() throws IOException {
         byte[] bytes = file.read();
         if (bytes == null) {
             return List.of();
@@ -46,7 +46,7 @@ final class CheckpointFile {
             if (version != VERSION) {
                 throw new IOException(file + " has unsupported version " + version + ", expected " + VERSION);
             }
-            List<StoredEnd> positions = new ArrayList<>();
+            List<UploadPosition> positions = new ArrayList<>();
             for (int left = in.readInt(); left > 0; left--) {
                 positions.add(readPosition(in));
             }
@@ -57,19 +57,19 @@ final class CheckpointFile {
     }
 
     /** Replaces the file atomically. */
-    void write(Collection<StoredEnd> positions) throws IOException {
+    void write(Collection<UploadPosition> positions) throws IOException {
         ByteArrayOutputStream bytes = new ByteArrayOutputStream();
         try (DataOutputStream out = new DataOutputStream(bytes)) {
             out.writeInt(VERSION);
             out.writeInt(positions.size());
-            for (StoredEnd position : positions) {
+            for (UploadPosition position : positions) {
                 writePosition(out, position);
             }
         }
         file.write(bytes.toByteArray());
     }
 
-    private static void writePosition(DataOutputStream out, StoredEnd position) throws IOException {
+    private static void writePosition(DataOutputStream out, UploadPosition position) throws IOException {
         RemoteWalLogSegmentMetadata section = position.section();
         out.writeUTF(position.id().topic());
         writeUuid(out, position.id().topicId());
@@ -101,7 +101,7 @@ final class CheckpointFile {
         out.writeLong(section.endFilePosition());
     }
 
-    private static StoredEnd readPosition(DataInputStream in) throws IOException {
+    private static UploadPosition readPosition(DataInputStream in) throws IOException {
         String topic = in.readUTF();
         Uuid topicId = readUuid(in);
         TopicIdPartition id = new TopicIdPartition(topicId, in.readInt(), topic);
@@ -111,7 +111,7 @@ final class CheckpointFile {
                 in.readLong(), in.readLong(), in.readInt(), readEpochHistory(in), in.readLong(), readUuid(in), in.readInt(),
                 readCustomMetadata(in), RemoteLogSegmentState.COPY_SEGMENT_FINISHED, Optional.of(readUuid(in)),
                 in.readLong(), in.readLong());
-        return new StoredEnd(section, offset);
+        return new UploadPosition(section, offset);
     }
 
     private static NavigableMap<Integer, Long> readEpochHistory(DataInputStream in) throws IOException {

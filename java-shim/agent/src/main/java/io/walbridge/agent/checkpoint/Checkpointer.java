@@ -32,19 +32,19 @@ public final class Checkpointer implements Runnable {
     private static final Logger LOG = LoggerFactory.getLogger(Checkpointer.class);
 
     private final Map<Uuid, Path> directories;
-    private final Supplier<Stream<StoredEnd>> positions;
+    private final Supplier<Stream<UploadPosition>> positions;
     private final Runnable beforeWrite;
     private final LogThrottle throttle;
     private final CountDownLatch stopped = new CountDownLatch(1);
     /** The last content read from or written to each directory. */
-    private final Map<Path, Set<StoredEnd>> written = new HashMap<>();
+    private final Map<Path, Set<UploadPosition>> written = new HashMap<>();
 
     /**
      * @param directories the log directories by directory id
      * @param positions the positions to write; the last one of each partition wins
      * @param beforeWrite runs before each checkpoint
      */
-    public Checkpointer(Map<Uuid, Path> directories, Supplier<Stream<StoredEnd>> positions,
+    public Checkpointer(Map<Uuid, Path> directories, Supplier<Stream<UploadPosition>> positions,
                         Runnable beforeWrite, LogThrottle throttle) {
         this.directories = new LinkedHashMap<>(directories);
         this.positions = positions;
@@ -53,10 +53,10 @@ public final class Checkpointer implements Runnable {
     }
 
     /** Loads the checkpoints of partitions that still have a local log. Must be called before {@link #run}. */
-    public void load(Resumption verifier) {
+    public void load(CheckpointVerifier verifier) {
         for (Path directory : directories.values()) {
             try {
-                List<StoredEnd> read = new CheckpointFile(directory).read();
+                List<UploadPosition> read = new CheckpointFile(directory).read();
                 written.put(directory, Set.copyOf(read));
                 read.stream().filter(this::hasLog).forEach(verifier::add);
             } catch (IOException | RuntimeException e) {
@@ -94,12 +94,12 @@ public final class Checkpointer implements Runnable {
         if (directories.isEmpty()) {
             return;
         }
-        Map<TopicPartition, StoredEnd> latest = new HashMap<>();
+        Map<TopicPartition, UploadPosition> latest = new HashMap<>();
         positions.get().forEach(position -> latest.put(position.id().topicPartition(), position));
-        Map<Path, Set<StoredEnd>> all = new HashMap<>();
+        Map<Path, Set<UploadPosition>> all = new HashMap<>();
         latest.values().forEach(position -> all.computeIfAbsent(directory(position), path -> new HashSet<>()).add(position));
         for (Path directory : directories.values()) {
-            Set<StoredEnd> current = all.getOrDefault(directory, Set.of());
+            Set<UploadPosition> current = all.getOrDefault(directory, Set.of());
             if (current.equals(written.getOrDefault(directory, Set.of()))) {
                 continue;
             }
@@ -115,11 +115,11 @@ public final class Checkpointer implements Runnable {
     }
 
     /** Prefers the log's own directory. Any other works too, because all are loaded. */
-    private Path directory(StoredEnd position) {
+    private Path directory(UploadPosition position) {
         return directories.getOrDefault(position.section().logDirId(), directories.values().iterator().next());
     }
 
-    private boolean hasLog(StoredEnd position) {
+    private boolean hasLog(UploadPosition position) {
         String name = position.id().topicPartition().toString();
         return directories.values().stream().anyMatch(directory -> Files.isDirectory(directory.resolve(name)));
     }

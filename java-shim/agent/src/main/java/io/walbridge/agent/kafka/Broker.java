@@ -32,7 +32,7 @@ public interface Broker {
     void removeOnLeadershipChange(Runnable listener);
 
     /** Returns the online partitions that this broker leads. */
-    List<LedPartition> leaderPartitions();
+    List<LeaderPartition> leaderPartitions();
 
     /** Whether the cluster metadata contains the topic. Also true before any metadata is loaded. */
     boolean hasTopic(Uuid id);
@@ -43,7 +43,7 @@ public interface Broker {
     /** The log directories, by their ids. */
     Map<Uuid, Path> logDirectories();
 
-    /** Whether acks=all requests wait for {@link LedPartition#markDurable}. */
+    /** Whether acks=all requests wait for {@link LeaderPartition#markDurable}. */
     boolean hasDurableAcks();
 
     /** Sets whether the upload is running. While it is not, partitions that require durable acks reject records. */

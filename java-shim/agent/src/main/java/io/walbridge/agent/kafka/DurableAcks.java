@@ -196,7 +196,7 @@ final class DurableAcks {
         return uploading && topics() != null;
     }
 
-    /** See {@link LedPartition#requiresDurableAcks}. */
+    /** See {@link LeaderPartition#requiresDurableAcks}. */
     boolean isRequired(Object partition, Object log) throws Throwable {
         return topics() != null && mayBeRequired(partition, log);
     }
@@ -220,7 +220,7 @@ final class DurableAcks {
                 : (boolean) hooks.isEmpty.invokeExact((Object) hooks.remoteReplicas.invokeExact(partition));
     }
 
-    /** See {@link LedPartition#needsRecovery}. */
+    /** See {@link LeaderPartition#needsRecovery}. */
     boolean needsRecovery(Object partition, Object log) throws Throwable {
         LogState state = state(log);
         if (state.recovery.get() == RecoveryState.UNDECIDED) {
@@ -270,7 +270,7 @@ final class DurableAcks {
         return (boolean) hooks.isDefined.invokeExact(partition) ? (Object) hooks.get.invokeExact(partition) : null;
     }
 
-    /** See {@link LedPartition#markDurable}. The caller must not hold any of Kafka's locks. */
+    /** See {@link LeaderPartition#markDurable}. The caller must not hold any of Kafka's locks. */
     void markDurable(Object partition, Object log, long offset) throws Throwable {
         LogState state = state(log);
         synchronized (state) {
@@ -283,13 +283,13 @@ final class DurableAcks {
         advanceHighWatermark(partition, log);
     }
 
-    /** See {@link LedPartition#suspendDurableAcks}. */
+    /** See {@link LeaderPartition#suspendDurableAcks}. */
     void suspend(Object partition, Object log) throws Throwable {
         state(log).limit = UNLIMITED;
         advanceHighWatermark(partition, log);
     }
 
-    /** See {@link LedPartition#releaseAcks}. */
+    /** See {@link LeaderPartition#releaseAcks}. */
     void release(Object partition, Object log) throws Throwable {
         LogState state = state(log);
         boolean wasLimited = state.limit != null || state.heldBack;
@@ -338,7 +338,7 @@ final class DurableAcks {
     }
 
     /** Modifies a log under recovery, while excluding leader changes and log directory moves. */
-    void change(LedPartition leader, Object partition, Object log, Change change) {
+    void change(LeaderPartition leader, Object partition, Object log, Change change) {
         HookCallException.call(() -> {
             // Kafka's lock order: futureLogLock, which the append also takes, before leaderIsrUpdateLock.
             synchronized ((Object) forAcks.futureLogLock.invokeExact(partition)) {

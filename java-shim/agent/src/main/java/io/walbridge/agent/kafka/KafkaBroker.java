@@ -127,21 +127,21 @@ public final class KafkaBroker implements Broker {
     }
 
     @Override
-    public List<LedPartition> leaderPartitions() {
-        List<KafkaLedPartition> leader = leaders();
+    public List<LeaderPartition> leaderPartitions() {
+        List<KafkaLeaderPartition> leader = leaders();
         if (acks != null) {
-            acks.retain(leader.stream().map(KafkaLedPartition::log).collect(Collectors.toSet()));
+            acks.retain(leader.stream().map(KafkaLeaderPartition::log).collect(Collectors.toSet()));
         }
         return List.copyOf(leader);
     }
 
-    private List<KafkaLedPartition> leaders() {
+    private List<KafkaLeaderPartition> leaders() {
         return HookCallException.call(() -> {
-            List<KafkaLedPartition> leader = new ArrayList<>();
+            List<KafkaLeaderPartition> leader = new ArrayList<>();
             Object partitions = (Object) hooks.leaderPartitionsIterator.invokeExact(replicaManager);
             while ((boolean) hooks.hasNext.invokeExact(partitions)) {
                 Object partition = (Object) hooks.next.invokeExact(partitions);
-                KafkaLedPartition now = wrap(partition);
+                KafkaLeaderPartition now = wrap(partition);
                 if (now != null) {
                     leader.add(now);
                 }
@@ -151,7 +151,7 @@ public final class KafkaBroker implements Broker {
     }
 
     /** Returns null if this broker is no longer the leader, or leadership is changing. */
-    private KafkaLedPartition wrap(Object partition) throws Throwable {
+    private KafkaLeaderPartition wrap(Object partition) throws Throwable {
         int leaderEpoch = (int) hooks.getLeaderEpoch.invokeExact(partition);
         Object log = (Object) hooks.leaderLogIfLocal.invokeExact(partition);
         Object topicId = (Object) hooks.topicId.invokeExact(partition);
@@ -160,7 +160,7 @@ public final class KafkaBroker implements Broker {
         }
         TopicPartition name = (TopicPartition) (Object) hooks.topicPartition.invokeExact(partition);
         Uuid id = (Uuid) (Object) hooks.get.invokeExact(topicId);
-        KafkaLedPartition leader = new KafkaLedPartition(hooks, partition, (Object) hooks.get.invokeExact(log),
+        KafkaLeaderPartition leader = new KafkaLeaderPartition(hooks, partition, (Object) hooks.get.invokeExact(log),
                 new TopicIdPartition(id, name), leaderEpoch, acks);
         return leader.isStillLeader() ? leader : null;
     }
@@ -199,13 +199,13 @@ public final class KafkaBroker implements Broker {
         acks.setUploading(running);
         if (!running) {
             config(); // Waits for a reconfiguration in progress, which may deselect topics.
-            leaders().forEach(LedPartition::releaseAcks);
+            leaders().forEach(LeaderPartition::releaseAcks);
         }
     }
 
     @Override
     public int blockedPartitions() {
-        return acks == null ? 0 : (int) leaders().stream().filter(KafkaLedPartition::isBlocked).count();
+        return acks == null ? 0 : (int) leaders().stream().filter(KafkaLeaderPartition::isBlocked).count();
     }
 
     @Override

@@ -4,7 +4,7 @@ package io.walbridge.agent.kafka;
 import io.walbridge.proto.v1.TopicFollower;
 import io.walbridge.proto.v1.TopicRule;
 import io.walbridge.proto.v1.TopicTraffic;
-import io.walbridge.shim.Translation;
+import io.walbridge.shim.ProtoMapping;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.config.ConfigResource;
@@ -90,7 +90,7 @@ public final class LeaderTraffic {
                     Object resource = new ConfigResource(ConfigResource.Type.TOPIC, name);
                     Map<?, ?> settings = (Map<?, ?>) (Object) hooks.resourceConfig.invokeExact(configs, resource);
                     entry.getValue().traffic.setName(name).setRule(rules.apply(name, settings.get(TopicRules.TOPIC_KEY)))
-                            .setTopicId(Translation.bytes((Uuid) (Object) relay.topicId.invokeExact(topic)));
+                            .setTopicId(ProtoMapping.bytes((Uuid) (Object) relay.topicId.invokeExact(topic)));
                 }
             }
             return topics.values().stream().map(Topic::build).filter(topic -> !topic.getTopicId().isEmpty()).toList();

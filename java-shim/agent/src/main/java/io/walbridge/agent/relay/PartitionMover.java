@@ -27,7 +27,7 @@ final class PartitionMover implements WorkerLoop.Step {
     private static final Duration HANDOFF_TIMEOUT = Duration.ofMillis(25);
 
     private final FetcherPool pool;
-    private final Paths routing;
+    private final RoutingTable routing;
     private final Semaphore wakeup;
     /** The threads that should pause before their next fetch, each with the source of its new partitions. */
     private final Map<Thread, FetcherThread> awaited = new ConcurrentHashMap<>();
@@ -37,7 +37,7 @@ final class PartitionMover implements WorkerLoop.Step {
     private record Handoff(FetcherThread source, CountDownLatch done) {}
 
     /** @param wakeup a permit triggers a scan */
-    PartitionMover(FetcherPool pool, Paths routing, Semaphore wakeup) {
+    PartitionMover(FetcherPool pool, RoutingTable routing, Semaphore wakeup) {
         this.pool = pool;
         this.routing = routing;
         this.wakeup = wakeup;
@@ -95,7 +95,7 @@ final class PartitionMover implements WorkerLoop.Step {
     }
 
     /** Selects the partitions that belong on the other route. A relayed partition that lags also starts a cooldown. */
-    static PartitionFilter misplaced(Paths routing, FetcherThread source) {
+    static PartitionFilter misplaced(RoutingTable routing, FetcherThread source) {
         Map<String, Set<Integer>> topics = routing.relayedTopics(source.leader());
         return (partition, atHighWatermark) -> {
             Set<Integer> lagging = topics.get(partition.topic());

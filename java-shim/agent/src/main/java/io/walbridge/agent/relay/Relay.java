@@ -36,10 +36,10 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
     private final RelayClient daemon;
     private final Semaphore sessionWakeup = new Semaphore(0);
     private final Semaphore moverWakeup = new Semaphore(0);
-    private final Paths routing = new Paths(this::wake, System::nanoTime);
+    private final RoutingTable routing = new RoutingTable(this::wake, System::nanoTime);
     private final TrafficReporter reporter;
-    private final Fetchers fetchers;
-    private final Guide session;
+    private final FetcherConnections fetchers;
+    private final DaemonSession session;
     private final Map<Thread, WorkerLoop> workers = new HashMap<>();
     private boolean reconfigured;
 
@@ -61,9 +61,9 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
         LeaderTraffic traffic = view.newLeaderTraffic();
         PartitionMover mover = new PartitionMover(view.newFetcherPool(), routing, moverWakeup);
         reporter = new TrafficReporter(traffic, progressTimeout);
-        fetchers = new Fetchers(daemon, routing, view.hasSasl(), progressTimeout, Fetchers.CONNECT_TIMEOUT_MS,
+        fetchers = new FetcherConnections(daemon, routing, view.hasSasl(), progressTimeout, FetcherConnections.CONNECT_TIMEOUT_MS,
                 sessionWakeup::release, mover::pauseForHandoff, System::nanoTime);
-        session = new Guide(daemon, enabled -> view.snapshot(enabled).toBuilder().setRoutingConfig(reporter.routingConfig()).build(),
+        session = new DaemonSession(daemon, enabled -> view.snapshot(enabled).toBuilder().setRoutingConfig(reporter.routingConfig()).build(),
                 reporter::poll, routing, fetchers, sessionWakeup, System::nanoTime);
         if (FetcherEvents.enable(fetchers, traffic)) {
             // Separate threads: the mover waits for the fetchers' locks, and the session must be able to unblock them.

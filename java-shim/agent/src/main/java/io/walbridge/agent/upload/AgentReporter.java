@@ -29,7 +29,7 @@ final class AgentReporter implements WorkerLoop.Step {
     private final Daemon daemon;
     private final AgentReport agent;
     private final RemoteWalManager manager;
-    private final CopyMetrics metrics;
+    private final UploadMetrics metrics;
     /** The last report without its lag, or null if sending it failed. */
     private AgentReport reported;
     private long reportedNanos;
@@ -39,7 +39,7 @@ final class AgentReporter implements WorkerLoop.Step {
         void report(AgentReport report) throws RemoteStorageException;
     }
 
-    AgentReporter(Daemon daemon, Broker broker, RemoteWalManager manager, CopyMetrics metrics) {
+    AgentReporter(Daemon daemon, Broker broker, RemoteWalManager manager, UploadMetrics metrics) {
         this.daemon = daemon;
         this.manager = manager;
         this.metrics = metrics;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.upload;
 
-import io.walbridge.agent.kafka.LedPartition;
+import io.walbridge.agent.kafka.LeaderPartition;
 import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.agent.worker.WorkerLoop;
 import org.slf4j.Logger;
@@ -31,15 +31,15 @@ final class PartitionScanner implements WorkerLoop.Step {
 
     private static final Logger LOG = LoggerFactory.getLogger(PartitionScanner.class);
 
-    private final LedPartitions partitions;
-    private final GrownPartitions dirtyPartitions;
+    private final UploadRegistry partitions;
+    private final DirtyPartitions dirtyPartitions;
     private final SectionQueue queue;
     private final MemoryBudget buffered;
     private final boolean fromFiles;
     private final long maxBacklog;
     private final Duration linger;
     private final Executor readers;
-    private final CopyMetrics metrics;
+    private final UploadMetrics metrics;
     private final LogThrottle throttle;
     /** Partitions with unread records, longest waiting first. */
     private final Set<WalPartition> unread = new LinkedHashSet<>();
@@ -47,8 +47,8 @@ final class PartitionScanner implements WorkerLoop.Step {
     private boolean active = true;
     private long nextMeasure = refreshed;
 
-    PartitionScanner(LedPartitions partitions, GrownPartitions dirtyPartitions, SectionQueue queue, MemoryBudget buffered,
-                     boolean fromFiles, long maxBacklog, Duration linger, Executor readers, CopyMetrics metrics,
+    PartitionScanner(UploadRegistry partitions, DirtyPartitions dirtyPartitions, SectionQueue queue, MemoryBudget buffered,
+                     boolean fromFiles, long maxBacklog, Duration linger, Executor readers, UploadMetrics metrics,
                      LogThrottle throttle) {
         this.partitions = partitions;
         this.dirtyPartitions = dirtyPartitions;
@@ -114,7 +114,7 @@ final class PartitionScanner implements WorkerLoop.Step {
 
     /** Makes replicated partitions skip to their log end if the backlog is too large. RF=1 partitions never skip. */
     private void skipAhead() {
-        List<SkipAhead.Backlog> measured = new ArrayList<>();
+        List<BacklogPolicy.Backlog> measured = new ArrayList<>();
         for (WalPartition partition : unread) {
             try {
                 measure(partition).ifPresent(measured::add);
@@ -122,22 +122,22 @@ final class PartitionScanner implements WorkerLoop.Step {
                 LOG.debug("Cannot measure the upload backlog of {}", partition, e); // The reader reports the error.
             }
         }
-        for (SkipAhead.Backlog skip : SkipAhead.choose(measured, maxBacklog)) {
+        for (BacklogPolicy.Backlog skip : BacklogPolicy.choose(measured, maxBacklog)) {
             long records = skip.partition().skipTo(skip.end());
             metrics.skipped(records, skip.bytes());
-            if (throttle.allows(SkipAhead.class)) {
+            if (throttle.allows(BacklogPolicy.class)) {
                 LOG.warn("WAL gap: the upload backlog exceeds the limit, so {} skipped {} bytes up to offset {}. These records exist only on Kafka's replicas; SkippedRecords has the total for all partitions", skip.partition(), skip.bytes(), skip.end());
             }
         }
     }
 
-    private static Optional<SkipAhead.Backlog> measure(WalPartition partition) {
+    private static Optional<BacklogPolicy.Backlog> measure(WalPartition partition) {
         if (!partition.replicated()) {
             return Optional.empty();
         }
-        LedPartition leader = partition.leader();
+        LeaderPartition leader = partition.leader();
         long end = leader.logEndOffset();
-        return Optional.of(new SkipAhead.Backlog(partition, leader.bytesFrom(partition.next()), end));
+        return Optional.of(new BacklogPolicy.Backlog(partition, leader.bytesFrom(partition.next()), end));
     }
 
     private void submit(List<WalPartition> group, long since) {

@@ -30,11 +30,11 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
     private static final Logger LOG = LoggerFactory.getLogger(RLMWalCombinerTask.class);
 
     private final SectionQueue queue;
-    private final CombinedCopy copy;
+    private final SectionUploader uploader;
     private final MemoryBudget buffered;
-    private final GrownPartitions dirtyPartitions;
-    private final CopyMetrics metrics;
-    private final CopyFailureLog log;
+    private final DirtyPartitions dirtyPartitions;
+    private final UploadMetrics metrics;
+    private final UploadFailureLog log;
     private final int maxBytes;
     /** The pending requests. They are kept in a field so that an exception cannot lose a section. */
     private final Deque<List<WalSection>> batches = new ArrayDeque<>();
@@ -42,10 +42,10 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
     private int attempts;
     private int consecutiveFailures;
 
-    RLMWalCombinerTask(SectionQueue queue, CombinedCopy copy, MemoryBudget buffered, GrownPartitions dirtyPartitions,
-                       CopyMetrics metrics, CopyFailureLog log, int maxBytes) {
+    RLMWalCombinerTask(SectionQueue queue, SectionUploader uploader, MemoryBudget buffered, DirtyPartitions dirtyPartitions,
+                       UploadMetrics metrics, UploadFailureLog log, int maxBytes) {
         this.queue = queue;
-        this.copy = copy;
+        this.uploader = uploader;
         this.buffered = buffered;
         this.dirtyPartitions = dirtyPartitions;
         this.metrics = metrics;
@@ -61,7 +61,7 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
         }
         List<WalSection> batch = batches.peek();
         try {
-            List<StoredSection> stored = copy.copy(batch);
+            List<StoredSection> stored = uploader.upload(batch);
             stored.forEach(one -> one.section().partition().stored(one.section(), one.metadata()));
             metrics.copied(stored);
         } catch (BrokerFencedException e) {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.upload;
 
-import io.walbridge.agent.kafka.LedPartition;
+import io.walbridge.agent.kafka.LeaderPartition;
 import io.walbridge.agent.kafka.RecordBatches;
 import io.walbridge.agent.worker.LogThrottle;
 import org.apache.kafka.common.errors.OffsetOutOfRangeException;
@@ -31,14 +31,14 @@ final class RLMWalTask implements Runnable {
     private final long since;
     private final SectionQueue queue;
     private final MemoryBudget buffered;
-    private final CopyMetrics metrics;
+    private final UploadMetrics metrics;
     private final LogThrottle throttle;
     /** The sections not yet queued. */
     private final List<WalSection> sections = new ArrayList<>();
     private long bytes;
 
     /** @param since the time of the first append, in Unix milliseconds */
-    RLMWalTask(List<WalPartition> partitions, long since, SectionQueue queue, MemoryBudget buffered, CopyMetrics metrics,
+    RLMWalTask(List<WalPartition> partitions, long since, SectionQueue queue, MemoryBudget buffered, UploadMetrics metrics,
                LogThrottle throttle) {
         partitions.forEach(WalPartition::readerSubmitted);
         this.partitions = new ArrayList<>(partitions);
@@ -61,9 +61,9 @@ final class RLMWalTask implements Runnable {
 
     private boolean addFileRange(WalPartition partition) {
         try {
-            LedPartition leader = partition.leader();
+            LeaderPartition leader = partition.leader();
             followLogStart(partition);
-            LedPartition.FileRange inFile = leader.appended(partition.next(), READ_BYTES);
+            LeaderPartition.FileRange inFile = leader.appended(partition.next(), READ_BYTES);
             if (inFile == null) {
                 return false;
             }
@@ -117,7 +117,7 @@ final class RLMWalTask implements Runnable {
     }
 
     private void readSections(WalPartition partition) throws IOException {
-        LedPartition leader = partition.leader();
+        LeaderPartition leader = partition.leader();
         followLogStart(partition);
         if (!buffered.tryReserve(READ_BYTES)) {
             return;
@@ -149,7 +149,7 @@ final class RLMWalTask implements Runnable {
     }
 
     private void followLogStart(WalPartition partition) {
-        LedPartition leader = partition.leader();
+        LeaderPartition leader = partition.leader();
         long from = leader.firstRequiredOffset();
         long lost = partition.logStart(from);
         metrics.skipped(lost, 0);

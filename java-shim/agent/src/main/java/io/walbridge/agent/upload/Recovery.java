@@ -2,15 +2,15 @@
 package io.walbridge.agent.upload;
 
 import com.google.protobuf.ByteString;
-import io.walbridge.agent.retention.NeededObjects;
-import io.walbridge.agent.kafka.LedPartition;
+import io.walbridge.agent.kafka.LeaderPartition;
 import io.walbridge.agent.kafka.RecordBatches;
+import io.walbridge.agent.retention.PinTracker;
 import io.walbridge.agent.worker.Backoff;
 import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.proto.frame.v1.EpochStart;
 import io.walbridge.proto.v1.LocalLog;
 import io.walbridge.proto.v1.ReadTailsResponse;
-import io.walbridge.shim.Translation;
+import io.walbridge.shim.ProtoMapping;
 import org.apache.kafka.common.errors.KafkaStorageException;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.slf4j.Logger;
@@ -45,14 +45,14 @@ final class Recovery implements Runnable {
     private static final Logger LOG = LoggerFactory.getLogger(Recovery.class);
 
     private final Store store;
-    private final NeededObjects pins;
+    private final PinTracker pins;
     private final Executor executor;
     private final Runnable onRecovered;
     private final LogThrottle throttle;
     private final CountDownLatch stopped = new CountDownLatch(1);
     /** The recovered logs and their durable end offsets, which are 0 if unknown. */
-    private final Map<LedPartition, Long> recoveredLogs = new HashMap<>();
-    private List<LedPartition> waiting = new ArrayList<>();
+    private final Map<LeaderPartition, Long> recoveredLogs = new HashMap<>();
+    private List<LeaderPartition> waiting = new ArrayList<>();
     private boolean running;
 
     /** The daemon's ReadTails RPC. */
@@ -62,7 +62,7 @@ final class Recovery implements Runnable {
     }
 
     /** @param executor its threads must never be interrupted */
-    Recovery(Store store, NeededObjects pins, Executor executor, Runnable onRecovered, LogThrottle throttle) {
+    Recovery(Store store, PinTracker pins, Executor executor, Runnable onRecovered, LogThrottle throttle) {
         this.store = store;
         this.pins = pins;
         this.executor = executor;
@@ -70,18 +70,18 @@ final class Recovery implements Runnable {
         this.throttle = throttle;
     }
 
-    synchronized boolean isRecovered(LedPartition leader) {
+    synchronized boolean isRecovered(LeaderPartition leader) {
         return recoveredLogs.containsKey(leader);
     }
 
     /** Removes and returns the offset up to which the WAL holds the log without gaps, or 0 if unknown. */
-    synchronized long takeDurableEnd(LedPartition leader) {
+    synchronized long takeDurableEnd(LeaderPartition leader) {
         Long offset = recoveredLogs.remove(leader);
         return offset == null ? 0 : offset;
     }
 
     /** Replaces the list of logs to recover, and recovers them asynchronously. */
-    synchronized void recover(List<LedPartition> logs) {
+    synchronized void recover(List<LeaderPartition> logs) {
         waiting = logs;
         if (!running && !logs.isEmpty()) {
             running = true;
@@ -112,8 +112,8 @@ final class Recovery implements Runnable {
 
     private void recoverWaiting() {
         int failures = 0;
-        for (List<LedPartition> logs = next(); !logs.isEmpty(); logs = next()) {
-            Map<LedPartition, Throwable> failed = new LinkedHashMap<>();
+        for (List<LeaderPartition> logs = next(); !logs.isEmpty(); logs = next()) {
+            Map<LeaderPartition, Throwable> failed = new LinkedHashMap<>();
             try {
                 finished(logs, extend(logs, failed), failed.keySet());
             } catch (RemoteStorageException | RuntimeException | Error e) {
@@ -127,7 +127,7 @@ final class Recovery implements Runnable {
                 continue;
             }
             if (throttle.allows(Recovery.class)) {
-                Map.Entry<LedPartition, Throwable> first = failed.entrySet().iterator().next();
+                Map.Entry<LeaderPartition, Throwable> first = failed.entrySet().iterator().next();
                 LOG.warn("WAL recovery failed for {} partitions (first: {}); rejecting their produce requests until it succeeds: {}", failed.size(), first.getKey(), first.getValue().toString());
                 LOG.debug("WAL recovery failed", first.getValue());
             }
@@ -137,17 +137,17 @@ final class Recovery implements Runnable {
         }
     }
 
-    private synchronized List<LedPartition> next() {
+    private synchronized List<LeaderPartition> next() {
         waiting = new ArrayList<>(waiting);
         waiting.removeIf(leader -> !leader.isStillLeader() || !leader.needsRecovery() || recoveredLogs.containsKey(leader));
         running = !waiting.isEmpty();
         return List.copyOf(waiting);
     }
 
-    private void finished(List<LedPartition> logs, Map<LedPartition, Long> durableEnds, Set<LedPartition> failed) {
+    private void finished(List<LeaderPartition> logs, Map<LeaderPartition, Long> durableEnds, Set<LeaderPartition> failed) {
         synchronized (this) {
             recoveredLogs.keySet().removeIf(leader -> !leader.isStillLeader());
-            for (LedPartition leader : logs) {
+            for (LeaderPartition leader : logs) {
                 if (!failed.contains(leader)) {
                     recoveredLogs.put(leader, durableEnds.getOrDefault(leader, 0L));
                     waiting.remove(leader);
@@ -168,7 +168,7 @@ final class Recovery implements Runnable {
     }
 
     /** Appends the missing tails and returns the known durable end offsets. Adds per-log errors to failed. */
-    private Map<LedPartition, Long> extend(List<LedPartition> logs, Map<LedPartition, Throwable> failed)
+    private Map<LeaderPartition, Long> extend(List<LeaderPartition> logs, Map<LeaderPartition, Throwable> failed)
             throws RemoteStorageException {
         TailAppender tails = new TailAppender(logs, failed);
         try {
@@ -179,11 +179,11 @@ final class Recovery implements Runnable {
         return pins.retainsEarlierObjects() ? tails.durableEnds : Map.of(); // GC may delete unpinned objects.
     }
 
-    private static LocalLog describe(LedPartition leader) {
+    private static LocalLog describe(LeaderPartition leader) {
         long end = leader.logEndOffset();
         LocalLog.Builder log = LocalLog.newBuilder().setPartition(leader.id().partition())
                 .setStartOffset(leader.firstRequiredOffset()).setEndOffset(end)
-                .setTopicId(Translation.bytes(leader.id().topicId()));
+                .setTopicId(ProtoMapping.bytes(leader.id().topicId()));
         leader.epochHistory().forEach((epoch, start) -> {
             if (start < end) { // The current epoch has no records yet.
                 log.addLineage(EpochStart.newBuilder().setEpoch(epoch).setStartOffset(start));
@@ -194,22 +194,22 @@ final class Recovery implements Runnable {
 
     /** Appends the streamed tails, one log at a time. */
     private static final class TailAppender implements Consumer<ReadTailsResponse> {
-        private final List<LedPartition> logs;
-        private final Map<LedPartition, Throwable> failed;
-        private final Map<LedPartition, Long> durableEnds = new HashMap<>();
-        private LedPartition current;
+        private final List<LeaderPartition> logs;
+        private final Map<LeaderPartition, Throwable> failed;
+        private final Map<LeaderPartition, Long> durableEnds = new HashMap<>();
+        private LeaderPartition current;
         private long end;
         /** A partial batch from the previous chunk. */
         private ByteString partialBatch = ByteString.EMPTY;
 
-        private TailAppender(List<LedPartition> logs, Map<LedPartition, Throwable> failed) {
+        private TailAppender(List<LeaderPartition> logs, Map<LeaderPartition, Throwable> failed) {
             this.logs = logs;
             this.failed = failed;
         }
 
         @Override
         public void accept(ReadTailsResponse tail) {
-            LedPartition leader = logs.get(tail.getLog());
+            LeaderPartition leader = logs.get(tail.getLog());
             try {
                 if (!tail.getError().isEmpty()) {
                     throw new KafkaStorageException(tail.getError());
@@ -223,7 +223,7 @@ final class Recovery implements Runnable {
             }
         }
 
-        private void extend(LedPartition leader, ReadTailsResponse tail) {
+        private void extend(LeaderPartition leader, ReadTailsResponse tail) {
             if (tail.getDurableEndOffset() > 0) {
                 durableEnds.put(leader, tail.getDurableEndOffset());
                 return;
@@ -244,7 +244,7 @@ final class Recovery implements Runnable {
 
         /** Restores the current leader epoch, which the truncation removed. */
         void endLog() {
-            LedPartition leader = current;
+            LeaderPartition leader = current;
             current = null;
             partialBatch = ByteString.EMPTY;
             if (leader == null) {

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.upload;
 
+import io.walbridge.agent.checkpoint.CheckpointVerifier;
 import io.walbridge.agent.checkpoint.Checkpointer;
-import io.walbridge.agent.retention.NeededFiles;
-import io.walbridge.agent.retention.NeededObjects;
-import io.walbridge.agent.checkpoint.Resumption;
-import io.walbridge.agent.checkpoint.StoredEnd;
-import io.walbridge.agent.checkpoint.StoredEnds;
+import io.walbridge.agent.checkpoint.UploadPosition;
+import io.walbridge.agent.checkpoint.UploadPositions;
 import io.walbridge.agent.kafka.Broker;
+import io.walbridge.agent.retention.PinFiles;
+import io.walbridge.agent.retention.PinTracker;
 import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.agent.worker.WorkerLoop;
 import io.walbridge.proto.v1.RetentionPins;
@@ -46,15 +46,15 @@ final class RemoteWalManager {
     private static final Logger LOG = LoggerFactory.getLogger(RemoteWalManager.class);
 
     private final RemoteWalStorageManager storage;
-    private final CopyMetrics metrics;
+    private final UploadMetrics metrics;
     private final Broker broker;
-    private final GrownPartitions dirtyPartitions = new GrownPartitions();
+    private final DirtyPartitions dirtyPartitions = new DirtyPartitions();
     private final Runnable onLeadershipChange = dirtyPartitions::wake;
-    private final LedPartitions partitions;
-    private final StoredEnds stoppedUploads;
-    private final NeededObjects pins;
-    private final NeededFiles pinFiles;
-    private final Resumption verifier;
+    private final UploadRegistry partitions;
+    private final UploadPositions stoppedUploads;
+    private final PinTracker pins;
+    private final PinFiles pinFiles;
+    private final CheckpointVerifier verifier;
     private final Recovery recovery;
     private final Checkpointer checkpointer;
     private final MemoryBudget buffered;
@@ -73,7 +73,7 @@ final class RemoteWalManager {
      * @param storage already configured; {@link #close} closes it
      */
     RemoteWalManager(RemoteWalManagerConfig config, Broker broker, RemoteWalStorageManager storage,
-                     CopyMetrics metrics, StoredEnds stoppedUploads, NeededObjects pins) {
+                     UploadMetrics metrics, UploadPositions stoppedUploads, PinTracker pins) {
         this.storage = storage;
         this.metrics = metrics;
         this.stoppedUploads = stoppedUploads;
@@ -82,13 +82,13 @@ final class RemoteWalManager {
         LogThrottle throttle = new LogThrottle(LOG_PERIOD);
         this.broker = broker;
         recoveryPool = onDemand(RESUME_THREADS, threadFactory("walbridge-resume-"));
-        verifier = new Resumption(storage, recoveryPool, throttle);
+        verifier = new CheckpointVerifier(storage, recoveryPool, throttle);
         recovery = new Recovery(storage instanceof GrpcRemoteWalStorageManager daemon ? daemon::readTails : Recovery.UNSUPPORTED,
                 pins, recoveryPool, this::onRecovered, throttle);
         long maxBacklog = config.getLong(RemoteWalManagerConfig.MAX_BACKLOG_BYTES);
-        partitions = new LedPartitions(broker, config.selection(), dirtyPartitions, stoppedUploads, verifier,
+        partitions = new UploadRegistry(broker, config.selection(), dirtyPartitions, stoppedUploads, verifier,
                 pins, recovery, newAckExecutor(throttle), maxBacklog);
-        pinFiles = new NeededFiles(broker.logDirectories().values(), pins, throttle);
+        pinFiles = new PinFiles(broker.logDirectories().values(), pins, throttle);
         checkpointer = new Checkpointer(broker.logDirectories(), this::uploadPositions, this::updatePins,
                 throttle);
         checkpointThread = threadFactory("walbridge-checkpoint-").newThread(checkpointer);
@@ -100,11 +100,11 @@ final class RemoteWalManager {
                 Duration.ofMillis(config.getLong(RemoteWalManagerConfig.LINGER_MS)), readers, metrics, throttle),
                 throttle);
         scannerThread = threadFactory("walbridge-scanner-").newThread(scanner);
-        CombinedCopy copy = new CombinedCopy(broker, storage, pins);
-        CopyFailureLog log = new CopyFailureLog(throttle);
+        SectionUploader uploader = new SectionUploader(broker, storage, pins);
+        UploadFailureLog log = new UploadFailureLog(throttle);
         ThreadFactory combinerFactory = threadFactory("walbridge-combiner-");
         for (int i = 0; i < config.getInt(RemoteWalManagerConfig.COMBINER_THREADS); i++) {
-            addCaller(new RLMWalCombinerTask(queue, copy, buffered, dirtyPartitions, metrics, log,
+            addCaller(new RLMWalCombinerTask(queue, uploader, buffered, dirtyPartitions, metrics, log,
                     config.getInt(RemoteWalManagerConfig.COMBINER_MAX_BYTES)), combinerFactory, throttle);
         }
         if (storage instanceof GrpcRemoteWalStorageManager daemon) {
@@ -214,8 +214,8 @@ final class RemoteWalManager {
     }
 
     /** Ordered so that each partition's latest position comes last. */
-    private Stream<StoredEnd> uploadPositions() {
-        Stream<StoredEnd> uploads = partitions.current().stream().map(WalPartition::position).filter(Objects::nonNull);
+    private Stream<UploadPosition> uploadPositions() {
+        Stream<UploadPosition> uploads = partitions.current().stream().map(WalPartition::position).filter(Objects::nonNull);
         return Stream.of(verifier.positions().stream(), stoppedUploads.all().stream(), uploads).flatMap(positions -> positions);
     }
 

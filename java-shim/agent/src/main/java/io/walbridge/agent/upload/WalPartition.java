@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.upload;
 
-import io.walbridge.agent.checkpoint.Claim;
-import io.walbridge.agent.retention.NeededObjects;
-import io.walbridge.agent.checkpoint.StoredEnd;
-import io.walbridge.agent.kafka.LedPartition;
+import io.walbridge.agent.checkpoint.ResumePoint;
+import io.walbridge.agent.checkpoint.UploadPosition;
+import io.walbridge.agent.kafka.LeaderPartition;
+import io.walbridge.agent.retention.PinTracker;
 import org.apache.kafka.common.errors.CorruptRecordException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
 
@@ -20,17 +20,17 @@ import java.util.concurrent.atomic.AtomicInteger;
  * <p>It has at most one reader, which starts only after a combiner has taken the previous sections. Records appended in
  * the meantime stay in the log and become one section.
  */
-final class WalPartition implements NeededObjects.Upload {
+final class WalPartition implements PinTracker.Upload {
     /** A backlog that uploads quickly enough for producers to wait for it. */
     static final int SMALL_BACKLOG_BYTES = 1024 * 1024;
 
-    private final LedPartition leader;
+    private final LeaderPartition leader;
     private final boolean replicated;
     private final NavigableMap<Integer, Long> epochHistory;
-    private final GrownPartitions dirtyPartitions;
+    private final DirtyPartitions dirtyPartitions;
     private final Runnable onAppend = this::markDirty;
-    private final WalEnd durable;
-    private final Claim resumedFrom;
+    private final DurableRange durable;
+    private final ResumePoint resumedFrom;
     /** The active reader plus the queued sections. */
     private final AtomicInteger pending = new AtomicInteger();
     private volatile long next;
@@ -54,20 +54,20 @@ final class WalPartition implements NeededObjects.Upload {
      * @param resumedFrom the origin of start, or null for the log start
      * @param acks its thread must never be interrupted; null without durable acks
      */
-    WalPartition(LedPartition leader, boolean replicated, NavigableMap<Integer, Long> epochHistory, GrownPartitions dirtyPartitions,
-                 long start, Claim resumedFrom, Executor acks) {
+    WalPartition(LeaderPartition leader, boolean replicated, NavigableMap<Integer, Long> epochHistory, DirtyPartitions dirtyPartitions,
+                 long start, ResumePoint resumedFrom, Executor acks) {
         this.leader = leader;
         this.replicated = replicated;
         this.epochHistory = epochHistory;
         this.dirtyPartitions = dirtyPartitions;
-        this.durable = new WalEnd(start);
+        this.durable = new DurableRange(start);
         this.resumedFrom = resumedFrom;
         this.next = start;
         this.acks = acks;
     }
 
     @Override
-    public LedPartition leader() {
+    public LeaderPartition leader() {
         return leader;
     }
 
@@ -90,18 +90,18 @@ final class WalPartition implements NeededObjects.Upload {
     }
 
     /** Returns null if the upload began at the log start. */
-    Claim resumedFrom() {
+    ResumePoint resumedFrom() {
         return resumedFrom;
     }
 
     /** Returns the position for a later resume, or null if there is none or the resume point is not verified. */
-    StoredEnd position() {
+    UploadPosition position() {
         RemoteWalLogSegmentMetadata section = lastStored;
         if (resumedFrom != null && !resumedFrom.isValid()) {
             return null;
         }
         if (section != null) {
-            return new StoredEnd(section, durable.end());
+            return new UploadPosition(section, durable.end());
         }
         return resumedFrom == null ? null : resumedFrom.position();
     }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.upload;
 
-import io.walbridge.agent.kafka.LedPartition;
+import io.walbridge.agent.kafka.LeaderPartition;
 import io.walbridge.agent.kafka.RecordBatches;
 
 /**
@@ -13,10 +13,10 @@ import io.walbridge.agent.kafka.RecordBatches;
  * @param reserved the bytes reserved from the {@link MemoryBudget}
  * @param since the approximate time of the oldest append in the same scan, in Unix milliseconds
  */
-record WalSection(WalPartition partition, long from, RecordBatches.Run batches, LedPartition.FileRange inFile,
+record WalSection(WalPartition partition, long from, RecordBatches.Run batches, LeaderPartition.FileRange inFile,
                   long reserved, long since) {
     /** Creates a section that refers to a file range. */
-    static WalSection of(WalPartition partition, long from, LedPartition.FileRange inFile, long since) {
+    static WalSection of(WalPartition partition, long from, LeaderPartition.FileRange inFile, long since) {
         RecordBatches.Run batches = new RecordBatches.Run(null, partition.leader().leaderEpoch(), from, inFile.end() - 1,
                 inFile.maxTimestamp(), inFile.end() - from);
         return new WalSection(partition, from, batches, inFile, 0, since);

@@ -29,7 +29,7 @@ class CheckpointFileTest {
     void readsTheLatestWrite() throws IOException {
         CheckpointFile file = new CheckpointFile(directory);
         file.write(positions(3));
-        List<StoredEnd> positions = positions(7);
+        List<UploadPosition> positions = positions(7);
         file.write(positions);
         assertEquals(positions, new CheckpointFile(directory).read());
         try (Stream<Path> files = Files.list(directory)) {
@@ -72,10 +72,10 @@ class CheckpointFileTest {
         for (int epoch = 0; epoch < 1000; epoch++) {
             epochHistory.put(epoch, 10L * epoch);
         }
-        StoredEnd end = new StoredEnd(Sections.stored(id(), epochHistory, 9_995, 9_999), 10_000);
+        UploadPosition end = new UploadPosition(Sections.stored(id(), epochHistory, 9_995, 9_999), 10_000);
         CheckpointFile file = new CheckpointFile(directory);
         file.write(List.of(end));
-        StoredEnd read = file.read().get(0);
+        UploadPosition read = file.read().get(0);
         assertEquals(epochHistory.tailMap(936), read.section().segmentLeaderEpochs());
         assertEquals(10_000, read.resumeOffset(epochHistory, 0, 20_000));
     }
@@ -89,14 +89,14 @@ class CheckpointFileTest {
         return directory.resolve("walbridge-checkpoint");
     }
 
-    private static List<StoredEnd> positions(int count) {
-        List<StoredEnd> positions = new ArrayList<>();
+    private static List<UploadPosition> positions(int count) {
+        List<UploadPosition> positions = new ArrayList<>();
         for (int i = 0; i < count; i++) {
             TreeMap<Integer, Long> epochHistory = new TreeMap<>();
             for (int epoch = 0; epoch <= i; epoch++) {
                 epochHistory.put(2 * epoch, 10L * epoch);
             }
-            positions.add(new StoredEnd(Sections.stored(id(), epochHistory, 90 + i, 98 + i), 100 + i));
+            positions.add(new UploadPosition(Sections.stored(id(), epochHistory, 90 + i, 98 + i), 100 + i));
         }
         return positions;
     }

@@ -9,7 +9,7 @@ import java.util.List;
 public final class Checkpoints {
     private Checkpoints() {}
 
-    public static List<StoredEnd> read(Path logDirectory) throws IOException {
+    public static List<UploadPosition> read(Path logDirectory) throws IOException {
         return new CheckpointFile(logDirectory).read();
     }
 }

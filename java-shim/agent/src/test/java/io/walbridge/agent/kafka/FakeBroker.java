@@ -83,8 +83,8 @@ public final class FakeBroker implements Broker {
     }
 
     @Override
-    public List<LedPartition> leaderPartitions() {
-        return partitions.stream().map(FakePartition::leader).filter(LedPartition::isStillLeader).toList();
+    public List<LeaderPartition> leaderPartitions() {
+        return partitions.stream().map(FakePartition::leader).filter(LeaderPartition::isStillLeader).toList();
     }
 
     @Override
@@ -121,7 +121,7 @@ public final class FakeBroker implements Broker {
     public void setUploading(boolean running) {
         uploading = running;
         if (!running) {
-            leaderPartitions().forEach(LedPartition::releaseAcks);
+            leaderPartitions().forEach(LeaderPartition::releaseAcks);
         }
     }
 
@@ -268,7 +268,7 @@ public final class FakeBroker implements Broker {
             return id;
         }
 
-        public synchronized LedPartition leader() {
+        public synchronized LeaderPartition leader() {
             return new FakeLeader(this, leaderEpoch);
         }
 
@@ -277,7 +277,7 @@ public final class FakeBroker implements Broker {
         }
     }
 
-    private record FakeLeader(FakePartition partition, int leaderEpoch) implements LedPartition {
+    private record FakeLeader(FakePartition partition, int leaderEpoch) implements LeaderPartition {
         @Override
         public TopicIdPartition id() {
             return partition.id;

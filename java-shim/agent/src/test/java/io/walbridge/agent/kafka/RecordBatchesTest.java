@@ -5,7 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.walbridge.agent.Seed;
+import io.walbridge.agent.Simulation;
 import org.junit.jupiter.api.Test;
 
 import java.io.ByteArrayOutputStream;
@@ -51,7 +51,7 @@ class RecordBatchesTest {
 
     @Test
     void dropsATrailingPartialBatch() {
-        Random random = Seed.random();
+        Random random = Simulation.random();
         for (int round = 0; round < 500; round++) {
             List<byte[]> batches = new ArrayList<>();
             long offset = 0;

@@ -26,7 +26,7 @@ class RoutingTest {
     private static final FetcherThread DIRECT = new FetcherThread(null, 2, 0);
     private static final FetcherThread RELAYED = new FetcherThread(null, 2, -1);
 
-    private final Paths routing = new Paths(() -> { }, () -> 0);
+    private final RoutingTable routing = new RoutingTable(() -> { }, () -> 0);
 
     @BeforeEach
     void receiveRoutes() {

@@ -17,6 +17,6 @@ public final class Extents {
     }
 
     public static long minute(byte[] extent) {
-        return StoreMinute.of(extent).minute();
+        return TimeWindow.of(extent).minute();
     }
 }

@@ -42,7 +42,7 @@ class AgentReporterTest extends UploadTest {
                 throw new RemoteStorageException("away");
             }
             reports.add(report);
-        }, broker, manager, new CopyMetrics());
+        }, broker, manager, new UploadMetrics());
     }
 
     @Test

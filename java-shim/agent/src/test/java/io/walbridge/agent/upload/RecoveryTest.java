@@ -8,13 +8,13 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import com.google.protobuf.ByteString;
-import io.walbridge.agent.Seed;
-import io.walbridge.agent.retention.Extents;
-import io.walbridge.agent.retention.NeededObjects;
+import io.walbridge.agent.Simulation;
 import io.walbridge.agent.kafka.FakeBroker;
 import io.walbridge.agent.kafka.FakeBroker.Batch;
 import io.walbridge.agent.kafka.FakeBroker.FakePartition;
-import io.walbridge.agent.kafka.LedPartition;
+import io.walbridge.agent.kafka.LeaderPartition;
+import io.walbridge.agent.retention.Extents;
+import io.walbridge.agent.retention.PinTracker;
 import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.proto.v1.LocalLog;
 import io.walbridge.proto.v1.ReadTailsResponse;
@@ -37,9 +37,9 @@ import java.util.function.Consumer;
 /** Tests the recovery of a log that lost its tail in a power failure. */
 @Timeout(60)
 class RecoveryTest {
-    private final Random random = Seed.random();
+    private final Random random = Simulation.random();
     private final FakeBroker broker = new FakeBroker();
-    private final NeededObjects pins = new NeededObjects();
+    private final PinTracker pins = new PinTracker();
     private final List<LocalLog> requested = new ArrayList<>();
     private FakePartition partition;
     private List<Batch> whole;
@@ -96,7 +96,7 @@ class RecoveryTest {
 
     @Test
     void restoresTheMissingTail() {
-        LedPartition leader = partition.leader();
+        LeaderPartition leader = partition.leader();
         assertFalse(recovery.isRecovered(leader));
         recovery.recover(new ArrayList<>(List.of(leader)));
         assertEquals(1, recovered);
@@ -114,7 +114,7 @@ class RecoveryTest {
     @Test
     void reportsTheDurableEndOffsetOnce() {
         held = 7;
-        LedPartition leader = partition.leader();
+        LeaderPartition leader = partition.leader();
         recovery.recover(new ArrayList<>(List.of(leader)));
         assertTrue(recovery.isRecovered(leader));
         assertEquals(whole.size(), partition.batches().size(), "the durable end offset must not change the log");
@@ -140,7 +140,7 @@ class RecoveryTest {
     @Test
     void retriesUntilStorageIsAvailable() {
         failures = 2;
-        LedPartition leader = partition.leader();
+        LeaderPartition leader = partition.leader();
         recovery.recover(new ArrayList<>(List.of(leader)));
         assertEquals(1, recovered);
         assertTrue(recovery.isRecovered(leader));
@@ -154,7 +154,7 @@ class RecoveryTest {
         other.lead(3);
         other.needsRecovery = true;
         other.append(random, 2000);
-        LedPartition failing = partition.leader();
+        LeaderPartition failing = partition.leader();
         partition.appendFailures = 2;
         int[] calls = {0};
         Recovery both = new Recovery((oldest, logs, handler) -> {
@@ -176,7 +176,7 @@ class RecoveryTest {
     @Test
     void skipsALogAfterALeaderChange() {
         failures = 1;
-        LedPartition leader = partition.leader();
+        LeaderPartition leader = partition.leader();
         partition.follow(4);
         recovery.recover(new ArrayList<>(List.of(leader)));
         assertEquals(0, recovered);
@@ -193,7 +193,7 @@ class RecoveryTest {
             }
             threads.add(task);
         }, () -> recovered++, new LogThrottle(Duration.ZERO));
-        List<LedPartition> logs = List.of(partition.leader());
+        List<LeaderPartition> logs = List.of(partition.leader());
         assertThrows(OutOfMemoryError.class, () -> later.recover(logs));
         noThreads[0] = false;
         later.recover(logs);

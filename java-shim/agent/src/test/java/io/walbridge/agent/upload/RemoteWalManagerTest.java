@@ -6,7 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.walbridge.agent.Seed;
+import io.walbridge.agent.Simulation;
 import io.walbridge.agent.kafka.FakeBroker.FakePartition;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
@@ -338,7 +338,7 @@ class RemoteWalManagerTest extends UploadTest {
         int[] epochs = new int[partitions.size()];
         Arrays.fill(epochs, 1);
         start();
-        for (int step = 0; step < Seed.iterations(8_000); step++) {
+        for (int step = 0; step < Simulation.iterations(8_000); step++) {
             int i = random.nextInt(partitions.size());
             FakePartition partition = partitions.get(i);
             switch (random.nextInt(100)) {

@@ -3,9 +3,9 @@ package io.walbridge.agent.upload;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
-import io.walbridge.agent.Seed;
+import io.walbridge.agent.Simulation;
 import io.walbridge.agent.checkpoint.Checkpoints;
-import io.walbridge.agent.checkpoint.StoredEnd;
+import io.walbridge.agent.checkpoint.UploadPosition;
 import io.walbridge.agent.kafka.FakeBroker.FakePartition;
 import org.apache.kafka.common.Uuid;
 import org.junit.jupiter.api.BeforeEach;
@@ -123,7 +123,7 @@ class RestartTest extends UploadTest {
         assertEquals(partition.end() - stored, manager.getLagRecords());
         await(() -> metrics.failures() > 8); // The backoff has reached its maximum.
         storage.down = false;
-        await(() -> manager.walEnd("t", 0) == partition.end(), Seed.SOAK ? Duration.ofSeconds(4) : TIMEOUT);
+        await(() -> manager.walEnd("t", 0) == partition.end(), Simulation.SOAK ? Duration.ofSeconds(4) : TIMEOUT);
         assertEquals(partition.end(), records(), "records are stored once");
     }
 
@@ -131,7 +131,7 @@ class RestartTest extends UploadTest {
     void keepsTheCheckpointWhileTheStorageIsDown() throws Exception {
         FakePartition partition = uploaded(50);
         stop();
-        List<StoredEnd> before = Checkpoints.read(logDirectory);
+        List<UploadPosition> before = Checkpoints.read(logDirectory);
         storage.down = true;
         for (int i = 0; i < 2; i++) {
             start();
@@ -174,8 +174,8 @@ class RestartTest extends UploadTest {
         awaitUploaded(partition);
         assertLogUploaded(partition);
         stop();
-        List<StoredEnd> written = Checkpoints.read(logDirectory);
-        assertEquals(List.of(partition.id()), written.stream().map(StoredEnd::id).toList());
+        List<UploadPosition> written = Checkpoints.read(logDirectory);
+        assertEquals(List.of(partition.id()), written.stream().map(UploadPosition::id).toList());
     }
 
     @Test
@@ -211,7 +211,7 @@ class RestartTest extends UploadTest {
         Arrays.fill(epochs, 1);
         byte[] kept = null;
         start();
-        for (int step = 0; step < Seed.iterations(3_000); step++) {
+        for (int step = 0; step < Simulation.iterations(3_000); step++) {
             int i = random.nextInt(partitions.size());
             FakePartition partition = partitions.get(i);
             switch (random.nextInt(200)) {

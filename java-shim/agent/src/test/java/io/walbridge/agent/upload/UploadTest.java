@@ -5,13 +5,13 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.walbridge.agent.Seed;
-import io.walbridge.agent.retention.NeededObjects;
-import io.walbridge.agent.checkpoint.StoredEnds;
+import io.walbridge.agent.Simulation;
+import io.walbridge.agent.checkpoint.UploadPositions;
 import io.walbridge.agent.kafka.FakeBroker;
 import io.walbridge.agent.kafka.FakeBroker.Batch;
 import io.walbridge.agent.kafka.FakeBroker.FakePartition;
 import io.walbridge.agent.kafka.RecordBatches;
+import io.walbridge.agent.retention.PinTracker;
 import io.walbridge.agent.upload.FakeStorage.Stored;
 import org.apache.kafka.common.TopicIdPartition;
 import org.junit.jupiter.api.AfterEach;
@@ -34,19 +34,19 @@ import java.util.function.BooleanSupplier;
 abstract class UploadTest {
     static final Duration TIMEOUT = Duration.ofSeconds(30);
 
-    final Random random = Seed.random();
+    final Random random = Simulation.random();
     final FakeBroker broker = new FakeBroker();
     final FakeStorage storage = new FakeStorage();
     final Map<String, String> config = new HashMap<>(Map.of("walbridge.upload.topics", "t.*"));
-    CopyMetrics metrics;
+    UploadMetrics metrics;
     RemoteWalManager manager;
-    NeededObjects pins;
+    PinTracker pins;
 
     /** Simulates a broker start, without in-memory state from earlier ones. */
     void start() {
-        metrics = new CopyMetrics();
+        metrics = new UploadMetrics();
         manager = new RemoteWalManager(new RemoteWalManagerConfig(config), broker, storage, metrics,
-                new StoredEnds(), pins = new NeededObjects());
+                new UploadPositions(), pins = new PinTracker());
         manager.start();
     }
 

@@ -1,0 +1,371 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.kafka;
+
+import org.apache.kafka.common.TopicIdPartition;
+import org.apache.kafka.common.Uuid;
+import org.apache.kafka.common.config.AbstractConfig;
+import org.apache.kafka.common.config.TopicConfig;
+
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.Collection;
+import java.util.NavigableMap;
+import java.util.Objects;
+
+/** Wraps a kafka.cluster.Partition and its UnifiedLog. */
+final class KafkaLeaderPartition implements LeaderPartition {
+    private final KafkaHooks hooks;
+    private final Object partition;
+    private final Object log;
+    private final TopicIdPartition id;
+    private final int leaderEpoch;
+    /** Null if durable acks are disabled. */
+    private final DurableAcks acks;
+    private volatile ReadEnd readEnd;
+
+    KafkaLeaderPartition(KafkaHooks hooks, Object partition, Object log, TopicIdPartition id, int leaderEpoch,
+                      DurableAcks acks) {
+        this.hooks = hooks;
+        this.partition = partition;
+        this.log = log;
+        this.id = id;
+        this.leaderEpoch = leaderEpoch;
+        this.acks = acks;
+    }
+
+    @Override
+    public TopicIdPartition id() {
+        return id;
+    }
+
+    @Override
+    public int leaderEpoch() {
+        return leaderEpoch;
+    }
+
+    /**
+     * Kafka does not update the leader and the epoch atomically. Epochs only increase, so checking the epoch before and
+     * after the leader gives a consistent result.
+     */
+    @Override
+    public boolean isStillLeader() {
+        try {
+            return (int) hooks.getLeaderEpoch.invokeExact(partition) == leaderEpoch
+                    && (boolean) hooks.isLeader.invokeExact(partition)
+                    && (int) hooks.getLeaderEpoch.invokeExact(partition) == leaderEpoch;
+        } catch (Throwable e) {
+            throw HookCallException.rethrow(e);
+        }
+    }
+
+    @Override
+    public long logStartOffset() {
+        try {
+            return (long) hooks.logStartOffset.invokeExact(log);
+        } catch (Throwable e) {
+            throw HookCallException.rethrow(e);
+        }
+    }
+
+    @Override
+    public long logEndOffset() {
+        try {
+            return (long) hooks.logEndOffset.invokeExact(log);
+        } catch (Throwable e) {
+            throw HookCallException.rethrow(e);
+        }
+    }
+
+    @Override
+    public long highWatermark() {
+        return HookCallException.call(() -> (long) hooks.highWatermark.invokeExact(log));
+    }
+
+    @Override
+    public long firstRequiredOffset() {
+        return HookCallException.call(() -> {
+            long start = logStartOffset();
+            if (!(boolean) hooks.remoteLogEnabled.invokeExact(log)) {
+                return start; // Any tiered segments are gone.
+            }
+            long local = (long) hooks.localLogStartOffset.invokeExact(log);
+            long tier = (long) hooks.highestOffsetInRemoteStorage.invokeExact(log) + 1;
+            return Math.max(start, Math.max(local, tier));
+        });
+    }
+
+    @Override
+    public long retentionMs() {
+        long retention = logConfig().getLong(TopicConfig.RETENTION_MS_CONFIG);
+        return retention < 0 ? Long.MAX_VALUE : retention;
+    }
+
+    @Override
+    public long bytesFrom(long offset) {
+        return HookCallException.call(() -> {
+            Object at = (Object) hooks.offsetMetadata.invokeExact(log, offset);
+            long segment = (long) hooks.segmentBaseOffset.invokeExact(at);
+            long bytes = -Math.max(0, (int) hooks.positionInSegment.invokeExact(at));
+            for (Object each : (Collection<?>) (Object) hooks.logSegments.invokeExact(log)) {
+                if ((long) hooks.baseOffset.invokeExact(each) >= segment) {
+                    bytes += (int) hooks.segmentSize.invokeExact(each);
+                }
+            }
+            return Math.max(0, bytes);
+        });
+    }
+
+    @Override
+    public boolean isReplicated() {
+        return HookCallException.call(() -> {
+            Object others = (Object) hooks.remoteReplicas.invokeExact(partition);
+            return !(boolean) hooks.isEmpty.invokeExact(others);
+        });
+    }
+
+    @Override
+    public boolean hasReplicaInSync() {
+        return HookCallException.call(() ->
+                (int) hooks.size.invokeExact((Object) hooks.inSyncReplicaIds.invokeExact(partition)) > 1);
+    }
+
+    @Override
+    public ByteBuffer read(long offset, int maxBytes) throws IOException {
+        try {
+            ReadEnd before = readEnd;
+            ByteBuffer bytes = before == null ? null : continueRead(before, offset, maxBytes);
+            return bytes == null ? seekAndRead(offset, maxBytes) : bytes;
+        } catch (IOException e) {
+            throw e;
+        } catch (Throwable e) {
+            throw HookCallException.rethrow(e);
+        }
+    }
+
+    /**
+     * The position at which a read reached the log end.
+     *
+     * @param records the FileRecords slice that was read, which starts at file position {@code begin}
+     */
+    private record ReadEnd(Object records, int begin, long segment, int position, long offset) {
+        ReadEnd movedTo(KafkaHooks hooks, Object end) throws Throwable {
+            return new ReadEnd(records, begin, segment, (int) hooks.positionInSegment.invokeExact(end),
+                    (long) hooks.messageOffset.invokeExact(end));
+        }
+    }
+
+    @Override
+    public FileRange appended(long offset, int maxBytes) {
+        try {
+            ReadEnd from = readEnd;
+            Object end = (Object) hooks.logEndOffsetMetadata.invokeExact(log);
+            int size = appendedBytes(from, end, offset, maxBytes);
+            Object segment = (Object) hooks.activeSegment.invokeExact(log);
+            if (size == 0 || (long) hooks.baseOffset.invokeExact(segment) != from.segment) {
+                return null;
+            }
+            Object records = (Object) hooks.segmentLog.invokeExact(segment);
+            Object slice = (Object) hooks.slice.invokeExact(records, from.position, size);
+            long maxTimestamp = (long) hooks.largestTimestamp.invokeExact(segment);
+            readEnd = from.movedTo(hooks, end);
+            return new FileRange(slice, size, readEnd.offset, maxTimestamp);
+        } catch (Throwable e) {
+            throw HookCallException.rethrow(e);
+        }
+    }
+
+    /**
+     * Continues the previous read, or returns null if that is not possible. This avoids Kafka's offset lookup, which
+     * scans batch headers and costs more than the read itself.
+     */
+    private ByteBuffer continueRead(ReadEnd from, long offset, int maxBytes) throws Throwable {
+        Object end = (Object) hooks.logEndOffsetMetadata.invokeExact(log);
+        int size = appendedBytes(from, end, offset, maxBytes);
+        if (size == 0) {
+            return null;
+        }
+        ByteBuffer bytes = ByteBuffer.allocate(size);
+        hooks.readInto.invokeExact(from.records, (Object) bytes, from.position - from.begin);
+        if (bytes.remaining() < size || bytes.getLong(0) != offset) {
+            return null;
+        }
+        readEnd = from.movedTo(hooks, end);
+        return bytes;
+    }
+
+    /** Bytes appended since the previous read, or 0 if that read did not end at offset or the segment has rolled. */
+    private int appendedBytes(ReadEnd from, Object end, long offset, int maxBytes) throws Throwable {
+        if (from == null || offset != from.offset
+                || (long) hooks.segmentBaseOffset.invokeExact(end) != from.segment) {
+            return 0;
+        }
+        int size = (int) hooks.positionInSegment.invokeExact(end) - from.position;
+        return size > 0 && size <= maxBytes ? size : 0;
+    }
+
+    private ByteBuffer seekAndRead(long offset, int maxBytes) throws Throwable {
+        readEnd = null;
+        Object toLogEnd = (Object) hooks.readToLogEnd.invokeExact();
+        Object fetched = (Object) hooks.read.invokeExact(log, offset, maxBytes, toLogEnd, true);
+        Object records = (Object) hooks.fetchedRecords.invokeExact(fetched);
+        if (!hooks.fileRecords.isInstance(records)) {
+            return ByteBuffer.allocate(0); // MemoryRecords.EMPTY: offset is the log end.
+        }
+        ByteBuffer bytes = ByteBuffer.allocate((int) hooks.sizeInBytes.invokeExact(records));
+        hooks.readInto.invokeExact(records, (Object) bytes, 0);
+        Object from = (Object) hooks.fetchedFrom.invokeExact(fetched);
+        int begin = (int) hooks.positionInSegment.invokeExact(from);
+        long segment = (long) hooks.segmentBaseOffset.invokeExact(from);
+        Object end = (Object) hooks.logEndOffsetMetadata.invokeExact(log);
+        int position = (int) hooks.positionInSegment.invokeExact(end);
+        if (segment == (long) hooks.segmentBaseOffset.invokeExact(end) && begin + bytes.remaining() == position) {
+            readEnd = new ReadEnd(records, begin, segment, position, (long) hooks.messageOffset.invokeExact(end));
+        }
+        return bytes;
+    }
+
+    @Override
+    public void markDurable(long offset) {
+        try {
+            if (acks != null && isStillLeader()) {
+                acks.markDurable(partition, log, offset);
+            }
+        } catch (Throwable e) {
+            throw HookCallException.rethrow(e);
+        }
+    }
+
+    @Override
+    public void releaseAcks() {
+        try {
+            if (acks != null) {
+                acks.release(partition, log);
+            }
+        } catch (Throwable e) {
+            throw HookCallException.rethrow(e);
+        }
+    }
+
+    @Override
+    public void suspendDurableAcks() {
+        try {
+            acks.suspend(partition, log);
+        } catch (Throwable e) {
+            throw HookCallException.rethrow(e);
+        }
+    }
+
+    @Override
+    public boolean requiresDurableAcks() {
+        return acks != null && HookCallException.call(() -> acks.isRequired(partition, log));
+    }
+
+    @Override
+    public boolean hadDurableAcks() {
+        return acks != null && HookCallException.call(() -> acks.isMarked(log));
+    }
+
+    @Override
+    public boolean needsRecovery() {
+        return acks != null && HookCallException.call(() -> acks.needsRecovery(partition, log));
+    }
+
+    @Override
+    public void markRecovered() {
+        try {
+            acks.markRecovered(log);
+        } catch (Throwable e) {
+            throw HookCallException.rethrow(e);
+        }
+    }
+
+    boolean isBlocked() {
+        return HookCallException.call(() -> acks.isBlocked(partition, log));
+    }
+
+    @Override
+    public void truncate(long offset) {
+        acks.change(this, partition, log, forAcks -> {
+            forAcks.truncate.invokeExact(partition, offset, false);
+        });
+    }
+
+    @Override
+    public void append(ByteBuffer batch) {
+        acks.change(this, partition, log, forAcks -> {
+            Object records = (Object) hooks.readableRecords.invokeExact((Object) batch);
+            Object appended = (Object) forAcks.appendAsFollower.invokeExact(partition, records, false, leaderEpoch);
+        });
+    }
+
+    @Override
+    public void beginEpoch() {
+        acks.change(this, partition, log, forAcks -> {
+            forAcks.assignEpochStart.invokeExact(log, leaderEpoch, logEndOffset());
+        });
+    }
+
+    /** The UnifiedLog. */
+    Object log() {
+        return log;
+    }
+
+    @Override
+    public void onAppend(Runnable listener) {
+        BrokerEvents.onAppend(partition, listener);
+    }
+
+    @Override
+    public void removeOnAppend(Runnable listener) {
+        BrokerEvents.removeOnAppend(partition, listener);
+    }
+
+    @Override
+    @SuppressWarnings("unchecked")
+    public NavigableMap<Integer, Long> epochHistory() {
+        return HookCallException.call(() -> {
+            Object cache = (Object) hooks.leaderEpochCache.invokeExact(log);
+            return (NavigableMap<Integer, Long>) (Object) hooks.epochWithOffsets.invokeExact(cache);
+        });
+    }
+
+    @Override
+    public Uuid logDirId() {
+        return HookCallException.call(() -> {
+            Object id = (Object) hooks.logDirectoryId.invokeExact(partition);
+            return (boolean) hooks.isDefined.invokeExact(id)
+                    ? (Uuid) (Object) hooks.get.invokeExact(id)
+                    : Uuid.ZERO_UUID;
+        });
+    }
+
+    @Override
+    public int segmentBytes() {
+        return logConfig().getInt(TopicConfig.SEGMENT_BYTES_CONFIG);
+    }
+
+    @Override
+    public boolean isCompacted() {
+        return logConfig().getList(TopicConfig.CLEANUP_POLICY_CONFIG).contains(TopicConfig.CLEANUP_POLICY_COMPACT);
+    }
+
+    private AbstractConfig logConfig() {
+        return HookCallException.call(() -> (AbstractConfig) (Object) hooks.logConfig.invokeExact(log));
+    }
+
+    @Override
+    public boolean equals(Object other) {
+        return other instanceof KafkaLeaderPartition that && partition == that.partition && log == that.log
+                && leaderEpoch == that.leaderEpoch && id.equals(that.id);
+    }
+
+    @Override
+    public int hashCode() {
+        return Objects.hash(id, leaderEpoch);
+    }
+
+    @Override
+    public String toString() {
+        return id.topicPartition() + " at leader epoch " + leaderEpoch;
+    }
+}

@@ -1,0 +1,124 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.kafka;
+
+import org.apache.kafka.common.TopicIdPartition;
+import org.apache.kafka.common.Uuid;
+
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.NavigableMap;
+
+/**
+ * A partition that this broker leads, bound to one leader epoch and one log. Instances are equal if all three match.
+ * Thread-safe.
+ *
+ * <p>A thread that reads or modifies the log must never be interrupted: that would close the segment's file channel.
+ */
+public interface LeaderPartition {
+    /**
+     * Complete record batches of the current leader epoch in the active segment.
+     *
+     * @param records Kafka's FileRecords
+     * @param end the offset after the last batch
+     * @param maxTimestamp an upper bound of the record timestamps
+     */
+    record FileRange(Object records, int sizeInBytes, long end, long maxTimestamp) {}
+
+    TopicIdPartition id();
+
+    int leaderEpoch();
+
+    /**
+     * Whether this broker is still the leader in this epoch. If so, the log has not been truncated, and bytes read
+     * before this call are valid.
+     */
+    boolean isStillLeader();
+
+    long logStartOffset();
+
+    long logEndOffset();
+
+    long highWatermark();
+
+    /**
+     * The first offset that the WAL must retain: the log start, or the first offset not in tiered storage (KIP-405).
+     */
+    long firstRequiredOffset();
+
+    /** The topic's retention.ms; Long.MAX_VALUE if it has none. */
+    long retentionMs();
+
+    /** The size of the log from offset to its end, or of the whole log if it starts later. */
+    long bytesFrom(long offset);
+
+    /** Whether another replica is assigned, in the ISR or not. */
+    boolean isReplicated();
+
+    /** Whether the ISR contains a follower. */
+    boolean hasReplicaInSync();
+
+    /**
+     * Copies up to maxBytes, but at least one complete batch, starting with the batch that contains offset. The last
+     * batch may be partial. The result is empty at the log end.
+     *
+     * @throws org.apache.kafka.common.errors.OffsetOutOfRangeException if offset is not in the log
+     */
+    ByteBuffer read(long offset, int maxBytes) throws IOException;
+
+    /**
+     * Locates the records from offset to the log end without reading them. Returns null if they exceed maxBytes, the
+     * segment has rolled, or the previous read or call did not reach the log end at offset.
+     */
+    FileRange appended(long offset, int maxBytes);
+
+    /**
+     * Caps the high watermark at offset, below which all records are durable, and completes delayed requests. Has no
+     * effect without durable acks.
+     */
+    void markDurable(long offset);
+
+    /**
+     * Removes the cap set by {@link #markDurable}. The high watermark rises only if the log neither requires durable
+     * acks nor needs recovery. May flush the log.
+     */
+    void releaseAcks();
+
+    /** Lets Kafka acknowledge records that are not uploaded, until the next {@link #markDurable}. */
+    void suspendDurableAcks();
+
+    /** Whether durable acks are configured for the topic, and this is its only replica. */
+    boolean requiresDurableAcks();
+
+    /** Whether the log is known to have had durable acks, in this process or an earlier one, and was not released since. */
+    boolean hadDurableAcks();
+
+    /** Whether the log may lack acknowledged records that the WAL has. If so, it rejects appends until {@link #markRecovered}. */
+    boolean needsRecovery();
+
+    /** Records that the log was reconciled with the WAL. This holds for the life of the process. */
+    void markRecovered();
+
+    /** Truncates the log to offset. Like the next two methods, it throws unless this leader's log is under recovery. */
+    void truncate(long offset);
+
+    /** Appends a batch with its original offsets and leader epoch. Call it between truncate and beginEpoch. */
+    void append(ByteBuffer batch);
+
+    /** Starts the current leader epoch at the log end offset. */
+    void beginEpoch();
+
+    /** Sets the partition's single append listener, which runs on the appending thread. */
+    void onAppend(Runnable listener);
+
+    void removeOnAppend(Runnable listener);
+
+    /** The start offset of every leader epoch of the log. */
+    NavigableMap<Integer, Long> epochHistory();
+
+    /** The id of the log directory that holds the log. */
+    Uuid logDirId();
+
+    int segmentBytes();
+
+    boolean isCompacted();
+}

@@ -1,0 +1,140 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.upload;
+
+import io.walbridge.agent.kafka.Broker;
+import io.walbridge.agent.kafka.LeaderPartition;
+import io.walbridge.agent.kafka.RecordBatches;
+import io.walbridge.agent.retention.PinTracker;
+import org.apache.kafka.common.Uuid;
+import org.apache.kafka.common.record.Records;
+import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentId;
+import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
+import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMetadata;
+import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMetadata.RemoteLogSegmentMetadataEntry;
+import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMetadataUpdate;
+import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
+import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadataUpdate;
+import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
+
+import java.util.ArrayList;
+import java.util.List;
+import java.util.NavigableMap;
+import java.util.TreeMap;
+
+/** Uploads sections of many partitions as one combined log segment. Thread-safe. */
+final class SectionUploader {
+    private final Broker broker;
+    private final RemoteWalStorageManager storage;
+    private final PinTracker pins;
+
+    SectionUploader(Broker broker, RemoteWalStorageManager storage, PinTracker pins) {
+        this.broker = broker;
+        this.storage = storage;
+        this.pins = pins;
+    }
+
+    /**
+     * Uploads the sections of partitions that this broker still leads. After an exception the outcome is unknown.
+     *
+     * @param sections must not mix replicated and RF=1 partitions
+     * @return the sections that are now durable
+     */
+    List<StoredSection> upload(List<WalSection> sections) throws RemoteStorageException {
+        Uuid combinedSegmentId = Uuid.randomUuid();
+        long now = System.currentTimeMillis();
+        long since = now;
+        List<WalSection> included = new ArrayList<>(sections.size());
+        List<RemoteWalLogSegmentMetadata> segments = new ArrayList<>(sections.size());
+        List<RemoteLogSegmentMetadataEntry> entries = new ArrayList<>(sections.size());
+        List<Object> records = new ArrayList<>(sections.size());
+        for (WalSection section : sections) {
+            if (section.partition().leader().isStillLeader()) {
+                RemoteWalLogSegmentMetadata segment = describe(section, now, id(combinedSegmentId, segments.size() + 1))
+                        .createWithUpdate(combinedSegmentId);
+                included.add(section);
+                // A timestamp of 0 skips the daemon's linger, because a producer may be waiting.
+                since = section.partition().hasDurableAcks() ? 0 : Math.min(since, section.since());
+                segments.add(segment);
+                entries.add(new RemoteLogSegmentMetadataEntry(segment.remoteLogSegmentId(), -1, -1));
+                records.add(section.inFile() == null
+                        ? broker.records(section.batches().bytes())
+                        : section.inFile().records());
+            }
+        }
+        if (included.isEmpty()) {
+            return List.of();
+        }
+        boolean replicated = included.get(0).partition().replicated();
+        RemoteWalCombinedLogSegmentMetadata combined =
+                new RemoteWalCombinedLogSegmentMetadata(combinedSegmentId, entries, broker.id(), since, replicated);
+        RemoteWalCombinedLogSegmentMetadataUpdate update =
+                storage.copyLogSegmentData(combined, asRecords(records), segments);
+        check(combined, included, update);
+        if (!replicated) {
+            included.forEach(section -> pins.pin(section.partition().leader(), section.to(), update.customMetadata()));
+        }
+        List<StoredSection> stored = new ArrayList<>(included.size());
+        for (int i = 0; i < included.size(); i++) {
+            stored.add(new StoredSection(included.get(i), segments.get(i).createWithUpdate(sectionUpdate(update, i))));
+        }
+        return stored;
+    }
+
+    /** Derives a section id from the combined segment's id, which is cheaper than a random one. */
+    private static Uuid id(Uuid combinedSegmentId, int number) {
+        return new Uuid(combinedSegmentId.getMostSignificantBits(),
+                combinedSegmentId.getLeastSignificantBits() + number);
+    }
+
+    private RemoteWalLogSegmentMetadata describe(WalSection section, long now, Uuid id) {
+        LeaderPartition leader = section.partition().leader();
+        RecordBatches.Run batches = section.batches();
+        return new RemoteWalLogSegmentMetadata(new RemoteLogSegmentId(leader.id(), id),
+                batches.baseOffset(), batches.lastOffset(), batches.maxTimestamp(), broker.id(), broker.epoch(), now,
+                leader.leaderEpoch(), epochHistory(section), leader.logStartOffset(), leader.logDirId(),
+                leader.segmentBytes());
+    }
+
+    /** If the log starts inside a batch, Kafka moves the first epoch's start there. Extends it to the whole batch. */
+    private static NavigableMap<Integer, Long> epochHistory(WalSection section) {
+        NavigableMap<Integer, Long> epochHistory = section.partition().epochHistory();
+        RecordBatches.Run batches = section.batches();
+        if (epochHistory.firstKey() != batches.leaderEpoch() || epochHistory.firstEntry().getValue() <= batches.baseOffset()) {
+            return epochHistory;
+        }
+        NavigableMap<Integer, Long> whole = new TreeMap<>(epochHistory);
+        whole.put(batches.leaderEpoch(), batches.baseOffset());
+        return whole;
+    }
+
+    /** Checks that the response has exactly the requested ids and lengths. */
+    private static void check(RemoteWalCombinedLogSegmentMetadata combined, List<WalSection> included,
+                              RemoteWalCombinedLogSegmentMetadataUpdate update) throws RemoteStorageException {
+        List<RemoteLogSegmentMetadataEntry> locations =
+                update == null ? List.of() : update.remoteLogSegmentMetadataEntries();
+        boolean matches = update != null && update.combinedSegmentId().equals(combined.combinedSegmentId())
+                && locations.size() == included.size();
+        for (int i = 0; matches && i < locations.size(); i++) {
+            RemoteLogSegmentMetadataEntry location = locations.get(i);
+            RemoteLogSegmentId requested = combined.remoteLogSegmentMetadataEntries().get(i).remoteLogSegmentId();
+            matches = location.remoteLogSegmentId().equals(requested)
+                    && location.endFilePosition() - location.startFilePosition() + 1 == included.get(i).sizeInBytes();
+        }
+        if (!matches) {
+            throw new RemoteStorageException("The storage manager's response does not match the upload request: " + update);
+        }
+    }
+
+    private static RemoteWalLogSegmentMetadataUpdate sectionUpdate(RemoteWalCombinedLogSegmentMetadataUpdate update, int i) {
+        RemoteLogSegmentMetadataEntry location = update.remoteLogSegmentMetadataEntries().get(i);
+        return new RemoteWalLogSegmentMetadataUpdate(location.remoteLogSegmentId(), update.eventTimestampMs(),
+                update.customMetadata(), update.state(), update.brokerId(), update.combinedSegmentId(),
+                update.topicIdPartition(), location.startFilePosition(), location.endFilePosition());
+    }
+
+    /** The elements are the running Kafka's Records, whose package depends on the version. */
+    @SuppressWarnings("unchecked")
+    private static List<Records> asRecords(List<?> records) {
+        return (List<Records>) records;
+    }
+}

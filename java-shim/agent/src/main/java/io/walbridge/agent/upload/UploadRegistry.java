@@ -1,0 +1,304 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.upload;
+
+import io.walbridge.agent.checkpoint.CheckpointVerifier;
+import io.walbridge.agent.checkpoint.ResumePoint;
+import io.walbridge.agent.checkpoint.UploadPosition;
+import io.walbridge.agent.checkpoint.UploadPositions;
+import io.walbridge.agent.kafka.Broker;
+import io.walbridge.agent.kafka.Broker.Backpressure;
+import io.walbridge.agent.kafka.LeaderPartition;
+import io.walbridge.agent.kafka.TopicRules;
+import io.walbridge.agent.retention.PinTracker;
+import org.apache.kafka.common.TopicIdPartition;
+import org.apache.kafka.common.Uuid;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.NavigableMap;
+import java.util.Optional;
+import java.util.Set;
+import java.util.TreeMap;
+import java.util.concurrent.Executor;
+
+/** Maintains a {@link WalPartition} for each selected partition that this broker leads. Thread-safe. */
+final class UploadRegistry {
+    private static final Logger LOG = LoggerFactory.getLogger(UploadRegistry.class);
+    /** A restored log with more bytes than this left to upload is uploaded in full. */
+    private static final long MAX_RESUME_BYTES = 64 * 1024 * 1024;
+    /** The delay before retrying an upload that failed to start. */
+    private static final Duration RETRY_INTERVAL = Duration.ofSeconds(1);
+
+    private final Broker broker;
+    private final DirtyPartitions dirtyPartitions;
+    private final UploadPositions stoppedUploads;
+    private final CheckpointVerifier verifier;
+    private final PinTracker pins;
+    private final Recovery recovery;
+    private final Executor acks;
+    private final long maxBacklog;
+    private Backpressure backpressure = Backpressure.NONE;
+    private TopicSelection selection;
+    private long seenVersion = -1;
+    private long seenInvalidCount;
+    private boolean stopped;
+    private final Map<TopicIdPartition, WalPartition> uploads = new HashMap<>();
+    private volatile List<WalPartition> current = List.of();
+    private volatile Map<String, String> ineligibleTopics = Map.of();
+    private volatile Set<String> conflicts = Set.of();
+    private final Map<String, String> loggedIneligible = new HashMap<>();
+    private String loggedFailure;
+    private long refreshed = System.nanoTime();
+
+    /**
+     * @param stoppedUploads receives the position of each stopped upload, so that it can resume
+     * @param acks runs the high watermark updates for durable acks
+     * @param maxBacklog the backlog in bytes above which acks=all requests are rejected
+     */
+    UploadRegistry(Broker broker, TopicSelection selection, DirtyPartitions dirtyPartitions, UploadPositions stoppedUploads,
+                  CheckpointVerifier verifier, PinTracker pins, Recovery recovery, Executor acks, long maxBacklog) {
+        this.broker = broker;
+        this.selection = selection;
+        this.dirtyPartitions = dirtyPartitions;
+        this.stoppedUploads = stoppedUploads;
+        this.verifier = verifier;
+        this.pins = pins;
+        this.recovery = recovery;
+        this.acks = acks;
+        this.maxBacklog = maxBacklog;
+    }
+
+    /** The uploads as of the last refresh, in no particular order. */
+    List<WalPartition> current() {
+        return current;
+    }
+
+    /** The selected topics that cannot be uploaded, with the reasons. */
+    Map<String, String> ineligibleTopics() {
+        return ineligibleTopics;
+    }
+
+    /** The topics that are excluded, but are uploaded because they have durable acks. */
+    Set<String> conflicts() {
+        return conflicts;
+    }
+
+    /** Changes the topic selection, effective at the next refresh. */
+    synchronized void select(TopicSelection other) {
+        selection = other;
+        seenVersion = -1;
+    }
+
+    /** Forces the next {@link #refreshIfChanged} to refresh. */
+    synchronized void invalidate() {
+        seenVersion = -1;
+    }
+
+    /** Stops all uploads permanently. */
+    synchronized void stop() {
+        stopped = true;
+        uploads.values().forEach(pins::recordProgress);
+        retain(Set.of());
+    }
+
+    synchronized void refreshIfChanged() {
+        boolean retryDue = loggedFailure != null && System.nanoTime() - refreshed > RETRY_INTERVAL.toNanos();
+        if (broker.leadershipVersion() != seenVersion || verifier.invalidCount() != seenInvalidCount || retryDue) {
+            refresh();
+        }
+    }
+
+    /** Starts and stops uploads to match the current leadership and topic selection. */
+    synchronized void refresh() {
+        if (stopped || !broker.hasStarted()) {
+            return;
+        }
+        refreshed = System.nanoTime();
+        long version = broker.leadershipVersion();
+        seenVersion = -1; // Retry soon if this refresh throws.
+        seenInvalidCount = verifier.invalidCount();
+        Set<TopicIdPartition> uploaded = new HashSet<>();
+        Map<String, String> ineligible = new HashMap<>();
+        Set<String> conflicting = new HashSet<>();
+        List<LeaderPartition> unrecovered = new ArrayList<>();
+        uploads.values().forEach(pins::recordProgress);
+        String failure = null;
+        for (LeaderPartition leader : broker.leaderPartitions()) {
+            try {
+                if (reconcile(leader, isSelected(leader, ineligible, conflicting), unrecovered)) {
+                    uploaded.add(leader.id());
+                }
+            } catch (RuntimeException e) {
+                failure = leader + ": " + e; // Continue with the other partitions.
+            }
+        }
+        retain(uploaded);
+        ineligibleTopics = Map.copyOf(ineligible);
+        conflicts = Set.copyOf(conflicting);
+        // A safety net for missed append notifications.
+        current.stream().filter(WalPartition::hasUnread).forEach(WalPartition::markDirty);
+        current.forEach(this::check);
+        recovery.recover(unrecovered);
+        if (failure != null && !failure.equals(loggedFailure)) {
+            LOG.warn("Cannot start the WAL upload of some partitions; retrying. Last error: {}", failure);
+        }
+        loggedFailure = failure;
+        seenVersion = version;
+    }
+
+    /** Returns whether the partition is being uploaded. Adds it to unrecovered if it needs recovery first. */
+    private boolean reconcile(LeaderPartition leader, boolean selected, List<LeaderPartition> unrecovered) {
+        WalPartition existing = uploads.get(leader.id());
+        boolean replicated = selected && replicated(leader, existing);
+        boolean canContinue = selected && existing != null && canContinue(existing, leader, replicated);
+        if (existing != null && !canContinue) {
+            existing.stop(); // First, so that its in-flight requests cannot move the high watermark.
+        }
+        if (leader.needsRecovery()) { // Even if the topic is no longer selected.
+            if (!recovery.isRecovered(leader)) {
+                unrecovered.add(leader);
+                return false;
+            }
+            leader.markRecovered();
+        }
+        if (!selected || replicated) {
+            leader.releaseAcks();
+        }
+        if (canContinue || !selected) {
+            return canContinue;
+        }
+        return begin(leader, replicated, existing);
+    }
+
+    /** False if the upload was stopped, the epoch or replication changed, or the WAL is missing earlier records. */
+    private boolean canContinue(WalPartition upload, LeaderPartition leader, boolean replicated) {
+        return !upload.isStopped() && upload.leader().equals(leader) && upload.replicated() == replicated
+                && (upload.resumedFrom() == null || !upload.resumedFrom().isInvalid())
+                && (replicated || !pins.needsReupload(leader));
+    }
+
+    /**
+     * An RF=1 partition counts as replicated only once an added replica joins the ISR. A replicated partition stays so
+     * when its ISR shrinks.
+     */
+    private boolean replicated(LeaderPartition leader, WalPartition existing) {
+        boolean wasUnreplicated = existing == null ? pins.isTracked(leader.id()) : !existing.replicated();
+        return leader.hasReplicaInSync() || leader.isReplicated() && !wasUnreplicated && !leader.requiresDurableAcks();
+    }
+
+    private void check(WalPartition upload) {
+        if (upload.resumedFrom() != null) {
+            verifier.check(upload.leader(), upload.replicated(), upload.resumedFrom());
+        }
+    }
+
+    /** Stops all other uploads and saves their positions. */
+    private void retain(Set<TopicIdPartition> uploaded) {
+        uploads.forEach((id, upload) -> {
+            if (!uploaded.contains(id)) {
+                upload.stop();
+                UploadPosition stored = upload.position();
+                if (stored != null) {
+                    stoppedUploads.put(stored);
+                }
+            }
+        });
+        uploads.keySet().retainAll(uploaded);
+        current = List.copyOf(uploads.values());
+    }
+
+    /** Starts an upload, resuming from an earlier position if the log still matches. False after a leader change. */
+    private boolean begin(LeaderPartition leader, boolean replicated, WalPartition before) {
+        UploadPosition stored = before != null ? before.position() : stoppedUploads.get(leader.id());
+        ResumePoint resumePoint = stored != null ? ResumePoint.verified(stored) : verifier.get(leader.id());
+        // Copy the view: TreeMap.headMap caches its size, so even concurrent reads are unsafe.
+        NavigableMap<Integer, Long> epochHistory = new TreeMap<>(leader.epochHistory().headMap(leader.leaderEpoch(), true));
+        long start = leader.firstRequiredOffset();
+        if (resumePoint != null) {
+            start = resumePoint.position().resumeOffset(epochHistory, start, leader.logEndOffset());
+        }
+        if (!replicated) {
+            start = pins.resumeAt(leader, start);
+            // Upload the last offset again, so that the next checkpoint has a section to refer to.
+            long lastDurable = Math.min(recovery.takeDurableEnd(leader), leader.logEndOffset()) - 1;
+            if (lastDurable > start && leader.bytesFrom(lastDurable) <= MAX_RESUME_BYTES) {
+                start = lastDurable;
+            }
+        }
+        if (!leader.isStillLeader()) {
+            return false;
+        }
+        WalPartition upload = new WalPartition(leader, replicated, epochHistory, dirtyPartitions, start, resumePoint,
+                replicated || !broker.hasDurableAcks() ? null : acks);
+        upload.begin(maxBacklog); // First, so that a failure leaves the pins unchanged for the retry.
+        if (replicated) {
+            pins.beginReplicated(leader.id(), start);
+        } else {
+            pins.begin(leader, start);
+        }
+        uploads.put(leader.id(), upload);
+        return true;
+    }
+
+    /**
+     * Rejects acks=all requests while the durable acks backlog exceeds its limit. Kafka cannot delete records above the
+     * high watermark, so all requests are rejected before the backlog fills a disk.
+     */
+    void updateBackpressure() {
+        Map<Uuid, Long> waiting = new HashMap<>();
+        for (WalPartition upload : current) {
+            try {
+                waiting.merge(upload.leader().logDirId(), upload.unacknowledgedBytes(), Long::sum);
+            } catch (RuntimeException e) {
+                LOG.debug("Cannot measure the upload backlog of {}", upload, e); // The reader reports the error.
+            }
+        }
+        long all = waiting.values().stream().mapToLong(Long::longValue).sum();
+        Backpressure level = all > maxBacklog ? Backpressure.REJECT_ACKS_ALL : Backpressure.NONE;
+        if (waiting.entrySet().stream().anyMatch(disk -> disk.getValue() > broker.freeBytes(disk.getKey()))) {
+            level = Backpressure.REJECT_ALL;
+        }
+        if (level == backpressure) {
+            return;
+        }
+        backpressure = level;
+        broker.setBackpressure(level);
+        switch (level) {
+            case NONE -> LOG.info("WAL upload has caught up; accepting produce requests again");
+            case REJECT_ACKS_ALL -> LOG.warn("WAL upload backlog of RF=1 partitions ({} bytes) exceeds the limit; rejecting acks=all produce requests with NOT_ENOUGH_REPLICAS until it catches up", all);
+            case REJECT_ALL -> LOG.warn("WAL upload backlog of RF=1 partitions ({} bytes) exceeds the free disk space; rejecting all their produce requests with NOT_ENOUGH_REPLICAS until it catches up", all);
+        }
+    }
+
+    private boolean isSelected(LeaderPartition leader, Map<String, String> ineligible, Set<String> conflicting) {
+        String topic = leader.id().topic();
+        boolean excluded = selection.excludes(topic, broker.topicConfig(topic));
+        if (leader.requiresDurableAcks()) {
+            if (excluded && conflicting.add(topic) && !conflicts.contains(topic)) {
+                LOG.warn("Topic {} is excluded by {} or {}, but its upload continues because it has durable acks. Remove it from {} "
+                        + "to stop both", topic, TopicRules.TOPIC_KEY, TopicRules.EXCLUDE, RemoteWalManagerConfig.TOPICS);
+            }
+            return true; // The selection may be out of date, if another property is invalid.
+        }
+        if (excluded || !selection.matches(topic)) {
+            return false;
+        }
+        Optional<String> reason = TopicSelection.ineligibilityReason(topic, leader.isCompacted());
+        if (reason.isEmpty()) {
+            loggedIneligible.remove(topic);
+            return true;
+        }
+        ineligible.put(topic, reason.get());
+        // Log once, even across leader changes.
+        if (!reason.get().equals(loggedIneligible.put(topic, reason.get()))) {
+            LOG.warn("Topic {} is not uploaded: {}", topic, reason.get());
+        }
+        return false;
+    }
+}

@@ -1,0 +1,214 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.upload;
+
+import static io.walbridge.agent.upload.UploadTest.await;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import io.walbridge.agent.Simulation;
+import io.walbridge.agent.kafka.FakeBroker;
+import io.walbridge.agent.kafka.FakeBroker.FakePartition;
+import io.walbridge.agent.kafka.TopicRules;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.parallel.Isolated;
+
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Random;
+import java.util.stream.Collectors;
+
+@Timeout(60)
+@Isolated("checks all threads of the JVM")
+class UploadControllerTest {
+    private final FakeBroker broker = new FakeBroker();
+    private final Random random = Simulation.random();
+    private final Map<String, String> config = new HashMap<>(Map.of(
+            RemoteWalManagerConfig.ENABLE, "true",
+            RemoteWalManagerConfig.TOPICS, "t",
+            RemoteWalManagerConfig.CLASS_NAME, CountingStorage.class.getName()));
+    private final UploadController upload = new UploadController(broker);
+    private FakePartition partition;
+
+    @BeforeEach
+    void lead() {
+        CountingStorage.reset();
+        partition = broker.create("t", 0);
+        partition.lead(1);
+        append(20);
+    }
+
+    @AfterEach
+    void close() throws InterruptedException {
+        upload.close();
+        await(() -> threads().isEmpty());
+        assertEquals(CountingStorage.created(), CountingStorage.closed(), "storage managers closed");
+    }
+
+    @Test
+    void resumesWhenReenabled() {
+        upload.configureInitial(config);
+        await(this::caughtUp);
+        for (int i = 0; i < 10; i++) {
+            upload.setEnabled(false);
+            await(() -> CountingStorage.closed() == CountingStorage.created());
+            assertFalse(upload.isEnabled());
+            assertEquals(0, upload.getPartitions());
+            append(5);
+            upload.setEnabled(true);
+            await(this::caughtUp);
+        }
+        await(() -> upload.getRecords() >= partition.end());
+        assertEquals(partition.end(), upload.getRecords(), "every record is stored once");
+        assertEquals(11, CountingStorage.created());
+    }
+
+    @Test
+    void disablingRemovesThreadsAndListeners() {
+        upload.configureInitial(config);
+        await(this::caughtUp);
+        upload.setEnabled(false);
+        await(() -> threads().isEmpty());
+        assertFalse(partition.hasListener());
+    }
+
+    @Test
+    void latestConfigOrJmxChangeWins() {
+        upload.configureInitial(configured(RemoteWalManagerConfig.ENABLE, "false"));
+        upload.reconfigure(configured(RemoteWalManagerConfig.ENABLE, "true"));
+        await(this::caughtUp);
+        upload.setEnabled(false);
+        upload.reconfigure(configured(RemoteWalManagerConfig.TOPICS, "t,u"));
+        await(() -> upload.getTopics().equals(List.of("t", "u")));
+        assertFalse(upload.isEnabled(), "an unrelated change enabled the upload");
+        upload.setEnabled(true);
+        upload.reconfigure(configured(RemoteWalManagerConfig.ENABLE, "false"));
+        await(() -> !upload.isEnabled());
+    }
+
+    @Test
+    void initialConfigDoesNotOverrideADynamicUpdate() {
+        upload.reconfigure(configured(RemoteWalManagerConfig.ENABLE, "true"));
+        upload.configureInitial(configured(RemoteWalManagerConfig.ENABLE, "false"));
+        await(this::caughtUp);
+    }
+
+    @Test
+    void changesTopicsWithoutARestart() {
+        FakePartition other = broker.create("u", 0);
+        other.lead(1);
+        other.append(random, 100);
+        upload.configureInitial(config);
+        await(this::caughtUp);
+        upload.reconfigure(configured(RemoteWalManagerConfig.TOPICS, "u"));
+        await(() -> upload.getWalEnds().equals(Map.of("u-0", other.end())));
+        append(5);
+        upload.reconfigure(configured(RemoteWalManagerConfig.TOPICS, "t|u"));
+        await(() -> upload.getPartitions() == 2 && upload.getLagRecords() == 0);
+        await(() -> upload.getRecords() >= partition.end() + other.end());
+        assertEquals(partition.end() + other.end(), upload.getRecords(), "every record is stored once");
+        assertEquals(1, CountingStorage.created());
+    }
+
+    @Test
+    void theTopicConfigStopsAndResumesTheUpload() {
+        upload.configureInitial(config);
+        await(this::caughtUp);
+        for (String value : List.of("false", "False", " FALSE ")) {
+            broker.configureTopic("t", Map.of(TopicRules.TOPIC_KEY, value));
+            await(() -> upload.getPartitions() == 0);
+            append(5);
+            broker.configureTopic("t", Map.of());
+            await(this::caughtUp);
+        }
+    }
+
+    @Test
+    void excludePatternsApplyToTopicsWithoutASetting() {
+        broker.create("unselected", 0).lead(1);
+        broker.configureTopic("unselected", Map.of(TopicRules.TOPIC_KEY, "true"));
+        upload.configureInitial(config);
+        await(this::caughtUp);
+        upload.reconfigure(configured(TopicRules.EXCLUDE, "a, t.*"));
+        await(() -> upload.getPartitions() == 0);
+        broker.configureTopic("t", Map.of(TopicRules.TOPIC_KEY, "true"));
+        await(this::caughtUp);
+        assertEquals(1, upload.getPartitions());
+    }
+
+    @Test
+    void ignoresInvalidValues() {
+        upload.configureInitial(config);
+        await(this::caughtUp);
+        upload.reconfigure(configured(RemoteWalManagerConfig.TOPICS, "a(b"));
+        upload.reconfigure(configured(RemoteWalManagerConfig.ENABLE, "perhaps"));
+        upload.setEnabled(true); // Waits for both reconfigurations.
+        assertEquals(List.of("t"), upload.getTopics());
+        append(5);
+        await(this::caughtUp);
+    }
+
+    @Test
+    void failedStartReleasesItsResources() {
+        CountingStorage.failToConfigure(true);
+        upload.configureInitial(config);
+        assertThrows(IllegalStateException.class, () -> upload.setEnabled(true));
+        assertFalse(upload.isEnabled());
+        CountingStorage.failToConfigure(false);
+        upload.setEnabled(true);
+        await(this::caughtUp);
+    }
+
+    @Test
+    void staysDisabledIfTheConfigOrStorageClassIsInvalid() {
+        for (String key : List.of(RemoteWalManagerConfig.THREADS, RemoteWalManagerConfig.CLASS_NAME)) {
+            upload.reconfigure(configured(key, "invalid"));
+            assertThrows(IllegalStateException.class, () -> upload.setEnabled(true));
+            assertFalse(upload.isEnabled());
+        }
+    }
+
+    @Test
+    void rejectsDurableAcksWithAStorageManagerThatCannotRecover() {
+        broker.durableAcks = true;
+        upload.configureInitial(config);
+        Exception error = assertThrows(IllegalStateException.class, () -> upload.setEnabled(true));
+        assertTrue(error.getMessage().contains("cannot recover logs"), error.getMessage());
+        assertFalse(broker.uploading);
+    }
+
+    @Test
+    void closeTimesOutIfStorageHangs() throws InterruptedException {
+        CountingStorage.setHung(true);
+        upload.configureInitial(configured(RemoteWalManagerConfig.SHUTDOWN_TIMEOUT_MS, "100"));
+        await(() -> CountingStorage.waiting() > 0);
+        upload.close();
+        CountingStorage.setHung(false);
+    }
+
+    private Map<String, String> configured(String key, String value) {
+        Map<String, String> changed = new HashMap<>(config);
+        changed.put(key, value);
+        return changed;
+    }
+
+    private void append(int batches) {
+        for (int i = 0; i < batches; i++) {
+            partition.append(random, 100);
+        }
+    }
+
+    private boolean caughtUp() {
+        return upload.walEnd("t", 0) == partition.end();
+    }
+
+    private static List<String> threads() {
+        return Thread.getAllStackTraces().keySet().stream().map(Thread::getName)
+                .filter(name -> name.startsWith("walbridge-")).collect(Collectors.toList());
+    }
+}
