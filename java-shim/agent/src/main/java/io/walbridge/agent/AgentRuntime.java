@@ -98,7 +98,8 @@ final class AgentRuntime {
         }
         environment.put("WALBRIDGE_CLUSTER_ID", broker.clusterId());
         environment.put("WALBRIDGE_BROKER_ID", String.valueOf(broker.id()));
-        environment.put("WALBRIDGE_LOCAL_ZONE", Objects.requireNonNullElse(properties.get("broker.rack"), "").toString());
+        environment.put("WALBRIDGE_LOCAL_ZONE",
+                Objects.requireNonNullElse(properties.get("broker.rack"), "").toString());
         DaemonProcess daemon = new DaemonProcess(command.toString(), environment, Duration.ofSeconds(1));
         cleanups.push(daemon::close);
     }

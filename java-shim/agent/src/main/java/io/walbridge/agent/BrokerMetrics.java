@@ -32,7 +32,8 @@ final class BrokerMetrics implements AutoCloseable {
             add("lag-records", "Records not yet uploaded", upload::getLagRecords);
             add("partitions", "Partitions being uploaded", upload::getPartitions);
             add("blocked-partitions", "Partitions with durable acks that reject records", upload::getBlockedPartitions);
-            add("ineligible-topics", "Selected topics that cannot be uploaded", () -> upload.getIneligibleTopics().size());
+            add("ineligible-topics", "Selected topics that cannot be uploaded",
+                    () -> upload.getIneligibleTopics().size());
         } catch (RuntimeException | Error e) {
             close();
             throw e;

@@ -70,7 +70,8 @@ class OverwrittenJarIT {
     /** Runs the stub broker, which must succeed, and returns the agent's lines from stderr. */
     private List<String> reported(Path... arguments) throws Exception {
         List<String> command = new ArrayList<>(List.of(
-                Path.of(System.getProperty("java.home"), "bin", "java").toString(), "-XX:TieredStopAtLevel=1", "-javaagent:" + jar,
+                Path.of(System.getProperty("java.home"), "bin", "java").toString(), "-XX:TieredStopAtLevel=1",
+                "-javaagent:" + jar,
                 "-cp", String.join(File.pathSeparator, from(kafka.Kafka.class), from(LoggerFactory.class)),
                 "kafka.Kafka"));
         for (Path argument : arguments) {

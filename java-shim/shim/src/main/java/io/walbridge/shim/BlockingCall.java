@@ -38,7 +38,8 @@ final class BlockingCall<Q, R> implements AutoCloseable {
 
     /** @param timeout null for no deadline */
     BlockingCall(Channel channel, MethodDescriptor<Q, R> method, Duration timeout, Trace trace) {
-        call = channel.newCall(method, timeout == null ? CallOptions.DEFAULT : CallOptions.DEFAULT.withDeadlineAfter(timeout));
+        call = channel.newCall(method,
+                timeout == null ? CallOptions.DEFAULT : CallOptions.DEFAULT.withDeadlineAfter(timeout));
         singleFlush = method.getType().clientSendsOneMessage();
         call.start(new Replies(), trace.headers());
         if (!singleFlush) {

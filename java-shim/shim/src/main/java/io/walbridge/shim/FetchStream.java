@@ -111,7 +111,8 @@ final class FetchStream extends InputStream {
         }
         if (reply == null) {
             ended = missing == 0;
-            return ended ? null : new RemoteStorageException(operation + ": the response is " + missing + " bytes short");
+            return ended ? null
+                    : new RemoteStorageException(operation + ": the response is " + missing + " bytes short");
         }
         chunk = reply.getChunk().asReadOnlyByteBuffer();
         missing -= chunk.remaining();

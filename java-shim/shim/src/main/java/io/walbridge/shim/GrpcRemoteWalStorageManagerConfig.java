@@ -13,8 +13,8 @@ import java.util.TreeSet;
 
 /**
  * The configuration of {@link GrpcRemoteWalStorageManager} and {@link WalClient}. In the broker's properties the keys
- * have the prefix {@code remote.log.wal.storage.manager.impl.prefix}. The agent adds {@code cluster.id} and {@code
- * broker.id}.
+ * have the prefix {@code remote.log.wal.storage.manager.impl.prefix}. The agent adds {@code cluster.id} and
+ * {@code broker.id}.
  */
 public final class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
 
@@ -38,14 +38,16 @@ public final class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
                     Importance.HIGH,
                     "The daemon's `listen` address: " + Target.FORMS + ". The connection is not encrypted.")
             .define(COPY_TIMEOUT_MS, Type.LONG, 10_000L, ConfigDef.Range.between(1, 3_600_000), Importance.MEDIUM,
-                    "The timeout of an upload request, from its first byte to the acknowledgement by a quorum of buckets.")
+                    "The timeout of an upload request, from its first byte to the acknowledgement by a quorum of "
+                            + "buckets.")
             .define(FETCH_TIMEOUT_MS, Type.LONG, 30_000L, ConfigDef.Range.between(1, 3_600_000), Importance.MEDIUM,
                     "The timeout of a fetch, until its last byte is read. It also cancels abandoned streams.")
             .define(CHUNK_BYTES, Type.INT, 256 * 1024, ConfigDef.Range.between(4096, 1 << 30), Importance.LOW,
                     "The maximum number of record bytes in one gRPC message to the daemon.")
             .define(MAX_MESSAGE_BYTES, Type.INT, 4 * 1024 * 1024, ConfigDef.Range.between(8192, 1 << 30),
                     Importance.LOW,
-                    "The maximum gRPC message size, which must not exceed the daemon's limit. The header of an upload request is one message, with about 200 bytes per partition.")
+                    "The maximum gRPC message size, which must not exceed the daemon's limit. The header of an upload "
+                            + "request is one message, with about 200 bytes per partition.")
             .define(TRACE_SAMPLE, Type.DOUBLE, 0.0, ConfigDef.Range.between(0, 1), Importance.LOW,
                     "The fraction of uploads and fetches that are traced. Their errors include the trace id.")
             .define(CLUSTER_ID, Type.STRING, ConfigDef.NO_DEFAULT_VALUE, new ConfigDef.NonEmptyString(),
@@ -59,7 +61,8 @@ public final class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
         TreeSet<String> unknown = new TreeSet<>(originals.keySet());
         unknown.removeAll(DEFINITION.names());
         if (!unknown.isEmpty()) {
-            throw new ConfigException("Unknown settings " + unknown + "; valid settings are " + new TreeSet<>(DEFINITION.names()));
+            throw new ConfigException("Unknown settings " + unknown + "; valid settings are "
+                    + new TreeSet<>(DEFINITION.names()));
         }
         if (chunkBytes() > maxMessageBytes() - CHUNK_OVERHEAD) {
             throw new ConfigException(CHUNK_BYTES, chunkBytes(), "does not fit into " + MAX_MESSAGE_BYTES + " = "

@@ -26,7 +26,7 @@ import java.util.Optional;
 /** Converts between the KIP's metadata classes and protobuf messages. */
 public final class ProtoMapping {
 
-    /** The maximum extent size in bytes; see docs/format.md. */
+    /** The maximum extent size in bytes; see docs/reference/format.md. */
     private static final int MAX_EXTENT = 64;
 
     private ProtoMapping() {
@@ -78,14 +78,14 @@ public final class ProtoMapping {
 
     /** Validates and converts a response. The extent becomes the custom metadata. */
     static RemoteWalCombinedLogSegmentMetadataUpdate update(RemoteWalCombinedLogSegmentMetadata copied,
-                                                            List<Entry> entries,
-                                                            CopyLogSegmentDataResponse response,
+                                                            List<Entry> entries, CopyLogSegmentDataResponse response,
                                                             long eventTimestampMs) throws RemoteStorageException {
         String operation = "copy of " + copied.combinedSegmentId();
         int extent = response.getExtent().size();
         if (!response.getCombinedSegmentId().equals(bytes(copied.combinedSegmentId()))
                 || response.getEntriesCount() != entries.size() || extent == 0 || extent > MAX_EXTENT) {
-            throw new RemoteStorageException(operation + ": the response does not match the request: it has " + response.getEntriesCount()
+            throw new RemoteStorageException(operation + ": the response does not match the request: it has "
+                    + response.getEntriesCount()
                     + " entries and an extent of " + extent + " bytes");
         }
         List<RemoteLogSegmentMetadataEntry> locations = new ArrayList<>(entries.size());
@@ -135,7 +135,8 @@ public final class ProtoMapping {
 
     private static int unsigned(long value, RemoteWalLogSegmentMetadata segment) throws RemoteStorageException {
         if (value > 0xffff_ffffL) {
-            throw new RemoteStorageException("fetch of " + segment.remoteLogSegmentId() + ": position or length exceeds the frame size limit: " + value
+            throw new RemoteStorageException("fetch of " + segment.remoteLogSegmentId()
+                    + ": position or length exceeds the frame size limit: " + value
                     + " bytes");
         }
         return (int) value;

@@ -37,7 +37,8 @@ record Target(String path, String dns) {
                 URI address = new URI("dns://" + dns.substring("dns:///".length())).parseServerAuthority();
                 boolean hostAndPortOnly = address.getPath().isEmpty() && address.getQuery() == null
                         && address.getFragment() == null && address.getUserInfo() == null;
-                if (hostAndPortOnly && address.getHost() != null && address.getPort() > 0 && address.getPort() < 1 << 16) {
+                if (hostAndPortOnly && address.getHost() != null && address.getPort() > 0
+                        && address.getPort() < 1 << 16) {
                     return new Target(null, dns);
                 }
             } catch (URISyntaxException e) {

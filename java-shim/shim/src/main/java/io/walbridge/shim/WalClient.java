@@ -101,7 +101,8 @@ public final class WalClient implements AutoCloseable {
         } catch (InterruptedException e) {
             throw StatusMapping.interrupted(describeCopy(header, trace), e);
         } catch (IOException e) {
-            throw new RemoteStorageException(describeCopy(header, trace) + ": read the broker's log: " + e.getMessage(), e);
+            throw new RemoteStorageException(describeCopy(header, trace) + ": read the broker's log: " + e.getMessage(),
+                    e);
         }
     }
 
@@ -129,7 +130,8 @@ public final class WalClient implements AutoCloseable {
         long now = System.nanoTime();
         long last = sourceErrorLoggedAt.get();
         if (now - last >= SOURCE_LOG_PERIOD.toNanos() && sourceErrorLoggedAt.compareAndSet(last, now)) {
-            LOG.warn("The {} cannot read a log segment of this broker; sending the records over the socket instead, which uses more broker CPU: {}", daemon, error.getStatus().getDescription());
+            LOG.warn("The {} cannot read a log segment of this broker; sending the records over the socket instead, "
+                    + "which uses more broker CPU: {}", daemon, error.getStatus().getDescription());
         }
     }
 
@@ -169,8 +171,8 @@ public final class WalClient implements AutoCloseable {
     /** Passes each stored frame to the handler, on the calling thread. */
     public void list(ListCombinedSegmentsRequest request, Duration idleTimeout,
                      Consumer<ListCombinedSegmentsResponse> handler) throws RemoteStorageException {
-        streamingCall(daemon + ": list of combined segments", WalServiceGrpc.getListCombinedSegmentsMethod(), request, idleTimeout,
-                handler::accept);
+        streamingCall(daemon + ": list of combined segments", WalServiceGrpc.getListCombinedSegmentsMethod(), request,
+                idleTimeout, handler::accept);
     }
 
     /** Passes the missing log tails to the handler, on the calling thread. Verifies checksums and drops keepalives. */
@@ -191,8 +193,8 @@ public final class WalClient implements AutoCloseable {
         void accept(R response) throws RemoteStorageException;
     }
 
-    private <Q, R> void streamingCall(String operation, MethodDescriptor<Q, R> method, Q request, Duration idleTimeout, Handler<R> handler)
-            throws RemoteStorageException {
+    private <Q, R> void streamingCall(String operation, MethodDescriptor<Q, R> method, Q request, Duration idleTimeout,
+            Handler<R> handler) throws RemoteStorageException {
         try (var call = start(method, request, null, Trace.NONE)) {
             for (R response = call.next(idleTimeout); response != null; response = call.next(idleTimeout)) {
                 handler.accept(response);
@@ -205,7 +207,8 @@ public final class WalClient implements AutoCloseable {
     }
 
     public GetStatusResponse status(Duration timeout) throws RemoteStorageException {
-        return unaryCall("status of the daemon", WalServiceGrpc.getGetStatusMethod(), GetStatusRequest.getDefaultInstance(),
+        return unaryCall("status of the daemon", WalServiceGrpc.getGetStatusMethod(),
+                GetStatusRequest.getDefaultInstance(),
                 timeout);
     }
 

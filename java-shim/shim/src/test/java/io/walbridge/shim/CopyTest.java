@@ -184,11 +184,11 @@ class CopyTest extends DaemonTest {
         Object records = TestRecords.inFile(Files.write(dir.resolve("0.log"), file).toFile());
         var segments = Fixture.segments(1);
         try (var manager = Fixture.manager(daemon.socket)) {
-            for (boolean refused : new boolean[] {true, false, true}) {
-                daemon.faults.noFiles = refused;
+            for (boolean unreadable : new boolean[] {true, false, true}) {
+                daemon.faults.noFiles = unreadable;
                 var update = manager.copyLogSegmentData(Fixture.combined(segments), TestRecords.list(records),
                         segments);
-                assertEquals(refused ? 0 : 1, daemon.lastHeader.getSourcesCount());
+                assertEquals(unreadable ? 0 : 1, daemon.lastHeader.getSourcesCount());
                 assertArrayEquals(file,
                         fetch(manager, Fixture.copied(segments, update).get(0), 0, Integer.MAX_VALUE));
             }

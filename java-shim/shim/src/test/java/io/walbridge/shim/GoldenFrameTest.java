@@ -18,7 +18,7 @@ import java.nio.file.Path;
 import java.util.HexFormat;
 import java.util.zip.CRC32C;
 
-/** An independent reader of docs/format.md, checked against the Go implementation's test vectors. */
+/** An independent reader of docs/reference/format.md, checked against the Go implementation's test vectors. */
 class GoldenFrameTest {
 
     private static final Path VECTORS = Path.of("../../proto/walbridge/frame/v1/testdata");

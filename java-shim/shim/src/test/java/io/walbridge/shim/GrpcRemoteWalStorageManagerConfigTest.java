@@ -45,7 +45,8 @@ class GrpcRemoteWalStorageManagerConfigTest {
 
     @ParameterizedTest
     @ValueSource(strings = {"", "walbridge.sock", "/run/w.sock", "unix:", "unix:w.sock", "unix://host/w.sock", "unix:/",
-        "unix:////run/w.sock", "dns:///", "tcp:///host:1", "dns:///host", "dns:///host:0", "dns:///host:70000", "dns:///host:1/x",
+        "unix:////run/w.sock", "dns:///", "tcp:///host:1", "dns:///host", "dns:///host:0", "dns:///host:70000",
+                "dns:///host:1/x",
         "dns:///user@host:1", "dns:///a b:1", "http://host:80", "host:7070",
         "unix:///0123456789012345678901234567890123456789012345678901234567890123456789012345678901234567890123456789"
                 + "01234567"})

@@ -40,7 +40,8 @@ class RelayClientTest {
             assertTrue(client.socketExists());
             var requests = (ClientCallStreamObserver<SessionRequest>) client.session(new Ignored());
             requests.onNext(SessionRequest.getDefaultInstance());
-            var timeout = assertThrows(StatusRuntimeException.class, () -> client.connect(1, 2, new byte[1], Duration.ofMillis(50)));
+            var timeout = assertThrows(StatusRuntimeException.class,
+                    () -> client.connect(1, 2, new byte[1], Duration.ofMillis(50)));
             assertEquals(Status.Code.DEADLINE_EXCEEDED, timeout.getStatus().getCode());
             requests.cancel("the test ends", null);
             boolean soak = "soak".equals(System.getenv("WALBRIDGE_TIER"));

@@ -33,7 +33,8 @@ record Arguments(String target, String clusterId, int brokerId, List<Path> logDi
         missing.removeAll(given.keySet());
         Set<String> other = new TreeSet<>(given.keySet());
         other.removeAll(OPTIONS);
-        if (args.length != 2 * given.size() || !missing.isEmpty() || other.size() != 1 || !SELECTORS.containsAll(other)) {
+        if (args.length != 2 * given.size() || !missing.isEmpty() || other.size() != 1
+                || !SELECTORS.containsAll(other)) {
             throw new IllegalArgumentException("expected all of " + OPTIONS + " and one of " + SELECTORS
                     + ", each with a value; got " + Arrays.toString(args));
         }

@@ -9,7 +9,7 @@ import java.util.Map;
 import java.util.NavigableMap;
 import java.util.TreeMap;
 
-/** The newest entry's leader epoch history, which identifies truncated batches (docs/format.md). */
+/** The newest entry's leader epoch history, which identifies truncated batches (docs/reference/format.md). */
 final class EpochHistory {
     private final NavigableMap<Integer, Long> starts;
 

@@ -33,8 +33,7 @@ final class PartitionCheck {
         covered = log.start();
     }
 
-    Summary run(List<RemoteWalLogSegmentMetadata> all)
-            throws MismatchException, IOException, RemoteStorageException {
+    Summary run(List<RemoteWalLogSegmentMetadata> all) throws MismatchException, IOException, RemoteStorageException {
         List<RemoteWalLogSegmentMetadata> entries = all.stream()
                 .filter(entry -> entry.topicIdPartition().topicId().equals(log.topicId()))
                 .sorted(Comparator.comparingLong(RemoteWalLogSegmentMetadata::startOffset)
@@ -98,12 +97,13 @@ final class PartitionCheck {
         batch.writeTo(stored);
         ByteBuffer own = log.batch(batch.baseOffset());
         if (own == null) {
-            throw new MismatchException("wrong records: %s: the batch of offset %d is not in the log", log, batch.baseOffset());
+            throw new MismatchException("wrong records: %s: the batch of offset %d is not in the log", log,
+                    batch.baseOffset());
         }
         int at = stored.flip().mismatch(own);
         if (at >= 0) {
-            throw new MismatchException("wrong records: %s: byte %d of the batch of offset %d differs from the log", log, at,
-                    batch.baseOffset());
+            throw new MismatchException("wrong records: %s: byte %d of the batch of offset %d differs from the log",
+                    log, at, batch.baseOffset());
         }
     }
 

@@ -108,7 +108,8 @@ final class CheckpointFile {
         long offset = in.readLong();
         RemoteWalLogSegmentMetadata section = new RemoteWalLogSegmentMetadata(
                 new RemoteLogSegmentId(id, readUuid(in)), in.readLong(), in.readLong(), in.readLong(), in.readInt(),
-                in.readLong(), in.readLong(), in.readInt(), readEpochHistory(in), in.readLong(), readUuid(in), in.readInt(),
+                in.readLong(), in.readLong(), in.readInt(), readEpochHistory(in), in.readLong(), readUuid(in),
+                in.readInt(),
                 readCustomMetadata(in), RemoteLogSegmentState.COPY_SEGMENT_FINISHED, Optional.of(readUuid(in)),
                 in.readLong(), in.readLong());
         return new UploadPosition(section, offset);

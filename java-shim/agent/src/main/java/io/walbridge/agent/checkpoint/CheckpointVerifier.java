@@ -44,7 +44,8 @@ public final class CheckpointVerifier {
 
     /** Adds a checkpointed position. The latest one of each partition wins. */
     public void add(UploadPosition position) {
-        resumePoints.merge(position.id(), new ResumePoint(position), (one, other) -> isLater(other.position(), one.position()) ? other : one);
+        resumePoints.merge(position.id(), new ResumePoint(position),
+                (one, other) -> isLater(other.position(), one.position()) ? other : one);
     }
 
     private static boolean isLater(UploadPosition position, UploadPosition than) {
@@ -87,7 +88,8 @@ public final class CheckpointVerifier {
             } else if (valid) {
                 resumePoint.completeCheck(true);
             } else {
-                LOG.warn("The last uploaded section of {} is missing from the WAL or differs from the log; re-uploading the log from its start", leader);
+                LOG.warn("The last uploaded section of {} is missing from the WAL or differs from the log; "
+                        + "re-uploading the log from its start", leader);
                 resumePoints.remove(leader.id(), resumePoint);
                 resumePoint.completeCheck(false);
                 invalidCount.incrementAndGet();
@@ -101,7 +103,8 @@ public final class CheckpointVerifier {
         }
     }
 
-    private boolean isValid(LeaderPartition leader, boolean replicated, UploadPosition position) throws IOException, RemoteStorageException {
+    private boolean isValid(LeaderPartition leader, boolean replicated, UploadPosition position)
+            throws IOException, RemoteStorageException {
         RemoteWalLogSegmentMetadata section = position.section();
         ByteBuffer stored;
         try (InputStream in = storage.fetchLogSegment(section, 0, Integer.MAX_VALUE)) {

@@ -97,7 +97,8 @@ public final class Checkpointer implements Runnable {
         Map<TopicPartition, UploadPosition> latest = new HashMap<>();
         positions.get().forEach(position -> latest.put(position.id().topicPartition(), position));
         Map<Path, Set<UploadPosition>> all = new HashMap<>();
-        latest.values().forEach(position -> all.computeIfAbsent(directory(position), path -> new HashSet<>()).add(position));
+        latest.values()
+                .forEach(position -> all.computeIfAbsent(directory(position), path -> new HashSet<>()).add(position));
         for (Path directory : directories.values()) {
             Set<UploadPosition> current = all.getOrDefault(directory, Set.of());
             if (current.equals(written.getOrDefault(directory, Set.of()))) {

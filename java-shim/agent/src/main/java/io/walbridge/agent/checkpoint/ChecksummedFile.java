@@ -31,7 +31,8 @@ public final class ChecksummedFile {
         try {
             long size = Files.size(path);
             if (size > MAX_BYTES) {
-                throw new IOException(path + " has " + size + " bytes, which exceeds the limit of " + MAX_BYTES + " bytes");
+                throw new IOException(path + " has " + size + " bytes, which exceeds the limit of " + MAX_BYTES
+                        + " bytes");
             }
             bytes = Files.readAllBytes(path);
         } catch (NoSuchFileException e) {

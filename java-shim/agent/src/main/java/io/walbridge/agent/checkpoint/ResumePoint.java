@@ -4,8 +4,8 @@ package io.walbridge.agent.checkpoint;
 import java.util.concurrent.atomic.AtomicReference;
 
 /**
- * A position from which an upload resumes. A checkpointed position is used optimistically while {@link CheckpointVerifier}
- * verifies it against the WAL. Thread-safe.
+ * A position from which an upload resumes. A checkpointed position is used optimistically while
+ * {@link CheckpointVerifier} verifies it against the WAL. Thread-safe.
  */
 public final class ResumePoint {
     private enum State { UNVERIFIED, VERIFYING, VALID, INVALID }

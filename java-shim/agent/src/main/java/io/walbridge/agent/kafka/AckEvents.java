@@ -51,8 +51,8 @@ public final class AckEvents {
             }
         } catch (HookMismatchException | RuntimeException | Error e) {
             // Without the hooks appends cannot be rejected, and would reuse acknowledged offsets.
-            LOG.error("Durable acks are not supported on Kafka {}; halting the broker. Upgrade Walbridge or set {}=false",
-                    KafkaVersion.get(), ENABLE, e);
+            LOG.error("Durable acks are not supported on Kafka {}; halting the broker. Upgrade Walbridge or set "
+                    + "{}=false", KafkaVersion.get(), ENABLE, e);
             Runtime.getRuntime().halt(1);
         }
     }

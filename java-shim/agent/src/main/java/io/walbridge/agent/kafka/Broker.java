@@ -18,8 +18,8 @@ public interface Broker {
     long epoch();
 
     /**
-     * Whether this process has been unfenced at least once. Until then the broker may act on stale metadata, and may not have
-     * applied its dynamic configuration.
+     * Whether this process has been unfenced at least once. Until then the broker may act on stale metadata, and may
+     * not have applied its dynamic configuration.
      */
     boolean hasStarted();
 

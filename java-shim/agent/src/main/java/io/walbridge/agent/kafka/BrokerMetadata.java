@@ -55,9 +55,11 @@ class BrokerMetadata {
     boolean isAssignedAfterStart(Uuid topicId, int partition) {
         return hasStarted() && HookCallException.call(() -> {
             Object topic = (Object) hooks.topicById.invokeExact(topicsAtStart, (Object) topicId);
-            Object state = topic == null ? null : ((Map<?, ?>) (Object) hooks.partitions.invokeExact(topic)).get(partition);
+            Object state = topic == null ? null
+                    : ((Map<?, ?>) (Object) hooks.partitions.invokeExact(topic)).get(partition);
             return state == null
-                    || Arrays.stream((int[]) (Object) hooks.replicas.invokeExact(state)).noneMatch(id -> id == brokerId());
+                    || Arrays.stream((int[]) (Object) hooks.replicas.invokeExact(state))
+                    .noneMatch(id -> id == brokerId());
         });
     }
 

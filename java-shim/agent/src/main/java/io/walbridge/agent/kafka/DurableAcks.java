@@ -125,7 +125,8 @@ final class DurableAcks {
                 }
                 BrokerEvents.deltaApplied(); // The upload does not track this log yet.
             }
-            boolean rejects = backpressure == Backpressure.REJECT_ALL || backpressure == Backpressure.REJECT_ACKS_ALL && requiredAcks == ACKS_ALL;
+            boolean rejects = backpressure == Backpressure.REJECT_ALL
+                    || backpressure == Backpressure.REJECT_ACKS_ALL && requiredAcks == ACKS_ALL;
             return limit != UNLIMITED && rejects && fromClient
                     ? new NotEnoughReplicasException("The WAL upload backlog is too large") : null;
         } catch (Throwable e) {
@@ -187,7 +188,9 @@ final class DurableAcks {
         return mayBeRequired(partition, log) ? frozen : UNLIMITED;
     }
 
-    /** Whether all appends are rejected. Records with acks=1 would reuse offsets, or pile up above the high watermark. */
+    /**
+     * Whether all appends are rejected. Records with acks=1 would reuse offsets, or pile up above the high watermark.
+     */
     boolean isBlocked(Object partition, Object log) throws Throwable {
         return needsRecovery(partition, log) || !isAvailable() && limit(partition, log) == frozen;
     }
@@ -230,7 +233,8 @@ final class DurableAcks {
             if (!started) {
                 return pending;
             }
-            state.recovery.compareAndSet(RecoveryState.UNDECIDED, pending ? RecoveryState.PENDING : RecoveryState.NOT_REQUIRED);
+            state.recovery.compareAndSet(RecoveryState.UNDECIDED,
+                    pending ? RecoveryState.PENDING : RecoveryState.NOT_REQUIRED);
         }
         return state.recovery.get() == RecoveryState.PENDING;
     }
@@ -239,7 +243,8 @@ final class DurableAcks {
     private boolean isNew(Object partition, LogState state) throws Throwable {
         Object topicId = (Object) hooks.topicId.invokeExact(partition);
         return (boolean) hooks.isDefined.invokeExact(topicId)
-                && metadata.isAssignedAfterStart((Uuid) (Object) hooks.get.invokeExact(topicId), state.name.partition());
+                && metadata.isAssignedAfterStart((Uuid) (Object) hooks.get.invokeExact(topicId),
+                        state.name.partition());
     }
 
     void markRecovered(Object log) throws Throwable {
@@ -256,7 +261,8 @@ final class DurableAcks {
             return state;
         }
         LogState created =
-                new LogState((TopicPartition) (Object) forAcks.logName.invokeExact(log), DurableMarker.exists(directory(log)));
+                new LogState((TopicPartition) (Object) forAcks.logName.invokeExact(log),
+                        DurableMarker.exists(directory(log)));
         return states.computeIfAbsent(log, key -> created);
     }
 

@@ -8,8 +8,8 @@ import java.util.List;
 import java.util.regex.Pattern;
 
 /**
- * The topics for which durable acks are configured. They are read directly from the broker's configuration, so they are known
- * even if the upload is off or another property is invalid. Thread-safe.
+ * The topics for which durable acks are configured. They are read directly from the broker's configuration, so they are
+ * known even if the upload is off or another property is invalid. Thread-safe.
  */
 final class DurableTopics {
     private final BrokerMetadata metadata;
@@ -22,8 +22,8 @@ final class DurableTopics {
     }
 
     /**
-     * Returns the patterns, or null if they are unknown. An invalid value keeps the previous patterns, unless these date from
-     * before the broker had started: they may be static ones that a dynamic value overrides.
+     * Returns the patterns, or null if they are unknown. An invalid value keeps the previous patterns, unless these
+     * date from before the broker had started: they may be static ones that a dynamic value overrides.
      */
     synchronized List<Pattern> patterns() {
         boolean started = metadata.hasStarted();

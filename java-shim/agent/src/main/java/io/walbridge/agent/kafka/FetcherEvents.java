@@ -105,7 +105,8 @@ public final class FetcherEvents {
         // Not a BOOLEAN: DescribeConfigs would then show true or false for a topic that is routed automatically.
         settings.define(TopicRules.TOPIC_KEY, ConfigDef.Type.STRING, TopicRules.AUTO,
                 (name, value) -> TopicRules.parseSetting(value), ConfigDef.Importance.MEDIUM,
-                "Whether this topic replicates through Walbridge's object storage: true, false or auto. False also stops its WAL upload, unless it has durable acks.");
+                "Whether this topic replicates through Walbridge's object storage: true, false or auto. False also "
+                        + "stops its WAL upload, unless it has durable acks.");
     }
 
     /** Records that a class could not be instrumented. Running with only some hooks is unsafe. */

@@ -85,8 +85,8 @@ public final class FetcherPool {
      * nothing moves.
      *
      * @param isPaused whether a thread is waiting between two fetches
-     * @return the twin if nothing moved because it has a fetch in flight; the partitions would stall until its long poll
-     *         ends
+     * @return the twin if nothing moved because it has a fetch in flight; the partitions would stall until its long
+     *     poll ends
      */
     public Optional<Thread> move(FetcherThread source, PartitionFilter filter, Predicate<Thread> isPaused) {
         if (withLock(source.thread, true, () -> select(source.thread, filter).isEmpty())) {
@@ -169,7 +169,8 @@ public final class FetcherPool {
 
     private boolean isIdle(Thread fetcher) {
         // PartitionStates.size is thread-safe.
-        return HookCallException.call(() -> states(fetcher).size() == 0) && withLock(fetcher, false, () -> isBackingOff(fetcher));
+        return HookCallException.call(() -> states(fetcher).size() == 0)
+                && withLock(fetcher, false, () -> isBackingOff(fetcher));
     }
 
     /** Whether the fetcher waits because it has no request to send. Requires its partition lock. */

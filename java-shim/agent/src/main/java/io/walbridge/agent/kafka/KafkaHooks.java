@@ -81,13 +81,15 @@ final class KafkaHooks extends HookResolver {
     final MethodHandle topics = method(metadataImage, "topics", topicsImage);
     final MethodHandle topicById = method(topicsImage, "getTopic", topicImage, Uuid.class);
     final MethodHandle partitions = method(topicImage, "partitions", Map.class);
-    final MethodHandle replicas = getter(type("org.apache.kafka.metadata.PartitionRegistration"), "replicas", int[].class);
+    final MethodHandle replicas =
+            getter(type("org.apache.kafka.metadata.PartitionRegistration"), "replicas", int[].class);
 
     // Topic configurations.
     private final Class<?> configsImage = type("org.apache.kafka.image.ConfigurationsImage");
     final MethodHandle configs = method(metadataImage, "configs", configsImage);
     final MethodHandle resourceConfig =
-            method(configsImage, "configMapForResource", Map.class, type("org.apache.kafka.common.config.ConfigResource"));
+            method(configsImage, "configMapForResource", Map.class,
+                    type("org.apache.kafka.common.config.ConfigResource"));
 
     // This broker's registration.
     private final Class<?> clusterImage = type("org.apache.kafka.image.ClusterImage");
@@ -251,7 +253,8 @@ final class KafkaHooks extends HookResolver {
 
         // Produce traffic and follower progress on a leader.
         private final Class<?> replica = type("org.apache.kafka.server.replica.Replica", "kafka.cluster.Replica");
-        private final Class<?> state = type("org.apache.kafka.server.replica.ReplicaState", "kafka.cluster.ReplicaState");
+        private final Class<?> state =
+                type("org.apache.kafka.server.replica.ReplicaState", "kafka.cluster.ReplicaState");
         final MethodHandle recordsSize = method(recordType("MemoryRecords"), "sizeInBytes", int.class);
         final MethodHandle replicaId = method(replica, "brokerId", int.class);
         final MethodHandle replicaState = method(replica, "stateSnapshot", state);

@@ -50,7 +50,8 @@ public final class KafkaTransformer implements ClassFileTransformer {
         } catch (RuntimeException | Error e) {
             off = true;
             lifecycle.failed(e); // First, because the JVM discards anything that the next lines throw.
-            LoggerFactory.getLogger(KafkaTransformer.class).error("Walbridge is disabled: cannot instrument {}", name, e);
+            LoggerFactory.getLogger(KafkaTransformer.class)
+                    .error("Walbridge is disabled: cannot instrument {}", name, e);
             BrokerEvents.disable(lifecycle);
             return null;
         }
@@ -64,7 +65,8 @@ public final class KafkaTransformer implements ClassFileTransformer {
                     : Weaver.weave(loader, name, classFile, methods);
         } catch (RuntimeException | Error e) {
             FetcherEvents.markBroken();
-            LoggerFactory.getLogger(KafkaTransformer.class).error("The relay is disabled: cannot instrument {}", name, e);
+            LoggerFactory.getLogger(KafkaTransformer.class)
+                    .error("The relay is disabled: cannot instrument {}", name, e);
             return null;
         }
     }
@@ -85,7 +87,8 @@ public final class KafkaTransformer implements ClassFileTransformer {
     /** Without this class no advice would ever run, and the agent would be silently inactive. */
     private static void checkReplicaManager(ClassLoader loader) {
         if (loader.getResource(KafkaHooks.REPLICA_MANAGER.replace('.', '/').concat(".class")) == null) {
-            LoggerFactory.getLogger(KafkaTransformer.class).error("Walbridge is disabled: Kafka {} lacks the hook class {}",
+            LoggerFactory.getLogger(KafkaTransformer.class)
+                    .error("Walbridge is disabled: Kafka {} lacks the hook class {}",
                     KafkaVersion.get(), KafkaHooks.REPLICA_MANAGER);
         }
     }

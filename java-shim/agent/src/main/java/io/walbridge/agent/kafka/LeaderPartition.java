@@ -89,10 +89,15 @@ public interface LeaderPartition {
     /** Whether durable acks are configured for the topic, and this is its only replica. */
     boolean requiresDurableAcks();
 
-    /** Whether the log is known to have had durable acks, in this process or an earlier one, and was not released since. */
+    /**
+     * Whether the log is known to have had durable acks, in this process or an earlier one, and was not released since.
+     */
     boolean hadDurableAcks();
 
-    /** Whether the log may lack acknowledged records that the WAL has. If so, it rejects appends until {@link #markRecovered}. */
+    /**
+     * Whether the log may lack acknowledged records that the WAL has. If so, it rejects appends until
+     * {@link #markRecovered}.
+     */
     boolean needsRecovery();
 
     /** Records that the log was reconciled with the WAL. This holds for the life of the process. */

@@ -85,11 +85,13 @@ public final class LeaderTraffic {
             Object configs = (Object) hooks.configs.invokeExact(image);
             for (var entry : topics.entrySet()) {
                 String name = entry.getKey();
-                Object topic = (Object) relay.topicByName.invokeExact((Object) hooks.topics.invokeExact(image), (Object) name);
+                Object topic = (Object) relay.topicByName.invokeExact((Object) hooks.topics.invokeExact(image),
+                        (Object) name);
                 if (topic != null) {
                     Object resource = new ConfigResource(ConfigResource.Type.TOPIC, name);
                     Map<?, ?> settings = (Map<?, ?>) (Object) hooks.resourceConfig.invokeExact(configs, resource);
-                    entry.getValue().traffic.setName(name).setRule(rules.apply(name, settings.get(TopicRules.TOPIC_KEY)))
+                    entry.getValue().traffic.setName(name)
+                            .setRule(rules.apply(name, settings.get(TopicRules.TOPIC_KEY)))
                             .setTopicId(ProtoMapping.bytes((Uuid) (Object) relay.topicId.invokeExact(topic)));
                 }
             }

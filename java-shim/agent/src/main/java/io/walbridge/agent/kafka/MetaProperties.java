@@ -54,7 +54,8 @@ final class MetaProperties {
                     directories.put(Uuid.fromString(id), directory);
                 }
             } catch (IOException e) {
-                LOG.warn("Cannot read meta.properties in {}; no upload checkpoint will be written there: {}", directory, e.toString());
+                LOG.warn("Cannot read meta.properties in {}; no upload checkpoint will be written there: {}", directory,
+                        e.toString());
             }
         });
         return directories;

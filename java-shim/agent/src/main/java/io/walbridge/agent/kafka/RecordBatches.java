@@ -98,7 +98,8 @@ public final class RecordBatches {
                     + "; only v2 (written since Kafka 0.11) can be stored");
         }
         if (size < HEADER) {
-            throw new CorruptBatchException("record batch at offset " + baseOffset + " has an invalid size of " + size + " bytes");
+            throw new CorruptBatchException("record batch at offset " + baseOffset + " has an invalid size of " + size
+                    + " bytes");
         }
     }
 

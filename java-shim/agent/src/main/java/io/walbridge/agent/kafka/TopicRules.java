@@ -96,8 +96,8 @@ public final class TopicRules {
     }
 
     /**
-     * Accepts the list syntax of kafka-configs.sh, {@code [a,b]}, everywhere. As a regular expression it would be a character
-     * class, and an exclusion would silently not apply.
+     * Accepts the list syntax of kafka-configs.sh, {@code [a,b]}, everywhere. As a regular expression it would be a
+     * character class, and an exclusion would silently not apply.
      */
     private static String stripBrackets(String list) {
         int depth = 0;

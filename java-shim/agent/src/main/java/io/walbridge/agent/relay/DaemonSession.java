@@ -54,8 +54,9 @@ final class DaemonSession implements WorkerLoop.Step {
      * @param traffic see {@link TrafficReporter#poll}
      * @param wakeup a permit triggers a check
      */
-    DaemonSession(RelayClient daemon, Function<Boolean, SessionRequest> view, Function<Boolean, Optional<TrafficReport>> traffic,
-          RoutingTable routing, FetcherConnections fetchers, Semaphore wakeup, LongSupplier nanoClock) {
+    DaemonSession(RelayClient daemon, Function<Boolean, SessionRequest> view,
+            Function<Boolean, Optional<TrafficReport>> traffic, RoutingTable routing, FetcherConnections fetchers,
+            Semaphore wakeup, LongSupplier nanoClock) {
         this.nanoClock = nanoClock;
         this.daemon = daemon;
         this.view = view;

@@ -75,8 +75,8 @@ final class FetcherConnections implements ReplicaFetchers {
      * @param onRelayed called when a fetcher connects to the daemon
      * @param betweenFetches called by each fetcher thread between two fetches
      */
-    FetcherConnections(RelayClient daemon, RoutingTable routing, boolean sasl, Duration progressTimeout, int connectTimeoutMs,
-             Runnable onRelayed, Runnable betweenFetches, LongSupplier nanoClock) {
+    FetcherConnections(RelayClient daemon, RoutingTable routing, boolean sasl, Duration progressTimeout,
+            int connectTimeoutMs, Runnable onRelayed, Runnable betweenFetches, LongSupplier nanoClock) {
         this.nanoClock = nanoClock;
         this.connectTimeoutMs = connectTimeoutMs;
         this.daemon = daemon;
@@ -109,8 +109,8 @@ final class FetcherConnections implements ReplicaFetchers {
     }
 
     /**
-     * Loads the classes of the Connect call, once. On a busy host that takes longer than the call's timeout, which would
-     * stall the first relayed partitions and cause a fallback.
+     * Loads the classes of the Connect call, once. On a busy host that takes longer than the call's timeout, which
+     * would stall the first relayed partitions and cause a fallback.
      */
     void warmUp() {
         if (warmedUp) {
@@ -326,7 +326,8 @@ final class FetcherConnections implements ReplicaFetchers {
         now.stream().filter(leader -> !reported.contains(leader)).forEach(leader ->
                 LOG.info("Fetches from broker {} go through the {}", leader, daemon));
         reported.stream().filter(leader -> !now.contains(leader)).forEach(leader ->
-                LOG.info("Fetches from broker {} no longer go through the daemon: {}", leader, routing.directReason(leader)));
+                LOG.info("Fetches from broker {} no longer go through the daemon: {}", leader,
+                        routing.directReason(leader)));
         reported = now;
     }
 }

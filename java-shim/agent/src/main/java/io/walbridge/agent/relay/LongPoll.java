@@ -8,8 +8,8 @@ import java.util.concurrent.TimeUnit;
  * System.nanoTime.
  *
  * <p>A fetcher picks up a new high watermark or a new partition only when its current fetch returns. In stock Kafka the
- * busy topics make that happen constantly. Once they are relayed, consumers that fetch from followers, and producers after
- * a leader change, would instead wait for replica.fetch.wait.max.ms.
+ * busy topics make that happen constantly. Once they are relayed, consumers that fetch from followers, and producers
+ * after a leader change, would instead wait for replica.fetch.wait.max.ms.
  */
 final class LongPoll {
     private static final int MIN_WAIT_MS = 10;
@@ -32,7 +32,10 @@ final class LongPoll {
         }
     }
 
-    /** Returns the direct fetcher's maximum wait. It is shortest after new records, when the high watermark is about to move. */
+    /**
+     * Returns the direct fetcher's maximum wait. It is shortest after new records, when the high watermark is about to
+     * move.
+     */
     int maxWaitMs(int configuredMs, long now) {
         if (TimeUnit.NANOSECONDS.toMillis(now - relayedActiveAt) >= configuredMs) {
             return configuredMs;

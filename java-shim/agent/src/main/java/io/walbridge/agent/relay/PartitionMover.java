@@ -16,8 +16,9 @@ import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Reconciles the placement of partitions on direct and relayed fetchers with the routes. It keeps no state per partition:
- * Kafka puts a partition on a direct fetcher after a leader change, a reassignment or a resize, and the next scan moves it.
+ * Reconciles the placement of partitions on direct and relayed fetchers with the routes. It keeps no state per
+ * partition: Kafka puts a partition on a direct fetcher after a leader change, a reassignment or a resize, and the next
+ * scan moves it.
  */
 final class PartitionMover implements WorkerLoop.Step {
     private static final Duration SCAN_INTERVAL = Duration.ofMillis(200);
@@ -90,7 +91,8 @@ final class PartitionMover implements WorkerLoop.Step {
 
     private void move(FetcherThread source) {
         if (source.isRelayed() || !routing.relayedTopics(source.leader()).isEmpty()) {
-            pool.move(source, misplaced(routing, source), paused::containsKey).ifPresent(twin -> awaited.put(twin, source));
+            pool.move(source, misplaced(routing, source), paused::containsKey)
+                    .ifPresent(twin -> awaited.put(twin, source));
         }
     }
 

@@ -21,9 +21,9 @@ import java.util.Set;
 import java.util.concurrent.Semaphore;
 
 /**
- * The broker's side of the relay. As a leader it reports traffic to the daemon, which routes the topics. As a follower it
- * moves relayed partitions to separate fetcher threads and connects those to the daemon. Its configuration is dynamic and
- * independent of the WAL upload.
+ * The broker's side of the relay. As a leader it reports traffic to the daemon, which routes the topics. As a follower
+ * it moves relayed partitions to separate fetcher threads and connects those to the daemon. Its configuration is
+ * dynamic and independent of the WAL upload.
  */
 public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
     private static final String TARGET = "rwsm.config." + GrpcRemoteWalStorageManagerConfig.TARGET;
@@ -61,9 +61,11 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
         LeaderTraffic traffic = view.newLeaderTraffic();
         PartitionMover mover = new PartitionMover(view.newFetcherPool(), routing, moverWakeup);
         reporter = new TrafficReporter(traffic, progressTimeout);
-        fetchers = new FetcherConnections(daemon, routing, view.hasSasl(), progressTimeout, FetcherConnections.CONNECT_TIMEOUT_MS,
+        fetchers = new FetcherConnections(daemon, routing, view.hasSasl(), progressTimeout,
+                FetcherConnections.CONNECT_TIMEOUT_MS,
                 sessionWakeup::release, mover::pauseForHandoff, System::nanoTime);
-        session = new DaemonSession(daemon, enabled -> view.snapshot(enabled).toBuilder().setRoutingConfig(reporter.routingConfig()).build(),
+        session = new DaemonSession(daemon,
+                enabled -> view.snapshot(enabled).toBuilder().setRoutingConfig(reporter.routingConfig()).build(),
                 reporter::poll, routing, fetchers, sessionWakeup, System::nanoTime);
         if (FetcherEvents.enable(fetchers, traffic)) {
             // Separate threads: the mover waits for the fetchers' locks, and the session must be able to unblock them.
@@ -73,8 +75,8 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
     }
 
     /**
-     * Returns how long a relayed partition may lag, or a relayed fetch may take, before the follower falls back: the long
-     * poll plus a fifth of the remaining ISR timeout, but at most 2 s more. It is 2.5 s with Kafka's defaults.
+     * Returns how long a relayed partition may lag, or a relayed fetch may take, before the follower falls back: the
+     * long poll plus a fifth of the remaining ISR timeout, but at most 2 s more. It is 2.5 s with Kafka's defaults.
      */
     static Duration progressTimeout(long maxLagMs, int fetchWaitMs) {
         return Duration.ofMillis(fetchWaitMs + Math.min(2000, (maxLagMs - fetchWaitMs) / 5));

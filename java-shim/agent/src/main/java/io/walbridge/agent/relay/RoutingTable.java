@@ -55,7 +55,8 @@ final class RoutingTable {
             return;
         }
         response.getRoutesMap().forEach((leader, changed) -> routes.put(leader, changed.getTopicsList().stream()
-                .collect(Collectors.toMap(RelayedTopic::getName, topic -> Set.copyOf(topic.getLaggingPartitionsList())))));
+                .collect(Collectors.toMap(RelayedTopic::getName,
+                        topic -> Set.copyOf(topic.getLaggingPartitionsList())))));
         routes.keySet().retainAll(reachable);
         leaders = reachable;
         response.getRoutesMap().forEach((leader, changed) -> {

@@ -29,7 +29,8 @@ final class TrafficReporter {
     /** @param rules null if the properties are invalid */
     private record Config(TopicRules rules, boolean auto, RoutingConfig display) {
         TopicRule resolve(String topic, Object setting) {
-            return rules == null ? TopicRule.TOPIC_RULE_UNSPECIFIED : TopicRule.valueOf("TOPIC_RULE_" + rules.resolve(topic, setting));
+            return rules == null ? TopicRule.TOPIC_RULE_UNSPECIFIED
+                    : TopicRule.valueOf("TOPIC_RULE_" + rules.resolve(topic, setting));
         }
     }
 
@@ -44,10 +45,12 @@ final class TrafficReporter {
                 .setInclude(Objects.toString(properties.get(TopicRules.INCLUDE), ""))
                 .setExclude(Objects.toString(properties.get(TopicRules.EXCLUDE), ""));
         try {
-            config = new Config(new TopicRules(properties), RelayConfig.isAutoRoutingEnabled(properties), display.build());
+            config = new Config(new TopicRules(properties), RelayConfig.isAutoRoutingEnabled(properties),
+                    display.build());
         } catch (ConfigException e) {
             config = new Config(null, false, display.setError(e.getMessage()).build());
-            LOG.error("Invalid routing configuration; all topics that this broker leads are direct: {}", e.getMessage());
+            LOG.error("Invalid routing configuration; all topics that this broker leads are direct: {}",
+                    e.getMessage());
         }
     }
 
@@ -69,7 +72,8 @@ final class TrafficReporter {
         }
         reportedAt = now;
         Config current = config;
-        return Optional.of(TrafficReport.newBuilder().setIntervalMillis((int) elapsed.toMillis()).setAutoRouting(current.auto)
+        return Optional.of(TrafficReport.newBuilder().setIntervalMillis((int) elapsed.toMillis())
+                .setAutoRouting(current.auto)
                 .addAllTopics(traffic.sample(current::resolve, maxLag)).build());
     }
 }

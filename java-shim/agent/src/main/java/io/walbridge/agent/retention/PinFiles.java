@@ -56,7 +56,8 @@ public final class PinFiles {
         try {
             pins.deserialize(Arrays.copyOfRange(latest.array(), latest.position(), latest.limit()));
         } catch (IOException | RuntimeException e) {
-            LOG.warn("Cannot parse the retention pins; GC will retain all RF=1 objects from before this restart: {}", e.toString());
+            LOG.warn("Cannot parse the retention pins; GC will retain all RF=1 objects from before this restart: {}",
+                    e.toString());
         }
     }
 
@@ -68,7 +69,8 @@ public final class PinFiles {
                 return;
             }
             sequence++;
-            byte[] content = ByteBuffer.allocate(Long.BYTES + serialized.length).putLong(sequence).put(serialized).array();
+            byte[] content = ByteBuffer.allocate(Long.BYTES + serialized.length).putLong(sequence).put(serialized)
+                    .array();
             for (Map.Entry<ChecksummedFile, byte[]> file : written.entrySet()) {
                 write(file, content, serialized);
             }

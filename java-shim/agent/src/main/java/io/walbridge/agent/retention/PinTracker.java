@@ -125,14 +125,16 @@ public final class PinTracker {
      * not started. It is empty if any window may, as after a crash before the pins were written.
      */
     public synchronized ByteString recoveryStart(List<LeaderPartition> logs) {
-        return logs.stream().map(this::recoveryStart).min(Comparator.naturalOrder()).orElse(TimeWindow.UNKNOWN).extent();
+        return logs.stream().map(this::recoveryStart).min(Comparator.naturalOrder()).orElse(TimeWindow.UNKNOWN)
+                .extent();
     }
 
     private TimeWindow recoveryStart(LeaderPartition leader) {
         TimeWindow latest = last == null ? TimeWindow.UNKNOWN : last;
         PartitionPins replica = replicas.get(leader.id());
         if (replica == null) {
-            // A log with durable acks may have awaited recovery through several restarts, while other logs were uploaded.
+            // A log with durable acks may have awaited recovery through several restarts, while other logs were
+            // uploaded.
             return leader.hadDurableAcks() ? TimeWindow.UNKNOWN : lastAtStart;
         }
         if (leader.logEndOffset() < replica.untrackedEnd) {
@@ -290,7 +292,8 @@ public final class PinTracker {
             TopicIdPartition id = new TopicIdPartition(new Uuid(in.readLong(), in.readLong()), in.readInt(), topic);
             long end = in.readLong();
             long untrackedEnd = version == 1 ? end : in.readLong();
-            PartitionPins replica = new PartitionPins(TimeUnit.MINUTES.toMillis(in.readLong())); // At most Long.MAX_VALUE.
+            // toMillis saturates at Long.MAX_VALUE.
+            PartitionPins replica = new PartitionPins(TimeUnit.MINUTES.toMillis(in.readLong()));
             replica.end = end;
             replica.untrackedEnd = untrackedEnd;
             read.put(id, replica);

@@ -66,7 +66,8 @@ final class Subnets {
             }
             Subnet subnet = new Subnet(masked(address, prefix), prefix, parts.group(3));
             if (!Arrays.equals(address, subnet.first)) {
-                throw new IllegalArgumentException("\"" + entry + "\" has host bits set; the subnet is " + subnet.name());
+                throw new IllegalArgumentException("\"" + entry + "\" has host bits set; the subnet is "
+                        + subnet.name());
             }
             return subnet;
         }

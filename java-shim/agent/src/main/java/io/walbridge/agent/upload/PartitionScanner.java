@@ -47,9 +47,9 @@ final class PartitionScanner implements WorkerLoop.Step {
     private boolean active = true;
     private long nextMeasure = refreshed;
 
-    PartitionScanner(UploadRegistry partitions, DirtyPartitions dirtyPartitions, SectionQueue queue, MemoryBudget buffered,
-                     boolean fromFiles, long maxBacklog, Duration linger, Executor readers, UploadMetrics metrics,
-                     LogThrottle throttle) {
+    PartitionScanner(UploadRegistry partitions, DirtyPartitions dirtyPartitions, SectionQueue queue,
+            MemoryBudget buffered, boolean fromFiles, long maxBacklog, Duration linger, Executor readers,
+            UploadMetrics metrics, LogThrottle throttle) {
         this.partitions = partitions;
         this.dirtyPartitions = dirtyPartitions;
         this.queue = queue;
@@ -126,7 +126,9 @@ final class PartitionScanner implements WorkerLoop.Step {
             long records = skip.partition().skipTo(skip.end());
             metrics.skipped(records, skip.bytes());
             if (throttle.allows(BacklogPolicy.class)) {
-                LOG.warn("WAL gap: the upload backlog exceeds the limit, so {} skipped {} bytes up to offset {}. These records exist only on Kafka's replicas; SkippedRecords has the total for all partitions", skip.partition(), skip.bytes(), skip.end());
+                LOG.warn("WAL gap: the upload backlog exceeds the limit, so {} skipped {} bytes up to offset {}. These "
+                        + "records exist only on Kafka's replicas; SkippedRecords has the total for all partitions",
+                        skip.partition(), skip.bytes(), skip.end());
             }
         }
     }

@@ -42,8 +42,8 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
     private int attempts;
     private int consecutiveFailures;
 
-    RLMWalCombinerTask(SectionQueue queue, SectionUploader uploader, MemoryBudget buffered, DirtyPartitions dirtyPartitions,
-                       UploadMetrics metrics, UploadFailureLog log, int maxBytes) {
+    RLMWalCombinerTask(SectionQueue queue, SectionUploader uploader, MemoryBudget buffered,
+            DirtyPartitions dirtyPartitions, UploadMetrics metrics, UploadFailureLog log, int maxBytes) {
         this.queue = queue;
         this.uploader = uploader;
         this.buffered = buffered;

@@ -38,8 +38,8 @@ final class RLMWalTask implements Runnable {
     private long bytes;
 
     /** @param since the time of the first append, in Unix milliseconds */
-    RLMWalTask(List<WalPartition> partitions, long since, SectionQueue queue, MemoryBudget buffered, UploadMetrics metrics,
-               LogThrottle throttle) {
+    RLMWalTask(List<WalPartition> partitions, long since, SectionQueue queue, MemoryBudget buffered,
+            UploadMetrics metrics, LogThrottle throttle) {
         partitions.forEach(WalPartition::readerSubmitted);
         this.partitions = new ArrayList<>(partitions);
         this.since = since;
@@ -154,7 +154,9 @@ final class RLMWalTask implements Runnable {
         long lost = partition.logStart(from);
         metrics.skipped(lost, 0);
         if (lost > 0 && throttle.allows(leader.id())) {
-            LOG.warn("WAL gap, possible data loss: {} records of {} below offset {} were deleted from the log or moved to tiered storage before they were uploaded, and cannot be restored from the WAL", lost, partition, from);
+            LOG.warn("WAL gap, possible data loss: {} records of {} below offset {} were deleted from the log or moved "
+                    + "to tiered storage before they were uploaded, and cannot be restored from the WAL", lost,
+                    partition, from);
         }
     }
 

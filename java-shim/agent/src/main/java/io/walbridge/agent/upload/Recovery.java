@@ -128,7 +128,8 @@ final class Recovery implements Runnable {
             }
             if (throttle.allows(Recovery.class)) {
                 Map.Entry<LeaderPartition, Throwable> first = failed.entrySet().iterator().next();
-                LOG.warn("WAL recovery failed for {} partitions (first: {}); rejecting their produce requests until it succeeds: {}", failed.size(), first.getKey(), first.getValue().toString());
+                LOG.warn("WAL recovery failed for {} partitions (first: {}); rejecting their produce requests until it "
+                        + "succeeds: {}", failed.size(), first.getKey(), first.getValue().toString());
                 LOG.debug("WAL recovery failed", first.getValue());
             }
             if (isStoppedAfter(BACKOFF.delay(++failures))) {
@@ -139,12 +140,14 @@ final class Recovery implements Runnable {
 
     private synchronized List<LeaderPartition> next() {
         waiting = new ArrayList<>(waiting);
-        waiting.removeIf(leader -> !leader.isStillLeader() || !leader.needsRecovery() || recoveredLogs.containsKey(leader));
+        waiting.removeIf(leader -> !leader.isStillLeader() || !leader.needsRecovery()
+                || recoveredLogs.containsKey(leader));
         running = !waiting.isEmpty();
         return List.copyOf(waiting);
     }
 
-    private void finished(List<LeaderPartition> logs, Map<LeaderPartition, Long> durableEnds, Set<LeaderPartition> failed) {
+    private void finished(List<LeaderPartition> logs, Map<LeaderPartition, Long> durableEnds,
+            Set<LeaderPartition> failed) {
         synchronized (this) {
             recoveredLogs.keySet().removeIf(leader -> !leader.isStillLeader());
             for (LeaderPartition leader : logs) {
@@ -252,7 +255,8 @@ final class Recovery implements Runnable {
             }
             try {
                 leader.beginEpoch();
-                LOG.info("Recovered {} from the WAL: the log end offset moved from {} to {}", leader, end, leader.logEndOffset());
+                LOG.info("Recovered {} from the WAL: the log end offset moved from {} to {}", leader, end,
+                        leader.logEndOffset());
             } catch (RuntimeException e) {
                 failed.put(leader, e);
             }

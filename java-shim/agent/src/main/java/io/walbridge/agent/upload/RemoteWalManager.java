@@ -83,8 +83,9 @@ final class RemoteWalManager {
         this.broker = broker;
         recoveryPool = onDemand(RESUME_THREADS, threadFactory("walbridge-resume-"));
         verifier = new CheckpointVerifier(storage, recoveryPool, throttle);
-        recovery = new Recovery(storage instanceof GrpcRemoteWalStorageManager daemon ? daemon::readTails : Recovery.UNSUPPORTED,
-                pins, recoveryPool, this::onRecovered, throttle);
+        Recovery.Store store =
+                storage instanceof GrpcRemoteWalStorageManager daemon ? daemon::readTails : Recovery.UNSUPPORTED;
+        recovery = new Recovery(store, pins, recoveryPool, this::onRecovered, throttle);;
         long maxBacklog = config.getLong(RemoteWalManagerConfig.MAX_BACKLOG_BYTES);
         partitions = new UploadRegistry(broker, config.selection(), dirtyPartitions, stoppedUploads, verifier,
                 pins, recovery, newAckExecutor(throttle), maxBacklog);
@@ -164,7 +165,8 @@ final class RemoteWalManager {
     void close(Duration flush, Duration stop) throws InterruptedException {
         try {
             if (!awaitFlush(flush)) {
-                LOG.warn("Stopping with {} records not yet uploaded; RF=1 partitions risk data loss if this broker's disk fails before the upload resumes", getLagRecords());
+                LOG.warn("Stopping with {} records not yet uploaded; RF=1 partitions risk data loss if this broker's "
+                        + "disk fails before the upload resumes", getLagRecords());
             }
         } finally {
             stop(stop);
@@ -215,8 +217,10 @@ final class RemoteWalManager {
 
     /** Ordered so that each partition's latest position comes last. */
     private Stream<UploadPosition> uploadPositions() {
-        Stream<UploadPosition> uploads = partitions.current().stream().map(WalPartition::position).filter(Objects::nonNull);
-        return Stream.of(verifier.positions().stream(), stoppedUploads.all().stream(), uploads).flatMap(positions -> positions);
+        Stream<UploadPosition> uploads = partitions.current().stream().map(WalPartition::position)
+                .filter(Objects::nonNull);
+        return Stream.of(verifier.positions().stream(), stoppedUploads.all().stream(), uploads)
+                .flatMap(positions -> positions);
     }
 
     private static void join(Thread thread, long deadlineNanos) throws InterruptedException {
@@ -245,7 +249,8 @@ final class RemoteWalManager {
 
     /** The RF=1 partitions that cannot currently be restored from the WAL. */
     Stream<String> unrestorable() {
-        return activeUploads().filter(upload -> !upload.replicated() && !upload.isRestorable()).map(RemoteWalManager::name).sorted();
+        return activeUploads().filter(upload -> !upload.replicated() && !upload.isRestorable())
+                .map(RemoteWalManager::name).sorted();
     }
 
     long getLagRecords() {
@@ -286,7 +291,8 @@ final class RemoteWalManager {
     /** Returns a pool whose idle threads exit. */
     private static ExecutorService onDemand(int maxThreads, ThreadFactory factory) {
         ThreadPoolExecutor executor =
-                new ThreadPoolExecutor(maxThreads, maxThreads, 1, TimeUnit.SECONDS, new LinkedBlockingQueue<>(), factory);
+                new ThreadPoolExecutor(maxThreads, maxThreads, 1, TimeUnit.SECONDS, new LinkedBlockingQueue<>(),
+                        factory);
         executor.allowCoreThreadTimeOut(true);
         return executor;
     }

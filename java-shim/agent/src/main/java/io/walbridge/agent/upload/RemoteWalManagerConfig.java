@@ -34,16 +34,20 @@ public final class RemoteWalManagerConfig extends AbstractConfig {
             .define(ENABLE, Type.BOOLEAN, false, Importance.HIGH,
                     "Whether this broker uploads active log segments to the WAL.")
             .define(TOPICS, Type.LIST, List.of(), Importance.HIGH,
-                    "The topics to upload: regular expressions that match whole names. Internal and compacted topics are ineligible.")
+                    "The topics to upload: regular expressions that match whole names. Internal and compacted topics "
+                            + "are ineligible.")
             .define(TopicRules.EXCLUDE, Type.LIST, List.of(), Importance.MEDIUM,
                     "Topics that are not uploaded unless they set `" + TopicRules.TOPIC_KEY
                             + "=true` or have durable acks: regular expressions that match whole names.")
             .define(AckEvents.ENABLE, Type.BOOLEAN, false, Importance.MEDIUM,
-                    "Experimental. Whether `acks=all` on uploaded RF=1 partitions waits until the records are durable in a quorum of buckets.")
+                    "Experimental. Whether `acks=all` on uploaded RF=1 partitions waits until the records are durable "
+                            + "in a quorum of buckets.")
             .define(CLASS_NAME, Type.STRING, "io.walbridge.shim.GrpcRemoteWalStorageManager",
-                    new ConfigDef.NonEmptyString(), Importance.MEDIUM, "The RemoteWalStorageManager implementation. Durable acks require the default, because no other can recover logs.")
+                    new ConfigDef.NonEmptyString(), Importance.MEDIUM, "The RemoteWalStorageManager implementation. "
+                            + "Durable acks require the default, because no other can recover logs.")
             .define(CLASS_PATH, Type.STRING, "", Importance.MEDIUM,
-                    "The class path of the storage manager: jars, directories and wildcards, as for `java -cp`. Leave it empty if the class is in the agent's jar or on the broker's class path.")
+                    "The class path of the storage manager: jars, directories and wildcards, as for `java -cp`. Leave "
+                            + "it empty if the class is in the agent's jar or on the broker's class path.")
             .define(IMPL_PREFIX, Type.STRING, "rwsm.config.", new ConfigDef.NonEmptyString(), Importance.MEDIUM,
                     "Properties with this prefix are passed to the storage manager, with the prefix removed.")
             .define(THREADS, Type.INT, 2, Range.between(1, 64), Importance.MEDIUM,
@@ -55,15 +59,22 @@ public final class RemoteWalManagerConfig extends AbstractConfig {
             .define(COMBINER_MAX_BYTES, Type.INT, 4 * 1024 * 1024, Range.atLeast(1), Importance.MEDIUM,
                     "The maximum size of an upload request. A larger section is uploaded on its own.")
             .define(BUFFER_BYTES, Type.LONG, 64L * 1024 * 1024, Range.atLeast(4L * RLMWalTask.READ_BYTES),
-                    Importance.MEDIUM, "The memory for records that were read from the logs but are not yet uploaded. Reading pauses when it is full.")
+                    Importance.MEDIUM, "The memory for records that were read from the logs but are not yet uploaded. "
+                            + "Reading pauses when it is full.")
             .define(MAX_BACKLOG_BYTES, Type.LONG, 1024L * 1024 * 1024, Range.atLeast(0), Importance.MEDIUM,
-                    "The maximum upload backlog, applied separately to the total of all replicated partitions and to the total of those with durable acks. Above it, the replicated partitions with the largest backlog skip to their log end, leaving a gap in the WAL; partitions with durable acks reject `acks=all` requests with NOT_ENOUGH_REPLICAS.")
+                    "The maximum upload backlog, applied separately to the total of all replicated partitions and to "
+                            + "the total of those with durable acks. Above it, the replicated partitions with the "
+                            + "largest backlog skip to their log end, leaving a gap in the WAL; partitions with "
+                            + "durable acks reject `acks=all` requests with NOT_ENOUGH_REPLICAS.")
             .define(COPY_FROM_FILES, Type.BOOLEAN, true, Importance.MEDIUM,
-                    "Whether the daemon reads new records directly from the segment files, which saves broker CPU. If it cannot, the broker sends them over the socket.")
+                    "Whether the daemon reads new records directly from the segment files, which saves broker CPU. If "
+                            + "it cannot, the broker sends them over the socket.")
             .define(LINGER_MS, Type.LONG, 10L, Range.between(1, 1_000), Importance.MEDIUM,
-                    "How long to collect appends into one upload request. It counts towards the daemon's `combine.linger`. An append does not linger if the upload is idle.")
+                    "How long to collect appends into one upload request. It counts towards the daemon's "
+                            + "`combine.linger`. An append does not linger if the upload is idle.")
             .define(SHUTDOWN_TIMEOUT_MS, Type.LONG, 3_000L, Range.between(0, 60_000), Importance.LOW,
-                    "How long broker shutdown waits for the upload to catch up. It does not wait while upload requests are failing.");
+                    "How long broker shutdown waits for the upload to catch up. It does not wait while upload requests "
+                            + "are failing.");
 
     private static final List<String> NAMESPACES =
             List.of("remote.log.wal.", "remote.wal.log.manager.", "walbridge.upload.", "walbridge.durable.");

@@ -25,7 +25,9 @@ public interface RemoteWalManagerMXBean {
     /** The selected topics that cannot be uploaded, with the reasons. */
     Map<String, String> getIneligibleTopics();
 
-    /** RF=1 partitions that reject records because they await recovery or durable acks are unavailable; also while off. */
+    /**
+     * RF=1 partitions that reject records because they await recovery or durable acks are unavailable; also while off.
+     */
     int getBlockedPartitions();
 
     /** Successful upload requests. Each contains sections of one or more partitions. */

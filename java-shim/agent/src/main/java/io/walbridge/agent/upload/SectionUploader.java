@@ -99,7 +99,8 @@ final class SectionUploader {
     private static NavigableMap<Integer, Long> epochHistory(WalSection section) {
         NavigableMap<Integer, Long> epochHistory = section.partition().epochHistory();
         RecordBatches.Run batches = section.batches();
-        if (epochHistory.firstKey() != batches.leaderEpoch() || epochHistory.firstEntry().getValue() <= batches.baseOffset()) {
+        if (epochHistory.firstKey() != batches.leaderEpoch()
+                || epochHistory.firstEntry().getValue() <= batches.baseOffset()) {
             return epochHistory;
         }
         NavigableMap<Integer, Long> whole = new TreeMap<>(epochHistory);
@@ -121,11 +122,13 @@ final class SectionUploader {
                     && location.endFilePosition() - location.startFilePosition() + 1 == included.get(i).sizeInBytes();
         }
         if (!matches) {
-            throw new RemoteStorageException("The storage manager's response does not match the upload request: " + update);
+            throw new RemoteStorageException("The storage manager's response does not match the upload request: "
+                    + update);
         }
     }
 
-    private static RemoteWalLogSegmentMetadataUpdate sectionUpdate(RemoteWalCombinedLogSegmentMetadataUpdate update, int i) {
+    private static RemoteWalLogSegmentMetadataUpdate sectionUpdate(RemoteWalCombinedLogSegmentMetadataUpdate update,
+            int i) {
         RemoteLogSegmentMetadataEntry location = update.remoteLogSegmentMetadataEntries().get(i);
         return new RemoteWalLogSegmentMetadataUpdate(location.remoteLogSegmentId(), update.eventTimestampMs(),
                 update.customMetadata(), update.state(), update.brokerId(), update.combinedSegmentId(),

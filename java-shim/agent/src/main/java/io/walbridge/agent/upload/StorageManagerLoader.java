@@ -44,7 +44,8 @@ final class StorageManagerLoader extends URLClassLoader {
             storage.configure(properties(config, broker));
             if (broker.hasDurableAcks() && !(storage instanceof GrpcRemoteWalStorageManager)) {
                 throw new ConfigException(RemoteWalManagerConfig.CLASS_NAME, storage.getClass().getName(),
-                        "cannot recover logs, which " + AckEvents.ENABLE + "=true requires; use the built-in storage manager");
+                        "cannot recover logs, which " + AckEvents.ENABLE
+                                + "=true requires; use the built-in storage manager");
             }
         } catch (RuntimeException | Error e) {
             close(storage);

@@ -117,7 +117,8 @@ public final class UploadController implements RemoteWalManagerMXBean, Reconfigu
                 select();
             }
         } catch (ConfigException e) {
-            LOG.error("Invalid WAL upload configuration; {}: {}", manager == null ? "the upload is disabled" : "keeping the previous one", e.getMessage());
+            LOG.error("Invalid WAL upload configuration; {}: {}",
+                    manager == null ? "the upload is disabled" : "keeping the previous one", e.getMessage());
         } catch (Exception | Error e) {
             LOG.error("Cannot apply the WAL upload configuration", e);
         } finally {

@@ -61,8 +61,9 @@ final class UploadRegistry {
      * @param acks runs the high watermark updates for durable acks
      * @param maxBacklog the backlog in bytes above which acks=all requests are rejected
      */
-    UploadRegistry(Broker broker, TopicSelection selection, DirtyPartitions dirtyPartitions, UploadPositions stoppedUploads,
-                  CheckpointVerifier verifier, PinTracker pins, Recovery recovery, Executor acks, long maxBacklog) {
+    UploadRegistry(Broker broker, TopicSelection selection, DirtyPartitions dirtyPartitions,
+            UploadPositions stoppedUploads, CheckpointVerifier verifier, PinTracker pins, Recovery recovery,
+            Executor acks, long maxBacklog) {
         this.broker = broker;
         this.selection = selection;
         this.dirtyPartitions = dirtyPartitions;
@@ -218,7 +219,8 @@ final class UploadRegistry {
         UploadPosition stored = before != null ? before.position() : stoppedUploads.get(leader.id());
         ResumePoint resumePoint = stored != null ? ResumePoint.verified(stored) : verifier.get(leader.id());
         // Copy the view: TreeMap.headMap caches its size, so even concurrent reads are unsafe.
-        NavigableMap<Integer, Long> epochHistory = new TreeMap<>(leader.epochHistory().headMap(leader.leaderEpoch(), true));
+        NavigableMap<Integer, Long> epochHistory =
+                new TreeMap<>(leader.epochHistory().headMap(leader.leaderEpoch(), true));
         long start = leader.firstRequiredOffset();
         if (resumePoint != null) {
             start = resumePoint.position().resumeOffset(epochHistory, start, leader.logEndOffset());
@@ -271,8 +273,10 @@ final class UploadRegistry {
         broker.setBackpressure(level);
         switch (level) {
             case NONE -> LOG.info("WAL upload has caught up; accepting produce requests again");
-            case REJECT_ACKS_ALL -> LOG.warn("WAL upload backlog of RF=1 partitions ({} bytes) exceeds the limit; rejecting acks=all produce requests with NOT_ENOUGH_REPLICAS until it catches up", all);
-            case REJECT_ALL -> LOG.warn("WAL upload backlog of RF=1 partitions ({} bytes) exceeds the free disk space; rejecting all their produce requests with NOT_ENOUGH_REPLICAS until it catches up", all);
+            case REJECT_ACKS_ALL -> LOG.warn("WAL upload backlog of RF=1 partitions ({} bytes) exceeds the limit; "
+                    + "rejecting acks=all produce requests with NOT_ENOUGH_REPLICAS until it catches up", all);
+            case REJECT_ALL -> LOG.warn("WAL upload backlog of RF=1 partitions ({} bytes) exceeds the free disk space; "
+                    + "rejecting all their produce requests with NOT_ENOUGH_REPLICAS until it catches up", all);
         }
     }
 
@@ -281,8 +285,9 @@ final class UploadRegistry {
         boolean excluded = selection.excludes(topic, broker.topicConfig(topic));
         if (leader.requiresDurableAcks()) {
             if (excluded && conflicting.add(topic) && !conflicts.contains(topic)) {
-                LOG.warn("Topic {} is excluded by {} or {}, but its upload continues because it has durable acks. Remove it from {} "
-                        + "to stop both", topic, TopicRules.TOPIC_KEY, TopicRules.EXCLUDE, RemoteWalManagerConfig.TOPICS);
+                LOG.warn("Topic {} is excluded by {} or {}, but its upload continues because it has durable acks. "
+                        + "Remove it from {} to stop both", topic, TopicRules.TOPIC_KEY, TopicRules.EXCLUDE,
+                        RemoteWalManagerConfig.TOPICS);
             }
             return true; // The selection may be out of date, if another property is invalid.
         }

@@ -54,8 +54,8 @@ final class WalPartition implements PinTracker.Upload {
      * @param resumedFrom the origin of start, or null for the log start
      * @param acks its thread must never be interrupted; null without durable acks
      */
-    WalPartition(LeaderPartition leader, boolean replicated, NavigableMap<Integer, Long> epochHistory, DirtyPartitions dirtyPartitions,
-                 long start, ResumePoint resumedFrom, Executor acks) {
+    WalPartition(LeaderPartition leader, boolean replicated, NavigableMap<Integer, Long> epochHistory,
+            DirtyPartitions dirtyPartitions, long start, ResumePoint resumedFrom, Executor acks) {
         this.leader = leader;
         this.replicated = replicated;
         this.epochHistory = epochHistory;

@@ -17,7 +17,8 @@ record WalSection(WalPartition partition, long from, RecordBatches.Run batches, 
                   long reserved, long since) {
     /** Creates a section that refers to a file range. */
     static WalSection of(WalPartition partition, long from, LeaderPartition.FileRange inFile, long since) {
-        RecordBatches.Run batches = new RecordBatches.Run(null, partition.leader().leaderEpoch(), from, inFile.end() - 1,
+        RecordBatches.Run batches =
+                new RecordBatches.Run(null, partition.leader().leaderEpoch(), from, inFile.end() - 1,
                 inFile.maxTimestamp(), inFile.end() - from);
         return new WalSection(partition, from, batches, inFile, 0, since);
     }

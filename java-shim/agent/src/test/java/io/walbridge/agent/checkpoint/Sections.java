@@ -15,8 +15,8 @@ import java.util.Optional;
 public final class Sections {
     private Sections() {}
 
-    public static RemoteWalLogSegmentMetadata stored(TopicIdPartition id, NavigableMap<Integer, Long> epochHistory, long base,
-                                              long last) {
+    public static RemoteWalLogSegmentMetadata stored(TopicIdPartition id, NavigableMap<Integer, Long> epochHistory,
+            long base, long last) {
         return new RemoteWalLogSegmentMetadata(new RemoteLogSegmentId(id, Uuid.randomUuid()), base, last, 1, 1, 5,
                 77, epochHistory.lastKey(), epochHistory, 0, Uuid.randomUuid(), 1 << 20,
                 Optional.of(new CustomMetadata(new byte[48])), RemoteLogSegmentState.COPY_SEGMENT_FINISHED,

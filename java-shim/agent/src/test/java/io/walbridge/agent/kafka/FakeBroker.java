@@ -247,7 +247,8 @@ public final class FakeBroker implements Broker {
         /** Like DeleteRecords, may move the log start into a batch. */
         public synchronized void deleteRecords(long before) {
             logStart = Math.max(logStart, Math.min(before, end()));
-            Map.Entry<Integer, Long> first = epochHistory.entrySet().stream().filter(epoch -> epoch.getValue() <= logStart)
+            Map.Entry<Integer, Long> first =
+                    epochHistory.entrySet().stream().filter(epoch -> epoch.getValue() <= logStart)
                     .reduce((earlier, later) -> later).orElse(null);
             if (first != null) {
                 epochHistory.headMap(first.getKey(), false).clear();

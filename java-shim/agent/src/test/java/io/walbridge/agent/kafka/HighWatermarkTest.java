@@ -59,11 +59,14 @@ class HighWatermarkTest {
         stored = offset.getConstructor(long.class).newInstance(5);
         logEnd = offset.getConstructor(long.class).newInstance(9);
         frozen = offset.getField("UNKNOWN_OFFSET_METADATA").get(null);
-        Object logConfig = stub("org.apache.kafka.storage.internals.log.LogConfig", Map.of("getList", List.of("delete")));
+        Object logConfig =
+                stub("org.apache.kafka.storage.internals.log.LogConfig", Map.of("getList", List.of("delete")));
         log = stub("org.apache.kafka.storage.internals.log.UnifiedLog", Map.of("topicPartition", NAME,
-                "maybeConvertToOffsetMetadata", stored, "dir", directory.toFile(), "config", logConfig, "flush", "void"));
+                "maybeConvertToOffsetMetadata", stored, "dir", directory.toFile(), "config", logConfig, "flush",
+                "void"));
         // Under min ISR, Kafka's maybeIncrementLeaderHW returns before it touches anything else.
-        partitionResults.putAll(Map.of("topicPartition", NAME, "leaderLogIfLocal", some(log), "topicId", some(Uuid.ONE_UUID),
+        partitionResults.putAll(Map.of("topicPartition", NAME, "leaderLogIfLocal", some(log), "topicId",
+                some(Uuid.ONE_UUID),
                 "inSyncReplicaIds", set(1), "remoteReplicas", set(), "isUnderMinIsr", true, "trace", "void"));
         partition = stub("kafka.cluster.Partition", partitionResults);
         Field lock = partition.getClass().getSuperclass().getDeclaredField("leaderIsrUpdateLock");

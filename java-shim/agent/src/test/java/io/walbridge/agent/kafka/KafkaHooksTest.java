@@ -53,7 +53,8 @@ class KafkaHooksTest {
 
     private static boolean canBeWoven(ClassLoader loader, WovenMethod method) {
         try (InputStream stock = loader.getResourceAsStream(method.type().replace('.', '/') + ".class")) {
-            return stock != null && new String(Weaver.weave(loader, method.type(), stock.readAllBytes(), List.of(method)),
+            return stock != null
+                    && new String(Weaver.weave(loader, method.type(), stock.readAllBytes(), List.of(method)),
                     StandardCharsets.ISO_8859_1).contains("io/walbridge/agent");
         } catch (IOException e) {
             throw new UncheckedIOException(e);

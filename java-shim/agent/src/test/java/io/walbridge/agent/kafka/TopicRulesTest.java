@@ -17,7 +17,8 @@ class TopicRulesTest {
     @CsvSource({
         "orders,,NONE", "orders,Auto,NONE", "orders,True,TOPIC_ENABLED", "logs-a,False,TOPIC_DISABLED",
         "logs-a,' FALSE ',TOPIC_DISABLED", "logs-a,no,TOPIC_DISABLED", "logs-a,,INCLUDED", "my-logs-a,,NONE",
-        "logs-pii,,EXCLUDED", "logs-pii,auto,EXCLUDED", "logs-pii,true,TOPIC_ENABLED", "__consumer_offsets,true,INTERNAL",
+        "logs-pii,,EXCLUDED", "logs-pii,auto,EXCLUDED", "logs-pii,true,TOPIC_ENABLED",
+        "__consumer_offsets,true,INTERNAL",
     })
     void resolvesInOrderOfPrecedence(String topic, String setting, TopicRules.Rule expected) {
         TopicRules rules = new TopicRules(Map.of(TopicRules.INCLUDE, "__.*, logs-.*", TopicRules.EXCLUDE, ".*-pii"));
@@ -27,7 +28,8 @@ class TopicRulesTest {
     @ParameterizedTest
     @CsvSource({"[.*-pii]", "' [other, [a-z]-pii] '", "[a-z]-pi[a-z]"})
     void acceptsTheListSyntaxOfKafkaConfigs(String exclude) {
-        assertEquals(TopicRules.Rule.EXCLUDED, new TopicRules(Map.of(TopicRules.EXCLUDE, exclude)).resolve("x-pii", null));
+        assertEquals(TopicRules.Rule.EXCLUDED,
+                new TopicRules(Map.of(TopicRules.EXCLUDE, exclude)).resolve("x-pii", null));
     }
 
     @Test

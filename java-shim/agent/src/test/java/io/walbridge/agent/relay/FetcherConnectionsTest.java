@@ -57,10 +57,11 @@ class FetcherConnectionsTest {
         leader = listen();
         daemon = new Daemon();
         routing.setEnabled(true);
-        fetchers = new FetcherConnections(daemon, routing, true, Relay.progressTimeout(30_000, 500), 60_000, () -> { }, () -> { },
-                () -> now);
+        fetchers = new FetcherConnections(daemon, routing, true, Relay.progressTimeout(30_000, 500), 60_000, () -> { },
+                () -> { }, () -> now);
         var view = SessionRequest.newBuilder().addBrokers(BrokerEndpoint.newBuilder().setBrokerId(2)).build();
-        session = new DaemonSession(daemon, enabled -> view, requested -> Optional.empty(), routing, fetchers, wakeup, () -> now);
+        session = new DaemonSession(daemon, enabled -> view, requested -> Optional.empty(), routing, fetchers, wakeup,
+                () -> now);
         session.runOnce();
         daemon.sendHeartbeat();
         Thread.currentThread().setName("ReplicaFetcherThread--1-2");
@@ -167,7 +168,8 @@ class FetcherConnectionsTest {
     void anOverdueFetchFallsBackDespiteHeartbeats() throws Exception {
         try (SocketChannel channel = open()) {
             assertTrue(fetchers.connect(channel, address(leader)));
-            fetchers.beforeSend(null, null, FetchRequest.Builder.forReplica(FetcherState.MIN_FETCH_VERSION, 1, 1, 500, 1, Map.of()));
+            fetchers.beforeSend(null, null,
+                    FetchRequest.Builder.forReplica(FetcherState.MIN_FETCH_VERSION, 1, 1, 500, 1, Map.of()));
             now += Duration.ofMillis(2_500).toNanos() - 1;
             daemon.sendHeartbeat();
             session.check(now);

@@ -80,7 +80,8 @@ class RoutingTest {
 
     @Test
     void cooldownIsConfigurable() {
-        Backoff backoff = RelayConfig.cooldown(Map.of(RelayConfig.COOLDOWN_MS, "250", RelayConfig.COOLDOWN_MAX_MS, "600"));
+        Backoff backoff =
+                RelayConfig.cooldown(Map.of(RelayConfig.COOLDOWN_MS, "250", RelayConfig.COOLDOWN_MAX_MS, "600"));
         assertEquals("fallback for 0.25 s: test", Cooldown.after(null, backoff, "test", 0).describe());
         assertEquals(500, backoff.delay(2).toMillis());
         assertEquals(600, backoff.delay(Integer.MAX_VALUE).toMillis());
@@ -108,6 +109,7 @@ class RoutingTest {
     }
 
     private boolean moves(FetcherThread source, String topic, int partition, boolean atHighWatermark) {
-        return PartitionMover.misplaced(routing, source).shouldMove(new TopicPartition(topic, partition), atHighWatermark);
+        return PartitionMover.misplaced(routing, source)
+                .shouldMove(new TopicPartition(topic, partition), atHighWatermark);
     }
 }

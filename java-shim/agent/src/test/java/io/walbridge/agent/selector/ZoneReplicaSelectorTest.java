@@ -112,8 +112,8 @@ class ZoneReplicaSelectorTest {
         Exception e = assertThrows(ConfigException.class,
                 () -> selector.configure(Map.of("walbridge.selector.subnets", "10.0.0.0/20=a,10.0.17.0/20=b")));
         assertEquals("Invalid value 10.0.0.0/20=a,10.0.17.0/20=b for configuration walbridge.selector.subnets: "
-                + "\"10.0.17.0/20=b\" has host bits set; the subnet is 10.0.16.0/20; expected a list of SUBNET=RACK, such as "
-                + "10.0.0.0/20=zone-a,2001:db8:1::/48=zone-b", e.getMessage());
+                + "\"10.0.17.0/20=b\" has host bits set; the subnet is 10.0.16.0/20; expected a list of SUBNET=RACK, "
+                + "such as 10.0.0.0/20=zone-a,2001:db8:1::/48=zone-b", e.getMessage());
     }
 
     private ReplicaView selected(String rack, String address, ReplicaView... replicas) throws Exception {
@@ -122,7 +122,8 @@ class ZoneReplicaSelectorTest {
 
     private static ReplicaView selected(ZoneReplicaSelector selector, String rack, String address,
             ReplicaView... replicas) throws Exception {
-        var client = new DefaultClientMetadata(rack, "c", InetAddress.getByName(address), KafkaPrincipal.ANONYMOUS, "L");
+        var client = new DefaultClientMetadata(rack, "c", InetAddress.getByName(address), KafkaPrincipal.ANONYMOUS,
+                "L");
         var partition = new DefaultPartitionView(Set.of(replicas), replicas[0]);
         return selector.select(new TopicPartition("t", 0), client, partition).orElseThrow();
     }

@@ -326,7 +326,8 @@ class RemoteWalManagerTest extends UploadTest {
         await(() -> metrics.failures() > 0);
         manager.close(Duration.ofDays(1), Duration.ofDays(1));
         assertFalse(Thread.getAllStackTraces().keySet().stream()
-                .anyMatch(thread -> thread.getThreadGroup() == group && thread.getName().startsWith("walbridge-combiner")));
+                .anyMatch(thread -> thread.getThreadGroup() == group
+                        && thread.getName().startsWith("walbridge-combiner")));
     }
 
     /** Simulates random appends, elections, truncation and retention, with 10% of uploads failing. */

@@ -88,7 +88,8 @@ class SectionQueueTest {
         SectionQueue queue = new SectionQueue(10);
         WalSection[] unreplicated = {section(400), section(400), section(400)};
         WalSection[] replicated = {section(400, true), section(400, true), section(400, true)};
-        queue.offer(List.of(unreplicated[0], replicated[0], unreplicated[1], unreplicated[2], replicated[1], replicated[2]));
+        queue.offer(List.of(unreplicated[0], replicated[0], unreplicated[1], unreplicated[2], replicated[1],
+                replicated[2]));
         List<List<WalSection>> taken = new ArrayList<>();
         for (int i = 0; i < 4; i++) {
             taken.add(queue.take(1000));
@@ -102,7 +103,9 @@ class SectionQueueTest {
     }
 
     private static WalSection section(int bytes, boolean replicated) {
-        WalPartition partition = new WalPartition(null, replicated, new TreeMap<>(), new DirtyPartitions(), 0, null, null);
-        return new WalSection(partition, 0, new RecordBatches.Run(ByteBuffer.allocate(bytes), 0, 0, 0, 0, 1), null, bytes, 0);
+        WalPartition partition =
+                new WalPartition(null, replicated, new TreeMap<>(), new DirtyPartitions(), 0, null, null);
+        return new WalSection(partition, 0, new RecordBatches.Run(ByteBuffer.allocate(bytes), 0, 0, 0, 0, 1), null,
+                bytes, 0);
     }
 }

@@ -42,8 +42,10 @@ class UploadRegistryTest {
             new CheckpointVerifier(new FakeStorage(), Runnable::run, new LogThrottle(Duration.ZERO));
     private final Queue<Runnable> recoveries = new ArrayDeque<>();
     private final Recovery recovery =
-            new Recovery((oldest, logs, handler) -> { }, pins, recoveries::add, () -> { }, new LogThrottle(Duration.ZERO));
-    private final UploadRegistry partitions = new UploadRegistry(broker, topics("t"), new DirtyPartitions(), new UploadPositions(),
+            new Recovery((oldest, logs, handler) -> { }, pins, recoveries::add, () -> { },
+                    new LogThrottle(Duration.ZERO));
+    private final UploadRegistry partitions =
+            new UploadRegistry(broker, topics("t"), new DirtyPartitions(), new UploadPositions(),
             verifier, pins, recovery, this::submitAck, 1 << 30);
     private FakePartition partition;
     private boolean runsAcksInline;

@@ -125,7 +125,8 @@ abstract class UploadTest {
             assertEquals(section.metadata().leaderEpoch(), section.metadata().segmentLeaderEpochs().lastKey());
             assertTrue(section.metadata().segmentLeaderEpochs().containsKey(run.leaderEpoch()));
             assertTrue(section.metadata().segmentLeaderEpochs().values().stream()
-                    .noneMatch(start -> start > run.baseOffset() && start <= run.lastOffset()), "an epoch starts inside a section");
+                    .noneMatch(start -> start > run.baseOffset() && start <= run.lastOffset()),
+                    "an epoch starts inside a section");
             Set<ByteBuffer> of = batches.computeIfAbsent(
                     section.metadata().remoteLogSegmentId().topicIdPartition(), id -> new HashSet<>());
             for (int at = 0; at < section.bytes().length; ) {
