@@ -59,7 +59,7 @@ func TestFallbackFromHungDaemon(t *testing.T) {
 			address := f.leader.Relay.Status().Listen
 			f.network.SetHung(address, true)
 			f.requireFallbackAfter(want)
-			f.requireFallback("fetch from broker 1")
+			f.requireFallback("timeout")
 
 			f.network.SetHung(address, false)
 			start := time.Now()

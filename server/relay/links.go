@@ -257,7 +257,9 @@ func (s *linkSet) fail(l *link, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	before := l.err
-	l.setError(err)
+	if before == nil || !time.Now().Before(l.retryAt) { // Keep the root cause: closing the connections raises more errors.
+		l.setError(err)
+	}
 	if rejected := (*peerRejectedError)(nil); errors.As(err, &rejected) || errors.Is(before, errNotConnected) {
 		return // The link was not established.
 	}

@@ -37,6 +37,8 @@ func TestFetcherOutlivesLink(t *testing.T) {
 	if _, err := broker.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
 		t.Errorf("%v, want io.EOF", err)
 	}
+	r.links.fail(another, net.ErrClosed)
+	require.EqualError(t, another.err, "timeout", "the closed connection must not mask the cause")
 }
 
 // Back-to-back metadata updates, as after a daemon stall, must not lose the last one. This test cannot use synctest,
