@@ -11,9 +11,11 @@ linters:
   enable: [depguard, errorlint, nilerr, nilnesserr, nolintlint]
   exclusions:
     rules:
-      - {linters: [govet], text: 'shadow: declaration of "(ctx|cancel|ok)"'}
-      - {linters: [errcheck], source: '^\s*defer .*(Close\(\)|os\.Remove)'}
-      - {linters: [errcheck], path: _test\.go, text: Close}
+      # Report shadowed errors, except in the self-contained `if err := f(); err != nil {`.
+      - {linters: [govet], text: 'shadow: declaration of "[^e]'}
+      - {linters: [govet], text: shadow, source: '^\s*if .*; err != nil \{'}
+      - {linters: [errcheck], source: '^\s*(defer .*(Close\(|os\.Remove)|<-\w+$)'}
+      - {linters: [errcheck], path: _test\.go, source: 'Close\(|^\s*for .*range '}
   settings:
     errcheck:
       exclude-functions: [fmt.Fprint, fmt.Fprintf, fmt.Fprintln]

@@ -113,9 +113,9 @@ func (s *benchBroker) start(ctx context.Context) error {
 		partitions int32
 		configs    map[string]*string
 	}{{idleTopic, idlePartitions, nil}, {loadTopic, loadPartitions, small}, {probeTopic, 1, logAppendTime}} {
-		created, err := admin.CreateTopic(ctx, t.partitions, 1, t.configs, t.name)
-		if err != nil {
-			return fmt.Errorf("%s broker: create topic %s: %w", s.name, t.name, err)
+		created, createErr := admin.CreateTopic(ctx, t.partitions, 1, t.configs, t.name)
+		if createErr != nil {
+			return fmt.Errorf("%s broker: create topic %s: %w", s.name, t.name, createErr)
 		}
 		ids[t.name] = created.ID
 	}

@@ -50,8 +50,8 @@ func coreThroughput(ctx context.Context) ([]Row, error) {
 		return nil, err
 	}
 	throughput := func(s *endpoint, d time.Duration) (float64, error) {
-		rate, err := closedLoop(32, d, func(int, int64) error { return s.upload(ctx, p) })
-		return rate * float64(p.bytes) / 1e6, err
+		rate, loadErr := closedLoop(32, d, func(int, int64) error { return s.upload(ctx, p) })
+		return rate * float64(p.bytes) / 1e6, loadErr
 	}
 	for _, s := range []*endpoint{product, baseline} { // Warm up.
 		if _, err = throughput(s, time.Second/2); err != nil {
@@ -181,8 +181,8 @@ func coreSlowZone(ctx context.Context) ([]Row, error) {
 		if !hanging {
 			time.Sleep(2500 * time.Millisecond) // Until the health probe has closed the circuit breaker.
 		}
-		times, err := pacedUploads(ctx, s, p, 100, 4*time.Second)
-		return quantile(times, 0.99), err
+		times, loadErr := pacedUploads(ctx, s, p, 100, 4*time.Second)
+		return quantile(times, 0.99), loadErr
 	})
 	return []Row{compare("core.slow_zone", "ms", degraded, healthy, "<=", 1.5)}, errors.Join(err, s.stop())
 }

@@ -45,9 +45,9 @@ func followersCost(ctx context.Context) ([]Row, error) {
 		if err := h.AwaitLeaders(2); err != nil {
 			return nil, err
 		}
-		f, err := h.Connect(1)
-		if err != nil {
-			return nil, err
+		f, connectErr := h.Connect(1)
+		if connectErr != nil {
+			return nil, connectErr
 		}
 		go func() {
 			defer f.Close()

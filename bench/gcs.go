@@ -200,15 +200,15 @@ func (f *gcsFake) manyStreams(ctx context.Context) (rows []Row, err error) {
 		return nil, err
 	}
 	many, few, err := interleave(300, 10, func(writers int) (float64, error) {
-		open, err := gcsWriters(ctx, b, "streams", writers)
-		if err != nil {
-			return 0, err
+		open, gcsErr := gcsWriters(ctx, b, "streams", writers)
+		if gcsErr != nil {
+			return 0, gcsErr
 		}
-		times, err := gcsReadDuringAppends(ctx, b, object, open, readers, readRate, appendRate)
+		times, gcsErr := gcsReadDuringAppends(ctx, b, object, open, readers, readRate, appendRate)
 		for _, w := range open {
-			err = errors.Join(err, w.Close(ctx))
+			gcsErr = errors.Join(gcsErr, w.Close(ctx))
 		}
-		return quantile(times, 0.99), err
+		return quantile(times, 0.99), gcsErr
 	})
 	return []Row{compare("gcs.read_p99_many_streams", "ms", many, few, "<=", 2)}, err
 }

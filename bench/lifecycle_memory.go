@@ -53,7 +53,7 @@ func gcMemory(ctx context.Context) (rows []Row, err error) {
 	go func() {
 		defer close(watched)
 		for tick := time.Tick(10 * time.Millisecond); watching.Err() == nil; <-tick {
-			if now, err := residentMiB(); err == nil {
+			if now, residentErr := residentMiB(); residentErr == nil {
 				peak = max(peak, now)
 			}
 		}

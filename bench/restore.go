@@ -41,8 +41,8 @@ func restoreGroup(ctx context.Context) ([]Row, error) {
 	}
 	restored, copied, err := interleave(l.restore, l.copy,
 		func(write func(context.Context, string) (time.Duration, error)) (float64, error) {
-			elapsed, err := write(ctx, "new")
-			return lostBytes / 1e6 / elapsed.Seconds(), errors.Join(err, os.RemoveAll(filepath.Join(dir, "new")))
+			elapsed, writeErr := write(ctx, "new")
+			return lostBytes / 1e6 / elapsed.Seconds(), errors.Join(writeErr, os.RemoveAll(filepath.Join(dir, "new")))
 		})
 	return []Row{compare("restore.throughput", "MB/s", restored, copied, ">=", 0.6)}, err
 }

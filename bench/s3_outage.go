@@ -33,9 +33,9 @@ func s3Outage(ctx context.Context) (rows []Row, err error) {
 			return nil, err
 		}
 		defer server.Close()
-		b, err := s3.Open(ctx, s3.Options{Bucket: server.Bucket(), Endpoint: server.URL(), Region: s3test.Region})
-		if err != nil {
-			return nil, err
+		b, openErr := s3.Open(ctx, s3.Options{Bucket: server.Bucket(), Endpoint: server.URL(), Region: s3test.Region})
+		if openErr != nil {
+			return nil, openErr
 		}
 		zones = append(zones, backends.Zone{Name: fmt.Sprint("zone", i), Bucket: b})
 	}

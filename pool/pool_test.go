@@ -246,7 +246,7 @@ func TestFailingLoadBacksOffAndRecovers(t *testing.T) {
 		if n := len(s.started); n < 30 || n > 140 {
 			t.Errorf("%d loads in an outage of a minute, want one or two per second", n)
 		}
-		if st := q.Stats(); st.LastError != boom || st.LoadErrors != uint64(len(s.started)-st.Loading) {
+		if st := q.Stats(); !errors.Is(st.LastError, boom) || st.LoadErrors != uint64(len(s.started)-st.Loading) {
 			t.Errorf("got %+v after %d loads", st, len(s.started))
 		}
 		healed.Store(true)
@@ -479,10 +479,10 @@ func TestClose(t *testing.T) {
 			stop()
 			close(stopped)
 		}()
-		if err := <-blocked; err != pool.ErrClosed {
+		if err := <-blocked; !errors.Is(err, pool.ErrClosed) {
 			t.Errorf("blocked Get: %v, want ErrClosed", err)
 		}
-		if _, err := q.Get(t.Context()); err != pool.ErrClosed {
+		if _, err := q.Get(t.Context()); !errors.Is(err, pool.ErrClosed) {
 			t.Errorf("Get after close: %v, want ErrClosed", err)
 		}
 		select {

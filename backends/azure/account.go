@@ -19,17 +19,17 @@ type Account struct {
 // Account fetches the account's settings. It fails with ErrDenied if the daemon's role cannot read them.
 func (b *Bucket) Account(ctx context.Context) (a Account, err error) {
 	err = do(ctx, func(ctx context.Context) error {
-		info, err := b.service.GetAccountInfo(ctx, nil)
-		if err != nil {
-			return err
+		info, getErr := b.service.GetAccountInfo(ctx, nil)
+		if getErr != nil {
+			return getErr
 		}
 		a.Premium = info.AccountKind != nil && *info.AccountKind == service.AccountKindBlockBlobStorage
 		if info.SKUName != nil {
 			a.SKU = string(*info.SKUName)
 		}
-		settings, err := b.service.GetProperties(ctx, nil)
-		if err != nil {
-			return err
+		settings, getErr := b.service.GetProperties(ctx, nil)
+		if getErr != nil {
+			return getErr
 		}
 		if kept := settings.DeleteRetentionPolicy; kept != nil && kept.Days != nil && kept.Enabled != nil && *kept.Enabled {
 			a.SoftDeleteRetention = time.Duration(*kept.Days) * 24 * time.Hour

@@ -63,8 +63,8 @@ func Open(ctx context.Context, o Options) (*Bucket, error) {
 	}
 	if err == nil {
 		err = do(ctx, func(ctx context.Context) error {
-			_, err := b.client.GetProperties(ctx, nil)
-			return err
+			_, getErr := b.client.GetProperties(ctx, nil)
+			return getErr
 		})
 	}
 	if err != nil {

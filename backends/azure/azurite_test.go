@@ -94,7 +94,7 @@ func wantContent(t *testing.T, b backends.Bucket, name, want string) {
 
 // matches reports whether err is the expected error: nil, a sentinel, or an error without one.
 func matches(err, want error) bool {
-	if want != errAny {
+	if !errors.Is(want, errAny) {
 		return errors.Is(err, want)
 	}
 	for _, sentinel := range []error{

@@ -19,7 +19,7 @@ func pattern(seed string, n int) []byte {
 	var key [32]byte
 	h.Sum(key[:0])
 	p := make([]byte, n)
-	rand.NewChaCha8(key).Read(p)
+	_, _ = rand.NewChaCha8(key).Read(p)
 	return p
 }
 

@@ -137,7 +137,7 @@ var mutants = []mutant{
 		return &broken{Bucket: b, create: func(ctx context.Context, name string) (backends.Writer, error) {
 			w, err := b.Create(ctx, name)
 			if errors.Is(err, backends.ErrExists) {
-				b.Delete(ctx, []string{name})
+				_, _ = b.Delete(ctx, []string{name})
 				w, err = b.Create(ctx, name)
 			}
 			return w, err
@@ -371,7 +371,7 @@ var mutants = []mutant{
 		return &broken{Bucket: b, delete: func(ctx context.Context, names []string) ([]string, error) {
 			for _, name := range names {
 				for o := range b.List(ctx, name) {
-					b.Delete(ctx, []string{o.Name})
+					_, _ = b.Delete(ctx, []string{o.Name})
 				}
 			}
 			return b.Delete(ctx, names)

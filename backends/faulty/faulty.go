@@ -81,7 +81,7 @@ func (b *bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object
 				return nil
 			}
 		}
-		if err := c.run(ctx, first(math.MaxUint64), first(c.at%8), nil); err != nil && err != errStopped {
+		if err := c.run(ctx, first(math.MaxUint64), first(c.at%8), nil); err != nil && !errors.Is(err, errStopped) {
 			yield(backends.Object{}, err)
 		}
 	}

@@ -222,8 +222,8 @@ func TestCloseWriter(t *testing.T) {
 			t.Fatal(err)
 		}
 		err = w.Close(ctx)
-		if err := w.Append(t.Context(), content, backends.Checksum(content)); !errors.Is(err, backends.ErrClosed) {
-			t.Errorf("Append after Close: %v, want ErrClosed", err)
+		if appendErr := w.Append(t.Context(), content, backends.Checksum(content)); !errors.Is(appendErr, backends.ErrClosed) {
+			t.Errorf("Append after Close: %v, want ErrClosed", appendErr)
 		}
 		return err
 	})
@@ -343,7 +343,7 @@ func TestConcurrentUse(t *testing.T) {
 		group.Go(func() {
 			for range 100 {
 				z.plan.Set(faulty.Faults{Fail: 0.5, Latency: faulty.Exponential(time.Microsecond)}, faulty.Read)
-				z.ReadAt(t.Context(), fmt.Sprintf("dir/old%d", i), make([]byte, 1), 0)
+				_ = z.ReadAt(t.Context(), fmt.Sprintf("dir/old%d", i), make([]byte, 1), 0)
 			}
 		})
 	}

@@ -36,7 +36,7 @@ func BenchmarkAppend(b *testing.B) {
 					name := fmt.Sprintf("a/%d", i/perObject)
 					if w != nil {
 						w.Close(ctx)
-						bucket.Delete(ctx, []string{fmt.Sprintf("a/%d", i/perObject-1)})
+						_, _ = bucket.Delete(ctx, []string{fmt.Sprintf("a/%d", i/perObject-1)})
 					}
 					var err error
 					if w, err = bucket.Create(ctx, name); err != nil {

@@ -59,7 +59,7 @@ func bytesOf(name string, n int) []byte {
 	p := make([]byte, n)
 	var key [32]byte
 	copy(key[:], name)
-	rand.NewChaCha8(key).Read(p)
+	_, _ = rand.NewChaCha8(key).Read(p)
 	return p
 }
 
@@ -90,7 +90,7 @@ func TestKilled(t *testing.T) {
 		}
 		durable[name] = end
 		if n == 50 {
-			cmd.Process.Kill() // keep reading: it may have reported more
+			_ = cmd.Process.Kill() // keep reading: it may have reported more
 		}
 	}
 	if err := cmd.Wait(); err == nil || !strings.Contains(err.Error(), "killed") {

@@ -48,7 +48,7 @@ func TestDetachLate(t *testing.T) {
 
 func TestDetachInTime(t *testing.T) {
 	drop := func(int) { t.Error("dropped") }
-	if v, err := detach(t.Context(), nil, func() (int, error) { return 7, errLate }, drop); v != 7 || err != errLate {
+	if v, err := detach(t.Context(), nil, func() (int, error) { return 7, errLate }, drop); v != 7 || !errors.Is(err, errLate) {
 		t.Errorf("detach = %d, %v", v, err)
 	}
 	ended, cancel := context.WithCancel(t.Context())

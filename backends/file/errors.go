@@ -22,7 +22,7 @@ var sentinels = []struct{ system, contract error }{
 // fail adds the operation, the file and the sentinel to err.
 func (b *Bucket) fail(op, name string, err error) error {
 	where := fmt.Sprintf("file: %s %s", op, filepath.Join(b.rootDir.path, name))
-	if path, ok := err.(*fs.PathError); ok {
+	if path, ok := err.(*fs.PathError); ok { //nolint:errorlint // Unwrapping deeper would drop context.
 		err = path.Err // its path is already in the message
 	}
 	for _, s := range sentinels {

@@ -91,7 +91,7 @@ func (b *Bucket) Create(ctx context.Context, name string) (backends.Writer, erro
 	if err := backends.CheckName(name); err != nil {
 		return nil, b.fail("create", name, err)
 	}
-	w, err := detach(ctx, b.others, func() (*writer, error) { return b.create(name) }, func(w *writer) { w.file.Close() })
+	w, err := detach(ctx, b.others, func() (*writer, error) { return b.create(name) }, func(w *writer) { _ = w.file.Close() })
 	if err != nil {
 		return nil, b.fail("create", name, err)
 	}
@@ -112,7 +112,7 @@ func (b *Bucket) create(name string) (*writer, error) {
 		err = b.syncNew(root, f, path.Dir(name))
 	}
 	if err != nil {
-		f.Close()
+		_ = f.Close()
 		return nil, err
 	}
 	return w, nil
@@ -133,7 +133,7 @@ func createFile(root *os.Root, name string) (*os.File, error) {
 		}
 	}
 	// Not ErrNotFound: the name never existed.
-	return nil, fmt.Errorf("its directory was deleted %d times, last error: %v", createAttempts, err)
+	return nil, fmt.Errorf("its directory was deleted %d times, last error: %v", createAttempts, err) //nolint:errorlint // Must not match ErrNotFound.
 }
 
 // syncNew makes a new file, its directory dir and all parents durable. It syncs directories that already existed, too,

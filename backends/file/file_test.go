@@ -139,7 +139,7 @@ func TestDenied(t *testing.T) {
 	if err := os.Chmod(sub, 0o500); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { os.Chmod(sub, 0o700) })
+	t.Cleanup(func() { _ = os.Chmod(sub, 0o700) })
 	if err := backends.Write(t.Context(), b, "a/c", []byte("content")); !errors.Is(err, backends.ErrDenied) {
 		t.Errorf("Create: %v, want ErrDenied", err)
 	}

@@ -164,8 +164,8 @@ func (w *walk) objects(entries []fs.DirEntry) ([]backends.Object, error) {
 
 func (w *walk) close() {
 	if w.dir != nil {
-		w.file.Close()
-		w.dir.Close()
+		_ = w.file.Close()
+		_ = w.dir.Close()
 		w.dir, w.file = nil, nil
 	}
 }

@@ -61,7 +61,7 @@ func (p *rootDir) current() (*os.Root, error) {
 	if err != nil {
 		return nil, rootDirError(err)
 	}
-	p.root.Close() // Calls in progress continue.
+	_ = p.root.Close() // Calls in progress continue.
 	p.root, p.info = root, info
 	return root, nil
 }
@@ -69,7 +69,7 @@ func (p *rootDir) current() (*os.Root, error) {
 // rootDirError wraps an error about the bucket's directory. A missing directory must not look like a missing object.
 func rootDirError(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("the bucket's directory does not exist: %v", err)
+		return fmt.Errorf("the bucket's directory does not exist: %v", err) //nolint:errorlint // Must not match ErrNotFound.
 	}
 	return fmt.Errorf("the bucket's directory: %w", err)
 }

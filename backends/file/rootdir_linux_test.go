@@ -17,11 +17,11 @@ func TestOtherFileSystem(t *testing.T) {
 	if err != nil {
 		t.Skip(err)
 	}
-	t.Cleanup(func() { os.RemoveAll(other) })
+	t.Cleanup(func() { _ = os.RemoveAll(other) })
 	home := t.TempDir()
 	var a, b syscall.Stat_t
-	if err := errors.Join(syscall.Stat(other, &a), syscall.Stat(home, &b)); err != nil || a.Dev == b.Dev {
-		t.Skipf("no second file system to write to: %v", err)
+	if joinErr := errors.Join(syscall.Stat(other, &a), syscall.Stat(home, &b)); joinErr != nil || a.Dev == b.Dev {
+		t.Skipf("no second file system to write to: %v", joinErr)
 	}
 	dir := filepath.Join(t.TempDir(), "zone")
 	if err := os.Symlink(home, dir); err != nil {

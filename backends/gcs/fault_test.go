@@ -386,7 +386,7 @@ func (refusedStream) RecvMsg(any) error {
 var errAny = errors.New("any")
 
 func matches(err, want error) bool {
-	if want != errAny {
+	if !errors.Is(want, errAny) {
 		return errors.Is(err, want)
 	}
 	for _, sentinel := range []error{

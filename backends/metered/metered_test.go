@@ -126,13 +126,13 @@ func TestResults(t *testing.T) {
 			t.Fatal(err2)
 		}
 		plan.Set(faulty.Faults{Fail: 1, Err: err})
-		if err := backends.Write(t.Context(), b, "dir/0", content); err == nil {
+		if writeErr := backends.Write(t.Context(), b, "dir/0", content); writeErr == nil {
 			t.Fatal("Create succeeds")
 		}
-		w.Append(t.Context(), content, backends.Checksum(content))
+		_ = w.Append(t.Context(), content, backends.Checksum(content))
 		w.Close(t.Context())
-		b.ReadAt(t.Context(), "dir/open", make([]byte, 1), 0)
-		b.Delete(t.Context(), []string{"dir/open"})
+		_ = b.ReadAt(t.Context(), "dir/open", make([]byte, 1), 0)
+		_, _ = b.Delete(t.Context(), []string{"dir/open"})
 		for range b.List(t.Context(), "dir") {
 		}
 		got := gather(t, reg)
@@ -160,14 +160,14 @@ func TestCounters(t *testing.T) {
 		}
 	}
 	for _, off := range []int64{0, 4, 5} { // the last one is out of range
-		b.ReadAt(t.Context(), "dir/0", make([]byte, 6), off)
+		_ = b.ReadAt(t.Context(), "dir/0", make([]byte, 6), off)
 	}
 	for range b.List(t.Context(), "dir") {
 		break
 	}
 	for range b.List(t.Context(), "dir") {
 	}
-	b.Delete(t.Context(), []string{"dir/0", "dir/never"})
+	_, _ = b.Delete(t.Context(), []string{"dir/0", "dir/never"})
 	got := gather(t, reg)
 	for name, want := range map[string]float64{
 		"appended_bytes_total": 30, "read_bytes_total": 12, "listed_objects_total": 4, "deleted_objects_total": 2,
@@ -189,7 +189,7 @@ func TestInFlight(t *testing.T) {
 		plan.Set(faulty.Faults{Hang: 1}, faulty.Read)
 		ctx, cancel := context.WithCancel(t.Context())
 		for range 3 {
-			go b.ReadAt(ctx, "dir/0", make([]byte, 1), 0)
+			go func() { _ = b.ReadAt(ctx, "dir/0", make([]byte, 1), 0) }()
 		}
 		synctest.Wait()
 		if n := gather(t, reg)["operations_in_flight{op=read,zone=a}"].value; n != 3 {

@@ -19,7 +19,7 @@ func oracleRead(errs []error, quorum int) error {
 	silent, corrupt, short := 0, 0, 0
 	for _, err := range errs {
 		switch err {
-		case errDead, errSilent:
+		case errDead, errSilent: //nolint:errorlint // The inputs are bare sentinels.
 			silent++
 		case backends.ErrChecksum:
 			corrupt++
@@ -61,10 +61,10 @@ func TestReadFailure(t *testing.T) {
 				return
 			}
 			for quorum := n/2 + 1; quorum <= n; quorum++ {
-				responses := slices.DeleteFunc(slices.Clone(errs), func(err error) bool { return err == errSilent })
+				responses := slices.DeleteFunc(slices.Clone(errs), func(err error) bool { return errors.Is(err, errSilent) })
 				want, err := oracleRead(errs, quorum), readFailure("read x", responses, n, quorum)
 				for _, claim := range claims {
-					if errors.Is(err, claim) != (claim == want) {
+					if errors.Is(err, claim) != (errors.Is(claim, want)) {
 						t.Fatalf("zones return %v, quorum %d: %v, want %v", errs, quorum, err, want)
 					}
 				}

@@ -43,7 +43,7 @@ func TestSporadicFailuresDoNotAccumulate(t *testing.T) {
 		z.running(t)
 		for range 20 {
 			z.plans[a].Set(dead, faulty.Read)
-			z.ReadAt(t.Context(), "x", make([]byte, 1), 0)
+			_ = z.ReadAt(t.Context(), "x", make([]byte, 1), 0)
 			z.plans[a].Set(takes(5 * ms))
 			if s := z.Status().Zones[a]; s.Down {
 				t.Fatalf("status %+v, want it healthy", s)

@@ -366,8 +366,8 @@ func TestList(t *testing.T) {
 		}
 		z.plans[c].Set(hangs, faulty.List)
 		wantPlain(t, took(t, 30*time.Second, func() error {
-			_, err := z.list(t.Context(), "dir")
-			return err
+			_, listErr := z.list(t.Context(), "dir")
+			return listErr
 		}))
 		ctx, cancel := context.WithTimeout(t.Context(), 100*ms)
 		defer cancel()
@@ -410,7 +410,7 @@ func TestDelete(t *testing.T) {
 		}
 		z.wantStored(a, "x")
 		z.wantStored(c, "x", 1)
-		wantError(t, func() error { _, err := z.readX(t.Context()); return err }(), backends.ErrNotFound)
+		wantError(t, func() error { _, readErr := z.readX(t.Context()); return readErr }(), backends.ErrNotFound)
 		z.plans[c].Recover()
 
 		// A name is confirmed only if every zone has deleted it.

@@ -397,7 +397,7 @@ func TestStuckQuorum(t *testing.T) {
 		for i := range 2 * limit {
 			_, err := z.Create(t.Context(), fmt.Sprint("x/", i))
 			wantPlain(t, err)
-			z.ReadAt(t.Context(), "y", nil, 0)
+			_ = z.ReadAt(t.Context(), "y", nil, 0)
 		}
 		for _, i := range []int{b, c} {
 			if s := z.Status().Zones[i]; s.StuckOps != limit {

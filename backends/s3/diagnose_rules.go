@@ -71,7 +71,7 @@ func rulePrefix(rule types.LifecycleRule) string {
 		return aws.ToString(f.And.Prefix)
 	}
 	//lint:ignore SA1019 old rules still have it
-	return aws.ToString(rule.Prefix)
+	return aws.ToString(rule.Prefix) //nolint:staticcheck // Existing rules still use the deprecated field.
 }
 
 // overlap reports whether a rule for keys that start with rule can affect keys below the directory dir.

@@ -230,7 +230,7 @@ func TestReadFaults(t *testing.T) {
 			}
 			err := b.ReadAt(within(t, allowed), "a/whole", p, 0)
 			switch {
-			case tc.want == errUnknown && err != nil:
+			case errors.Is(tc.want, errUnknown) && err != nil:
 				for _, claim := range []error{backends.ErrNotFound, backends.ErrRange, backends.ErrExists} {
 					if errors.Is(err, claim) {
 						t.Errorf("%v claims %v", err, claim)

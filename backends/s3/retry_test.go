@@ -21,7 +21,7 @@ import (
 
 // responseError returns the SDK's error for a response; code is "" if the response has no body.
 func responseError(status int, code string) error {
-	var err error = errors.New("no body")
+	err := errors.New("no body")
 	if code != "" {
 		err = &smithy.GenericAPIError{Code: code, Message: "injected"}
 	}
@@ -84,7 +84,7 @@ func TestErrorClassification(t *testing.T) {
 			backends.ErrExists, backends.ErrNotFound, backends.ErrRange, backends.ErrChecksum, backends.ErrThrottled,
 			backends.ErrDenied, backends.ErrName,
 		} {
-			if errors.Is(err, sentinel) != (sentinel == tc.sentinel) {
+			if errors.Is(err, sentinel) != (errors.Is(sentinel, tc.sentinel)) {
 				t.Errorf("%s: %v, want sentinel %v only", tc.name, err, tc.sentinel)
 			}
 		}

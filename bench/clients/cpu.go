@@ -16,9 +16,9 @@ func (b *benchmark) cpuTimes() (t cpuTimes, err error) {
 		return t, err
 	}
 	for _, z := range b.bed.Zones {
-		used, err := process.CompilerTime(z.Broker.PID())
-		if err != nil {
-			return t, err
+		used, compilerErr := process.CompilerTime(z.Broker.PID())
+		if compilerErr != nil {
+			return t, compilerErr
 		}
 		t.compilers += used
 	}

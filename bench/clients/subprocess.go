@@ -78,6 +78,6 @@ func (s *subprocess) run(ctx context.Context, w workload) (result float64, err e
 
 func (s *subprocess) close() {
 	s.process.Kill()
-	s.stdin.Close()
-	s.stdout.Close()
+	_ = s.stdin.Close()
+	_ = s.stdout.Close()
 }

@@ -22,9 +22,9 @@ func lockWorkDir(dir string) (abs string, unlock func(), err error) {
 		}
 	}()
 	if dir == "" {
-		root, err := artifact.Root()
-		if err != nil {
-			return "", nil, err
+		root, rootErr := artifact.Root()
+		if rootErr != nil {
+			return "", nil, rootErr
 		}
 		dir = filepath.Join(root, ".cache", "demo")
 	}
@@ -47,7 +47,7 @@ func lockWorkDir(dir string) (abs string, unlock func(), err error) {
 		return "", nil, err
 	}
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		lock.Close()
+		_ = lock.Close()
 		return "", nil, fmt.Errorf("%s is in use by another demo: %w", abs, err)
 	}
 	for _, e := range entries {
@@ -56,8 +56,8 @@ func lockWorkDir(dir string) (abs string, unlock func(), err error) {
 		}
 	}
 	if err != nil {
-		lock.Close()
+		_ = lock.Close()
 		return "", nil, err
 	}
-	return abs, func() { lock.Close() }, nil
+	return abs, func() { _ = lock.Close() }, nil
 }

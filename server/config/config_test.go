@@ -58,19 +58,19 @@ func TestEnvironmentOverrides(t *testing.T) {
 	for more, want := range map[string]TLS{
 		"": {}, "relay: {listen: \"tcp://:9478\"}": {Certificate: "c", Key: "k", CA: "a"},
 	} {
-		if c, err := Parse("w.yaml", []byte(valid+more), tls, anyZone); err != nil || c.TLS != want {
-			t.Errorf("%q: got %+v, %v", more, c, err)
+		if c, parseErr := Parse("w.yaml", []byte(valid+more), tls, anyZone); parseErr != nil || c.TLS != want {
+			t.Errorf("%q: got %+v, %v", more, c, parseErr)
 		}
 	}
 	// Kubernetes sets an empty variable if a label is missing.
-	if c, err := Parse("w.yaml", []byte(valid), []string{"WALBRIDGE_LOCAL_ZONE="}, anyZone); err != nil ||
+	if c, parseErr := Parse("w.yaml", []byte(valid), []string{"WALBRIDGE_LOCAL_ZONE="}, anyZone); parseErr != nil ||
 		c.LocalZone != "a" {
-		t.Errorf("got %+v, %v", c, err)
+		t.Errorf("got %+v, %v", c, parseErr)
 	}
 	// The host's AZ may have no bucket.
-	if c, err := Parse("w.yaml", []byte(valid), []string{"WALBRIDGE_LOCAL_ZONE=z"}, anyZone); err != nil ||
+	if c, parseErr := Parse("w.yaml", []byte(valid), []string{"WALBRIDGE_LOCAL_ZONE=z"}, anyZone); parseErr != nil ||
 		c.LocalZone != "a" || c.BucketlessZone != "z" {
-		t.Errorf("got %+v, %v", c, err)
+		t.Errorf("got %+v, %v", c, parseErr)
 	}
 	_, err = Parse("w.yaml", []byte(valid), []string{"WALBRIDGE_BROKER_ID=kafka-1"}, anyZone)
 	require.ErrorContains(t, err, `WALBRIDGE_BROKER_ID: "kafka-1": must be the broker's node.id`)

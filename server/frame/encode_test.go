@@ -27,8 +27,8 @@ func TestRoundTrip(t *testing.T) {
 		}
 		encoded, err := Encode(sampleIdentity, sections)
 		require.NoError(t, err)
-		if size, err := Size(sampleIdentity, sections); size != int64(len(encoded.Bytes)) || err != nil {
-			t.Fatalf("Size = %d, %v, but the frame has %d bytes", size, err, len(encoded.Bytes))
+		if size, sizeErr := Size(sampleIdentity, sections); size != int64(len(encoded.Bytes)) || sizeErr != nil {
+			t.Fatalf("Size = %d, %v, but the frame has %d bytes", size, sizeErr, len(encoded.Bytes))
 		}
 		if encoded.CRC32C != backends.Checksum(encoded.Bytes) {
 			t.Fatalf("CRC32C %08x, want %08x", encoded.CRC32C, backends.Checksum(encoded.Bytes))

@@ -287,12 +287,12 @@ func (w *Writer) copyLog(
 		if errors.Is(err, backends.ErrNotFound) && !rescanned[window] { // It may have been archived meanwhile.
 			rescanned[window] = true
 			w.rescanSlots <- struct{}{}
-			current, err := catalog.Rescan(ctx, w.store, s.Object, func(e *framev1.Entry) bool {
+			current, rescanErr := catalog.Rescan(ctx, w.store, s.Object, func(e *framev1.Entry) bool {
 				return l.Partition == catalog.PartitionOf(e)
 			})
 			<-w.rescanSlots
-			if err != nil {
-				return nil, err
+			if rescanErr != nil {
+				return nil, rescanErr
 			}
 			sections = slices.DeleteFunc(slices.Clone(sections), func(o storedlog.Section) bool {
 				return path.Dir(o.Object) == window

@@ -286,17 +286,17 @@ func TestResume(t *testing.T) {
 		out, err := openSegments(logs[0].Path()+partialSuffix, 500)
 		require.NoError(t, err)
 		w := NewWriter(f.Quorum())
-		if lost, err := w.writeParts(t.Context(), w.reader.ReadParts(t.Context(), logs[0].Parts[:13])[0], out); lost != nil || err != nil {
-			t.Fatal(lost, err)
+		if lost, writeErr := w.writeParts(t.Context(), w.reader.ReadParts(t.Context(), logs[0].Parts[:13])[0], out); lost != nil || writeErr != nil {
+			t.Fatal(lost, writeErr)
 		}
 		out.abort()
 		require.NoError(t, writeFile(filepath.Join(dir, markerFile), b.properties()))
 		broken := errors.New("bucket unreachable")
 		plan.Set(faulty.Faults{Fail: 1, Err: broken}, faulty.Read)
-		if _, err := b.Restore(t.Context(), NewWriter(f.Quorum()), logs); err == nil || files(t, dir)["meta.properties"] != "" {
-			t.Errorf("%v; the broker must not start", err)
+		if _, restoreErr := b.Restore(t.Context(), NewWriter(f.Quorum()), logs); restoreErr == nil || files(t, dir)["meta.properties"] != "" {
+			t.Errorf("%v; the broker must not start", restoreErr)
 		}
-		if err := (&Broker{Cluster: cluster, ID: 2, Dirs: []string{dir}}).Check(); err == nil {
+		if checkErr := (&Broker{Cluster: cluster, ID: 2, Dirs: []string{dir}}).Check(); checkErr == nil {
 			t.Error("Check accepted another broker's unfinished restore")
 		}
 		plan.Set(faulty.Faults{}, faulty.Read)

@@ -86,9 +86,9 @@ type byteRange struct {
 func (s *Server) open(stream grpc.ServerStream, bucket, name string, off, length int64) (r byteRange, err error) {
 	pause(stream.Context(), s.opts.Latency.Read)
 	err = s.withFault(stream.Context(), Read, name, func() error {
-		o, err := s.get(bucket, name)
-		if err != nil {
-			return err
+		o, getErr := s.get(bucket, name)
+		if getErr != nil {
+			return getErr
 		}
 		if off < 0 || off > o.size || off == o.size && length > 0 {
 			return status.Errorf(codes.OutOfRange, "object %q has %d bytes, none at %d", name, o.size, off)

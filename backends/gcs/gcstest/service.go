@@ -87,11 +87,11 @@ func (s *Server) getBucket(ctx context.Context, req message) (message, error) {
 func (s *Server) getObject(ctx context.Context, req message) (resp message, err error) {
 	resp = newMessage("Object")
 	err = s.call(ctx, Get, req.string("object"), func() error {
-		o, err := s.get(req.string("bucket"), req.string("object"))
-		if err == nil {
+		o, getErr := s.get(req.string("bucket"), req.string("object"))
+		if getErr == nil {
 			resp = o.metadata()
 		}
-		return err
+		return getErr
 	})
 	return resp, err
 }

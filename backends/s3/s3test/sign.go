@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -128,7 +129,7 @@ func checkSignature(r *http.Request, c aws.Credentials, a authorization, at time
 			o.DisableSessionToken = true
 		})
 	if got := again.Header.Get("Authorization"); err != nil || got != a.whole {
-		return fmt.Errorf("signature: %q, should be %q (%v)", a.whole, got, err)
+		return errors.Join(fmt.Errorf("signature: %q, should be %q", a.whole, got), err)
 	}
 	return nil
 }

@@ -45,11 +45,11 @@ func connect(t *testing.T, from, to *netns.Host) (client, server net.Conn) {
 func roundTrip(t *testing.T, from, to *netns.Host) time.Duration {
 	t.Helper()
 	client, server := connect(t, from, to)
-	go io.Copy(server, server)
+	go func() { _, _ = io.Copy(server, server) }()
 	var times []time.Duration
 	for range 101 {
 		sent := time.Now()
-		client.Write([]byte{1})
+		_, _ = client.Write([]byte{1})
 		if _, err := io.ReadFull(client, make([]byte, 1)); err != nil {
 			t.Fatal(err)
 		}
@@ -88,7 +88,7 @@ func TestNetwork(t *testing.T) {
 		before, began := n.CrossAZBytes(), time.Now()
 		localBefore, remoteBefore := b.Received()
 		go func() {
-			in.Write(make([]byte, size))
+			_, _ = in.Write(make([]byte, size))
 			in.Close()
 		}()
 		if got, err := io.Copy(io.Discard, out); got != size || err != nil {

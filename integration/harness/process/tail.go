@@ -15,7 +15,7 @@ func tail(path string) []byte {
 	}
 	defer f.Close()
 	const maxBytes = 4 << 10
-	if size, err := f.Seek(0, io.SeekEnd); err == nil {
+	if size, seekErr := f.Seek(0, io.SeekEnd); seekErr == nil {
 		_, _ = f.Seek(max(0, size-maxBytes), io.SeekStart)
 	}
 	b, err := io.ReadAll(io.LimitReader(f, maxBytes))

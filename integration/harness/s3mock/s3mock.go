@@ -79,7 +79,7 @@ func (s *Server) headBucket(ctx context.Context, bucket string) error {
 	if err != nil {
 		return err
 	}
-	response.Body.Close()
+	_ = response.Body.Close()
 	if response.StatusCode != http.StatusOK {
 		return fmt.Errorf("bucket %s: status %d", bucket, response.StatusCode)
 	}

@@ -19,8 +19,8 @@ func echo(t *testing.T, p *proxies) *net.TCPConn {
 	}
 	t.Cleanup(func() { echo.Close() })
 	go func() {
-		c, err := echo.Accept()
-		if err == nil {
+		c, acceptErr := echo.Accept()
+		if acceptErr == nil {
 			_, _ = io.Copy(c, c)
 		}
 	}()

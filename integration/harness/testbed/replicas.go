@@ -17,9 +17,9 @@ func (t *Testbed) CompareReplicas(ctx context.Context, topic string) (size int64
 	}
 	// A follower in the ISR can still lag briefly.
 	err = await.Until(ctx, convergenceTimeout, "the replicas of "+topic+" are the same", func(ctx context.Context) error {
-		partitions, err := t.describeTopic(ctx, topic)
-		if err != nil {
-			return err
+		partitions, describeErr := t.describeTopic(ctx, topic)
+		if describeErr != nil {
+			return describeErr
 		}
 		size = 0
 		for _, p := range partitions {

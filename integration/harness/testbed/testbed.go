@@ -128,9 +128,9 @@ func Start(ctx context.Context, cfg Config) (_ *Testbed, err error) {
 		return nil, err
 	}
 	if !cfg.Stock {
-		agent, err := upload.Option()
-		if err != nil {
-			return nil, err
+		agent, optionErr := upload.Option()
+		if optionErr != nil {
+			return nil, optionErr
 		}
 		for _, z := range t.Zones {
 			z.Broker.Options = []string{agent}

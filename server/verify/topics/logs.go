@@ -192,9 +192,9 @@ func (l *logReader) fetch(ctx context.Context, leader int32, sections map[partit
 func (l *logReader) handleResponse(ctx context.Context, s *section, p *kmsg.FetchResponseTopicPartition) error {
 	switch err := kerr.ErrorForCode(p.ErrorCode); {
 	case errors.Is(err, kerr.OffsetOutOfRange):
-		start, err := l.findStart(ctx, s.partition)
-		s.done = err == nil && start <= s.next // The log was truncated below s.next.
-		return err
+		start, findErr := l.findStart(ctx, s.partition)
+		s.done = findErr == nil && start <= s.next // The log was truncated below s.next.
+		return findErr
 	case err != nil:
 		return err
 	case len(p.RecordBatches) == 0:
