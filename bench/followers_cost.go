@@ -13,6 +13,7 @@ import (
 	"github.com/walbridge/walbridge/backends/faulty"
 	"github.com/walbridge/walbridge/backends/mem"
 	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 	"github.com/walbridge/walbridge/server/relay/relaytest"
 )
 
@@ -27,7 +28,7 @@ func followersCost(ctx context.Context) ([]Row, error) {
 	c, err := relaytest.Start(relaytest.Options{
 		Hosts: 3, Zones: []backends.Zone{{Name: "a", Bucket: bucket}}, StoreTimeout: 50 * time.Millisecond,
 		// The defaults of relay.requests_per_second, min_object_size and linger.
-		Policy: cost.Policy{Requests: 100, MinObjectSize: 128 << 10, Linger: 20 * time.Millisecond},
+		Policy: inlinepolicy.Policy{Requests: 100, MinObjectSize: 128 << 10, Linger: 20 * time.Millisecond},
 		Logger: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
@@ -78,7 +79,7 @@ func followersCost(ctx context.Context) ([]Row, error) {
 			reads, readBytes = reads+float64(p.Reads), readBytes+float64(p.ReadBytes)
 		}
 	}
-	aws, err := cost.Known().Cloud("aws-us-east-1")
+	aws, err := cost.ListPrices().Cloud("aws-us-east-1")
 	if err != nil {
 		return nil, err
 	}

@@ -16,9 +16,9 @@ func loadPrices(c *config.Config) (cost.Prices, error) {
 		if err != nil {
 			return nil, exitError{exitUsage, err}
 		}
-		cloud, _ := cost.Known().Detect([]string{location.ZoneID})
+		cloud, _ := cost.ListPrices().Detect([]string{location.ZoneID})
 		if location.Cloud != "" {
-			if cloud, err = cost.Known().Cloud(location.Cloud); err != nil {
+			if cloud, err = cost.ListPrices().Cloud(location.Cloud); err != nil {
 				return nil, err
 			}
 		}

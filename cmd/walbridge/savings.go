@@ -71,7 +71,7 @@ entries such as "cross_zone_gb: 0.012"; the report lists all price names.`,
 
 // run returns both a report and an error if the measurement ended early because of a failure.
 func (o *savingsOptions) run(ctx context.Context, terminal io.Writer) (*savings.Report, error) {
-	known := cost.Known()
+	known := cost.ListPrices()
 	cloud := cost.Cloud{Name: o.prices, Prices: cost.Prices{}}
 	if o.cloud != "" {
 		var err error

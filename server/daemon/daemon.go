@@ -30,6 +30,7 @@ import (
 	"github.com/walbridge/walbridge/server/relay"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
 	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 	"github.com/walbridge/walbridge/server/rpc"
 )
 
@@ -199,7 +200,7 @@ func newRelay(opts Options, clock incarnation.Clock) (*relay.Relay, error) {
 		ClusterID: c.ClusterID, BrokerID: c.BrokerID, Zones: quorum.LocalFirst(opts.Zones, c.LocalZone),
 		Listen: strings.TrimPrefix(c.Relay.Listen, "tcp://"), StoreTimeout: time.Duration(c.Relay.StoreTimeout),
 		Subjects: subjects, BufferSize: int64(c.Relay.BufferSize),
-		Policy: cost.Policy{
+		Policy: inlinepolicy.Policy{
 			Requests: c.Relay.RequestsPerSecond, MinObjectSize: int64(c.Relay.MinObjectSize),
 			Linger: time.Duration(c.Relay.Linger),
 		},

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/walbridge/walbridge/server/config"
-	"github.com/walbridge/walbridge/server/daemon/peercred"
+	"github.com/walbridge/walbridge/server/daemon/socketauth"
 )
 
 // openListener returns the socket from systemd, or opens the configured one.
@@ -125,18 +125,18 @@ func removeStaleSocket(path string) error {
 }
 
 // ResolveAllowList resolves the names of users and groups that may connect.
-func ResolveAllowList(s config.Socket) (a peercred.Allow, err error) {
+func ResolveAllowList(s config.Socket) (a socketauth.Allow, err error) {
 	for _, name := range s.AllowUsers {
 		id, err := lookupUserID(name)
 		if err != nil {
-			return peercred.Allow{}, fmt.Errorf("socket.allow_users: %w", err)
+			return socketauth.Allow{}, fmt.Errorf("socket.allow_users: %w", err)
 		}
 		a.UIDs = append(a.UIDs, id)
 	}
 	for _, name := range s.AllowGroups {
 		id, err := LookupGroupID(name)
 		if err != nil {
-			return peercred.Allow{}, fmt.Errorf("socket.allow_groups: %w", err)
+			return socketauth.Allow{}, fmt.Errorf("socket.allow_groups: %w", err)
 		}
 		a.GIDs = append(a.GIDs, id)
 	}

@@ -9,7 +9,7 @@ import (
 	"syscall"
 
 	"github.com/walbridge/walbridge/server/config"
-	"github.com/walbridge/walbridge/server/daemon/peercred"
+	"github.com/walbridge/walbridge/server/daemon/socketauth"
 )
 
 // reloader applies changes of the configuration file to the running daemon, where possible.
@@ -18,7 +18,7 @@ type reloader struct {
 	// running is the active configuration.
 	running      config.Config
 	level        *slog.LevelVar
-	listener     *peercred.Listener
+	listener     *socketauth.Listener
 	certificates *certificates // nil without TLS
 	logger       *slog.Logger
 }
@@ -56,14 +56,14 @@ func (r *reloader) reload() {
 		"certificates", r.certificates != nil)
 }
 
-func (r *reloader) read() (*config.Config, peercred.Allow, error) {
+func (r *reloader) read() (*config.Config, socketauth.Allow, error) {
 	c, err := r.load()
 	if err != nil {
-		return nil, peercred.Allow{}, err
+		return nil, socketauth.Allow{}, err
 	}
 	allow, err := ResolveAllowList(c.Socket)
 	if err != nil {
-		return nil, peercred.Allow{}, err
+		return nil, socketauth.Allow{}, err
 	}
 	if r.certificates != nil {
 		err = r.certificates.reload()

@@ -16,7 +16,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/metered"
 	"github.com/walbridge/walbridge/server/config"
-	"github.com/walbridge/walbridge/server/daemon/peercred"
+	"github.com/walbridge/walbridge/server/daemon/socketauth"
 	"github.com/walbridge/walbridge/server/daemon/tracing"
 	"github.com/walbridge/walbridge/server/relay/cost"
 )
@@ -91,7 +91,7 @@ func Serve(ctx context.Context, c *config.Config, env Environment) error {
 	if err != nil {
 		return err
 	}
-	l := peercred.Listen(inner, peercred.Options{
+	l := socketauth.Listen(inner, socketauth.Options{
 		Allow: allow, Max: c.Limits.Connections, Logger: logger, Registerer: registry,
 	})
 	openBucket := func(z config.Zone, timeout time.Duration) backends.Bucket {

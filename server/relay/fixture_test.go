@@ -15,7 +15,7 @@ import (
 	"github.com/walbridge/walbridge/backends/mem"
 	relayv1 "github.com/walbridge/walbridge/proto/walbridge/relay/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 	"github.com/walbridge/walbridge/server/relay/relaytest"
 	"github.com/walbridge/walbridge/server/relay/wire"
 )
@@ -47,7 +47,7 @@ func withCluster(t *testing.T, test func(*testing.T, *fixture), options ...func(
 				{Name: "a", Bucket: faulty.Wrap(mem.New(mem.Options{}), f.faults)},
 				{Name: "b", Bucket: mem.New(mem.Options{})},
 			},
-			Policy: cost.Policy{Requests: 1000, MinObjectSize: 1, Linger: time.Second},
+			Policy: inlinepolicy.Policy{Requests: 1000, MinObjectSize: 1, Linger: time.Second},
 			Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 		}
 		for _, apply := range options {

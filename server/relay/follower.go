@@ -13,6 +13,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	relayv1 "github.com/walbridge/walbridge/proto/walbridge/relay/v1"
 	"github.com/walbridge/walbridge/server/relay/kafkaproto"
+	"github.com/walbridge/walbridge/server/relay/peerauth"
 	"github.com/walbridge/walbridge/server/relay/wire"
 )
 
@@ -124,7 +125,7 @@ func (f *followerSide) run(ctx context.Context) error {
 		}
 		r, err := kafkaproto.ParseRequest(request)
 		if err == nil {
-			err = authorize(r, f.opts.BrokerID)
+			err = peerauth.Authorize(r, f.opts.BrokerID)
 		}
 		if err != nil {
 			return err

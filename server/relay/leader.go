@@ -19,6 +19,7 @@ import (
 	"github.com/walbridge/walbridge/server/relay/batchstore"
 	"github.com/walbridge/walbridge/server/relay/breaker"
 	"github.com/walbridge/walbridge/server/relay/kafkaproto"
+	"github.com/walbridge/walbridge/server/relay/peerauth"
 	"github.com/walbridge/walbridge/server/relay/wire"
 )
 
@@ -31,7 +32,7 @@ func (r *Relay) serveLeader(ctx context.Context, c net.Conn) {
 	defer r.conns.add(c, false)()
 	setUserTimeout(c)
 	_ = c.SetDeadline(time.Now().Add(time.Second))
-	c, err := r.serverTLS(ctx, c)
+	c, err := peerauth.Server(ctx, r.opts.TLS, c)
 	if err != nil {
 		r.opts.Logger.Debug("relay: rejected a peer connection", "err", err)
 		return
@@ -137,7 +138,7 @@ func (r *Relay) dialBroker(ctx context.Context) (net.Conn, error) {
 	if !md.usesTLS() {
 		return c, nil
 	}
-	tlsConn, err := r.clientTLS(ctx, c, md.self.GetHost())
+	tlsConn, err := peerauth.Client(ctx, r.opts.TLS, c, md.self.GetHost())
 	if err != nil {
 		_ = c.Close()
 		return nil, fmt.Errorf("broker %d: %w", r.opts.BrokerID, err)
@@ -216,7 +217,7 @@ func (l *leaderSide) resend(m *relayv1.Resend) error {
 func (l *leaderSide) forward(ctx context.Context, request []byte) error {
 	r, err := kafkaproto.ParseRequest(request)
 	if err == nil {
-		err = authorize(r, l.follower)
+		err = peerauth.Authorize(r, l.follower)
 	}
 	if err != nil {
 		return err

@@ -12,6 +12,7 @@ import (
 
 	relayv1 "github.com/walbridge/walbridge/proto/walbridge/relay/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/relay/peerauth"
 	"github.com/walbridge/walbridge/server/relay/wire"
 )
 
@@ -330,9 +331,9 @@ func (r *Relay) dialPeer(ctx context.Context, leader int32, heartbeats bool) (*w
 		handshake.Zones = append(handshake.Zones, z.Name)
 	}
 	host := md.brokers[leader].GetHost()
-	conn, err := r.clientTLS(ctx, c, host)
+	conn, err := peerauth.Client(ctx, r.opts.TLS, c, host)
 	if err == nil {
-		err = verifyPeer(conn, host, r.opts.Subjects)
+		err = peerauth.VerifyCertificate(conn, host, r.opts.Subjects)
 	}
 	if err != nil {
 		_ = c.Close()

@@ -30,6 +30,7 @@ import (
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
 	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 )
 
 const (
@@ -54,7 +55,7 @@ type Options struct {
 	Zones   []backends.Zone
 	Objects batchstore.Objects
 	// Policy limits the cost of bucket requests.
-	Policy cost.Policy
+	Policy inlinepolicy.Policy
 	// StoreTimeout bounds each bucket write and read. On timeout, records are sent inline.
 	StoreTimeout time.Duration
 	// Network opens all sockets. Default: TCP.

@@ -19,7 +19,7 @@ import (
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/incarnation"
 	"github.com/walbridge/walbridge/server/recordbatch"
-	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 	"github.com/walbridge/walbridge/server/relay/kafkaproto"
 	"github.com/walbridge/walbridge/server/relay/wire"
 )
@@ -47,7 +47,7 @@ type Options struct {
 	Objects  Objects
 	// Zones lists the buckets in order of preference. Followers must be able to read them. The caller closes them.
 	Zones  []backends.Zone
-	Policy cost.Policy
+	Policy inlinepolicy.Policy
 	// WriteTimeout bounds the write of one frame.
 	WriteTimeout time.Duration
 	Logger       *slog.Logger
@@ -60,11 +60,11 @@ type Store struct {
 
 	mu       sync.Mutex
 	index    index
-	newBytes cost.Meter
+	newBytes inlinepolicy.Meter
 	stored   bool // whether the previous batches were stored
 	pairs    followerPairs
 	// The rates of writes and of the follower reads that they cause.
-	writes, reads cost.Meter
+	writes, reads inlinepolicy.Meter
 	// pending is the group that accepts new batches, or nil.
 	pending   *writeGroup
 	lastWrite time.Time
@@ -194,7 +194,7 @@ func (s *Store) plan(
 		}
 	}
 	s.newBytes = s.newBytes.Add(now, fresh)
-	cadence, worthwhile := s.opts.Policy.Cadence(cost.Load{
+	cadence, worthwhile := s.opts.Policy.Cadence(inlinepolicy.Load{
 		Rate: s.newBytes.Rate(now), Ready: missing,
 		Reads: s.reads.Rate(now) / max(s.writes.Rate(now), 1), Stored: s.stored,
 	})
@@ -221,7 +221,7 @@ func (s *Store) plan(
 
 // add adds the missing batches to the pending group, and returns the group if it is new. The caller holds mu.
 func (s *Store) add(
-	now time.Time, zone *zone, cadence cost.Cadence, response []byte, batches []batchRef,
+	now time.Time, zone *zone, cadence inlinepolicy.Cadence, response []byte, batches []batchRef,
 ) (created *writeGroup) {
 	if s.pending != nil && (s.pending.zone != zone || s.pending.bytes >= maxGroupBytes) {
 		s.pending.markComplete()

@@ -14,7 +14,7 @@ import (
 	"github.com/walbridge/walbridge/backends/mem"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
-	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 	"github.com/walbridge/walbridge/server/relay/kafkaproto"
 	"github.com/walbridge/walbridge/server/relay/relaytest"
 	"github.com/walbridge/walbridge/server/relay/wire"
@@ -27,7 +27,7 @@ func withStore(t *testing.T, minObjectSize int64, buckets []backends.Bucket, f f
 	synctest.Test(t, func(t *testing.T) {
 		o := batchstore.Options{
 			Identity: frame.Identity{ClusterID: "c", BrokerID: 1, Incarnation: 1}, WriteTimeout: writeTimeout,
-			Policy: cost.Policy{Requests: 100, MinObjectSize: minObjectSize, Linger: 20 * time.Millisecond},
+			Policy: inlinepolicy.Policy{Requests: 100, MinObjectSize: minObjectSize, Linger: 20 * time.Millisecond},
 			Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 		}
 		for i, b := range buckets {

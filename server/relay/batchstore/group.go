@@ -8,7 +8,7 @@ import (
 	"github.com/walbridge/walbridge/server/combine"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/recordbatch"
-	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 )
 
 // gatherTime is how long a group waits for the remaining fetchers. A follower that just misses a write has to wait for
@@ -34,7 +34,7 @@ type writeGroup struct {
 }
 
 // newWriteGroup returns an empty group, scheduled relative to the previous write.
-func newWriteGroup(z *zone, now, lastWrite time.Time, cadence cost.Cadence) *writeGroup {
+func newWriteGroup(z *zone, now, lastWrite time.Time, cadence inlinepolicy.Cadence) *writeGroup {
 	g := &writeGroup{
 		zone: z, earliest: lastWrite.Add(cadence.Min), latest: lastWrite.Add(cadence.Max),
 		complete: make(chan struct{}, 1), behind: make(chan struct{}, 1), done: make(chan struct{}),

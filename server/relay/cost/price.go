@@ -1,7 +1,4 @@
-// Package cost holds cloud prices and the policy that chooses between inline records and object storage.
-//
-// On S3 Express, an object needs about 40 KB of new batches to pay for its requests; [Policy] sends slower traffic
-// inline. The prices are in prices.yaml, each with its source and date.
+// Package cost holds cloud list prices and computes the cost of traffic, requests and storage.
 package cost
 
 import (
@@ -150,8 +147,8 @@ type List struct {
 	Services []Service
 }
 
-// Known returns a new copy of the built-in price list.
-func Known() List {
+// ListPrices returns a new copy of the built-in price list.
+func ListPrices() List {
 	var file struct {
 		Clouds []struct {
 			Name, Racks string

@@ -12,7 +12,7 @@ import (
 )
 
 func TestEveryPriceHasASource(t *testing.T) {
-	known := cost.Known()
+	known := cost.ListPrices()
 	for _, c := range known.Clouds {
 		for item, p := range c.Prices {
 			if _, err := time.Parse(time.DateOnly, p.Date); err != nil || !strings.HasPrefix(p.Source, "https://") {
@@ -29,7 +29,7 @@ func TestEveryPriceHasASource(t *testing.T) {
 
 // The example from the S3 FAQ: 1,000,000 writes and 9,000,000 reads of 10 KB, and 10 GB stored for a month.
 func TestDollars(t *testing.T) {
-	aws, err := cost.Known().Cloud("aws-us-east-1")
+	aws, err := cost.ListPrices().Cloud("aws-us-east-1")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +46,7 @@ func TestDollars(t *testing.T) {
 }
 
 func TestDetect(t *testing.T) {
-	known := cost.Known()
+	known := cost.ListPrices()
 	for _, tc := range []struct{ racks, want string }{
 		{"us-east-1a us-east-1b us-east-1f", "aws-us-east-1"},
 		{"use1-az4 use1-az6", "aws-us-east-1"},
@@ -96,7 +96,7 @@ func TestReplace(t *testing.T) {
 		if err := os.WriteFile(path, []byte(tc.file), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		gcp, err := cost.Known().Cloud("gcp")
+		gcp, err := cost.ListPrices().Cloud("gcp")
 		if err != nil {
 			t.Fatal(err)
 		}

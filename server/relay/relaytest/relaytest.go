@@ -30,7 +30,7 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/relay"
-	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 	"github.com/walbridge/walbridge/server/relay/kafkaproto"
 	"github.com/walbridge/walbridge/server/relay/wire"
 )
@@ -50,7 +50,7 @@ type Options struct {
 	Hosts int
 	// Zones are shared by all hosts.
 	Zones        []backends.Zone
-	Policy       cost.Policy
+	Policy       inlinepolicy.Policy
 	StoreTimeout time.Duration
 	Logger       *slog.Logger
 	// Network defaults to TCP. Use a MemNetwork under synctest.

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/walbridge/walbridge/server/daemon"
-	"github.com/walbridge/walbridge/server/relay"
+	"github.com/walbridge/walbridge/server/relay/peerauth"
 )
 
 // minOpenFiles is the number of file descriptors that a daemon needs with the default limits.
@@ -83,7 +83,7 @@ func (ck *checker) checkCertificates() {
 	}
 	leaf := tlsConfig.Certificates[0].Leaf
 	subjects, _ := ck.config.Relay.Subjects() // validated by config.Load
-	if subject, err := relay.Subject(leaf); subjects != nil && (err != nil || !subjects.MatchString(subject)) {
+	if subject, err := peerauth.Subject(leaf); subjects != nil && (err != nil || !subjects.MatchString(subject)) {
 		ck.warn("certificates", "correct relay.peer_subjects, unless the peers use a different expression",
 			"%s: subject %q does not match relay.peer_subjects; peers with this setting will reject it",
 			ck.config.TLS.Certificate, subject)

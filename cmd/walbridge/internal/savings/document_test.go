@@ -74,9 +74,9 @@ func example(zones string, brokers int32, rates map[string]float64) (savings.Clu
 // text returns the report's text output.
 func text(t *testing.T, c savings.Cluster, l savings.Load) string {
 	t.Helper()
-	cloud, ok := cost.Known().Detect(c.Racks())
+	cloud, ok := cost.ListPrices().Detect(c.Racks())
 	require.True(t, ok, "cloud not detected from racks %v", c.Racks())
-	r := savings.Report{Reason: savings.NoSavingsReason(c, cost.Known(), cloud.Prices)}
+	r := savings.Report{Reason: savings.NoSavingsReason(c, cost.ListPrices(), cloud.Prices)}
 	if r.Reason == "" {
 		r = savings.New(c, l, cloud)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 )
 
 const (
@@ -37,7 +38,7 @@ const scope = "Only relayed topics save money: those whose producers all use ack
 	"This report cannot see acks, so it assumes that every topic not marked as direct is relayed."
 
 // Settings are the relay configurations that a report compares, by increasing latency. The first is the default.
-var Settings = []cost.Policy{
+var Settings = []inlinepolicy.Policy{
 	{Requests: 100, MinObjectSize: 128 << 10, Linger: 20 * time.Millisecond},
 	{Requests: 50, MinObjectSize: 128 << 10, Linger: 40 * time.Millisecond},
 	{Requests: 20, MinObjectSize: 128 << 10, Linger: 100 * time.Millisecond},
@@ -211,12 +212,12 @@ func crossAZFlows(c Cluster, l Load) (flows []flow, leaders map[int32]*leader) {
 }
 
 // estimate estimates a setting with the daemon's batching policy, and appends to each leader's objects.
-func estimate(s cost.Policy, leaders map[int32]*leader, duration time.Duration) Option {
+func estimate(s inlinepolicy.Policy, leaders map[int32]*leader, duration time.Duration) Option {
 	o := Option{EveryMS: 1000 / s.Requests, Requests: s.Requests, LingerMS: s.Linger.Milliseconds()}
 	var bytes, written float64
 	var wait time.Duration
 	for _, b := range leaders {
-		cadence, stores := s.Cadence(cost.Load{Rate: b.produced / duration.Seconds(), Reads: float64(len(b.followers))})
+		cadence, stores := s.Cadence(inlinepolicy.Load{Rate: b.produced / duration.Seconds(), Reads: float64(len(b.followers))})
 		objects := 0.0
 		if stores {
 			objects = duration.Seconds() / cadence.Min.Seconds()

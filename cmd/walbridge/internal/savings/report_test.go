@@ -13,7 +13,7 @@ import (
 )
 
 func aws(t *testing.T) cost.Cloud {
-	cloud, err := cost.Known().Cloud("aws-us-east-1")
+	cloud, err := cost.ListPrices().Cloud("aws-us-east-1")
 	require.NoError(t, err)
 	return cloud
 }
@@ -115,7 +115,7 @@ func TestBreakEven(t *testing.T) {
 }
 
 func TestNoSavings(t *testing.T) {
-	known := cost.Known()
+	known := cost.ListPrices()
 	zones := func(racks ...string) savings.Cluster {
 		c := savings.Cluster{Brokers: map[int32]savings.Broker{}}
 		for id, rack := range racks {

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	relayv1 "github.com/walbridge/walbridge/proto/walbridge/relay/v1"
-	"github.com/walbridge/walbridge/server/relay/kafkaproto"
+	"github.com/walbridge/walbridge/server/relay/peerauth"
 )
 
 // authenticate validates a handshake. It accepts only the cluster's brokers, connecting from their advertised hosts
@@ -33,16 +33,10 @@ func (r *Relay) authenticate(ctx context.Context, h *relayv1.Handshake, c net.Co
 	ctx, cancel := context.WithTimeout(ctx, heartbeatTimeout)
 	defer cancel()
 	host := r.metadata.Load().host(h.GetFollower())
-	addrs, err := net.DefaultResolver.LookupIPAddr(ctx, host)
-	if err != nil {
-		return fmt.Errorf("resolve host of broker %d: %w", h.GetFollower(), err)
+	if err := peerauth.VerifyAddress(ctx, c, h.GetFollower(), host); err != nil {
+		return err
 	}
-	from := c.RemoteAddr()
-	remote, ok := from.(*net.TCPAddr)
-	if !ok || !slices.ContainsFunc(addrs, func(a net.IPAddr) bool { return a.IP.Equal(remote.IP) }) {
-		return fmt.Errorf("broker %d advertises %s but connected from %s", h.GetFollower(), host, from)
-	}
-	if err := verifyPeer(c, host, r.opts.Subjects); err != nil {
+	if err := peerauth.VerifyCertificate(c, host, r.opts.Subjects); err != nil {
 		return fmt.Errorf("certificate of the daemon of broker %d: %w", h.GetFollower(), err)
 	}
 	return nil
@@ -66,19 +60,4 @@ func (r *Relay) checkFollower(h *relayv1.Handshake) error {
 		return rejected.(*brokerRejectedError)
 	}
 	return nil
-}
-
-// authorize rejects any request that the given broker's replica fetcher would not send.
-func authorize(r kafkaproto.Request, broker int32) error {
-	switch r.API {
-	case kafkaproto.Fetch:
-		if r.Replica != broker {
-			return fmt.Errorf("fetch by replica %d over a connection of broker %d", r.Replica, broker)
-		}
-		return nil
-	case kafkaproto.ListOffsets, kafkaproto.SaslHandshake, kafkaproto.ApiVersions, kafkaproto.OffsetForLeaderEpoch,
-		kafkaproto.SaslAuthenticate:
-		return nil
-	}
-	return fmt.Errorf("API key %d is not allowed for replica fetchers", r.API)
 }

@@ -1,4 +1,5 @@
-package relay
+// Package peerauth authenticates peer daemons by address and mTLS certificate, and authorizes their Kafka requests.
+package peerauth
 
 import (
 	"context"
@@ -12,14 +13,16 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/walbridge/walbridge/server/relay/kafkaproto"
 )
 
-// clientTLS performs the client side of an mTLS handshake with host. Without TLS, it returns c.
-func (r *Relay) clientTLS(ctx context.Context, c net.Conn, host string) (net.Conn, error) {
-	if r.opts.TLS == nil {
+// Client performs the client side of an mTLS handshake with host. If config is nil, it returns c.
+func Client(ctx context.Context, config func() *tls.Config, c net.Conn, host string) (net.Conn, error) {
+	if config == nil {
 		return c, nil
 	}
-	t := r.opts.TLS().Clone()
+	t := config().Clone()
 	t.ServerName, t.RootCAs = host, t.ClientCAs
 	tlsConn := tls.Client(c, t)
 	if err := tlsConn.HandshakeContext(ctx); err != nil {
@@ -28,13 +31,13 @@ func (r *Relay) clientTLS(ctx context.Context, c net.Conn, host string) (net.Con
 	return tlsConn, nil
 }
 
-// serverTLS performs the server side of an mTLS handshake. It verifies only the certificate chain; authenticate checks
-// the identity. Without TLS, it returns c.
-func (r *Relay) serverTLS(ctx context.Context, c net.Conn) (net.Conn, error) {
-	if r.opts.TLS == nil {
+// Server performs the server side of an mTLS handshake. It verifies only the certificate chain; VerifyCertificate checks
+// the identity. If config is nil, it returns c.
+func Server(ctx context.Context, config func() *tls.Config, c net.Conn) (net.Conn, error) {
+	if config == nil {
 		return c, nil
 	}
-	t := r.opts.TLS().Clone()
+	t := config().Clone()
 	t.ClientAuth = tls.RequireAndVerifyClientCert
 	tlsConn := tls.Server(c, t)
 	if err := tlsConn.HandshakeContext(ctx); err != nil {
@@ -43,9 +46,9 @@ func (r *Relay) serverTLS(ctx context.Context, c net.Conn) (net.Conn, error) {
 	return tlsConn, nil
 }
 
-// verifyPeer checks that a TLS peer's certificate is valid for host and matches subjects, if set. A valid chain is not
+// VerifyCertificate checks that a TLS peer's certificate is valid for host and matches subjects, if set. A valid chain is not
 // enough, because the CA may also sign for clients and for other services on the same host.
-func verifyPeer(c net.Conn, host string, subjects *regexp.Regexp) error {
+func VerifyCertificate(c net.Conn, host string, subjects *regexp.Regexp) error {
 	tlsConn, ok := c.(*tls.Conn)
 	if !ok {
 		return nil
@@ -90,4 +93,33 @@ func Subject(c *x509.Certificate) (string, error) {
 		parts = append(parts, strings.Join(values, "+"))
 	}
 	return strings.Join(parts, ","), nil
+}
+
+// VerifyAddress checks that c comes from one of the addresses of the broker's advertised host. ctx limits the DNS lookup.
+func VerifyAddress(ctx context.Context, c net.Conn, broker int32, host string) error {
+	addrs, err := net.DefaultResolver.LookupIPAddr(ctx, host)
+	if err != nil {
+		return fmt.Errorf("resolve host of broker %d: %w", broker, err)
+	}
+	from := c.RemoteAddr()
+	remote, ok := from.(*net.TCPAddr)
+	if !ok || !slices.ContainsFunc(addrs, func(a net.IPAddr) bool { return a.IP.Equal(remote.IP) }) {
+		return fmt.Errorf("broker %d advertises %s but connected from %s", broker, host, from)
+	}
+	return nil
+}
+
+// Authorize rejects any request that the given broker's replica fetcher would not send.
+func Authorize(r kafkaproto.Request, broker int32) error {
+	switch r.API {
+	case kafkaproto.Fetch:
+		if r.Replica != broker {
+			return fmt.Errorf("fetch by replica %d over a connection of broker %d", r.Replica, broker)
+		}
+		return nil
+	case kafkaproto.ListOffsets, kafkaproto.SaslHandshake, kafkaproto.ApiVersions, kafkaproto.OffsetForLeaderEpoch,
+		kafkaproto.SaslAuthenticate:
+		return nil
+	}
+	return fmt.Errorf("API key %d is not allowed for replica fetchers", r.API)
 }

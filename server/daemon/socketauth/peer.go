@@ -1,5 +1,5 @@
-// Package peercred authorizes Unix socket clients by their peer credentials, and limits connections per client.
-package peercred
+// Package socketauth authorizes Unix socket clients by their peer credentials, and limits connections per client.
+package socketauth
 
 import (
 	"errors"

@@ -1,4 +1,8 @@
-package cost
+// Package inlinepolicy chooses between inline records and object storage, and sets the interval between writes.
+//
+// On S3 Express, an object needs about 40 KB of new batches to pay for its requests; [Policy] sends slower traffic
+// inline. The prices are in prices.yaml, each with its source and date.
+package inlinepolicy
 
 import (
 	"math"

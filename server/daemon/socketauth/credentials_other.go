@@ -1,6 +1,6 @@
 //go:build !linux
 
-package peercred
+package socketauth
 
 import "net"
 

@@ -1,4 +1,4 @@
-package relay
+package peerauth
 
 import (
 	"crypto/x509"

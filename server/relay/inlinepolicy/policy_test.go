@@ -1,4 +1,4 @@
-package cost
+package inlinepolicy
 
 import (
 	"testing"
