@@ -1,7 +1,7 @@
 // Package backends defines the interface between the daemon and the stores that hold its objects.
 //
 // A store is a [Bucket] of write-once objects. Every store runs the conformance suite, backendtest.Run. Decorators (a
-// quorum of zones, metrics, injected faults) wrap Buckets in a Bucket and run the same suite. This package imports only
+// quorum of buckets, metrics, injected faults) wrap Buckets in a Bucket and run the same suite. This package imports only
 // the standard library, and of this module, stores import only this package.
 package backends
 
@@ -13,7 +13,7 @@ import (
 
 // Bucket is one store: a zone's bucket, or a quorum of them. All methods are safe for concurrent use.
 //
-// Every method returns soon after ctx ends, with an error that wraps ctx's. An error that wraps none of this package's
+// Every method returns soon after ctx is done, with an error that wraps ctx's. An error that wraps none of this package's
 // sentinels means "unavailable, outcome unknown".
 type Bucket interface {
 	// Create opens the object name for writing and fails with ErrExists if it exists. A store that creates the object

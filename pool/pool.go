@@ -21,10 +21,10 @@ var ErrClosed = errors.New("pool closed")
 // Options configure a LoadingQueue. The zero value of a field is its default.
 type Options[T any] struct {
 	// Load makes one item. Required. Up to LoadConcurrency goroutines call it at once. It must return soon after its
-	// ctx ends.
+	// ctx is done.
 	Load func(ctx context.Context) (T, error)
 	// Discard disposes of an item that will not be handed out. It is called exactly once for each, by up to
-	// LoadConcurrency goroutines at once, and must return soon after its ctx ends. Default: no-op.
+	// LoadConcurrency goroutines at once, and must return soon after its ctx is done. Default: no-op.
 	Discard func(ctx context.Context, item T)
 
 	// MaxItemAge is the age, counted from the start of its load, at which an item is discarded. Default 2 minutes.
@@ -114,7 +114,7 @@ func New[T any](opts Options[T]) *LoadingQueue[T] {
 }
 
 // Get returns the oldest item, which then belongs to the caller. If there is none it waits; Gets are served in order.
-// It fails when ctx ends, with an error that wraps ctx's and that of the last load if it failed, and with ErrClosed
+// It fails when ctx is done, with an error that wraps ctx's and that of the last load if it failed, and with ErrClosed
 // after Run has ended.
 func (q *LoadingQueue[T]) Get(ctx context.Context) (T, error) {
 	start := time.Now()

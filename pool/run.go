@@ -13,7 +13,7 @@ type load struct {
 	failures int
 }
 
-// Run keeps the queue filled until ctx ends. Then every Get fails with ErrClosed, and Run discards all items, including
+// Run keeps the queue filled until ctx is done. Then every Get fails with ErrClosed, and Run discards all items, including
 // those that are still loading, and returns when its goroutines are done. Call it once.
 func (q *LoadingQueue[T]) Run(ctx context.Context) {
 	timer := time.NewTimer(0)

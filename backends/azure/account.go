@@ -37,7 +37,7 @@ func (b *Bucket) Account(ctx context.Context) (a Account, err error) {
 		return nil
 	})
 	if err != nil {
-		return Account{}, b.fail("get account settings for", "", err)
+		return Account{}, b.wrapError("get account settings for", "", err)
 	}
 	return a, nil
 }

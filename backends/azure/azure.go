@@ -68,7 +68,7 @@ func Open(ctx context.Context, o Options) (*Bucket, error) {
 		})
 	}
 	if err != nil {
-		return nil, errors.Join(b.fail("open", "", err), b.Close())
+		return nil, errors.Join(b.wrapError("open", "", err), b.Close())
 	}
 	return b, nil
 }

@@ -119,7 +119,7 @@ func (s *suite) append(t *testing.T) {
 		"reset":          {azurite.Reset, nil, true},
 		"hangs":          {azurite.Hang, nil, true},
 		"lost response":  {azurite.Lost, errAny, true},
-		"no answer":      {azurite.Mute, errAny, true},
+		"no answer":      {azurite.DropResponse, errAny, true},
 		"sent twice":     {azurite.Twice, errAny, true},
 		"wrong bytes":    {azurite.Flipped, backends.ErrChecksum, false},
 	} {
@@ -170,7 +170,7 @@ func (s *suite) create(t *testing.T) {
 	b := s.open(t)
 	defer b.Close()
 	for fault, want := range map[azurite.Fault]error{
-		azurite.Busy: backends.ErrThrottled, azurite.Internal: errAny, azurite.Lost: errAny, azurite.Mute: context.DeadlineExceeded,
+		azurite.Busy: backends.ErrThrottled, azurite.Internal: errAny, azurite.Lost: errAny, azurite.DropResponse: context.DeadlineExceeded,
 		azurite.Twice: backends.ErrExists,
 	} {
 		s.Inject(azurite.Create, fault)

@@ -19,7 +19,7 @@ const parallelDeletes = 16
 func (b *Bucket) Delete(ctx context.Context, names []string) (deleted []string, err error) {
 	for _, name := range names {
 		if err := backends.CheckName(name); err != nil {
-			return nil, b.fail("delete", name, err)
+			return nil, b.wrapError("delete", name, err)
 		}
 	}
 	var mu sync.Mutex
@@ -28,11 +28,11 @@ func (b *Bucket) Delete(ctx context.Context, names []string) (deleted []string, 
 	for _, name := range names {
 		group.Go(func() error {
 			if err := running.Err(); err != nil {
-				return b.fail("delete", name, err)
+				return b.wrapError("delete", name, err)
 			}
 			// With ctx, not running: a delete in progress may still be confirmed.
 			if err := do(ctx, func(ctx context.Context) error { return b.delete(ctx, name) }); err != nil {
-				return b.fail("delete", name, err)
+				return b.wrapError("delete", name, err)
 			}
 			mu.Lock()
 			defer mu.Unlock()

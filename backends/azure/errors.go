@@ -106,8 +106,8 @@ func status(err error) int {
 	return 0
 }
 
-// fail adds the operation and the object to err; name is "" for the container itself.
-func (b *Bucket) fail(op, name string, err error) error {
+// wrapError adds the operation and the object to err; name is "" for the container itself.
+func (b *Bucket) wrapError(op, name string, err error) error {
 	where := "azblob://" + b.options.Account + "/" + b.options.Container
 	if blob := b.blob(name); blob != "" {
 		where += "/" + blob

@@ -17,7 +17,7 @@ func (b *Bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object
 	return func(yield func(backends.Object, error) bool) {
 		prefix, err := b.below(dir)
 		if err != nil {
-			yield(backends.Object{}, b.fail("list", dir, err))
+			yield(backends.Object{}, b.wrapError("list", dir, err))
 			return
 		}
 		from := func(marker *string) *runtime.Pager[container.ListBlobsFlatResponse] {
@@ -26,7 +26,7 @@ func (b *Bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object
 		next := func(page container.ListBlobsFlatResponse) *string { return page.NextMarker }
 		for page, err := range pages(ctx, from, next) {
 			if err != nil {
-				yield(backends.Object{}, b.fail("list", dir, err))
+				yield(backends.Object{}, b.wrapError("list", dir, err))
 				return
 			}
 			for _, item := range page.Segment.BlobItems {
@@ -43,7 +43,7 @@ func (b *Bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object
 func (b *Bucket) Dirs(ctx context.Context, dir string) (dirs []string, err error) {
 	prefix, err := b.below(dir)
 	if err != nil {
-		return nil, b.fail("list directories of", dir, err)
+		return nil, b.wrapError("list directories of", dir, err)
 	}
 	from := func(marker *string) *runtime.Pager[container.ListBlobsHierarchyResponse] {
 		return b.client.NewListBlobsHierarchyPager("/", &container.ListBlobsHierarchyOptions{Prefix: &prefix, Marker: marker})
@@ -51,7 +51,7 @@ func (b *Bucket) Dirs(ctx context.Context, dir string) (dirs []string, err error
 	next := func(page container.ListBlobsHierarchyResponse) *string { return page.NextMarker }
 	for page, err := range pages(ctx, from, next) {
 		if err != nil {
-			return nil, b.fail("list directories of", dir, err)
+			return nil, b.wrapError("list directories of", dir, err)
 		}
 		for _, p := range page.Segment.BlobPrefixes {
 			if name, ok := b.name(strings.TrimSuffix(*p.Name, "/")); ok {

@@ -26,7 +26,7 @@ func (b *Bucket) ReadAt(ctx context.Context, name string, p []byte, off int64) e
 		err = do(ctx, func(ctx context.Context) error { return read(ctx, object, p, off) })
 	}
 	if err != nil {
-		return b.fail(fmt.Sprintf("read %d bytes at %d of", len(p), off), name, err)
+		return b.wrapError(fmt.Sprintf("read %d bytes at %d of", len(p), off), name, err)
 	}
 	return nil
 }

@@ -23,7 +23,7 @@ type writer struct {
 	blob   *appendblob.Client
 	size   int64
 	blocks int
-	dead   bool
+	closed bool
 }
 
 // Create implements backends.Bucket. It is not retried, because a retry could mistake the first attempt's blob for
@@ -38,15 +38,15 @@ func (b *Bucket) Create(ctx context.Context, name string) (backends.Writer, erro
 		}})
 	}
 	if err != nil {
-		return nil, b.fail("create", name, classify(err))
+		return nil, b.wrapError("create", name, classify(err))
 	}
 	return w, nil
 }
 
 func (w *writer) Append(ctx context.Context, p []byte, crc uint32) error {
 	if err := w.append(ctx, p, crc); err != nil {
-		w.dead = true
-		return w.bucket.fail("append", w.name, err)
+		w.closed = true
+		return w.bucket.wrapError("append", w.name, err)
 	}
 	w.size += int64(len(p))
 	w.blocks++
@@ -55,7 +55,7 @@ func (w *writer) Append(ctx context.Context, p []byte, crc uint32) error {
 
 func (w *writer) append(ctx context.Context, p []byte, crc uint32) error {
 	switch {
-	case w.dead:
+	case w.closed:
 		return backends.ErrClosed
 	case w.blocks == Caps.Appends:
 		return backends.ErrTooMany
@@ -79,6 +79,6 @@ func (w *writer) append(ctx context.Context, p []byte, crc uint32) error {
 }
 
 func (w *writer) Close(context.Context) error {
-	w.dead = true
+	w.closed = true
 	return nil
 }

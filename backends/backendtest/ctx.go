@@ -10,7 +10,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
-// If ctx has ended, every call fails with an error that wraps ctx's.
+// If ctx is done, every call fails with an error that wraps ctx's.
 func ctxEnded(t testing.TB, b backends.Bucket) {
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -22,7 +22,7 @@ func ctxEnded(t testing.TB, b backends.Bucket) {
 		wrong := func(op string, err error) {
 			t.Helper()
 			if !errors.Is(err, ctx.Err()) {
-				t.Errorf("%s with an ended ctx: error %v, want %v", op, err, ctx.Err())
+				t.Errorf("%s with a canceled ctx: error %v, want %v", op, err, ctx.Err())
 			}
 		}
 		w, err := b.Create(ctx, "ctx/new")
@@ -38,13 +38,13 @@ func ctxEnded(t testing.TB, b backends.Bucket) {
 		}
 		wrong("List", last)
 		if n != 1 {
-			t.Errorf("List with an ended ctx yields %d times, want its error alone", n)
+			t.Errorf("List with a canceled ctx yields %d times, want its error alone", n)
 		}
 
 		deleted, err := b.Delete(ctx, []string{"ctx/old"})
 		wrong("Delete", err)
 		if slices.Contains(deleted, "ctx/old") && exists(t, b, "ctx/old") {
-			t.Errorf("Delete with an ended ctx confirms an object that is there")
+			t.Errorf("Delete with a canceled ctx confirms an object that is there")
 		}
 
 		const name = "ctx/append"

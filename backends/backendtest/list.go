@@ -133,6 +133,6 @@ func dirs(t testing.TB, b backends.Bucket) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if got, err := b.Dirs(ctx, "list"); !errors.Is(err, context.Canceled) {
-		t.Errorf("Dirs with an ended ctx = %q, %v", got, err)
+		t.Errorf("Dirs with a canceled ctx = %q, %v", got, err)
 	}
 }

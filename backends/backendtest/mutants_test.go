@@ -409,7 +409,7 @@ var mutants = []mutant{
 		}}
 	}, []string{"Ctx/Ended"}},
 
-	{"an ended ctx is any error", writers(func(w backends.Writer) *brokenWriter {
+	{"a canceled ctx is any error", writers(func(w backends.Writer) *brokenWriter {
 		return &brokenWriter{Writer: w, append: func(ctx context.Context, p []byte, crc uint32) error {
 			if err := w.Append(ctx, p, crc); err != nil {
 				return errors.New(err.Error())

@@ -84,7 +84,7 @@ func (c *call) flip(p []byte) {
 	}
 }
 
-// sleep waits for d or the end of ctx.
+// sleep waits for d or ctx cancellation.
 func sleep(ctx context.Context, d time.Duration) error {
 	if d <= 0 {
 		return nil

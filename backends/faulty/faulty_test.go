@@ -107,7 +107,7 @@ var outcomes = map[string]outcome{
 	"sentinel": {faulty.Faults{Fail: 1, Err: backends.ErrThrottled}, backends.ErrThrottled, latency, false},
 	"lost ack": {faulty.Faults{LostAck: 1}, faulty.ErrInjected, latency, true},
 	"hang":     {faulty.Faults{Hang: 1}, context.DeadlineExceeded, deadline, false},
-	"mute":     {faulty.Faults{Mute: 1}, context.DeadlineExceeded, deadline, true},
+	"mute":     {faulty.Faults{DropResponse: 1}, context.DeadlineExceeded, deadline, true},
 	"stuck":    {faulty.Faults{Stuck: 1, StuckFor: stuckFor}, nil, latency + stuckFor, true},
 	"too slow": {faulty.Faults{Latency: faulty.Constant(time.Hour)}, context.DeadlineExceeded, deadline, false},
 }
@@ -328,7 +328,7 @@ func TestOutage(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 			err := z.ReadAt(ctx, "dir/old0", make([]byte, 1), 0)
 			cancel()
-			if dead := at >= 10*time.Second && at < 20*time.Second; dead != (err != nil) {
+			if closed := at >= 10*time.Second && at < 20*time.Second; closed != (err != nil) {
 				t.Errorf("%v after the start: error %v", at, err)
 			}
 			time.Sleep(100 * time.Millisecond)

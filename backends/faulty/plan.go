@@ -34,7 +34,7 @@ func (o Op) String() string {
 // The fields between Latency and Err are probabilities from 0 (never) to 1 (always). An operation has at most one
 // fault; if the probabilities add up to more than 1, the first fields win.
 type Faults struct {
-	// Latency is the delay before anything else; nil means none. If ctx ends first, the operation fails with ctx's
+	// Latency is the delay before anything else; nil means none. If ctx is done first, the operation fails with ctx's
 	// error and has no effect.
 	Latency Latency
 
@@ -45,10 +45,10 @@ type Faults struct {
 	Torn float64
 	// LostAck does everything and fails, as if the response was lost. A Delete confirms nothing.
 	LostAck float64
-	// Hang blocks until ctx ends, and fails with its error. If ctx never ends, it never returns.
+	// Hang blocks until ctx is done, and fails with its error. If ctx never ends, it never returns.
 	Hang float64
-	// Mute does everything, then hangs until ctx ends, as if no response came.
-	Mute float64
+	// DropResponse does everything, then hangs until ctx is done, as if no response came.
+	DropResponse float64
 	// Stuck ignores ctx, like a system call on a broken disk: after StuckFor it does everything and succeeds.
 	Stuck float64
 	// Corrupt flips one bit of the bytes that an Append stores or a Read returns, and succeeds. Other operations are
@@ -154,7 +154,7 @@ func (f *Faults) faultKind(u float64) faultKind {
 		faultKind
 		chance float64
 	}{
-		{fail, f.Fail}, {torn, f.Torn}, {lostAck, f.LostAck}, {hang, f.Hang}, {mute, f.Mute}, {stuck, f.Stuck},
+		{fail, f.Fail}, {torn, f.Torn}, {lostAck, f.LostAck}, {hang, f.Hang}, {mute, f.DropResponse}, {stuck, f.Stuck},
 		{corrupt, f.Corrupt},
 	} {
 		if u < c.chance {

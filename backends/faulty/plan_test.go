@@ -36,7 +36,7 @@ func TestDeterminism(t *testing.T) {
 func TestProbabilities(t *testing.T) {
 	const n = 100_000
 	p := NewPlan(1)
-	p.Set(Faults{Fail: 0.01, Torn: 0.02, LostAck: 0.04, Hang: 0.08, Mute: 0.05, Stuck: 0.1, Corrupt: 0.2})
+	p.Set(Faults{Fail: 0.01, Torn: 0.02, LostAck: 0.04, Hang: 0.08, DropResponse: 0.05, Stuck: 0.1, Corrupt: 0.2})
 	seen := make(map[faultKind]float64)
 	for range n {
 		seen[p.draw(Append, "a").faultKind]++

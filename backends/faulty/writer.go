@@ -11,14 +11,14 @@ import (
 
 // writer implements backends.Writer.
 type writer struct {
-	inner backends.Writer
-	plan  *Plan
-	name  string
-	dead  bool // an injected error is final, too, but the inner Writer does not know it
+	inner  backends.Writer
+	plan   *Plan
+	name   string
+	closed bool // an injected error is final, too, but the inner Writer does not know it
 }
 
 func (w *writer) Append(ctx context.Context, p []byte, crc uint32) error {
-	if w.dead {
+	if w.closed {
 		return fmt.Errorf("faulty: append %s: %w", w.name, backends.ErrClosed)
 	}
 	c := w.plan.draw(Append, w.name)
@@ -39,7 +39,7 @@ func (w *writer) Append(ctx context.Context, p []byte, crc uint32) error {
 			c.flip(q)
 			return q
 		}))
-	w.dead = err != nil
+	w.closed = err != nil
 	return err
 }
 

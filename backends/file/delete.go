@@ -14,14 +14,14 @@ import (
 func (b *Bucket) Delete(ctx context.Context, names []string) ([]string, error) {
 	for _, name := range names {
 		if err := backends.CheckName(name); err != nil {
-			return nil, b.fail("delete", name, err)
+			return nil, b.wrapError("delete", name, err)
 		}
 	}
 	var deleted []string
 	for len(deleted) < len(names) {
 		some := sameDir(names[len(deleted):])
-		if err := detachErr(ctx, b.others, func() error { return b.deleteIn(path.Dir(some[0]), some) }); err != nil {
-			return deleted, b.fail("delete", some[0], err)
+		if err := detachErr(ctx, b.otherSlots, func() error { return b.deleteIn(path.Dir(some[0]), some) }); err != nil {
+			return deleted, b.wrapError("delete", some[0], err)
 		}
 		deleted = append(deleted, some...)
 	}

@@ -23,7 +23,7 @@ func (s slots) release() {
 	}
 }
 
-// detach returns the result of call or, if ctx ends first, ctx's error. Then the call continues in the background and
+// detach returns the result of call or, if ctx is done first, ctx's error. Then the call continues in the background and
 // keeps its slot. If it succeeds later, drop is called with its value.
 func detach[T any](ctx context.Context, s slots, call func() (T, error), drop func(T)) (T, error) {
 	type result struct {

@@ -55,7 +55,7 @@ func TestDetachInTime(t *testing.T) {
 	cancel()
 	never := func() (int, error) { t.Error("called"); return 0, nil }
 	if _, err := detach(ended, nil, never, drop); !errors.Is(err, context.Canceled) {
-		t.Errorf("detach with an ended ctx: %v", err)
+		t.Errorf("detach with a canceled ctx: %v", err)
 	}
 }
 

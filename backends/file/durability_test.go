@@ -133,7 +133,7 @@ func TestSyncFails(t *testing.T) {
 	}
 }
 
-// If a disk hangs, every Append returns when its ctx ends, at most maxCalls Appends are in the kernel, and reads and
+// If a disk hangs, every Append returns when its ctx is done, at most maxCalls Appends are in the kernel, and reads and
 // closes continue. When the disk recovers, everything is released.
 func TestStuckDisk(t *testing.T) {
 	dir := t.TempDir()
@@ -218,7 +218,7 @@ func TestSentinels(t *testing.T) {
 		syscall.EPERM:  backends.ErrDenied,
 		syscall.EROFS:  backends.ErrDenied,
 	} {
-		err := b.fail("create", "a/b", &fs.PathError{Op: "openat", Path: "a/b", Err: system})
+		err := b.wrapError("create", "a/b", &fs.PathError{Op: "openat", Path: "a/b", Err: system})
 		if !errors.Is(err, want) || !errors.Is(err, system) {
 			t.Errorf("%v becomes %v, want it and %v", system, err, want)
 		}

@@ -19,8 +19,8 @@ var sentinels = []struct{ system, contract error }{
 	{syscall.ENAMETOOLONG, backends.ErrName}, // each part of a name has at most 255 bytes
 }
 
-// fail adds the operation, the file and the sentinel to err.
-func (b *Bucket) fail(op, name string, err error) error {
+// wrapError adds the operation, the file and the sentinel to err.
+func (b *Bucket) wrapError(op, name string, err error) error {
 	where := fmt.Sprintf("file: %s %s", op, filepath.Join(b.rootDir.path, name))
 	if path, ok := err.(*fs.PathError); ok { //nolint:errorlint // Unwrapping deeper would drop context.
 		err = path.Err // its path is already in the message

@@ -19,7 +19,7 @@
 //
 // Deadlines. A system call cannot be canceled. If it takes longer than its ctx, it continues in its own goroutine and
 // its result is dropped. The number of such calls is limited; at the limit, operations wait until one returns or their
-// ctx ends.
+// ctx is done.
 package file
 
 import (
@@ -58,7 +58,7 @@ const (
 type Bucket struct {
 	rootDir *rootDir
 
-	appends, others slots
+	appends, otherSlots slots
 
 	// How to sync a file or directory, and only a file's content and length. Tests replace these.
 	sync, datasync func(*os.File) error
@@ -75,11 +75,11 @@ func Open(ctx context.Context, dir string) (*Bucket, error) {
 		return nil, fmt.Errorf("file: open bucket: %w", err)
 	}
 	return &Bucket{
-		rootDir:  p,
-		appends:  make(slots, maxCalls),
-		others:   make(slots, maxCalls),
-		sync:     fsync,
-		datasync: fdatasync,
+		rootDir:    p,
+		appends:    make(slots, maxCalls),
+		otherSlots: make(slots, maxCalls),
+		sync:       fsync,
+		datasync:   fdatasync,
 	}, nil
 }
 
@@ -89,11 +89,11 @@ var opening sync.Map
 // Create implements backends.Bucket. When it returns, the object exists durably and is empty.
 func (b *Bucket) Create(ctx context.Context, name string) (backends.Writer, error) {
 	if err := backends.CheckName(name); err != nil {
-		return nil, b.fail("create", name, err)
+		return nil, b.wrapError("create", name, err)
 	}
-	w, err := detach(ctx, b.others, func() (*writer, error) { return b.create(name) }, func(w *writer) { _ = w.file.Close() })
+	w, err := detach(ctx, b.otherSlots, func() (*writer, error) { return b.create(name) }, func(w *writer) { _ = w.file.Close() })
 	if err != nil {
-		return nil, b.fail("create", name, err)
+		return nil, b.wrapError("create", name, err)
 	}
 	return w, nil
 }

@@ -20,22 +20,22 @@ const page = 256
 func (b *Bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object, error] {
 	return func(yield func(backends.Object, error) bool) {
 		if err := backends.CheckDir(dir); err != nil {
-			yield(backends.Object{}, b.fail("list", dir, err))
+			yield(backends.Object{}, b.wrapError("list", dir, err))
 			return
 		}
-		root, err := detach(ctx, b.others, b.rootDir.current, func(*os.Root) {})
+		root, err := detach(ctx, b.otherSlots, b.rootDir.current, func(*os.Root) {})
 		if err != nil {
-			yield(backends.Object{}, b.fail("list", dir, err))
+			yield(backends.Object{}, b.wrapError("list", dir, err))
 			return
 		}
 		w := &walk{root: root, pending: []string{cmp.Or(dir, ".")}}
 		for {
-			objects, err := detach(ctx, b.others, w.next, func([]backends.Object) { w.close() })
+			objects, err := detach(ctx, b.otherSlots, w.next, func([]backends.Object) { w.close() })
 			if errors.Is(err, io.EOF) {
 				return
 			}
 			if err != nil {
-				yield(backends.Object{}, b.fail("list", dir, err))
+				yield(backends.Object{}, b.wrapError("list", dir, err))
 				return
 			}
 			for _, o := range objects {
@@ -53,10 +53,10 @@ func (b *Bucket) Dirs(ctx context.Context, dir string) ([]string, error) {
 	err := backends.CheckDir(dir)
 	var dirs []string
 	if err == nil {
-		dirs, err = detach(ctx, b.others, func() ([]string, error) { return b.dirs(dir) }, func([]string) {})
+		dirs, err = detach(ctx, b.otherSlots, func() ([]string, error) { return b.dirs(dir) }, func([]string) {})
 	}
 	if err != nil {
-		return nil, b.fail("list directories of", dir, err)
+		return nil, b.wrapError("list directories of", dir, err)
 	}
 	return dirs, nil
 }

@@ -19,16 +19,16 @@ var chunks = sync.Pool{New: func() any { return new([chunk]byte) }}
 // ReadAt implements backends.Bucket.
 func (b *Bucket) ReadAt(ctx context.Context, name string, p []byte, off int64) error {
 	if err := backends.CheckName(name); err != nil {
-		return b.fail("read", name, err)
+		return b.wrapError("read", name, err)
 	}
 	if off < 0 {
-		return b.fail("read", name, backends.ErrRange)
+		return b.wrapError("read", name, backends.ErrRange)
 	}
 	dst := &target{p: p}
-	err := detachErr(ctx, b.others, func() error { return b.read(name, off, int64(len(p)), dst) })
+	err := detachErr(ctx, b.otherSlots, func() error { return b.read(name, off, int64(len(p)), dst) })
 	if err != nil {
 		dst.revoke()
-		return b.fail("read", name, err)
+		return b.wrapError("read", name, err)
 	}
 	return nil
 }

@@ -15,13 +15,13 @@ type writer struct {
 	file   *os.File
 	info   os.FileInfo // identifies the file, to notice if the name is another one
 	size   int64
-	dead   bool
+	closed bool
 }
 
 func (w *writer) Append(ctx context.Context, p []byte, crc uint32) error {
 	if err := w.append(ctx, p, crc); err != nil {
-		w.dead = true
-		return w.bucket.fail("append", w.name, err)
+		w.closed = true
+		return w.bucket.wrapError("append", w.name, err)
 	}
 	w.size += int64(len(p))
 	return nil
@@ -29,7 +29,7 @@ func (w *writer) Append(ctx context.Context, p []byte, crc uint32) error {
 
 func (w *writer) append(ctx context.Context, p []byte, crc uint32) error {
 	switch {
-	case w.dead:
+	case w.closed:
 		return backends.ErrClosed
 	case int64(len(p)) > maxAppend:
 		return backends.ErrTooLarge
@@ -65,10 +65,10 @@ func (w *writer) store(p []byte, off int64) error {
 	return nil
 }
 
-// Close closes the file even if ctx has ended. An Append's system call that is still running keeps the file open until
+// Close closes the file even if ctx is done. An Append's system call that is still running keeps the file open until
 // it returns. Close takes no slot, since it must always happen.
 func (w *writer) Close(ctx context.Context) error {
-	w.dead = true
+	w.closed = true
 	closed := make(chan error, 1)
 	go func() { closed <- w.file.Close() }()
 	var err error
@@ -78,7 +78,7 @@ func (w *writer) Close(ctx context.Context) error {
 		err = ctx.Err()
 	}
 	if err != nil {
-		return w.bucket.fail("close", w.name, err)
+		return w.bucket.wrapError("close", w.name, err)
 	}
 	return nil
 }

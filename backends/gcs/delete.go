@@ -21,7 +21,7 @@ const parallelDeletes = 16
 func (b *Bucket) Delete(ctx context.Context, names []string) (deleted []string, err error) {
 	for _, name := range names {
 		if err := backends.CheckName(name); err != nil {
-			return nil, b.fail(ctx, "delete", name, err)
+			return nil, b.wrapError(ctx, "delete", name, err)
 		}
 	}
 	// No duplicates: two that finalize the same object fence each other.
@@ -36,7 +36,7 @@ func (b *Bucket) Delete(ctx context.Context, names []string) (deleted []string, 
 		group.Go(func() error {
 			// With ctx, not running: a delete in progress may still be confirmed.
 			if err := b.deleteOne(ctx, name); err != nil {
-				return b.fail(ctx, "delete", name, err)
+				return b.wrapError(ctx, "delete", name, err)
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -46,7 +46,7 @@ func (b *Bucket) Delete(ctx context.Context, names []string) (deleted []string, 
 	}
 	err = group.Wait()
 	if err == nil && len(deleted) < len(names) {
-		err = b.fail(ctx, "delete", names[0], ctx.Err())
+		err = b.wrapError(ctx, "delete", names[0], ctx.Err())
 	}
 	return deleted, err
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
-// fail adds the operation, the object and the sentinel to err.
-func (b *Bucket) fail(ctx context.Context, op, name string, err error) error {
+// wrapError adds the operation, the object and the sentinel to err.
+func (b *Bucket) wrapError(ctx context.Context, op, name string, err error) error {
 	return fmt.Errorf("gcs: %s gs://%s/%s: %w", op, b.opts.Bucket, b.object(name), classify(ctx, err))
 }
 

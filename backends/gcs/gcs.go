@@ -11,8 +11,8 @@
 // Durability is that of the bucket: one zone, or a region.
 //
 // Retries. If a stream breaks, the SDK reopens it and sends unconfirmed bytes again, a few times within milliseconds.
-// After any other error the Writer is dead, and its caller uses another one. If the service does not respond, calls wait
-// until ctx ends, so every call needs a deadline. The SDK must not retry when throttled. It also must not repeat the
+// After any other error the Writer is unusable, and its caller uses another one. If the service does not respond, calls wait
+// until ctx is done, so every call needs a deadline. The SDK must not retry when throttled. It also must not repeat the
 // write of a whole object: it would find its own first attempt and report that the name is taken.
 package gcs
 

@@ -18,7 +18,7 @@ import (
 func (b *Bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object, error] {
 	return func(yield func(backends.Object, error) bool) {
 		if err := b.list(ctx, dir, yield); err != nil {
-			yield(backends.Object{}, b.fail(ctx, "list", dir, err))
+			yield(backends.Object{}, b.wrapError(ctx, "list", dir, err))
 		}
 	}
 }
@@ -27,7 +27,7 @@ func (b *Bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object
 func (b *Bucket) Dirs(ctx context.Context, dir string) ([]string, error) {
 	dirs, err := b.dirs(ctx, dir)
 	if err != nil {
-		return nil, b.fail(ctx, "list directories of", dir, err)
+		return nil, b.wrapError(ctx, "list directories of", dir, err)
 	}
 	slices.Sort(dirs)
 	return dirs, nil

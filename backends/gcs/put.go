@@ -15,11 +15,11 @@ type putWriter struct {
 	bucket *Bucket
 	name   string
 	used   bool
-	dead   bool
+	closed bool
 }
 
 func (w *putWriter) Append(ctx context.Context, p []byte, crc uint32) error {
-	err := checkAppend(w.dead, p, crc)
+	err := checkAppend(w.closed, p, crc)
 	if err == nil && w.used {
 		err = backends.ErrTooMany
 	}
@@ -28,8 +28,8 @@ func (w *putWriter) Append(ctx context.Context, p []byte, crc uint32) error {
 		err = w.bucket.put(ctx, w.name, p, crc)
 	}
 	if err != nil {
-		w.dead = true
-		return w.bucket.fail(ctx, "append", w.name, err)
+		w.closed = true
+		return w.bucket.wrapError(ctx, "append", w.name, err)
 	}
 	return nil
 }
@@ -69,7 +69,7 @@ func (b *Bucket) put(ctx context.Context, name string, p []byte, crc uint32) err
 }
 
 func (w *putWriter) Close(context.Context) error {
-	w.dead = true
+	w.closed = true
 	w.bucket.writers.release()
 	return nil
 }

@@ -12,14 +12,14 @@ import (
 // ReadAt implements backends.Bucket. The SDK verifies the service's checksum of every message.
 func (b *Bucket) ReadAt(ctx context.Context, name string, p []byte, off int64) error {
 	if err := backends.CheckName(name); err != nil {
-		return b.fail(ctx, "read", name, err)
+		return b.wrapError(ctx, "read", name, err)
 	}
 	if err := b.calls.acquire(ctx); err != nil {
-		return b.fail(ctx, "read", name, err)
+		return b.wrapError(ctx, "read", name, err)
 	}
 	defer b.calls.release()
 	if err := b.readAt(ctx, name, p, off); err != nil {
-		return fmt.Errorf("%w, at %d+%d", b.fail(ctx, "read", name, err), off, len(p))
+		return fmt.Errorf("%w, at %d+%d", b.wrapError(ctx, "read", name, err), off, len(p))
 	}
 	return nil
 }

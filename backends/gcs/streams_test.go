@@ -22,7 +22,7 @@ import (
 )
 
 // Many more writers than a connection has streams are open at once, while reads and appends continue. A writer beyond
-// the limit waits until its ctx ends or another one is closed.
+// the limit waits until its ctx is done or another one is closed.
 func TestManyWriters(t *testing.T) {
 	const writers = 300
 	s := start(t, gcstest.Options{MaxStreams: 100})

@@ -18,10 +18,10 @@ type writer struct {
 	bucket *Bucket
 	name   string
 	sdk    *storage.Writer
-	// end ends the stream. The SDK's calls take no context except for the Writer's lifetime.
-	end  context.CancelFunc
-	size int64
-	dead bool
+	// cancel ends the stream. The SDK's calls take no context except for the Writer's lifetime.
+	cancel context.CancelFunc
+	size   int64
+	closed bool
 	// durable is how many bytes the service has confirmed.
 	durable atomic.Int64
 }
@@ -30,10 +30,10 @@ type writer struct {
 // is lost, an empty object may remain, and its name is taken. In a regional bucket, Create is a no-op.
 func (b *Bucket) Create(ctx context.Context, name string) (backends.Writer, error) {
 	if err := backends.CheckName(name); err != nil {
-		return nil, b.fail(ctx, "create", name, err)
+		return nil, b.wrapError(ctx, "create", name, err)
 	}
 	if err := b.writers.acquire(ctx); err != nil {
-		return nil, b.fail(ctx, "create", name, fmt.Errorf("%d writers are open: %w", len(b.writers), err))
+		return nil, b.wrapError(ctx, "create", name, fmt.Errorf("%d writers are open: %w", len(b.writers), err))
 	}
 	if !b.zonal {
 		return &putWriter{bucket: b, name: name}, nil
@@ -41,15 +41,15 @@ func (b *Bucket) Create(ctx context.Context, name string) (backends.Writer, erro
 	w, err := b.create(ctx, name)
 	if err != nil {
 		b.writers.release()
-		return nil, b.fail(ctx, "create", name, err)
+		return nil, b.wrapError(ctx, "create", name, err)
 	}
 	return w, nil
 }
 
 func (b *Bucket) create(ctx context.Context, name string) (*writer, error) {
-	life, end := context.WithCancel(context.Background())
-	w := &writer{bucket: b, name: name, end: end}
-	w.sdk = b.writes.Object(b.object(name)).If(storage.Conditions{DoesNotExist: true}).NewWriter(life)
+	streamCtx, cancel := context.WithCancel(context.Background())
+	w := &writer{bucket: b, name: name, cancel: cancel}
+	w.sdk = b.writes.Object(b.object(name)).If(storage.Conditions{DoesNotExist: true}).NewWriter(streamCtx)
 	w.sdk.Append = true
 	w.sdk.FinalizeOnClose = false
 	w.sdk.ContentType = contentType
@@ -57,8 +57,8 @@ func (b *Bucket) create(ctx context.Context, name string) (*writer, error) {
 	// service has them. If a stream breaks, the SDK sends the same bytes again, which is fine because they never
 	// change.
 	w.sdk.ChunkSize = 0
-	// The ctx of each call is its deadline. With the SDK's own timeout, it would repeat a creation that is only slow,
-	// find its own object, and fail, as long as the service is slow.
+	// The ctx of each call is its deadline. The SDK's own timeout would retry a slow create, which would then
+	// fail with ErrExists whenever the service is slow.
 	w.sdk.ChunkTransferTimeout = 0
 	w.sdk.ProgressFunc = w.durable.Store
 	err := w.call(ctx, func() error {
@@ -75,14 +75,14 @@ func (b *Bucket) create(ctx context.Context, name string) (*writer, error) {
 	return nil, err
 }
 
-// call runs a function that takes no context, and ends the stream when ctx ends.
+// call runs a function that takes no context, and cancels the stream when ctx is done.
 func (w *writer) call(ctx context.Context, call func() error) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	ended := context.AfterFunc(ctx, w.end)
+	stop := context.AfterFunc(ctx, w.cancel)
 	err := call()
-	if !ended() {
+	if !stop() {
 		return errors.Join(ctx.Err(), err)
 	}
 	return err
@@ -90,15 +90,15 @@ func (w *writer) call(ctx context.Context, call func() error) error {
 
 func (w *writer) Append(ctx context.Context, p []byte, crc uint32) error {
 	if err := w.append(ctx, p, crc); err != nil {
-		w.dead = true
-		return w.bucket.fail(ctx, "append", w.name, err)
+		w.closed = true
+		return w.bucket.wrapError(ctx, "append", w.name, err)
 	}
 	w.size += int64(len(p))
 	return nil
 }
 
 func (w *writer) append(ctx context.Context, p []byte, crc uint32) error {
-	if err := checkAppend(w.dead, p, crc); err != nil {
+	if err := checkAppend(w.closed, p, crc); err != nil {
 		return err
 	}
 	want := w.size + int64(len(p))
@@ -123,9 +123,9 @@ func (w *writer) write(p []byte, want int64) error {
 }
 
 // checkAppend checks an Append before it is sent.
-func checkAppend(dead bool, p []byte, crc uint32) error {
+func checkAppend(closed bool, p []byte, crc uint32) error {
 	switch {
-	case dead:
+	case closed:
 		return backends.ErrClosed
 	case int64(len(p)) > maxAppend:
 		return backends.ErrTooLarge
@@ -138,8 +138,8 @@ func checkAppend(dead bool, p []byte, crc uint32) error {
 // Close ends the stream. If it ends cleanly, the object's metadata is updated sooner; nothing depends on that.
 func (w *writer) Close(ctx context.Context) error {
 	defer w.bucket.writers.release()
-	broken := w.dead
-	w.dead = true
+	broken := w.closed
+	w.closed = true
 	if broken {
 		w.release()
 		return nil
@@ -147,13 +147,13 @@ func (w *writer) Close(ctx context.Context) error {
 	err := w.call(ctx, w.sdk.Close)
 	w.release()
 	if err != nil {
-		return w.bucket.fail(ctx, "close", w.name, err)
+		return w.bucket.wrapError(ctx, "close", w.name, err)
 	}
 	return nil
 }
 
 // release ends the stream and waits for the SDK's goroutines, which end at once.
 func (w *writer) release() {
-	w.end()
-	_ = w.sdk.Close() // This fails because the stream's context has ended.
+	w.cancel()
+	_ = w.sdk.Close() // This fails because the stream's context is done.
 }

@@ -160,7 +160,7 @@ func (b *Bucket) Dirs(ctx context.Context, dir string) ([]string, error) {
 	return slices.Sorted(maps.Keys(dirs)), nil
 }
 
-// Delete implements backends.Bucket. It deletes all names or, if one is invalid or ctx has ended, none.
+// Delete implements backends.Bucket. It deletes all names or, if one is invalid or ctx is done, none.
 func (b *Bucket) Delete(ctx context.Context, names []string) ([]string, error) {
 	for _, name := range names {
 		if err := backends.CheckName(name); err != nil {

@@ -62,11 +62,11 @@ func TestConformanceFaulty(t *testing.T) {
 		"tears":      {Torn: 0.5},
 		"loses acks": {LostAck: 0.5},
 		"hangs":      {Hang: 1},
-		"mute":       {Mute: 0.5},
-		"deaf":       {Stuck: 0.2, StuckFor: 3 * ms},
+		"mute":       {DropResponse: 0.5},
+		"stuck":      {Stuck: 0.2, StuckFor: 3 * ms},
 		"slow":       {Latency: faulty.Uniform(0, 2*ms)},
-		"all":        {Fail: 0.1, Torn: 0.1, LostAck: 0.1, Hang: 0.1, Mute: 0.1, Stuck: 0.1, StuckFor: 3 * ms},
-		"lies":       {Corrupt: 1},
+		"all":        {Fail: 0.1, Torn: 0.1, LostAck: 0.1, Hang: 0.1, DropResponse: 0.1, Stuck: 0.1, StuckFor: 3 * ms},
+		"corrupt":    {Corrupt: 1},
 	} {
 		for _, faultyZone := range []int{0, 2} { // the local zone, and another
 			t.Run(fmt.Sprintf("%s/zone %d", name, faultyZone), func(t *testing.T) {

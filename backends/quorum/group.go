@@ -34,7 +34,7 @@ func (g *group) done() {
 	}
 }
 
-// wait waits until no goroutine runs or ctx ends, and returns how many still run.
+// wait waits until no goroutine runs or ctx is done, and returns how many still run.
 func (g *group) wait(ctx context.Context) int {
 	g.mu.Lock()
 	n, idle := g.n, g.idle

@@ -176,7 +176,7 @@ func (u *union) take() (map[string][]int64, bool) {
 	return sizes, !u.full
 }
 
-// bulkSentinels returns the errors that hold for a whole List or Delete: the end of ctx, or the error that all zones
+// bulkSentinels returns the errors that hold for a whole List or Delete: ctx cancellation, or the error that all zones
 // report.
 func bulkSentinels(ctx context.Context, errs []error) []error {
 	if err := ctx.Err(); err != nil {

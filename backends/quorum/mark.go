@@ -9,7 +9,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
-// Mark ensures that a marker object exists in a quorum of zones. Unlike Create it is idempotent: concurrent callers may
+// Mark ensures that a marker object exists in a quorum of buckets. Unlike Create it is idempotent: concurrent callers may
 // write the same marker, or complete an interrupted one. p must not be empty. It is informational only, because a zone
 // may hold another caller's content.
 func (b *Bucket) Mark(ctx context.Context, name string, p []byte) error {

@@ -46,7 +46,7 @@ type op struct {
 	timeout   time.Duration
 	report    func(error)
 
-	// ctx ends with the timeout. It has the caller's values, such as its trace, but not its end: an op continues when
+	// ctx is done with the timeout. It has the caller's values, such as its trace, but not its end: an op continues when
 	// its caller returns.
 	ctx      context.Context
 	cancel   context.CancelFunc
@@ -73,7 +73,7 @@ func (z *zone) begin(ctx context.Context, kind opKind, operation string, bytes i
 	return o, nil
 }
 
-// abandon reports a timeout for an op that does not return although its ctx has ended.
+// abandon reports a timeout for an op that does not return although its ctx is done.
 func (o *op) abandon() {
 	err := o.wrap(fmt.Errorf("%w after %v, no response", errTimeout, o.timeout))
 	o.zone.mu.Lock()
@@ -120,7 +120,7 @@ func (o *op) end(err error) {
 	}
 }
 
-// detach marks the op as a straggler: its caller has returned. If the zone would then exceed MaxStragglerBytes, leave cancels
+// detach marks the op as a straggler: its caller has returned. If the zone would then exceed MaxStragglerBytes, detach cancels
 // the op and returns false. It is a no-op after end.
 func (o *op) detach() bool {
 	o.zone.mu.Lock()
@@ -138,7 +138,7 @@ func (o *op) detach() bool {
 	return fits
 }
 
-// abort is leave for an op whose result is useless: it is canceled, which does not count against the zone.
+// abort is detach for an op whose result is useless: it is canceled, which does not count against the zone.
 func (o *op) abort() {
 	o.detach()
 	o.zone.mu.Lock()

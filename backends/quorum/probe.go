@@ -12,7 +12,7 @@ import (
 )
 
 // Run probes zones that are down every ProbeInterval, and idle zones every IdleInterval, so that Status is correct even
-// without writes. It returns when ctx has ended and its goroutines are done. Run is optional: without it, a zone that
+// without writes. It returns when ctx is done and its goroutines are done. Run is optional: without it, a zone that
 // is down is tried with real writes after ProbeInterval.
 func (b *Bucket) Run(ctx context.Context) error {
 	var probers sync.WaitGroup
@@ -23,7 +23,7 @@ func (b *Bucket) Run(ctx context.Context) error {
 	return nil
 }
 
-// watch probes the zone whenever a probe is due, until ctx ends.
+// watch probes the zone whenever a probe is due, until ctx is done.
 func (z *zone) watch(ctx context.Context) {
 	p := prober{zone: z}
 	for ctx.Err() == nil {
@@ -88,7 +88,7 @@ func (p *prober) probe(ctx context.Context, kind probeKind) {
 		leftovers := append(slices.Clone(p.leftovers[max(0, len(p.leftovers)-maxLeftovers):]), name)
 		p.leftovers = leftovers
 		deleted := make(chan struct{}, 1)
-		_ = p.call(ctx, opWrite, "probe "+name, p.opts.ZoneTimeout, func(ctx context.Context) error { // It may go on after this.
+		_ = p.call(ctx, opWrite, "probe "+name, p.opts.ZoneTimeout, func(ctx context.Context) error { // It may outlive this call.
 			return writeAndDelete(ctx, p.bucket, name, leftovers, deleted)
 		})
 		select {

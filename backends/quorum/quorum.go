@@ -88,7 +88,7 @@ func LocalFirst(zones []backends.Zone, local string) []backends.Zone {
 	return zones
 }
 
-// Create implements backends.Bucket. It returns when a quorum of zones has opened the object; other zones may join
+// Create implements backends.Bucket. It returns when a quorum of buckets has opened the object; other zones may join
 // until the first Append. The object exists durably if the zones' own Create guarantees that.
 //
 // After an error, zones may have an empty object of that name. Use another name, and clean up later. ErrExists means
@@ -104,7 +104,7 @@ func (b *Bucket) Create(ctx context.Context, name string) (backends.Writer, erro
 	return w, nil
 }
 
-// check returns an error if name is invalid, ctx has ended, or the Bucket is closed.
+// check returns an error if name is invalid, ctx is done, or the Bucket is closed.
 func (b *Bucket) check(ctx context.Context, name string) error {
 	if err := backends.CheckName(name); err != nil {
 		return err

@@ -105,7 +105,7 @@ func TestCreateExcludes(t *testing.T) {
 				for z := range n {
 					plan := faulty.NewPlan(r.Uint64())
 					plan.Set(faulty.Faults{
-						Latency: faulty.Exponential(ms), Fail: 0.05, LostAck: 0.1, Mute: 0.02, Hang: 0.02,
+						Latency: faulty.Exponential(ms), Fail: 0.05, LostAck: 0.1, DropResponse: 0.02, Hang: 0.02,
 					}, faulty.Create, faulty.Append)
 					stores = append(stores, faulty.Wrap(real[z], plan))
 				}
@@ -189,7 +189,7 @@ func TestCreateInOneProcess(t *testing.T) {
 	})
 }
 
-// ErrChecksum means that the caller's bytes were wrong, not that they were damaged on the way to a zone.
+// ErrChecksum means that the caller's bytes were wrong, not that they were corrupted in transit to a zone.
 func TestAppendChecksum(t *testing.T) {
 	inBubble(t, 3, Options{}, func(t *testing.T, z *cluster) {
 		w := z.create("wrong")
@@ -199,7 +199,7 @@ func TestAppendChecksum(t *testing.T) {
 		for i := range 3 {
 			z.plans[i].Set(faulty.Faults{Fail: 1, Err: backends.ErrChecksum}, faulty.Append)
 		}
-		wantPlain(t, appendTo(t.Context(), w, frame(1)))
+		wantUnknownOutcome(t, appendTo(t.Context(), w, frame(1)))
 		mustClose(t, w)
 		for i := range 3 {
 			z.plans[i].Set(faulty.Faults{Fail: 1, Err: backends.ErrExists}, faulty.Append)
@@ -208,6 +208,6 @@ func TestAppendChecksum(t *testing.T) {
 		wantError(t, appendTo(t.Context(), w, frame(1)), backends.ErrExists)
 		mustClose(t, w)
 		synctest.Wait() // two zones are enough, and the third one fails, too
-		z.wantMetric(3, "abandoned_replicas_total", "a", "disagree")
+		z.wantMetric(3, "abandoned_replicas_total", "a", "conflict")
 	})
 }

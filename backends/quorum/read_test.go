@@ -109,7 +109,7 @@ func TestReadLoser(t *testing.T) {
 }
 
 // Zones that are down are read last. A zone goes down even if only its reads hang.
-func TestReadBroken(t *testing.T) {
+func TestReadWithOpenBreaker(t *testing.T) {
 	withObject(t, Options{}, func(t *testing.T, z *cluster) {
 		z.plans[a].Outage(hangs)
 		for range 5 {
@@ -147,7 +147,7 @@ func TestReadCanceled(t *testing.T) {
 
 func TestReadValid(t *testing.T) {
 	withObject(t, Options{}, func(t *testing.T, z *cluster) {
-		lies := faulty.Faults{Corrupt: 1}
+		corrupting := faulty.Faults{Corrupt: 1}
 		read := func(want []byte) error {
 			p, err := z.ReadValid(t.Context(), "x", len(want), 0, is(want))
 			if err == nil && !bytes.Equal(p, frame(1)) {
@@ -156,19 +156,19 @@ func TestReadValid(t *testing.T) {
 			return err
 		}
 		right := frame(1)
-		z.plans[a].Set(lies, faulty.Read)
+		z.plans[a].Set(corrupting, faulty.Read)
 		if err := read(right); err != nil {
 			t.Error(err)
 		}
 		wantReads(t, z, 1, 1, 0)
 		z.wantMetric(1, "reads_total", "a", "checksum")
-		z.plans[b].Set(lies, faulty.Read)
+		z.plans[b].Set(corrupting, faulty.Read)
 		if err := read(right); err != nil {
 			t.Error(err)
 		}
 		z.plans[c].Set(dead, faulty.Read)
-		wantPlain(t, read(right)) // c may have it
-		z.plans[c].Set(lies, faulty.Read)
+		wantUnknownOutcome(t, read(right)) // c may have it
+		z.plans[c].Set(corrupting, faulty.Read)
 		wantError(t, read(right), backends.ErrChecksum)
 		for i := range 3 {
 			z.plans[i].Set(takes(0))
@@ -176,7 +176,7 @@ func TestReadValid(t *testing.T) {
 		wantError(t, read(bytes.Repeat([]byte{1}, len(right))), backends.ErrChecksum)
 		for _, status := range z.Status().Zones {
 			if status.Down {
-				t.Errorf("wrong bytes break zone %s", status.Name)
+				t.Errorf("a checksum mismatch opened the circuit breaker of zone %s", status.Name)
 			}
 		}
 	})
@@ -202,8 +202,8 @@ func TestReadAbsent(t *testing.T) {
 		wantError(t, z.ReadAt(t.Context(), "x", long, 0), backends.ErrRange)
 		wantError(t, z.ReadAt(t.Context(), "y", long, 0), backends.ErrNotFound)
 		z.plans[b].Outage(hangs)
-		wantPlain(t, z.ReadAt(t.Context(), "x", long, 0)) // both may have it
-		wantPlain(t, z.ReadAt(t.Context(), "y", long, 0))
+		wantUnknownOutcome(t, z.ReadAt(t.Context(), "x", long, 0)) // both may have it
+		wantUnknownOutcome(t, z.ReadAt(t.Context(), "y", long, 0))
 		if _, err := z.readX(t.Context()); err == nil {
 			t.Error("read of two zones that do not respond, and one without the object, succeeds")
 		}
@@ -267,7 +267,7 @@ func TestReadFromRecoveredZone(t *testing.T) {
 			time.Sleep(time.Second)
 			for range 3 {
 				if err := read(); err != nil {
-					t.Errorf("zone %d is back: %v", back, err)
+					t.Errorf("zone %d has recovered: %v", back, err)
 				}
 			}
 		})
@@ -298,7 +298,7 @@ func (c *cluster) list(ctx context.Context, dir string) (map[string]int64, error
 	var last error
 	for o, err := range c.List(ctx, dir) {
 		if last != nil {
-			c.t.Error("the listing goes on after its error")
+			c.t.Error("the listing continues after its error")
 		}
 		if last = err; err == nil {
 			if _, twice := sizes[o.Name]; twice {
@@ -306,7 +306,7 @@ func (c *cluster) list(ctx context.Context, dir string) (map[string]int64, error
 			}
 			sizes[o.Name] = o.Size
 			if o.DurableSize > o.Size {
-				c.t.Errorf("a quorum has more of %s than there is: %+v", o.Name, o)
+				c.t.Errorf("%s: DurableSize exceeds Size: %+v", o.Name, o)
 			}
 		}
 	}
@@ -360,12 +360,12 @@ func TestList(t *testing.T) {
 		z.plans[b].Set(dead, faulty.List)
 		z.plans[c].Set(faulty.Faults{Torn: 1}, faulty.List)
 		sizes, err := z.list(t.Context(), "dir")
-		wantPlain(t, err)
+		wantUnknownOutcome(t, err)
 		if len(sizes) != n {
 			t.Errorf("%d objects listed of the one zone that lists, want %d", len(sizes), n)
 		}
 		z.plans[c].Set(hangs, faulty.List)
-		wantPlain(t, took(t, 30*time.Second, func() error {
+		wantUnknownOutcome(t, took(t, 30*time.Second, func() error {
 			_, listErr := z.list(t.Context(), "dir")
 			return listErr
 		}))
@@ -390,7 +390,7 @@ func TestListWithoutDeadZone(t *testing.T) {
 		z.plans[c].Outage(dead)
 		z.plans[b].Recover()
 		if sizes, err := z.list(t.Context(), ""); err != nil || len(sizes) != 6 {
-			t.Errorf("%d objects listed, %v, want the 6 that a zone lists which was down", len(sizes), err)
+			t.Errorf("%d objects listed, %v, want 6, including the recovered zone's", len(sizes), err)
 		}
 	})
 }
@@ -404,7 +404,7 @@ func TestDelete(t *testing.T) {
 		time.Sleep(time.Second)
 		z.plans[c].Outage(dead)
 		deleted, err := z.Delete(t.Context(), names)
-		wantPlain(t, err)
+		wantUnknownOutcome(t, err)
 		if len(deleted) != 0 {
 			t.Errorf("Delete confirms %q while a zone is dead", deleted)
 		}
@@ -441,7 +441,7 @@ func TestDelete(t *testing.T) {
 		defer cancel()
 		_, err = z.Delete(ctx, names)
 		wantError(t, err, context.DeadlineExceeded)
-		wantPlain(t, took(t, 30*time.Second, func() error {
+		wantUnknownOutcome(t, took(t, 30*time.Second, func() error {
 			_, err := z.Delete(t.Context(), names)
 			return err
 		}))
@@ -451,7 +451,7 @@ func TestDelete(t *testing.T) {
 			z.put(fmt.Sprintf("dead/%d", i), frame(i))
 		}
 		z.plans[c].Outage(hangs)
-		wantPlain(t, took(t, 5*ms, func() error {
+		wantUnknownOutcome(t, took(t, 5*ms, func() error {
 			_, err := z.Delete(t.Context(), names)
 			return err
 		}))

@@ -72,7 +72,7 @@ func (r *round) lost() error {
 			f.is = append(f.is, sentinel)
 		}
 	}
-	// If the caller's checksum is right, the bytes were damaged on the way to a zone.
+	// If the caller's checksum is right, the bytes were corrupted in transit to a zone.
 	if r.kind == opWrite && count(r.errs, backends.ErrChecksum) > 0 && backends.Checksum(r.p) != r.crc {
 		f.is = append(f.is, backends.ErrChecksum)
 	}

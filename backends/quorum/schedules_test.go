@@ -137,7 +137,7 @@ func randomFaults(r *rand.Rand, op faulty.Op) faulty.Faults {
 	case 4:
 		f.Hang = rate
 	case 5:
-		f.Mute = rate
+		f.DropResponse = rate
 	case 6:
 		f.Stuck, f.StuckFor = rate, pick(r, 50*ms, time.Second)
 	case 7:
@@ -161,7 +161,7 @@ func (s *schedule) run() {
 	for _, plan := range s.plans {
 		if s.r.IntN(3) == 0 {
 			begin, length := time.Duration(s.r.Int64N(int64(300*ms))), time.Duration(s.r.Int64N(int64(500*ms)))
-			outage := pick(s.r, dead, hangs, faulty.Faults{Mute: 1}, faulty.Faults{Stuck: 1, StuckFor: time.Second})
+			outage := pick(s.r, dead, hangs, faulty.Faults{DropResponse: 1}, faulty.Faults{Stuck: 1, StuckFor: time.Second})
 			background.Go(func() {
 				time.Sleep(begin)
 				plan.Outage(outage)

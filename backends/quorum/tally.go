@@ -11,7 +11,7 @@ type Verdict int
 // Committed and Lost are final, whatever the remaining zones vote.
 const (
 	Possible  Verdict = iota // not decided yet
-	Committed                // a quorum of zones has succeeded
+	Committed                // a quorum of buckets has succeeded
 	Lost                     // a quorum is out of reach
 )
 

@@ -177,7 +177,7 @@ func (w *writer) settle(r *round) {
 	}
 }
 
-// await waits for the verdict on r, or for the end of ctx. The zones continue either way.
+// await waits for the verdict on r, or for ctx cancellation. The zones continue either way.
 func (w *writer) await(ctx context.Context, r *round) error {
 	select {
 	case <-r.decided:
@@ -230,7 +230,7 @@ func (w *writer) finish() {
 	}
 }
 
-// wait waits until done returns true or ctx ends. done is called with mu held after every change of a zone's state.
+// wait waits until done returns true or ctx is done. done is called with mu held after every change of a zone's state.
 func (w *writer) wait(ctx context.Context, done func() bool) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()

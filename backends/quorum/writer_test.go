@@ -63,7 +63,7 @@ func TestLostEarly(t *testing.T) {
 		z.plans[a].Set(dead, faulty.Append)
 		z.plans[b].Set(faulty.Faults{Torn: 1, Latency: faulty.Constant(5 * ms)}, faulty.Append)
 		z.plans[c].Set(hangs, faulty.Append)
-		wantPlain(t, took(t, 5*ms, func() error { return appendTo(t.Context(), w, frame(1)) }))
+		wantUnknownOutcome(t, took(t, 5*ms, func() error { return appendTo(t.Context(), w, frame(1)) }))
 		wantError(t, took(t, 0, func() error { return appendTo(t.Context(), w, frame(2)) }), backends.ErrClosed)
 		mustClose(t, w)
 		z.wantMetric(2, "appends_total", "lost")
@@ -71,13 +71,13 @@ func TestLostEarly(t *testing.T) {
 	})
 }
 
-// A zone that ignores the end of its ctx delays the decision at most by its timeout and the grace.
+// A zone that ignores its ctx cancellation delays the decision at most by its timeout and the grace.
 func TestStuckZoneTimesOut(t *testing.T) {
 	inBubble(t, 3, Options{}, func(t *testing.T, z *cluster) {
 		w := z.create("x")
 		z.plans[a].Set(hangs, faulty.Append)
 		z.plans[b].Set(faulty.Faults{Stuck: 1, StuckFor: 4 * time.Second}, faulty.Append)
-		wantPlain(t, took(t, 2250*ms, func() error { return appendTo(t.Context(), w, frame(1)) }))
+		wantUnknownOutcome(t, took(t, 2250*ms, func() error { return appendTo(t.Context(), w, frame(1)) }))
 		mustClose(t, w)
 		z.wantMetric(1, "stuck_ops", "b")
 		z.wantMetric(1, "abandoned_replicas_total", "a", "timeout")
@@ -196,7 +196,7 @@ func TestTooFewLeft(t *testing.T) {
 		z.plans[b].Set(faulty.Faults{Torn: 1}, faulty.Append)
 		mustAppend(t, w, frame(1)) // by a and c
 		z.plans[c].Set(dead, faulty.Append)
-		wantPlain(t, appendTo(t.Context(), w, frame(2)))
+		wantUnknownOutcome(t, appendTo(t.Context(), w, frame(2)))
 		time.Sleep(10 * ms) // a does its part
 		before := z.plans[a].Count(faulty.Append)
 		wantError(t, appendTo(t.Context(), w, frame(3)), backends.ErrClosed)
@@ -313,14 +313,14 @@ func TestBreakerEvidence(t *testing.T) {
 }
 
 // Zones that are down are tried if there is no quorum without them.
-func TestAllBroken(t *testing.T) {
+func TestAllBreakersOpen(t *testing.T) {
 	inBubble(t, 3, Options{}, func(t *testing.T, z *cluster) {
 		for i := range 3 {
 			z.plans[i].Outage(dead)
 		}
 		for i := range 10 {
 			_, err := z.Create(t.Context(), fmt.Sprintf("dead/%d", i))
-			wantPlain(t, err)
+			wantUnknownOutcome(t, err)
 		}
 		synctest.Wait() // two zones are enough, and the third one fails, too
 		for _, status := range z.Status().Zones {
@@ -396,7 +396,7 @@ func TestStuckQuorum(t *testing.T) {
 		}
 		for i := range 2 * limit {
 			_, err := z.Create(t.Context(), fmt.Sprint("x/", i))
-			wantPlain(t, err)
+			wantUnknownOutcome(t, err)
 			_ = z.ReadAt(t.Context(), "y", nil, 0)
 		}
 		for _, i := range []int{b, c} {
@@ -515,7 +515,7 @@ func TestBucketClose(t *testing.T) {
 		if _, err := z.Create(t.Context(), "y"); err == nil {
 			t.Error("Create after Close succeeds")
 		}
-		wantPlain(t, z.ReadAt(t.Context(), "x", nil, 0))
+		wantUnknownOutcome(t, z.ReadAt(t.Context(), "x", nil, 0))
 		if err := z.Close(); err == nil {
 			t.Error("the second Close succeeds")
 		}

@@ -46,14 +46,14 @@ const (
 	reasonError          = "error"           // an operation failed
 	reasonTimeout        = "timeout"         // an operation took too long
 	reasonLag            = "lag"             // it was still busy with the previous frame
-	reasonDisagree       = "disagree"        // it has other content than this writer wrote
+	reasonConflict       = "conflict"        // it has other content than this writer wrote
 	reasonStragglerBytes = "straggler_bytes" // it holds MaxStragglerBytes for stragglers
 	reasonBusy           = "busy"            // it has MaxOps operations in progress
 	reasonBreaker        = "breaker"         // it is down
 )
 
 var reasons = []string{
-	reasonError, reasonTimeout, reasonLag, reasonDisagree, reasonStragglerBytes, reasonBusy, reasonBreaker,
+	reasonError, reasonTimeout, reasonLag, reasonConflict, reasonStragglerBytes, reasonBusy, reasonBreaker,
 }
 
 var (
@@ -70,7 +70,7 @@ func reasonOf(err error) string {
 	case errors.Is(err, errBusy):
 		return reasonBusy
 	case isObjectError(err):
-		return reasonDisagree
+		return reasonConflict
 	}
 	return reasonError
 }
@@ -184,7 +184,7 @@ func (z *zone) status() ZoneStatus {
 	}
 }
 
-// call runs f in its own goroutine and waits for its result, up to timeout or the end of ctx, which cancels it. f may
+// call runs f in its own goroutine and waits for its result, up to timeout or ctx cancellation, which cancels it. f may
 // outlive the call.
 func (z *zone) call(ctx context.Context, kind opKind, operation string, timeout time.Duration,
 	f func(ctx context.Context) error,

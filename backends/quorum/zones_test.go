@@ -204,8 +204,8 @@ func wantError(t *testing.T, err, want error) {
 	}
 }
 
-// wantPlain checks that err wraps no sentinel: "unavailable, outcome unknown".
-func wantPlain(t *testing.T, err error) {
+// wantUnknownOutcome checks that err wraps no sentinel: "unavailable, outcome unknown".
+func wantUnknownOutcome(t *testing.T, err error) {
 	t.Helper()
 	if err == nil {
 		t.Error("no error")

@@ -22,11 +22,11 @@ const deleteBatch = 1000
 func (b *Bucket) Delete(ctx context.Context, names []string) (deleted []string, err error) {
 	for _, name := range names {
 		if err := backends.CheckName(name); err != nil {
-			return nil, b.fail("delete", name, err)
+			return nil, b.wrapError("delete", name, err)
 		}
 	}
 	if err := ctx.Err(); err != nil {
-		return nil, b.fail(fmt.Sprintf("delete %d objects of", len(names)), "", err)
+		return nil, b.wrapError(fmt.Sprintf("delete %d objects of", len(names)), "", err)
 	}
 	var failed []error
 	for batch := range slices.Chunk(names, deleteBatch) {
@@ -43,7 +43,7 @@ func (b *Bucket) Delete(ctx context.Context, names []string) (deleted []string, 
 		}
 	}
 	if err := errors.Join(failed...); err != nil {
-		return deleted, b.fail(fmt.Sprintf("delete %d objects of", len(names)), "", err)
+		return deleted, b.wrapError(fmt.Sprintf("delete %d objects of", len(names)), "", err)
 	}
 	return deleted, nil
 }

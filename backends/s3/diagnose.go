@@ -19,7 +19,7 @@ const clockWarning = 30 * time.Second
 
 // Diagnose checks a zone: identity, region, clocks, permissions, storage semantics, latencies, and
 // bucket rules that delete or keep the wrong objects. retention is how long objects must live; 0 means unknown. It
-// writes a few small objects below <prefix>/doctor and deletes them. It returns at the latest when ctx ends, with its
+// writes a few small objects below <prefix>/doctor and deletes them. It returns at the latest when ctx is done, with its
 // findings so far.
 func Diagnose(ctx context.Context, o Options, retention time.Duration) []backends.Finding {
 	d := &diagnosis{ctx: ctx, retention: retention}

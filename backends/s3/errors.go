@@ -145,8 +145,8 @@ func redirectRegion(err error) string {
 	return ""
 }
 
-// fail adds the operation and the object to err; name is "" for the bucket itself.
-func (b *Bucket) fail(op, name string, err error) error {
+// wrapError adds the operation and the object to err; name is "" for the bucket itself.
+func (b *Bucket) wrapError(op, name string, err error) error {
 	where := "s3://" + b.options.Bucket
 	if key := b.key(name); key != "" {
 		where += "/" + key

@@ -166,7 +166,7 @@ func TestRandomFaults(t *testing.T) {
 	})
 }
 
-// A permanent fault makes the operation fail soon after ctx ends, with the reason.
+// A permanent fault makes the operation fail soon after ctx is done, with the reason.
 func TestPermanentFaults(t *testing.T) {
 	for _, tc := range []struct {
 		name string

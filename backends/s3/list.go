@@ -34,7 +34,7 @@ func (b *Bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object
 			more = token != nil
 		}
 		if err != nil {
-			yield(backends.Object{}, b.fail("list", dir, err))
+			yield(backends.Object{}, b.wrapError("list", dir, err))
 		}
 	}
 }
@@ -43,7 +43,7 @@ func (b *Bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object
 func (b *Bucket) Dirs(ctx context.Context, dir string) ([]string, error) {
 	dirs, err := b.dirs(ctx, dir)
 	if err != nil {
-		return nil, b.fail("list directories of", dir, err)
+		return nil, b.wrapError("list directories of", dir, err)
 	}
 	slices.Sort(dirs)
 	return dirs, nil

@@ -107,7 +107,7 @@ func (k *refresher) evict(c aws.Credentials) {
 	}
 }
 
-// run fetches credentials until ctx ends.
+// run fetches credentials until ctx is done.
 func (k *refresher) run(ctx context.Context) {
 	defer close(k.stopped)
 	backoff := firstBackoff

@@ -85,7 +85,7 @@ type Bucket struct {
 }
 
 // Open checks that the bucket is reachable with the credentials. Until Close it keeps the credentials, the session of a
-// directory bucket, and connections ready. It gives up when ctx ends, and after 10 seconds at the latest.
+// directory bucket, and connections ready. It gives up when ctx is done, and after 10 seconds at the latest.
 func Open(ctx context.Context, o Options) (*Bucket, error) {
 	ctx, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
@@ -103,7 +103,7 @@ func Open(ctx context.Context, o Options) (*Bucket, error) {
 func (b *Bucket) check(ctx context.Context) error {
 	id, err := b.base.Retrieve(ctx)
 	if err != nil {
-		return b.fail("find the credentials for", "", err)
+		return b.wrapError("find the credentials for", "", err)
 	}
 	b.options.Logger.Info("bucket credentials resolved", "bucket", b.options.Bucket, "access_key", id.AccessKeyID,
 		"account", id.AccountID, "source", id.Source, "role", b.options.RoleARN, "express", b.express)
@@ -119,7 +119,7 @@ func (b *Bucket) headBucket(ctx context.Context) error {
 		return err
 	})
 	if err != nil {
-		return b.fail("reach", "", err)
+		return b.wrapError("reach", "", err)
 	}
 	return nil
 }
@@ -136,7 +136,7 @@ func (b *Bucket) Create(ctx context.Context, name string) (backends.Writer, erro
 		_, err = b.credentials.Retrieve(ctx)
 	}
 	if err != nil {
-		return nil, b.fail("create", name, err)
+		return nil, b.wrapError("create", name, err)
 	}
 	return &writer{bucket: b, name: name}, nil
 }

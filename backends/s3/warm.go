@@ -12,7 +12,7 @@ import (
 // warmInterval is how often each kept connection is used, so that the servers do not close it as idle.
 const warmInterval = idleTimeout / 3
 
-// keepWarm keeps connections open until ctx ends. Concurrent requests use one connection each. It ignores errors: if a
+// keepWarm keeps connections open until ctx is done. Concurrent requests use one connection each. It ignores errors: if a
 // zone fails, real requests report it.
 func (b *Bucket) keepWarm(ctx context.Context) {
 	for ctx.Err() == nil {

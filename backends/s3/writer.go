@@ -43,13 +43,13 @@ type writer struct {
 	bucket   *Bucket
 	name     string
 	appended bool
-	dead     bool
+	closed   bool
 }
 
 func (w *writer) Append(ctx context.Context, p []byte, crc uint32) error {
 	if err := w.append(ctx, p, crc); err != nil {
-		w.dead = true
-		return w.bucket.fail("append", w.name, err)
+		w.closed = true
+		return w.bucket.wrapError("append", w.name, err)
 	}
 	w.appended = true
 	return nil
@@ -57,7 +57,7 @@ func (w *writer) Append(ctx context.Context, p []byte, crc uint32) error {
 
 func (w *writer) append(ctx context.Context, p []byte, crc uint32) error {
 	switch {
-	case w.dead:
+	case w.closed:
 		return backends.ErrClosed
 	case w.appended:
 		return backends.ErrTooMany
@@ -70,7 +70,7 @@ func (w *writer) append(ctx context.Context, p []byte, crc uint32) error {
 }
 
 func (w *writer) Close(context.Context) error {
-	w.dead = true
+	w.closed = true
 	return nil
 }
 
@@ -108,7 +108,7 @@ func unsignedPayload(o *s3.Options) {
 }
 
 // checkOwnStamp returns nil if the object has the stamp: an earlier attempt of this put created it, or the request was
-// duplicated on the way. Otherwise another writer created it, and mine returns refused.
+// duplicated in transit. Otherwise another writer created it, and mine returns refused.
 func (b *Bucket) checkOwnStamp(ctx context.Context, key, stamp string, size int64, refused error) error {
 	head, err := b.client.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b.options.Bucket, Key: &key})
 	switch {

@@ -18,7 +18,7 @@ func TestPrintStatus(t *testing.T) {
 		want         []string
 	}{
 		{"no report", ``, []string{"agent has not reported"}},
-		{"waiting", `waiting_for: "a quorum of zones"`, []string{"waiting for a quorum of zones"}},
+		{"waiting", `waiting_for: "a quorum of buckets"`, []string{"waiting for a quorum of buckets"}},
 		{"identity mismatch", `agent {identity_mismatch: "broker 2"}`, []string{"rejected broker 2", "not reported"}},
 		{"zone down", `zones {name: "a" url: "s3://a" state: ZONE_STATE_DOWN last_error: "denied" missing_objects: 2}`,
 			[]string{"a down since", "s3://a", "denied", "WARNING reduced durability: 2 RF=1 objects"}},

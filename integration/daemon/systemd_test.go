@@ -91,9 +91,9 @@ func TestStartWithoutQuorum(t *testing.T) {
 	require.NoError(t, d.Launch())
 	systemd.expect(t, "READY=1")
 	systemd.discard(t)
-	awaitLog(t, d, "waiting for a quorum of zones")
-	statusCommand(d.Target()).expect(t, 1, "waiting for", "a quorum of zones", "no such file or directory")
-	doctorCommand(d).expect(t, 1, "problem  daemon: waiting for a quorum of zones")
+	awaitLog(t, d, "waiting for a quorum of buckets")
+	statusCommand(d.Target()).expect(t, 1, "waiting for", "a quorum of buckets", "no such file or directory")
+	doctorCommand(d).expect(t, 1, "problem  daemon: waiting for a quorum of buckets")
 
 	require.NoError(t, os.Mkdir(d.ZoneDir("zone-b"), 0o755))
 	awaitLog(t, d, "msg=serving")

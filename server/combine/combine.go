@@ -94,7 +94,7 @@ func (c *Combiner) Run(ctx context.Context) {
 
 // Copy stores sections in one frame, in order, and returns when the frame is durable. It fails at once if a section is
 // invalid, if the sections are too large (backends.ErrTooLarge), or if too many uploads are waiting (ErrFull). After
-// any other error, including the end of ctx, it is unknown whether the sections are stored. Then upload them again:
+// any other error, including ctx cancellation, it is unknown whether the sections are stored. Then upload them again:
 // duplicates are allowed.
 //
 // waited is the time that the upload has already waited at the broker; it counts towards the linger.

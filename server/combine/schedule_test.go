@@ -161,7 +161,7 @@ func (s *schedule) injectFaults(ctx context.Context, p *faulty.Plan) {
 		case 3:
 			f.Hang = chance
 		case 4:
-			f.Mute = chance
+			f.DropResponse = chance
 		case 5:
 			f.Stuck = chance
 		}

@@ -32,7 +32,7 @@ func TestFailedAppendIsRetriedOnNewObject(t *testing.T) {
 		"checksum":      {Fail: 1, Err: backends.ErrChecksum},
 		"exists":        {Fail: 1, Err: backends.ErrExists},
 		"hangs":         {Hang: 1},
-		"mute":          {Mute: 1},
+		"mute":          {DropResponse: 1},
 	} {
 		t.Run(desc, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

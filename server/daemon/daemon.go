@@ -235,10 +235,10 @@ func claimIncarnation(ctx context.Context, zones *quorum.Bucket, service *rpc.Se
 		if ctx.Err() != nil {
 			return 0, false
 		}
-		service.SetWaitReason(fmt.Sprintf("a quorum of zones: %v", err))
+		service.SetWaitReason(fmt.Sprintf("a quorum of buckets: %v", err))
 		if time.Since(lastLog) >= logInterval {
 			lastLog = time.Now()
-			opts.Logger.Warn("waiting for a quorum of zones; rejecting uploads", "err", err)
+			opts.Logger.Warn("waiting for a quorum of buckets; rejecting uploads", "err", err)
 		}
 		select {
 		case <-time.After(backoff):

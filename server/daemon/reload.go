@@ -23,7 +23,7 @@ type reloader struct {
 	logger       *slog.Logger
 }
 
-// run reloads on every SIGHUP until ctx ends.
+// run reloads on every SIGHUP until ctx is done.
 func (r *reloader) run(ctx context.Context) {
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP)

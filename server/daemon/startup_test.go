@@ -41,7 +41,7 @@ func TestStartWithoutQuorum(t *testing.T) {
 		st = r.status(t)
 		return strings.Contains(st.GetWaitingFor(), "zone a")
 	})
-	if st.GetHealthy() || !strings.Contains(st.GetWaitingFor(), "a quorum of zones") {
+	if st.GetHealthy() || !strings.Contains(st.GetWaitingFor(), "a quorum of buckets") {
 		t.Errorf("got %v", st)
 	}
 	service := walbridgev1.WalService_ServiceDesc.ServiceName
@@ -50,7 +50,7 @@ func TestStartWithoutQuorum(t *testing.T) {
 	s := section(100)
 	_, err := r.copySections(t.Context(), header(s), 100, s)
 	wantError(t, err, codes.Unavailable, "UNAVAILABLE")
-	require.ErrorContains(t, err, "waiting for a quorum of zones")
+	require.ErrorContains(t, err, "waiting for a quorum of buckets")
 	outage.Recover()
 	<-r.ready
 	if _, err = r.copySections(t.Context(), header(s), 100, s); err != nil {

@@ -22,7 +22,7 @@ func split(r *rand.Rand, b []byte) (s mem.BufferSlice) {
 	return s
 }
 
-// However a request arrives, its pieces are its chunk, and other messages are decoded as usual.
+// A chunk decodes identically however it is fragmented, and other messages are decoded as usual.
 func TestCodec(t *testing.T) {
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 0))

@@ -25,7 +25,7 @@ var (
 	errIdentity = errors.New("wrong cluster or broker")
 	errFull     = errors.New("too many bytes in flight")
 	errStopping = errors.New("the daemon is stopping")
-	errWaiting  = errors.New("not ready: the daemon is waiting")
+	errNotReady = errors.New("not ready: the daemon is waiting")
 )
 
 // statusMappings is the only mapping from errors to gRPC codes; its counterpart is StatusMapping in java-shim. The
@@ -40,7 +40,7 @@ var statusMappings = []struct {
 	{segment.ErrSource, codes.FailedPrecondition, "SOURCE"},
 	{errIdentity, codes.FailedPrecondition, "IDENTITY"},
 	{errStopping, codes.Unavailable, "UNAVAILABLE"},
-	{errWaiting, codes.Unavailable, "UNAVAILABLE"},
+	{errNotReady, codes.Unavailable, "UNAVAILABLE"},
 	{errFull, codes.ResourceExhausted, "FULL"},
 	{catalog.ErrFull, codes.ResourceExhausted, "FULL"},
 	{combine.ErrFull, codes.ResourceExhausted, "FULL"},

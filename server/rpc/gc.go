@@ -13,7 +13,7 @@ import (
 func (s *Service) RunGC(r *walbridgev1.RunGCRequest, stream grpc.ServerStreamingServer[walbridgev1.RunGCResponse]) error {
 	store := s.store.Load()
 	if store == nil {
-		return toStatus(errWaiting)
+		return toStatus(errNotReady)
 	}
 	do := store.GC.Collect
 	if r.GetDryRun() {

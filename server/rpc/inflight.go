@@ -39,7 +39,7 @@ func (f *inflight) reserve(from *connection, n int64, evict func(error)) *reserv
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for f.bytes+n > f.max {
-		victim := f.largestConsumer()
+		victim := f.largestConnection()
 		if victim == nil || victim == from || victim.incomingBytes <= from.incomingBytes+n {
 			return nil
 		}
@@ -55,7 +55,7 @@ func (f *inflight) reserve(from *connection, n int64, evict func(error)) *reserv
 	return r
 }
 
-func (f *inflight) largestConsumer() (largest *connection) {
+func (f *inflight) largestConnection() (largest *connection) {
 	for c := range f.incoming {
 		if largest == nil || c.incomingBytes > largest.incomingBytes {
 			largest = c

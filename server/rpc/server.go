@@ -118,7 +118,7 @@ func New(opts Options) *Service {
 		fetcher:      catalog.NewFetcher(opts.ClusterID, opts.Bucket),
 	}
 	s.stopping, s.stop = context.WithCancel(context.Background())
-	s.SetWaitReason("a quorum of zones")
+	s.SetWaitReason("a quorum of buckets")
 	s.sourceBytes = prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "walbridge_server_source_bytes_total", Help: "Bytes uploaded directly from the broker's segment files.",
 	})

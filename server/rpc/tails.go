@@ -35,7 +35,7 @@ func (s *Service) readTails(r *walbridgev1.ReadTailsRequest, stream tailsStream)
 	if oldest == nil {
 		store := s.store.Load()
 		if store == nil {
-			return errWaiting // Responding now would make the agent upload everything again.
+			return errNotReady // Responding now would make the agent upload everything again.
 		}
 		retainedBefore = store.Incarnation
 	}

@@ -130,7 +130,7 @@ func (s *Service) receive(stream copyStream, evict func(error)) (r upload) {
 		return r
 	}
 	if r.store = s.store.Load(); r.store == nil {
-		r.err = fmt.Errorf("%w for %s", errWaiting, *s.waitingFor.Load())
+		r.err = fmt.Errorf("%w for %s", errNotReady, *s.waitingFor.Load())
 		return r
 	}
 	r.reserved = s.inflight.reserve(connectionOf(stream.Context()), size, evict)

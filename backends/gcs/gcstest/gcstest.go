@@ -128,7 +128,7 @@ func (s *Server) Count(op Op) int {
 	return s.counts[op]
 }
 
-// pause waits for d or the end of ctx.
+// pause waits for d or ctx cancellation.
 func pause(ctx context.Context, d time.Duration) {
 	if d <= 0 {
 		return

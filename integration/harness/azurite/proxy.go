@@ -17,16 +17,16 @@ type Fault int
 
 // Unless stated otherwise, nothing is stored or deleted.
 const (
-	None      Fault = iota
-	Busy            // 503 ServerBusy
-	Internal        // 500 InternalError
-	Reset           // the connection ends without a response
-	Hang            // no response until the client gives up
-	Lost            // the request is executed, but the connection ends without a response
-	Mute            // the request is executed, but there is no response until the client gives up
-	Twice           // the request is executed twice; the client gets the second response
-	Flipped         // one bit of the request's body is wrong
-	Truncated       // the connection ends in the middle of the response's body
+	None         Fault = iota
+	Busy               // 503 ServerBusy
+	Internal           // 500 InternalError
+	Reset              // the connection ends without a response
+	Hang               // no response until the client gives up
+	Lost               // the request is executed, but the connection ends without a response
+	DropResponse       // the request is executed, but there is no response until the client gives up
+	Twice              // the request is executed twice; the client gets the second response
+	Flipped            // one bit of the request's body is wrong
+	Truncated          // the connection ends in the middle of the response's body
 )
 
 // Op is a kind of request.
@@ -139,7 +139,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if fault == Flipped {
 		body[len(body)/2] ^= 1
 	}
-	if fault == Lost || fault == Mute || fault == Twice {
+	if fault == Lost || fault == DropResponse || fault == Twice {
 		p.send(discardWriter{http.Header{}}, r, body)
 	}
 	switch fault {
@@ -147,7 +147,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		reject(w, http.StatusServiceUnavailable, "ServerBusy")
 	case Internal:
 		reject(w, http.StatusInternalServerError, "InternalError")
-	case Hang, Mute:
+	case Hang, DropResponse:
 		<-r.Context().Done()
 	case Reset, Lost:
 		panic(http.ErrAbortHandler)
