@@ -48,10 +48,10 @@ func startBrokers(ctx context.Context) (_ *brokerPair, err error) {
 			b.close()
 		}
 	}()
-	if b.dir, err = os.MkdirTemp(testbed.InMemory(), "walbridge-bench-"); err != nil {
+	if b.dir, err = os.MkdirTemp(testbed.TmpfsDir(), "walbridge-bench-"); err != nil {
 		return nil, err
 	}
-	agent, err := upload.Option()
+	agent, err := upload.AgentOption()
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +84,7 @@ func startBrokers(ctx context.Context) (_ *brokerPair, err error) {
 func newBenchBroker(ctx context.Context, dir, name string, options ...string) (*benchBroker, error) {
 	c, err := kafka.New(ctx, kafka.Config{
 		Dir: filepath.Join(dir, name), Heap: "1g",
-		Options:    slices.Concat(kafka.WeeksOld, options),
+		Options:    slices.Concat(kafka.BenchmarkOptions, options),
 		Properties: map[string]string{"log.retention.check.interval.ms": "5000"},
 	})
 	if err != nil {

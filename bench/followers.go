@@ -109,7 +109,7 @@ func startClusters(ctx context.Context) (_ *clusterPair, err error) {
 			c.close()
 		}
 	}()
-	if c.dir, err = os.MkdirTemp(testbed.InMemory(), "walbridge-bench-"); err != nil {
+	if c.dir, err = os.MkdirTemp(testbed.TmpfsDir(), "walbridge-bench-"); err != nil {
 		return nil, err
 	}
 	if c.stock, err = startCluster(ctx, filepath.Join(c.dir, "stock"), true); err != nil {
@@ -148,7 +148,7 @@ func startCluster(ctx context.Context, dir string, stock bool) (*cluster, error)
 	c := &cluster{bucketLatencies: map[string][]float64{}}
 	var err error
 	c.bed, err = testbed.Start(ctx, testbed.Config{
-		Dir: dir, Namespaces: true, Delay: zoneDelay, Append: bucketPut, Read: bucketRead, Fast: true, Stock: stock,
+		Dir: dir, Namespaces: true, Delay: zoneDelay, AppendLatency: bucketPut, ReadLatency: bucketRead, Benchmark: true, Stock: stock,
 		Observe: c.observe,
 		Kafka:   kafka.Config{Heap: "1g", Properties: map[string]string{"log.retention.check.interval.ms": "5000"}},
 		// A back-to-back producer reaches this size; a low-rate producer does not.
@@ -226,7 +226,7 @@ func (c *cluster) produceSequentially(ctx context.Context, topic string, rate fl
 	}
 	var times []float64
 	for _, ack := range s.Acks(time.Now().Add(-followersBlock)) {
-		times = append(times, millis(ack.Took))
+		times = append(times, millis(ack.Latency))
 	}
 	if len(times) == 0 {
 		return nil, fmt.Errorf("no record was acknowledged in %v", followersBlock)

@@ -20,14 +20,14 @@ const (
 // rf1Group measures the latency that durable acks add for a back-to-back producer, excluding the bucket write and the
 // fence check that each record waits for.
 func rf1Group(ctx context.Context) (_ []Row, err error) {
-	dir, err := os.MkdirTemp(testbed.InMemory(), "walbridge-bench-")
+	dir, err := os.MkdirTemp(testbed.TmpfsDir(), "walbridge-bench-")
 	if err != nil {
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
 	c := &cluster{bucketLatencies: map[string][]float64{}}
 	c.bed, err = testbed.Start(ctx, testbed.Config{
-		Dir: dir, Append: bucketPut, Read: bucketRead, Fast: true, Observe: c.observe, Upload: durableTopic,
+		Dir: dir, AppendLatency: bucketPut, ReadLatency: bucketRead, Benchmark: true, Observe: c.observe, Upload: durableTopic,
 		Kafka: kafka.Config{Heap: "512m", Properties: map[string]string{"walbridge.durable.acks.enable": "true"}},
 	})
 	if err != nil {

@@ -58,7 +58,7 @@ func within(t *testing.T, d time.Duration) context.Context {
 
 func (s *suite) open(t *testing.T) backends.Bucket {
 	t.Helper()
-	o, err := azure.ParseURL(s.Zone("zonea", fmt.Sprintf("check/%d", s.dirs.Add(1))))
+	o, err := azure.ParseURL(s.BucketURL("zonea", fmt.Sprintf("check/%d", s.dirs.Add(1))))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -120,7 +120,7 @@ func (s *suite) append(t *testing.T) {
 		"hangs":          {azurite.Hang, nil, true},
 		"lost response":  {azurite.Lost, errAny, true},
 		"no answer":      {azurite.DropResponse, errAny, true},
-		"sent twice":     {azurite.Twice, errAny, true},
+		"sent twice":     {azurite.Duplicated, errAny, true},
 		"wrong bytes":    {azurite.Flipped, backends.ErrChecksum, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -162,7 +162,7 @@ func (s *suite) throttled(t *testing.T) {
 	if err := w.Append(within(t, time.Second), []byte("x"), backends.Checksum([]byte("x"))); !errors.Is(err, backends.ErrThrottled) {
 		t.Errorf("Append while the service throttles: %v, want ErrThrottled", err)
 	}
-	s.Forget()
+	s.ClearFaults()
 }
 
 // A Create that fails may leave an empty object behind. The next one, under another name, works.
@@ -171,7 +171,7 @@ func (s *suite) create(t *testing.T) {
 	defer b.Close()
 	for fault, want := range map[azurite.Fault]error{
 		azurite.Busy: backends.ErrThrottled, azurite.Internal: errAny, azurite.Lost: errAny, azurite.DropResponse: context.DeadlineExceeded,
-		azurite.Twice: backends.ErrExists,
+		azurite.Duplicated: backends.ErrExists,
 	} {
 		s.Inject(azurite.Create, fault)
 		if _, err := b.Create(within(t, time.Second), fmt.Sprint("a", fault)); !matches(err, want) {
@@ -211,7 +211,7 @@ func (s *suite) delete(t *testing.T) {
 		names[i] = fmt.Sprint("a", i)
 		put(t, b, names[i], "x")
 	}
-	s.Inject(azurite.Delete, azurite.Busy, azurite.Lost, azurite.Reset, azurite.Twice, azurite.Internal)
+	s.Inject(azurite.Delete, azurite.Busy, azurite.Lost, azurite.Reset, azurite.Duplicated, azurite.Internal)
 	deleted, err := b.Delete(within(t, opTimeout), names)
 	if err != nil || len(deleted) != len(names) {
 		t.Errorf("Delete confirms %d of %d, %v", len(deleted), len(names), err)
@@ -226,7 +226,7 @@ func (s *suite) outage(t *testing.T) {
 	b := s.open(t)
 	defer b.Close()
 	w := put(t, b, "a", "x")
-	s.Lose("zonea")
+	s.Blackhole("zonea")
 	short := within(t, 500*time.Millisecond)
 	_, createErr := b.Create(short, "b")
 	_, dirsErr := b.Dirs(short, "")
@@ -257,17 +257,17 @@ func (s *suite) opens(t *testing.T) {
 		}
 		return err
 	}
-	if err := open(s.Zone("zonea", "")); err != nil {
+	if err := open(s.BucketURL("zonea", "")); err != nil {
 		t.Error(err)
 	}
 	if n := strings.Count(log.String(), "identity="); n != 1 || strings.Contains(log.String(), azurite.Key) {
 		t.Errorf("the identity must be logged once, without the key: %q", log.String())
 	}
-	if err := open(strings.Replace(s.Zone("zonea", ""), "/wal/", "/missing/", 1)); !matches(err, errAny) || !strings.Contains(err.Error(), "no such container") {
+	if err := open(strings.Replace(s.BucketURL("zonea", ""), "/wal/", "/missing/", 1)); !matches(err, errAny) || !strings.Contains(err.Error(), "no such container") {
 		t.Errorf("a missing container: %v", err)
 	}
 	t.Setenv("AZURE_STORAGE_KEY", "d3Jvbmc=")
-	if err := open(s.Zone("zonea", "")); !errors.Is(err, backends.ErrDenied) {
+	if err := open(s.BucketURL("zonea", "")); !errors.Is(err, backends.ErrDenied) {
 		t.Errorf("a wrong key: %v, want ErrDenied", err)
 	}
 }

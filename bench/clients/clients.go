@@ -103,7 +103,7 @@ type benchmark struct {
 
 // Run measures the given number of pairs after a warm-up. The buckets take put and get for each request.
 func Run(ctx context.Context, pairs int, put, get time.Duration) (Results, error) {
-	dir, err := os.MkdirTemp(testbed.InMemory(), "walbridge-bench-")
+	dir, err := os.MkdirTemp(testbed.TmpfsDir(), "walbridge-bench-")
 	if err != nil {
 		return nil, err
 	}
@@ -111,7 +111,7 @@ func Run(ctx context.Context, pairs int, put, get time.Duration) (Results, error
 	b := &benchmark{drivers: map[string]driver{}, topicIDs: map[string]kadm.TopicID{}}
 	b.latency, b.saturating = plan()
 	b.bed, err = testbed.Start(ctx, testbed.Config{
-		Dir: dir, Append: put, Read: get, Fast: true,
+		Dir: dir, AppendLatency: put, ReadLatency: get, Benchmark: true,
 		Kafka: kafka.Config{Heap: "1g", Properties: map[string]string{
 			"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1",
 			// Retention bounds the memory that the logs use.

@@ -51,7 +51,7 @@ func (r *round) leaveRoute(ctx context.Context) error {
 		}
 		defer probe.Close()
 		err = r.awaitRoute(ctx, r.bulkTopic, false)
-		longest = probe.Longest(probe.Acks(time.Time{})[0].At) // The first record includes connecting.
+		longest = probe.MaxLatency(probe.Acks(time.Time{})[0].At) // The first record includes connecting.
 		return err
 	})
 	r.record(RouteStall, "bulk consumer, automatic to direct", millis(gap))
@@ -76,8 +76,8 @@ func (r *round) measureConfiguredChanges(ctx context.Context, partitions int) er
 		if err := r.awaitRoute(ctx, topic, relayed); err != nil {
 			return err
 		}
-		probe.Hold()() // Wait for the record in flight.
-		r.record(RouteStall, fmt.Sprintf("acks=all producer, configured to %s %dp", route, partitions), millis(probe.Longest(start)))
+		probe.Pause()() // Wait for the record in flight.
+		r.record(RouteStall, fmt.Sprintf("acks=all producer, configured to %s %dp", route, partitions), millis(probe.MaxLatency(start)))
 	}
 	return nil
 }

@@ -39,7 +39,7 @@ type node struct {
 }
 
 func agentOption(t *testing.T) string {
-	option, err := upload.Option()
+	option, err := upload.AgentOption()
 	require.NoError(t, err)
 	return option
 }

@@ -33,7 +33,7 @@ func TestBrokerDiagnostics(t *testing.T) {
 	t.Parallel()
 	spans, yaml := startCollector(t)
 	c := fixture.Start(t, testbed.Config{
-		Zones: 1, ZonesDir: socketdir.New(t), Upload: "orders", Daemons: yaml,
+		Zones: 1, ZonesDir: socketdir.New(t), Upload: "orders", DaemonYAML: yaml,
 		Kafka: kafka.Config{Properties: map[string]string{"rwsm.config.trace.sample": "1"}},
 	})
 	d := c.Zones[0].Daemon
@@ -71,7 +71,7 @@ func TestAgentSupervisesDaemon(t *testing.T) {
 relay: {listen: "tcp://%s"}
 zones: [{name: zone-a, url: "file://%s"}, {name: zone-b, url: "file://%s"}]
 `, socket, freeAddress(t), t.TempDir(), t.TempDir()))
-	agent, err := upload.Option()
+	agent, err := upload.AgentOption()
 	require.NoError(t, err)
 	brokers := fixture.Security{CA: testca.New(t), InlinePEM: true}.Kafka(t)
 	brokers.Options = []string{agent}

@@ -56,7 +56,7 @@ func requireSpanPath(t *testing.T, spans *collector.Collector, parentID []byte, 
 	t.Helper()
 	var span *tracev1.Span
 	for _, name := range names {
-		span = spans.Under(parentID, name)
+		span = spans.ChildSpan(parentID, name)
 		require.NotNil(t, span, "no span %s below %x in %v", name, parentID, spans.Spans())
 		parentID = span.GetSpanId()
 	}

@@ -118,7 +118,7 @@ func start(ctx context.Context, dir string, opts options, out *progress) (_ *clu
 		return nil, err
 	}
 	cfg := testbed.Config{
-		Dir: filepath.Join(dir, "run"), Append: 5 * time.Millisecond, Read: 4 * time.Millisecond,
+		Dir: filepath.Join(dir, "run"), AppendLatency: 5 * time.Millisecond, ReadLatency: 4 * time.Millisecond,
 		Buckets: c.store.urls, Env: c.store.env, Relay: c.store.relay,
 	}
 	if opts.busyHost {

@@ -109,7 +109,7 @@ func (m *meter) sample() sample {
 	now, crossAZBytes := time.Now(), m.bed.CrossAZBytes()
 	s := sample{end: now.Sub(m.first), duration: now.Sub(m.last), crossAZBytes: crossAZBytes - m.crossAZBytes}
 	for _, ack := range m.load.Acks(m.last) {
-		s.bulk = append(s.bulk, ack.Took)
+		s.bulk = append(s.bulk, ack.Latency)
 	}
 	s.orders, s.consumer = m.orders.drain(), m.consumer.drain()
 	s.producedBytes = int64(len(s.bulk)*bulkRecordBytes + len(s.orders)*ordersRecordBytes)

@@ -108,13 +108,13 @@ func startAzure(ctx context.Context, dir string) (*store, error) {
 	}
 	urls := map[string]string{}
 	for _, zone := range zones {
-		urls[zone] = server.Zone(account(zone), "")
+		urls[zone] = server.BucketURL(account(zone), "")
 	}
 	return &store{
 		name: "Azurite " + azurite.Version + " (Azure Storage emulator)", urls: urls, env: azurite.Environment(),
 		// Azurite is slower than Azure, so lower the request rate and raise the timeout.
 		relay: map[string]string{"requests_per_second": "20", "linger": "100ms", "store_timeout": "1s"},
-		lose:  func(z *testbed.Zone) error { server.Lose(account(z.Name)); return nil },
+		lose:  func(z *testbed.Zone) error { server.Blackhole(account(z.Name)); return nil },
 		heal:  func(z *testbed.Zone) error { server.Heal(account(z.Name)); return nil },
 		close: server.Close,
 	}, nil

@@ -87,7 +87,7 @@ func TestFence(t *testing.T) {
 	})
 	awaitProgress(t, normal)
 	for _, ack := range pinned.Acks(resumed) {
-		require.False(t, ack.At.Add(-ack.Took).After(resumed), "the zombie acknowledged a record sent after it resumed")
+		require.False(t, ack.At.Add(-ack.Latency).After(resumed), "the zombie acknowledged a record sent after it resumed")
 	}
 
 	// The pinned producers fail over and continue with their sequence numbers.

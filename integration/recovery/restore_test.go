@@ -53,7 +53,7 @@ func TestRestore(t *testing.T) {
 	archive, rounds := filepath.Join(cfg.Dir, "archive"), 1
 	if fixture.Soak() {
 		require.NoError(t, os.Mkdir(archive, 0o755))
-		cfg.Daemons, rounds = fmt.Sprintf(archiveConfig, archive), 3
+		cfg.DaemonYAML, rounds = fmt.Sprintf(archiveConfig, archive), 3
 	}
 	c, random := fixture.Start(t, cfg), rand.New(rand.NewPCG(sim.Seed(t), 0))
 	createTopic(t, c, steadyTopic, 1, 2, 3, 1, 2, 3)
@@ -78,11 +78,11 @@ func TestRestore(t *testing.T) {
 		prepare func(*testing.T, *testbed.Zone)
 	}{
 		{"after a reassignment", func(t *testing.T, z *testbed.Zone) {
-			require.NoError(t, c.Move(ctx, steadyTopic, int32(z.Broker.ID)))
+			require.NoError(t, c.Reassign(ctx, steadyTopic, int32(z.Broker.ID)))
 		}},
 		{"after a temporary second replica", func(t *testing.T, z *testbed.Zone) {
-			require.NoError(t, c.Move(ctx, steadyTopic, 3, int32(z.Broker.ID)))
-			require.NoError(t, c.Move(ctx, steadyTopic, int32(z.Broker.ID)))
+			require.NoError(t, c.Reassign(ctx, steadyTopic, 3, int32(z.Broker.ID)))
+			require.NoError(t, c.Reassign(ctx, steadyTopic, int32(z.Broker.ID)))
 		}},
 		{"after a log directory move", func(t *testing.T, z *testbed.Zone) {
 			require.NoError(t, c.SwapLogDirs(ctx, z, mixedTopic))
@@ -184,7 +184,7 @@ func awaitRestorable(t *testing.T, c *fixture.Cluster) {
 
 // awaitArchived pauses the producer and runs GC until the archive has objects of every broker.
 func awaitArchived(t *testing.T, c *fixture.Cluster, producer *load.Steady, archive string) {
-	defer producer.Hold()()
+	defer producer.Pause()()
 	for _, z := range c.Zones {
 		runGC := func() {
 			out, err := z.Daemon.Run(t.Context(), "gc")

@@ -95,7 +95,7 @@ func TestChaos(t *testing.T) {
 			require.NoError(t, c.AwaitInSync(t.Context(), "__transaction_state"))
 			for _, w := range workloads {
 				require.NoError(t, c.AwaitInSync(t.Context(), w.topic))
-				t.Logf("highest latency of %s: %v", w.topic, w.Longest(start).Round(time.Millisecond))
+				t.Logf("highest latency of %s: %v", w.topic, w.MaxLatency(start).Round(time.Millisecond))
 			}
 			require.NoError(t, c.ExitErr())
 		}
@@ -155,11 +155,11 @@ func removeReplicas(t *testing.T, c cluster, z *testbed.Zone) repair {
 
 func (c cluster) reassignChaosTopics(t *testing.T, replicas []int32) repair {
 	for _, cfg := range chaosLoads {
-		require.NoError(t, c.Assign(t.Context(), cfg.Topic, func(int32) []int32 { return replicas }))
+		require.NoError(t, c.StartReassignment(t.Context(), cfg.Topic, func(int32) []int32 { return replicas }))
 	}
 	return func(ctx context.Context) (err error) {
 		for _, cfg := range chaosLoads {
-			err = errors.Join(err, c.Assign(ctx, cfg.Topic, rotatedReplicas))
+			err = errors.Join(err, c.StartReassignment(ctx, cfg.Topic, rotatedReplicas))
 		}
 		return err
 	}

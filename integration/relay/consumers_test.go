@@ -32,10 +32,10 @@ import (
 func TestFetchFromFollower(t *testing.T) {
 	t.Parallel() // It mostly waits for librdkafka, which changes its preferred replica at most once a minute.
 	const topic, partitions, rate = "events", 6, 100
-	agent, err := upload.Option()
+	agent, err := upload.AgentOption()
 	require.NoError(t, err)
 	c := startCluster(t, testbed.Config{
-		Namespaces: true, Stock: true, ZoneReads: true, Kafka: kafka.Config{Options: []string{agent}},
+		Namespaces: true, Stock: true, ZoneSelector: true, Kafka: kafka.Config{Options: []string{agent}},
 	})
 	require.NoError(t, c.CreateTopic(t.Context(), topic, partitions, nil))
 	w := c.produce(t, load.SteadyConfig{

@@ -147,7 +147,7 @@ func (s *scenario) run(t *testing.T, d disruption) {
 	shrinks, start := s.brokerLogLines(t, isrShrinkMessage), time.Now()
 	d.run(s, t)
 	s.probe.awaitAcks(t, probeRate)
-	fixture.WallClockBound(t, "highest acks=all latency", s.probe.Longest(start), d.maxStall)
+	fixture.WallClockBound(t, "highest acks=all latency", s.probe.MaxLatency(start), d.maxStall)
 	if d.maxStall < brokerLossStall {
 		// Without a fallback, the probe would also resume once the leader has removed the followers from the ISR.
 		assert.Equal(t, shrinks, s.brokerLogLines(t, isrShrinkMessage), "the ISR must not shrink")
@@ -218,7 +218,7 @@ func (s *scenario) restartDaemons(t *testing.T) {
 }
 
 func (s *scenario) pauseIdleDaemon(t *testing.T) {
-	defer s.probe.Hold()()
+	defer s.probe.Pause()()
 	time.Sleep(2 * time.Second) // The links switch to the idle heartbeat interval.
 	s.repair = pauseDaemon(t, s.cluster, s.Zones[leaderZone])
 }
@@ -245,7 +245,7 @@ func (s *scenario) deliverStaleFetch(t *testing.T) {
 	z := s.Zones[followerZone]
 	require.NoError(t, z.Daemon.Pause())
 	z.Broker.Kill()
-	require.NoError(t, s.Shorten(z, s.probe.topic, probePartitions))
+	require.NoError(t, s.TruncateLogs(z, s.probe.topic, probePartitions))
 	require.NoError(t, z.Broker.Start(t.Context()))
 	require.NoError(t, z.Daemon.Resume())
 	s.awaitFullISR(t)

@@ -42,7 +42,7 @@ func startCluster(t *testing.T, cfg testbed.Config) cluster {
 	if cfg.Namespaces && !netns.Supported() {
 		t.Skip(netns.ErrUnsupported)
 	}
-	cfg.Delay, cfg.Append, cfg.Read = time.Millisecond, 5*time.Millisecond, 4*time.Millisecond
+	cfg.Delay, cfg.AppendLatency, cfg.ReadLatency = time.Millisecond, 5*time.Millisecond, 4*time.Millisecond
 	return cluster{fixture.Start(t, cfg)}
 }
 
@@ -112,8 +112,8 @@ func (w workload) awaitAcks(t *testing.T, n int) {
 	require.NoError(t, w.AwaitAcks(t.Context(), n))
 	reached := time.Now()
 	fixture.Eventually(t, "no producer of "+w.topic+" is stalled", func(context.Context) error {
-		if now := time.Now(); w.Longest(now) > now.Sub(reached) {
-			return fmt.Errorf("a record has been in flight for %v", w.Longest(now))
+		if now := time.Now(); w.MaxLatency(now) > now.Sub(reached) {
+			return fmt.Errorf("a record has been in flight for %v", w.MaxLatency(now))
 		}
 		return nil
 	})

@@ -49,8 +49,8 @@ func pauseBroker(t *testing.T, _ cluster, z *testbed.Zone) repair {
 }
 
 func loseZone(_ *testing.T, _ cluster, z *testbed.Zone) repair {
-	z.Lose()
-	return z.Return
+	z.Fail()
+	return z.Recover
 }
 
 // partitionNetwork blocks the traffic between a zone and the next one.

@@ -37,7 +37,7 @@ func (s *scenario) fillTopic(t *testing.T, records int, cfg load.SteadyConfig, c
 
 func (s *scenario) reassign(t *testing.T, topic string, replicas ...int32) {
 	t.Helper()
-	require.NoError(t, s.Move(t.Context(), topic, replicas...))
+	require.NoError(t, s.Reassign(t.Context(), topic, replicas...))
 }
 
 func (s *scenario) electLeaders(t *testing.T) {
@@ -202,9 +202,9 @@ func (s *scenario) electUncleanLeader(t *testing.T) {
 	require.NoError(t, oldLeader.Start(ctx))
 	s.compareReplicas(t, w.topic)
 
-	result, err := w.Count(ctx)
+	result, err := w.Audit(ctx)
 	require.NoError(t, err)
-	assert.Zero(t, result.Twice, "duplicates")
+	assert.Zero(t, result.Duplicates, "duplicates")
 	assert.Len(t, result.Lost, records)
 	for _, lost := range result.Lost {
 		require.WithinRange(t, lost.Acked, divergedAt, electedAt, "a replicated record was lost")

@@ -162,7 +162,7 @@ func (c cluster) testRouteChanges(t *testing.T) {
 
 // churn moves the leaders of 60 partitions, removes or restores a replica of six, and resizes the fetcher pool.
 func (c cluster) churn(ctx context.Context, topic string, round int) error {
-	err := c.Assign(ctx, topic, func(partition int32) []int32 {
+	err := c.StartReassignment(ctx, topic, func(partition int32) []int32 {
 		first := partition
 		if partition < 60 {
 			first += int32(round) + 1

@@ -109,7 +109,7 @@ type savingsSample struct {
 
 // sampleSavings pauses the workload, so that all counters cover the same records.
 func sampleSavings(t *testing.T, w workload) (s savingsSample) {
-	defer w.Hold()()
+	defer w.Pause()()
 	c := w.cluster
 	for _, z := range c.Zones {
 		var output json.RawMessage

@@ -63,7 +63,7 @@ func testRelaySwitch(t *testing.T, brokers kafka.Config, daemonYAML string, setR
 	if fixture.KafkaVersion() == kafka.Newest {
 		brokers.Version = kafka.Mixed // The agent's TLS hooks depend on the version; this adds the oldest one.
 	}
-	c := startCluster(t, testbed.Config{Zones: 2, RelayAll: true, Kafka: brokers, Daemons: daemonYAML})
+	c := startCluster(t, testbed.Config{Zones: 2, RelayAll: true, Kafka: brokers, DaemonYAML: daemonYAML})
 	require.NoError(t, c.CreateTopic(t.Context(), "events", 4, nil))
 	w := c.produce(t, load.SteadyConfig{Topic: "events", Partitions: 4, Producers: 4, Rate: 200, Bytes: 1000})
 	for _, enabled := range []bool{true, false, true} {

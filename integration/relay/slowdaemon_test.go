@@ -59,7 +59,7 @@ func TestSlowDaemon(t *testing.T) {
 			t.Logf("fallback reported after %v", time.Since(start))
 			// Kafka shrinks an ISR within 1.5 times replica.lag.time.max.ms. This period also spans several retries.
 			require.NoError(t, await.Sleep(ctx, time.Until(start.Add(24*time.Second))))
-			t.Logf("highest acks=all latency on the direct topic: %v", orders.Longest(start))
+			t.Logf("highest acks=all latency on the direct topic: %v", orders.MaxLatency(start))
 			unthrottle()
 			awaitRoute(t, zones[0], bulk.topic, true, topicKey)
 			bulk.verify(t)

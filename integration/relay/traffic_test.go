@@ -27,11 +27,11 @@ func TestCrossAZTraffic(t *testing.T) {
 		maxRatio                   = byTier(0.2, 0.05)
 	)
 	cfg := testbed.Config{
-		Namespaces: true, Fast: fixture.Soak(), Kafka: kafka.Config{Heap: "1g"},
+		Namespaces: true, Benchmark: fixture.Soak(), Kafka: kafka.Config{Heap: "1g"},
 		RelayAll: true, Relay: map[string]string{"min_object_size": "8KiB"}, // The load is below the break-even volume.
 	}
 	if fixture.Soak() {
-		t.Setenv("TMPDIR", testbed.InMemory()) // Keeps disk write-back out of the latencies.
+		t.Setenv("TMPDIR", testbed.TmpfsDir()) // Keeps disk write-back out of the latencies.
 	} else {
 		cfg.Relay["store_timeout"] = "1s" // The buckets share the CPU with other suites.
 	}
@@ -61,7 +61,7 @@ func TestCrossAZTraffic(t *testing.T) {
 	// snapshot reads the counter while no record is in flight, so that the intervals contain whole records.
 	snapshot := func() (time.Time, int64) {
 		for w := range workloads {
-			defer w.Hold()()
+			defer w.Pause()()
 		}
 		for w := range workloads {
 			w.awaitHighWatermark(t)
@@ -82,7 +82,7 @@ func TestCrossAZTraffic(t *testing.T) {
 				require.NotEmpty(t, acks, "acknowledgements of %s", w.topic)
 				m.produced += float64(len(acks) * size)
 				for _, ack := range acks {
-					m.latencies[w.topic] = append(m.latencies[w.topic], ack.Took)
+					m.latencies[w.topic] = append(m.latencies[w.topic], ack.Latency)
 				}
 			}
 		}

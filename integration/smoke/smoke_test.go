@@ -25,7 +25,7 @@ import (
 func TestSmoke(t *testing.T) {
 	const partitions = 3
 	ctx := t.Context()
-	bed := fixture.Start(t, testbed.Config{Append: 5 * time.Millisecond, Read: 4 * time.Millisecond, Upload: "orders"})
+	bed := fixture.Start(t, testbed.Config{AppendLatency: 5 * time.Millisecond, ReadLatency: 4 * time.Millisecond, Upload: "orders"})
 	leader := bed.Zones[0]
 
 	loads := map[string]*load.Steady{}

@@ -103,7 +103,7 @@ func (s *eventSuite) produceMiB(t *testing.T, topic string, mebibytes int) (midB
 
 func (s *eventSuite) reassign(t *testing.T, topic string, replicas ...int32) {
 	t.Helper()
-	require.NoError(t, s.Move(t.Context(), topic, replicas...))
+	require.NoError(t, s.Reassign(t.Context(), topic, replicas...))
 	s.awaitProgress(t, topic)
 }
 

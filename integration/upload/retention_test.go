@@ -53,12 +53,12 @@ func TestRetention(t *testing.T) {
 	if fixture.Soak() {
 		zones, retention, duration = 3, 2*time.Minute, fixture.SoakDuration(t)
 	}
-	buckets, err := os.MkdirTemp(testbed.InMemory(), "retention")
+	buckets, err := os.MkdirTemp(testbed.TmpfsDir(), "retention")
 	require.NoError(t, err)
 	t.Cleanup(func() { assert.NoError(t, os.RemoveAll(buckets)) })
 	c := fixture.Start(t, testbed.Config{
 		Zones: zones, ZonesDir: buckets, Upload: replicated + "," + unreplicated,
-		Daemons: fmt.Sprintf(retentionYAML, retention),
+		DaemonYAML: fmt.Sprintf(retentionYAML, retention),
 		// Make the relay write objects too, despite the low volume.
 		RelayAll: true, Relay: map[string]string{"min_object_size": "1KiB", "store_timeout": "250ms"},
 	})

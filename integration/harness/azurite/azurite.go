@@ -96,8 +96,8 @@ func create(ctx context.Context, address, account string) error {
 	return err
 }
 
-// Zone returns the bucket URL for an account and an optional key prefix.
-func (s *Server) Zone(account, dir string) string {
+// BucketURL returns the bucket URL for an account and an optional key prefix.
+func (s *Server) BucketURL(account, dir string) string {
 	return fmt.Sprintf("azblob://%s/%s/%s?endpoint=%s", account, containerName, dir, url.QueryEscape(s.url+"/"+account))
 }
 

@@ -24,7 +24,7 @@ const (
 	Hang               // no response until the client gives up
 	Lost               // the request is executed, but the connection ends without a response
 	DropResponse       // the request is executed, but there is no response until the client gives up
-	Twice              // the request is executed twice; the client gets the second response
+	Duplicated         // the request is executed twice; the client gets the second response
 	Flipped            // one bit of the request's body is wrong
 	Truncated          // the connection ends in the middle of the response's body
 )
@@ -76,15 +76,15 @@ func (p *Proxy) Inject(op Op, faults ...Fault) {
 	p.faults[op] = append(p.faults[op], faults...)
 }
 
-// Forget discards the pending faults.
-func (p *Proxy) Forget() {
+// ClearFaults discards the pending faults.
+func (p *Proxy) ClearFaults() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	clear(p.faults)
 }
 
-// Lose makes every request to an account hang until Heal.
-func (p *Proxy) Lose(account string) { p.setDown(account, true) }
+// Blackhole makes every request to an account hang until Heal.
+func (p *Proxy) Blackhole(account string) { p.setDown(account, true) }
 
 // Heal ends the account's outage. Requests that are already hanging are not released.
 func (p *Proxy) Heal(account string) { p.setDown(account, false) }
@@ -139,7 +139,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if fault == Flipped {
 		body[len(body)/2] ^= 1
 	}
-	if fault == Lost || fault == DropResponse || fault == Twice {
+	if fault == Lost || fault == DropResponse || fault == Duplicated {
 		p.send(discardWriter{http.Header{}}, r, body)
 	}
 	switch fault {

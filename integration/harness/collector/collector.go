@@ -72,8 +72,8 @@ func (c *Collector) Header(name string) []string {
 	return c.headers.Get(name)
 }
 
-// Under returns the span with the given parent ID and name, or nil.
-func (c *Collector) Under(parent []byte, name string) *tracev1.Span {
+// ChildSpan returns the span with the given parent ID and name, or nil.
+func (c *Collector) ChildSpan(parent []byte, name string) *tracev1.Span {
 	for _, s := range c.Spans() {
 		if s.GetName() == name && slices.Equal(s.GetParentSpanId(), parent) {
 			return s

@@ -23,8 +23,8 @@ type Config struct {
 	TopicConfigs map[string]map[string]string
 	// DeniedConfigs lists the topics for which DescribeConfigs fails authorization.
 	DeniedConfigs []string
-	// Secret makes DescribeLogDirs return an empty response, as for an unauthorized client.
-	Secret bool
+	// DenyLogDirs makes DescribeLogDirs return an empty response, as for an unauthorized client.
+	DenyLogDirs bool
 }
 
 // Start starts the cluster with empty logs.
@@ -129,7 +129,7 @@ func (f *fake) listOffsets(r kmsg.Request) kmsg.Response {
 
 func (f *fake) describeLogDirs(r kmsg.Request) kmsg.Response {
 	response := r.ResponseKind().(*kmsg.DescribeLogDirsResponse)
-	if f.Secret {
+	if f.DenyLogDirs {
 		return response
 	}
 	dir := kmsg.NewDescribeLogDirsResponseDir()

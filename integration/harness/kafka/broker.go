@@ -34,7 +34,7 @@ type Broker struct {
 
 	cluster *Cluster
 	dir     string
-	place   Place
+	network Network
 	process *process.Process
 	// Ports for clients, for controllers and, if brokers reach each other by another address, for brokers.
 	port, controller, interBrokerPort int
@@ -45,10 +45,10 @@ func newBroker(c *Cluster, id int, ports [3]int) *Broker {
 	if b.Version == Mixed {
 		b.Version = mixed()[(id-1)%len(mixed())]
 	}
-	if len(c.cfg.Places) > 0 {
-		b.place = c.cfg.Places[id-1]
+	if len(c.cfg.Networks) > 0 {
+		b.network = c.cfg.Networks[id-1]
 	}
-	b.place.Host = cmp.Or(b.place.Host, "127.0.0.1")
+	b.network.Host = cmp.Or(b.network.Host, "127.0.0.1")
 	b.dir = filepath.Join(c.cfg.Dir, fmt.Sprintf("broker-%d", id))
 	for i := range c.cfg.LogDirs {
 		b.LogDirs = append(b.LogDirs, filepath.Join(b.dir, fmt.Sprintf("log-%d", i)))
@@ -57,14 +57,14 @@ func newBroker(c *Cluster, id int, ports [3]int) *Broker {
 }
 
 // Replacement returns the same broker on another host, with empty log directories. Both may run.
-func (b *Broker) Replacement(place Place) (*Broker, error) {
+func (b *Broker) Replacement(network Network) (*Broker, error) {
 	ports, err := process.FreePorts(3)
 	if err != nil {
 		return nil, err
 	}
 	r := newBroker(b.cluster, b.ID, [3]int(ports))
 	r.Version, r.Properties, r.Options = b.Version, maps.Clone(b.Properties), slices.Clone(b.Options)
-	r.dir, r.place = b.dir+"-new", place
+	r.dir, r.network = b.dir+"-new", network
 	for i, dir := range r.LogDirs {
 		r.LogDirs[i] = filepath.Join(r.dir, filepath.Base(dir))
 		if err := os.MkdirAll(r.LogDirs[i], 0o755); err != nil {
@@ -77,9 +77,9 @@ func (b *Broker) Replacement(place Place) (*Broker, error) {
 // Address returns the broker's address for clients.
 func (b *Broker) Address() string { return b.at(b.port) }
 
-// Between returns the port that the other brokers connect to.
-func (b *Broker) Between() int {
-	if b.place.Via == "" {
+// InterBrokerPort returns the port that the other brokers connect to.
+func (b *Broker) InterBrokerPort() int {
+	if b.network.ProxyHost == "" {
 		return b.port
 	}
 	return b.interBrokerPort
@@ -166,7 +166,7 @@ func (b *Broker) Launch() error {
 	args = append(args, b.Options...)
 	args = append(args, "-cp", classPath, "kafka.Kafka", b.propertiesFile())
 	p, err := process.Start(process.Spec{
-		Name: fmt.Sprintf("broker %d", b.ID), Path: b.cluster.cfg.Java, Args: args, Log: b.LogFile(), Enter: b.place.Enter,
+		Name: fmt.Sprintf("broker %d", b.ID), Path: b.cluster.cfg.Java, Args: args, Log: b.LogFile(), Enter: b.network.Enter,
 	})
 	if err != nil {
 		return err
@@ -216,4 +216,4 @@ func (b *Broker) awaitReady(ctx context.Context, want int) error {
 	})
 }
 
-func (b *Broker) at(port int) string { return net.JoinHostPort(b.place.Host, strconv.Itoa(port)) }
+func (b *Broker) at(port int) string { return net.JoinHostPort(b.network.Host, strconv.Itoa(port)) }

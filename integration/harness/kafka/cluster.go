@@ -37,8 +37,8 @@ type Config struct {
 	LogDirs int
 	// Tiered enables tiered storage, backed by a directory, for topics with remote.storage.enable.
 	Tiered bool
-	// Places are the networks of the brokers. Default: this process's loopback.
-	Places []Place
+	// Networks are the networks of the brokers. Default: this process's loopback.
+	Networks []Network
 	// Options are additional JVM options, like KAFKA_OPTS of Kafka's scripts.
 	Options []string
 	// ClassPath is added to the brokers' class path.
@@ -56,20 +56,20 @@ type Config struct {
 	Properties map[string]string
 }
 
-// Place is the network of a broker.
-type Place struct {
+// Network is the network of a broker.
+type Network struct {
 	// Host is the IP address that the broker listens on. Default 127.0.0.1.
 	Host string
-	// Via is an IP address that forwards to Host, used by the other brokers. Default: Host. Such a broker has a
+	// ProxyHost is an IP address that forwards to Host, used by the other brokers. Default: Host. Such a broker has a
 	// separate listener for them.
-	Via string
+	ProxyHost string
 	// Enter moves the calling thread into the broker's network namespace. Default: our own.
 	Enter func() error
 }
 
-// WeeksOld are JVM options that reach steady-state performance within minutes: those of kafka-server-start.sh, and a
+// BenchmarkOptions are JVM options that reach steady-state performance within minutes: those of kafka-server-start.sh, and a
 // tenth of the optimizing compiler's default thresholds.
-var WeeksOld = []string{"-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35",
+var BenchmarkOptions = []string{"-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35",
 	"-XX:+ExplicitGCInvokesConcurrent", "-XX:Tier4InvocationThreshold=500", "-XX:Tier4MinInvocationThreshold=60",
 	"-XX:Tier4CompileThreshold=1500"}
 

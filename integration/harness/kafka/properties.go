@@ -72,11 +72,11 @@ func (b *Broker) defaults() map[string]string {
 		p["listeners"] += ",CONTROLLER://" + b.at(b.controller)
 		p["advertised.listeners"] += ",CONTROLLER://" + b.at(b.controller)
 	}
-	if b.place.Via != "" {
+	if b.network.ProxyHost != "" {
 		p["inter.broker.listener.name"] = "BROKERS"
 		p["listener.security.protocol.map"] += ",BROKERS:" + b.cluster.cfg.Protocol
 		p["listeners"] += ",BROKERS://" + b.at(b.interBrokerPort)
-		p["advertised.listeners"] += ",BROKERS://" + net.JoinHostPort(b.place.Via, strconv.Itoa(b.interBrokerPort))
+		p["advertised.listeners"] += ",BROKERS://" + net.JoinHostPort(b.network.ProxyHost, strconv.Itoa(b.interBrokerPort))
 	}
 	return p
 }

@@ -118,11 +118,11 @@ func (c *checker) observe(r *kgo.Record) {
 	c.latest[stream] = max(c.latest[stream], sequence)
 }
 
-func (c *checker) finish() (n Counted, err error) {
+func (c *checker) finish() (n Anomalies, err error) {
 	for _, records := range c.history {
 		for i, r := range records {
 			if r.copies > 1 {
-				n.Twice++
+				n.Duplicates++
 			}
 			if r.outcome == acked && r.copies == 0 {
 				n.Lost = append(n.Lost, Lost{r.partition, r.offset, r.completed})
@@ -141,10 +141,10 @@ func (c *checker) finish() (n Counted, err error) {
 	return n, err
 }
 
-// Counted holds the lost records and the number of duplicated ones.
-type Counted struct {
-	Lost  []Lost
-	Twice int
+// Anomalies holds the lost records and the number of duplicated ones.
+type Anomalies struct {
+	Lost       []Lost
+	Duplicates int
 }
 
 // Lost is an acknowledged record that is missing from the log.
@@ -154,16 +154,16 @@ type Lost struct {
 	Acked     time.Time
 }
 
-func (n Counted) verify(cfg SteadyConfig) error {
-	if len(n.Lost) > 0 || n.Twice > 0 && !cfg.NonIdempotent {
+func (n Anomalies) verify(cfg SteadyConfig) error {
+	if len(n.Lost) > 0 || n.Duplicates > 0 && !cfg.NonIdempotent {
 		return fmt.Errorf("%s: %v", cfg.Topic, n)
 	}
 	return nil
 }
 
 // String includes the acknowledgement times of lost records, for correlation with the brokers' logs.
-func (n Counted) String() string {
-	s := fmt.Sprintf("records lost: %d, duplicated: %d", len(n.Lost), n.Twice)
+func (n Anomalies) String() string {
+	s := fmt.Sprintf("records lost: %d, duplicated: %d", len(n.Lost), n.Duplicates)
 	byPartition := map[int32][]Lost{}
 	for _, l := range n.Lost {
 		byPartition[l.Partition] = append(byPartition[l.Partition], l)

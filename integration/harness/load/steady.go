@@ -70,8 +70,8 @@ type steadyProducer struct {
 
 // Ack is the time and the latency of a record's acknowledgement, or of the commit of its transaction.
 type Ack struct {
-	At   time.Time
-	Took time.Duration
+	At      time.Time
+	Latency time.Duration
 }
 
 // StartSteady starts the producers. The caller must call Close.
@@ -237,7 +237,7 @@ func (s *Steady) complete(producer, sequence int, r *kgo.Record, result outcome,
 	sent := &s.history[producer][sequence]
 	sent.outcome, sent.offset, sent.completed = result, r.Offset, now
 	if result == acked {
-		s.acks = append(s.acks, Ack{At: now, Took: now.Sub(s.pending[r])})
+		s.acks = append(s.acks, Ack{At: now, Latency: now.Sub(s.pending[r])})
 		s.payloads.recycle(r.Value)
 	}
 	if err != nil {
@@ -247,8 +247,8 @@ func (s *Steady) complete(producer, sequence int, r *kgo.Record, result outcome,
 	delete(s.pending, r)
 }
 
-// Hold waits for the records in flight, and stops sending until release is called.
-func (s *Steady) Hold() (release func()) {
+// Pause waits for the records in flight, and stops sending until release is called.
+func (s *Steady) Pause() (release func()) {
 	s.hold.Lock()
 	return s.hold.Unlock
 }
@@ -289,15 +289,15 @@ func (s *Steady) Err() error {
 	return fmt.Errorf("%s: %d records failed, the last with: %w", s.cfg.Topic, s.failed, s.lastErr)
 }
 
-// Longest returns the highest latency of the records that are in flight or were acknowledged after the given time.
-func (s *Steady) Longest(since time.Time) (longest time.Duration) {
+// MaxLatency returns the highest latency of the records that are in flight or were acknowledged after the given time.
+func (s *Steady) MaxLatency(since time.Time) (longest time.Duration) {
 	s.mu.Lock()
 	for _, sent := range s.pending {
 		longest = max(longest, time.Since(sent))
 	}
 	s.mu.Unlock()
 	for _, ack := range s.Acks(since) {
-		longest = max(longest, ack.Took)
+		longest = max(longest, ack.Latency)
 	}
 	return longest
 }
@@ -316,18 +316,18 @@ func (s *Steady) Close() {
 	s.group.Wait()
 }
 
-// Verify is like Count, but also fails if an acknowledged record is lost or an idempotent producer's is duplicated.
+// Verify is like Audit, but also fails if an acknowledged record is lost or an idempotent producer's is duplicated.
 func (s *Steady) Verify(ctx context.Context) error {
-	n, err := s.Count(ctx)
+	n, err := s.Audit(ctx)
 	if err != nil {
 		return err
 	}
 	return n.verify(s.cfg)
 }
 
-// Count consumes the topic and returns the lost and duplicated records. It fails if a record is corrupt, reordered, or
-// not at its acknowledged offset, or if a transaction is aborted or partial but visible. Call Stop or Hold first.
-func (s *Steady) Count(ctx context.Context) (Counted, error) {
+// Audit consumes the topic and returns the lost and duplicated records. It fails if a record is corrupt, reordered, or
+// not at its acknowledged offset, or if a transaction is aborted or partial but visible. Call Stop or Pause first.
+func (s *Steady) Audit(ctx context.Context) (Anomalies, error) {
 	s.mu.Lock()
 	c := newChecker(s.cfg, s.history)
 	s.mu.Unlock()
@@ -336,7 +336,7 @@ func (s *Steady) Count(ctx context.Context) (Counted, error) {
 		client = append(slices.Clone(client), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	}
 	if err := Read(ctx, client, Partitions(s.cfg.Partitions, s.cfg.Topic), c.observe); err != nil {
-		return Counted{}, fmt.Errorf("read %s: %w", s.cfg.Topic, err)
+		return Anomalies{}, fmt.Errorf("read %s: %w", s.cfg.Topic, err)
 	}
 	return c.finish()
 }

@@ -31,11 +31,11 @@ type link struct{ from, to byte }
 
 func (w link) reverse() link { return link{w.to, w.from} }
 
-// add forwards a port from place.Via to place.Host.
-func (p *proxies) add(place kafka.Place, port int) error {
-	l, err := net.Listen("tcp", net.JoinHostPort(place.Via, strconv.Itoa(port)))
+// add forwards a port from the ProxyHost to the Host.
+func (p *proxies) add(network kafka.Network, port int) error {
+	l, err := net.Listen("tcp", net.JoinHostPort(network.ProxyHost, strconv.Itoa(port)))
 	if err != nil {
-		return fmt.Errorf("proxy for %s: %w", place.Host, err)
+		return fmt.Errorf("proxy for %s: %w", network.Host, err)
 	}
 	p.listeners = append(p.listeners, l)
 	go func() {
@@ -44,7 +44,7 @@ func (p *proxies) add(place kafka.Place, port int) error {
 			if err != nil {
 				return
 			}
-			go p.serve(conn.(*net.TCPConn), place.Host, port)
+			go p.serve(conn.(*net.TCPConn), network.Host, port)
 		}
 	}()
 	return nil

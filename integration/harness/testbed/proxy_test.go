@@ -26,7 +26,7 @@ func echo(t *testing.T, p *proxies) *net.TCPConn {
 	}()
 	t.Cleanup(p.close)
 	at := echo.Addr().(*net.TCPAddr).Port
-	if err := p.add(kafka.Place{Host: "127.0.2.1", Via: "127.0.2.2"}, at); err != nil {
+	if err := p.add(kafka.Network{Host: "127.0.2.1", ProxyHost: "127.0.2.2"}, at); err != nil {
 		t.Fatal(err)
 	}
 	c, err := net.DialTCP("tcp", nil, &net.TCPAddr{IP: net.IPv4(127, 0, 2, 2), Port: at})

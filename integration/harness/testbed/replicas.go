@@ -41,9 +41,9 @@ func (t *Testbed) CompareReplicas(ctx context.Context, topic string) (size int64
 	return size, err
 }
 
-// Shorten truncates up to 20 KiB from the zone's replicas of the topic, as a power failure would. The broker must be
+// TruncateLogs truncates up to 20 KiB from the zone's replicas of the topic, as a power failure would. The broker must be
 // stopped.
-func (t *Testbed) Shorten(z *Zone, topic string, partitions int) error {
+func (t *Testbed) TruncateLogs(z *Zone, topic string, partitions int) error {
 	for id := range int32(partitions) {
 		segments, err := filepath.Glob(filepath.Join(t.partitionDir(int32(z.Broker.ID), topic, id), "*.log"))
 		if err != nil || len(segments) == 0 {

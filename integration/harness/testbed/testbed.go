@@ -40,8 +40,8 @@ type Config struct {
 	Namespaces bool
 	// Delay is the one-way cross-AZ latency. It requires Namespaces.
 	Delay time.Duration
-	// Append and Read are the buckets' simulated latencies.
-	Append, Read time.Duration
+	// AppendLatency and ReadLatency are the buckets' simulated latencies.
+	AppendLatency, ReadLatency time.Duration
 	// ZonesDir, if set, replaces the fake S3 buckets with file buckets under this directory.
 	ZonesDir string
 	// Buckets, if set, maps zone names to the URLs of external buckets. Env holds their credentials.
@@ -53,22 +53,22 @@ type Config struct {
 	Relay map[string]string
 	// RelayAll selects every topic for the relay, whatever its volume and acks. Default: automatic routing.
 	RelayAll bool
-	// Daemons is YAML that is appended to the daemons' configuration.
-	Daemons string
+	// DaemonYAML is YAML that is appended to the daemons' configuration.
+	DaemonYAML string
 	// Stock leaves out the daemons and the agent.
 	Stock bool
-	// ZoneReads installs the zone-aware replica selector. It requires Namespaces.
-	ZoneReads bool
+	// ZoneSelector installs the zone-aware replica selector. It requires Namespaces.
+	ZoneSelector bool
 	// Upload selects the topics to upload, as comma-separated regular expressions. Default: none.
 	Upload string
 	// Prepare, if set, may change each zone's broker before it starts, with its daemon running.
 	Prepare func(*Zone) error
-	// Fast tunes the JVMs for throughput, for benchmarks. By default they are tuned for startup time.
-	Fast bool
+	// Benchmark tunes the JVMs for throughput, for benchmarks. By default they are tuned for startup time.
+	Benchmark bool
 }
 
-// InMemory returns a tmpfs directory if one exists, to keep disk write-back out of measurements.
-func InMemory() string {
+// TmpfsDir returns a tmpfs directory if one exists, to keep disk write-back out of measurements.
+func TmpfsDir() string {
 	const shm = "/dev/shm"
 	if info, err := os.Stat(shm); err == nil && info.IsDir() {
 		return shm
@@ -109,7 +109,7 @@ func Start(ctx context.Context, cfg Config) (_ *Testbed, err error) {
 			t.Close()
 		}
 	}()
-	process.Prefer()
+	process.RaisePriority()
 	if err := t.createZones(); err != nil {
 		return nil, err
 	}
@@ -119,7 +119,7 @@ func Start(ctx context.Context, cfg Config) (_ *Testbed, err error) {
 	for i, z := range t.Zones {
 		z.Broker = t.Cluster.Brokers[i]
 		z.Broker.Properties = map[string]string{"broker.rack": z.Name}
-		if cfg.ZoneReads {
+		if cfg.ZoneSelector {
 			z.Broker.Properties["replica.selector.class"] = "io.walbridge.agent.selector.ZoneReplicaSelector"
 			z.Broker.Properties["walbridge.selector.subnets"] = strings.Join(t.subnets, ",")
 		}
@@ -128,7 +128,7 @@ func Start(ctx context.Context, cfg Config) (_ *Testbed, err error) {
 		return nil, err
 	}
 	if !cfg.Stock {
-		agent, optionErr := upload.Option()
+		agent, optionErr := upload.AgentOption()
 		if optionErr != nil {
 			return nil, optionErr
 		}
@@ -171,14 +171,14 @@ func (t *Testbed) createZones() error {
 		z := &Zone{Name: zoneName(i), testbed: t}
 		t.Zones = append(t.Zones, z)
 		if !t.cfg.Namespaces {
-			z.place = kafka.Place{Host: fmt.Sprintf("127.0.%d.1", i+1), Via: fmt.Sprintf("127.0.%d.2", i+1)}
+			z.network = kafka.Network{Host: fmt.Sprintf("127.0.%d.1", i+1), ProxyHost: fmt.Sprintf("127.0.%d.2", i+1)}
 			continue
 		}
 		host, err := t.network.Add(z.Name)
 		if err != nil {
 			return err
 		}
-		z.place = kafka.Place{Host: host.Address, Enter: host.Enter}
+		z.network = kafka.Network{Host: host.Address, Enter: host.Enter}
 		t.subnets = append(t.subnets, host.Subnet()+"="+z.Name)
 	}
 	return nil
@@ -187,13 +187,13 @@ func (t *Testbed) createZones() error {
 func (t *Testbed) newCluster(ctx context.Context) (*kafka.Cluster, error) {
 	cfg := t.cfg.Kafka
 	cfg.Dir, cfg.Brokers = filepath.Join(t.cfg.Dir, "kafka"), t.cfg.Zones
-	if t.cfg.Fast {
-		cfg.Options = slices.Concat(kafka.WeeksOld, cfg.Options)
+	if t.cfg.Benchmark {
+		cfg.Options = slices.Concat(kafka.BenchmarkOptions, cfg.Options)
 	} else {
 		cfg.Options = append(slices.Clone(cfg.Options), "-XX:TieredStopAtLevel=1")
 	}
 	for _, z := range t.Zones {
-		cfg.Places = append(cfg.Places, z.place)
+		cfg.Networks = append(cfg.Networks, z.network)
 	}
 	if t.clients != nil {
 		cfg.Client = append(slices.Clone(cfg.Client), kgo.Dialer(t.clients.Dial))
@@ -217,8 +217,8 @@ func (t *Testbed) startProxies() error {
 		return nil
 	}
 	for _, z := range t.Zones {
-		for _, port := range []int{z.Broker.Between(), t.relayPort} {
-			if err := t.proxies.add(z.place, port); err != nil {
+		for _, port := range []int{z.Broker.InterBrokerPort(), t.relayPort} {
+			if err := t.proxies.add(z.network, port); err != nil {
 				return err
 			}
 		}

@@ -73,8 +73,8 @@ func (t *Testbed) AwaitInSync(ctx context.Context, topic string) error {
 	})
 }
 
-// Assign starts a reassignment of every partition of the topic. The first replica is the preferred leader.
-func (t *Testbed) Assign(ctx context.Context, topic string, replicas func(partition int32) []int32) error {
+// StartReassignment starts a reassignment of every partition of the topic. The first replica is the preferred leader.
+func (t *Testbed) StartReassignment(ctx context.Context, topic string, replicas func(partition int32) []int32) error {
 	partitions, err := t.partitions(ctx, topic)
 	if err != nil {
 		return err
@@ -90,9 +90,9 @@ func (t *Testbed) Assign(ctx context.Context, topic string, replicas func(partit
 	return nil
 }
 
-// Move reassigns every partition of the topic to the replicas, leader first, and waits for a full ISR.
-func (t *Testbed) Move(ctx context.Context, topic string, replicas ...int32) error {
-	if err := t.Assign(ctx, topic, func(int32) []int32 { return replicas }); err != nil {
+// Reassign reassigns every partition of the topic to the replicas, leader first, and waits for a full ISR.
+func (t *Testbed) Reassign(ctx context.Context, topic string, replicas ...int32) error {
+	if err := t.StartReassignment(ctx, topic, func(int32) []int32 { return replicas }); err != nil {
 		return err
 	}
 	err := await.Until(ctx, convergenceTimeout, "the replicas of "+topic+" have moved", func(ctx context.Context) error {

@@ -26,7 +26,7 @@ type Zone struct {
 	Bucket *s3test.Server
 
 	testbed *Testbed
-	place   kafka.Place
+	network kafka.Network
 }
 
 // targetKey is the broker property for the daemon's address.
@@ -42,7 +42,7 @@ func (t *Testbed) startBucket(index int) (*s3test.Server, error) {
 		// The daemon derives prices from the name, here those of us-east-1.
 		Bucket: fmt.Sprintf("walbridge--use1-az%d--x-s3", index+1),
 		Latency: map[string]time.Duration{
-			s3test.PutObject: t.cfg.Append, s3test.GetObject: t.cfg.Read, s3test.HeadObject: t.cfg.Read,
+			s3test.PutObject: t.cfg.AppendLatency, s3test.GetObject: t.cfg.ReadLatency, s3test.HeadObject: t.cfg.ReadLatency,
 		},
 	}
 	if t.cfg.Upload == "" {
@@ -95,7 +95,7 @@ func (t *Testbed) startDaemons(ctx context.Context) error {
 
 func (z *Zone) startDaemon(ctx context.Context, subdir string) (err error) {
 	t, cfg := z.testbed, z.testbed.daemons
-	cfg.Dir, cfg.BrokerID, cfg.Enter, cfg.YAML = filepath.Join(t.cfg.Dir, subdir), z.Broker.ID, z.place.Enter, z.settings()
+	cfg.Dir, cfg.BrokerID, cfg.Enter, cfg.YAML = filepath.Join(t.cfg.Dir, subdir), z.Broker.ID, z.network.Enter, z.settings()
 	if err = os.MkdirAll(cfg.Dir, 0o755); err != nil {
 		return err
 	}
@@ -113,8 +113,8 @@ func (z *Zone) startDaemon(ctx context.Context, subdir string) (err error) {
 // directories are empty. The caller must close it. It is not supported with Namespaces.
 func (z *Zone) Replacement(ctx context.Context) (r *Zone, err error) {
 	host := fmt.Sprintf("127.0.%d.3", z.Broker.ID)
-	r = &Zone{Name: z.Name, Bucket: z.Bucket, testbed: z.testbed, place: kafka.Place{Host: host, Via: host}}
-	if r.Broker, err = z.Broker.Replacement(r.place); err == nil {
+	r = &Zone{Name: z.Name, Bucket: z.Bucket, testbed: z.testbed, network: kafka.Network{Host: host, ProxyHost: host}}
+	if r.Broker, err = z.Broker.Replacement(r.network); err == nil {
 		err = r.startDaemon(ctx, z.Name+"-new")
 	}
 	if err != nil {
@@ -127,16 +127,16 @@ func (z *Zone) Replacement(ctx context.Context) (r *Zone, err error) {
 // settings returns the daemon's additional YAML configuration.
 func (z *Zone) settings() string {
 	var s strings.Builder
-	listen := "tcp://" + net.JoinHostPort(z.place.Host, strconv.Itoa(z.testbed.relayPort))
+	listen := "tcp://" + net.JoinHostPort(z.network.Host, strconv.Itoa(z.testbed.relayPort))
 	fmt.Fprintf(&s, "local_zone: %s\nrelay:\n  listen: %s\n", z.Name, listen)
 	for key, value := range z.testbed.cfg.Relay {
 		fmt.Fprintf(&s, "  %s: %s\n", key, value)
 	}
-	return s.String() + z.testbed.cfg.Daemons
+	return s.String() + z.testbed.cfg.DaemonYAML
 }
 
-// Lose simulates an AZ outage: it kills the broker and the daemon, and fails all bucket requests.
-func (z *Zone) Lose() {
+// Fail simulates an AZ outage: it kills the broker and the daemon, and fails all bucket requests.
+func (z *Zone) Fail() {
 	z.Broker.Kill()
 	if z.Daemon != nil {
 		z.Daemon.Kill()
@@ -144,8 +144,8 @@ func (z *Zone) Lose() {
 	}
 }
 
-// Return ends an AZ outage. The broker and the bucket keep their data.
-func (z *Zone) Return(ctx context.Context) error {
+// Recover ends an AZ outage. The broker and the bucket keep their data.
+func (z *Zone) Recover(ctx context.Context) error {
 	if z.Daemon != nil {
 		z.Bucket.Heal()
 		if err := z.Daemon.Start(ctx); err != nil {

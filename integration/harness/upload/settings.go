@@ -15,8 +15,8 @@ func Settings(target, topics string) map[string]string {
 	}
 }
 
-// Option returns the JVM option that loads the agent.
-func Option() (string, error) {
+// AgentOption returns the JVM option that loads the agent.
+func AgentOption() (string, error) {
 	jar, err := artifact.AgentJar()
 	return "-javaagent:" + jar, err
 }

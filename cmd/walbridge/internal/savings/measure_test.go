@@ -99,7 +99,7 @@ func TestCancelReturnsPartialLoad(t *testing.T) {
 }
 
 func TestMeasureUnauthorized(t *testing.T) {
-	cfg := fakekafka.Config{Racks: threeZones, Topics: map[string]float64{"orders": 1}, Secret: true}
+	cfg := fakekafka.Config{Racks: threeZones, Topics: map[string]float64{"orders": 1}, DenyLogDirs: true}
 	withCluster(t, cfg, func(t *testing.T, client *kgo.Client) {
 		_, err := savings.Measure(t.Context(), kadm.NewClient(client), time.Minute, func(savings.Load) {})
 		require.ErrorContains(t, err, "permission to Describe the cluster")

@@ -7,9 +7,9 @@ import (
 	"syscall"
 )
 
-// Prefer raises the scheduling priority of this process and its future children, if it runs as root. This makes
+// RaisePriority raises the scheduling priority of this process and its future children, if it runs as root. This makes
 // heartbeat timeouts less likely on a busy machine.
-func Prefer() {
+func RaisePriority() {
 	const high = -10
 	threads, _ := filepath.Glob("/proc/self/task/*") // Only Linux has these.
 	for _, thread := range threads {
