@@ -115,9 +115,6 @@ func (b *Broker) Resume() error { return b.process.Resume() }
 // PID returns the ID of the most recent process.
 func (b *Broker) PID() int { return b.process.PID() }
 
-// Exited returns a channel that is closed when the last process has exited.
-func (b *Broker) Exited() <-chan struct{} { return b.process.Exited() }
-
 // ExitErr returns nil while the broker is running, and afterwards its exit status and the tail of its log.
 func (b *Broker) ExitErr() error { return b.process.ExitErr() }
 

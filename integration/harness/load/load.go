@@ -50,8 +50,6 @@ type Config struct {
 	// Records is the total number of records, including those of aborted transactions.
 	Records int
 	Seed    uint64
-	// Acked, if set, is called for every acknowledged record, concurrently.
-	Acked func()
 }
 
 // Codecs maps Kafka's names to compression codecs.
@@ -127,8 +125,6 @@ func (p *producer) sendBurst(ctx context.Context) error {
 		p.client.Produce(ctx, p.source.next(), func(r *kgo.Record, err error) {
 			if err != nil {
 				failed <- fmt.Errorf("produce to %s-%d: %w", r.Topic, r.Partition, err)
-			} else if p.cfg.Acked != nil {
-				p.cfg.Acked()
 			}
 		})
 	}

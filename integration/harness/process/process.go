@@ -83,9 +83,6 @@ func (p *Process) run(started chan<- error) {
 	close(p.exited)
 }
 
-// Exited returns a channel that is closed when the process has exited.
-func (p *Process) Exited() <-chan struct{} { return p.exited }
-
 // ExitErr returns nil while the process is running, and afterwards its exit status and the tail of its log.
 func (p *Process) ExitErr() error {
 	select {

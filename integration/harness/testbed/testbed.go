@@ -76,9 +76,6 @@ func TmpfsDir() string {
 	return os.TempDir()
 }
 
-// NamespacesSupported reports whether this process may put zones into network namespaces.
-func NamespacesSupported() bool { return netns.Supported() }
-
 // Testbed is a running cluster with its daemons and buckets. Starting and stopping its processes is not safe for
 // concurrent use.
 type Testbed struct {
