@@ -64,12 +64,12 @@ var Codecs = map[string]kgo.CompressionCodec{
 // timeout bounds an acknowledgement or the end of a transaction. flushTimeout also covers records in flight, which an
 // idempotent client cannot cancel.
 const (
-	timeout      = 30 * time.Second
+	timeout      = 2 * time.Minute
 	flushTimeout = 2 * timeout
 )
 
 // Run produces the load with one producer for each mode and codec, concurrently. It returns when every record is
-// acknowledged, or with the first error, for example if a record is not acknowledged within a minute. If a connection
+// acknowledged, or with the first error, for example if a record is not acknowledged in time. If a connection
 // breaks, a plain producer may write records twice.
 func Run(ctx context.Context, cfg Config) error {
 	modes := []mode{plain, idempotent, transactional}

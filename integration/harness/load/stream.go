@@ -50,7 +50,7 @@ func StartStream(brokers []string, seed uint64) (*Stream, error) {
 			kgo.MetadataMinAge(100*time.Millisecond),
 			kgo.MetadataMaxAge(time.Second), // Partitions may have been added.
 			kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }),
-			kgo.RecordDeliveryTimeout(timeout))...)
+			kgo.RecordDeliveryTimeout(30*time.Second))...)
 		if err != nil {
 			s.closeClients()
 			return nil, fmt.Errorf("create a producer: %w", err)
