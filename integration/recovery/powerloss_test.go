@@ -37,14 +37,16 @@ func testUnflushedDataLoss(t *testing.T, c *fixture.Cluster) {
 	for _, cfg := range []load.SteadyConfig{
 		{Topic: "plain", NonIdempotent: true}, {Topic: "idempotent"}, {Topic: "transactional", Transactional: true},
 	} {
-		cfg.Partitions, cfg.Burst, cfg.Rate, cfg.Bytes = partitions, 50, 5000, 1000
+		cfg.Partitions, cfg.Burst, cfg.Rate, cfg.Bytes = partitions, 50, 2000, 4000
 		createTopic(t, c, cfg.Topic, slices.Repeat([]int32{1}, partitions)...)
 		producers = append(producers, c.Produce(t, cfg))
 		for id := range partitions {
 			logs = append(logs, filepath.Join(broker.LogDirs[0], fmt.Sprint(cfg.Topic, "-", id)))
 		}
 	}
-	awaitProgress(t, producers...)
+	for _, p := range producers {
+		require.NoError(t, p.AwaitAcks(t.Context(), 1100-p.Acked())) // Every log rolls at least once.
+	}
 	rounds := 1
 	if fixture.Soak() {
 		rounds = 10
