@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"math/rand/v2"
 	"os"
@@ -24,6 +25,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/sim"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/frame"
 )
 
@@ -124,20 +126,26 @@ func awaitDeletion(t *testing.T, c *fixture.Cluster, timeout time.Duration, rema
 		time.Sleep(2 * time.Second)
 		require.NoError(t, c.ExitErr())
 		if !fixture.Soak() {
-			runGC(t, c)
+			runGC(t, c, false)
 		}
 	}
-	require.Empty(t, remaining(), "objects left after %v:\n%s", timeout, runGC(t, c, "--dry-run"))
+	require.Empty(t, remaining(), "objects left after %v:\n%s", timeout, runGC(t, c, true))
 	t.Logf("objects deleted after %v", time.Since(start).Round(time.Second))
 }
 
-func runGC(t *testing.T, c *fixture.Cluster, flags ...string) (output string) {
+// runGC runs a GC pass on every daemon, and returns the decision for each window.
+func runGC(t *testing.T, c *fixture.Cluster, dryRun bool) (decisions string) {
 	for _, z := range c.Zones {
-		out, err := z.Daemon.Run(t.Context(), append([]string{"gc"}, flags...)...)
-		require.NoError(t, err, "%s", out)
-		output += string(out)
+		stream, err := z.Daemon.Client().RunGC(t.Context(), &walbridgev1.RunGCRequest{DryRun: dryRun})
+		for err == nil {
+			var window *walbridgev1.RunGCResponse
+			if window, err = stream.Recv(); err == nil {
+				decisions += fmt.Sprintf("broker %d: %v\n", z.Broker.ID, window)
+			}
+		}
+		require.ErrorIs(t, err, io.EOF, "GC of broker %d", z.Broker.ID)
 	}
-	return output
+	return decisions
 }
 
 // requireFullyStored requires `walbridge verify` to find every record of the topic in a quorum of buckets.
