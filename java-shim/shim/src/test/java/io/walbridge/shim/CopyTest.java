@@ -302,7 +302,7 @@ class CopyTest extends DaemonTest {
         assertTrue(Runtime.getRuntime().maxMemory() < size, "this test needs a small heap");
         File log = TestRecords.sparse(dir.resolve("log").toFile(), size);
         var segments = Fixture.segments(1);
-        try (var manager = Fixture.manager(daemon.socket, "copy.timeout.ms", 50_000)) {
+        try (var manager = Fixture.manager(daemon.socket)) {
             var update = manager.copyLogSegmentData(Fixture.combined(segments),
                     TestRecords.list(TestRecords.inFile(log)));
             assertEquals(size, update.remoteLogSegmentMetadataEntries().get(0).endFilePosition()

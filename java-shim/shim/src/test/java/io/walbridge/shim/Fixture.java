@@ -42,6 +42,7 @@ final class Fixture {
     static Map<String, Object> settings(Path socket, Object... settings) {
         Map<String, Object> all = new HashMap<>();
         all.put("target", "unix://" + socket);
+        all.put("copy.timeout.ms", 50_000); // The first call also loads gRPC, which is slow on a busy host.
         all.put("cluster.id", "test-cluster");
         all.put("broker.id", BROKER);
         for (int i = 0; i < settings.length; i += 2) {
