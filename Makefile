@@ -27,7 +27,7 @@ export PATH := $(BIN):$(CACHE)/npm/node_modules/.bin:$(PATH)
 # Everything except the race detector uses the release's flags (static, reproducible), and so shares one build cache.
 export CGO_ENABLED := 0
 export GOFLAGS += -trimpath -buildvcs=false
-RACE := env CGO_ENABLED=1
+RACE := env CGO_ENABLED=1 GORACE=atexit_sleep_ms=0
 
 KAFKAS  := $(sort $(patsubst $(HARNESS)/kafka/%/pom.xml,%,$(wildcard $(HARNESS)/kafka/*/pom.xml)))
 MINUTES := 60
@@ -47,8 +47,9 @@ $(call validate,ZONES,express s3 gcs azure)
 
 # $(call selected,SUITES) is non-empty if one of the suites will run.
 selected = $(filter $(1),$(or $(SUITE),$(SUITES)))
-suite-packages = $(if $(filter backends,$(1)),./backends/s3 ./backends/azure,./integration/$(1))
-PACKAGES = $(foreach suite,$(or $(SUITE),$(SUITES)),$(call suite-packages,$(suite)))
+packages-backends := ./backends/...
+packages-relay    := ./$(HARNESS)/netns ./integration/relay
+PACKAGES = $(foreach suite,$(or $(SUITE),$(SUITES)),$(or $(packages-$(suite)),./integration/$(suite)))
 
 help: ## list the targets
 	@echo "make <target>:"

@@ -507,7 +507,11 @@ func TestClose(t *testing.T) {
 // either handed out or discarded, exactly once.
 func TestAnySchedule(t *testing.T) {
 	random := seeded(t)
-	for range 300 {
+	schedules := 300
+	if testing.Short() {
+		schedules = 50
+	}
+	for range schedules {
 		seed := random.Uint64()
 		synctest.Test(t, func(t *testing.T) { anySchedule(t, rand.New(rand.NewPCG(seed, 0))) })
 		if t.Failed() {

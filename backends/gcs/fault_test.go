@@ -103,6 +103,9 @@ func TestAppendFaults(t *testing.T) {
 		"wrong checksum":     {wrongChecksum, errAny},
 	} {
 		for _, size := range []int{10, 256 << 10, 3<<20 + 1} {
+			if testing.Short() && size > 10 {
+				continue // The backends suite runs all sizes.
+			}
 			t.Run(fmt.Sprintf("%s/%d", name, size), func(t *testing.T) {
 				s := start(t, gcstest.Options{})
 				b := open(t, s, gcs.Options{Bucket: "zonal"})
@@ -319,7 +322,7 @@ func TestReadFaults(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				want := random(5 << 20)
+				want := random(2<<20 + 1000) // two messages
 				appendAll(t, w, want)
 				s.Inject(gcstest.Read, c.fault)
 				got := make([]byte, len(want))

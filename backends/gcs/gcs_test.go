@@ -46,6 +46,9 @@ func TestConformance(t *testing.T) {
 		"regional":                 {bucket: gcs.Options{Bucket: "regional"}},
 		"regional with prefix":     {bucket: gcs.Options{Bucket: "regional", Prefix: "a"}},
 	} {
+		if testing.Short() && name != "zonal with prefix" && name != "regional" {
+			continue // The backends suite runs all variants.
+		}
 		t.Run(name, func(t *testing.T) {
 			backendtest.Run(t, func(t *testing.T) backends.Bucket {
 				b := open(t, start(t, c.server), c.bucket)

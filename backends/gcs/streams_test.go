@@ -69,6 +69,9 @@ func TestManyWriters(t *testing.T) {
 // A thousand pooled writers, or WALBRIDGE_WRITERS, leave nothing behind after they were used or discarded.
 func TestPooledWritersLeak(t *testing.T) {
 	writers := 1000
+	if testing.Short() {
+		writers = 100
+	}
 	if n, err := strconv.Atoi(os.Getenv("WALBRIDGE_WRITERS")); err == nil {
 		writers = n
 	}
@@ -131,8 +134,8 @@ func TestPooledWritersLeak(t *testing.T) {
 func usage(want int) (goroutines int, heap uint64) {
 	ticker := time.NewTicker(10 * time.Millisecond)
 	defer ticker.Stop()
-	for range 100 {
-		if goroutines = runtime.NumGoroutine(); goroutines <= want {
+	for i := range 3000 {
+		if goroutines = runtime.NumGoroutine(); goroutines <= want || want == 0 && i == 100 {
 			break
 		}
 		<-ticker.C

@@ -69,6 +69,9 @@ func TestConformanceFaulty(t *testing.T) {
 		"corrupt":    {Corrupt: 1},
 	} {
 		for _, faultyZone := range []int{0, 2} { // the local zone, and another
+			if testing.Short() && name != "all" && name != "corrupt" {
+				continue // The backends suite also runs each fault separately.
+			}
 			t.Run(fmt.Sprintf("%s/zone %d", name, faultyZone), func(t *testing.T) {
 				t.Parallel()
 				backendtest.Run(t, func(t *testing.T) backends.Bucket {

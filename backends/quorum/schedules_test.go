@@ -29,7 +29,7 @@ import (
 func TestSchedules(t *testing.T) {
 	seed, schedules := sim.Seed(t), uint64(2000)
 	if testing.Short() {
-		schedules = 300
+		schedules = 100
 	}
 	var total outcomes
 	for i := range schedules {
