@@ -30,7 +30,6 @@ import (
 // TestFetchFromFollower checks that the replica selector directs consumers without client.rack to the broker in their
 // own zone. The brokers run the agent but no daemons.
 func TestFetchFromFollower(t *testing.T) {
-	t.Parallel() // It mostly waits for librdkafka, which changes its preferred replica at most once a minute.
 	const topic, partitions, rate = "events", 6, 100
 	agent, err := upload.AgentOption()
 	require.NoError(t, err)

@@ -32,7 +32,6 @@ const unitPrices = `{cross_zone_gb: 1, write_1000: 0, read_1000: 0, written_gb: 
 
 // TestSavingsEstimate compares the output of `walbridge savings` and `walbridge status` with the link counters.
 func TestSavingsEstimate(t *testing.T) {
-	t.Parallel() // It mostly waits for measurement windows.
 	prices := filepath.Join(t.TempDir(), "prices.yaml")
 	require.NoError(t, os.WriteFile(prices, []byte(unitPrices), 0o644))
 	c := startCluster(t, testbed.Config{RelayAll: true, Relay: map[string]string{"min_object_size": "8KiB", "prices": prices},
