@@ -119,6 +119,9 @@ func sampleSavings(t *testing.T, w workload) (s savingsSample) {
 		s.saved += float64(savings.GetAvoidedBytes())
 		s.crossAZ += float64(savings.GetCrossAzBytes())
 		s.dollarsPerHour += savings.GetDollarsPerHour()
+		for _, peer := range status.GetRelay().GetPeers() {
+			s.stored -= float64(peer.GetInlineBytes()["read_failed"]) // Stored, but then resent inline.
+		}
 		for _, topic := range status.GetRelay().GetTopics() {
 			if topic.GetName() == w.topic {
 				s.stored += float64(topic.GetStoredBytes())
@@ -140,6 +143,9 @@ func (c cluster) runCLI(t *testing.T, output any, args ...string) {
 	cmd := exec.CommandContext(t.Context(), binary, args...)
 	cmd.Stderr = &stderr
 	stdout, err := cmd.Output()
-	require.NoError(t, err, "walbridge %v: %s%s", args, stdout, &stderr)
+	// During a fallback, status prints its report and exits with 1.
+	if isDegraded := args[0] == "status" && cmd.ProcessState.ExitCode() == 1 && json.Valid(stdout); !isDegraded {
+		require.NoError(t, err, "walbridge %v: %s%s", args, stdout, &stderr)
+	}
 	require.NoError(t, json.Unmarshal(stdout, output))
 }
