@@ -40,8 +40,7 @@ import java.util.stream.Collectors;
 final class FetcherConnections implements ReplicaFetchers {
     private static final Pattern THREAD = Pattern.compile("ReplicaFetcherThread-(-?\\d+)-(\\d+)");
     private static final byte[] LOOPBACK = {127, 0, 0, 1};
-    private static final Duration ANNOUNCE_TIMEOUT = Duration.ofMillis(100);
-    /** Longer than the announcement's timeout, because exceeding it fails the fetch. */
+    /** Limits each step of opening a relayed connection. The daemon itself may take 250 ms to dial its peer. */
     static final int CONNECT_TIMEOUT_MS = 300;
     private static final int PROOF_BYTES = 16;
 
@@ -118,7 +117,7 @@ final class FetcherConnections implements ReplicaFetchers {
         }
         warmedUp = true;
         try {
-            daemon.connect(Node.noNode().id(), 1, newProof(), ANNOUNCE_TIMEOUT);
+            daemon.connect(Node.noNode().id(), 1, newProof(), Duration.ofMillis(connectTimeoutMs));
         } catch (RuntimeException expected) {
             LOG.debug("The daemon rejected the warm-up call", expected);
         }
@@ -143,7 +142,7 @@ final class FetcherConnections implements ReplicaFetchers {
             byte[] proof = newProof();
             channel.bind(null); // A wildcard bind still allows connecting to the leader.
             int source = ((InetSocketAddress) channel.getLocalAddress()).getPort();
-            int port = daemon.connect(fetcher.leader(), source, proof, ANNOUNCE_TIMEOUT);
+            int port = daemon.connect(fetcher.leader(), source, proof, Duration.ofMillis(connectTimeoutMs));
             fetcher.markRelayed(port);
             return new Announcement(new InetSocketAddress(host, port), proof);
         } catch (IOException | RuntimeException e) {

@@ -248,6 +248,8 @@ class FetcherConnectionsTest {
 
         @Override
         public int connect(int leader, int sourcePort, byte[] proof, Duration timeout) {
+            assertTrue(Math.min(timeout.toMillis(), FetcherConnections.CONNECT_TIMEOUT_MS) > 250,
+                    "the call must outlast the daemon's timeout for dialing its peer");
             ByteBuffer sent = ByteBuffer.wrap(authentic ? proof : new byte[proof.length]);
             new Thread(() -> {
                 try {
