@@ -2,7 +2,7 @@
 //
 // A store is a [Bucket] of write-once objects. Every store runs the conformance suite, backendtest.Run. Decorators (a
 // quorum of buckets, metrics, injected faults) wrap Buckets in a Bucket and run the same suite. This package imports only
-// the standard library, and of this module, stores import only this package.
+// the standard library, and backends do not import the server.
 package backends
 
 import (
@@ -80,7 +80,7 @@ type Object struct {
 
 // Caps holds a backend's append limits.
 type Caps struct {
-	// Appends is the number of Appends per object: 1 for a store that writes objects whole.
+	// Appends is the number of Appends per object: 1 for a store that does not support appends.
 	Appends int
 	// MaxAppend is the maximum length of one Append, in bytes.
 	MaxAppend int64

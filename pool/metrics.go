@@ -9,8 +9,8 @@ import (
 
 // Stats is a snapshot of a queue, with counts since New.
 type Stats struct {
-	// Depth items are ready, Loading are being made, and Waiting Gets have none. The queue aims for Target items, ready
-	// or loading.
+	// Depth counts ready items, Loading running loads, and Waiting blocked Gets. Target is the desired sum of Depth
+	// and Loading.
 	Depth, Target, Loading, Waiting int
 	// Loaded is the sum of Acquired, DiscardedExpired, DiscardedClosed and the items that are ready.
 	Loaded, Acquired, DiscardedExpired, DiscardedClosed uint64

@@ -43,7 +43,7 @@ type Options[T any] struct {
 	// MaxDepth is the maximum number of items that are ready or loading for future Gets. Default 256.
 	MaxDepth int
 
-	// Registerer gets the walbridge_pool_* metrics. Default: none.
+	// Registerer registers the walbridge_pool_* metrics. Default: none.
 	Registerer prometheus.Registerer
 }
 

@@ -118,10 +118,10 @@ func TestSteadyDrainNeverWaits(t *testing.T) {
 			t.Errorf("a Get waited %v after warm-up", late)
 		}
 		if st := q.Stats(); float64(st.Loaded)/float64(used) > 1.2 {
-			t.Errorf("%d items made for %d used", st.Loaded, used)
+			t.Errorf("%d items loaded, %d used", st.Loaded, used)
 		}
 		if n := q.Stats().Target; n > 64 {
-			t.Errorf("aims at %d items, 8 are used during a load", n)
+			t.Errorf("target depth %d, with 8 Gets per load", n)
 		}
 	})
 }
@@ -157,7 +157,7 @@ func TestUnsteadyDrainRarelyWaits(t *testing.T) {
 			t.Errorf("p99 of a Get is %v", p99)
 		}
 		if st := q.Stats(); float64(st.Loaded)/float64(st.Acquired) > 1.2 {
-			t.Errorf("%d items made for %d used", st.Loaded, st.Acquired)
+			t.Errorf("%d items loaded, %d used", st.Loaded, st.Acquired)
 		}
 	})
 }
@@ -217,7 +217,7 @@ func TestSurplusOfABurstIsNotReplaced(t *testing.T) {
 		}
 		time.Sleep(10 * time.Minute)
 		if st := q.Stats(); st.Depth > 2*4 || st.Target != 4 {
-			t.Errorf("still %d items ready and %d aimed at after 10 idle minutes, want 4", st.Depth, st.Target)
+			t.Errorf("depth %d and target %d after 10 idle minutes, want 4", st.Depth, st.Target)
 		}
 	})
 }
@@ -463,7 +463,7 @@ func TestClose(t *testing.T) {
 		}
 		loading := q.Stats().Loading
 		blocked := make(chan error)
-		for range 3 { // Two take what is ready.
+		for range 3 { // Two Gets receive the ready items.
 			go func() {
 				_, err := q.Get(t.Context())
 				blocked <- err

@@ -30,7 +30,7 @@ func (q *LoadingQueue[T]) Run(ctx context.Context) {
 	q.background.Wait()
 }
 
-// step discards old items, starts the necessary loads, and returns when to run again at the latest.
+// step discards expired items, starts the necessary loads, and returns when the next step is due.
 func (q *LoadingQueue[T]) step(ctx context.Context, now time.Time) (next time.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

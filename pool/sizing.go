@@ -10,7 +10,7 @@ const (
 	safetyFactor = 2
 	// shortestWindow keeps a single Get from looking like thousands per second if a load takes microseconds.
 	shortestWindow = 10 * time.Millisecond
-	// peakWindow is how fast a past peak is forgotten, so that the queue is ready if a burst repeats. That is cheap:
+	// peakWindow is the decay time of the peak rate, which keeps the queue ready for a repeated burst. That is cheap:
 	// unused items are replaced only once per MaxItemAge.
 	peakWindow = 20 * time.Second
 	// firstLatency is the assumed duration of a load before the first one.
@@ -18,7 +18,7 @@ const (
 )
 
 // depth returns how many items should be ready or loading: minDepth, plus the Gets during one load (rate * latency)
-// times safety, at most maxDepth.
+// times safetyFactor, at most maxDepth.
 func depth(rate float64, latency time.Duration, minDepth, maxDepth int) int {
 	during := safetyFactor * rate * latency.Seconds()
 	// Compare as floats: a large value does not fit an int.
@@ -43,7 +43,7 @@ type drain struct {
 	window time.Duration
 }
 
-// add counts a Get. The window is the duration of a load: items taken during a load must be ready before.
+// add counts a Get. The window is the duration of a load, which the ready items must cover.
 func (d *drain) add(now time.Time, window time.Duration) {
 	recent, peak := d.decayed(now)
 	window = max(window, shortestWindow)
@@ -92,7 +92,7 @@ func (l *latency) hungAfter() time.Duration { return max(4*l.mean(), 10*time.Mil
 // ahead is how long before its expiry an item is replaced. The limit keeps the cost below 1 extra item in 64.
 func (l *latency) ahead(maxAge time.Duration) time.Duration { return min(l.hungAfter(), maxAge/64) }
 
-// backoff returns the delay after so many consecutive failures; jitter is in [0, 1).
+// backoff returns the delay for a number of consecutive failures; jitter is in [0, 1).
 func backoff(failures int, jitter float64) time.Duration {
 	const first, longest = 20 * time.Millisecond, time.Second
 	d := longest

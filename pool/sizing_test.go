@@ -39,7 +39,7 @@ func TestDrainRate(t *testing.T) {
 		t.Errorf("rate %v, 100 Gets per second", r)
 	}
 	if r := d.rate(now.Add(5 * time.Second)); r < 70 {
-		t.Errorf("rate %v: forgot the peak within 5 seconds", r)
+		t.Errorf("rate %v: the peak decayed within 5 seconds", r)
 	}
 	if r := d.rate(now.Add(10 * time.Minute)); r != 0 {
 		t.Errorf("rate %v after 10 idle minutes", r)

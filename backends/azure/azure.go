@@ -2,8 +2,8 @@
 // need tens of milliseconds per request.
 //
 // Objects are append blobs. Create creates the blob, which a pool of writers does ahead of time. Append sends one block, on
-// the condition that the blob has the size that the Writer knows. So a blob never has a block twice, and of two writers at
-// the same position one wins.
+// the condition that the blob has the expected size. A block is therefore never duplicated, and of two appends at the
+// same position only one succeeds.
 //
 // Durability is that of the account: locally redundant (LRS) or across zones (ZRS).
 package azure
@@ -37,7 +37,7 @@ type Options struct {
 	Prefix string
 	// Endpoint is the URL of the account's blob service. Default: https://<account>.blob.core.windows.net.
 	Endpoint string
-	// Logger gets the identity once, and a line when its token cannot be renewed. Default: no log.
+	// Logger logs the identity once, and token refresh failures. Default: no log.
 	Logger *slog.Logger
 }
 

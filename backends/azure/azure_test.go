@@ -41,7 +41,7 @@ func TestParseURL(t *testing.T) {
 		"azblob://walbridge/wal/" + strings.Repeat("p", 512): "at most 511",
 	} {
 		if _, err := ParseURL(zone); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret") {
-			t.Errorf("%s: %v, want one with %q", zone, err, want)
+			t.Errorf("%s: %v, want an error containing %q", zone, err, want)
 		}
 	}
 }
@@ -50,15 +50,15 @@ func TestAppendBeyondLimits(t *testing.T) {
 	b := &Bucket{}
 	full := &writer{bucket: b, blocks: Caps.Appends}
 	if err := full.Append(t.Context(), nil, 0); !errors.Is(err, backends.ErrTooMany) {
-		t.Errorf("to a blob with all its blocks: %v, want ErrTooMany", err)
+		t.Errorf("Append beyond the block limit: %v, want ErrTooMany", err)
 	}
 	empty := &writer{bucket: b}
 	if err := empty.Append(t.Context(), make([]byte, Caps.MaxAppend+1), 0); !errors.Is(err, backends.ErrTooLarge) {
-		t.Errorf("of too large a block: %v, want ErrTooLarge", err)
+		t.Errorf("Append of an oversized block: %v, want ErrTooLarge", err)
 	}
 }
 
-// identity is a credential that has tokens until some time. Each takes a second, and is valid for an hour.
+// fakeCredential issues tokens until a given time. Each request takes a second, and each token is valid for an hour.
 type identity struct{ until time.Time }
 
 func (i identity) GetToken(ctx context.Context, _ policy.TokenRequestOptions) (azcore.AccessToken, error) {
@@ -84,7 +84,7 @@ func TestTokens(t *testing.T) {
 		}
 		defer kept.close()
 		if got := kept.owner(); got != "client-7" {
-			t.Errorf("the token is of %q", got)
+			t.Errorf("principal = %q, want client-7", got)
 		}
 		hurried := func() error {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
@@ -103,7 +103,7 @@ func TestTokens(t *testing.T) {
 		}
 		time.Sleep(50 * time.Minute)
 		if err := hurried(); err != nil {
-			t.Errorf("the last token is still valid: %v", err)
+			t.Errorf("GetToken before the cached token expired: %v", err)
 		}
 		time.Sleep(11 * time.Minute)
 		if err := hurried(); err == nil {

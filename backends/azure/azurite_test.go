@@ -22,7 +22,7 @@ import (
 // errAny is an error without a sentinel that a caller could act on.
 var errAny = errors.New("any error")
 
-// opTimeout is longer than any operation takes that succeeds, and short enough to wait for those that hang.
+// opTimeout exceeds the duration of any successful operation, and bounds the wait for a hung one.
 const opTimeout = 2 * time.Second
 
 // suite has one server for all tests, and a directory for each.
@@ -107,7 +107,7 @@ func matches(err, want error) bool {
 	return err != nil
 }
 
-// Whatever happens to an Append: if it succeeds, its bytes are there once. If it is not known whose bytes are there, it fails.
+// A successful Append stores its bytes exactly once. It fails if the stored bytes could be another writer's.
 func (s *suite) append(t *testing.T) {
 	for name, tc := range map[string]struct {
 		fault  azurite.Fault
@@ -236,7 +236,7 @@ func (s *suite) outage(t *testing.T) {
 		"Append": w.Append(short, []byte("y"), backends.Checksum([]byte("y"))),
 	} {
 		if !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("%s: %v, want the deadline", op, err)
+			t.Errorf("%s: %v, want DeadlineExceeded", op, err)
 		}
 	}
 	s.Heal("zonea")
@@ -277,6 +277,6 @@ func (s *suite) account(t *testing.T) {
 	defer b.Close()
 	a, err := b.(*azure.Bucket).Account(within(t, opTimeout))
 	if err != nil || a.Premium || a.SKU == "" || a.SoftDeleteRetention != 0 {
-		t.Errorf("Azurite is a standard account that keeps nothing: %+v, %v", a, err)
+		t.Errorf("Account = %+v, %v, want a standard account without soft delete", a, err)
 	}
 }

@@ -53,7 +53,7 @@ func (b *Bucket) connect(ctx context.Context) error {
 	options := &service.ClientOptions{
 		ClientOptions: azcore.ClientOptions{
 			Transport: b.http,
-			Retry:     policy.RetryOptions{MaxRetries: -1}, // do retries
+			Retry:     policy.RetryOptions{MaxRetries: -1}, // Retries use package retry instead.
 			Telemetry: policy.TelemetryOptions{ApplicationID: "walbridge"},
 		},
 		// Otherwise each append takes another round trip after the service has throttled.

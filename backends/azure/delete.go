@@ -12,7 +12,7 @@ import (
 )
 
 // parallelDeletes is how many blobs one Delete deletes in parallel. A batch request would delete 256, but the service handles
-// and bills each of them like a request of its own.
+// and bills each of them as a separate request.
 const parallelDeletes = 16
 
 // Delete implements backends.Bucket. After the first failure it starts no more deletes.
@@ -30,7 +30,7 @@ func (b *Bucket) Delete(ctx context.Context, names []string) (deleted []string, 
 			if err := running.Err(); err != nil {
 				return b.wrapError("delete", name, err)
 			}
-			// With ctx, not running: a delete in progress may still be confirmed.
+			// Use the parent ctx, so that another delete's failure does not cancel this one.
 			if err := do(ctx, func(ctx context.Context) error { return b.delete(ctx, name) }); err != nil {
 				return b.wrapError("delete", name, err)
 			}

@@ -11,7 +11,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
-// maxPrefix leaves room for a name: that of a blob has at most 1,024 characters.
+// maxPrefix leaves room for an object name within the blob name limit of 1,024 characters.
 const maxPrefix = 1024 - backends.MaxName - 1
 
 var (

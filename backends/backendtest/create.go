@@ -34,7 +34,7 @@ func createExists(t testing.TB, b backends.Bucket) {
 	wantContent(t, b, name, p)
 }
 
-// A name is taken from the Create or from the first Append on. Either way, the first writer that appends keeps it.
+// Either Create or the first Append reserves the name. In both cases, only one writer can append.
 func createExistsEmpty(t testing.TB, b backends.Bucket) {
 	const name = "create/a"
 	p := pattern(name, 300)

@@ -44,7 +44,7 @@ func ctxEnded(t testing.TB, b backends.Bucket) {
 		deleted, err := b.Delete(ctx, []string{"ctx/old"})
 		wrong("Delete", err)
 		if slices.Contains(deleted, "ctx/old") && exists(t, b, "ctx/old") {
-			t.Errorf("Delete with a canceled ctx confirms an object that is there")
+			t.Errorf("Delete with a canceled ctx confirmed an object that still exists")
 		}
 
 		const name = "ctx/append"

@@ -28,7 +28,7 @@ func appendTo(ctx context.Context, w backends.Writer, p []byte) error {
 	return w.Append(ctx, p, backends.Checksum(p))
 }
 
-// create opens a new object or ends the check.
+// create opens a new object or fails the check.
 func create(t testing.TB, b backends.Bucket, name string) backends.Writer {
 	t.Helper()
 	w, err := b.Create(deadline(t), name)
@@ -38,7 +38,7 @@ func create(t testing.TB, b backends.Bucket, name string) backends.Writer {
 	return w
 }
 
-// mustAppend appends p or ends the check.
+// mustAppend appends p or fails the check.
 func mustAppend(t testing.TB, w backends.Writer, name string, p []byte) {
 	t.Helper()
 	if err := appendTo(deadline(t), w, p); err != nil {

@@ -27,7 +27,7 @@ func listRecursive(t testing.TB, b backends.Bucket) {
 	wantList(t, b, "x/y/z")
 }
 
-// A directory is whole parts of a name, and an object is not below itself.
+// A directory matches whole path segments, and listing an object's name returns nothing.
 func listBoundaries(t testing.TB, b backends.Bucket) {
 	for _, name := range []string{"list/b/a", "list/bc/a", "list/b-/a", "list/b.x", "list/B/a", "list/a"} {
 		put(t, b, name, pattern(name, 10))
@@ -39,12 +39,12 @@ func listBoundaries(t testing.TB, b backends.Bucket) {
 	wantList(t, b, "list/a/b")
 }
 
-// More objects than any store's page holds.
+// A listing spans several pages.
 // The stores' test servers have pages of at most 100 objects.
 func listMany(t testing.TB, b backends.Bucket) { ListMany(t, b, 120) }
 
-// ListMany checks that n new objects are each listed once, and then deletes them. It is for servers that have longer pages
-// than the suite has objects.
+// ListMany checks that n new objects are each listed once, and then deletes them. Use it to test pagination on servers
+// with a larger page size.
 func ListMany(t testing.TB, b backends.Bucket, n int) {
 	const dirs = 3
 	names := make([]string, n)
@@ -65,7 +65,7 @@ func ListMany(t testing.TB, b backends.Bucket, n int) {
 	got := list(t, b, "list")
 	slices.Sort(names)
 	if !slices.Equal(got, names) {
-		t.Errorf("List names %d objects, want the %d that are there", len(got), n)
+		t.Errorf("List returned %d objects, want %d", len(got), n)
 	}
 	wantDeleted(t, b, names...)
 	wantList(t, b, "")

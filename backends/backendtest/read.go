@@ -46,7 +46,7 @@ func readRange(t testing.TB, b backends.Bucket) {
 			t.Errorf("ReadAt(%s of %d bytes, %d bytes, %d): error %v, want %v", name, size, r.n, r.off, err, r.err)
 		}
 		if err == nil && r.err == nil && !bytes.Equal(p, want[r.off:r.off+int64(r.n)]) {
-			t.Errorf("ReadAt(%s, %d bytes, %d) read other bytes", name, r.n, r.off)
+			t.Errorf("ReadAt(%s, %d bytes, %d) returned wrong content", name, r.n, r.off)
 		}
 	}
 }
@@ -71,6 +71,6 @@ func readConfined(t testing.TB, b backends.Bucket) {
 		t.Fatalf("ReadAt(%s): %v", name, err)
 	}
 	if !bytes.Equal(frame, want) {
-		t.Errorf("ReadAt(%s) into the middle of a buffer: the buffer is not what it should be", name)
+		t.Errorf("ReadAt(%s) into the middle of a buffer: unexpected buffer content", name)
 	}
 }

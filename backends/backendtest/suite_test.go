@@ -34,7 +34,7 @@ func TestMutants(t *testing.T) {
 			t.Errorf("no mutant fails the check %s", c.name)
 		}
 		if failures := record(t, c, honest()); len(failures) > 0 {
-			t.Errorf("check %s of an honest store: %q", c.name, failures)
+			t.Errorf("check %s failed on a conforming store: %q", c.name, failures)
 		}
 	}
 }

@@ -6,8 +6,8 @@
 //	zone := faulty.Wrap(mem.New(mem.Options{}), plan)
 //	plan.Set(faulty.Faults{Latency: faulty.LogNormal(5*time.Millisecond, 20*time.Millisecond)})
 //	plan.Set(faulty.Faults{Torn: 0.01, Err: backends.ErrThrottled}, faulty.Append)
-//	plan.Outage(faulty.Faults{Hang: 1}) // the zone dies,
-//	plan.Recover()                      // and comes back
+//	plan.Outage(faulty.Faults{Hang: 1}) // the zone fails,
+//	plan.Recover()                      // and recovers
 //
 // It starts no goroutine and waits only for timers and ctx, so it works in a testing/synctest bubble.
 package faulty

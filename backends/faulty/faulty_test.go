@@ -315,7 +315,7 @@ func differ(a, b []byte) (n int) {
 	return n
 }
 
-// A zone dies at a time and comes back at another, under load.
+// A zone fails and later recovers, under load.
 func TestOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		z := newZone(t)

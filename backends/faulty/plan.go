@@ -40,16 +40,16 @@ type Faults struct {
 
 	// Fail fails without doing anything. (A CloseWriter always releases the Writer.)
 	Fail float64
-	// Torn does a part and fails: an Append stores the first bytes, a List yields some objects, a Delete deletes and
+	// Torn fails partway: an Append stores the first bytes, a List yields some objects, a Delete deletes and
 	// confirms some names. Other operations have no parts, and fail like Fail.
 	Torn float64
-	// LostAck does everything and fails, as if the response was lost. A Delete confirms nothing.
+	// LostAck executes the operation and then fails, as if the response was lost. A Delete confirms nothing.
 	LostAck float64
 	// Hang blocks until ctx is done, and fails with its error. If ctx never ends, it never returns.
 	Hang float64
-	// DropResponse does everything, then hangs until ctx is done, as if no response came.
+	// DropResponse executes the operation, then hangs until ctx is done.
 	DropResponse float64
-	// Stuck ignores ctx, like a system call on a broken disk: after StuckFor it does everything and succeeds.
+	// Stuck ignores ctx, like a system call on a broken disk: the operation succeeds after StuckFor.
 	Stuck float64
 	// Corrupt flips one bit of the bytes that an Append stores or a Read returns, and succeeds. Other operations are
 	// not affected.

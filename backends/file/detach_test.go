@@ -22,16 +22,16 @@ func TestDetachLate(t *testing.T) {
 			call := func() (int, error) { time.Sleep(time.Minute); return 7, late }
 			v, err := detach(ctx, s, call, func(v int) { dropped = append(dropped, v) })
 			if v != 0 || !errors.Is(err, context.DeadlineExceeded) || time.Since(start) != time.Second {
-				t.Errorf("detach = %d, %v after %v, want the deadline's error after 1s", v, err, time.Since(start))
+				t.Errorf("detach = %d, %v after %v, want DeadlineExceeded after 1s", v, err, time.Since(start))
 			}
 			if len(s) != 1 {
-				t.Error("the call lost its slot while it is on its way")
+				t.Error("the slot was released while the call was running")
 			}
 
 			waiting, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
 			if err := detachErr(waiting, s, func() error { return nil }); !errors.Is(err, context.DeadlineExceeded) {
-				t.Errorf("a call without a slot: error %v, want the deadline's", err)
+				t.Errorf("a call without a slot: error %v, want DeadlineExceeded", err)
 			}
 
 			time.Sleep(time.Hour)

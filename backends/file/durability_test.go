@@ -156,7 +156,7 @@ func TestStuckDisk(t *testing.T) {
 			start := time.Now()
 			err := appendTo(ctx, w, "12345")
 			if !errors.Is(err, context.DeadlineExceeded) || time.Since(start) != time.Second {
-				t.Fatalf("Append %d: %v after %v, want the deadline's error after 1s", i, err, time.Since(start))
+				t.Fatalf("Append %d: %v after %v, want DeadlineExceeded after 1s", i, err, time.Since(start))
 			}
 			if err := appendTo(t.Context(), w, "67890"); !errors.Is(err, backends.ErrClosed) {
 				t.Errorf("Append after a stuck one: %v, want ErrClosed", err)
@@ -177,7 +177,7 @@ func TestStuckDisk(t *testing.T) {
 		close(answer)
 		synctest.Wait()
 		if len(b.appends) != 0 {
-			t.Errorf("%d slots are taken after the disk answered", len(b.appends))
+			t.Errorf("%d slots are in use after the disk recovered", len(b.appends))
 		}
 	})
 }
@@ -199,7 +199,7 @@ func TestStuckCreate(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := b.Create(ctx, "a/b"); !errors.Is(err, context.DeadlineExceeded) {
-			t.Fatalf("Create: %v, want the deadline's error", err)
+			t.Fatalf("Create: %v, want DeadlineExceeded", err)
 		}
 		close(answer)
 		synctest.Wait()

@@ -8,8 +8,8 @@ import (
 	"sync"
 )
 
-// errFileSystemChanged means that another file system is mounted at the bucket's path, or none: then this is the disk below the
-// mount point, and the zone's objects must not go there.
+// errFileSystemChanged means that the bucket's file system was unmounted or replaced. Objects must not be written to
+// the disk underneath the mount point.
 var errFileSystemChanged = errors.New("a different file system than at startup: remount the original, or restart the " +
 	"daemon if the change is intended")
 

@@ -23,7 +23,7 @@ func TestStuckRead(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
 	if err := b.ReadAt(ctx, "pipe", make([]byte, 1), 0); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("ReadAt: %v, want the deadline's error", err)
+		t.Errorf("ReadAt: %v, want DeadlineExceeded", err)
 	}
 	w, err := os.OpenFile(pipe, os.O_RDWR, 0)
 	if err != nil {

@@ -13,7 +13,7 @@ type writer struct {
 	root   *os.Root // where the file was created
 	name   string
 	file   *os.File
-	info   os.FileInfo // identifies the file, to notice if the name is another one
+	info   os.FileInfo // detects that the file was replaced
 	size   int64
 	closed bool
 }

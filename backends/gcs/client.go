@@ -16,7 +16,7 @@ const (
 	// their lifetime, so one connection could otherwise reach its limit while others are free.
 	streamsPerConn = 50
 
-	// By default the SDK waits a second before its first retry, then longer and longer, and never gives up. If a few
+	// By default the SDK retries indefinitely, with exponential backoff from one second. If a few
 	// attempts within milliseconds fail, it is an outage, and callers should use another zone.
 	maxAttempts  = 4
 	firstBackoff = 2 * time.Millisecond

@@ -24,7 +24,7 @@ func (b *Bucket) Delete(ctx context.Context, names []string) (deleted []string, 
 			return nil, b.wrapError(ctx, "delete", name, err)
 		}
 	}
-	// No duplicates: two that finalize the same object fence each other.
+	// Deduplicate the names: concurrent finalizations of one object fence each other.
 	names = slices.Compact(slices.Sorted(slices.Values(names)))
 	var mu sync.Mutex
 	group, running := errgroup.WithContext(ctx)
@@ -34,7 +34,7 @@ func (b *Bucket) Delete(ctx context.Context, names []string) (deleted []string, 
 			break
 		}
 		group.Go(func() error {
-			// With ctx, not running: a delete in progress may still be confirmed.
+			// Use the parent ctx, so that another delete's failure does not cancel this one.
 			if err := b.deleteOne(ctx, name); err != nil {
 				return b.wrapError(ctx, "delete", name, err)
 			}
@@ -59,7 +59,7 @@ func (b *Bucket) deleteOne(ctx context.Context, name string) error {
 	object := b.reads.Object(b.object(name))
 	err := object.Delete(ctx)
 	if status.Code(err) == codes.FailedPrecondition && b.zonal && !b.opts.KeepUnfinalized {
-		// Delete again even if this fails: someone else may have finalized or deleted the object.
+		// Delete again even if this fails: another client may have finalized or deleted the object.
 		finalizeErr := b.finalize(ctx, object)
 		if err = object.Delete(ctx); status.Code(err) == codes.FailedPrecondition {
 			err = errors.Join(err, finalizeErr)

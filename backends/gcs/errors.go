@@ -42,7 +42,7 @@ func sentinel(err error) error {
 	case codes.PermissionDenied, codes.Unauthenticated:
 		return backends.ErrDenied
 	case codes.DeadlineExceeded:
-		return context.DeadlineExceeded // The service's clock may be ahead of ours.
+		return context.DeadlineExceeded // The service's clock may be ahead of the local clock.
 	case codes.DataLoss:
 		return backends.ErrChecksum
 	}
@@ -52,7 +52,7 @@ func sentinel(err error) error {
 	return nil
 }
 
-// exists reports whether an object was not created because its name is taken.
+// exists reports whether an object was not created because its name is in use.
 func exists(err error) bool {
 	code := status.Code(err)
 	return code == codes.FailedPrecondition || code == codes.AlreadyExists

@@ -81,7 +81,7 @@ func TestCreateFaults(t *testing.T) {
 	}
 }
 
-// An Append fails or succeeds as it should. Successful appends are there exactly once, followed at most by a failed
+// Under each fault, successful appends are stored exactly once, followed at most by a failed
 // one.
 func TestAppendFaults(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -186,7 +186,7 @@ func TestTakenOver(t *testing.T) {
 			takeOver(t, s, "a", "new")
 			err = w.Append(deadline(t), []byte("late"), backends.Checksum([]byte("late")))
 			if !matches(err, errAny) {
-				t.Errorf("Append to an object that was taken over: error %v, want one that another writer can pass", err)
+				t.Errorf("Append to an object that was taken over: error %v, want an error without a sentinel", err)
 			}
 			closeWriter(t, w)
 			wantContent(t, b, "a", "oldnew")
@@ -220,7 +220,7 @@ func takeOver(t *testing.T, s *gcstest.Server, name, p string) {
 	}
 }
 
-// If the service never answers, an operation fails at its deadline.
+// If the service never responds, an operation fails at its deadline.
 func TestSilence(t *testing.T) {
 	s := start(t, gcstest.Options{})
 	b := open(t, s, gcs.Options{Bucket: "zonal"})
@@ -446,12 +446,12 @@ func close(t testing.TB, b *gcs.Bucket) {
 	}
 }
 
-// wantContent checks that the object has exactly these bytes.
+// wantPrefix checks that the object starts with these bytes.
 func wantPrefix(t testing.TB, b *gcs.Bucket, name, want string) {
 	t.Helper()
 	got := make([]byte, len(want))
 	if err := b.ReadAt(deadline(t), name, got, 0); err != nil || !bytes.Equal(got, []byte(want)) {
-		t.Errorf("ReadAt(%s): other bytes than the %d it should have, or error %v", name, len(want), err)
+		t.Errorf("ReadAt(%s) of %d bytes: wrong content, or error %v", name, len(want), err)
 	}
 }
 
@@ -459,6 +459,6 @@ func wantContent(t testing.TB, b *gcs.Bucket, name, want string) {
 	t.Helper()
 	wantPrefix(t, b, name, want)
 	if err := b.ReadAt(deadline(t), name, make([]byte, 1), int64(len(want))); !errors.Is(err, backends.ErrRange) {
-		t.Errorf("ReadAt(%s) behind its %d bytes: error %v, want ErrRange", name, len(want), err)
+		t.Errorf("ReadAt(%s) beyond its %d bytes: error %v, want ErrRange", name, len(want), err)
 	}
 }

@@ -5,7 +5,7 @@
 // Append writes, flushes, and checks that the service has exactly the expected bytes. Objects are never finalized. An
 // object is readable as soon as Append returns; its size and checksum in listings may lag.
 //
-// A regional bucket stores objects whole. Create is a no-op, there are no empty objects, and the one Append writes
+// A regional bucket does not support appends. Create is a no-op, there are no empty objects, and the one Append writes
 // the object if its name is free. It takes as long as creating and finalizing.
 //
 // Durability is that of the bucket: one zone, or a region.
@@ -13,7 +13,7 @@
 // Retries. If a stream breaks, the SDK reopens it and sends unconfirmed bytes again, a few times within milliseconds.
 // After any other error the Writer is unusable, and its caller uses another one. If the service does not respond, calls wait
 // until ctx is done, so every call needs a deadline. The SDK must not retry when throttled. It also must not repeat the
-// write of a whole object: it would find its own first attempt and report that the name is taken.
+// write of a whole object: it would find its own first attempt and report that the name is in use.
 package gcs
 
 import (
@@ -38,7 +38,7 @@ type Mode string
 const (
 	// Zonal objects support appends and are never finalized. This needs a zonal bucket.
 	Zonal Mode = "zonal"
-	// Regional objects are written whole.
+	// Regional objects are written in one request.
 	Regional Mode = "regional"
 )
 
@@ -61,7 +61,7 @@ type Options struct {
 	// MaxReads is the maximum number of other concurrent calls. Default 256.
 	MaxReads int
 
-	// Logger gets one line with the identity when the bucket is opened. Default: no log.
+	// Logger logs the identity when the bucket is opened. Default: no log.
 	Logger *slog.Logger
 	// ClientOptions are added to the SDK's own.
 	ClientOptions []option.ClientOption

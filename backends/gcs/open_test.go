@@ -40,7 +40,7 @@ func TestOpen(t *testing.T) {
 		})
 		if c.wantErr != "" {
 			if err == nil || !strings.Contains(err.Error(), c.wantErr) {
-				t.Errorf("Open of %q in mode %q: error %v, want one with %q", c.bucket, c.mode, err, c.wantErr)
+				t.Errorf("Open of %q in mode %q: error %v, want an error containing %q", c.bucket, c.mode, err, c.wantErr)
 			}
 			continue
 		}
@@ -136,7 +136,7 @@ func closeBroken(w backends.Writer, t *testing.T) {
 	}
 }
 
-// Operations in a lost zone fail long before their deadline, so that they do not delay the other zones' answers.
+// Operations in a lost zone fail long before their deadline, so that they do not delay the other zones' responses.
 func TestLostZone(t *testing.T) {
 	s := start(t, gcstest.Options{})
 	b := open(t, s, gcs.Options{Bucket: "zonal"})

@@ -34,7 +34,7 @@ func (w *putWriter) Append(ctx context.Context, p []byte, crc uint32) error {
 	return nil
 }
 
-// put writes the object in one request. The service verifies its checksum, and rejects it if the name is taken. It is
+// put writes the object in one request. The service verifies its checksum, and rejects it if the name is in use. It is
 // not retried: a second attempt would find the first one's object.
 func (b *Bucket) put(ctx context.Context, name string, p []byte, crc uint32) error {
 	ctx, cancel := context.WithCancel(ctx)
@@ -44,7 +44,7 @@ func (b *Bucket) put(ctx context.Context, name string, p []byte, crc uint32) err
 	w := object.NewWriter(ctx)
 	w.Append = false
 	w.ContentType = contentType
-	// The SDK sends the checksum of the bytes with the last message. With SendCRC32C it would also send ours with the
+	// The SDK sends the checksum of the bytes with the last message. With SendCRC32C it would also send one with the
 	// first one, and the service rejects the duplicate.
 	w.ChunkSize = 0
 	_, err := w.Write(p)

@@ -13,7 +13,7 @@ import (
 // errNoResponse wraps an error that makes the SDK retry.
 var errNoResponse = fmt.Errorf("the service closed the stream without a response: %w", io.ErrUnexpectedEOF)
 
-// readStream returns the service's error of a failed read, so that the SDK retries if it makes sense. If the service
+// readStream returns the service's error of a failed read, so that the SDK can retry transient errors. If the service
 // closes a stream before the request is sent, gRPC fails SendMsg with a bare io.EOF and returns the reason only from
 // RecvMsg, which the SDK then does not call.
 type readStream struct {

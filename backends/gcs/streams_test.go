@@ -146,7 +146,7 @@ func usage(want int) (goroutines int, heap uint64) {
 	return goroutines, m.HeapAlloc
 }
 
-// Whatever happens to the stream of a pooled writer, a copy is stored after at most one retry with a new writer.
+// Whatever happens to the stream of a pooled writer, an upload is stored after at most one retry with a new writer.
 func TestCopyTakesFreshWriter(t *testing.T) {
 	for name, fault := range map[string]gcstest.Fault{
 		"unavailable before": unavailableBefore, "unavailable after": unavailableAfter, "silent": silentBefore,
@@ -184,7 +184,7 @@ func TestCopyTakesFreshWriter(t *testing.T) {
 			got := make([]byte, len(p))
 			at := r.Extent.Position + int64(r.Entries[0].Position)
 			if err := b.ReadAt(deadline(t), r.Extent.Object.Name("test"), got, at); err != nil || string(got) != string(p) {
-				t.Errorf("ReadAt of the copy: other bytes, or error %v", err)
+				t.Errorf("ReadAt of the upload: wrong content, or error %v", err)
 			}
 			cancel()
 			group.Wait()

@@ -27,7 +27,7 @@ type writer struct {
 }
 
 // Create implements backends.Bucket. In a zonal bucket the object exists when it returns. If the response of a Create
-// is lost, an empty object may remain, and its name is taken. In a regional bucket, Create is a no-op.
+// is lost, an empty object may remain, and its name is in use. In a regional bucket, Create is a no-op.
 func (b *Bucket) Create(ctx context.Context, name string) (backends.Writer, error) {
 	if err := backends.CheckName(name); err != nil {
 		return nil, b.wrapError(ctx, "create", name, err)

@@ -1,5 +1,5 @@
 // Package mem is an in-memory backend, for tests. It can behave like a store with appends (GCS Rapid, a file system) or
-// like one that writes objects whole (S3).
+// like one that does not support appends (S3).
 //
 // It starts no goroutine, does no I/O and never blocks except on a short mutex, so it works in a testing/synctest
 // bubble.

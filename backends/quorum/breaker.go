@@ -2,13 +2,13 @@ package quorum
 
 import "time"
 
-// breakerState is whether a zone takes part in writes.
+// breakerState is the state of a zone's circuit breaker.
 type breakerState int
 
 const (
-	closed   breakerState = iota // the zone takes part
-	open                         // it failed too often and gets no writes
-	halfOpen                     // it may be tried again
+	closed   breakerState = iota // the zone receives writes
+	open                         // the failure threshold was reached; writes skip the zone
+	halfOpen                     // the cooldown has elapsed; the zone may be retried
 )
 
 // breaker tracks a zone's failures. It is a value and has no clock: state decides from the given time.

@@ -62,7 +62,7 @@ func (b *Bucket) deleteIn(ctx context.Context, i int, operation string, names []
 	case deleted := <-result:
 		return deleted, err
 	default:
-		return nil, err // The caller gave up.
+		return nil, err // The caller canceled.
 	}
 }
 

@@ -8,7 +8,7 @@ votes: committed, still possible, or lost. Append sends the frame to all partici
 success, and an error as soon as W successes are out of reach, so it never waits for a zone that cannot change the
 outcome. After an error the outcome is unknown, as with any Writer.
 
-Each zone of a Writer is one goroutine that opens, appends and closes. A zone is dropped from the object for good if
+Each zone of a Writer is one goroutine that opens, appends and closes. A zone is dropped from the object permanently if
 
   - an append fails, or the zone has other content than this Writer wrote: another length, another owner, another object
     (a store that notices this returns an error);
@@ -18,23 +18,23 @@ Each zone of a Writer is one goroutine that opens, appends and closes. A zone is
 
 A dropped zone never gets a later frame of that object and never votes on one. So a frame has the same position in every
 zone that has it, and each zone has the frames from the first up to some later one, possibly torn, and nothing after it. A
-Writer with fewer than W zones fails at once. Missing copies are counted, but never re-created under a used name.
+Writer with fewer than W zones fails at once. Missing replicas are counted, but never re-created under a used name.
 
-No operation is canceled when a caller returns, because it has its quorum or because its ctx has ended. The zones' operations
+No operation is canceled when a caller returns, because it has its quorum or because its ctx is done. The zones' operations
 continue until their own timeouts, which is how a hung zone is noticed. MaxStragglerBytes and MaxOps limit them. The bytes of
 an Append count as straggler bytes from its return; before that, the caller limits them. So a zone holds at most MaxStragglerBytes, plus
 the Appends that were in progress when it reached the limit.
 
-A store should return when its ctx ends. If it does not, the operation counts as failed after its timeout and Grace, and
+A store should return when its ctx is done. If it does not, the operation counts as failed after its timeout and Grace, and
 its goroutine counts as stuck until it returns. A zone with MaxOps operations in progress, including stuck ones, gets no
 more operations, not even a close.
 
 # Zones that are down
 
-A zone is down after BreakerFailures consecutive failures of openings, appends, closes and reads. It then gets no writes,
+A zone is down (its breaker is open) after BreakerFailures consecutive failed creates, appends, closes or reads. It then gets no writes,
 and Status reports it. Only a successful append proves a zone healthy. Deletes and listings do not count, and neither do
-reads that the zone throttles: cleaning up and catching up must not take a zone away from the writers. [Bucket.Run] probes
-zones that are down every ProbeInterval by writing and deleting a small object, so they come back by themselves. It also
+reads that the zone throttles: GC and catch-up reads must not make a zone unavailable for writes. [Bucket.Run] probes
+zones that are down every ProbeInterval by writing and deleting a small object, so they recover automatically. It also
 checks idle zones every IdleInterval with one small read. If that fails, it continues as with a zone that is down until
 the zone is healthy or down.
 
@@ -45,7 +45,7 @@ in return, the first write after W zones work again succeeds. A zone that stores
 # Reading
 
 See [Bucket.ReadAt] and [Bucket.ReadValid]. Committed bytes are in W zones, so at least one of any N-W+1 zones has them.
-A read needs one good copy, and may report that there is none when N-W+1 zones report it missing.
+A read needs one intact replica, and may report that there is none when N-W+1 zones report it missing.
 
 # Create as mutual exclusion
 

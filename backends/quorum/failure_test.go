@@ -29,12 +29,12 @@ func oracleRead(errs []error, quorum int) error {
 	}
 	for hold := range silent + 1 {
 		if corrupt+hold >= quorum && hold > 0 {
-			return nil // committed, and a silent zone has a copy
+			return nil // committed, and a silent zone has a replica
 		}
 	}
 	switch {
 	case corrupt > 0 && silent > 0:
-		return nil // a silent zone may have a good copy, even if it was never committed
+		return nil // a silent zone may have an intact replica, even if it was never committed
 	case corrupt > 0:
 		return backends.ErrChecksum
 	case short > 0:

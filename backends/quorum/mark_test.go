@@ -29,7 +29,7 @@ func TestMark(t *testing.T) {
 	})
 }
 
-// A mark that too few zones have may be seen or not. It can still be made, whichever zones work then.
+// A marker without a quorum may or may not be visible. A retry completes it with any quorum of zones.
 func TestMarkAfterAFailure(t *testing.T) {
 	inBubble(t, 3, Options{}, func(t *testing.T, z *cluster) {
 		z.plans[b].Set(dead, faulty.Create, faulty.Append)

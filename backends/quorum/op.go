@@ -46,7 +46,7 @@ type op struct {
 	timeout   time.Duration
 	report    func(error)
 
-	// ctx is done with the timeout. It has the caller's values, such as its trace, but not its end: an op continues when
+	// ctx expires with the timeout. It inherits the caller's values but not its cancellation: an op continues when
 	// its caller returns.
 	ctx      context.Context
 	cancel   context.CancelFunc

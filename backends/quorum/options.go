@@ -19,7 +19,7 @@ type Options struct {
 	// Local names the zone that is read first. Default: the first zone.
 	Local string
 
-	// ZoneTimeout limits one opening, append or close in one zone. Default 2 s.
+	// ZoneTimeout limits one create, append or close in one zone. Default 2 s.
 	ZoneTimeout time.Duration
 	// ReadTimeout limits one read from one zone, which gets a second more for each 32 MiB. Default 1 s.
 	ReadTimeout time.Duration
@@ -57,9 +57,9 @@ type Options struct {
 	// ProbeDir is the directory of the objects that probes write and delete. Default "probe".
 	ProbeDir string
 
-	// Logger gets a line when a zone goes down and when it comes back. Default: no log.
+	// Logger logs zone outages and recoveries. Default: no log.
 	Logger *slog.Logger
-	// Registerer gets the metrics. Default: none are registered.
+	// Registerer registers the metrics. Default: none are registered.
 	Registerer prometheus.Registerer
 }
 

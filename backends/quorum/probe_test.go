@@ -8,7 +8,7 @@ import (
 	"github.com/walbridge/walbridge/backends/faulty"
 )
 
-// A zone that dies without writes is down within half a minute, with a reason and a time, and comes back.
+// An idle zone that fails is reported down within 30 s, with the error and its time, and later recovers.
 func TestIdleZoneDies(t *testing.T) {
 	for name, fault := range map[string]faulty.Faults{"refuses": dead, "hangs": hangs} {
 		t.Run(name, func(t *testing.T) {
@@ -30,7 +30,7 @@ func TestIdleZoneDies(t *testing.T) {
 				z.plans[c].Recover()
 				time.Sleep(5 * time.Second)
 				if s := z.Status().Zones[c]; s.Down || !s.DownSince.IsZero() {
-					t.Errorf("status %+v, want it back", s)
+					t.Errorf("status %+v, want the zone up", s)
 				}
 			})
 		})

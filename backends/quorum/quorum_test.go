@@ -51,7 +51,7 @@ func TestNew(t *testing.T) {
 		{[]string{"a"}, Options{MaxOps: -1}, "MaxOps"},
 	} {
 		if _, err := New(zonesOf(bad.zones...), bad.opts); err == nil || !strings.Contains(err.Error(), bad.want) {
-			t.Errorf("New(%d zones, %+v): error %v, want one with %q", len(bad.zones), bad.opts, err, bad.want)
+			t.Errorf("New(%d zones, %+v): error %v, want an error containing %q", len(bad.zones), bad.opts, err, bad.want)
 		}
 	}
 	for n := 1; n <= 6; n++ {

@@ -24,7 +24,7 @@ func (b *Bucket) ReadAt(ctx context.Context, name string, p []byte, off int64) e
 }
 
 // ReadValid is ReadAt with a check, and returns the bytes without copying them. valid, unless it is nil, returns an error that
-// wraps ErrChecksum if the bytes are corrupt. It is called concurrently. A zone with a corrupt copy is treated like one that fails.
+// wraps ErrChecksum if the bytes are corrupt. It is called concurrently. A zone with a corrupt replica is treated like one that fails.
 func (b *Bucket) ReadValid(ctx context.Context, name string, length int, off int64, valid func([]byte) error) ([]byte, error) {
 	operation := fmt.Sprintf("read %s at %d+%d", name, off, length)
 	if err := b.check(ctx, name); err != nil {
@@ -110,7 +110,7 @@ func (r *read) run(ctx context.Context) ([]byte, error) {
 	return r.last(ctx)
 }
 
-// last tries the remaining zones although no quorum can have the bytes: one may still have a copy if another zone lost
+// last tries the remaining zones although no quorum can have the bytes: one may still have a replica if another zone lost
 // its own and was replaced. That is rare and the zones may be down, so it waits at most for HedgeDelay.
 func (r *read) last(ctx context.Context) ([]byte, error) {
 	r.order = slices.DeleteFunc(r.order, func(z *zone) bool { return !z.try() })

@@ -19,10 +19,10 @@ type round struct {
 	tally    Tally
 	decided  chan struct{} // closed when the verdict is no longer Possible
 	ops      []*op         // each zone's operation, nil if none was started
-	errs     []error       // why each zone has not done it
+	errs     []error       // each zone's error
 	spare    []string      // why a zone is held in reserve
 	returned bool          // the caller has returned
-	acked    bool          // the caller was told that it is committed
+	acked    bool          // success was returned to the caller
 }
 
 func newRound(ctx context.Context, kind opKind, operation string, zones, quorum int) *round {
@@ -38,7 +38,7 @@ func newRound(ctx context.Context, kind opKind, operation string, zones, quorum 
 	}
 }
 
-// vote counts the vote of zone i; err is nil if it has done its part.
+// vote counts the vote of zone i; err is nil on success.
 func (r *round) vote(i int, err error) {
 	before := r.tally.Verdict()
 	if !r.tally.Vote(i, err == nil) {
@@ -65,7 +65,7 @@ func (r *round) short() bool {
 func (r *round) lost() error {
 	f := &failure{operation: r.operation, zones: slices.Clone(r.errs)}
 	if count(r.errs, backends.ErrExists) > 0 {
-		f.is = append(f.is, backends.ErrExists) // One zone is enough: the name is taken.
+		f.is = append(f.is, backends.ErrExists) // One zone is enough: the name is in use.
 	}
 	for _, sentinel := range []error{backends.ErrDenied, backends.ErrThrottled, backends.ErrNotFound, backends.ErrRange} {
 		if all(r.errs, sentinel) {

@@ -261,7 +261,7 @@ func (s *schedule) inTime(name string, f func() error) error {
 	return err
 }
 
-// remove deletes the object and checks that confirmed objects are gone everywhere, for good.
+// remove deletes the object and checks that confirmed objects are permanently deleted from every zone.
 func (s *schedule) remove(name string) {
 	deleted, err := s.bucket.Delete(s.t.Context(), []string{name})
 	if len(deleted) == 0 {
@@ -311,7 +311,7 @@ func (s *schedule) check() {
 	for _, a := range s.audits {
 		open += a.open
 	}
-	// A zone with MaxOps operations in progress is not asked to close.
+	// Close is skipped in a zone with MaxOps operations in progress.
 	if skipped := metric(s.t, s.registry, "closes_total", resultBusy); open != int(skipped) {
 		s.t.Errorf("%d Writers of the zones are open, want %v", open, skipped)
 	}
@@ -347,7 +347,7 @@ func (s *schedule) readWithout() {
 	}
 }
 
-// audit is a store that checks how it is used, and remembers its answers.
+// audit is a store that checks how it is used, and records its responses.
 type audit struct {
 	backends.Bucket
 	t *testing.T
@@ -389,7 +389,7 @@ func (w *auditWriter) Append(ctx context.Context, p []byte, crc uint32) error {
 	}
 	defer w.busy.Unlock()
 	if w.dead || w.closed {
-		w.audit.t.Errorf("%s: a zone that has left gets a frame", w.name)
+		w.audit.t.Errorf("%s: a dropped zone received a frame", w.name)
 	}
 	err := w.Writer.Append(ctx, p, crc)
 	w.dead = err != nil

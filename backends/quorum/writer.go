@@ -18,7 +18,7 @@ type writer struct {
 	mu      sync.Mutex
 	zones   []zoneWriter
 	opened  bool // Create succeeded
-	closed  bool // no Append any more
+	closed  bool // further Appends fail
 	appends int
 	back    time.Time     // when the last Create or Append returned
 	running int           // zones with a goroutine

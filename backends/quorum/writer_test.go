@@ -56,7 +56,7 @@ func TestCreateAtQuorum(t *testing.T) {
 	})
 }
 
-// An append that cannot reach its quorum any more does not wait for the remaining zones.
+// An append that can no longer reach a quorum does not wait for the remaining zones.
 func TestLostEarly(t *testing.T) {
 	inBubble(t, 3, Options{}, func(t *testing.T, z *cluster) {
 		w := z.create("x")
@@ -210,7 +210,7 @@ func TestTooFewLeft(t *testing.T) {
 	})
 }
 
-// A hung zone costs nothing, is skipped while it is down, and comes back by itself.
+// A hung zone costs nothing, is skipped while it is down, and recovers automatically.
 func TestBreaker(t *testing.T) {
 	inBubble(t, 3, Options{}, func(t *testing.T, z *cluster) {
 		z.running(t)
@@ -232,14 +232,14 @@ func TestBreaker(t *testing.T) {
 			z.put(fmt.Sprintf("down/%d", i), frame(i))
 		}
 		if n := z.plans[c].Count(faulty.Create) - before; n > 1 { // one may coincide with a probe
-			t.Errorf("a broken zone was asked to create %d times", n)
+			t.Errorf("%d Creates in a zone that is down", n)
 		}
 		z.wantMetric(0, "straggler_bytes", "c")
 		time.Sleep(10 * time.Second)
 		z.plans[c].Recover()
 		time.Sleep(3300 * ms) // a probe may have just started to hang: 2 s, the interval, and a probe
 		if status := z.Status(); status.Zones[c].Down || status.Zones[c].LastError != nil {
-			t.Fatalf("status %+v, want zone c back", status)
+			t.Fatalf("status %+v, want zone c up", status)
 		}
 		z.put("back", frame(1))
 		time.Sleep(time.Second)
@@ -262,7 +262,7 @@ func TestZoneRecoversWithoutDeletes(t *testing.T) {
 		z.plans[c].Set(hangs, faulty.Delete)
 		time.Sleep(4 * time.Second)
 		if status := z.Status(); status.Zones[c].Down {
-			t.Errorf("status %+v, want zone c back", status)
+			t.Errorf("status %+v, want zone c up", status)
 		}
 	})
 }
@@ -409,7 +409,7 @@ func TestStuckQuorum(t *testing.T) {
 	})
 }
 
-// The bytes held for a hung zone are limited; beyond the limit its copies are abandoned.
+// The bytes held for a hung zone are limited; beyond the limit its replicas are abandoned.
 func TestStragglerBytes(t *testing.T) {
 	const size, limit = 100, 1000
 	inBubble(t, 3, Options{MaxStragglerBytes: limit, BreakerFailures: 1 << 30}, func(t *testing.T, z *cluster) {
@@ -427,7 +427,7 @@ func TestStragglerBytes(t *testing.T) {
 			t.Errorf("%d appends in zone c, want %d", n, limit/size)
 		}
 		z.wantMetric(50-limit/size, "abandoned_replicas_total", "c", "straggler_bytes")
-		// If there is no other zone it is tried anyway, since an append whose caller waits is not late.
+		// A zone that is needed for the quorum is tried anyway: an append whose caller waits is not a straggler.
 		z.plans[a].Outage(dead)
 		z.plans[c].Set(takes(5*ms), faulty.Append)
 		z.put("needed", frame(1))
@@ -439,7 +439,7 @@ func TestStragglerBytes(t *testing.T) {
 	})
 }
 
-// Appends that become late together exceed the limit, and are then canceled.
+// Appends that become stragglers together exceed the limit, and are then canceled.
 func TestStragglerBytesCancel(t *testing.T) {
 	inBubble(t, 3, Options{MaxStragglerBytes: 150}, func(t *testing.T, z *cluster) {
 		z.plans[c].Set(hangs, faulty.Append)
@@ -502,7 +502,7 @@ func TestCloseHangs(t *testing.T) {
 	})
 }
 
-// The Bucket's Close waits for operations in progress, and gives up on hung ones.
+// The Bucket's Close waits for operations in progress, and abandons hung ones.
 func TestBucketClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		z := newCluster(t, 3, Options{})

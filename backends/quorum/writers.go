@@ -2,7 +2,7 @@ package quorum
 
 import "sync"
 
-// writers has a Bucket's writers by name, each until its last goroutine has ended.
+// writers tracks a Bucket's writers by object name, each until its last goroutine exits.
 type writers struct {
 	mu     sync.Mutex
 	byName map[string]*writer

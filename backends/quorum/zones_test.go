@@ -110,7 +110,7 @@ func mustClose(t *testing.T, w backends.Writer) {
 	}
 }
 
-// content returns the n-th frame of a test.
+// frame returns the n-th frame of a test.
 func frame(n int) []byte { return fmt.Appendf(nil, "frame %d;", n) }
 
 // stored returns the real content of the object in zone i; nil if it is missing.

@@ -24,9 +24,9 @@ type zoneWriter struct {
 	zone *zone
 
 	state   zoneState
-	running bool // the goroutine
+	running bool // whether the goroutine is running
 	tasks   chan task
-	// dropErr is why the zone was dropped from the object, and reason the same as a label. The first reason stays.
+	// dropErr is the first error that dropped the zone from the object, and reason is its metric label.
 	dropErr error
 	reason  string
 	counted bool
@@ -109,7 +109,7 @@ func (zw *zoneWriter) drop(reason string, err error) {
 	zw.release()
 }
 
-// count counts the zone's copy as abandoned if the zone was dropped. The caller holds mu.
+// count counts the zone's replica as abandoned if the zone was dropped. The caller holds mu.
 func (zw *zoneWriter) count() {
 	if zw.dropErr != nil && !zw.counted {
 		zw.counted = true

@@ -131,7 +131,7 @@ func (b *Bucket) clientOptions(o *s3.Options) {
 	o.Credentials = b.base
 	o.ExpressCredentials = (*sessionProvider)(b)
 	o.HTTPSignerV4 = b.clock
-	o.DisableClockSkewCorrection = true // our clock type does that
+	o.DisableClockSkewCorrection = true // The clock type corrects the skew.
 	o.Retryer = aws.NopRetryer{}
 	o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired
 	o.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenRequired
@@ -156,7 +156,7 @@ func fetchFrom(p aws.CredentialsProvider) func(context.Context) (grant, error) {
 		}
 		g := grant{Credentials: c}
 		if c.CanExpire {
-			// If our clock is wrong they may seem expired. Let the store decide.
+			// Clock skew can make valid credentials appear expired, so leave the check to S3.
 			g.lifetime = max(time.Until(c.Expires), time.Minute)
 		}
 		return g, nil

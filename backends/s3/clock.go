@@ -12,11 +12,11 @@ import (
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 )
 
-// skewTolerance is the clock difference above which a rejected request is blamed on the clock. The store tolerates 15
+// skewTolerance is the clock skew above which a rejected request is attributed to the skew. S3 tolerates 15
 // minutes.
 const skewTolerance = 4 * time.Minute
 
-// clock signs requests with the store's time after the store has rejected one because of ours. The SDK also does that,
+// clock signs requests with the server's time after a request was rejected for clock skew. The SDK also does that,
 // but not for requests that are signed with a session.
 type clock struct {
 	signer *v4.Signer

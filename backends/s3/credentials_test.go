@@ -45,7 +45,7 @@ func TestRotatedKeys(t *testing.T) {
 	defer b.Close()
 	mustPut(t, b, "rotated", []byte("x"))
 	if n := server.Calls(s3test.CreateSession); n < 2 {
-		t.Errorf("%d sessions were asked for: the old keys were not used", n)
+		t.Errorf("%d CreateSession requests: the old keys were not used", n)
 	}
 }
 
@@ -73,7 +73,7 @@ func TestAssumeRole(t *testing.T) {
 	mustPut(t, b, "assumed", []byte("x"))
 	b.Close()
 	if !strings.Contains(form, "ExternalId=external") || !strings.Contains(form, "RoleSessionName=walbridge") {
-		t.Errorf("STS was asked for %q", form)
+		t.Errorf("unexpected STS request %q", form)
 	}
 	if text := log.String(); !strings.Contains(text, role) || !strings.Contains(text, "AssumeRoleProvider") {
 		t.Errorf("the log lacks the role:\n%s", text)

@@ -19,7 +19,7 @@ const clockWarning = 30 * time.Second
 
 // Diagnose checks a zone: identity, region, clocks, permissions, storage semantics, latencies, and
 // bucket rules that delete or keep the wrong objects. retention is how long objects must live; 0 means unknown. It
-// writes a few small objects below <prefix>/doctor and deletes them. It returns at the latest when ctx is done, with its
+// writes a few small objects below <prefix>/doctor and deletes them. If ctx is done, it returns early with its
 // findings so far.
 func Diagnose(ctx context.Context, o Options, retention time.Duration) []backends.Finding {
 	d := &diagnosis{ctx: ctx, retention: retention}
@@ -38,7 +38,7 @@ func Diagnose(ctx context.Context, o Options, retention time.Duration) []backend
 	return d.findings
 }
 
-// diagnosis collects findings. Each step returns whether the next one makes sense.
+// diagnosis collects findings. Each step reports whether to continue.
 type diagnosis struct {
 	ctx       context.Context
 	b         *Bucket
@@ -51,7 +51,7 @@ func (d *diagnosis) add(s backends.Verdict, check, format string, args ...any) {
 	d.findings = append(d.findings, backends.Finding{Verdict: s, Check: check, Detail: detail})
 }
 
-// identity reports who the requests come from. STS needs no permission for that; other servers lack the call.
+// identity reports the caller identity from STS, which needs no permission. S3-compatible servers lack the call.
 func (d *diagnosis) identity() bool {
 	c, err := d.b.base.Retrieve(d.ctx)
 	if err != nil {

@@ -45,7 +45,7 @@ func wantContent(t *testing.T, b backends.Bucket, name string, want []byte) {
 	t.Helper()
 	got := make([]byte, len(want))
 	if err := b.ReadAt(within(t, opTimeout), name, got, 0); err != nil || !bytes.Equal(got, want) {
-		t.Errorf("%s: other bytes, or %v", name, err)
+		t.Errorf("%s: wrong content, or %v", name, err)
 	}
 }
 
@@ -61,7 +61,7 @@ func names(t *testing.T, b backends.Bucket, dir string) (names []string) {
 	return names
 }
 
-// transient are faults that every operation recovers from by itself.
+// transient are faults that every operation recovers from automatically.
 var transient = map[string]s3test.Kind{
 	"slow down": s3test.SlowDown, "internal error": s3test.Internal, "bad gateway": s3test.BadGateway,
 	"aborted": s3test.Aborted, "slow body": s3test.SlowBody, "session ends": s3test.SessionEnds, "reset": s3test.Reset,
@@ -132,7 +132,7 @@ func TestReadListDeleteRetry(t *testing.T) {
 	}
 }
 
-// Random faults in random operations: Append is right about what is stored and what belongs to another writer, and
+// Under random faults, Append distinguishes its own object from another writer's, and
 // nothing is stored twice or torn.
 func TestRandomFaults(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -237,7 +237,7 @@ func TestReadFaults(t *testing.T) {
 					}
 				}
 			case !errors.Is(err, tc.want) || err == nil && !bytes.Equal(p, want):
-				t.Errorf("other bytes, or %v, want %v", err, tc.want)
+				t.Errorf("wrong content, or %v, want %v", err, tc.want)
 			}
 		})
 	}
@@ -279,7 +279,7 @@ func TestDeleteProgress(t *testing.T) {
 			}
 			for _, name := range deleted {
 				if slices.Contains(left, name) {
-					t.Errorf("%s is confirmed, and there", name)
+					t.Errorf("%s still exists after a confirmed delete", name)
 				}
 			}
 		})
@@ -322,7 +322,7 @@ func TestSessions(t *testing.T) {
 	})
 }
 
-// A clock that is an hour off costs one request, not the zone.
+// A clock skew of one hour fails only one request.
 func TestClockSkew(t *testing.T) {
 	for _, skew := range []time.Duration{time.Hour, -time.Hour} {
 		server := startExpress(t, s3test.Options{Skew: skew})
@@ -471,7 +471,7 @@ func TestFakeRejectsInvalidRequests(t *testing.T) {
 		answer.Body.Close()
 		mu.Lock()
 		if answer.StatusCode != http.StatusForbidden || !strings.Contains(strings.Join(complaints, "\n"), tc.want) {
-			t.Errorf("%s %s: %d, complaints %q", tc.method, tc.path, answer.StatusCode, complaints)
+			t.Errorf("%s %s: status %d, violations %q", tc.method, tc.path, answer.StatusCode, complaints)
 		}
 		complaints = nil
 		mu.Unlock()

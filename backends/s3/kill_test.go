@@ -56,7 +56,7 @@ func appendForEver(zone string) error {
 	}
 }
 
-// If a client is killed during a PUT, there is no object or a complete one, and every acknowledged one.
+// If a client is killed during a PUT, that object is absent or complete, and all acknowledged objects exist.
 func TestKilledClient(t *testing.T) {
 	server := startVersitygw(t, "zone-a")
 	for round := range 8 {
@@ -80,7 +80,7 @@ func TestKilledClient(t *testing.T) {
 			}
 			for n := range stored {
 				if name := fmt.Sprintf("killed/%d", n); !found[name] {
-					t.Errorf("%s was stored, and is not there", name)
+					t.Errorf("acknowledged object %s is missing", name)
 				}
 			}
 		})

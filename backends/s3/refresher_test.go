@@ -132,7 +132,7 @@ func TestRefresherOutage(t *testing.T) {
 		start := time.Now()
 		mustRetrieve(t, k)
 		if d := time.Since(start); d > fetchPause {
-			t.Errorf("back %v after the end of the outage", d)
+			t.Errorf("recovered %v after the outage", d)
 		}
 	})
 }

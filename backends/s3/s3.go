@@ -1,7 +1,7 @@
 // Package s3 stores objects in Amazon S3: S3 Express One Zone (a directory bucket, whose name ends in --<zone
 // id>--x-s3), plain S3, or an S3-compatible server.
 //
-// An object is written whole, with one PUT that has If-None-Match and the caller's CRC-32C, which the store verifies;
+// An object is written with a single PUT that has If-None-Match and the caller's CRC-32C, which the store verifies;
 // Create is a no-op. S3 Express supports appends, but an append takes as long as a PUT, and other servers ignore its
 // header and overwrite the object. So there is one Append per object.
 //
@@ -62,7 +62,7 @@ type Options struct {
 
 	// WarmConnections is the number of idle connections to keep open. Default 4; negative: none.
 	WarmConnections int
-	// Logger gets the identity once, and a line when credentials cannot be renewed. Default: no log.
+	// Logger logs the identity once, and credential refresh failures. Default: no log.
 	Logger *slog.Logger
 
 	// dial replaces the TCP dialer in tests, which use an in-memory network under synctest.
@@ -85,7 +85,7 @@ type Bucket struct {
 }
 
 // Open checks that the bucket is reachable with the credentials. Until Close it keeps the credentials, the session of a
-// directory bucket, and connections ready. It gives up when ctx is done, and after 10 seconds at the latest.
+// directory bucket, and connections ready. It fails when ctx is done, or after 10 seconds.
 func Open(ctx context.Context, o Options) (*Bucket, error) {
 	ctx, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()

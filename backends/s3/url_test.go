@@ -44,7 +44,7 @@ func TestParseURLRefuses(t *testing.T) {
 		"s3://b?meta.a=b%0Ac":                "printable",
 	} {
 		if _, err := ParseURL(zone); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v, want one with %q", zone, err, want)
+			t.Errorf("%s: %v, want an error containing %q", zone, err, want)
 		}
 	}
 	if _, err := ParseURL("s3://key:secret@b"); err != nil && strings.Contains(err.Error(), "secret") {

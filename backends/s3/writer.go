@@ -22,11 +22,11 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
-// stampKey is the metadata key of an object's stamp.
+// stampKey is the metadata key of an object's stamp, an idempotency token.
 const stampKey = "walbridge"
 
-// newStamp returns a value that identifies one Append and has the CRC-32C of the object, so that every read from every
-// server returns both: <ulid>-<8 hexadecimal digits>.
+// newStamp returns an idempotency token for one Append: <ulid>-<8 hexadecimal digits>. The digits are the object's
+// CRC-32C, so that reads can verify it on any S3-compatible server.
 func newStamp(crc uint32) string {
 	return fmt.Sprintf("%s-%08x", ulid.MustNew(ulid.Now(), rand.Reader), crc)
 }
@@ -108,7 +108,7 @@ func unsignedPayload(o *s3.Options) {
 }
 
 // checkOwnStamp returns nil if the object has the stamp: an earlier attempt of this put created it, or the request was
-// duplicated in transit. Otherwise another writer created it, and mine returns refused.
+// duplicated in transit. Otherwise another writer created it, and checkOwnStamp returns putErr.
 func (b *Bucket) checkOwnStamp(ctx context.Context, key, stamp string, size int64, refused error) error {
 	head, err := b.client.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b.options.Bucket, Key: &key})
 	switch {

@@ -20,7 +20,7 @@ const (
 	crossAZFollowers   = 2
 )
 
-// round measures every cell once, on one side. It starts and ends with the relay disabled. Each round has its own bulk
+// round samples every Cell once, with or without the relay, and leaves the relay disabled. Each round has its own bulk
 // topic, because the acks=all producer at its end keeps the topic direct for 30 s or more.
 type round struct {
 	*benchmark

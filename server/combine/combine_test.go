@@ -249,7 +249,7 @@ func TestCancelDoesNotAffectOtherUploads(t *testing.T) {
 	})
 }
 
-// A caller that gives up while its upload is queued frees its place, and the upload is not written.
+// A caller that cancels while its upload is queued frees its place, and the upload is not written.
 func TestCancelRemovesQueuedUpload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fx := start(t, mem.New(mem.Options{}), combine.Options{Writers: 1, MaxQueued: 1})
@@ -273,7 +273,7 @@ func TestCancelRemovesQueuedUpload(t *testing.T) {
 	})
 }
 
-// An append continues when its callers give up; otherwise the object would be lost.
+// An append continues when its callers cancel; otherwise the object would be lost.
 func TestCancelKeepsObjectUsable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fx := start(t, mem.New(mem.Options{}), combine.Options{Writers: 1, Rotation: combine.Rotation{Appends: 100}})

@@ -22,7 +22,7 @@ type request struct {
 	done   chan struct{}
 	result Result
 	err    error
-	// lastErr is the error of the last attempt, for callers that give up before the next one.
+	// lastErr is the error of the last attempt, for callers that cancel before the next one.
 	lastErr atomic.Pointer[error]
 }
 

@@ -103,6 +103,6 @@ func TestChanges(t *testing.T) {
 	applied, needRestart := Changes(a, b)
 	if !slices.Equal(applied, []string{"log.level", "socket.allow_users"}) ||
 		!slices.Equal(needRestart, []string{"combine.linger"}) {
-		t.Errorf("applied %q, waiting %q", applied, needRestart)
+		t.Errorf("applied %q, need restart %q", applied, needRestart)
 	}
 }

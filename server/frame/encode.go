@@ -53,7 +53,7 @@ func indexedSize(e *framev1.Entry) int {
 // frame's size, and does not hash them again: the frame's checksum is computed from theirs. So if bytes have changed
 // since they were received, the first store to verify the frame finds a wrong checksum.
 //
-// The sections' messages are not changed, but the returned index shares their ids and lineages. Encode fails with
+// The sections' messages are not changed, but the returned index shares their IDs and leader epoch histories. Encode fails with
 // ErrTooLarge, or with an *InvalidError if the identity, an entry, or the length of its chunks is invalid.
 func Encode(id Identity, sections []Section) (*Frame, error) {
 	if err := check(id, sections); err != nil {

@@ -19,7 +19,7 @@ const maxCluster = 255
 // are unordered.
 const windowLayout = "20060102T1504"
 
-// maxTime is the first millisecond that does not fit minuteLayout: the year 10000.
+// maxTime is the first millisecond that does not fit windowLayout: the year 10000.
 var maxTime = uint64(time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli())
 
 // ObjectID names an object within a cluster. It takes 24 bytes of an extent.

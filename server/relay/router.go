@@ -27,7 +27,7 @@ const (
 // concurrent use.
 type router struct {
 	minRate float64
-	// expectedLag is the highest follower lag that the configured cadence and timeouts explain.
+	// expectedLag is the highest follower lag that the configured write interval and timeouts allow.
 	expectedLag time.Duration
 	// isRelaying reports whether a follower has a fetcher connected through this daemon.
 	isRelaying func(follower int32) bool

@@ -36,7 +36,7 @@ func TestCodec(t *testing.T) {
 		require.NoError(t, newCodec().Unmarshal(split(r, b), &w))
 		pieces, ok := w.chunk()
 		if !ok || !bytes.Equal(bytes.Join(pieces, nil), chunk) {
-			t.Fatalf("seed %d: a chunk of %d bytes came out as %v, %d bytes",
+			t.Fatalf("seed %d: decoding a chunk of %d bytes: ok = %v, got %d bytes",
 				seed, len(chunk), ok, len(bytes.Join(pieces, nil)))
 		}
 		want := &walbridgev1.CopyLogSegmentDataRequest{

@@ -21,7 +21,7 @@ type Op int
 const (
 	Create   Op = iota // the first message of a new object
 	Append             // a flush of data
-	Finalize           // the message that finalizes an object, or the last one of an object written whole
+	Finalize           // the message that finalizes an object, or the last one of an object written in one request
 	Read               // the start of a read
 	List               // one page
 	Delete             // one object
@@ -33,9 +33,9 @@ const (
 type Fault struct {
 	// Applied executes the operation first, so that only the response is lost. A Read sends its first message.
 	Applied bool
-	// Silent sends no response until the client gives up.
+	// Silent sends no response until the client disconnects.
 	Silent bool
-	// Redirect redirects the client, which must come back with a routing token.
+	// Redirect redirects the client, which must reconnect with a routing token.
 	Redirect bool
 	// Code is the status of the stream or call.
 	Code codes.Code
@@ -114,7 +114,7 @@ func (s *Server) withFault(ctx context.Context, op Op, name string, do func() er
 // errEnd ends a stream cleanly.
 var errEnd = errors.New("injected: end")
 
-// redirect makes the client of name come back with a token.
+// redirect makes the client of name reconnect with a token.
 func (s *Server) redirect(op Op, name string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -134,7 +134,7 @@ func (s *Server) redirect(op Op, name string) error {
 	}).Err()
 }
 
-// checkRoutingToken fails if the client of name was redirected and comes back without its token.
+// checkRoutingToken fails if the client of name was redirected and reconnects without its token.
 func (s *Server) checkRoutingToken(ctx context.Context, name string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -2,7 +2,7 @@
 // package gcs uses, with zonal (Rapid) and regional buckets in memory.
 //
 // It enforces the protocol. All of these fail: a wrong offset, a wrong checksum, an append to a finalized object, an
-// appendable object in a regional bucket or another one in a zonal bucket, and a redirected stream that comes back
+// appendable object in a regional bucket or another one in a zonal bucket, and a redirected stream that reconnects
 // without its routing token. If the real service's behavior is unknown, there is an option, and the default is the
 // stricter behavior. Server.Inject injects faults into single operations.
 package gcstest
@@ -91,7 +91,7 @@ func Start(o Options) (*Server, error) {
 	}
 	s := New(o)
 	s.address = l.Addr().String()
-	go func() { _ = s.Serve(l) }() // It ends with Stop.
+	go func() { _ = s.Serve(l) }() // returns after Stop.
 	return s, nil
 }
 

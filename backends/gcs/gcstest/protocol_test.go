@@ -240,7 +240,7 @@ func TestBuckets(t *testing.T) {
 	w.wantEnd(codes.NotFound)
 }
 
-// A client that was redirected has to come back with the token.
+// A client that was redirected has to reconnect with the token.
 func TestRedirect(t *testing.T) {
 	c := newClient(t, Options{})
 	c.server.Inject(Create, Fault{Redirect: true})

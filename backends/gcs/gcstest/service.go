@@ -58,7 +58,7 @@ func stream(name string, handle func(*Server, grpc.ServerStream) error) grpc.Str
 	}
 }
 
-// call is around for a call without a stream: it cannot end early, so it succeeds instead.
+// call is withFault for a unary RPC. There is no stream to end early, so errEnd counts as success.
 func (s *Server) call(ctx context.Context, op Op, name string, do func() error) error {
 	if err := s.withFault(ctx, op, name, do); !errors.Is(err, errEnd) {
 		return err

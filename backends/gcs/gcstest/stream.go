@@ -15,10 +15,10 @@ type writeStream struct {
 	server *Server
 	stream grpc.ServerStream
 	ctx    context.Context
-	end    func(error) // for other goroutines
+	end    func(error) // cancels the stream from another goroutine
 
 	bucket     *bucket
-	spec       message // of an object written whole
+	spec       message // the WriteObjectSpec of a new object
 	appendable bool
 	object     *object
 	handle     string
@@ -138,8 +138,8 @@ func (w *writeStream) receiveChecksums(req message, first bool) error {
 	return nil
 }
 
-// open handles the first message: it creates an appendable object, or takes over an existing one. An object written
-// whole is created at the end.
+// open handles the first message: it creates an appendable object, or takes over an existing one. A non-appendable
+// object is created by finish_write.
 func (w *writeStream) open(req message) error {
 	switch {
 	case req.has("write_object_spec"):

@@ -153,7 +153,7 @@ func (w *writeStream) seal() error {
 	return nil
 }
 
-// put creates an object written whole. It takes as long as creating and finalizing one.
+// put creates a non-appendable object. It takes as long as creating and finalizing one.
 func (w *writeStream) put() error {
 	pause(w.ctx, w.server.opts.Latency.Create)
 	w.pauseForData()

@@ -25,9 +25,9 @@ const (
 	Moved         // 301 PermanentRedirect: the bucket is in another region
 	SessionEnds   // 400 ExpiredToken, and every session is invalid from then on
 	Reset         // the connection is reset after half of the body was read
-	Hang          // no response until the client gives up
+	Hang          // no response until the client disconnects
 	Lost          // the request is executed, but the connection is reset instead of a response
-	LostThenHang  // the request is executed, but there is no response until the client gives up
+	LostThenHang  // the request is executed, but there is no response until the client disconnects
 	SentTwice     // the request is executed twice, as by a proxy; the client gets the second response
 	Slow          // the request is executed half a second late
 	IgnoreChecks  // PutObject: condition and checksum are ignored

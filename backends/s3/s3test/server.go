@@ -125,7 +125,7 @@ func Start(o Options) (*Server, error) {
 	}
 	s.closing, s.close = context.WithCancel(context.Background())
 	s.http = &http.Server{Handler: s, ReadHeaderTimeout: time.Minute, ConnState: s.connected}
-	go func() { _ = s.http.Serve(l) }() // ends with Close
+	go func() { _ = s.http.Serve(l) }() // returns after Close
 	return s, nil
 }
 

@@ -21,9 +21,9 @@ const (
 	Busy               // 503 ServerBusy
 	Internal           // 500 InternalError
 	Reset              // the connection ends without a response
-	Hang               // no response until the client gives up
+	Hang               // no response until the client disconnects
 	Lost               // the request is executed, but the connection ends without a response
-	DropResponse       // the request is executed, but there is no response until the client gives up
+	DropResponse       // the request is executed, but there is no response until the client disconnects
 	Duplicated         // the request is executed twice; the client gets the second response
 	Flipped            // one bit of the request's body is wrong
 	Truncated          // the connection ends in the middle of the response's body

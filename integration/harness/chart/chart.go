@@ -8,15 +8,15 @@ import (
 	"strings"
 )
 
-// Width is the chart's. It is shown at that size or smaller. Left and Right are where the time begins and ends.
+// Width is the chart's maximum display width. Left and Right are the x coordinates of the ends of the time axis.
 const (
 	Width       = 880
 	Left, Right = 56, 856
-	steps       = 4 // of an axis
+	steps       = 4 // intervals per axis
 )
 
-// style has the colours for light pages, and those for dark ones. The chart has a background of its own, since a page may be
-// dark for a reader whose browser is not.
+// style defines the light and dark color schemes. The background is opaque, because the page's theme may differ from
+// the browser's.
 const style = `<style>
 text { font: 12px -apple-system, "Segoe UI", Helvetica, Arial, sans-serif; fill: #59636e }
 .title { font-size: 17px; font-weight: 600; fill: #1f2328 }
@@ -45,7 +45,7 @@ text { font: 12px -apple-system, "Segoe UI", Helvetica, Arial, sans-serif; fill:
 </style>
 `
 
-// Chart is what is drawn so far. String ends it.
+// Chart builds an SVG document. String returns the result.
 type Chart struct {
 	out     strings.Builder
 	seconds float64
@@ -54,7 +54,7 @@ type Chart struct {
 // Point is a value at a time, in seconds.
 type Point struct{ At, Value float64 }
 
-// New begins a chart of so many seconds.
+// New returns a chart whose time axis spans the given seconds.
 func New(height int, seconds float64, title, subtitle string) *Chart {
 	c := &Chart{seconds: seconds}
 	fmt.Fprintf(&c.out, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" width="%[1]d" height="%d">`+"\n", Width,
@@ -69,7 +69,7 @@ func New(height int, seconds float64, title, subtitle string) *Chart {
 // String returns the whole SVG.
 func (c *Chart) String() string { return c.out.String() + "</svg>\n" }
 
-// X is where a second is.
+// X returns the x coordinate of a time in seconds.
 func (c *Chart) X(second float64) float64 {
 	return Left + second/max(c.seconds, 1e-9)*(Right-Left)
 }
@@ -94,7 +94,7 @@ func Scale(curves ...[]Point) float64 {
 	return 10 * step
 }
 
-// Axis draws the axis of values between two heights.
+// Axis draws a value axis between two y coordinates.
 func (c *Chart) Axis(title string, from, to int, top float64) {
 	c.Text("", 20, float64(from-8), "start", title)
 	for i := range steps + 1 {
@@ -106,7 +106,7 @@ func (c *Chart) Axis(title string, from, to int, top float64) {
 	}
 }
 
-// Seconds writes the times below an axis.
+// Seconds draws the labels of the time axis.
 func (c *Chart) Seconds(y int) {
 	for second := 0.; second <= c.seconds; second += 10 {
 		c.Text("", c.X(second), float64(y+18), "middle", fmt.Sprintf("%g s", second))
@@ -131,7 +131,7 @@ func (c *Chart) Curve(class string, from, to int, top float64, points []Point) {
 	fmt.Fprintf(&c.out, `<path class="%s" d="%s"/>`+"\n", class, path.String())
 }
 
-// Key names a curve's colour.
+// Key draws a legend entry.
 func (c *Chart) Key(class string, x, y float64, name string) {
 	fmt.Fprintf(&c.out, `<path class="%s" d="M%.1f %.1fh14"/>`+"\n", class, x, y-4)
 	c.Text("", x+20, y, "start", name)

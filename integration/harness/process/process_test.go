@@ -75,7 +75,7 @@ func TestStopKillsOnTimeout(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
 	if err := p.Stop(ctx); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("error = %v, want the deadline's", err)
+		t.Errorf("error = %v, want DeadlineExceeded", err)
 	}
 	if p.ExitErr() == nil {
 		t.Error("the process is still running")

@@ -62,7 +62,7 @@ func planCopies(zones []listing) (tasks []copyTask) {
 	return tasks
 }
 
-// nextAlias returns the name to use if an object's name is taken. It is deterministic, lies in the same window, and is
+// nextAlias returns the name to use if an object's name is in use. It is deterministic, lies in the same window, and is
 // no more likely to collide than a random name.
 func nextAlias(object string) string {
 	cluster, id, err := frame.ParseName(object)

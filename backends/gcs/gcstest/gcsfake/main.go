@@ -1,4 +1,4 @@
-// Command gcsfake serves package gcstest's fake of Google Cloud Storage as a process of its own, for measurements. It
+// Command gcsfake serves package gcstest's fake of Google Cloud Storage as a separate process, for measurements. It
 // prints its address when it is ready, and ends with SIGTERM or, with -until-eof, with its standard input.
 package main
 

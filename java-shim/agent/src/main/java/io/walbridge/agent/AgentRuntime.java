@@ -149,7 +149,7 @@ final class AgentRuntime {
         }
     }
 
-    /** Whether Kafka has its own KIP-1176 classes, which may be incompatible with ours. */
+    /** Whether Kafka has its own KIP-1176 classes, which may be incompatible with the agent's. */
     private static boolean shippedByKafka() {
         CodeSource ours = RemoteWalStorageManager.class.getProtectionDomain().getCodeSource();
         CodeSource kafka = RemoteStorageManager.class.getProtectionDomain().getCodeSource();
