@@ -40,5 +40,5 @@ type redactedError struct {
 	text string
 }
 
-func (h *redactedError) Error() string { return h.text }
-func (h *redactedError) Unwrap() error { return h.err }
+func (e *redactedError) Error() string { return e.text }
+func (e *redactedError) Unwrap() error { return e.err }

@@ -86,8 +86,8 @@ func (b *brokerPair) warmUp(ctx context.Context) error {
 }
 
 // cpuDuring returns the broker's CPU time while f runs, and the JIT compilers' part of it.
-func (s *benchBroker) cpuDuring(f func() error) (all, compilers time.Duration, err error) {
-	pid := s.broker.PID()
+func (b *benchBroker) cpuDuring(f func() error) (all, compilers time.Duration, err error) {
+	pid := b.broker.PID()
 	before, err := process.CPUTime(pid)
 	if err != nil {
 		return 0, 0, err

@@ -93,11 +93,11 @@ func newBenchBroker(ctx context.Context, dir, name string, options ...string) (*
 	return &benchBroker{name: name, cluster: c, broker: c.Brokers[0]}, nil
 }
 
-func (s *benchBroker) start(ctx context.Context) error {
-	if err := s.cluster.Start(ctx); err != nil {
+func (b *benchBroker) start(ctx context.Context) error {
+	if err := b.cluster.Start(ctx); err != nil {
 		return err
 	}
-	client, err := kgo.NewClient(kgo.SeedBrokers(s.broker.Address()))
+	client, err := kgo.NewClient(kgo.SeedBrokers(b.broker.Address()))
 	if err != nil {
 		return err
 	}
@@ -115,18 +115,18 @@ func (s *benchBroker) start(ctx context.Context) error {
 	}{{idleTopic, idlePartitions, nil}, {loadTopic, loadPartitions, small}, {probeTopic, 1, logAppendTime}} {
 		created, createErr := admin.CreateTopic(ctx, t.partitions, 1, t.configs, t.name)
 		if createErr != nil {
-			return fmt.Errorf("%s broker: create topic %s: %w", s.name, t.name, createErr)
+			return fmt.Errorf("%s broker: create topic %s: %w", b.name, t.name, createErr)
 		}
 		ids[t.name] = created.ID
 	}
-	s.load, err = newBrokerLoad(ctx, s.broker, ids)
+	b.load, err = newBrokerLoad(ctx, b.broker, ids)
 	return err
 }
 
 // configure sets a dynamic broker config.
-func (s *benchBroker) configure(ctx context.Context, name, value string) error {
-	admin := kadm.NewClient(s.load.clients[0])
-	return kafka.Configure(ctx, admin, []kadm.AlterConfig{{Name: name, Value: &value}}, int32(s.broker.ID))
+func (b *benchBroker) configure(ctx context.Context, name, value string) error {
+	admin := kadm.NewClient(b.load.clients[0])
+	return kafka.Configure(ctx, admin, []kadm.AlterConfig{{Name: name, Value: &value}}, int32(b.broker.ID))
 }
 
 // exitErr returns an error if a broker has exited.

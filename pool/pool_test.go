@@ -109,10 +109,10 @@ func TestSteadyDrainNeverWaits(t *testing.T) {
 		var used int
 		var waits []time.Duration
 		for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); used++ {
-			asked := time.Now()
+			requested := time.Now()
 			get(t, q)
-			waits = append(waits, time.Since(asked))
-			time.Sleep(10*time.Millisecond - time.Since(asked)%(10*time.Millisecond))
+			waits = append(waits, time.Since(requested))
+			time.Sleep(10*time.Millisecond - time.Since(requested)%(10*time.Millisecond))
 		}
 		if late := slices.Max(waits[100:]); late > 0 {
 			t.Errorf("a Get waited %v after warm-up", late)
@@ -147,9 +147,9 @@ func TestUnsteadyDrainRarelyWaits(t *testing.T) {
 		var waits []time.Duration
 		for range 30_000 {
 			time.Sleep(time.Duration(random.ExpFloat64() * float64(10*time.Millisecond)))
-			asked := time.Now()
+			requested := time.Now()
 			get(t, q)
-			waits = append(waits, time.Since(asked))
+			waits = append(waits, time.Since(requested))
 		}
 		waits = waits[300:]
 		slices.Sort(waits)
@@ -172,9 +172,9 @@ func TestRepeatedBurstDoesNotWait(t *testing.T) {
 			time.Sleep(3 * time.Second)
 			last = 0
 			for range 100 { // 100 ms at 1,000/s.
-				asked := time.Now()
+				requested := time.Now()
 				get(t, q)
-				last = max(last, time.Since(asked))
+				last = max(last, time.Since(requested))
 				time.Sleep(time.Millisecond)
 			}
 		}
@@ -250,9 +250,9 @@ func TestFailingLoadBacksOffAndRecovers(t *testing.T) {
 			t.Errorf("got %+v after %d loads", st, len(s.started))
 		}
 		healed.Store(true)
-		asked := time.Now()
+		requested := time.Now()
 		get(t, q)
-		if d := time.Since(asked); d > 1100*time.Millisecond {
+		if d := time.Since(requested); d > 1100*time.Millisecond {
 			t.Errorf("recovered after %v", d)
 		}
 		time.Sleep(100 * time.Millisecond)
@@ -273,9 +273,9 @@ func TestLoadsThatFailTogetherCountOnce(t *testing.T) {
 		}}
 		q, stop := run(t, pool.Options[int]{Load: s.load, MinDepth: 16})
 		defer stop()
-		asked := time.Now()
+		requested := time.Now()
 		get(t, q)
-		if d, most := time.Since(asked), (80+20+80)*time.Millisecond; d > most {
+		if d, most := time.Since(requested), (80+20+80)*time.Millisecond; d > most {
 			t.Errorf("16 loads failed together; the first item came after %v, want %v at most", d, most)
 		}
 	})
@@ -352,10 +352,10 @@ func TestSomeLoadsFail(t *testing.T) {
 		defer stop()
 		var waited time.Duration
 		for i := range 3000 {
-			asked := time.Now()
+			requested := time.Now()
 			get(t, q)
 			if i > 300 {
-				waited = max(waited, time.Since(asked))
+				waited = max(waited, time.Since(requested))
 			}
 			time.Sleep(10 * time.Millisecond)
 		}
@@ -377,10 +377,10 @@ func TestHungLoadsDoNotStopTheOthers(t *testing.T) {
 		defer stop()
 		var waited time.Duration
 		for i := range 3000 {
-			asked := time.Now()
+			requested := time.Now()
 			get(t, q)
 			if i > 300 {
-				waited = max(waited, time.Since(asked))
+				waited = max(waited, time.Since(requested))
 			}
 			time.Sleep(10 * time.Millisecond)
 		}
@@ -426,13 +426,13 @@ func TestGetHonoursContext(t *testing.T) {
 		defer stop()
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
-		asked := time.Now()
-		if _, err := q.Get(ctx); !errors.Is(err, context.DeadlineExceeded) || time.Since(asked) != 100*time.Millisecond {
-			t.Errorf("got %v after %v", err, time.Since(asked))
+		requested := time.Now()
+		if _, err := q.Get(ctx); !errors.Is(err, context.DeadlineExceeded) || time.Since(requested) != 100*time.Millisecond {
+			t.Errorf("got %v after %v", err, time.Since(requested))
 		}
 		// The canceled Get is not served: the first item is for the next one.
-		if v := get(t, q); v != 0 || time.Since(asked) != time.Second {
-			t.Errorf("got item %d after %v", v, time.Since(asked))
+		if v := get(t, q); v != 0 || time.Since(requested) != time.Second {
+			t.Errorf("got item %d after %v", v, time.Since(requested))
 		}
 		time.Sleep(5 * time.Second)
 		if _, err := q.Get(ctx); !errors.Is(err, context.DeadlineExceeded) {

@@ -31,8 +31,8 @@ func (b *Bucket) Account(ctx context.Context) (a Account, err error) {
 		if getErr != nil {
 			return getErr
 		}
-		if kept := settings.DeleteRetentionPolicy; kept != nil && kept.Days != nil && kept.Enabled != nil && *kept.Enabled {
-			a.SoftDeleteRetention = time.Duration(*kept.Days) * 24 * time.Hour
+		if p := settings.DeleteRetentionPolicy; p != nil && p.Days != nil && p.Enabled != nil && *p.Enabled {
+			a.SoftDeleteRetention = time.Duration(*p.Days) * 24 * time.Hour
 		}
 		return nil
 	})

@@ -59,15 +59,15 @@ func TestAppendBeyondLimits(t *testing.T) {
 }
 
 // fakeCredential issues tokens until a given time. Each request takes a second, and each token is valid for an hour.
-type identity struct{ until time.Time }
+type fakeCredential struct{ until time.Time }
 
-func (i identity) GetToken(ctx context.Context, _ policy.TokenRequestOptions) (azcore.AccessToken, error) {
+func (c fakeCredential) GetToken(ctx context.Context, _ policy.TokenRequestOptions) (azcore.AccessToken, error) {
 	select {
 	case <-time.After(time.Second):
 	case <-ctx.Done():
 		return azcore.AccessToken{}, ctx.Err()
 	}
-	if time.Now().After(i.until) {
+	if time.Now().After(c.until) {
 		return azcore.AccessToken{}, errors.New("no more")
 	}
 	claims := base64.RawURLEncoding.EncodeToString([]byte(`{"appid": "client-7", "oid": "object-7"}`))
@@ -78,18 +78,18 @@ func (i identity) GetToken(ctx context.Context, _ policy.TokenRequestOptions) (a
 func TestTokens(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const works = 12 * time.Hour
-		kept, err := startTokenRefresher(t.Context(), identity{until: time.Now().Add(works)}, slog.New(slog.DiscardHandler))
+		refresher, err := startTokenRefresher(t.Context(), fakeCredential{until: time.Now().Add(works)}, slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer kept.close()
-		if got := kept.owner(); got != "client-7" {
+		defer refresher.close()
+		if got := refresher.principal(); got != "client-7" {
 			t.Errorf("principal = %q, want client-7", got)
 		}
-		hurried := func() error {
+		getToken := func() error {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 			defer cancel()
-			token, err := kept.GetToken(ctx, storageScope)
+			token, err := refresher.GetToken(ctx, storageScope)
 			if err == nil && time.Now().After(token.ExpiresOn) {
 				err = errors.New("expired")
 			}
@@ -97,16 +97,16 @@ func TestTokens(t *testing.T) {
 		}
 		for range works / time.Minute {
 			time.Sleep(time.Minute)
-			if err := hurried(); err != nil {
+			if err := getToken(); err != nil {
 				t.Fatal(err)
 			}
 		}
 		time.Sleep(50 * time.Minute)
-		if err := hurried(); err != nil {
+		if err := getToken(); err != nil {
 			t.Errorf("GetToken before the cached token expired: %v", err)
 		}
 		time.Sleep(11 * time.Minute)
-		if err := hurried(); err == nil {
+		if err := getToken(); err == nil {
 			t.Error("an expired token is used")
 		}
 	})

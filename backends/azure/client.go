@@ -80,7 +80,7 @@ func (b *Bucket) connect(ctx context.Context) error {
 		if b.service, err = service.NewClient(o.service(), b.tokens, options); err != nil {
 			return err
 		}
-		identity, source = b.tokens.owner(), "DefaultAzureCredential"
+		identity, source = b.tokens.principal(), "DefaultAzureCredential"
 	}
 	b.client = b.service.NewContainerClient(o.Container)
 	log.Info("bucket credentials resolved", "identity", identity, "source", source)

@@ -15,7 +15,7 @@ import (
 // List implements backends.Bucket. It skips blobs whose names are not valid here.
 func (b *Bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object, error] {
 	return func(yield func(backends.Object, error) bool) {
-		prefix, err := b.below(dir)
+		prefix, err := b.dirPrefix(dir)
 		if err != nil {
 			yield(backends.Object{}, b.wrapError("list", dir, err))
 			return
@@ -41,7 +41,7 @@ func (b *Bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object
 
 // Dirs implements backends.Bucket.
 func (b *Bucket) Dirs(ctx context.Context, dir string) (dirs []string, err error) {
-	prefix, err := b.below(dir)
+	prefix, err := b.dirPrefix(dir)
 	if err != nil {
 		return nil, b.wrapError("list directories of", dir, err)
 	}
@@ -83,8 +83,8 @@ func pages[T any](
 	}
 }
 
-// below returns the prefix of the blobs below dir.
-func (b *Bucket) below(dir string) (string, error) {
+// dirPrefix returns the prefix of the blobs below dir.
+func (b *Bucket) dirPrefix(dir string) (string, error) {
 	prefix := b.blob(dir)
 	if prefix != "" {
 		prefix += "/"
@@ -94,7 +94,7 @@ func (b *Bucket) below(dir string) (string, error) {
 
 // name returns the name of a blob's object, if it is a valid one.
 func (b *Bucket) name(blob string) (string, bool) {
-	prefix, _ := b.below("")
+	prefix, _ := b.dirPrefix("")
 	name, ok := strings.CutPrefix(blob, prefix)
 	return name, ok && backends.CheckName(name) == nil
 }

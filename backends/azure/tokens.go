@@ -92,8 +92,8 @@ func (t *tokenRefresher) close() {
 	t.background.Wait()
 }
 
-// owner returns the token's principal, for logging.
-func (t *tokenRefresher) owner() string {
+// principal returns the token's principal, for logging.
+func (t *tokenRefresher) principal() string {
 	var claims struct {
 		Resource    string `json:"xms_mirid"` // a managed identity
 		User        string `json:"upn"`

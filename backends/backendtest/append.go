@@ -66,7 +66,7 @@ func appendChecksum(t testing.TB, b backends.Bucket) {
 		if err := w.Append(deadline(t), bad, backends.Checksum(bad)^1); !errors.Is(err, backends.ErrChecksum) {
 			t.Errorf("Append to %s with a wrong checksum: error %v, want ErrChecksum", name, err)
 		}
-		wantDead(t, w, name)
+		wantAppendsFail(t, w, name)
 		closeWriter(t, w, name)
 		if good == 0 && !exists(t, b, name) {
 			wantMissing(t, b, name)
@@ -76,8 +76,8 @@ func appendChecksum(t testing.TB, b backends.Bucket) {
 	}
 }
 
-// wantDead checks that every Append to w fails.
-func wantDead(t testing.TB, w backends.Writer, name string) {
+// wantAppendsFail checks that every Append to w fails.
+func wantAppendsFail(t testing.TB, w backends.Writer, name string) {
 	t.Helper()
 	for range 2 {
 		if err := appendTo(deadline(t), w, pattern("late", 100)); !errors.Is(err, backends.ErrClosed) {
@@ -100,7 +100,7 @@ func appendAfterClose(t testing.TB, b backends.Bucket) {
 	const name = "append/a"
 	w := create(t, b, name)
 	closeWriter(t, w, name)
-	wantDead(t, w, name)
+	wantAppendsFail(t, w, name)
 	if exists(t, b, name) {
 		wantEnd(t, b, name, 0)
 	}
@@ -133,7 +133,7 @@ func appendTooMany(t testing.TB, b backends.Bucket) {
 	if err := appendTo(deadline(t), w, pattern("more", 100)); !errors.Is(err, backends.ErrTooMany) {
 		t.Errorf("Append %d of %d to %s: error %v, want ErrTooMany", appends+1, appends, name, err)
 	}
-	wantDead(t, w, name)
+	wantAppendsFail(t, w, name)
 	closeWriter(t, w, name)
 	wantContent(t, b, name, want)
 }
@@ -148,7 +148,7 @@ func appendTooLarge(t testing.TB, b backends.Bucket) {
 	if err := appendTo(deadline(t), w, make([]byte, largest+1)); !errors.Is(err, backends.ErrTooLarge) {
 		t.Errorf("Append of %d bytes to %s: error %v, want ErrTooLarge", largest+1, name, err)
 	}
-	wantDead(t, w, name)
+	wantAppendsFail(t, w, name)
 	closeWriter(t, w, name)
 	if exists(t, b, name) {
 		wantEnd(t, b, name, 0)

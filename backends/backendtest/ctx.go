@@ -51,7 +51,7 @@ func ctxEnded(t testing.TB, b backends.Bucket) {
 		wantDeleted(t, b, name)
 		w = create(t, b, name)
 		wrong("Append", appendTo(ctx, w, p))
-		wantDead(t, w, name)
+		wantAppendsFail(t, w, name)
 		closeWriter(t, w, name)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/walbridge/walbridge/backends/mem"
 )
 
-func honest() backends.Bucket { return mem.New(mem.Options{Appends: 4, MaxAppend: 2 << 20}) }
+func conformingBucket() backends.Bucket { return mem.New(mem.Options{Appends: 4, MaxAppend: 2 << 20}) }
 
 // The suite detects each mutant: a store that breaks one rule fails the checks named for it. And each check is
 // necessary: some mutant fails it.
@@ -21,7 +21,7 @@ func TestMutants(t *testing.T) {
 			for _, name := range m.fails {
 				c := find(t, name)
 				caught[name] = true
-				if failures := record(t, c, m.wrap(honest())); len(failures) == 0 {
+				if failures := record(t, c, m.wrap(conformingBucket())); len(failures) == 0 {
 					t.Errorf("passes the check %s", name)
 				} else if testing.Verbose() {
 					t.Logf("%s: %s", name, failures[0])
@@ -33,7 +33,7 @@ func TestMutants(t *testing.T) {
 		if !caught[c.name] {
 			t.Errorf("no mutant fails the check %s", c.name)
 		}
-		if failures := record(t, c, honest()); len(failures) > 0 {
+		if failures := record(t, c, conformingBucket()); len(failures) > 0 {
 			t.Errorf("check %s failed on a conforming store: %q", c.name, failures)
 		}
 	}

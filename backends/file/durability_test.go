@@ -141,13 +141,13 @@ func TestStuckDisk(t *testing.T) {
 		b := mustOpen(t, dir)
 		var mu sync.Mutex
 		inKernel, peak := 0, 0
-		answer := make(chan struct{})
+		unblock := make(chan struct{})
 		b.datasync = func(*os.File) error {
 			mu.Lock()
 			inKernel++
 			peak = max(peak, inKernel)
 			mu.Unlock()
-			<-answer
+			<-unblock
 			return nil
 		}
 		for i := range maxCalls + 10 {
@@ -174,7 +174,7 @@ func TestStuckDisk(t *testing.T) {
 		if err := b.ReadAt(t.Context(), "a/AA", make([]byte, 5), 0); err != nil {
 			t.Errorf("ReadAt while Appends are stuck: %v", err)
 		}
-		close(answer)
+		close(unblock)
 		synctest.Wait()
 		if len(b.appends) != 0 {
 			t.Errorf("%d slots are in use after the disk recovered", len(b.appends))
@@ -188,11 +188,11 @@ func TestStuckCreate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := mustOpen(t, dir)
 		var created *os.File
-		answer := make(chan struct{})
+		unblock := make(chan struct{})
 		b.sync = func(f *os.File) error {
 			if filepath.Base(f.Name()) == "b" {
 				created = f
-				<-answer
+				<-unblock
 			}
 			return nil
 		}
@@ -201,7 +201,7 @@ func TestStuckCreate(t *testing.T) {
 		if _, err := b.Create(ctx, "a/b"); !errors.Is(err, context.DeadlineExceeded) {
 			t.Fatalf("Create: %v, want DeadlineExceeded", err)
 		}
-		close(answer)
+		close(unblock)
 		synctest.Wait()
 		if _, err := created.Stat(); !errors.Is(err, fs.ErrClosed) {
 			t.Errorf("the file is still open, error %v", err)

@@ -44,25 +44,25 @@ func openRoot(path string) (*os.Root, os.FileInfo, error) {
 }
 
 // current returns the directory that is now at the path.
-func (p *rootDir) current() (*os.Root, error) {
-	info, err := os.Stat(p.path)
+func (d *rootDir) current() (*os.Root, error) {
+	info, err := os.Stat(d.path)
 	if err != nil {
 		return nil, rootDirError(err)
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if os.SameFile(info, p.info) {
-		return p.root, nil
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if os.SameFile(info, d.info) {
+		return d.root, nil
 	}
-	if !sameDevice(info, p.info) {
+	if !sameDevice(info, d.info) {
 		return nil, fmt.Errorf("the bucket's directory is on %w", errFileSystemChanged)
 	}
-	root, info, err := openRoot(p.path)
+	root, info, err := openRoot(d.path)
 	if err != nil {
 		return nil, rootDirError(err)
 	}
-	_ = p.root.Close() // Calls in progress continue.
-	p.root, p.info = root, info
+	_ = d.root.Close() // Calls in progress continue.
+	d.root, d.info = root, info
 	return root, nil
 }
 
@@ -74,8 +74,8 @@ func rootDirError(err error) error {
 	return fmt.Errorf("the bucket's directory: %w", err)
 }
 
-func (p *rootDir) close() error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.root.Close()
+func (d *rootDir) close() error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.root.Close()
 }

@@ -52,8 +52,8 @@ func sentinel(err error) error {
 	return nil
 }
 
-// exists reports whether an object was not created because its name is in use.
-func exists(err error) bool {
+// isAlreadyExists reports whether an object was not created because its name is in use.
+func isAlreadyExists(err error) bool {
 	code := status.Code(err)
 	return code == codes.FailedPrecondition || code == codes.AlreadyExists
 }

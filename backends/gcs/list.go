@@ -41,7 +41,7 @@ func (b *Bucket) dirs(ctx context.Context, dir string) (dirs []string, err error
 		return nil, err
 	}
 	defer b.calls.release()
-	query := b.below(dir)
+	query := b.dirQuery(dir)
 	query.Delimiter = "/"
 	for objects := b.reads.Objects(ctx, query); ; {
 		o, err := objects.Next()
@@ -59,8 +59,8 @@ func (b *Bucket) dirs(ctx context.Context, dir string) (dirs []string, err error
 	}
 }
 
-// below returns the query for the objects below dir.
-func (b *Bucket) below(dir string) *storage.Query {
+// dirQuery returns the query for the objects below dir.
+func (b *Bucket) dirQuery(dir string) *storage.Query {
 	query := &storage.Query{Prefix: b.object("")}
 	if dir != "" {
 		query.Prefix += dir + "/"
@@ -78,7 +78,7 @@ func (b *Bucket) list(ctx context.Context, dir string, yield func(backends.Objec
 	}
 	defer b.calls.release()
 	root := b.object("")
-	query := b.below(dir)
+	query := b.dirQuery(dir)
 	if err := query.SetAttrSelection([]string{"Name", "Size"}); err != nil {
 		return err
 	}

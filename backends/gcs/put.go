@@ -52,7 +52,7 @@ func (b *Bucket) put(ctx context.Context, name string, p []byte, crc uint32) err
 		err = w.Close()
 	}
 	switch {
-	case exists(err):
+	case isAlreadyExists(err):
 		return fmt.Errorf("%w: %w", backends.ErrExists, err)
 	case err != nil:
 		return err

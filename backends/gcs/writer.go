@@ -69,7 +69,7 @@ func (b *Bucket) create(ctx context.Context, name string) (*writer, error) {
 		return w, nil
 	}
 	w.release()
-	if exists(err) {
+	if isAlreadyExists(err) {
 		err = fmt.Errorf("%w: %w", backends.ErrExists, err)
 	}
 	return nil, err

@@ -107,7 +107,7 @@ func (b *Bucket) copyAt(ctx context.Context, name string, p []byte, off int64) e
 // List implements backends.Bucket. It lists the objects that exist when it starts, with exact sizes.
 func (b *Bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object, error] {
 	return func(yield func(backends.Object, error) bool) {
-		objects, err := b.below(ctx, dir)
+		objects, err := b.snapshot(ctx, dir)
 		for _, o := range objects {
 			if err = ctx.Err(); err != nil {
 				break
@@ -122,8 +122,8 @@ func (b *Bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object
 	}
 }
 
-// below returns a copy, so that mu is not held while the caller iterates.
-func (b *Bucket) below(ctx context.Context, dir string) ([]backends.Object, error) {
+// snapshot returns a copy, so that mu is not held while the caller iterates.
+func (b *Bucket) snapshot(ctx context.Context, dir string) ([]backends.Object, error) {
 	if err := cmp.Or(backends.CheckDir(dir), ctx.Err()); err != nil {
 		return nil, err
 	}
@@ -143,7 +143,7 @@ func (b *Bucket) below(ctx context.Context, dir string) ([]backends.Object, erro
 
 // Dirs implements backends.Bucket.
 func (b *Bucket) Dirs(ctx context.Context, dir string) ([]string, error) {
-	objects, err := b.below(ctx, dir)
+	objects, err := b.snapshot(ctx, dir)
 	if err != nil {
 		return nil, fmt.Errorf("mem: list directories of %q: %w", dir, err)
 	}

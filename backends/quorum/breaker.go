@@ -13,8 +13,8 @@ const (
 
 // breaker tracks a zone's failures. It is a value and has no clock: state decides from the given time.
 type breaker struct {
-	failures int       // since the last successful write
-	from     time.Time // start of the interval: when the zone went down or, if later, was last tried
+	failures      int       // since the last successful write
+	cooldownStart time.Time // start of the interval: when the zone went down or, if later, was last tried
 }
 
 // breakerRule configures the failure threshold and the cooldown.
@@ -27,7 +27,7 @@ func (b breaker) state(now time.Time, rule breakerRule) breakerState {
 	switch {
 	case b.failures < rule.failures:
 		return closed
-	case now.Sub(b.from) < rule.interval:
+	case now.Sub(b.cooldownStart) < rule.interval:
 		return open
 	}
 	return halfOpen
@@ -38,21 +38,21 @@ func (b breaker) state(now time.Time, rule breakerRule) breakerState {
 func (b breaker) failed(now time.Time, rule breakerRule) breaker {
 	if b.state(now, rule) != open {
 		b.failures++
-		b.from = now
+		b.cooldownStart = now
 	}
 	return b
 }
 
 // restartCooldown returns b with its cooldown starting at t, if the breaker is open.
 func (b breaker) restartCooldown(t time.Time) breaker {
-	b.from = t
+	b.cooldownStart = t
 	return b
 }
 
 // succeeded returns b after a successful write. One is enough to close the breaker.
 func (b breaker) succeeded() breaker { return breaker{} }
 
-// due returns how long to wait before the zone may be tried.
-func (b breaker) due(now time.Time, rule breakerRule) time.Duration {
-	return b.from.Add(rule.interval).Sub(now)
+// remainingCooldown returns how long to wait before the zone may be tried.
+func (b breaker) remainingCooldown(now time.Time, rule breakerRule) time.Duration {
+	return b.cooldownStart.Add(rule.interval).Sub(now)
 }

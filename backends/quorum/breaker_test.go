@@ -30,7 +30,7 @@ func TestBreakerStates(t *testing.T) {
 	want(999*time.Millisecond, open)
 	b = b.failed(at(900*time.Millisecond), rule) // started before the breaker opened
 	want(time.Second, halfOpen)
-	if due := b.due(at(900*time.Millisecond), rule); due != 100*time.Millisecond {
+	if due := b.remainingCooldown(at(900*time.Millisecond), rule); due != 100*time.Millisecond {
 		t.Fatalf("due in %v, want 100 ms", due)
 	}
 	b = b.restartCooldown(at(2 * time.Second))
@@ -62,10 +62,10 @@ func TestBreakerRandom(t *testing.T) {
 				b = b.restartCooldown(now)
 			}
 		default:
-			due := b.due(now, rule)
+			due := b.remainingCooldown(now, rule)
 			b = b.failed(now, rule)
 			since++
-			if before == open && b.due(now, rule) != due {
+			if before == open && b.remainingCooldown(now, rule) != due {
 				t.Fatal("a failure while the zone is open puts off the next try")
 			}
 		}
@@ -73,11 +73,11 @@ func TestBreakerRandom(t *testing.T) {
 		if (state == closed) != (since < rule.failures) {
 			t.Fatalf("state %d after %d failures", state, since)
 		}
-		if state == open && b.due(now, rule) > rule.interval {
-			t.Fatalf("open for another %v", b.due(now, rule))
+		if state == open && b.remainingCooldown(now, rule) > rule.interval {
+			t.Fatalf("open for another %v", b.remainingCooldown(now, rule))
 		}
-		if (state == halfOpen) != (since >= rule.failures && b.due(now, rule) <= 0) {
-			t.Fatalf("state %d, due in %v", state, b.due(now, rule))
+		if (state == halfOpen) != (since >= rule.failures && b.remainingCooldown(now, rule) <= 0) {
+			t.Fatalf("state %d, due in %v", state, b.remainingCooldown(now, rule))
 		}
 	}
 }

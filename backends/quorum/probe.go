@@ -59,7 +59,7 @@ func (z *zone) nextProbe() (time.Duration, probeKind) {
 	now, rule := time.Now(), z.opts.breakerRule()
 	switch {
 	case z.breaker.state(now, rule) != closed:
-		return z.breaker.due(now, rule), writeProbe
+		return z.breaker.remainingCooldown(now, rule), writeProbe
 	case z.breaker.failures > 0:
 		return z.lastActivity.Add(z.opts.ProbeInterval).Sub(now), writeProbe
 	}

@@ -84,14 +84,14 @@ func (r *read) run(ctx context.Context) ([]byte, error) {
 	}()
 	hedge := time.NewTimer(r.hedgeDelay())
 	defer hedge.Stop()
-	for r.next(ctx); r.claim() == nil && len(r.errs) < r.contacted; {
+	for r.next(ctx); r.outcome() == nil && len(r.errs) < r.contacted; {
 		select {
 		case a := <-r.responses:
 			if a.err == nil {
 				return a.p, nil
 			}
 			r.errs = append(r.errs, a.err)
-			if r.claim() != nil || !r.next(ctx) {
+			if r.outcome() != nil || !r.next(ctx) {
 				continue
 			}
 		case <-hedge.C:
@@ -107,12 +107,12 @@ func (r *read) run(ctx context.Context) ([]byte, error) {
 		}
 		hedge.Reset(r.hedgeDelay())
 	}
-	return r.last(ctx)
+	return r.tryRemaining(ctx)
 }
 
-// last tries the remaining zones although no quorum can have the bytes: one may still have a replica if another zone lost
+// tryRemaining tries the remaining zones although no quorum can have the bytes: one may still have a replica if another zone lost
 // its own and was replaced. That is rare and the zones may be down, so it waits at most for HedgeDelay.
-func (r *read) last(ctx context.Context) ([]byte, error) {
+func (r *read) tryRemaining(ctx context.Context) ([]byte, error) {
 	r.order = slices.DeleteFunc(r.order, func(z *zone) bool { return !z.try() })
 	for r.next(ctx) {
 	}
@@ -138,8 +138,8 @@ func (r *read) failure() error {
 	return readFailure(r.operation, r.errs, len(r.bucket.zones), r.bucket.opts.Quorum)
 }
 
-// claim returns the outcome that the responses so far prove; see readClaim.
-func (r *read) claim() error { return readClaim(r.errs, len(r.bucket.zones), r.bucket.opts.Quorum) }
+// outcome returns the outcome that the responses so far prove; see readOutcome.
+func (r *read) outcome() error { return readOutcome(r.errs, len(r.bucket.zones), r.bucket.opts.Quorum) }
 
 // minThroughput is the minimum throughput of a healthy bucket, in bytes per second. Timeouts apply to the first byte.
 const minThroughput = 32 << 20
@@ -192,7 +192,7 @@ func (r *read) next(ctx context.Context) bool {
 // readFailure returns the error of a read that no zone could serve, given the errors of those that responded.
 func readFailure(operation string, errs []error, zones, quorum int) error {
 	f := &failure{operation: operation, zones: errs}
-	if claim := readClaim(errs, zones, quorum); claim != nil {
+	if claim := readOutcome(errs, zones, quorum); claim != nil {
 		f.is = append(f.is, claim)
 	}
 	for _, sentinel := range []error{backends.ErrDenied, backends.ErrThrottled} {
@@ -203,9 +203,9 @@ func readFailure(operation string, errs []error, zones, quorum int) error {
 	return f
 }
 
-// readClaim returns the outcome that the remaining zones cannot change: no quorum has the range (ErrNotFound,
+// readOutcome returns the outcome that the remaining zones cannot change: no quorum has the range (ErrNotFound,
 // ErrRange), or every replica is corrupt (ErrChecksum). It returns nil while the outcome is open.
-func readClaim(errs []error, zones, quorum int) error {
+func readOutcome(errs []error, zones, quorum int) error {
 	missing, short, corrupt := count(errs, backends.ErrNotFound), count(errs, backends.ErrRange),
 		count(errs, backends.ErrChecksum)
 	answered := missing + short + corrupt

@@ -16,25 +16,25 @@ type round struct {
 	p         []byte
 	crc       uint32
 
-	tally    Tally
-	decided  chan struct{} // closed when the verdict is no longer Possible
-	ops      []*op         // each zone's operation, nil if none was started
-	errs     []error       // each zone's error
-	spare    []string      // why a zone is held in reserve
-	returned bool          // the caller has returned
-	acked    bool          // success was returned to the caller
+	tally          Tally
+	decided        chan struct{} // closed when the verdict is no longer Possible
+	ops            []*op         // each zone's operation, nil if none was started
+	errs           []error       // each zone's error
+	reserveReasons []string      // why a zone is held in reserve
+	returned       bool          // the caller has returned
+	acked          bool          // success was returned to the caller
 }
 
 func newRound(ctx context.Context, kind opKind, operation string, zones, quorum int) *round {
 	return &round{
-		ctx:       ctx,
-		kind:      kind,
-		operation: operation,
-		tally:     NewTally(zones, quorum),
-		decided:   make(chan struct{}),
-		ops:       make([]*op, zones),
-		errs:      make([]error, zones),
-		spare:     make([]string, zones),
+		ctx:            ctx,
+		kind:           kind,
+		operation:      operation,
+		tally:          NewTally(zones, quorum),
+		decided:        make(chan struct{}),
+		ops:            make([]*op, zones),
+		errs:           make([]error, zones),
+		reserveReasons: make([]string, zones),
 	}
 }
 
@@ -50,8 +50,8 @@ func (r *round) vote(i int, err error) {
 	}
 }
 
-// short reports whether the zones contacted so far cannot form a quorum, even if all of them succeed.
-func (r *round) short() bool {
+// needsReserves reports whether the zones contacted so far cannot form a quorum, even if all of them succeed.
+func (r *round) needsReserves() bool {
 	n := r.tally.Copies()
 	for i, o := range r.ops {
 		if o != nil && !r.tally.Voted(i) {
@@ -61,8 +61,8 @@ func (r *round) short() bool {
 	return n < r.tally.quorum
 }
 
-// lost returns the error if there can be no quorum.
-func (r *round) lost() error {
+// noQuorumError returns the error if there can be no quorum.
+func (r *round) noQuorumError() error {
 	f := &failure{operation: r.operation, zones: slices.Clone(r.errs)}
 	if count(r.errs, backends.ErrExists) > 0 {
 		f.is = append(f.is, backends.ErrExists) // One zone is enough: the name is in use.
@@ -79,7 +79,7 @@ func (r *round) lost() error {
 	return f
 }
 
-// unfinished returns the error if the caller stopped waiting before the verdict.
-func (r *round) unfinished(err error) error {
+// canceledError returns the error if the caller stopped waiting before the verdict.
+func (r *round) canceledError(err error) error {
 	return &failure{operation: r.operation, is: []error{err}, zones: append(slices.Clone(r.errs), errors.New("undecided"))}
 }

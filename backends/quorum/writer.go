@@ -15,14 +15,14 @@ type writer struct {
 	bucket *Bucket
 	name   string
 
-	mu      sync.Mutex
-	zones   []zoneWriter
-	opened  bool // Create succeeded
-	closed  bool // further Appends fail
-	appends int
-	back    time.Time     // when the last Create or Append returned
-	running int           // zones with a goroutine
-	changed chan struct{} // closed when a zone's state changes; nil without waiters
+	mu         sync.Mutex
+	zones      []zoneWriter
+	opened     bool // Create succeeded
+	closed     bool // further Appends fail
+	appends    int
+	lastReturn time.Time     // when the last Create or Append returned
+	running    int           // zones with a goroutine
+	changed    chan struct{} // closed when a zone's state changes; nil without waiters
 }
 
 // create opens name in the zones and returns a writer when a quorum of them has opened it.
@@ -74,7 +74,7 @@ func (w *writer) Append(ctx context.Context, p []byte, crc uint32) error {
 // zone would miss most objects whose frames follow one another closely.
 func (w *writer) awaitStragglers(ctx context.Context) {
 	w.mu.Lock()
-	deadline := w.back.Add(w.bucket.opts.MaxLag)
+	deadline := w.lastReturn.Add(w.bucket.opts.MaxLag)
 	w.mu.Unlock()
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
@@ -124,19 +124,19 @@ func (w *writer) start(ctx context.Context, r *round) error {
 
 // dispatch sends r to zone i, or holds the zone in reserve if it is down or overloaded. The caller holds mu.
 func (w *writer) dispatch(r *round, i int) {
-	if r.spare[i] = w.zones[i].zone.skipReason(int64(len(r.p))); r.spare[i] == "" {
+	if r.reserveReasons[i] = w.zones[i].zone.skipReason(int64(len(r.p))); r.reserveReasons[i] == "" {
 		w.put(r, i)
 	}
 }
 
 // useReserves sends r to all zones in reserve if there can be no quorum without them. The caller holds mu.
 func (w *writer) useReserves(r *round) {
-	if r.returned || !r.short() {
+	if r.returned || !r.needsReserves() {
 		return
 	}
 	for i := range w.zones {
-		if r.spare[i] != "" {
-			r.spare[i] = ""
+		if r.reserveReasons[i] != "" {
+			r.reserveReasons[i] = ""
 			w.put(r, i)
 		}
 	}
@@ -167,11 +167,11 @@ func (w *writer) vote(r *round, i int, err error) {
 		w.zones[i].done()
 	}
 	r.vote(i, err)
-	w.settle(r)
+	w.countUnderReplicated(r)
 }
 
-// settle counts the frame as under-replicated, if it is, after all zones have voted. The caller holds mu.
-func (w *writer) settle(r *round) {
+// countUnderReplicated counts the frame as under-replicated, if it is, after all zones have voted. The caller holds mu.
+func (w *writer) countUnderReplicated(r *round) {
 	if r.kind == opWrite && r.acked && r.tally.Complete() && r.tally.Copies() < len(w.zones) {
 		w.bucket.underReplicated.Add(1)
 	}
@@ -187,10 +187,10 @@ func (w *writer) await(ctx context.Context, r *round) error {
 	defer w.mu.Unlock()
 	verdict := r.tally.Verdict()
 	r.returned = true
-	w.back = time.Now()
+	w.lastReturn = time.Now()
 	for i := range w.zones {
 		zw := &w.zones[i]
-		if reason := r.spare[i]; reason != "" && verdict == Committed {
+		if reason := r.reserveReasons[i]; reason != "" && verdict == Committed {
 			err := fmt.Errorf("zone %s: skipped for %s: %s", zw.zone.name, r.operation, reason)
 			zw.drop(reason, err)
 			r.vote(i, err)
@@ -202,12 +202,12 @@ func (w *writer) await(ctx context.Context, r *round) error {
 	switch verdict {
 	case Committed:
 		r.acked = true
-		w.settle(r)
+		w.countUnderReplicated(r)
 		return nil
 	case Lost:
-		return r.lost()
+		return r.noQuorumError()
 	}
-	return r.unfinished(ctx.Err())
+	return r.canceledError(ctx.Err())
 }
 
 // Close implements backends.Writer. It closes the zones' writers in the background, each within ZoneTimeout after its

@@ -36,8 +36,8 @@ func (c *clock) SignHTTP(
 	return c.signer.SignHTTP(ctx, creds, r, payloadHash, service, region, at, options...)
 }
 
-// learn takes the store's time from the response to a rejected request, and reports whether the clock was the cause.
-func (c *clock) learn(err error) bool {
+// correctSkew takes the store's time from the response to a rejected request, and reports whether the clock was the cause.
+func (c *clock) correctSkew(err error) bool {
 	r, ok := errors.AsType[*awshttp.ResponseError](err)
 	if !ok || r.HTTPStatusCode() != http.StatusForbidden {
 		return false

@@ -36,7 +36,7 @@ func (b *Bucket) Delete(ctx context.Context, names []string) (deleted []string, 
 		}
 		err := b.do(ctx, d.attempt)
 		deleted = append(deleted, d.deleted...)
-		failed = append(failed, d.refused...)
+		failed = append(failed, d.permanentErrs...)
 		if err != nil {
 			failed = append(failed, fmt.Errorf("%d objects are left: %w", len(d.left), err))
 			break
@@ -50,10 +50,10 @@ func (b *Bucket) Delete(ctx context.Context, names []string) (deleted []string, 
 
 // deletion is the deletion of one batch.
 type deletion struct {
-	bucket  *Bucket
-	left    map[string]string // key to name
-	deleted []string
-	refused []error // errors of keys that another attempt would not delete
+	bucket        *Bucket
+	left          map[string]string // key to name
+	deleted       []string
+	permanentErrs []error // errors of keys that another attempt would not delete
 }
 
 // attempt requests the deletion of the remaining keys. It fails while another attempt may delete more.
@@ -120,7 +120,7 @@ func (d *deletion) failed(e types.Error) error {
 		return err
 	}
 	if name, ok := d.left[*e.Key]; ok {
-		d.refused = append(d.refused, fmt.Errorf("%s: %w", name, classify(err)))
+		d.permanentErrs = append(d.permanentErrs, fmt.Errorf("%s: %w", name, classify(err)))
 		delete(d.left, *e.Key)
 	}
 	return nil

@@ -30,8 +30,8 @@ func Diagnose(ctx context.Context, o Options, retention time.Duration) []backend
 	}
 	defer b.Close()
 	d.b = b
-	for _, look := range []func() (more bool){d.identity, d.place, d.session, d.objects, d.rules} {
-		if !look() {
+	for _, step := range []func() (more bool){d.identity, d.checkLocation, d.session, d.objects, d.rules} {
+		if !step() {
 			break
 		}
 	}
@@ -72,8 +72,8 @@ func (d *diagnosis) identity() bool {
 	return true
 }
 
-// place reports the bucket's kind and location, and compares the clocks.
-func (d *diagnosis) place() bool {
+// checkLocation reports the bucket's kind and location, and compares the clocks.
+func (d *diagnosis) checkLocation() bool {
 	kind := "plain S3: requests take about 100 ms, compared with about 5 ms on S3 Express One Zone"
 	if id, express := zoneID(d.b.options.Bucket); express {
 		kind = "S3 Express One Zone in zone " + id

@@ -444,12 +444,12 @@ func TestCloseStopsGoroutines(t *testing.T) {
 // An invalid request makes its test fail.
 func TestFakeRejectsInvalidRequests(t *testing.T) {
 	environment(t, s3test.AccessKey, s3test.SecretKey)
-	var complaints []string
+	var violations []string
 	var mu sync.Mutex
 	server, err := s3test.Start(s3test.Options{OnViolation: func(format string, args ...any) {
 		mu.Lock()
 		defer mu.Unlock()
-		complaints = append(complaints, fmt.Sprintf(format, args...))
+		violations = append(violations, fmt.Sprintf(format, args...))
 	}})
 	if err != nil {
 		t.Fatal(err)
@@ -463,17 +463,17 @@ func TestFakeRejectsInvalidRequests(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		answer, err := http.DefaultClient.Do(r)
+		resp, err := http.DefaultClient.Do(r)
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, _ = io.Copy(io.Discard, answer.Body)
-		answer.Body.Close()
+		_, _ = io.Copy(io.Discard, resp.Body)
+		resp.Body.Close()
 		mu.Lock()
-		if answer.StatusCode != http.StatusForbidden || !strings.Contains(strings.Join(complaints, "\n"), tc.want) {
-			t.Errorf("%s %s: status %d, violations %q", tc.method, tc.path, answer.StatusCode, complaints)
+		if resp.StatusCode != http.StatusForbidden || !strings.Contains(strings.Join(violations, "\n"), tc.want) {
+			t.Errorf("%s %s: status %d, violations %q", tc.method, tc.path, resp.StatusCode, violations)
 		}
-		complaints = nil
+		violations = nil
 		mu.Unlock()
 	}
 }

@@ -55,24 +55,24 @@ func newRefresher(subject string, fetch func(context.Context) (grant, error), lo
 }
 
 // Retrieve implements aws.CredentialsProvider. It returns valid credentials at once, or waits for the next fetch.
-func (k *refresher) Retrieve(ctx context.Context) (aws.Credentials, error) {
+func (r *refresher) Retrieve(ctx context.Context) (aws.Credentials, error) {
 	for {
-		c, ok, fetched := k.get()
+		c, ok, fetched := r.get()
 		if ok {
 			return c, nil
 		}
 		select {
 		case <-fetched:
-			if _, ok, _ := k.get(); !ok {
-				if err := k.lastError(); err != nil {
+			if _, ok, _ := r.get(); !ok {
+				if err := r.lastError(); err != nil {
 					return aws.Credentials{}, err
 				}
 			}
-		case <-k.stopped:
-			return aws.Credentials{}, fmt.Errorf("%s: the bucket is closed", k.subject)
+		case <-r.stopped:
+			return aws.Credentials{}, fmt.Errorf("%s: the bucket is closed", r.subject)
 		case <-ctx.Done():
-			err := fmt.Errorf("wait for %s: %w", k.subject, ctx.Err())
-			if last := k.lastError(); last != nil {
+			err := fmt.Errorf("wait for %s: %w", r.subject, ctx.Err())
+			if last := r.lastError(); last != nil {
 				err = fmt.Errorf("%w; %w", err, last)
 			}
 			return aws.Credentials{}, err
@@ -80,98 +80,98 @@ func (k *refresher) Retrieve(ctx context.Context) (aws.Credentials, error) {
 	}
 }
 
-func (k *refresher) get() (c aws.Credentials, ok bool, fetched <-chan struct{}) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	ok = k.valid && (k.expires.IsZero() || time.Now().Before(k.expires))
-	return k.current, ok, k.fetched
+func (r *refresher) get() (c aws.Credentials, ok bool, fetched <-chan struct{}) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	ok = r.valid && (r.expires.IsZero() || time.Now().Before(r.expires))
+	return r.current, ok, r.fetched
 }
 
-func (k *refresher) lastError() error {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.err
+func (r *refresher) lastError() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.err
 }
 
 // evict drops c, which the store has rejected, unless it has been replaced already.
-func (k *refresher) evict(c aws.Credentials) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if !k.valid || k.current.AccessKeyID != c.AccessKeyID || k.current.SessionToken != c.SessionToken {
+func (r *refresher) evict(c aws.Credentials) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.valid || r.current.AccessKeyID != c.AccessKeyID || r.current.SessionToken != c.SessionToken {
 		return
 	}
-	k.valid = false
+	r.valid = false
 	select {
-	case k.wake <- struct{}{}:
+	case r.wake <- struct{}{}:
 	default:
 	}
 }
 
 // run fetches credentials until ctx is done.
-func (k *refresher) run(ctx context.Context) {
-	defer close(k.stopped)
+func (r *refresher) run(ctx context.Context) {
+	defer close(r.stopped)
 	backoff := firstBackoff
 	for ctx.Err() == nil {
 		started := time.Now()
-		g, err := k.try(ctx)
+		g, err := r.try(ctx)
 		if ctx.Err() != nil {
 			return
 		}
 		if err == nil {
 			backoff = firstBackoff
-			k.store(g, started)
-			k.awaitRenewal(ctx, g.lifetime)
+			r.store(g, started)
+			r.awaitRenewal(ctx, g.lifetime)
 			continue
 		}
-		k.failed(err)
+		r.failed(err)
 		retry.Sleep(ctx, retry.Jitter(backoff))
 		backoff = min(2*backoff, fetchPause)
 	}
 }
 
-func (k *refresher) try(ctx context.Context) (grant, error) {
+func (r *refresher) try(ctx context.Context) (grant, error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
-	g, err := k.fetch(ctx)
+	g, err := r.fetch(ctx)
 	if err != nil {
-		return grant{}, fmt.Errorf("%s: %w", k.subject, err)
+		return grant{}, fmt.Errorf("%s: %w", r.subject, err)
 	}
 	return g, nil
 }
 
 // store makes g the current credentials. Their lifetime starts when they were requested.
-func (k *refresher) store(g grant, asked time.Time) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.err != nil {
-		k.log.Info("renewed", "kind", k.subject)
+func (r *refresher) store(g grant, requested time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.err != nil {
+		r.log.Info("renewed", "kind", r.subject)
 	}
-	k.current, k.valid, k.err = g.Credentials, true, nil
-	k.expires = time.Time{}
+	r.current, r.valid, r.err = g.Credentials, true, nil
+	r.expires = time.Time{}
 	if g.lifetime > 0 {
-		k.expires = asked.Add(g.lifetime)
+		r.expires = requested.Add(g.lifetime)
 	}
-	k.next()
+	r.notifyWaiters()
 }
 
-func (k *refresher) failed(err error) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.err == nil {
-		k.log.Warn("cannot refresh credentials; retrying", "kind", k.subject, "err", err)
+func (r *refresher) failed(err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.err == nil {
+		r.log.Warn("cannot refresh credentials; retrying", "kind", r.subject, "err", err)
 	}
-	k.err = err
-	k.next()
+	r.err = err
+	r.notifyWaiters()
 }
 
-// next wakes the callers that wait for a fetch. The caller holds mu.
-func (k *refresher) next() {
-	close(k.fetched)
-	k.fetched = make(chan struct{})
+// notifyWaiters wakes the callers that wait for a fetch. The caller holds mu.
+func (r *refresher) notifyWaiters() {
+	close(r.fetched)
+	r.fetched = make(chan struct{})
 }
 
 // awaitRenewal waits for half of the lifetime or for an eviction, but at least for fetchPause.
-func (k *refresher) awaitRenewal(ctx context.Context, lifetime time.Duration) {
+func (r *refresher) awaitRenewal(ctx context.Context, lifetime time.Duration) {
 	retry.Sleep(ctx, fetchPause)
 	var half <-chan time.Time // nil if the lifetime is unlimited
 	if lifetime > 0 {
@@ -179,7 +179,7 @@ func (k *refresher) awaitRenewal(ctx context.Context, lifetime time.Duration) {
 	}
 	select {
 	case <-half:
-	case <-k.wake:
+	case <-r.wake:
 	case <-ctx.Done():
 	}
 }

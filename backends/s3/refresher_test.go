@@ -80,10 +80,10 @@ func TestRefresherRenewsAhead(t *testing.T) {
 	withRefresher(t, s, func(t *testing.T, k *refresher) {
 		mustRetrieve(t, k)
 		for start := time.Now(); time.Since(start) < 30*time.Second; time.Sleep(5 * time.Millisecond) {
-			asked := time.Now()
+			requested := time.Now()
 			mustRetrieve(t, k)
-			if wait := time.Since(asked); wait > 0 {
-				t.Fatalf("waited %v, %v after the start", wait, asked.Sub(start))
+			if wait := time.Since(requested); wait > 0 {
+				t.Fatalf("waited %v, %v after the start", wait, requested.Sub(start))
 			}
 		}
 		if n := s.calls.Load(); n < 6 || n > 7 {

@@ -21,7 +21,7 @@ func (b *Bucket) do(ctx context.Context, op func(context.Context) error) error {
 			return 0, nil
 		}
 		class := retryClass(err, b.express)
-		if b.clock.learn(err) {
+		if b.clock.correctSkew(err) {
 			class = retry.Transient
 		}
 		if class == retry.StaleCredentials && rejection == nil {

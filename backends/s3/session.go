@@ -21,7 +21,7 @@ func (b *Bucket) createSession(ctx context.Context) (grant, error) {
 	}
 	in := &s3.CreateSessionInput{Bucket: &b.options.Bucket}
 	out, err := b.client.CreateSession(ctx, in)
-	if b.clock.learn(err) {
+	if b.clock.correctSkew(err) {
 		out, err = b.client.CreateSession(ctx, in)
 	}
 	if err != nil && retryClass(err, false) == retry.StaleCredentials {

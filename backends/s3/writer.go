@@ -109,7 +109,7 @@ func unsignedPayload(o *s3.Options) {
 
 // checkOwnStamp returns nil if the object has the stamp: an earlier attempt of this put created it, or the request was
 // duplicated in transit. Otherwise another writer created it, and checkOwnStamp returns putErr.
-func (b *Bucket) checkOwnStamp(ctx context.Context, key, stamp string, size int64, refused error) error {
+func (b *Bucket) checkOwnStamp(ctx context.Context, key, stamp string, size int64, putErr error) error {
 	head, err := b.client.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b.options.Bucket, Key: &key})
 	switch {
 	case status(err) == http.StatusNotFound:
@@ -117,7 +117,7 @@ func (b *Bucket) checkOwnStamp(ctx context.Context, key, stamp string, size int6
 	case err != nil:
 		return err
 	case head.Metadata[stampKey] != stamp:
-		return refused
+		return putErr
 	case head.ContentLength == nil || *head.ContentLength != size:
 		return fmt.Errorf("%w: the stored object's length is not %d", backends.ErrChecksum, size)
 	}

@@ -110,7 +110,7 @@ type incarnationKind struct {
 	seen    atomic.Bool // an object contains replicated data
 }
 
-func (s *incarnationKind) isReplicated() bool { return s.claimed && s.seen.Load() }
+func (k *incarnationKind) isReplicated() bool { return k.claimed && k.seen.Load() }
 
 // walk reads the windows below root whose directory does not sort before since.
 func (c *Catalog) walk(ctx context.Context, root Dir, since string) error {

@@ -36,15 +36,15 @@ var byteUnits = []struct {
 }{{"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10}, {"B", 1}}
 
 // UnmarshalYAML implements yaml.NodeUnmarshaler.
-func (s *Bytes) UnmarshalYAML(node ast.Node) error {
-	if err := s.Set(node.GetToken().Value); err != nil {
+func (b *Bytes) UnmarshalYAML(node ast.Node) error {
+	if err := b.Set(node.GetToken().Value); err != nil {
 		return syntaxError(node, "%v", err)
 	}
 	return nil
 }
 
 // Set parses the text. With Type it implements pflag.Value.
-func (s *Bytes) Set(text string) error {
+func (b *Bytes) Set(text string) error {
 	for _, u := range byteUnits {
 		number, ok := strings.CutSuffix(text, u.name)
 		if !ok {
@@ -54,7 +54,7 @@ func (s *Bytes) Set(text string) error {
 		if err != nil || n < 0 || n > math.MaxInt64/u.size {
 			break
 		}
-		*s = Bytes(n * u.size)
+		*b = Bytes(n * u.size)
 		return nil
 	}
 	return fmt.Errorf("%q is not a size: write a whole number and one of B, KiB, MiB, GiB, such as 64MiB", text)
@@ -63,13 +63,13 @@ func (s *Bytes) Set(text string) error {
 // Type is the type's name in --help.
 func (*Bytes) Type() string { return "size" }
 
-func (s Bytes) String() string {
+func (b Bytes) String() string {
 	for _, u := range byteUnits {
-		if int64(s)%u.size == 0 && (s != 0 || u.size == 1) {
-			return strconv.FormatInt(int64(s)/u.size, 10) + u.name
+		if int64(b)%u.size == 0 && (b != 0 || u.size == 1) {
+			return strconv.FormatInt(int64(b)/u.size, 10) + u.name
 		}
 	}
-	return strconv.FormatInt(int64(s), 10) + "B"
+	return strconv.FormatInt(int64(b), 10) + "B"
 }
 
 func syntaxError(node ast.Node, format string, args ...any) error {

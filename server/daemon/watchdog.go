@@ -21,8 +21,8 @@ type watchedWriters struct {
 	atomic.Pointer[writers]
 }
 
-func (l *watchedWriters) Heartbeats() []combine.Heartbeat {
-	if w := l.Load(); w != nil {
+func (ww *watchedWriters) Heartbeats() []combine.Heartbeat {
+	if w := ww.Load(); w != nil {
 		return w.Heartbeats()
 	}
 	return nil
@@ -53,9 +53,9 @@ func runWatchdog(ctx context.Context, source heartbeatSource, opts Options) {
 
 // firstStuck returns the first busy writer that has been in one state for longer than limit, if there is one.
 func firstStuck(all []combine.Heartbeat, limit time.Duration, now time.Time) (int, combine.Heartbeat, bool) {
-	for i, b := range all {
-		if b.State != combine.Idle && now.Sub(b.Since) > limit {
-			return i, b, true
+	for i, h := range all {
+		if h.State != combine.Idle && now.Sub(h.Since) > limit {
+			return i, h, true
 		}
 	}
 	return 0, combine.Heartbeat{}, false

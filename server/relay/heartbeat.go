@@ -24,9 +24,9 @@ type heartbeatTimer struct {
 }
 
 // next returns the delay until the next heartbeat.
-func (r *heartbeatTimer) next(now time.Time) time.Duration {
-	if n := r.responses.Load(); n != r.seen {
-		r.seen = n
+func (t *heartbeatTimer) next(now time.Time) time.Duration {
+	if n := t.responses.Load(); n != t.seen {
+		t.seen = n
 		return activeHeartbeatInterval
 	}
 	// Align idle heartbeats so that all senders share one wakeup.

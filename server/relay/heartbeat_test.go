@@ -6,8 +6,8 @@ import (
 )
 
 func TestHeartbeatInterval(t *testing.T) {
-	var p activity
-	one, other := heartbeatTimer{activity: &p}, heartbeatTimer{activity: &p}
+	var shared activity
+	one, other := heartbeatTimer{activity: &shared}, heartbeatTimer{activity: &shared}
 	now := time.Unix(1, 0).Add(30 * time.Millisecond)
 	countHeartbeats := func(d time.Duration, each func()) (n int) {
 		for end := now.Add(d); now.Before(end); n++ {
@@ -22,7 +22,7 @@ func TestHeartbeatInterval(t *testing.T) {
 	if wait := other.next(now.Add(50 * time.Millisecond)); wait != 150*time.Millisecond {
 		t.Errorf("second timer fires after %v, want it aligned with the first", wait)
 	}
-	if n := countHeartbeats(10*time.Second, func() { p.responses.Add(1) }); n != 100 {
+	if n := countHeartbeats(10*time.Second, func() { shared.responses.Add(1) }); n != 100 {
 		t.Errorf("%d heartbeats in 10 s with records, want one every 100 ms", n)
 	}
 }

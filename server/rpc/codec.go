@@ -46,22 +46,22 @@ var chunkNumber = (&walbridgev1.CopyLogSegmentDataRequest{}).ProtoReflect().Desc
 
 // chunk returns the pieces of a chunk's bytes, or false if the request is not a chunk. Afterwards data holds only the
 // buffers of the pieces; the others are freed.
-func (w *rawRequest) chunk() (pieces [][]byte, ok bool) {
+func (r *rawRequest) chunk() (pieces [][]byte, ok bool) {
 	const maxPrefix = 1 + 10 // the tag and a varint
-	head := make([]byte, min(maxPrefix, w.data.Len()))
-	w.data.CopyTo(head)
+	head := make([]byte, min(maxPrefix, r.data.Len()))
+	r.data.CopyTo(head)
 	number, kind, tag := protowire.ConsumeTag(head)
 	if tag < 0 || number != chunkNumber || kind != protowire.BytesType {
 		return nil, false
 	}
 	length, n := protowire.ConsumeVarint(head[tag:])
 	// Reject empty chunks: a client could send them forever, limited only by the upload's timeout.
-	if n < 0 || length == 0 || uint64(tag+n)+length != uint64(w.data.Len()) {
+	if n < 0 || length == 0 || uint64(tag+n)+length != uint64(r.data.Len()) {
 		return nil, false
 	}
 	skip := tag + n
 	var held mem.BufferSlice
-	for _, b := range w.data {
+	for _, b := range r.data {
 		p := b.ReadOnlyData()
 		k := min(skip, len(p))
 		p, skip = p[k:], skip-k
@@ -73,15 +73,15 @@ func (w *rawRequest) chunk() (pieces [][]byte, ok bool) {
 		}
 		pieces = append(pieces, p)
 	}
-	w.data = held
+	r.data = held
 	return pieces, true
 }
 
 // message decodes a request that is not a chunk.
-func (w *rawRequest) message() (*walbridgev1.CopyLogSegmentDataRequest, error) {
+func (r *rawRequest) message() (*walbridgev1.CopyLogSegmentDataRequest, error) {
 	m := &walbridgev1.CopyLogSegmentDataRequest{}
-	b := w.data.Materialize()
-	w.data.Free()
+	b := r.data.Materialize()
+	r.data.Free()
 	if err := pb.Unmarshal(b, m); err != nil {
 		return nil, fmt.Errorf("%w: %w", errInvalid, err)
 	}

@@ -146,10 +146,10 @@ type responseStream struct {
 	end context.CancelCauseFunc
 }
 
-func (a *responseStream) SendMsg(m any) error {
-	stalled := time.AfterFunc(readTimeout, func() { a.end(errStalled) })
+func (s *responseStream) SendMsg(m any) error {
+	stalled := time.AfterFunc(readTimeout, func() { s.end(errStalled) })
 	defer stalled.Stop()
-	return a.boundedStream.SendMsg(m)
+	return s.boundedStream.SendMsg(m)
 }
 
 type boundedStream struct {

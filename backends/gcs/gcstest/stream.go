@@ -38,7 +38,7 @@ func (s *Server) bidiWrite(stream grpc.ServerStream) error {
 	s.mu.Lock()
 	s.streams[w] = struct{}{}
 	s.mu.Unlock()
-	defer w.leave()
+	defer w.unregister()
 
 	requests := make(chan message)
 	received := make(chan error, 1)
@@ -81,8 +81,8 @@ func receiveAll(ctx context.Context, stream grpc.ServerStream, requests chan<- m
 	}
 }
 
-// leave ends the stream and updates the metadata.
-func (w *writeStream) leave() {
+// unregister ends the stream and updates the metadata.
+func (w *writeStream) unregister() {
 	w.server.mu.Lock()
 	defer w.server.mu.Unlock()
 	delete(w.server.streams, w)

@@ -173,15 +173,15 @@ func (p *Proxy) close() { _ = p.server.Close() }
 // discardWriter drops a response.
 type discardWriter struct{ header http.Header }
 
-func (n discardWriter) Header() http.Header         { return n.header }
-func (n discardWriter) Write(b []byte) (int, error) { return len(b), nil }
-func (n discardWriter) WriteHeader(int)             {}
+func (w discardWriter) Header() http.Header         { return w.header }
+func (w discardWriter) Write(b []byte) (int, error) { return len(b), nil }
+func (w discardWriter) WriteHeader(int)             {}
 
 // truncatingWriter aborts the connection halfway through the first write.
 type truncatingWriter struct{ http.ResponseWriter }
 
-func (h *truncatingWriter) Write(b []byte) (int, error) {
-	_, _ = h.ResponseWriter.Write(b[:len(b)/2])
-	_ = http.NewResponseController(h.ResponseWriter).Flush()
+func (w *truncatingWriter) Write(b []byte) (int, error) {
+	_, _ = w.ResponseWriter.Write(b[:len(b)/2])
+	_ = http.NewResponseController(w.ResponseWriter).Flush()
 	panic(http.ErrAbortHandler)
 }

@@ -29,7 +29,7 @@ type proxies struct {
 // link is one direction between two zones, each identified by the third octet of its address.
 type link struct{ from, to byte }
 
-func (w link) reverse() link { return link{w.to, w.from} }
+func (l link) reverse() link { return link{l.to, l.from} }
 
 // add forwards a port from the ProxyHost to the Host.
 func (p *proxies) add(network kafka.Network, port int) error {

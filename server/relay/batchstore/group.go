@@ -124,13 +124,13 @@ func (g *writeGroup) await(ctx context.Context, timeout time.Duration) error {
 }
 
 // usable reports whether the batch is stored, or being written, in a healthy bucket.
-func (p location) usable() bool {
-	if p.group == nil || p.group.zone.state().IsOpen() {
+func (l location) usable() bool {
+	if l.group == nil || l.group.zone.state().IsOpen() {
 		return false
 	}
 	select {
-	case <-p.group.done:
-		return p.group.err == nil
+	case <-l.group.done:
+		return l.group.err == nil
 	default:
 		return true
 	}
