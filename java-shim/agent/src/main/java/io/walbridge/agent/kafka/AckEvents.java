@@ -57,10 +57,11 @@ public final class AckEvents {
         }
     }
 
-    /** An invalid value counts as true, so that a typo does not silently disable durable acks. */
+    /** An invalid value or a wrong prefix counts as true, so that a mistake does not silently disable durable acks. */
     static boolean isEnabled(Object[] arguments) {
         return Arrays.stream(arguments).filter(AbstractConfig.class::isInstance)
-                .map(config -> ((AbstractConfig) config).originals().get(ENABLE))
+                .flatMap(config -> ((AbstractConfig) config).originals().entrySet().stream())
+                .filter(entry -> entry.getKey().endsWith("durable.acks.enable")).map(entry -> entry.getValue())
                 .anyMatch(value -> value != null && !value.toString().trim().equalsIgnoreCase("false"));
     }
 

@@ -12,6 +12,9 @@ import java.util.regex.Pattern;
  * known even if the upload is off or another property is invalid. Thread-safe.
  */
 final class DurableTopics {
+    /** Ignoring this key would deselect its topics. A dynamic value survives an upgrade in the cluster metadata. */
+    private static final String RENAMED_TOPICS = "remote.log.wal.topics";
+
     private final BrokerMetadata metadata;
     private AbstractConfig parsed;
     private boolean parsedAfterStart;
@@ -30,6 +33,9 @@ final class DurableTopics {
         AbstractConfig config = metadata.config();
         if (config != parsed) {
             try {
+                if (config.originals().containsKey(RENAMED_TOPICS)) {
+                    throw new ConfigException(RENAMED_TOPICS + " is now " + AckEvents.TOPICS);
+                }
                 patterns = TopicRules.patterns(config.originals(), AckEvents.TOPICS);
             } catch (ConfigException e) {
                 patterns = parsedAfterStart ? patterns : null;

@@ -85,7 +85,7 @@ final class RemoteWalManager {
         verifier = new CheckpointVerifier(storage, recoveryPool, throttle);
         Recovery.Store store =
                 storage instanceof GrpcRemoteWalStorageManager daemon ? daemon::readTails : Recovery.UNSUPPORTED;
-        recovery = new Recovery(store, pins, recoveryPool, this::onRecovered, throttle);;
+        recovery = new Recovery(store, pins, recoveryPool, this::onRecovered, throttle);
         long maxBacklog = config.getLong(RemoteWalManagerConfig.MAX_BACKLOG_BYTES);
         partitions = new UploadRegistry(broker, config.selection(), dirtyPartitions, stoppedUploads, verifier,
                 pins, recovery, newAckExecutor(throttle), maxBacklog);

@@ -183,6 +183,8 @@ class HighWatermarkTest {
         acks.markRecovered(log);
         assertBlocked();
         assertFalse(acks.isRequired(partition, log), "a topic that may not be selected is not uploaded");
+        config = config("remote.log.wal.topics", "other");
+        assertBlocked();
         config = config(AckEvents.TOPICS, "other");
         assertAccepts(logEnd);
         config = config(AckEvents.TOPICS, "a(b");
@@ -192,6 +194,7 @@ class HighWatermarkTest {
     @Test
     void anInvalidValueDoesNotDisableDurableAcks() {
         assertTrue(AckEvents.isEnabled(new Object[] {config(AckEvents.ENABLE, "yes")}));
+        assertTrue(AckEvents.isEnabled(new Object[] {config("remote.log.wal.durable.acks.enable", "true")}));
         assertFalse(AckEvents.isEnabled(new Object[] {config(AckEvents.ENABLE, " False ")}));
         assertFalse(AckEvents.isEnabled(new Object[] {config}));
     }
