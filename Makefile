@@ -97,9 +97,9 @@ endif
 test-soak: export WALBRIDGE_TIER := soak
 test-soak: $(BIN)/fake-gcs-server ## run full simulations, chaos, all versions, wall-clock bounds and fuzzing [RUN=regex] [MINUTES=60] [SEED=1]
 	@tools/stage setup $(MAKE) suite-deps
-	@tools/stage soak tools/gotest soak -tags integration,soak -p 1 -timeout 0 $(if $(SUITE),$(PACKAGES),./...)
+	@tools/stage soak tools/gotest soak -tags integration,soak -p 1 -timeout $$((240 + 3 * $(basename $(MINUTES))))m $(if $(SUITE),$(PACKAGES),./...)
 ifeq ($(WALBRIDGE_RUN)$(SUITE),)
-	@tools/stage race $(RACE) tools/gotest race -race -timeout 0 ./...
+	@tools/stage race $(RACE) tools/gotest race -race -timeout 2h ./...
 	@tools/stage java tools/mvn -ntp -Pintegration verify
 	@tools/stage fuzz $(MAKE) fuzz
 endif

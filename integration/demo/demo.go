@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -121,13 +120,6 @@ func start(ctx context.Context, dir string, opts options, out *progress) (_ *clu
 		Dir: filepath.Join(dir, "run"), AppendLatency: 5 * time.Millisecond, ReadLatency: 4 * time.Millisecond,
 		Buckets: c.store.urls, Env: c.store.env, Relay: c.store.relay,
 	}
-	if opts.busyHost {
-		cfg.Kafka.Properties = map[string]string{
-			"walbridge.topics.include": bulkTopic, "walbridge.relay.cooldown.max.ms": "2000",
-		}
-		cfg.Relay = map[string]string{"store_timeout": "1s"}
-		maps.Copy(cfg.Relay, c.store.relay)
-	}
 	c.bed, err = testbed.Start(ctx, cfg)
 	if err != nil {
 		return nil, err
@@ -182,11 +174,7 @@ func (c *cluster) runPhases(ctx context.Context, opts options) error {
 		if err := phase.begin(); err != nil {
 			return fmt.Errorf("%s: %w", phase.name, errors.Join(err, c.bed.ExitErr()))
 		}
-		err := c.measure(ctx, opts.phase)
-		if err == nil && opts.busyHost && i == 1 {
-			err = c.measureUntilRelayed(ctx)
-		}
-		if err != nil {
+		if err := c.measure(ctx, opts.phase); err != nil {
 			return fmt.Errorf("%s: %w", phase.name, err)
 		}
 		s := sum(c.meter.phases[i].samples)
@@ -214,16 +202,6 @@ func (c *cluster) measure(ctx context.Context, length time.Duration) error {
 		}
 		if len(c.meter.phases) > 1 { // Walbridge is enabled.
 			c.pollStatus(ctx, s.duration)
-		}
-	}
-	return nil
-}
-
-// measureUntilRelayed extends the current phase, by at most two minutes, until 1 MB has gone through object storage.
-func (c *cluster) measureUntilRelayed(ctx context.Context) error {
-	for start := time.Now(); c.diagnosis.storedBytes() < 1e6 && time.Since(start) < 2*time.Minute; {
-		if err := c.measure(ctx, sampleInterval); err != nil {
-			return err
 		}
 	}
 	return nil

@@ -21,11 +21,10 @@ import (
 
 // options are the command's flags.
 type options struct {
-	workDir  string
-	svg      string
-	zones    string
-	phase    time.Duration
-	busyHost bool
+	workDir string
+	svg     string
+	zones   string
+	phase   time.Duration
 }
 
 func main() { os.Exit(run(os.Args[1:])) }
@@ -36,8 +35,6 @@ func run(args []string) int {
 	flags.StringVar(&opts.workDir, "work-dir", "", "`directory` for logs, data and the chart (default .cache/demo)")
 	flags.StringVar(&opts.svg, "svg", "", "also write the chart to this `file`")
 	flags.DurationVar(&opts.phase, "phase", 15*time.Second, "duration of each of the four phases")
-	flags.BoolVar(&opts.busyHost, "busy-host", false, "for hosts without spare CPU: select the bulk topic explicitly, "+
-		"raise relay.store_timeout, shorten the cooldown, and extend the second phase until the relay carries data")
 	flags.StringVar(&opts.zones, "zones", "express", "object `store`: express (simulated S3 Express One Zone), "+
 		"s3 (versitygw), gcs (simulated GCS Rapid) or azure (Azurite)")
 	if err := flags.Parse(args); errors.Is(err, flag.ErrHelp) {

@@ -18,14 +18,12 @@ import (
 func TestDemo(t *testing.T) {
 	checkout, demo := newCheckout(t), buildDemo(t)
 	dir := filepath.Join(checkout, ".cache", "demo")
-	args := []string{"-work-dir", dir}
-	if !fixture.Soak() {
-		args = append(args, "-phase", "5s", "-busy-host")
+	args, minPercent := []string{"-work-dir", dir}, 70.0
+	if !fixture.Soak() { // With shorter phases, the seconds before the topic is rerouted weigh more.
+		args, minPercent = append(args, "-phase", "10s"), 50
 	}
 	output, savedPercent := runDemo(t, demo, args...)
-	if fixture.Soak() { // The saving depends on spare CPU. The demo reports less than 70 % as low.
-		assert.GreaterOrEqual(t, savedPercent, 70.0)
-	}
+	assert.GreaterOrEqual(t, savedPercent, minPercent)
 	assert.NoError(t, xml.Unmarshal([]byte(fixture.ReadFile(t, filepath.Join(dir, "demo.svg"))), new(struct{})))
 	assert.Regexp(t, `Walbridge on +[\d.]+ MB/s( +[\d.]+ / \d+ ms){3}`, output)
 	forEachScript(t, "demo", func(t *testing.T, script string) { runInCheckout(t, checkout, script) })

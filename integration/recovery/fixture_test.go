@@ -133,7 +133,6 @@ func awaitLeaders(t *testing.T, c *fixture.Cluster, topics ...string) {
 
 // restoreReport is the JSON output of `walbridge restore`.
 type restoreReport struct {
-	OK         bool
 	Error      string
 	NotStored  []string `json:"not_stored"`
 	Problems   []any
@@ -158,6 +157,12 @@ func runRestore(t *testing.T, c *fixture.Cluster, host *testbed.Zone) (report re
 	require.Empty(t, report.NotStored)
 	require.Empty(t, report.Problems)
 	require.NotEmpty(t, report.Partitions)
+	for _, p := range report.Partitions {
+		// Concurrent uploads complete out of order, so the unacknowledged tail may have gaps.
+		for _, gap := range p.Missing {
+			require.GreaterOrEqual(t, gap.First, p.Next-maxUploadingRecords, "gap before the tail: %+v", p)
+		}
+	}
 	return report
 }
 

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -130,7 +131,7 @@ func (n *node) configure(t *testing.T, key, value string) {
 func (n *node) produce(t *testing.T, topic string, count int) (last int64) {
 	t.Helper()
 	for range count {
-		r, err := n.client.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Value: []byte("value")}).First()
+		r, err := n.client.ProduceSync(fixture.Deadline(t, 2*time.Minute), &kgo.Record{Topic: topic, Value: []byte("value")}).First()
 		require.NoError(t, err)
 		last = r.Offset
 	}
@@ -194,5 +195,5 @@ func (n *node) checkRecovered(t *testing.T, topics []string) {
 func (n *node) checkRejected(t *testing.T, topic string) {
 	t.Helper()
 	client := newClient(t, n.cluster, kgo.DisableIdempotentWrite(), kgo.RecordRetries(0))
-	require.ErrorIs(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: topic}).FirstErr(), kerr.NotEnoughReplicas, topic)
+	require.ErrorIs(t, client.ProduceSync(fixture.Deadline(t, 2*time.Minute), &kgo.Record{Topic: topic}).FirstErr(), kerr.NotEnoughReplicas, topic)
 }

@@ -133,10 +133,6 @@ func replaceDisks(t *testing.T, c *fixture.Cluster, z *testbed.Zone) {
 	}
 	for _, p := range runRestore(t, c, z).Partitions {
 		name := fmt.Sprint(p.Topic, "-", p.Partition)
-		// Concurrent uploads complete out of order, so the unacknowledged tail may have gaps.
-		for _, gap := range p.Missing {
-			require.GreaterOrEqual(t, gap.First, p.Next-maxUploadingRecords, "%s has a gap before its tail: %+v", name, gap)
-		}
 		if len(p.Missing) == 0 {
 			_, extraBytes, err := testbed.CompareLogs(findLog(t, z.Broker.LogDirs, name), findLog(t, originals, name))
 			require.NoError(t, err, name)

@@ -151,6 +151,7 @@ func (s *scenario) run(t *testing.T, d disruption) {
 	if d.maxStall < brokerLossStall {
 		// Without a fallback, the probe would also resume once the leader has removed the followers from the ISR.
 		assert.Equal(t, shrinks, s.brokerLogLines(t, isrShrinkMessage), "the ISR must not shrink")
+		assert.NoError(t, s.probe.Err())
 	}
 	if s.repair != nil {
 		require.NoError(t, s.repair(t.Context()))

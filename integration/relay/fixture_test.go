@@ -46,9 +46,12 @@ func startCluster(t *testing.T, cfg testbed.Config) cluster {
 	return cluster{fixture.Start(t, cfg)}
 }
 
-// withShortCooldown caps the cooldown after a fallback, which would grow to a minute over consecutive faults.
+// withShortCooldown caps the cooldown after a fallback, which would grow to a minute over consecutive faults. The soak
+// tier keeps the default.
 func withShortCooldown(properties map[string]string) map[string]string {
-	properties["walbridge.relay.cooldown.max.ms"] = "2000"
+	if !fixture.Soak() {
+		properties["walbridge.relay.cooldown.max.ms"] = "2000"
+	}
 	return properties
 }
 

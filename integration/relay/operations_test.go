@@ -26,10 +26,16 @@ import (
 // sidePartitions is the partition count of the topics that a disruption creates next to the probe's.
 const sidePartitions = 3
 
-// fillTopic creates cfg.Topic on broker 1 and produces the given number of records.
+// fillTopic creates cfg.Topic and produces the given number of records. Broker 1 leads it, except that a topic with
+// configs has leaders on all brokers, to cover each Kafka version of a mixed cluster.
 func (s *scenario) fillTopic(t *testing.T, records int, cfg load.SteadyConfig, configs map[string]string) workload {
 	cfg.Partitions = sidePartitions
-	s.createTopic(t, cfg.Topic, cfg.Partitions, configs)
+	if configs == nil {
+		s.createTopic(t, cfg.Topic, cfg.Partitions, nil)
+	} else {
+		require.NoError(t, s.CreateTopic(t.Context(), cfg.Topic, cfg.Partitions, configs))
+		s.deleteOnCleanup(t, cfg.Topic)
+	}
 	w := s.produce(t, cfg)
 	w.send(t, records)
 	return w

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/walbridge/walbridge/integration/harness/artifact"
+	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
@@ -144,7 +145,7 @@ func (c cluster) runCLI(t *testing.T, output any, args ...string) {
 	cmd.Stderr = &stderr
 	stdout, err := cmd.Output()
 	// During a fallback, status prints its report and exits with 1.
-	if isDegraded := args[0] == "status" && cmd.ProcessState.ExitCode() == 1 && json.Valid(stdout); !isDegraded {
+	if isDegraded := args[0] == "status" && cmd.ProcessState.ExitCode() == 1 && len(c.brokerLogLines(t, fallbackMessage)) > 0; !isDegraded || fixture.Soak() {
 		require.NoError(t, err, "walbridge %v: %s%s", args, stdout, &stderr)
 	}
 	require.NoError(t, json.Unmarshal(stdout, output))

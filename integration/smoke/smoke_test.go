@@ -56,7 +56,7 @@ func TestSmoke(t *testing.T) {
 	}
 	for topic, steady := range loads {
 		_, err := bed.CompareReplicas(ctx, topic)
-		require.NoError(t, errors.Join(err, steady.Verify(ctx)))
+		require.NoError(t, errors.Join(err, steady.Err(), steady.Verify(ctx)))
 	}
 	require.NoError(t, upload.AwaitEnd(ctx, leader.Daemon, bed.Admin(), load.Partitions(partitions, "orders")))
 	verified, err := upload.Verify(ctx, bed.Dir, bed.Cluster, leader.Broker, leader.Daemon, []string{"orders"})

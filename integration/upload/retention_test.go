@@ -53,7 +53,7 @@ func TestRetention(t *testing.T) {
 	const replicated, unreplicated, partitions = "replicated", "unreplicated", 3
 	zones, retention, duration := 2, time.Minute, 30*time.Second
 	if fixture.Soak() {
-		zones, retention, duration = 3, 2*time.Minute, fixture.SoakDuration(t)
+		zones, retention, duration = 3, 2*time.Minute, max(fixture.SoakDuration(t), 8*time.Minute) // The size bound needs that long to fail.
 	}
 	buckets, err := os.MkdirTemp(testbed.TmpfsDir(), "retention")
 	require.NoError(t, err)
