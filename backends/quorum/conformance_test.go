@@ -16,6 +16,10 @@ import (
 	"github.com/walbridge/walbridge/backends/mem"
 )
 
+// never is a timeout that a healthy zone does not reach on a busy machine. The conformance suite cannot run in a synctest
+// bubble, so other tests assert the timeouts.
+const never = time.Minute
+
 // newTest returns an open Bucket with zones named a, b, c and so on.
 func newTest(t *testing.T, opts Options, stores ...backends.Bucket) *Bucket {
 	t.Helper()
@@ -43,7 +47,7 @@ func TestConformance(t *testing.T) {
 					for range n {
 						stores = append(stores, mem.New(o))
 					}
-					return newTest(t, Options{}, stores...)
+					return newTest(t, Options{ZoneTimeout: never, ReadTimeout: never, MaxLag: never}, stores...)
 				})
 			})
 		}
@@ -53,8 +57,7 @@ func TestConformance(t *testing.T) {
 // One zone of three is faulty in every way, either the local one or another. Delete is excluded: it needs all zones, so
 // it fails while one is faulty, see TestDelete. For the same reason no zone goes down here.
 //
-// The suite cannot run in a synctest bubble, so timeouts are long enough for healthy zones on a busy machine, and a
-// hung zone hangs only for the store's own timeout. TestSchedules has longer hangs.
+// A hung zone hangs only for the store's own timeout. TestSchedules has longer hangs.
 func TestConformanceFaulty(t *testing.T) {
 	sickOps := []faulty.Op{faulty.Create, faulty.Append, faulty.CloseWriter, faulty.Read, faulty.List}
 	for name, f := range map[string]faulty.Faults{
@@ -84,7 +87,6 @@ func TestConformanceFaulty(t *testing.T) {
 						mem.New(mem.Options{}), mem.New(mem.Options{}), mem.New(mem.Options{}),
 					}
 					stores[faultyZone] = timeoutBucket{faulty.Wrap(stores[faultyZone], plan)}
-					const never = time.Minute
 					return &checked{Bucket: newTest(t, Options{
 						ZoneTimeout: never, ReadTimeout: never, MaxLag: never, HedgeDelay: ms, BreakerFailures: math.MaxInt,
 					}, stores...), content: make(map[string][]byte)}
