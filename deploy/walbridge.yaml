@@ -8,7 +8,7 @@ broker_id: 1
 
 # The address for the broker's agent.
 # listen: unix:///run/walbridge/walbridge.sock
-# Prometheus metrics, on a loopback address; off by default.
+# Prometheus metrics, without authentication; off by default.
 # metrics_listen: 127.0.0.1:9477
 # Profiles and metrics for the daemon's own user; off by default.
 # admin_listen: unix:///run/walbridge/admin.sock

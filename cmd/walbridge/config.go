@@ -21,6 +21,7 @@ func configCommand() *cobra.Command {
 		Short:   "Validate or document the daemon configuration",
 		Example: "  walbridge config check " + defaultConfig,
 	}
+	rejectUnknownSubcommands(cmd)
 	cmd.AddCommand(configCheckCommand(), configReferenceCommand())
 	return cmd
 }

@@ -7,12 +7,15 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 )
 
-func TestPurge(t *testing.T) {
+func TestPurge(t *testing.T) { synctest.Test(t, testPurge) }
+
+func testPurge(t *testing.T) {
 	config, zones, name := zonesWithObject(t) // of broker 1
 	countReplicas := func() (n int) {
 		for _, z := range zones {
@@ -38,9 +41,12 @@ func TestPurge(t *testing.T) {
 	purge(exitFailed, 3, "stop its daemon first", "--broker", "1", "--yes")
 	purge(exitFailed, 3, "No objects were deleted.\n", "--broker", "1", "--yes")
 	purge(exitOK, 3, "No objects found", "--broker", "1", "--before", "1h", "--yes")
-	purge(exitOK, 3, "WARNING: purging RF=1 data", "--broker", "1", "--before", soon)
-	purge(exitOK, 3, `"objects":3`, "--broker", "1", "--before", soon, "--output", "json")
-	purge(exitOK, 0, "Deleting these objects", "--broker", "1", "--before", soon, "--yes")
+	purge(exitUsage, 3, "is in the future", "--broker", "1", "--before", soon, "--yes")
+
+	time.Sleep(2 * time.Hour)
+	purge(exitOK, 3, "WARNING: purging RF=1 data", "--broker", "1", "--before", "1h")
+	purge(exitOK, 3, `"objects":3`, "--broker", "1", "--before", "1h", "--output", "json")
+	purge(exitOK, 0, "Deleting these objects", "--broker", "1", "--before", "1h", "--yes")
 }
 
 func TestGC(t *testing.T) {

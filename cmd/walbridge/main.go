@@ -58,14 +58,7 @@ Exit codes: 0 success, 1 failure, 2 invalid usage or configuration, 3 corrupt or
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
-	// Cobra does not mark errors in the root's arguments as usage errors, so check them here.
-	root.Args = func(_ *cobra.Command, args []string) error {
-		if len(args) > 0 {
-			return usageErrorf("unknown command %q; see walbridge --help", args[0])
-		}
-		return nil
-	}
-	root.RunE = func(c *cobra.Command, _ []string) error { return c.Help() }
+	rejectUnknownSubcommands(root)
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return exitError{exitUsage, err} })
 	root.AddCommand(
 		serveCommand(), statusCommand(), doctorCommand(), configCommand(), savingsCommand(),
@@ -100,4 +93,15 @@ func exactArgs(n int) cobra.PositionalArgs {
 		}
 		return nil
 	}
+}
+
+// rejectUnknownSubcommands makes an unknown subcommand a usage error. By default, Cobra prints the help and succeeds.
+func rejectUnknownSubcommands(cmd *cobra.Command) {
+	cmd.Args = func(_ *cobra.Command, args []string) error {
+		if len(args) > 0 {
+			return usageErrorf("unknown command %q; see %s --help", args[0], cmd.CommandPath())
+		}
+		return nil
+	}
+	cmd.RunE = func(*cobra.Command, []string) error { return cmd.Help() }
 }

@@ -64,6 +64,8 @@ func TestUsage(t *testing.T) {
 		{"--version", exitOK, "walbridge version"},
 		{"version --output json", exitOK, `"version":"dev`},
 		{"sevre", exitUsage, `unknown command "sevre"`},
+		{"config chek", exitUsage, `unknown command "chek"; see walbridge config --help`},
+		{"verify --since 1h --until 2020-01-01T00:00:00Z", exitUsage, "--until 2020-01-01T00:00:00Z is before"},
 		{"serve --conf x", exitUsage, "unknown flag: --conf"},
 		{"serve --help", exitOK, `(default "` + defaultConfig},
 		{"serve --config /nonexistent.yaml", exitUsage, "/nonexistent.yaml"},

@@ -40,7 +40,7 @@ Exit codes: 0 verified, 1 some data could not be read, 3 data is corrupt, mismat
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !o.since.IsZero() && !o.until.IsZero() && o.until.Before(o.since.Time) {
-				return usageErrorf("--until %v is before --since %v", o.until, o.since)
+				return usageErrorf("--until %v is before --since %v", &o.until, &o.since)
 			}
 			return o.run(cmd)
 		},
