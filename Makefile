@@ -40,10 +40,11 @@ export WALBRIDGE_SEED := $(or $(SEED),$(WALBRIDGE_SEED))
 unexport RUN
 
 # $(call validate,VARIABLE,VALUES) stops make unless the variable is empty or has one of the values.
-validate = $(if $(filter-out $(2),$($(1))),$(error $(1)=$($(1)): must be one of $(2)))
+validate = $(if $(filter-out $(2),$($(1)))$(word 2,$($(1))),$(error $(1)=$($(1)): must be one of $(2)))
 $(call validate,KAFKA,$(KAFKAS) mixed)
 $(call validate,SUITE,$(SUITES) smoke)
 $(call validate,ZONES,express s3 gcs azure)
+$(if $(shell grep -xE '[1-9][0-9]*' <<<'$(MINUTES)'),,$(error MINUTES=$(MINUTES): must be a positive integer))
 
 # $(call selected,SUITES) is non-empty if one of the suites will run.
 selected = $(filter $(1),$(or $(SUITE),$(SUITES)))
@@ -97,7 +98,7 @@ endif
 test-soak: export WALBRIDGE_TIER := soak
 test-soak: $(BIN)/fake-gcs-server ## run full simulations, chaos, all versions, wall-clock bounds and fuzzing [RUN=regex] [MINUTES=60] [SEED=1]
 	@tools/stage setup $(MAKE) suite-deps
-	@tools/stage soak tools/gotest soak -tags integration,soak -p 1 -timeout $$((240 + 3 * $(basename $(MINUTES))))m $(if $(SUITE),$(PACKAGES),./...)
+	@tools/stage soak tools/gotest soak -tags integration,soak -p 1 -timeout $$((240 + 3 * $(MINUTES)))m $(if $(SUITE),$(PACKAGES),./...)
 ifeq ($(WALBRIDGE_RUN)$(SUITE),)
 	@tools/stage race $(RACE) tools/gotest race -race -timeout 2h ./...
 	@tools/stage java tools/mvn -ntp -Pintegration verify

@@ -1,5 +1,5 @@
-// Command testgate reads the output of `go test -json` from stdin. It fails if no test ran, or if a test was skipped
-// that is not on the allow-list. `go test` reports success in both cases.
+// Command testgate reads the output of `go test -json` from stdin. It fails if an alternative of the -run pattern
+// matched no test, or if a test was skipped that is not on the allow-list. `go test` reports success in both cases.
 //
 //	testgate -allow tools/allowed-skips -run TestFence < report.json
 package main
@@ -44,7 +44,7 @@ func check(report io.Reader, allowList, run string) error {
 	}
 
 	var errs []error
-	passed := map[string]bool{} // packages in which a test without subtests passed
+	var passed []string // tests without subtests
 	isParent := map[string]bool{}
 	lastLog := map[string]string{}
 	for decoder := json.NewDecoder(report); decoder.More(); {
@@ -55,10 +55,6 @@ func check(report io.Reader, allowList, run string) error {
 		name := e.Package + "." + e.Test
 		switch {
 		case e.Test == "":
-			// A parent test passes even if the pattern matches none of its subtests.
-			if strings.HasPrefix(e.Output, "testing: warning: no tests to run") {
-				delete(passed, e.Package)
-			}
 		case e.Action == "run":
 			for i := range len(e.Test) {
 				if e.Test[i] == '/' {
@@ -68,7 +64,7 @@ func check(report io.Reader, allowList, run string) error {
 		case e.Action == "output" && strings.HasPrefix(e.Output, " "):
 			lastLog[name] = strings.TrimSpace(e.Output)
 		case e.Action == "pass" && !isParent[name]:
-			passed[e.Package] = true
+			passed = append(passed, e.Test)
 		case e.Action == "skip":
 			isRequested := run != "" && !strings.Contains(e.Test, "/")
 			if isRequested || !slices.ContainsFunc(allowed, func(p *regexp.Regexp) bool { return p.MatchString(name) }) {
@@ -76,8 +72,38 @@ func check(report io.Reader, allowList, run string) error {
 			}
 		}
 	}
-	if len(passed) == 0 {
-		errs = append(errs, fmt.Errorf("no test ran with RUN=%q; list the tests with: go test -tags integration,soak -list . ./...", run))
+	for _, pattern := range split(run, '|') {
+		if !slices.ContainsFunc(passed, func(test string) bool { return matches(pattern, test) }) {
+			errs = append(errs, fmt.Errorf("no test ran with RUN=%q; list the tests with: go test -tags integration,soak -list . ./...", pattern))
+		}
 	}
 	return errors.Join(errs...)
+}
+
+// matches reports whether the test matches every level of the pattern. `go test` also runs, and passes, a parent test
+// if the pattern matches none of its subtests.
+func matches(pattern, test string) bool {
+	levels, names := split(pattern, '/'), strings.Split(test, "/")
+	if len(names) < len(levels) {
+		return false
+	}
+	for i, level := range levels {
+		if ok, err := regexp.MatchString(strings.ReplaceAll(level, " ", "_"), names[i]); err != nil || !ok {
+			return false
+		}
+	}
+	return true
+}
+
+// split splits a regular expression at each separator outside of groups and character classes, as `go test -run` does.
+func split(pattern string, separator byte) []string {
+	for i := range len(pattern) {
+		if pattern[i] != separator {
+			continue
+		}
+		if _, err := regexp.Compile(pattern[:i]); err == nil {
+			return append([]string{pattern[:i]}, split(pattern[i+1:], separator)...)
+		}
+	}
+	return []string{pattern}
 }

@@ -7,7 +7,6 @@ import (
 )
 
 func TestCheck(t *testing.T) {
-	const noMatch = `{"Action":"output","Package":"p","Output":"testing: warning: no tests to run\n"}`
 	event := func(action, test string) string {
 		return fmt.Sprintf(`{"Action":"run","Package":"p","Test":%q}{"Action":%q,"Package":"p","Test":%[1]q}`, test, action)
 	}
@@ -18,7 +17,10 @@ func TestCheck(t *testing.T) {
 		"other skip":                {pass + event("skip", "TestB"), "", "unexpected skip of p.TestB"},
 		"requested test skipped":    {pass + event("skip", "TestOptional"), "Test", "unexpected skip"},
 		"requested subtest skipped": {event("skip", "TestA/Optional") + pass, "TestA/Optional", "no test ran"},
-		"no subtest matches":        {pass + noMatch, "TestA/typo", "no test ran"},
+		"no subtest matches":        {pass, "TestA/typo", "no test ran"},
+		"subtest with a space":      {event("pass", "TestA/b_c/d") + pass, "A$/b c", "<nil>"},
+		"one alternative is a typo": {pass, "TestA|typo", `no test ran with RUN="typo"`},
+		"separators in a group":     {pass, "Test(A|B)[|/]?", "<nil>"},
 		"empty report":              {"", "", "no test ran"},
 		"truncated report":          {pass + "{", "", "parse test report"},
 	} {

@@ -23,10 +23,10 @@ public record StockKafka(String version, Path libs) {
             List<StockKafka> cached = versions.filter(version -> Files.isDirectory(version.resolve("libs")))
                     .map(version -> new StockKafka(version.getFileName().toString(), version.resolve("libs")))
                     .sorted((a, b) -> b.version().compareTo(a.version())).toList();
-            assertFalse(cached.isEmpty(), "Kafka is not installed; run make kafka");
+            assertFalse(cached.isEmpty(), "Kafka is not installed; run integration/harness/kafka/install");
             return cached;
         } catch (IOException e) {
-            throw new UncheckedIOException("Kafka is not installed; run make kafka", e);
+            throw new UncheckedIOException("Kafka is not installed; run integration/harness/kafka/install", e);
         }
     }
 
