@@ -24,12 +24,12 @@ func (t *Testbed) CompareReplicas(ctx context.Context, topic string) (size int64
 		size = 0
 		for _, p := range partitions {
 			for _, id := range p.Replicas[1:] {
-				matched, extra, err := CompareLogs(t.partitionDir(p.Replicas[0], topic, p.Partition), t.partitionDir(id, topic, p.Partition))
-				if err == nil && extra != 0 {
-					err = fmt.Errorf("the leader's log is %d bytes longer", extra)
+				matched, extra, compareErr := CompareLogs(t.partitionDir(p.Replicas[0], topic, p.Partition), t.partitionDir(id, topic, p.Partition))
+				if compareErr == nil && extra != 0 {
+					compareErr = fmt.Errorf("the leader's log is %d bytes longer", extra)
 				}
-				if err != nil {
-					return fmt.Errorf("%s-%d at brokers %d and %d: %w", topic, p.Partition, p.Replicas[0], id, err)
+				if compareErr != nil {
+					return fmt.Errorf("%s-%d at brokers %d and %d: %w", topic, p.Partition, p.Replicas[0], id, compareErr)
 				}
 				if id == p.Replicas[1] {
 					size += matched
