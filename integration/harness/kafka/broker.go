@@ -138,7 +138,7 @@ func (b *Broker) format(ctx context.Context) error {
 			"--release-version", b.cluster.release(), "--config", b.propertiesFile()},
 		Log: b.LogFile(),
 	}
-	spec.Args = append(spec.Args, b.cluster.cfg.Format...)
+	spec.Args = slices.Concat(b.classArchiveOptions(), spec.Args, b.cluster.cfg.Format)
 	p, err := process.Start(spec)
 	if err != nil {
 		return err
@@ -159,8 +159,7 @@ func (b *Broker) Launch() error {
 	}
 	args := []string{"-Xmx" + b.cluster.cfg.Heap, "-Xms" + b.cluster.cfg.Heap, "-XX:+ExitOnOutOfMemoryError",
 		"-Djava.awt.headless=true", "-Dlog4j2.configurationFile=" + b.log4j()}
-	args = append(args, b.cluster.cfg.Options...)
-	args = append(args, b.Options...)
+	args = slices.Concat(args, b.classArchiveOptions(), b.cluster.cfg.Options, b.Options)
 	args = append(args, "-cp", classPath, "kafka.Kafka", b.propertiesFile())
 	p, err := process.Start(process.Spec{
 		Name: fmt.Sprintf("broker %d", b.ID), Path: b.cluster.cfg.Java, Args: args, Log: b.LogFile(), Enter: b.network.Enter,
