@@ -76,16 +76,17 @@ func disruptions() []disruption {
 		{"broker_gc_pause", time.Second + fallbackStall, (*scenario).pauseFollower},
 		{"broker_killed", brokerLossStall, (*scenario).crashFollower},
 		{"stale_fetch", brokerLossStall, (*scenario).deliverStaleFetch},
-		{"same_rack", brokerLossStall, (*scenario).moveToLeaderRack},
 		{"unclean_election", quorumLossStall, (*scenario).electUncleanLeader},
 	}
 	if fixture.Soak() {
 		all = append(all,
 			disruption{"baseline", electionStall, func(*scenario, *testing.T) {}},
 			disruption{"hot_partition", electionStall, (*scenario).saturatePartition},
-			disruption{"many_partitions", brokerLossStall, (*scenario).createManyPartitions})
+			disruption{"many_partitions", brokerLossStall, (*scenario).createManyPartitions},
+			disruption{"same_rack", brokerLossStall, (*scenario).moveToLeaderRack},
+			disruption{"uninstall", 5 * time.Second, (*scenario).uninstall}) // Must be last.
 	}
-	return append(all, disruption{"uninstall", 5 * time.Second, (*scenario).uninstall}) // Must be last.
+	return all
 }
 
 // TestDisruptions applies faults and administrative operations to a cluster under a relayed acks=all load. After each
