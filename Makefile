@@ -85,7 +85,7 @@ suite-deps: $(BIN)/gotestsum $(BIN)/testgate build agent
 	@$(if $(call selected,relay),$(HARNESS)/librdkafka/install)
 	@$(if $(call selected,daemon),tools/need prometheus promtool systemd-analyze systemd-socket-activate)
 	@$(if $(call selected,daemon packaging),tools/need curl dpkg-deb && $(MAKE) -s tools)
-	@$(if $(call selected,backends packaging),for server in versitygw s3mock azurite; do $(HARNESS)/$$server/install || exit; done)
+	@$(if $(call selected,backends packaging),echo $(patsubst %,$(HARNESS)/%/install,versitygw s3mock azurite) | xargs -n 1 -P 3 sh)
 
 test-integration: ## run the suites with real brokers and S3 and Azure servers [SUITE=relay] [RUN=regex] [KAFKA=4.0.2]
 	@tools/stage setup $(MAKE) suite-deps
@@ -169,10 +169,10 @@ clean: ## remove build output, but not .cache/
 .PHONY: generators
 generators: $(BIN)/protoc-gen-go $(BIN)/protoc-gen-go-grpc $(CACHE)/npm/node_modules/.bin/buf
 
-# A tool is either pinned above or a directory of the tools module.
+# A tool is either pinned above or a directory of the tools module. Disabling optimization saves a third of the build time.
 $(BIN)/%: Makefile tools/go.mod $(wildcard tools/*/*.go)
 	@tools/need go
-	@GOBIN=$(BIN) go install -C tools $(or $($*),./$*)
+	@GOBIN=$(BIN) go install -C tools -gcflags='github.com/...=-N -l' -ldflags=-w $(or $($*),./$*)
 	@touch $@
 
 $(CACHE)/npm/node_modules/.bin/buf: Makefile
