@@ -19,13 +19,19 @@ final class Weaver {
         ClassFileLocator locator = new ClassFileLocator.Compound(ClassFileLocator.Simple.of(name, classFile),
                 ClassFileLocator.ForClassLoader.of(loader),
                 ClassFileLocator.ForClassLoader.of(Weaver.class.getClassLoader()));
-        TypeDescription type = TypePool.Default.of(locator).describe(name).resolve();
+        TypePool pool = TypePool.Default.of(locator);
+        TypeDescription type = pool.describe(name).resolve();
         return new ByteBuddy().with(TypeValidation.DISABLED).redefine(type, locator)
-                .visit(new AsmVisitorWrapper.Compound(methods.stream().map(method -> advice(method, locator)).toList()))
+                .visit(new AsmVisitorWrapper.Compound(methods.stream().map(m -> advice(m, pool, locator)).toList()))
                 .make().getBytes();
     }
 
-    private static AsmVisitorWrapper advice(WovenMethod woven, ClassFileLocator locator) {
-        return Advice.to(woven.advice(), locator).on(method -> method.getInternalName().equals(woven.name()));
+    /**
+     * Parses the advice instead of using reflection, which would load its parameter types. The JVM does not transform
+     * a class that is loaded from within a transformer, so that class would silently lack its own advice.
+     */
+    private static AsmVisitorWrapper advice(WovenMethod woven, TypePool pool, ClassFileLocator locator) {
+        return Advice.to(pool.describe(woven.advice().getName()).resolve(), locator)
+                .on(method -> method.getInternalName().equals(woven.name()));
     }
 }
