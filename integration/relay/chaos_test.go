@@ -9,6 +9,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -62,7 +63,8 @@ var relayFaults = map[string]fault{
 }
 
 // TestChaos injects random pairs of faults under load. No acknowledged record may be lost, duplicated or reordered,
-// transactions must be atomic, and the relay must resume after each round of faults.
+// transactions must be atomic, and the relay must resume after each round of faults. Every other step has produce
+// pipelining enabled.
 func TestChaos(t *testing.T) {
 	plan := schedule{Rand: rand.New(rand.NewPCG(sim.Seed(t), 0))}
 	c := startCluster(t, testbed.Config{
@@ -89,7 +91,8 @@ func TestChaos(t *testing.T) {
 
 	began := time.Now()
 	for round := 0; round == 0 || fixture.Soak() && time.Since(began) < fixture.SoakDuration(t); round++ {
-		for range byTier(3, 4) {
+		for step := range byTier(3, 4) {
+			c.configureBrokers(t, setting(pipeliningKey, strconv.FormatBool(step%2 == 1)))
 			start := time.Now()
 			plan.runStep(t, c)
 			require.NoError(t, c.AwaitInSync(t.Context(), "__transaction_state"))

@@ -46,6 +46,8 @@ type routingTable struct {
 	topics     map[routing.TopicID]routing.Route
 	byFollower map[int32]*walbridgev1.Routes
 	slowness   map[int32]routing.Slowness
+	// relayed lists the relayed topics in the order of the report.
+	relayed []*walbridgev1.RelayedTopic
 }
 
 type followerState struct {
@@ -104,6 +106,7 @@ func (r *router) update(now time.Time, md *clusterMetadata, report *walbridgev1.
 		if !route.Relayed {
 			continue
 		}
+		next.relayed = append(next.relayed, &walbridgev1.RelayedTopic{Name: t.GetName(), TopicId: t.GetTopicId()})
 		for _, f := range t.GetFollowers() {
 			routes := next.routesOf(f.GetBrokerId())
 			routes.Topics = append(routes.Topics, &walbridgev1.RelayedTopic{

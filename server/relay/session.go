@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
@@ -24,6 +25,7 @@ func (r *Relay) Session(stream walbridgev1.RelayService_SessionServer) error {
 	defer cancel(nil)
 	go func() { cancel(r.receiveMetadata(stream)) }()
 	var sent map[int32]*walbridgev1.Routes
+	sentLocal := &walbridgev1.Routes{}
 	for timer := (heartbeatTimer{activity: &r.activity}); ; {
 		leaders, changed := r.links.leaders()
 		next := timer.next(time.Now())
@@ -37,6 +39,9 @@ func (r *Relay) Session(stream walbridgev1.RelayService_SessionServer) error {
 			return sent[leader] == routes
 		})
 		sent = leaders
+		if local := (&walbridgev1.Routes{Topics: r.router.current(time.Now()).relayed}); !proto.Equal(local, sentLocal) {
+			response.LocalRoutes, sentLocal = local, local
+		}
 		if err := stream.Send(response); err != nil {
 			return err
 		}

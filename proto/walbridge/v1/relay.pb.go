@@ -535,8 +535,10 @@ type RelayedTopic struct {
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// These partitions are direct until the follower has caught up.
 	LaggingPartitions []int32 `protobuf:"varint,2,rep,packed,name=lagging_partitions,json=laggingPartitions,proto3" json:"lagging_partitions,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// 16 bytes. Set only in SessionResponse.local_routes.
+	TopicId       []byte `protobuf:"bytes,3,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RelayedTopic) Reset() {
@@ -579,6 +581,13 @@ func (x *RelayedTopic) GetName() string {
 func (x *RelayedTopic) GetLaggingPartitions() []int32 {
 	if x != nil {
 		return x.LaggingPartitions
+	}
+	return nil
+}
+
+func (x *RelayedTopic) GetTopicId() []byte {
+	if x != nil {
+		return x.TopicId
 	}
 	return nil
 }
@@ -663,6 +672,8 @@ type SessionResponse struct {
 	Routes map[int32]*Routes `protobuf:"bytes,3,rep,name=routes,proto3" json:"routes,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Whether the agent should send traffic reports: a follower of this broker has the relay enabled.
 	ReportTraffic bool `protobuf:"varint,4,opt,name=report_traffic,json=reportTraffic,proto3" json:"report_traffic,omitempty"`
+	// The relayed topics that this broker leads, initially none. Set only when they change.
+	LocalRoutes   *Routes `protobuf:"bytes,5,opt,name=local_routes,json=localRoutes,proto3" json:"local_routes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -723,6 +734,13 @@ func (x *SessionResponse) GetReportTraffic() bool {
 		return x.ReportTraffic
 	}
 	return false
+}
+
+func (x *SessionResponse) GetLocalRoutes() *Routes {
+	if x != nil {
+		return x.LocalRoutes
+	}
+	return nil
 }
 
 type ConnectRequest struct {
@@ -1466,20 +1484,22 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"lag_millis\x18\x03 \x01(\rR\tlagMillis\"X\n" +
 	"\x06Routes\x122\n" +
 	"\x06topics\x18\x01 \x03(\v2\x1a.walbridge.v1.RelayedTopicR\x06topics\x12\x1a\n" +
-	"\bfallback\x18\x02 \x01(\tR\bfallback\"Q\n" +
+	"\bfallback\x18\x02 \x01(\tR\bfallback\"l\n" +
 	"\fRelayedTopic\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12-\n" +
-	"\x12lagging_partitions\x18\x02 \x03(\x05R\x11laggingPartitions\"i\n" +
+	"\x12lagging_partitions\x18\x02 \x03(\x05R\x11laggingPartitions\x12\x19\n" +
+	"\btopic_id\x18\x03 \x01(\fR\atopicId\"i\n" +
 	"\x0eBrokerEndpoint\x12\x1b\n" +
 	"\tbroker_id\x18\x01 \x01(\x05R\bbrokerId\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x12\n" +
 	"\x04port\x18\x03 \x01(\x05R\x04port\x12\x12\n" +
-	"\x04rack\x18\x04 \x01(\tR\x04rack\"\xa0\x02\n" +
+	"\x04rack\x18\x04 \x01(\tR\x04rack\"\xd9\x02\n" +
 	"\x0fSessionResponse\x12\x18\n" +
 	"\aleaders\x18\x01 \x03(\x05R\aleaders\x128\n" +
 	"\x18heartbeat_timeout_millis\x18\x02 \x01(\rR\x16heartbeatTimeoutMillis\x12A\n" +
 	"\x06routes\x18\x03 \x03(\v2).walbridge.v1.SessionResponse.RoutesEntryR\x06routes\x12%\n" +
-	"\x0ereport_traffic\x18\x04 \x01(\bR\rreportTraffic\x1aO\n" +
+	"\x0ereport_traffic\x18\x04 \x01(\bR\rreportTraffic\x127\n" +
+	"\flocal_routes\x18\x05 \x01(\v2\x14.walbridge.v1.RoutesR\vlocalRoutes\x1aO\n" +
 	"\vRoutesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x05R\x03key\x12*\n" +
 	"\x05value\x18\x02 \x01(\v2\x14.walbridge.v1.RoutesR\x05value:\x028\x01\"_\n" +
@@ -1612,26 +1632,27 @@ var file_walbridge_v1_relay_proto_depIdxs = []int32{
 	5,  // 6: walbridge.v1.TopicTraffic.followers:type_name -> walbridge.v1.TopicFollower
 	7,  // 7: walbridge.v1.Routes.topics:type_name -> walbridge.v1.RelayedTopic
 	19, // 8: walbridge.v1.SessionResponse.routes:type_name -> walbridge.v1.SessionResponse.RoutesEntry
-	16, // 9: walbridge.v1.RelayStatus.peers:type_name -> walbridge.v1.RelayPeer
-	17, // 10: walbridge.v1.RelayStatus.zones:type_name -> walbridge.v1.RelayZone
-	14, // 11: walbridge.v1.RelayStatus.savings:type_name -> walbridge.v1.RelaySavings
-	15, // 12: walbridge.v1.RelayStatus.topics:type_name -> walbridge.v1.RelayTopic
-	13, // 13: walbridge.v1.RelayStatus.routes:type_name -> walbridge.v1.TopicRoute
-	2,  // 14: walbridge.v1.RelayStatus.routing_config:type_name -> walbridge.v1.RoutingConfig
-	20, // 15: walbridge.v1.RelayPeer.inline_bytes:type_name -> walbridge.v1.RelayPeer.InlineBytesEntry
-	21, // 16: walbridge.v1.RelayPeer.mean_write:type_name -> google.protobuf.Duration
-	21, // 17: walbridge.v1.RelayPeer.mean_read:type_name -> google.protobuf.Duration
-	22, // 18: walbridge.v1.RelayZone.since:type_name -> google.protobuf.Timestamp
-	6,  // 19: walbridge.v1.SessionResponse.RoutesEntry.value:type_name -> walbridge.v1.Routes
-	1,  // 20: walbridge.v1.RelayService.Session:input_type -> walbridge.v1.SessionRequest
-	10, // 21: walbridge.v1.RelayService.Connect:input_type -> walbridge.v1.ConnectRequest
-	9,  // 22: walbridge.v1.RelayService.Session:output_type -> walbridge.v1.SessionResponse
-	11, // 23: walbridge.v1.RelayService.Connect:output_type -> walbridge.v1.ConnectResponse
-	22, // [22:24] is the sub-list for method output_type
-	20, // [20:22] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	6,  // 9: walbridge.v1.SessionResponse.local_routes:type_name -> walbridge.v1.Routes
+	16, // 10: walbridge.v1.RelayStatus.peers:type_name -> walbridge.v1.RelayPeer
+	17, // 11: walbridge.v1.RelayStatus.zones:type_name -> walbridge.v1.RelayZone
+	14, // 12: walbridge.v1.RelayStatus.savings:type_name -> walbridge.v1.RelaySavings
+	15, // 13: walbridge.v1.RelayStatus.topics:type_name -> walbridge.v1.RelayTopic
+	13, // 14: walbridge.v1.RelayStatus.routes:type_name -> walbridge.v1.TopicRoute
+	2,  // 15: walbridge.v1.RelayStatus.routing_config:type_name -> walbridge.v1.RoutingConfig
+	20, // 16: walbridge.v1.RelayPeer.inline_bytes:type_name -> walbridge.v1.RelayPeer.InlineBytesEntry
+	21, // 17: walbridge.v1.RelayPeer.mean_write:type_name -> google.protobuf.Duration
+	21, // 18: walbridge.v1.RelayPeer.mean_read:type_name -> google.protobuf.Duration
+	22, // 19: walbridge.v1.RelayZone.since:type_name -> google.protobuf.Timestamp
+	6,  // 20: walbridge.v1.SessionResponse.RoutesEntry.value:type_name -> walbridge.v1.Routes
+	1,  // 21: walbridge.v1.RelayService.Session:input_type -> walbridge.v1.SessionRequest
+	10, // 22: walbridge.v1.RelayService.Connect:input_type -> walbridge.v1.ConnectRequest
+	9,  // 23: walbridge.v1.RelayService.Session:output_type -> walbridge.v1.SessionResponse
+	11, // 24: walbridge.v1.RelayService.Connect:output_type -> walbridge.v1.ConnectResponse
+	23, // [23:25] is the sub-list for method output_type
+	21, // [21:23] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_walbridge_v1_relay_proto_init() }

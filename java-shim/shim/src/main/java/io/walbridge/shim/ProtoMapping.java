@@ -115,7 +115,7 @@ public final class ProtoMapping {
     }
 
     /** The id in {@code bytes}, or Uuid.ZERO_UUID if there is none. */
-    static Uuid uuid(ByteString bytes) {
+    public static Uuid uuid(ByteString bytes) {
         if (bytes.size() != 2 * Long.BYTES) {
             return Uuid.ZERO_UUID;
         }

@@ -10,6 +10,7 @@ import org.apache.kafka.common.config.ConfigDef;
 import org.apache.kafka.common.memory.MemoryPool;
 import org.apache.kafka.common.network.ChannelMetadataRegistry;
 import org.apache.kafka.common.network.KafkaChannel;
+import org.apache.kafka.common.network.Selector;
 import org.apache.kafka.common.network.TransportLayer;
 import org.apache.kafka.common.requests.AbstractRequest;
 
@@ -17,6 +18,7 @@ import java.io.IOException;
 import java.net.InetSocketAddress;
 import java.nio.channels.SelectionKey;
 import java.nio.channels.SocketChannel;
+import java.util.Deque;
 
 /** Byte Buddy advice, which is inlined into the broker methods listed in {@link KafkaHooks}. */
 final class Advices {
@@ -209,6 +211,77 @@ final class Advices {
         @Advice.OnMethodExit(suppress = Throwable.class)
         static void exit(@Advice.FieldValue("CONFIG") ConfigDef settings) {
             FetcherEvents.topicConfigsDefined(settings);
+        }
+    }
+
+    /** For Processor.processNewResponses. */
+    static final class BeforePoll {
+        private BeforePoll() {}
+
+        @Advice.OnMethodEnter(suppress = Throwable.class)
+        static void enter(@Advice.FieldValue("selector") Selector selector,
+                          @Advice.FieldValue("responseQueue") Deque<Object> responseQueue) {
+            PipelineEvents.beforePoll(selector, responseQueue);
+        }
+    }
+
+    /** For Processor.processCompletedReceives. */
+    static final class AfterPoll {
+        private AfterPoll() {}
+
+        @Advice.OnMethodEnter(suppress = Throwable.class)
+        static void enter() throws Throwable {
+            PipelineEvents.afterPoll();
+        }
+    }
+
+    /** For RequestChannel.sendRequest. An exception makes Kafka close the connection, which preserves ordering. */
+    static final class RequestReceived {
+        private RequestReceived() {}
+
+        @Advice.OnMethodEnter
+        static void enter(@Advice.Argument(0) Object request) throws Throwable {
+            PipelineEvents.received(request);
+        }
+    }
+
+    /** For KafkaApis.handleProduceRequest. */
+    static final class ProduceHandled {
+        private ProduceHandled() {}
+
+        @Advice.OnMethodExit(suppress = Throwable.class)
+        static void exit(@Advice.Argument(0) Object request) throws Throwable {
+            PipelineEvents.appended(request);
+        }
+    }
+
+    /** For Processor.dequeueResponse. Repeats the original method if the response is held. */
+    static final class ResponseDequeued {
+        private ResponseDequeued() {}
+
+        @Advice.OnMethodExit(repeatOn = Advice.OnNonDefaultValue.class)
+        static boolean exit(@Advice.Return Object response) throws Throwable {
+            return PipelineEvents.hold(response);
+        }
+    }
+
+    /** For Processor.handleChannelMuteEvent. Skips the original method for a pipelined connection. */
+    static final class MuteEvent {
+        private MuteEvent() {}
+
+        @Advice.OnMethodEnter(skipOn = Advice.OnNonDefaultValue.class)
+        static boolean enter(@Advice.Argument(0) String id, @Advice.Argument(1) KafkaChannel.ChannelMuteEvent event) {
+            return PipelineEvents.handleMuteEvent(id, event);
+        }
+    }
+
+    /** For Processor.tryUnmuteChannel. */
+    static final class Unmuting {
+        private Unmuting() {}
+
+        @Advice.OnMethodEnter(skipOn = Advice.OnNonDefaultValue.class)
+        static boolean enter(@Advice.Argument(0) String id) {
+            return PipelineEvents.staysMuted(id);
         }
     }
 }

@@ -51,6 +51,10 @@ public final class ClusterView {
         return new LeaderTraffic(hooks, relay, replicaManager);
     }
 
+    public ProducePipelining newProducePipelining() {
+        return new ProducePipelining(replicaManager.getClass().getClassLoader());
+    }
+
     /** Whether the inter-broker listener uses SASL. */
     public boolean hasSasl() {
         return self.getSecurityProtocol().startsWith("SASL");

@@ -62,11 +62,15 @@ class HookResolver {
         for (WovenMethod woven : methods) {
             Class<?> owner = type(woven.type());
             boolean named = !woven.name().startsWith("<"); // Skip constructors and static initializers.
-            if (named && Arrays.stream(owner.getDeclaredMethods()).noneMatch(m -> m.getName().equals(woven.name()))) {
+            if (named && !declares(owner, woven.name())) {
                 throw new HookMismatchException(owner.getName() + "." + woven.name(),
                         new NoSuchMethodException("no method has this name"));
             }
         }
+    }
+
+    static boolean declares(Class<?> owner, String method) {
+        return Arrays.stream(owner.getDeclaredMethods()).anyMatch(m -> m.getName().equals(method));
     }
 
     /** Checks that every constructor of the class has a parameter of the type. */

@@ -294,4 +294,46 @@ final class KafkaHooks extends HookResolver {
             woven(WOVEN);
         }
     }
+
+    /** The hooks for {@link ProducePipelining}. A mismatch disables only that feature. */
+    static final class ForPipelining extends HookResolver {
+        private static final String PROCESSOR = "kafka.network.Processor";
+
+        static final List<WovenMethod> WOVEN = List.of(
+                // A network thread polls its connections.
+                new WovenMethod(PROCESSOR, "processNewResponses", Advices.BeforePoll.class),
+                new WovenMethod(PROCESSOR, "processCompletedReceives", Advices.AfterPoll.class),
+                // A request is read, appended and answered.
+                new WovenMethod("kafka.network.RequestChannel", "sendRequest", Advices.RequestReceived.class),
+                new WovenMethod("kafka.server.KafkaApis", "handleProduceRequest", Advices.ProduceHandled.class),
+                new WovenMethod(PROCESSOR, "dequeueResponse", Advices.ResponseDequeued.class),
+                // Kafka's mute state machine.
+                new WovenMethod(PROCESSOR, "handleChannelMuteEvent", Advices.MuteEvent.class),
+                new WovenMethod(PROCESSOR, "tryUnmuteChannel", Advices.Unmuting.class));
+
+        private final Class<?> request = networkType("Request");
+        final Class<?> startThrottling = networkType("StartThrottlingResponse");
+        final Class<?> endThrottling = networkType("EndThrottlingResponse");
+        final MethodHandle requestOf = method(networkType("Response"), "request", request);
+        final MethodHandle context =
+                method(request, "context", type("org.apache.kafka.common.requests.RequestContext"));
+        final MethodHandle bodyAndSize =
+                getter(request, "bodyAndSize", type("org.apache.kafka.common.requests.RequestAndSize"));
+        final MethodHandle completedReceives =
+                getter(type("org.apache.kafka.common.network.Selector"), "completedReceives", Map.class);
+        /** Null in Kafka 4.0. */
+        final MethodHandle topicId;
+
+        /** @throws HookMismatchException naming the first hook that is not as expected */
+        ForPipelining(ClassLoader loader) throws HookMismatchException {
+            super(loader);
+            woven(WOVEN);
+            Class<?> topic = type("org.apache.kafka.common.message.ProduceRequestData$TopicProduceData");
+            topicId = declares(topic, "topicId") ? method(topic, "topicId", Uuid.class) : null;
+        }
+
+        private Class<?> networkType(String name) throws HookMismatchException {
+            return type("kafka.network.RequestChannel$" + name, "org.apache.kafka.network." + name);
+        }
+    }
 }

@@ -33,7 +33,9 @@ public final class KafkaTransformer implements ClassFileTransformer {
         byte[] forRelay = weaveForRelay(loader, name, woven == null ? classFile : woven);
         woven = forRelay == null ? woven : forRelay;
         byte[] forAcks = weaveForAcks(loader, name, woven == null ? classFile : woven);
-        return forAcks == null ? woven : forAcks;
+        woven = forAcks == null ? woven : forAcks;
+        byte[] forPipelining = weaveForPipelining(loader, name, woven == null ? classFile : woven);
+        return forPipelining == null ? woven : forPipelining;
     }
 
     private byte[] weave(ClassLoader loader, String name, byte[] classFile) {
@@ -80,6 +82,19 @@ public final class KafkaTransformer implements ClassFileTransformer {
             AckEvents.markBroken();
             LoggerFactory.getLogger(KafkaTransformer.class)
                     .error("Durable acks are not supported: cannot instrument {}", name, e);
+            return null;
+        }
+    }
+
+    private static byte[] weaveForPipelining(ClassLoader loader, String name, byte[] classFile) {
+        List<WovenMethod> methods = of(name, KafkaHooks.ForPipelining.WOVEN);
+        try {
+            return methods.isEmpty() || PipelineEvents.isBroken() ? null
+                    : Weaver.weave(loader, name, classFile, methods);
+        } catch (RuntimeException | Error e) {
+            PipelineEvents.markBroken();
+            LoggerFactory.getLogger(KafkaTransformer.class)
+                    .error("Produce pipelining is not supported: cannot instrument {}", name, e);
             return null;
         }
     }

@@ -5,6 +5,7 @@ import io.grpc.Status;
 import io.grpc.stub.ClientCallStreamObserver;
 import io.grpc.stub.StreamObserver;
 import io.walbridge.agent.worker.WorkerLoop;
+import io.walbridge.proto.v1.Routes;
 import io.walbridge.proto.v1.SessionRequest;
 import io.walbridge.proto.v1.SessionResponse;
 import io.walbridge.proto.v1.TrafficReport;
@@ -16,6 +17,7 @@ import java.time.Duration;
 import java.util.Optional;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
+import java.util.function.Consumer;
 import java.util.function.Function;
 import java.util.function.LongSupplier;
 
@@ -36,6 +38,7 @@ final class DaemonSession implements WorkerLoop.Step {
     private final RelayClient daemon;
     private final Function<Boolean, SessionRequest> view;
     private final Function<Boolean, Optional<TrafficReport>> traffic;
+    private final Consumer<Routes> localRoutes;
     private final RoutingTable routing;
     private final FetcherConnections fetchers;
     private final Semaphore wakeup;
@@ -52,15 +55,17 @@ final class DaemonSession implements WorkerLoop.Step {
     /**
      * @param view returns the cluster metadata, given whether the relay is enabled
      * @param traffic see {@link TrafficReporter#poll}
+     * @param localRoutes receives the relayed topics that this broker leads, whenever they change
      * @param wakeup a permit triggers a check
      */
     DaemonSession(RelayClient daemon, Function<Boolean, SessionRequest> view,
-            Function<Boolean, Optional<TrafficReport>> traffic, RoutingTable routing, FetcherConnections fetchers,
-            Semaphore wakeup, LongSupplier nanoClock) {
+            Function<Boolean, Optional<TrafficReport>> traffic, Consumer<Routes> localRoutes, RoutingTable routing,
+            FetcherConnections fetchers, Semaphore wakeup, LongSupplier nanoClock) {
         this.nanoClock = nanoClock;
         this.daemon = daemon;
         this.view = view;
         this.traffic = traffic;
+        this.localRoutes = localRoutes;
         this.routing = routing;
         this.fetchers = fetchers;
         this.wakeup = wakeup;
@@ -153,6 +158,9 @@ final class DaemonSession implements WorkerLoop.Step {
         public void onNext(SessionResponse response) {
             heartbeat.record(nanoClock.getAsLong(), Duration.ofMillis(response.getHeartbeatTimeoutMillis()));
             routing.update(response);
+            if (response.hasLocalRoutes()) {
+                localRoutes.accept(response.getLocalRoutes());
+            }
             if (reportTraffic != response.getReportTraffic()) {
                 reportTraffic = response.getReportTraffic();
                 wakeup.release();
@@ -180,6 +188,7 @@ final class DaemonSession implements WorkerLoop.Step {
 
         private void onClosed(String reason, Duration backoff) {
             routing.close(reason);
+            localRoutes.accept(Routes.getDefaultInstance());
             reportTraffic = false;
             error = reason;
             reconnectAt = nanoClock.getAsLong() + backoff.toNanos();

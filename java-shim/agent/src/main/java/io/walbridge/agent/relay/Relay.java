@@ -4,6 +4,7 @@ package io.walbridge.agent.relay;
 import io.walbridge.agent.kafka.ClusterView;
 import io.walbridge.agent.kafka.FetcherEvents;
 import io.walbridge.agent.kafka.LeaderTraffic;
+import io.walbridge.agent.kafka.ProducePipelining;
 import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.agent.worker.WorkerLoop;
 import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
@@ -38,6 +39,7 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
     private final Semaphore moverWakeup = new Semaphore(0);
     private final RoutingTable routing = new RoutingTable(this::wake, System::nanoTime);
     private final TrafficReporter reporter;
+    private final ProducePipelining pipelining;
     private final FetcherConnections fetchers;
     private final DaemonSession session;
     private final Map<Thread, WorkerLoop> workers = new HashMap<>();
@@ -64,9 +66,10 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
         fetchers = new FetcherConnections(daemon, routing, view.hasSasl(), progressTimeout,
                 FetcherConnections.CONNECT_TIMEOUT_MS,
                 sessionWakeup::release, mover::pauseForHandoff, System::nanoTime);
+        pipelining = view.newProducePipelining();
         session = new DaemonSession(daemon,
                 enabled -> view.snapshot(enabled).toBuilder().setRoutingConfig(reporter.routingConfig()).build(),
-                reporter::poll, routing, fetchers, sessionWakeup, System::nanoTime);
+                reporter::poll, pipelining::setRoutes, routing, fetchers, sessionWakeup, System::nanoTime);
         if (FetcherEvents.enable(fetchers, traffic)) {
             // Separate threads: the mover waits for the fetchers' locks, and the session must be able to unblock them.
             start("walbridge-relay", session);
@@ -122,10 +125,15 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
 
     private void apply(Map<String, ?> properties) {
         reporter.configure(properties);
+        applyIfValid(() -> routing.setEnabled(RelayConfig.isEnabled(properties)));
+        applyIfValid(() -> routing.setCooldown(RelayConfig.cooldown(properties)));
+        applyIfValid(() -> pipelining.setEnabled(RelayConfig.isPipeliningEnabled(properties)));
+        applyIfValid(() -> RelayConfig.checkKeys(properties));
+    }
+
+    private static void applyIfValid(Runnable change) {
         try {
-            routing.setEnabled(RelayConfig.isEnabled(properties));
-            routing.setCooldown(RelayConfig.cooldown(properties));
-            RelayConfig.checkKeys(properties);
+            change.run();
         } catch (ConfigException e) {
             LOG.error("Ignoring invalid relay configuration: {}", e.getMessage());
         }
@@ -135,6 +143,7 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
     @Override
     public void close() {
         FetcherEvents.disable();
+        pipelining.setEnabled(false);
         workers.values().forEach(WorkerLoop::stop);
         wake();
         try {
@@ -176,5 +185,10 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
     @Override
     public long getAbortedConnections() {
         return fetchers.abortedConnections();
+    }
+
+    @Override
+    public long getPipelinedRequests() {
+        return pipelining.pipelinedRequests();
     }
 }

@@ -20,6 +20,7 @@ import java.util.Map;
 public final class RelayConfig {
     static final String ENABLE = "walbridge.relay.enable";
     static final String AUTO_ROUTING = "walbridge.relay.auto.routing.enable";
+    static final String PIPELINING = "walbridge.relay.produce.pipelining.enable";
     static final String COOLDOWN_MS = "walbridge.relay.cooldown.ms";
     static final String COOLDOWN_MAX_MS = "walbridge.relay.cooldown.max.ms";
 
@@ -34,6 +35,9 @@ public final class RelayConfig {
             .define(TopicRules.EXCLUDE, Type.LIST, List.of(), Importance.MEDIUM,
                     "Topics that are not relayed unless they set `" + TopicRules.TOPIC_KEY + "=true`: regular "
                             + "expressions that match whole names. Overrides the include list.")
+            .define(PIPELINING, Type.BOOLEAN, false, Importance.MEDIUM,
+                    "Experimental. Whether the broker reads a connection's next request while an `acks=all` request "
+                            + "to a relayed topic waits for replication.")
             .define(COOLDOWN_MS, Type.INT, 1_000, Range.atLeast(1), Importance.LOW,
                     "How long fetches from a leader stay direct after a relay failure. The cooldown doubles with each "
                             + "further failure and resets after one minute without failures.")
@@ -48,6 +52,10 @@ public final class RelayConfig {
 
     static boolean isAutoRoutingEnabled(Map<String, ?> properties) {
         return (Boolean) parse(properties, AUTO_ROUTING);
+    }
+
+    static boolean isPipeliningEnabled(Map<String, ?> properties) {
+        return (Boolean) parse(properties, PIPELINING);
     }
 
     static Backoff cooldown(Map<String, ?> properties) {

@@ -3,7 +3,7 @@ package io.walbridge.agent.relay;
 
 import java.util.Set;
 
-/** The relay's follower-side metrics, registered as {@code walbridge:type=Relay}. */
+/** The relay's metrics, registered as {@code walbridge:type=Relay}. */
 public interface RelayMXBean {
     /** Whether fetches may go through the daemon: walbridge.relay.enable. */
     boolean isEnabled();
@@ -22,4 +22,7 @@ public interface RelayMXBean {
 
     /** Connections aborted because the daemon missed its heartbeat or a fetch was overdue. */
     long getAbortedConnections();
+
+    /** Client requests that were read while an earlier request of their connection was pending. */
+    long getPipelinedRequests();
 }

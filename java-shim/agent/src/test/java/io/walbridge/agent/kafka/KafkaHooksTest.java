@@ -32,6 +32,7 @@ class KafkaHooksTest {
                 assertDoesNotThrow(() -> new KafkaHooks(loader));
                 assertDoesNotThrow(() -> new KafkaHooks.ForRelay(loader));
                 assertDoesNotThrow(() -> new KafkaHooks.ForAcks(loader));
+                assertDoesNotThrow(() -> new KafkaHooks.ForPipelining(loader));
             }
         }));
     }
@@ -42,7 +43,8 @@ class KafkaHooksTest {
         List<StockKafka> cached = StockKafka.cached();
         return cached.stream().map(kafka -> DynamicTest.dynamicTest(kafka.version(), () -> {
             try (var loader = kafka.loader()) {
-                for (WovenMethod method : concat(KafkaHooks.WOVEN, KafkaHooks.ForRelay.WOVEN)) {
+                for (WovenMethod method : Stream.of(KafkaHooks.WOVEN, KafkaHooks.ForRelay.WOVEN,
+                        KafkaHooks.ForPipelining.WOVEN).flatMap(List::stream).toList()) {
                     assertTrue(canBeWoven(loader, method), method.toString());
                 }
                 assertEquals(List.of(true, true), KafkaHooks.ForAcks.WOVEN.stream()
@@ -59,10 +61,6 @@ class KafkaHooksTest {
         } catch (IOException e) {
             throw new UncheckedIOException(e);
         }
-    }
-
-    private static List<WovenMethod> concat(List<WovenMethod> some, List<WovenMethod> others) {
-        return Stream.concat(some.stream(), others.stream()).toList();
     }
 
     @Test
