@@ -128,7 +128,9 @@ func createFile(root *os.Root, name string) (*os.File, error) {
 		if !errors.Is(err, fs.ErrNotExist) {
 			return f, err
 		}
-		if err = root.MkdirAll(path.Dir(name), dirMode); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		// MkdirAll returns ErrExist if the directory is removed between its mkdir and its stat.
+		err = root.MkdirAll(path.Dir(name), dirMode)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrExist) {
 			return nil, err
 		}
 	}
