@@ -13,8 +13,8 @@ import (
 
 // Bucket is one store: a zone's bucket, or a quorum of them. All methods are safe for concurrent use.
 //
-// Every method returns soon after ctx is done, with an error that wraps ctx's. An error that wraps none of this package's
-// sentinels means "unavailable, outcome unknown".
+// Every method returns soon after ctx is done, with an error that wraps ctx.Err(). An error that wraps none of this
+// package's sentinels means "unavailable, outcome unknown".
 type Bucket interface {
 	// Create opens the object name for writing and fails with ErrExists if it exists. A store that creates the object
 	// with its first bytes may return ErrExists from the first Append instead. If the store supports empty objects, the

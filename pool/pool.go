@@ -114,8 +114,8 @@ func New[T any](opts Options[T]) *LoadingQueue[T] {
 }
 
 // Get returns the oldest item, which then belongs to the caller. If there is none it waits; Gets are served in order.
-// It fails when ctx is done, with an error that wraps ctx's and that of the last load if it failed, and with ErrClosed
-// after Run has ended.
+// If ctx is done, the error wraps ctx.Err() and, if the last load failed, that load's error. After Run has returned,
+// Get fails with ErrClosed.
 func (q *LoadingQueue[T]) Get(ctx context.Context) (T, error) {
 	start := time.Now()
 	v, w, err := q.take(ctx, start)

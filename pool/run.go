@@ -46,7 +46,7 @@ func (q *LoadingQueue[T]) step(ctx context.Context, now time.Time) (next time.Ti
 	}
 	for _, i := range q.ready {
 		next = earlier(next, i.created.Add(q.opts.MaxItemAge))
-		// Replace an item before it expires, or a queue that was filled at once would be empty at once.
+		// Replace an item before it expires. Otherwise items loaded together would expire together and empty the queue.
 		count(i.created.Add(q.opts.MaxItemAge - q.latency.ahead(q.opts.MaxItemAge)))
 	}
 	for l := range q.loading {

@@ -19,13 +19,13 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/azurite"
 )
 
-// errAny is an error without a sentinel that a caller could act on.
+// errAny stands for any error that wraps none of the sentinel errors of package backends.
 var errAny = errors.New("any error")
 
 // opTimeout exceeds the duration of any successful operation, and bounds the wait for a hung one.
 const opTimeout = 2 * time.Second
 
-// suite has one server for all tests, and a directory for each.
+// suite shares one Azurite server among all tests, and gives each test its own directory.
 type suite struct {
 	*azurite.Server
 	dirs atomic.Int32
@@ -107,7 +107,7 @@ func matches(err, want error) bool {
 	return err != nil
 }
 
-// A successful Append stores its bytes exactly once. It fails if the stored bytes could be another writer's.
+// A successful Append stores its bytes exactly once. It fails if the stored bytes could belong to another writer.
 func (s *suite) append(t *testing.T) {
 	for name, tc := range map[string]struct {
 		fault  azurite.Fault

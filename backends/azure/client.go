@@ -24,7 +24,7 @@ const (
 	idleConnections = 256
 	idleTimeout     = time.Minute
 
-	// Normally the deadline of the attempt applies. These are for calls without one.
+	// These timeouts bound calls whose context has no deadline. Normally the per-attempt deadline applies.
 	dialTimeout     = 2 * time.Second
 	responseTimeout = 10 * time.Second
 )
@@ -47,16 +47,16 @@ func newHTTPClient() *http.Client {
 	return &http.Client{Transport: t}
 }
 
-// connect resolves the credentials and logs their identity.
+// connect resolves the credentials and logs the identity that they belong to.
 func (b *Bucket) connect(ctx context.Context) error {
 	o := b.options
 	options := &service.ClientOptions{
 		ClientOptions: azcore.ClientOptions{
 			Transport: b.http,
-			Retry:     policy.RetryOptions{MaxRetries: -1}, // Retries use package retry instead.
+			Retry:     policy.RetryOptions{MaxRetries: -1}, // The backend uses internal/retry instead.
 			Telemetry: policy.TelemetryOptions{ApplicationID: "walbridge"},
 		},
-		// Otherwise each append takes another round trip after the service has throttled.
+		// Disable "Expect: 100-continue", which adds a round trip to each append after the service has throttled.
 		ExpectContinueBehavior: service.ExpectContinueOptions{Mode: service.ExpectContinueModeOff},
 	}
 	log := o.Logger.With("account", o.Account, "container", o.Container)

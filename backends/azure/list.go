@@ -12,7 +12,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
-// List implements backends.Bucket. It skips blobs whose names are not valid here.
+// List implements backends.Bucket. It skips blobs whose names backends.CheckName rejects.
 func (b *Bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object, error] {
 	return func(yield func(backends.Object, error) bool) {
 		prefix, err := b.dirPrefix(dir)
@@ -64,7 +64,7 @@ func (b *Bucket) Dirs(ctx context.Context, dir string) (dirs []string, err error
 }
 
 // pages yields every page and stops at the first error. A failed pager cannot be resumed, so each attempt creates a new
-// one at the marker that next extracted from the previous page.
+// one by calling from with the continuation marker. The next function returns a page's continuation marker.
 func pages[T any](
 	ctx context.Context, from func(marker *string) *runtime.Pager[T], next func(T) *string,
 ) iter.Seq2[T, error] {
@@ -92,7 +92,7 @@ func (b *Bucket) dirPrefix(dir string) (string, error) {
 	return prefix, backends.CheckDir(dir)
 }
 
-// name returns the name of a blob's object, if it is a valid one.
+// name converts a blob name to an object name, and reports whether the result is valid.
 func (b *Bucket) name(blob string) (string, bool) {
 	prefix, _ := b.dirPrefix("")
 	name, ok := strings.CutPrefix(blob, prefix)

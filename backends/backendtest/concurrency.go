@@ -9,8 +9,8 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
-// Concurrent writers, readers, listings and deletes, for the race detector and to find interference. Each reader knows
-// how much is durable and must read exactly that.
+// Runs writes, reads, listings and deletes concurrently, to detect data races and interference. Each reader must be
+// able to read all bytes that are already durable.
 func concurrency(t testing.TB, b backends.Bucket) {
 	const writers, objects = 4, 4
 	ctx := deadline(t)

@@ -10,7 +10,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
-// If ctx is done, every call fails with an error that wraps ctx's.
+// If ctx is done, every call fails with an error that wraps ctx.Err().
 func ctxEnded(t testing.TB, b backends.Bucket) {
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel()

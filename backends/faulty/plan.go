@@ -64,8 +64,8 @@ type Faults struct {
 // Plan holds the faults of the Buckets wrapped with it. It can be changed at any time, which affects later operations,
 // and is safe for concurrent use.
 //
-// A Plan is deterministic: with the same seed, the n-th operation of a kind always has the same draws, whatever other
-// operations run in between. The test decides which goroutine's operation is the n-th.
+// A Plan is deterministic: with the same seed, the n-th operation of a kind always has the same draws, regardless of
+// which other operations run in between. The test decides which goroutine's operation is the n-th.
 type Plan struct {
 	mu     sync.Mutex
 	kinds  [numOps]kind
@@ -133,7 +133,7 @@ func (p *Plan) draw(op Op, name string) call {
 	if p.outage != nil {
 		f = *p.outage
 	}
-	// Every operation makes the same number of draws, so that its faults do not affect the next one's.
+	// Every operation makes the same number of draws, so that its faults do not affect those of the next operation.
 	c := call{
 		op:        op,
 		name:      name,

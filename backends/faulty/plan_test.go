@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// The n-th Append's fault depends on the seed and n alone.
+// The n-th Append's fault depends only on the seed and n.
 func TestDeterminism(t *testing.T) {
 	faults := Faults{Torn: 0.2, Hang: 0.1, Corrupt: 0.3, Latency: Exponential(time.Second)}
 	draw := func(seed uint64, between func(*Plan)) (calls []call) {

@@ -14,7 +14,7 @@ type writer struct {
 	inner  backends.Writer
 	plan   *Plan
 	name   string
-	closed bool // an injected error is final, too, but the inner Writer does not know it
+	closed bool // an injected error also closes this Writer, although the inner Writer stays open
 }
 
 func (w *writer) Append(ctx context.Context, p []byte, crc uint32) error {

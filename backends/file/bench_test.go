@@ -9,7 +9,7 @@ import (
 
 var sizes = []int{4 << 10, 300 << 10, 1 << 20, 4 << 20}
 
-// BenchmarkCreate creates objects like the pool: all in the directory of the current minute.
+// BenchmarkCreate creates all objects in one time window's directory, as the daemon's pool of writers does.
 func BenchmarkCreate(b *testing.B) {
 	bucket, ctx := open(b, b.TempDir()), b.Context()
 	for i := 0; b.Loop(); i++ {
@@ -21,7 +21,7 @@ func BenchmarkCreate(b *testing.B) {
 	}
 }
 
-// BenchmarkAppend appends to one object, like a combiner's writer between rotations.
+// BenchmarkAppend appends to one object, as package combine does until it rolls the object.
 func BenchmarkAppend(b *testing.B) {
 	for _, size := range sizes {
 		b.Run(fmt.Sprintf("%dKiB", size>>10), func(b *testing.B) {
@@ -53,7 +53,7 @@ func BenchmarkAppend(b *testing.B) {
 	}
 }
 
-// BenchmarkRead reads from the page cache, like a follower that keeps up.
+// BenchmarkRead reads from the page cache, as a caught-up follower does.
 func BenchmarkRead(b *testing.B) {
 	for _, size := range sizes {
 		b.Run(fmt.Sprintf("%dKiB", size>>10), func(b *testing.B) {

@@ -34,7 +34,7 @@ func detach[T any](ctx context.Context, s slots, call func() (T, error), drop fu
 	if err := s.acquire(ctx); err != nil {
 		return none, err
 	}
-	results := make(chan result) // unbuffered: the sender knows whether the value was received
+	results := make(chan result) // unbuffered: a send succeeds only if the value is received
 	go func() {
 		defer s.release()
 		v, err := call()

@@ -2,14 +2,14 @@
 // or a local disk. An object is a regular file under its own name, so cp, ls and backup tools work on a bucket.
 //
 // Durability. An Append is written and synced (fdatasync on Linux) before it returns. A Create syncs the new file, its
-// directory and all parent directories up to the bucket's, even if another process created them. The bucket's own
-// directory is not synced into its parent. Bytes may be readable before they are durable, which is harmless: no extent
-// refers to them yet.
+// directory and all parent directories up to the bucket's root directory, even if another process created them. The
+// bucket's own directory is not synced into its parent. Bytes may be readable before they are durable, which is
+// harmless: no extent refers to them yet.
 //
-// Torn writes. An Append writes only after the existing bytes, never over them, so earlier Appends stay readable
-// whatever happens. This relies on the disk not losing bytes of a sector that is rewritten with the same content. After
-// the last whole Append, a crash may leave a partial one or zeros. The frame's checksums detect that, and no extent
-// refers to it.
+// Torn writes. An Append writes only after the existing bytes, never over them, so earlier Appends stay readable after
+// any failure. This relies on the disk not losing bytes of a sector that is rewritten with the same content. After the
+// last whole Append, a crash may leave a partial one or zeros. The frame's checksums detect that, and no extent refers
+// to it.
 //
 // Sharing. Any number of processes may use a directory. Every ReadAt opens the file again, so that NFS revalidates it
 // (close-to-open consistency). Files that cannot be objects, such as those that start with a dot, are neither listed
@@ -40,7 +40,7 @@ import (
 )
 
 const (
-	// maxAppend keeps an Append within one write call and one deadline.
+	// maxAppend, in bytes, keeps an Append within one write call and one deadline.
 	maxAppend = 1 << 30
 
 	// maxCalls limits the operations that are in the kernel at once, since each may block a thread (a Create blocks one
@@ -66,7 +66,7 @@ type Bucket struct {
 
 // Open opens the directory dir. It must exist: if a file system is not mounted, creating the directory would put its
 // objects on another disk. If the directory is later replaced by another one on the same file system, the Bucket uses
-// that one, and the objects of the old one are gone.
+// that one, and the objects in the old one are no longer accessible.
 func Open(ctx context.Context, dir string) (*Bucket, error) {
 	// Allow one call per path, because each call into a hung file system blocks a thread.
 	alone, _ := opening.LoadOrStore(dir, make(slots, 1))

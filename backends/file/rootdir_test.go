@@ -10,7 +10,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
-// If the directory disappears, reads do not claim that objects are missing. If another one replaces it, that is the
+// If the directory disappears, reads do not report that objects are missing. If another one replaces it, that is the
 // bucket, without a restart.
 func TestReplacedDirectory(t *testing.T) {
 	for name, remove := range map[string]func(dir string) error{

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// streamsPerConn is half of a connection's limit. Streams are assigned to the connections round-robin, whatever
-	// their lifetime, so one connection could otherwise reach its limit while others are free.
+	// streamsPerConn is half of a connection's stream limit. Streams are assigned to the connections round-robin,
+	// regardless of their lifetime, so one connection could otherwise reach its limit while others are free.
 	streamsPerConn = 50
 
 	// By default the SDK retries indefinitely, with exponential backoff from one second. If a few

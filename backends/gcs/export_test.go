@@ -2,7 +2,7 @@ package gcs
 
 import "cloud.google.com/go/storage"
 
-// OverJSON returns a regional bucket that is reached by the SDK's other client, since no other fake speaks gRPC.
+// OverJSON returns a regional bucket that is reached by the SDK's other client, since no other fake implements gRPC.
 func OverJSON(client *storage.Client, o Options) (*Bucket, error) {
 	o, err := o.withDefaults()
 	if err != nil {

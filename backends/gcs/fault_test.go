@@ -138,7 +138,7 @@ func TestAppendFaults(t *testing.T) {
 	}
 }
 
-// If a stream ends while its writer is in the pool, that costs at most the one writer.
+// If a stream is closed while its writer is in the pool, at most that writer fails.
 func TestStaleStream(t *testing.T) {
 	for code, want := range map[codes.Code]error{
 		codes.Unavailable:        nil,

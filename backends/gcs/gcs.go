@@ -164,7 +164,7 @@ func (b *Bucket) Caps() backends.Caps {
 	return backends.Caps{Appends: 1, MaxAppend: maxAppend}
 }
 
-// maxAppend keeps an Append within one deadline.
+// maxAppend, in bytes, keeps an Append within one deadline.
 const maxAppend = 1 << 30
 
 // Close implements backends.Bucket.

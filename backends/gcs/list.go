@@ -13,8 +13,8 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
-// List implements backends.Bucket. The size of an object that is being written may lag. It skips names that are not
-// valid here, such as folder markers.
+// List implements backends.Bucket. The size of an object that is being written may lag. It skips names that
+// backends.CheckName rejects, such as folder markers.
 func (b *Bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object, error] {
 	return func(yield func(backends.Object, error) bool) {
 		if err := b.list(ctx, dir, yield); err != nil {

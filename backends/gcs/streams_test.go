@@ -146,7 +146,7 @@ func usage(want int) (goroutines int, heap uint64) {
 	return goroutines, m.HeapAlloc
 }
 
-// Whatever happens to the stream of a pooled writer, an upload is stored after at most one retry with a new writer.
+// After any failure of a pooled writer's stream, an upload is stored after at most one retry with a new writer.
 func TestCopyTakesFreshWriter(t *testing.T) {
 	for name, fault := range map[string]gcstest.Fault{
 		"unavailable before": unavailableBefore, "unavailable after": unavailableAfter, "silent": silentBefore,

@@ -39,7 +39,7 @@ type Bucket struct {
 	objects map[string]*object
 }
 
-// object is guarded by Bucket.mu. A Writer compares pointers to notice that its object was replaced.
+// object is guarded by Bucket.mu. A Writer compares pointers to detect that its object was replaced.
 type object struct{ data []byte }
 
 // New returns an empty Bucket.

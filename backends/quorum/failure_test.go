@@ -13,8 +13,8 @@ var (
 	errSilent = errors.New("no answer yet")
 )
 
-// oracleRead returns the sentinel that a failed read may report. It tries every possibility for the silent zones: if the bytes were
-// committed, a quorum has them, and a zone that reports that it lacks them is not part of it.
+// oracleRead returns the sentinel that a failed read may report. It tries every possibility for the unresponsive zones:
+// if the bytes were committed, a quorum has them, and a zone that reports them missing is not part of it.
 func oracleRead(errs []error, quorum int) error {
 	silent, corrupt, short := 0, 0, 0
 	for _, err := range errs {

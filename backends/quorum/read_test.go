@@ -353,7 +353,7 @@ func TestList(t *testing.T) {
 			for range 3 {
 				want(2005 * ms)
 			}
-			want(5 * ms) // It is not waited for again soon.
+			want(5 * ms) // The next listing does not wait for that zone.
 			time.Sleep(time.Minute)
 		}
 

@@ -249,7 +249,7 @@ func (s *schedule) took(o *object, name string, n int, p []byte, err error) {
 	s.acked++
 }
 
-// inTime checks that f takes no longer than the options promise.
+// inTime checks that f takes no longer than the configured timeouts allow.
 func (s *schedule) inTime(name string, f func() error) error {
 	start := time.Now()
 	err := f()

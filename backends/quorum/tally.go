@@ -8,7 +8,7 @@ const MaxZones = 64
 // Verdict is the result of the votes so far.
 type Verdict int
 
-// Committed and Lost are final, whatever the remaining zones vote.
+// Committed and Lost are final, regardless of the remaining votes.
 const (
 	Possible  Verdict = iota // not decided yet
 	Committed                // a quorum of buckets has succeeded

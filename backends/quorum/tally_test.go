@@ -123,7 +123,7 @@ func (ballots) Generate(r *rand.Rand, _ int) reflect.Value {
 	return reflect.ValueOf(b)
 }
 
-// For any order of votes, the verdict after each is the oracle's, and it never changes once decided.
+// For any order of votes, the verdict after each vote matches the oracle, and it never changes once decided.
 func TestTallyQuick(t *testing.T) {
 	property := func(b ballots) bool {
 		tally, votes, before := NewTally(b.zones, b.quorum), make([]vote, b.zones), Possible

@@ -27,14 +27,14 @@ var schemes = map[string]func(bucketURL string) (Location, error){
 	"azblob": parseAzure,
 }
 
-// maxAppend is the append size in bytes that the file, S3 and GCS backends support.
+// maxAppend is the maximum append size in bytes that the file, S3 and GCS backends support.
 const maxAppend = 1 << 30
 
 // Location holds the properties of a bucket that can be derived from its URL.
 type Location struct {
 	// Caps is a lower bound on the capabilities of the opened bucket.
 	Caps backends.Caps
-	// Cloud names the provider's price list if it is the same in all regions.
+	// Cloud is the name of the provider's price list. It is set only if the prices are the same in all regions.
 	Cloud string
 	// ZoneID is the availability zone of an S3 directory bucket, such as use1-az4.
 	ZoneID string
@@ -42,7 +42,7 @@ type Location struct {
 	open func(context.Context, *slog.Logger) (backends.Bucket, error)
 }
 
-// Parse validates a bucket URL without I/O. The error may contain secrets of the URL; see [backends.RedactError].
+// Parse validates a bucket URL without I/O. The error may contain secrets from the URL; see [backends.RedactError].
 func Parse(bucketURL string) (Location, error) {
 	u, err := url.Parse(bucketURL)
 	if err != nil {
@@ -56,7 +56,7 @@ func Parse(bucketURL string) (Location, error) {
 	return parse(bucketURL)
 }
 
-// Validate returns the error of [Parse].
+// Validate returns an error if [Parse] rejects the URL.
 func Validate(bucketURL string) error {
 	_, err := Parse(bucketURL)
 	return err

@@ -30,7 +30,7 @@ const (
 	dialTimeout     = 2 * time.Second
 	responseTimeout = 10 * time.Second
 
-	// anyRegion is for servers other than Amazon's, if no region is set.
+	// anyRegion is for S3-compatible servers outside AWS, if no region is set.
 	anyRegion = "us-east-1"
 
 	defaultWarmConnections = 4

@@ -27,7 +27,7 @@ import (
 // opTimeout is the deadline of an operation. An attempt that hangs takes half of it.
 const opTimeout = 10 * time.Second
 
-// within returns a ctx like a quorum's.
+// within returns a context with a timeout, as package quorum passes to its buckets.
 func within(t *testing.T, d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	t.Cleanup(cancel)
@@ -68,7 +68,7 @@ var transient = map[string]s3test.Kind{
 	"hang": s3test.Hang, "lost response": s3test.Lost, "lost response, hang": s3test.LostThenHang,
 }
 
-// If something fails once or twice, an Append still succeeds, and the object has the appended bytes: after a lost
+// If a request fails once or twice, an Append still succeeds, and the object has the appended bytes: after a lost
 // response, the object is not mistaken for another writer's.
 func TestAppendRetries(t *testing.T) {
 	faults := map[string]s3test.Kind{"conflict": s3test.Conflict, "sent twice": s3test.SentTwice}
@@ -202,7 +202,7 @@ func TestPermanentFaults(t *testing.T) {
 	}
 }
 
-// Wrong bytes are never returned as the object's.
+// A read never returns corrupt or misplaced bytes.
 func TestReadFaults(t *testing.T) {
 	want := bytes.Repeat([]byte("0123456789"), 10_000)
 	for name, tc := range map[string]struct {

@@ -137,7 +137,7 @@ func TestRefresherOutage(t *testing.T) {
 	})
 }
 
-// Rejected credentials are replaced once, whoever reports them and however often.
+// Rejected credentials are replaced only once, even if several callers report them repeatedly.
 func TestRefresherEvicts(t *testing.T) {
 	s := &source{takes: 10 * time.Millisecond, lifetime: 5 * time.Minute}
 	withRefresher(t, s, func(t *testing.T, k *refresher) {

@@ -115,7 +115,7 @@ func withBucket(t *testing.T, test func(t *testing.T, b *Bucket)) {
 	})
 }
 
-// Whatever the failures, an operation ends with its ctx, makes more than one attempt, and slows down if the store
+// For every kind of failure, an operation is retried, returns when its ctx is done, and backs off further if the store
 // throttles.
 func TestDoUntilTheDeadline(t *testing.T) {
 	for name, tc := range map[string]struct {

@@ -33,7 +33,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
-// maxAppend keeps an Append within one request and one deadline. S3 itself allows 5 GiB.
+// maxAppend, in bytes, keeps an Append within one request and one deadline. S3 itself allows 5 GiB.
 const maxAppend = 1 << 30
 
 const openTimeout = 10 * time.Second

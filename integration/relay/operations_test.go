@@ -23,7 +23,7 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
-// sidePartitions is the partition count of the topics that a disruption creates next to the probe's.
+// sidePartitions is the partition count of the topics that a disruption creates in addition to the probe topic.
 const sidePartitions = 3
 
 // fillTopic creates cfg.Topic and produces the given number of records. Broker 1 leads it, except that a topic with

@@ -288,7 +288,7 @@ func (s *pipeliningSuite) testExhaustedPool(t *testing.T) {
 	c, other, probe, requests := s.dial(t), s.dial(t), s.dial(t), times(3, s.request("relayed", -1, 10))
 	start := logEnd(c, "relayed")
 	resume := s.sendPaused(c, 3, requests...)
-	// The broker allocates a request's buffer as soon as it knows the size.
+	// The broker allocates a request's buffer as soon as it has read the size.
 	require.NoError(t, binary.Write(other, binary.BigEndian, int32(requestPoolSize)))
 	fixture.Eventually(t, "the broker stops reading requests", func(context.Context) error {
 		probe.send(&kmsg.MetadataRequest{})

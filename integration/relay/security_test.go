@@ -61,7 +61,7 @@ func TestSecurityProtocols(t *testing.T) {
 func testRelaySwitch(t *testing.T, brokers kafka.Config, daemonYAML string, setRelay func(c cluster, enabled bool)) {
 	brokers.Heap, brokers.Properties = "384m", withShortCooldown(brokers.Properties)
 	if fixture.KafkaVersion() == kafka.Newest {
-		brokers.Version = kafka.Mixed // The agent's TLS hooks depend on the version; this adds the oldest one.
+		brokers.Version = kafka.Mixed // The agent's TLS hooks vary by Kafka version, so also cover the oldest.
 	}
 	c := startCluster(t, testbed.Config{Zones: 2, RelayAll: true, Kafka: brokers, DaemonYAML: daemonYAML})
 	require.NoError(t, c.CreateTopic(t.Context(), "events", 4, nil))

@@ -26,7 +26,7 @@ import (
 // TopicID is Kafka's topic UUID. A recreated topic has a new one.
 type TopicID [16]byte
 
-// String returns the id as Kafka's tools print it.
+// String returns the ID as Kafka's tools print it.
 func (id TopicID) String() string { return base64.RawURLEncoding.EncodeToString(id[:]) }
 
 // Partition identifies a partition. TopicID distinguishes topics that reused a name.
@@ -58,7 +58,7 @@ type Problem struct {
 const (
 	// maxProblems bounds a report, since a failed disk can corrupt every object.
 	maxProblems = 1000
-	// concurrency limits the windows read at a time, and the objects read at a time in each.
+	// concurrency limits the time windows that are read concurrently, and the concurrent object reads in each.
 	concurrency = 8
 	// Read-ahead in bytes for frame.IndexOnly and frame.Whole scans.
 	indexScanReadAhead, fullScanReadAhead = 64 << 10, 16 << 20
@@ -103,8 +103,9 @@ func (c *Catalog) Objects() int64 { return c.objects.Load() }
 // Read indexes all objects of the cluster. It fails if too few buckets are reachable for a complete listing.
 func (c *Catalog) Read(ctx context.Context) error { return c.walk(ctx, Root(c.cluster, nil), "") }
 
-// incarnationKind tracks whether an incarnation contains only replicated data and can be skipped. The claim alone is no
-// proof, because a failed daemon start may have left a claim with the same number.
+// incarnationKind tracks whether an incarnation contains only replicated data and can be skipped. Its claim (see
+// [incarnation.Claim]) is not sufficient, because a failed daemon start may have left a claim with the same number, so
+// an object must confirm the kind.
 type incarnationKind struct {
 	claimed bool        // the claim's kind is Replicated
 	seen    atomic.Bool // an object contains replicated data
@@ -112,7 +113,7 @@ type incarnationKind struct {
 
 func (k *incarnationKind) isReplicated() bool { return k.claimed && k.seen.Load() }
 
-// walk reads the windows below root whose directory does not sort before since.
+// walk indexes the time windows below root, skipping those whose path sorts before since.
 func (c *Catalog) walk(ctx context.Context, root Dir, since string) error {
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(concurrency)
@@ -142,8 +143,8 @@ func (c *Catalog) walk(ctx context.Context, root Dir, since string) error {
 	return errors.Join(group.Wait(), err)
 }
 
-// readWindow indexes a window. If an object is deleted concurrently, its pinned data is already archived, so the window
-// is listed again.
+// readWindow indexes a time window. If an object is deleted concurrently, it lists the window again, because GC
+// archives data under a retention pin before it deletes the object.
 func (c *Catalog) readWindow(ctx context.Context, s *incarnationKind, dir string) error {
 	visited := map[string]bool{}
 	for !s.isReplicated() {

@@ -54,7 +54,8 @@ type fixture struct {
 	stop  func()
 }
 
-// start runs a Combiner over a store; plan sets the latency of its appends. opts needs no identity, objects, caps.
+// start runs a Combiner over a store; plan sets the latency of its appends. The caller need not set Identity, Objects
+// or Caps in opts.
 func start(t *testing.T, store *mem.Bucket, opts combine.Options) *fixture {
 	t.Helper()
 	fx := &fixture{t: t, store: store, plan: faulty.NewPlan(1)}

@@ -15,7 +15,7 @@ type frameSpan struct{ trace.Span }
 
 // traceFrame starts the span of batch's frame. A span has one parent, but a frame has many uploads: the first traced
 // upload becomes the parent, and the others are linked in both directions. Spans started with the returned ctx are
-// children of the frame's.
+// children of the frame's span.
 func traceFrame(ctx context.Context, batch []*request) (context.Context, frameSpan) {
 	var uploads []trace.Span
 	for _, r := range batch {

@@ -344,7 +344,7 @@ func (emptyPool) Get(ctx context.Context) (combine.Object, error) {
 	return combine.Object{}, fmt.Errorf("%w; last load: zone a is unreachable", ctx.Err())
 }
 
-// A caller whose time ends while there is no object learns the reason.
+// If a caller's deadline expires while no object is available, the error includes the cause.
 func TestTimeoutIncludesPoolError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fx := start(t, mem.New(mem.Options{}), combine.Options{Objects: emptyPool{}})

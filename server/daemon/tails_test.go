@@ -79,7 +79,7 @@ func TestReadTails(t *testing.T) {
 	}
 }
 
-// If the only intact replica of a section is unreachable, ReadTails fails for that log alone.
+// If the only intact replica of a section is unreachable, ReadTails fails only for that log.
 func TestReadTailsIsolatesFailures(t *testing.T) {
 	r := start(t, nil)
 	s := section(100)

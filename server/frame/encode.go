@@ -21,8 +21,8 @@ type Section struct {
 }
 
 // Size returns the length of the frame of these sections, or slightly more if their entries have fields that this
-// version does not know. Size is additive: sections always add their Size minus the Size of no sections, whatever else
-// is in the frame. It fails with ErrTooLarge, and checks nothing else.
+// version does not define. Size is additive: adding sections to any frame increases its size by
+// Size(id, sections) - Size(id, nil). It fails with ErrTooLarge, and checks nothing else.
 func Size(id Identity, sections []Section) (int64, error) {
 	n := proto.Size(&framev1.FrameIndex{ClusterId: id.ClusterID, BrokerId: id.BrokerID, Incarnation: id.Incarnation})
 	data := uint64(0)

@@ -19,7 +19,7 @@ import (
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 )
 
-// The golden vectors contain the sample, so a change here shows there.
+// The golden vectors contain the sample, so changing it requires regenerating them.
 var (
 	sampleIdentity = Identity{ClusterID: "5L6g3nShT-eMCtK--X86sw", BrokerID: 1, Incarnation: 7}
 	sampleObject   = ObjectID{Broker: 1, Incarnation: 7, ULID: ulid.MustParseStrict("01M8PCG6H3E9J2M6N0PR4TVWXY")}

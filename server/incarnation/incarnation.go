@@ -20,7 +20,7 @@ import (
 // maxAttempts limits the numbers that Claim tries after collisions with concurrent or interrupted claims.
 const maxAttempts = 100
 
-// Numbers are seconds since epoch until the year 2153, and a plain counter after that.
+// Incarnation numbers count the seconds since this epoch until the year 2153, and are a plain counter after that.
 var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 const maxClock = math.MaxUint32 - 1<<28
@@ -94,8 +94,8 @@ func Claim(ctx context.Context, b backends.Bucket, cluster string, broker int32,
 	return 0, fmt.Errorf("claim incarnation %d of broker %d: %w", highest, broker, err)
 }
 
-// nextNumber returns the number to claim, given the highest one taken: the clock's, or the next one if the clock is
-// behind or out of range.
+// nextNumber returns the number to claim, given the highest one taken. It is derived from the clock, or is highest+1 if
+// the clock is behind or out of range.
 func nextNumber(highest uint32, now time.Time) uint32 {
 	if seconds := now.Unix() - epoch.Unix(); seconds > int64(highest) && seconds <= maxClock {
 		return uint32(seconds)

@@ -19,7 +19,7 @@ func emptySections(lengths ...uint32) []frame.Section {
 	return sections
 }
 
-// However the bytes are split into chunks, every section gets its own.
+// Every section receives the correct bytes, regardless of how they are split into chunks.
 func TestAssembleAnyChunks(t *testing.T) {
 	lengths := []uint32{1, 7, 300, 2, 1}
 	var data []byte

@@ -38,7 +38,8 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 	return nil
 }
 
-// maxCopiedPiece is the size up to which a piece is copied, so that it does not keep a much larger buffer in memory.
+// maxCopiedPiece is the size in bytes up to which a piece is copied, so that it does not keep a much larger buffer in
+// memory.
 const maxCopiedPiece = 4 << 10
 
 // chunkNumber is the field number of `chunk`.

@@ -12,7 +12,7 @@ import (
 
 // Check verifies that a section is exactly the record batches that its entry describes: complete batches of format v2
 // with correct CRCs, with the leader epoch that the epoch history has for them, and with ascending offsets from
-// base_offset to last_offset. (Gaps are allowed: a topic that was compacted once has some.) That covers every byte:
+// base_offset to last_offset. (Gaps are allowed: log compaction leaves them.) That covers every byte:
 // offsets, length, epoch and format are checked directly, everything else by the CRC.
 //
 // The bytes may come in pieces of any length, and are read once: the section's checksum is combined from those of its
@@ -119,7 +119,7 @@ func (c *Check) end() error {
 	return nil
 }
 
-// join adds the batch's checksum to the section's.
+// join adds the batch's checksum to the section's checksum.
 func (c *Check) join() {
 	if c.at > recordbatch.AttributesAt {
 		c.crc = frame.CombineChecksums(c.crc, c.batchCRC, c.at-recordbatch.AttributesAt)

@@ -41,7 +41,7 @@ const (
 	broker  = 7
 )
 
-// newLogDir returns a log directory of a broker.
+// newLogDir creates a log directory for the broker and returns its path.
 func newLogDir(t *testing.T, cluster string, broker int32) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "kafka")
@@ -49,7 +49,7 @@ func newLogDir(t *testing.T, cluster string, broker int32) string {
 	return dir
 }
 
-// segment returns a segment file of the section's partition.
+// segment writes a segment file for the partition that section uses, and returns its path.
 func segment(t *testing.T, content ...[]byte) string {
 	t.Helper()
 	return segmentIn(t, newLogDir(t, cluster, broker), "orders", 3, content...)
@@ -62,7 +62,7 @@ func segmentIn(t *testing.T, dir, topic string, partition int32, content ...[]by
 	return path
 }
 
-// read reads a section like an upload.
+// read reads a section as the daemon does for an upload.
 func read(path string, position uint64, entry *framev1.Entry) ([]byte, error) {
 	r := NewLogs(cluster, broker).Reader()
 	defer r.Close()
@@ -83,7 +83,7 @@ func TestRead(t *testing.T) {
 	}
 }
 
-// If any byte of a section is wrong, the section is rejected.
+// If any byte of a section is corrupt, the section is rejected.
 func TestReadDetectsEveryCorruptByte(t *testing.T) {
 	b, entry := section()
 	path := segment(t, b)
@@ -178,7 +178,7 @@ func TestReadIsConfinedToLogDirs(t *testing.T) {
 	}
 }
 
-// A log directory is identified by itself, not by its path: a replacement is checked again.
+// A log directory that is replaced by another one at the same path is validated again.
 func TestReadAfterTheDirectoryChanged(t *testing.T) {
 	b, entry := section()
 	logs := NewLogs(cluster, broker)
@@ -199,7 +199,7 @@ func TestReadAfterTheDirectoryChanged(t *testing.T) {
 		t.Errorf("another broker's directory in its place: %v", err)
 	}
 	require.NoError(t, os.Remove(dir))
-	if err := os.Symlink(dir+".old", dir); err != nil { // Log directories are often links.
+	if err := os.Symlink(dir+".old", dir); err != nil { // Log directories are often symlinks.
 		t.Fatal(err)
 	}
 	if err := attempt(); err != nil {
@@ -207,7 +207,7 @@ func TestReadAfterTheDirectoryChanged(t *testing.T) {
 	}
 }
 
-// However the bytes are split, correct or not, the result of the check and the checksum are the same.
+// The check's result and checksum do not depend on how the input is split, for both valid and corrupt input.
 func TestCheckAnyPieces(t *testing.T) {
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 0))
@@ -232,7 +232,7 @@ func TestCheckAnyPieces(t *testing.T) {
 	}
 }
 
-// A topic that was compacted has gaps between its batches.
+// A compacted topic has offset gaps between its batches.
 func TestCheckAcceptsOffsetGaps(t *testing.T) {
 	b := slices.Concat(segmenttest.Batch(100, 1, epoch, 70), segmenttest.Batch(104, 3, epoch, 80))
 	_, entry := section()
@@ -246,7 +246,7 @@ func TestCheckAcceptsOffsetGaps(t *testing.T) {
 func FuzzCheck(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte, seal bool) {
 		_, entry := section()
-		if seal && len(b) >= recordbatch.HeaderSize { // Get past the first batch's checksum.
+		if seal && len(b) >= recordbatch.HeaderSize { // Make the first batch's length and CRC valid.
 			binary.BigEndian.PutUint32(b[recordbatch.LengthAt:], uint32(len(b)-recordbatch.LogOverhead))
 			binary.BigEndian.PutUint32(b[recordbatch.CRCAt:], backends.Checksum(b[recordbatch.AttributesAt:]))
 		}

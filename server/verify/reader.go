@@ -9,7 +9,7 @@ import (
 	"github.com/walbridge/walbridge/server/frame"
 )
 
-// readAhead is large enough to read a small object with one request.
+// readAhead, in bytes, is large enough to read a small object with one request.
 const readAhead = 1 << 20
 
 // reader reads one replica sequentially. Unlike catalog.Frames it neither retries nor hides truncation, since both

@@ -9,7 +9,7 @@ import (
 // message is one of the SDK's messages. Their Go types are internal to the SDK, and a second package for the same
 // .proto file could not be registered, so this package uses reflection.
 //
-// It panics for names that the SDK does not know: that is a bug in this package.
+// It panics for names that the SDK does not define: that is a bug in this package.
 type message struct{ protoreflect.Message }
 
 func newMessage(name string) message {

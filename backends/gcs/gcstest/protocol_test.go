@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// client speaks the protocol with no SDK in between, so that it can violate it.
+// client sends gRPC messages without the SDK, so that tests can violate the protocol.
 type client struct {
 	t      *testing.T
 	server *Server
@@ -152,7 +152,7 @@ func TestObjectChecksums(t *testing.T) {
 			}
 			for _, m := range messages {
 				if w.stream.SendMsg(m.Interface()) != nil {
-					break // It is refused already.
+					break // The server has already rejected the stream.
 				}
 			}
 			if c.want != codes.OK {

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// maxMessage is the maximum content of a message, as in the real service.
+// maxMessage is the maximum payload of a message in bytes, as in the real service.
 const maxMessage = 2 << 20
 
 // bidiRead serves the ranges requested on a stream, one after the other.

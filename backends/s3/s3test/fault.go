@@ -32,7 +32,7 @@ const (
 	Slow          // the request is executed half a second late
 	IgnoreChecks  // PutObject: condition and checksum are ignored
 	Truncated     // the connection is reset in the middle of the response's body
-	Flipped       // one bit of the response's body is wrong
+	Flipped       // the response body has a single-bit error
 	WrongRange    // the response has a range that starts one byte later
 	NoRange       // the response has the whole object
 	SomeThrottled // DeleteObjects: every other key fails with SlowDown

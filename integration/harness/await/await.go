@@ -30,7 +30,7 @@ func Until(ctx context.Context, timeout time.Duration, condition string, check f
 	}
 }
 
-// Sleep waits for d, and returns ctx's error if that ends first.
+// Sleep waits for d, and returns ctx's error if ctx is done first.
 func Sleep(ctx context.Context, d time.Duration) error {
 	select {
 	case <-time.After(d):

@@ -20,13 +20,13 @@ const (
 	None         Fault = iota
 	Busy               // 503 ServerBusy
 	Internal           // 500 InternalError
-	Reset              // the connection ends without a response
+	Reset              // the connection is closed without a response
 	Hang               // no response until the client disconnects
-	Lost               // the request is executed, but the connection ends without a response
+	Lost               // the request is executed, but the connection is closed without a response
 	DropResponse       // the request is executed, but there is no response until the client disconnects
 	Duplicated         // the request is executed twice; the client gets the second response
-	Flipped            // one bit of the request's body is wrong
-	Truncated          // the connection ends in the middle of the response's body
+	Flipped            // the request body has a single-bit error
+	Truncated          // the connection is closed in the middle of the response's body
 )
 
 // Op is a kind of request.

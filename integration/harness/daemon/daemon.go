@@ -113,7 +113,7 @@ func (d *Daemon) Start(ctx context.Context) error {
 	})
 }
 
-// Stop stops the daemon with SIGTERM, like systemd. If ctx ends first, Stop kills the daemon and fails.
+// Stop stops the daemon with SIGTERM, like systemd. If ctx is done first, Stop kills the daemon and fails.
 func (d *Daemon) Stop(ctx context.Context) error { return d.process.Stop(ctx) }
 
 // Kill kills the daemon, if it runs, and waits until it has exited.

@@ -29,7 +29,7 @@ type Broker struct {
 	LogDirs []string
 	// Properties are written to server.properties at the next Start.
 	Properties map[string]string
-	// Options are additional JVM options for the next Start, after the cluster's.
+	// Options are additional JVM options for the next Start, after the cluster-wide options.
 	Options []string
 
 	cluster *Cluster
@@ -96,7 +96,7 @@ func (b *Broker) Start(ctx context.Context) error {
 	return b.awaitReady(ctx, 1)
 }
 
-// Stop stops the broker cleanly with SIGTERM. If ctx ends first, Stop kills the broker and fails.
+// Stop stops the broker cleanly with SIGTERM. If ctx is done first, Stop kills the broker and fails.
 func (b *Broker) Stop(ctx context.Context) error { return b.process.Stop(ctx) }
 
 // Kill kills the broker, if it runs, and waits until it has exited.

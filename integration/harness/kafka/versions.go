@@ -20,8 +20,8 @@ func mixed() []string {
 //go:embed */pom.xml
 var poms embed.FS
 
-// Versions returns the supported Kafka versions, oldest first: the newest release of each minor version. Each has a pom
-// here.
+// Versions returns the supported Kafka versions, oldest first: the newest release of each minor version. Each has a
+// Maven POM in a subdirectory of this package.
 func Versions() []string {
 	found, err := poms.ReadDir(".")
 	if err != nil {

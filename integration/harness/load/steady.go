@@ -302,7 +302,7 @@ func (s *Steady) MaxLatency(since time.Time) (longest time.Duration) {
 	return longest
 }
 
-// Stop stops sending and waits for the records in flight. It fails them if ctx ends first.
+// Stop stops sending and waits for the records in flight. It fails them if ctx is done first.
 func (s *Steady) Stop(ctx context.Context) error {
 	s.stop()
 	defer context.AfterFunc(ctx, s.abort)()

@@ -5,5 +5,5 @@ package process
 import "syscall"
 
 // attr puts the child into its own process group, so that Ctrl-C in the terminal reaches only this process, which can
-// then stop its children in order.
+// then shut its children down cleanly.
 func attr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }

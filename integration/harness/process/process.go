@@ -63,14 +63,14 @@ func Start(spec Spec) (*Process, error) {
 	return p, nil
 }
 
-// run starts the child and waits for it on one thread, since Pdeathsig fires when the thread that forked ends.
+// run starts the child and waits for it on one thread, since Pdeathsig fires when the thread that forked exits.
 func (p *Process) run(started chan<- error) {
 	runtime.LockOSThread()
 	var err error
 	if p.spec.Enter == nil {
 		defer runtime.UnlockOSThread()
 	} else {
-		err = p.spec.Enter() // The thread ends with this goroutine.
+		err = p.spec.Enter() // The thread stays locked, so it exits with this goroutine.
 	}
 	if err == nil {
 		err = p.cmd.Start()
@@ -95,8 +95,8 @@ func (p *Process) ExitErr() error {
 
 func (p *Process) PID() int { return p.cmd.Process.Pid }
 
-// Wait waits until the process ends. It fails, with the end of the log, if the exit status is not 0. If ctx ends first,
-// it kills the process.
+// Wait waits until the process exits. If the exit status is not 0, the error includes the tail of the log. If ctx is
+// done first, Wait kills the process.
 func (p *Process) Wait(ctx context.Context) error {
 	select {
 	case <-p.exited:
@@ -110,8 +110,8 @@ func (p *Process) Wait(ctx context.Context) error {
 	}
 }
 
-// Await calls ready until it returns nil. It fails when the process or ctx ends. Each call of ready gets at most a
-// second.
+// Await calls ready until it returns nil. It fails if the process exits or ctx is done. Each call of ready has a
+// one-second timeout.
 func (p *Process) Await(ctx context.Context, condition string, ready func(context.Context) error) error {
 	for {
 		attempt, cancel := context.WithTimeout(ctx, time.Second)
@@ -131,8 +131,8 @@ func (p *Process) Await(ctx context.Context, condition string, ready func(contex
 	}
 }
 
-// Stop sends SIGTERM and waits until the process has exited. It accepts exit status 0 and, as for a JVM, the status for
-// SIGTERM. If ctx ends first, Stop kills the process and fails.
+// Stop sends SIGTERM and waits until the process has exited. It accepts exit status 0, and 143, with which a JVM exits
+// on SIGTERM. If ctx is done first, Stop kills the process and fails.
 func (p *Process) Stop(ctx context.Context) error {
 	if err := p.signal(syscall.SIGTERM); err != nil {
 		return p.exitError()
@@ -163,7 +163,7 @@ func (p *Process) sendSignal(sig syscall.Signal) error {
 	return nil
 }
 
-// signal signals the process group. It fails if the process was already waited for, since its id may be reused.
+// signal signals the process group. It fails if the process has already been reaped, since its PID may be reused.
 func (p *Process) signal(sig syscall.Signal) error {
 	select {
 	case <-p.exited:

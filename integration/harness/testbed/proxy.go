@@ -107,7 +107,8 @@ func peekBrokerID(requests *bufio.Reader) byte {
 	return 0
 }
 
-// forward copies one direction of a connection and propagates EOF. in reads from from. An error closes both sides.
+// forward copies one direction of a connection and propagates EOF. It reads the source connection through the reader
+// in. An error closes both sides.
 func (p *proxies) forward(w link, to, from *net.TCPConn, in io.Reader, counter *atomic.Int64) {
 	buffer := make([]byte, 64<<10)
 	for {

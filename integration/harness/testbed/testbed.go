@@ -51,7 +51,7 @@ type Config struct {
 	Observe func(op string, took time.Duration)
 	// Relay holds additional keys for the daemons' relay section.
 	Relay map[string]string
-	// RelayAll selects every topic for the relay, whatever its volume and acks. Default: automatic routing.
+	// RelayAll selects every topic for the relay, regardless of its volume and acks. Default: automatic routing.
 	RelayAll bool
 	// DaemonYAML is YAML that is appended to the daemons' configuration.
 	DaemonYAML string

@@ -31,7 +31,7 @@ func (t *Testbed) CreateTopicLedBy(ctx context.Context, name string, partitions 
 	return t.CreateTopicOn(ctx, name, nil, slices.Repeat([][]int32{t.replicasLedBy(int(leader) - 1)}, partitions)...)
 }
 
-// replicasLedBy returns all broker IDs, starting with the given zone's.
+// replicasLedBy returns all broker IDs, starting with the broker in the given zone.
 func (t *Testbed) replicasLedBy(zone int) (replicas []int32) {
 	for i := range t.Zones {
 		replicas = append(replicas, int32(t.Zones[(zone+i)%len(t.Zones)].Broker.ID))

@@ -11,7 +11,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
-// Wrap returns b with a span for every operation in the zone, as a child of its caller's span, such as a frame's.
+// Wrap returns b with a span for every operation in the zone, as a child of its caller's span, such as a frame's span.
 func (t *Tracer) Wrap(b backends.Bucket, zone string) backends.Bucket {
 	return &bucket{
 		Bucket: b, zone: zone, tracer: t.provider.Tracer("github.com/walbridge/walbridge/server/daemon/tracing"),

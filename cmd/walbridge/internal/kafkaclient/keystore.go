@@ -60,7 +60,7 @@ func (s settings) store(name string, inline ...string) (*store, error) {
 	return st, nil
 }
 
-// rootCAs returns the CAs for the brokers' certificates; nil means the system's.
+// rootCAs returns the CAs for the brokers' certificates; nil means the system CAs.
 func (s settings) rootCAs() (*x509.CertPool, error) {
 	st, err := s.store("ssl.truststore", "ssl.truststore.certificates")
 	if st == nil || err != nil {

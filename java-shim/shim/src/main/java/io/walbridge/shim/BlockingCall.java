@@ -16,10 +16,10 @@ import java.util.concurrent.TimeUnit;
 
 /**
  * A blocking gRPC call with flow control: {@link #send} waits for the transport, and at most {@link #PREFETCH}
- * responses are buffered. Every wait ends at the call's deadline; without one, use {@link #next(Duration)}.
+ * responses are buffered. The call's deadline bounds every wait; if it has none, use {@link #next(Duration)}.
  *
- * <p>If the method type has a single request, gRPC flushes all messages together at the half-close. That saves a thread
- * wakeup and a system call per message.
+ * <p>If the method type is unary or server-streaming, the call is <em>single-flush</em>: gRPC flushes all messages
+ * together at the half-close. That saves a thread wakeup and a system call per message.
  *
  * <p>Only {@link #close} is thread-safe.
  */
@@ -33,7 +33,7 @@ final class BlockingCall<Q, R> implements AutoCloseable {
     private final Deque<R> replies = new ArrayDeque<>(PREFETCH);
     private Status end;
     private Metadata trailers;
-    /** Avoids waking a caller that only waits for completion. */
+    /** Whether the caller waits only for the call to complete, and need not be woken for each response. */
     private boolean awaitsEnd;
 
     /** @param timeout null for no deadline */
@@ -54,8 +54,8 @@ final class BlockingCall<Q, R> implements AutoCloseable {
     }
 
     /**
-     * Sends a message. Single-flush calls buffer it without flow control, so they must be small. Returns false if the
-     * call has ended; {@link #next} then throws its error.
+     * Sends a message. Single-flush calls buffer it without flow control, so their messages must be small. Returns
+     * false if the call has ended; {@link #next} then throws its error.
      */
     boolean send(Q message) throws InterruptedException {
         synchronized (this) {

@@ -28,7 +28,7 @@ final class Fixture {
     private Fixture() {
     }
 
-    /** A manager that talks to {@code socket}; {@code settings} are pairs of key and value. */
+    /** A manager that connects to {@code socket}; {@code settings} are pairs of key and value. */
     static GrpcRemoteWalStorageManager manager(Path socket, Object... settings) {
         GrpcRemoteWalStorageManager manager = new GrpcRemoteWalStorageManager();
         manager.configure(settings(socket, settings));

@@ -94,7 +94,7 @@ class InterruptTest extends DaemonTest {
         void run() throws Exception;
     }
 
-    /** Runs the action on a new thread. The result is its exception, provided that the interrupt flag is still set. */
+    /** Runs the action on a new thread. {@code result} gets its exception, or fails if the interrupt flag is clear. */
     private static Thread thread(CompletableFuture<Exception> result, Action action) {
         Thread thread = new Thread(() -> {
             try {

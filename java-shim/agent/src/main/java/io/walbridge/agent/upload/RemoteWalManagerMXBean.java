@@ -12,8 +12,8 @@ public interface RemoteWalManagerMXBean {
     boolean isEnabled();
 
     /**
-     * Resumes the upload, or stops it without flushing, and waits for the change. It lasts until the broker restarts or
-     * remote.log.wal.storage.system.enable changes.
+     * Resumes the upload, or stops it without flushing, and waits for the change. The override lasts until the broker
+     * restarts or remote.log.wal.storage.system.enable changes.
      *
      * @throws IllegalStateException if the upload cannot start
      */
@@ -26,7 +26,8 @@ public interface RemoteWalManagerMXBean {
     Map<String, String> getIneligibleTopics();
 
     /**
-     * RF=1 partitions that reject records because they await recovery or durable acks are unavailable; also while off.
+     * RF=1 partitions that reject records because they await recovery or durable acks are unavailable. Unlike the other
+     * gauges, it is also reported while the upload is disabled.
      */
     int getBlockedPartitions();
 
@@ -61,14 +62,14 @@ public interface RemoteWalManagerMXBean {
     long getLagRecords();
 
     /**
-     * The WAL start offset by topic-partition: where the upload began in this leader epoch, or last skipped to. It does
-     * not reflect GC.
+     * The WAL start offset by topic-partition: the offset at which the upload began in this leader epoch, or resumed
+     * after it last skipped records. It does not advance when expired objects are deleted.
      */
     Map<String, Long> getWalStarts();
 
     /** The WAL end offset by topic-partition. */
     Map<String, Long> getWalEnds();
 
-    /** The exclusive end of the contiguous durable range from the WAL start, or -1 if the partition is not uploaded. */
+    /** The exclusive end offset of the durable range that begins at the WAL start, or -1 if not being uploaded. */
     long walEnd(String topic, int partition);
 }

@@ -44,7 +44,7 @@ public final class UploadController implements RemoteWalManagerMXBean, Reconfigu
     private final ThreadPoolExecutor executor;
     /** The last valid configuration, or null. */
     private volatile RemoteWalManagerConfig config;
-    /** Null while the upload is off. */
+    /** Null while the upload is disabled. */
     private volatile RemoteWalManager manager;
     private volatile boolean reconfigured;
 

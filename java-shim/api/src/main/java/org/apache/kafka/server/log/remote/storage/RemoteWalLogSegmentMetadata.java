@@ -14,8 +14,8 @@ import java.util.TreeMap;
 
 /**
  * Describes the metadata about a section of an active log segment in the remote storage: consecutive record batches
- * of one partition, all of one leader epoch. The KIP uses this class and does not define it; here it has all that a
- * restore of the section needs. Immutable.
+ * of one partition, all of one leader epoch. The KIP uses this class but does not define it; this definition has the
+ * fields needed to restore the section. Immutable.
  *
  * <p>A section starts as {@link RemoteLogSegmentState#COPY_SEGMENT_STARTED}, belongs to a combined log segment after
  * {@link #createWithUpdate(Uuid)}, and has its place in it after
