@@ -334,7 +334,7 @@ func TestItemExpiresDuringLoad(t *testing.T) {
 		v := get(t, q)
 		synctest.Wait() // The discard has its own goroutine.
 		if v == 0 || s.discarded[0] != 1 {
-			t.Errorf("got item %d, discarded %v; item 0 was too old when it came", v, s.discarded)
+			t.Errorf("got item %d, discarded %v; item 0 had already expired when its load completed", v, s.discarded)
 		}
 	})
 }
@@ -436,7 +436,7 @@ func TestGetHonoursContext(t *testing.T) {
 		}
 		time.Sleep(5 * time.Second)
 		if _, err := q.Get(ctx); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("Get with a context that ended: %v", err)
+			t.Errorf("Get with an expired context: %v, want DeadlineExceeded", err)
 		}
 	})
 }

@@ -107,7 +107,7 @@ func TestTokens(t *testing.T) {
 		}
 		time.Sleep(11 * time.Minute)
 		if err := getToken(); err == nil {
-			t.Error("an expired token is used")
+			t.Error("GetToken succeeded with an expired token")
 		}
 	})
 }

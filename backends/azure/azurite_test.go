@@ -198,7 +198,7 @@ func (s *suite) read(t *testing.T) {
 			n++
 		}
 		if n != 1 {
-			t.Errorf("List with fault %d has %d objects", fault, n)
+			t.Errorf("List with fault %d returned %d objects, want 1", fault, n)
 		}
 	}
 }
@@ -214,10 +214,10 @@ func (s *suite) delete(t *testing.T) {
 	s.Inject(azurite.Delete, azurite.Busy, azurite.Lost, azurite.Reset, azurite.Duplicated, azurite.Internal)
 	deleted, err := b.Delete(within(t, opTimeout), names)
 	if err != nil || len(deleted) != len(names) {
-		t.Errorf("Delete confirms %d of %d, %v", len(deleted), len(names), err)
+		t.Errorf("Delete confirmed %d of %d objects, error %v", len(deleted), len(names), err)
 	}
 	for o, err := range b.List(within(t, opTimeout), "") {
-		t.Errorf("still there: %v, %v", o, err)
+		t.Errorf("List after Delete returned %v, %v, want no objects", o, err)
 	}
 }
 
@@ -264,11 +264,11 @@ func (s *suite) opens(t *testing.T) {
 		t.Errorf("the identity must be logged once, without the key: %q", log.String())
 	}
 	if err := open(strings.Replace(s.BucketURL("zonea", ""), "/wal/", "/missing/", 1)); !matches(err, errAny) || !strings.Contains(err.Error(), "no such container") {
-		t.Errorf("a missing container: %v", err)
+		t.Errorf("Open of a missing container: %v, want a 'no such container' error", err)
 	}
 	t.Setenv("AZURE_STORAGE_KEY", "d3Jvbmc=")
 	if err := open(s.BucketURL("zonea", "")); !errors.Is(err, backends.ErrDenied) {
-		t.Errorf("a wrong key: %v, want ErrDenied", err)
+		t.Errorf("Open with an invalid key: %v, want ErrDenied", err)
 	}
 }
 

@@ -92,7 +92,7 @@ func appendUntouched(t testing.TB, b backends.Bucket) {
 	before := bytes.Clone(p)
 	put(t, b, name, p[:4000])
 	if !bytes.Equal(p, before) {
-		t.Errorf("Append to %s modified the bytes it was given, or those behind them", name)
+		t.Errorf("Append to %s modified the bytes it was given, or the bytes after them", name)
 	}
 }
 

@@ -64,7 +64,7 @@ func concurrency(t testing.TB, b backends.Bucket) {
 					listed = listed || o.Name == string(name)
 				}
 				if !listed {
-					t.Errorf("List during writes leaves %s out", name)
+					t.Errorf("List during writes omitted %s", name)
 				}
 				if _, err := b.Delete(ctx, []string{other}); err != nil {
 					t.Errorf("Delete(%s): %v", other, err)

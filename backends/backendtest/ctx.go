@@ -38,7 +38,7 @@ func ctxEnded(t testing.TB, b backends.Bucket) {
 		}
 		wrong("List", last)
 		if n != 1 {
-			t.Errorf("List with a canceled ctx yields %d times, want its error alone", n)
+			t.Errorf("List with a canceled ctx yielded %d times, want once, with the error", n)
 		}
 
 		deleted, err := b.Delete(ctx, []string{"ctx/old"})

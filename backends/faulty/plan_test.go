@@ -26,10 +26,10 @@ func TestDeterminism(t *testing.T) {
 		p.draw(Read, "b")
 	})
 	if !slices.Equal(want, same) {
-		t.Error("other operations in between change the faults of the Appends")
+		t.Error("interleaved Reads changed the faults of the Appends")
 	}
 	if slices.Equal(want, draw(2, func(*Plan) {})) {
-		t.Error("another seed gives the same faults")
+		t.Error("a different seed produced the same faults")
 	}
 }
 

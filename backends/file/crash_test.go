@@ -100,7 +100,7 @@ func TestKilled(t *testing.T) {
 	for name, end := range durable {
 		got := make([]byte, end)
 		if err := b.ReadAt(t.Context(), name, got, 0); err != nil || !bytes.Equal(got, bytesOf(name, end)) {
-			t.Errorf("%s: of %d durable bytes not all are readable, error %v", name, end, err)
+			t.Errorf("%s: cannot read back all %d durable bytes, error %v", name, end, err)
 		}
 	}
 	for o, err := range b.List(t.Context(), "") {

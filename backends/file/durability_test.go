@@ -69,7 +69,7 @@ func TestSyncOnCreateAndDelete(t *testing.T) {
 	synced = nil
 	b.sync = func(f *os.File) error {
 		if _, err := os.Lstat(filepath.Join(dir, "a/b/first")); !errors.Is(err, fs.ErrNotExist) {
-			t.Errorf("at the sync of Delete the file is still there, error %v", err)
+			t.Errorf("Delete synced before it removed the file: Lstat error %v, want ErrNotExist", err)
 		}
 		synced = append(synced, f.Name())
 		return nil

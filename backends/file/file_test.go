@@ -55,7 +55,7 @@ func TestOpenMissing(t *testing.T) {
 		t.Errorf("Open of a missing directory: %v, want one that names it", err)
 	}
 	if _, err := os.Lstat(dir); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("Open made the directory, or %v", err)
+		t.Errorf("Lstat after the failed Open: error %v, want ErrNotExist", err)
 	}
 }
 
@@ -101,23 +101,23 @@ func TestForeignFiles(t *testing.T) {
 	}
 	for _, name := range []string{"a/link", "a/relative", "linked/secret"} {
 		if err := b.ReadAt(t.Context(), name, make([]byte, 6), 0); err == nil {
-			t.Errorf("ReadAt(%s) leaves the bucket", name)
+			t.Errorf("ReadAt(%s) followed a symlink out of the bucket", name)
 		}
 	}
 	if err := backends.Write(t.Context(), b, "linked/new", []byte("content")); err == nil {
-		t.Error("Create leaves the bucket")
+		t.Error("Create followed a symlink out of the bucket")
 	}
 	if err := backends.Write(t.Context(), b, "a/link", []byte("content")); !errors.Is(err, backends.ErrExists) {
 		t.Errorf("Create over a symbolic link: %v, want ErrExists", err)
 	}
 	if _, err := b.Delete(t.Context(), []string{"linked/secret"}); err == nil {
-		t.Error("Delete leaves the bucket")
+		t.Error("Delete followed a symlink out of the bucket")
 	}
 	if got, err := os.ReadFile(secret); err != nil || string(got) != "secret" {
 		t.Errorf("the file outside holds %q, %v", got, err)
 	}
 	if entries, err := os.ReadDir(outside); err != nil || len(entries) != 1 {
-		t.Errorf("outside there is %v, %v", entries, err)
+		t.Errorf("the directory outside the bucket contains %v, error %v, want one entry", entries, err)
 	}
 }
 

@@ -34,6 +34,6 @@ func TestStuckRead(t *testing.T) {
 		t.Errorf("ReadAt of a pipe: %v, want ErrNotFound", err)
 	}
 	if got := list(t, b); len(got) != 0 {
-		t.Errorf("List = %q: a pipe is no object", got)
+		t.Errorf("List = %q, want no objects: a named pipe must be skipped", got)
 	}
 }

@@ -255,7 +255,7 @@ func TestSilence(t *testing.T) {
 				t.Errorf("%s: error %v, want %v", op, err, context.DeadlineExceeded)
 			}
 		case <-time.After(10 * time.Second):
-			t.Fatalf("%s did not return when its ctx ended", op)
+			t.Fatalf("%s did not return when its ctx was done", op)
 		}
 		cancel()
 	}
@@ -329,7 +329,7 @@ func TestReadFaults(t *testing.T) {
 				if err := b.ReadAt(deadline(t), "a", got, 0); !matches(err, c.want) {
 					t.Errorf("ReadAt: error %v, want %v", err, c.want)
 				} else if err == nil && string(got) != want {
-					t.Error("ReadAt returned other bytes")
+					t.Error("ReadAt returned the wrong content")
 				}
 				closeWriter(t, w)
 			})

@@ -66,7 +66,7 @@ func TestBreakerRandom(t *testing.T) {
 			b = b.failed(now, rule)
 			since++
 			if before == open && b.remainingCooldown(now, rule) != due {
-				t.Fatal("a failure while the zone is open puts off the next try")
+				t.Fatal("a failure while the circuit breaker was open changed the cooldown")
 			}
 		}
 		state := b.state(now, rule)

@@ -35,7 +35,7 @@ func TestMarkAfterAFailure(t *testing.T) {
 		z.plans[b].Set(dead, faulty.Create, faulty.Append)
 		z.plans[c].Set(dead, faulty.Create, faulty.Append)
 		if err := z.Mark(t.Context(), "x", []byte("by")); err == nil {
-			t.Error("marked by one zone of three")
+			t.Error("Mark succeeded with only one of three zones available")
 		}
 		z.plans[b].Set(takes(5 * ms))
 		if err := z.Mark(t.Context(), "x", []byte("by")); err != nil {

@@ -78,7 +78,7 @@ func TestNew(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := New(zonesOf("a"), Options{Registerer: registry}); err == nil {
-		t.Error("metrics are registered twice")
+		t.Error("New succeeded although its metrics were already registered")
 	}
 }
 

@@ -140,7 +140,7 @@ func TestReadCanceled(t *testing.T) {
 		synctest.Wait()
 		z.wantMetric(0, "straggler_bytes", "a") // reads that are no longer needed are canceled
 		if err := z.Status().Zones[a].LastError; err != nil {
-			t.Errorf("the end of a caller's ctx counts against its zone: %v", err)
+			t.Errorf("a canceled read was recorded as a zone failure: %v", err)
 		}
 	})
 }
@@ -205,7 +205,7 @@ func TestReadAbsent(t *testing.T) {
 		wantUnknownOutcome(t, z.ReadAt(t.Context(), "x", long, 0)) // both may have it
 		wantUnknownOutcome(t, z.ReadAt(t.Context(), "y", long, 0))
 		if _, err := z.readX(t.Context()); err == nil {
-			t.Error("read of two zones that do not respond, and one without the object, succeeds")
+			t.Error("read succeeded although two zones are unresponsive and the third has no object")
 		}
 		z.plans[a].Outage(faulty.Faults{Fail: 1, Err: backends.ErrDenied})
 		z.plans[b].Outage(faulty.Faults{Fail: 1, Err: backends.ErrDenied})
@@ -260,7 +260,7 @@ func TestReadFromRecoveredZone(t *testing.T) {
 			z.plans[back].Outage(dead)
 			for range 10 {
 				if err := read(); err == nil {
-					t.Fatal("read from a zone that is dead")
+					t.Fatal("read succeeded during the zone's outage")
 				}
 			}
 			z.plans[back].Recover()
@@ -406,7 +406,7 @@ func TestDelete(t *testing.T) {
 		deleted, err := z.Delete(t.Context(), names)
 		wantUnknownOutcome(t, err)
 		if len(deleted) != 0 {
-			t.Errorf("Delete confirms %q while a zone is dead", deleted)
+			t.Errorf("Delete confirmed %q while a zone was down", deleted)
 		}
 		z.wantStored(a, "x")
 		z.wantStored(c, "x", 1)

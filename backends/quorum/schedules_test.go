@@ -282,7 +282,7 @@ func (s *schedule) check() {
 	time.Sleep(10 * time.Second) // All faults are over.
 	for _, status := range s.bucket.Status().Zones {
 		if status.StragglerOps != 0 || status.StragglerBytes != 0 || status.StuckOps != 0 {
-			s.t.Errorf("in the end %+v", status)
+			s.t.Errorf("straggler or stuck operations remain after the faults ended: %+v", status)
 		}
 	}
 	for name, o := range s.objects {
@@ -293,7 +293,7 @@ func (s *schedule) check() {
 		for i, b := range s.real {
 			got := stored(s.t, b, name)
 			if !bytes.HasPrefix(o.all, got) {
-				s.t.Errorf("zone %d holds %q of %s, which is not how %q begins", i, got, name, o.all)
+				s.t.Errorf("zone %d holds %q of %s, which is not a prefix of %q", i, got, name, o.all)
 			}
 			if len(got) >= o.acked {
 				holders++

@@ -349,7 +349,7 @@ func TestBrokenSincePreWarmed(t *testing.T) {
 		appends, abandoned := z.plans[c].Count(faulty.Append), z.metric("abandoned_replicas_total", "c", "breaker")
 		mustAppend(t, first, frame(1))
 		if n := z.plans[c].Count(faulty.Append); n != appends {
-			t.Errorf("a broken zone got an append")
+			t.Errorf("a zone with an open circuit breaker received an append")
 		}
 		z.wantMetric(abandoned+1, "abandoned_replicas_total", "c", "breaker")
 		z.plans[a].Set(dead, faulty.Append)
@@ -513,11 +513,11 @@ func TestBucketClose(t *testing.T) {
 		}
 		z.wantStored(c, "x", 1)
 		if _, err := z.Create(t.Context(), "y"); err == nil {
-			t.Error("Create after Close succeeds")
+			t.Error("Create after Close succeeded, want an error")
 		}
 		wantUnknownOutcome(t, z.ReadAt(t.Context(), "x", nil, 0))
 		if err := z.Close(); err == nil {
-			t.Error("the second Close succeeds")
+			t.Error("the second Close succeeded, want an error")
 		}
 	})
 	synctest.Test(t, func(t *testing.T) {
@@ -525,7 +525,7 @@ func TestBucketClose(t *testing.T) {
 		z.plans[c].Set(faulty.Faults{Stuck: 1, StuckFor: time.Minute}, faulty.Append)
 		z.put("x", frame(1))
 		if err := took(t, 4500*ms, z.Close); err == nil {
-			t.Error("Close with a zone that does not respond succeeds")
+			t.Error("Close with an unresponsive zone succeeded, want an error")
 		}
 		time.Sleep(time.Minute)
 	})
@@ -553,7 +553,7 @@ func TestNotCopied(t *testing.T) {
 		}
 		for range 3 {
 			if <-seen != &p[0] {
-				t.Error("a zone got a copy")
+				t.Error("a zone received a copy of the caller's buffer")
 			}
 		}
 	})

@@ -214,7 +214,7 @@ func wantUnknownOutcome(t *testing.T, err error) {
 		backends.ErrDenied, backends.ErrThrottled, context.DeadlineExceeded, context.Canceled,
 	}, objectErrors...) {
 		if errors.Is(err, sentinel) {
-			t.Errorf("error %v claims %v", err, sentinel)
+			t.Errorf("error %v wraps %v, want no sentinel", err, sentinel)
 		}
 	}
 }

@@ -85,7 +85,7 @@ func TestDiagnoseExpress(t *testing.T) {
 			findings := s3.Diagnose(within(t, 20*time.Second), options(server), tc.retention)
 			wantFinding(t, findings, tc.severity, tc.want)
 			if keys := server.Keys(); len(keys) > 0 {
-				t.Errorf("it left %q behind", keys)
+				t.Errorf("Diagnose did not delete %q", keys)
 			}
 		})
 	}
@@ -140,7 +140,7 @@ func TestDiagnoseDenied(t *testing.T) {
 				found = found || f.Verdict == backends.Problem && strings.Contains(f.Detail, action+" is missing")
 			}
 			if !found {
-				t.Errorf("a %s that is refused: no finding that names %s", method, action)
+				t.Errorf("%s denied, but no finding names %s", method, action)
 			}
 		})
 	}

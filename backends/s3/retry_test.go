@@ -78,7 +78,7 @@ func TestErrorClassification(t *testing.T) {
 		}
 		err := classify(tc.err)
 		if !errors.Is(err, tc.err) || !errors.Is(classify(err), tc.err) {
-			t.Errorf("%s: the chain is broken: %v", tc.name, err)
+			t.Errorf("%s: the original error is not wrapped: %v", tc.name, err)
 		}
 		for _, sentinel := range []error{
 			backends.ErrExists, backends.ErrNotFound, backends.ErrRange, backends.ErrChecksum, backends.ErrThrottled,

@@ -309,7 +309,7 @@ func TestWriterIsIdleAfterAllCallersCancel(t *testing.T) {
 			ctx, leave[i] = context.WithCancel(t.Context())
 			go func() {
 				if _, err := fx.Copy(ctx, []frame.Section{section(0, 50)}, 0); !errors.Is(err, context.Canceled) {
-					t.Errorf("copied without an object: %v", err)
+					t.Errorf("Copy canceled while waiting for an object: %v, want Canceled", err)
 				}
 			}()
 		}

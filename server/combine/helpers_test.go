@@ -116,7 +116,7 @@ func checkFrame(t *testing.T, b []byte, result combine.Result, sections ...frame
 	}
 	for i, l := range result.Entries {
 		if got := string(b[l.Position : l.Position+l.Length]); got != content(sections[i]) {
-			t.Fatalf("entry %d of partition %d has other bytes", i, sections[i].Entry.Partition)
+			t.Fatalf("entry %d of partition %d has the wrong content", i, sections[i].Entry.Partition)
 		}
 	}
 }

@@ -281,7 +281,7 @@ func TestOpenerNamesAndDiscards(t *testing.T) {
 			t.Fatalf("name %s: %v", n, err)
 		}
 		if object.ID.Broker != identity.BrokerID || object.ID.Incarnation != identity.Incarnation {
-			t.Fatalf("name %s of another daemon", n)
+			t.Fatalf("name %s has the wrong broker ID or incarnation", n)
 		}
 		if _, ok := fx.objects()[n]; !ok || names[n] {
 			t.Fatalf("%s is not a new object of the store", n)
@@ -289,7 +289,7 @@ func TestOpenerNamesAndDiscards(t *testing.T) {
 		names[n] = true
 		o.Discard(t.Context(), object)
 		if len(fx.objects()) != 0 {
-			t.Fatalf("discarded, but there is %v", fx.objects())
+			t.Fatalf("objects remain after Discard: %v", fx.objects())
 		}
 		if err := object.Writer.Append(t.Context(), []byte("x"), backends.Checksum([]byte("x"))); err == nil {
 			t.Fatal("Append succeeded after Discard")

@@ -27,7 +27,7 @@ func TestCombineChecksumsOverLongRuns(t *testing.T) {
 		crc := rnd.Uint32()
 		twice := CombineChecksums(CombineChecksums(crc, 0, 1<<k), 0, 1<<k)
 		if once := CombineChecksums(crc, 0, 1<<(k+1)); once != twice {
-			t.Errorf("2^%d bytes behind %08x: %08x, twice half of it %08x", k+1, crc, once, twice)
+			t.Errorf("combining 2^%d bytes with %08x: %08x in one step, %08x in two halves", k+1, crc, once, twice)
 		}
 	}
 }

@@ -38,7 +38,7 @@ func TestRoundTrip(t *testing.T) {
 		checkSame(t, decoded, encoded)
 		for i, s := range sections {
 			if !bytes.Equal(decoded.Entry(i), joined(s)) {
-				t.Fatalf("entry %d has other bytes than its section", i)
+				t.Fatalf("entry %d differs from its section", i)
 			}
 			if !proto.Equal(s.Entry, before[i]) {
 				t.Fatalf("Encode changed the caller's entry %d: %v, was %v", i, s.Entry, before[i])
@@ -164,7 +164,7 @@ func TestChecksumDetectsMemoryCorruption(t *testing.T) {
 	f, err := Encode(sampleIdentity, sections)
 	require.NoError(t, err)
 	if f.CRC32C == backends.Checksum(f.Bytes) {
-		t.Error("the frame's checksum was taken from the changed bytes: no store would notice")
+		t.Error("the frame's checksum matches the modified bytes, so no store would detect the corruption")
 	}
 }
 

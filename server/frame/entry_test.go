@@ -61,7 +61,7 @@ func TestValidateNamesTheField(t *testing.T) {
 		}
 	}
 	if err := Validate(nil); err == nil {
-		t.Error("Validate accepts no entry")
+		t.Error("Validate(nil) succeeded, want an error")
 	}
 }
 

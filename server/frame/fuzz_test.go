@@ -94,7 +94,7 @@ func FuzzParseExtent(f *testing.F) {
 				return
 			}
 			if again, err := e.AppendBinary(nil); string(again) != string(b) || err != nil {
-				t.Fatalf("%x is %v, which is %x, %v", b, e, again, err)
+				t.Fatalf("%x parsed as %v, which encodes as %x, error %v", b, e, again, err)
 			}
 		}
 		parse(b)
@@ -111,7 +111,7 @@ func FuzzParseName(f *testing.F) {
 			return
 		}
 		if again := id.Name(cluster); again != name {
-			t.Fatalf("%q is %v, which is %q", name, id, again)
+			t.Fatalf("%q parsed as %v, which formats as %q", name, id, again)
 		}
 		require.NoError(t, backends.CheckName(name))
 	})

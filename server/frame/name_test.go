@@ -85,7 +85,7 @@ func TestParseNameIsStrict(t *testing.T) {
 func TestCheckCluster(t *testing.T) {
 	for _, cluster := range []string{"", "a/b", "..", "a b", strings.Repeat("c", maxCluster+1)} {
 		if _, ok := errors.AsType[*InvalidError](CheckCluster(cluster)); !ok {
-			t.Errorf("CheckCluster(%q) is no *InvalidError", cluster)
+			t.Errorf("CheckCluster(%q) did not return an *InvalidError", cluster)
 		}
 	}
 }

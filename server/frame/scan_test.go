@@ -91,7 +91,7 @@ func TestScanDetectsEveryTruncation(t *testing.T) {
 			checkFrames(t, got, want[:whole], depth)
 			if slices.Contains(boundaries, int64(n)) {
 				if err != nil {
-					t.Errorf("%d bytes are %d whole frames, but %v", n, whole, err)
+					t.Errorf("Scan of %d bytes (%d complete frames): unexpected error %v", n, whole, err)
 				}
 				continue
 			}
@@ -187,7 +187,7 @@ func TestScanReturnsReadErrors(t *testing.T) {
 				t.Errorf("read %d fails: %v", failing, last)
 			}
 			if calls != failing {
-				t.Errorf("read %d failed, but there were %d", failing, calls)
+				t.Errorf("read %d failed, but Scan made %d reads", failing, calls)
 			}
 		}
 	})

@@ -70,7 +70,7 @@ func TestUnaryRequestsAreBoundedByConnection(t *testing.T) {
 		begin(greedy)
 	}
 	if err := getStatus(greedy); status.Code(err) != codes.ResourceExhausted {
-		t.Errorf("one more than %d: %v", maxUnary, err)
+		t.Errorf("request beyond the limit of %d: %v, want ResourceExhausted", maxUnary, err)
 	}
 	begin(other)
 	close(zones.unblock)

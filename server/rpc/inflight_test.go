@@ -33,7 +33,7 @@ func TestInflightIsFair(t *testing.T) {
 		}))
 	}
 	f.markReceived(held[0])
-	mine := f.reserve(honest, 10, func(error) { t.Error("the honest upload was evicted") })
+	mine := f.reserve(honest, 10, func(error) { t.Error("the small upload was evicted") })
 	if mine == nil || len(evicted) != 1 || evicted[0] != 1 {
 		t.Fatalf("evicted %v, want the oldest that has not arrived", evicted)
 	}

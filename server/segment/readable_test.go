@@ -21,7 +21,7 @@ func TestReadable(t *testing.T) {
 	require.NoError(t, os.Remove(segment))
 	require.NoError(t, os.Symlink(filepath.Base(segment), segment))
 	if err := logs.Readable(ours); err != nil {
-		t.Errorf("the broker's own: %v", err)
+		t.Errorf("Readable of this broker's log directory: %v", err)
 	}
 	for dir, want := range map[string]string{others: "names broker", looped: "clicks-0/", "/nonexistent": "no such file"} {
 		if err := logs.Readable(dir); err == nil || !strings.Contains(err.Error(), want) {

@@ -196,14 +196,14 @@ func TestReadAfterTheDirectoryChanged(t *testing.T) {
 	segmentIn(t, other, "orders", 3, b)
 	require.NoError(t, os.Symlink(other, dir))
 	if err := attempt(); !errors.Is(err, ErrSource) {
-		t.Errorf("another broker's directory in its place: %v", err)
+		t.Errorf("Read after the directory was replaced by another cluster's: %v, want ErrSource", err)
 	}
 	require.NoError(t, os.Remove(dir))
 	if err := os.Symlink(dir+".old", dir); err != nil { // Log directories are often symlinks.
 		t.Fatal(err)
 	}
 	if err := attempt(); err != nil {
-		t.Errorf("a log directory behind a link: %v", err)
+		t.Errorf("Read through a symlinked log directory: %v", err)
 	}
 }
 

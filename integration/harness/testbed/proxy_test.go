@@ -81,7 +81,7 @@ func TestCut(t *testing.T) {
 		p.cut(w)
 		send()
 		if exchange(shortTimeout) == nil {
-			t.Errorf("bytes pass although %v is cut", w)
+			t.Errorf("the proxy forwarded bytes although %v is cut", w)
 		}
 		p.heal()
 		if err := exchange(longTimeout); err != nil {

@@ -59,7 +59,7 @@ class InterruptTest extends DaemonTest {
             assertEquals(RemoteStorageException.class, result.get(30, TimeUnit.SECONDS).getClass());
         }
         var channel = (FileChannel) records.getClass().getMethod("channel").invoke(records);
-        assertTrue(channel.isOpen(), "the interrupt has closed the segment");
+        assertTrue(channel.isOpen(), "the interrupt closed the segment's FileChannel");
     }
 
     @Test
@@ -99,7 +99,7 @@ class InterruptTest extends DaemonTest {
         Thread thread = new Thread(() -> {
             try {
                 action.run();
-                result.completeExceptionally(new AssertionError("it was not interrupted"));
+                result.completeExceptionally(new AssertionError("the action was not interrupted"));
             } catch (Exception e) {
                 if (Thread.currentThread().isInterrupted()) {
                     result.complete(e);
