@@ -52,7 +52,10 @@ linters:
         backends:
           list-mode: lax
           files: ["${base-path}/backends/**", "!**/backends/registry/**", "!**/gcsfake/**", "!$test"]
-          allow: [github.com/walbridge/walbridge/backends$, github.com/walbridge/walbridge/backends/internal]
+          allow:
+            - github.com/walbridge/walbridge/backends$
+            - github.com/walbridge/walbridge/backends/internal
+            - github.com/walbridge/walbridge/backends/latency
           deny:
             - {pkg: github.com/walbridge/walbridge, desc: a backend or decorator depends only on the Bucket interface}
         backend-metrics:

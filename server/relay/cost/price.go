@@ -2,8 +2,10 @@
 package cost
 
 import (
+	"cmp"
 	_ "embed"
 	"fmt"
+	"maps"
 	"os"
 	"regexp"
 	"slices"
@@ -36,8 +38,8 @@ var units = [items]struct {
 	doc      string
 }{
 	CrossZone:       {"cross_zone_gb", gigabyte, "1 GB of cross-AZ traffic, egress plus ingress"},
-	Writes:          {"write_1000", 1000, "1,000 write requests to a zonal bucket"},
-	Reads:           {"read_1000", 1000, "1,000 read requests to a zonal bucket"},
+	Writes:          {"write_1000", 1000, "1,000 write requests"},
+	Reads:           {"read_1000", 1000, "1,000 read requests"},
 	Written:         {"written_gb", gigabyte, "1 GB written, excluding request charges"},
 	Read:            {"read_gb", gigabyte, "1 GB read, excluding request charges"},
 	BucketCrossZone: {"bucket_cross_zone_gb", gigabyte, "the surcharge for 1 GB read from another AZ"},
@@ -125,10 +127,34 @@ func parseItem(name string) (Item, error) {
 	return 0, fmt.Errorf("%q: must be one of %s", name, strings.Join(names, ", "))
 }
 
-// Cloud is a provider or region with its prices.
+// Class is a storage class.
+type Class string
+
+const (
+	// Zonal buckets are S3 Express One Zone and GCS Rapid.
+	Zonal Class = "zonal"
+	// Regional buckets are S3 Standard and regional GCS: slower, with more expensive requests and no per-GB charge.
+	Regional Class = "regional"
+)
+
+// Storage is the class and the prices of a daemon's buckets. The prices may be incomplete.
+type Storage struct {
+	Class  Class
+	Prices Prices
+}
+
+// AssumedPrices returns complete prices: an unknown one is that of the same class in AWS us-east-1.
+func (s Storage) AssumedPrices() Prices {
+	aws, _ := ListPrices().Cloud("aws-us-east-1")
+	prices := aws.Prices[cmp.Or(s.Class, Zonal)]
+	maps.Copy(prices, s.Prices)
+	return prices
+}
+
+// Cloud is a provider or region with the prices of each storage class.
 type Cloud struct {
 	Name   string
-	Prices Prices
+	Prices map[Class]Prices
 	racks  *regexp.Regexp
 }
 
@@ -151,8 +177,8 @@ type List struct {
 func ListPrices() List {
 	var file struct {
 		Clouds []struct {
-			Name, Racks string
-			Prices      map[string]Price
+			Name, Racks             string
+			Prices, Zonal, Regional map[string]Price
 		}
 		Managed []struct{ Name, Hosts, Source string }
 	}
@@ -162,20 +188,29 @@ func ListPrices() List {
 	var l List
 	anchored := func(expression string) *regexp.Regexp { return regexp.MustCompile("^(?:" + expression + ")$") }
 	for _, c := range file.Clouds {
-		cloud := Cloud{Name: c.Name, Prices: Prices{}, racks: anchored(c.Racks)}
-		for name, price := range c.Prices {
-			item, err := parseItem(name)
-			if err != nil {
-				panic(err)
-			}
-			cloud.Prices[item] = price
-		}
-		l.Clouds = append(l.Clouds, cloud)
+		l.Clouds = append(l.Clouds, Cloud{Name: c.Name, racks: anchored(c.Racks), Prices: map[Class]Prices{
+			Zonal: mustParse(c.Prices, c.Zonal), Regional: mustParse(c.Prices, c.Regional),
+		}})
 	}
 	for _, m := range file.Managed {
 		l.Services = append(l.Services, Service{Name: m.Name, Source: m.Source, hosts: anchored(m.Hosts)})
 	}
 	return l
+}
+
+// mustParse merges sections of prices.yaml.
+func mustParse(sections ...map[string]Price) Prices {
+	prices := Prices{}
+	for _, section := range sections {
+		for name, price := range section {
+			item, err := parseItem(name)
+			if err != nil {
+				panic(err)
+			}
+			prices[item] = price
+		}
+	}
+	return prices
 }
 
 // Cloud returns the named cloud, or an error that lists the valid names.

@@ -14,9 +14,11 @@ import (
 func TestEveryPriceHasASource(t *testing.T) {
 	known := cost.ListPrices()
 	for _, c := range known.Clouds {
-		for item, p := range c.Prices {
-			if _, err := time.Parse(time.DateOnly, p.Date); err != nil || !strings.HasPrefix(p.Source, "https://") {
-				t.Errorf("%s: %v: date %q, source %q", c.Name, item, p.Date, p.Source)
+		for class, prices := range c.Prices {
+			for item, p := range prices {
+				if _, err := time.Parse(time.DateOnly, p.Date); err != nil || !strings.HasPrefix(p.Source, "https://") {
+					t.Errorf("%s, %s: %v: date %q, source %q", c.Name, class, item, p.Date, p.Source)
+				}
 			}
 		}
 	}
@@ -33,14 +35,14 @@ func TestDollars(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := aws.Prices.Dollars(cost.Usage{
+	got := aws.Prices[cost.Zonal].Dollars(cost.Usage{
 		cost.Writes: 1e6, cost.Reads: 9e6, cost.Written: 1e6 * 10 << 10,
 		cost.Read: 9e6 * 10 << 10, cost.StoredMonth: 10 << 30,
 	})
 	if math.Abs(got-2.58) > 0.005 {
 		t.Errorf("$%.3f, want $2.58", got)
 	}
-	if unknown := aws.Prices.Unknown(); unknown != nil {
+	if unknown := aws.Prices[cost.Zonal].Unknown(); unknown != nil {
 		t.Errorf("unknown: %v", unknown)
 	}
 }

@@ -1,4 +1,4 @@
-# Prices of cross-AZ traffic and zonal buckets.
+# Prices of cross-AZ traffic and buckets. `prices` applies to both storage classes, `zonal` and `regional` to one.
 #
 # Each price has a source and the date on which it was listed. Unknown prices are omitted, and `walbridge savings`
 # reports them. Prices are in US dollars before discounts; a billed GB is 2^30 bytes (https://aws.amazon.com/s3/faqs/).
@@ -11,6 +11,7 @@ clouds:
     prices:
       # $0.01 for each direction.
       cross_zone_gb: {usd: 0.02, date: 2026-04-16, source: "https://www.automq.com/blog/kafka-cross-az-hidden-cost"}
+    zonal:
       # S3 Express One Zone, after the April 2025 price cut.
       write_1000: {usd: 0.00113, date: 2025-04-10, source: "https://aws.amazon.com/s3/faqs/"}
       read_1000: {usd: 0.00003, date: 2025-04-10, source: "https://aws.amazon.com/s3/faqs/"}
@@ -19,12 +20,21 @@ clouds:
       stored_gb_month: {usd: 0.11, date: 2025-04-10, source: "https://aws.amazon.com/s3/faqs/"}
       # According to an AWS engineer. All savings depend on this; docs/guides/savings.md describes how to verify it.
       bucket_cross_zone_gb: {usd: 0, date: 2026-07-19, source: "https://github.com/aws-samples/sample-s3-hybrid-cache/issues/13"}
+    # S3 Standard. The source is second hand, from June 2026.
+    regional:
+      write_1000: {usd: 0.005, date: 2026-06-01, source: "https://raw.githubusercontent.com/reisepass/zeropg/HEAD/COST-MODEL.md"}
+      read_1000: {usd: 0.0004, date: 2026-06-01, source: "https://raw.githubusercontent.com/reisepass/zeropg/HEAD/COST-MODEL.md"}
+      written_gb: {usd: 0, date: 2026-06-01, source: "https://raw.githubusercontent.com/reisepass/zeropg/HEAD/COST-MODEL.md"}
+      read_gb: {usd: 0, date: 2026-06-01, source: "https://raw.githubusercontent.com/reisepass/zeropg/HEAD/COST-MODEL.md"}
+      bucket_cross_zone_gb: {usd: 0, date: 2026-06-01, source: "https://raw.githubusercontent.com/reisepass/zeropg/HEAD/COST-MODEL.md"}
+      stored_gb_month: {usd: 0.023, date: 2026-06-01, source: "https://raw.githubusercontent.com/reisepass/zeropg/HEAD/COST-MODEL.md"}
 
   # S3 Express prices vary across the other regions.
   - name: aws
     racks: '(us|ca|mx|sa|eu|il|me|af|ap)-(north|south|east|west|central)+-\d[a-z]|(us|ca|mx|sa|eu|il|me|af|ap)[nsewc]{1,2}\d-az\d'
     prices:
       cross_zone_gb: {usd: 0.02, date: 2026-04-16, source: "https://www.automq.com/blog/kafka-cross-az-hidden-cost"}
+    zonal:
       bucket_cross_zone_gb: {usd: 0, date: 2026-07-19, source: "https://github.com/aws-samples/sample-s3-hybrid-cache/issues/13"}
 
   # GCS Rapid buckets. No source is known for the prices of operations and cross-AZ reads.
@@ -32,8 +42,16 @@ clouds:
     racks: '[a-z]+-[a-z]+\d+-[a-z]'
     prices:
       cross_zone_gb: {usd: 0.01, date: 2026-09-20, source: "https://cloud.google.com/vpc/network-pricing"}
+    zonal:
       # $0.000150685 per GB-hour.
       stored_gb_month: {usd: 0.11, date: 2026-09-20, source: "https://cloud.google.com/storage/pricing"}
+    regional:
+      write_1000: {usd: 0.005, date: 2026-06-01, source: "https://raw.githubusercontent.com/reisepass/zeropg/HEAD/COST-MODEL.md"}
+      read_1000: {usd: 0.0004, date: 2026-06-01, source: "https://raw.githubusercontent.com/reisepass/zeropg/HEAD/COST-MODEL.md"}
+      written_gb: {usd: 0, date: 2026-06-01, source: "https://raw.githubusercontent.com/reisepass/zeropg/HEAD/COST-MODEL.md"}
+      read_gb: {usd: 0, date: 2026-06-01, source: "https://raw.githubusercontent.com/reisepass/zeropg/HEAD/COST-MODEL.md"}
+      bucket_cross_zone_gb: {usd: 0, date: 2026-06-01, source: "https://raw.githubusercontent.com/reisepass/zeropg/HEAD/COST-MODEL.md"}
+      stored_gb_month: {usd: 0.02, date: 2026-06-01, source: "https://raw.githubusercontent.com/reisepass/zeropg/HEAD/COST-MODEL.md"}
 
   - name: azure
     racks: '[a-z]*(us|europe|asia|india|central|north|south|east|west)\d?-[123]'

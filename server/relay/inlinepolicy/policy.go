@@ -1,84 +1,166 @@
-// Package inlinepolicy chooses between inline records and object storage, and sets the interval between writes.
-//
-// On S3 Express, an object needs about 40 KB of new batches to pay for its requests; [Policy] sends slower traffic
-// inline. The prices are in prices.yaml, each with its source and date.
+// Package inlinepolicy chooses between inline records and object storage. It derives the upload interval, the object
+// size and the timeouts from the operator's latency target, the prices and the measured load (ADR 24). All functions
+// are pure.
 package inlinepolicy
 
 import (
+	"cmp"
 	"math"
 	"time"
+
+	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
-// readsPerWrite is how many reads cost as much as one write on S3 Express.
-const readsPerWrite = 38
+const (
+	// residual is the fraction of relayed bytes that is assumed to still cross AZs, as pointers and Fetch metadata.
+	residual = 0.04
+	// maxCostRatio is the highest cost of an upload, relative to sending it inline. The margin covers hedged reads.
+	maxCostRatio = 0.9
+	// minRateCostRatio is the same ratio at MinRate.
+	minRateCostRatio = 0.6
+	// maxRequestShare is the fraction of the inline cost that requests may cost before the upload interval grows.
+	maxRequestShare = 0.2
+	// transferRate is the assumed throughput of one request, in bytes per second.
+	transferRate = 100e6
+	// overhead is the time from the agent's upload to the bucket write, plus the leader's handling of a fetch.
+	overhead = 2 * time.Millisecond
+	month    = 730 * time.Hour
+)
 
-// Policy limits the cost of bucket requests.
+// Policy holds the inputs that do not change at run time.
 type Policy struct {
-	// Requests is the daemon's budget in writes per second. Followers' reads count in proportion to their price.
-	Requests float64
-	// MinObjectSize is the number of bytes that justifies a write.
-	MinObjectSize int64
-	// Linger is the longest time that a batch waits for an object to fill.
-	Linger time.Duration
+	// Target is the median latency that the relay may add to replication.
+	Target time.Duration
+	// Prices must be complete.
+	Prices cost.Prices
+	// Retention is how long objects are stored.
+	Retention time.Duration
 }
 
-// MinRate returns the rate, in bytes per second, at which an object fills within the linger time.
-func (p Policy) MinRate() float64 {
-	if p.Linger == 0 {
-		return float64(p.MinObjectSize) * p.Requests
+// New returns the policy for a daemon's buckets. A target of zero selects 25 ms for zonal buckets and 250 ms for
+// regional ones.
+func New(storage cost.Storage, target, retention time.Duration) Policy {
+	defaultTarget := 25 * time.Millisecond
+	if storage.Class == cost.Regional {
+		defaultTarget = 250 * time.Millisecond
 	}
-	return float64(p.MinObjectSize) / p.Linger.Seconds()
+	return Policy{Target: cmp.Or(target, defaultTarget), Prices: storage.AssumedPrices(), Retention: retention}
 }
 
-// Load describes the current replication traffic.
+// Latency holds measured medians.
+type Latency struct {
+	// Write is the duration of a bucket write.
+	Write time.Duration
+	// Round is the time from sending pointers to the follower's next fetch: its bucket read, its append, and the network.
+	Round time.Duration
+}
+
+// Added returns the median latency that the relay adds at an upload interval. A record waits for the next upload, the
+// write, the follower's current round, and its own round.
+func (l Latency) Added(interval time.Duration) time.Duration {
+	return interval/2 + overhead + l.Write + l.Round/3 + l.Round
+}
+
+// Load is the relayed traffic of one leader.
 type Load struct {
-	// Rate is the fetched record bytes per second, counting each batch once.
+	// Rate is the produce rate, in bytes per second.
 	Rate float64
-	// Ready is the number of bytes waiting to be stored.
-	Ready int64
-	// Reads is the number of read requests per object, over all followers.
+	// Followers is the number of cross-AZ followers that fetch each byte.
+	Followers float64
+	// Reads is the number of read requests that an object causes, over all followers.
 	Reads float64
-	// Stored reports whether the previous batches were stored. If so, half the rate suffices, to prevent flapping.
-	Stored bool
 }
 
-// Cadence bounds the interval between writes. Min enforces the request budget, and Max is the time to fill an object.
-// Between the two, a write starts as soon as all fetchers are waiting.
-type Cadence struct{ Min, Max time.Duration }
-
-// Cadence returns the write interval for a load. It reports false if the batches should be sent inline.
-func (p Policy) Cadence(l Load) (Cadence, bool) {
-	budget := seconds((1 + l.Reads/readsPerWrite) / p.Requests)
-	if l.Ready >= p.MinObjectSize {
-		return Cadence{budget, budget}, true
-	}
-	fill := seconds(float64(p.MinObjectSize) / l.Rate)
-	limit := p.Linger
-	if l.Stored {
-		limit *= 2
-	}
-	if fill > limit {
-		return Cadence{}, false
-	}
-	return Cadence{budget, max(budget, min(fill, p.Linger))}, true
+// Interval returns the time between uploads: the longest that meets the target, unless an object fills sooner. If the
+// storage is too slow for the target, it is two fifths of the target. If requests would be too expensive, it grows up
+// to the target itself.
+func (p Policy) Interval(l Latency, load Load) time.Duration {
+	const minFill = 10 * time.Millisecond // Beyond 100 uploads per second, parallel objects cost less CPU.
+	allowed := max(2*(p.Target-l.Added(0)), p.Target*2/5)
+	fill := max(seconds(float64(p.ObjectSize(load))/load.Rate), minFill)
+	inline := p.Prices.Dollars(cost.Usage{cost.CrossZone: load.Rate * load.Followers})
+	affordable := seconds(p.requestCost(load) / (maxRequestShare * inline))
+	return min(max(min(allowed, fill), affordable), p.Target)
 }
 
+// ObjectSize returns the preferred object size in bytes. Larger uploads are written as several objects in parallel. An
+// object transfers in an eighth of the target, unless its write request would then be too expensive.
+func (p Policy) ObjectSize(load Load) int {
+	perByte := p.Prices.Dollars(cost.Usage{cost.CrossZone: max(load.Followers, 1)})
+	affordable := p.Prices.Dollars(cost.Usage{cost.Writes: 1}) / (maxRequestShare * perByte)
+	const minSize, maxSize = 64 << 10, 8 << 20
+	if math.IsNaN(affordable) {
+		affordable = 0
+	}
+	return int(min(max((p.Target/8).Seconds()*transferRate, affordable, minSize), maxSize))
+}
+
+// Timeout returns the deadline of a bucket write or read, including its hedged request. After it, records are sent
+// inline.
+func (p Policy) Timeout(bytes int) time.Duration { return 3*p.Target + 3*transferTime(bytes) }
+
+// HedgeDelay returns how long a request with the given median latency may take before a second one starts. A median of
+// zero means unknown.
+func (p Policy) HedgeDelay(median time.Duration, bytes int) time.Duration {
+	return min(max(2*cmp.Or(median, p.Target), p.Target/2)+transferTime(bytes), p.Timeout(bytes)/2)
+}
+
+// UploadTimeout returns how long a Fetch response waits for the agent to upload its batches.
+func (p Policy) UploadTimeout() time.Duration { return 3 * p.Target }
+
+// WholeInterval returns the longest time between two untrimmed responses to a fetcher. Kafka counts a follower as
+// caught up only once it has received a whole response.
+func (p Policy) WholeInterval() time.Duration { return min(8*p.Target, 500*time.Millisecond) }
+
+// MaxLag returns the highest follower lag, as Kafka measures it, that a healthy relay causes.
+func (p Policy) MaxLag() time.Duration { return p.WholeInterval() + p.Target + 2*p.Timeout(0) }
+
+// Upload describes the batches of one upload interval.
+type Upload struct {
+	// Bytes is their size, and Fetched the sum of the bytes that each cross-AZ follower fetches.
+	Bytes, Fetched float64
+	// Writes and Reads count the requests, including failed and hedged ones.
+	Writes, Reads float64
+	// Attempts is the number of times that each byte is written; at least 1.
+	Attempts float64
+}
+
+// Usage returns the billable usage of storing an upload.
+func (p Policy) Usage(u Upload) cost.Usage {
+	written := u.Bytes * max(u.Attempts, 1)
+	return cost.Usage{
+		cost.Writes: u.Writes, cost.Written: written, cost.StoredMonth: written * p.Retention.Hours() / month.Hours(),
+		cost.Reads: u.Reads, cost.Read: u.Fetched, cost.BucketCrossZone: u.Fetched, cost.CrossZone: residual * u.Fetched,
+	}
+}
+
+// IsWorthStoring reports whether storing an upload is cheaper than sending it inline.
+func (p Policy) IsWorthStoring(u Upload) bool {
+	return p.Prices.Dollars(p.Usage(u)) < maxCostRatio*p.Prices.Dollars(cost.Usage{cost.CrossZone: u.Fetched})
+}
+
+// MinRate returns the produce rate, in bytes per second, from which the relay saves 40 % of the cross-AZ cost. It is
+// +Inf if no rate does. load.Rate is ignored.
+func (p Policy) MinRate(load Load) float64 {
+	inline := p.Prices.Dollars(cost.Usage{cost.CrossZone: load.Followers})
+	perByte := minRateCostRatio*inline - p.Prices.Dollars(p.Usage(Upload{Bytes: 1, Fetched: load.Followers}))
+	if perByte <= 0 {
+		return math.Inf(1)
+	}
+	return p.requestCost(load) / perByte / p.Target.Seconds()
+}
+
+// requestCost returns the dollars for writing one object and reading it.
+func (p Policy) requestCost(load Load) float64 {
+	return p.Prices.Dollars(cost.Usage{cost.Writes: 1, cost.Reads: max(load.Reads, load.Followers)})
+}
+
+func transferTime(bytes int) time.Duration { return seconds(float64(bytes) / transferRate) }
+
+// seconds converts to a duration. It maps +Inf to a long duration, and NaN, from 0/0, to zero.
 func seconds(s float64) time.Duration {
-	return time.Duration(min(s*float64(time.Second), math.MaxInt64/2))
-}
-
-// Meter is an exponentially weighted rate with a time constant of one second. The zero value is ready to use.
-type Meter struct {
-	rate float64
-	at   time.Time
-}
-
-// Add returns the meter after n more bytes.
-func (m Meter) Add(now time.Time, n int64) Meter {
-	return Meter{rate: m.Rate(now) + float64(n), at: now}
-}
-
-// Rate returns the bytes per second at the time now.
-func (m Meter) Rate(now time.Time) float64 {
-	return m.rate * math.Exp(-now.Sub(m.at).Seconds())
+	if math.IsNaN(s) {
+		return 0
+	}
+	return time.Duration(min(s, time.Hour.Seconds()) * float64(time.Second))
 }

@@ -1,0 +1,56 @@
+// Package latency models the request latency of object storage, for the fakes, the demo and `walbridge savings`.
+//
+// All profiles are assumptions: Walbridge has not been measured on a real cloud. The base latencies follow
+// https://github.com/sirupsen/napkin-math/pull/39, which also reports about 100 MB/s per connection.
+package latency
+
+import (
+	"math"
+	"math/rand/v2"
+	"time"
+)
+
+// Model is the latency of one request type. The zero value adds no latency.
+type Model struct {
+	// Base and P99 are the median and the 99th percentile for an empty object. The distribution is log-normal, or
+	// constant if P99 does not exceed Base.
+	Base, P99 time.Duration
+	// PerMB is added for each 10^6 bytes.
+	PerMB time.Duration
+}
+
+// Median returns the median latency of a request that transfers the given number of bytes.
+func (m Model) Median(bytes int) time.Duration {
+	return m.Base + time.Duration(float64(m.PerMB)*float64(bytes)/1e6)
+}
+
+// Sample returns a random latency. If r is nil, it uses the global source and is safe for concurrent use.
+func (m Model) Sample(r *rand.Rand, bytes int) time.Duration {
+	if m.Base <= 0 || m.P99 <= m.Base {
+		return m.Median(bytes)
+	}
+	normal := rand.NormFloat64
+	if r != nil {
+		normal = r.NormFloat64
+	}
+	const z99 = 2.3263478740408408 // 99th percentile of the standard normal distribution
+	m.Base = time.Duration(float64(m.Base) * math.Pow(float64(m.P99)/float64(m.Base), normal()/z99))
+	return m.Median(bytes)
+}
+
+// Profile is the latency of a storage class.
+type Profile struct {
+	Name     string
+	Put, Get Model
+}
+
+const ms = time.Millisecond
+
+var (
+	// Express is S3 Express One Zone.
+	Express = Profile{"express", Model{5 * ms, 15 * ms, 10 * ms}, Model{4 * ms, 12 * ms, 10 * ms}}
+	// ExpressSlow is a pessimistic assumption for S3 Express One Zone.
+	ExpressSlow = Profile{"express-slow", Model{12 * ms, 36 * ms, 10 * ms}, Model{8 * ms, 24 * ms, 10 * ms}}
+	// Standard is S3 Standard, or a regional GCS bucket.
+	Standard = Profile{"standard", Model{30 * ms, 200 * ms, 10 * ms}, Model{26 * ms, 200 * ms, 10 * ms}}
+)
