@@ -66,10 +66,7 @@ zones:
 # Followers replicate through object storage if brokers are in different racks and walbridge.relay.enable is true.
 # relay:
 #   listen: tcp://0.0.0.0:9478   # for other brokers' daemons; same port on every host; off by default
-#   requests_per_second: 100     # store requests, counted in writes
-#   min_object_size: 128KiB      # minimum size of an object
-#   linger: 20ms                 # how long a batch waits for others
-#   store_timeout: 50ms          # on timeout, records are sent inline
+#   latency_target: 25ms         # added median latency; by default 25ms for zonal buckets, 250ms for regional ones
 #   buffer_size: 128MiB          # buffered Fetch responses
 #   prices: /etc/walbridge/prices.yaml  # price overrides; optional
 #   peer_subjects: "CN=broker-.*,OU=kafka,O=Example"  # whole subjects of other daemons' certificates; any by default

@@ -69,7 +69,7 @@ func TestUsage(t *testing.T) {
 		{"serve --conf x", exitUsage, "unknown flag: --conf"},
 		{"serve --help", exitOK, `(default "` + defaultConfig},
 		{"serve --config /nonexistent.yaml", exitUsage, "/nonexistent.yaml"},
-		{"config reference --output json", exitOK, `"key":"relay.linger"`},
+		{"config reference --output json", exitOK, `"key":"relay.latency_target"`},
 		{"inspect", exitUsage, "accepts 1 arg"},
 		{"inspect zone-a", exitUsage, "file:///"},
 		{"inspect ftp://x/y", exitUsage, "must be azblob, file"},

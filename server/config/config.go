@@ -102,14 +102,11 @@ type Pool struct {
 
 // Relay configures replication through object storage.
 type Relay struct {
-	Listen            string   `yaml:"listen"`
-	RequestsPerSecond float64  `yaml:"requests_per_second"`
-	MinObjectSize     Bytes    `yaml:"min_object_size"`
-	Linger            Duration `yaml:"linger"`
-	StoreTimeout      Duration `yaml:"store_timeout"`
-	BufferSize        Bytes    `yaml:"buffer_size"`
-	Prices            string   `yaml:"prices"`
-	PeerSubjects      string   `yaml:"peer_subjects"`
+	Listen        string   `yaml:"listen"`
+	LatencyTarget Duration `yaml:"latency_target"`
+	BufferSize    Bytes    `yaml:"buffer_size"`
+	Prices        string   `yaml:"prices"`
+	PeerSubjects  string   `yaml:"peer_subjects"`
 }
 
 // Subjects compiles PeerSubjects, anchored at both ends. It returns nil if all subjects are allowed.

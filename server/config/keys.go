@@ -114,21 +114,16 @@ var Keys = []Key{
 
 	{Path: "relay.listen", Valid: "tcp://host:port, the same port on every broker's host, or empty to disable the relay",
 		Doc: "The address for peer daemons. The port must be reachable from all broker hosts."},
-	{Path: "relay.requests_per_second", Default: "100", Valid: "1 to 10000",
-		Doc: "The relay's budget of object storage requests, in writes per second. A read counts as 1/38 of a " +
-			"write."},
-	{Path: "relay.min_object_size", Default: "128KiB", Valid: "1KiB to 64MiB",
-		Doc: "The minimum size of a relay object. Records are sent inline if throughput is too low to reach it " +
-			"within `relay.linger`. The break-even size on S3 Express is 37KiB."},
-	{Path: "relay.linger", Default: "20ms", Valid: "0s to 1s",
-		Doc: "The maximum time that records wait to be batched into an object."},
-	{Path: "relay.store_timeout", Default: "50ms", Valid: "1ms to 5s",
-		Doc: "The timeout for each relay write or read. On timeout, records are sent inline and the relay fails " +
-			"over to another bucket. On S3, the first attempt gets half of this time."},
+	{Path: "relay.latency_target", Valid: "10ms to 500ms, or omitted",
+		Doc: "The median latency that the relay may add to replication: by default 25ms with zonal buckets and 250ms " +
+			"with regional ones. It determines the upload interval, the object size and the timeouts. A higher " +
+			"target costs less and saves money at lower rates. Use the same value on all hosts."},
 	{Path: "relay.buffer_size", Default: "128MiB", Valid: "16MiB or more",
-		Doc: "The memory limit for buffered Fetch responses. Above it, records are sent inline."},
+		Doc: "The memory limit for buffered Fetch responses and relay writes in progress. Above it, " +
+			"records are sent inline."},
 	{Path: "relay.prices", Valid: "a YAML file as for `walbridge savings --prices`, or empty",
-		Doc: "Price overrides for the reported savings. The list prices of S3 Express in us-east-1 are built in."},
+		Doc: "Price overrides for the relay's decisions and the reported savings. The relay assumes that an unknown " +
+			"price is that of AWS us-east-1."},
 	{Path: "relay.peer_subjects",
 		Valid: "with `tls`: a regular expression for whole subjects, such as `\"CN=broker-.*,OU=kafka,O=Example\"`, or empty",
 		Doc: "The certificate subjects that peer daemons may have, in the format of Kafka's SSL principals. Set it " +

@@ -191,15 +191,10 @@ func (v *validator) checkRelay(c *Config) {
 		"$.relay.listen", r.Listen)
 	v.require(r.Listen == "" || isUnixSocket(c.Listen), "$.relay.listen", r.Listen,
 		"omitted unless listen is a unix socket: the relay identifies the broker by its peer credentials")
-	v.require(r.RequestsPerSecond >= 1 && r.RequestsPerSecond <= 10000,
-		"$.relay.requests_per_second", r.RequestsPerSecond)
-	v.require(r.MinObjectSize >= 1<<10 && r.MinObjectSize <= 64<<20, "$.relay.min_object_size", r.MinObjectSize)
-	v.require(r.Linger <= Duration(time.Second), "$.relay.linger", r.Linger)
-	v.require(r.StoreTimeout >= Duration(time.Millisecond) && r.StoreTimeout <= Duration(5*time.Second),
-		"$.relay.store_timeout", r.StoreTimeout)
+	target := time.Duration(r.LatencyTarget)
+	v.require(target == 0 || target >= 10*time.Millisecond && target <= 500*time.Millisecond,
+		"$.relay.latency_target", r.LatencyTarget)
 	v.require(r.BufferSize >= 16<<20, "$.relay.buffer_size", r.BufferSize)
-	v.require(r.MinObjectSize <= r.BufferSize, "$.relay.min_object_size", r.MinObjectSize,
-		fmt.Sprintf("at most relay.buffer_size, %v: responses wait until an object is full", r.BufferSize))
 	_, err = r.Subjects()
 	v.require(err == nil, "$.relay.peer_subjects", r.PeerSubjects, fmt.Sprintf("a regular expression (%v)", err))
 	v.require(r.PeerSubjects == "" || c.TLS.Enabled(), "$.relay.peer_subjects", r.PeerSubjects,

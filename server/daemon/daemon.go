@@ -45,8 +45,8 @@ type Options struct {
 	GRPC []grpc.ServerOption
 	// RelayTLS returns the current mTLS configuration of the relay. It is nil without TLS.
 	RelayTLS func() *tls.Config
-	// Prices are used to report the relay's savings. They may be incomplete.
-	Prices cost.Prices
+	// Storage determines the relay's policy and its reported savings.
+	Storage cost.Storage
 
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
@@ -93,7 +93,7 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 	}
 
 	clock := incarnation.NewClock(time.Now())
-	fetchRelay, err := newRelay(opts, clock)
+	fetchRelay, err := newRelay(opts, clock, zones)
 	if err != nil {
 		return err
 	}
@@ -187,7 +187,7 @@ const fenceCheckTimeout = 5 * time.Second
 const relayDrainTimeout = time.Second
 
 // newRelay returns nil if the relay is disabled.
-func newRelay(opts Options, clock incarnation.Clock) (*relay.Relay, error) {
+func newRelay(opts Options, clock incarnation.Clock, wal backends.Bucket) (*relay.Relay, error) {
 	c := opts.Config
 	if c.Relay.Listen == "" {
 		return nil, nil
@@ -198,17 +198,13 @@ func newRelay(opts Options, clock incarnation.Clock) (*relay.Relay, error) {
 	}
 	return relay.New(relay.Options{
 		ClusterID: c.ClusterID, BrokerID: c.BrokerID, Zones: quorum.LocalFirst(opts.Zones, c.LocalZone),
-		Listen: strings.TrimPrefix(c.Relay.Listen, "tcp://"), StoreTimeout: time.Duration(c.Relay.StoreTimeout),
+		Listen: strings.TrimPrefix(c.Relay.Listen, "tcp://"), WAL: wal, WALLinger: time.Duration(c.Combine.Linger),
 		Subjects: subjects, BufferSize: int64(c.Relay.BufferSize),
-		Policy: inlinepolicy.Policy{
-			Requests: c.Relay.RequestsPerSecond, MinObjectSize: int64(c.Relay.MinObjectSize),
-			Linger: time.Duration(c.Relay.Linger),
-		},
+		Policy: inlinepolicy.New(opts.Storage, time.Duration(c.Relay.LatencyTarget), time.Duration(c.Retention)),
 		Objects: batchstore.Objects{
 			Clock: clock, MaxItemAge: time.Duration(c.Pool.MaxItemAge), Age: time.Duration(c.Combine.ObjectAge),
 		},
-		Retention: time.Duration(c.Retention), TLS: opts.RelayTLS, Prices: opts.Prices,
-		Logger: opts.Logger, Registerer: opts.Registerer,
+		TLS: opts.RelayTLS, Prices: opts.Storage.Prices, Logger: opts.Logger, Registerer: opts.Registerer,
 	})
 }
 

@@ -32,8 +32,8 @@ type Environment struct {
 	Registry *prometheus.Registry
 	// OpenBucket returns a bucket without blocking. timeout applies to each later attempt to connect to it.
 	OpenBucket func(bucketURL string, timeout time.Duration, logger *slog.Logger) backends.Bucket
-	// LoadPrices returns the prices for the reported savings. An error is logged and does not prevent startup.
-	LoadPrices func(*config.Config) (cost.Prices, error)
+	// LoadPrices returns the class and prices of the buckets. After an error, which is logged, its result is still used.
+	LoadPrices func(*config.Config) (cost.Storage, error)
 	// ReloadConfig is called on SIGHUP.
 	ReloadConfig func() (*config.Config, error)
 }
@@ -47,9 +47,9 @@ func Serve(ctx context.Context, c *config.Config, env Environment) error {
 	registry := env.Registry
 	registry.MustRegister(collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	prices, err := env.LoadPrices(c)
+	storage, err := env.LoadPrices(c)
 	if err != nil {
-		logger.Warn("cannot load relay.prices; savings are not reported in dollars", "err", err)
+		logger.Warn("cannot load relay.prices; using the list prices", "err", err)
 	}
 	period, err := watchdogPeriod()
 	if err != nil {
@@ -111,7 +111,7 @@ func Serve(ctx context.Context, c *config.Config, env Environment) error {
 	background.Go(func() { reloads.run(ctx) })
 
 	o := Options{
-		Config: c, Version: env.Version, GRPC: options, Prices: prices, Logger: logger, Registerer: registry,
+		Config: c, Version: env.Version, GRPC: options, Storage: storage, Logger: logger, Registerer: registry,
 		// systemd starts the broker after this notification, so it must not wait for the buckets.
 		OnListening: func() { notify(logger, notifyReady) },
 		OnReady: func() {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"slices"
 	"sync"
 	"time"
 
@@ -143,9 +142,6 @@ func (f *followerSide) run(ctx context.Context) error {
 // maxEmptyResponse is an upper bound on the bytes of a Fetch response without partitions.
 const maxEmptyResponse = 64
 
-// buffers recycles the buffers of responses and ranged reads. Those of a failed read are not returned.
-var buffers = sync.Pool{New: func() any { return new([]byte) }}
-
 // respond delivers the leader's next response to the broker. If it cannot be rebuilt, respond requests it inline.
 func (f *followerSide) respond(ctx context.Context) error {
 	kind, n, err := f.peer.Next()
@@ -171,6 +167,10 @@ func (f *followerSide) respond(ctx context.Context) error {
 			return &brokerError{err}
 		}
 		return nil
+	}
+	if errors.Is(err, errPanicked) {
+		f.opts.Logger.Error("relay: panic; closing the connection", "err", err)
+		return err
 	}
 	f.stats.addReadFailure(f.leader)
 	f.opts.Logger.Warn("relay: bucket read failed; requesting the records inline",
@@ -235,39 +235,8 @@ func (f *followerSide) rebuild(
 	if total > 4*wire.MaxMessage {
 		return nil, "", fmt.Errorf("%d bytes to read for a response of %d", total, len(response))
 	}
-	ctx, cancel := context.WithTimeout(ctx, f.opts.StoreTimeout)
-	defer cancel()
-	type failure struct {
-		zone string
-		err  error
-	}
-	failed := make(chan failure, len(reads))
-	read := func(r wire.RangedRead) {
-		if err := f.read(ctx, r, response); err != nil {
-			failed <- failure{r.Object.Zone, err}
-			cancel()
-		}
-	}
-	var wg sync.WaitGroup
-	for i, r := range reads {
-		if i == len(reads)-1 {
-			read(r) // Avoids a goroutine in the common case of a single read.
-		} else {
-			wg.Go(func() {
-				defer func() {
-					if p := recover(); p != nil { // The recover in accept does not cover this goroutine.
-						failed <- failure{r.Object.Zone, fmt.Errorf("panic: %v", p)}
-					}
-				}()
-				read(r)
-			})
-		}
-	}
-	wg.Wait()
-	select {
-	case first := <-failed:
-		return nil, first.zone, first.err
-	default:
+	if failed := (*readError)(nil); errors.As(f.reader.fill(ctx, reads, response), &failed) {
+		return nil, failed.zone, failed
 	}
 	if got := backends.Checksum(response); got != m.GetCrc32C() {
 		if len(reads) > 0 {
@@ -278,28 +247,4 @@ func (f *followerSide) rebuild(
 	}
 	f.stats.addReads(f.leader, reads, time.Since(start))
 	return response, "", nil
-}
-
-// read performs one ranged read and copies its batches into response.
-func (f *followerSide) read(ctx context.Context, r wire.RangedRead, response []byte) error {
-	for _, z := range f.opts.Zones {
-		if z.Name != r.Object.Zone {
-			continue
-		}
-		name := r.Object.ID.Name(f.opts.ClusterID)
-		if len(r.Pointers) == 1 {
-			return z.Bucket.ReadAt(ctx, name, response[r.Pointers[0].At:][:r.Pointers[0].Length], r.Position)
-		}
-		buf := buffers.Get().(*[]byte)
-		*buf = slices.Grow((*buf)[:0], r.Length)[:r.Length]
-		if err := z.Bucket.ReadAt(ctx, name, *buf, r.Position); err != nil {
-			return err
-		}
-		for _, p := range r.Pointers {
-			copy(response[p.At:][:p.Length], (*buf)[p.Position-r.Position:])
-		}
-		buffers.Put(buf)
-		return nil
-	}
-	return fmt.Errorf("zone %q is not configured on the follower", r.Object.Zone)
 }

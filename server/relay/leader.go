@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"net"
 	"strconv"
 	"time"
@@ -15,7 +14,6 @@ import (
 
 	relayv1 "github.com/walbridge/walbridge/proto/walbridge/relay/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/recordbatch"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
 	"github.com/walbridge/walbridge/server/relay/breaker"
 	"github.com/walbridge/walbridge/server/relay/kafkaproto"
@@ -26,6 +24,10 @@ import (
 // maxRequest bounds a follower's request, in bytes. Kafka's socket.request.max.bytes defaults to 100 MiB, but a Fetch
 // request for 100,000 partitions takes only 5 MB.
 const maxRequest = 32 << 20
+
+// partitionMaxBytes is the minimum partition_max_bytes of relayed fetches. A fetch takes about ten times longer through
+// object storage, so Kafka's default of 1 MiB would limit a partition to about 45 MB/s.
+const partitionMaxBytes = 8 << 20
 
 // serveLeader serves a connection from a follower's daemon.
 func (r *Relay) serveLeader(ctx context.Context, c net.Conn) {
@@ -68,8 +70,7 @@ func (r *Relay) serveLeader(ctx context.Context, c net.Conn) {
 	_ = c.SetDeadline(time.Time{})
 	l := &leaderSide{
 		Relay: r, follower: handshake.GetFollower(), peer: w, broker: broker,
-		in: bufio.NewReaderSize(broker, 64<<10), streaks: fullStreaks{},
-		partitionMaxBytes: math.MaxInt,
+		in: bufio.NewReaderSize(broker, 64<<10),
 	}
 	defer r.stats.addFetcher(l.follower)()
 	defer l.free()
@@ -77,7 +78,7 @@ func (r *Relay) serveLeader(ctx context.Context, c net.Conn) {
 	if rejected := (*brokerRejectedError)(nil); errors.As(err, &rejected) && ctx.Err() == nil {
 		r.rejections.Store(l.follower, rejected)
 	}
-	if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) {
+	if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) && ctx.Err() == nil {
 		r.opts.Logger.Warn("relay: follower connection failed", "follower", l.follower, "err", err)
 	}
 }
@@ -94,7 +95,7 @@ func (e *brokerRejectedError) Error() string {
 }
 func (e *brokerRejectedError) Unwrap() error { return e.err }
 
-// newAck returns the response to a handshake or heartbeat. A non-nil rejection refuses the follower's fetches.
+// newAck returns the response to a handshake or heartbeat. A non-nil rejection rejects the follower's fetches.
 func newAck(h *relayv1.Handshake, rejection error) *relayv1.Ack {
 	ack := &relayv1.Ack{Version: min(h.GetVersion(), protocolVersion)}
 	if rejection != nil {
@@ -159,11 +160,12 @@ type leaderSide struct {
 	// readBreaker tracks the follower's bucket reads. While it is open, records are sent inline until retryReadsAt.
 	readBreaker  breaker.State
 	retryReadsAt time.Time
-	streaks      fullStreaks
-	// partitionMaxBytes is the follower's latest partition_max_bytes.
-	partitionMaxBytes int
-	brokerResponded   bool
-	loggedParseError  bool
+	// lastWhole is when the last untrimmed response was sent.
+	lastWhole time.Time
+	// pointersSent is when the previous response was sent, if it had pointers.
+	pointersSent     time.Time
+	brokerResponded  bool
+	loggedParseError bool
 }
 
 // run forwards requests until either connection fails.
@@ -200,7 +202,7 @@ func (l *leaderSide) resend(m *relayv1.Resend) error {
 	if l.response == nil {
 		return errors.New("resend requested, but no response is buffered")
 	}
-	l.stats.addResend(l.follower, int64(len(l.response)))
+	l.stats.addResend(l.follower, len(l.response))
 	if s := l.store.Load(); s != nil {
 		s.ReportReadFailure(m.GetZone())
 	}
@@ -222,9 +224,11 @@ func (l *leaderSide) forward(ctx context.Context, request []byte) error {
 	if err != nil {
 		return err
 	}
-	if r.PartitionMaxBytes > 0 {
-		l.partitionMaxBytes = int(r.PartitionMaxBytes)
+	if store := l.store.Load(); store != nil && !l.pointersSent.IsZero() {
+		store.ObserveRound(time.Since(l.pointersSent))
 	}
+	l.pointersSent = time.Time{}
+	r.RaisePartitionMaxBytes(request, partitionMaxBytes)
 	_ = l.broker.SetDeadline(time.Now().Add(requestTimeout))
 	if err = wire.WriteKafka(l.broker, request); err != nil {
 		return fmt.Errorf("broker: %w", err)
@@ -240,7 +244,7 @@ func (l *leaderSide) forward(ctx context.Context, request []byte) error {
 	_ = l.peer.SetDeadline(time.Now().Add(requestTimeout))
 	if r.API != kafkaproto.Fetch || n > wire.MaxMessage || !l.reserve(n) {
 		if r.API == kafkaproto.Fetch {
-			l.stats.addInline(l.follower, reasonBufferFull, int64(n))
+			l.stats.addInline(l.follower, batchstore.BufferFull, n)
 		}
 		return l.peer.CopyInline(l.in, n)
 	}
@@ -270,7 +274,7 @@ func (l *leaderSide) free() {
 	l.response, l.reserved = nil, 0
 }
 
-// respond sends the buffered response, as pointers if its batches can be stored and inline otherwise.
+// respond sends the buffered response, with pointers instead of the stored batches.
 func (l *leaderSide) respond(ctx context.Context) error {
 	partitions, err := kafkaproto.ParseResponse(l.response)
 	if errors.Is(err, kafkaproto.ErrUnauthorized) {
@@ -282,80 +286,59 @@ func (l *leaderSide) respond(ctx context.Context) error {
 			l.opts.Logger.Warn("relay: cannot parse Fetch response; forwarding it unmodified",
 				"follower", l.follower, "err", err)
 		}
-		l.stats.addInline(l.follower, reasonParseError, int64(len(l.response)))
+		l.stats.addInline(l.follower, batchstore.ParseError, len(l.response))
 		return l.peer.SendInline(l.response)
 	}
 	if len(partitions) == 0 {
 		return l.peer.SendInline(l.response)
 	}
 	l.activity.responses.Add(1)
-	l.stats.topics.addFetched(partitions)
 	start := time.Now()
-	eligible, bytes, behind := l.selectPartitions(partitions)
-	if len(eligible) == 0 {
-		return l.peer.SendInline(l.response)
-	}
-	if l.readBreaker.IsOpen() {
-		if start.Before(l.retryReadsAt) {
-			l.stats.addInline(l.follower, reasonReadFailed, bytes)
-			return l.peer.SendInline(l.response)
-		}
-		l.readBreaker = l.readBreaker.Reset(start)
-	}
-	store := l.store.Load()
-	var pointers []wire.Pointer
-	if err = batchstore.ErrUnavailable; store != nil {
-		pointers, err = store.Put(ctx, batchstore.Response{
-			Follower: l.follower, Bytes: l.response, Partitions: eligible, Behind: behind,
-		}, l.stats.followers())
-	}
-	if err != nil {
-		l.stats.addInline(l.follower, inlineReason(err), bytes)
-		if !errors.Is(err, batchstore.ErrBelowMinSize) {
-			defer l.free() // A write may still read this buffer, so it must not be reused.
-		}
-		return l.peer.SendInline(l.response)
-	}
-	b, err := proto.Marshal(wire.EncodeResponse(l.response, pointers))
+	result, err := l.locate(ctx, start, partitions)
 	if err != nil {
 		return err
 	}
-	var stored int64
-	for _, p := range pointers {
-		stored += int64(p.Length)
+	if l.response = result.Bytes; !result.Trimmed {
+		l.lastWhole = time.Now()
+	}
+	l.stats.topics.add(result.Partitions)
+	for reason, bytes := range result.Inline {
+		l.stats.addInline(l.follower, reason, bytes)
+	}
+	if len(result.Pointers) == 0 {
+		return l.peer.SendInline(l.response)
+	}
+	b, err := proto.Marshal(wire.EncodeResponse(l.response, result.Pointers))
+	if err != nil {
+		return err
 	}
 	l.readBreaker = l.readBreaker.RecordSuccess() // Assumed; a later resend request outweighs it.
-	l.stats.topics.addStored(eligible)
-	l.stats.addStored(l.follower, stored, int64(len(l.response)-len(b)), time.Since(start))
-	l.stats.addInline(l.follower, reasonPartialBatch, bytes-stored)
+	l.pointersSent = time.Now()
+	l.stats.addStored(l.follower, result.Pointers, len(l.response)-len(b), l.pointersSent.Sub(start))
 	return l.peer.SendBytes(wire.KindPointers, b)
 }
 
-// selectPartitions returns the partitions that are eligible for object storage and their record bytes, and counts the
-// others as inline. behind reports whether the fetch size limit was reached for an eligible partition.
-func (l *leaderSide) selectPartitions(
-	partitions []kafkaproto.Partition,
-) (eligible []kafkaproto.Partition, bytes int64, behind bool) {
-	routes, longestStreak := l.router.current(time.Now()).topics, 0
+// locate finds the stored batches of the buffered response. If the follower cannot use a bucket, all are inline.
+func (l *leaderSide) locate(
+	ctx context.Context, now time.Time, partitions []kafkaproto.Partition,
+) (batchstore.Result, error) {
+	if l.readBreaker.IsOpen() && !now.Before(l.retryReadsAt) {
+		l.readBreaker = l.readBreaker.Reset(now)
+	}
+	reason := batchstore.StoreUnavailable
+	if store := l.store.Load(); l.readBreaker.IsOpen() {
+		reason = batchstore.ReadFailed
+	} else if store != nil {
+		return store.Locate(ctx, batchstore.Response{
+			Follower: l.follower, Bytes: l.response, Partitions: partitions,
+			// Kafka removes a follower from the ISR unless it reaches the log end offset as of its previous fetch.
+			Whole: now.Sub(l.lastWhole) >= l.opts.Policy.WholeInterval(),
+		})
+	}
+	result := batchstore.Result{Bytes: l.response, Inline: map[batchstore.Reason]int{}}
 	for _, p := range partitions {
-		n, streak := int64(p.To-p.From), l.streaks.observe(p, l.response, l.partitionMaxBytes)
-		longestStreak = max(longestStreak, streak)
-		first, ok := recordbatch.Parse(l.response[p.From:p.To])
-		switch {
-		case !routes[p.TopicID].Relayed:
-			l.stats.addInline(l.follower, reasonExcluded, n)
-		case ok && first.LastOffset < p.HighWatermark:
-			// The follower is below the high watermark. The ISR has these batches, so no other follower shares them.
-			l.stats.addInline(l.follower, reasonCatchUp, n)
-		default:
-			eligible = append(eligible, p)
-			bytes += n
-			behind = behind || streak > 0
-		}
+		result.Partitions = append(result.Partitions, batchstore.Served{TopicID: p.TopicID, Bytes: p.To - p.From})
+		result.Inline[reason] += p.To - p.From
 	}
-	if longestStreak > maxFullStreak { // Storing even one batch would delay the whole response.
-		l.stats.addInline(l.follower, reasonCatchUp, bytes)
-		return nil, 0, true
-	}
-	return eligible, bytes, behind
+	return result, nil
 }

@@ -1,9 +1,10 @@
 // Package relay replicates Kafka partitions through object storage to avoid cross-AZ traffic.
 //
 // A replica fetcher connects to its local daemon, which forwards requests through the leader's daemon to the leader.
-// The leader's daemon writes the record batches of each Fetch response to a bucket and sends pointers instead. The
-// follower's daemon reads the batches from the bucket and rebuilds the response byte for byte, so Kafka's replication
-// protocol is unchanged.
+// The leader's agent uploads record batches as they are appended, and its daemon writes them to a bucket. It trims each
+// Fetch response to the batches that are stored, and sends pointers instead of them. The follower's daemon reads the
+// batches from the bucket and rebuilds the response. For each partition, a follower thus receives a whole-batch prefix
+// of the leader's response, byte for byte.
 //
 // If object storage is too slow or too expensive for a response, its records are sent inline between the daemons. Any
 // other failure closes the connection, and the agent falls back to direct fetches, which bypass the daemons.
@@ -27,6 +28,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/combine"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
 	"github.com/walbridge/walbridge/server/relay/cost"
@@ -54,10 +56,11 @@ type Options struct {
 	// Zones lists the buckets in order of preference, the local one first.
 	Zones   []backends.Zone
 	Objects batchstore.Objects
-	// Policy limits the cost of bucket requests.
-	Policy inlinepolicy.Policy
-	// StoreTimeout bounds each bucket write and read. On timeout, records are sent inline.
-	StoreTimeout time.Duration
+	// WAL reads from a quorum of the buckets, where the WAL upload stores its objects. WALLinger is that upload's linger
+	// time. Default: followers do not read those objects.
+	WAL       backends.Bucket
+	WALLinger time.Duration
+	Policy    inlinepolicy.Policy
 	// Network opens all sockets. Default: TCP.
 	Network Network
 	// TLS is called for each connection. It returns the daemon's certificate and, in ClientCAs, the CAs of peer daemons
@@ -67,9 +70,8 @@ type Options struct {
 	Subjects *regexp.Regexp
 	// Prices is used to estimate savings. There is no estimate if a price is missing.
 	Prices cost.Prices
-	// Retention is how long objects are stored, for the savings estimate.
-	Retention time.Duration
-	// BufferSize bounds the bytes of buffered responses on the leader. Responses that do not fit are streamed inline.
+	// BufferSize bounds the bytes of buffered responses and of writes in progress on the leader. Records that do not
+	// fit are sent inline.
 	BufferSize int64
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
@@ -86,6 +88,7 @@ type Relay struct {
 	memory          *semaphore.Weighted
 	links           *linkSet
 	router          *router
+	reader          *reader
 	tickets         tickets
 	stats           stats
 	savings         savings
@@ -121,7 +124,7 @@ func New(opts Options) (*Relay, error) {
 		_ = r.peerListener.Close()
 		return nil, fmt.Errorf("relay: listen for the broker: %w", err)
 	}
-	r.links = newLinkSet(r)
+	r.links, r.reader = newLinkSet(r), newReader(opts, &r.stats)
 	r.router = newRouter(opts, r.stats.hasFetchers)
 	if opts.Registerer != nil {
 		opts.Registerer.MustRegister(&r.stats)
@@ -135,7 +138,8 @@ func New(opts Options) (*Relay, error) {
 func (r *Relay) RunStore(ctx context.Context, id frame.Identity) error {
 	s, err := batchstore.New(batchstore.Options{
 		Identity: id, Objects: r.opts.Objects, Zones: r.opts.Zones,
-		Policy: r.opts.Policy, WriteTimeout: r.opts.StoreTimeout, Logger: r.opts.Logger,
+		Policy: r.opts.Policy, Memory: r.memory, Logger: r.opts.Logger,
+		IsRelayed: func(topic [16]byte) bool { return r.router.current(time.Now()).topics[topic].Relayed },
 	})
 	if err != nil {
 		return fmt.Errorf("relay: %w", err)
@@ -144,6 +148,40 @@ func (r *Relay) RunStore(ctx context.Context, id frame.Identity) error {
 	defer r.store.Store(nil)
 	s.Run(ctx)
 	return nil
+}
+
+// Upload receives the newly appended batches of relayed partitions from the agent, and stores them in the background.
+// The sections' bytes must never change afterwards.
+func (r *Relay) Upload(sections []frame.Section) {
+	if s := r.store.Load(); s != nil {
+		s.Upload(sections)
+	}
+}
+
+// TrackWAL lets followers read a WAL upload's sections of relayed partitions. The caller stores them durably and then
+// calls done.
+func (r *Relay) TrackWAL(sections []frame.Section) (done func(combine.Result, error)) {
+	if s := r.store.Load(); s != nil && r.maxWALLinger() > 0 {
+		return s.TrackWAL(sections)
+	}
+	return func(combine.Result, error) {}
+}
+
+// maxWALLinger returns the longest linger time at which the WAL upload is fast enough for the relay, or zero if the
+// daemon's own exceeds it.
+func (r *Relay) maxWALLinger() time.Duration {
+	if limit := r.opts.Policy.Target / 2; r.opts.WAL != nil && r.opts.WALLinger <= limit {
+		return limit
+	}
+	return 0
+}
+
+// measurements returns the inputs of the policy, which are zero while the store is not running.
+func (r *Relay) measurements() (l inlinepolicy.Latency, load inlinepolicy.Load) {
+	if s := r.store.Load(); s != nil {
+		return s.Measurements()
+	}
+	return l, load
 }
 
 // hasBucket reports whether any bucket accepts batches.

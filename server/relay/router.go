@@ -10,6 +10,7 @@ import (
 	"time"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 	"github.com/walbridge/walbridge/server/relay/routing"
 )
 
@@ -27,7 +28,7 @@ const (
 // concurrent use.
 type router struct {
 	minRate float64
-	// expectedLag is the highest follower lag that the configured write interval and timeouts allow.
+	// expectedLag is the highest follower lag that the latency target allows.
 	expectedLag time.Duration
 	// isRelaying reports whether a follower has a fetcher connected through this daemon.
 	isRelaying func(follower int32) bool
@@ -56,10 +57,8 @@ type followerState struct {
 }
 
 func newRouter(opts Options, isRelaying func(follower int32) bool) *router {
-	// A fetch waits for the next object, a write and a read. Kafka counts a follower as caught up one fetch later.
-	fetch := max(opts.Policy.Linger, time.Duration(float64(time.Second)/opts.Policy.Requests)) + 2*opts.StoreTimeout
 	r := &router{
-		minRate: opts.Policy.MinRate(), expectedLag: 2 * fetch, isRelaying: isRelaying, logger: opts.Logger,
+		minRate: opts.Policy.MinRate(inlinepolicy.Load{Followers: 2}), expectedLag: opts.Policy.MaxLag(), isRelaying: isRelaying, logger: opts.Logger,
 		followers: map[int32]followerState{},
 	}
 	r.table.Store(&routingTable{})

@@ -83,11 +83,11 @@ func (r *Relay) sampleUsage() usageSample {
 	for _, p := range r.stats.snapshot() {
 		u.usage[cost.CrossZone] -= float64(p.avoidedBytes)
 	}
-	for i, z := range r.opts.Zones {
-		reads := r.stats.readsFrom(z.Name)
+	for zone := range r.reader.buckets {
+		reads := r.stats.readsFrom(zone)
 		u.usage[cost.Reads] += float64(reads.requests)
 		u.usage[cost.Read] += float64(reads.bytes)
-		if i > 0 { // Only the first bucket is in this AZ.
+		if zone != r.opts.Zones[0].Name { // Only the first bucket is in this AZ.
 			u.usage[cost.BucketCrossZone] += float64(reads.bytes)
 		}
 	}
@@ -95,7 +95,7 @@ func (r *Relay) sampleUsage() usageSample {
 		for _, z := range store.Status() {
 			u.usage[cost.Writes] += float64(z.Frames)
 			u.usage[cost.Written] += float64(z.Bytes)
-			u.usage[cost.StoredMonth] += float64(z.Bytes) * r.opts.Retention.Hours() / month.Hours()
+			u.usage[cost.StoredMonth] += float64(z.Bytes) * r.opts.Policy.Retention.Hours() / month.Hours()
 		}
 	}
 	return u

@@ -1,7 +1,6 @@
 package relay
 
 import (
-	"errors"
 	"maps"
 	"sync"
 	"time"
@@ -9,29 +8,6 @@ import (
 	"github.com/walbridge/walbridge/server/relay/batchstore"
 	"github.com/walbridge/walbridge/server/relay/wire"
 )
-
-// Reasons for sending records inline, as shown in the status and in metric labels.
-const (
-	reasonBelowMinSize     = "below_min_size"    // object storage would cost more than it saves
-	reasonStoreTimeout     = "store_timeout"     // the bucket write timed out or failed
-	reasonStoreUnavailable = "store_unavailable" // no bucket is healthy
-	reasonCatchUp          = "catch_up"          // the follower is lagging
-	reasonExcluded         = "excluded"          // the topic is direct, and the follower has not moved it yet
-	reasonBufferFull       = "buffer_full"       // the response exceeds the memory budget or wire.MaxMessage
-	reasonReadFailed       = "read_failed"       // the follower could not read the bucket
-	reasonParseError       = "parse_error"       // the Fetch response could not be parsed
-	reasonPartialBatch     = "partial_batch"     // partial batch headers and pre-v2 batches
-)
-
-func inlineReason(err error) string {
-	switch {
-	case errors.Is(err, batchstore.ErrBelowMinSize):
-		return reasonBelowMinSize
-	case errors.Is(err, batchstore.ErrUnavailable):
-		return reasonStoreUnavailable
-	}
-	return reasonStoreTimeout
-}
 
 // peerStats holds the counters for one other broker since startup.
 type peerStats struct {
@@ -49,11 +25,11 @@ type peerStats struct {
 	readLatency  histogram
 }
 
-// readStats counts successful bucket reads.
+// readStats counts bucket reads.
 type readStats struct{ requests, bytes uint64 }
 
-func (r readStats) plus(read wire.RangedRead) readStats {
-	return readStats{r.requests + 1, r.bytes + uint64(read.Length)}
+func (r readStats) plus(bytes int) readStats {
+	return readStats{r.requests + 1, r.bytes + uint64(bytes)}
 }
 
 // stats is the single source for the status, the savings estimate and the Prometheus metrics. The zero value is ready
@@ -71,7 +47,7 @@ func (s *stats) withPeer(broker int32, f func(*peerStats)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.peers == nil {
-		s.peers, s.zones = map[int32]*peerStats{}, map[string]readStats{}
+		s.peers = map[int32]*peerStats{}
 	}
 	if s.peers[broker] == nil {
 		s.peers[broker] = &peerStats{inlineBytes: map[string]uint64{}}
@@ -94,37 +70,37 @@ func (s *stats) hasFetchers(follower int32) (ok bool) {
 	return ok
 }
 
-func (s *stats) followers() (f batchstore.Followers) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, p := range s.peers {
-		if p.fetchers > 0 {
-			f.Brokers++
-			f.Fetchers += p.fetchers
-		}
-	}
-	return f
-}
-
-func (s *stats) addInline(follower int32, reason string, bytes int64) {
+func (s *stats) addInline(follower int32, reason batchstore.Reason, bytes int) {
 	if bytes != 0 {
-		s.withPeer(follower, func(p *peerStats) { p.inlineBytes[reason] += uint64(bytes) })
+		s.withPeer(follower, func(p *peerStats) { p.inlineBytes[string(reason)] += uint64(bytes) })
 	}
 }
 
 // addStored counts a response that was sent as pointers.
-func (s *stats) addStored(follower int32, stored, avoided int64, latency time.Duration) {
+func (s *stats) addStored(follower int32, pointers []wire.Pointer, avoided int, latency time.Duration) {
 	s.withPeer(follower, func(p *peerStats) {
-		p.storedBytes += stored
-		p.avoidedBytes += avoided
+		for _, pointer := range pointers {
+			p.storedBytes += int64(pointer.Length)
+		}
+		p.avoidedBytes += int64(avoided)
 		p.writeLatency.observe(latency)
 	})
 }
 
 // addResend counts a response that was resent inline after it had been sent as pointers.
-func (s *stats) addResend(follower int32, bytes int64) {
-	s.withPeer(follower, func(p *peerStats) { p.avoidedBytes -= bytes })
-	s.addInline(follower, reasonReadFailed, bytes)
+func (s *stats) addResend(follower int32, bytes int) {
+	s.withPeer(follower, func(p *peerStats) { p.avoidedBytes -= int64(bytes) })
+	s.addInline(follower, batchstore.ReadFailed, bytes)
+}
+
+// addRequest counts a billable read request, whether or not it succeeds.
+func (s *stats) addRequest(zone string, bytes int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.zones == nil {
+		s.zones = map[string]readStats{}
+	}
+	s.zones[zone] = s.zones[zone].plus(bytes)
 }
 
 // addReads counts the reads that rebuilt one response.
@@ -132,8 +108,7 @@ func (s *stats) addReads(leader int32, reads []wire.RangedRead, latency time.Dur
 	s.withPeer(leader, func(p *peerStats) {
 		p.readLatency.observe(latency)
 		for _, r := range reads {
-			p.reads = p.reads.plus(r)
-			s.zones[r.Object.Zone] = s.zones[r.Object.Zone].plus(r)
+			p.reads = p.reads.plus(r.Length)
 		}
 	})
 }

@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/relay/kafkaproto"
+	"github.com/walbridge/walbridge/server/relay/batchstore"
 )
 
 // maxTopics bounds the per-topic counters. Further topics are aggregated under the zero id.
@@ -19,25 +19,13 @@ type topicStats struct {
 
 type topicCounters struct{ fetched, stored uint64 }
 
-// addFetched counts all records of a response.
-func (t *topicStats) addFetched(response []kafkaproto.Partition) {
-	t.update(response, func(c *topicCounters, bytes uint64) { c.fetched += bytes })
-}
-
-// addStored counts the subset that was sent through object storage.
-func (t *topicStats) addStored(partitions []kafkaproto.Partition) {
-	t.update(partitions, func(c *topicCounters, bytes uint64) { c.stored += bytes })
-}
-
-func (t *topicStats) update(partitions []kafkaproto.Partition, add func(c *topicCounters, bytes uint64)) {
+// add counts the records of a response.
+func (t *topicStats) add(partitions []batchstore.Served) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for i := 0; i < len(partitions); {
-		id, bytes := partitions[i].TopicID, 0
-		for ; i < len(partitions) && partitions[i].TopicID == id; i++ { // Partitions are grouped by topic.
-			bytes += partitions[i].To - partitions[i].From
-		}
-		add(t.get(id), uint64(bytes))
+	for _, p := range partitions {
+		c := t.get(p.TopicID)
+		c.fetched, c.stored = c.fetched+uint64(p.Bytes), c.stored+uint64(p.Stored)
 	}
 }
 

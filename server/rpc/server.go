@@ -51,6 +51,8 @@ type Relay interface {
 	walbridgev1.RelayServiceServer
 	Status() *walbridgev1.RelayStatus
 	Topics() []*walbridgev1.RelayTopic
+	Upload(sections []frame.Section)
+	TrackWAL(sections []frame.Section) (done func(combine.Result, error))
 }
 
 // Options configures a Service. Fields without a default are required.

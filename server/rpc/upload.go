@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/peer"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/combine"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/segment"
 )
@@ -23,7 +24,7 @@ import (
 type copyStream = grpc.ClientStreamingServer[walbridgev1.CopyLogSegmentDataRequest,
 	walbridgev1.CopyLogSegmentDataResponse]
 
-// CopyLogSegmentData responds when a quorum has stored the upload durably.
+// CopyLogSegmentData responds when a quorum has stored the upload durably, or at once if it is only for the relay.
 func (s *Service) CopyLogSegmentData(stream copyStream) error {
 	ctx, cancel := s.withUploadTimeout(stream.Context())
 	defer cancel()
@@ -67,7 +68,11 @@ func (s *Service) handleUpload(
 		return nil, r.err
 	}
 	s.inflight.markReceived(r.reserved)
-	result, err := r.store.Copier.Copy(ctx, r.sections, r.waited)
+	if r.relayOnly {
+		s.opts.Relay.Upload(r.sections) // The relay keeps the chunks, so they are left to the garbage collector.
+		return &walbridgev1.CopyLogSegmentDataResponse{CombinedSegmentId: r.id}, nil
+	}
+	result, err := s.copyDurably(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -84,6 +89,14 @@ func (s *Service) handleUpload(
 		response.Entries = append(response.Entries, &walbridgev1.EntryLocation{Position: l.Position, Length: l.Length})
 	}
 	return response, nil
+}
+
+func (s *Service) copyDurably(ctx context.Context, u upload) (result combine.Result, err error) {
+	if s.opts.Relay != nil {
+		done := s.opts.Relay.TrackWAL(u.sections)
+		defer func() { done(result, err) }()
+	}
+	return u.store.Copier.Copy(ctx, u.sections, u.waited)
 }
 
 // trace adds the upload's object and position to its span and to its line of the debug log.
@@ -103,13 +116,14 @@ func (s *Service) trace(ctx context.Context, x frame.Extent, entries int) {
 
 // upload is a received request or a receive error. The reservation must be released in both cases.
 type upload struct {
-	store    *Store
-	id       []byte
-	sections []frame.Section
-	waited   time.Duration   // time spent at the broker
-	chunks   mem.BufferSlice // buffers of the sections' bytes
-	reserved *reservation
-	err      error
+	store     *Store
+	id        []byte
+	relayOnly bool
+	sections  []frame.Section
+	waited    time.Duration   // time spent at the broker
+	chunks    mem.BufferSlice // buffers of the sections' bytes
+	reserved  *reservation
+	err       error
 }
 
 func (s *Service) receive(stream copyStream, evict func(error)) (r upload) {
@@ -139,7 +153,7 @@ func (s *Service) receive(stream copyStream, evict func(error)) (r upload) {
 			errFull, s.inflight.used(), s.inflight.max, size)
 		return r
 	}
-	r.id = header.GetCombinedSegmentId()
+	r.id, r.relayOnly = header.GetCombinedSegmentId(), header.GetRelayOnly()
 	r.waited = time.Duration(header.GetWaitedMs()) * time.Millisecond
 	sections, err := s.loadSections(stream.Context(), header)
 	if err != nil {
@@ -233,6 +247,8 @@ func (s *Service) checkHeader(h *walbridgev1.CopyHeader) (size int64, err error)
 	switch {
 	case len(h.GetCombinedSegmentId()) != 16:
 		return 0, fmt.Errorf("%w: combined_segment_id has %d bytes, want 16", errInvalid, len(h.GetCombinedSegmentId()))
+	case h.GetRelayOnly() && s.opts.Relay == nil:
+		return 0, fmt.Errorf("%w: relay_only is set, but the daemon has no relay.listen", errInvalid)
 	case len(h.GetEntries()) == 0:
 		return 0, fmt.Errorf("%w: an upload needs at least one entry", errInvalid)
 	case len(h.GetSources()) != 0 && len(h.GetSources()) != len(h.GetEntries()):

@@ -673,9 +673,14 @@ type SessionResponse struct {
 	// Whether the agent should send traffic reports: a follower of this broker has the relay enabled.
 	ReportTraffic bool `protobuf:"varint,4,opt,name=report_traffic,json=reportTraffic,proto3" json:"report_traffic,omitempty"`
 	// The relayed topics that this broker leads, initially none. Set only when they change.
-	LocalRoutes   *Routes `protobuf:"bytes,5,opt,name=local_routes,json=localRoutes,proto3" json:"local_routes,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	LocalRoutes *Routes `protobuf:"bytes,5,opt,name=local_routes,json=localRoutes,proto3" json:"local_routes,omitempty"`
+	// The minimum time between the agent's uploads of those topics' new batches; see CopyHeader.relay_only.
+	UploadIntervalMicros uint32 `protobuf:"varint,6,opt,name=upload_interval_micros,json=uploadIntervalMicros,proto3" json:"upload_interval_micros,omitempty"`
+	// The agent skips partitions whose WAL upload is up to date and lingers at most this long: their followers read the
+	// WAL's objects. Zero means that it skips none.
+	MaxWalLingerMillis uint32 `protobuf:"varint,7,opt,name=max_wal_linger_millis,json=maxWalLingerMillis,proto3" json:"max_wal_linger_millis,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *SessionResponse) Reset() {
@@ -741,6 +746,20 @@ func (x *SessionResponse) GetLocalRoutes() *Routes {
 		return x.LocalRoutes
 	}
 	return nil
+}
+
+func (x *SessionResponse) GetUploadIntervalMicros() uint32 {
+	if x != nil {
+		return x.UploadIntervalMicros
+	}
+	return 0
+}
+
+func (x *SessionResponse) GetMaxWalLingerMillis() uint32 {
+	if x != nil {
+		return x.MaxWalLingerMillis
+	}
+	return 0
 }
 
 type ConnectRequest struct {
@@ -1193,7 +1212,7 @@ type RelayPeer struct {
 	// Record bytes that they fetched through object storage, and inline by reason.
 	StoredBytes uint64            `protobuf:"varint,5,opt,name=stored_bytes,json=storedBytes,proto3" json:"stored_bytes,omitempty"`
 	InlineBytes map[string]uint64 `protobuf:"bytes,6,rep,name=inline_bytes,json=inlineBytes,proto3" json:"inline_bytes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// The mean latency that bucket writes added to their responses.
+	// The mean time that their responses waited for uploads and bucket writes.
 	MeanWrite *durationpb.Duration `protobuf:"bytes,7,opt,name=mean_write,json=meanWrite,proto3" json:"mean_write,omitempty"`
 	// This daemon's bucket reads of the peer's batches: requests, bytes, mean latency per response, and responses that
 	// had to be resent inline.
@@ -1355,7 +1374,7 @@ type RelayZone struct {
 	// Why and since when the bucket is unhealthy. Unset if it is healthy.
 	Error string                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
 	Since *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=since,proto3" json:"since,omitempty"`
-	// Frames and bytes written.
+	// Frames and bytes written, including failed and hedged writes.
 	Frames uint64 `protobuf:"varint,4,opt,name=frames,proto3" json:"frames,omitempty"`
 	Bytes  uint64 `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	// Read requests and bytes read, for other leaders' batches.
@@ -1493,13 +1512,15 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\tbroker_id\x18\x01 \x01(\x05R\bbrokerId\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x12\n" +
 	"\x04port\x18\x03 \x01(\x05R\x04port\x12\x12\n" +
-	"\x04rack\x18\x04 \x01(\tR\x04rack\"\xd9\x02\n" +
+	"\x04rack\x18\x04 \x01(\tR\x04rack\"\xc2\x03\n" +
 	"\x0fSessionResponse\x12\x18\n" +
 	"\aleaders\x18\x01 \x03(\x05R\aleaders\x128\n" +
 	"\x18heartbeat_timeout_millis\x18\x02 \x01(\rR\x16heartbeatTimeoutMillis\x12A\n" +
 	"\x06routes\x18\x03 \x03(\v2).walbridge.v1.SessionResponse.RoutesEntryR\x06routes\x12%\n" +
 	"\x0ereport_traffic\x18\x04 \x01(\bR\rreportTraffic\x127\n" +
-	"\flocal_routes\x18\x05 \x01(\v2\x14.walbridge.v1.RoutesR\vlocalRoutes\x1aO\n" +
+	"\flocal_routes\x18\x05 \x01(\v2\x14.walbridge.v1.RoutesR\vlocalRoutes\x124\n" +
+	"\x16upload_interval_micros\x18\x06 \x01(\rR\x14uploadIntervalMicros\x121\n" +
+	"\x15max_wal_linger_millis\x18\a \x01(\rR\x12maxWalLingerMillis\x1aO\n" +
 	"\vRoutesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x05R\x03key\x12*\n" +
 	"\x05value\x18\x02 \x01(\v2\x14.walbridge.v1.RoutesR\x05value:\x028\x01\"_\n" +

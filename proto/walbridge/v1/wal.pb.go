@@ -195,7 +195,10 @@ type CopyHeader struct {
 	WaitedMs uint32 `protobuf:"varint,5,opt,name=waited_ms,json=waitedMs,proto3" json:"waited_ms,omitempty"`
 	// The sections' locations in the broker's files: one per entry, or none. The daemon reads a section that has a source
 	// itself, so the stream has neither chunks nor a checksum for it.
-	Sources       []*Source `protobuf:"bytes,6,rep,name=sources,proto3" json:"sources,omitempty"`
+	Sources []*Source `protobuf:"bytes,6,rep,name=sources,proto3" json:"sources,omitempty"`
+	// Selects the relay's durability class instead of a quorum: the daemon responds immediately, without an extent or
+	// entries, and then writes the sections to one bucket if that saves money. They cannot be fetched or restored.
+	RelayOnly     bool `protobuf:"varint,7,opt,name=relay_only,json=relayOnly,proto3" json:"relay_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -270,6 +273,13 @@ func (x *CopyHeader) GetSources() []*Source {
 		return x.Sources
 	}
 	return nil
+}
+
+func (x *CopyHeader) GetRelayOnly() bool {
+	if x != nil {
+		return x.RelayOnly
+	}
+	return false
 }
 
 // Source locates a section in a log segment file on the daemon's host. The call fails with SOURCE if the file is
@@ -2322,7 +2332,7 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\x06header\x18\x01 \x01(\v2\x18.walbridge.v1.CopyHeaderH\x00R\x06header\x12\x16\n" +
 	"\x05chunk\x18\x02 \x01(\fH\x00R\x05chunk\x125\n" +
 	"\atrailer\x18\x03 \x01(\v2\x19.walbridge.v1.CopyTrailerH\x00R\atrailerB\t\n" +
-	"\apayload\"\xfa\x01\n" +
+	"\apayload\"\x99\x02\n" +
 	"\n" +
 	"CopyHeader\x12\x1d\n" +
 	"\n" +
@@ -2331,7 +2341,9 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\x13combined_segment_id\x18\x03 \x01(\fR\x11combinedSegmentId\x123\n" +
 	"\aentries\x18\x04 \x03(\v2\x19.walbridge.frame.v1.EntryR\aentries\x12\x1b\n" +
 	"\twaited_ms\x18\x05 \x01(\rR\bwaitedMs\x12.\n" +
-	"\asources\x18\x06 \x03(\v2\x14.walbridge.v1.SourceR\asources\"8\n" +
+	"\asources\x18\x06 \x03(\v2\x14.walbridge.v1.SourceR\asources\x12\x1d\n" +
+	"\n" +
+	"relay_only\x18\a \x01(\bR\trelayOnly\"8\n" +
 	"\x06Source\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1a\n" +
 	"\bposition\x18\x02 \x01(\x04R\bposition\"%\n" +

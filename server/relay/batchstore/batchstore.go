@@ -1,38 +1,44 @@
-// Package batchstore writes the record batches of Fetch responses to object storage. Each batch is written once for all
-// followers, and to a single bucket, because Kafka's replication provides the durability. Concurrent responses share a
-// frame.
+// Package batchstore writes the record batches of relayed partitions to object storage as the agent uploads them, and
+// replaces them with pointers in Fetch responses (ADR 24). Each batch is written once for all followers, and to a
+// single bucket, because Kafka's replication provides the durability.
 //
-// If a write fails or times out, its responses are sent inline and later ones prefer another bucket. Repeated failures
-// open the bucket's circuit breaker until a probe is written and read back in time.
+// A slow write is hedged in another bucket. If it still fails or times out, its batches are sent inline. Repeated
+// failures open a bucket's circuit breaker until a probe is written and read back in time.
 package batchstore
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"sync"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/incarnation"
-	"github.com/walbridge/walbridge/server/recordbatch"
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
-	"github.com/walbridge/walbridge/server/relay/kafkaproto"
-	"github.com/walbridge/walbridge/server/relay/wire"
 )
 
-// Errors returned by Put. After any of them, the caller sends the response inline.
-var (
-	// ErrBelowMinSize means that object storage would cost more than it saves.
-	ErrBelowMinSize = errors.New("below the minimum object size")
-	// ErrWriteFailed means that the write failed or timed out.
-	ErrWriteFailed = errors.New("bucket write failed")
-	// ErrUnavailable means that the circuit breakers of all buckets are open.
-	ErrUnavailable = errors.New("no bucket is available")
+// Reason explains why records are sent inline. The values appear in the status and in metric labels.
+type Reason string
+
+// The reasons for sending records inline.
+const (
+	BelowMinSize     Reason = "below_min_size"    // object storage would cost more than it saves
+	StoreTimeout     Reason = "store_timeout"     // the bucket write timed out or failed
+	StoreUnavailable Reason = "store_unavailable" // no bucket is healthy
+	UploadTimeout    Reason = "upload_timeout"    // the agent did not upload the batches in time
+	CatchUp          Reason = "catch_up"          // the batches precede the upload, or have expired from the index
+	Excluded         Reason = "excluded"          // the topic is direct, and the follower has not moved it yet
+	BufferFull       Reason = "buffer_full"       // a memory limit is reached
+	ReadFailed       Reason = "read_failed"       // the follower could not read the bucket
+	ParseError       Reason = "parse_error"       // the Fetch response or a batch header could not be parsed
 )
+
+// WALZone is the zone name in pointers to objects of the WAL upload, which are in a quorum of the buckets.
+const WALZone = ""
 
 // Objects configures object naming and rotation. Zero values select the defaults of packages pool and combine.
 type Objects struct {
@@ -48,33 +54,39 @@ type Options struct {
 	// Zones lists the buckets in order of preference. Followers must be able to read them. The caller closes them.
 	Zones  []backends.Zone
 	Policy inlinepolicy.Policy
-	// WriteTimeout bounds the write of one frame.
-	WriteTimeout time.Duration
-	Logger       *slog.Logger
+	// IsRelayed is the allow-list of topic ids. Batches of other topics are never stored.
+	IsRelayed func(topic [16]byte) bool
+	// Memory bounds the bytes that are being written.
+	Memory *semaphore.Weighted
+	Logger *slog.Logger
 }
 
-// Store deduplicates and writes record batches. It is safe for concurrent use.
+// Store writes and locates record batches. It is safe for concurrent use.
 type Store struct {
 	opts  Options
 	zones []*zone
 
-	mu       sync.Mutex
-	index    index
-	newBytes inlinepolicy.Meter
-	stored   bool // whether the previous batches were stored
-	pairs    followerPairs
-	// The rates of writes and of the follower reads that they cause.
-	writes, reads inlinepolicy.Meter
-	// pending is the group that accepts new batches, or nil.
-	pending   *writeGroup
-	lastWrite time.Time
-	// waiting counts the responses blocked in Put. Each fetcher has at most one.
-	waiting int
+	mu    sync.Mutex
+	index index
+	// changed is closed and replaced after each upload and each completed write.
+	changed chan struct{}
+	// bypass is set while responses do not wait for uploads, because those are too small or do not arrive.
+	bypass                     Reason
+	lastUpload, lastWorthwhile time.Time
+	// writtenFor counts, by follower, the bytes that were written for it.
+	writtenFor map[int32]int
+	hedges     inlinepolicy.HedgeBudget
+
+	writeLatency, round inlinepolicy.Median
+	// uploaded counts each byte once, and demanded once per follower.
+	uploaded, demanded inlinepolicy.Meter
+	// objects counts successful writes, attempts also failed and hedged ones, and reads the followers' requests.
+	objects, attempts, reads inlinepolicy.Meter
 }
 
 // New returns a Store. Writes succeed only while Run is running.
 func New(opts Options) (*Store, error) {
-	s := &Store{opts: opts}
+	s := &Store{opts: opts, changed: make(chan struct{}), writtenFor: map[int32]int{}}
 	for _, z := range opts.Zones {
 		zone, err := newZone(z, &s.opts)
 		if err != nil {
@@ -94,183 +106,45 @@ func (s *Store) Run(ctx context.Context) {
 	zones.Wait()
 }
 
-// Followers counts the connected follower brokers and their replica fetchers.
-type Followers struct{ Brokers, Fetchers int }
-
-// Response is a Fetch response for a follower.
-type Response struct {
-	Follower int32
-	Bytes    []byte
-	// Partitions selects the records to store.
-	Partitions []kafkaproto.Partition
-	// Behind marks a response that reached the fetch size limit. It bypasses the request budget: the follower must
-	// catch up, and the write is large enough to pay for itself.
-	Behind bool
-}
-
-// Put stores the response's batches and returns pointers to them. It fails with ErrBelowMinSize, ErrUnavailable or
-// ErrWriteFailed. After ErrWriteFailed, a write may still be reading r.Bytes, so the caller must not modify it.
-func (s *Store) Put(ctx context.Context, r Response, followers Followers) ([]wire.Pointer, error) {
-	now := time.Now()
-	batches, created, err := s.plan(now, r, followers)
-	if err != nil {
-		return nil, err
-	}
-	defer s.doneWaiting()
-	if created != nil {
-		s.write(ctx, created)
-	}
-	pointers := make([]wire.Pointer, 0, len(batches))
-	for _, batch := range batches {
-		g := batch.location.group
-		if err := g.await(ctx, s.opts.WriteTimeout); err != nil {
-			return nil, fmt.Errorf("%w: zone %s: %w", ErrWriteFailed, g.zone.name, err)
-		}
-		x, entry := g.result.Extent, g.result.Entries[batch.location.section]
-		pointers = appendPointer(pointers, wire.Pointer{
-			At: batch.at, Length: batch.length, Object: wire.Object{Zone: g.zone.name, ID: x.Object},
-			Position: x.Position + int64(entry.Position) + int64(batch.location.offset),
-		})
-	}
-	s.mu.Lock()
-	s.reads = s.reads.Add(now, int64(len(wire.CoalesceReads(pointers))))
-	s.mu.Unlock()
-	return pointers, nil
-}
-
-// appendPointer appends p, or extends the last pointer if p is contiguous with it in both response and object.
-func appendPointer(pointers []wire.Pointer, p wire.Pointer) []wire.Pointer {
-	if l := len(pointers) - 1; l >= 0 {
-		last := &pointers[l]
-		if last.Object == p.Object && last.At+last.Length == p.At && last.Position+int64(last.Length) == p.Position {
-			last.Length += p.Length
-			return pointers
-		}
-	}
-	return append(pointers, p)
-}
-
-// batchRef maps a batch in a response to its stored location.
-type batchRef struct {
-	at, length int
-	location   location
-	// partition is set only if the batch still has to be written.
-	partition *kafkaproto.Partition
-}
-
-// plan looks up the batches, applies the cost policy, and adds the missing ones to the pending group. If it creates
-// that group, it returns it, and the caller must write it.
-func (s *Store) plan(
-	now time.Time, r Response, followers Followers,
-) (batches []batchRef, created *writeGroup, err error) {
+// Measurements returns the inputs of the policy, averaged over a few seconds.
+func (s *Store) Measurements() (inlinepolicy.Latency, inlinepolicy.Load) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.index.rotate(now)
-	var fresh, missing int64
-	partitions := r.Partitions
-	if followers.Brokers > 2 {
-		partitions = s.pairs.sort(r.Follower, partitions)
-		defer func() { slices.SortFunc(batches, func(a, b batchRef) int { return a.at - b.at }) }()
-	}
-	for i, p := range partitions {
-		for at := p.From; at < p.To; {
-			h, ok := recordbatch.Parse(r.Bytes[at:p.To])
-			if !ok {
-				break // Partial headers and pre-v2 batches are sent inline.
-			}
-			batch := batchRef{at: at, length: min(h.Size, p.To-at)}
-			k := keyOf(p.TopicID, p.Partition, h, batch.length)
-			var known bool
-			if batch.location, known = s.index.find(k); !known {
-				fresh += int64(batch.length)
-				s.index.put(k, location{})
-			}
-			if !batch.location.usable() {
-				missing += int64(batch.length)
-				batch.partition = &partitions[i]
-			}
-			batches = append(batches, batch)
-			at += batch.length
-		}
-	}
-	s.newBytes = s.newBytes.Add(now, fresh)
-	cadence, worthwhile := s.opts.Policy.Cadence(inlinepolicy.Load{
-		Rate: s.newBytes.Rate(now), Ready: missing,
-		Reads: s.reads.Rate(now) / max(s.writes.Rate(now), 1), Stored: s.stored,
-	})
-	zone := s.chooseZone(now)
-	s.stored = worthwhile && zone != nil
-	switch {
-	case zone == nil:
-		return nil, nil, ErrUnavailable
-	case !worthwhile && missing > 0:
-		return nil, nil, ErrBelowMinSize
-	case missing > 0:
-		created = s.add(now, zone, cadence, r.Bytes, batches)
-	}
-	s.waiting++
-	if s.pending != nil && s.waiting >= followers.Fetchers {
-		s.pending.markComplete()
-	}
-	isPending := func(batch batchRef) bool { return batch.location.group == s.pending }
-	if s.pending != nil && r.Behind && slices.ContainsFunc(batches, isPending) {
-		s.pending.flush()
-	}
-	return batches, created, nil
+	return inlinepolicy.Latency{Write: time.Duration(s.writeLatency), Round: time.Duration(s.round)}, s.load(time.Now())
 }
 
-// add adds the missing batches to the pending group, and returns the group if it is new. The caller holds mu.
-func (s *Store) add(
-	now time.Time, zone *zone, cadence inlinepolicy.Cadence, response []byte, batches []batchRef,
-) (created *writeGroup) {
-	if s.pending != nil && (s.pending.zone != zone || s.pending.bytes >= maxGroupBytes) {
-		s.pending.markComplete()
-		s.pending = nil
+// load returns the recent traffic. The caller holds mu.
+func (s *Store) load(now time.Time) inlinepolicy.Load {
+	rate := s.uploaded.Rate(now)
+	return inlinepolicy.Load{
+		Rate: rate, Followers: s.demanded.Rate(now) / max(rate, 1),
+		// The constant makes an old ratio decay, so that it cannot prevent writes indefinitely.
+		Reads: s.reads.Rate(now) / (s.objects.Rate(now) + 0.1),
 	}
-	if s.pending == nil {
-		s.pending = newWriteGroup(zone, now, s.lastWrite, cadence)
-		created = s.pending
-	}
-	s.pending.end = 0
-	for i, batch := range batches {
-		if batch.partition != nil {
-			h, _ := recordbatch.Parse(response[batch.at:])
-			batches[i].location = s.pending.add(batch, h, response)
-			s.index.put(keyOf(batch.partition.TopicID, batch.partition.Partition, h, batch.length), batches[i].location)
-		}
-	}
-	return created
 }
 
-// write waits until the group is due, seals it and writes it.
-func (s *Store) write(ctx context.Context, g *writeGroup) {
-	g.waitUntilDue(ctx)
-	s.mu.Lock()
-	if s.pending == g {
-		s.pending = nil
-	}
-	s.lastWrite = time.Now()
-	s.writes = s.writes.Add(s.lastWrite, 1)
-	s.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, s.opts.WriteTimeout)
-	defer cancel()
-	g.zone.write(ctx, g)
-}
-
-func (s *Store) doneWaiting() {
+// ObserveRound records the time from sending pointers to a follower until its next request.
+func (s *Store) ObserveRound(d time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.waiting--
+	s.round = s.round.Observe(d)
 }
 
-// chooseZone returns the first healthy zone, preferring those without recent failures, or nil. The caller holds mu.
-func (s *Store) chooseZone(now time.Time) (best *zone) {
+// notify wakes the waiting responses. The caller holds mu.
+func (s *Store) notify() {
+	close(s.changed)
+	s.changed = make(chan struct{})
+}
+
+// chooseZone returns the first zone without recent failures, or else the first with a closed circuit breaker, or nil.
+// It returns avoid only if there is no alternative.
+func (s *Store) chooseZone(now time.Time, avoid *zone) (best *zone) {
 	for _, z := range s.zones {
 		state := z.state()
-		if !state.IsSuspect(now) {
+		if z != avoid && !state.IsSuspect(now) {
 			return z
 		}
-		if best == nil && !state.IsOpen() {
+		if (best == nil || best == avoid) && !state.IsOpen() {
 			best = z
 		}
 	}
@@ -293,7 +167,8 @@ type ZoneStatus struct {
 	// Err and Since are set while the circuit breaker is open.
 	Err   error
 	Since time.Time
-	// Frames and Bytes count successful writes.
+	// Frames and Bytes count writes, including hedged ones and probes. A failed write counts too, because it may be
+	// billed.
 	Frames, Bytes uint64
 }
 

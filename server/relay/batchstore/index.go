@@ -1,54 +1,54 @@
 package batchstore
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"github.com/walbridge/walbridge/server/recordbatch"
+	"github.com/walbridge/walbridge/server/relay/kafkaproto"
 )
 
-// key identifies a record batch across the responses of different followers.
+// key identifies a record batch. The leader epoch distinguishes a batch from a truncated one with the same offset.
 type key struct {
-	topic         [16]byte
-	partition     int32
-	epoch         int32
-	base          int64
-	crc           uint32
-	size, present int // full and available length; a response's last batch may be partial
+	kafkaproto.PartitionID
+	recordbatch.Header
 }
 
-func keyOf(topic [16]byte, partition int32, h recordbatch.Header, present int) key {
-	return key{
-		topic: topic, partition: partition, epoch: h.LeaderEpoch, base: h.BaseOffset,
-		crc: h.CRC, size: h.Size, present: present,
-	}
-}
-
-// location is a batch's position in a write group. group is nil if the batch was sent inline.
+// location is a batch's position in a write or, if write is nil, the reason for sending it inline.
 type location struct {
-	group   *writeGroup
-	section int
-	offset  int
+	write           *write
+	section, offset int
+	reason          Reason
 }
 
-// index holds recent batches in two generations; in-sync followers fetch a batch at almost the same time. Entries must
-// expire within half of the minimum retention of one minute, or GC could delete a batch before it is read.
+const (
+	// indexTTL is the minimum lifetime of an index entry. The maximum is four times as long, and must be less than half
+	// of the minimum retention of one minute, or GC could delete a batch before it is read.
+	indexTTL = 5 * time.Second
+	// maxPartitions caps the tracked partitions. It is far more than a broker leads, so reaching it means that most
+	// entries are stale, and all are dropped.
+	maxPartitions = 200_000
+	// followerTTL is how long uploads are stored for a follower that does not fetch them.
+	followerTTL = 2 * time.Second
+)
+
+// index holds recent batches in two generations, because in-sync followers fetch a batch soon after its upload.
 type index struct {
 	recent, old map[key]location
 	rotatedAt   time.Time
+	partitions  map[kafkaproto.PartitionID]*partition
 }
-
-// indexTTL is the minimum lifetime of an index entry. The maximum is four times as long.
-const indexTTL = 5 * time.Second
 
 func (x *index) find(k key) (location, bool) {
-	p, ok := x.recent[k]
+	l, ok := x.recent[k]
 	if !ok {
-		p, ok = x.old[k]
+		l, ok = x.old[k]
 	}
-	return p, ok
+	return l, ok
 }
 
-func (x *index) put(k key, p location) { x.recent[k] = p }
+func (x *index) put(k key, l location) { x.recent[k] = l }
 
 func (x *index) rotate(now time.Time) {
 	if now.Sub(x.rotatedAt) > 2*indexTTL {
@@ -57,4 +57,69 @@ func (x *index) rotate(now time.Time) {
 	if x.recent == nil || now.Sub(x.rotatedAt) > indexTTL {
 		x.recent, x.old, x.rotatedAt = make(map[key]location, len(x.recent)), x.recent, now
 	}
+}
+
+func (x *index) partition(id kafkaproto.PartitionID) *partition {
+	p := x.partitions[id]
+	if p == nil {
+		if x.partitions == nil || len(x.partitions) >= maxPartitions {
+			x.partitions = map[kafkaproto.PartitionID]*partition{}
+		}
+		p = &partition{}
+		x.partitions[id] = p
+	}
+	return p
+}
+
+// partition tracks a partition's upload position and the followers that fetch it through the relay.
+type partition struct {
+	// epoch and end are the leader epoch of the last uploaded batch and the offset after it.
+	epoch int32
+	end   int64
+
+	firstUpload, lastUpload time.Time
+	followers               []follower // ordered by id
+}
+
+type follower struct {
+	id        int32
+	fetchedAt time.Time
+}
+
+// expects reports whether the batch is beyond the upload position.
+func (p *partition) expects(h recordbatch.Header) bool {
+	return h.LeaderEpoch > p.epoch || h.LeaderEpoch == p.epoch && h.BaseOffset >= p.end
+}
+
+func (p *partition) advance(h recordbatch.Header) {
+	if p.expects(h) {
+		p.epoch, p.end = h.LeaderEpoch, h.LastOffset+1
+	}
+}
+
+func (p *partition) observeFetch(now time.Time, id int32) {
+	i, found := slices.BinarySearchFunc(p.followers, id, func(f follower, id int32) int { return cmp.Compare(f.id, id) })
+	if !found {
+		p.followers = slices.Insert(p.followers, i, follower{id: id})
+	}
+	p.followers[i].fetchedAt = now
+}
+
+// observeUpload returns the followers that are expected to fetch an upload. A new partition has at least one, because
+// its followers may not have fetched yet.
+func (p *partition) observeUpload(now time.Time) (ids []int32) {
+	const unknownFollower = -1
+	p.followers = slices.DeleteFunc(p.followers, func(f follower) bool {
+		return p.lastUpload.Sub(f.fetchedAt) > followerTTL
+	})
+	if p.lastUpload = now; p.firstUpload.IsZero() {
+		p.firstUpload = now
+	}
+	for _, f := range p.followers {
+		ids = append(ids, f.id)
+	}
+	if len(ids) == 0 && now.Sub(p.firstUpload) < followerTTL {
+		return []int32{unknownFollower}
+	}
+	return ids
 }

@@ -22,7 +22,7 @@ type zone struct {
 	name     string
 	bucket   backends.Bucket
 	cluster  string
-	timeout  time.Duration
+	timeout  time.Duration // of a small request
 	logger   *slog.Logger
 	objects  *pool.LoadingQueue[combine.Object]
 	combiner *combine.Combiner
@@ -32,22 +32,30 @@ type zone struct {
 	breaker  breaker.State
 	lastErr  error
 	openedAt time.Time
+	// Failed writes, which the combiner does not count.
+	failedFrames, failedBytes uint64
 }
+
+// maxParallelWrites bounds the concurrent writes to one bucket.
+const maxParallelWrites = 16
 
 func newZone(z backends.Zone, opts *Options) (*zone, error) {
 	out := &zone{
-		name: z.Name, bucket: z.Bucket, cluster: opts.Identity.ClusterID, timeout: opts.WriteTimeout,
+		name: z.Name, bucket: z.Bucket, cluster: opts.Identity.ClusterID, timeout: opts.Policy.Timeout(0),
 		logger: opts.Logger.With("zone", z.Name), probeNow: make(chan struct{}, 1),
 	}
 	opener := &combine.Opener{Bucket: z.Bucket, Identity: opts.Identity, Clock: opts.Objects.Clock, Logger: out.logger}
 	out.objects = pool.New(pool.Options[combine.Object]{
 		Load: opener.Open, Discard: opener.Discard, MinDepth: 2, MaxItemAge: opts.Objects.MaxItemAge,
 	})
+	// Each caller enforces its own deadline. The combiner and the backend each give a first attempt half of their time,
+	// so these limits are multiples of the longest deadline. They only release the writer of a hung request.
+	longest := opts.Policy.Timeout(8 << 20)
 	var err error
 	out.combiner, err = combine.New(combine.Options{
-		Identity: opts.Identity, Objects: out.objects, Caps: z.Bucket.Caps(),
-		// Retrying for longer is pointless: the records have been sent inline by then.
-		AttemptTimeout: opts.WriteTimeout, FrameTimeout: 2 * opts.WriteTimeout,
+		Identity: opts.Identity, Objects: out.objects, Caps: z.Bucket.Caps(), Writers: maxParallelWrites,
+		MaxFrameBytes:  1, // The Store has chosen the object size, so writes are never combined.
+		AttemptTimeout: 2 * longest, FrameTimeout: 4 * longest,
 		Rotation: combine.Rotation{Appends: 64, Age: opts.Objects.Age}, Logger: out.logger,
 	})
 	return out, err
@@ -84,16 +92,25 @@ func (z *zone) run(ctx context.Context) {
 	}
 }
 
-// write stores the group as one frame.
-func (z *zone) write(ctx context.Context, g *writeGroup) {
-	for _, s := range g.sections {
-		s.Entry.Crc32C = backends.Checksum(s.Chunks[0])
+// write stores the sections as one frame, and records the outcome.
+func (z *zone) write(ctx context.Context, sections []frame.Section) (combine.Result, error) {
+	result, err := z.combiner.Copy(ctx, sections, 0)
+	z.mu.Lock()
+	defer z.mu.Unlock()
+	switch {
+	case err == nil:
+		z.breaker = z.breaker.RecordSuccess()
+	case !errors.Is(err, combine.ErrClosed):
+		if ctx.Err() != nil {
+			err = fmt.Errorf("%w: %w", context.Cause(ctx), err)
+		}
+		z.setBreaker(z.breaker.RecordFailure(time.Now()), err)
+		z.failedFrames++
+		for _, s := range sections {
+			z.failedBytes += uint64(s.Entry.GetLength())
+		}
 	}
-	result, err := z.combiner.Copy(ctx, g.sections, 0)
-	if !errors.Is(err, context.Canceled) && !errors.Is(err, combine.ErrClosed) {
-		z.recordWrite(err)
-	}
-	g.finish(result, err)
+	return result, err
 }
 
 // probe writes a frame and reads it back, within twice the write timeout.
@@ -147,16 +164,6 @@ func (z *zone) requestProbe() {
 	}
 }
 
-func (z *zone) recordWrite(err error) {
-	z.mu.Lock()
-	defer z.mu.Unlock()
-	if err == nil {
-		z.breaker = z.breaker.RecordSuccess()
-		return
-	}
-	z.setBreaker(z.breaker.RecordFailure(time.Now()), err)
-}
-
 func (z *zone) recordProbe(ctx context.Context, err error) {
 	if ctx.Err() != nil {
 		return // Shutdown interrupted the probe.
@@ -188,7 +195,7 @@ func (z *zone) status() ZoneStatus {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	written := z.combiner.Stats()
-	s := ZoneStatus{Name: z.name, Frames: written.Frames, Bytes: written.Bytes}
+	s := ZoneStatus{Name: z.name, Frames: written.Frames + z.failedFrames, Bytes: written.Bytes + z.failedBytes}
 	if z.breaker.IsOpen() {
 		s.Err, s.Since = z.lastErr, z.openedAt
 	}

@@ -1,8 +1,9 @@
 // Package kafkaproto parses the parts of the Kafka protocol that the relay needs: the sender of a request, and the
-// positions of the record batches in a Fetch response. It never modifies a message.
+// positions of the record batches in a Fetch response. It can raise the size limits of a request and trim a response.
 package kafkaproto
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 )
@@ -38,8 +39,8 @@ type Request struct {
 	API, Version int16
 	// Replica is the broker id in a follower's Fetch request, and -1 otherwise.
 	Replica int32
-	// PartitionMaxBytes is the last partition's partition_max_bytes, or 0 for an incremental fetch without partitions.
-	PartitionMaxBytes int32
+	// limits holds the positions of the partition_max_bytes fields.
+	limits []int
 }
 
 // ParseRequest parses a request without its length prefix.
@@ -62,7 +63,8 @@ func ParseRequest(b []byte) (Request, error) {
 		c.skip(16, "topic id")
 		for range c.count(4+4+8+4+8+4+1, "partitions") {
 			c.skip(4+4+8+4+8, "partition")
-			r.PartitionMaxBytes = c.int32("partition max bytes")
+			r.limits = append(r.limits, c.pos)
+			c.skip(4, "partition max bytes")
 			c.tags(nil)
 		}
 		c.tags(nil)
@@ -87,6 +89,16 @@ func ParseRequest(b []byte) (Request, error) {
 	return r, c.finish("request")
 }
 
+// RaisePartitionMaxBytes raises every partition_max_bytes in b, the bytes of r, to at least n. The limit of the whole
+// response still applies.
+func (r Request) RaisePartitionMaxBytes(b []byte, n int32) {
+	for _, at := range r.limits {
+		if int32(binary.BigEndian.Uint32(b[at:])) < n {
+			binary.BigEndian.PutUint32(b[at:], uint32(n))
+		}
+	}
+}
+
 // PartitionID identifies a partition.
 type PartitionID struct {
 	TopicID   [16]byte
@@ -99,6 +111,8 @@ type Partition struct {
 	HighWatermark int64
 	// The records are response[From:To]. The last batch may be partial.
 	From, To int
+	// lengthAt is the position of the records' length.
+	lengthAt int
 }
 
 // ParseResponse returns the partitions with records in a Fetch response. b must be of a supported version and exclude
@@ -123,6 +137,7 @@ func ParseResponse(b []byte) ([]Partition, error) {
 				c.tags(nil)
 			}
 			c.skip(4, "preferred read replica")
+			p.lengthAt = c.pos
 			n := max(c.uvarint("length of the records")-1, 0)
 			p.From, p.To = c.pos, c.pos+n
 			c.skip(n, "records")
@@ -138,6 +153,38 @@ func ParseResponse(b []byte) ([]Partition, error) {
 		return found, err
 	}
 	return nil, ErrUnauthorized
+}
+
+// Prefix selects the first Length bytes of a partition's records.
+type Prefix struct {
+	Partition
+	Length int
+}
+
+// Trim shortens the partitions of a response in place, and returns the response. The prefixes must be in the order of
+// ParseResponse. Trim updates their From and To.
+func Trim(b []byte, prefixes []Prefix) []byte {
+	// out never overtakes the input at b[done:], because a shorter length never has a longer encoding.
+	out, done := b[:0], 0
+	keep := func(to int) {
+		if len(out) == done {
+			out = b[:to]
+		} else {
+			out = append(out, b[done:to]...)
+		}
+		done = to
+	}
+	for i := range prefixes {
+		p := &prefixes[i]
+		if p.Length < p.To-p.From {
+			keep(p.lengthAt)
+			out, done = binary.AppendUvarint(out, uint64(p.Length+1)), p.From
+		}
+		keep(p.From + p.Length)
+		done, p.From, p.To = p.To, len(out)-p.Length, len(out)
+	}
+	keep(len(b))
+	return out
 }
 
 // finish returns the first decoding error. Trailing bytes are an error.

@@ -5,6 +5,7 @@ import io.walbridge.agent.kafka.HookMismatchException;
 import io.walbridge.agent.kafka.KafkaBroker;
 import io.walbridge.agent.kafka.KafkaVersion;
 import io.walbridge.agent.relay.Relay;
+import io.walbridge.agent.upload.RelayUpload;
 import io.walbridge.agent.upload.UploadController;
 import org.apache.kafka.common.Reconfigurable;
 import org.apache.kafka.common.config.ConfigException;
@@ -107,7 +108,10 @@ final class AgentRuntime {
     /** A failure leaves fetches direct and does not affect the upload. */
     private void startRelay() {
         try {
-            Relay relay = new Relay(broker.clusterView(), broker.config());
+            String target = Relay.daemonTarget(broker.config());
+            RelayUpload relayUpload = new RelayUpload(broker, upload, target);
+            cleanups.push(relayUpload::close);
+            Relay relay = new Relay(broker.clusterView(), target, relayUpload::update);
             cleanups.push(relay::close);
             register(relay, RELAY_MBEAN);
             relay.configureInitial(broker.config());

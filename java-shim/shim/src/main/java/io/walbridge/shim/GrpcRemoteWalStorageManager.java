@@ -13,6 +13,7 @@ import io.walbridge.proto.v1.ReadTailsResponse;
 import io.walbridge.proto.v1.ReportAgentRequest;
 import io.walbridge.proto.v1.Source;
 import org.apache.kafka.common.record.Records;
+import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentState;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMetadata;
 import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMetadataUpdate;
@@ -24,6 +25,7 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.function.Consumer;
 
 /**
@@ -46,6 +48,17 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
     private GrpcRemoteWalStorageManagerConfig config;
     private WalClient client;
     private FileReads fileReads;
+    private boolean relayOnly;
+
+    /**
+     * Returns an instance for the relay's durability class. Its copies return with the state COPY_SEGMENT_STARTED and
+     * without a location. The daemon then writes them to one bucket if that saves money; they cannot be fetched.
+     */
+    public static GrpcRemoteWalStorageManager forRelay() {
+        GrpcRemoteWalStorageManager storage = new GrpcRemoteWalStorageManager();
+        storage.relayOnly = true;
+        return storage;
+    }
 
     /** See {@link GrpcRemoteWalStorageManagerConfig}. The connection is opened lazily. */
     @Override
@@ -173,8 +186,14 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
                 .addAllEntries(entries)
                 .setWaitedMs(waitedMs(combined))
                 .addAllSources(sources)
+                .setRelayOnly(relayOnly)
                 .build();
         CopyLogSegmentDataResponse response = client.copy(header, sections);
+        if (relayOnly) {
+            return new RemoteWalCombinedLogSegmentMetadataUpdate(combined.combinedSegmentId(),
+                    combined.remoteLogSegmentMetadataEntries(), Optional.empty(),
+                    RemoteLogSegmentState.COPY_SEGMENT_STARTED, combined.brokerId(), System.currentTimeMillis());
+        }
         return ProtoMapping.update(combined, entries, response, System.currentTimeMillis());
     }
 }

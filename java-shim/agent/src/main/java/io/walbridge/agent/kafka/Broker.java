@@ -7,6 +7,7 @@ import java.nio.ByteBuffer;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 
 /** The upload's view of the broker. Thread-safe. */
 public interface Broker {
@@ -33,6 +34,9 @@ public interface Broker {
 
     /** Returns the online partitions that this broker leads. */
     List<LeaderPartition> leaderPartitions();
+
+    /** The same for some topics. */
+    List<LeaderPartition> leaderPartitions(Set<Uuid> topics);
 
     /** Whether the cluster metadata contains the topic. Also true before any metadata is loaded. */
     boolean hasTopic(Uuid id);

@@ -1,17 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.kafka;
 
+import java.util.List;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.atomic.AtomicReference;
+import java.util.stream.Stream;
 
 /** Entry points for the lifecycle and append advice. Public because it is inlined into Kafka's classes. */
 public final class BrokerEvents {
     private static final AtomicLong DELTAS_APPLIED = new AtomicLong();
     private static final AtomicReference<Runnable> DELTA_LISTENER = new AtomicReference<>();
     /** Keyed by kafka.cluster.Partition, whose equals compares topic and partition number. */
-    private static final Map<Object, Runnable> APPEND_LISTENERS = new ConcurrentHashMap<>();
+    private static final Map<Object, List<Runnable>> APPEND_LISTENERS = new ConcurrentHashMap<>();
 
     private static volatile BrokerLifecycle lifecycle;
     private static volatile boolean disabled;
@@ -37,10 +39,7 @@ public final class BrokerEvents {
 
     /** Called on a request handler thread after a leader append. Must not block. */
     public static void appended(Object partition) {
-        Runnable listener = APPEND_LISTENERS.get(partition);
-        if (listener != null) {
-            listener.run();
-        }
+        APPEND_LISTENERS.getOrDefault(partition, List.of()).forEach(Runnable::run);
     }
 
     /** Called before the ReplicaManager shuts down. */
@@ -71,11 +70,15 @@ public final class BrokerEvents {
     }
 
     static void onAppend(Object partition, Runnable listener) {
-        APPEND_LISTENERS.put(partition, listener);
+        APPEND_LISTENERS.merge(partition, List.of(listener),
+                (old, added) -> Stream.concat(old.stream(), added.stream()).toList());
     }
 
     static void removeOnAppend(Object partition, Runnable listener) {
-        APPEND_LISTENERS.remove(partition, listener);
+        APPEND_LISTENERS.computeIfPresent(partition, (key, old) -> {
+            List<Runnable> rest = old.stream().filter(other -> other != listener).toList();
+            return rest.isEmpty() ? null : rest;
+        });
     }
 
     static long deltasApplied() {

@@ -13,6 +13,7 @@ import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.stream.Collectors;
 
 /** Implements {@link Broker} on top of kafka.server.ReplicaManager. */
@@ -133,6 +134,12 @@ public final class KafkaBroker implements Broker {
             acks.retain(leader.stream().map(KafkaLeaderPartition::log).collect(Collectors.toSet()));
         }
         return List.copyOf(leader);
+    }
+
+    @Override
+    public List<LeaderPartition> leaderPartitions(Set<Uuid> topics) {
+        return topics.isEmpty() ? List.of()
+                : List.copyOf(leaders().stream().filter(leader -> topics.contains(leader.id().topicId())).toList());
     }
 
     private List<KafkaLeaderPartition> leaders() {

@@ -112,7 +112,7 @@ public interface LeaderPartition {
     /** Starts the current leader epoch at the log end offset. */
     void beginEpoch();
 
-    /** Sets the partition's single append listener, which runs on the appending thread. */
+    /** Adds an append listener, which runs on the appending thread. */
     void onAppend(Runnable listener);
 
     void removeOnAppend(Runnable listener);

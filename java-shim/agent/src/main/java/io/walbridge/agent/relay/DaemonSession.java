@@ -38,7 +38,7 @@ final class DaemonSession implements WorkerLoop.Step {
     private final RelayClient daemon;
     private final Function<Boolean, SessionRequest> view;
     private final Function<Boolean, Optional<TrafficReport>> traffic;
-    private final Consumer<Routes> localRoutes;
+    private final Consumer<SessionResponse> leaderSide;
     private final RoutingTable routing;
     private final FetcherConnections fetchers;
     private final Semaphore wakeup;
@@ -55,17 +55,17 @@ final class DaemonSession implements WorkerLoop.Step {
     /**
      * @param view returns the cluster metadata, given whether the relay is enabled
      * @param traffic see {@link TrafficReporter#poll}
-     * @param localRoutes receives the relayed topics that this broker leads, whenever they change
+     * @param leaderSide receives every response, and one with empty local routes when the stream ends
      * @param wakeup a permit triggers a check
      */
     DaemonSession(RelayClient daemon, Function<Boolean, SessionRequest> view,
-            Function<Boolean, Optional<TrafficReport>> traffic, Consumer<Routes> localRoutes, RoutingTable routing,
-            FetcherConnections fetchers, Semaphore wakeup, LongSupplier nanoClock) {
+            Function<Boolean, Optional<TrafficReport>> traffic, Consumer<SessionResponse> leaderSide,
+            RoutingTable routing, FetcherConnections fetchers, Semaphore wakeup, LongSupplier nanoClock) {
         this.nanoClock = nanoClock;
         this.daemon = daemon;
         this.view = view;
         this.traffic = traffic;
-        this.localRoutes = localRoutes;
+        this.leaderSide = leaderSide;
         this.routing = routing;
         this.fetchers = fetchers;
         this.wakeup = wakeup;
@@ -158,9 +158,7 @@ final class DaemonSession implements WorkerLoop.Step {
         public void onNext(SessionResponse response) {
             heartbeat.record(nanoClock.getAsLong(), Duration.ofMillis(response.getHeartbeatTimeoutMillis()));
             routing.update(response);
-            if (response.hasLocalRoutes()) {
-                localRoutes.accept(response.getLocalRoutes());
-            }
+            leaderSide.accept(response);
             if (reportTraffic != response.getReportTraffic()) {
                 reportTraffic = response.getReportTraffic();
                 wakeup.release();
@@ -188,7 +186,7 @@ final class DaemonSession implements WorkerLoop.Step {
 
         private void onClosed(String reason, Duration backoff) {
             routing.close(reason);
-            localRoutes.accept(Routes.getDefaultInstance());
+            leaderSide.accept(SessionResponse.newBuilder().setLocalRoutes(Routes.getDefaultInstance()).build());
             reportTraffic = false;
             error = reason;
             reconnectAt = nanoClock.getAsLong() + backoff.toNanos();

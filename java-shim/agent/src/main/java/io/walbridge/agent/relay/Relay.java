@@ -7,6 +7,7 @@ import io.walbridge.agent.kafka.LeaderTraffic;
 import io.walbridge.agent.kafka.ProducePipelining;
 import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.agent.worker.WorkerLoop;
+import io.walbridge.proto.v1.SessionResponse;
 import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
 import io.walbridge.shim.RelayClient;
 import org.apache.kafka.common.Reconfigurable;
@@ -20,6 +21,7 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.Semaphore;
+import java.util.function.Consumer;
 
 /**
  * The broker's side of the relay. As a leader it reports traffic to the daemon, which routes the topics. As a follower
@@ -48,11 +50,10 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
     /**
      * Starts the relay's threads. All fetches are direct until it is configured.
      *
+     * @param upload receives the daemon's responses, which control the upload of relayed partitions
      * @throws ConfigException if the daemon's address is invalid
      */
-    public Relay(ClusterView view, Map<String, ?> properties) {
-        String target = Objects.requireNonNullElse(properties.get(TARGET),
-                GrpcRemoteWalStorageManagerConfig.DEFAULT_TARGET).toString();
+    public Relay(ClusterView view, String target, Consumer<SessionResponse> upload) {
         try {
             daemon = new RelayClient(target);
         } catch (IllegalArgumentException e) {
@@ -69,11 +70,23 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
         pipelining = view.newProducePipelining();
         session = new DaemonSession(daemon,
                 enabled -> view.snapshot(enabled).toBuilder().setRoutingConfig(reporter.routingConfig()).build(),
-                reporter::poll, pipelining::setRoutes, routing, fetchers, sessionWakeup, System::nanoTime);
+                reporter::poll, upload.andThen(this::applyLocalRoutes), routing, fetchers, sessionWakeup,
+                System::nanoTime);
         if (FetcherEvents.enable(fetchers, traffic)) {
             // Separate threads: the mover waits for the fetchers' locks, and the session must be able to unblock them.
             start("walbridge-relay", session);
             start("walbridge-relay-mover", mover);
+        }
+    }
+
+    /** Returns the daemon's address from the broker's properties. */
+    public static String daemonTarget(Map<String, ?> properties) {
+        return Objects.toString(properties.get(TARGET), GrpcRemoteWalStorageManagerConfig.DEFAULT_TARGET);
+    }
+
+    private void applyLocalRoutes(SessionResponse response) {
+        if (response.hasLocalRoutes()) {
+            pipelining.setRoutes(response.getLocalRoutes());
         }
     }
 

@@ -143,7 +143,7 @@ final class PartitionScanner implements WorkerLoop.Step {
     }
 
     private void submit(List<WalPartition> group, long since) {
-        RLMWalTask task = new RLMWalTask(group, since, queue, buffered, metrics, throttle);
+        RLMWalTask task = new RLMWalTask(group, since, RLMWalTask.READ_BYTES, queue, buffered, metrics, throttle);
         if (fromFiles && task.enqueueFileRanges()) {
             return;
         }

@@ -20,7 +20,7 @@ import java.util.List;
  * thread must never be interrupted, because that would close the broker's segment file channel.
  */
 final class RLMWalTask implements Runnable {
-    /** The size of one read, and the approximate number of bytes queued together. */
+    /** The WAL upload's size of one read, which is also the approximate number of bytes queued together. */
     static final int READ_BYTES = 1024 * 1024;
     private static final Duration ERROR_BACKOFF = Duration.ofSeconds(1);
 
@@ -29,6 +29,7 @@ final class RLMWalTask implements Runnable {
     /** The partitions not yet processed. */
     private final List<WalPartition> partitions;
     private final long since;
+    private final int readBytes;
     private final SectionQueue queue;
     private final MemoryBudget buffered;
     private final UploadMetrics metrics;
@@ -38,11 +39,12 @@ final class RLMWalTask implements Runnable {
     private long bytes;
 
     /** @param since the time of the first append, in Unix milliseconds */
-    RLMWalTask(List<WalPartition> partitions, long since, SectionQueue queue, MemoryBudget buffered,
+    RLMWalTask(List<WalPartition> partitions, long since, int readBytes, SectionQueue queue, MemoryBudget buffered,
             UploadMetrics metrics, LogThrottle throttle) {
         partitions.forEach(WalPartition::readerSubmitted);
         this.partitions = new ArrayList<>(partitions);
         this.since = since;
+        this.readBytes = readBytes;
         this.queue = queue;
         this.buffered = buffered;
         this.metrics = metrics;
@@ -63,7 +65,7 @@ final class RLMWalTask implements Runnable {
         try {
             LeaderPartition leader = partition.leader();
             followLogStart(partition);
-            LeaderPartition.FileRange inFile = leader.appended(partition.next(), READ_BYTES);
+            LeaderPartition.FileRange inFile = leader.appended(partition.next(), readBytes);
             if (inFile == null) {
                 return false;
             }
@@ -90,7 +92,7 @@ final class RLMWalTask implements Runnable {
         try {
             while (left.hasNext()) {
                 read(left.next());
-                if (bytes >= READ_BYTES) {
+                if (bytes >= readBytes) {
                     enqueue();
                 }
             }
@@ -119,13 +121,13 @@ final class RLMWalTask implements Runnable {
     private void readSections(WalPartition partition) throws IOException {
         LeaderPartition leader = partition.leader();
         followLogStart(partition);
-        if (!buffered.tryReserve(READ_BYTES)) {
+        if (!buffered.tryReserve(readBytes)) {
             return;
         }
-        long reserved = READ_BYTES;
+        long reserved = readBytes;
         try {
             long from = partition.next();
-            ByteBuffer read = leader.read(from, READ_BYTES);
+            ByteBuffer read = leader.read(from, readBytes);
             List<RecordBatches.Run> runs = RecordBatches.split(read);
             if (!leader.isStillLeader()) {
                 return; // The log may have been truncated during the read.

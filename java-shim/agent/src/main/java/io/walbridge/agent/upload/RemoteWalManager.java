@@ -12,6 +12,7 @@ import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.agent.worker.WorkerLoop;
 import io.walbridge.proto.v1.RetentionPins;
 import io.walbridge.shim.GrpcRemoteWalStorageManager;
+import org.apache.kafka.common.TopicIdPartition;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
 import org.slf4j.Logger;
@@ -58,6 +59,7 @@ final class RemoteWalManager {
     private final Recovery recovery;
     private final Checkpointer checkpointer;
     private final MemoryBudget buffered;
+    private final Duration linger;
     private final ExecutorService readers;
     private final ExecutorService recoveryPool;
     private final WorkerLoop scanner;
@@ -96,10 +98,10 @@ final class RemoteWalManager {
         buffered = new MemoryBudget(config.getLong(RemoteWalManagerConfig.BUFFER_BYTES));
         readers = Executors.newFixedThreadPool(config.getInt(RemoteWalManagerConfig.THREADS),
                 threadFactory("walbridge-wal-task-"));
+        linger = Duration.ofMillis(config.getLong(RemoteWalManagerConfig.LINGER_MS));
         scanner = new WorkerLoop(new PartitionScanner(partitions, dirtyPartitions, queue, buffered,
-                config.getBoolean(RemoteWalManagerConfig.COPY_FROM_FILES), maxBacklog,
-                Duration.ofMillis(config.getLong(RemoteWalManagerConfig.LINGER_MS)), readers, metrics, throttle),
-                throttle);
+                config.getBoolean(RemoteWalManagerConfig.COPY_FROM_FILES), maxBacklog, linger, readers, metrics,
+                throttle), throttle);
         scannerThread = threadFactory("walbridge-scanner-").newThread(scanner);
         SectionUploader uploader = new SectionUploader(broker, storage, pins);
         UploadFailureLog log = new UploadFailureLog(throttle);
@@ -263,6 +265,12 @@ final class RemoteWalManager {
 
     Map<String, Long> getWalEnds() {
         return activeUploads().collect(Collectors.toMap(RemoteWalManager::name, WalPartition::walEnd));
+    }
+
+    /** The offset up to which each partition is durable, or nothing if appends linger for longer than maxLinger. */
+    Map<TopicIdPartition, Long> walEnds(Duration maxLinger) {
+        return linger.compareTo(maxLinger) > 0 ? Map.of()
+                : activeUploads().collect(Collectors.toMap(upload -> upload.leader().id(), WalPartition::walEnd));
     }
 
     long walEnd(String topic, int partition) {

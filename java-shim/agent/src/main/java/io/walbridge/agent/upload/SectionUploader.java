@@ -27,6 +27,7 @@ final class SectionUploader {
     private final RemoteWalStorageManager storage;
     private final PinTracker pins;
 
+    /** @param pins may be null if all partitions are replicated */
     SectionUploader(Broker broker, RemoteWalStorageManager storage, PinTracker pins) {
         this.broker = broker;
         this.storage = storage;
@@ -40,6 +41,41 @@ final class SectionUploader {
      * @return the sections that are now durable
      */
     List<StoredSection> upload(List<WalSection> sections) throws RemoteStorageException {
+        Request request = request(sections);
+        if (request == null) {
+            return List.of();
+        }
+        RemoteWalCombinedLogSegmentMetadataUpdate update = request.send(storage);
+        List<WalSection> included = request.sections;
+        check(request.combined, included, update);
+        if (!request.combined.replicated()) {
+            included.forEach(section -> pins.pin(section.partition().leader(), section.to(), update.customMetadata()));
+        }
+        List<StoredSection> stored = new ArrayList<>(included.size());
+        for (int i = 0; i < included.size(); i++) {
+            stored.add(new StoredSection(included.get(i),
+                    request.segments.get(i).createWithUpdate(sectionUpdate(update, i))));
+        }
+        return stored;
+    }
+
+    /** Like {@link #upload}, for a storage manager that does not report whether the sections are stored. */
+    void offer(List<WalSection> sections) throws RemoteStorageException {
+        Request request = request(sections);
+        if (request != null) {
+            request.send(storage);
+        }
+    }
+
+    private record Request(RemoteWalCombinedLogSegmentMetadata combined, List<WalSection> sections,
+            List<RemoteWalLogSegmentMetadata> segments, List<?> records) {
+        RemoteWalCombinedLogSegmentMetadataUpdate send(RemoteWalStorageManager storage) throws RemoteStorageException {
+            return storage.copyLogSegmentData(combined, asRecords(records), segments);
+        }
+    }
+
+    /** Returns null if this broker no longer leads any of the partitions. */
+    private Request request(List<WalSection> sections) {
         Uuid combinedSegmentId = Uuid.randomUuid();
         long now = System.currentTimeMillis();
         long since = now;
@@ -62,22 +98,12 @@ final class SectionUploader {
             }
         }
         if (included.isEmpty()) {
-            return List.of();
+            return null;
         }
         boolean replicated = included.get(0).partition().replicated();
-        RemoteWalCombinedLogSegmentMetadata combined =
-                new RemoteWalCombinedLogSegmentMetadata(combinedSegmentId, entries, broker.id(), since, replicated);
-        RemoteWalCombinedLogSegmentMetadataUpdate update =
-                storage.copyLogSegmentData(combined, asRecords(records), segments);
-        check(combined, included, update);
-        if (!replicated) {
-            included.forEach(section -> pins.pin(section.partition().leader(), section.to(), update.customMetadata()));
-        }
-        List<StoredSection> stored = new ArrayList<>(included.size());
-        for (int i = 0; i < included.size(); i++) {
-            stored.add(new StoredSection(included.get(i), segments.get(i).createWithUpdate(sectionUpdate(update, i))));
-        }
-        return stored;
+        return new Request(
+                new RemoteWalCombinedLogSegmentMetadata(combinedSegmentId, entries, broker.id(), since, replicated),
+                included, segments, records);
     }
 
     /** Derives a section id from the combined segment's id, which is cheaper than a random one. */

@@ -5,6 +5,7 @@ import io.walbridge.agent.checkpoint.UploadPositions;
 import io.walbridge.agent.kafka.Broker;
 import io.walbridge.agent.retention.PinTracker;
 import org.apache.kafka.common.Reconfigurable;
+import org.apache.kafka.common.TopicIdPartition;
 import org.apache.kafka.common.config.ConfigException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
 import org.slf4j.Logger;
@@ -81,6 +82,12 @@ public final class UploadController implements RemoteWalManagerMXBean, Reconfigu
         if (!executor.awaitTermination(flush.plus(STOP_TIMEOUT).plus(STOP_TIMEOUT).toMillis(), TimeUnit.MILLISECONDS)) {
             LOG.warn("Timed out waiting for the WAL upload to stop; continuing the broker's shutdown");
         }
+    }
+
+    /** See {@link RemoteWalManager#walEnds}. The result is empty while the upload is disabled. */
+    Map<TopicIdPartition, Long> walEnds(Duration maxLinger) {
+        RemoteWalManager running = manager;
+        return running == null ? Map.of() : running.walEnds(maxLinger);
     }
 
     @Override

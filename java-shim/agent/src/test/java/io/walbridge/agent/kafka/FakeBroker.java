@@ -88,6 +88,11 @@ public final class FakeBroker implements Broker {
     }
 
     @Override
+    public List<LeaderPartition> leaderPartitions(Set<Uuid> topics) {
+        return leaderPartitions().stream().filter(leader -> topics.contains(leader.id().topicId())).toList();
+    }
+
+    @Override
     public boolean hasTopic(Uuid id) {
         return !deletedTopics.contains(id);
     }

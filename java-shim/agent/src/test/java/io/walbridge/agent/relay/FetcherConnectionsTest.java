@@ -60,7 +60,7 @@ class FetcherConnectionsTest {
         fetchers = new FetcherConnections(daemon, routing, true, Relay.progressTimeout(30_000, 500), 60_000, () -> { },
                 () -> { }, () -> now);
         var view = SessionRequest.newBuilder().addBrokers(BrokerEndpoint.newBuilder().setBrokerId(2)).build();
-        session = new DaemonSession(daemon, enabled -> view, requested -> Optional.empty(), routes -> { }, routing,
+        session = new DaemonSession(daemon, enabled -> view, requested -> Optional.empty(), update -> { }, routing,
                 fetchers, wakeup, () -> now);
         session.runOnce();
         daemon.sendHeartbeat();

@@ -1,0 +1,295 @@
+package batchstore
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/walbridge/walbridge/backends"
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/combine"
+	"github.com/walbridge/walbridge/server/frame"
+	"github.com/walbridge/walbridge/server/recordbatch"
+	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
+	"github.com/walbridge/walbridge/server/relay/kafkaproto"
+)
+
+// bypassDelay is how long uploads may be too small before responses stop waiting for them.
+const bypassDelay = 2 * time.Second
+
+// run is consecutive batches of one partition and leader epoch.
+type run struct {
+	id        kafkaproto.PartitionID
+	bytes     []byte
+	followers []int32
+}
+
+// write is one frame. Store.mu guards it.
+type write struct {
+	started time.Time
+	bytes   int
+	done    bool
+	// Once done, either reason is set, or result and, except for a WAL upload, zone.
+	reason Reason
+	result combine.Result
+	zone   *zone
+}
+
+// Upload writes the sections in the background, if that is cheaper than sending them inline. Their bytes must never
+// change afterwards.
+func (s *Store) Upload(sections []frame.Section) {
+	now := time.Now()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	defer s.notify()
+	var runs []run
+	for _, section := range sections {
+		if r, ok := s.receive(now, section); ok {
+			runs = append(runs, r)
+		}
+	}
+	if len(runs) == 0 {
+		return
+	}
+	// Each follower of a large cluster can then read a few ranges instead of the whole object.
+	slices.SortStableFunc(runs, func(a, b run) int { return slices.Compare(a.followers, b.followers) })
+	load := s.load(now)
+	objectSize := s.opts.Policy.ObjectSize(load)
+	worthwhile := s.isWorthStoring(now, runs, objectSize, load)
+	if worthwhile {
+		s.bypass, s.lastWorthwhile = "", now
+	} else if now.Sub(s.lastWorthwhile) > bypassDelay {
+		s.bypass = BelowMinSize
+	}
+	if s.bypass == UploadTimeout {
+		s.bypass = ""
+	}
+	runs, total, skipped := s.dropKnown(runs)
+	zone := s.chooseZone(now, nil)
+	switch {
+	case total == 0:
+	case !worthwhile || skipped && !s.isWorthStoring(now, runs, objectSize, load):
+		s.markInline(runs, BelowMinSize)
+	case zone == nil:
+		s.markInline(runs, StoreUnavailable)
+	case !s.opts.Memory.TryAcquire(int64(total)):
+		s.markInline(runs, BufferFull)
+	default:
+		for _, object := range split(runs, total, objectSize) {
+			s.startWrite(now, zone, object)
+		}
+	}
+}
+
+// TrackWAL makes the sections of a WAL upload available to followers, so that they are not written a second time. The
+// caller writes them to a quorum of buckets, and then calls done. It may reuse their bytes when TrackWAL returns.
+func (s *Store) TrackWAL(sections []frame.Section) (done func(combine.Result, error)) {
+	w := &write{started: time.Now()}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i, section := range sections {
+		if r, ok := s.receive(w.started, section); ok {
+			s.addRun(w, i, r)
+		}
+	}
+	if w.bytes == 0 {
+		return func(combine.Result, error) {}
+	}
+	s.bypass, s.lastWorthwhile = "", w.started
+	s.notify()
+	finish := func(result combine.Result, err error) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.finish(w, nil, result, err)
+	}
+	timeout := time.AfterFunc(s.opts.Policy.Timeout(w.bytes), func() { finish(combine.Result{}, context.DeadlineExceeded) })
+	return func(result combine.Result, err error) {
+		timeout.Stop()
+		finish(result, err)
+	}
+}
+
+// receive advances the upload position of a section's partition. It reports false if no follower needs the section. The
+// caller holds mu.
+func (s *Store) receive(now time.Time, section frame.Section) (r run, ok bool) {
+	r.id = kafkaproto.PartitionID{TopicID: [16]byte(section.Entry.GetTopicId()), Partition: section.Entry.GetPartition()}
+	if !s.opts.IsRelayed(r.id.TopicID) {
+		return r, false
+	}
+	if r.bytes = section.Chunks[0]; len(section.Chunks) > 1 {
+		r.bytes = bytes.Join(section.Chunks, nil)
+	}
+	s.index.rotate(now)
+	p, whole := s.index.partition(r.id), 0
+	for _, h := range recordbatch.All(r.bytes) {
+		p.advance(h)
+		whole += h.Size
+	}
+	r.bytes, r.followers = r.bytes[:whole], p.observeUpload(now)
+	s.lastUpload = now
+	s.uploaded = s.uploaded.Add(now, float64(whole))
+	s.demanded = s.demanded.Add(now, float64(whole*len(r.followers)))
+	return r, whole > 0 && len(r.followers) > 0
+}
+
+// isWorthStoring applies the cost policy, with the measured rates of reads and of failed and hedged writes. The caller
+// holds mu.
+func (s *Store) isWorthStoring(now time.Time, runs []run, objectSize int, load inlinepolicy.Load) bool {
+	u := inlinepolicy.Upload{Attempts: (s.attempts.Rate(now) + 1) / (s.objects.Rate(now) + 1)}
+	readers := map[int32]bool{}
+	for _, r := range runs {
+		u.Bytes += float64(len(r.bytes))
+		u.Fetched += float64(len(r.bytes) * len(r.followers))
+		for _, id := range r.followers {
+			readers[id] = true
+		}
+	}
+	objects := float64(objectCount(int(u.Bytes), objectSize))
+	u.Writes, u.Reads = objects*max(u.Attempts, 1), max(float64(len(readers)), objects*load.Reads)
+	return s.opts.Policy.IsWorthStoring(u)
+}
+
+// dropKnown removes the leading batches that are already stored or were sent inline. It returns the remaining bytes, and
+// whether it removed any. The caller holds mu.
+func (s *Store) dropKnown(runs []run) (_ []run, total int, dropped bool) {
+	for i := range runs {
+		r := &runs[i]
+		for _, h := range recordbatch.All(r.bytes) {
+			if _, known := s.index.find(key{r.id, h}); !known {
+				break
+			}
+			r.bytes, dropped = r.bytes[h.Size:], true
+		}
+		total += len(r.bytes)
+	}
+	return slices.DeleteFunc(runs, func(r run) bool { return len(r.bytes) == 0 }), total, dropped
+}
+
+func (s *Store) markInline(runs []run, reason Reason) {
+	for _, r := range runs {
+		for _, h := range recordbatch.All(r.bytes) {
+			s.index.put(key{r.id, h}, location{reason: reason})
+		}
+	}
+}
+
+func objectCount(bytes, objectSize int) int { return max(1, (bytes+objectSize/2)/objectSize) }
+
+// split divides runs of total bytes into objects of similar size, at batch boundaries.
+func split(runs []run, total, objectSize int) (objects [][]run) {
+	target := total / objectCount(total, objectSize)
+	var object []run
+	size := 0
+	for _, r := range runs {
+		n := 0
+		for _, h := range recordbatch.All(r.bytes) {
+			n, size, total = n+h.Size, size+h.Size, total-h.Size
+			if size >= target && total >= objectSize/2 {
+				objects = append(objects, append(object, run{r.id, r.bytes[:n], r.followers}))
+				object, size, r.bytes, n = nil, 0, r.bytes[n:], 0
+			}
+		}
+		if n > 0 {
+			object = append(object, r)
+		}
+	}
+	return append(objects, object)
+}
+
+// addRun indexes the unknown batches of a run, which is the given section of w. The caller holds mu.
+func (s *Store) addRun(w *write, section int, r run) {
+	offset := 0
+	for _, h := range recordbatch.All(r.bytes) {
+		if _, known := s.index.find(key{r.id, h}); !known {
+			s.index.put(key{r.id, h}, location{write: w, section: section, offset: offset})
+		}
+		offset += h.Size
+	}
+	w.bytes += offset
+	for _, id := range r.followers {
+		s.writtenFor[id] += offset
+	}
+}
+
+// startWrite indexes the runs and writes them as one frame. The caller holds mu.
+func (s *Store) startWrite(now time.Time, first *zone, runs []run) {
+	w := &write{started: now}
+	for i, r := range runs {
+		s.addRun(w, i, r)
+	}
+	s.hedges = s.hedges.Earn()
+	go s.write(w, first, runs, s.opts.Policy.HedgeDelay(time.Duration(s.writeLatency), w.bytes))
+}
+
+// write writes the runs to the first zone, and to a second one if that is slow or fails. The slower request is not
+// canceled, because its outcome determines its bucket's health.
+func (s *Store) write(w *write, first *zone, runs []run, hedgeDelay time.Duration) {
+	ctx, cancel := backends.WithHiddenTimeout(context.Background(), s.opts.Policy.Timeout(w.bytes))
+	defer cancel()
+	defer s.opts.Memory.Release(int64(w.bytes))
+	attempt := func(z *zone) error {
+		result, err := z.write(ctx, toSections(runs))
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.attempts = s.attempts.Add(time.Now(), 1); err == nil {
+			s.finish(w, z, result, nil)
+		}
+		return err
+	}
+	hedged := make(chan struct{})
+	hedge := time.AfterFunc(hedgeDelay, func() {
+		defer close(hedged)
+		if z := s.chooseZone(time.Now(), first); z != nil && ctx.Err() == nil && s.spendHedge() {
+			_ = attempt(z) // The zone records the error.
+		}
+	})
+	err := attempt(first)
+	switch pending := hedge.Stop(); {
+	case pending && err != nil:
+		hedge.Reset(0)
+		<-hedged
+	case !pending:
+		<-hedged
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.finish(w, nil, combine.Result{}, err) // Has no effect if an attempt succeeded.
+}
+
+func (s *Store) spendHedge() (ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.hedges, ok = s.hedges.Spend()
+	return ok
+}
+
+// finish publishes the first outcome of a write. The caller holds mu.
+func (s *Store) finish(w *write, z *zone, result combine.Result, err error) {
+	if w.done {
+		return
+	}
+	w.done, w.zone, w.result = true, z, result
+	if now := time.Now(); err != nil {
+		w.reason = StoreTimeout
+	} else {
+		s.writeLatency, s.objects = s.writeLatency.Observe(now.Sub(w.started)), s.objects.Add(now, 1)
+	}
+	s.notify()
+}
+
+func toSections(runs []run) []frame.Section {
+	sections := make([]frame.Section, len(runs))
+	for i, r := range runs {
+		first, _ := recordbatch.Parse(r.bytes)
+		entry := &framev1.Entry{
+			TopicId: r.id.TopicID[:], Partition: r.id.Partition, Relayed: true, LeaderEpoch: first.LeaderEpoch,
+			BaseOffset: first.BaseOffset, Length: uint32(len(r.bytes)), Crc32C: backends.Checksum(r.bytes),
+		}
+		for _, h := range recordbatch.All(r.bytes) {
+			entry.LastOffset = h.LastOffset
+		}
+		sections[i] = frame.Section{Entry: entry, Chunks: [][]byte{r.bytes}}
+	}
+	return sections
+}

@@ -1,0 +1,156 @@
+package relay
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/server/relay/batchstore"
+	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
+	"github.com/walbridge/walbridge/server/relay/wire"
+)
+
+// maxParallelReads bounds the bucket reads of one response, excluding hedged ones.
+const maxParallelReads = 16
+
+// buffers recycles the buffers of responses and ranged reads. Those of a failed read are not returned.
+var buffers = sync.Pool{New: func() any { return new([]byte) }}
+
+// reader reads the batches of other leaders from the buckets. It is safe for concurrent use.
+type reader struct {
+	cluster string
+	buckets map[string]backends.Bucket // by zone name
+	policy  inlinepolicy.Policy
+	// partSize is the size of the requests into which a large read is split, in bytes.
+	partSize int
+	stats    *stats
+
+	mu      sync.Mutex
+	latency inlinepolicy.Median
+	hedges  inlinepolicy.HedgeBudget
+}
+
+func newReader(opts Options, stats *stats) *reader {
+	r := &reader{
+		cluster: opts.ClusterID, buckets: map[string]backends.Bucket{}, policy: opts.Policy, stats: stats,
+		partSize: opts.Policy.ObjectSize(inlinepolicy.Load{Followers: 2}),
+	}
+	for _, z := range opts.Zones {
+		r.buckets[z.Name] = z.Bucket
+	}
+	if opts.WAL != nil {
+		r.buckets[batchstore.WALZone] = opts.WAL
+	}
+	return r
+}
+
+// readError is a failed read from a zone's bucket.
+type readError struct {
+	zone string
+	err  error
+}
+
+func (e *readError) Error() string { return e.err.Error() }
+func (e *readError) Unwrap() error { return e.err }
+
+// fill performs the reads in parallel and copies their batches into response. Its error is a *readError.
+func (r *reader) fill(ctx context.Context, reads []wire.RangedRead, response []byte) error {
+	ctx, cancel := backends.WithHiddenTimeout(ctx, r.policy.Timeout(len(response)))
+	defer cancel()
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(maxParallelReads)
+	scattered := map[int]*[]byte{} // the buffers of reads that cover several pointers, by index
+	for i, read := range reads {
+		p := response[read.Pointers[0].At:][:read.Pointers[0].Length]
+		if len(read.Pointers) > 1 {
+			scattered[i] = buffers.Get().(*[]byte)
+			*scattered[i] = slices.Grow((*scattered[i])[:0], read.Length)[:read.Length]
+			p = *scattered[i]
+		}
+		parts := max(1, len(p)/r.partSize)
+		for part := range parts {
+			from, to := len(p)*part/parts, len(p)*(part+1)/parts
+			group.Go(func() error {
+				if err := r.readHedged(ctx, read.Object, p[from:to], read.Position+int64(from)); err != nil {
+					return &readError{read.Object.Zone, err}
+				}
+				return nil
+			})
+		}
+	}
+	if err := group.Wait(); err != nil {
+		return err
+	}
+	for i, buf := range scattered {
+		for _, p := range reads[i].Pointers {
+			copy(response[p.At:][:p.Length], (*buf)[p.Position-reads[i].Position:])
+		}
+		buffers.Put(buf)
+	}
+	return nil
+}
+
+// readHedged fills p. If the request is slow, it starts a second one and uses the first that succeeds.
+func (r *reader) readHedged(ctx context.Context, object wire.Object, p []byte, position int64) error {
+	start := time.Now()
+	r.mu.Lock()
+	r.hedges = r.hedges.Earn()
+	delay := r.policy.HedgeDelay(time.Duration(r.latency), len(p))
+	r.mu.Unlock()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	hedged := make(chan []byte, 1)
+	hedge := time.AfterFunc(delay, func() {
+		defer close(hedged)
+		if !r.spendHedge() {
+			return
+		}
+		if second := make([]byte, len(p)); r.read(ctx, object, second, position) == nil {
+			hedged <- second
+			cancel()
+		}
+	})
+	err := r.read(ctx, object, p, position)
+	if !hedge.Stop() && err != nil {
+		if second, ok := <-hedged; ok {
+			copy(p, second)
+			err = nil
+		}
+	}
+	if err == nil {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.latency = r.latency.Observe(time.Since(start))
+	}
+	return err
+}
+
+func (r *reader) spendHedge() (ok bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.hedges, ok = r.hedges.Spend()
+	return ok
+}
+
+// read sends one request.
+func (r *reader) read(ctx context.Context, object wire.Object, p []byte, position int64) (err error) {
+	defer func() {
+		if cause := recover(); cause != nil { // The recover in accept does not cover this goroutine.
+			err = fmt.Errorf("%w: %v", errPanicked, cause)
+		}
+	}()
+	bucket := r.buckets[object.Zone]
+	if bucket == nil {
+		return fmt.Errorf("zone %q is not configured on the follower", object.Zone)
+	}
+	r.stats.addRequest(object.Zone, len(p))
+	if err = bucket.ReadAt(ctx, object.ID.Name(r.cluster), p, position); err != nil && ctx.Err() != nil {
+		return fmt.Errorf("%w: %w", context.Cause(ctx), err)
+	}
+	return err
+}
