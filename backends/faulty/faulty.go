@@ -4,7 +4,7 @@
 //
 //	plan := faulty.NewPlan(seed)
 //	zone := faulty.Wrap(mem.New(mem.Options{}), plan)
-//	plan.Set(faulty.Faults{Latency: faulty.LogNormal(5*time.Millisecond, 20*time.Millisecond)})
+//	plan.Set(faulty.Faults{Latency: faulty.Modeled(latency.Express.Get)}, faulty.Read)
 //	plan.Set(faulty.Faults{Torn: 0.01, Err: backends.ErrThrottled}, faulty.Append)
 //	plan.Outage(faulty.Faults{Hang: 1}) // the zone fails,
 //	plan.Recover()                      // and recovers
@@ -32,7 +32,7 @@ type bucket struct {
 }
 
 func (b *bucket) Create(ctx context.Context, name string) (backends.Writer, error) {
-	c := b.plan.draw(Create, name)
+	c := b.plan.draw(Create, name, 0)
 	var w backends.Writer
 	err := c.run(ctx, func(ctx context.Context) (err error) {
 		w, err = b.inner.Create(ctx, name)
@@ -48,7 +48,7 @@ func (b *bucket) Create(ctx context.Context, name string) (backends.Writer, erro
 }
 
 func (b *bucket) ReadAt(ctx context.Context, name string, p []byte, off int64) error {
-	c := b.plan.draw(Read, name)
+	c := b.plan.draw(Read, name, len(p))
 	read := func(ctx context.Context) error { return b.inner.ReadAt(ctx, name, p, off) }
 	return c.run(ctx, read, nil, func(ctx context.Context) error {
 		err := read(ctx)
@@ -64,7 +64,7 @@ var errStopped = errors.New("listing stopped")
 
 func (b *bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object, error] {
 	return func(yield func(backends.Object, error) bool) {
-		c := b.plan.draw(List, dir)
+		c := b.plan.draw(List, dir, 0)
 		first := func(n uint64) step {
 			return func(ctx context.Context) error {
 				for o, err := range b.inner.List(ctx, dir) {
@@ -88,7 +88,7 @@ func (b *bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object
 }
 
 func (b *bucket) Dirs(ctx context.Context, dir string) (dirs []string, err error) {
-	c := b.plan.draw(List, dir)
+	c := b.plan.draw(List, dir, 0)
 	err = c.run(ctx, func(ctx context.Context) (err error) {
 		dirs, err = b.inner.Dirs(ctx, dir)
 		return err
@@ -100,7 +100,7 @@ func (b *bucket) Dirs(ctx context.Context, dir string) (dirs []string, err error
 }
 
 func (b *bucket) Delete(ctx context.Context, names []string) ([]string, error) {
-	c := b.plan.draw(Delete, fmt.Sprintf("%d objects", len(names)))
+	c := b.plan.draw(Delete, fmt.Sprintf("%d objects", len(names)), 0)
 	var deleted []string
 	first := func(n int) step {
 		return func(ctx context.Context) (err error) {

@@ -12,9 +12,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/backendtest"
 	"github.com/walbridge/walbridge/backends/faulty"
+	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/backends/mem"
 )
 
@@ -313,6 +316,21 @@ func differ(a, b []byte) (n int) {
 		n += bits.OnesCount8(a[i] ^ b[i])
 	}
 	return n
+}
+
+func TestLatencyDependsOnSize(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		z := newZone(t)
+		z.plan.Set(faulty.Faults{Latency: faulty.Modeled(latency.Model{Base: time.Second, PerMB: time.Second})})
+		start, p := time.Now(), make([]byte, 2e6)
+		w, err := z.Create(t.Context(), "dir/sized")
+		require.NoError(t, err)
+		require.NoError(t, w.Append(t.Context(), p, backends.Checksum(p)))
+		require.NoError(t, w.Close(t.Context()))
+		require.Equal(t, 5*time.Second, time.Since(start), "three operations and 2 MB")
+		require.NoError(t, z.ReadAt(t.Context(), "dir/sized", p[:1e6], 0))
+		require.Equal(t, 7*time.Second, time.Since(start), "four operations and 3 MB")
+	})
 }
 
 // A zone fails and later recovers, under load.

@@ -124,7 +124,7 @@ func (p *Plan) Count(op Op) int {
 }
 
 // draw decides the fault of the next operation of a kind.
-func (p *Plan) draw(op Op, name string) call {
+func (p *Plan) draw(op Op, name string, bytes int) call {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	k := &p.kinds[op]
@@ -143,7 +143,7 @@ func (p *Plan) draw(op Op, name string) call {
 		stuckFor:  f.StuckFor,
 	}
 	if f.Latency != nil {
-		c.latency = f.Latency(k.latency)
+		c.latency = f.Latency(k.latency, bytes)
 	}
 	return c
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/walbridge/walbridge/backends/latency"
 )
 
 // The n-th Append's fault depends only on the seed and n.
@@ -16,14 +18,14 @@ func TestDeterminism(t *testing.T) {
 		p.Set(faults, Append)
 		for range 100 {
 			between(p)
-			calls = append(calls, p.draw(Append, "a"))
+			calls = append(calls, p.draw(Append, "a", 0))
 		}
 		return calls
 	}
 	want := draw(1, func(*Plan) {})
 	same := draw(1, func(p *Plan) {
 		p.Set(faults, Read)
-		p.draw(Read, "b")
+		p.draw(Read, "b", 0)
 	})
 	if !slices.Equal(want, same) {
 		t.Error("interleaved Reads changed the faults of the Appends")
@@ -39,7 +41,7 @@ func TestProbabilities(t *testing.T) {
 	p.Set(Faults{Fail: 0.01, Torn: 0.02, LostAck: 0.04, Hang: 0.08, DropResponse: 0.05, Stuck: 0.1, Corrupt: 0.2})
 	seen := make(map[faultKind]float64)
 	for range n {
-		seen[p.draw(Append, "a").faultKind]++
+		seen[p.draw(Append, "a", 0).faultKind]++
 	}
 	for f, want := range map[faultKind]float64{
 		none: 0.5, fail: 0.01, torn: 0.02, lostAck: 0.04, hang: 0.08, mute: 0.05, stuck: 0.1, corrupt: 0.2,
@@ -59,12 +61,12 @@ func TestLatency(t *testing.T) {
 		{"constant", Constant(5), 5, 5, 5, 5},
 		{"uniform", Uniform(1000, 3000), 1000, 2000, 2980, 3000},
 		{"exponential", Exponential(1000), 0, 693, 4605, math.MaxInt64},
-		{"log-normal", LogNormal(2000, 3300), 1, 2000, 3300, math.MaxInt64},
+		{"modeled", Modeled(latency.Model{Base: 2000, P99: 3300, PerMB: 500}), 500, 2500, 3800, math.MaxInt64},
 	} {
 		r := rand.New(rand.NewPCG(1, 1))
 		all := make([]time.Duration, 100_000)
 		for i := range all {
-			all[i] = l.latency(r)
+			all[i] = l.latency(r, 1e6)
 		}
 		slices.Sort(all)
 		if all[0] < l.lower || all[len(all)-1] > l.end {

@@ -21,7 +21,7 @@ func (w *writer) Append(ctx context.Context, p []byte, crc uint32) error {
 	if w.closed {
 		return fmt.Errorf("faulty: append %s: %w", w.name, backends.ErrClosed)
 	}
-	c := w.plan.draw(Append, w.name)
+	c := w.plan.draw(Append, w.name, len(p))
 	whole := func(ctx context.Context) error { return w.inner.Append(ctx, p, crc) }
 	damaged := func(damage func() []byte) step {
 		return func(ctx context.Context) error {
@@ -44,7 +44,7 @@ func (w *writer) Append(ctx context.Context, p []byte, crc uint32) error {
 }
 
 func (w *writer) Close(ctx context.Context) error {
-	c := w.plan.draw(CloseWriter, w.name)
+	c := w.plan.draw(CloseWriter, w.name, 0)
 	nothing := func(context.Context) error { return nil }
 	// Close is called only once, so always release the inner Writer.
 	return errors.Join(c.run(ctx, nothing, nil, nil), w.inner.Close(ctx))

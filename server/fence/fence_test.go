@@ -15,6 +15,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
+	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/backends/mem"
 	"github.com/walbridge/walbridge/backends/quorum"
 	"github.com/walbridge/walbridge/integration/harness/sim"
@@ -36,7 +37,8 @@ func newFixture(t *testing.T, seed uint64) *fixture {
 	for i := range 3 {
 		fx.stores = append(fx.stores, mem.New(mem.Options{}))
 		fx.plans = append(fx.plans, faulty.NewPlan(seed+uint64(i)))
-		fx.plans[i].Set(faulty.Faults{Latency: faulty.LogNormal(5*time.Millisecond, 50*time.Millisecond)})
+		model := latency.Model{Base: 5 * time.Millisecond, P99: 50 * time.Millisecond}
+		fx.plans[i].Set(faulty.Faults{Latency: faulty.Modeled(model)})
 	}
 	return fx
 }
