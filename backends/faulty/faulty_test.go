@@ -42,7 +42,7 @@ func TestConformance(t *testing.T) {
 }
 
 const (
-	latency  = 3 * time.Millisecond
+	delay    = 3 * time.Millisecond
 	deadline = time.Second
 	stuckFor = time.Minute
 )
@@ -105,13 +105,13 @@ type outcome struct {
 }
 
 var outcomes = map[string]outcome{
-	"none":     {faulty.Faults{}, nil, latency, true},
-	"fail":     {faulty.Faults{Fail: 1}, faulty.ErrInjected, latency, false},
-	"sentinel": {faulty.Faults{Fail: 1, Err: backends.ErrThrottled}, backends.ErrThrottled, latency, false},
-	"lost ack": {faulty.Faults{LostAck: 1}, faulty.ErrInjected, latency, true},
+	"none":     {faulty.Faults{}, nil, delay, true},
+	"fail":     {faulty.Faults{Fail: 1}, faulty.ErrInjected, delay, false},
+	"sentinel": {faulty.Faults{Fail: 1, Err: backends.ErrThrottled}, backends.ErrThrottled, delay, false},
+	"lost ack": {faulty.Faults{LostAck: 1}, faulty.ErrInjected, delay, true},
 	"hang":     {faulty.Faults{Hang: 1}, context.DeadlineExceeded, deadline, false},
 	"mute":     {faulty.Faults{DropResponse: 1}, context.DeadlineExceeded, deadline, true},
-	"stuck":    {faulty.Faults{Stuck: 1, StuckFor: stuckFor}, nil, latency + stuckFor, true},
+	"stuck":    {faulty.Faults{Stuck: 1, StuckFor: stuckFor}, nil, delay + stuckFor, true},
 	"too slow": {faulty.Faults{Latency: faulty.Constant(time.Hour)}, context.DeadlineExceeded, deadline, false},
 }
 
@@ -122,7 +122,7 @@ func runWithFault(t *testing.T, op faulty.Op, run func(context.Context, *zone, o
 			synctest.Test(t, func(t *testing.T) {
 				z := newZone(t)
 				if o.faults.Latency == nil {
-					o.faults.Latency = faulty.Constant(latency)
+					o.faults.Latency = faulty.Constant(delay)
 				}
 				z.plan.Set(o.faults, op)
 				ctx, cancel := context.WithTimeout(t.Context(), deadline)
