@@ -5,11 +5,13 @@ import (
 	"net"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/backendtest"
+	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/backends/s3"
 	"github.com/walbridge/walbridge/backends/s3/s3test"
 )
@@ -115,6 +117,35 @@ func TestConformanceExpress(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestGeneralPurposeBucket(t *testing.T) {
+	backendtest.Run(t, func(t *testing.T) backends.Bucket {
+		return open(t, options(startExpress(t, s3test.Options{Bucket: "walbridge", PageSize: 7})))
+	})
+	server := startExpress(t, s3test.Options{Bucket: "walbridge"})
+	for _, f := range s3.Diagnose(t.Context(), options(server), time.Hour) {
+		require.Equal(t, backends.OK, f.Verdict, "%s: %s", f.Check, f.Detail)
+	}
+	require.Zero(t, server.Calls(s3test.CreateSession))
+}
+
+func TestFakeLatencyDependsOnSize(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const ms = time.Millisecond
+		b := openExpress(t, startExpress(t, s3test.Options{Profile: latency.Profile{
+			Put: latency.Model{Base: 5 * ms, PerMB: 10 * ms}, Get: latency.Model{Base: 4 * ms, PerMB: 20 * ms},
+		}}))
+		start, p := time.Now(), make([]byte, 2e6)
+		w, err := b.Create(t.Context(), "a")
+		require.NoError(t, err)
+		require.NoError(t, w.Append(t.Context(), p, backends.Checksum(p)))
+		require.NoError(t, w.Close(t.Context()))
+		require.Equal(t, 25*ms, time.Since(start), "PUT of 2 MB")
+		start = time.Now()
+		require.NoError(t, b.ReadAt(t.Context(), "a", p[:5e5], 1e6))
+		require.Equal(t, 14*ms, time.Since(start), "GET of 0.5 MB")
+	})
 }
 
 func parse(t *testing.T, zone string) s3.Options {

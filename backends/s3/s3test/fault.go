@@ -80,7 +80,7 @@ var errorResponses = map[Kind]apiError{
 func (s *Server) pass(w http.ResponseWriter, r *http.Request, q request, fault Kind) bool {
 	if a, ok := errorResponses[fault]; ok {
 		_, _ = io.Copy(io.Discard, r.Body)
-		s.wait(r, q.op)
+		s.wait(r, q)
 		if fault == Moved {
 			w.Header().Set(regionHeader, OtherRegion)
 		}

@@ -47,7 +47,7 @@ func (s *Server) put(w http.ResponseWriter, r *http.Request, q request, fault Ki
 	if _, err := io.ReadFull(r.Body, content); err != nil {
 		panic(http.ErrAbortHandler) // Returning would send 200 OK for an object that was not stored.
 	}
-	s.wait(r, q.op)
+	s.wait(r, q)
 	e := s.checkPut(r, content)
 	if fault == IgnoreChecks {
 		e = nil
@@ -145,6 +145,21 @@ func (s *Server) get(w http.ResponseWriter, r *http.Request, q request, fault Ki
 	}
 	w.Header().Set("Content-Length", strconv.Itoa(len(content)))
 	s.respond(w, r, fault, func() { send(w, r, status, content, fault) })
+}
+
+// readSize returns the number of bytes that a GET requests from the object.
+func (s *Server) readSize(r *http.Request, key string) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	size, header := len(s.objects[key].content), r.Header.Get("Range")
+	if header == "" {
+		return size
+	}
+	first, last, ok := parseRange(header, int64(size))
+	if !ok {
+		return 0
+	}
+	return int(last - first + 1)
 }
 
 func parseRange(header string, size int64) (first, last int64, ok bool) {

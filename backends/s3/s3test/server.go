@@ -1,5 +1,6 @@
 // Package s3test is an in-process fake of an S3 Express One Zone directory bucket: short-lived sessions, unordered
-// listings, prefixes that are whole directories, conditional writes, checksums, and faults in all of these.
+// listings, prefixes that are whole directories, conditional writes, checksums, and faults in all of these. If the
+// bucket's name does not end in --x-s3, it is a general purpose bucket, which differs only in having no sessions.
 //
 // It verifies the signature of every request, that object requests are signed with a session and CreateSession without
 // one, and that a PUT has its checksum and condition. It reports violations to Options.OnViolation, so that the test fails
@@ -19,6 +20,8 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+
+	"github.com/walbridge/walbridge/backends/latency"
 )
 
 // The server's long-term credentials and region. OtherRegion is the region of a bucket that was Moved.
@@ -41,6 +44,7 @@ const (
 	ListObjects   = "ListObjectsV2"
 	DeleteObjects = "DeleteObjects"
 	GetLifecycle  = "GetBucketLifecycleConfiguration"
+	GetVersioning = "GetBucketVersioning"
 	otherRequest  = "other"
 )
 
@@ -48,7 +52,7 @@ const (
 type Options struct {
 	// Listener accepts the server's connections. Default: a free port on loopback.
 	Listener net.Listener
-	// Bucket is the directory bucket's name. Default walbridge--use1-az4--x-s3.
+	// Bucket is the bucket's name. Default walbridge--use1-az4--x-s3.
 	Bucket string
 	// SessionLife is the lifetime of a session. Default 5 minutes.
 	SessionLife time.Duration
@@ -60,7 +64,9 @@ type Options struct {
 	Lifecycle string
 	// Skew is how far the server's clock is ahead.
 	Skew time.Duration
-	// Latency is the latency by operation.
+	// Profile is the latency of PutObject by body size, and of GetObject and HeadObject by response size.
+	Profile latency.Profile
+	// Latency is an additional constant latency, by operation.
 	Latency map[string]time.Duration
 	// Observe is called after every request, with the times of its arrival and its response.
 	Observe func(op string, received, responded time.Time)
@@ -189,6 +195,8 @@ func (s *Server) RevokeSessions() {
 	clear(s.sessions)
 }
 
+func (s *Server) isDirectoryBucket() bool { return strings.HasSuffix(s.options.Bucket, "--x-s3") }
+
 // now is the time by the server's clock.
 func (s *Server) now() time.Time { return time.Now().Add(s.options.Skew) }
 
@@ -220,10 +228,12 @@ func (s *Server) parse(r *http.Request) request {
 	query := r.URL.Query()
 	switch {
 	case !ok || path != "" && path[0] != '/':
-	case key == "" && r.Method == http.MethodGet && query.Has("session"):
+	case key == "" && r.Method == http.MethodGet && query.Has("session") && s.isDirectoryBucket():
 		return request{op: CreateSession}
 	case key == "" && r.Method == http.MethodGet && query.Has("lifecycle"):
 		return request{op: GetLifecycle}
+	case key == "" && r.Method == http.MethodGet && query.Has("versioning") && !s.isDirectoryBucket():
+		return request{op: GetVersioning}
 	case key == "" && r.Method == http.MethodHead:
 		return request{op: HeadBucket}
 	case key == "" && r.Method == http.MethodGet && query.Get("list-type") == "2":
@@ -259,9 +269,18 @@ func (s *Server) begin(op string) Kind {
 	return None
 }
 
-// wait simulates the operation's latency.
-func (s *Server) wait(r *http.Request, op string) {
-	if d := s.options.Latency[op]; d > 0 {
+// wait simulates the request's latency.
+func (s *Server) wait(r *http.Request, q request) {
+	d := s.options.Latency[q.op]
+	switch q.op {
+	case PutObject:
+		d += s.options.Profile.Put.Sample(nil, int(max(r.ContentLength, 0)))
+	case GetObject:
+		d += s.options.Profile.Get.Sample(nil, s.readSize(r, q.key))
+	case HeadObject:
+		d += s.options.Profile.Get.Sample(nil, 0)
+	}
+	if d > 0 {
 		s.pause(r, d)
 	}
 }
@@ -277,26 +296,28 @@ func (s *Server) pause(r *http.Request, d time.Duration) {
 func (s *Server) serve(w http.ResponseWriter, r *http.Request, q request, fault Kind) {
 	switch q.op {
 	case CreateSession:
-		s.wait(r, q.op)
+		s.wait(r, q)
 		s.createSession(w)
 	case HeadBucket:
-		s.wait(r, q.op)
+		s.wait(r, q)
 		w.Header().Set(regionHeader, Region)
 	case GetLifecycle:
 		s.lifecycle(w, r)
+	case GetVersioning:
+		fmt.Fprint(w, "<VersioningConfiguration/>")
 	case PutObject:
 		s.put(w, r, q, fault)
 	case GetObject, HeadObject:
-		s.wait(r, q.op)
+		s.wait(r, q)
 		s.get(w, r, q, fault)
 	case ListObjects:
-		s.wait(r, q.op)
+		s.wait(r, q)
 		s.list(w, r)
 	case DeleteObjects:
-		s.wait(r, q.op)
+		s.wait(r, q)
 		s.delete(w, r, fault)
 	default:
-		s.options.OnViolation("s3test: a request that a directory bucket does not know: %s", q.key)
+		s.options.OnViolation("s3test: unsupported request: %s", q.key)
 		(&apiError{http.StatusNotImplemented, "NotImplemented", q.key}).write(w, r)
 	}
 }

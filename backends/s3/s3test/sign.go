@@ -17,7 +17,6 @@ import (
 )
 
 const (
-	service         = "s3express"
 	dateFormat      = "20060102T150405Z"
 	largestSkew     = 15 * time.Minute
 	sessionHeader   = "X-Amz-S3session-Token"
@@ -43,6 +42,10 @@ func (s *Server) authenticate(r *http.Request, q request) *apiError {
 	if skew := s.now().Sub(at); skew.Abs() > largestSkew {
 		return tooSkewed
 	}
+	service := "s3"
+	if s.isDirectoryBucket() {
+		service = "s3express"
+	}
 	a, err := parseAuthorization(r.Header.Get("Authorization"))
 	if err != nil || a.scope[1] != Region || a.scope[2] != service {
 		s.options.OnViolation("s3test: %s is not signed for %s in %s: %q (%v)", q.op, service, Region, a.scope, err)
@@ -61,15 +64,15 @@ func (s *Server) authenticate(r *http.Request, q request) *apiError {
 
 // secret returns the credentials that a request should be signed with: CreateSession uses the long-term credentials,
 // object requests use a session, and requests for the bucket's configuration may use either, since the SDK uses a
-// session with a custom endpoint.
+// session with a custom endpoint. A general purpose bucket accepts only the long-term credentials.
 func (s *Server) secret(r *http.Request, q request, key string) (aws.Credentials, *apiError) {
 	token := r.Header.Get(sessionHeader)
 	if q.op == CreateSession || token == "" {
-		bucket := q.op == CreateSession || q.op == GetLifecycle
-		if !bucket {
+		isAllowed := q.op == CreateSession || q.op == GetLifecycle || !s.isDirectoryBucket()
+		if !isAllowed {
 			s.options.OnViolation("s3test: %s without a session", q.op)
 		}
-		if key != AccessKey || !bucket {
+		if key != AccessKey || !isAllowed {
 			return aws.Credentials{}, badKey
 		}
 		return aws.Credentials{AccessKeyID: AccessKey, SecretAccessKey: SecretKey}, nil
