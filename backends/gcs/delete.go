@@ -56,6 +56,7 @@ func (b *Bucket) deleteOne(ctx context.Context, name string) error {
 		return err
 	}
 	defer b.calls.release()
+	defer b.handles.remove(name)
 	object := b.reads.Object(b.object(name))
 	err := object.Delete(ctx)
 	if status.Code(err) == codes.FailedPrecondition && b.zonal && !b.opts.KeepUnfinalized {

@@ -93,6 +93,7 @@ type Bucket struct {
 	writeClient, readClient *storage.Client
 	writes, reads           *storage.BucketHandle
 	writers, calls          slots
+	handles                 handleCache
 }
 
 // Open detects the bucket's kind. It needs the permission storage.buckets.get, and create, get, list and delete on

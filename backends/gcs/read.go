@@ -6,10 +6,17 @@ import (
 	"fmt"
 	"io"
 
+	"cloud.google.com/go/storage"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/walbridge/walbridge/backends"
 )
 
 // ReadAt implements backends.Bucket. The SDK verifies the service's checksum of every message.
+//
+// In a zonal bucket, repeated reads of an object reuse its read handle. If another client deletes the object, the
+// service may still serve them for up to 10 s. A read with an empty p never uses a handle.
 func (b *Bucket) ReadAt(ctx context.Context, name string, p []byte, off int64) error {
 	if err := backends.CheckName(name); err != nil {
 		return b.wrapError(ctx, "read", name, err)
@@ -29,7 +36,8 @@ func (b *Bucket) readAt(ctx context.Context, name string, p []byte, off int64) e
 	if len(p) == 0 && off > 0 {
 		// An empty range may start at the object's end, but not after it: check that the byte before exists. The size
 		// in the metadata may lag.
-		p, off = make([]byte, 1), off-1
+		_, err := readRange(ctx, object, make([]byte, 1), off-1)
+		return err
 	}
 	if len(p) == 0 || off < 0 {
 		_, err := object.Attrs(ctx)
@@ -38,9 +46,28 @@ func (b *Bucket) readAt(ctx context.Context, name string, p []byte, off int64) e
 		}
 		return err
 	}
+	handle, version := b.handles.get(name)
+	if handle != nil {
+		_, err := readRange(ctx, object.ReadHandle(handle), p, off)
+		if err == nil || ctx.Err() != nil || status.Code(err) == codes.ResourceExhausted {
+			return err
+		}
+		// The error for a stale handle is undocumented, so only a read without one is conclusive.
+		b.handles.remove(name)
+		_, version = b.handles.get(name)
+	}
+	handle, err := readRange(ctx, object, p, off)
+	if err == nil {
+		b.handles.put(name, handle, version)
+	}
+	return err
+}
+
+// readRange fills p, which must not be empty. It returns the object's read handle, if the service sent one.
+func readRange(ctx context.Context, object *storage.ObjectHandle, p []byte, off int64) (storage.ReadHandle, error) {
 	r, err := object.NewRangeReader(ctx, off, int64(len(p)))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer r.Close()
 	// The size in the metadata may be stale, so only the read itself proves that the range exists.
@@ -48,9 +75,9 @@ func (b *Bucket) readAt(ctx context.Context, name string, p []byte, off int64) e
 	switch {
 	case n > 0 && errors.Is(err, io.ErrUnexpectedEOF):
 		// Has the object ended, or only the stream? Request the rest to find out.
-		return b.readAt(ctx, name, p[n:], off+int64(n))
+		return readRange(ctx, object, p[n:], off+int64(n))
 	case errors.Is(err, io.EOF):
-		return backends.ErrRange
+		return nil, backends.ErrRange
 	}
-	return err
+	return r.ReadHandle(), err
 }

@@ -26,6 +26,7 @@ const (
 	List               // one page
 	Delete             // one object
 	Get                // metadata of an object or a bucket
+	Open               // a read stream without a read handle; only counted
 )
 
 // Fault is the failure of one operation. The zero value ends a stream early but cleanly, with no effect; a call without
@@ -59,6 +60,13 @@ func (s *Server) BreakStreams(code codes.Code) {
 	for w := range s.streams {
 		w.end(err)
 	}
+}
+
+// ExpireReadHandles invalidates all read handles.
+func (s *Server) ExpireReadHandles() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	clear(s.readHandles)
 }
 
 // Lose makes a bucket unavailable, as if its zone were lost: every call returns UNAVAILABLE until Restore.

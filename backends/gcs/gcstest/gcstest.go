@@ -19,6 +19,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
+
+	"github.com/walbridge/walbridge/backends/latency"
 )
 
 // Options configure a Server.
@@ -34,15 +36,19 @@ type Options struct {
 	FencedCode codes.Code
 	// KeepUnfinalized rejects deletes of objects that are not finalized.
 	KeepUnfinalized bool
+	// ReadDeleted keeps a deleted object readable through its read handles.
+	ReadDeleted bool
 	// Discard keeps only the length of written data, for benchmarks: reads return zeros.
 	Discard bool
 }
 
 // Latency is the simulated latency, in addition to the fake's real work.
 type Latency struct {
-	Create, Append, Finalize, Close, Read time.Duration
-	// PerMiB is added to an append for each MiB of it.
-	PerMiB time.Duration
+	Create, Finalize, Close time.Duration
+	// Open is the authorization and metadata lookup of a read stream. A stream with a valid read handle skips it.
+	Open time.Duration
+	// Append is the latency of a flush, and Read that of a range.
+	Append, Read latency.Model
 }
 
 // Server is the fake. All methods are safe for concurrent use.
@@ -51,13 +57,14 @@ type Server struct {
 	grpc    *grpc.Server
 	address string
 
-	mu         sync.Mutex
-	buckets    map[string]*bucket
-	generation int64
-	faults     map[Op][]Fault
-	routes     map[string]string // by object: the routing token that its redirected client must send
-	streams    map[*writeStream]struct{}
-	counts     map[Op]int
+	mu          sync.Mutex
+	buckets     map[string]*bucket
+	generation  int64
+	faults      map[Op][]Fault
+	routes      map[string]string // by object: the routing token that its redirected client must send
+	readHandles map[string]*object
+	streams     map[*writeStream]struct{}
+	counts      map[Op]int
 }
 
 // New returns a Server. Serve starts it.
@@ -65,13 +72,14 @@ func New(o Options) *Server {
 	o.MaxStreams = cmp.Or(o.MaxStreams, 100)
 	o.FencedCode = cmp.Or(o.FencedCode, codes.Aborted)
 	s := &Server{
-		opts:    o,
-		grpc:    grpc.NewServer(grpc.MaxConcurrentStreams(o.MaxStreams)),
-		buckets: map[string]*bucket{},
-		faults:  map[Op][]Fault{},
-		routes:  map[string]string{},
-		streams: map[*writeStream]struct{}{},
-		counts:  map[Op]int{},
+		opts:        o,
+		grpc:        grpc.NewServer(grpc.MaxConcurrentStreams(o.MaxStreams)),
+		buckets:     map[string]*bucket{},
+		faults:      map[Op][]Fault{},
+		routes:      map[string]string{},
+		readHandles: map[string]*object{},
+		streams:     map[*writeStream]struct{}{},
+		counts:      map[Op]int{},
 	}
 	for _, name := range o.Zonal {
 		s.buckets[name] = &bucket{name: name, zonal: true, objects: map[string]*object{}}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"hash/crc32"
 	"io"
+	"strconv"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -15,7 +16,7 @@ const maxMessage = 2 << 20
 
 // bidiRead serves the ranges requested on a stream, one after the other.
 func (s *Server) bidiRead(stream grpc.ServerStream) error {
-	var bucket, name string
+	var spec readSpec
 	for first := true; ; first = false {
 		req := newMessage("BidiReadObjectRequest")
 		if err := stream.RecvMsg(req.Interface()); errors.Is(err, io.EOF) {
@@ -23,14 +24,17 @@ func (s *Server) bidiRead(stream grpc.ServerStream) error {
 		} else if err != nil {
 			return err
 		}
-		if spec := req.message("read_object_spec"); first {
-			bucket, name = spec.string("bucket"), spec.string("object")
-			if err := s.checkRoutingToken(stream.Context(), name); err != nil {
+		if m := req.message("read_object_spec"); first {
+			spec = readSpec{m.string("bucket"), m.string("object"), string(m.message("read_handle").bytes("handle"))}
+			if err := s.checkRoutingToken(stream.Context(), spec.name); err != nil {
 				return err
+			}
+			if spec.handle == "" {
+				s.openStream(stream)
 			}
 		}
 		for _, r := range req.messages("read_ranges") {
-			rng, err := s.open(stream, bucket, name, r.int("read_offset"), r.int("read_length"))
+			rng, err := s.readRange(stream, spec, r.int("read_offset"), r.int("read_length"))
 			if err != nil {
 				return err
 			}
@@ -39,10 +43,11 @@ func (s *Server) bidiRead(stream grpc.ServerStream) error {
 					set("read_length", int64(len(data.bytes("content"))))
 				resp := newMessage("BidiReadObjectResponse").add("object_data_ranges", newMessage("ObjectRangeData").
 					set("checksummed_data", data).set("read_range", at).set("range_end", last))
-				if first {
-					resp.set("metadata", rng.metadata)
-					first = false
+				if first && spec.handle == "" { // A stream that is opened with a handle gets no metadata.
+					resp.set("metadata", rng.metadata).
+						set("read_handle", newMessage("BidiReadHandle").set("handle", []byte(rng.handle)))
 				}
+				first = false
 				return stream.SendMsg(resp.Interface())
 			})
 			if err != nil {
@@ -58,7 +63,9 @@ func (s *Server) readObject(stream grpc.ServerStream) error {
 	if err := stream.RecvMsg(req.Interface()); err != nil {
 		return err
 	}
-	rng, err := s.open(stream, req.string("bucket"), req.string("object"), req.int("read_offset"), req.int("read_limit"))
+	s.openStream(stream)
+	spec := readSpec{bucket: req.string("bucket"), name: req.string("object")}
+	rng, err := s.readRange(stream, spec, req.int("read_offset"), req.int("read_limit"))
 	if err != nil {
 		return err
 	}
@@ -79,19 +86,50 @@ type byteRange struct {
 	off      int64
 	data     []byte
 	metadata message
+	handle   string
 	fault    error // ends the stream after the first message
 }
 
-// open returns the bytes from off. A length of 0 means all of them; a range beyond the end is cut.
-func (s *Server) open(stream grpc.ServerStream, bucket, name string, off, length int64) (r byteRange, err error) {
-	pause(stream.Context(), s.opts.Latency.Read)
-	err = s.withFault(stream.Context(), Read, name, func() error {
-		o, getErr := s.get(bucket, name)
+// readSpec identifies the object of a read stream. handle is optional.
+type readSpec struct{ bucket, name, handle string }
+
+// openStream simulates the authorization and the metadata lookup of a stream without a read handle.
+func (s *Server) openStream(stream grpc.ServerStream) {
+	pause(stream.Context(), s.opts.Latency.Open)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.counts[Open]++
+}
+
+// resolve returns the object, which then has a read handle. The caller holds mu.
+func (s *Server) resolve(spec readSpec) (*object, error) {
+	if _, err := s.find(spec.bucket); err != nil {
+		return nil, err
+	}
+	if o := s.readHandles[spec.handle]; o != nil {
+		return o, nil
+	}
+	if spec.handle != "" { // The real service's response is undocumented.
+		return nil, status.Errorf(codes.InvalidArgument, "object %q: invalid read handle", spec.name)
+	}
+	o, err := s.get(spec.bucket, spec.name)
+	if err == nil && s.readHandles[o.readHandle] == nil {
+		s.generation++
+		o.readHandle = "read-" + strconv.FormatInt(s.generation, 10)
+		s.readHandles[o.readHandle] = o
+	}
+	return o, err
+}
+
+// readRange returns the bytes from off. A length of 0 means all of them; a range beyond the end is cut.
+func (s *Server) readRange(stream grpc.ServerStream, spec readSpec, off, length int64) (r byteRange, err error) {
+	err = s.withFault(stream.Context(), Read, spec.name, func() error {
+		o, getErr := s.resolve(spec)
 		if getErr != nil {
 			return getErr
 		}
 		if off < 0 || off > o.size || off == o.size && length > 0 {
-			return status.Errorf(codes.OutOfRange, "object %q has %d bytes, none at %d", name, o.size, off)
+			return status.Errorf(codes.OutOfRange, "object %q has %d bytes, none at %d", o.name, o.size, off)
 		}
 		n := o.size - off
 		if length > 0 {
@@ -101,9 +139,10 @@ func (s *Server) open(stream grpc.ServerStream, bucket, name string, off, length
 		if off < int64(len(o.data)) {
 			data = o.data[off : off+n]
 		}
-		r = byteRange{off: off, data: data, metadata: o.metadata()}
+		r = byteRange{off: off, data: data, metadata: o.metadata(), handle: o.readHandle}
 		return nil
 	})
+	pause(stream.Context(), s.opts.Latency.Read.Sample(nil, len(r.data)))
 	if r.metadata.Message != nil {
 		r.fault, err = err, nil
 	}

@@ -33,6 +33,8 @@ type object struct {
 	// handle identifies the object's current writer; a writer that was taken over has an old one.
 	handle string
 	owner  *writeStream
+	// readHandle is the latest read handle. It is valid while it is in Server.readHandles.
+	readHandle string
 }
 
 // find returns the bucket. The caller holds mu.
@@ -81,6 +83,9 @@ func (s *Server) create(b *bucket, name string, spec message) (*object, error) {
 // remove deletes the object and ends its writer's stream. The caller holds mu.
 func (s *Server) remove(o *object) {
 	delete(o.bucket.objects, o.name)
+	if !s.opts.ReadDeleted {
+		delete(s.readHandles, o.readHandle)
+	}
 	if o.owner != nil {
 		o.owner.end(status.Errorf(codes.NotFound, "object %q was deleted", o.name))
 	}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"hash/crc32"
 	"strconv"
-	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -108,8 +107,7 @@ func (w *writeStream) pauseForData() {
 	for _, p := range w.pending {
 		n += len(p)
 	}
-	l := w.server.opts.Latency
-	pause(w.ctx, l.Append+time.Duration(float64(l.PerMiB)*float64(n)/(1<<20)))
+	pause(w.ctx, w.server.opts.Latency.Append.Sample(nil, n))
 }
 
 // store appends the pending data to the object. The caller holds mu.

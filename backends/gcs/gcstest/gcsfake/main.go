@@ -35,14 +35,16 @@ func run() error {
 	flag.Func("zonal", "zonal `buckets`, separated by commas", list(&o.Zonal))
 	flag.Func("regional", "regional `buckets`, separated by commas", list(&o.Regional))
 	flag.DurationVar(&o.Latency.Create, "create", 0, "how long it takes to make an object")
-	flag.DurationVar(&o.Latency.Append, "append", 0, "how long a flush takes")
+	flag.DurationVar(&o.Latency.Append.Base, "append", 0, "how long a flush takes")
 	flag.DurationVar(&o.Latency.Finalize, "finalize", 0, "how long it takes to finalize an object")
 	flag.DurationVar(&o.Latency.Close, "close", 0, "how long it takes to close a stream")
-	flag.DurationVar(&o.Latency.Read, "read", 0, "how long it takes to open a read")
-	flag.DurationVar(&o.Latency.PerMiB, "per-mib", 0, "how much longer a flush takes for each MiB")
+	flag.DurationVar(&o.Latency.Open, "open", 0, "how long it takes to open a read stream without a read handle")
+	flag.DurationVar(&o.Latency.Read.Base, "read", 0, "how long it takes to read a range")
+	perMB := flag.Duration("per-mb", 0, "how much longer a flush or a read takes for each MB")
 	flag.BoolVar(&o.Discard, "discard", false, "keep the lengths of objects only")
 	untilEOF := flag.Bool("until-eof", false, "end with the standard input")
 	flag.Parse()
+	o.Latency.Append.PerMB, o.Latency.Read.PerMB = *perMB, *perMB
 
 	l, err := net.Listen("tcp", *listen)
 	if err != nil {
