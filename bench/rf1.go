@@ -7,6 +7,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 )
@@ -27,7 +28,7 @@ func rf1Group(ctx context.Context) (_ []Row, err error) {
 	defer os.RemoveAll(dir)
 	c := &cluster{bucketLatencies: map[string][]float64{}}
 	c.bed, err = testbed.Start(ctx, testbed.Config{
-		Dir: dir, AppendLatency: bucketPut, ReadLatency: bucketRead, Benchmark: true, Observe: c.observe, Upload: durableTopic,
+		Dir: dir, Latency: latency.Express, Benchmark: true, Observe: c.observe, Upload: durableTopic,
 		Kafka: kafka.Config{Heap: "512m", Properties: map[string]string{"walbridge.durable.acks.enable": "true"}},
 	})
 	if err != nil {

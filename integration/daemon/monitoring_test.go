@@ -22,6 +22,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
 
+	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/backends/s3/s3test"
 	"github.com/walbridge/walbridge/integration/harness/chart"
 	"github.com/walbridge/walbridge/integration/harness/daemon"
@@ -82,10 +83,7 @@ func startRelayTraffic(t *testing.T) (leaderBucket *s3test.Server, metricsAddres
 	zones, urls := []string{"zone-a", "zone-b", "zone-c"}, map[string]string{}
 	for i, zone := range zones {
 		bucket, err := s3test.Start(s3test.Options{
-			Bucket: fmt.Sprintf("walbridge--use1-az%d--x-s3", i+1), Keep: 64 << 20,
-			Latency: map[string]time.Duration{
-				s3test.PutObject: 5 * time.Millisecond, s3test.GetObject: 4 * time.Millisecond,
-			},
+			Bucket: fmt.Sprintf("walbridge--use1-az%d--x-s3", i+1), Keep: 64 << 20, Profile: latency.Express,
 		})
 		require.NoError(t, err)
 		t.Cleanup(bucket.Close)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/integration/harness/artifact"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
@@ -117,7 +118,7 @@ func start(ctx context.Context, dir string, opts options, out *progress) (_ *clu
 		return nil, err
 	}
 	cfg := testbed.Config{
-		Dir: filepath.Join(dir, "run"), AppendLatency: 5 * time.Millisecond, ReadLatency: 4 * time.Millisecond,
+		Dir: filepath.Join(dir, "run"), Latency: latency.Express,
 		Buckets: c.store.urls, Env: c.store.env, Relay: c.store.relay,
 	}
 	c.bed, err = testbed.Start(ctx, cfg)
@@ -131,8 +132,8 @@ func start(ctx context.Context, dir string, opts options, out *progress) (_ *clu
 		return nil, err
 	}
 	out.logf("started three stock Kafka %s brokers in three zones; buckets: %s", kafka.Newest, c.store.name)
-	if cfg.Relay != nil {
-		out.logf("using non-default relay settings: %v", cfg.Relay)
+	if c.store.assumption != "" {
+		out.logf("assumption: %s", c.store.assumption)
 	}
 	if c.orders, err = startJavaProducer(ctx, filepath.Join(dir, "run"), c.bed); err != nil {
 		return nil, err

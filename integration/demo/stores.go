@@ -5,10 +5,13 @@ import (
 	"fmt"
 	"net/url"
 	"os"
+	"path/filepath"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/walbridge/walbridge/backends/gcs/gcstest"
+	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/backends/s3/s3test"
 	"github.com/walbridge/walbridge/integration/harness/azurite"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
@@ -21,6 +24,8 @@ var zones = []string{"zone-a", "zone-b", "zone-c"}
 // store is an object store with one bucket per zone.
 type store struct {
 	name string
+	// assumption describes the simulated latency or prices, if any.
+	assumption string
 	// urls maps zones to bucket URLs, and env holds the daemons' credentials. Both are nil for the testbed's buckets.
 	urls map[string]string
 	env  []string
@@ -39,10 +44,15 @@ var stores = map[string]func(ctx context.Context, dir string) (*store, error){
 	"s3":      startS3,
 }
 
+func describeLatency(write, read latency.Model) string {
+	return fmt.Sprintf("bucket writes take %v (p99 %v) and reads %v (p99 %v), plus %v per MB",
+		write.Base, write.P99, read.Base, read.P99, write.PerMB)
+}
+
 // startExpress uses the testbed's built-in buckets.
 func startExpress(context.Context, string) (*store, error) {
 	return &store{
-		name: "simulated S3 Express One Zone with realistic latency",
+		name: "simulated S3 Express One Zone", assumption: describeLatency(latency.Express.Put, latency.Express.Get),
 		lose: func(z *testbed.Zone) error {
 			z.Bucket.Inject(s3test.Fault{Kind: s3test.Hang, Times: -1})
 			return nil
@@ -76,27 +86,33 @@ func startS3(ctx context.Context, dir string) (*store, error) {
 
 // startGCS starts a fake Cloud Storage server with zonal buckets.
 func startGCS(context.Context, string) (*store, error) {
+	const open = 20 * time.Millisecond
+	rapid := latency.Model{Base: time.Millisecond, P99: 3 * time.Millisecond, PerMB: 10 * time.Millisecond}
 	server, err := gcstest.Start(gcstest.Options{Zonal: zones, Latency: gcstest.Latency{
-		Create: 40 * time.Millisecond, Append: time.Millisecond, Close: 5 * time.Millisecond, Read: time.Millisecond,
+		Create: 40 * time.Millisecond, Close: 5 * time.Millisecond, Open: open, Append: rapid, Read: rapid,
 	}})
 	if err != nil {
 		return nil, err
 	}
 	urls := map[string]string{}
 	for _, zone := range zones {
-		urls[zone] = "gs://" + zone
+		urls[zone] = "gs://" + zone + "?mode=zonal"
 	}
 	return &store{
-		name: "simulated GCS Rapid with realistic latency", urls: urls,
-		env:   []string{"STORAGE_EMULATOR_HOST_GRPC=" + server.Address()},
-		lose:  func(z *testbed.Zone) error { server.Lose(z.Name); return nil },
-		heal:  func(z *testbed.Zone) error { server.Restore(z.Name); return nil },
-		close: server.Stop,
+		name: "simulated GCS Rapid", urls: urls, env: []string{"STORAGE_EMULATOR_HOST_GRPC=" + server.Address()},
+		assumption: fmt.Sprintf("%s; opening an object takes %v", describeLatency(rapid, rapid), open),
+		lose:       func(z *testbed.Zone) error { server.Lose(z.Name); return nil },
+		heal:       func(z *testbed.Zone) error { server.Restore(z.Name); return nil },
+		close:      server.Stop,
 	}, nil
 }
 
 // startAzure starts Azurite, Microsoft's Azure Storage emulator.
 func startAzure(ctx context.Context, dir string) (*store, error) {
+	prices := filepath.Join(dir, "prices.yaml")
+	if err := os.WriteFile(prices, []byte("cross_zone_gb: 0.02\n"), 0o644); err != nil {
+		return nil, err
+	}
 	account := func(zone string) string { return strings.ReplaceAll(zone, "-", "") }
 	var accounts []string
 	for _, zone := range zones {
@@ -112,10 +128,10 @@ func startAzure(ctx context.Context, dir string) (*store, error) {
 	}
 	return &store{
 		name: "Azurite " + azurite.Version + " (Azure Storage emulator)", urls: urls, env: azurite.Environment(),
-		// Azurite is slower than Azure, so lower the request rate and raise the timeout.
-		relay: map[string]string{"requests_per_second": "20", "linger": "100ms", "store_timeout": "1s"},
-		lose:  func(z *testbed.Zone) error { server.Blackhole(account(z.Name)); return nil },
-		heal:  func(z *testbed.Zone) error { server.Heal(account(z.Name)); return nil },
-		close: server.Close,
+		assumption: "cross-AZ traffic costs $0.02 per GB (relay.prices); at Azure's $0, no bucket is used",
+		relay:      map[string]string{"prices": strconv.Quote(prices)},
+		lose:       func(z *testbed.Zone) error { server.Blackhole(account(z.Name)); return nil },
+		heal:       func(z *testbed.Zone) error { server.Heal(account(z.Name)); return nil },
+		close:      server.Close,
 	}, nil
 }

@@ -4,6 +4,7 @@
 package relay_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -18,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
@@ -36,13 +38,13 @@ const (
 
 type cluster struct{ *fixture.Cluster }
 
-// startCluster starts a cluster with the latencies of S3 Express One Zone and, in namespaces, of a cross-AZ link.
+// startCluster starts a cluster with cross-AZ latency, if in namespaces. The buckets default to latency.Express.
 func startCluster(t *testing.T, cfg testbed.Config) cluster {
 	t.Helper()
 	if cfg.Namespaces && !netns.Supported() {
 		t.Skip(netns.ErrUnsupported)
 	}
-	cfg.Delay, cfg.AppendLatency, cfg.ReadLatency = time.Millisecond, 5*time.Millisecond, 4*time.Millisecond
+	cfg.Delay, cfg.Latency = time.Millisecond, cmp.Or(cfg.Latency, latency.Express)
 	return cluster{fixture.Start(t, cfg)}
 }
 

@@ -8,11 +8,11 @@ import (
 	"errors"
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/backends/s3/s3test"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/load"
@@ -25,7 +25,7 @@ import (
 func TestSmoke(t *testing.T) {
 	const partitions = 3
 	ctx := t.Context()
-	bed := fixture.Start(t, testbed.Config{AppendLatency: 5 * time.Millisecond, ReadLatency: 4 * time.Millisecond, Upload: "orders"})
+	bed := fixture.Start(t, testbed.Config{Latency: latency.Express, Upload: "orders"})
 	leader := bed.Zones[0]
 
 	loads := map[string]*load.Steady{}

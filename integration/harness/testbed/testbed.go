@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/backends/s3/s3test"
 	"github.com/walbridge/walbridge/integration/harness/daemon"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
@@ -40,8 +41,9 @@ type Config struct {
 	Namespaces bool
 	// Delay is the one-way cross-AZ latency. It requires Namespaces.
 	Delay time.Duration
-	// AppendLatency and ReadLatency are the buckets' simulated latencies.
-	AppendLatency, ReadLatency time.Duration
+	// Latency is the fake buckets' latency. Default: none. With [latency.Standard], all zones share one general purpose
+	// bucket instead of having a directory bucket each.
+	Latency latency.Profile
 	// ZonesDir, if set, replaces the fake S3 buckets with file buckets under this directory.
 	ZonesDir string
 	// Buckets, if set, maps zone names to the URLs of external buckets. Env holds their credentials.
@@ -82,7 +84,7 @@ type Testbed struct {
 	Cluster *kafka.Cluster
 	// Zones are the zones of the brokers 1, 2, …
 	Zones []*Zone
-	// Buckets are the fake S3 servers of Zones, followed by those of the bucket-only zones.
+	// Buckets are the fake S3 servers of Zones, followed by those of the bucket-only zones; or the one shared bucket.
 	Buckets []*s3test.Server
 
 	cfg     Config

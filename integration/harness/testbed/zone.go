@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/backends/s3/s3test"
 	"github.com/walbridge/walbridge/integration/harness/daemon"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
@@ -21,7 +22,8 @@ import (
 type Zone struct {
 	Name   string
 	Broker *kafka.Broker
-	// Daemon and Bucket are nil in a stock cluster. Bucket is also nil with file or external buckets.
+	// Daemon and Bucket are nil in a stock cluster. Bucket is also nil with file or external buckets. With
+	// [latency.Standard], all zones have the same Bucket.
 	Daemon *daemon.Daemon
 	Bucket *s3test.Server
 
@@ -37,16 +39,22 @@ const keepBytes = 256 << 20
 
 func zoneName(index int) string { return fmt.Sprintf("zone-%c", 'a'+index) }
 
+// hasRegionalBucket reports whether all zones share one fake S3 Standard bucket.
+func (t *Testbed) hasRegionalBucket() bool {
+	return t.cfg.Latency == latency.Standard && t.cfg.Buckets == nil && t.cfg.ZonesDir == ""
+}
+
 func (t *Testbed) startBucket(index int) (*s3test.Server, error) {
 	options := s3test.Options{
 		// The daemon derives prices from the name, here those of us-east-1.
-		Bucket: fmt.Sprintf("walbridge--use1-az%d--x-s3", index+1),
-		Latency: map[string]time.Duration{
-			s3test.PutObject: t.cfg.AppendLatency, s3test.GetObject: t.cfg.ReadLatency, s3test.HeadObject: t.cfg.ReadLatency,
-		},
+		Bucket: fmt.Sprintf("walbridge--use1-az%d--x-s3", index+1), Profile: t.cfg.Latency,
 	}
 	if t.cfg.Upload == "" {
 		options.Keep = keepBytes
+	}
+	if t.hasRegionalBucket() {
+		options.Bucket = "walbridge"
+		options.Keep *= t.cfg.Zones
 	}
 	if observe := t.cfg.Observe; observe != nil {
 		options.Observe = func(op string, start, end time.Time) { observe(op, end.Sub(start)) }
@@ -69,6 +77,9 @@ func (t *Testbed) startDaemons(ctx context.Context) error {
 	for i := range t.cfg.Zones + t.cfg.BucketOnlyZones {
 		cfg.Zones = append(cfg.Zones, zoneName(i))
 	}
+	if t.hasRegionalBucket() {
+		cfg.Zones = []string{s3test.Region}
+	}
 	if cfg.URLs == nil && cfg.ZonesDir == "" {
 		cfg.URLs = map[string]string{}
 		cfg.Env = []string{"AWS_ACCESS_KEY_ID=" + s3test.AccessKey, "AWS_SECRET_ACCESS_KEY=" + s3test.SecretKey}
@@ -81,7 +92,7 @@ func (t *Testbed) startDaemons(ctx context.Context) error {
 			cfg.URLs[name] = fmt.Sprintf("s3://%s?region=%s&endpoint=%s", bucket.Bucket(), s3test.Region, bucket.URL())
 		}
 		for i, z := range t.Zones {
-			z.Bucket = t.Buckets[i]
+			z.Bucket = t.Buckets[i%len(t.Buckets)]
 		}
 	}
 	t.daemons = cfg
@@ -128,19 +139,24 @@ func (z *Zone) Replacement(ctx context.Context) (r *Zone, err error) {
 func (z *Zone) settings() string {
 	var s strings.Builder
 	listen := "tcp://" + net.JoinHostPort(z.network.Host, strconv.Itoa(z.testbed.relayPort))
-	fmt.Fprintf(&s, "local_zone: %s\nrelay:\n  listen: %s\n", z.Name, listen)
+	if !z.testbed.hasRegionalBucket() {
+		fmt.Fprintf(&s, "local_zone: %s\n", z.Name)
+	}
+	fmt.Fprintf(&s, "relay:\n  listen: %s\n", listen)
 	for key, value := range z.testbed.cfg.Relay {
 		fmt.Fprintf(&s, "  %s: %s\n", key, value)
 	}
 	return s.String() + z.testbed.cfg.DaemonYAML
 }
 
-// Fail simulates an AZ outage: it kills the broker and the daemon, and fails all bucket requests.
+// Fail simulates an AZ outage: it kills the broker and the daemon, and fails all requests to a zonal bucket.
 func (z *Zone) Fail() {
 	z.Broker.Kill()
 	if z.Daemon != nil {
 		z.Daemon.Kill()
-		z.Bucket.Inject(s3test.Fault{Kind: s3test.Reset, Times: -1})
+		if !z.testbed.hasRegionalBucket() {
+			z.Bucket.Inject(s3test.Fault{Kind: s3test.Reset, Times: -1})
+		}
 	}
 }
 
