@@ -74,7 +74,7 @@ func (d *diagnosis) identity() bool {
 
 // checkLocation reports the bucket's kind and location, and compares the clocks.
 func (d *diagnosis) checkLocation() bool {
-	kind := "plain S3: requests take about 100 ms, compared with about 5 ms on S3 Express One Zone"
+	kind := "a regional general purpose bucket"
 	if id, express := zoneID(d.b.options.Bucket); express {
 		kind = "S3 Express One Zone in zone " + id
 	} else if d.b.options.Endpoint != "" {

@@ -72,6 +72,10 @@ func TestEnvironmentOverrides(t *testing.T) {
 		c.LocalZone != "a" || c.BucketlessZone != "z" {
 		t.Errorf("got %+v, %v", c, parseErr)
 	}
+	const regional = "cluster_id: c\nbroker_id: 1\nzones: [{name: us-east-1, url: 's3://wal'}]\n"
+	single, err := Parse("w.yaml", []byte(regional), []string{"WALBRIDGE_LOCAL_ZONE=us-east-1a"}, anyZone)
+	require.NoError(t, err)
+	require.Equal(t, []any{1, "us-east-1", ""}, []any{single.Quorum, single.LocalZone, single.BucketlessZone})
 	_, err = Parse("w.yaml", []byte(valid), []string{"WALBRIDGE_BROKER_ID=kafka-1"}, anyZone)
 	require.ErrorContains(t, err, `WALBRIDGE_BROKER_ID: "kafka-1": must be the broker's node.id`)
 }

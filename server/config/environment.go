@@ -56,10 +56,11 @@ func (c *Config) applyEnvironment(environ []string) error {
 }
 
 // setLocalZone records the host's availability zone. It may have no bucket: S3 Express is not available in every AZ.
+// A single bucket, such as a regional one, serves all zones.
 func (c *Config) setLocalZone(name string) {
 	if slices.ContainsFunc(c.Zones, func(z Zone) bool { return z.Name == name }) {
 		c.LocalZone = name
-	} else {
+	} else if len(c.Zones) > 1 {
 		c.BucketlessZone = name
 	}
 }

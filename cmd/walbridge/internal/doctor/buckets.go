@@ -34,6 +34,17 @@ func (ck *checker) checkBuckets(ctx context.Context, status *walbridgev1.GetStat
 	ck.checkRestored(last)
 }
 
+// isOneRegionalBucket reports whether the only bucket is an S3 general purpose or regional GCS bucket, which tolerates
+// an AZ outage by itself.
+func isOneRegionalBucket(zones []config.Zone) bool {
+	if len(zones) != 1 {
+		return false
+	}
+	u, _ := url.Parse(zones[0].URL) // validated by config.Load
+	location, _ := registry.Parse(zones[0].URL)
+	return u.Scheme == "s3" && location.ZoneID == "" || u.Scheme == "gs" && u.Query().Get("mode") == string(gcs.Regional)
+}
+
 // checkBucket reports whether a bucket is usable.
 func (ck *checker) checkBucket(ctx context.Context, z config.Zone) bool {
 	u, _ := url.Parse(z.URL) // validated by config.Load

@@ -26,7 +26,7 @@ func Run(ctx context.Context, c *config.Config, opts Options) []backends.Finding
 	ck := &checker{Options: opts, config: c}
 	ck.pass("configuration", "broker %d of cluster %s, %d zones, quorum %d",
 		c.BrokerID, c.ClusterID, len(c.Zones), c.Quorum)
-	if len(c.Zones) == c.Quorum {
+	if len(c.Zones) == c.Quorum && !isOneRegionalBucket(c.Zones) {
 		ck.warn("configuration", "add a zone to tolerate an outage",
 			"the quorum requires all %d zones: writes fail if one is down", len(c.Zones))
 	}

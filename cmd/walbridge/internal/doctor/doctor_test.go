@@ -57,6 +57,15 @@ func TestSwappedZones(t *testing.T) {
 	}
 }
 
+func TestIsOneRegionalBucket(t *testing.T) {
+	for url, want := range map[string]bool{
+		"s3://wal?region=us-east-1": true, "s3://wal--use1-az4--x-s3?region=us-east-1": false,
+		"gs://wal?mode=regional": true, "gs://wal?mode=zonal": false, "file:///srv/wal": false,
+	} {
+		require.Equal(t, want, isOneRegionalBucket([]config.Zone{{URL: url}}), url)
+	}
+}
+
 func TestRestoreOnAnotherHost(t *testing.T) {
 	dir := t.TempDir()
 	markers := filepath.Join(dir, "c", "1", "epochs")
