@@ -260,7 +260,11 @@ func TestDeleteProgress(t *testing.T) {
 		"throttled for good": {s3test.Fault{Kind: s3test.SlowDown, Times: -1}, 0, backends.ErrThrottled},
 	} {
 		runVirtual(t, name, func(t *testing.T) {
-			server := startExpress(t, s3test.Options{})
+			// An instant response can overtake the end of the client's write. The client then closes the connection
+			// and retries, after the fault has been consumed.
+			server := startExpress(t, s3test.Options{
+				Latency: map[string]time.Duration{s3test.DeleteObjects: time.Millisecond},
+			})
 			b := openExpress(t, server)
 			all := make([]string, n)
 			for i := range all {
