@@ -106,7 +106,7 @@ func (c *checker) observe(r *kgo.Record) {
 	sent.copies++
 	sent.foundAtOffset = sent.foundAtOffset || r.Offset == sent.offset
 	// Without idempotence, a request that timed out can be appended after its successors.
-	mayBeLate := sent.copies > 1 || c.cfg.NonIdempotent && sent.outcome == indeterminate
+	mayBeLate := c.cfg.MayReorder || sent.copies > 1 || c.cfg.NonIdempotent && sent.outcome == indeterminate
 	switch {
 	case r.Partition != sent.partition:
 		c.report(r.Partition, r.Offset, "wrong partition")

@@ -10,6 +10,8 @@ import (
 
 func TestChecker(t *testing.T) {
 	plain, transactional := SteadyConfig{NonIdempotent: true}, SteadyConfig{Transactional: true}
+	unordered := SteadyConfig{NonIdempotent: true, MayReorder: true}
+	swapOffsets := func(r *kgo.Record) { r.Offset ^= 1 }
 	// The history is one burst of records 0 and 1, acknowledged (if at all) at offsets 0 and 1 of partition 0.
 	for name, tc := range map[string]struct {
 		cfg     SteadyConfig
@@ -33,6 +35,8 @@ func TestChecker(t *testing.T) {
 		"plain late failure":   {cfg: plain, outcome: indeterminate, log: []int{1, 0}},
 		"plain reordered":      {cfg: plain, outcome: acked, log: []int{1, 0}, want: "out of order"},
 		"plain lost":           {cfg: plain, outcome: acked, log: []int{0, 0}, want: "lost: 1"},
+		"unordered retry":      {cfg: unordered, outcome: acked, log: []int{1, 0}, damage: swapOffsets},
+		"unordered moved":      {cfg: unordered, outcome: acked, log: []int{1, 0}, want: "moved"},
 		"committed":            {cfg: transactional, outcome: acked, log: []int{0, 1}},
 		"aborted":              {cfg: transactional, outcome: aborted},
 		"aborted but visible":  {cfg: transactional, outcome: aborted, log: []int{0, 1}, want: "aborted"},

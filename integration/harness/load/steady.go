@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/walbridge/walbridge/integration/harness/await"
+	"github.com/walbridge/walbridge/integration/harness/process"
 )
 
 // SteadyConfig configures a [Steady]. Client, Topic and Partitions are required.
@@ -40,6 +41,11 @@ type SteadyConfig struct {
 	Acks kgo.Acks
 	// NonIdempotent disables idempotence, so that retries may duplicate records. acks=1 implies it.
 	NonIdempotent bool
+	// MayReorder accepts any order, as after the retries of a non-idempotent client with several requests in flight.
+	MayReorder bool
+	// Program, if set, sends the records instead of franz-go. It reads lines of "ID PARTITION HEX-VALUE" from standard
+	// input, and prints "ID OFFSET" or "ID ERROR" for each. It does not support Acks or Transactional.
+	Program *process.Spec
 }
 
 // Steady is a verifying producer. It produces numbered records at a constant rate, continues after errors, and tracks
@@ -48,6 +54,7 @@ type Steady struct {
 	cfg       SteadyConfig
 	payloads  *payloads
 	producers []*steadyProducer
+	program   *program           // nil unless cfg.Program is set
 	stop      context.CancelFunc // stops sending new records
 	abort     context.CancelFunc // closes the clients, which fails the records in flight
 	group     sync.WaitGroup
@@ -84,6 +91,13 @@ func StartSteady(cfg SteadyConfig) (*Steady, error) {
 	s := &Steady{
 		cfg: cfg, payloads: newPayloads(cfg.Bytes), stop: stop, abort: abort,
 		history: make([][]sentRecord, cfg.Producers), pending: map[*kgo.Record]time.Time{},
+	}
+	if cfg.Program != nil {
+		var err error
+		if s.program, err = startProgram(ctx, *cfg.Program); err != nil {
+			s.Close()
+			return nil, err
+		}
 	}
 	for id := range cfg.Producers {
 		p := &steadyProducer{id: id}
@@ -173,9 +187,13 @@ func (s *Steady) send(ctx context.Context, p *steadyProducer, n int) (wait func(
 		}
 		return func() error { return err }
 	}
+	produce := p.client.Produce
+	if s.program != nil {
+		produce = s.program.produce
+	}
 	errs := make(chan error, n)
 	for i, r := range records {
-		p.client.Produce(ctx, r, func(_ *kgo.Record, err error) {
+		produce(ctx, r, func(_ *kgo.Record, err error) {
 			result := acked
 			if err != nil {
 				result = indeterminate
@@ -316,13 +334,17 @@ func (s *Steady) Close() {
 	s.group.Wait()
 }
 
-// Verify is like Audit, but also fails if an acknowledged record is lost or an idempotent producer's is duplicated.
+// Verify is like Audit, but also fails if an acknowledged record is lost or an idempotent producer's is duplicated,
+// or if the program has exited.
 func (s *Steady) Verify(ctx context.Context) error {
 	n, err := s.Audit(ctx)
 	if err != nil {
 		return err
 	}
-	return n.verify(s.cfg)
+	if s.program != nil {
+		err = s.program.ExitErr()
+	}
+	return errors.Join(n.verify(s.cfg), err)
 }
 
 // Audit consumes the topic and returns the lost and duplicated records. It fails if a record is corrupt, reordered, or
