@@ -44,10 +44,11 @@ func TestProducePipelining(t *testing.T) {
 		s := startPipeliningSuite(t, version)
 		t.Run("read_ahead", s.testReadAhead)
 		t.Run("mixed_requests", s.testMixedRequests)
+		t.Run("network_thread_limit", s.testNetworkThreadLimit)
 		t.Run("sasl_reauthentication", s.testReauthentication)
 		t.Run("quota", s.testQuota)
 		t.Run("exhausted_request_pool", s.testExhaustedPool)
-		t.Run("request_metrics_of_closed_connection", s.testClosedConnection)
+		t.Run("request_metrics_and_closed_connections", s.testRequestMetrics)
 		t.Run("off_switch", s.testOffSwitch)
 		s.compareReplicas(t, "relayed")
 		require.Empty(t, s.brokerLogLines(t, "ERROR kafka.network", "ERROR io.walbridge", "IllegalStateException"))
@@ -70,6 +71,7 @@ func startPipeliningSuite(t *testing.T, version string) *pipeliningSuite {
 	maps.Copy(brokers.Properties, map[string]string{
 		"walbridge.topics.include":  "relayed",
 		"connections.max.reauth.ms": "3600000",
+		"num.network.threads":       "1",
 		"queued.max.request.bytes":  strconv.Itoa(requestPoolSize),
 		"socket.request.max.bytes":  strconv.Itoa(requestPoolSize),
 		"broker.session.timeout.ms": "300000", // Keep the paused follower in the ISR.
@@ -239,6 +241,28 @@ func (s *pipeliningSuite) testMixedRequests(t *testing.T) {
 	}
 }
 
+// A network thread stops pipelining at 4,096 pending requests, which are 64 full pipelines.
+func (s *pipeliningSuite) testNetworkThreadLimit(t *testing.T) {
+	const connections, depth = 64, 64
+	last, requests := s.dial(t), times(depth, s.request("relayed", -1, 10))
+	start := logEnd(last, "relayed")
+	resume := s.pauseFollower(t)
+	var clients []*rawClient
+	for range connections {
+		c := s.dial(t)
+		c.send(requests...)
+		clients = append(clients, c)
+	}
+	s.awaitLogEnd(t, start+connections*depth, "relayed")
+	last.send(requests[:2]...)
+	s.awaitLogEnd(t, start+connections*depth+1, "relayed")
+	resume()
+	for _, c := range clients {
+		receiveInOrder(c, depth)
+	}
+	receiveInOrder(last, 2)
+}
+
 func (s *pipeliningSuite) testReauthentication(t *testing.T) {
 	c, requests := s.dial(t), times(5, s.request("relayed", -1, 10))
 	resume := s.sendPaused(c, 5, append(requests, saslHandshake)...)
@@ -309,11 +333,12 @@ func (s *pipeliningSuite) testExhaustedPool(t *testing.T) {
 }
 
 // Kafka writes a line to the request log when it updates a request's metrics.
-func (s *pipeliningSuite) testClosedConnection(t *testing.T) {
+func (s *pipeliningSuite) testRequestMetrics(t *testing.T) {
 	s.alterLeaderConfig(t, kmsg.ConfigResourceTypeBrokerLogger, "kafka.request.logger", "DEBUG")
 	defer s.alterLeaderConfig(t, kmsg.ConfigResourceTypeBrokerLogger, "kafka.request.logger", "INFO")
 	relayed, failing := s.request("relayed", -1, 10), s.request("relayed", -1, 10)
-	failing.Topics[0].Partitions[0].Partition = 99 // Its response is ready first, and is held.
+	failing.Topics[0].Partitions[0].Partition = 99          // Its response is ready first, and is held.
+	s.sendPaused(s.dial(t), 2, relayed, failing, relayed)() // This connection stays open.
 	for _, requests := range [][]kmsg.Request{
 		{relayed, failing, relayed},                // The broker reads EOF.
 		{relayed, failing, relayed, saslHandshake}, // The connection is muted, and a send fails.
@@ -326,7 +351,7 @@ func (s *pipeliningSuite) testClosedConnection(t *testing.T) {
 	fixture.Eventually(t, "each request is counted once", func(context.Context) error {
 		lines := s.brokerLogLines(t, t.Name())
 		lines = slices.DeleteFunc(lines, func(line string) bool { return !strings.Contains(line, `"PRODUCE"`) })
-		if len(lines) != 6 {
+		if len(lines) != 9 {
 			return fmt.Errorf("request log: %q", lines)
 		}
 		return nil
