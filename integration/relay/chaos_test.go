@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/walbridge/walbridge/backends/s3/s3test"
+	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
@@ -30,7 +32,16 @@ var chaosLoads = []load.SteadyConfig{
 	{Topic: "small", Partitions: 6, Producers: 2, Rate: 280, Bytes: 1000, Pipelined: true},
 	{Topic: "large", Partitions: 3, Producers: 2, Rate: 50, Bytes: 10_000, Burst: 10, Sticky: true, Pipelined: true},
 	{Topic: "transactions", Partitions: 3, Producers: 2, Rate: 90, Bytes: 1000, Burst: 3, Transactional: true},
+	{Topic: "java", Partitions: 3, Rate: 200, Bytes: 1000, Pipelined: true},
+	// librdkafka sends one request per partition and burst. Without bursts, it needs pipelining to sustain this rate.
+	{
+		Topic: "librdkafka", Partitions: 6, Rate: 200, Bytes: 1000, Burst: 24, Pipelined: true,
+		NonIdempotent: true, MayReorder: true,
+	},
 }
+
+// chaosPrograms are the producers, by topic, that do not use franz-go.
+var chaosPrograms = map[string]string{"java": "Produce.java", "librdkafka": "produce.py"}
 
 // kafkaFaults are injected one at a time and with a full ISR, so that min.insync.replicas=2 can always be met.
 var kafkaFaults = map[string]fault{
@@ -62,9 +73,10 @@ var relayFaults = map[string]fault{
 	"all buckets corrupt": failAllBuckets(s3test.GetObject, s3test.Flipped),
 }
 
-// TestChaos injects random pairs of faults under load. No acknowledged record may be lost, duplicated or reordered,
-// transactions must be atomic, and the relay must resume after each round of faults. Every other step has produce
-// pipelining enabled.
+// TestChaos injects random pairs of faults during route changes, under load from franz-go, Java and librdkafka. Every
+// acknowledged record must be at its offset, idempotent producers' records must not be duplicated or reordered, and
+// transactions must be atomic. The relay and all producers must resume after each round of faults. Produce pipelining
+// is disabled in the second step of each round.
 func TestChaos(t *testing.T) {
 	plan := schedule{Rand: rand.New(rand.NewPCG(sim.Seed(t), 0))}
 	c := startCluster(t, testbed.Config{
@@ -77,10 +89,17 @@ func TestChaos(t *testing.T) {
 	for _, cfg := range chaosLoads {
 		require.NoError(t, c.CreateTopic(t.Context(), cfg.Topic, cfg.Partitions, nil))
 		cfg.Client = append(c.Client(), kgo.StopProducerOnDataLossDetected())
-		w := c.produce(t, cfg)
-		w.awaitAcks(t, 1)
-		workloads = append(workloads, w)
+		if file, ok := chaosPrograms[cfg.Topic]; ok {
+			cfg.Program = c.clientProgram(t, cfg.Topic, file, cfg.Topic)
+		}
+		workloads = append(workloads, c.produce(t, cfg))
 	}
+	awaitProducers := func() {
+		for _, w := range workloads {
+			w.awaitAcks(t, 1)
+		}
+	}
+	awaitProducers()
 	require.NoError(t, c.Relay(t.Context(), true))
 	defer func() { // Data loss is also the first thing to check after a failed round.
 		for _, w := range workloads {
@@ -92,17 +111,23 @@ func TestChaos(t *testing.T) {
 	began := time.Now()
 	for round := 0; round == 0 || fixture.Soak() && time.Since(began) < fixture.SoakDuration(t); round++ {
 		for step := range byTier(3, 4) {
-			c.configureBrokers(t, setting(pipeliningKey, strconv.FormatBool(step%2 == 1)))
+			c.configureBrokers(t, setting(pipeliningKey, strconv.FormatBool(step != 1)))
 			start := time.Now()
+			restoreRoutes := plan.toggleRoutes(t, c)
 			plan.runStep(t, c)
 			require.NoError(t, c.AwaitInSync(t.Context(), "__transaction_state"))
 			for _, w := range workloads {
 				require.NoError(t, c.AwaitInSync(t.Context(), w.topic))
 				t.Logf("highest latency of %s: %v", w.topic, w.MaxLatency(start).Round(time.Millisecond))
 			}
+			restoreRoutes()
 			require.NoError(t, c.ExitErr())
 		}
 		c.awaitRelayRecovery(t)
+		recovered := time.Now()
+		awaitProducers()
+		// The bound is below the clients' delivery timeouts, which would end a stall by failing its records.
+		fixture.WallClockBound(t, "progress of all producers", time.Since(recovered), time.Minute)
 	}
 }
 
@@ -143,6 +168,38 @@ func (s *schedule) runStep(t *testing.T, c cluster) {
 	require.NoError(t, repairAll(t.Context(), repairs...))
 }
 
+// toggleRoutes switches one topic, or all, between direct and relayed in the background. Call restore only once all
+// brokers are in sync: a paused broker applies a request when it resumes, even if the request has timed out.
+func (s *schedule) toggleRoutes(t *testing.T, c cluster) (restore func()) {
+	const excludeKey = "walbridge.topics.exclude"
+	topic := chaosLoads[s.IntN(len(chaosLoads))].Topic
+	choices := [][2]string{{topicKey, "false"}, {topicKey, "false"}, {excludeKey, topic}, {excludeKey, ".*"}}
+	choice := choices[s.IntN(len(choices))]
+	key, direct, interval := choice[0], choice[1], time.Duration(500+s.IntN(2000))*time.Millisecond
+	set := func(value string) error { // Admin requests fail or stall while a broker or the controller is down.
+		return await.Until(t.Context(), 3*time.Minute, key+" is changed", func(ctx context.Context) error {
+			if key == topicKey {
+				return kafka.ConfigureTopic(ctx, c.Admin(), topic, setting(key, value))
+			}
+			return kafka.Configure(ctx, c.Admin(), []kadm.AlterConfig{setting(key, value)})
+		})
+	}
+	toggling, cancel := context.WithCancel(t.Context())
+	changes := 0
+	stop := repeat(t, func(round int) error {
+		err := set([]string{direct, ""}[round%2])
+		changes++
+		_ = await.Sleep(toggling, interval) // Only restore interrupts it.
+		return err
+	})
+	return func() {
+		cancel()
+		stop()
+		require.NoError(t, set(""))
+		t.Logf("toggled %s=%s (topic %s) %d times, every %v", key, direct, topic, changes, interval)
+	}
+}
+
 // moveLeaders makes the zone's broker the leader of every partition.
 func moveLeaders(t *testing.T, c cluster, z *testbed.Zone) repair {
 	rebalance := c.reassignChaosTopics(t, rotatedReplicas(int32(z.Broker.ID-1)))
@@ -168,7 +225,8 @@ func (c cluster) reassignChaosTopics(t *testing.T, replicas []int32) repair {
 	}
 }
 
-// awaitRelayRecovery waits until 80% of the bytes replicated in five seconds pass through a bucket.
+// awaitRelayRecovery waits until all topics are relayed, and 80% of the bytes replicated in five seconds pass through a
+// bucket.
 func (c cluster) awaitRelayRecovery(t *testing.T) {
 	sample := func() (replicated, stored float64, statuses []*walbridgev1.RelayStatus) {
 		dirs, err := c.Admin().DescribeAllLogDirs(t.Context(), nil)
@@ -190,7 +248,12 @@ func (c cluster) awaitRelayRecovery(t *testing.T) {
 		replicated, stored, statuses := sample()
 		share := (stored - storedBefore) / max(1, replicated-replicatedBefore)
 		t.Logf("%.0f%% replicated through a bucket after %v", 100*share, time.Since(start).Round(time.Second))
-		if share < 0.8 {
+		hasDirectTopic := slices.ContainsFunc(statuses, func(status *walbridgev1.RelayStatus) bool {
+			return slices.ContainsFunc(status.GetRoutes(), func(r *walbridgev1.TopicRoute) bool {
+				return !r.GetRelayed() && !strings.HasPrefix(r.GetTopic(), "__")
+			})
+		})
+		if share < 0.8 || hasDirectTopic {
 			return fmt.Errorf("statuses: %v", statuses)
 		}
 		return nil

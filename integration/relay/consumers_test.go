@@ -42,7 +42,10 @@ func TestFetchFromFollower(t *testing.T) {
 	})
 	// Every zone has a consumer, and the zone that loses its broker has one of each client library.
 	failing := c.Zones[1]
-	consumers := []*consumer{c.startLibrdkafka(t, failing, topic), c.startJava(t, failing, topic)}
+	consumers := []*consumer{
+		c.startProgram(t, "librdkafka", "consume.py", failing, topic),
+		c.startProgram(t, "java", "Consume.java", failing, topic),
+	}
 	for _, z := range c.Zones {
 		consumers = append(consumers, c.startFranzGo(t, z, topic))
 	}
@@ -129,26 +132,29 @@ func (c cluster) startFranzGo(t *testing.T, z *testbed.Zone, topic string) *cons
 	return co
 }
 
-func (c cluster) startLibrdkafka(t *testing.T, z *testbed.Zone, topic string) *consumer {
-	python, err := artifact.Librdkafka()
+// clientProgram returns the command that runs a Java or Python program from testdata on a topic.
+func (c cluster) clientProgram(t *testing.T, name, file, topic string) *process.Spec {
+	spec := &process.Spec{Name: name, Log: filepath.Join(c.Dir, name+".log")}
+	var err error
+	if filepath.Ext(file) == ".java" {
+		libs, libsErr := artifact.KafkaLibs(c.Zones[1].Broker.Version)
+		require.NoError(t, libsErr)
+		spec.Args = []string{"-Xmx128m", "-XX:TieredStopAtLevel=1", "-cp", filepath.Join(libs, "*")}
+		spec.Path, err = artifact.Java()
+	} else {
+		spec.Path, err = artifact.Librdkafka()
+	}
 	require.NoError(t, err)
-	return c.startProgram(t, c.newConsumer(t, "librdkafka", z), topic, python, "testdata/consume.py")
+	brokers := strings.Join(c.Testbed.Cluster.Addresses(), ",")
+	spec.Args = append(spec.Args, filepath.Join("testdata", file), brokers, topic)
+	return spec
 }
 
-func (c cluster) startJava(t *testing.T, z *testbed.Zone, topic string) *consumer {
-	java, err := artifact.Java()
-	require.NoError(t, err)
-	libs, err := artifact.KafkaLibs(z.Broker.Version)
-	require.NoError(t, err)
-	return c.startProgram(t, c.newConsumer(t, "java", z), topic,
-		java, "-Xmx128m", "-XX:TieredStopAtLevel=1", "-cp", filepath.Join(libs, "*"), "testdata/Consume.java")
-}
-
-func (c cluster) startProgram(t *testing.T, co *consumer, topic, path string, args ...string) *consumer {
-	p, err := process.Start(process.Spec{
-		Name: co.name, Path: path, Args: append(args, strings.Join(c.Testbed.Cluster.Addresses(), ","), topic),
-		Log: filepath.Join(c.Dir, co.name+".log"), Stdout: co, Enter: co.host.Enter,
-	})
+func (c cluster) startProgram(t *testing.T, library, file string, z *testbed.Zone, topic string) *consumer {
+	co := c.newConsumer(t, library, z)
+	spec := c.clientProgram(t, co.name, file, topic)
+	spec.Stdout, spec.Enter = co, co.host.Enter
+	p, err := process.Start(*spec)
 	require.NoError(t, err)
 	t.Cleanup(func() {
 		assert.NoError(t, p.ExitErr())
