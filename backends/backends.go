@@ -88,8 +88,8 @@ type Caps struct {
 	Provisional bool
 }
 
-// Single reports whether every object is a single append.
-func (c Caps) Single() bool { return c.Appends == 1 && !c.Provisional }
+// IsSingleAppend reports whether every object is a single append.
+func (c Caps) IsSingleAppend() bool { return c.Appends == 1 && !c.Provisional }
 
 // Names are relative, slash-separated, and at most MaxName bytes long. They consist of a-z A-Z 0-9 . _ - in parts that
 // are not empty and do not start with a dot. Every Bucket rejects other names with ErrName, see CheckName.

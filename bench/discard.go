@@ -14,7 +14,7 @@ import (
 // discardBucket verifies checksums and drops the data, so that a benchmark measures only the daemon.
 type discardBucket struct {
 	createLatency, appendLatency time.Duration
-	hang                         *atomic.Bool // while true, writes block until their context ends
+	hang                         *atomic.Bool // if true, writes block until their context is done
 	appends                      atomic.Int64
 	// appended, if set, is called after each successful append.
 	appended func(object string, p []byte, elapsed time.Duration)

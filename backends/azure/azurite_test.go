@@ -114,14 +114,14 @@ func (s *suite) append(t *testing.T) {
 		want   error
 		stored bool
 	}{
-		"busy":           {azurite.Busy, nil, true},
-		"internal error": {azurite.Internal, nil, true},
-		"reset":          {azurite.Reset, nil, true},
-		"hangs":          {azurite.Hang, nil, true},
-		"lost response":  {azurite.Lost, errAny, true},
-		"no answer":      {azurite.DropResponse, errAny, true},
-		"sent twice":     {azurite.Duplicated, errAny, true},
-		"wrong bytes":    {azurite.Flipped, backends.ErrChecksum, false},
+		"busy":             {azurite.Busy, nil, true},
+		"internal error":   {azurite.Internal, nil, true},
+		"reset":            {azurite.Reset, nil, true},
+		"hangs":            {azurite.Hang, nil, true},
+		"lost response":    {azurite.Lost, errAny, true},
+		"dropped response": {azurite.DropResponse, errAny, true},
+		"sent twice":       {azurite.Duplicated, errAny, true},
+		"wrong bytes":      {azurite.Flipped, backends.ErrChecksum, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := s.open(t)

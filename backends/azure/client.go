@@ -75,7 +75,7 @@ func (b *Bucket) connect(ctx context.Context) error {
 			return err
 		}
 		if b.tokens, err = startTokenRefresher(ctx, chain, log); err != nil {
-			return fmt.Errorf("%s is not set, and there is no identity: %w", keyVariable, err)
+			return fmt.Errorf("%s is not set, and DefaultAzureCredential failed: %w", keyVariable, err)
 		}
 		if b.service, err = service.NewClient(o.service(), b.tokens, options); err != nil {
 			return err

@@ -7,7 +7,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
-func deleteGone(t testing.TB, b backends.Bucket) {
+func deleteRemovesObjects(t testing.TB, b backends.Bucket) {
 	wantDeleted(t, b)
 	wantDeleted(t, b, "delete/a", "delete/b/c") // never created
 	put(t, b, "delete/a", pattern("a", 10))

@@ -15,7 +15,7 @@ const (
 	torn
 	lostAck
 	hang
-	mute
+	dropResponse
 	stuck
 	corrupt
 )
@@ -57,7 +57,7 @@ func (c *call) run(ctx context.Context, whole, part, corrupted step) error {
 	case hang:
 		<-ctx.Done()
 		return c.wrap(ctx.Err())
-	case mute:
+	case dropResponse:
 		if err := whole(ctx); err != nil {
 			return err
 		}

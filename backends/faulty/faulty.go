@@ -109,7 +109,7 @@ func (b *bucket) Delete(ctx context.Context, names []string) ([]string, error) {
 		}
 	}
 	err := c.run(ctx, first(len(names)), first(int(c.at%uint64(len(names)+1))), nil)
-	if err != nil && (c.faultKind == lostAck || c.faultKind == mute) {
+	if err != nil && (c.faultKind == lostAck || c.faultKind == dropResponse) {
 		deleted = nil
 	}
 	return deleted, err

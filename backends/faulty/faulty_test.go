@@ -105,14 +105,14 @@ type outcome struct {
 }
 
 var outcomes = map[string]outcome{
-	"none":     {faulty.Faults{}, nil, delay, true},
-	"fail":     {faulty.Faults{Fail: 1}, faulty.ErrInjected, delay, false},
-	"sentinel": {faulty.Faults{Fail: 1, Err: backends.ErrThrottled}, backends.ErrThrottled, delay, false},
-	"lost ack": {faulty.Faults{LostAck: 1}, faulty.ErrInjected, delay, true},
-	"hang":     {faulty.Faults{Hang: 1}, context.DeadlineExceeded, deadline, false},
-	"mute":     {faulty.Faults{DropResponse: 1}, context.DeadlineExceeded, deadline, true},
-	"stuck":    {faulty.Faults{Stuck: 1, StuckFor: stuckFor}, nil, delay + stuckFor, true},
-	"too slow": {faulty.Faults{Latency: faulty.Constant(time.Hour)}, context.DeadlineExceeded, deadline, false},
+	"none":             {faulty.Faults{}, nil, delay, true},
+	"fail":             {faulty.Faults{Fail: 1}, faulty.ErrInjected, delay, false},
+	"sentinel":         {faulty.Faults{Fail: 1, Err: backends.ErrThrottled}, backends.ErrThrottled, delay, false},
+	"lost ack":         {faulty.Faults{LostAck: 1}, faulty.ErrInjected, delay, true},
+	"hang":             {faulty.Faults{Hang: 1}, context.DeadlineExceeded, deadline, false},
+	"response dropped": {faulty.Faults{DropResponse: 1}, context.DeadlineExceeded, deadline, true},
+	"stuck":            {faulty.Faults{Stuck: 1, StuckFor: stuckFor}, nil, delay + stuckFor, true},
+	"too slow":         {faulty.Faults{Latency: faulty.Constant(time.Hour)}, context.DeadlineExceeded, deadline, false},
 }
 
 // runWithFault runs run on a zone with o's fault injected into op, and checks the error and the time it takes.

@@ -154,8 +154,8 @@ func (f *Faults) faultKind(u float64) faultKind {
 		faultKind
 		chance float64
 	}{
-		{fail, f.Fail}, {torn, f.Torn}, {lostAck, f.LostAck}, {hang, f.Hang}, {mute, f.DropResponse}, {stuck, f.Stuck},
-		{corrupt, f.Corrupt},
+		{fail, f.Fail}, {torn, f.Torn}, {lostAck, f.LostAck}, {hang, f.Hang}, {dropResponse, f.DropResponse},
+		{stuck, f.Stuck}, {corrupt, f.Corrupt},
 	} {
 		if u < c.chance {
 			return c.faultKind

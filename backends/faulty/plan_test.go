@@ -44,7 +44,7 @@ func TestProbabilities(t *testing.T) {
 		seen[p.draw(Append, "a", 0).faultKind]++
 	}
 	for f, want := range map[faultKind]float64{
-		none: 0.5, fail: 0.01, torn: 0.02, lostAck: 0.04, hang: 0.08, mute: 0.05, stuck: 0.1, corrupt: 0.2,
+		none: 0.5, fail: 0.01, torn: 0.02, lostAck: 0.04, hang: 0.08, dropResponse: 0.05, stuck: 0.1, corrupt: 0.2,
 	} {
 		if got := seen[f] / n; math.Abs(got-want) > 0.005 {
 			t.Errorf("fault %d affects %.4f of the operations, want %.2f", f, got, want)

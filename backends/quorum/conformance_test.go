@@ -61,15 +61,15 @@ func TestConformance(t *testing.T) {
 func TestConformanceFaulty(t *testing.T) {
 	sickOps := []faulty.Op{faulty.Create, faulty.Append, faulty.CloseWriter, faulty.Read, faulty.List}
 	for name, f := range map[string]faulty.Faults{
-		"fails":      {Fail: 1},
-		"tears":      {Torn: 0.5},
-		"loses acks": {LostAck: 0.5},
-		"hangs":      {Hang: 1},
-		"mute":       {DropResponse: 0.5},
-		"stuck":      {Stuck: 0.2, StuckFor: 3 * ms},
-		"slow":       {Latency: faulty.Uniform(0, 2*ms)},
-		"all":        {Fail: 0.1, Torn: 0.1, LostAck: 0.1, Hang: 0.1, DropResponse: 0.1, Stuck: 0.1, StuckFor: 3 * ms},
-		"corrupt":    {Corrupt: 1},
+		"fails":       {Fail: 1},
+		"tears":       {Torn: 0.5},
+		"loses acks":  {LostAck: 0.5},
+		"hangs":       {Hang: 1},
+		"no response": {DropResponse: 0.5},
+		"stuck":       {Stuck: 0.2, StuckFor: 3 * ms},
+		"slow":        {Latency: faulty.Uniform(0, 2*ms)},
+		"all":         {Fail: 0.1, Torn: 0.1, LostAck: 0.1, Hang: 0.1, DropResponse: 0.1, Stuck: 0.1, StuckFor: 3 * ms},
+		"corrupt":     {Corrupt: 1},
 	} {
 		for _, faultyZone := range []int{0, 2} { // the local zone, and another
 			if testing.Short() && name != "all" && name != "corrupt" {

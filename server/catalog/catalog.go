@@ -107,11 +107,13 @@ func (c *Catalog) Read(ctx context.Context) error { return c.walk(ctx, Root(c.cl
 // [incarnation.Claim]) is not sufficient, because a failed daemon start may have left a claim with the same number, so
 // an object must confirm the kind.
 type incarnationKind struct {
-	claimed bool        // the claim's kind is Replicated
-	seen    atomic.Bool // an object contains replicated data
+	isClaimReplicated bool        // the claim's kind is Replicated
+	hasReplicatedData atomic.Bool // an object contains replicated data
 }
 
-func (k *incarnationKind) isReplicated() bool { return k.claimed && k.seen.Load() }
+func (k *incarnationKind) isReplicated() bool {
+	return k.isClaimReplicated && k.hasReplicatedData.Load()
+}
 
 // walk indexes the time windows below root, skipping those whose path sorts before since.
 func (c *Catalog) walk(ctx context.Context, root Dir, since string) error {
@@ -131,7 +133,7 @@ func (c *Catalog) walk(ctx context.Context, root Dir, since string) error {
 			current = &incarnationKind{}
 			if length := claims[dir.Incarnation]; c.unreplicatedOnly && length > 0 {
 				owner, err := incarnation.Read(ctx, c.store, c.cluster, dir.Broker, dir.Incarnation, length)
-				current.claimed = err == nil && owner.Kind == incarnation.Replicated
+				current.isClaimReplicated = err == nil && owner.Kind == incarnation.Replicated
 			}
 		case WindowLevel:
 			if s := current; dir.Path >= since {
@@ -205,7 +207,7 @@ func (c *Catalog) readObject(ctx context.Context, s *incarnationKind, id frame.O
 			return nil
 		}
 		if e := x.GetEntries()[0]; e.GetRelayed() || e.GetReplicated() {
-			if s.seen.Store(true); s.isReplicated() {
+			if s.hasReplicatedData.Store(true); s.isReplicated() {
 				return nil
 			}
 		}

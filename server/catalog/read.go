@@ -26,7 +26,7 @@ func Frames(ctx context.Context, store Store, object backends.Object, depth fram
 		r.readAhead = fullScanReadAhead
 	}
 	// Probing for the end of an object costs a request per bucket. Skip it if objects cannot grow.
-	immutable := store.Caps().Single()
+	immutable := store.Caps().IsSingleAppend()
 	return func(yield func(frame.Scanned, error) bool) {
 		for f, err := range frame.Scan(object.Name, r.read, depth) {
 			if corrupt, ok := errors.AsType[*frame.CorruptError](err); ok && corrupt.Truncated || !yield(f, err) {

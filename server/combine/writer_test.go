@@ -25,14 +25,14 @@ import (
 // If the outcome of an append is unknown, the same bytes are appended to another object.
 func TestFailedAppendIsRetriedOnNewObject(t *testing.T) {
 	for desc, faults := range map[string]faulty.Faults{
-		"response lost": {LostAck: 1},
-		"torn":          {Torn: 1},
-		"failed":        {Fail: 1},
-		"throttled":     {Fail: 1, Err: backends.ErrThrottled},
-		"checksum":      {Fail: 1, Err: backends.ErrChecksum},
-		"exists":        {Fail: 1, Err: backends.ErrExists},
-		"hangs":         {Hang: 1},
-		"mute":          {DropResponse: 1},
+		"response lost":    {LostAck: 1},
+		"torn":             {Torn: 1},
+		"failed":           {Fail: 1},
+		"throttled":        {Fail: 1, Err: backends.ErrThrottled},
+		"checksum":         {Fail: 1, Err: backends.ErrChecksum},
+		"exists":           {Fail: 1, Err: backends.ErrExists},
+		"hangs":            {Hang: 1},
+		"response dropped": {DropResponse: 1},
 	} {
 		t.Run(desc, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -264,7 +264,7 @@ func TestNewRejectsInvalidOptions(t *testing.T) {
 	}
 	_, err := combine.New(combine.Options{Objects: blockingSource{}, Caps: backends.Caps{Appends: 1, MaxAppend: 1 << 20}})
 	if err == nil {
-		t.Error("accepts no identity")
+		t.Error("New without an identity: got no error")
 	}
 }
 

@@ -118,7 +118,7 @@ func TestReadRejectsInvalidSource(t *testing.T) {
 		{"missing", filepath.Join(dir, "none.log"), 0, nil, "no such file"},
 		{"pipe", pipe, 0, nil, "not a regular file"},
 		{"directory", directory, 0, nil, "not a regular file"},
-		{"cut off", segment(t, b[:len(b)-1]), 0, nil, "has only"},
+		{"truncated file", segment(t, b[:len(b)-1]), 0, nil, "has only"},
 		{"beyond the end", whole, 1 << 63, nil, "has only"},
 		{"not at a batch", whole, 1, func(e *framev1.Entry) { e.Length-- }, "record batch at byte 0"},
 		{"half a batch", whole, 0, func(e *framev1.Entry) { e.Length-- }, "declares"},
@@ -127,7 +127,7 @@ func TestReadRejectsInvalidSource(t *testing.T) {
 		{"before the lineage", whole, 0, func(e *framev1.Entry) { e.Lineage[0].StartOffset = 200 }, "has leader epoch 4"},
 		{"earlier start", whole, 0, func(e *framev1.Entry) { e.BaseOffset-- }, "starts at offset 100, not 99"},
 		{"later end", whole, 0, func(e *framev1.Entry) { e.LastOffset++ }, "end at offset 106, not 107"},
-		{"twice", segment(t, segmenttest.Batch(100, 3, epoch, 70), segmenttest.Batch(102, 5, epoch, 80)), 0,
+		{"overlap", segment(t, segmenttest.Batch(100, 3, epoch, 70), segmenttest.Batch(102, 5, epoch, 80)), 0,
 			func(e *framev1.Entry) { e.Length = uint32(2 * len(segmenttest.Batch(0, 1, 0, 0))) },
 			"starts at offset 102, not 103"},
 		{"not restorable", whole, 0, func(e *framev1.Entry) { e.Restorable = false }, "does not describe"},
@@ -208,7 +208,7 @@ func TestReadAfterTheDirectoryChanged(t *testing.T) {
 }
 
 // The check's result and checksum do not depend on how the input is split, for both valid and corrupt input.
-func TestCheckAnyPieces(t *testing.T) {
+func TestCheckIsIndependentOfChunking(t *testing.T) {
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		b, entry := section()

@@ -26,7 +26,7 @@ type reader struct {
 }
 
 func (z *zone) reader(name string, size int64) *reader {
-	return &reader{zone: z, name: name, size: size, immutable: size > 0 && z.Bucket.Caps().Single()}
+	return &reader{zone: z, name: name, size: size, immutable: size > 0 && z.Bucket.Caps().IsSingleAppend()}
 }
 
 // frame returns the frame at that position of the object, or nil if the object ends there.

@@ -30,18 +30,18 @@ final class BlockingCall<Q, R> implements AutoCloseable {
 
     private final ClientCall<Q, R> call;
     private final boolean singleFlush;
-    private final Deque<R> replies = new ArrayDeque<>(PREFETCH);
-    private Status end;
+    private final Deque<R> responses = new ArrayDeque<>(PREFETCH);
+    private Status closeStatus;
     private Metadata trailers;
     /** Whether the caller waits only for the call to complete, and need not be woken for each response. */
-    private boolean awaitsEnd;
+    private boolean awaitsClose;
 
     /** @param timeout null for no deadline */
     BlockingCall(Channel channel, MethodDescriptor<Q, R> method, Duration timeout, Trace trace) {
         call = channel.newCall(method,
                 timeout == null ? CallOptions.DEFAULT : CallOptions.DEFAULT.withDeadlineAfter(timeout));
         singleFlush = method.getType().clientSendsOneMessage();
-        call.start(new Replies(), trace.headers());
+        call.start(new ResponseListener(), trace.headers());
         if (!singleFlush) {
             call.request(PREFETCH);
         }
@@ -59,10 +59,10 @@ final class BlockingCall<Q, R> implements AutoCloseable {
      */
     boolean send(Q message) throws InterruptedException {
         synchronized (this) {
-            while (end == null && !singleFlush && !call.isReady()) { // Single-flush calls get no onReady.
+            while (closeStatus == null && !singleFlush && !call.isReady()) { // Single-flush calls get no onReady.
                 wait();
             }
-            if (end != null) {
+            if (closeStatus != null) {
                 return false;
             }
         }
@@ -77,32 +77,32 @@ final class BlockingCall<Q, R> implements AutoCloseable {
         }
     }
 
-    /** Returns the next reply, or null after the last one. */
+    /** Returns the next response, or null after the last one. */
     R next() throws InterruptedException, StatusException {
-        R reply;
+        R response;
         boolean open;
         synchronized (this) {
-            while (end == null && replies.isEmpty()) {
+            while (closeStatus == null && responses.isEmpty()) {
                 wait();
             }
-            reply = replies.poll();
-            if (reply == null) {
+            response = responses.poll();
+            if (response == null) {
                 throwIfFailed();
                 return null;
             }
-            open = end == null;
+            open = closeStatus == null;
         }
         if (open) {
             call.request(1);
         }
-        return reply;
+        return response;
     }
 
     /** Like {@link #next()}, but fails with DEADLINE_EXCEEDED after the idle timeout. */
     R next(Duration idleTimeout) throws InterruptedException, StatusException {
         long deadline = System.nanoTime() + idleTimeout.toNanos();
         synchronized (this) {
-            while (end == null && replies.isEmpty()) {
+            while (closeStatus == null && responses.isEmpty()) {
                 long left = deadline - System.nanoTime();
                 if (left <= 0) {
                     throw Status.DEADLINE_EXCEEDED.withDescription("no response for " + idleTimeout).asException();
@@ -115,20 +115,20 @@ final class BlockingCall<Q, R> implements AutoCloseable {
 
     /** Waits for the call to succeed and returns its only response, or null. */
     synchronized R awaitResponse() throws InterruptedException, StatusException {
-        awaitsEnd = true;
-        while (end == null) {
+        awaitsClose = true;
+        while (closeStatus == null) {
             wait();
         }
         throwIfFailed();
-        if (replies.size() > 1) {
+        if (responses.size() > 1) {
             throw Status.INTERNAL.withDescription("more than one response").asException();
         }
-        return replies.poll();
+        return responses.poll();
     }
 
     private void throwIfFailed() throws StatusException {
-        if (!end.isOk()) {
-            throw end.asException(trailers);
+        if (!closeStatus.isOk()) {
+            throw closeStatus.asException(trailers);
         }
     }
 
@@ -136,15 +136,15 @@ final class BlockingCall<Q, R> implements AutoCloseable {
     @Override
     public void close() {
         synchronized (this) {
-            replies.clear();
-            if (end != null) {
+            responses.clear();
+            if (closeStatus != null) {
                 return;
             }
         }
         call.cancel("closed by the caller", null);
     }
 
-    private final class Replies extends ClientCall.Listener<R> {
+    private final class ResponseListener extends ClientCall.Listener<R> {
         @Override
         public void onReady() {
             synchronized (BlockingCall.this) {
@@ -153,10 +153,10 @@ final class BlockingCall<Q, R> implements AutoCloseable {
         }
 
         @Override
-        public void onMessage(R reply) {
+        public void onMessage(R response) {
             synchronized (BlockingCall.this) {
-                replies.add(reply);
-                if (!awaitsEnd) {
+                responses.add(response);
+                if (!awaitsClose) {
                     BlockingCall.this.notifyAll();
                 }
             }
@@ -165,11 +165,11 @@ final class BlockingCall<Q, R> implements AutoCloseable {
         @Override
         public void onClose(Status status, Metadata metadata) {
             synchronized (BlockingCall.this) {
-                end = status;
+                closeStatus = status;
                 trailers = metadata;
                 if (!status.isOk()) {
                     // Free the responses, because the caller may have abandoned the call.
-                    replies.clear();
+                    responses.clear();
                 }
                 BlockingCall.this.notifyAll();
             }

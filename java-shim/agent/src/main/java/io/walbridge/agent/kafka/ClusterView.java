@@ -60,7 +60,7 @@ public final class ClusterView {
         return self.getSecurityProtocol().startsWith("SASL");
     }
 
-    /** Returns the current metadata, as the same instance if unchanged. It lists no brokers until it is loaded. */
+    /** Returns a metadata snapshot, which is cached until it changes. It has no brokers before the initial load. */
     public SessionRequest snapshot(boolean enabled) {
         return HookCallException.call(() -> {
             Object newest = (Object) hooks.image.invokeExact(metadataCache);

@@ -9,7 +9,7 @@ import java.util.regex.Pattern;
 
 /**
  * The topics for which durable acks are configured. They are read directly from the broker's configuration, so they are
- * known even if the upload is off or another property is invalid. Thread-safe.
+ * known even if the upload is disabled or another property is invalid. Thread-safe.
  */
 final class DurableTopics {
     /** Ignoring this key would deselect its topics. A dynamic value survives an upgrade in the cluster metadata. */

@@ -303,7 +303,7 @@ final class KafkaHooks extends HookResolver {
                 // A network thread polls its connections.
                 new WovenMethod(PROCESSOR, "processNewResponses", Advices.BeforePoll.class),
                 new WovenMethod(PROCESSOR, "processCompletedReceives", Advices.AfterPoll.class),
-                // A request is read, appended and answered.
+                // The broker reads a request, appends its records and sends the response.
                 new WovenMethod("kafka.network.RequestChannel", "sendRequest", Advices.RequestReceived.class),
                 new WovenMethod("kafka.server.KafkaApis", "handleProduceRequest", Advices.ProduceHandled.class),
                 new WovenMethod(PROCESSOR, "dequeueResponse", Advices.ResponseDequeued.class),
