@@ -15,16 +15,19 @@ import (
 	"github.com/walbridge/walbridge/backends/mem"
 	relayv1 "github.com/walbridge/walbridge/proto/walbridge/relay/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/relay/cost"
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 	"github.com/walbridge/walbridge/server/relay/relaytest"
 	"github.com/walbridge/walbridge/server/relay/wire"
 )
 
 const (
-	storeTimeout = 50 * time.Millisecond // the daemon's default
 	// fetchBytes is the size of the records in fixture.fetchNext.
 	fetchBytes = 14_000
 )
+
+// policy is the default, except that requests are free, so that small responses are stored too.
+var policy = inlinepolicy.New(cost.Storage{Prices: cost.Prices{cost.Writes: {}, cost.Reads: {}}}, 0, time.Hour)
 
 // fixture is a cluster on an in-memory network, with the production timeouts. Broker 1 leads and broker 2 follows.
 type fixture struct {
@@ -42,12 +45,12 @@ func withCluster(t *testing.T, test func(*testing.T, *fixture), options ...func(
 	synctest.Test(t, func(t *testing.T) {
 		f := &fixture{t: t, faults: faulty.NewPlan(1)}
 		opts := relaytest.Options{
-			Hosts: 2, Network: &f.network, StoreTimeout: storeTimeout,
+			Hosts: 2, Network: &f.network,
 			Zones: []backends.Zone{
 				{Name: "a", Bucket: faulty.Wrap(mem.New(mem.Options{}), f.faults)},
 				{Name: "b", Bucket: mem.New(mem.Options{})},
 			},
-			Policy: inlinepolicy.Policy{Requests: 1000, MinObjectSize: 1, Linger: time.Second},
+			Policy: policy,
 			Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 		}
 		for _, apply := range options {
@@ -120,7 +123,7 @@ func (f *fixture) fetchNext() (stored int) {
 // peer returns h's status for the other broker with the lowest id.
 func peer(h *relaytest.Host) *walbridgev1.RelayPeer { return h.Relay.Status().Peers[0] }
 
-// requireFallback checks that the follower refuses to relay for the given reason.
+// requireFallback checks that the follower does not relay for the given reason.
 func (f *fixture) requireFallback(reason string) {
 	f.t.Helper()
 	synctest.Wait()

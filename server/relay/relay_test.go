@@ -16,13 +16,14 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/walbridge/walbridge/backends/faulty"
+	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/backends/mem"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/relay/relaytest"
 	"github.com/walbridge/walbridge/server/relay/wire"
 )
 
-// Two followers receive exactly the leader's bytes, and each batch is stored once.
+// Two followers receive exactly the leader's complete batches, and each batch is stored once.
 func TestFollowersShareBatches(t *testing.T) {
 	bucket := mem.New(mem.Options{})
 	withCluster(t, func(t *testing.T, f *fixture) {
@@ -32,12 +33,14 @@ func TestFollowersShareBatches(t *testing.T) {
 		for i := range int64(rounds) {
 			batches := slices.Concat(relaytest.Batch(i*10, 2000), relaytest.Batch(i*10+5, 3000))
 			partitions := slices.Repeat([][]byte{batches}, 50)
+			want := relaytest.Response(i*10, partitions...)
 			if i%2 == 0 { // A full response ends in a partial batch.
 				partitions[7] = slices.Concat(batches, relaytest.Batch(i*10+10, 2000)[:900])
 			}
-			want := relaytest.Response(i*10, partitions...)
-			f.fetch(want)
-			got, err := third.Fetch(3)
+			got, err := f.tryFetch(relaytest.Response(i*10, partitions...))
+			require.NoError(t, err)
+			require.True(t, bytes.Equal(want, got), "response %d differs on broker 2", i)
+			got, err = third.Fetch(3)
 			require.NoError(t, err)
 			require.True(t, bytes.Equal(want, got), "response %d differs on broker 3", i)
 		}
@@ -62,6 +65,7 @@ func TestStatusAndMetrics(t *testing.T) {
 		for range rounds {
 			f.fetchNext()
 		}
+		f.leader.SkipUploads.Store(true)
 		f.fetch(relaytest.Response(2000, relaytest.Batch(1000, fetchBytes))) // Below the high watermark: inline.
 		synctest.Wait()
 
@@ -99,28 +103,16 @@ func scrape(h *relaytest.Host) []string {
 
 func TestInlineRecords(t *testing.T) {
 	runCluster(t, "below the high watermark", func(t *testing.T, f *fixture) {
+		f.leader.SkipUploads.Store(true)
 		require.Zero(t, f.fetch(relaytest.Response(1000, relaytest.Batch(100, 5000), relaytest.Batch(100, 9000))))
 		require.EqualValues(t, 14_000, peer(f.leader).InlineBytes["catch_up"])
-	})
-	runCluster(t, "consecutive full responses", func(t *testing.T, f *fixture) {
-		for i, c := range []struct{ truncate, stored int }{
-			{0, 59_000}, {1, 58_999}, {40_000, 19_000}, {1, 58_999}, {1, 0}, {1, 0}, {0, 59_000}, {1, 58_999},
-		} {
-			first, second := relaytest.Batch(int64(10*i), 9000), relaytest.Batch(int64(10*i), 50_000)
-			require.Equal(t, c.stored, f.fetch(relaytest.Response(0, first, second[:50_000-c.truncate])), "fetch %d", i)
-		}
-	})
-	runCluster(t, "another partition is lagging", func(t *testing.T, f *fixture) {
-		for i := range int64(8) {
-			lagging, inSync := relaytest.Batch(10*i, 9000)[:8000], relaytest.Batch(1000+10*i, 5000)
-			require.Equal(t, i < 3, f.fetch(relaytest.Response(1000, lagging, inSync)) > 0, "fetch %d", i)
-		}
 	})
 	runCluster(t, "topic is not on the allow-list", func(t *testing.T, f *fixture) {
 		f.leader.Metadata.Traffic.Topics = nil
 		f.report(f.leader)
 		require.Zero(t, f.fetchNext())
 		require.EqualValues(t, fetchBytes, peer(f.leader).InlineBytes["excluded"])
+		require.Zero(t, f.leader.Relay.Status().Zones[0].Frames, "the agent's upload must not be written")
 	})
 	runCluster(t, "response is too large to buffer", func(t *testing.T, f *fixture) {
 		response := relaytest.Response(0, relaytest.Batch(0, wire.MaxMessage))
@@ -142,7 +134,6 @@ func TestMalformedResponseIsForwardedUnmodified(t *testing.T) {
 		"empty":                 {},
 		"truncated":             valid[:len(valid)-100],
 		"trailing bytes":        append(bytes.Clone(valid), 1, 2, 3),
-		"huge batch length":     withField(8, 1<<31-1),
 		"zero batch length":     withField(8, 0),
 		"negative batch length": withField(8, 1<<31),
 		"negative offset delta": withField(23, 1<<31),
@@ -166,25 +157,73 @@ func TestCorruptReadIsResentInline(t *testing.T) {
 	})
 }
 
-// A hung bucket delays one response by the store timeout. The next bucket is used until it recovers.
+// Kafka keeps a follower in the ISR only if it regularly reaches the log end offset as of its previous fetch. That must
+// happen even if every response has a batch that is not stored yet, and such a partition must not starve.
+func TestTrimmedFollowerCatchesUp(t *testing.T) {
+	withCluster(t, func(t *testing.T, f *fixture) {
+		f.leader.SkipUploads.Store(true)
+		late, lastWhole, trimmed := int64(0), time.Now(), 0
+		for offset := int64(0); offset < 1000; offset += 5 {
+			stored, unstored := relaytest.Batch(offset, 5000), relaytest.Batch(late, 5000)
+			f.leader.Relay.Upload(relaytest.Sections(relaytest.Response(0, stored)))
+			upload := time.AfterFunc(5*time.Millisecond, func() {
+				f.leader.Relay.Upload(relaytest.Sections(relaytest.Response(0, nil, unstored)))
+			})
+			got, err := f.tryFetch(relaytest.Response(0, stored, unstored))
+			require.NoError(t, err)
+			if upload.Stop() {
+				require.Equal(t, relaytest.Response(0, stored, []byte{}), got)
+				trimmed++
+			} else {
+				require.Equal(t, relaytest.Response(0, stored, unstored), got)
+				late, lastWhole = late+5, time.Now()
+			}
+			require.Less(t, time.Since(lastWhole), 200*time.Millisecond)
+			advance(10 * time.Millisecond)
+		}
+		require.Equal(t, 190, trimmed)
+		require.Empty(t, peer(f.leader).InlineBytes)
+	})
+}
+
+func TestLargeReadsAreParallelAndSlowOnesAreHedged(t *testing.T) {
+	withCluster(t, func(t *testing.T, f *fixture) {
+		model := latency.Model{Base: 4 * time.Millisecond, PerMB: 10 * time.Millisecond}
+		f.faults.Set(faulty.Faults{Latency: faulty.Modeled(model)}, faulty.Read)
+		start := time.Now()
+		require.Equal(t, 2_500_000, f.fetch(relaytest.Response(0, relaytest.Batch(0, 2_500_000))))
+		require.Equal(t, model.Median(312_500), time.Since(start))
+
+		f.faults.Set(faulty.Faults{Hang: 1}, faulty.Read)
+		time.AfterFunc(time.Millisecond, func() { f.faults.Set(faulty.Faults{Latency: faulty.Modeled(model)}, faulty.Read) })
+		start = time.Now()
+		f.fetchNext()
+		require.InDelta(t, 18500*time.Microsecond, time.Since(start), float64(time.Millisecond))
+		require.Empty(t, peer(f.leader).InlineBytes)
+		require.EqualValues(t, 8+2, f.follower.Relay.Status().Zones[0].Reads, "the hedged read is billed too")
+	})
+}
+
+// A hung bucket delays one response by at most the timeout. The next bucket is used until it recovers.
 func TestBucketFailover(t *testing.T) {
-	for op, reason := range map[faulty.Op]string{faulty.Append: "store_timeout", faulty.Read: "read_failed"} {
+	for op, frames := range map[faulty.Op]int{faulty.Append: 2, faulty.Read: 1} {
 		runCluster(t, op.String(), func(t *testing.T, f *fixture) {
 			f.fetchNext()
 			advance(time.Second)
 			f.faults.Set(faulty.Faults{Hang: 1}, op)
 			start := time.Now()
 			f.fetchNext()
-			require.Equal(t, storeTimeout, time.Since(start))
-			require.GreaterOrEqual(t, int(peer(f.leader).InlineBytes[reason]), fetchBytes)
+			require.Less(t, time.Since(start), 76*time.Millisecond)
+			require.Equal(t, op == faulty.Read, peer(f.leader).InlineBytes["read_failed"] >= fetchBytes)
+			advance(100 * time.Millisecond)
 			require.Equal(t, fetchBytes, f.fetchNext())
-			require.EqualValues(t, 1, f.leader.Relay.Status().Zones[1].Frames)
+			require.EqualValues(t, frames, f.leader.Relay.Status().Zones[1].Frames)
 
 			f.faults.Set(faulty.Faults{})
 			advance(time.Second)
 			require.Equal(t, fetchBytes, f.fetchNext())
 			require.Empty(t, f.leader.Relay.Status().Zones[0].Error)
-			require.EqualValues(t, 1, f.leader.Relay.Status().Zones[1].Frames)
+			require.EqualValues(t, frames, f.leader.Relay.Status().Zones[1].Frames)
 		})
 	}
 }

@@ -63,11 +63,13 @@ type Options struct {
 
 // Store writes and locates record batches. It is safe for concurrent use.
 type Store struct {
-	opts  Options
-	zones []*zone
+	opts   Options
+	zones  []*zone
+	writes sync.WaitGroup
 
-	mu    sync.Mutex
-	index index
+	mu      sync.Mutex
+	stopped bool
+	index   index
 	// changed is closed and replaced after each upload and each completed write.
 	changed chan struct{}
 	// bypass is set while responses do not wait for uploads, because those are too small or do not arrive.
@@ -104,6 +106,10 @@ func (s *Store) Run(ctx context.Context) {
 		zones.Go(func() { z.run(ctx) })
 	}
 	zones.Wait()
+	s.mu.Lock()
+	s.stopped = true
+	s.mu.Unlock()
+	s.writes.Wait()
 }
 
 // Measurements returns the inputs of the policy, averaged over a few seconds.

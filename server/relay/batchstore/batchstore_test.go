@@ -2,223 +2,322 @@ package batchstore_test
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/semaphore"
+
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
+	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/backends/mem"
+	"github.com/walbridge/walbridge/server/combine"
 	"github.com/walbridge/walbridge/server/frame"
+	"github.com/walbridge/walbridge/server/recordbatch"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
+	"github.com/walbridge/walbridge/server/relay/cost"
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 	"github.com/walbridge/walbridge/server/relay/kafkaproto"
 	"github.com/walbridge/walbridge/server/relay/relaytest"
-	"github.com/walbridge/walbridge/server/relay/wire"
 )
 
-const writeTimeout = 50 * time.Millisecond
+const (
+	ms        = time.Millisecond
+	writeTime = 5 * ms
+	// large is a batch size that pays for an object at list prices, even with one follower.
+	large = 200_000
+)
 
-// withStore runs f in a synctest bubble, with a Store that writes at most every 10 ms.
-func withStore(t *testing.T, minObjectSize int64, buckets []backends.Bucket, f func(*testing.T, *batchstore.Store)) {
+var express = inlinepolicy.New(cost.Storage{}, 0, time.Hour)
+
+// fixture is a Store with the default policy and the zones a and b, whose writes take writeTime.
+type fixture struct {
+	*batchstore.Store
+	t       *testing.T
+	faults  [2]*faulty.Plan
+	buckets map[string]backends.Bucket
+}
+
+// startStore runs a Store until the test ends.
+func startStore(t *testing.T, p inlinepolicy.Policy, memory int64, zones ...backends.Zone) *batchstore.Store {
+	s, err := batchstore.New(batchstore.Options{
+		Identity: frame.Identity{ClusterID: "c", BrokerID: 1, Incarnation: 1}, Zones: zones, Policy: p,
+		Memory: semaphore.NewWeighted(memory), IsRelayed: func([16]byte) bool { return true },
+		Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
+	})
+	require.NoError(t, err)
+	var running sync.WaitGroup
+	running.Go(func() { s.Run(t.Context()) })
+	t.Cleanup(running.Wait)
+	synctest.Wait()
+	return s
+}
+
+func withStore(t *testing.T, test func(*testing.T, *fixture)) {
 	synctest.Test(t, func(t *testing.T) {
-		o := batchstore.Options{
-			Identity: frame.Identity{ClusterID: "c", BrokerID: 1, Incarnation: 1}, WriteTimeout: writeTimeout,
-			Policy: inlinepolicy.Policy{Requests: 100, MinObjectSize: minObjectSize, Linger: 20 * time.Millisecond},
-			Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
+		f := &fixture{t: t, buckets: map[string]backends.Bucket{}}
+		var zones []backends.Zone
+		for i, name := range []string{"a", "b"} {
+			f.faults[i] = faulty.NewPlan(1)
+			f.faults[i].Set(faulty.Faults{Latency: faulty.Constant(writeTime)}, faulty.Append)
+			f.buckets[name] = mem.New(mem.Options{Appends: 1})
+			zones = append(zones, backends.Zone{Name: name, Bucket: faulty.Wrap(f.buckets[name], f.faults[i])})
 		}
-		for i, b := range buckets {
-			o.Zones = append(o.Zones, backends.Zone{Name: string(rune('a' + i)), Bucket: b})
-		}
-		s, err := batchstore.New(o)
-		if err != nil {
-			t.Fatal(err)
-		}
-		ctx, cancel := context.WithCancel(t.Context())
-		var running sync.WaitGroup
-		running.Go(func() { s.Run(ctx) })
-		defer running.Wait()
-		defer cancel()
-		synctest.Wait()
-		f(t, s)
+		f.Store = startStore(t, express, 16<<20, zones...)
+		test(t, f)
 	})
 }
 
-func put(t *testing.T, s *batchstore.Store, response []byte) ([]wire.Pointer, error) {
-	partitions, err := kafkaproto.ParseResponse(response)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return s.Put(t.Context(), batchstore.Response{Bytes: response, Partitions: partitions}, batchstore.Followers{})
+func batch(base int64) []byte { return relaytest.Batch(base, large) }
+
+func (f *fixture) upload(partitions ...[]byte) {
+	f.Upload(relaytest.Sections(relaytest.Response(0, partitions...)))
 }
 
-func response(base int64) []byte { return relaytest.Response(0, relaytest.Batch(base, 4096)) }
+// fetched is the outcome of a fetch.
+type fetched struct {
+	batchstore.Result
+	took    time.Duration
+	records [][]byte // of each partition that has any
+}
 
-func frames(s *batchstore.Store) (n uint64) {
-	for _, z := range s.Status() {
+// fetch locates a response with the given records, and checks that the pointers refer to the same bytes.
+func (f *fixture) fetch(r batchstore.Response, partitions ...[]byte) (got fetched) {
+	f.t.Helper()
+	var err error
+	r.Bytes = relaytest.Response(0, partitions...)
+	r.Partitions, err = kafkaproto.ParseResponse(r.Bytes)
+	require.NoError(f.t, err)
+	start := time.Now()
+	got.Result, err = f.Locate(f.t.Context(), r)
+	require.NoError(f.t, err)
+	got.took = time.Since(start)
+	trimmed, err := kafkaproto.ParseResponse(got.Bytes)
+	require.NoError(f.t, err)
+	for _, p := range trimmed {
+		got.records = append(got.records, got.Bytes[p.From:p.To])
+	}
+	for _, p := range got.Pointers {
+		if stored := make([]byte, p.Length); p.Object.Zone != batchstore.WALZone {
+			require.NoError(f.t, f.buckets[p.Object.Zone].ReadAt(f.t.Context(), p.Object.ID.Name("c"), stored, p.Position))
+			require.True(f.t, slices.Equal(got.Bytes[p.At:][:p.Length], stored), "pointer %+v", p)
+		}
+	}
+	return got
+}
+
+var trimmed, whole = batchstore.Response{Follower: 2}, batchstore.Response{Follower: 2, Whole: true}
+
+func (f *fixture) frames() (n uint64) {
+	for _, z := range f.Status() {
 		n += z.Frames
 	}
 	return n
 }
 
-func TestCadence(t *testing.T) {
-	withStore(t, 1, []backends.Bucket{mem.New(mem.Options{})}, func(t *testing.T, s *batchstore.Store) {
-		start := time.Now()
-		if _, err := put(t, s, response(0)); err != nil || time.Since(start) != 0 {
-			t.Fatalf("first Put took %v, %v", time.Since(start), err)
-		}
-		var wg sync.WaitGroup
-		for i := range 20 {
-			wg.Go(func() {
-				if _, err := put(t, s, response(int64(i+1)*10)); err != nil {
-					t.Error(err)
-				}
-			})
-		}
-		wg.Wait()
-		if took := time.Since(start); took < 10*time.Millisecond || took > 11*time.Millisecond || frames(s) != 2 {
-			t.Errorf("20 concurrent responses took %v and %d frames, want about 10ms and 2", took, frames(s))
-		}
+func inline(reason batchstore.Reason, bytes int) map[batchstore.Reason]int {
+	return map[batchstore.Reason]int{reason: bytes}
+}
+
+func TestResponseIsTrimmedToStoredBatches(t *testing.T) {
+	withStore(t, func(t *testing.T, f *fixture) {
+		f.upload(batch(0), nil, batch(0))
+		time.Sleep(writeTime + ms)
+		f.upload(batch(5))
+		got := f.fetch(trimmed, slices.Concat(batch(0), batch(5), batch(10)), batch(0), slices.Concat(batch(0), batch(5)[:99]))
+		require.Zero(t, got.took)
+		require.True(t, got.Trimmed)
+		require.Equal(t, [][]byte{batch(0), batch(0)}, got.records)
+		require.Len(t, got.Pointers, 2)
+		require.Empty(t, got.Inline)
 	})
 }
 
-// The request budget must not push a follower out of the ISR.
-func TestLaggingFollowerBypassesBudget(t *testing.T) {
-	withStore(t, 1, []backends.Bucket{mem.New(mem.Options{})}, func(t *testing.T, s *batchstore.Store) {
-		start := time.Now()
+func TestWholeResponseWaitsForUploadAndWrite(t *testing.T) {
+	withStore(t, func(t *testing.T, f *fixture) {
+		f.upload(batch(0))
+		time.AfterFunc(10*ms, func() { f.upload(slices.Concat(batch(5), batch(10))) })
+		got := f.fetch(whole, slices.Concat(batch(0), batch(5)))
+		require.Equal(t, 10*ms+writeTime, got.took)
+		require.False(t, got.Trimmed)
+		require.Len(t, got.Pointers, 2)
+	})
+}
+
+// A synchronous producer waits for exactly one write per record, which both followers share.
+func TestFollowersShareAWrite(t *testing.T) {
+	withStore(t, func(t *testing.T, f *fixture) {
 		for i := range int64(10) {
-			r := batchstore.Response{Bytes: response(i * 10), Behind: true}
-			r.Partitions, _ = kafkaproto.ParseResponse(r.Bytes)
-			if _, err := s.Put(t.Context(), r, batchstore.Followers{Brokers: 2, Fetchers: 2}); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if took := time.Since(start); took > 0 || frames(s) != 10 {
-			t.Errorf("10 responses took %v and %d frames", took, frames(s))
-		}
-	})
-}
-
-// Nearly simultaneous fetches share a frame and wait only for each other, whether or not their batches are the same.
-func TestFollowersShareAFrame(t *testing.T) {
-	for _, second := range []int64{0, 10} {
-		testSharedFrame(t, second)
-	}
-}
-
-func testSharedFrame(t *testing.T, second int64) {
-	withStore(t, 1, []backends.Bucket{mem.New(mem.Options{})}, func(t *testing.T, s *batchstore.Store) {
-		var wg sync.WaitGroup
-		start := time.Now()
-		for i := range 2 {
-			wg.Go(func() {
-				time.Sleep(time.Duration(i) * time.Millisecond)
-				r := batchstore.Response{Bytes: response(second * int64(i))}
-				r.Partitions, _ = kafkaproto.ParseResponse(r.Bytes)
-				if _, err := s.Put(t.Context(), r, batchstore.Followers{Brokers: 2, Fetchers: 2}); err != nil {
-					t.Error(err)
-				}
-			})
-		}
-		wg.Wait()
-		if took := time.Since(start); took > 1500*time.Microsecond || frames(s) != 1 {
-			t.Errorf("took %v and %d frames, want about 1ms and 1", took, frames(s))
-		}
-	})
-}
-
-// A synchronous producer waits for exactly one write per record. Lingering cannot fill the object, because the producer
-// is blocked; it would only lower the measured rate.
-func TestSynchronousProducer(t *testing.T) {
-	const write, read, apart = 5 * time.Millisecond, 7 * time.Millisecond, 100 * time.Microsecond
-	plan := faulty.NewPlan(1)
-	plan.Set(faulty.Faults{Latency: faulty.Constant(write)}, faulty.Append)
-	bucket := faulty.Wrap(mem.New(mem.Options{}), plan)
-	withStore(t, 5000, []backends.Bucket{bucket}, func(t *testing.T, s *batchstore.Store) { // More than one batch.
-		stored := 0
-		for i := range int64(300) {
-			r := batchstore.Response{Bytes: response(i * 10)}
-			r.Partitions, _ = kafkaproto.ParseResponse(r.Bytes)
-			start := time.Now()
-			var wg sync.WaitGroup
-			var errs [2]error
-			for f := range errs {
-				wg.Go(func() {
-					time.Sleep(time.Duration(f) * apart)
-					_, errs[f] = s.Put(t.Context(), r, batchstore.Followers{Brokers: 2, Fetchers: 2})
+			time.AfterFunc(ms, func() { f.upload(batch(5 * i)) })
+			var followers sync.WaitGroup
+			for id := range int32(2) {
+				followers.Go(func() {
+					if got := f.fetch(batchstore.Response{Follower: id}, batch(5*i)); got.took != ms+writeTime || got.Trimmed {
+						t.Errorf("record %d took %v; trimmed: %t", i, got.took, got.Trimmed)
+					}
 				})
 			}
-			wg.Wait()
-			took := time.Since(start)
-			if errs == [2]error{} {
-				stored++
-				if took != apart+write {
-					t.Fatalf("record %d waited %v, want %v", i, took, apart+write)
-				}
-			}
-			time.Sleep(read)
+			followers.Wait()
 		}
-		if stored < 200 { // The rate estimate needs time to converge.
-			t.Errorf("%d of 300 records were stored", stored)
+		require.EqualValues(t, 10, f.frames())
+	})
+}
+
+func TestStaleResponseIsFetchedAgainDuringTheWrite(t *testing.T) {
+	withStore(t, func(t *testing.T, f *fixture) {
+		both := slices.Concat(batch(0), batch(5))
+		time.AfterFunc(3*ms, func() { f.upload(both) })
+		got := f.fetch(trimmed, batch(0))
+		require.Equal(t, 3*ms, got.took)
+		require.Empty(t, got.records)
+		got = f.fetch(trimmed, both)
+		require.Equal(t, writeTime, got.took)
+		require.Equal(t, [][]byte{both}, got.records)
+	})
+}
+
+func TestTruncatedBatchIsNotServed(t *testing.T) {
+	withStore(t, func(t *testing.T, f *fixture) {
+		f.upload(slices.Concat(batch(0), batch(5)))
+		rewritten := batch(5) // The same offset, size and CRC, in a later leader epoch.
+		binary.BigEndian.PutUint32(rewritten[recordbatch.LeaderEpochAt:], 9)
+		time.AfterFunc(20*ms, func() { f.upload(rewritten) })
+		got := f.fetch(trimmed, rewritten)
+		require.Equal(t, 20*ms+writeTime, got.took)
+		require.Equal(t, [][]byte{rewritten}, got.records)
+	})
+}
+
+func TestBatchesBeforeTheUploadAreInline(t *testing.T) {
+	withStore(t, func(t *testing.T, f *fixture) {
+		f.upload(batch(5))
+		got := f.fetch(whole, slices.Concat(batch(0), batch(5)))
+		require.Equal(t, inline(batchstore.CatchUp, large), got.Inline)
+		require.Len(t, got.Pointers, 1)
+
+		time.Sleep(time.Minute) // GC may have deleted the object.
+		require.Equal(t, inline(batchstore.CatchUp, large), f.fetch(trimmed, batch(5)).Inline)
+	})
+}
+
+// If the agent's upload stops, one response waits for it, and the following ones do not.
+func TestUploadTimeout(t *testing.T) {
+	withStore(t, func(t *testing.T, f *fixture) {
+		for i, want := range []time.Duration{75 * ms, 0} {
+			got := f.fetch(trimmed, batch(int64(5*i)))
+			require.Equal(t, want, got.took)
+			require.Equal(t, inline(batchstore.UploadTimeout, large), got.Inline)
+		}
+		f.upload(slices.Concat(batch(0), batch(5)))
+		time.AfterFunc(ms, func() { f.upload(batch(10)) })
+		require.Len(t, f.fetch(trimmed, batch(10)).Pointers, 1)
+		require.EqualValues(t, 1, f.frames(), "batches that were sent inline must not be written")
+	})
+}
+
+func TestLowRateIsInlineWithoutDelay(t *testing.T) {
+	withStore(t, func(t *testing.T, f *fixture) {
+		for i := range int64(10) {
+			small := relaytest.Batch(5*i, 4096)
+			time.AfterFunc(ms, func() { f.upload(small) })
+			got := f.fetch(trimmed, small)
+			require.Equal(t, inline(batchstore.BelowMinSize, 4096), got.Inline)
+			require.Equal(t, i == 0, got.took > 0, "record %d took %v", i, got.took)
+			time.Sleep(10 * ms)
+		}
+		require.Zero(t, f.frames())
+		f.upload(batch(50))
+		require.Len(t, f.fetch(trimmed, batch(50)).Pointers, 1)
+	})
+}
+
+func TestUploadsWithoutFollowersAreNotWritten(t *testing.T) {
+	withStore(t, func(t *testing.T, f *fixture) {
+		f.upload(batch(0))
+		f.fetch(trimmed, batch(0))
+		for i := range int64(100) {
+			time.Sleep(100 * ms)
+			f.upload(batch(5 + 5*i))
+		}
+		require.LessOrEqual(t, f.frames(), uint64(22), "writes within two seconds of the last fetch")
+	})
+}
+
+func TestLargeUploadIsWrittenInParallel(t *testing.T) {
+	withStore(t, func(t *testing.T, f *fixture) {
+		f.faults[0].Set(faulty.Faults{Latency: faulty.Modeled(latency.Model{Base: writeTime, PerMB: 10 * ms})}, faulty.Append)
+		var records []byte
+		for i := range int64(30) {
+			records = append(records, relaytest.Batch(5*i, 100_000)...)
+		}
+		f.upload(records)
+		got := f.fetch(whole, records)
+		require.InDelta(t, writeTime+3*ms, got.took, float64(ms))
+		require.Len(t, got.Pointers, 10)
+
+		tooLarge := relaytest.Batch(1000, 17<<20)
+		f.upload(tooLarge)
+		require.Equal(t, inline(batchstore.BufferFull, 17<<20), f.fetch(whole, tooLarge).Inline)
+	})
+}
+
+// A write that takes most of its timeout is not canceled.
+func TestSlowWriteSucceeds(t *testing.T) {
+	withStore(t, func(t *testing.T, f *fixture) {
+		for _, plan := range f.faults {
+			plan.Set(faulty.Faults{Latency: faulty.Constant(70 * ms)}, faulty.Append)
+		}
+		f.upload(batch(0))
+		got := f.fetch(trimmed, batch(0))
+		require.Equal(t, 70*ms, got.took)
+		require.Equal(t, "a", got.Pointers[0].Object.Zone)
+		time.Sleep(time.Second)
+		require.EqualValues(t, 2, f.frames(), "the hedged write is billed too")
+	})
+}
+
+func TestHungWriteIsHedgedInAnotherZone(t *testing.T) {
+	withStore(t, func(t *testing.T, f *fixture) {
+		for i, step := range []struct {
+			faults      faulty.Faults
+			pause, took time.Duration
+			zone        string
+		}{
+			{faulty.Faults{Latency: faulty.Constant(writeTime)}, 0, writeTime, "a"},
+			{faulty.Faults{Hang: 1}, 0, 14500*time.Microsecond + writeTime, "b"},
+			{faulty.Faults{Hang: 1}, 100 * ms, writeTime, "b"}, // The timeout has made zone a suspect.
+			{faulty.Faults{}, time.Second, 0, "a"},
+		} {
+			f.faults[0].Set(step.faults, faulty.Append)
+			time.Sleep(step.pause)
+			f.upload(batch(int64(5 * i)))
+			got := f.fetch(trimmed, batch(int64(5*i)))
+			require.Equal(t, step.took, got.took, "step %d", i)
+			require.Equal(t, step.zone, got.Pointers[0].Object.Zone, "step %d", i)
 		}
 	})
 }
 
-func TestDeduplication(t *testing.T) {
-	withStore(t, 1, []backends.Bucket{mem.New(mem.Options{})}, func(t *testing.T, s *batchstore.Store) {
-		one, err := put(t, s, response(0))
-		if err != nil {
-			t.Fatal(err)
+func TestAllBucketsHung(t *testing.T) {
+	withStore(t, func(t *testing.T, f *fixture) {
+		for _, plan := range f.faults {
+			plan.Set(faulty.Faults{Hang: 1}, faulty.Append)
 		}
-		// Another follower fetches the same batch and a new one.
-		two, err := put(t, s, relaytest.Response(0, append(relaytest.Batch(0, 4096), relaytest.Batch(5, 1000)...)))
-		if err != nil || len(two) != 2 || two[0].Object != one[0].Object || two[0].Position != one[0].Position {
-			t.Errorf("%+v then %+v, %v", one, two, err)
+		for i := range int64(10) {
+			f.upload(batch(5 * i))
+			got := f.fetch(trimmed, batch(5*i))
+			require.Empty(t, got.Pointers)
+			require.Equal(t, [][]byte{batch(5 * i)}, got.records)
+			require.Contains(t, []time.Duration{0, 81 * ms}, got.took)
 		}
-	})
-}
-
-// A late follower must not get a pointer to an object that GC may have deleted.
-func TestIndexEntriesExpire(t *testing.T) {
-	withStore(t, 1, []backends.Bucket{mem.New(mem.Options{})}, func(t *testing.T, s *batchstore.Store) {
-		before, err := put(t, s, response(0))
-		if err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(time.Minute)
-		if after, err := put(t, s, response(0)); err != nil || after[0].Object == before[0].Object {
-			t.Errorf("a minute later %+v, %v; want another object than %+v", after, err, before)
-		}
-	})
-}
-
-func TestLowRateIsNotStored(t *testing.T) {
-	withStore(t, 128<<10, []backends.Bucket{mem.New(mem.Options{})}, func(t *testing.T, s *batchstore.Store) {
-		for i := range int64(100) { // 400 KB/s
-			if _, err := put(t, s, response(i*10)); !errors.Is(err, batchstore.ErrBelowMinSize) {
-				t.Fatalf("batch %d: %v, want ErrBelowMinSize", i, err)
-			}
-			time.Sleep(10 * time.Millisecond)
-		}
-		responses := 2000
-		if testing.Short() {
-			responses = 600
-		}
-		stored, last := 0, time.Now()
-		for i := range int64(responses) { // 20 MB/s
-			time.Sleep(time.Millisecond)
-			n := int(20_000 * time.Since(last).Milliseconds())
-			last = time.Now()
-			if _, err := put(t, s, relaytest.Response(0, relaytest.Batch(10_000+i*10, n))); err == nil {
-				stored++
-			}
-		}
-		if stored < responses-500 { // The rate estimate converges in half a second.
-			t.Errorf("at 20 MB/s %d of %d responses were stored", stored, responses)
-		}
+		require.LessOrEqual(t, f.frames(), uint64(6))
 	})
 }
 
@@ -234,48 +333,50 @@ func (b slowBucket) Create(ctx context.Context, name string) (backends.Writer, e
 
 func (w slowWriter) Append(ctx context.Context, p []byte, crc uint32) error {
 	if len(p) > 1000 {
-		select {
-		case <-time.After(writeTimeout + 10*time.Millisecond):
-		case <-ctx.Done():
-			return ctx.Err()
-		}
+		<-ctx.Done()
+		return ctx.Err()
 	}
 	return w.Writer.Append(ctx, p, crc)
 }
 
 func TestBackoffWhenOnlyProbesSucceed(t *testing.T) {
-	withStore(t, 1, []backends.Bucket{slowBucket{mem.New(mem.Options{})}}, func(t *testing.T, s *batchstore.Store) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &fixture{t: t}
+		f.Store = startStore(t, express, 16<<20, backends.Zone{Name: "a", Bucket: slowBucket{mem.New(mem.Options{})}})
 		timeouts := 0
-		for i := range int64(1000) {
-			if _, err := put(t, s, response(10*i)); errors.Is(err, batchstore.ErrWriteFailed) {
+		for i := range int64(500) {
+			f.upload(batch(5 * i))
+			if f.fetch(trimmed, batch(5*i)).took > 0 {
 				timeouts++
 			}
-			time.Sleep(20 * time.Millisecond)
+			time.Sleep(40 * ms)
 		}
-		if timeouts > 50 {
-			t.Errorf("%d of 1000 responses timed out", timeouts)
-		}
+		require.LessOrEqual(t, timeouts, 25)
 	})
 }
 
-func TestFailoverOnWriteTimeout(t *testing.T) {
-	plan := faulty.NewPlan(1)
-	buckets := []backends.Bucket{faulty.Wrap(mem.New(mem.Options{}), plan), mem.New(mem.Options{})}
-	withStore(t, 1, buckets, func(t *testing.T, s *batchstore.Store) {
-		plan.Set(faulty.Faults{Hang: 1}, faulty.Append)
-		start := time.Now()
-		_, err := put(t, s, response(0))
-		if !errors.Is(err, batchstore.ErrWriteFailed) || time.Since(start) != writeTimeout {
-			t.Errorf("%v after %v, want ErrWriteFailed after %v", err, time.Since(start), writeTimeout)
+// A topic that is also backed up is written once.
+func TestFollowersReadWALObjects(t *testing.T) {
+	withStore(t, func(t *testing.T, f *fixture) {
+		stored := combine.Result{Extent: frame.Extent{Position: 1000}, Entries: []combine.Location{{Position: 70}}}
+		for i, step := range []struct {
+			err         error
+			after, took time.Duration
+			stored      bool
+		}{{nil, 8 * ms, 8 * ms, true}, {errors.New("no quorum"), ms, ms, false}, {nil, time.Second, 81 * ms, false}} {
+			records := batch(int64(5 * i))
+			done := f.TrackWAL(relaytest.Sections(relaytest.Response(0, records)))
+			time.AfterFunc(step.after, func() { done(stored, step.err) })
+			f.upload(records)
+			got := f.fetch(trimmed, records)
+			require.Equal(t, step.took, got.took)
+			if !step.stored {
+				require.Equal(t, inline(batchstore.StoreTimeout, large), got.Inline)
+				continue
+			}
+			require.Equal(t, batchstore.WALZone, got.Pointers[0].Object.Zone)
+			require.EqualValues(t, 1070, got.Pointers[0].Position)
 		}
-		pointers, err := put(t, s, response(0))
-		if err != nil || pointers[0].Object.Zone != "b" {
-			t.Errorf("%+v, %v; want zone b", pointers, err)
-		}
-		plan.Set(faulty.Faults{})
-		time.Sleep(time.Second)
-		if pointers, err = put(t, s, response(10)); err != nil || pointers[0].Object.Zone != "a" {
-			t.Errorf("%+v, %v; want zone a again", pointers, err)
-		}
+		require.Zero(t, f.frames())
 	})
 }

@@ -71,7 +71,7 @@ func (s *Store) Upload(sections []frame.Section) {
 	case total == 0:
 	case !worthwhile || skipped && !s.isWorthStoring(now, runs, objectSize, load):
 		s.markInline(runs, BelowMinSize)
-	case zone == nil:
+	case zone == nil || s.stopped:
 		s.markInline(runs, StoreUnavailable)
 	case !s.opts.Memory.TryAcquire(int64(total)):
 		s.markInline(runs, BufferFull)
@@ -219,7 +219,8 @@ func (s *Store) startWrite(now time.Time, first *zone, runs []run) {
 		s.addRun(w, i, r)
 	}
 	s.hedges = s.hedges.Earn()
-	go s.write(w, first, runs, s.opts.Policy.HedgeDelay(time.Duration(s.writeLatency), w.bytes))
+	hedgeDelay := s.opts.Policy.HedgeDelay(time.Duration(s.writeLatency), w.bytes)
+	s.writes.Go(func() { s.write(w, first, runs, hedgeDelay) })
 }
 
 // write writes the runs to the first zone, and to a second one if that is slow or fails. The slower request is not

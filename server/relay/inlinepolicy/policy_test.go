@@ -1,45 +1,90 @@
 package inlinepolicy
 
 import (
+	"math"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
-func TestCadence(t *testing.T) {
-	const budget = 10526315 * time.Nanosecond // two reads for each write
-	p := Policy{Requests: 100, MinObjectSize: 128 << 10, Linger: 20 * time.Millisecond}
+const ms = time.Millisecond
+
+var (
+	express  = New(cost.Storage{Class: cost.Zonal}, 0, time.Hour)
+	standard = New(cost.Storage{Class: cost.Regional}, 0, time.Hour)
+	azure    = New(cost.Storage{Prices: cost.Prices{cost.CrossZone: {}}}, 0, time.Hour)
+)
+
+func TestInterval(t *testing.T) {
+	typical := Latency{Write: 7 * ms, Round: 9 * ms}
 	for _, c := range []struct {
-		name string
-		load Load
-		want Cadence
-		use  bool
+		name    string
+		policy  Policy
+		latency Latency
+		load    Load
+		want    time.Duration
 	}{
-		{"idle", Load{Reads: 2}, Cadence{}, false},
-		{"one small record", Load{Rate: 1000, Ready: 1000, Reads: 2}, Cadence{}, false},
-		{"one large batch", Load{Rate: 1 << 20, Ready: 1 << 20, Reads: 2}, Cadence{budget, budget}, true},
-		{"limited by the request budget", Load{Rate: 30e6, Ready: 1000, Reads: 2}, Cadence{budget, budget}, true},
-		{"too slow to fill an object", Load{Rate: 5e6, Reads: 2}, Cadence{}, false},
-		{"hysteresis", Load{Rate: 5e6, Reads: 2, Stored: true}, Cadence{budget, 20 * time.Millisecond}, true},
-		{"many readers: fewer objects", Load{Rate: 100e6, Reads: 29}, Cadence{17631578, 17631578}, true},
+		{"idle", express, Latency{}, Load{}, 25 * ms},
+		{"lower bound", express, typical, Load{20e6, 2, 2}, 10 * ms},
+		{"fast storage uses the rest of the target", express, Latency{5 * ms, 9 * ms}, Load{20e6, 2, 2}, 12 * ms},
+		{"slow storage", express, Latency{14 * ms, 15 * ms}, Load{20e6, 2, 2}, 10 * ms},
+		{"expensive at a low rate", express, typical, Load{8e6, 2, 2}, 20 * ms},
+		{"expensive with RF=2", express, typical, Load{20e6, 1, 1}, 15600 * time.Microsecond},
+		{"expensive with many readers", express, typical, Load{30e6, 2, 60}, 13100 * time.Microsecond},
+		{"an object fills first", standard, Latency{60 * ms, 60 * ms}, Load{30e6, 2, 2}, 104200 * time.Microsecond},
+		{"cross-AZ traffic is free", azure, typical, Load{20e6, 2, 2}, 25 * ms},
 	} {
-		got, use := p.Cadence(c.load)
-		if got != c.want || use != c.use {
-			t.Errorf("%s: %v, %v; want %v, %v", c.name, got, use, c.want, c.use)
-		}
+		assert.InDelta(t, c.want, c.policy.Interval(c.latency, c.load), float64(ms/10), c.name)
 	}
 }
 
-func TestMeter(t *testing.T) {
-	now := time.Unix(1, 0)
-	var m Meter
+func TestIsWorthStoring(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		policy Policy
+		upload Upload
+		want   bool
+	}{
+		{"RF=3", express, Upload{45e3, 90e3, 1, 2, 1}, true},
+		{"RF=3, too small", express, Upload{40e3, 80e3, 1, 2, 1}, false},
+		{"RF=2 needs larger objects", express, Upload{90e3, 90e3, 1, 1, 1}, false},
+		{"failed writes count", express, Upload{45e3, 90e3, 1.2, 2, 1.2}, false},
+		{"S3 Standard needs larger objects", standard, Upload{128 << 10, 256 << 10, 1, 2, 1}, false},
+		{"no followers", express, Upload{1e6, 0, 1, 0, 1}, false},
+		{"cross-AZ traffic is free", azure, Upload{1e9, 2e9, 1, 2, 1}, false},
+	} {
+		assert.Equal(t, c.want, c.policy.IsWorthStoring(c.upload), c.name)
+	}
+}
+
+// The relay guide lists these rates.
+func TestMinRate(t *testing.T) {
+	assert.InDelta(t, 2.9e6, express.MinRate(Load{Followers: 2}), 0.05e6)
+	assert.InDelta(t, 6.9e6, express.MinRate(Load{Followers: 1}), 0.05e6)
+	assert.InDelta(t, 1.1e6, standard.MinRate(Load{Followers: 2}), 0.05e6)
+	assert.InDelta(t, 2.1e6, standard.MinRate(Load{Followers: 1}), 0.05e6)
+	assert.True(t, math.IsInf(azure.MinRate(Load{Followers: 2}), 1))
+}
+
+func TestHedgeBudget(t *testing.T) {
+	var b HedgeBudget
+	hedged := 0
 	for range 1000 {
-		now = now.Add(10 * time.Millisecond)
-		m = m.Add(now, 10_000)
+		var ok bool
+		if b, ok = b.Earn().Spend(); ok {
+			hedged++
+		}
 	}
-	if r := m.Rate(now); r < 0.95e6 || r > 1.05e6 {
-		t.Errorf("1 MB/s measured as %.0f", r)
+	assert.InDelta(t, 110, hedged, 1)
+}
+
+func TestMedianIgnoresOutliers(t *testing.T) {
+	m := Median(0).Observe(time.Second)
+	for i := range 500 {
+		m = m.Observe([]time.Duration{5 * ms, 6 * ms, time.Minute}[i%3])
 	}
-	if r := m.Rate(now.Add(5 * time.Second)); r > 10_000 {
-		t.Errorf("%.0f five seconds later", r)
-	}
+	assert.InDelta(t, 6*ms, time.Duration(m), float64(ms/2))
 }

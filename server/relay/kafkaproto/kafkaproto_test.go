@@ -37,9 +37,21 @@ func followerFetch(version int16) *kmsg.FetchRequest {
 
 func TestParseRequest(t *testing.T) {
 	for version := int16(MinFetchVersion); version <= MaxFetchVersion; version++ {
-		r, err := ParseRequest(request(followerFetch(version)))
-		if err != nil || r != (Request{API: Fetch, Version: version, Replica: 2, PartitionMaxBytes: 1 << 20}) {
+		fetch := followerFetch(version)
+		fetch.Topics[0].Partitions[1].PartitionMaxBytes = 9 << 20
+		b := request(fetch)
+		r, err := ParseRequest(b)
+		if err != nil || r.API != Fetch || r.Version != version || r.Replica != 2 {
 			t.Errorf("version %d: %+v, %v", version, r, err)
+		}
+		r.RaisePartitionMaxBytes(b, 8<<20)
+		for _, topic := range fetch.Topics {
+			for i := range topic.Partitions {
+				topic.Partitions[i].PartitionMaxBytes = max(topic.Partitions[i].PartitionMaxBytes, 8<<20)
+			}
+		}
+		if !bytes.Equal(b, request(fetch)) {
+			t.Errorf("version %d: RaisePartitionMaxBytes differs from kmsg's encoding", version)
 		}
 	}
 	consumer := followerFetch(17)
@@ -100,6 +112,32 @@ func TestParseResponse(t *testing.T) {
 	if _, err := ParseResponse(append(b, 0)); err == nil {
 		t.Error("trailing byte: no error")
 	}
+}
+
+// FuzzTrim compares Trim with kmsg's encoding of the shorter records.
+func FuzzTrim(f *testing.F) {
+	f.Add(uint16(300), uint16(126), uint16(20_000))
+	f.Add(uint16(0), uint16(127), uint16(16_383))
+	f.Add(uint16(127), uint16(0), uint16(0))
+	f.Fuzz(func(t *testing.T, a, b, c uint16) {
+		records := [][]byte{bytes.Repeat([]byte{1, 2, 3}, 100), bytes.Repeat([]byte{4}, 127), bytes.Repeat([]byte{5, 6}, 10_000)}
+		full := response(records...)
+		partitions, _ := ParseResponse(full)
+		var prefixes []Prefix
+		for i, n := range []uint16{a, b, c} {
+			records[i] = records[i][:min(int(n), len(records[i]))]
+			prefixes = append(prefixes, Prefix{partitions[i], len(records[i])})
+		}
+		trimmed := Trim(full, prefixes)
+		if !bytes.Equal(trimmed, response(records...)) {
+			t.Fatal("the response differs from kmsg's encoding")
+		}
+		for i, p := range prefixes {
+			if !bytes.Equal(trimmed[p.From:p.To], records[i]) {
+				t.Errorf("partition %d: records at %d to %d differ", i, p.From, p.To)
+			}
+		}
+	})
 }
 
 func FuzzParseRequest(f *testing.F) {

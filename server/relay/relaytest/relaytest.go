@@ -27,6 +27,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/integration/harness/process"
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/relay"
@@ -49,10 +50,9 @@ const reportInterval = 500 * time.Millisecond
 type Options struct {
 	Hosts int
 	// Zones are shared by all hosts.
-	Zones        []backends.Zone
-	Policy       inlinepolicy.Policy
-	StoreTimeout time.Duration
-	Logger       *slog.Logger
+	Zones  []backends.Zone
+	Policy inlinepolicy.Policy
+	Logger *slog.Logger
 	// Network defaults to TCP. Use a MemNetwork under synctest.
 	Network relay.Network
 	// TLS, if set, enables mTLS for daemons and brokers. It returns a host's certificate and ClientCAs.
@@ -78,7 +78,10 @@ type Host struct {
 	Metadata *walbridgev1.SessionRequest
 	// Respond returns the broker's Fetch response for a replica, without the length prefix.
 	Respond atomic.Pointer[func(replica int32) []byte]
+	// SkipUploads stops the agent from uploading the batches of each response before the broker sends it.
+	SkipUploads atomic.Bool
 
+	upload  func([]frame.Section)
 	ip      string
 	broker  net.Listener
 	network relay.Network
@@ -114,6 +117,7 @@ func Start(opts Options) (_ *Cluster, err error) {
 		if err := h.start(opts, strconv.Itoa(port)); err != nil {
 			return nil, err
 		}
+		go h.serveBroker()
 		followers = append(followers, &walbridgev1.TopicFollower{BrokerId: h.ID})
 		endpoints = append(endpoints, &walbridgev1.BrokerEndpoint{
 			BrokerId: h.ID, Host: h.ip, Port: int32(h.broker.Addr().(*net.TCPAddr).Port), Rack: "rack-" + h.ip,
@@ -160,25 +164,26 @@ func (h *Host) start(opts Options, port string) (err error) {
 		t.ClientAuth = tls.RequireAndVerifyClientCert
 		h.broker = tls.NewListener(h.broker, t)
 	}
-	go h.serveBroker()
 	if opts.Daemon != nil {
 		daemon, daemonErr := opts.Daemon(h.ID, net.JoinHostPort(h.ip, port))
 		if daemonErr == nil {
 			h.Agent = walbridgev1.NewRelayServiceClient(daemon)
+			// Like the agent, it does not retry: the daemon sends the batches inline.
+			h.upload = func(sections []frame.Section) { _ = h.uploadTo(daemon, sections) }
 		}
 		return daemonErr
 	}
 	h.Metrics = prometheus.NewPedanticRegistry()
 	h.Relay, err = relay.New(relay.Options{
 		ClusterID: ClusterID, BrokerID: h.ID, Listen: net.JoinHostPort(h.ip, port), Zones: opts.Zones,
-		Policy: opts.Policy, StoreTimeout: opts.StoreTimeout, BufferSize: 256 << 20, Logger: opts.Logger,
+		Policy: opts.Policy, BufferSize: 256 << 20, Logger: opts.Logger,
 		TLS: certificates, Subjects: opts.Subjects, Network: h.network, Registerer: h.Metrics,
 	})
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	h.stop = cancel
+	h.stop, h.upload = cancel, h.Relay.Upload
 	h.done.Go(func() { h.Relay.Run(ctx) })
 	h.done.Go(func() {
 		id := frame.Identity{ClusterID: ClusterID, BrokerID: h.ID, Incarnation: 1}
@@ -278,12 +283,56 @@ func (h *Host) serveBroker() {
 					return
 				}
 				r, err := kafkaproto.ParseRequest(b)
-				if err != nil || wire.WriteKafka(c, (*h.Respond.Load())(r.Replica)) != nil {
+				if err != nil {
+					return
+				}
+				response := (*h.Respond.Load())(r.Replica)
+				if !h.SkipUploads.Load() {
+					h.upload(Sections(response))
+				}
+				if wire.WriteKafka(c, response) != nil {
 					return
 				}
 			}
 		}()
 	}
+}
+
+// uploadTo uploads sections to an external daemon.
+func (h *Host) uploadTo(daemon grpc.ClientConnInterface, sections []frame.Section) error {
+	type request = walbridgev1.CopyLogSegmentDataRequest
+	header := &walbridgev1.CopyHeader{
+		ClusterId: ClusterID, BrokerId: h.ID, CombinedSegmentId: make([]byte, 16), RelayOnly: true,
+	}
+	trailer := &walbridgev1.CopyTrailer{}
+	requests := []*request{{Payload: &walbridgev1.CopyLogSegmentDataRequest_Header{Header: header}}}
+	for _, s := range sections {
+		header.Entries, trailer.Crc32C = append(header.Entries, s.Entry), append(trailer.Crc32C, backends.Checksum(s.Chunks[0]))
+		requests = append(requests, &request{Payload: &walbridgev1.CopyLogSegmentDataRequest_Chunk{Chunk: s.Chunks[0]}})
+	}
+	requests = append(requests, &request{Payload: &walbridgev1.CopyLogSegmentDataRequest_Trailer{Trailer: trailer}})
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	stream, err := walbridgev1.NewWalServiceClient(daemon).CopyLogSegmentData(ctx)
+	for i := 0; i < len(requests) && err == nil; i++ {
+		err = stream.Send(requests[i])
+	}
+	if err == nil {
+		_, err = stream.CloseAndRecv()
+	}
+	return err
+}
+
+// Sections returns the records of a Fetch response as an upload. It returns nil if the response is malformed.
+func Sections(response []byte) (sections []frame.Section) {
+	partitions, _ := kafkaproto.ParseResponse(response)
+	for _, p := range partitions {
+		sections = append(sections, frame.Section{Chunks: [][]byte{response[p.From:p.To]}, Entry: &framev1.Entry{
+			TopicId: p.TopicID[:], Topic: Topic, Partition: p.Partition, SegmentId: make([]byte, 16), Replicated: true,
+			Length: uint32(p.To - p.From),
+		}})
+	}
+	return sections
 }
 
 // Fetcher is a replica fetcher connected to its local daemon.

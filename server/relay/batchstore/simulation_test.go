@@ -1,0 +1,307 @@
+package batchstore_test
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/faulty"
+	"github.com/walbridge/walbridge/backends/latency"
+	"github.com/walbridge/walbridge/backends/mem"
+	"github.com/walbridge/walbridge/integration/harness/sim"
+	"github.com/walbridge/walbridge/server/recordbatch"
+	"github.com/walbridge/walbridge/server/relay/batchstore"
+	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
+	"github.com/walbridge/walbridge/server/relay/kafkaproto"
+	"github.com/walbridge/walbridge/server/relay/relaytest"
+	"github.com/walbridge/walbridge/server/relay/wire"
+)
+
+// followersOf returns the followers of broker 0's partitions with RF=3 in three racks. Like Kafka's
+// StripedReplicaPlacer, it shuffles each rack's brokers for every topic and assigns them round-robin.
+func followersOf(random *rand.Rand, brokers, topics, partitions int) (followers [][2]int) {
+	const racks = 3
+	for range topics {
+		var order [racks][]int
+		for r := range order {
+			for b := r; b < brokers; b += racks {
+				order[r] = append(order[r], b)
+			}
+			random.Shuffle(len(order[r]), func(i, j int) { order[r][i], order[r][j] = order[r][j], order[r][i] })
+		}
+		for p := range partitions {
+			var replicas [racks]int
+			for i := range replicas {
+				rack := order[(p+i)%racks]
+				replicas[i] = rack[p%len(rack)]
+			}
+			if replicas[0] == 0 {
+				followers = append(followers, [2]int{replicas[1], replicas[2]})
+			}
+		}
+	}
+	return followers
+}
+
+// scenario is the load of one leader.
+type scenario struct {
+	profile     latency.Profile
+	rate        float64 // bytes per second
+	shape       string  // steady; bursty: a fifth of each second at five times the rate; falling: to a tenth, after a third
+	rf, brokers int
+}
+
+// TestCostSimulation runs a Store in virtual time, between a model of the agent and models of the followers. It must
+// never cost more than stock Kafka over a minute. High rates run for less time, and are checked over their whole run.
+func TestCostSimulation(t *testing.T) {
+	scenarios := []scenario{
+		{latency.Express, 30e6, "steady", 3, 3}, {latency.Standard, 30e6, "steady", 3, 12},
+		{latency.Express, 4e6, "falling", 2, 3},
+	}
+	budget := 40e6 // bytes per scenario
+	if !testing.Short() {
+		scenarios, budget = nil, 500e6
+		for _, profile := range []latency.Profile{latency.Express, latency.ExpressSlow, latency.Standard} {
+			for _, rate := range []float64{0.1e6, 1.5e6, 4e6, 10e6, 30e6, 200e6} {
+				for _, shape := range []string{"steady", "bursty", "falling"} {
+					for _, brokers := range []int{3, 12, 90} {
+						scenarios = append(scenarios, scenario{profile, rate, shape, 2, brokers},
+							scenario{profile, rate, shape, 3, brokers})
+					}
+				}
+			}
+		}
+	}
+	seed := sim.Seed(t)
+	for _, s := range scenarios {
+		t.Run(fmt.Sprintf("%s,%gMBps,%s,RF=%d,%d_brokers", s.profile.Name, s.rate/1e6, s.shape, s.rf, s.brokers), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { simulate(t, s, seed, int(min(max(budget/s.rate, 2), 90))) })
+		})
+	}
+}
+
+type simulation struct {
+	scenario
+	t        *testing.T
+	store    *batchstore.Store
+	policy   inlinepolicy.Policy
+	template []byte
+	start    time.Time
+
+	mu sync.Mutex
+	// appended holds the append time of each batch, by partition.
+	appended [][]time.Time
+	// stock and relayed hold the cumulative usage.
+	stock, relayed cost.Usage
+	latencies      []time.Duration
+}
+
+func simulate(t *testing.T, sc scenario, seed uint64, seconds int) {
+	s := &simulation{scenario: sc, t: t, policy: express, start: time.Now()}
+	if sc.profile == latency.Standard {
+		s.policy = inlinepolicy.New(cost.Storage{Class: cost.Regional}, 0, time.Hour)
+	}
+	s.template = relaytest.Batch(0, int(min(max(sc.rate/500, 2000), 64_000)))
+	plan := faulty.NewPlan(seed)
+	plan.Set(faulty.Faults{Latency: faulty.Modeled(sc.profile.Put)}, faulty.Append)
+	bucket := faulty.Wrap(discardBucket{mem.New(mem.Options{Appends: 1})}, plan)
+	s.store = startStore(t, s.policy, 128<<20, backends.Zone{Name: "a", Bucket: bucket})
+
+	random := rand.New(rand.NewPCG(seed, 0))
+	assigned, byFollower := followersOf(random, sc.brokers, sc.brokers, 60), map[int][]int{}
+	s.appended = make([][]time.Time, len(assigned))
+	for p, followers := range assigned {
+		for _, f := range followers[:sc.rf-1] {
+			byFollower[f] = append(byFollower[f], p)
+		}
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { s.produce(ctx, random, time.Duration(seconds)*time.Second) })
+	running.Go(func() { s.upload(ctx) })
+	for f, partitions := range byFollower {
+		running.Go(func() { s.follow(ctx, int32(f), partitions, rand.New(rand.NewPCG(seed, uint64(f)))) })
+	}
+	stock, relayed := []float64{0}, []float64{0} // cumulative dollars, by second
+	for range seconds + 1 {                      // In the last second, the followers catch up.
+		time.Sleep(time.Second)
+		a, b := s.dollars()
+		stock, relayed = append(stock, a), append(relayed, b)
+	}
+	cancel()
+	running.Wait()
+
+	last := len(stock) - 1
+	ratio := relayed[last] / stock[last]
+	t.Logf("cost ratio %.2f, %d writes/s, %.0f reads/s, p50 %v", ratio, s.store.Status()[0].Frames/uint64(seconds),
+		s.relayed[cost.Reads]/float64(seconds), slices.Sorted(slices.Values(s.latencies))[len(s.latencies)/2])
+	for from := range max(1, last-59) {
+		to := min(from+60, last)
+		assert.LessOrEqual(t, relayed[to]-relayed[from], (stock[to]-stock[from])*(1+1e-9), "seconds %d to %d", from, to)
+	}
+	if sc.rate == 30e6 && sc.shape == "steady" && sc.rf == 3 {
+		assert.LessOrEqual(t, ratio, 0.4)
+	}
+}
+
+func (s *simulation) dollars() (stock, relayed float64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	z := s.store.Status()[0]
+	writes := s.policy.Usage(inlinepolicy.Upload{Bytes: float64(z.Bytes), Writes: float64(z.Frames)})
+	return s.policy.Prices.Dollars(s.stock), s.policy.Prices.Dollars(s.relayed) + s.policy.Prices.Dollars(writes)
+}
+
+// produce appends batches to random partitions, as a Poisson process.
+func (s *simulation) produce(ctx context.Context, random *rand.Rand, d time.Duration) {
+	for elapsed := time.Duration(0); elapsed < d && ctx.Err() == nil; elapsed = time.Since(s.start) {
+		rate := s.rate
+		switch {
+		case s.shape == "bursty" && elapsed%time.Second >= 200*ms:
+			time.Sleep(time.Second - elapsed%time.Second)
+			continue
+		case s.shape == "bursty":
+			rate *= 5
+		case s.shape == "falling" && elapsed > d/3:
+			rate /= 10
+		}
+		s.mu.Lock()
+		p := random.IntN(len(s.appended))
+		s.appended[p] = append(s.appended[p], time.Now())
+		s.mu.Unlock()
+		time.Sleep(time.Duration(random.ExpFloat64() * float64(len(s.template)) / rate * float64(time.Second)))
+	}
+}
+
+// read returns a Fetch response with up to limit bytes of the batches from next, or nil if there are none.
+func (s *simulation) read(partitions, next []int, limit int) []byte {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var records [][]byte
+	for _, p := range partitions {
+		for n := next[p]; n < len(s.appended[p]) && limit > 0; n, limit = n+1, limit-len(s.template) {
+			if records == nil {
+				records = make([][]byte, len(next))
+			}
+			records[p] = append(records[p], s.template...)
+			binary.BigEndian.PutUint64(records[p][len(records[p])-len(s.template):], uint64(5*n))
+		}
+	}
+	if records == nil {
+		return nil
+	}
+	return relaytest.Response(0, records...)
+}
+
+// upload models the agent.
+func (s *simulation) upload(ctx context.Context) {
+	var partitions []int
+	next := make([]int, len(s.appended))
+	for p := range next {
+		partitions = append(partitions, p)
+	}
+	for ctx.Err() == nil {
+		sections := relaytest.Sections(s.read(partitions, next, 1<<30))
+		if len(sections) == 0 {
+			time.Sleep(ms)
+			continue
+		}
+		for _, section := range sections {
+			next[section.Entry.Partition] += len(section.Chunks[0]) / len(s.template)
+		}
+		s.store.Upload(sections)
+		time.Sleep(s.policy.Interval(s.store.Measurements()))
+	}
+}
+
+// follow models a replica fetcher and its daemon. Only traffic that stock Kafka does not have counts as overhead: pointers,
+// and the requests and headers of additional fetches.
+func (s *simulation) follow(ctx context.Context, id int32, partitions []int, random *rand.Rand) {
+	const fetchTime, fetchOverhead, hedgedReads = 3 * ms, 300, 1.1
+	next := make([]int, len(s.appended))
+	for lastWhole := time.Now(); ctx.Err() == nil; {
+		r := batchstore.Response{Follower: id, Bytes: s.read(partitions, next, 10<<20)}
+		if r.Bytes == nil {
+			time.Sleep(2 * ms)
+			continue
+		}
+		partitions = append(partitions[1:], partitions[0]) // Kafka rotates them, too.
+		r.Partitions, _ = kafkaproto.ParseResponse(r.Bytes)
+		r.Whole = time.Since(lastWhole) >= s.policy.WholeInterval()
+		result, err := s.store.Locate(ctx, r)
+		if err != nil {
+			return
+		}
+		if !result.Trimmed {
+			lastWhole = time.Now()
+		}
+		var used cost.Usage
+		var round time.Duration
+		for _, read := range wire.CoalesceReads(result.Pointers) {
+			used[cost.Reads] += hedgedReads
+			used[cost.Read] += hedgedReads * float64(read.Length)
+			round = max(round, s.profile.Get.Sample(random, read.Length))
+		}
+		time.Sleep(round + fetchTime)
+		if round > 0 {
+			s.store.ObserveRound(round + fetchTime)
+			used[cost.CrossZone] = float64(proto.Size(wire.EncodeResponse(result.Bytes, result.Pointers)))
+		} else {
+			for _, bytes := range result.Inline {
+				used[cost.CrossZone] += float64(bytes)
+			}
+		}
+		if round > 0 || result.Trimmed && used[cost.CrossZone] == 0 {
+			used[cost.CrossZone] += fetchOverhead
+		}
+		s.receive(result.Bytes, next, used)
+	}
+}
+
+// receive checks that a response continues the follower's logs with whole batches, and accounts for it.
+func (s *simulation) receive(response []byte, next []int, used cost.Usage) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for item, n := range used {
+		s.relayed[item] += n
+	}
+	partitions, err := kafkaproto.ParseResponse(response)
+	assert.NoError(s.t, err)
+	for _, p := range partitions {
+		assert.Zero(s.t, (p.To-p.From)%len(s.template))
+		s.stock[cost.CrossZone] += float64(p.To - p.From)
+		for _, h := range recordbatch.All(response[p.From:p.To]) {
+			assert.EqualValues(s.t, 5*next[p.Partition], h.BaseOffset)
+			s.latencies = append(s.latencies, time.Since(s.appended[p.Partition][next[p.Partition]]))
+			next[p.Partition]++
+		}
+	}
+}
+
+// discardBucket stores only probes.
+type discardBucket struct{ backends.Bucket }
+
+type discardWriter struct{ backends.Writer }
+
+func (b discardBucket) Create(ctx context.Context, name string) (backends.Writer, error) {
+	w, err := b.Bucket.Create(ctx, name)
+	return discardWriter{w}, err
+}
+
+func (w discardWriter) Append(ctx context.Context, p []byte, crc uint32) error {
+	if len(p) > 1000 {
+		return nil
+	}
+	return w.Writer.Append(ctx, p, crc)
+}
