@@ -67,7 +67,7 @@ type Usage [items]float64
 // Price is an item's price in US dollars per billing unit.
 type Price struct {
 	USD float64 `json:"usd"`
-	// Date is the day on which Source listed the price, as YYYY-MM-DD.
+	// Date is the day on which Source listed the price, as YYYY-MM-DD, or YYYY-MM if it gives only the month.
 	Date   string `json:"date,omitempty"`
 	Source string `json:"source"`
 }

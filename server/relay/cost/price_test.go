@@ -6,7 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/server/relay/cost"
 )
@@ -16,9 +17,7 @@ func TestEveryPriceHasASource(t *testing.T) {
 	for _, c := range known.Clouds {
 		for class, prices := range c.Prices {
 			for item, p := range prices {
-				if _, err := time.Parse(time.DateOnly, p.Date); err != nil || !strings.HasPrefix(p.Source, "https://") {
-					t.Errorf("%s, %s: %v: date %q, source %q", c.Name, class, item, p.Date, p.Source)
-				}
+				require.Regexp(t, `^20\d\d-\d\d(-\d\d)? https://`, p.Date+" "+p.Source, "%s %s %v", c.Name, class, item)
 			}
 		}
 	}
@@ -45,6 +44,18 @@ func TestDollars(t *testing.T) {
 	if unknown := aws.Prices[cost.Zonal].Unknown(); unknown != nil {
 		t.Errorf("unknown: %v", unknown)
 	}
+}
+
+func TestAssumedPrices(t *testing.T) {
+	for class, write := range map[cost.Class]float64{"": 0.00113, cost.Zonal: 0.00113, cost.Regional: 0.005} {
+		known := cost.Prices{cost.CrossZone: {USD: 0}}
+		got := cost.Storage{Class: class, Prices: known}.AssumedPrices()
+		require.Empty(t, got.Unknown(), class)
+		require.Equal(t, write, got[cost.Writes].USD, class)
+		require.Zero(t, got[cost.CrossZone].USD, "a known price of zero was replaced")
+		require.Len(t, known, 1, "the known prices were modified")
+	}
+	require.Equal(t, 0.02, cost.Storage{}.AssumedPrices()[cost.CrossZone].USD)
 }
 
 func TestDetect(t *testing.T) {
@@ -102,16 +113,17 @@ func TestReplace(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		unknown := len(gcp.Prices.Unknown())
-		err = gcp.Prices.Replace(path)
+		prices := gcp.Prices[cost.Zonal]
+		unknown := len(prices.Unknown())
+		err = prices.Replace(path)
 		if tc.want != "" {
 			if err == nil || !strings.Contains(err.Error(), tc.want) || !strings.Contains(err.Error(), path) {
 				t.Errorf("%q: %v, want %q", tc.file, err, tc.want)
 			}
 			continue
 		}
-		if err != nil || gcp.Prices[cost.CrossZone].USD != 0.012 || len(gcp.Prices.Unknown()) != unknown-1 {
-			t.Errorf("%v, %v", gcp.Prices, err)
+		if err != nil || prices[cost.CrossZone].USD != 0.012 || len(prices.Unknown()) != unknown-1 {
+			t.Errorf("%v, %v", prices, err)
 		}
 	}
 }

@@ -20,38 +20,39 @@ clouds:
       stored_gb_month: {usd: 0.11, date: 2025-04-10, source: "https://aws.amazon.com/s3/faqs/"}
       # According to an AWS engineer. All savings depend on this; docs/guides/savings.md describes how to verify it.
       bucket_cross_zone_gb: {usd: 0, date: 2026-07-19, source: "https://github.com/aws-samples/sample-s3-hybrid-cache/issues/13"}
-    # S3 Standard. The source is second hand, from June 2026.
     regional:
-      write_1000: {usd: 0.005, date: 2026-06-01, source: "https://raw.githubusercontent.com/reisepass/zeropg/HEAD/COST-MODEL.md"}
-      read_1000: {usd: 0.0004, date: 2026-06-01, source: "https://raw.githubusercontent.com/reisepass/zeropg/HEAD/COST-MODEL.md"}
-      written_gb: {usd: 0, date: 2026-06-01, source: "https://raw.githubusercontent.com/reisepass/zeropg/HEAD/COST-MODEL.md"}
-      read_gb: {usd: 0, date: 2026-06-01, source: "https://raw.githubusercontent.com/reisepass/zeropg/HEAD/COST-MODEL.md"}
-      bucket_cross_zone_gb: {usd: 0, date: 2026-06-01, source: "https://raw.githubusercontent.com/reisepass/zeropg/HEAD/COST-MODEL.md"}
-      stored_gb_month: {usd: 0.023, date: 2026-06-01, source: "https://raw.githubusercontent.com/reisepass/zeropg/HEAD/COST-MODEL.md"}
+      # S3 Standard. The source is second hand. It lists no per-GB charge within a region.
+      write_1000: &write {usd: 0.005, date: 2026-06, source: "https://github.com/reisepass/zeropg/blob/0efecb6662e3/COST-MODEL.md"}
+      read_1000: &read {usd: 0.0004, date: 2026-06, source: "https://github.com/reisepass/zeropg/blob/0efecb6662e3/COST-MODEL.md"}
+      stored_gb_month: {usd: 0.023, date: 2026-06, source: "https://github.com/reisepass/zeropg/blob/0efecb6662e3/COST-MODEL.md"}
+      written_gb: &free {usd: 0, date: 2026-06, source: "https://github.com/reisepass/zeropg/blob/0efecb6662e3/COST-MODEL.md"}
+      read_gb: *free
+      bucket_cross_zone_gb: *free
 
-  # S3 Express prices vary across the other regions.
+  # Request and storage prices vary across the other regions.
   - name: aws
     racks: '(us|ca|mx|sa|eu|il|me|af|ap)-(north|south|east|west|central)+-\d[a-z]|(us|ca|mx|sa|eu|il|me|af|ap)[nsewc]{1,2}\d-az\d'
     prices:
       cross_zone_gb: {usd: 0.02, date: 2026-04-16, source: "https://www.automq.com/blog/kafka-cross-az-hidden-cost"}
     zonal:
       bucket_cross_zone_gb: {usd: 0, date: 2026-07-19, source: "https://github.com/aws-samples/sample-s3-hybrid-cache/issues/13"}
+    regional: {written_gb: *free, read_gb: *free, bucket_cross_zone_gb: *free}
 
-  # GCS Rapid buckets. No source is known for the prices of operations and cross-AZ reads.
   - name: gcp
     racks: '[a-z]+-[a-z]+\d+-[a-z]'
     prices:
       cross_zone_gb: {usd: 0.01, date: 2026-09-20, source: "https://cloud.google.com/vpc/network-pricing"}
     zonal:
-      # $0.000150685 per GB-hour.
+      # Rapid buckets: $0.000150685 per GB-hour. No source is known for the prices of operations and cross-AZ reads.
       stored_gb_month: {usd: 0.11, date: 2026-09-20, source: "https://cloud.google.com/storage/pricing"}
     regional:
-      write_1000: {usd: 0.005, date: 2026-06-01, source: "https://raw.githubusercontent.com/reisepass/zeropg/HEAD/COST-MODEL.md"}
-      read_1000: {usd: 0.0004, date: 2026-06-01, source: "https://raw.githubusercontent.com/reisepass/zeropg/HEAD/COST-MODEL.md"}
-      written_gb: {usd: 0, date: 2026-06-01, source: "https://raw.githubusercontent.com/reisepass/zeropg/HEAD/COST-MODEL.md"}
-      read_gb: {usd: 0, date: 2026-06-01, source: "https://raw.githubusercontent.com/reisepass/zeropg/HEAD/COST-MODEL.md"}
-      bucket_cross_zone_gb: {usd: 0, date: 2026-06-01, source: "https://raw.githubusercontent.com/reisepass/zeropg/HEAD/COST-MODEL.md"}
-      stored_gb_month: {usd: 0.02, date: 2026-06-01, source: "https://raw.githubusercontent.com/reisepass/zeropg/HEAD/COST-MODEL.md"}
+      # Standard storage. https://cloud.google.com/storage/pricing-examples has the same prices for us-east1.
+      write_1000: *write
+      read_1000: *read
+      stored_gb_month: {usd: 0.02, date: 2026-06, source: "https://github.com/reisepass/zeropg/blob/0efecb6662e3/COST-MODEL.md"}
+      written_gb: *free
+      read_gb: *free
+      bucket_cross_zone_gb: *free
 
   - name: azure
     racks: '[a-z]*(us|europe|asia|india|central|north|south|east|west)\d?-[123]'
