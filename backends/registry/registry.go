@@ -34,10 +34,14 @@ const maxAppend = 1 << 30
 type Location struct {
 	// Caps is a lower bound on the capabilities of the opened bucket.
 	Caps backends.Caps
-	// Cloud is the name of the provider's price list. It is set only if the prices are the same in all regions.
+	// Cloud is the name of the provider's price list. It is set only if one list covers all regions.
 	Cloud string
 	// ZoneID is the availability zone of an S3 directory bucket, such as use1-az4.
 	ZoneID string
+	// Region is the region parameter of an S3 URL.
+	Region string
+	// Regional reports whether the bucket is known to span a region. It is false for a gs:// URL without a mode.
+	Regional bool
 
 	open func(context.Context, *slog.Logger) (backends.Bucket, error)
 }
@@ -87,7 +91,10 @@ func parseS3(bucketURL string) (Location, error) {
 		o.Logger = logger
 		return s3.Open(ctx, o)
 	}
-	return Location{Caps: backends.Caps{Appends: 1, MaxAppend: maxAppend}, ZoneID: o.ZoneID(), open: open}, err
+	return Location{
+		Caps:   backends.Caps{Appends: 1, MaxAppend: maxAppend},
+		ZoneID: o.ZoneID(), Region: o.Region, Regional: o.ZoneID() == "", open: open,
+	}, err
 }
 
 func parseGCS(bucketURL string) (Location, error) {
@@ -101,7 +108,7 @@ func parseGCS(bucketURL string) (Location, error) {
 		o.Logger = logger
 		return gcs.Open(ctx, o)
 	}
-	return Location{Caps: caps, open: open}, err
+	return Location{Caps: caps, Cloud: "gcp", Regional: o.Mode == gcs.Regional, open: open}, err
 }
 
 func parseAzure(bucketURL string) (Location, error) {
@@ -110,5 +117,5 @@ func parseAzure(bucketURL string) (Location, error) {
 		o.Logger = logger
 		return azure.Open(ctx, o)
 	}
-	return Location{Caps: azure.Caps, Cloud: "azure", open: open}, err
+	return Location{Caps: azure.Caps, Cloud: "azure", Regional: true, open: open}, err
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -11,39 +12,47 @@ import (
 
 func TestLoadPrices(t *testing.T) {
 	const virginia, oregon = "s3://logs--use1-az4--x-s3", "s3://logs--usw2-az1--x-s3"
-	overrides := writeFile(t, "write_1000: 0.002\n")
+	const standard, azure = "s3://logs?region=us-east-1", "azblob://account/container"
 	for _, tc := range []struct {
-		name      string
-		urls      []string
-		overrides string
-		known     bool
-		writes    float64
+		name, urls, overrides string
+		class                 cost.Class
+		crossAZ, writes       float64 // -1 if unknown
+		wantErr               bool
 	}{
-		{"S3 Express in us-east-1", []string{virginia, "s3://logs--use1-az6--x-s3"}, "", true, 0.00113},
-		{"another region", []string{oregon}, "", false, 0},
-		{"two regions", []string{virginia, oregon}, "", false, 0},
-		{"plain S3", []string{"s3://logs?region=us-east-1"}, "", false, 0},
-		{"directories", []string{"file:///srv/a"}, "", false, 0},
-		{"two clouds", []string{virginia, "azblob://account/container"}, "", false, 0},
-		{"overrides", []string{virginia}, overrides, true, 0.002},
+		{"S3 Express in us-east-1", virginia + " s3://logs--use1-az6--x-s3", "", cost.Zonal, 0.02, 0.00113, false},
+		{"another region", oregon, "", cost.Zonal, 0.02, -1, false},
+		{"two regions", virginia + " " + oregon, "", cost.Zonal, -1, -1, false},
+		{"S3 Standard", standard, "", cost.Regional, 0.02, 0.005, false},
+		{"S3 Standard in another region", "s3://logs?region=eu-west-3", "", cost.Regional, 0.02, -1, false},
+		{"S3 Standard without a region", "s3://logs", "", cost.Regional, -1, -1, false},
+		{"mixed classes", standard + " " + virginia, "", cost.Regional, 0.02, 0.005, false},
+		{"regional GCS", "gs://logs?mode=regional", "", cost.Regional, 0.01, 0.005, false},
+		{"GCS without a mode", "gs://logs", "", cost.Zonal, 0.01, -1, false},
+		{"Azure", azure, "", cost.Regional, 0, -1, false},
+		{"directories", "file:///srv/a", "", cost.Zonal, -1, -1, false},
+		{"two clouds", virginia + " " + azure, "", cost.Regional, -1, -1, false},
+		{"overrides", virginia, "write_1000: 0.002", cost.Zonal, 0.02, 0.002, false},
+		{"invalid overrides", standard, "write_1000: 0.002\nbeer: 1", cost.Regional, 0.02, 0.005, true},
+		{"invalid URL", "ftp://logs " + standard, "", cost.Regional, 0.02, 0.005, true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			c := &config.Config{Relay: config.Relay{Prices: tc.overrides}}
-			for _, u := range tc.urls {
+			c := &config.Config{}
+			if tc.overrides != "" {
+				c.Relay.Prices = writeFile(t, tc.overrides)
+			}
+			for _, u := range strings.Fields(tc.urls) {
 				c.Zones = append(c.Zones, config.Zone{URL: u})
 			}
-			prices, err := loadPrices(c)
-			require.NoError(t, err)
-			if known := len(prices.Unknown()) == 0; known != tc.known || prices[cost.Writes].USD != tc.writes {
-				t.Errorf("known %v, %v", known, prices)
+			storage, err := loadPrices(c)
+			require.Equal(t, tc.wantErr, err != nil, "error: %v", err)
+			require.Equal(t, tc.class, storage.Class)
+			for item, want := range map[cost.Item]float64{cost.CrossZone: tc.crossAZ, cost.Writes: tc.writes} {
+				got, ok := storage.Prices[item]
+				if !ok {
+					got.USD = -1
+				}
+				require.Equal(t, want, got.USD, item.String())
 			}
 		})
-	}
-	azure, err := loadPrices(&config.Config{Zones: []config.Zone{{URL: "azblob://account/container"}}})
-	if crossing, ok := azure[cost.CrossZone]; err != nil || !ok || crossing.USD != 0 {
-		t.Errorf("Azure: got %v, %v; want free cross-AZ traffic", azure, err)
-	}
-	if _, err := loadPrices(&config.Config{Relay: config.Relay{Prices: "/nonexistent"}}); err == nil {
-		t.Error("a missing file was accepted")
 	}
 }
