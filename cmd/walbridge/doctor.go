@@ -99,11 +99,11 @@ func (o *doctorOptions) runMeasure(ctx context.Context, stdout, stderr io.Writer
 	if err != nil {
 		return err
 	}
-	prices, err := loadPrices(c)
+	storage, err := loadPrices(c)
 	if err != nil {
 		return err
 	}
-	fmt.Fprintln(stderr, doctor.MeasurePlan(len(c.Zones), prices))
+	fmt.Fprintln(stderr, doctor.MeasurePlan(len(c.Zones), storage.Prices))
 	var progress atomic.Value
 	progress.Store("")
 	stop := showProgress(stderr, func() string { return progress.Load().(string) })
@@ -119,7 +119,9 @@ func (o *doctorOptions) runMeasure(ctx context.Context, stdout, stderr io.Writer
 			ms(r.Append.P50), ms(r.Append.P99), ms(r.Read.P50), ms(r.Read.P99))
 	}
 	if len(results) > 0 {
-		t.footer = fmt.Sprintf("\nwalbridge savings assumes %v for one append plus one read.", savings.StoreTime)
+		p := savings.AssumedLatency(storage.Class)
+		t.footer = fmt.Sprintf("\nFor %s buckets, walbridge savings assumes %v per append and %v per read, "+
+			"plus %v per MB.", storage.Class, p.Put.Base, p.Get.Base, p.Put.PerMB)
 	}
 	return errors.Join(t.print(stdout), err)
 }

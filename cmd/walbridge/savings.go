@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -20,6 +21,7 @@ type savingsOptions struct {
 	kafka         kafkaFlags
 	measure       time.Duration
 	cloud, prices string
+	pricesClass   string
 	output        string
 }
 
@@ -32,12 +34,14 @@ func savingsCommand() *cobra.Command {
 Walbridge. The command is read-only and needs no installation on the brokers. It requires Describe on
 the cluster and its topics, and DescribeConfigs to exclude topics with remote.wal.storage.enable=false.
 
-The estimate is an upper bound: topics with acks=all producers (Kafka's default) are not relayed,
-unless they have remote.wal.storage.enable=true.
+The report compares zonal buckets (S3 Express One Zone, GCS Rapid) and regional ones (S3 Standard,
+regional GCS) at two latency targets each. Only the saving on topics with remote.wal.storage.enable=true
+is certain. The rest needs producers with acks=0 or acks=1, or produce pipelining.
 
 Measure under typical load, because the result is extrapolated to a month. Ctrl-C stops measuring
 early. The cloud is detected from broker.rack. To override its list prices, pass a YAML file with
-entries such as "cross_zone_gb: 0.012"; the report lists all price names.`,
+entries such as "cross_zone_gb: 0.012"; the report lists all price names. cross_zone_gb applies to both
+storage classes, and the other prices to --prices-class. A class with unknown prices is left out.`,
 		Example: `  walbridge savings --bootstrap-server broker-1:9092
   walbridge savings --bootstrap-server broker-1:9093 --command-config client.properties --for 1h --output json`,
 		Args: exactArgs(0),
@@ -50,6 +54,8 @@ entries such as "cross_zone_gb: 0.012"; the report lists all price names.`,
 				return usageErrorf("--output %q: must be text, json or csv", o.output)
 			case o.kafka.bootstrap == "":
 				return usageErrorf("--bootstrap-server is required")
+			case o.pricesClass != string(cost.Zonal) && o.pricesClass != string(cost.Regional):
+				return usageErrorf("--prices-class %q: must be zonal or regional", o.pricesClass)
 			case o.measure < time.Second:
 				return usageErrorf("--for %v: must be 1s or more", o.measure)
 			}
@@ -65,6 +71,7 @@ entries such as "cross_zone_gb: 0.012"; the report lists all price names.`,
 	flags.DurationVar(&o.measure, "for", 10*time.Minute, "how long to measure")
 	flags.StringVar(&o.cloud, "cloud", "", "price list: aws-us-east-1, aws, gcp or azure (default: detected)")
 	flags.StringVar(&o.prices, "prices", "", "YAML file with price overrides")
+	flags.StringVar(&o.pricesClass, "prices-class", "zonal", "storage class that --prices describes: zonal or regional")
 	flags.StringVar(&o.output, "output", "text", "output format: text, json or csv")
 	return cmd
 }
@@ -72,7 +79,7 @@ entries such as "cross_zone_gb: 0.012"; the report lists all price names.`,
 // run returns both a report and an error if the measurement ended early because of a failure.
 func (o *savingsOptions) run(ctx context.Context, terminal io.Writer) (*savings.Report, error) {
 	known := cost.ListPrices()
-	cloud := cost.Cloud{Name: o.prices, Prices: cost.Prices{}}
+	cloud := cost.Cloud{Name: o.prices, Prices: map[cost.Class]cost.Prices{cost.Zonal: {}, cost.Regional: {}}}
 	if o.cloud != "" {
 		var err error
 		if cloud, err = known.Cloud(o.cloud); err != nil {
@@ -92,16 +99,14 @@ func (o *savingsOptions) run(ctx context.Context, terminal io.Writer) (*savings.
 	if found, ok := known.Detect(cluster.Racks()); ok && o.cloud == "" {
 		cloud = found
 	}
-	if o.prices != "" {
-		if err = cloud.Prices.Replace(o.prices); err != nil {
-			return nil, exitError{exitUsage, err}
-		}
+	if err = o.overridePrices(cloud); err != nil {
+		return nil, exitError{exitUsage, err}
 	}
-	if reason := savings.NoSavingsReason(cluster, known, cloud.Prices); reason != "" {
-		return &savings.Report{Cluster: cluster.ID, Reason: reason, Cloud: cloud.Name, Prices: cloud.Prices}, nil
+	if reason := savings.NoSavingsReason(cluster, known, cloud.Prices[cost.Zonal]); reason != "" {
+		return &savings.Report{Cluster: cluster.ID, Reason: reason, Cloud: cloud.Name}, nil
 	}
-	if unknown := cloud.Prices.Unknown(); len(unknown) > 0 {
-		return nil, exitError{exitUsage, missingPricesError(cluster, cloud, unknown)}
+	if len(cloud.Prices[cost.Zonal].Unknown()) > 0 && len(cloud.Prices[cost.Regional].Unknown()) > 0 {
+		return nil, exitError{exitUsage, missingPricesError(cluster, cloud, cost.Class(o.pricesClass))}
 	}
 
 	var progress atomic.Value
@@ -128,8 +133,26 @@ func (o *savingsOptions) run(ctx context.Context, terminal io.Writer) (*savings.
 	return &report, err
 }
 
+// overridePrices applies --prices to the class in --prices-class, and its cross-AZ price to all classes.
+func (o *savingsOptions) overridePrices(cloud cost.Cloud) error {
+	if o.prices == "" {
+		return nil
+	}
+	overrides := cost.Prices{}
+	if err := overrides.Replace(o.prices); err != nil {
+		return err
+	}
+	maps.Copy(cloud.Prices[cost.Class(o.pricesClass)], overrides)
+	if price, ok := overrides[cost.CrossZone]; ok {
+		for _, prices := range cloud.Prices {
+			prices[cost.CrossZone] = price
+		}
+	}
+	return nil
+}
+
 // missingPricesError returns an error that includes a template for the --prices file.
-func missingPricesError(c savings.Cluster, cloud cost.Cloud, unknown []cost.Item) error {
+func missingPricesError(c savings.Cluster, cloud cost.Cloud, class cost.Class) error {
 	var lines strings.Builder
 	if cloud.Name == "" {
 		fmt.Fprintf(&lines, "cannot detect the cloud from the racks %s: pass --cloud, or put these prices in a file",
@@ -137,8 +160,8 @@ func missingPricesError(c savings.Cluster, cloud cost.Cloud, unknown []cost.Item
 	} else {
 		fmt.Fprintf(&lines, "some prices of %s are unknown: put them in a file", cloud.Name)
 	}
-	lines.WriteString(" for --prices, in dollars:\n")
-	for _, item := range unknown {
+	fmt.Fprintf(&lines, " for --prices, in dollars, for %s buckets (see --prices-class):\n", class)
+	for _, item := range cloud.Prices[class].Unknown() {
 		fmt.Fprintf(&lines, "\n%v:  # %s", item, item.Doc())
 	}
 	return errors.New(lines.String())

@@ -4,12 +4,12 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/savings"
 	"github.com/walbridge/walbridge/integration/harness/fakekafka"
+	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
 func TestSavings(t *testing.T) {
@@ -26,7 +26,9 @@ func TestSavings(t *testing.T) {
 		{name: "CSV", racks: "us-east-1a us-east-1b us-east-1c", args: "--output csv", want: "\norders,"},
 		{name: "Azure", alsoJSON: true, racks: "eastus-1 eastus-2 eastus-3",
 			want: "No savings: cross-AZ traffic costs nothing"},
-		{name: "a price is unknown", racks: "us-central1-a us-central1-b us-central1-c", code: exitUsage,
+		{name: "one class is unknown", racks: "us-central1-a us-central1-b us-central1-c",
+			want: "Use one regional bucket"},
+		{name: "both classes are unknown", racks: "eu-west-3a eu-west-3b eu-west-3c", code: exitUsage,
 			want: "\nwrite_1000:  # 1,000 write requests"},
 		{name: "unknown cloud", racks: "a b c", code: exitUsage,
 			want: "cannot detect the cloud from the racks a, b, c"},
@@ -66,18 +68,20 @@ func TestSavingsUsage(t *testing.T) {
 		"--bootstrap-server broker":           "must be host:port",
 		"--bootstrap-server b:1 --for 1ms":    "1s or more",
 		"--bootstrap-server b:1 --output xml": "text, json or csv",
-		"--bootstrap-server b:1 --cloud aws-mars-1": `--cloud "aws-mars-1": must be one of aws-us-east-1`,
+		"--bootstrap-server b:1 --prices-class cold": "zonal or regional",
+		"--bootstrap-server b:1 --cloud aws-mars-1":  `--cloud "aws-mars-1": must be one of aws-us-east-1`,
 	} {
 		expect(t, exitUsage, want, strings.Fields("savings "+args)...)
 	}
 }
 
-func TestFirstSavingsSettingIsTheDefault(t *testing.T) {
-	c, err := loadConfig("../../deploy/walbridge.yaml")
+func TestOverridePrices(t *testing.T) {
+	cloud, err := cost.ListPrices().Cloud("aws-us-east-1")
 	require.NoError(t, err)
-	s := savings.Settings[0]
-	if s.Requests != c.Relay.RequestsPerSecond || s.MinObjectSize != int64(c.Relay.MinObjectSize) ||
-		s.Linger != time.Duration(c.Relay.Linger) {
-		t.Errorf("%+v, %+v", s, c.Relay)
+	o := savingsOptions{prices: writeFile(t, "cross_zone_gb: 1\nwrite_1000: 2"), pricesClass: "regional"}
+	require.NoError(t, o.overridePrices(cloud))
+	for class, write := range map[cost.Class]float64{cost.Zonal: 0.00113, cost.Regional: 2} {
+		require.Equal(t, 1.0, cloud.Prices[class][cost.CrossZone].USD, class)
+		require.Equal(t, write, cloud.Prices[class][cost.Writes].USD, class)
 	}
 }

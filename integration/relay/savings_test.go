@@ -27,7 +27,7 @@ import (
 // savingsTolerance is the relative error allowed between a reported figure and the link counters.
 const savingsTolerance = 0.05
 
-// unitPrices charge one dollar per cross-AZ GB and nothing else.
+// unitPrices charge one dollar per cross-AZ GB and nothing else, so every upload is worth storing at any load.
 const unitPrices = `{cross_zone_gb: 1, write_1000: 0, read_1000: 0, written_gb: 0, read_gb: 0,
   bucket_cross_zone_gb: 0, stored_gb_month: 0}`
 
@@ -50,12 +50,24 @@ func TestSavingsEstimate(t *testing.T) {
 			Seconds float64 `json:"measured_seconds"`
 			Total   struct {
 				CrossAZBytes float64 `json:"cross_zone_bytes"`
+				Dollars      float64 `json:"month_usd"`
+			}
+			Options []struct {
+				Class       string  `json:"storage_class"`
+				Certain     float64 `json:"month_usd_saved_certain"`
+				Conditional float64 `json:"month_usd_saved_conditional"`
 			}
 		}
 		start, before := time.Now(), c.CrossAZBytes()
-		c.runCLI(t, &report, "savings", "--cloud", "aws-us-east-1", "--for", "30s")
+		c.runCLI(t, &report, "savings", "--cloud", "aws-us-east-1", "--prices", prices, "--for", "30s")
 		counted := float64(c.CrossAZBytes()-before) / time.Since(start).Seconds()
 		assertNear(t, "cross-AZ bytes per second", counted, report.Total.CrossAZBytes/report.Seconds)
+		require.Len(t, report.Options, 4)
+		zonal := report.Options[0]
+		assert.Equal(t, "zonal", zonal.Class)
+		assert.Zero(t, zonal.Certain, "certain saving without an explicitly enabled topic")
+		// The estimate assumes that 4% of the bytes still cross AZs.
+		assertNear(t, "dollars saved per month", 0.96*report.Total.Dollars, zonal.Conditional)
 	})
 	t.Run("azure", func(t *testing.T) {
 		var report struct {

@@ -17,7 +17,7 @@ import (
 	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
-// measuredSizes are object sizes below, at and above the default relay.min_object_size.
+// measuredSizes cover the object sizes that the relay writes to zonal buckets.
 var measuredSizes = []int{16 << 10, 128 << 10, 1 << 20}
 
 const (

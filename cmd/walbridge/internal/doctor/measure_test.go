@@ -43,6 +43,6 @@ func TestPercentiles(t *testing.T) {
 func TestMeasurePlan(t *testing.T) {
 	aws, err := cost.ListPrices().Cloud("aws-us-east-1")
 	require.NoError(t, err)
-	require.Contains(t, MeasurePlan(3, aws.Prices), "Estimated cost: $0.002.")
+	require.Contains(t, MeasurePlan(3, aws.Prices[cost.Zonal]), "Estimated cost: $0.002.")
 	require.Contains(t, MeasurePlan(2, nil), "606 objects (230.4 MiB). The prices of these buckets are unknown.")
 }

@@ -19,8 +19,8 @@ import (
 // maxTextTopics limits the number of topics in text output.
 const maxTextTopics = 15
 
-const latencyCaveat = "The added latency applies to consumers, and to acks=all with one request in flight. Above the request limit,\n" +
-	"an acks=all producer on a relayed topic queues and loses throughput."
+const latencyCaveat = "The added latency applies to consumers and acks=all producers. Without pipelining, a " +
+	"connection completes\none acks=all request at a time, so a busy producer on a relayed topic loses throughput."
 
 // Text writes the report as a table with a recommendation.
 func (r *Report) Text(w io.Writer) error {
@@ -35,18 +35,16 @@ func (r *Report) Text(w io.Writer) error {
 	}
 	fmt.Fprintf(w, "Monthly cost in USD before discounts, extrapolated from %v:\n\n",
 		time.Duration(r.Seconds*float64(time.Second)).Round(time.Second))
-	head, objects, added := []string{"cross-AZ GB", "stock Kafka"}, []string{"", ""}, []string{"", ""}
-	limits := []string{"", ""}
-	for _, o := range r.Options {
-		head = append(head, fmt.Sprintf("every %.0f ms", o.EveryMS))
-		if o.ObjectBytes == 0 {
-			objects, added, limits = append(objects, "none"), append(added, "0 ms"), append(limits, "no limit")
-			continue
+	optionRow := func(name, first, second string, cell func(Option) string) {
+		cells := []string{first, second}
+		for _, o := range r.Options {
+			cells = append(cells, cell(o))
 		}
-		objects, added = append(objects, size(float64(o.ObjectBytes))), append(added, fmt.Sprintf("%.0f ms", o.AddedMS))
-		limits = append(limits, fmt.Sprintf("%.0f/s", o.MaxRequests))
+		row(name, cells...)
 	}
-	row("topic", head...)
+	optionRow("topic", "cross-AZ GB", "stock Kafka", func(o Option) string {
+		return fmt.Sprintf("%s %v", o.Class, o.target())
+	})
 	topic := func(t Topic) {
 		cells := []string{number(t.MonthGB), number(t.Stock)}
 		for _, dollars := range t.Walbridge {
@@ -70,9 +68,15 @@ func (r *Report) Text(w io.Writer) error {
 		topic(rest)
 	}
 	topic(r.Total)
-	row("mean object size", objects...)
-	row("added latency of relayed topics", added...)
-	row("acks=all requests per connection", limits...)
+	optionRow("certain saving", "", "", func(o Option) string { return number(o.Certain) })
+	optionRow("saving that depends on acks", "", "", func(o Option) string { return number(o.Conditional) })
+	optionRow("mean object size", "", "", func(o Option) string {
+		if o.ObjectBytes == 0 {
+			return "none"
+		}
+		return size(float64(o.ObjectBytes))
+	})
+	optionRow("assumed added latency", "", "", func(o Option) string { return fmt.Sprintf("%.0f ms", o.AddedMS) })
 	if err := t.Flush(); err != nil {
 		return err
 	}
@@ -80,29 +84,27 @@ func (r *Report) Text(w io.Writer) error {
 	fmt.Fprintln(w)
 	if r.Recommended {
 		best := r.Options[r.Best]
-		_, _ = p.Fprintf(w, "Walbridge saves up to $%.0f a month (%.0f %%) with one object per daemon every %.0f ms:\n"+
-			"  relay: {requests_per_second: %.0f, linger: %dms}\n",
-			best.Saved, 100*best.Saved/r.Total.Stock, best.EveryMS, best.Requests, best.LingerMS)
+		_, _ = p.Fprintf(w, "Walbridge saves up to $%.0f a month (%.0f %%), of which $%.0f is certain.\n",
+			best.Saved, 100*best.Saved/r.Total.Stock, best.Certain)
+		fmt.Fprintf(w, "Use %s, and set:\n  relay: {latency_target: %v}\n\n%s\n%s\n",
+			best.Buckets, best.target(), scope, latencyCaveat)
 	} else {
 		fmt.Fprintf(w, "No savings: %s.\n", r.Reason)
-	}
-	if r.BreakEven > 0 {
-		fmt.Fprintf(w, "Break-even object size: %s.\n", size(float64(r.BreakEven)))
-	}
-	if r.Recommended {
-		fmt.Fprintf(w, "\n%s\n%s\n", scope, latencyCaveat)
 	}
 	for _, n := range r.Notes {
 		fmt.Fprintf(w, "Note: %s.\n", n)
 	}
-	if len(r.Prices) > 0 {
-		fmt.Fprintf(w, "\nPrices for %s:\n", r.Cloud)
-	}
 	t = tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	for _, item := range slices.Sorted(maps.Keys(r.Prices)) {
-		price := r.Prices[item]
-		fmt.Fprintf(t, "%v\t$%s\t%s\n", item, strconv.FormatFloat(price.USD, 'f', -1, 64),
-			strings.TrimSpace(price.Date+" "+price.Source))
+	for _, class := range classes {
+		prices := r.Prices[class.name]
+		if len(prices) > 0 {
+			fmt.Fprintf(t, "\nPrices for %s, %s buckets:\n", r.Cloud, class.name)
+		}
+		for _, item := range slices.Sorted(maps.Keys(prices)) {
+			price := prices[item]
+			fmt.Fprintf(t, "%v\t$%s\t%s\n", item, strconv.FormatFloat(price.USD, 'f', -1, 64),
+				strings.TrimSpace(price.Date+" "+price.Source))
+		}
 	}
 	return t.Flush()
 }
@@ -120,7 +122,7 @@ func (r *Report) CSV(w io.Writer) error {
 	c := csv.NewWriter(w)
 	head := []string{"topic", "cross_zone_bytes", "month_gb", "month_usd"}
 	for _, o := range r.Options {
-		head = append(head, fmt.Sprintf("month_usd_every_%.0f_ms", o.EveryMS))
+		head = append(head, fmt.Sprintf("month_usd_%s_%d_ms", o.Class, o.TargetMS))
 	}
 	_ = c.Write(head)
 	for _, t := range append(slices.Clone(r.Topics), r.Total) {

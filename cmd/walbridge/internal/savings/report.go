@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/server/relay/cost"
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 )
@@ -16,33 +18,43 @@ const (
 	month = 730 * time.Hour
 	// retention is the daemon's default.
 	retention = time.Hour
-	// residualFraction is the fraction of relayed bytes that still crosses AZs: pointers and Fetch response metadata
-	// (ADR 11).
-	residualFraction = 0.04
-	// StoreTime is the assumed latency of one write plus one read on S3 Express.
-	StoreTime = 9 * time.Millisecond
-	// minFetchRound is the measured duration of a relayed fetch with default settings: StoreTime, plus the time spent
-	// in brokers, daemons and the network. A longer interval between objects lengthens the round to that interval.
-	minFetchRound = StoreTime + 13*time.Millisecond
-	// addedRounds is the added latency in fetch rounds: a record waits for the rest of the slowest follower's round,
-	// and then for its own. It is fitted to 40 ms measured at 100 objects/s and 181 ms at 10 objects/s.
-	addedRounds = 1.8
-	// requestRounds is the cost of each of a connection's back-to-back acks=all requests. The broker reads the next
-	// request after it has completed the previous one, so that request just misses a fetch.
-	requestRounds = 2
+	// followerTime is the part of a fetch round outside the bucket read: the follower's append, and the network.
+	followerTime = 3 * time.Millisecond
+	// goodEnough is the fraction of the largest saving that the recommended option must achieve.
+	goodEnough = 0.75
 )
 
 // scope qualifies every estimate, because the admin protocol does not expose the producers' acks.
-const scope = "Only relayed topics save money: those whose producers all use acks=0 or acks=1, and those with\n" +
-	routingConfig + "=true. Other topics with acks=all producers (Kafka's default) stay direct and save nothing.\n" +
-	"This report cannot see acks, so it assumes that every topic not marked as direct is relayed."
+const scope = "The certain saving comes from topics with " + routingConfig + "=true. Topics without this setting\n" +
+	"save money only if their producers use acks=0 or acks=1, or if walbridge.relay.produce.pipelining.enable=true\n" +
+	"and their acks=all producers (Kafka's default) have headroom at the added latency. This report cannot see acks."
 
-// Settings are the relay configurations that a report compares, by increasing latency. The first is the default.
-var Settings = []inlinepolicy.Policy{
-	{Requests: 100, MinObjectSize: 128 << 10, Linger: 20 * time.Millisecond},
-	{Requests: 50, MinObjectSize: 128 << 10, Linger: 40 * time.Millisecond},
-	{Requests: 20, MinObjectSize: 128 << 10, Linger: 100 * time.Millisecond},
-	{Requests: 10, MinObjectSize: 128 << 10, Linger: 200 * time.Millisecond},
+// storageClass holds the assumptions about a storage class.
+type storageClass struct {
+	name    cost.Class
+	latency latency.Profile
+	// hedged is the fraction of writes that are sent twice.
+	hedged float64
+	// targets are the latency targets to compare. Zero is the daemon's default.
+	targets []time.Duration
+	buckets string
+}
+
+// classes is ordered by latency.
+var classes = []storageClass{
+	{
+		cost.Zonal, latency.Express, 0.01, []time.Duration{0, 100 * time.Millisecond},
+		"one zonal bucket per AZ (S3 Express One Zone, or GCS Rapid)",
+	},
+	{
+		cost.Regional, latency.Standard, 0.04, []time.Duration{0, time.Second},
+		"one regional bucket (S3 Standard, or GCS with mode=regional)",
+	},
+}
+
+// AssumedLatency returns the request latency that reports assume for a storage class, which must be valid.
+func AssumedLatency(class cost.Class) latency.Profile {
+	return classes[slices.IndexFunc(classes, func(c storageClass) bool { return c.name == class })].latency
 }
 
 // Report is a cluster's replication cost, extrapolated to a month. JSON fields may be added, but not changed.
@@ -52,19 +64,18 @@ type Report struct {
 	// Recommended reports whether any option saves money. If none does, Reason explains why.
 	Recommended bool   `json:"recommended"`
 	Reason      string `json:"reason,omitempty"`
-	// Scope states which topics the estimate applies to.
+	// Scope states which part of the estimate depends on the producers' acks.
 	Scope string `json:"scope,omitempty"`
 	// Notes list the limitations of this measurement.
 	Notes  []string `json:"notes,omitempty"`
 	Topics []Topic  `json:"topics"`
 	Total  Topic    `json:"total"`
-	// Options correspond to Settings. Best is the index of the first that achieves 80% of the maximum savings.
+	// Options are ordered by latency target. Best is the index of the first that achieves 75% of the largest saving.
 	Options []Option `json:"options"`
 	Best    int      `json:"best"`
-	// BreakEven is the object size in bytes at which request costs equal the savings, or 0 if there is none.
-	BreakEven int64       `json:"break_even_object_bytes"`
-	Cloud     string      `json:"cloud"`
-	Prices    cost.Prices `json:"prices"`
+	Cloud   string   `json:"cloud"`
+	// Prices holds the prices of the storage classes in Options.
+	Prices map[cost.Class]cost.Prices `json:"prices,omitempty"`
 }
 
 // Topic is the replication cost of a topic.
@@ -88,36 +99,36 @@ func (t *Topic) add(more Topic) {
 	}
 }
 
-// Option is the estimate for one of the Settings.
+// Option is the estimate for one storage class and latency target.
 type Option struct {
-	EveryMS     float64 `json:"object_every_ms"`
-	Requests    float64 `json:"relay_requests_per_second"`
-	LingerMS    int64   `json:"relay_linger_ms"`
-	ObjectBytes int64   `json:"mean_object_bytes"` // 0 if all records are sent inline
-	// AddedMS is the median latency added on a relayed topic, for consumers and for acks=all with one request in
-	// flight.
-	AddedMS float64 `json:"acks_all_added_ms"`
-	// MaxRequests is the limit of one connection's acks=all requests per second on a relayed topic; 0 if nothing is
-	// relayed.
-	MaxRequests float64 `json:"acks_all_max_requests_per_second"`
+	Class cost.Class `json:"storage_class"`
+	// Buckets describes the buckets to create.
+	Buckets     string `json:"buckets"`
+	TargetMS    int64  `json:"latency_target_ms"`
+	ObjectBytes int64  `json:"mean_object_bytes"` // 0 if no leader uses the bucket
+	// AddedMS is the assumed median latency that the slowest leader adds on a relayed topic, for consumers and for
+	// acks=all producers.
+	AddedMS float64 `json:"added_latency_ms"`
+	// Saved is the monthly saving in USD if no topic stays direct because of its producers' acks. Certain is the saving
+	// if only the explicitly enabled topics are relayed, and Conditional is the difference.
 	Saved       float64 `json:"month_usd_saved"`
+	Certain     float64 `json:"month_usd_saved_certain"`
+	Conditional float64 `json:"month_usd_saved_conditional"`
 }
+
+func (o Option) target() time.Duration { return time.Duration(o.TargetMS) * time.Millisecond }
 
 // flow is the cross-AZ replication traffic of one partition.
 type flow struct {
-	topic  string
-	leader *leader // nil if the topic is always direct
-	// produced is the number of bytes appended. crossAZ is that number times the followers in other AZs.
-	produced, crossAZ float64
+	topic   string
+	routing Routing
+	leader  int32
+	// rate is the produce rate in bytes per second. Each of the followers is in another AZ than the leader.
+	rate      float64
+	followers []int32
 }
 
-// leader aggregates the relayed partitions that one broker leads.
-type leader struct {
-	produced  float64
-	followers map[int32]bool
-	// objects is the number of objects written during the measurement for each of the Settings; 0 means inline.
-	objects []float64
-}
+func (f flow) crossAZRate() float64 { return f.rate * float64(len(f.followers)) }
 
 // NoSavingsReason returns why the cluster cannot save money at any load, or "" if it might.
 func NoSavingsReason(c Cluster, known cost.List, prices cost.Prices) string {
@@ -139,48 +150,37 @@ func NoSavingsReason(c Cluster, known cost.List, prices cost.Prices) string {
 	return ""
 }
 
-// New computes the report. All prices must be known.
+// New computes the report. It leaves out the storage classes with unknown prices; at least one must be complete.
 func New(c Cluster, l Load, cloud cost.Cloud) Report {
-	r := Report{Cluster: c.ID, Seconds: l.Duration.Seconds(), Cloud: cloud.Name, Prices: cloud.Prices}
-	r.Scope = strings.ReplaceAll(scope, "\n", " ")
-	flows, leaders := crossAZFlows(c, l)
-	for _, s := range Settings {
-		r.Options = append(r.Options, estimate(s, leaders, l.Duration))
+	r := Report{
+		Cluster: c.ID, Seconds: l.Duration.Seconds(), Scope: strings.ReplaceAll(scope, "\n", " "),
+		Cloud: cloud.Name, Prices: map[cost.Class]cost.Prices{},
 	}
-	r.Total = Topic{Name: "all topics", Walbridge: make([]float64, len(Settings))}
-	topics := map[string]*Topic{}
-	monthly := month.Seconds() / l.Duration.Seconds()
-	for _, f := range flows {
-		t := topics[f.topic]
-		if t == nil {
-			t = &Topic{
-				Name: f.topic, Routing: cmp.Or(c.Routing[f.topic], RoutingAutomatic), Walbridge: make([]float64, len(Settings)),
-			}
-			topics[f.topic] = t
+	flows := crossAZFlows(c, l)
+	leaders := groupByLeader(flows)
+	var estimates []estimate
+	for _, class := range classes {
+		prices := cloud.Prices[class.name]
+		if unknown := prices.Unknown(); len(unknown) > 0 {
+			r.Notes = append(r.Notes, fmt.Sprintf("%s buckets are left out because the prices %v are unknown; "+
+				"pass them with --prices and --prices-class %[1]s", class.name, unknown))
+			continue
 		}
-		t.CrossZone += int64(f.crossAZ)
-		t.MonthGB += monthly * f.crossAZ / (1 << 30)
-		t.Stock += monthly * cloud.Prices.Dollars(cost.Usage{cost.CrossZone: f.crossAZ})
-		for i := range Settings {
-			t.Walbridge[i] += monthly * cloud.Prices.Dollars(f.usage(i))
+		r.Prices[class.name] = prices
+		for _, target := range class.targets {
+			policy := inlinepolicy.New(cost.Storage{Class: class.name, Prices: prices}, target, retention)
+			e := model{class, policy}.estimate(leaders)
+			estimates, r.Options = append(estimates, e), append(r.Options, e.Option)
 		}
 	}
-	for _, t := range topics {
-		r.Topics = append(r.Topics, *t)
-		r.Total.add(*t)
-	}
-	slices.SortFunc(r.Topics, func(a, b Topic) int {
-		return cmp.Or(cmp.Compare(b.CrossZone, a.CrossZone), cmp.Compare(a.Name, b.Name))
-	})
-	r.BreakEven = breakEven(flows, cloud.Prices)
-	r.recommend(leaders)
+	r.addTopics(flows, estimates)
+	r.recommend(leaders, estimates)
 	r.addNotes(c, l)
 	return r
 }
 
-// crossAZFlows returns the cross-AZ flows and their leaders.
-func crossAZFlows(c Cluster, l Load) (flows []flow, leaders map[int32]*leader) {
-	leaders = map[int32]*leader{}
+// crossAZFlows returns the flows that have traffic and a follower in another AZ.
+func crossAZFlows(c Cluster, l Load) (flows []flow) {
 	for _, f := range l.Flows {
 		leaderRack := c.Brokers[f.Leader].Rack
 		var followers []int32
@@ -189,108 +189,69 @@ func crossAZFlows(c Cluster, l Load) (flows []flow, leaders map[int32]*leader) {
 				followers = append(followers, id)
 			}
 		}
-		if len(followers) == 0 || f.Bytes == 0 {
-			continue
+		if len(followers) > 0 && f.Bytes > 0 {
+			flows = append(flows, flow{
+				topic: f.Topic, routing: cmp.Or(c.Routing[f.Topic], RoutingAutomatic), leader: f.Leader,
+				rate: f.Bytes / l.Duration.Seconds(), followers: followers,
+			})
 		}
-		crossAZ := f.Bytes * float64(len(followers))
-		if c.Routing[f.Topic].isDirect() {
-			flows = append(flows, flow{topic: f.Topic, produced: f.Bytes, crossAZ: crossAZ})
-			continue
-		}
-		b := leaders[f.Leader]
-		if b == nil {
-			b = &leader{followers: map[int32]bool{}}
-			leaders[f.Leader] = b
-		}
-		b.produced += f.Bytes
-		for _, id := range followers {
-			b.followers[id] = true
-		}
-		flows = append(flows, flow{topic: f.Topic, leader: b, produced: f.Bytes, crossAZ: crossAZ})
 	}
-	return flows, leaders
+	return flows
 }
 
-// estimate estimates a setting with the daemon's batching policy, and appends to each leader's objects.
-func estimate(s inlinepolicy.Policy, leaders map[int32]*leader, duration time.Duration) Option {
-	o := Option{EveryMS: 1000 / s.Requests, Requests: s.Requests, LingerMS: s.Linger.Milliseconds()}
-	var bytes, written float64
-	var wait time.Duration
-	for _, b := range leaders {
-		cadence, stores := s.Cadence(inlinepolicy.Load{Rate: b.produced / duration.Seconds(), Reads: float64(len(b.followers))})
-		objects := 0.0
-		if stores {
-			objects = duration.Seconds() / cadence.Min.Seconds()
-			bytes, written, wait = bytes+b.produced, written+objects, max(wait, cadence.Max)
-		}
-		b.objects = append(b.objects, objects)
-	}
-	if written > 0 {
-		o.ObjectBytes = int64(bytes / written)
-		round := max(wait, minFetchRound).Seconds()
-		o.AddedMS, o.MaxRequests = addedRounds*round*1000, 1/(requestRounds*round)
-	}
-	return o
-}
-
-// usage returns the flow's billable usage with Settings[setting].
-func (f flow) usage(setting int) cost.Usage {
-	if f.leader == nil || f.leader.objects[setting] == 0 {
-		return cost.Usage{cost.CrossZone: f.crossAZ}
-	}
-	u := byteUsage(f.produced, f.crossAZ)
-	u[cost.Writes] = f.leader.objects[setting] * f.produced / f.leader.produced
-	u[cost.Reads] = u[cost.Writes] * float64(len(f.leader.followers))
-	return u
-}
-
-// byteUsage returns the per-byte usage of relayed records, excluding requests.
-func byteUsage(produced, crossAZ float64) cost.Usage {
-	return cost.Usage{
-		cost.Written: produced, cost.StoredMonth: produced * retention.Hours() / month.Hours(),
-		cost.Read: crossAZ, cost.BucketCrossZone: crossAZ, cost.CrossZone: residualFraction * crossAZ,
-	}
-}
-
-// breakEven computes Report.BreakEven.
-func breakEven(flows []flow, prices cost.Prices) int64 {
-	var produced, crossAZ, reads float64
+// addTopics sets Topics and Total.
+func (r *Report) addTopics(flows []flow, estimates []estimate) {
+	prices := r.Prices[r.Options[0].Class] // Cross-AZ traffic costs the same with every class.
+	topics := map[string]*Topic{}
 	for _, f := range flows {
-		if f.leader == nil {
-			continue
+		if topics[f.topic] == nil {
+			topics[f.topic] = &Topic{Name: f.topic, Routing: f.routing, Walbridge: make([]float64, len(estimates))}
 		}
-		produced, crossAZ, reads = produced+f.produced, crossAZ+f.crossAZ, reads+f.produced*float64(len(f.leader.followers))
+		monthBytes := f.crossAZRate() * month.Seconds()
+		t := Topic{
+			CrossZone: int64(math.Round(f.crossAZRate() * r.Seconds)), MonthGB: monthBytes / (1 << 30),
+			Stock: prices.Dollars(cost.Usage{cost.CrossZone: monthBytes}),
+		}
+		for _, e := range estimates {
+			t.Walbridge = append(t.Walbridge, t.Stock-e.saved(f))
+		}
+		topics[f.topic].add(t)
 	}
-	saved := prices.Dollars(cost.Usage{cost.CrossZone: crossAZ}) - prices.Dollars(byteUsage(produced, crossAZ))
-	if saved <= 0 {
-		return 0
+	r.Total = Topic{Name: "all topics", Walbridge: make([]float64, len(estimates))}
+	for _, t := range topics {
+		r.Topics = append(r.Topics, *t)
+		r.Total.add(*t)
 	}
-	return int64(prices.Dollars(cost.Usage{cost.Writes: produced, cost.Reads: reads}) / saved)
+	slices.SortFunc(r.Topics, func(a, b Topic) int {
+		return cmp.Or(cmp.Compare(b.CrossZone, a.CrossZone), cmp.Compare(a.Name, b.Name))
+	})
 }
 
-// recommend computes the savings of each option and selects the best one.
-func (r *Report) recommend(leaders map[int32]*leader) {
-	maxSaved := 0.0
-	for i := range r.Options {
-		r.Options[i].Saved = r.Total.Stock - r.Total.Walbridge[i]
-		maxSaved = max(maxSaved, r.Options[i].Saved)
+// recommend selects the best option, or explains why none saves money.
+func (r *Report) recommend(leaders map[int32]leader, estimates []estimate) {
+	var busiest inlinepolicy.Load
+	for _, l := range leaders {
+		if l.eligible.Rate > busiest.Rate {
+			busiest = l.eligible
+		}
 	}
-	r.Best = slices.IndexFunc(r.Options, func(o Option) bool { return o.Saved >= 0.8*maxSaved })
-	busiest := 0.0
-	for _, b := range leaders {
-		busiest = max(busiest, b.produced/r.Seconds)
+	maxSaved, minRate := 0.0, math.Inf(1)
+	for _, e := range estimates {
+		maxSaved, minRate = max(maxSaved, e.Saved), min(minRate, e.policy.MinRate(busiest))
 	}
-	last := Settings[len(Settings)-1]
-	switch minRate := float64(last.MinObjectSize) / last.Linger.Seconds(); {
+	r.Best = slices.IndexFunc(r.Options, func(o Option) bool { return o.Saved >= goodEnough*maxSaved })
+	switch {
 	case maxSaved > 0:
 		r.Recommended = true
-	case len(leaders) == 0 && len(r.Topics) > 0:
+	case len(r.Topics) == 0:
+		r.Reason = "no cross-AZ replication was measured"
+	case len(leaders) == 0:
 		r.Reason = "all topics with cross-AZ traffic are internal or have " + routingConfig + "=false"
-	case busiest < minRate:
-		r.Reason = fmt.Sprintf("throughput is too low: the busiest leader receives %s/s, but at least %s/s is needed",
-			size(busiest), size(minRate))
+	case math.IsInf(minRate, 1):
+		r.Reason = "at these prices, object storage saves too little at any throughput"
 	default:
-		r.Reason = "at these prices, object storage costs more than it saves"
+		r.Reason = fmt.Sprintf("throughput is too low: the busiest leader receives %s/s, but at least %s/s is needed",
+			size(busiest.Rate), size(minRate))
 	}
 }
 
@@ -306,7 +267,7 @@ func (r *Report) addNotes(c Cluster, l Load) {
 		}
 	}
 	if unknown > 0 {
-		r.Notes = append(r.Notes, fmt.Sprintf("cannot read %s of %d of the topics, so they count as relayed; "+
+		r.Notes = append(r.Notes, fmt.Sprintf("cannot read %s of %d of the topics, so their saving is not certain; "+
 			"check the DescribeConfigs permission", routingConfig, unknown))
 	}
 	var noRack []string

@@ -1,6 +1,7 @@
 package savings_test
 
 import (
+	"fmt"
 	"math"
 	"strings"
 	"testing"
@@ -32,13 +33,74 @@ func TestStockCost(t *testing.T) {
 	}
 	for i, o := range r.Options {
 		if sum := r.Topics[0].Walbridge[i] + r.Topics[1].Walbridge[i]; math.Abs(r.Total.Stock-sum-o.Saved) > 0.01 {
-			t.Errorf("every %.0f ms: the topics cost $%.2f, and $%.2f is saved", o.EveryMS, sum, o.Saved)
+			t.Errorf("%d ms: the topics cost $%.2f, and $%.2f is saved", o.TargetMS, sum, o.Saved)
 		}
 	}
-	// The bounds are based on followers.dollars_per_gb in bench/results.json, measured at a third of this load.
-	if part := r.Total.Walbridge[0] / r.Total.Stock; part < 0.18 || part > 0.3 {
-		t.Errorf("Walbridge costs %.2f of stock Kafka's traffic", part)
+}
+
+// At 30 MB/s per leader and the default targets. The expected values are calculated by hand from the list prices.
+func TestOptions(t *testing.T) {
+	c, l := example("us-east-1x", 3, map[string]float64{"bulk": 90e6})
+	r := savings.New(c, l, aws(t))
+	var names []string
+	for _, o := range r.Options {
+		names = append(names, fmt.Sprint(o.Class, " ", o.TargetMS))
 	}
+	require.Equal(t, []string{"zonal 25", "zonal 100", "regional 250", "regional 1000"}, names)
+	require.Zero(t, r.Best)
+	for i, want := range map[int]struct{ objectBytes, addedMS, costRatio float64 }{
+		0: {300_000, 28.6, 0.2623}, 2: {3_125_000, 195.7, 0.0924},
+	} {
+		require.InEpsilon(t, want.objectBytes, r.Options[i].ObjectBytes, 0.001, names[i])
+		require.InEpsilon(t, want.addedMS, r.Options[i].AddedMS, 0.002, names[i])
+		require.InEpsilon(t, want.costRatio, r.Total.Walbridge[i]/r.Total.Stock, 0.002, names[i])
+	}
+}
+
+// A leader at 150 MB/s uploads 1.5 MB every 10 ms, as five objects.
+func TestLargeUploadsAreSplit(t *testing.T) {
+	c, l := example("us-east-1x", 3, map[string]float64{"bulk": 450e6})
+	require.EqualValues(t, 300_000, savings.New(c, l, aws(t)).Options[0].ObjectBytes)
+}
+
+// With zonal buckets and the default target, automatic routing needs 2.9 MB/s per leader, and an upload is worth
+// storing from 1.7 MB/s.
+func TestCertainSaving(t *testing.T) {
+	for _, tc := range []struct {
+		name                       string
+		enabled, automatic         float64 // bytes per second and leader
+		hasCertain, hasConditional bool
+	}{
+		{"only automatic", 0, 30e6, false, true},
+		{"only enabled", 30e6, 0, true, false},
+		{"both", 10e6, 20e6, true, true},
+		{"enabled, but worth storing only with the other topic", 1e6, 20e6, false, true},
+		{"automatic below the minimum rate", 0, 2.5e6, false, false},
+		{"both below the minimum rate", 2.2e6, 0.3e6, true, false},
+		{"enabled, but not worth storing", 1e6, 0, false, false},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			report := func(automatic float64) savings.Report {
+				c, l := example("us-east-1x", 3, map[string]float64{"on": 3 * tc.enabled, "unset": 3 * automatic})
+				c.Routing = map[string]savings.Routing{"on": savings.RoutingEnabled}
+				return savings.New(c, l, aws(t))
+			}
+			r := report(tc.automatic)
+			o := r.Options[0]
+			require.Equal(t, tc.hasCertain, o.Certain > 0, "%+v", o)
+			require.Equal(t, tc.hasConditional, o.Conditional > 0, "%+v", o)
+			require.InDelta(t, report(0).Options[0].Saved, o.Certain, 0.01)
+			require.InDelta(t, r.Total.Stock-r.Total.Walbridge[0], o.Certain+o.Conditional, 0.01)
+		})
+	}
+}
+
+func TestClassWithUnknownPricesIsLeftOut(t *testing.T) {
+	c, l := example("us-central1-x", 3, map[string]float64{"bulk": 90e6})
+	report := text(t, c, l)
+	require.Contains(t, report, "GCS with mode=regional), and set:\n  relay: {latency_target: 250ms}")
+	require.Contains(t, report, "Note: zonal buckets are left out because the prices [write_1000 ")
+	require.NotContains(t, report, "zonal 25ms")
 }
 
 // Replicas in the leader's AZ and brokers without a rack are excluded.
@@ -71,45 +133,12 @@ func TestDirectTopicsSaveNothing(t *testing.T) {
 		}
 		for i, o := range got.Options {
 			if math.Abs(o.Saved-want.Options[i].Saved) > 0.01 {
-				t.Errorf("%g B/s, every %g ms: saved $%.2f, want $%.2f", rate, o.EveryMS,
+				t.Errorf("%g B/s, %d ms: saved $%.2f, want $%.2f", rate, o.TargetMS,
 					o.Saved, want.Options[i].Saved)
 			}
 		}
 		if report := text(t, c, l); !strings.Contains(report, "orders (direct: disabled)") {
 			t.Errorf("orders is not marked as direct:\n%s", report)
-		}
-	}
-}
-
-func TestLatencyMatchesMeasurements(t *testing.T) {
-	c, l := example("us-east-1x", 3, map[string]float64{"bulk": 60e6})
-	o := savings.New(c, l, aws(t)).Options[0]
-	if math.Round(o.AddedMS) != 40 || math.Round(o.MaxRequests) != 23 {
-		t.Errorf("defaults add %.1f ms and allow %.1f requests/s, want 40 and 23", o.AddedMS, o.MaxRequests)
-	}
-}
-
-// Savings are zero at the break-even object size.
-func TestBreakEven(t *testing.T) {
-	cloud := aws(t)
-	for _, brokers := range []int32{3, 12} {
-		c, l := example("us-east-1x", brokers, map[string]float64{"t": 100e6})
-		r := savings.New(c, l, cloud)
-		best := r.Options[len(r.Options)-1]
-		if r.BreakEven < 30e3 || r.BreakEven > 60e3 || best.ObjectBytes < r.BreakEven {
-			t.Fatalf("%d brokers: break-even at %d bytes", brokers, r.BreakEven)
-		}
-		// Scale the request prices so that this option's object size is the break-even size.
-		scaled := cost.Cloud{Prices: cost.Prices{}}
-		for item, p := range cloud.Prices {
-			if item == cost.Writes || item == cost.Reads {
-				p.USD *= float64(best.ObjectBytes) / float64(r.BreakEven)
-			}
-			scaled.Prices[item] = p
-		}
-		r = savings.New(c, l, scaled)
-		if saved := r.Options[len(r.Options)-1].Saved; math.Abs(saved) > 0.001*r.Total.Stock {
-			t.Errorf("%d brokers: $%.2f of $%.2f are saved at the break-even", brokers, saved, r.Total.Stock)
 		}
 	}
 }
@@ -138,14 +167,15 @@ func TestNoSavings(t *testing.T) {
 		{"an unknown cloud", zones("here", "there"), ""},
 	} {
 		cloud, _ := known.Detect(tc.cluster.Racks())
-		if got := savings.NoSavingsReason(tc.cluster, known, cloud.Prices); !strings.Contains(got, tc.want) ||
-			(got == "") != (tc.want == "") {
+		got := savings.NoSavingsReason(tc.cluster, known, cloud.Prices[cost.Zonal])
+		if !strings.Contains(got, tc.want) || (got == "") != (tc.want == "") {
 			t.Errorf("%s: %q, want %q", tc.name, got, tc.want)
 		}
 	}
 
-	expensive := cost.Cloud{
-		Prices: cost.Prices{cost.CrossZone: {USD: 0.01}, cost.Read: {USD: 0.01}, cost.Written: {USD: 0.01}},
+	expensive := aws(t)
+	for _, prices := range expensive.Prices {
+		prices[cost.BucketCrossZone] = prices[cost.CrossZone]
 	}
 	for _, tc := range []struct {
 		name  string
@@ -153,10 +183,10 @@ func TestNoSavings(t *testing.T) {
 		cloud cost.Cloud
 		want  string
 	}{
-		{"idle", 0, aws(t), "too low"},
-		{"quiet", 1e6, aws(t), "too low: the busiest leader receives 333 KB/s"},
+		{"idle", 0, aws(t), "no cross-AZ replication"},
+		{"quiet", 600e3, aws(t), "too low: the busiest leader receives 200 KB/s, but at least 278 KB/s"},
 		{"busy", 90e6, aws(t), ""},
-		{"expensive storage", 90e6, expensive, "costs more than it saves"},
+		{"expensive storage", 90e6, expensive, "saves too little at any throughput"},
 	} {
 		c, l := example("us-east-1x", 3, map[string]float64{"t": tc.rate})
 		if r := savings.New(c, l, tc.cloud); r.Recommended != (tc.want == "") || !strings.Contains(r.Reason, tc.want) {

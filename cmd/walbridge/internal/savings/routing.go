@@ -15,7 +15,7 @@ const routingConfig = "remote.wal.storage.enable"
 type Routing string
 
 const (
-	RoutingAutomatic Routing = "automatic" // no setting: relayed unless a producer uses acks=all
+	RoutingAutomatic Routing = "automatic" // no setting: depends on the volume and the producers' acks
 	RoutingEnabled   Routing = "enabled"   // remote.wal.storage.enable=true
 	RoutingDisabled  Routing = "disabled"  // remote.wal.storage.enable=false
 	RoutingInternal  Routing = "internal"  // always direct
