@@ -35,7 +35,7 @@ type storageClass struct {
 	latency latency.Profile
 	// hedged is the fraction of writes that are sent twice.
 	hedged float64
-	// targets are the latency targets to compare. Zero is the daemon's default.
+	// targets are the valid values of relay.latency_target to compare. Zero is the default.
 	targets []time.Duration
 	buckets string
 }
@@ -47,7 +47,7 @@ var classes = []storageClass{
 		"one zonal bucket per AZ (S3 Express One Zone, or GCS Rapid)",
 	},
 	{
-		cost.Regional, latency.Standard, 0.04, []time.Duration{0, time.Second},
+		cost.Regional, latency.Standard, 0.04, []time.Duration{0, 500 * time.Millisecond},
 		"one regional bucket (S3 Standard, or GCS with mode=regional)",
 	},
 }
