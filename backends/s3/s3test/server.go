@@ -89,6 +89,7 @@ type Server struct {
 	sessions map[string]session // by token
 	faults   []*Fault
 	calls    map[string]int
+	bytes    map[string]int64
 
 	last        atomic.Uint64
 	connections atomic.Int64
@@ -128,6 +129,7 @@ func Start(o Options) (*Server, error) {
 	s := &Server{
 		options: o, url: "http://" + l.Addr().String(),
 		objects: make(map[string]object), sessions: make(map[string]session), calls: make(map[string]int),
+		bytes: make(map[string]int64),
 	}
 	s.closing, s.close = context.WithCancel(context.Background())
 	s.http = &http.Server{Handler: s, ReadHeaderTimeout: time.Minute, ConnState: s.connected}
@@ -156,6 +158,21 @@ func (s *Server) Calls(op string) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.calls[op]
+}
+
+// Bytes returns the total body size of the PutObject requests, or the total size that the GetObject requests selected.
+// It includes error responses and requests that were cancelled after they had been received.
+func (s *Server) Bytes(op string) int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.bytes[op]
+}
+
+// SetLatency replaces Options.Profile.
+func (s *Server) SetLatency(p latency.Profile) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.options.Profile = p
 }
 
 // Connections returns the total number of connections so far.
@@ -269,16 +286,25 @@ func (s *Server) begin(op string) Kind {
 	return None
 }
 
-// wait simulates the request's latency.
+// wait counts the request's bytes and simulates its latency.
 func (s *Server) wait(r *http.Request, q request) {
+	var size int
+	switch q.op {
+	case PutObject:
+		size = int(max(r.ContentLength, 0))
+	case GetObject:
+		size = s.readSize(r, q.key)
+	}
+	s.mu.Lock()
+	s.bytes[q.op] += int64(size)
+	profile := s.options.Profile
+	s.mu.Unlock()
 	d := s.options.Latency[q.op]
 	switch q.op {
 	case PutObject:
-		d += s.options.Profile.Put.Sample(nil, int(max(r.ContentLength, 0)))
-	case GetObject:
-		d += s.options.Profile.Get.Sample(nil, s.readSize(r, q.key))
-	case HeadObject:
-		d += s.options.Profile.Get.Sample(nil, 0)
+		d += profile.Put.Sample(nil, size)
+	case GetObject, HeadObject:
+		d += profile.Get.Sample(nil, size)
 	}
 	if d > 0 {
 		s.pause(r, d)
