@@ -2,19 +2,14 @@ package main
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
-	"fmt"
-	"math/rand/v2"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/bench/clients"
 	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 )
@@ -41,7 +36,8 @@ type brokerLoad struct {
 // newBrokerLoad returns once the broker accepts records for all partitions.
 func newBrokerLoad(ctx context.Context, b *kafka.Broker, ids map[string]kadm.TopicID) (*brokerLoad, error) {
 	l := &brokerLoad{
-		broker: b.ID, ids: ids, batch: recordBatch(batchRecords, recordBytes), probe: recordBatch(1, 100),
+		broker: b.ID, ids: ids,
+		batch: clients.RecordBatch(batchRecords, recordBytes), probe: clients.RecordBatch(1, 100),
 	}
 	for range connections {
 		client, err := kgo.NewClient(kgo.SeedBrokers(b.Address()))
@@ -76,47 +72,9 @@ func (l *brokerLoad) close() {
 	}
 }
 
-// recordBatch encodes a batch of format v2 with random values.
-func recordBatch(records, size int) []byte {
-	now := time.Now().UnixMilli()
-	b := kmsg.RecordBatch{
-		PartitionLeaderEpoch: -1, Magic: 2, LastOffsetDelta: int32(records - 1), FirstTimestamp: now, MaxTimestamp: now,
-		ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1, NumRecords: int32(records),
-	}
-	source := rand.NewChaCha8([32]byte{1})
-	for i := range records {
-		r := kmsg.Record{OffsetDelta: int32(i), Value: make([]byte, size)}
-		_, _ = source.Read(r.Value) // It never fails.
-		r.Length = int32(len(r.AppendTo(nil)) - 1)
-		b.Records = r.AppendTo(b.Records)
-	}
-	const fromLength, fromCRC, crc = 12, 21, 17
-	encoded := b.AppendTo(nil)
-	binary.BigEndian.PutUint32(encoded[fromLength-4:], uint32(len(encoded)-fromLength))
-	binary.BigEndian.PutUint32(encoded[crc:], backends.Checksum(encoded[fromCRC:]))
-	return encoded
-}
-
 // produce sends a batch and returns when the broker has acknowledged it.
 func (l *brokerLoad) produce(ctx context.Context, connection int, topic string, partition int32, batch []byte) error {
-	request := kmsg.NewPtrProduceRequest()
-	request.Acks, request.TimeoutMillis = 1, int32(produceTimeout.Milliseconds())
-	request.Topics = []kmsg.ProduceRequestTopic{{
-		Topic: topic, TopicID: l.ids[topic],
-		Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: partition, Records: batch}},
-	}}
-	response, err := l.clients[connection].Broker(l.broker).Request(ctx, request)
-	if err != nil {
-		return err
-	}
-	for _, t := range response.(*kmsg.ProduceResponse).Topics {
-		for _, p := range t.Partitions {
-			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
-				return fmt.Errorf("produce to %s-%d: %w", topic, partition, err)
-			}
-		}
-	}
-	return nil
+	return clients.Produce(ctx, l.clients[connection].Broker(l.broker), topic, l.ids[topic], batch, partition)
 }
 
 // produceAtRate produces rate bytes per second in an open loop, plus the probes. It returns each latency in ms.

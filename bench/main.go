@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -36,7 +37,19 @@ func (r Row) String() string {
 	if r.Ratio != nil {
 		s += fmt.Sprintf(", baseline %.4g, ratio %.3f", *r.Baseline, *r.Ratio)
 	}
-	return s
+	return fmt.Sprintf("%s [%s] %s", s, r.Want, r.verdict())
+}
+
+func (r Row) verdict() string {
+	if r.OK {
+		return "ok"
+	}
+	return "MISSED"
+}
+
+// atLeast returns a row whose value must reach limit.
+func atLeast(name, unit string, value, limit float64) Row {
+	return Row{Name: name, Unit: unit, Value: value, Want: fmt.Sprintf("value >= %g", limit), OK: value >= limit}
 }
 
 // atMost returns a row whose value must not exceed limit.
@@ -74,7 +87,7 @@ var groups = []struct {
 	{"s3", s3Group},
 	{"gcs", gcsGroup},
 	{"broker", brokerGroup},
-	{"followers", followersGroup},
+	{"relay", relayGroup},
 	{"clients", clientsGroup},
 	{"lifecycle", lifecycleGroup},
 	{"restore", restoreGroup},
@@ -132,24 +145,27 @@ type benchmark struct {
 	run  func(context.Context) ([]Row, error)
 }
 
-// runBenchmarks runs the benchmarks that match -row. It prints each result immediately, because some take minutes.
+// runBenchmarks runs the benchmarks that match -row. It prints each result immediately, because some take minutes,
+// and continues after a failure.
 func runBenchmarks(ctx context.Context, benchmarks ...benchmark) ([]Row, error) {
 	var rows []Row
+	var errs []error
 	for _, p := range benchmarks {
-		if !isSelected(p.rows...) {
+		if !isSelected(p.rows...) || ctx.Err() != nil {
 			continue
 		}
 		fmt.Fprintf(os.Stderr, "bench: measuring %s\n", strings.Join(p.rows, ", "))
 		got, err := p.run(ctx)
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", strings.Join(p.rows, ", "), err)
+			fmt.Fprintln(os.Stderr, "bench: failed:", err)
+			errs = append(errs, fmt.Errorf("%s: %w", strings.Join(p.rows, ", "), err))
 		}
 		for _, r := range got {
 			fmt.Fprintln(os.Stderr, "bench:", r)
 		}
 		rows = append(rows, got...)
 	}
-	return rows, nil
+	return rows, errors.Join(append(errs, ctx.Err())...)
 }
 
 func run(ctx context.Context, only string) error {
@@ -164,7 +180,7 @@ func run(ctx context.Context, only string) error {
 		start := time.Now()
 		got, err := g.run(ctx)
 		if err != nil {
-			return fmt.Errorf("%s: %w", g.name, err)
+			return errors.Join(fmt.Errorf("%s: %w", g.name, err), finish(append(rows, got...)))
 		}
 		fmt.Fprintf(os.Stderr, "bench: %s took %v\n", g.name, time.Since(start).Round(time.Second))
 		rows = append(rows, got...)
@@ -176,13 +192,15 @@ func run(ctx context.Context, only string) error {
 		}
 		return fmt.Errorf("no benchmark matches -only %q -row %q; groups: %s", only, rowFilter, strings.Join(names, ", "))
 	}
-	if *clientPairs < defaultPairs {
+	return finish(rows)
+}
+
+// finish prints the rows, and stores them unless -pairs is set.
+func finish(rows []Row) error {
+	if *pairsFlag != 0 {
 		return printTable(rows)
 	}
-	if err := merge(rows); err != nil {
-		return err
-	}
-	return printTable(rows)
+	return errors.Join(merge(rows), printTable(rows))
 }
 
 // merge adds rows to the results file, replacing those with the same name.
@@ -214,16 +232,14 @@ func printTable(rows []Row) error {
 	fmt.Fprintln(t, "name\tunit\tvalue\tbaseline\tratio\ttarget\t")
 	missed := 0
 	for _, r := range rows {
-		verdict := "ok"
 		if !r.OK {
-			verdict = "MISSED"
 			missed++
 		}
 		baseline, ratio := "-", "-"
 		if r.Ratio != nil {
 			baseline, ratio = fmt.Sprintf("%.4g", *r.Baseline), fmt.Sprintf("%.3f", *r.Ratio)
 		}
-		fmt.Fprintf(t, "%s\t%s\t%.4g\t%s\t%s\t%s\t%s\n", r.Name, r.Unit, r.Value, baseline, ratio, r.Want, verdict)
+		fmt.Fprintf(t, "%s\t%s\t%.4g\t%s\t%s\t%s\t%s\n", r.Name, r.Unit, r.Value, baseline, ratio, r.Want, r.verdict())
 	}
 	if err := t.Flush(); err != nil {
 		return err

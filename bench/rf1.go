@@ -5,10 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"sync"
 	"time"
 
 	"github.com/walbridge/walbridge/backends/latency"
+	"github.com/walbridge/walbridge/backends/s3/s3test"
+	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
+	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 )
 
@@ -17,6 +21,8 @@ const (
 	durableTopic = "durable"
 	plainTopic   = "plain"
 )
+
+const rf1Block = 4 * time.Second
 
 // rf1Group measures the latency that durable acks add for a back-to-back producer, excluding the bucket write and the
 // fence check that each record waits for.
@@ -57,4 +63,48 @@ func rf1Group(ctx context.Context) (_ []Row, err error) {
 	fmt.Fprintf(os.Stderr, "bench: p50 and p99: %.3g ms with durable acks, %.3g ms without; bucket latency %.3g ms\n",
 		durable, plain, injected)
 	return []Row{atMost("rf1.acks_all_added_p50", "ms", durable[0]-plain[0]-injected, 5)}, nil
+}
+
+type cluster struct {
+	bed *testbed.Testbed
+
+	mu              sync.Mutex
+	bucketLatencies map[string][]float64 // in ms, by operation
+}
+
+func (c *cluster) observe(op string, elapsed time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.bucketLatencies[op] = append(c.bucketLatencies[op], millis(elapsed))
+}
+
+// takeBucketLatency returns the median PUT plus the median GET latency in ms, and resets the samples.
+func (c *cluster) takeBucketLatency() float64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	defer clear(c.bucketLatencies)
+	return median(c.bucketLatencies[s3test.PutObject]) + median(c.bucketLatencies[s3test.GetObject])
+}
+
+// produceSequentially produces one block with one record in flight, and returns the p50 and p99 latency in ms.
+func (c *cluster) produceSequentially(ctx context.Context, topic string, rate float64, bytes int) ([]float64, error) {
+	s, err := load.StartSteady(load.SteadyConfig{
+		Client: c.bed.Client(), Topic: topic, Partitions: 1, Rate: rate, Bytes: bytes,
+	})
+	if err != nil {
+		return nil, err
+	}
+	defer s.Close()
+	const rampUp = time.Second
+	if err := await.Sleep(ctx, rampUp+rf1Block); err != nil {
+		return nil, err
+	}
+	var times []float64
+	for _, ack := range s.Acks(time.Now().Add(-rf1Block)) {
+		times = append(times, millis(ack.Latency))
+	}
+	if len(times) == 0 {
+		return nil, fmt.Errorf("no record was acknowledged in %v", rf1Block)
+	}
+	return []float64{median(times), quantile(times, 0.99)}, nil
 }

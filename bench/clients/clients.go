@@ -1,5 +1,5 @@
-// Package clients measures how enabling Walbridge affects Kafka clients with default settings. README.md defines the
-// workloads and the results.
+// Package clients measures how enabling Walbridge affects Kafka clients with default settings, and the latency and
+// cost of the relay. README.md defines the workloads and the results.
 package clients
 
 import (
@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
@@ -78,22 +79,23 @@ func (s step) String() string {
 
 // plan returns the steps of a round. Only commits run concurrently: the fixed-rate producers together saturate two cores, and
 // the consumer of EndToEndLatency polls in a busy loop.
-func plan() (latency, saturating []step) {
+func plan() (paced, saturating []step) {
 	for _, n := range partitionCounts {
 		var offsets, transactions step
 		for _, l := range libraries {
-			latency = append(latency, step{{l.name, produce, n, l.fixedRate * 3 / 2, l.fixedRate}}) // 1.5 s
+			paced = append(paced, step{{l.name, produce, n, l.fixedRate * 3 / 2, l.fixedRate}}) // 1.5 s
 			offsets = append(offsets, workload{l.name, offsetCommit, n, 40, 40})
 			transactions = append(transactions, workload{l.name, transactionCommit, n, 15, 10})
 			saturating = append(saturating, step{{l.name, throughput, n, 5000, 0}}) // The warm-up calibrates the count.
 		}
-		latency = append(latency, step{{"java", endToEnd, n, 250, 0}}, offsets, transactions)
+		paced = append(paced, step{{"java", endToEnd, n, 250, 0}}, offsets, transactions)
 	}
-	return latency, saturating
+	return paced, saturating
 }
 
 // benchmark is the state that all rounds share.
 type benchmark struct {
+	dir                 string
 	bed                 *testbed.Testbed
 	drivers             map[string]driver
 	latency, saturating []step
@@ -101,17 +103,14 @@ type benchmark struct {
 	results             Results
 }
 
-// Run measures the given number of pairs after a warm-up. The buckets take put and get for each request.
-func Run(ctx context.Context, pairs int, put, get time.Duration) (Results, error) {
+// startCluster starts a cluster with the relay disabled. The caller must call Close.
+func startCluster(ctx context.Context, buckets latency.Profile) (*benchmark, error) {
 	dir, err := os.MkdirTemp(testbed.TmpfsDir(), "walbridge-bench-")
 	if err != nil {
 		return nil, err
 	}
-	defer os.RemoveAll(dir)
-	b := &benchmark{drivers: map[string]driver{}, topicIDs: map[string]kadm.TopicID{}}
-	b.latency, b.saturating = plan()
-	b.bed, err = testbed.Start(ctx, testbed.Config{
-		Dir: dir, AppendLatency: put, ReadLatency: get, Benchmark: true,
+	bed, err := testbed.Start(ctx, testbed.Config{
+		Dir: dir, Latency: buckets, Benchmark: true,
 		Kafka: kafka.Config{Heap: "1g", Properties: map[string]string{
 			"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1",
 			// Retention bounds the memory that the logs use.
@@ -120,22 +119,62 @@ func Run(ctx context.Context, pairs int, put, get time.Duration) (Results, error
 		}},
 	})
 	if err != nil {
-		return nil, err
+		return nil, errors.Join(err, os.RemoveAll(dir))
 	}
-	defer b.bed.Close()
-	if err := b.createTopics(ctx); err != nil {
-		return nil, err
+	return &benchmark{dir: dir, bed: bed, drivers: map[string]driver{}, topicIDs: map[string]kadm.TopicID{}}, nil
+}
+
+// startDrivers first creates the internal topics, so that the coordinators run on broker 1. It does nothing if the
+// drivers are running.
+func (b *benchmark) startDrivers(ctx context.Context) error {
+	for _, name := range []string{"__consumer_offsets", "__transaction_state"} {
+		if err := b.createTopic(ctx, name, 1, map[string]string{"cleanup.policy": "compact"}); err != nil {
+			return err
+		}
 	}
 	for _, l := range libraries {
-		if b.drivers[l.name], err = l.start(dir, b.bed.Cluster.Addresses()); err != nil {
-			return nil, err
+		if b.drivers[l.name] == nil {
+			d, err := l.start(b.dir, b.bed.Cluster.Addresses())
+			if err != nil {
+				return err
+			}
+			b.drivers[l.name] = d
 		}
-		defer b.drivers[l.name].close()
+	}
+	return nil
+}
+
+func (b *benchmark) stopDrivers() {
+	for _, d := range b.drivers {
+		d.close()
+	}
+	clear(b.drivers)
+}
+
+// Close stops all processes and deletes their files.
+func (b *benchmark) Close() {
+	b.stopDrivers()
+	b.bed.Close()
+	_ = os.RemoveAll(b.dir)
+}
+
+// isRelayRound orders the rounds stock, Walbridge, Walbridge, stock, and so on, so that drift affects both equally.
+func isRelayRound(i int) bool { return i%4 == 1 || i%4 == 2 }
+
+// Run measures the given number of pairs after a warm-up.
+func Run(ctx context.Context, pairs int) (Results, error) {
+	b, err := startCluster(ctx, latency.Express)
+	if err != nil {
+		return nil, err
+	}
+	defer b.Close()
+	b.latency, b.saturating = plan()
+	if err := errors.Join(b.createTopics(ctx), b.startDrivers(ctx)); err != nil {
+		return nil, err
 	}
 	warmUpPairs := min(pairs, 2)
 	for i := range 2 * (warmUpPairs + pairs) {
-		// The order is stock, Walbridge, Walbridge, stock, and so on, so that drift affects both sides equally.
-		r := &round{benchmark: b, relay: i%4 == 1 || i%4 == 2, warmUp: i/2 < warmUpPairs, bulkTopic: fmt.Sprintf("bulk-%d", i)}
+		r := &round{benchmark: b, relay: isRelayRound(i), warmUp: i/2 < warmUpPairs, bulkTopic: topicName("bulk", i)}
 		name, start := fmt.Sprintf("pair %d of %d (warm-up=%t, relay=%t)", i/2+1, warmUpPairs+pairs, r.warmUp, r.relay), time.Now()
 		if err := errors.Join(r.run(ctx), b.bed.ExitErr()); err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
@@ -145,13 +184,7 @@ func Run(ctx context.Context, pairs int, put, get time.Duration) (Results, error
 	return b.results, nil
 }
 
-// createTopics also creates the internal topics, so that the coordinators run on the bulk topic's leader.
 func (b *benchmark) createTopics(ctx context.Context) error {
-	for _, name := range []string{"__consumer_offsets", "__transaction_state"} {
-		if err := b.createTopic(ctx, name, 1, map[string]string{"cleanup.policy": "compact"}); err != nil {
-			return err
-		}
-	}
 	direct := map[string]string{routingConfig: "false"}
 	configs := map[string]map[string]string{"throughput": nil, "latency": direct, "reroute": direct}
 	for _, prefix := range slices.Sorted(maps.Keys(configs)) {
@@ -164,8 +197,11 @@ func (b *benchmark) createTopics(ctx context.Context) error {
 	return nil
 }
 
-// createTopic creates an RF=3 topic whose partitions are all led by broker 1.
+// createTopic creates an RF=3 topic whose partitions are all led by broker 1, unless it exists.
 func (b *benchmark) createTopic(ctx context.Context, name string, partitions int, configs map[string]string) error {
+	if _, ok := b.topicIDs[name]; ok {
+		return nil
+	}
 	if err := b.bed.CreateTopicOn(ctx, name, configs, slices.Repeat([][]int32{{1, 2, 3}}, partitions)...); err != nil {
 		return err
 	}

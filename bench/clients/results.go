@@ -19,6 +19,13 @@ const (
 	RouteStall    Metric = "route change stall, ms"
 	BulkLatency   Metric = "bulk end-to-end p50, ms"
 	bulkRate      Metric = "achieved bulk rate, MB/s"
+	P50           Metric = "p50, ms"
+	P99           Metric = "p99, ms"
+	Share         Metric = "via store, share"
+	RateKept      Metric = "achieved / offered rate"
+	PutRate       Metric = "PUTs/s"
+	CPU           Metric = "brokers and daemons, CPU-s/GB"
+	Cost          Metric = "cents/GB"
 	reference     Metric = "for reference"
 )
 
@@ -26,7 +33,11 @@ const (
 type Samples []float64
 
 // Median returns the middle sample, or the upper of the two in the middle.
-func (s Samples) Median() float64 { return slices.Sorted(slices.Values(s))[len(s)/2] }
+func (s Samples) Median() float64 { return s.quantile(0.5) }
+
+func (s Samples) quantile(q float64) float64 {
+	return slices.Sorted(slices.Values(s))[int(q*float64(len(s)))]
+}
 
 func (s Samples) String() string {
 	if len(s) == 0 {
@@ -42,9 +53,9 @@ type Cell struct {
 	Stock, Walbridge Samples
 }
 
-// compare returns the ratio of two rates, or the difference of two latencies.
+// compare returns the difference of two latencies, or the ratio of other values.
 func (c *Cell) compare(value, baseline float64) float64 {
-	if c.Metric == Throughput || c.Metric == bulkRate {
+	if slices.Contains([]Metric{Throughput, bulkRate, CPU, Cost}, c.Metric) {
 		return value / baseline
 	}
 	return value - baseline
@@ -94,7 +105,7 @@ func (r Results) filter(m Metric) Results {
 // Worst returns the metric's cell with the worst result.
 func (r Results) Worst(m Metric) *Cell {
 	byResult := func(a, b *Cell) int { return cmp.Compare(a.Result(), b.Result()) }
-	if m == Throughput || m == BulkShare || m == bulkRate {
+	if slices.Contains([]Metric{Throughput, BulkShare, bulkRate, Share, RateKept}, m) {
 		return slices.MinFunc(r.filter(m), byResult)
 	}
 	return slices.MaxFunc(r.filter(m), byResult)
@@ -103,7 +114,11 @@ func (r Results) Worst(m Metric) *Cell {
 // Print writes every cell, and the stock-versus-stock spread of each cell and metric.
 func (r Results) Print(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	for _, m := range []Metric{Throughput, DirectLatency, BulkShare, RouteStall, BulkLatency, bulkRate, reference} {
+	for _, first := range r {
+		m := first.Metric
+		if r.filter(m)[0] != first {
+			continue
+		}
 		fmt.Fprintf(t, "%s\tstock (range)\tWalbridge (range)\tresult\tstock vs stock\t\n", m)
 		var spreads Samples
 		for _, c := range r.filter(m) {

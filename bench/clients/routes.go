@@ -45,7 +45,7 @@ func (r *round) leaveRoute(ctx context.Context) error {
 	}
 	var longest time.Duration
 	_, gap, err := r.consumeBulk(ctx, func() error {
-		probe, err := r.startProbe(ctx, r.bulkTopic, bulkPartitions)
+		probe, err := r.startProbe(ctx, r.bulkTopic, bulkPartitions, 100)
 		if err != nil {
 			return err
 		}
@@ -62,7 +62,7 @@ func (r *round) leaveRoute(ctx context.Context) error {
 // measureConfiguredChanges sets a topic's routing to true and back to false while an acks=all producer writes to it.
 func (r *round) measureConfiguredChanges(ctx context.Context, partitions int) error {
 	topic := topicName("reroute", partitions)
-	probe, err := r.startProbe(ctx, topic, partitions)
+	probe, err := r.startProbe(ctx, topic, partitions, 100)
 	if err != nil {
 		return err
 	}
@@ -83,9 +83,9 @@ func (r *round) measureConfiguredChanges(ctx context.Context, partitions int) er
 }
 
 // startProbe starts an acks=all producer with one record in flight, and waits for its first acknowledgement.
-func (r *round) startProbe(ctx context.Context, topic string, partitions int) (*load.Steady, error) {
+func (b *benchmark) startProbe(ctx context.Context, topic string, partitions int, rate float64) (*load.Steady, error) {
 	probe, err := load.StartSteady(load.SteadyConfig{
-		Client: r.bed.Client(), Topic: topic, Partitions: partitions, Rate: 100, Bytes: recordBytes,
+		Client: b.bed.Client(), Topic: topic, Partitions: partitions, Rate: rate, Bytes: recordBytes,
 	})
 	if err != nil {
 		return nil, err
@@ -105,13 +105,13 @@ func (r *round) startProbe(ctx context.Context, topic string, partitions int) (*
 
 // awaitRoute waits until the topic's traffic has started or stopped passing through the leader's daemon, and then for
 // routeSettleTime.
-func (r *round) awaitRoute(ctx context.Context, topic string, relayed bool) error {
+func (b *benchmark) awaitRoute(ctx context.Context, topic string, relayed bool) error {
 	err := await.Until(ctx, routeTimeout, fmt.Sprintf("%s has relayed=%t", topic, relayed), func(ctx context.Context) error {
-		before, err := r.relayCounters(ctx, topic)
+		before, err := b.relayCounters(ctx, topic)
 		if err = errors.Join(err, await.Sleep(ctx, 250*time.Millisecond)); err != nil {
 			return err
 		}
-		after, err := r.relayCounters(ctx, topic)
+		after, err := b.relayCounters(ctx, topic)
 		bytes := after.GetStoredBytes() + after.GetInlineBytes() - before.GetStoredBytes() - before.GetInlineBytes()
 		if err == nil && (bytes > 0) != relayed {
 			return fmt.Errorf("%d bytes passed through the daemon", bytes)
@@ -125,12 +125,12 @@ func (r *round) awaitRoute(ctx context.Context, topic string, relayed bool) erro
 }
 
 // relayCounters returns the topic's counters in the leader's daemon, which are zero if it was never relayed.
-func (r *round) relayCounters(ctx context.Context, topic string) (*walbridgev1.RelayTopic, error) {
-	status, err := r.bed.Zones[0].Daemon.Client().GetStatus(ctx, &walbridgev1.GetStatusRequest{Topics: true})
+func (b *benchmark) relayCounters(ctx context.Context, topic string) (*walbridgev1.RelayTopic, error) {
+	status, err := b.bed.Zones[0].Daemon.Client().GetStatus(ctx, &walbridgev1.GetStatusRequest{Topics: true})
 	if err != nil {
 		return nil, fmt.Errorf("status of the leader's daemon: %w", err)
 	}
-	id := r.topicIDs[topic]
+	id := b.topicIDs[topic]
 	for _, t := range status.GetRelay().GetTopics() {
 		if t.GetTopicId() == base64.RawURLEncoding.EncodeToString(id[:]) {
 			return t, nil

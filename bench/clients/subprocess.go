@@ -2,6 +2,7 @@ package clients
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -15,7 +16,8 @@ import (
 )
 
 // subprocess is a driver in another language. Its arguments are the brokers and the record size. For each input line
-// "kind topic partitions count rate" it runs that workload and prints the result on one line. It exits on any error.
+// "kind topic partitions count rate" it runs that workload and prints its results as a JSON array. It exits on any
+// error.
 type subprocess struct {
 	process       *process.Process
 	stdin, stdout *os.File
@@ -64,16 +66,25 @@ func startSubprocess(dir string, brokers []string, source, interpreter string, o
 	return &subprocess{p, stdin, stdout}, nil
 }
 
-func (s *subprocess) run(ctx context.Context, w workload) (result float64, err error) {
+func (s *subprocess) run(ctx context.Context, w workload) (float64, error) {
+	results, err := s.runOn(ctx, w, w.topic())
+	if err != nil {
+		return 0, err
+	}
+	return results[0], nil
+}
+
+// runOn runs the workload on the given topic, and returns all its results.
+func (s *subprocess) runOn(ctx context.Context, w workload, topic string) (results Samples, err error) {
 	defer context.AfterFunc(ctx, s.process.Kill)()
-	if _, err = fmt.Fprintln(s.stdin, w.kind, w.topic(), w.partitions, w.count, w.rate); err == nil {
-		_, err = fmt.Fscanln(s.stdout, &result)
+	if _, err = fmt.Fprintln(s.stdin, w.kind, topic, w.partitions, w.count, w.rate); err == nil {
+		err = json.NewDecoder(s.stdout).Decode(&results)
 	}
 	if err != nil {
 		s.process.Kill()
-		return 0, errors.Join(ctx.Err(), err, s.process.ExitErr())
+		return nil, errors.Join(ctx.Err(), err, s.process.ExitErr())
 	}
-	return result, nil
+	return results, nil
 }
 
 func (s *subprocess) close() {
