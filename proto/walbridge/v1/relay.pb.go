@@ -271,7 +271,11 @@ type TrafficReport struct {
 	// walbridge.relay.auto.routing.enable.
 	AutoRouting bool `protobuf:"varint,2,opt,name=auto_routing,json=autoRouting,proto3" json:"auto_routing,omitempty"`
 	// Includes idle topics. A topic that is not listed is direct.
-	Topics        []*TopicTraffic `protobuf:"bytes,3,rep,name=topics,proto3" json:"topics,omitempty"`
+	Topics []*TopicTraffic `protobuf:"bytes,3,rep,name=topics,proto3" json:"topics,omitempty"`
+	// Whether produce pipelining is active and `producers` is valid.
+	Pipelining bool `protobuf:"varint,4,opt,name=pipelining,proto3" json:"pipelining,omitempty"`
+	// The connections that have written to `topics` with acks=all within the last minute. At most 4,096.
+	Producers     []*ProducerTraffic `protobuf:"bytes,5,rep,name=producers,proto3" json:"producers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -327,6 +331,180 @@ func (x *TrafficReport) GetTopics() []*TopicTraffic {
 	return nil
 }
 
+func (x *TrafficReport) GetPipelining() bool {
+	if x != nil {
+		return x.Pipelining
+	}
+	return false
+}
+
+func (x *TrafficReport) GetProducers() []*ProducerTraffic {
+	if x != nil {
+		return x.Producers
+	}
+	return nil
+}
+
+// ProducerTraffic describes the acks=all requests of one client connection (ADR 25). A request is in flight from when
+// the broker reads it until it has sent the response.
+type ProducerTraffic struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Identifies the connection across reports.
+	Id uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	// Untrusted, and truncated to 64 characters.
+	ClientId string `protobuf:"bytes,2,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
+	// Indexes into TrafficReport.topics.
+	Topics []uint32 `protobuf:"varint,3,rep,packed,name=topics,proto3" json:"topics,omitempty"`
+	// During the interval: requests, their record bytes, and an upper bound of those bytes for any one partition.
+	Requests          uint32 `protobuf:"varint,4,opt,name=requests,proto3" json:"requests,omitempty"`
+	Bytes             uint64 `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	MaxPartitionBytes uint64 `protobuf:"varint,6,opt,name=max_partition_bytes,json=maxPartitionBytes,proto3" json:"max_partition_bytes,omitempty"`
+	// During the interval: the time with a request in flight, and the sum of all requests' times in flight.
+	BusyMicros    uint64 `protobuf:"varint,7,opt,name=busy_micros,json=busyMicros,proto3" json:"busy_micros,omitempty"`
+	RequestMicros uint64 `protobuf:"varint,8,opt,name=request_micros,json=requestMicros,proto3" json:"request_micros,omitempty"`
+	// The most requests in flight so far. At least 2 if one has arrived before the response to the previous one.
+	MaxInFlight uint32 `protobuf:"varint,9,opt,name=max_in_flight,json=maxInFlight,proto3" json:"max_in_flight,omitempty"`
+	// The most record bytes for one partition in one request so far.
+	MaxBatchBytes uint32 `protobuf:"varint,10,opt,name=max_batch_bytes,json=maxBatchBytes,proto3" json:"max_batch_bytes,omitempty"`
+	// Whether any request so far had records for several partitions.
+	MultiPartition bool `protobuf:"varint,11,opt,name=multi_partition,json=multiPartition,proto3" json:"multi_partition,omitempty"`
+	Transactional  bool `protobuf:"varint,12,opt,name=transactional,proto3" json:"transactional,omitempty"`
+	// Whether a quota has suspended pipelining.
+	Throttled bool `protobuf:"varint,13,opt,name=throttled,proto3" json:"throttled,omitempty"`
+	// Set in the last report of a closed connection.
+	Closed        bool `protobuf:"varint,14,opt,name=closed,proto3" json:"closed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProducerTraffic) Reset() {
+	*x = ProducerTraffic{}
+	mi := &file_walbridge_v1_relay_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProducerTraffic) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProducerTraffic) ProtoMessage() {}
+
+func (x *ProducerTraffic) ProtoReflect() protoreflect.Message {
+	mi := &file_walbridge_v1_relay_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProducerTraffic.ProtoReflect.Descriptor instead.
+func (*ProducerTraffic) Descriptor() ([]byte, []int) {
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *ProducerTraffic) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *ProducerTraffic) GetClientId() string {
+	if x != nil {
+		return x.ClientId
+	}
+	return ""
+}
+
+func (x *ProducerTraffic) GetTopics() []uint32 {
+	if x != nil {
+		return x.Topics
+	}
+	return nil
+}
+
+func (x *ProducerTraffic) GetRequests() uint32 {
+	if x != nil {
+		return x.Requests
+	}
+	return 0
+}
+
+func (x *ProducerTraffic) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *ProducerTraffic) GetMaxPartitionBytes() uint64 {
+	if x != nil {
+		return x.MaxPartitionBytes
+	}
+	return 0
+}
+
+func (x *ProducerTraffic) GetBusyMicros() uint64 {
+	if x != nil {
+		return x.BusyMicros
+	}
+	return 0
+}
+
+func (x *ProducerTraffic) GetRequestMicros() uint64 {
+	if x != nil {
+		return x.RequestMicros
+	}
+	return 0
+}
+
+func (x *ProducerTraffic) GetMaxInFlight() uint32 {
+	if x != nil {
+		return x.MaxInFlight
+	}
+	return 0
+}
+
+func (x *ProducerTraffic) GetMaxBatchBytes() uint32 {
+	if x != nil {
+		return x.MaxBatchBytes
+	}
+	return 0
+}
+
+func (x *ProducerTraffic) GetMultiPartition() bool {
+	if x != nil {
+		return x.MultiPartition
+	}
+	return false
+}
+
+func (x *ProducerTraffic) GetTransactional() bool {
+	if x != nil {
+		return x.Transactional
+	}
+	return false
+}
+
+func (x *ProducerTraffic) GetThrottled() bool {
+	if x != nil {
+		return x.Throttled
+	}
+	return false
+}
+
+func (x *ProducerTraffic) GetClosed() bool {
+	if x != nil {
+		return x.Closed
+	}
+	return false
+}
+
 type TopicTraffic struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 16 bytes.
@@ -336,15 +514,19 @@ type TopicTraffic struct {
 	// Bytes of record batches produced during the interval.
 	Bytes uint64 `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	// Whether any of them were produced with acks=all.
-	AcksAll       bool             `protobuf:"varint,5,opt,name=acks_all,json=acksAll,proto3" json:"acks_all,omitempty"`
-	Followers     []*TopicFollower `protobuf:"bytes,6,rep,name=followers,proto3" json:"followers,omitempty"`
+	AcksAll   bool             `protobuf:"varint,5,opt,name=acks_all,json=acksAll,proto3" json:"acks_all,omitempty"`
+	Followers []*TopicFollower `protobuf:"bytes,6,rep,name=followers,proto3" json:"followers,omitempty"`
+	// Whether `producers` omits one of this topic's, because the agent has reached a limit.
+	UnmeasuredProducers bool `protobuf:"varint,7,opt,name=unmeasured_producers,json=unmeasuredProducers,proto3" json:"unmeasured_producers,omitempty"`
+	// The number of replicated partitions that this broker leads.
+	Partitions    uint32 `protobuf:"varint,8,opt,name=partitions,proto3" json:"partitions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TopicTraffic) Reset() {
 	*x = TopicTraffic{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[3]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -356,7 +538,7 @@ func (x *TopicTraffic) String() string {
 func (*TopicTraffic) ProtoMessage() {}
 
 func (x *TopicTraffic) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[3]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -369,7 +551,7 @@ func (x *TopicTraffic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicTraffic.ProtoReflect.Descriptor instead.
 func (*TopicTraffic) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{3}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *TopicTraffic) GetTopicId() []byte {
@@ -414,20 +596,36 @@ func (x *TopicTraffic) GetFollowers() []*TopicFollower {
 	return nil
 }
 
+func (x *TopicTraffic) GetUnmeasuredProducers() bool {
+	if x != nil {
+		return x.UnmeasuredProducers
+	}
+	return false
+}
+
+func (x *TopicTraffic) GetPartitions() uint32 {
+	if x != nil {
+		return x.Partitions
+	}
+	return 0
+}
+
 type TopicFollower struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	BrokerId int32                  `protobuf:"varint,1,opt,name=broker_id,json=brokerId,proto3" json:"broker_id,omitempty"`
 	// Partitions on which the follower fails Kafka's ISR check, evaluated with a fraction of replica.lag.time.max.ms.
 	LaggingPartitions []int32 `protobuf:"varint,2,rep,packed,name=lagging_partitions,json=laggingPartitions,proto3" json:"lagging_partitions,omitempty"`
 	// Over the other partitions, the longest time since the follower last caught up with the log end.
-	LagMillis     uint32 `protobuf:"varint,3,opt,name=lag_millis,json=lagMillis,proto3" json:"lag_millis,omitempty"`
+	LagMillis uint32 `protobuf:"varint,3,opt,name=lag_millis,json=lagMillis,proto3" json:"lag_millis,omitempty"`
+	// How many of TopicTraffic.partitions it replicates.
+	Partitions    uint32 `protobuf:"varint,4,opt,name=partitions,proto3" json:"partitions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TopicFollower) Reset() {
 	*x = TopicFollower{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[4]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -439,7 +637,7 @@ func (x *TopicFollower) String() string {
 func (*TopicFollower) ProtoMessage() {}
 
 func (x *TopicFollower) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[4]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -452,7 +650,7 @@ func (x *TopicFollower) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicFollower.ProtoReflect.Descriptor instead.
 func (*TopicFollower) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{4}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *TopicFollower) GetBrokerId() int32 {
@@ -476,6 +674,13 @@ func (x *TopicFollower) GetLagMillis() uint32 {
 	return 0
 }
 
+func (x *TopicFollower) GetPartitions() uint32 {
+	if x != nil {
+		return x.Partitions
+	}
+	return 0
+}
+
 // Routes lists the topics that one follower fetches from one leader through the relay. All others are direct.
 type Routes struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -488,7 +693,7 @@ type Routes struct {
 
 func (x *Routes) Reset() {
 	*x = Routes{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[5]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -500,7 +705,7 @@ func (x *Routes) String() string {
 func (*Routes) ProtoMessage() {}
 
 func (x *Routes) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[5]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -513,7 +718,7 @@ func (x *Routes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Routes.ProtoReflect.Descriptor instead.
 func (*Routes) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{5}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Routes) GetTopics() []*RelayedTopic {
@@ -543,7 +748,7 @@ type RelayedTopic struct {
 
 func (x *RelayedTopic) Reset() {
 	*x = RelayedTopic{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[6]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -555,7 +760,7 @@ func (x *RelayedTopic) String() string {
 func (*RelayedTopic) ProtoMessage() {}
 
 func (x *RelayedTopic) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[6]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -568,7 +773,7 @@ func (x *RelayedTopic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayedTopic.ProtoReflect.Descriptor instead.
 func (*RelayedTopic) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{6}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RelayedTopic) GetName() string {
@@ -605,7 +810,7 @@ type BrokerEndpoint struct {
 
 func (x *BrokerEndpoint) Reset() {
 	*x = BrokerEndpoint{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[7]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -617,7 +822,7 @@ func (x *BrokerEndpoint) String() string {
 func (*BrokerEndpoint) ProtoMessage() {}
 
 func (x *BrokerEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[7]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -630,7 +835,7 @@ func (x *BrokerEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrokerEndpoint.ProtoReflect.Descriptor instead.
 func (*BrokerEndpoint) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{7}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *BrokerEndpoint) GetBrokerId() int32 {
@@ -685,7 +890,7 @@ type SessionResponse struct {
 
 func (x *SessionResponse) Reset() {
 	*x = SessionResponse{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[8]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -697,7 +902,7 @@ func (x *SessionResponse) String() string {
 func (*SessionResponse) ProtoMessage() {}
 
 func (x *SessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[8]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -710,7 +915,7 @@ func (x *SessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionResponse.ProtoReflect.Descriptor instead.
 func (*SessionResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{8}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *SessionResponse) GetLeaders() []int32 {
@@ -777,7 +982,7 @@ type ConnectRequest struct {
 
 func (x *ConnectRequest) Reset() {
 	*x = ConnectRequest{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[9]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -789,7 +994,7 @@ func (x *ConnectRequest) String() string {
 func (*ConnectRequest) ProtoMessage() {}
 
 func (x *ConnectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[9]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -802,7 +1007,7 @@ func (x *ConnectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectRequest.ProtoReflect.Descriptor instead.
 func (*ConnectRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{9}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ConnectRequest) GetLeader() int32 {
@@ -836,7 +1041,7 @@ type ConnectResponse struct {
 
 func (x *ConnectResponse) Reset() {
 	*x = ConnectResponse{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[10]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -848,7 +1053,7 @@ func (x *ConnectResponse) String() string {
 func (*ConnectResponse) ProtoMessage() {}
 
 func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[10]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -861,7 +1066,7 @@ func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectResponse.ProtoReflect.Descriptor instead.
 func (*ConnectResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{10}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ConnectResponse) GetPort() uint32 {
@@ -893,7 +1098,7 @@ type RelayStatus struct {
 
 func (x *RelayStatus) Reset() {
 	*x = RelayStatus{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[11]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -905,7 +1110,7 @@ func (x *RelayStatus) String() string {
 func (*RelayStatus) ProtoMessage() {}
 
 func (x *RelayStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[11]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -918,7 +1123,7 @@ func (x *RelayStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayStatus.ProtoReflect.Descriptor instead.
 func (*RelayStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{11}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RelayStatus) GetListen() string {
@@ -991,7 +1196,7 @@ type TopicRoute struct {
 
 func (x *TopicRoute) Reset() {
 	*x = TopicRoute{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[12]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1003,7 +1208,7 @@ func (x *TopicRoute) String() string {
 func (*TopicRoute) ProtoMessage() {}
 
 func (x *TopicRoute) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[12]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1016,7 +1221,7 @@ func (x *TopicRoute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicRoute.ProtoReflect.Descriptor instead.
 func (*TopicRoute) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{12}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *TopicRoute) GetTopic() string {
@@ -1065,7 +1270,7 @@ type RelaySavings struct {
 
 func (x *RelaySavings) Reset() {
 	*x = RelaySavings{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[13]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1077,7 +1282,7 @@ func (x *RelaySavings) String() string {
 func (*RelaySavings) ProtoMessage() {}
 
 func (x *RelaySavings) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[13]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1090,7 +1295,7 @@ func (x *RelaySavings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelaySavings.ProtoReflect.Descriptor instead.
 func (*RelaySavings) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{13}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RelaySavings) GetAvoidedBytes() uint64 {
@@ -1144,7 +1349,7 @@ type RelayTopic struct {
 
 func (x *RelayTopic) Reset() {
 	*x = RelayTopic{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[14]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1156,7 +1361,7 @@ func (x *RelayTopic) String() string {
 func (*RelayTopic) ProtoMessage() {}
 
 func (x *RelayTopic) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[14]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1169,7 +1374,7 @@ func (x *RelayTopic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayTopic.ProtoReflect.Descriptor instead.
 func (*RelayTopic) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{14}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RelayTopic) GetTopicId() string {
@@ -1234,7 +1439,7 @@ type RelayPeer struct {
 
 func (x *RelayPeer) Reset() {
 	*x = RelayPeer{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[15]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1246,7 +1451,7 @@ func (x *RelayPeer) String() string {
 func (*RelayPeer) ProtoMessage() {}
 
 func (x *RelayPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[15]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1259,7 +1464,7 @@ func (x *RelayPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayPeer.ProtoReflect.Descriptor instead.
 func (*RelayPeer) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{15}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RelayPeer) GetBrokerId() int32 {
@@ -1386,7 +1591,7 @@ type RelayZone struct {
 
 func (x *RelayZone) Reset() {
 	*x = RelayZone{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[16]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1398,7 +1603,7 @@ func (x *RelayZone) String() string {
 func (*RelayZone) ProtoMessage() {}
 
 func (x *RelayZone) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[16]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1411,7 +1616,7 @@ func (x *RelayZone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayZone.ProtoReflect.Descriptor instead.
 func (*RelayZone) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{16}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RelayZone) GetName() string {
@@ -1484,23 +1689,51 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\rRoutingConfig\x12\x18\n" +
 	"\ainclude\x18\x01 \x01(\tR\ainclude\x12\x18\n" +
 	"\aexclude\x18\x02 \x01(\tR\aexclude\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\tR\x05error\"\x8f\x01\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\"\xec\x01\n" +
 	"\rTrafficReport\x12'\n" +
 	"\x0finterval_millis\x18\x01 \x01(\rR\x0eintervalMillis\x12!\n" +
 	"\fauto_routing\x18\x02 \x01(\bR\vautoRouting\x122\n" +
-	"\x06topics\x18\x03 \x03(\v2\x1a.walbridge.v1.TopicTrafficR\x06topics\"\xd6\x01\n" +
+	"\x06topics\x18\x03 \x03(\v2\x1a.walbridge.v1.TopicTrafficR\x06topics\x12\x1e\n" +
+	"\n" +
+	"pipelining\x18\x04 \x01(\bR\n" +
+	"pipelining\x12;\n" +
+	"\tproducers\x18\x05 \x03(\v2\x1d.walbridge.v1.ProducerTrafficR\tproducers\"\xd1\x03\n" +
+	"\x0fProducerTraffic\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1b\n" +
+	"\tclient_id\x18\x02 \x01(\tR\bclientId\x12\x16\n" +
+	"\x06topics\x18\x03 \x03(\rR\x06topics\x12\x1a\n" +
+	"\brequests\x18\x04 \x01(\rR\brequests\x12\x14\n" +
+	"\x05bytes\x18\x05 \x01(\x04R\x05bytes\x12.\n" +
+	"\x13max_partition_bytes\x18\x06 \x01(\x04R\x11maxPartitionBytes\x12\x1f\n" +
+	"\vbusy_micros\x18\a \x01(\x04R\n" +
+	"busyMicros\x12%\n" +
+	"\x0erequest_micros\x18\b \x01(\x04R\rrequestMicros\x12\"\n" +
+	"\rmax_in_flight\x18\t \x01(\rR\vmaxInFlight\x12&\n" +
+	"\x0fmax_batch_bytes\x18\n" +
+	" \x01(\rR\rmaxBatchBytes\x12'\n" +
+	"\x0fmulti_partition\x18\v \x01(\bR\x0emultiPartition\x12$\n" +
+	"\rtransactional\x18\f \x01(\bR\rtransactional\x12\x1c\n" +
+	"\tthrottled\x18\r \x01(\bR\tthrottled\x12\x16\n" +
+	"\x06closed\x18\x0e \x01(\bR\x06closed\"\xa9\x02\n" +
 	"\fTopicTraffic\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12+\n" +
 	"\x04rule\x18\x03 \x01(\x0e2\x17.walbridge.v1.TopicRuleR\x04rule\x12\x14\n" +
 	"\x05bytes\x18\x04 \x01(\x04R\x05bytes\x12\x19\n" +
 	"\backs_all\x18\x05 \x01(\bR\aacksAll\x129\n" +
-	"\tfollowers\x18\x06 \x03(\v2\x1b.walbridge.v1.TopicFollowerR\tfollowers\"z\n" +
+	"\tfollowers\x18\x06 \x03(\v2\x1b.walbridge.v1.TopicFollowerR\tfollowers\x121\n" +
+	"\x14unmeasured_producers\x18\a \x01(\bR\x13unmeasuredProducers\x12\x1e\n" +
+	"\n" +
+	"partitions\x18\b \x01(\rR\n" +
+	"partitions\"\x9a\x01\n" +
 	"\rTopicFollower\x12\x1b\n" +
 	"\tbroker_id\x18\x01 \x01(\x05R\bbrokerId\x12-\n" +
 	"\x12lagging_partitions\x18\x02 \x03(\x05R\x11laggingPartitions\x12\x1d\n" +
 	"\n" +
-	"lag_millis\x18\x03 \x01(\rR\tlagMillis\"X\n" +
+	"lag_millis\x18\x03 \x01(\rR\tlagMillis\x12\x1e\n" +
+	"\n" +
+	"partitions\x18\x04 \x01(\rR\n" +
+	"partitions\"X\n" +
 	"\x06Routes\x122\n" +
 	"\x06topics\x18\x01 \x03(\v2\x1a.walbridge.v1.RelayedTopicR\x06topics\x12\x1a\n" +
 	"\bfallback\x18\x02 \x01(\tR\bfallback\"l\n" +
@@ -1617,63 +1850,65 @@ func file_walbridge_v1_relay_proto_rawDescGZIP() []byte {
 }
 
 var file_walbridge_v1_relay_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_walbridge_v1_relay_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_walbridge_v1_relay_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_walbridge_v1_relay_proto_goTypes = []any{
 	(TopicRule)(0),                // 0: walbridge.v1.TopicRule
 	(*SessionRequest)(nil),        // 1: walbridge.v1.SessionRequest
 	(*RoutingConfig)(nil),         // 2: walbridge.v1.RoutingConfig
 	(*TrafficReport)(nil),         // 3: walbridge.v1.TrafficReport
-	(*TopicTraffic)(nil),          // 4: walbridge.v1.TopicTraffic
-	(*TopicFollower)(nil),         // 5: walbridge.v1.TopicFollower
-	(*Routes)(nil),                // 6: walbridge.v1.Routes
-	(*RelayedTopic)(nil),          // 7: walbridge.v1.RelayedTopic
-	(*BrokerEndpoint)(nil),        // 8: walbridge.v1.BrokerEndpoint
-	(*SessionResponse)(nil),       // 9: walbridge.v1.SessionResponse
-	(*ConnectRequest)(nil),        // 10: walbridge.v1.ConnectRequest
-	(*ConnectResponse)(nil),       // 11: walbridge.v1.ConnectResponse
-	(*RelayStatus)(nil),           // 12: walbridge.v1.RelayStatus
-	(*TopicRoute)(nil),            // 13: walbridge.v1.TopicRoute
-	(*RelaySavings)(nil),          // 14: walbridge.v1.RelaySavings
-	(*RelayTopic)(nil),            // 15: walbridge.v1.RelayTopic
-	(*RelayPeer)(nil),             // 16: walbridge.v1.RelayPeer
-	(*RelayZone)(nil),             // 17: walbridge.v1.RelayZone
-	nil,                           // 18: walbridge.v1.SessionRequest.FallbacksEntry
-	nil,                           // 19: walbridge.v1.SessionResponse.RoutesEntry
-	nil,                           // 20: walbridge.v1.RelayPeer.InlineBytesEntry
-	(*durationpb.Duration)(nil),   // 21: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 22: google.protobuf.Timestamp
+	(*ProducerTraffic)(nil),       // 4: walbridge.v1.ProducerTraffic
+	(*TopicTraffic)(nil),          // 5: walbridge.v1.TopicTraffic
+	(*TopicFollower)(nil),         // 6: walbridge.v1.TopicFollower
+	(*Routes)(nil),                // 7: walbridge.v1.Routes
+	(*RelayedTopic)(nil),          // 8: walbridge.v1.RelayedTopic
+	(*BrokerEndpoint)(nil),        // 9: walbridge.v1.BrokerEndpoint
+	(*SessionResponse)(nil),       // 10: walbridge.v1.SessionResponse
+	(*ConnectRequest)(nil),        // 11: walbridge.v1.ConnectRequest
+	(*ConnectResponse)(nil),       // 12: walbridge.v1.ConnectResponse
+	(*RelayStatus)(nil),           // 13: walbridge.v1.RelayStatus
+	(*TopicRoute)(nil),            // 14: walbridge.v1.TopicRoute
+	(*RelaySavings)(nil),          // 15: walbridge.v1.RelaySavings
+	(*RelayTopic)(nil),            // 16: walbridge.v1.RelayTopic
+	(*RelayPeer)(nil),             // 17: walbridge.v1.RelayPeer
+	(*RelayZone)(nil),             // 18: walbridge.v1.RelayZone
+	nil,                           // 19: walbridge.v1.SessionRequest.FallbacksEntry
+	nil,                           // 20: walbridge.v1.SessionResponse.RoutesEntry
+	nil,                           // 21: walbridge.v1.RelayPeer.InlineBytesEntry
+	(*durationpb.Duration)(nil),   // 22: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 23: google.protobuf.Timestamp
 }
 var file_walbridge_v1_relay_proto_depIdxs = []int32{
-	8,  // 0: walbridge.v1.SessionRequest.brokers:type_name -> walbridge.v1.BrokerEndpoint
+	9,  // 0: walbridge.v1.SessionRequest.brokers:type_name -> walbridge.v1.BrokerEndpoint
 	3,  // 1: walbridge.v1.SessionRequest.traffic:type_name -> walbridge.v1.TrafficReport
-	18, // 2: walbridge.v1.SessionRequest.fallbacks:type_name -> walbridge.v1.SessionRequest.FallbacksEntry
+	19, // 2: walbridge.v1.SessionRequest.fallbacks:type_name -> walbridge.v1.SessionRequest.FallbacksEntry
 	2,  // 3: walbridge.v1.SessionRequest.routing_config:type_name -> walbridge.v1.RoutingConfig
-	4,  // 4: walbridge.v1.TrafficReport.topics:type_name -> walbridge.v1.TopicTraffic
-	0,  // 5: walbridge.v1.TopicTraffic.rule:type_name -> walbridge.v1.TopicRule
-	5,  // 6: walbridge.v1.TopicTraffic.followers:type_name -> walbridge.v1.TopicFollower
-	7,  // 7: walbridge.v1.Routes.topics:type_name -> walbridge.v1.RelayedTopic
-	19, // 8: walbridge.v1.SessionResponse.routes:type_name -> walbridge.v1.SessionResponse.RoutesEntry
-	6,  // 9: walbridge.v1.SessionResponse.local_routes:type_name -> walbridge.v1.Routes
-	16, // 10: walbridge.v1.RelayStatus.peers:type_name -> walbridge.v1.RelayPeer
-	17, // 11: walbridge.v1.RelayStatus.zones:type_name -> walbridge.v1.RelayZone
-	14, // 12: walbridge.v1.RelayStatus.savings:type_name -> walbridge.v1.RelaySavings
-	15, // 13: walbridge.v1.RelayStatus.topics:type_name -> walbridge.v1.RelayTopic
-	13, // 14: walbridge.v1.RelayStatus.routes:type_name -> walbridge.v1.TopicRoute
-	2,  // 15: walbridge.v1.RelayStatus.routing_config:type_name -> walbridge.v1.RoutingConfig
-	20, // 16: walbridge.v1.RelayPeer.inline_bytes:type_name -> walbridge.v1.RelayPeer.InlineBytesEntry
-	21, // 17: walbridge.v1.RelayPeer.mean_write:type_name -> google.protobuf.Duration
-	21, // 18: walbridge.v1.RelayPeer.mean_read:type_name -> google.protobuf.Duration
-	22, // 19: walbridge.v1.RelayZone.since:type_name -> google.protobuf.Timestamp
-	6,  // 20: walbridge.v1.SessionResponse.RoutesEntry.value:type_name -> walbridge.v1.Routes
-	1,  // 21: walbridge.v1.RelayService.Session:input_type -> walbridge.v1.SessionRequest
-	10, // 22: walbridge.v1.RelayService.Connect:input_type -> walbridge.v1.ConnectRequest
-	9,  // 23: walbridge.v1.RelayService.Session:output_type -> walbridge.v1.SessionResponse
-	11, // 24: walbridge.v1.RelayService.Connect:output_type -> walbridge.v1.ConnectResponse
-	23, // [23:25] is the sub-list for method output_type
-	21, // [21:23] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	5,  // 4: walbridge.v1.TrafficReport.topics:type_name -> walbridge.v1.TopicTraffic
+	4,  // 5: walbridge.v1.TrafficReport.producers:type_name -> walbridge.v1.ProducerTraffic
+	0,  // 6: walbridge.v1.TopicTraffic.rule:type_name -> walbridge.v1.TopicRule
+	6,  // 7: walbridge.v1.TopicTraffic.followers:type_name -> walbridge.v1.TopicFollower
+	8,  // 8: walbridge.v1.Routes.topics:type_name -> walbridge.v1.RelayedTopic
+	20, // 9: walbridge.v1.SessionResponse.routes:type_name -> walbridge.v1.SessionResponse.RoutesEntry
+	7,  // 10: walbridge.v1.SessionResponse.local_routes:type_name -> walbridge.v1.Routes
+	17, // 11: walbridge.v1.RelayStatus.peers:type_name -> walbridge.v1.RelayPeer
+	18, // 12: walbridge.v1.RelayStatus.zones:type_name -> walbridge.v1.RelayZone
+	15, // 13: walbridge.v1.RelayStatus.savings:type_name -> walbridge.v1.RelaySavings
+	16, // 14: walbridge.v1.RelayStatus.topics:type_name -> walbridge.v1.RelayTopic
+	14, // 15: walbridge.v1.RelayStatus.routes:type_name -> walbridge.v1.TopicRoute
+	2,  // 16: walbridge.v1.RelayStatus.routing_config:type_name -> walbridge.v1.RoutingConfig
+	21, // 17: walbridge.v1.RelayPeer.inline_bytes:type_name -> walbridge.v1.RelayPeer.InlineBytesEntry
+	22, // 18: walbridge.v1.RelayPeer.mean_write:type_name -> google.protobuf.Duration
+	22, // 19: walbridge.v1.RelayPeer.mean_read:type_name -> google.protobuf.Duration
+	23, // 20: walbridge.v1.RelayZone.since:type_name -> google.protobuf.Timestamp
+	7,  // 21: walbridge.v1.SessionResponse.RoutesEntry.value:type_name -> walbridge.v1.Routes
+	1,  // 22: walbridge.v1.RelayService.Session:input_type -> walbridge.v1.SessionRequest
+	11, // 23: walbridge.v1.RelayService.Connect:input_type -> walbridge.v1.ConnectRequest
+	10, // 24: walbridge.v1.RelayService.Session:output_type -> walbridge.v1.SessionResponse
+	12, // 25: walbridge.v1.RelayService.Connect:output_type -> walbridge.v1.ConnectResponse
+	24, // [24:26] is the sub-list for method output_type
+	22, // [22:24] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_walbridge_v1_relay_proto_init() }
@@ -1681,14 +1916,14 @@ func file_walbridge_v1_relay_proto_init() {
 	if File_walbridge_v1_relay_proto != nil {
 		return
 	}
-	file_walbridge_v1_relay_proto_msgTypes[13].OneofWrappers = []any{}
+	file_walbridge_v1_relay_proto_msgTypes[14].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_walbridge_v1_relay_proto_rawDesc), len(file_walbridge_v1_relay_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   20,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

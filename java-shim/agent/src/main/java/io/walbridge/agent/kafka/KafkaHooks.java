@@ -321,6 +321,10 @@ final class KafkaHooks extends HookResolver {
                 getter(request, "bodyAndSize", type("org.apache.kafka.common.requests.RequestAndSize"));
         final MethodHandle completedReceives =
                 getter(type("org.apache.kafka.common.network.Selector"), "completedReceives", Map.class);
+        final MethodHandle partitionRecords =
+                method(type("org.apache.kafka.common.message.ProduceRequestData$PartitionProduceData"), "records",
+                        recordType("BaseRecords"));
+        final MethodHandle recordsSize = method(recordType("BaseRecords"), "sizeInBytes", int.class);
         /** Null in Kafka 4.0. */
         final MethodHandle topicId;
 

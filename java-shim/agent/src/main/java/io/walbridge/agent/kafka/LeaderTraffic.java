@@ -109,6 +109,7 @@ public final class LeaderTraffic {
         Topic topic = topics.computeIfAbsent(name.topic(), any -> new Topic());
         Counter counter = counters.computeIfAbsent(name, any -> new Counter());
         counter.sampled = true;
+        topic.traffic.setPartitions(topic.traffic.getPartitions() + 1);
         topic.traffic.setBytes(topic.traffic.getBytes() + counter.bytes.getAndSet(0));
         topic.traffic.setAcksAll(counter.acksAll.getAndSet(false) || topic.traffic.getAcksAll());
 
@@ -118,6 +119,7 @@ public final class LeaderTraffic {
             Object replica = (Object) hooks.next.invokeExact(replicas);
             var follower = topic.followers.computeIfAbsent((int) relay.replicaId.invokeExact(replica),
                     id -> TopicFollower.newBuilder().setBrokerId(id));
+            follower.setPartitions(follower.getPartitions() + 1);
             Object state = (Object) relay.replicaState.invokeExact(replica);
             long lagMs = (long) relay.replicaLogEnd.invokeExact(state) >= logEnd ? 0
                     : now - (long) relay.lastCaughtUpMs.invokeExact(state);

@@ -81,7 +81,8 @@ public final class PipelineEvents {
     /** Activates the hooks, or returns false if instrumentation failed. All hooked classes must be loaded. */
     static boolean activate(ProducePipelining active) {
         // Load these classes now. On a network thread, loading would fail if the jar has been overwritten by then.
-        List.of(ProcessorPipeline.class, PipelinedConnection.class).forEach(Class::getNestMembers);
+        List.of(ProcessorPipeline.class, PipelinedConnection.class, ProducerMeter.class)
+                .forEach(Class::getNestMembers);
         if (!broken) {
             pipelining = active;
         }

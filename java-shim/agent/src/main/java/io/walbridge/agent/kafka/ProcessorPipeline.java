@@ -2,16 +2,22 @@
 package io.walbridge.agent.kafka;
 
 import io.walbridge.agent.kafka.PipelinedConnection.Kind;
+import org.apache.kafka.common.message.ProduceRequestData.PartitionProduceData;
+import org.apache.kafka.common.message.ProduceRequestData.TopicProduceData;
 import org.apache.kafka.common.network.KafkaChannel;
 import org.apache.kafka.common.network.KafkaChannel.ChannelMuteEvent;
 import org.apache.kafka.common.network.NetworkReceive;
 import org.apache.kafka.common.network.NetworkSend;
 import org.apache.kafka.common.network.Selector;
 import org.apache.kafka.common.protocol.ApiKeys;
+import org.apache.kafka.common.requests.AbstractRequest;
+import org.apache.kafka.common.requests.ProduceRequest;
 import org.apache.kafka.common.requests.RequestAndSize;
 import org.apache.kafka.common.requests.RequestContext;
 
+import java.io.IOException;
 import java.nio.ByteBuffer;
+import java.nio.channels.SocketChannel;
 import java.time.Duration;
 import java.util.Deque;
 import java.util.HashMap;
@@ -21,16 +27,19 @@ import java.util.Map;
 import java.util.Queue;
 import java.util.Set;
 import java.util.concurrent.ConcurrentLinkedQueue;
+import java.util.function.Predicate;
 
 /**
  * Applies the decisions of {@link PipelinedConnection} to the connections of one network thread, which Kafka calls a
  * processor. A connection is tracked from a relayed produce request until it is idle. Only {@link #appended} may be
- * called from other threads.
+ * called from other threads. It also feeds the thread's {@link ProducerMeter}, whose failures never reach Kafka.
  */
 final class ProcessorPipeline {
     /** Above this number of incomplete requests, further ones are not pipelined. It bounds the produce purgatory. */
     private static final int MAX_REQUESTS = 4096;
     private static final Duration SWEEP_INTERVAL = Duration.ofSeconds(1);
+    /** Kafka's limit. Longer names are not retained, because a client could exhaust the heap with them. */
+    private static final int MAX_TOPIC_LENGTH = 249;
 
     private final ProducePipelining pipelining;
     private final KafkaHooks.ForPipelining hooks;
@@ -41,6 +50,8 @@ final class ProcessorPipeline {
     private final Queue<RequestContext> appended = new ConcurrentLinkedQueue<>();
     /** Tracked requests without a response, including those of closed connections. */
     private final Set<RequestContext> incomplete = new HashSet<>();
+    private final ProducerMeter meter = new ProducerMeter(System::nanoTime);
+    private final Predicate<String> hasUnreadBytes = this::hasUnreadBytes;
     private long sweptAt = System.nanoTime();
 
     ProcessorPipeline(ProducePipelining pipelining, Selector selector, Deque<Object> responseQueue) {
@@ -48,12 +59,14 @@ final class ProcessorPipeline {
         this.hooks = pipelining.hooks;
         this.selector = selector;
         this.responseQueue = responseQueue;
+        pipelining.meters.add(meter);
     }
 
     /** Kafka is about to queue the request for a handler, and then to mute its connection. */
     void received(Object request) throws Throwable {
         RequestContext context = pipelining.context(request);
         RequestAndSize body = (RequestAndSize) (Object) hooks.bodyAndSize.invokeExact(request);
+        measureRequest(context, body.request);
         Kind kind = incomplete.size() < MAX_REQUESTS ? pipelining.classify(body.request) : Kind.OTHER;
         PipelinedConnection connection = connections.get(context.connectionId);
         if (connection == null) {
@@ -69,6 +82,59 @@ final class ProcessorPipeline {
         incomplete.add(context);
         if (connection.received(context, kind, body.size, System.nanoTime())) {
             pipelining.appending.put(context, this);
+        }
+    }
+
+    private void measureRequest(RequestContext context, AbstractRequest request) {
+        if (!pipelining.isMeasuring()) {
+            return;
+        }
+        try {
+            if (!(request instanceof ProduceRequest produce) || produce.acks() != -1) {
+                meter.receivedOther(context.connectionId);
+                return;
+            }
+            meter.received(context.connectionId, context.clientId(), produce.transactionalId() != null);
+            for (TopicProduceData topic : produce.data().topicData()) {
+                Object key = pipelining.key(topic);
+                for (PartitionProduceData partition : topic.partitionData()) {
+                    Object records = (Object) hooks.partitionRecords.invokeExact((Object) partition);
+                    if (records != null && topic.name().length() <= MAX_TOPIC_LENGTH) {
+                        int bytes = (int) hooks.recordsSize.invokeExact(records);
+                        meter.batch(context.connectionId, key, partition.index(), bytes);
+                    }
+                }
+            }
+        } catch (Throwable e) {
+            pipelining.measurementFailed(e);
+        }
+    }
+
+    /** @param event null if a response is about to be sent */
+    private void measureResponse(String id, ChannelMuteEvent event) {
+        if (!pipelining.isMeasuring()) {
+            return;
+        }
+        try {
+            if (event == null) {
+                meter.responding(id, hasUnreadBytes);
+            } else if (event == ChannelMuteEvent.RESPONSE_SENT) {
+                meter.responseSent(id);
+            } else if (event == ChannelMuteEvent.THROTTLE_STARTED || event == ChannelMuteEvent.THROTTLE_ENDED) {
+                meter.throttled(id);
+            }
+        } catch (Throwable e) {
+            pipelining.measurementFailed(e);
+        }
+    }
+
+    private boolean hasUnreadBytes(String id) {
+        KafkaChannel channel = selector.channel(id);
+        try {
+            return channel != null && (channel.hasBytesBuffered()
+                    || ((SocketChannel) channel.selectionKey().channel()).socket().getInputStream().available() > 0);
+        } catch (IOException e) {
+            return false; // The connection is closing.
         }
     }
 
@@ -94,6 +160,7 @@ final class ProcessorPipeline {
             sweptAt = now;
             connections.entrySet().removeIf(e -> e.getValue().isIdle(now, pipelining.isEnabled())
                     || releaseIfClosed(e.getKey(), e.getValue()));
+            meter.markClosed(this::exists); // The advice suppresses exceptions.
         }
     }
 
@@ -121,6 +188,7 @@ final class ProcessorPipeline {
             return false;
         }
         RequestContext context = pipelining.context((Object) hooks.requestOf.invokeExact(response));
+        measureResponse(context.connectionId, null);
         incomplete.remove(context);
         if (pipelining.appending.remove(context) != null) { // The handler responded before it returned, or never ran.
             appended(context);
@@ -131,6 +199,7 @@ final class ProcessorPipeline {
 
     /** Returns false if the connection is not tracked, so that Kafka handles the event. */
     boolean handleMuteEvent(String id, ChannelMuteEvent event) {
+        measureResponse(id, event);
         PipelinedConnection connection = connections.get(id);
         if (connection == null) {
             return false;

@@ -4,6 +4,8 @@ package io.walbridge.agent.kafka;
 import io.walbridge.agent.kafka.PipelinedConnection.Kind;
 import io.walbridge.proto.v1.RelayedTopic;
 import io.walbridge.proto.v1.Routes;
+import io.walbridge.proto.v1.TopicTraffic;
+import io.walbridge.proto.v1.TrafficReport;
 import io.walbridge.shim.ProtoMapping;
 import org.apache.kafka.common.message.ProduceRequestData.TopicProduceData;
 import org.apache.kafka.common.requests.AbstractRequest;
@@ -12,10 +14,14 @@ import org.apache.kafka.common.requests.RequestContext;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
+import java.util.HashMap;
 import java.util.HashSet;
+import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.LongAdder;
 
 /**
@@ -28,11 +34,15 @@ public final class ProducePipelining {
     /** The pipelined requests that a handler has yet to append. */
     final Map<RequestContext, ProcessorPipeline> appending = new ConcurrentHashMap<>();
     final LongAdder pipelinedRequests = new LongAdder();
+    /** One for each network thread. */
+    final List<ProducerMeter> meters = new CopyOnWriteArrayList<>();
     /** Resolved when pipelining is first enabled. */
     volatile KafkaHooks.ForPipelining hooks;
 
     private final ClassLoader loader;
+    private final AtomicBoolean measurementFailed = new AtomicBoolean();
     private volatile boolean enabled;
+    private volatile boolean measuring;
     /** Names and Uuids: Produce identifies topics by ID from version 13, in Kafka 4.1. */
     private volatile Set<Object> relayedTopics = Set.of();
 
@@ -71,6 +81,47 @@ public final class ProducePipelining {
         return pipelinedRequests.sum();
     }
 
+    /**
+     * Adds the acks=all producers' traffic since the previous call to a report that already has its topics. Does
+     * nothing while pipelining is disabled. For one thread.
+     */
+    public void sampleProducers(TrafficReport.Builder report) {
+        if (!enabled || measurementFailed.get()) {
+            stopMeasuring();
+            return;
+        }
+        if (!measuring) {
+            meters.forEach(ProducerMeter::clear);
+            measuring = true;
+        }
+        Map<Object, Integer> indexes = new HashMap<>();
+        for (int i = 0; i < report.getTopicsCount(); i++) {
+            TopicTraffic topic = report.getTopics(i);
+            indexes.put(topic.getName(), i);
+            indexes.put(ProtoMapping.uuid(topic.getTopicId()), i);
+        }
+        meters.forEach(meter -> meter.sample(report, indexes));
+        report.setPipelining(true);
+    }
+
+    /** Stops measuring until the next {@link #sampleProducers}. */
+    public void stopMeasuring() {
+        measuring = false;
+        meters.forEach(ProducerMeter::clear);
+    }
+
+    boolean isMeasuring() {
+        return measuring;
+    }
+
+    /** Stops measuring until the broker restarts, which makes automatically routed acks=all topics direct. */
+    void measurementFailed(Throwable cause) {
+        measuring = false;
+        if (!measurementFailed.getAndSet(true)) {
+            LOG.error("Cannot measure producers; acks=all topics are not relayed automatically", cause);
+        }
+    }
+
     boolean isEnabled() {
         return enabled;
     }
@@ -82,15 +133,19 @@ public final class ProducePipelining {
             return Kind.OTHER;
         }
         for (TopicProduceData topic : produce.data().topicData()) {
-            Object key = topic.name();
-            if (topic.name().isEmpty() && hooks.topicId != null) {
-                key = (Object) hooks.topicId.invokeExact((Object) topic);
-            }
-            if (relayedTopics.contains(key)) {
+            if (relayedTopics.contains(key(topic))) {
                 return Kind.RELAYED_PRODUCE;
             }
         }
         return Kind.DIRECT_PRODUCE;
+    }
+
+    /** Returns the topic's name or Uuid, whichever the request has. */
+    Object key(TopicProduceData topic) throws Throwable {
+        if (topic.name().isEmpty() && hooks.topicId != null) {
+            return (Object) hooks.topicId.invokeExact((Object) topic);
+        }
+        return topic.name();
     }
 
     RequestContext context(Object request) throws Throwable {

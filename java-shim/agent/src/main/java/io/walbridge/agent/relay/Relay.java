@@ -63,11 +63,11 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
                 view.config().getInt("replica.fetch.wait.max.ms"));
         LeaderTraffic traffic = view.newLeaderTraffic();
         PartitionMover mover = new PartitionMover(view.newFetcherPool(), routing, moverWakeup);
-        reporter = new TrafficReporter(traffic, progressTimeout);
+        pipelining = view.newProducePipelining();
+        reporter = new TrafficReporter(traffic, pipelining, progressTimeout);
         fetchers = new FetcherConnections(daemon, routing, view.hasSasl(), progressTimeout,
                 FetcherConnections.CONNECT_TIMEOUT_MS,
                 sessionWakeup::release, mover::pauseForHandoff, System::nanoTime);
-        pipelining = view.newProducePipelining();
         session = new DaemonSession(daemon,
                 enabled -> view.snapshot(enabled).toBuilder().setRoutingConfig(reporter.routingConfig()).build(),
                 reporter::poll, upload.andThen(this::applyLocalRoutes), routing, fetchers, sessionWakeup,

@@ -2,6 +2,7 @@
 package io.walbridge.agent.relay;
 
 import io.walbridge.agent.kafka.LeaderTraffic;
+import io.walbridge.agent.kafka.ProducePipelining;
 import io.walbridge.agent.kafka.TopicRules;
 import io.walbridge.proto.v1.RoutingConfig;
 import io.walbridge.proto.v1.TopicRule;
@@ -22,6 +23,7 @@ final class TrafficReporter {
     private static final Logger LOG = LoggerFactory.getLogger(TrafficReporter.class);
 
     private final LeaderTraffic traffic;
+    private final ProducePipelining pipelining;
     private final Duration maxLag;
     private volatile Config config = new Config(null, false, RoutingConfig.getDefaultInstance());
     private long reportedAt = System.nanoTime();
@@ -34,8 +36,9 @@ final class TrafficReporter {
         }
     }
 
-    TrafficReporter(LeaderTraffic traffic, Duration maxLag) {
+    TrafficReporter(LeaderTraffic traffic, ProducePipelining pipelining, Duration maxLag) {
         this.traffic = traffic;
+        this.pipelining = pipelining;
         this.maxLag = maxLag;
     }
 
@@ -63,6 +66,7 @@ final class TrafficReporter {
         long now = System.nanoTime();
         if (!requested) {
             traffic.stop();
+            pipelining.stopMeasuring();
             reportedAt = now - INTERVAL.toNanos();
             return Optional.empty();
         }
@@ -72,8 +76,10 @@ final class TrafficReporter {
         }
         reportedAt = now;
         Config current = config;
-        return Optional.of(TrafficReport.newBuilder().setIntervalMillis((int) elapsed.toMillis())
+        TrafficReport.Builder report = TrafficReport.newBuilder().setIntervalMillis((int) elapsed.toMillis())
                 .setAutoRouting(current.auto)
-                .addAllTopics(traffic.sample(current::resolve, maxLag)).build());
+                .addAllTopics(traffic.sample(current::resolve, maxLag));
+        pipelining.sampleProducers(report); // After the topics, so that it includes the producer of every append.
+        return Optional.of(report.build());
     }
 }
