@@ -10,7 +10,6 @@ import (
 	"time"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 	"github.com/walbridge/walbridge/server/relay/routing"
 )
 
@@ -27,7 +26,6 @@ const (
 // router applies the routing policy to the agent's traffic reports and serves the result to followers. It is safe for
 // concurrent use.
 type router struct {
-	minRate float64
 	// expectedLag is the highest follower lag that the latency target allows.
 	expectedLag time.Duration
 	// isRelaying reports whether a follower has a fetcher connected through this daemon.
@@ -44,11 +42,22 @@ type routingTable struct {
 	updated time.Time
 	report  *walbridgev1.TrafficReport
 	// topics is the allow-list for object storage.
-	topics     map[routing.TopicID]routing.Route
+	topics map[routing.TopicID]routing.Route
+	// state is the input of the next decision. Its routes are topics.
+	state      routing.State
 	byFollower map[int32]*walbridgev1.Routes
 	slowness   map[int32]routing.Slowness
 	// relayed lists the relayed topics in the order of the report.
 	relayed []*walbridgev1.RelayedTopic
+}
+
+// storeState describes the buckets at the time of a report.
+type storeState struct {
+	// hasBucket reports whether any bucket accepts writes in time.
+	hasBucket bool
+	// latency and minRate are the fields of [routing.Policy].
+	latency time.Duration
+	minRate func(followers float64) float64
 }
 
 type followerState struct {
@@ -58,7 +67,7 @@ type followerState struct {
 
 func newRouter(opts Options, isRelaying func(follower int32) bool) *router {
 	r := &router{
-		minRate: opts.Policy.MinRate(inlinepolicy.Load{Followers: 2}), expectedLag: opts.Policy.MaxLag(), isRelaying: isRelaying, logger: opts.Logger,
+		expectedLag: opts.Policy.MaxLag(), isRelaying: isRelaying, logger: opts.Logger,
 		followers: map[int32]followerState{},
 	}
 	r.table.Store(&routingTable{})
@@ -74,7 +83,7 @@ func (r *router) current(now time.Time) *routingTable {
 }
 
 // update replaces the routing table. It returns an error if the report is malformed.
-func (r *router) update(now time.Time, md *clusterMetadata, report *walbridgev1.TrafficReport, hasBucket bool) error {
+func (r *router) update(now time.Time, md *clusterMetadata, report *walbridgev1.TrafficReport, store storeState) error {
 	samples := make(map[routing.TopicID]routing.Sample, len(report.GetTopics()))
 	for _, t := range report.GetTopics() {
 		if n := len(t.GetTopicId()); n != len(routing.TopicID{}) {
@@ -82,18 +91,29 @@ func (r *router) update(now time.Time, md *clusterMetadata, report *walbridgev1.
 		}
 		samples[routing.TopicID(t.GetTopicId())] = routing.Sample{
 			Rule: t.GetRule(), Bytes: t.GetBytes(), AcksAll: t.GetAcksAll(),
-			CrossAZ: slices.ContainsFunc(t.GetFollowers(), func(f *walbridgev1.TopicFollower) bool {
-				return md.checkPeer(f.GetBrokerId()) == nil
-			}),
+			UnmeasuredProducers: t.GetUnmeasuredProducers(), Followers: crossAZFollowers(md, t),
+		}
+	}
+	producers := make([]routing.Producer, len(report.GetProducers()))
+	for i, p := range report.GetProducers() {
+		producers[i].Traffic = p
+		for _, index := range p.GetTopics() {
+			if uint64(index) >= uint64(len(report.GetTopics())) {
+				return fmt.Errorf("producer %d: topic index %d is out of range", p.GetId(), index)
+			}
+			producers[i].Topics = append(producers[i].Topics, routing.TopicID(report.GetTopics()[index].GetTopicId()))
 		}
 	}
 	previous := r.current(now)
 	interval := time.Duration(max(1, report.GetIntervalMillis())) * time.Millisecond
-	policy := routing.Policy{Auto: report.GetAutoRouting(), MinRate: r.minRate}
+	policy := routing.Policy{
+		Auto: report.GetAutoRouting(), Pipelining: report.GetPipelining(),
+		MinRate: store.minRate, Latency: store.latency,
+	}
+	state := policy.Decide(previous.state, samples, producers, interval)
 	next := &routingTable{
-		updated: now, report: report, byFollower: map[int32]*walbridgev1.Routes{},
-		slowness: map[int32]routing.Slowness{},
-		topics:   policy.Decide(previous.topics, samples, interval),
+		updated: now, report: report, topics: state.Routes, state: state,
+		byFollower: map[int32]*walbridgev1.Routes{}, slowness: map[int32]routing.Slowness{},
 	}
 	lags := map[int32]time.Duration{}
 	for _, t := range report.GetTopics() {
@@ -117,7 +137,7 @@ func (r *router) update(now time.Time, md *clusterMetadata, report *walbridgev1.
 	}
 	for follower, lag := range lags {
 		slow, cause := lag > r.expectedLag, fmt.Sprintf("replication lag stays above %v", r.expectedLag)
-		if !hasBucket { // The relayed route then adds delay and saves nothing.
+		if !store.hasBucket { // The relayed route then adds delay and saves nothing.
 			slow, cause = true, "the leader's daemon cannot write to any bucket in time"
 		}
 		slowness, fallBack := previous.slowness[follower].Observe(slow && r.isRelaying(follower), interval)
@@ -127,6 +147,17 @@ func (r *router) update(now time.Time, md *clusterMetadata, report *walbridgev1.
 	}
 	r.table.Store(next)
 	return nil
+}
+
+// crossAZFollowers returns a topic's mean number of followers in other racks per partition.
+func crossAZFollowers(md *clusterMetadata, t *walbridgev1.TopicTraffic) float64 {
+	var replicas float64
+	for _, f := range t.GetFollowers() {
+		if md.checkPeer(f.GetBrokerId()) == nil {
+			replicas += float64(max(1, f.GetPartitions()))
+		}
+	}
+	return replicas / float64(max(1, t.GetPartitions()))
 }
 
 func (t *routingTable) routesOf(follower int32) *walbridgev1.Routes {

@@ -83,7 +83,11 @@ func (r *Relay) receiveMetadata(stream walbridgev1.RelayService_SessionServer) e
 		last = newClusterMetadata(m, r.opts.TLS != nil)
 		r.metadata.Store(last)
 		if m.GetTraffic() != nil {
-			if err := r.router.update(time.Now(), last, m.GetTraffic(), r.hasBucket()); err != nil {
+			store := storeState{
+				hasBucket: r.hasBucket(), latency: 40 * time.Millisecond,
+				minRate: func(float64) float64 { return r.opts.Policy.MinRate() },
+			}
+			if err := r.router.update(time.Now(), last, m.GetTraffic(), store); err != nil {
 				return status.Error(codes.InvalidArgument, err.Error())
 			}
 		}

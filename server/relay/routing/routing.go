@@ -3,6 +3,7 @@
 package routing
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"time"
@@ -16,21 +17,30 @@ const (
 	// A topic is relayed after enterDelay of sufficient volume, and direct after leaveDelay below half of that volume.
 	enterDelay = 3 * time.Second
 	leaveDelay = 10 * time.Second
-	// minTopicShare is the fraction of Policy.MinRate below which a topic saves too little to justify delaying its
-	// consumers: 0.1 MB/s by default, or $10 a month with RF=3 on AWS.
-	minTopicShare = 1.0 / 64
-	// A topic stays direct for a hold time after each acks=all request. The hold doubles whenever such a request finds
-	// the topic relayed, so that a periodic producer does not make the route flap.
+	// minTopicRate is the rate, in bytes per second, below which a topic saves too little to justify delaying its
+	// consumers: $10 a month with RF=3 on AWS.
+	minTopicRate = 0.1e6
+	// A topic stays direct for a hold time after a producer has forced it off the relay and, without pipelining, after
+	// each acks=all request. The hold doubles whenever the topic was relayed, so that the route does not flap.
 	minHold = 30 * time.Second
 	maxHold = time.Hour
+	// A topic is direct while it has maxShortLived recent short-lived connections. Their count decays with the time
+	// constant shortLivedWindow.
+	maxShortLived    = 3
+	shortLivedWindow = 10 * time.Second
 )
 
 // Policy holds the parameters of routing.
 type Policy struct {
 	// Auto enables automatic routing. Without it, topics with no rule are direct.
 	Auto bool
-	// MinRate is the combined rate of relayed topics, in bytes per second, from which object storage saves money.
-	MinRate float64
+	// Pipelining reports whether the broker pipelines produce requests. Without it, no acks=all producer has headroom.
+	Pipelining bool
+	// MinRate returns the combined rate of relayed topics, in bytes per second, from which object storage saves money
+	// with the given number of cross-AZ followers. It may return 0 or +Inf.
+	MinRate func(followers float64) float64
+	// Latency is the latency that the relay currently adds.
+	Latency time.Duration
 }
 
 // TopicID is a Kafka topic id.
@@ -42,8 +52,21 @@ type Sample struct {
 	Bytes uint64
 	// AcksAll reports whether any request used acks=all.
 	AcksAll bool
-	// CrossAZ reports whether the topic has a follower in another rack.
-	CrossAZ bool
+	// UnmeasuredProducers reports whether some acks=all producers are missing from the report.
+	UnmeasuredProducers bool
+	// Followers is the mean number of followers in other racks per partition.
+	Followers float64
+}
+
+func (s Sample) isOptedOut() bool {
+	return s.Rule == walbridgev1.TopicRule_TOPIC_RULE_INTERNAL || s.Rule == walbridgev1.TopicRule_TOPIC_RULE_EXCLUDED ||
+		s.Rule == walbridgev1.TopicRule_TOPIC_RULE_TOPIC_DISABLED
+}
+
+// State holds the decisions after an interval, and the history for the next one. The zero value has no history.
+type State struct {
+	Routes    map[TopicID]Route
+	producers map[uint64]producerState
 }
 
 // Route is the decision for a topic. The zero value is direct.
@@ -55,56 +78,74 @@ type Route struct {
 	Rate float64
 
 	hold, holdLeft time.Duration
+	holdReason     string
+	shortLived     float64
 	// pending is how long the volume has favored the other route.
 	pending time.Duration
 }
 
 // Decide returns the route of every sampled topic after an interval, which must be positive. It does not modify its
 // arguments.
-func (p Policy) Decide(
-	previous map[TopicID]Route, samples map[TopicID]Sample, interval time.Duration,
-) map[TopicID]Route {
+func (p Policy) Decide(previous State, samples map[TopicID]Sample, producers []Producer, interval time.Duration) State {
+	states, byTopic := p.assessProducers(previous, samples, producers, interval)
 	routes := make(map[TopicID]Route, len(samples))
 	var candidates []TopicID
-	var total float64 // of the topics that would share objects
+	var total float64 // of the topics that would share objects, each as a fraction of its MinRate
 	for id, s := range samples {
-		r := previous[id].observe(s, interval)
-		if relayed, reason := p.fixedRoute(s, r); reason != "" {
+		r, objection := p.observe(previous.Routes[id], s, byTopic[id], interval)
+		relayed, reason := p.fixedRoute(s)
+		if reason = cmp.Or(reason, objection); reason != "" {
 			r.Relayed, r.Reason, r.pending = relayed, reason, 0
-			if relayed {
-				total += r.Rate
-			}
 		} else {
 			candidates = append(candidates, id)
-			if r.Rate >= p.threshold(r)*minTopicShare {
-				total += r.Rate
-			}
+		}
+		if relayed && r.Rate > 0 || reason == "" && r.Rate >= r.threshold()*minTopicRate {
+			total += r.Rate / p.MinRate(s.Followers)
 		}
 		routes[id] = r
 	}
 	for _, id := range candidates {
-		routes[id] = p.routeByVolume(routes[id], total, interval)
+		routes[id] = p.routeByVolume(routes[id], samples[id], byTopic[id].count > 0, total, interval)
 	}
-	return routes
+	return State{routes, states}
 }
 
-// observe updates the rate and the acks=all hold.
-func (r Route) observe(s Sample, interval time.Duration) Route {
+// observe updates the rate and the hold. If the topic's producers require the direct route, objection explains why.
+func (p Policy) observe(
+	r Route, s Sample, producers topicProducers, interval time.Duration,
+) (_ Route, objection string) {
 	weight := 1 - math.Exp(-interval.Seconds()/rateWindow.Seconds())
 	r.Rate += weight * (float64(s.Bytes)/interval.Seconds() - r.Rate)
+	r.shortLived = r.shortLived*math.Exp(-interval.Seconds()/shortLivedWindow.Seconds()) + float64(producers.shortLived)
 	r.holdLeft = max(0, r.holdLeft-interval)
-	if s.AcksAll {
-		if r.Relayed && s.Rule == walbridgev1.TopicRule_TOPIC_RULE_NONE {
+	switch {
+	case !p.Pipelining:
+	case producers.objection != "":
+		objection = producers.objection
+	case s.UnmeasuredProducers || s.AcksAll && producers.count == 0:
+		objection = "acks=all producers that are not measured; too many connections, or topics per connection"
+	case r.shortLived >= maxShortLived:
+		objection = "acks=all producers with short-lived connections; reuse producer instances"
+	}
+	evicted := r.Relayed && s.Rule == walbridgev1.TopicRule_TOPIC_RULE_NONE
+	if !p.Pipelining && s.AcksAll || evicted && objection != "" {
+		if evicted {
 			r.hold *= 2
 		}
 		r.hold = min(max(r.hold, minHold), maxHold)
-		r.holdLeft = r.hold
+		r.holdLeft, r.holdReason = r.hold, fmt.Sprintf("acks=all producer within the last %v", r.hold)
+		if p.Pipelining {
+			r.holdReason = fmt.Sprintf("within the last %v: %s", r.hold, objection)
+		}
 	}
-	return r
+	if objection == "" && r.holdLeft > 0 {
+		objection = r.holdReason
+	}
+	return r, objection
 }
 
-// fixedRoute returns the route of a topic whose volume does not matter. Otherwise reason is empty.
-func (p Policy) fixedRoute(s Sample, r Route) (relayed bool, reason string) {
+// fixedRoute returns the route of a topic whose traffic does not matter. Otherwise reason is empty.
+func (p Policy) fixedRoute(s Sample) (relayed bool, reason string) {
 	switch {
 	case s.Rule == walbridgev1.TopicRule_TOPIC_RULE_INTERNAL:
 		return false, "internal topic"
@@ -112,7 +153,7 @@ func (p Policy) fixedRoute(s Sample, r Route) (relayed bool, reason string) {
 		return false, "remote.wal.storage.enable=false"
 	case s.Rule == walbridgev1.TopicRule_TOPIC_RULE_EXCLUDED:
 		return false, "matches walbridge.topics.exclude"
-	case !s.CrossAZ:
+	case s.Followers == 0:
 		return false, "no follower in another rack"
 	case s.Rule == walbridgev1.TopicRule_TOPIC_RULE_TOPIC_ENABLED:
 		return true, "remote.wal.storage.enable=true"
@@ -122,31 +163,34 @@ func (p Policy) fixedRoute(s Sample, r Route) (relayed bool, reason string) {
 		return false, "invalid routing configuration; see the broker's log"
 	case !p.Auto:
 		return false, "walbridge.relay.auto.routing.enable=false"
-	case r.holdLeft > 0:
-		return false, fmt.Sprintf("acks=all producer within the last %v", r.hold)
+	case math.IsInf(p.MinRate(s.Followers), 1):
+		return false, "object storage costs more than this topic's cross-AZ traffic"
 	}
 	return false, ""
 }
 
-// threshold returns the combined rate that a topic needs to become, or to remain, relayed.
-func (p Policy) threshold(r Route) float64 {
+// threshold returns the fraction of the minimum rates that a topic needs to become, or to remain, relayed.
+func (r Route) threshold() float64 {
 	if r.Relayed {
-		return p.MinRate / 2
+		return 0.5
 	}
-	return p.MinRate
+	return 1
 }
 
-func (p Policy) routeByVolume(r Route, total float64, interval time.Duration) Route {
+func (p Policy) routeByVolume(r Route, s Sample, acksAll bool, total float64, interval time.Duration) Route {
 	worthwhile, delay := false, leaveDelay
-	switch need := p.threshold(r); {
-	case r.Rate < need*minTopicShare:
-		r.Reason = fmt.Sprintf("low volume: below %.2g MB/s", need*minTopicShare/1e6)
+	switch need, minRate := r.threshold(), p.MinRate(s.Followers); {
+	case r.Rate < need*minTopicRate:
+		r.Reason = fmt.Sprintf("low volume: below %.2g MB/s", need*minTopicRate/1e6)
 	case total < need:
 		r.Reason = fmt.Sprintf("low volume: this broker's eligible topics total %.2f MB/s, below %.2f MB/s",
-			total/1e6, need/1e6)
+			total*minRate/1e6, need*minRate/1e6)
 	default:
 		worthwhile, delay = true, enterDelay
 		r.Reason = "high volume with acks=0 or acks=1"
+		if acksAll {
+			r.Reason = "high volume, and all acks=all producers have headroom"
+		}
 	}
 	if r.pending += interval; worthwhile == r.Relayed || r.pending >= delay {
 		r.Relayed, r.pending = worthwhile, 0

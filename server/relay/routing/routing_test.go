@@ -1,6 +1,7 @@
 package routing_test
 
 import (
+	"math"
 	"strings"
 	"testing"
 	"time"
@@ -13,12 +14,18 @@ const interval = 500 * time.Millisecond
 
 // leader feeds samples to the policy and counts the route changes of the first topic.
 type leader struct {
-	policy  routing.Policy
-	routes  map[routing.TopicID]routing.Route
-	changes int
+	policy    routing.Policy
+	state     routing.State
+	producers []routing.Producer
+	changes   int
 }
 
-func newLeader() *leader { return &leader{policy: routing.Policy{Auto: true, MinRate: 6.4e6}} }
+func newLeader() *leader {
+	minRate := func(followers float64) float64 { return 12.8e6 / followers }
+	return &leader{policy: routing.Policy{Auto: true, MinRate: minRate, Latency: 25 * time.Millisecond}}
+}
+
+func (l *leader) route() routing.Route { return l.state.Routes[routing.TopicID{}] }
 
 // run repeats the samples for a duration and returns the first topic's route.
 func (l *leader) run(d time.Duration, topics ...routing.Sample) routing.Route {
@@ -27,24 +34,29 @@ func (l *leader) run(d time.Duration, topics ...routing.Sample) routing.Route {
 		samples[routing.TopicID{byte(i)}] = s
 	}
 	for range d / interval {
-		before := l.routes[routing.TopicID{}].Relayed
-		if l.routes = l.policy.Decide(l.routes, samples, interval); l.routes[routing.TopicID{}].Relayed != before {
+		before := l.route().Relayed
+		if l.state = l.policy.Decide(l.state, samples, l.producers, interval); l.route().Relayed != before {
 			l.changes++
 		}
 	}
-	return l.routes[routing.TopicID{}]
+	return l.route()
 }
 
 func acks1(mbPerSecond float64) routing.Sample {
 	return routing.Sample{
 		Rule:  walbridgev1.TopicRule_TOPIC_RULE_NONE,
-		Bytes: uint64(mbPerSecond * 1e6 * interval.Seconds()), CrossAZ: true,
+		Bytes: uint64(mbPerSecond * 1e6 * interval.Seconds()), Followers: 2,
 	}
 }
 
 func acksAll(mbPerSecond float64) routing.Sample {
 	s := acks1(mbPerSecond)
 	s.AcksAll = true
+	return s
+}
+
+func rf2(s routing.Sample) routing.Sample {
+	s.Followers = 1
 	return s
 }
 
@@ -71,6 +83,8 @@ func TestRouting(t *testing.T) {
 		"topics share objects":    {acks1(4), acks1(4), true, "high volume"},
 		"opted-in topics count":   {acks1(1), with("INCLUDED", acksAll(20)), true, "high volume"},
 		"direct topics do not":    {acks1(4), acksAll(20), false, "total 4.00 MB/s, below 6.40"},
+		"RF=2 needs more volume":  {rf2(acks1(8)), acks1(0), false, "total 8.00 MB/s, below 12.80"},
+		"RF=2 and RF=3 add up":    {rf2(acks1(8)), acks1(3), true, "high volume"},
 		"small next to bulk":      {acks1(0.05), acks1(20), false, "below 0.1 MB/s"},
 		"enabled":                 {with("TOPIC_ENABLED", acksAll(0.01)), acks1(0), true, "enable=true"},
 		"included":                {with("INCLUDED", acks1(0)), acks1(0), true, "include"},
@@ -84,6 +98,14 @@ func TestRouting(t *testing.T) {
 			expect(t, newLeader().run(time.Minute, c.topic, c.other), c.relayed, c.reason)
 		})
 	}
+	t.Run("extreme prices", func(t *testing.T) {
+		l := newLeader()
+		l.policy.MinRate = func(float64) float64 { return 0 }
+		expect(t, l.run(time.Minute, acks1(0.05), with("INCLUDED", acks1(0))), false, "below 0.1 MB/s")
+		expect(t, l.run(time.Minute, acks1(0.2), with("INCLUDED", acks1(0))), true, "high volume")
+		l.policy.MinRate = func(float64) float64 { return math.Inf(1) }
+		expect(t, l.run(interval, acks1(100)), false, "costs more")
+	})
 	t.Run("automatic routing off", func(t *testing.T) {
 		l := newLeader()
 		l.run(time.Minute, acks1(20))
@@ -124,8 +146,8 @@ func TestRouting(t *testing.T) {
 	t.Run("an unreported topic is forgotten", func(t *testing.T) {
 		l := newLeader()
 		l.run(time.Minute, acks1(20))
-		if l.run(interval); len(l.routes) != 0 {
-			t.Errorf("routes: %v", l.routes)
+		if l.run(interval); len(l.state.Routes) != 0 {
+			t.Errorf("routes: %v", l.state.Routes)
 		}
 	})
 }

@@ -1,0 +1,185 @@
+package routing
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+)
+
+// The headroom of acks=all producers. See docs/design/adr/0025-routing-acks-all.md.
+const (
+	// An asynchronous producer is assumed to allow at least the Java client's defaults for
+	// max.in.flight.requests.per.connection and batch.size.
+	defaultWindow     = 5
+	defaultBatchBytes = 16 << 10
+	// The limits of the agent's PipelinedConnection.
+	pipelineRequests = 64
+	pipelineBytes    = 4 << 20
+
+	// A connection has no headroom from these fractions of its capacity: as predicted for the relay, as measured on the
+	// direct route, and as measured through the relay.
+	maxPredictedLoad = 0.5
+	maxDirectLoad    = 0.8
+	maxRelayedLoad   = 0.7
+	// A verdict needs this many consecutive samples, so that a stall and the burst after it do not change a route.
+	// Synchronous producers have no such bursts.
+	asyncSamples = 3
+	syncSamples  = 2
+
+	// For probationSamples after it is relayed, a connection must keep minRateRatio of its baseline: the lower quartile
+	// of its last baselineSamples direct rates.
+	baselineSamples  = 16
+	probationSamples = 10
+	minRateRatio     = 0.7
+	// A request that takes this much longer than Policy.Latency indicates a stall, which lowers any producer's rate.
+	stallLatency = 250 * time.Millisecond
+
+	// A connection that closes within shortLife cannot be verified.
+	shortLife = 3 * time.Second
+)
+
+// Producer is the traffic of one connection with acks=all requests during one interval.
+type Producer struct {
+	Traffic *walbridgev1.ProducerTraffic
+	// Topics replaces the indexes in Traffic.
+	Topics []TopicID
+}
+
+// producerState is the history of one connection.
+type producerState struct {
+	age time.Duration
+	// directRates holds the last rates on the direct route, in bytes per second. It is immutable.
+	directRates []float64
+	// probation is the number of relayed samples that are still compared with directRates.
+	probation int
+	// overloaded and slowed count consecutive samples above the load limit and below the baseline.
+	overloaded, slowed int
+}
+
+// topicProducers summarizes the producers of one topic.
+type topicProducers struct {
+	count, shortLived int
+	// objection explains why the topic must be direct. It is empty if all producers have headroom.
+	objection string
+}
+
+// assessProducers returns the next state of each producer, and the verdict for each topic that has one.
+func (p Policy) assessProducers(
+	previous State, samples map[TopicID]Sample, producers []Producer, interval time.Duration,
+) (map[uint64]producerState, map[TopicID]topicProducers) {
+	states := make(map[uint64]producerState, len(producers))
+	topics := map[TopicID]topicProducers{}
+	for _, producer := range producers {
+		t := producer.Traffic
+		// Responses are in order, so one relayed topic delays all topics of the connection.
+		relayed := slices.ContainsFunc(producer.Topics, func(id TopicID) bool { return previous.Routes[id].Relayed })
+		state, problem := p.observeProducer(previous.producers[t.GetId()], t, relayed, interval)
+		states[t.GetId()] = state
+		switch {
+		case t.GetTransactional():
+			problem = "is transactional"
+		case t.GetThrottled():
+			problem = "is throttled, which suspends pipelining; raise its quota"
+		case slices.ContainsFunc(producer.Topics, func(id TopicID) bool { return samples[id].isOptedOut() }):
+			problem = "also writes to a topic that must stay direct; use a separate producer for that topic"
+		}
+		for _, id := range producer.Topics {
+			topic := topics[id]
+			topic.count++
+			if t.GetClosed() && state.age <= shortLife {
+				topic.shortLived++
+			}
+			if problem != "" && topic.objection == "" {
+				topic.objection = fmt.Sprintf("acks=all producer %.64q %s", t.GetClientId(), problem)
+			}
+			topics[id] = topic
+		}
+	}
+	return states, topics
+}
+
+// observeProducer returns the state after an interval. If the producer is latency-bound, problem names the remedy.
+func (p Policy) observeProducer(
+	s producerState, t *walbridgev1.ProducerTraffic, relayed bool, interval time.Duration,
+) (next producerState, problem string) {
+	s.age += interval
+	rate := float64(t.GetBytes()) / interval.Seconds()
+	if !relayed {
+		s.directRates = append(slices.Clone(s.directRates[max(0, len(s.directRates)+1-baselineSamples):]), rate)
+		s.probation, s.slowed = probationSamples, 0
+	}
+	if t.GetRequests() == 0 {
+		s.overloaded = 0
+		return s, ""
+	}
+	latency := time.Duration(t.GetRequestMicros()/uint64(t.GetRequests())) * time.Microsecond
+
+	// A producer that waits for its acknowledgements in several threads fills neither its window nor its batches. Only
+	// its rate shows that it is latency-bound. Samples count once the followers have moved, and not during a stall.
+	if relayed && s.probation > 0 && latency >= p.Latency/2 && latency <= p.Latency+stallLatency {
+		s.probation--
+		baseline := slices.Sorted(slices.Values(s.directRates))[len(s.directRates)/4]
+		// Waiting explains a lower rate only if the connection is busy for at least the lost fraction of the time.
+		busy := float64(t.GetBusyMicros()) / 1e6 / interval.Seconds()
+		s.slowed = countIf(s.slowed, rate < minRateRatio*baseline && busy >= 1-minRateRatio)
+		if s.slowed >= asyncSamples {
+			return s, fmt.Sprintf("slowed from %.2g to %.2g MB/s when relayed; use asynchronous sends, or raise "+
+				"batch.size and buffer.memory", baseline/1e6, rate/1e6)
+		}
+	}
+
+	window := float64(max(1, t.GetMaxInFlight()))
+	load, remedy := producerLoad(t, window, latency, interval)
+	overloaded := load >= maxRelayedLoad
+	if !relayed {
+		if window > 1 {
+			window = max(window, defaultWindow)
+		}
+		direct, _ := producerLoad(t, 1, latency, interval) // The broker handles one request at a time.
+		load, remedy = producerLoad(t, window, latency+p.Latency, interval)
+		overloaded = load >= maxPredictedLoad || direct >= maxDirectLoad
+	}
+	if s.overloaded = countIf(s.overloaded, overloaded); s.overloaded >= asyncSamples ||
+		window == 1 && s.overloaded >= syncSamples {
+		return s, "is latency-bound; " + remedy
+	}
+	return s, ""
+}
+
+// producerLoad returns the fraction of its capacity that a connection needs with a window of requests in flight at a
+// latency, and the remedy for the tightest limit. By Little's law, it needs its rate times the latency in flight.
+func producerLoad(
+	t *walbridgev1.ProducerTraffic, window float64, latency, interval time.Duration,
+) (load float64, remedy string) {
+	inFlight := func(count uint64) float64 { return float64(count) * latency.Seconds() / interval.Seconds() }
+	requests := inFlight(uint64(t.GetRequests()))
+	if t.GetMaxInFlight() <= 1 { // Its requests may not grow with the latency.
+		return requests, "use asynchronous sends, or raise max.in.flight.requests.per.connection"
+	}
+	// A full window makes requests grow, until each carries a full batch for the busiest partition.
+	bytes := t.GetMaxPartitionBytes()
+	if !t.GetMultiPartition() {
+		bytes = t.GetBytes()
+	}
+	load, remedy = inFlight(bytes)/(window*float64(max(t.GetMaxBatchBytes(), defaultBatchBytes))), "raise batch.size"
+	if window < defaultWindow {
+		remedy += " or max.in.flight.requests.per.connection"
+	}
+	if l := requests / pipelineRequests; l > load {
+		load, remedy = l, "raise linger.ms"
+	}
+	if l := inFlight(t.GetBytes()) / pipelineBytes; l > load {
+		load, remedy = l, "set compression.type, or use more producer instances"
+	}
+	return load, remedy
+}
+
+// countIf returns the length of a run of true conditions.
+func countIf(count int, condition bool) int {
+	if condition {
+		return count + 1
+	}
+	return 0
+}
