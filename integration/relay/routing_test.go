@@ -30,10 +30,11 @@ import (
 func TestRouting(t *testing.T) {
 	versions := append(byTier(nil, kafka.Versions()[:1:1]), kafka.Newest)
 	forEachVersion(t, versions, func(t *testing.T, version string) {
-		c := startCluster(t, testbed.Config{
-			Kafka: kafka.Config{Version: version, Properties: withShortCooldown(map[string]string{relayKey: "true"})},
-		})
+		// Without pipelining, acks=all topics stay direct.
+		properties := withShortCooldown(map[string]string{relayKey: "true", pipeliningKey: "false"})
+		c := startCluster(t, testbed.Config{Kafka: kafka.Config{Version: version, Properties: properties}})
 		t.Run("automatic", c.testAutomaticRouting)
+		t.Run("acks_all", c.testAcksAllRouting)
 		t.Run("configured", c.testConfiguredRouting)
 		t.Run("route_changes", c.testRouteChanges)
 		c.checkReplication(t)
@@ -97,6 +98,38 @@ func (c cluster) testAutomaticRouting(t *testing.T) {
 	awaitRoute(t, leader, "bulk", false, "acks=all")
 	fixture.WallClockBound(t, "switch to direct fetches for an acks=all producer", time.Since(start), 2*time.Second)
 	assert.Len(t, relayStatus(t, leader).GetTopics(), 1, "direct topics must bypass the daemon")
+}
+
+func (c cluster) testAcksAllRouting(t *testing.T) {
+	const topic = "events"
+	leader := c.Zones[0]
+	c.configureBrokers(t, setting(pipeliningKey, "true"))
+	defer c.configureBrokers(t, setting(pipeliningKey, "false"))
+	c.createTopic(t, topic, 1, nil)
+	// Start with acks=1: an acks=all request before the leader has enabled pipelining would start a hold of 30 s.
+	c.produceBulk(t, topic, 10)
+	awaitRoute(t, leader, topic, true, "high volume")
+
+	// An asynchronous producer sends its next request before the response to the previous one.
+	w := c.produce(t, load.SteadyConfig{Topic: topic, Partitions: 1, Rate: 200, Burst: 4, Pipelined: true})
+	awaitRoute(t, leader, topic, true, "headroom")
+	// Let it enter from the direct route, too.
+	c.configureTopic(t, topic, topicKey, "false")
+	awaitRoute(t, leader, topic, false, topicKey)
+	c.configureTopic(t, topic, topicKey, "auto")
+	awaitRoute(t, leader, topic, true, "headroom")
+	require.NoError(t, w.AwaitAcks(t.Context(), 600))
+	awaitRoute(t, leader, topic, true, "headroom")
+
+	// The interval of 1 ms is shorter than a request, so this producer sends back to back.
+	synchronous := c.produce(t, load.SteadyConfig{
+		Topic: topic, Partitions: 1, Rate: 1000, Client: append(c.Client(), kgo.ClientID("checkout")),
+	})
+	require.NoError(t, synchronous.AwaitAcks(t.Context(), 1))
+	start := time.Now()
+	awaitRoute(t, leader, topic, false, `"checkout" is latency-bound; use asynchronous sends`)
+	fixture.WallClockBound(t, "switch to direct fetches for a synchronous producer", time.Since(start), 2*time.Second)
+	require.NoError(t, w.Err())
 }
 
 func (c cluster) testConfiguredRouting(t *testing.T) {
