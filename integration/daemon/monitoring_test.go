@@ -95,7 +95,7 @@ func startRelayTraffic(t *testing.T) (leaderBucket *s3test.Server, metricsAddres
 		d, err := daemon.New(t.Context(), daemon.Config{
 			Dir: socketdir.New(t), ClusterID: relaytest.ClusterID, BrokerID: int(broker), Zones: zones, URLs: urls,
 			Env: []string{"AWS_ACCESS_KEY_ID=" + s3test.AccessKey, "AWS_SECRET_ACCESS_KEY=" + s3test.SecretKey},
-			YAML: fmt.Sprintf("local_zone: %s\nmetrics_listen: %s\nrelay: {listen: \"tcp://%s\", min_object_size: 64KiB}\n",
+			YAML: fmt.Sprintf("local_zone: %s\nmetrics_listen: %s\nrelay: {listen: \"tcp://%s\"}\n",
 				zones[broker-1], metricsAddresses[broker-1], listen),
 		})
 		require.NoError(t, err)

@@ -80,7 +80,7 @@ var relayFaults = map[string]fault{
 func TestChaos(t *testing.T) {
 	plan := schedule{Rand: rand.New(rand.NewPCG(sim.Seed(t), 0))}
 	c := startCluster(t, testbed.Config{
-		RelayAll: true, Relay: map[string]string{"min_object_size": "1KiB", "store_timeout": "250ms"},
+		RelayAll: true, FreeRequests: true,
 		Kafka: kafka.Config{Properties: withShortCooldown(map[string]string{
 			"min.insync.replicas": "2", "transaction.state.log.min.isr": "2", "replica.lag.time.max.ms": "5000",
 		})},

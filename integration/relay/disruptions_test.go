@@ -95,7 +95,7 @@ func TestDisruptions(t *testing.T) {
 	versions := append(byTier(nil, kafka.Versions()), kafka.Mixed)
 	forEachVersion(t, versions, func(t *testing.T, version string) {
 		c := startCluster(t, testbed.Config{
-			Namespaces: netns.Supported(), RelayAll: true, Relay: map[string]string{"min_object_size": "1KiB"},
+			Namespaces: netns.Supported(), RelayAll: true, FreeRequests: true,
 			Kafka: kafka.Config{Version: version, LogDirs: 2, Tiered: true, Properties: withShortCooldown(map[string]string{
 				"num.replica.fetchers":    "2",
 				"replica.fetch.max.bytes": "65536", // A few MB/s saturate a partition.

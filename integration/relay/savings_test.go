@@ -35,7 +35,7 @@ const unitPrices = `{cross_zone_gb: 1, write_1000: 0, read_1000: 0, written_gb: 
 func TestSavingsEstimate(t *testing.T) {
 	prices := filepath.Join(t.TempDir(), "prices.yaml")
 	require.NoError(t, os.WriteFile(prices, []byte(unitPrices), 0o644))
-	c := startCluster(t, testbed.Config{RelayAll: true, Relay: map[string]string{"min_object_size": "8KiB", "prices": prices},
+	c := startCluster(t, testbed.Config{RelayAll: true, Relay: map[string]string{"prices": prices},
 		// Retention deletes segments during the measurement.
 		Kafka: kafka.Config{Properties: withShortCooldown(map[string]string{
 			"log.segment.bytes": "8388608", "log.retention.bytes": "8388608", "log.retention.check.interval.ms": "10000",

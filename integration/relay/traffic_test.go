@@ -28,12 +28,10 @@ func TestCrossAZTraffic(t *testing.T) {
 	)
 	cfg := testbed.Config{
 		Namespaces: true, Benchmark: fixture.Soak(), Kafka: kafka.Config{Heap: "1g"},
-		RelayAll: true, Relay: map[string]string{"min_object_size": "8KiB"}, // The load is below the break-even volume.
+		RelayAll: true, FreeRequests: true, // The load is below the break-even volume.
 	}
 	if fixture.Soak() {
 		t.Setenv("TMPDIR", testbed.TmpfsDir()) // Keeps disk write-back out of the latencies.
-	} else {
-		cfg.Relay["store_timeout"] = "1s" // The buckets share the CPU with other suites.
 	}
 	c := startCluster(t, cfg)
 	workloads := map[workload]int{} // to record size

@@ -62,7 +62,7 @@ func TestRetention(t *testing.T) {
 		Zones: zones, ZonesDir: buckets, Upload: replicated + "," + unreplicated,
 		DaemonYAML: fmt.Sprintf(retentionYAML, retention),
 		// Make the relay write objects too, despite the low volume.
-		RelayAll: true, Relay: map[string]string{"min_object_size": "1KiB", "store_timeout": "250ms"},
+		RelayAll: true, FreeRequests: true,
 	})
 	require.NoError(t, c.CreateTopic(t.Context(), replicated, partitions, nil))
 	require.NoError(t, c.CreateTopicOn(t.Context(), unreplicated, nil, []int32{1}, []int32{2}, []int32{int32(zones)}))

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 )
 
 // agentGracePeriod is how long a heartbeat may be overdue before the agent falls back to direct fetches.
@@ -83,15 +84,31 @@ func (r *Relay) receiveMetadata(stream walbridgev1.RelayService_SessionServer) e
 		last = newClusterMetadata(m, r.opts.TLS != nil)
 		r.metadata.Store(last)
 		if m.GetTraffic() != nil {
-			store := storeState{
-				hasBucket: r.hasBucket(), latency: 40 * time.Millisecond,
-				minRate: func(float64) float64 { return r.opts.Policy.MinRate() },
-			}
-			if err := r.router.update(time.Now(), last, m.GetTraffic(), store); err != nil {
+			if err := r.router.update(time.Now(), last, m.GetTraffic(), r.storeState(last, m.GetTraffic())); err != nil {
 				return status.Error(codes.InvalidArgument, err.Error())
 			}
 		}
 		r.links.notify()
+	}
+}
+
+// storeState returns the inputs of the routing policy that depend on the buckets.
+func (r *Relay) storeState(md *clusterMetadata, report *walbridgev1.TrafficReport) storeState {
+	readers := map[int32]bool{}
+	for _, t := range report.GetTopics() {
+		for _, f := range t.GetFollowers() {
+			if md.checkPeer(f.GetBrokerId()) == nil {
+				readers[f.GetBrokerId()] = true
+			}
+		}
+	}
+	policy := r.opts.Policy
+	measured, load := r.measurements()
+	return storeState{
+		hasBucket: r.hasBucket(), latency: max(policy.Target, measured.Added(policy.Interval(measured, load))),
+		minRate: func(followers float64) float64 {
+			return policy.MinRate(inlinepolicy.Load{Followers: followers, Reads: float64(len(readers))})
+		},
 	}
 }
 

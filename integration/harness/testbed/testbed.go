@@ -53,6 +53,8 @@ type Config struct {
 	Observe func(op string, took time.Duration)
 	// Relay holds additional keys for the daemons' relay section.
 	Relay map[string]string
+	// FreeRequests sets the price of bucket requests to zero, so that the relay stores records at any volume.
+	FreeRequests bool
 	// RelayAll selects every topic for the relay, regardless of its volume and acks. Default: automatic routing.
 	RelayAll bool
 	// DaemonYAML is YAML that is appended to the daemons' configuration.

@@ -95,6 +95,11 @@ func (t *Testbed) startDaemons(ctx context.Context) error {
 			z.Bucket = t.Buckets[i%len(t.Buckets)]
 		}
 	}
+	if t.cfg.FreeRequests {
+		if err := os.WriteFile(t.pricesFile(), []byte("write_1000: 0\nread_1000: 0\n"), 0o644); err != nil {
+			return err
+		}
+	}
 	t.daemons = cfg
 	for _, z := range t.Zones {
 		if err := z.startDaemon(ctx, z.Name); err != nil {
@@ -103,6 +108,8 @@ func (t *Testbed) startDaemons(ctx context.Context) error {
 	}
 	return nil
 }
+
+func (t *Testbed) pricesFile() string { return filepath.Join(t.cfg.Dir, "prices.yaml") }
 
 func (z *Zone) startDaemon(ctx context.Context, subdir string) (err error) {
 	t, cfg := z.testbed, z.testbed.daemons
@@ -143,6 +150,9 @@ func (z *Zone) settings() string {
 		fmt.Fprintf(&s, "local_zone: %s\n", z.Name)
 	}
 	fmt.Fprintf(&s, "relay:\n  listen: %s\n", listen)
+	if z.testbed.cfg.FreeRequests {
+		fmt.Fprintf(&s, "  prices: %s\n", z.testbed.pricesFile())
+	}
 	for key, value := range z.testbed.cfg.Relay {
 		fmt.Fprintf(&s, "  %s: %s\n", key, value)
 	}

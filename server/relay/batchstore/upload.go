@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/walbridge/walbridge/backends"
@@ -98,15 +99,10 @@ func (s *Store) TrackWAL(sections []frame.Section) (done func(combine.Result, er
 	}
 	s.bypass, s.lastWorthwhile = "", w.started
 	s.notify()
-	finish := func(result combine.Result, err error) {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.finish(w, nil, result, err)
-	}
-	timeout := time.AfterFunc(s.opts.Policy.Timeout(w.bytes), func() { finish(combine.Result{}, context.DeadlineExceeded) })
+	timeout := s.expire(w)
 	return func(result combine.Result, err error) {
 		timeout.Stop()
-		finish(result, err)
+		s.finish(w, nil, result, err)
 	}
 }
 
@@ -226,36 +222,44 @@ func (s *Store) startWrite(now time.Time, first *zone, runs []run) {
 // write writes the runs to the first zone, and to a second one if that is slow or fails. The slower request is not
 // canceled, because its outcome determines its bucket's health.
 func (s *Store) write(w *write, first *zone, runs []run, hedgeDelay time.Duration) {
-	ctx, cancel := backends.WithHiddenTimeout(context.Background(), s.opts.Policy.Timeout(w.bytes))
-	defer cancel()
 	defer s.opts.Memory.Release(int64(w.bytes))
 	attempt := func(z *zone) error {
+		ctx, cancel := backends.WithHiddenTimeout(context.Background(), s.opts.Policy.Timeout(w.bytes))
+		defer cancel()
 		result, err := z.write(ctx, toSections(runs))
 		s.mu.Lock()
-		defer s.mu.Unlock()
-		if s.attempts = s.attempts.Add(time.Now(), 1); err == nil {
+		s.attempts = s.attempts.Add(time.Now(), 1)
+		s.mu.Unlock()
+		if err == nil {
 			s.finish(w, z, result, nil)
 		}
 		return err
 	}
-	hedged := make(chan struct{})
+	defer s.expire(w).Stop()
+	var hedged sync.WaitGroup
+	hedged.Add(1)
 	hedge := time.AfterFunc(hedgeDelay, func() {
-		defer close(hedged)
-		if z := s.chooseZone(time.Now(), first); z != nil && ctx.Err() == nil && s.spendHedge() {
+		defer hedged.Done()
+		if z := s.chooseZone(time.Now(), first); z != nil && s.spendHedge() {
 			_ = attempt(z) // The zone records the error.
 		}
 	})
 	err := attempt(first)
-	switch pending := hedge.Stop(); {
-	case pending && err != nil:
+	if hedge.Stop() {
+		if err == nil {
+			return
+		}
 		hedge.Reset(0)
-		<-hedged
-	case !pending:
-		<-hedged
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	hedged.Wait()
 	s.finish(w, nil, combine.Result{}, err) // Has no effect if an attempt succeeded.
+}
+
+// expire fails w after its timeout, unless the returned timer is stopped.
+func (s *Store) expire(w *write) *time.Timer {
+	return time.AfterFunc(s.opts.Policy.Timeout(w.bytes), func() {
+		s.finish(w, nil, combine.Result{}, context.DeadlineExceeded)
+	})
 }
 
 func (s *Store) spendHedge() (ok bool) {
@@ -265,8 +269,10 @@ func (s *Store) spendHedge() (ok bool) {
 	return ok
 }
 
-// finish publishes the first outcome of a write. The caller holds mu.
+// finish publishes the first outcome of a write.
 func (s *Store) finish(w *write, z *zone, result combine.Result, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if w.done {
 		return
 	}

@@ -32,8 +32,8 @@ type zone struct {
 	breaker  breaker.State
 	lastErr  error
 	openedAt time.Time
-	// Failed writes, which the combiner does not count.
-	failedFrames, failedBytes uint64
+	// frames and bytes count all writes, whether or not they succeed.
+	frames, bytes uint64
 }
 
 // maxParallelWrites bounds the concurrent writes to one bucket.
@@ -94,7 +94,7 @@ func (z *zone) run(ctx context.Context) {
 
 // write stores the sections as one frame, and records the outcome.
 func (z *zone) write(ctx context.Context, sections []frame.Section) (combine.Result, error) {
-	result, err := z.combiner.Copy(ctx, sections, 0)
+	result, err := z.copy(ctx, sections)
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	switch {
@@ -105,12 +105,18 @@ func (z *zone) write(ctx context.Context, sections []frame.Section) (combine.Res
 			err = fmt.Errorf("%w: %w", context.Cause(ctx), err)
 		}
 		z.setBreaker(z.breaker.RecordFailure(time.Now()), err)
-		z.failedFrames++
-		for _, s := range sections {
-			z.failedBytes += uint64(s.Entry.GetLength())
-		}
 	}
 	return result, err
+}
+
+func (z *zone) copy(ctx context.Context, sections []frame.Section) (combine.Result, error) {
+	z.mu.Lock()
+	z.frames++
+	for _, s := range sections {
+		z.bytes += uint64(s.Entry.GetLength())
+	}
+	z.mu.Unlock()
+	return z.combiner.Copy(ctx, sections, 0)
 }
 
 // probe writes a frame and reads it back, within twice the write timeout.
@@ -119,13 +125,13 @@ func (z *zone) probe(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*z.timeout)
 	defer cancel()
 	start := time.Now()
-	result, err := z.combiner.Copy(ctx, []frame.Section{{
+	result, err := z.copy(ctx, []frame.Section{{
 		Entry: &framev1.Entry{
 			TopicId: bytes.Repeat([]byte{0xff}, 16), Relayed: true, Length: uint32(len(written)),
 			Crc32C: backends.Checksum(written),
 		},
 		Chunks: [][]byte{written},
-	}}, 0)
+	}})
 	if err != nil {
 		return fmt.Errorf("probe: %w", err)
 	}
@@ -194,8 +200,7 @@ func (z *zone) setBreaker(state breaker.State, err error) {
 func (z *zone) status() ZoneStatus {
 	z.mu.Lock()
 	defer z.mu.Unlock()
-	written := z.combiner.Stats()
-	s := ZoneStatus{Name: z.name, Frames: written.Frames + z.failedFrames, Bytes: written.Bytes + z.failedBytes}
+	s := ZoneStatus{Name: z.name, Frames: z.frames, Bytes: z.bytes}
 	if z.breaker.IsOpen() {
 		s.Err, s.Since = z.lastErr, z.openedAt
 	}
