@@ -32,10 +32,13 @@ func TestRouting(t *testing.T) {
 	forEachVersion(t, versions, func(t *testing.T, version string) {
 		// Without pipelining, acks=all topics stay direct.
 		properties := withShortCooldown(map[string]string{relayKey: "true", pipeliningKey: "false"})
-		c := startCluster(t, testbed.Config{Kafka: kafka.Config{Version: version, Properties: properties}})
+		c := startCluster(t, testbed.Config{
+			Upload: "backed-up", Kafka: kafka.Config{Version: version, Properties: properties},
+		})
 		t.Run("automatic", c.testAutomaticRouting)
 		t.Run("acks_all", c.testAcksAllRouting)
 		t.Run("configured", c.testConfiguredRouting)
+		t.Run("backed_up", c.testBackedUpTopic)
 		t.Run("route_changes", c.testRouteChanges)
 		c.checkReplication(t)
 	})
@@ -155,6 +158,31 @@ func (c cluster) testConfiguredRouting(t *testing.T) {
 	}
 	awaitRoute(t, c.Zones[0], "__internal", false, "internal")
 	assert.ErrorIs(t, kafka.ConfigureTopic(t.Context(), c.Admin(), topic, setting(topicKey, "no")), kerr.InvalidConfig)
+}
+
+// testBackedUpTopic checks that followers read the objects of the WAL upload, so that the relay writes none.
+func (c cluster) testBackedUpTopic(t *testing.T) {
+	c.createTopic(t, "backed-up", 1, map[string]string{topicKey: "true"})
+	w := c.produceBulk(t, "backed-up", 5)
+	counters := func() (stored, written uint64) {
+		status := relayStatus(t, c.Zones[0])
+		for _, p := range status.GetPeers() {
+			stored += p.GetStoredBytes() - p.GetInlineBytes()["read_failed"]
+		}
+		for _, z := range status.GetZones() {
+			written += z.GetBytes()
+		}
+		return stored, written
+	}
+	fixture.Eventually(t, "the topic is written once", func(context.Context) error {
+		storedBefore, writtenBefore := counters()
+		w.awaitAcks(t, 100)
+		if stored, written := counters(); stored < storedBefore+8e6 || written > writtenBefore {
+			return fmt.Errorf("followers read %d bytes, the relay wrote %d", stored-storedBefore, written-writtenBefore)
+		}
+		return nil
+	})
+	w.verify(t)
 }
 
 // testRouteChanges toggles the route of many partitions during leader changes, reassignments and fetcher pool resizes.

@@ -32,7 +32,7 @@ const (
 	UploadTimeout    Reason = "upload_timeout"    // the agent did not upload the batches in time
 	CatchUp          Reason = "catch_up"          // the batches precede the upload, or have expired from the index
 	Excluded         Reason = "excluded"          // the topic is direct, and the follower has not moved it yet
-	BufferFull       Reason = "buffer_full"       // a memory limit is reached
+	BufferFull       Reason = "buffer_full"       // a limit on memory or parallel writes is reached
 	ReadFailed       Reason = "read_failed"       // the follower could not read the bucket
 	ParseError       Reason = "parse_error"       // the Fetch response or a batch header could not be parsed
 )
@@ -77,6 +77,7 @@ type Store struct {
 	lastUpload, lastWorthwhile time.Time
 	// writtenFor counts, by follower, the bytes that were written for it.
 	writtenFor map[int32]int
+	writing    int // writes in progress
 	hedges     inlinepolicy.HedgeBudget
 
 	writeLatency, round inlinepolicy.Median

@@ -254,17 +254,22 @@ func TestLargeUploadIsWrittenInParallel(t *testing.T) {
 	withStore(t, func(t *testing.T, f *fixture) {
 		f.faults[0].Set(faulty.Faults{Latency: faulty.Modeled(latency.Model{Base: writeTime, PerMB: 10 * ms})}, faulty.Append)
 		var records []byte
-		for i := range int64(30) {
+		for i := range int64(21) {
 			records = append(records, relaytest.Batch(5*i, 100_000)...)
 		}
 		f.upload(records)
 		got := f.fetch(whole, records)
 		require.InDelta(t, writeTime+3*ms, got.took, float64(ms))
-		require.Len(t, got.Pointers, 10)
+		require.Len(t, got.Pointers, 7)
 
 		tooLarge := relaytest.Batch(1000, 17<<20)
 		f.upload(tooLarge)
 		require.Equal(t, inline(batchstore.BufferFull, 17<<20), f.fetch(whole, tooLarge).Inline)
+
+		for i := range int64(33) {
+			f.upload(batch(2000 + 5*i))
+		}
+		require.Equal(t, inline(batchstore.BufferFull, large), f.fetch(whole, batch(2000+5*32)).Inline)
 	})
 }
 

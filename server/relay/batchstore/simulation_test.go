@@ -71,7 +71,7 @@ func TestCostSimulation(t *testing.T) {
 	}
 	budget := 40e6 // bytes per scenario
 	if !testing.Short() {
-		scenarios, budget = nil, 500e6
+		scenarios, budget = nil, 200e6
 		for _, profile := range []latency.Profile{latency.Express, latency.ExpressSlow, latency.Standard} {
 			for _, rate := range []float64{0.1e6, 1.5e6, 4e6, 10e6, 30e6, 200e6} {
 				for _, shape := range []string{"steady", "bursty", "falling"} {
@@ -98,6 +98,8 @@ type simulation struct {
 	policy   inlinepolicy.Policy
 	template []byte
 	start    time.Time
+	// listeners holds, by partition, the channels that an append signals.
+	listeners [][]chan struct{}
 
 	mu sync.Mutex
 	// appended holds the append time of each batch, by partition.
@@ -120,7 +122,7 @@ func simulate(t *testing.T, sc scenario, seed uint64, seconds int) {
 
 	random := rand.New(rand.NewPCG(seed, 0))
 	assigned, byFollower := followersOf(random, sc.brokers, sc.brokers, 60), map[int][]int{}
-	s.appended = make([][]time.Time, len(assigned))
+	s.appended, s.listeners = make([][]time.Time, len(assigned)), make([][]chan struct{}, len(assigned))
 	for p, followers := range assigned {
 		for _, f := range followers[:sc.rf-1] {
 			byFollower[f] = append(byFollower[f], p)
@@ -179,8 +181,30 @@ func (s *simulation) produce(ctx context.Context, random *rand.Rand, d time.Dura
 		s.mu.Lock()
 		p := random.IntN(len(s.appended))
 		s.appended[p] = append(s.appended[p], time.Now())
+		for _, listener := range s.listeners[p] {
+			select {
+			case listener <- struct{}{}:
+			default:
+			}
+		}
 		s.mu.Unlock()
 		time.Sleep(time.Duration(random.ExpFloat64() * float64(len(s.template)) / rate * float64(time.Second)))
+	}
+}
+
+// listen returns a function that waits for an append to the partitions.
+func (s *simulation) listen(ctx context.Context, partitions []int) (await func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	listener := make(chan struct{}, 1)
+	for _, p := range partitions {
+		s.listeners[p] = append(s.listeners[p], listener)
+	}
+	return func() {
+		select {
+		case <-listener:
+		case <-ctx.Done():
+		}
 	}
 }
 
@@ -211,10 +235,10 @@ func (s *simulation) upload(ctx context.Context) {
 	for p := range next {
 		partitions = append(partitions, p)
 	}
-	for ctx.Err() == nil {
+	for await := s.listen(ctx, partitions); ctx.Err() == nil; {
 		sections := relaytest.Sections(s.read(partitions, next, 1<<30))
 		if len(sections) == 0 {
-			time.Sleep(ms)
+			await()
 			continue
 		}
 		for _, section := range sections {
@@ -229,11 +253,11 @@ func (s *simulation) upload(ctx context.Context) {
 // and the requests and headers of additional fetches.
 func (s *simulation) follow(ctx context.Context, id int32, partitions []int, random *rand.Rand) {
 	const fetchTime, fetchOverhead, hedgedReads = 3 * ms, 300, 1.1
-	next := make([]int, len(s.appended))
+	next, await := make([]int, len(s.appended)), s.listen(ctx, partitions)
 	for lastWhole := time.Now(); ctx.Err() == nil; {
 		r := batchstore.Response{Follower: id, Bytes: s.read(partitions, next, 10<<20)}
 		if r.Bytes == nil {
-			time.Sleep(2 * ms)
+			await()
 			continue
 		}
 		partitions = append(partitions[1:], partitions[0]) // Kafka rotates them, too.

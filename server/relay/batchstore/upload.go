@@ -74,7 +74,7 @@ func (s *Store) Upload(sections []frame.Section) {
 		s.markInline(runs, BelowMinSize)
 	case zone == nil || s.stopped:
 		s.markInline(runs, StoreUnavailable)
-	case !s.opts.Memory.TryAcquire(int64(total)):
+	case s.writing+objectCount(total, objectSize) > maxParallelWrites || !s.opts.Memory.TryAcquire(int64(total)):
 		s.markInline(runs, BufferFull)
 	default:
 		for _, object := range split(runs, total, objectSize) {
@@ -170,7 +170,11 @@ func (s *Store) markInline(runs []run, reason Reason) {
 	}
 }
 
-func objectCount(bytes, objectSize int) int { return max(1, (bytes+objectSize/2)/objectSize) }
+// objectCount returns the number of objects for an upload. A very large upload gets larger objects, so that several
+// uploads can be in progress.
+func objectCount(bytes, objectSize int) int {
+	return min(max(1, (bytes+objectSize/2)/objectSize), maxParallelWrites/4)
+}
 
 // split divides runs of total bytes into objects of similar size, at batch boundaries.
 func split(runs []run, total, objectSize int) (objects [][]run) {
@@ -215,14 +219,20 @@ func (s *Store) startWrite(now time.Time, first *zone, runs []run) {
 		s.addRun(w, i, r)
 	}
 	s.hedges = s.hedges.Earn()
+	s.writing++
 	hedgeDelay := s.opts.Policy.HedgeDelay(time.Duration(s.writeLatency), w.bytes)
-	s.writes.Go(func() { s.write(w, first, runs, hedgeDelay) })
+	s.writes.Go(func() {
+		s.write(w, first, runs, hedgeDelay)
+		s.opts.Memory.Release(int64(w.bytes))
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.writing--
+	})
 }
 
 // write writes the runs to the first zone, and to a second one if that is slow or fails. The slower request is not
 // canceled, because its outcome determines its bucket's health.
 func (s *Store) write(w *write, first *zone, runs []run, hedgeDelay time.Duration) {
-	defer s.opts.Memory.Release(int64(w.bytes))
 	attempt := func(z *zone) error {
 		ctx, cancel := backends.WithHiddenTimeout(context.Background(), s.opts.Policy.Timeout(w.bytes))
 		defer cancel()

@@ -36,8 +36,9 @@ type zone struct {
 	frames, bytes uint64
 }
 
-// maxParallelWrites bounds the concurrent writes to one bucket.
-const maxParallelWrites = 16
+// maxParallelWrites bounds the concurrent writes. Further uploads are sent inline, because a queued write would time out
+// and count against a healthy bucket.
+const maxParallelWrites = 32
 
 func newZone(z backends.Zone, opts *Options) (*zone, error) {
 	out := &zone{

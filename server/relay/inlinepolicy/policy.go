@@ -14,8 +14,9 @@ import (
 const (
 	// residual is the fraction of relayed bytes that is assumed to still cross AZs, as pointers and Fetch metadata.
 	residual = 0.04
-	// maxCostRatio is the highest cost of an upload, relative to sending it inline. The margin covers hedged reads.
-	maxCostRatio = 0.9
+	// maxCostRatio is the highest cost of an upload, relative to sending it inline. The margin covers hedged reads
+	// and the additional fetches of a large cluster.
+	maxCostRatio = 0.8
 	// minRateCostRatio is the same ratio at MinRate.
 	minRateCostRatio = 0.6
 	// maxRequestShare is the fraction of the inline cost that requests may cost before the upload interval grows.

@@ -48,10 +48,10 @@ func TestIsWorthStoring(t *testing.T) {
 		upload Upload
 		want   bool
 	}{
-		{"RF=3", express, Upload{45e3, 90e3, 1, 2, 1}, true},
-		{"RF=3, too small", express, Upload{40e3, 80e3, 1, 2, 1}, false},
+		{"RF=3", express, Upload{52e3, 104e3, 1, 2, 1}, true},
+		{"RF=3, too small", express, Upload{47e3, 94e3, 1, 2, 1}, false},
 		{"RF=2 needs larger objects", express, Upload{90e3, 90e3, 1, 1, 1}, false},
-		{"failed writes count", express, Upload{45e3, 90e3, 1.2, 2, 1.2}, false},
+		{"failed writes count", express, Upload{52e3, 104e3, 1.2, 2, 1.2}, false},
 		{"S3 Standard needs larger objects", standard, Upload{128 << 10, 256 << 10, 1, 2, 1}, false},
 		{"no followers", express, Upload{1e6, 0, 1, 0, 1}, false},
 		{"cross-AZ traffic is free", azure, Upload{1e9, 2e9, 1, 2, 1}, false},
