@@ -323,6 +323,10 @@ func TestSessions(t *testing.T) {
 		}
 		server.RevokeSessions()
 		mustPut(t, b, "revoked", []byte("x"))
+
+		// The replacement is revoked too, as if its renewal had been in flight.
+		server.Inject(s3test.Fault{Op: s3test.PutObject, Kind: s3test.SessionEnds, Times: 2})
+		mustPut(t, b, "revoked-twice", []byte("x"))
 	})
 }
 

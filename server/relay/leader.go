@@ -25,10 +25,6 @@ import (
 // request for 100,000 partitions takes only 5 MB.
 const maxRequest = 32 << 20
 
-// partitionMaxBytes is the minimum partition_max_bytes of relayed fetches. A fetch takes about ten times longer through
-// object storage, so Kafka's default of 1 MiB would limit a partition to about 45 MB/s.
-const partitionMaxBytes = 8 << 20
-
 // serveLeader serves a connection from a follower's daemon.
 func (r *Relay) serveLeader(ctx context.Context, c net.Conn) {
 	defer r.conns.add(c, false)()
@@ -160,7 +156,7 @@ type leaderSide struct {
 	// readBreaker tracks the follower's bucket reads. While it is open, records are sent inline until retryReadsAt.
 	readBreaker  breaker.State
 	retryReadsAt time.Time
-	// lastWhole is when the last untrimmed response was sent.
+	// lastWhole is when the last response that reached the log end was sent.
 	lastWhole time.Time
 	// pointersSent is when the previous response was sent, if it had pointers.
 	pointersSent     time.Time
@@ -228,7 +224,7 @@ func (l *leaderSide) forward(ctx context.Context, request []byte) error {
 		store.ObserveRound(time.Since(l.pointersSent))
 	}
 	l.pointersSent = time.Time{}
-	r.RaisePartitionMaxBytes(request, partitionMaxBytes)
+	r.RaiseLimits(request, l.opts.Policy.FetchBytes())
 	_ = l.broker.SetDeadline(time.Now().Add(requestTimeout))
 	if err = wire.WriteKafka(l.broker, request); err != nil {
 		return fmt.Errorf("broker: %w", err)
@@ -298,7 +294,7 @@ func (l *leaderSide) respond(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if l.response = result.Bytes; !result.Trimmed {
+	if l.response = result.Bytes; result.CatchesUp {
 		l.lastWhole = time.Now()
 	}
 	l.stats.topics.add(result.Partitions)
@@ -335,7 +331,7 @@ func (l *leaderSide) locate(
 			Whole: now.Sub(l.lastWhole) >= l.opts.Policy.WholeInterval(),
 		})
 	}
-	result := batchstore.Result{Bytes: l.response, Inline: map[batchstore.Reason]int{}}
+	result := batchstore.Result{Bytes: l.response, CatchesUp: true, Inline: map[batchstore.Reason]int{}}
 	for _, p := range partitions {
 		result.Partitions = append(result.Partitions, batchstore.Served{TopicID: p.TopicID, Bytes: p.To - p.From})
 		result.Inline[reason] += p.To - p.From

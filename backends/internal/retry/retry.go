@@ -16,6 +16,9 @@ const (
 	minBackoff          = 10 * time.Millisecond
 	minThrottledBackoff = 50 * time.Millisecond
 	maxBackoff          = time.Second
+	// maxRefreshes allows for a background renewal that was in flight during a revocation: its credentials are new to
+	// the client, but revoked too.
+	maxRefreshes = 2
 )
 
 // Class is the kind of failure of one attempt.
@@ -28,7 +31,7 @@ const (
 	Transient
 	// Throttled failures are retried with a longer initial backoff.
 	Throttled
-	// StaleCredentials is retried once, immediately. The attempt must arrange for new credentials.
+	// StaleCredentials is retried immediately, up to maxRefreshes times. The attempt must arrange for new credentials.
 	StaleCredentials
 )
 
@@ -44,15 +47,15 @@ func Do(ctx context.Context, attempt func(context.Context) (Class, error)) error
 	attemptCtx, cancelFirst := context.WithTimeout(ctx, time.Until(deadline)/2)
 	defer cancelFirst()
 
-	for backoff, refreshed := minBackoff, false; ; attemptCtx = ctx {
+	for backoff, refreshes := minBackoff, 0; ; attemptCtx = ctx {
 		class, err := attempt(attemptCtx)
 		switch {
 		case err == nil:
 			return nil
 		case ctx.Err() != nil:
 			return fmt.Errorf("%w; last attempt: %w", ctx.Err(), err)
-		case class == StaleCredentials && !refreshed:
-			refreshed = true
+		case class == StaleCredentials && refreshes < maxRefreshes:
+			refreshes++
 			continue
 		case class == Permanent || class == StaleCredentials:
 			return err

@@ -133,7 +133,7 @@ func TestResponseIsTrimmedToStoredBatches(t *testing.T) {
 		f.upload(batch(5))
 		got := f.fetch(trimmed, slices.Concat(batch(0), batch(5), batch(10)), batch(0), slices.Concat(batch(0), batch(5)[:99]))
 		require.Zero(t, got.took)
-		require.True(t, got.Trimmed)
+		require.False(t, got.CatchesUp)
 		require.Equal(t, [][]byte{batch(0), batch(0)}, got.records)
 		require.Len(t, got.Pointers, 2)
 		require.Empty(t, got.Inline)
@@ -146,8 +146,9 @@ func TestWholeResponseWaitsForUploadAndWrite(t *testing.T) {
 		time.AfterFunc(10*ms, func() { f.upload(slices.Concat(batch(5), batch(10))) })
 		got := f.fetch(whole, slices.Concat(batch(0), batch(5)))
 		require.Equal(t, 10*ms+writeTime, got.took)
-		require.False(t, got.Trimmed)
+		require.True(t, got.CatchesUp)
 		require.Len(t, got.Pointers, 2)
+		require.False(t, f.fetch(whole, batch(5)).CatchesUp, "a response that ends at a segment boundary")
 	})
 }
 
@@ -159,8 +160,8 @@ func TestFollowersShareAWrite(t *testing.T) {
 			var followers sync.WaitGroup
 			for id := range int32(2) {
 				followers.Go(func() {
-					if got := f.fetch(batchstore.Response{Follower: id}, batch(5*i)); got.took != ms+writeTime || got.Trimmed {
-						t.Errorf("record %d took %v; trimmed: %t", i, got.took, got.Trimmed)
+					if got := f.fetch(batchstore.Response{Follower: id}, batch(5*i)); got.took != ms+writeTime || !got.CatchesUp {
+						t.Errorf("record %d took %v; catches up: %t", i, got.took, got.CatchesUp)
 					}
 				})
 			}

@@ -28,8 +28,9 @@ type Result struct {
 	Partitions []Served
 	// Inline holds the record bytes that no pointer covers.
 	Inline map[Reason]int
-	// Trimmed reports whether a complete batch was removed.
-	Trimmed bool
+	// CatchesUp reports whether the response reaches the leader's log end: nothing was trimmed, and no size limit or
+	// segment boundary is known to have shortened it.
+	CatchesUp bool
 }
 
 // Served holds the record bytes of a partition in a Result, and how many of them pointers cover.
@@ -42,6 +43,8 @@ type Served struct {
 type cursor struct {
 	kafkaproto.Partition
 	state *partition
+	// uploadEnd is the upload position when the response arrived, and next the offset after the batch before end.
+	uploadEnd, next int64
 	// end is the position up to which each batch has a pointer or is inline.
 	end      int
 	pointers []wire.Pointer
@@ -69,8 +72,9 @@ func (s *Store) Locate(ctx context.Context, r Response) (Result, error) {
 	for i, p := range r.Partitions {
 		l.cursors[i] = cursor{Partition: p, end: p.From, blocked: true}
 		if s.opts.IsRelayed(p.TopicID) {
-			l.cursors[i].state = s.index.partition(p.PartitionID)
-			l.cursors[i].state.observeFetch(start, r.Follower)
+			state := s.index.partition(p.PartitionID)
+			state.observeFetch(start, r.Follower)
+			l.cursors[i].state, l.cursors[i].uploadEnd = state, state.end
 		}
 	}
 	err := l.wait(ctx, start, r)
@@ -193,7 +197,7 @@ func (l *lookup) advanceCursor(c *cursor, giveUp Reason) {
 		} else {
 			l.inline[at.reason] += h.Size
 		}
-		c.end += h.Size
+		c.end, c.next = c.end+h.Size, h.LastOffset+1
 	}
 	if rest := l.response[c.end:c.To]; len(rest) > 0 && !recordbatch.IsPartial(rest) {
 		l.inline[ParseError], c.end = l.inline[ParseError]+len(rest), c.To
@@ -222,7 +226,7 @@ func (c *cursor) addPointer(at location, length int) {
 
 // trim removes the bytes after the cursors.
 func (l *lookup) trim() Result {
-	result := Result{Inline: l.inline}
+	result := Result{Inline: l.inline, CatchesUp: true}
 	prefixes := make([]kafkaproto.Prefix, len(l.cursors))
 	for i, c := range l.cursors {
 		prefixes[i] = kafkaproto.Prefix{Partition: c.Partition, Length: c.end - c.From}
@@ -234,7 +238,8 @@ func (l *lookup) trim() Result {
 			p.At += prefixes[i].From - c.From
 			result.Pointers, served.Stored = append(result.Pointers, p), served.Stored+p.Length
 		}
-		result.Partitions, result.Trimmed = append(result.Partitions, served), result.Trimmed || c.blocked
+		result.Partitions = append(result.Partitions, served)
+		result.CatchesUp = result.CatchesUp && c.end == c.To && c.next >= c.uploadEnd
 	}
 	return result
 }

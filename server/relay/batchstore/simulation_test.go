@@ -107,6 +107,7 @@ type simulation struct {
 	// stock and relayed hold the cumulative usage.
 	stock, relayed cost.Usage
 	latencies      []time.Duration
+	maxLag         time.Duration
 }
 
 func simulate(t *testing.T, sc scenario, seed uint64, seconds int) {
@@ -146,11 +147,14 @@ func simulate(t *testing.T, sc scenario, seed uint64, seconds int) {
 
 	last := len(stock) - 1
 	ratio := relayed[last] / stock[last]
-	t.Logf("cost ratio %.2f, %d writes/s, %.0f reads/s, p50 %v", ratio, s.store.Status()[0].Frames/uint64(seconds),
-		s.relayed[cost.Reads]/float64(seconds), slices.Sorted(slices.Values(s.latencies))[len(s.latencies)/2])
+	t.Logf("cost ratio %.2f, %d writes/s, %.0f reads/s, p50 %v, lag %v", ratio, s.store.Status()[0].Frames/uint64(seconds),
+		s.relayed[cost.Reads]/float64(seconds), slices.Sorted(slices.Values(s.latencies))[len(s.latencies)/2], s.maxLag)
 	for from := range max(1, last-59) {
 		to := min(from+60, last)
 		assert.LessOrEqual(t, relayed[to]-relayed[from], (stock[to]-stock[from])*(1+1e-9), "seconds %d to %d", from, to)
+	}
+	if sc.rate <= 30e6 {
+		assert.Less(t, s.maxLag, 2500*ms, "a follower with this lag falls back")
 	}
 	if sc.rate == 30e6 && sc.shape == "steady" && sc.rf == 3 {
 		assert.LessOrEqual(t, ratio, 0.4)
@@ -254,8 +258,10 @@ func (s *simulation) upload(ctx context.Context) {
 func (s *simulation) follow(ctx context.Context, id int32, partitions []int, random *rand.Rand) {
 	const fetchTime, fetchOverhead, hedgedReads = 3 * ms, 300, 1.1
 	next, await := make([]int, len(s.appended)), s.listen(ctx, partitions)
+	replicas := make([]replica, len(next))
 	for lastWhole := time.Now(); ctx.Err() == nil; {
-		r := batchstore.Response{Follower: id, Bytes: s.read(partitions, next, 10<<20)}
+		s.checkLag(partitions, next, replicas)
+		r := batchstore.Response{Follower: id, Bytes: s.read(partitions, next, max(10<<20, int(s.policy.FetchBytes())))}
 		if r.Bytes == nil {
 			await()
 			continue
@@ -267,7 +273,7 @@ func (s *simulation) follow(ctx context.Context, id int32, partitions []int, ran
 		if err != nil {
 			return
 		}
-		if !result.Trimmed {
+		if result.CatchesUp {
 			lastWhole = time.Now()
 		}
 		var used cost.Usage
@@ -286,10 +292,33 @@ func (s *simulation) follow(ctx context.Context, id int32, partitions []int, ran
 				used[cost.CrossZone] += float64(bytes)
 			}
 		}
-		if round > 0 || result.Trimmed && used[cost.CrossZone] == 0 {
+		if round > 0 || used[cost.CrossZone] == 0 {
 			used[cost.CrossZone] += fetchOverhead
 		}
 		s.receive(result.Bytes, next, used)
+	}
+}
+
+// replica is the leader's view of a follower, as in Kafka's Replica.updateFetchStateOrThrow.
+type replica struct {
+	lastFetch, lastCaughtUp time.Time
+	lastLogEnd              int
+}
+
+// checkLag records a fetch, and the time since the follower was last caught up.
+func (s *simulation) checkLag(partitions, next []int, replicas []replica) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, p := range partitions {
+		r, end := &replicas[p], len(s.appended[p])
+		if next[p] >= end || r.lastFetch.IsZero() {
+			r.lastCaughtUp = time.Now()
+		} else if next[p] >= r.lastLogEnd {
+			// Kafka's long poll returns within 500 ms, whereas this model waits for an append.
+			r.lastCaughtUp = slices.MaxFunc([]time.Time{r.lastFetch, s.appended[p][next[p]].Add(-500 * ms)}, time.Time.Compare)
+		}
+		r.lastFetch, r.lastLogEnd = time.Now(), end
+		s.maxLag = max(s.maxLag, time.Since(r.lastCaughtUp))
 	}
 }
 

@@ -109,6 +109,10 @@ func (p Policy) HedgeDelay(median time.Duration, bytes int) time.Duration {
 // UploadTimeout returns how long a Fetch response waits for the agent to upload its batches.
 func (p Policy) UploadTimeout() time.Duration { return 3 * p.Target }
 
+// FetchBytes returns the minimum size limit of a relayed fetch and of each of its partitions. A follower has one fetch
+// in flight, so Kafka's default of 1 MiB would limit a partition to about 45 MB/s on S3 Express.
+func (p Policy) FetchBytes() int32 { return int32(min(max(p.Target.Seconds()*128e6, 8<<20), 32<<20)) }
+
 // WholeInterval returns the longest time between two untrimmed responses to a fetcher. Kafka counts a follower as
 // caught up only once it has received a whole response.
 func (p Policy) WholeInterval() time.Duration { return min(8*p.Target, 500*time.Millisecond) }

@@ -39,7 +39,7 @@ type Request struct {
 	API, Version int16
 	// Replica is the broker id in a follower's Fetch request, and -1 otherwise.
 	Replica int32
-	// limits holds the positions of the partition_max_bytes fields.
+	// limits holds the positions of max_bytes and of each partition_max_bytes.
 	limits []int
 }
 
@@ -58,6 +58,7 @@ func ParseRequest(b []byte) (Request, error) {
 		c.skip(int(n), "client id")
 	}
 	c.tags(nil)
+	r.limits = []int{c.pos + 4 + 4} // after max_wait_ms and min_bytes
 	c.skip(4+4+4+1+4+4, "fetch settings")
 	for range c.count(16+1+1, "topics") {
 		c.skip(16, "topic id")
@@ -89,9 +90,8 @@ func ParseRequest(b []byte) (Request, error) {
 	return r, c.finish("request")
 }
 
-// RaisePartitionMaxBytes raises every partition_max_bytes in b, the bytes of r, to at least n. The limit of the whole
-// response still applies.
-func (r Request) RaisePartitionMaxBytes(b []byte, n int32) {
+// RaiseLimits raises max_bytes and every partition_max_bytes in b, the bytes of r, to at least n.
+func (r Request) RaiseLimits(b []byte, n int32) {
 	for _, at := range r.limits {
 		if int32(binary.BigEndian.Uint32(b[at:])) < n {
 			binary.BigEndian.PutUint32(b[at:], uint32(n))

@@ -38,20 +38,21 @@ func followerFetch(version int16) *kmsg.FetchRequest {
 func TestParseRequest(t *testing.T) {
 	for version := int16(MinFetchVersion); version <= MaxFetchVersion; version++ {
 		fetch := followerFetch(version)
-		fetch.Topics[0].Partitions[1].PartitionMaxBytes = 9 << 20
+		fetch.MaxBytes, fetch.Topics[0].Partitions[1].PartitionMaxBytes = 1<<20, 9<<20
 		b := request(fetch)
 		r, err := ParseRequest(b)
 		if err != nil || r.API != Fetch || r.Version != version || r.Replica != 2 {
 			t.Errorf("version %d: %+v, %v", version, r, err)
 		}
-		r.RaisePartitionMaxBytes(b, 8<<20)
+		r.RaiseLimits(b, 8<<20)
+		fetch.MaxBytes = max(fetch.MaxBytes, 8<<20)
 		for _, topic := range fetch.Topics {
 			for i := range topic.Partitions {
 				topic.Partitions[i].PartitionMaxBytes = max(topic.Partitions[i].PartitionMaxBytes, 8<<20)
 			}
 		}
 		if !bytes.Equal(b, request(fetch)) {
-			t.Errorf("version %d: RaisePartitionMaxBytes differs from kmsg's encoding", version)
+			t.Errorf("version %d: RaiseLimits differs from kmsg's encoding", version)
 		}
 	}
 	consumer := followerFetch(17)
