@@ -16,7 +16,7 @@ import (
 // relayGroup measures the relay's latency, capacity and cost. clients/README.md defines the rows.
 func relayGroup(ctx context.Context) ([]Row, error) {
 	const defaultPairs = 3
-	s := &relaySuite{pairs: cmp.Or(int(*pairsFlag), defaultPairs), warmUp: time.Minute}
+	s := &relaySuite{pairs: cmp.Or(int(*pairsFlag), defaultPairs), warmUp: 4 * time.Minute}
 	if s.pairs < defaultPairs {
 		s.warmUp = 10 * time.Second
 	}
@@ -60,7 +60,7 @@ func (s *relaySuite) start(ctx context.Context, profile latency.Profile) (err er
 	if s.cluster, err = clients.StartRelay(ctx, profile); err != nil || profile == latency.Standard {
 		return err // The cost does not depend on a warm JVM.
 	}
-	fmt.Fprintf(os.Stderr, "bench: warming up for %v\n", s.warmUp)
+	fmt.Fprintf(os.Stderr, "bench: warming up for at most %v\n", s.warmUp)
 	if err := s.cluster.WarmUp(ctx, s.warmUp); err != nil {
 		fmt.Fprintln(os.Stderr, "bench: the warm-up failed; continuing:", err)
 	}

@@ -24,7 +24,7 @@ func (b *Bucket) do(ctx context.Context, op func(context.Context) error) error {
 		if b.clock.correctSkew(err) {
 			class = retry.Transient
 		}
-		if class == retry.StaleCredentials && rejection == nil {
+		if class == retry.StaleCredentials {
 			rejection = classify(err)
 			b.credentials.evict(credentials)
 		}

@@ -183,7 +183,7 @@ func TestDoRenews(t *testing.T) {
 			keys = append(keys, "")
 			return responseError(400, "ExpiredToken")
 		})
-		if !errors.Is(err, backends.ErrDenied) || len(keys) != 2 {
+		if !errors.Is(err, backends.ErrDenied) || len(keys) != 3 {
 			t.Errorf("%d attempts, %v", len(keys), err)
 		}
 	})

@@ -26,7 +26,7 @@ const (
 	relaySettleTime = time.Second
 	// rampUpTimeout bounds the wait for a topic to become relayed. The measurement then starts anyway.
 	rampUpTimeout   = 10 * time.Second
-	scenarioTimeout = 2 * time.Minute
+	scenarioTimeout = 5 * time.Minute
 )
 
 // Scenario is a measurement under a bulk load.
@@ -81,16 +81,24 @@ func StartRelay(ctx context.Context, profile latency.Profile) (*Relay, error) {
 // ExitErr returns an error if a broker or daemon has exited.
 func (r *Relay) ExitErr() error { return r.bed.ExitErr() }
 
-// WarmUp runs the clients for at least d, half of it with the relay.
-func (r *Relay) WarmUp(ctx context.Context, d time.Duration) error {
+// WarmUp runs the clients with and without the relay, each until the brokers' JIT compilers are nearly idle, but for at
+// most half of limit.
+func (r *Relay) WarmUp(ctx context.Context, limit time.Duration) error {
+	const idleCores = 0.15
 	s := withClients(workload{"java", throughput, 12, 15_000, 0}, workload{"java", endToEnd, 1, 40, 0},
 		workload{"java", produce, 12, 500, 500}, workload{"librdkafka", produce, 12, 200, 200})
 	cycle := s.measure
-	s.measure = func(r *Relay, ctx context.Context) (err error) {
-		for start := time.Now(); err == nil && time.Since(start) < d/2; {
-			err = cycle(r, ctx)
+	s.measure = func(r *Relay, ctx context.Context) error {
+		for end := time.Now().Add(limit / 2); ; {
+			start := time.Now()
+			before, beforeErr := r.cpuTimes()
+			cycleErr := cycle(r, ctx)
+			after, err := r.cpuTimes()
+			isIdle := (after.compilers - before.compilers).Seconds() < idleCores*time.Since(start).Seconds()
+			if err = errors.Join(beforeErr, cycleErr, err); err != nil || isIdle || time.Now().After(end) {
+				return err
+			}
 		}
-		return err
 	}
 	_, _, err := r.Measure(ctx, s, 1, false)
 	return err

@@ -227,7 +227,7 @@ func (f *followerSide) rebuild(
 	if err != nil {
 		return nil, "", err
 	}
-	reads := wire.CoalesceReads(pointers)
+	reads := f.opts.Policy.Coalescing().Reads(pointers)
 	total := 0
 	for _, r := range reads {
 		total += r.Length

@@ -83,7 +83,7 @@ func (s *Store) Locate(ctx context.Context, r Response) (Result, error) {
 		return Result{}, err
 	}
 	result := l.trim()
-	reads := len(wire.CoalesceReads(result.Pointers))
+	reads := len(s.opts.Policy.Coalescing().Reads(result.Pointers))
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.reads = s.reads.Add(time.Now(), float64(reads))

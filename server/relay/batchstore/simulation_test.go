@@ -278,7 +278,7 @@ func (s *simulation) follow(ctx context.Context, id int32, partitions []int, ran
 		}
 		var used cost.Usage
 		var round time.Duration
-		for _, read := range wire.CoalesceReads(result.Pointers) {
+		for _, read := range s.policy.Coalescing().Reads(result.Pointers) {
 			used[cost.Reads] += hedgedReads
 			used[cost.Read] += hedgedReads * float64(read.Length)
 			round = max(round, s.profile.Get.Sample(random, read.Length))

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/relay/wire"
 )
 
 const (
@@ -94,6 +95,19 @@ func (p Policy) ObjectSize(load Load) int {
 		affordable = 0
 	}
 	return int(min(max((p.Target/8).Seconds()*transferRate, affordable, minSize), maxSize))
+}
+
+// Coalescing returns the limits for combining reads: a gap must cost less than a request, and transfer quickly. Gaps also
+// cost bandwidth and CPU, so only where bytes are free may they make up most of a read.
+func (p Policy) Coalescing() wire.Coalescing {
+	quick := (p.Target / 32).Seconds() * transferRate
+	perByte := p.Prices.Dollars(cost.Usage{cost.Read: 1, cost.BucketCrossZone: 1})
+	if perByte == 0 {
+		return wire.Coalescing{MaxGap: int(quick), MaxWaste: 0.75}
+	}
+	const minGap = 16 << 10 // A request also costs CPU time.
+	cheap := p.Prices.Dollars(cost.Usage{cost.Reads: 1}) / perByte
+	return wire.Coalescing{MaxGap: int(min(quick, max(cheap, minGap))), MaxWaste: 0.2}
 }
 
 // Timeout returns the deadline of a bucket write or read, including its hedged request. After it, records are sent

@@ -104,20 +104,21 @@ type RangedRead struct {
 	Pointers []Pointer
 }
 
-// Reads are coalesced across gaps of up to maxGap bytes, which cost as much as one request on S3 Express. Gaps also
-// cost bandwidth and CPU, so they may make up at most 1/maxWaste of a read.
-const (
-	maxGap   = 48 << 10
-	maxWaste = 5
-)
+// Coalescing limits the gaps that a ranged read may span.
+type Coalescing struct {
+	// MaxGap is the size of one gap, in bytes.
+	MaxGap int
+	// MaxWaste is the fraction of a read that gaps may make up.
+	MaxWaste float64
+}
 
-// CoalesceReads groups nearby pointers into ranged reads.
-func CoalesceReads(pointers []Pointer) []RangedRead {
+// Reads groups nearby pointers into ranged reads.
+func (c Coalescing) Reads(pointers []Pointer) []RangedRead {
 	sorted := slices.Clone(pointers)
 	slices.SortStableFunc(sorted, func(a, b Pointer) int {
 		if a.Object != b.Object {
-			if c := a.Object.ID.ULID.Compare(b.Object.ID.ULID); c != 0 {
-				return c
+			if order := a.Object.ID.ULID.Compare(b.Object.ID.ULID); order != 0 {
+				return order
 			}
 			return slices.Compare([]byte(a.Object.Zone), []byte(b.Object.Zone))
 		}
@@ -131,7 +132,7 @@ func CoalesceReads(pointers []Pointer) []RangedRead {
 			r := &reads[l]
 			gap := max(int(p.Position-r.Position)-r.Length, 0)
 			length := max(r.Length, int(end-r.Position))
-			if gap <= maxGap && (waste+gap)*maxWaste <= length {
+			if gap <= c.MaxGap && float64(waste+gap) <= c.MaxWaste*float64(length) {
 				waste += gap
 				r.Length, r.Pointers = length, r.Pointers[:len(r.Pointers)+1]
 				continue

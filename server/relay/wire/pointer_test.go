@@ -50,7 +50,7 @@ func TestResponseRoundTrip(t *testing.T) {
 			t.Fatal(err)
 		}
 		total := 0
-		for _, r := range CoalesceReads(missing) {
+		for _, r := range coalescing.Reads(missing) {
 			b := store[r.Object][r.Position:][:r.Length]
 			for _, p := range r.Pointers {
 				copy(got[p.At:][:p.Length], b[p.Position-r.Position:])
@@ -63,11 +63,15 @@ func TestResponseRoundTrip(t *testing.T) {
 	}
 }
 
+const maxGap = 48 << 10
+
+var coalescing = Coalescing{MaxGap: maxGap, MaxWaste: 0.2}
+
 func TestCoalesceReads(t *testing.T) {
 	at := func(o Object, position int64, n int) Pointer {
 		return Pointer{Object: o, Position: position, Length: n}
 	}
-	reads := CoalesceReads([]Pointer{
+	reads := coalescing.Reads([]Pointer{
 		at(object("a", 1), 500_000, 10), at(object("a", 1), 0, 4000), at(object("a", 2), 0, 5),
 		at(object("a", 1), 5000, 1000), at(object("a", 1), 7000, 100), at(object("b", 1), 100, 5),
 	})
@@ -92,7 +96,7 @@ func FuzzDecode(f *testing.F) {
 		if err != nil {
 			return
 		}
-		for _, r := range CoalesceReads(pointers) {
+		for _, r := range coalescing.Reads(pointers) {
 			for _, p := range r.Pointers {
 				_ = response[p.At:][:p.Length]
 				if p.Position < r.Position || p.Position+int64(p.Length) > r.Position+int64(r.Length) {
