@@ -161,19 +161,18 @@ func (r *Relay) Upload(sections []frame.Section) {
 // TrackWAL lets followers read a WAL upload's sections of relayed partitions. The caller stores them durably and then
 // calls done.
 func (r *Relay) TrackWAL(sections []frame.Section) (done func(combine.Result, error)) {
-	if s := r.store.Load(); s != nil && r.maxWALLinger() > 0 {
+	if s := r.store.Load(); s != nil && r.opts.WAL != nil && r.opts.Policy.MaxWALLinger(r.opts.WALLinger) > 0 {
 		return s.TrackWAL(sections)
 	}
 	return func(combine.Result, error) {}
 }
 
-// maxWALLinger returns the longest linger time at which the WAL upload is fast enough for the relay, or zero if the
-// daemon's own exceeds it.
+// maxWALLinger returns SessionResponse.max_wal_linger_millis.
 func (r *Relay) maxWALLinger() time.Duration {
-	if limit := r.opts.Policy.Target / 2; r.opts.WAL != nil && r.opts.WALLinger <= limit {
-		return limit
+	if s := r.store.Load(); s == nil || r.opts.WAL == nil || !s.SharesWAL() {
+		return 0
 	}
-	return 0
+	return r.opts.Policy.MaxWALLinger(r.opts.WALLinger)
 }
 
 // measurements returns the inputs of the policy, which are zero while the store is not running.

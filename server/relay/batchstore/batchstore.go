@@ -18,6 +18,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/incarnation"
+	"github.com/walbridge/walbridge/server/relay/breaker"
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 )
 
@@ -72,9 +73,11 @@ type Store struct {
 	index   index
 	// changed is closed and replaced after each upload and each completed write.
 	changed chan struct{}
-	// bypass is set while responses do not wait for uploads, because those are too small or do not arrive.
-	bypass                     Reason
-	lastUpload, lastWorthwhile time.Time
+	// bypass is set while responses do not wait for uploads, because none has been worth storing since lastWorthwhile.
+	bypass         bool
+	lastWorthwhile time.Time
+	walHealth      breaker.State
+	walRetryAt     time.Time
 	// writtenFor counts, by follower, the bytes that were written for it.
 	writtenFor map[int32]int
 	writing    int // writes in progress

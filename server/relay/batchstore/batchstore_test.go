@@ -386,3 +386,26 @@ func TestFollowersReadWALObjects(t *testing.T) {
 		require.Zero(t, f.frames())
 	})
 }
+
+func TestUnsuitableWALObjectsAreNotRead(t *testing.T) {
+	withStore(t, func(t *testing.T, f *fixture) {
+		track := func(records []byte) { f.TrackWAL(relaytest.Sections(relaytest.Response(0, records))) }
+		tiny := relaytest.Batch(100, 1000)
+		track(tiny)
+		require.Equal(t, inline(batchstore.BelowMinSize, 1000), f.fetch(trimmed, tiny).Inline, "a read costs more")
+		track(batch(0))
+		require.Equal(t, inline(batchstore.CatchUp, large), f.fetch(trimmed, batch(0)).Inline, "the WAL's backlog")
+
+		for i := range int64(3) { // These writes time out.
+			require.True(t, f.SharesWAL())
+			track(batch(200 + 5*i))
+			f.fetch(trimmed, batch(200+5*i))
+		}
+		require.False(t, f.SharesWAL())
+		track(batch(300))
+		f.upload(batch(300))
+		require.Equal(t, "a", f.fetch(trimmed, batch(300)).Pointers[0].Object.Zone)
+		time.Sleep(time.Minute)
+		require.True(t, f.SharesWAL())
+	})
+}

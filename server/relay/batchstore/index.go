@@ -23,9 +23,11 @@ type location struct {
 }
 
 const (
-	// indexTTL is the minimum lifetime of an index entry. The maximum is four times as long, and must be less than half
+	// indexTTL is the usual minimum lifetime of an index entry. The maximum is four times as long, and must be less than half
 	// of the minimum retention of one minute, or GC could delete a batch before it is read.
 	indexTTL = 5 * time.Second
+	// maxGeneration bounds the index to about 64 MB. Above 50,000 batches per second, entries expire sooner.
+	maxGeneration = 250_000
 	// maxPartitions caps the tracked partitions. It is far more than a broker leads, so reaching it means that most
 	// entries are stale, and all are dropped.
 	maxPartitions = 200_000
@@ -54,8 +56,8 @@ func (x *index) rotate(now time.Time) {
 	if now.Sub(x.rotatedAt) > 2*indexTTL {
 		x.recent = nil
 	}
-	if x.recent == nil || now.Sub(x.rotatedAt) > indexTTL {
-		x.recent, x.old, x.rotatedAt = make(map[key]location, len(x.recent)), x.recent, now
+	if x.recent == nil || now.Sub(x.rotatedAt) > indexTTL || len(x.recent) >= maxGeneration {
+		x.recent, x.old, x.rotatedAt = map[key]location{}, x.recent, now
 	}
 }
 
@@ -76,6 +78,8 @@ type partition struct {
 	// epoch and end are the leader epoch of the last uploaded batch and the offset after it.
 	epoch int32
 	end   int64
+	// stalled is set from an upload timeout until the next upload. Responses do not wait for the partition meanwhile.
+	stalled bool
 
 	firstUpload, lastUpload time.Time
 	followers               []follower // ordered by id
@@ -91,10 +95,13 @@ func (p *partition) expects(h recordbatch.Header) bool {
 	return h.LeaderEpoch > p.epoch || h.LeaderEpoch == p.epoch && h.BaseOffset >= p.end
 }
 
-func (p *partition) advance(h recordbatch.Header) {
-	if p.expects(h) {
-		p.epoch, p.end = h.LeaderEpoch, h.LastOffset+1
+// advance moves the upload position past a batch, and reports false if it is there already.
+func (p *partition) advance(h recordbatch.Header) bool {
+	if !p.expects(h) {
+		return false
 	}
+	p.epoch, p.end, p.stalled = h.LeaderEpoch, h.LastOffset+1, false
+	return true
 }
 
 func (p *partition) observeFetch(now time.Time, id int32) {

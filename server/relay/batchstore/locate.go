@@ -1,6 +1,7 @@
 package batchstore
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -65,21 +66,8 @@ type lookup struct {
 // It also removes a partial last batch, which the follower would discard. It waits at most for the policy's
 // UploadTimeout plus the Timeout of a write, and fails only if ctx is done. It modifies r.Bytes.
 func (s *Store) Locate(ctx context.Context, r Response) (Result, error) {
-	start := time.Now()
 	l := &lookup{Store: s, response: r.Bytes, cursors: make([]cursor, len(r.Partitions)), inline: map[Reason]int{}}
-	s.mu.Lock()
-	s.index.rotate(start)
-	for i, p := range r.Partitions {
-		l.cursors[i] = cursor{Partition: p, end: p.From, blocked: true}
-		if s.opts.IsRelayed(p.TopicID) {
-			state := s.index.partition(p.PartitionID)
-			state.observeFetch(start, r.Follower)
-			l.cursors[i].state, l.cursors[i].uploadEnd = state, state.end
-		}
-	}
-	err := l.wait(ctx, start, r)
-	s.mu.Unlock()
-	if err != nil {
+	if err := l.wait(ctx, r); err != nil {
 		return Result{}, err
 	}
 	result := l.trim()
@@ -90,16 +78,24 @@ func (s *Store) Locate(ctx context.Context, r Response) (Result, error) {
 	return result, nil
 }
 
-// wait advances the cursors until the response should be sent. The caller holds mu, which wait releases while it blocks.
-func (l *lookup) wait(ctx context.Context, start time.Time, r Response) error {
+// wait advances the cursors until the response should be sent. It holds mu, except while it blocks.
+func (l *lookup) wait(ctx context.Context, r Response) error {
+	start := time.Now()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.index.rotate(start)
+	for i, p := range r.Partitions {
+		l.cursors[i] = cursor{Partition: p, end: p.From, blocked: true}
+		if l.opts.IsRelayed(p.TopicID) {
+			state := l.index.partition(p.PartitionID)
+			state.observeFetch(start, r.Follower)
+			l.cursors[i].state, l.cursors[i].uploadEnd = state, state.end
+		}
+	}
 	uploadDeadline, writtenBefore := start.Add(l.opts.Policy.UploadTimeout()), l.writtenFor[r.Follower]
 	var sendBy time.Time // set once some batches are available
 	for now := start; ; now = time.Now() {
-		timedOut := !now.Before(uploadDeadline)
-		if timedOut && !l.lastUpload.After(start) && l.awaitsUpload() {
-			l.bypass = UploadTimeout
-		}
-		ready, blocked := l.advance(now, timedOut)
+		ready, blocked := l.advance(now, !now.Before(uploadDeadline))
 		until := uploadDeadline
 		switch {
 		case blocked == 0:
@@ -135,10 +131,6 @@ func (l *lookup) wait(ctx context.Context, start time.Time, r Response) error {
 	}
 }
 
-func (l *lookup) awaitsUpload() bool {
-	return slices.ContainsFunc(l.cursors, func(c cursor) bool { return c.blocked && c.write == nil })
-}
-
 // isWriteDue reports whether a write will probably complete so soon that waiting for it delays the available batches
 // less than another round would delay its own.
 func (l *lookup) isWriteDue(now time.Time) bool {
@@ -150,11 +142,14 @@ func (l *lookup) isWriteDue(now time.Time) bool {
 
 // advance moves all cursors, and returns the bytes before and after them.
 func (l *lookup) advance(now time.Time, timedOut bool) (ready, blocked int) {
-	giveUp := l.bypass
-	if timedOut {
+	var giveUp Reason
+	switch {
+	case timedOut:
 		giveUp = UploadTimeout
-	} else if l.chooseZone(now, nil) == nil {
+	case l.chooseZone(now, nil) == nil:
 		giveUp = StoreUnavailable
+	case l.bypass:
+		giveUp = BelowMinSize
 	}
 	for i := range l.cursors {
 		c := &l.cursors[i]
@@ -181,8 +176,9 @@ func (l *lookup) advanceCursor(c *cursor, giveUp Reason) {
 		switch w := at.write; {
 		case !known && (!c.state.expects(h) || h.LastOffset < c.HighWatermark):
 			at.reason = CatchUp
-		case !known && giveUp != "":
-			at.reason = giveUp
+		case !known && (giveUp != "" || c.state.stalled):
+			at.reason = cmp.Or(giveUp, UploadTimeout)
+			c.state.stalled = at.reason == UploadTimeout
 			l.index.put(k, at) // Other followers do not wait for it, and a late upload does not write it.
 		case !known || w != nil && !w.done:
 			c.blocked, c.write = true, w

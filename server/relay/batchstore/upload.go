@@ -19,17 +19,23 @@ import (
 // bypassDelay is how long uploads may be too small before responses stop waiting for them.
 const bypassDelay = 2 * time.Second
 
+// walCooldown is how long followers stop reading WAL objects after repeated timeouts.
+const walCooldown = time.Minute
+
 // run is consecutive batches of one partition and leader epoch.
 type run struct {
 	id        kafkaproto.PartitionID
 	bytes     []byte
 	followers []int32
+	// section is its index in the upload.
+	section int
 }
 
 // write is one frame. Store.mu guards it.
 type write struct {
 	started time.Time
 	bytes   int
+	isWAL   bool
 	done    bool
 	// Once done, either reason is set, or result and, except for a WAL upload, zone.
 	reason Reason
@@ -40,17 +46,11 @@ type write struct {
 // Upload writes the sections in the background, if that is cheaper than sending them inline. Their bytes must never
 // change afterwards.
 func (s *Store) Upload(sections []frame.Section) {
-	now := time.Now()
+	now, runs := time.Now(), s.relayedRuns(sections)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	defer s.notify()
-	var runs []run
-	for _, section := range sections {
-		if r, ok := s.receive(now, section); ok {
-			runs = append(runs, r)
-		}
-	}
-	if len(runs) == 0 {
+	if runs = s.receive(now, runs); len(runs) == 0 {
 		return
 	}
 	// Each follower of a large cluster can then read a few ranges instead of the whole object.
@@ -58,14 +58,7 @@ func (s *Store) Upload(sections []frame.Section) {
 	load := s.load(now)
 	objectSize := s.opts.Policy.ObjectSize(load)
 	worthwhile := s.isWorthStoring(now, runs, objectSize, load)
-	if worthwhile {
-		s.bypass, s.lastWorthwhile = "", now
-	} else if now.Sub(s.lastWorthwhile) > bypassDelay {
-		s.bypass = BelowMinSize
-	}
-	if s.bypass == UploadTimeout {
-		s.bypass = ""
-	}
+	s.observeVerdict(now, worthwhile)
 	runs, total, skipped := s.dropKnown(runs)
 	zone := s.chooseZone(now, nil)
 	switch {
@@ -86,19 +79,10 @@ func (s *Store) Upload(sections []frame.Section) {
 // TrackWAL makes the sections of a WAL upload available to followers, so that they are not written a second time. The
 // caller writes them to a quorum of buckets, and then calls done. It may reuse their bytes when TrackWAL returns.
 func (s *Store) TrackWAL(sections []frame.Section) (done func(combine.Result, error)) {
-	w := &write{started: time.Now()}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for i, section := range sections {
-		if r, ok := s.receive(w.started, section); ok {
-			s.addRun(w, i, r)
-		}
-	}
-	if w.bytes == 0 {
+	w, runs := &write{started: time.Now()}, s.relayedRuns(sections)
+	if len(runs) == 0 || !s.trackRuns(w, runs) { // Other uploads must not depend on the relay's lock.
 		return func(combine.Result, error) {}
 	}
-	s.bypass, s.lastWorthwhile = "", w.started
-	s.notify()
 	timeout := s.expire(w)
 	return func(result combine.Result, err error) {
 		timeout.Stop()
@@ -106,33 +90,87 @@ func (s *Store) TrackWAL(sections []frame.Section) (done func(combine.Result, er
 	}
 }
 
-// receive advances the upload position of a section's partition. It reports false if no follower needs the section. The
-// caller holds mu.
-func (s *Store) receive(now time.Time, section frame.Section) (r run, ok bool) {
-	r.id = kafkaproto.PartitionID{TopicID: [16]byte(section.Entry.GetTopicId()), Partition: section.Entry.GetPartition()}
-	if !s.opts.IsRelayed(r.id.TopicID) {
-		return r, false
+// trackRuns indexes the runs of a WAL write, and reports whether followers will read any of them.
+func (s *Store) trackRuns(w *write, runs []run) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if w.started.Before(s.walRetryAt) {
+		return false
 	}
-	if r.bytes = section.Chunks[0]; len(section.Chunks) > 1 {
-		r.bytes = bytes.Join(section.Chunks, nil)
+	defer s.notify()
+	if runs = s.receive(w.started, runs); len(runs) == 0 {
+		return false
 	}
-	s.index.rotate(now)
-	p, whole := s.index.partition(r.id), 0
-	for _, h := range recordbatch.All(r.bytes) {
-		p.advance(h)
-		whole += h.Size
+	u := demand(runs)
+	u.Bytes = 0 // The WAL upload pays for the write.
+	worthwhile := s.opts.Policy.IsWorthStoring(u)
+	if s.observeVerdict(w.started, worthwhile); !worthwhile {
+		s.markInline(runs, BelowMinSize)
+		return false
 	}
-	r.bytes, r.followers = r.bytes[:whole], p.observeUpload(now)
-	s.lastUpload = now
-	s.uploaded = s.uploaded.Add(now, float64(whole))
-	s.demanded = s.demanded.Add(now, float64(whole*len(r.followers)))
-	return r, whole > 0 && len(r.followers) > 0
+	w.isWAL = true
+	for _, r := range runs {
+		s.addRun(w, r.section, r)
+	}
+	return true
 }
 
-// isWorthStoring applies the cost policy, with the measured rates of reads and of failed and hedged writes. The caller
-// holds mu.
-func (s *Store) isWorthStoring(now time.Time, runs []run, objectSize int, load inlinepolicy.Load) bool {
-	u := inlinepolicy.Upload{Attempts: (s.attempts.Rate(now) + 1) / (s.objects.Rate(now) + 1)}
+// SharesWAL reports false during a cooldown after WAL writes were too slow. The agent must then upload all relayed
+// partitions itself.
+func (s *Store) SharesWAL() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !time.Now().Before(s.walRetryAt)
+}
+
+// relayedRuns returns the sections of relayed topics.
+func (s *Store) relayedRuns(sections []frame.Section) (runs []run) {
+	for i, section := range sections {
+		id := kafkaproto.PartitionID{TopicID: [16]byte(section.Entry.GetTopicId()), Partition: section.Entry.GetPartition()}
+		if !s.opts.IsRelayed(id.TopicID) {
+			continue
+		}
+		r := run{id: id, bytes: section.Chunks[0], section: i}
+		if len(section.Chunks) > 1 {
+			r.bytes = bytes.Join(section.Chunks, nil)
+		}
+		runs = append(runs, r)
+	}
+	return runs
+}
+
+// receive advances the upload positions, and returns the runs that a follower needs. It drops those behind the position,
+// such as the backlog of a WAL upload. The caller holds mu.
+func (s *Store) receive(now time.Time, runs []run) (needed []run) {
+	s.index.rotate(now)
+	for _, r := range runs {
+		p, whole, isNew := s.index.partition(r.id), 0, false
+		for _, h := range recordbatch.All(r.bytes) {
+			whole, isNew = whole+h.Size, p.advance(h)
+		}
+		if !isNew {
+			continue
+		}
+		r.bytes, r.followers = r.bytes[:whole], p.observeUpload(now)
+		s.uploaded = s.uploaded.Add(now, float64(whole))
+		s.demanded = s.demanded.Add(now, float64(whole*len(r.followers)))
+		if len(r.followers) > 0 {
+			needed = append(needed, r)
+		}
+	}
+	return needed
+}
+
+// observeVerdict updates bypass after the cost policy has assessed an upload. The caller holds mu.
+func (s *Store) observeVerdict(now time.Time, worthwhile bool) {
+	if worthwhile {
+		s.lastWorthwhile = now
+	}
+	s.bypass = now.Sub(s.lastWorthwhile) > bypassDelay
+}
+
+// demand returns the bytes of the runs, and one read for each of their followers.
+func demand(runs []run) (u inlinepolicy.Upload) {
 	readers := map[int32]bool{}
 	for _, r := range runs {
 		u.Bytes += float64(len(r.bytes))
@@ -141,8 +179,17 @@ func (s *Store) isWorthStoring(now time.Time, runs []run, objectSize int, load i
 			readers[id] = true
 		}
 	}
+	u.Reads = float64(len(readers))
+	return u
+}
+
+// isWorthStoring applies the cost policy, with the measured rates of reads and of failed and hedged writes. The caller
+// holds mu.
+func (s *Store) isWorthStoring(now time.Time, runs []run, objectSize int, load inlinepolicy.Load) bool {
+	u := demand(runs)
+	u.Attempts = (s.attempts.Rate(now) + 1) / (s.objects.Rate(now) + 1)
 	objects := float64(objectCount(int(u.Bytes), objectSize))
-	u.Writes, u.Reads = objects*max(u.Attempts, 1), max(float64(len(readers)), objects*load.Reads)
+	u.Writes, u.Reads = objects*max(u.Attempts, 1), max(u.Reads, objects*load.Reads)
 	return s.opts.Policy.IsWorthStoring(u)
 }
 
@@ -186,7 +233,7 @@ func split(runs []run, total, objectSize int) (objects [][]run) {
 		for _, h := range recordbatch.All(r.bytes) {
 			n, size, total = n+h.Size, size+h.Size, total-h.Size
 			if size >= target && total >= objectSize/2 {
-				objects = append(objects, append(object, run{r.id, r.bytes[:n], r.followers}))
+				objects = append(objects, append(object, run{id: r.id, bytes: r.bytes[:n], followers: r.followers}))
 				object, size, r.bytes, n = nil, 0, r.bytes[n:], 0
 			}
 		}
@@ -287,10 +334,18 @@ func (s *Store) finish(w *write, z *zone, result combine.Result, err error) {
 		return
 	}
 	w.done, w.zone, w.result = true, z, result
-	if now := time.Now(); err != nil {
+	now := time.Now()
+	if err != nil {
 		w.reason = StoreTimeout
 	} else {
 		s.writeLatency, s.objects = s.writeLatency.Observe(now.Sub(w.started)), s.objects.Add(now, 1)
+	}
+	if w.isWAL && err == nil {
+		s.walHealth = s.walHealth.RecordSuccess()
+	} else if w.isWAL {
+		if s.walHealth = s.walHealth.RecordFailure(now); s.walHealth.IsOpen() {
+			s.walHealth, s.walRetryAt = s.walHealth.Reset(now), now.Add(walCooldown)
+		}
 	}
 	s.notify()
 }

@@ -35,7 +35,7 @@ import java.util.stream.Collectors;
  * accesses logs and must never be interrupted.
  */
 public final class RelayUpload implements AutoCloseable {
-    /** The most bytes of one partition per upload, equal to the partition_max_bytes of relayed fetches. */
+    /** The maximum bytes of one partition per upload. */
     private static final int SECTION_BYTES = 8 << 20;
     private static final int REQUEST_BYTES = 16 << 20;
     private static final int MAX_SECTIONS = 10_000;

@@ -267,9 +267,12 @@ final class RemoteWalManager {
         return activeUploads().collect(Collectors.toMap(RemoteWalManager::name, WalPartition::walEnd));
     }
 
-    /** The offset up to which each partition is durable, or nothing if appends linger for longer than maxLinger. */
+    /**
+     * Returns the offset up to which each partition is durable in the daemon's buckets. The result is empty with another
+     * storage manager, or if appends linger for longer than maxLinger.
+     */
     Map<TopicIdPartition, Long> walEnds(Duration maxLinger) {
-        return linger.compareTo(maxLinger) > 0 ? Map.of()
+        return !(storage instanceof GrpcRemoteWalStorageManager) || linger.compareTo(maxLinger) > 0 ? Map.of()
                 : activeUploads().collect(Collectors.toMap(upload -> upload.leader().id(), WalPartition::walEnd));
     }
 

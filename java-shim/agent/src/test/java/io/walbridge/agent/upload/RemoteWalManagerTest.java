@@ -39,6 +39,15 @@ class RemoteWalManagerTest extends UploadTest {
     }
 
     @Test
+    void relayDoesNotDependOnAnotherStorageManager() {
+        FakePartition partition = lead(1).get(0);
+        append(partition, random, 5);
+        start();
+        awaitUploaded(partition);
+        assertEquals(Map.of(), manager.walEnds(Duration.ofSeconds(1)));
+    }
+
+    @Test
     void uploadsOnlySelectedLeaderPartitions() {
         FakePartition other = broker.create("other", 0);
         other.lead(1);
