@@ -25,7 +25,7 @@ func TestHandleCache(t *testing.T) {
 		c.put("a", handle, version)
 		time.Sleep(maxHandleAge - 1)
 		require.True(t, isCached(), "before the expiry")
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		require.False(t, isCached(), "after the expiry")
 
 		_, version = c.get("a")

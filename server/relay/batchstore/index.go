@@ -105,7 +105,9 @@ func (p *partition) advance(h recordbatch.Header) bool {
 }
 
 func (p *partition) observeFetch(now time.Time, id int32) {
-	i, found := slices.BinarySearchFunc(p.followers, id, func(f follower, id int32) int { return cmp.Compare(f.id, id) })
+	i, found := slices.BinarySearchFunc(p.followers, id, func(f follower, id int32) int {
+		return cmp.Compare(f.id, id)
+	})
 	if !found {
 		p.followers = slices.Insert(p.followers, i, follower{id: id})
 	}

@@ -85,7 +85,8 @@ func TestCostSimulation(t *testing.T) {
 	}
 	seed := sim.Seed(t)
 	for _, s := range scenarios {
-		t.Run(fmt.Sprintf("%s,%gMBps,%s,RF=%d,%d_brokers", s.profile.Name, s.rate/1e6, s.shape, s.rf, s.brokers), func(t *testing.T) {
+		name := fmt.Sprintf("%s,%gMBps,%s,RF=%d,%d_brokers", s.profile.Name, s.rate/1e6, s.shape, s.rf, s.brokers)
+		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { simulate(t, s, seed, int(min(max(budget/s.rate, 2), 90))) })
 		})
 	}
@@ -315,7 +316,8 @@ func (s *simulation) checkLag(partitions, next []int, replicas []replica) {
 			r.lastCaughtUp = time.Now()
 		} else if next[p] >= r.lastLogEnd {
 			// Kafka's long poll returns within 500 ms, whereas this model waits for an append.
-			r.lastCaughtUp = slices.MaxFunc([]time.Time{r.lastFetch, s.appended[p][next[p]].Add(-500 * ms)}, time.Time.Compare)
+			polled := s.appended[p][next[p]].Add(-500 * ms)
+			r.lastCaughtUp = slices.MaxFunc([]time.Time{r.lastFetch, polled}, time.Time.Compare)
 		}
 		r.lastFetch, r.lastLogEnd = time.Now(), end
 		s.maxLag = max(s.maxLag, time.Since(r.lastCaughtUp))

@@ -126,7 +126,8 @@ func (s *Store) SharesWAL() bool {
 // relayedRuns returns the sections of relayed topics.
 func (s *Store) relayedRuns(sections []frame.Section) (runs []run) {
 	for i, section := range sections {
-		id := kafkaproto.PartitionID{TopicID: [16]byte(section.Entry.GetTopicId()), Partition: section.Entry.GetPartition()}
+		e := section.Entry
+		id := kafkaproto.PartitionID{TopicID: [16]byte(e.GetTopicId()), Partition: e.GetPartition()}
 		if !s.opts.IsRelayed(id.TopicID) {
 			continue
 		}

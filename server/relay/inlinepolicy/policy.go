@@ -161,7 +161,8 @@ func (p Policy) Usage(u Upload) cost.Usage {
 	written := u.Bytes * max(u.Attempts, 1)
 	return cost.Usage{
 		cost.Writes: u.Writes, cost.Written: written, cost.StoredMonth: written * p.Retention.Hours() / month.Hours(),
-		cost.Reads: u.Reads, cost.Read: u.Fetched, cost.BucketCrossZone: u.Fetched, cost.CrossZone: residual * u.Fetched,
+		cost.Reads: u.Reads, cost.Read: u.Fetched, cost.BucketCrossZone: u.Fetched,
+		cost.CrossZone: residual * u.Fetched,
 	}
 }
 

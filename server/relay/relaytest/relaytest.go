@@ -307,7 +307,8 @@ func (h *Host) uploadTo(daemon grpc.ClientConnInterface, sections []frame.Sectio
 	trailer := &walbridgev1.CopyTrailer{}
 	requests := []*request{{Payload: &walbridgev1.CopyLogSegmentDataRequest_Header{Header: header}}}
 	for _, s := range sections {
-		header.Entries, trailer.Crc32C = append(header.Entries, s.Entry), append(trailer.Crc32C, backends.Checksum(s.Chunks[0]))
+		header.Entries = append(header.Entries, s.Entry)
+		trailer.Crc32C = append(trailer.Crc32C, backends.Checksum(s.Chunks[0]))
 		requests = append(requests, &request{Payload: &walbridgev1.CopyLogSegmentDataRequest_Chunk{Chunk: s.Chunks[0]}})
 	}
 	requests = append(requests, &request{Payload: &walbridgev1.CopyLogSegmentDataRequest_Trailer{Trailer: trailer}})
