@@ -73,14 +73,19 @@ test: ## run the Go and Java unit tests, and a smoke test on three brokers [RUN=
 	@$(MAKE) -s $(BIN)/gotestsum $(BIN)/testgate
 	@tools/stage unit $(RACE) tools/gotest unit -short -race -p 4 ./...
 ifeq ($(WALBRIDGE_RUN),)
+	@# The agent's hook tests load the jars of every supported version.
 	@tools/stage kafka $(HARNESS)/kafka/install
 	@tools/stage java tools/mvn -ntp verify
 	@tools/stage build $(MAKE) build
 	@tools/stage smoke tools/gotest smoke -tags integration ./integration/smoke
 endif
 
-.PHONY: suite-deps
-suite-deps: $(BIN)/gotestsum $(BIN)/testgate build agent
+.PHONY: suite-deps suite-user
+# With RUN, the selected tests may not need root; if they do, they skip and the run fails.
+suite-user:
+	@$(if $(WALBRIDGE_RUN),,$(if $(call selected,relay packaging),tools/need root))
+
+suite-deps: suite-user $(BIN)/gotestsum $(BIN)/testgate build agent
 	@$(HARNESS)/kafka/install
 	@$(if $(call selected,relay),$(HARNESS)/librdkafka/install)
 	@$(if $(call selected,daemon),tools/need prometheus promtool systemd-analyze systemd-socket-activate)
