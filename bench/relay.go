@@ -57,8 +57,8 @@ func (s *relaySuite) start(ctx context.Context, profile latency.Profile) (err er
 	}
 	s.close()
 	s.profile = profile
-	if s.cluster, err = clients.StartRelay(ctx, profile); err != nil || profile == latency.Standard {
-		return err // The cost does not depend on a warm JVM.
+	if s.cluster, err = clients.StartRelay(ctx, profile); err != nil {
+		return err
 	}
 	fmt.Fprintf(os.Stderr, "bench: warming up for at most %v\n", s.warmUp)
 	if err := s.cluster.WarmUp(ctx, s.warmUp); err != nil {

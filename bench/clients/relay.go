@@ -87,6 +87,9 @@ func (r *Relay) WarmUp(ctx context.Context, limit time.Duration) error {
 	const idleCores = 0.15
 	s := withClients(workload{"java", throughput, 12, 15_000, 0}, workload{"java", endToEnd, 1, 40, 0},
 		workload{"java", produce, 12, 500, 500}, workload{"librdkafka", produce, 12, 200, 200})
+	if r.profile == latency.Standard { // Its only row measures bulk traffic.
+		s = Bulk30
+	}
 	cycle := s.measure
 	s.measure = func(r *Relay, ctx context.Context) error {
 		for end := time.Now().Add(limit / 2); ; {
@@ -117,6 +120,9 @@ func (r *Relay) Measure(ctx context.Context, s Scenario, pairs int, withSlow boo
 			r.stopDrivers() // One may have exited, or still run a fleet.
 		}
 	}()
+	if err := r.awaitCooldowns(ctx); err != nil {
+		return nil, nil, err
+	}
 	if s.hasDrivers {
 		if err := r.startDrivers(ctx); err != nil {
 			return nil, nil, err
@@ -151,6 +157,19 @@ func (r *Relay) Measure(ctx context.Context, s Scenario, pairs int, withSlow boo
 	}
 	r.buckets = r.profile // The next scenario must not start with the latency estimates of the slow profile.
 	return results, r.results, r.switchRelay(ctx)
+}
+
+// awaitCooldowns waits until the fallbacks of the previous scenario have expired.
+func (r *Relay) awaitCooldowns(ctx context.Context) error {
+	return await.Until(ctx, routeTimeout, "no follower is in a cooldown", func(ctx context.Context) error {
+		status, err := r.bed.Zones[0].Status(ctx)
+		for _, p := range status.GetRelay().GetPeers() {
+			if reason := p.GetFollowerCooldownReason(); reason != "" {
+				return errors.New(reason)
+			}
+		}
+		return err
+	})
 }
 
 func (r *Relay) runRound(ctx context.Context, s Scenario, relay bool, buckets latency.Profile) error {
