@@ -31,12 +31,18 @@ type kafka struct {
 
 const topic = "orders"
 
+// partitioned is a client hook that signals each record that has been added to a batch.
+type partitioned chan struct{}
+
+func (p partitioned) OnProduceRecordPartitioned(*kgo.Record, int32) { p <- struct{}{} }
+
 func newKafka(t *testing.T, replicas int16) *kafka {
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(3))
 	require.NoError(t, err)
 	t.Cleanup(cluster.Close)
+	batched := make(partitioned, 1)
 	client, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.DefaultProduceTopic(topic),
-		kgo.MetadataMinAge(10*time.Millisecond))
+		kgo.MetadataMinAge(10*time.Millisecond), kgo.ManualFlushing(), kgo.WithHooks(batched))
 	require.NoError(t, err)
 	t.Cleanup(client.Close)
 	k := &kafka{t: t, client: client, admin: kadm.NewClient(client)}
@@ -44,11 +50,13 @@ func newKafka(t *testing.T, replicas int16) *kafka {
 	require.NoError(t, err)
 	k.id = created.ID
 	for i := range 10 {
-		var records []*kgo.Record
+		results := kgo.AbortingFirstErrPromise(client)
 		for j := range 3 {
-			records = append(records, kgo.StringRecord(fmt.Sprintf("record %d of batch %d", j, i)))
+			client.Produce(t.Context(), kgo.StringRecord(fmt.Sprintf("record %d of batch %d", j, i)), results.Promise())
+			<-batched // An earlier flush could split the batch.
 		}
-		require.NoError(t, client.ProduceSync(t.Context(), records...).FirstErr())
+		require.NoError(t, client.Flush(t.Context()))
+		require.NoError(t, results.Err())
 	}
 	s := &section{partition: partition{k.id, 0}, last: 29, maxBytes: 1 << 20}
 	require.NoError(t, newLogReader(client).read(t.Context(), []*section{s}))
