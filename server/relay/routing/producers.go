@@ -131,14 +131,16 @@ func (p Policy) observeProducer(
 	}
 
 	window := float64(max(1, t.GetMaxInFlight()))
-	load, remedy := producerLoad(t, window, latency, interval)
+	combines := t.GetMultiPartition()
+	load, remedy := producerLoad(t, window, combines, latency, interval)
 	overloaded := load >= maxRelayedLoad
 	if !relayed {
 		if window > 1 {
 			window = max(window, defaultWindow)
 		}
-		direct, _ := producerLoad(t, 1, latency, interval) // The broker handles one request at a time.
-		load, remedy = producerLoad(t, window, latency+p.Latency, interval)
+		direct, _ := producerLoad(t, 1, combines, latency, interval) // The broker handles one request at a time.
+		// Java's sticky partitioner combines partitions only once its window is full, so assume that any client can.
+		load, remedy = producerLoad(t, window, true, latency+p.Latency, interval)
 		overloaded = load >= maxPredictedLoad || direct >= maxDirectLoad
 	}
 	if s.overloaded = countIf(s.overloaded, overloaded); s.overloaded >= asyncSamples ||
@@ -150,8 +152,9 @@ func (p Policy) observeProducer(
 
 // producerLoad returns the fraction of its capacity that a connection needs with a window of requests in flight at a
 // latency, and the remedy for the tightest limit. By Little's law, it needs its rate times the latency in flight.
+// combines reports whether a request can carry several partitions.
 func producerLoad(
-	t *walbridgev1.ProducerTraffic, window float64, latency, interval time.Duration,
+	t *walbridgev1.ProducerTraffic, window float64, combines bool, latency, interval time.Duration,
 ) (load float64, remedy string) {
 	inFlight := func(count uint64) float64 { return float64(count) * latency.Seconds() / interval.Seconds() }
 	requests := inFlight(uint64(t.GetRequests()))
@@ -160,7 +163,7 @@ func producerLoad(
 	}
 	// A full window makes requests grow, until each carries a full batch for the busiest partition.
 	bytes := t.GetMaxPartitionBytes()
-	if !t.GetMultiPartition() {
+	if !combines {
 		bytes = t.GetBytes()
 	}
 	load, remedy = inFlight(bytes)/(window*float64(max(t.GetMaxBatchBytes(), defaultBatchBytes))), "raise batch.size"

@@ -26,6 +26,7 @@ type client struct {
 
 	backlog               float64
 	maxInFlight, maxBatch uint32
+	multiPartition        bool
 }
 
 const record = 1000
@@ -78,9 +79,11 @@ func (c *client) step(random *rand.Rand, relayed bool, latency, running float64)
 		c.maxInFlight = max(c.maxInFlight, 2)
 	}
 	c.maxBatch = max(c.maxBatch, uint32(min(c.batch, bytes/requests)))
+	// The sticky partitioner combines partitions only if requests are nearly as large as a batch.
+	c.multiPartition = c.multiPartition || c.partitions > 1 && !c.singlePartition && bytes/requests > c.batch*0.7
 	return &walbridgev1.ProducerTraffic{
 		ClientId: "app", Requests: uint32(requests), Bytes: uint64(bytes),
-		MaxPartitionBytes: uint64(slices.Max(partitions)), MultiPartition: c.partitions > 1 && !c.singlePartition,
+		MaxPartitionBytes: uint64(slices.Max(partitions)), MultiPartition: c.multiPartition,
 		BusyMicros: uint64(min(1, inFlight) * seconds * 1e6), RequestMicros: uint64(requests * latency * 1e6),
 		MaxInFlight: c.maxInFlight, MaxBatchBytes: c.maxBatch,
 	}
@@ -153,6 +156,14 @@ func TestFleetStaysRelayed(t *testing.T) {
 	}
 }
 
+// A default Java producer on a fast direct route sends one partition per request. That does not limit it when relayed.
+func TestStickyPartitionerHasHeadroom(t *testing.T) {
+	m := newModel(java(1e6, 12))
+	m.direct, m.policy.Latency = [2]float64{0.002, 0.005}, 50*time.Millisecond
+	expect(t, m.runFor(10*time.Minute), true, "headroom")
+	require.Equal(t, 1, m.changes, "route changes")
+}
+
 func TestProducersWithHeadroom(t *testing.T) {
 	for name, c := range map[string]client{
 		"slow synchronous":        {rate: 5 * record, window: 1, batch: 16e3, linger: 0.005, partitions: 1},
@@ -196,6 +207,21 @@ func TestLatencyBoundProducers(t *testing.T) {
 			require.Equal(t, 2, m.changes, "route changes")
 		})
 	}
+}
+
+func TestLatencyBoundBurstsStayDirect(t *testing.T) {
+	m := newModel()
+	for range 10 {
+		burst := java(1e9, 12)
+		for range 4 {
+			traffic := burst.step(m.random, false, 0.005, 1)
+			m.producers = []routing.Producer{{Traffic: traffic, Topics: []routing.TopicID{{}}}}
+			m.run(interval, acksAll(100))
+		}
+		m.producers[0].Traffic = &walbridgev1.ProducerTraffic{}
+		m.run(8*time.Second, acks1(0))
+	}
+	require.Zero(t, m.changes, "route changes")
 }
 
 // TestVerification covers producers that pass the prediction.

@@ -192,7 +192,10 @@ func (p Policy) routeByVolume(r Route, s Sample, acksAll bool, total float64, in
 			r.Reason = "high volume, and all acks=all producers have headroom"
 		}
 	}
-	if r.pending += interval; worthwhile == r.Relayed || r.pending >= delay {
+	if r.Relayed || s.Bytes > 0 { // The average outlasts a burst, but an idle producer's headroom is unknown.
+		r.pending += interval
+	}
+	if worthwhile == r.Relayed || r.pending >= delay {
 		r.Relayed, r.pending = worthwhile, 0
 	} else {
 		r.Reason += fmt.Sprintf("; the route changes if this lasts %v", delay)
