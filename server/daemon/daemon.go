@@ -199,7 +199,7 @@ func newRelay(opts Options, clock incarnation.Clock, wal backends.Bucket) (*rela
 	return relay.New(relay.Options{
 		ClusterID: c.ClusterID, BrokerID: c.BrokerID, Zones: quorum.LocalFirst(opts.Zones, c.LocalZone),
 		Listen: strings.TrimPrefix(c.Relay.Listen, "tcp://"), WAL: wal, WALLinger: time.Duration(c.Combine.Linger),
-		Subjects: subjects, BufferSize: int64(c.Relay.BufferSize),
+		Subjects: subjects, BufferSize: int64(c.Relay.BufferSize), CPUPressure: cpuPressure,
 		Policy: inlinepolicy.New(opts.Storage, time.Duration(c.Relay.LatencyTarget), time.Duration(c.Retention)),
 		Objects: batchstore.Objects{
 			Clock: clock, MaxItemAge: time.Duration(c.Pool.MaxItemAge), Age: time.Duration(c.Combine.ObjectAge),

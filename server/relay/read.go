@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -26,9 +27,9 @@ type reader struct {
 	cluster string
 	buckets map[string]backends.Bucket // by zone name
 	policy  inlinepolicy.Policy
+	stats   *stats
 	// partSize is the size of the requests into which a large read is split, in bytes.
-	partSize int
-	stats    *stats
+	partSize atomic.Int64
 
 	mu      sync.Mutex
 	latency inlinepolicy.Median
@@ -36,10 +37,8 @@ type reader struct {
 }
 
 func newReader(opts Options, stats *stats) *reader {
-	r := &reader{
-		cluster: opts.ClusterID, buckets: map[string]backends.Bucket{}, policy: opts.Policy, stats: stats,
-		partSize: opts.Policy.ObjectSize(inlinepolicy.Load{Followers: 2}),
-	}
+	r := &reader{cluster: opts.ClusterID, buckets: map[string]backends.Bucket{}, policy: opts.Policy, stats: stats}
+	r.setCPUPressure(0)
 	for _, z := range opts.Zones {
 		r.buckets[z.Name] = z.Bucket
 	}
@@ -47,6 +46,10 @@ func newReader(opts Options, stats *stats) *reader {
 		r.buckets[batchstore.WALZone] = opts.WAL
 	}
 	return r
+}
+
+func (r *reader) setCPUPressure(pressure float64) {
+	r.partSize.Store(int64(r.policy.ObjectSize(inlinepolicy.Load{Followers: 2, CPUPressure: pressure})))
 }
 
 // readError is a failed read from a zone's bucket.
@@ -72,15 +75,20 @@ func (r *reader) fill(ctx context.Context, reads []wire.RangedRead, response []b
 			*scattered[i] = slices.Grow((*scattered[i])[:0], read.Length)[:read.Length]
 			p = *scattered[i]
 		}
-		parts := max(1, len(p)/r.partSize)
+		parts := max(1, len(p)/int(r.partSize.Load()))
 		for part := range parts {
 			from, to := len(p)*part/parts, len(p)*(part+1)/parts
-			group.Go(func() error {
+			request := func() error {
 				if err := r.readHedged(ctx, read.Object, p[from:to], read.Position+int64(from)); err != nil {
 					return &readError{read.Object.Zone, err}
 				}
 				return nil
-			})
+			}
+			if len(reads) > 1 || parts > 1 {
+				group.Go(request)
+			} else if err := request(); err != nil { // Growing a new stack for the SDK costs a tenth of a follower's CPU.
+				return err
+			}
 		}
 	}
 	if err := group.Wait(); err != nil {

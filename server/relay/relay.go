@@ -61,6 +61,8 @@ type Options struct {
 	WAL       backends.Bucket
 	WALLinger time.Duration
 	Policy    inlinepolicy.Policy
+	// CPUPressure returns [inlinepolicy.Load.CPUPressure]. It is called twice per second. Default: no pressure.
+	CPUPressure func() float64
 	// Network opens all sockets. Default: TCP.
 	Network Network
 	// TLS is called for each connection. It returns the daemon's certificate and, in ClientCAs, the CAs of peer daemons

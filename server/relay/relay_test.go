@@ -146,6 +146,20 @@ func TestMalformedResponseIsForwardedUnmodified(t *testing.T) {
 	}
 }
 
+// A batch that is longer than the response looks like the partial last batch of a size-limited fetch. It is removed, as
+// the follower would discard it, and other partitions are unaffected.
+func TestHugeBatchLength(t *testing.T) {
+	withCluster(t, func(t *testing.T, f *fixture) {
+		valid, huge := relaytest.Batch(0, 2000), relaytest.Batch(5, 2000)
+		binary.BigEndian.PutUint32(huge[8:], 1<<31-1)
+		got, err := f.tryFetch(relaytest.Response(0, append(bytes.Clone(valid), huge...), valid))
+		require.NoError(t, err)
+		require.Equal(t, relaytest.Response(0, valid, valid), got)
+		f.offset = 10
+		require.Equal(t, fetchBytes, f.fetchNext(), "stored bytes of the next response")
+	})
+}
+
 // The response checksum is the only protection against a bucket that returns wrong bytes.
 func TestCorruptReadIsResentInline(t *testing.T) {
 	withCluster(t, func(t *testing.T, f *fixture) {
@@ -206,24 +220,32 @@ func TestLargeReadsAreParallelAndSlowOnesAreHedged(t *testing.T) {
 
 // A hung bucket delays one response by at most the timeout. The next bucket is used until it recovers.
 func TestBucketFailover(t *testing.T) {
-	for op, frames := range map[faulty.Op]int{faulty.Append: 2, faulty.Read: 1} {
+	for op, want := range map[faulty.Op]struct {
+		frames int
+		delay  time.Duration
+	}{
+		// The write is hedged in the next bucket after half of its timeout. The read times out. Both timeouts are three
+		// latency targets plus 30 ns per byte, of the records and of the whole response respectively.
+		faulty.Append: {2, 37_710 * time.Microsecond},
+		faulty.Read:   {1, 75_423_330 * time.Nanosecond},
+	} {
 		runCluster(t, op.String(), func(t *testing.T, f *fixture) {
 			f.fetchNext()
 			advance(time.Second)
 			f.faults.Set(faulty.Faults{Hang: 1}, op)
 			start := time.Now()
 			f.fetchNext()
-			require.Less(t, time.Since(start), 76*time.Millisecond)
+			require.Equal(t, want.delay, time.Since(start))
 			require.Equal(t, op == faulty.Read, peer(f.leader).InlineBytes["read_failed"] >= fetchBytes)
 			advance(100 * time.Millisecond)
 			require.Equal(t, fetchBytes, f.fetchNext())
-			require.EqualValues(t, frames, f.leader.Relay.Status().Zones[1].Frames)
+			require.EqualValues(t, want.frames, f.leader.Relay.Status().Zones[1].Frames)
 
 			f.faults.Set(faulty.Faults{})
 			advance(time.Second)
 			require.Equal(t, fetchBytes, f.fetchNext())
 			require.Empty(t, f.leader.Relay.Status().Zones[0].Error)
-			require.EqualValues(t, frames, f.leader.Relay.Status().Zones[1].Frames)
+			require.EqualValues(t, want.frames, f.leader.Relay.Status().Zones[1].Frames)
 		})
 	}
 }

@@ -84,11 +84,20 @@ func (r *Relay) receiveMetadata(stream walbridgev1.RelayService_SessionServer) e
 		last = newClusterMetadata(m, r.opts.TLS != nil)
 		r.metadata.Store(last)
 		if m.GetTraffic() != nil {
+			r.applyCPUPressure()
 			if err := r.router.update(time.Now(), last, m.GetTraffic(), r.storeState(last, m.GetTraffic())); err != nil {
 				return status.Error(codes.InvalidArgument, err.Error())
 			}
 		}
 		r.links.notify()
+	}
+}
+
+func (r *Relay) applyCPUPressure() {
+	if s := r.store.Load(); s != nil && r.opts.CPUPressure != nil {
+		pressure := r.opts.CPUPressure()
+		s.SetCPUPressure(pressure)
+		r.reader.setCPUPressure(pressure)
 	}
 }
 

@@ -79,9 +79,10 @@ type Store struct {
 	walHealth      breaker.State
 	walRetryAt     time.Time
 	// writtenFor counts, by follower, the bytes that were written for it.
-	writtenFor map[int32]int
-	writing    int // writes in progress
-	hedges     inlinepolicy.HedgeBudget
+	writtenFor  map[int32]int
+	writing     int // writes in progress
+	hedges      inlinepolicy.HedgeBudget
+	cpuPressure float64
 
 	writeLatency, round inlinepolicy.Median
 	// uploaded counts each byte once, and demanded once per follower.
@@ -120,7 +121,18 @@ func (s *Store) Run(ctx context.Context) {
 func (s *Store) Measurements() (inlinepolicy.Latency, inlinepolicy.Load) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return inlinepolicy.Latency{Write: time.Duration(s.writeLatency), Round: time.Duration(s.round)}, s.load(time.Now())
+	now := time.Now()
+	return s.latency(now), s.load(now)
+}
+
+// latency returns the measured latency, or zero after about 15 s without a write. Otherwise a slow period could keep
+// topics direct indefinitely, because direct topics provide no new samples. The caller holds mu.
+func (s *Store) latency(now time.Time) inlinepolicy.Latency {
+	const minWritesPerSecond = 0.05
+	if s.objects.Rate(now) < minWritesPerSecond {
+		return inlinepolicy.Latency{}
+	}
+	return inlinepolicy.Latency{Write: time.Duration(s.writeLatency), Round: time.Duration(s.round)}
 }
 
 // load returns the recent traffic. The caller holds mu.
@@ -129,7 +141,7 @@ func (s *Store) load(now time.Time) inlinepolicy.Load {
 	return inlinepolicy.Load{
 		Rate: rate, Followers: s.demanded.Rate(now) / max(rate, 1),
 		// The constant makes an old ratio decay, so that it cannot prevent writes indefinitely.
-		Reads: s.reads.Rate(now) / (s.objects.Rate(now) + 0.1),
+		Reads: s.reads.Rate(now) / (s.objects.Rate(now) + 0.1), CPUPressure: s.cpuPressure,
 	}
 }
 
@@ -138,6 +150,13 @@ func (s *Store) ObserveRound(d time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.round = s.round.Observe(d)
+}
+
+// SetCPUPressure sets [inlinepolicy.Load.CPUPressure].
+func (s *Store) SetCPUPressure(pressure float64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.cpuPressure = pressure
 }
 
 // notify wakes the waiting responses. The caller holds mu.

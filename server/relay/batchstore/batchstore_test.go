@@ -31,8 +31,8 @@ import (
 const (
 	ms        = time.Millisecond
 	writeTime = 5 * ms
-	// large is a batch size that pays for an object at list prices, even with one follower.
-	large = 200_000
+	// large is a batch size that pays for an object and its hedge at list prices, even with one follower.
+	large = 220_000
 )
 
 var express = inlinepolicy.New(cost.Storage{}, 0, time.Hour)
@@ -255,13 +255,13 @@ func TestLargeUploadIsWrittenInParallel(t *testing.T) {
 	withStore(t, func(t *testing.T, f *fixture) {
 		f.faults[0].Set(faulty.Faults{Latency: faulty.Modeled(latency.Model{Base: writeTime, PerMB: 10 * ms})}, faulty.Append)
 		var records []byte
-		for i := range int64(21) {
+		for i := range int64(24) {
 			records = append(records, relaytest.Batch(5*i, 100_000)...)
 		}
 		f.upload(records)
 		got := f.fetch(whole, records)
-		require.InDelta(t, writeTime+3*ms, got.took, float64(ms))
-		require.Len(t, got.Pointers, 7)
+		require.InDelta(t, writeTime+4*ms, got.took, float64(ms))
+		require.Len(t, got.Pointers, 6)
 
 		tooLarge := relaytest.Batch(1000, 17<<20)
 		f.upload(tooLarge)
@@ -297,7 +297,7 @@ func TestHungWriteIsHedgedInAnotherZone(t *testing.T) {
 			zone        string
 		}{
 			{faulty.Faults{Latency: faulty.Constant(writeTime)}, 0, writeTime, "a"},
-			{faulty.Faults{Hang: 1}, 0, 14500*time.Microsecond + writeTime, "b"},
+			{faulty.Faults{Hang: 1}, 0, 14700*time.Microsecond + writeTime, "b"},
 			{faulty.Faults{Hang: 1}, 100 * ms, writeTime, "b"}, // The timeout has made zone a suspect.
 			{faulty.Faults{}, time.Second, 0, "a"},
 		} {
@@ -321,7 +321,7 @@ func TestAllBucketsHung(t *testing.T) {
 			got := f.fetch(trimmed, batch(5*i))
 			require.Empty(t, got.Pointers)
 			require.Equal(t, [][]byte{batch(5 * i)}, got.records)
-			require.Contains(t, []time.Duration{0, 81 * ms}, got.took)
+			require.Contains(t, []time.Duration{0, 81600 * time.Microsecond}, got.took)
 		}
 		require.LessOrEqual(t, f.frames(), uint64(6))
 	})
@@ -369,7 +369,7 @@ func TestFollowersReadWALObjects(t *testing.T) {
 			err         error
 			after, took time.Duration
 			stored      bool
-		}{{nil, 8 * ms, 8 * ms, true}, {errors.New("no quorum"), ms, ms, false}, {nil, time.Second, 81 * ms, false}} {
+		}{{nil, 8 * ms, 8 * ms, true}, {errors.New("no quorum"), ms, ms, false}, {nil, time.Second, 81600 * time.Microsecond, false}} {
 			records := batch(int64(5 * i))
 			done := f.TrackWAL(relaytest.Sections(relaytest.Response(0, records)))
 			time.AfterFunc(step.after, func() { done(stored, step.err) })

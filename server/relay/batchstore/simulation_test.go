@@ -87,10 +87,41 @@ func TestCostSimulation(t *testing.T) {
 	for _, s := range scenarios {
 		name := fmt.Sprintf("%s,%gMBps,%s,RF=%d,%d_brokers", s.profile.Name, s.rate/1e6, s.shape, s.rf, s.brokers)
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { simulate(t, s, seed, int(min(max(budget/s.rate, 2), 90))) })
+			synctest.Test(t, func(t *testing.T) {
+				size := workload{s.brokers, int(min(max(s.rate/500, 2000), 64_000)), int(min(max(budget/s.rate, 2), 90))}
+				_, ratio := simulate(t, s, size, seed)
+				if s.rate == 30e6 && s.shape == "steady" && s.rf == 3 {
+					assert.LessOrEqual(t, ratio, 0.4, "cost relative to stock Kafka")
+				}
+			})
 		})
 	}
 }
+
+// In a large cluster with many small batches, read amplification and cost stay low.
+func TestManyBrokers(t *testing.T) {
+	for _, brokers := range []int{12, 30} {
+		t.Run(fmt.Sprint(brokers), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				sc := scenario{latency.Express, 30e6, "steady", 3, brokers}
+				s, ratio := simulate(t, sc, workload{topics: 100, batchBytes: 2000, seconds: 2}, 1)
+				reads, read := s.relayed[cost.Reads]/hedgedReads, s.relayed[cost.Read]/hedgedReads
+				assert.LessOrEqual(t, read/s.pointed, 1.25, "read amplification")
+				z, needed := s.store.Status()[0], s.stock[cost.CrossZone]
+				dollars := float64(z.Frames)*1.13e-6 + reads*0.03e-6 +
+					(float64(z.Bytes)*0.0032+read*0.0006+(needed-s.pointed)*0.02)/1e9
+				assert.LessOrEqual(t, dollars/(needed*0.02/1e9), 0.3, "relative cost of moving the records")
+				assert.LessOrEqual(t, ratio, 0.4, "relative cost with storage, pointers and the most hedged reads")
+			})
+		})
+	}
+}
+
+// workload is the size of a simulation. Each topic has 60 partitions.
+type workload struct{ topics, batchBytes, seconds int }
+
+// hedgedReads is the highest number of requests per read that the hedge budget allows.
+const hedgedReads = 1.1
 
 type simulation struct {
 	scenario
@@ -107,23 +138,26 @@ type simulation struct {
 	appended [][]time.Time
 	// stock and relayed hold the cumulative usage.
 	stock, relayed cost.Usage
+	pointed        float64 // bytes that pointers covered
 	latencies      []time.Duration
 	maxLag         time.Duration
 }
 
-func simulate(t *testing.T, sc scenario, seed uint64, seconds int) {
+// simulate returns the finished simulation, and its cost relative to stock Kafka.
+func simulate(t *testing.T, sc scenario, size workload, seed uint64) (*simulation, float64) {
+	seconds := size.seconds
 	s := &simulation{scenario: sc, t: t, policy: express, start: time.Now()}
 	if sc.profile == latency.Standard {
 		s.policy = inlinepolicy.New(cost.Storage{Class: cost.Regional}, 0, time.Hour)
 	}
-	s.template = relaytest.Batch(0, int(min(max(sc.rate/500, 2000), 64_000)))
+	s.template = relaytest.Batch(0, size.batchBytes)
 	plan := faulty.NewPlan(seed)
 	plan.Set(faulty.Faults{Latency: faulty.Modeled(sc.profile.Put)}, faulty.Append)
 	bucket := faulty.Wrap(discardBucket{mem.New(mem.Options{Appends: 1})}, plan)
 	s.store = startStore(t, s.policy, 128<<20, backends.Zone{Name: "a", Bucket: bucket})
 
 	random := rand.New(rand.NewPCG(seed, 0))
-	assigned, byFollower := followersOf(random, sc.brokers, sc.brokers, 60), map[int][]int{}
+	assigned, byFollower := followersOf(random, sc.brokers, size.topics, 60), map[int][]int{}
 	s.appended, s.listeners = make([][]time.Time, len(assigned)), make([][]chan struct{}, len(assigned))
 	for p, followers := range assigned {
 		for _, f := range followers[:sc.rf-1] {
@@ -157,9 +191,7 @@ func simulate(t *testing.T, sc scenario, seed uint64, seconds int) {
 	if sc.rate <= 30e6 {
 		assert.Less(t, s.maxLag, 2500*ms, "a follower with this lag falls back")
 	}
-	if sc.rate == 30e6 && sc.shape == "steady" && sc.rf == 3 {
-		assert.LessOrEqual(t, ratio, 0.4)
-	}
+	return s, ratio
 }
 
 func (s *simulation) dollars() (stock, relayed float64) {
@@ -257,7 +289,7 @@ func (s *simulation) upload(ctx context.Context) {
 // follow models a replica fetcher and its daemon. Only traffic that stock Kafka does not have counts as overhead: pointers,
 // and the requests and headers of additional fetches.
 func (s *simulation) follow(ctx context.Context, id int32, partitions []int, random *rand.Rand) {
-	const fetchTime, fetchOverhead, hedgedReads = 3 * ms, 300, 1.1
+	const fetchTime, fetchOverhead = 3 * ms, 300
 	next, await := make([]int, len(s.appended)), s.listen(ctx, partitions)
 	replicas := make([]replica, len(next))
 	for lastWhole := time.Now(); ctx.Err() == nil; {
@@ -296,7 +328,7 @@ func (s *simulation) follow(ctx context.Context, id int32, partitions []int, ran
 		if round > 0 || used[cost.CrossZone] == 0 {
 			used[cost.CrossZone] += fetchOverhead
 		}
-		s.receive(result.Bytes, next, used)
+		s.receive(result, next, used)
 	}
 }
 
@@ -325,12 +357,16 @@ func (s *simulation) checkLag(partitions, next []int, replicas []replica) {
 }
 
 // receive checks that a response continues the follower's logs with whole batches, and accounts for it.
-func (s *simulation) receive(response []byte, next []int, used cost.Usage) {
+func (s *simulation) receive(result batchstore.Result, next []int, used cost.Usage) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for item, n := range used {
 		s.relayed[item] += n
 	}
+	for _, p := range result.Pointers {
+		s.pointed += float64(p.Length)
+	}
+	response := result.Bytes
 	partitions, err := kafkaproto.ParseResponse(response)
 	assert.NoError(s.t, err)
 	for _, p := range partitions {

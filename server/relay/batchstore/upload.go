@@ -191,7 +191,7 @@ func (s *Store) isWorthStoring(now time.Time, runs []run, objectSize int, load i
 	u.Attempts = (s.attempts.Rate(now) + 1) / (s.objects.Rate(now) + 1)
 	objects := float64(objectCount(int(u.Bytes), objectSize))
 	u.Writes, u.Reads = objects*max(u.Attempts, 1), max(u.Reads, objects*load.Reads)
-	return s.opts.Policy.IsWorthStoring(u)
+	return s.opts.Policy.IsWorthStoring(u) && s.opts.Policy.CanAffordHedge(u, load)
 }
 
 // dropKnown removes the leading batches that are already stored or were sent inline. It returns the remaining bytes, and

@@ -21,7 +21,7 @@ const (
 	// minRateCostRatio is the same ratio at MinRate.
 	minRateCostRatio = 0.6
 	// maxRequestShare is the fraction of the inline cost that requests may cost before the upload interval grows.
-	maxRequestShare = 0.2
+	maxRequestShare = 1.0 / 6
 	// transferRate is the assumed throughput of one request, in bytes per second.
 	transferRate = 100e6
 	// overhead is the time from the agent's upload to the bucket write, plus the leader's handling of a fetch.
@@ -71,30 +71,39 @@ type Load struct {
 	Followers float64
 	// Reads is the number of read requests that an object causes, over all followers.
 	Reads float64
+	// CPUPressure is the fraction of the time in which a task on the host waits for a CPU.
+	CPUPressure float64
+}
+
+// scale returns the factor by which the shortest upload interval and the object size grow under CPU pressure. Most of
+// the relay's CPU time is per request, and on a busy host it delays the clients of direct topics.
+func (l Load) scale() float64 {
+	const threshold, maxScale = 0.1, 2.5
+	return min(max(l.CPUPressure/threshold, 1), maxScale)
 }
 
 // Interval returns the time between uploads: the longest that meets the target, unless an object fills sooner. If the
-// storage is too slow for the target, it is two fifths of the target. If requests would be too expensive, it grows up
-// to the target itself.
+// storage is too slow for the target, it is two fifths of the target. If requests would be too expensive, or the CPUs
+// are busy, it grows up to the target itself.
 func (p Policy) Interval(l Latency, load Load) time.Duration {
-	const minFill = 10 * time.Millisecond // Beyond 100 uploads per second, parallel objects cost less CPU.
-	allowed := max(2*(p.Target-l.Added(0)), p.Target*2/5)
-	fill := max(seconds(float64(p.ObjectSize(load))/load.Rate), minFill)
+	const minFill = 0.010 // seconds. Beyond 100 uploads per second, parallel objects cost less CPU.
+	allowed := max(2*(p.Target-l.Added(0)), seconds(p.Target.Seconds()*2/5*load.scale()))
+	fill := seconds(max(float64(p.ObjectSize(load))/load.Rate, minFill*load.scale()))
 	inline := p.Prices.Dollars(cost.Usage{cost.CrossZone: load.Rate * load.Followers})
 	affordable := seconds(p.requestCost(load) / (maxRequestShare * inline))
 	return min(max(min(allowed, fill), affordable), p.Target)
 }
 
 // ObjectSize returns the preferred object size in bytes. Larger uploads are written as several objects in parallel. An
-// object transfers in an eighth of the target, unless its write request would then be too expensive.
+// object transfers in an eighth of the target, unless its requests would then be too expensive or the CPUs are busy.
 func (p Policy) ObjectSize(load Load) int {
 	perByte := p.Prices.Dollars(cost.Usage{cost.CrossZone: max(load.Followers, 1)})
-	affordable := p.Prices.Dollars(cost.Usage{cost.Writes: 1}) / (maxRequestShare * perByte)
+	affordable := p.requestCost(load) / (maxRequestShare * perByte)
 	const minSize, maxSize = 64 << 10, 8 << 20
 	if math.IsNaN(affordable) {
 		affordable = 0
 	}
-	return int(min(max((p.Target/8).Seconds()*transferRate, affordable, minSize), maxSize))
+	return int(min(max((p.Target/8).Seconds()*transferRate*load.scale(), affordable, minSize), maxSize))
 }
 
 // Coalescing returns the limits for combining reads: a gap must cost less than a request, and transfer quickly. Gaps also
@@ -169,6 +178,15 @@ func (p Policy) Usage(u Upload) cost.Usage {
 // IsWorthStoring reports whether storing an upload is cheaper than sending it inline.
 func (p Policy) IsWorthStoring(u Upload) bool {
 	return p.Prices.Dollars(p.Usage(u)) < maxCostRatio*p.Prices.Dollars(cost.Usage{cost.CrossZone: u.Fetched})
+}
+
+// CanAffordHedge reports whether a second write of an upload would be covered by its own savings, or by those of the
+// average upload. Near the break-even rate, only occasional uploads are stored, and one hedge can outweigh them all.
+func (p Policy) CanAffordHedge(u Upload, load Load) bool {
+	mean := load.Rate * p.Target.Seconds()
+	u.Writes, u.Attempts = 2*u.Writes/max(u.Attempts, 1), 2
+	return p.IsWorthStoring(Upload{Bytes: mean, Fetched: mean * load.Followers, Writes: 1, Reads: load.Reads}) ||
+		p.Prices.Dollars(p.Usage(u)) < p.Prices.Dollars(cost.Usage{cost.CrossZone: u.Fetched})
 }
 
 // MinRate returns the produce rate, in bytes per second, from which the relay saves 40 % of the cross-AZ cost. It is

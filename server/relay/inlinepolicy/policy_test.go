@@ -28,14 +28,17 @@ func TestInterval(t *testing.T) {
 		want    time.Duration
 	}{
 		{"idle", express, Latency{}, Load{}, 25 * ms},
-		{"lower bound", express, typical, Load{20e6, 2, 2}, 10 * ms},
-		{"fast storage uses the rest of the target", express, Latency{5 * ms, 9 * ms}, Load{20e6, 2, 2}, 12 * ms},
-		{"slow storage", express, Latency{14 * ms, 15 * ms}, Load{20e6, 2, 2}, 10 * ms},
-		{"expensive at a low rate", express, typical, Load{8e6, 2, 2}, 20 * ms},
-		{"expensive with RF=2", express, typical, Load{20e6, 1, 1}, 15600 * time.Microsecond},
-		{"expensive with many readers", express, typical, Load{30e6, 2, 60}, 13100 * time.Microsecond},
-		{"an object fills first", standard, Latency{60 * ms, 60 * ms}, Load{30e6, 2, 2}, 104200 * time.Microsecond},
-		{"cross-AZ traffic is free", azure, typical, Load{20e6, 2, 2}, 25 * ms},
+		{"lower bound", express, typical, Load{20e6, 2, 2, 0}, 10 * ms},
+		{"fast storage uses the rest of the target", express, Latency{5 * ms, 9 * ms}, Load{20e6, 2, 2, 0}, 12 * ms},
+		{"slow storage", express, Latency{14 * ms, 15 * ms}, Load{20e6, 2, 2, 0}, 10 * ms},
+		{"light CPU pressure", express, typical, Load{20e6, 2, 2, 0.1}, 10 * ms},
+		{"CPU pressure", express, typical, Load{20e6, 2, 2, 0.15}, 15 * ms},
+		{"CPU pressure at a high rate", express, typical, Load{100e6, 2, 2, 0.9}, 25 * ms},
+		{"expensive at a low rate", express, typical, Load{8e6, 2, 2, 0}, 24 * ms},
+		{"expensive with RF=2", express, typical, Load{20e6, 1, 1, 0}, 18700 * time.Microsecond},
+		{"expensive with many readers", express, typical, Load{30e6, 2, 60, 0}, 15700 * time.Microsecond},
+		{"an object fills first", standard, Latency{60 * ms, 60 * ms}, Load{30e6, 2, 2, 0}, 104200 * time.Microsecond},
+		{"cross-AZ traffic is free", azure, typical, Load{20e6, 2, 2, 0}, 25 * ms},
 	} {
 		assert.InDelta(t, c.want, c.policy.Interval(c.latency, c.load), float64(ms/10), c.name)
 	}
@@ -58,6 +61,13 @@ func TestIsWorthStoring(t *testing.T) {
 	} {
 		assert.Equal(t, c.want, c.policy.IsWorthStoring(c.upload), c.name)
 	}
+}
+
+func TestCanAffordHedge(t *testing.T) {
+	marginal, large := Upload{52e3, 104e3, 1, 2, 1}, Upload{100e3, 200e3, 1, 2, 1}
+	assert.False(t, express.CanAffordHedge(marginal, Load{1.5e6, 2, 2, 0}))
+	assert.True(t, express.CanAffordHedge(marginal, Load{express.MinRate(Load{Followers: 2}), 2, 2, 0}))
+	assert.True(t, express.CanAffordHedge(large, Load{}))
 }
 
 // The relay guide lists these rates.
