@@ -6,19 +6,13 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strconv"
 	"sync/atomic"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 )
-
-// forcePipelining enables produce pipelining in the relay rounds, because it is not the default yet.
-const forcePipelining = true
 
 const (
 	relayWindow = 4 * time.Second
@@ -71,9 +65,6 @@ func StartRelay(ctx context.Context, profile latency.Profile) (*Relay, error) {
 	b, err := startCluster(ctx, profile)
 	if err != nil {
 		return nil, err
-	}
-	if forcePipelining {
-		fmt.Fprintln(os.Stderr, "bench: the relay rounds enable produce pipelining, which is not the default")
 	}
 	return &Relay{benchmark: b, profile: profile, buckets: profile}, nil
 }
@@ -186,13 +177,6 @@ func (r *Relay) runRound(ctx context.Context, s Scenario, relay bool, buckets la
 func (r *Relay) switchRelay(ctx context.Context) error {
 	for _, bucket := range r.bed.Buckets {
 		bucket.SetLatency(r.buckets)
-	}
-	if forcePipelining {
-		value := strconv.FormatBool(r.relay)
-		changes := []kadm.AlterConfig{{Name: "walbridge.relay.produce.pipelining.enable", Value: &value}}
-		if err := kafka.Configure(ctx, r.bed.Admin(), changes); err != nil {
-			return err
-		}
 	}
 	if err := r.bed.SetRelay(ctx, r.relay); err != nil || r.bulkTopic == "" {
 		return err

@@ -36,7 +36,7 @@ the cluster and its topics, and DescribeConfigs to exclude topics with remote.wa
 
 The report compares zonal buckets (S3 Express One Zone, GCS Rapid) and regional ones (S3 Standard,
 regional GCS) at two latency targets each. Only the saving on topics with remote.wal.storage.enable=true
-is certain. The rest needs producers with acks=0 or acks=1, or produce pipelining.
+is certain. The rest needs producers with acks=0 or acks=1, or acks=all and headroom.
 
 Measure under typical load, because the result is extrapolated to a month. Ctrl-C stops measuring
 early. The cloud is detected from broker.rack. To override its list prices, pass a YAML file with

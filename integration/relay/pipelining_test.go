@@ -91,8 +91,7 @@ func startPipeliningSuite(t *testing.T, version string) *pipeliningSuite {
 	require.NoError(t, err)
 
 	resume := s.pauseFollower(t)
-	require.False(t, s.isPipelining(t), "default of %s", pipeliningKey)
-	s.setPipelining(t, true)
+	s.awaitPipelining(t, true) // It is the default.
 	resume()
 	return s
 }
@@ -118,6 +117,10 @@ func (s *pipeliningSuite) isPipelining(t *testing.T) bool {
 
 func (s *pipeliningSuite) setPipelining(t *testing.T, enabled bool) {
 	s.alterLeaderConfig(t, kmsg.ConfigResourceTypeBroker, pipeliningKey, strconv.FormatBool(enabled))
+	s.awaitPipelining(t, enabled)
+}
+
+func (s *pipeliningSuite) awaitPipelining(t *testing.T, enabled bool) {
 	fixture.Eventually(t, pipeliningKey+" is applied", func(context.Context) error {
 		message := "Produce pipelining is " + map[bool]string{true: "enabled", false: "disabled"}[enabled]
 		if len(s.brokerLogLines(t, message)) == 0 || s.isPipelining(t) != enabled {

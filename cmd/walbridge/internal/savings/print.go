@@ -19,8 +19,8 @@ import (
 // maxTextTopics limits the number of topics in text output.
 const maxTextTopics = 15
 
-const latencyCaveat = "The added latency applies to consumers and acks=all producers. Without pipelining, a " +
-	"connection completes\none acks=all request at a time, so a busy producer on a relayed topic loses throughput."
+const latencyCaveat = "The added latency applies to consumers and acks=all producers. On an explicitly enabled " +
+	"topic,\nan acks=all producer without headroom loses throughput."
 
 // Text writes the report as a table with a recommendation.
 func (r *Report) Text(w io.Writer) error {

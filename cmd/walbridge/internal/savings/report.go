@@ -26,8 +26,8 @@ const (
 
 // scope qualifies every estimate, because the admin protocol does not expose the producers' acks.
 const scope = "The certain saving comes from topics with " + routingConfig + "=true. Topics without this setting\n" +
-	"save money only if their producers use acks=0 or acks=1, or if walbridge.relay.produce.pipelining.enable=true\n" +
-	"and their acks=all producers (Kafka's default) have headroom at the added latency. This report cannot see acks."
+	"save money only if their producers use acks=0 or acks=1, or use acks=all (Kafka's default) and have\n" +
+	"headroom at the added latency. This report cannot see acks."
 
 // storageClass holds the assumptions about a storage class.
 type storageClass struct {

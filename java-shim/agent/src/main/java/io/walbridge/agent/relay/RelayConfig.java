@@ -36,10 +36,9 @@ public final class RelayConfig {
             .define(TopicRules.EXCLUDE, Type.LIST, List.of(), Importance.MEDIUM,
                     "Topics that are not relayed unless they set `" + TopicRules.TOPIC_KEY + "=true`: regular "
                             + "expressions that match whole names. Overrides the include list.")
-            .define(PIPELINING, Type.BOOLEAN, false, Importance.MEDIUM,
-                    "Experimental. Whether the broker reads a connection's next request while an `acks=all` request "
-                            + "to a relayed topic waits for replication. Automatic routing of `acks=all` topics "
-                            + "requires it.")
+            .define(PIPELINING, Type.BOOLEAN, true, Importance.MEDIUM,
+                    "Whether the broker reads a connection's next request while an `acks=all` request to a relayed "
+                            + "topic waits for replication. Automatic routing of `acks=all` topics requires it.")
             .define(COOLDOWN_MS, Type.INT, 1_000, Range.atLeast(1), Importance.LOW,
                     "How long fetches from a leader stay direct after a relay failure. The cooldown doubles with each "
                             + "further failure and resets after one minute without failures.")
