@@ -12,9 +12,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/aws-sdk-go-v2/config"
-	"github.com/aws/aws-sdk-go-v2/credentials/stscreds"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
-	"github.com/aws/aws-sdk-go-v2/service/sts"
 )
 
 const (
@@ -53,7 +51,7 @@ func newBucket(ctx context.Context, o Options) (*Bucket, error) {
 		b.http.Transport.(*http.Transport).DialContext = o.dial
 	}
 	_, b.express = zoneID(o.Bucket)
-	b.base = newRefresher("credentials", fetchFrom(cfg.Credentials), o.Logger)
+	b.base = newRefresher("credentials", (&chain{options: o, config: cfg}).fetch, o.Logger)
 	b.credentials = b.base
 	b.client = s3.NewFromConfig(cfg, b.clientOptions)
 	if b.express {
@@ -76,6 +74,7 @@ func (b *Bucket) start() {
 	}
 }
 
+// loadConfig returns the host's configuration. Its credentials do not assume o.RoleARN; see chain.
 func loadConfig(ctx context.Context, o Options) (aws.Config, error) {
 	client := awshttp.NewBuildableClient().WithTransportOptions(tune).WithDialerOptions(func(d *net.Dialer) {
 		d.Timeout = dialTimeout
@@ -90,15 +89,6 @@ func loadConfig(ctx context.Context, o Options) (aws.Config, error) {
 	}
 	if cfg.Region == "" {
 		return aws.Config{}, errors.New("no region: add ?region=… to the zone's URL, or set AWS_REGION")
-	}
-	if o.RoleARN != "" {
-		cfg.Credentials = stscreds.NewAssumeRoleProvider(sts.NewFromConfig(cfg), o.RoleARN,
-			func(role *stscreds.AssumeRoleOptions) {
-				role.RoleSessionName = "walbridge"
-				if o.ExternalID != "" {
-					role.ExternalID = &o.ExternalID
-				}
-			})
 	}
 	return cfg, nil
 }
@@ -140,25 +130,5 @@ func (b *Bucket) clientOptions(o *s3.Options) {
 	if b.options.Endpoint != "" {
 		o.BaseEndpoint = &b.options.Endpoint
 		o.UsePathStyle = true
-	}
-}
-
-// fetchFrom adapts the credentials chain to refresher. The chain's own cache would return old credentials until they have
-// almost expired.
-func fetchFrom(p aws.CredentialsProvider) func(context.Context) (grant, error) {
-	return func(ctx context.Context) (grant, error) {
-		if cache, ok := p.(interface{ Invalidate() }); ok {
-			cache.Invalidate()
-		}
-		c, err := p.Retrieve(ctx)
-		if err != nil {
-			return grant{}, err
-		}
-		g := grant{Credentials: c}
-		if c.CanExpire {
-			// Clock skew can make valid credentials appear expired, so leave the check to S3.
-			g.lifetime = max(time.Until(c.Expires), time.Minute)
-		}
-		return g, nil
 	}
 }

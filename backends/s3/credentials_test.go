@@ -10,9 +10,13 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
+	"github.com/walbridge/walbridge/backends/s3"
 	"github.com/walbridge/walbridge/backends/s3/s3test"
 )
 
@@ -77,5 +81,79 @@ func TestAssumeRole(t *testing.T) {
 	}
 	if text := log.String(); !strings.Contains(text, role) || !strings.Contains(text, "AssumeRoleProvider") {
 		t.Errorf("the log lacks the role:\n%s", text)
+	}
+}
+
+// credentialsFile makes the chain use a shared credentials file, and returns a function that replaces its access key.
+// An empty key truncates the file.
+func credentialsFile(t *testing.T, accessKey string) (rotate func(accessKey string)) {
+	environment(t, "", "")
+	rotate = func(accessKey string) {
+		var text []byte
+		if accessKey != "" {
+			text = fmt.Appendf(nil, "[default]\naws_access_key_id = %s\naws_secret_access_key = %s\n",
+				accessKey, s3test.SecretKey)
+		}
+		require.NoError(t, os.WriteFile(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), text, 0o600))
+	}
+	rotate(accessKey)
+	return rotate
+}
+
+func TestRotatedCredentialsFile(t *testing.T) {
+	for _, bucket := range []string{"regional", "walbridge--use1-az4--x-s3"} {
+		runVirtual(t, bucket, func(t *testing.T) {
+			server := startExpress(t, s3test.Options{Bucket: bucket})
+			rotate := credentialsFile(t, s3test.AccessKey)
+			b := openExpress(t, server)
+
+			rotate("SECOND")
+			server.SetAccessKeys("SECOND")
+			server.RevokeSessions()
+			mustPut(t, b, "after-rejection", []byte("x"))
+
+			server.SetAccessKeys("SECOND", "THIRD")
+			rotate("THIRD")
+			time.Sleep(61 * time.Second)
+			server.SetAccessKeys("THIRD")
+			puts := server.Calls(s3test.PutObject)
+			mustPut(t, b, "before-rejection", []byte("x"))
+			require.Equal(t, puts+1, server.Calls(s3test.PutObject), "the old key was still in use")
+
+			rotate("")
+			time.Sleep(10 * time.Minute)
+			mustPut(t, b, "truncated-file", []byte("x"))
+		})
+	}
+}
+
+// The role is assumed with the rotated keys. A truncated file does not select the next source of the chain.
+func TestRotatedCredentialsFileWithRole(t *testing.T) {
+	var authorization atomic.Value
+	sts := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		authorization.Store(r.Header.Get("Authorization"))
+		fmt.Fprint(w, `<AssumeRoleResponse><AssumeRoleResult><Credentials><AccessKeyId>ROLE</AccessKeyId>
+			<SecretAccessKey>s</SecretAccessKey><SessionToken>t</SessionToken>
+			<Expiration>2099-01-01T00:00:00Z</Expiration></Credentials></AssumeRoleResult></AssumeRoleResponse>`)
+	}))
+	defer sts.Close()
+	const role = "arn:aws:iam::111122223333:role/walbridge"
+	for name, o := range map[string]s3.Options{"role_arn": {RoleARN: role}, "source_profile": {Profile: "role"}} {
+		t.Run(name, func(t *testing.T) {
+			rotate := credentialsFile(t, "FIRST")
+			t.Setenv("AWS_ENDPOINT_URL_STS", sts.URL)
+			profile := "[profile role]\nsource_profile = default\nrole_arn = " + role
+			require.NoError(t, os.WriteFile(os.Getenv("AWS_CONFIG_FILE"), []byte(profile), 0o600))
+			o.Region = s3test.Region
+			fetch, err := s3.NewCredentialsFetcher(t.Context(), o)
+			require.NoError(t, err)
+			for _, key := range []string{"FIRST", "SECOND"} {
+				rotate(key)
+				require.NoError(t, fetch())
+				require.Contains(t, authorization.Load(), "Credential="+key+"/")
+			}
+			rotate("")
+			require.ErrorContains(t, fetch(), "reload the shared credentials")
+		})
 	}
 }

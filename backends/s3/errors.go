@@ -22,19 +22,20 @@ var errShort = errors.New("the response was truncated")
 
 // codes are the S3 error codes that are more specific than their status. HEAD responses have no body, so no code.
 var codes = map[string]retry.Class{
-	"RequestTimeout":       retry.Transient, // 400: the body arrived too slowly
-	"IncompleteBody":       retry.Transient, // 400
-	"InternalError":        retry.Transient,
-	"SlowDown":             retry.Throttled,
-	"ServiceUnavailable":   retry.Throttled,
-	"ThrottlingException":  retry.Throttled,
-	"RequestLimitExceeded": retry.Throttled,
-	"ExpiredToken":         retry.StaleCredentials, // 400
-	"InvalidToken":         retry.StaleCredentials,
-	"TokenRefreshRequired": retry.StaleCredentials,
-	"InvalidAccessKeyId":   retry.StaleCredentials, // 403: the keys were rotated
-	"RequestExpired":       retry.StaleCredentials,
-	"BadRequest":           retry.StaleCredentials, // 400 of a HEAD, also for an expired token
+	"RequestTimeout":        retry.Transient, // 400: the body arrived too slowly
+	"IncompleteBody":        retry.Transient, // 400
+	"InternalError":         retry.Transient,
+	"SlowDown":              retry.Throttled,
+	"ServiceUnavailable":    retry.Throttled,
+	"ThrottlingException":   retry.Throttled,
+	"RequestLimitExceeded":  retry.Throttled,
+	"ExpiredToken":          retry.StaleCredentials, // 400
+	"InvalidToken":          retry.StaleCredentials,
+	"TokenRefreshRequired":  retry.StaleCredentials,
+	"InvalidAccessKeyId":    retry.StaleCredentials, // 403: the keys were rotated
+	"SignatureDoesNotMatch": retry.StaleCredentials, // 403: S3-compatible servers can rotate only the secret
+	"RequestExpired":        retry.StaleCredentials,
+	"BadRequest":            retry.StaleCredentials, // 400 of a HEAD, also for an expired token
 }
 
 var statuses = map[int]retry.Class{

@@ -1,6 +1,7 @@
 package s3
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -20,6 +21,9 @@ const (
 	fetchPause = time.Second
 	// firstBackoff is the delay after the first failure.
 	firstBackoff = 50 * time.Millisecond
+	// reloadInterval is the time between two fetches of credentials without an expiry, so that rotated keys are
+	// normally in use before the old ones are rejected.
+	reloadInterval = time.Minute
 )
 
 // grant is a set of credentials with its remaining lifetime; 0 means unlimited.
@@ -97,7 +101,7 @@ func (r *refresher) lastError() error {
 func (r *refresher) evict(c aws.Credentials) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.valid || r.current.AccessKeyID != c.AccessKeyID || r.current.SessionToken != c.SessionToken {
+	if !r.valid || r.current != c {
 		return
 	}
 	r.valid = false
@@ -170,15 +174,11 @@ func (r *refresher) notifyWaiters() {
 	r.fetched = make(chan struct{})
 }
 
-// awaitRenewal waits for half of the lifetime or for an eviction, but at least for fetchPause.
+// awaitRenewal waits for half of the lifetime, or reloadInterval, or an eviction, but at least for fetchPause.
 func (r *refresher) awaitRenewal(ctx context.Context, lifetime time.Duration) {
 	retry.Sleep(ctx, fetchPause)
-	var half <-chan time.Time // nil if the lifetime is unlimited
-	if lifetime > 0 {
-		half = time.After(lifetime/2 - fetchPause)
-	}
 	select {
-	case <-half:
+	case <-time.After(cmp.Or(lifetime/2, reloadInterval) - fetchPause):
 	case <-r.wake:
 	case <-ctx.Done():
 	}

@@ -82,14 +82,15 @@ type Server struct {
 	closing context.Context
 	close   context.CancelFunc
 
-	mu       sync.Mutex
-	objects  map[string]object
-	keys     []string           // the objects' keys, oldest first, if Keep is set
-	size     int                // total size of the objects
-	sessions map[string]session // by token
-	faults   []*Fault
-	calls    map[string]int
-	bytes    map[string]int64
+	mu         sync.Mutex
+	objects    map[string]object
+	keys       []string           // the objects' keys, oldest first, if Keep is set
+	size       int                // total size of the objects
+	sessions   map[string]session // by token
+	accessKeys []string           // the valid long-term keys
+	faults     []*Fault
+	calls      map[string]int
+	bytes      map[string]int64
 
 	last        atomic.Uint64
 	connections atomic.Int64
@@ -129,7 +130,7 @@ func Start(o Options) (*Server, error) {
 	s := &Server{
 		options: o, url: "http://" + l.Addr().String(),
 		objects: make(map[string]object), sessions: make(map[string]session), calls: make(map[string]int),
-		bytes: make(map[string]int64),
+		bytes: make(map[string]int64), accessKeys: []string{AccessKey},
 	}
 	s.closing, s.close = context.WithCancel(context.Background())
 	s.http = &http.Server{Handler: s, ReadHeaderTimeout: time.Minute, ConnState: s.connected}
@@ -210,6 +211,13 @@ func (s *Server) RevokeSessions() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	clear(s.sessions)
+}
+
+// SetAccessKeys replaces the valid long-term access keys. The secret of each is SecretKey.
+func (s *Server) SetAccessKeys(keys ...string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.accessKeys = keys
 }
 
 func (s *Server) isDirectoryBucket() bool { return strings.HasSuffix(s.options.Bucket, "--x-s3") }

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -66,19 +67,19 @@ func (s *Server) authenticate(r *http.Request, q request) *apiError {
 // object requests use a session, and requests for the bucket's configuration may use either, since the SDK uses a
 // session with a custom endpoint. A general purpose bucket accepts only the long-term credentials.
 func (s *Server) secret(r *http.Request, q request, key string) (aws.Credentials, *apiError) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	token := r.Header.Get(sessionHeader)
 	if q.op == CreateSession || token == "" {
 		isAllowed := q.op == CreateSession || q.op == GetLifecycle || !s.isDirectoryBucket()
 		if !isAllowed {
 			s.options.OnViolation("s3test: %s without a session", q.op)
 		}
-		if key != AccessKey || !isAllowed {
+		if !slices.Contains(s.accessKeys, key) || !isAllowed {
 			return aws.Credentials{}, badKey
 		}
-		return aws.Credentials{AccessKeyID: AccessKey, SecretAccessKey: SecretKey}, nil
+		return aws.Credentials{AccessKeyID: key, SecretAccessKey: SecretKey}, nil
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	found, ok := s.sessions[token]
 	switch {
 	case !ok || found.credentials.AccessKeyID != key:
