@@ -24,12 +24,14 @@ const (
 
 // newClient returns a client with enough connections for the streams. Its own metrics, which go to Cloud Monitoring,
 // are off: the daemon has metrics for every zone.
-func newClient(ctx context.Context, o Options, streams int, more ...option.ClientOption) (*storage.Client, error) {
+func newClient(
+	ctx context.Context, common []option.ClientOption, streams int, more ...option.ClientOption,
+) (*storage.Client, error) {
 	opts := append([]option.ClientOption{
 		option.WithGRPCConnectionPool((streams + streamsPerConn - 1) / streamsPerConn),
 		storage.WithDisabledClientMetrics(),
 	}, more...)
-	c, err := storage.NewGRPCClient(ctx, append(opts, o.ClientOptions...)...)
+	c, err := storage.NewGRPCClient(ctx, append(opts, common...)...)
 	if err != nil {
 		return nil, err
 	}

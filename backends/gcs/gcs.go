@@ -23,6 +23,8 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
+	"slices"
+	"sync"
 
 	"cloud.google.com/go/storage"
 	"google.golang.org/api/option"
@@ -63,8 +65,11 @@ type Options struct {
 
 	// Logger logs the identity when the bucket is opened. Default: no log.
 	Logger *slog.Logger
-	// ClientOptions are added to the SDK's own.
+	// ClientOptions are added to the SDK's own. If there are any, the credentials file is not reloaded.
 	ClientOptions []option.ClientOption
+
+	// transport connects to a fake in tests, without replacing the credentials.
+	transport []option.ClientOption
 }
 
 func (o Options) withDefaults() (Options, error) {
@@ -94,10 +99,13 @@ type Bucket struct {
 	writes, reads           *storage.BucketHandle
 	writers, calls          slots
 	handles                 handleCache
+
+	stop       context.CancelFunc // nil without a credentials file
+	background sync.WaitGroup
 }
 
 // Open detects the bucket's kind. It needs the permission storage.buckets.get, and create, get, list and delete on
-// objects.
+// objects. Until Close, it reloads the credentials file when it changes.
 func Open(ctx context.Context, o Options) (*Bucket, error) {
 	b, err := open(ctx, o)
 	if err != nil {
@@ -117,7 +125,12 @@ func open(ctx context.Context, o Options) (_ *Bucket, err error) {
 			err = errors.Join(err, b.Close())
 		}
 	}()
-	if b.writeClient, err = newClient(ctx, o, o.MaxWriters, storage.WithAppendableUploads()); err != nil {
+	credentials, err := b.watchCredentials()
+	if err != nil {
+		return nil, err
+	}
+	common := slices.Concat(credentials, o.transport, o.ClientOptions)
+	if b.writeClient, err = newClient(ctx, common, o.MaxWriters, storage.WithAppendableUploads()); err != nil {
 		return nil, err
 	}
 	b.writes = b.writeClient.Bucket(o.Bucket)
@@ -133,7 +146,7 @@ func open(ctx context.Context, o Options) (_ *Bucket, err error) {
 	if b.zonal {
 		readOptions = append(readOptions, storage.WithGRPCBidiReads())
 	}
-	if b.readClient, err = newClient(ctx, o, o.MaxReads, readOptions...); err != nil {
+	if b.readClient, err = newClient(ctx, common, o.MaxReads, readOptions...); err != nil {
 		return nil, err
 	}
 	b.reads = b.readClient.Bucket(o.Bucket)
@@ -170,6 +183,10 @@ const maxAppend = 1 << 30
 
 // Close implements backends.Bucket.
 func (b *Bucket) Close() error {
+	if b.stop != nil {
+		b.stop()
+	}
+	b.background.Wait()
 	var errs []error
 	for _, c := range []*storage.Client{b.writeClient, b.readClient} {
 		if c != nil {

@@ -17,7 +17,7 @@ import (
 type identity struct{ name, source string }
 
 func whoami(ctx context.Context) identity {
-	if host := os.Getenv("STORAGE_EMULATOR_HOST_GRPC"); host != "" {
+	if host := os.Getenv(emulatorVariable); host != "" {
 		return identity{name: "none", source: "emulator at " + host}
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
