@@ -10,7 +10,6 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
-	"github.com/Azure/azure-sdk-for-go/sdk/azidentity"
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/service"
 )
 
@@ -70,11 +69,8 @@ func (b *Bucket) connect(ctx context.Context) error {
 			return err
 		}
 	} else {
-		chain, err := azidentity.NewDefaultAzureCredential(nil)
-		if err != nil {
-			return err
-		}
-		if b.tokens, err = startTokenRefresher(ctx, chain, log); err != nil {
+		var err error
+		if b.tokens, err = startDefaultChain(ctx, azcore.ClientOptions{}, log); err != nil {
 			return fmt.Errorf("%s is not set, and DefaultAzureCredential failed: %w", keyVariable, err)
 		}
 		if b.service, err = service.NewClient(o.service(), b.tokens, options); err != nil {

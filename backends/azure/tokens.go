@@ -27,23 +27,33 @@ var storageScope = policy.TokenRequestOptions{Scopes: []string{"https://storage.
 // tokenRefresher refreshes the access token in the background. Otherwise the SDK would refresh it during a request,
 // whose deadline may always be too short.
 type tokenRefresher struct {
-	source azcore.TokenCredential
+	source atomic.Pointer[azcore.TokenCredential]
 	last   atomic.Pointer[azcore.AccessToken]
 
+	life       context.Context // ends with close
 	stop       context.CancelFunc
 	background sync.WaitGroup
 }
 
 // startTokenRefresher waits for the first token.
 func startTokenRefresher(ctx context.Context, source azcore.TokenCredential, log *slog.Logger) (*tokenRefresher, error) {
-	t := &tokenRefresher{source: source}
-	if _, err := t.fetch(ctx, storageScope); err != nil {
+	t := new(tokenRefresher)
+	if err := t.setSource(ctx, source); err != nil {
 		return nil, err
 	}
-	life, stop := context.WithCancel(context.Background())
-	t.stop = stop
-	t.background.Go(func() { t.renew(life, log) })
+	t.life, t.stop = context.WithCancel(context.Background())
+	t.background.Go(func() { t.renew(t.life, log) })
 	return t, nil
+}
+
+// setSource replaces the source and the token, unless the new source cannot get a token.
+func (t *tokenRefresher) setSource(ctx context.Context, source azcore.TokenCredential) error {
+	token, err := source.GetToken(ctx, storageScope)
+	if err == nil {
+		t.source.Store(&source)
+		t.last.Store(&token)
+	}
+	return err
 }
 
 func (t *tokenRefresher) renew(ctx context.Context, log *slog.Logger) {
@@ -71,7 +81,7 @@ func (t *tokenRefresher) renew(ctx context.Context, log *slog.Logger) {
 }
 
 func (t *tokenRefresher) fetch(ctx context.Context, o policy.TokenRequestOptions) (azcore.AccessToken, error) {
-	token, err := t.source.GetToken(ctx, o)
+	token, err := (*t.source.Load()).GetToken(ctx, o)
 	if err == nil {
 		t.last.Store(&token)
 	}

@@ -1,0 +1,45 @@
+package azure
+
+import (
+	"context"
+	"log/slog"
+	"os"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
+	"github.com/Azure/azure-sdk-for-go/sdk/azidentity"
+
+	"github.com/walbridge/walbridge/backends/internal/credfile"
+)
+
+// certificateVariable names a service principal's certificate file, which the SDK reads only once. It rereads the token
+// file of a workload identity by itself.
+const certificateVariable = "AZURE_CLIENT_CERTIFICATE_PATH"
+
+// startDefaultChain returns a tokenRefresher for the default credential chain, which it recreates when the certificate
+// file changes.
+func startDefaultChain(ctx context.Context, o azcore.ClientOptions, log *slog.Logger) (*tokenRefresher, error) {
+	path := os.Getenv(certificateVariable)
+	loaded, _ := os.ReadFile(path) // The chain reports the error if it needs the file.
+	options := &azidentity.DefaultAzureCredentialOptions{ClientOptions: o}
+	chain, err := azidentity.NewDefaultAzureCredential(options)
+	if err != nil {
+		return nil, err
+	}
+	t, err := startTokenRefresher(ctx, chain, log)
+	if err != nil || path == "" {
+		return t, err
+	}
+	reload := func(ctx context.Context) error {
+		// The chain would skip an invalid certificate, and continue to the managed identity.
+		if _, err := azidentity.NewEnvironmentCredential(nil); err != nil {
+			return err
+		}
+		next, chainErr := azidentity.NewDefaultAzureCredential(options)
+		if chainErr != nil {
+			return chainErr
+		}
+		return t.setSource(ctx, next)
+	}
+	t.background.Go(func() { credfile.Watch(t.life, path, loaded, log, reload) })
+	return t, nil
+}
