@@ -1,6 +1,7 @@
 package gcs
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"path/filepath"
@@ -18,20 +19,19 @@ import (
 const emulatorVariable = "STORAGE_EMULATOR_HOST_GRPC"
 
 // credentialsFile returns the path where the SDK searches for Application Default Credentials.
-func credentialsFile() string {
-	if path := os.Getenv("GOOGLE_APPLICATION_CREDENTIALS"); path != "" {
-		return path
-	}
+func credentialsFile() (path string, exists bool) {
 	home, _ := os.UserHomeDir()
-	return filepath.Join(home, ".config", "gcloud", "application_default_credentials.json")
+	path = cmp.Or(os.Getenv("GOOGLE_APPLICATION_CREDENTIALS"),
+		filepath.Join(home, ".config", "gcloud", "application_default_credentials.json"))
+	_, err := os.Stat(path)
+	return path, err == nil
 }
 
 // watchCredentials returns client options with credentials that are reloaded from their file until Close. Without a
 // file it returns none, and the SDK uses the metadata server or reports the error.
 func (b *Bucket) watchCredentials() ([]option.ClientOption, error) {
-	path := credentialsFile()
-	_, err := os.Stat(path)
-	if hasFile := err == nil; !hasFile || len(b.opts.ClientOptions) > 0 || os.Getenv(emulatorVariable) != "" {
+	path, exists := credentialsFile()
+	if !exists || len(b.opts.ClientOptions) > 0 || os.Getenv(emulatorVariable) != "" {
 		return nil, nil
 	}
 	first, err := detectCredentials()
