@@ -8,14 +8,20 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
-// The example policies grant exactly the required actions.
+// The example policies grant, or deny outside the gateway endpoint, exactly the required actions.
 func TestPolicies(t *testing.T) {
 	for file, want := range map[string][]string{
 		"policy-express.json": {"s3express:CreateSession"},
 		"policy-s3.json":      {"s3:DeleteObject", "s3:GetObject", "s3:ListBucket", "s3:PutObject"},
+		"policy-require-endpoint.json": {
+			"s3:DeleteObject", "s3:GetObject", "s3:ListBucket", "s3:PutObject", "s3express:CreateSession",
+		},
 		"policy-doctor.json": {
+			"ec2:DescribeManagedPrefixLists", "ec2:DescribeRouteTables",
 			"s3:GetBucketVersioning", "s3:GetLifecycleConfiguration", "s3express:GetLifecycleConfiguration",
 		},
 	} {
@@ -27,6 +33,7 @@ func TestPolicies(t *testing.T) {
 			Statement []struct {
 				Effect           string
 				Action, Resource any
+				Condition        struct{ StringNotEquals map[string]string }
 			}
 		}
 		if err := json.Unmarshal(text, &policy); err != nil {
@@ -35,10 +42,13 @@ func TestPolicies(t *testing.T) {
 		}
 		got := map[string]bool{}
 		for _, s := range policy.Statement {
-			if s.Effect != "Allow" || slices.Contains(words(s.Resource), "*") {
-				t.Errorf("%s: %v on %v", file, s.Effect, s.Resource)
-			}
+			mustDeny := file == "policy-require-endpoint.json"
+			require.Equal(t, map[bool]string{false: "Allow", true: "Deny"}[mustDeny], s.Effect, file)
+			require.Equal(t, mustDeny, s.Condition.StringNotEquals["aws:SourceVpce"] != "", file)
 			for _, action := range words(s.Action) {
+				// EC2's Describe actions do not support resource-level permissions.
+				needsWildcard := strings.HasPrefix(action, "ec2:Describe")
+				require.Equal(t, needsWildcard, slices.Contains(words(s.Resource), "*"), action)
 				got[action] = true
 			}
 		}

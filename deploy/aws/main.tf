@@ -1,5 +1,5 @@
 # Creates one S3 Express One Zone bucket per availability zone, a least-privilege IAM role for the broker hosts, and a
-# gateway VPC endpoint, which has no data transfer charge.
+# gateway VPC endpoint, which has no data transfer charge. Through a NAT gateway, the relay costs more than it saves.
 #
 #   terraform init && terraform apply -var vpc_id=vpc-… -var 'route_table_ids=["rtb-…"]'
 
@@ -35,8 +35,14 @@ variable "vpc_id" {
 }
 
 variable "route_table_ids" {
-  description = "The route tables of the brokers' subnets."
+  description = "The route tables of all of the brokers' subnets."
   type        = list(string)
+}
+
+variable "require_gateway_endpoint" {
+  description = "Deny bucket access that bypasses the gateway endpoint, such as through a NAT gateway. Untested on AWS."
+  type        = bool
+  default     = false
 }
 
 provider "aws" {
@@ -76,6 +82,30 @@ data "aws_iam_policy_document" "zones" {
     sid       = "WalbridgeDoctor"
     actions   = ["s3express:GetLifecycleConfiguration"]
     resources = [for zone in aws_s3_directory_bucket.zone : zone.arn]
+  }
+
+  # Required only by `walbridge doctor`. These actions do not support resource-level permissions.
+  statement {
+    sid       = "WalbridgeDoctorRoute"
+    actions   = ["ec2:DescribeRouteTables", "ec2:DescribeManagedPrefixLists"]
+    resources = ["*"]
+  }
+
+  dynamic "statement" {
+    for_each = var.require_gateway_endpoint ? [1] : []
+
+    content {
+      sid       = "WalbridgeRequireExpressEndpoint"
+      effect    = "Deny"
+      actions   = ["s3express:CreateSession"]
+      resources = [for zone in aws_s3_directory_bucket.zone : zone.arn]
+
+      condition {
+        test     = "StringNotEquals"
+        variable = "aws:SourceVpce"
+        values   = [aws_vpc_endpoint.express.id]
+      }
+    }
   }
 }
 
