@@ -7,7 +7,7 @@ type Verdict int
 const (
 	OK      Verdict = iota
 	Warning         // increases cost or risk
-	Problem         // causes an outage or data loss
+	Problem         // causes an outage or data loss, or costs more than Walbridge saves
 )
 
 func (v Verdict) String() string { return [...]string{"ok", "warning", "problem"}[v] }

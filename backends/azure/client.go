@@ -65,7 +65,7 @@ func (b *Bucket) connect(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", keyVariable, err)
 		}
-		if b.service, err = service.NewClientWithSharedKeyCredential(o.service(), credential, options); err != nil {
+		if b.service, err = service.NewClientWithSharedKeyCredential(o.ServiceURL(), credential, options); err != nil {
 			return err
 		}
 	} else {
@@ -73,7 +73,7 @@ func (b *Bucket) connect(ctx context.Context) error {
 		if b.tokens, err = startDefaultChain(ctx, azcore.ClientOptions{}, log); err != nil {
 			return fmt.Errorf("%s is not set, and DefaultAzureCredential failed: %w", keyVariable, err)
 		}
-		if b.service, err = service.NewClient(o.service(), b.tokens, options); err != nil {
+		if b.service, err = service.NewClient(o.ServiceURL(), b.tokens, options); err != nil {
 			return err
 		}
 		identity, source = b.tokens.principal(), "DefaultAzureCredential"

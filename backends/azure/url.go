@@ -68,7 +68,7 @@ func (o Options) validate() error {
 	return nil
 }
 
-// service returns the URL of the account's blob service.
-func (o Options) service() string {
+// ServiceURL returns the URL of the account's blob service.
+func (o Options) ServiceURL() string {
 	return cmp.Or(o.Endpoint, "https://"+o.Account+".blob.core.windows.net")
 }

@@ -1,9 +1,11 @@
 package gcs
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/url"
+	"os"
 	"strings"
 )
 
@@ -45,4 +47,10 @@ func parse(zoneURL string) (Options, error) {
 	}
 	_, err = o.withDefaults()
 	return o, err
+}
+
+// Endpoint returns the URL for which gRPC selects an HTTP proxy. Its scheme is https even for an emulator.
+func Endpoint() *url.URL {
+	host := cmp.Or(os.Getenv(emulatorVariable), "storage.googleapis.com")
+	return &url.URL{Scheme: "https", Host: strings.TrimPrefix(host, "http://")}
 }

@@ -44,6 +44,8 @@ type Location struct {
 	Regional bool
 
 	open func(context.Context, *slog.Logger) (backends.Bucket, error)
+	// endpoint returns the URL of the bucket's server. It is nil for a file system.
+	endpoint func(context.Context) (*url.URL, error)
 }
 
 // Parse validates a bucket URL without I/O. The error may contain secrets from the URL; see [backends.RedactError].
@@ -72,6 +74,10 @@ func Open(ctx context.Context, bucketURL string, logger *slog.Logger) (backends.
 	if err != nil {
 		return nil, backends.RedactError(err, bucketURL)
 	}
+	if proxy := l.Proxy(ctx); proxy != "" {
+		logger.Warn("bucket requests use an HTTP proxy; its traffic may cost more than the relay saves",
+			"url", backends.RedactURL(bucketURL), "proxy", proxy)
+	}
 	b, err := l.open(ctx, logger)
 	return b, backends.RedactError(err, bucketURL)
 }
@@ -94,6 +100,7 @@ func parseS3(bucketURL string) (Location, error) {
 	return Location{
 		Caps:   backends.Caps{Appends: 1, MaxAppend: maxAppend},
 		ZoneID: o.ZoneID(), Region: o.Region, Regional: o.ZoneID() == "", open: open,
+		endpoint: func(ctx context.Context) (*url.URL, error) { return s3.ResolveEndpoint(ctx, o) },
 	}, err
 }
 
@@ -108,7 +115,8 @@ func parseGCS(bucketURL string) (Location, error) {
 		o.Logger = logger
 		return gcs.Open(ctx, o)
 	}
-	return Location{Caps: caps, Cloud: "gcp", Regional: o.Mode == gcs.Regional, open: open}, err
+	endpoint := func(context.Context) (*url.URL, error) { return gcs.Endpoint(), nil }
+	return Location{Caps: caps, Cloud: "gcp", Regional: o.Mode == gcs.Regional, open: open, endpoint: endpoint}, err
 }
 
 func parseAzure(bucketURL string) (Location, error) {
@@ -117,5 +125,6 @@ func parseAzure(bucketURL string) (Location, error) {
 		o.Logger = logger
 		return azure.Open(ctx, o)
 	}
-	return Location{Caps: azure.Caps, Cloud: "azure", Regional: true, open: open}, err
+	endpoint := func(context.Context) (*url.URL, error) { return url.Parse(o.ServiceURL()) }
+	return Location{Caps: azure.Caps, Cloud: "azure", Regional: true, open: open, endpoint: endpoint}, err
 }

@@ -127,8 +127,12 @@ func (b *Bucket) clientOptions(o *s3.Options) {
 	o.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenRequired
 	o.ContinueHeaderThresholdBytes = -1 // Expect: 100-continue would cost a round trip
 	o.DisableLogOutputChecksumValidationSkipped = true
-	if b.options.Endpoint != "" {
-		o.BaseEndpoint = &b.options.Endpoint
-		o.UsePathStyle = true
+	b.options.applyEndpoint(o)
+}
+
+func (o Options) applyEndpoint(client *s3.Options) {
+	if o.Endpoint != "" {
+		client.BaseEndpoint = &o.Endpoint
+		client.UsePathStyle = true
 	}
 }

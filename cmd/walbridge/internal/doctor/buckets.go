@@ -23,12 +23,14 @@ import (
 
 // checkBuckets checks every bucket. status is nil if the daemon is unreachable.
 func (ck *checker) checkBuckets(ctx context.Context, status *walbridgev1.GetStatusResponse) {
+	waitForRoutes := ck.startRouteChecks(ctx)
 	var last ownership
 	for _, z := range ck.config.Buckets() {
 		if ck.checkBucket(ctx, z) {
 			last = mergeOwnership(last, ck.checkIdentity(ctx, z))
 		}
 	}
+	waitForRoutes()
 	ck.checkSharedDisks()
 	ck.checkDuplicateDaemon(status, last)
 	ck.checkRestored(last)

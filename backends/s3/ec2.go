@@ -1,0 +1,138 @@
+package s3
+
+// This file calls the EC2 Query API directly, because the SDK's EC2 package is very large. See
+// https://docs.aws.amazon.com/AWSEC2/latest/APIReference/API_DescribeRouteTables.html and
+// API_DescribeManagedPrefixLists.html.
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/xml"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
+	"github.com/aws/aws-sdk-go-v2/feature/ec2/imds"
+)
+
+// instance is the location of an EC2 instance's primary network interface.
+type instance struct{ region, vpc, subnet string }
+
+func describeInstance(ctx context.Context, cfg aws.Config, timeout time.Duration) (instance, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	client := imds.NewFromConfig(cfg, func(o *imds.Options) {
+		// An HTTP proxy would return the metadata of its own instance.
+		o.HTTPClient = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+		o.Retryer, o.Logger = aws.NopRetryer{}, nil
+	})
+	var err error
+	get := func(path string) string {
+		if err != nil {
+			return ""
+		}
+		var out *imds.GetMetadataOutput
+		if out, err = client.GetMetadata(ctx, &imds.GetMetadataInput{Path: path}); err != nil {
+			return ""
+		}
+		defer out.Content.Close()
+		var value []byte
+		value, err = io.ReadAll(out.Content)
+		return string(value)
+	}
+	nic := "network/interfaces/macs/" + get("mac")
+	i := instance{region: get("placement/region"), vpc: get(nic + "/vpc-id"), subnet: get(nic + "/subnet-id")}
+	if err != nil {
+		return instance{}, fmt.Errorf("this is not an EC2 instance, or its metadata is inaccessible: %w", err)
+	}
+	return i, nil
+}
+
+// ec2Response has the fields that we use of all responses, including errors.
+type ec2Response struct {
+	RouteTables   []routeTable `xml:"routeTableSet>item"`
+	PrefixListIDs []string     `xml:"prefixListSet>item>prefixListId"`
+	NextToken     string       `xml:"nextToken"`
+	ErrorCode     string       `xml:"Errors>Error>Code"`
+}
+
+type routeTable struct {
+	ID           string `xml:"routeTableId"`
+	Associations []struct {
+		Subnet string `xml:"subnetId"`
+		Main   bool   `xml:"main"`
+	} `xml:"associationSet>item"`
+	Routes []route `xml:"routeSet>item"`
+}
+
+type route struct {
+	CIDR       string `xml:"destinationCidrBlock"`
+	PrefixList string `xml:"destinationPrefixListId"`
+	State      string `xml:"state"`
+	// Gateway is an internet gateway, a virtual private gateway or a VPC endpoint.
+	Gateway          string `xml:"gatewayId"`
+	NATGateway       string `xml:"natGatewayId"`
+	TransitGateway   string `xml:"transitGatewayId"`
+	NetworkInterface string `xml:"networkInterfaceId"`
+}
+
+// describe calls an EC2 action with one filter, and returns the items of all pages.
+func describe(ctx context.Context, cfg aws.Config, action, filter, value string) (ec2Response, error) {
+	form := url.Values{
+		"Action": {action}, "Version": {"2016-11-15"}, "Filter.1.Name": {filter}, "Filter.1.Value.1": {value},
+	}
+	var all ec2Response
+	for {
+		all.NextToken = ""
+		if err := callEC2(ctx, cfg, form.Encode(), &all); err != nil {
+			return ec2Response{}, fmt.Errorf("ec2:%s: %w", action, err)
+		}
+		if all.NextToken == "" {
+			return all, nil
+		}
+		form.Set("NextToken", all.NextToken)
+	}
+}
+
+// callEC2 sends one signed request, and appends the response's items to out.
+func callEC2(ctx context.Context, cfg aws.Config, form string, out *ec2Response) error {
+	endpoint := "https://ec2." + cfg.Region + ".amazonaws.com"
+	if strings.HasPrefix(cfg.Region, "cn-") {
+		endpoint += ".cn"
+	}
+	endpoint = cmp.Or(os.Getenv("AWS_ENDPOINT_URL_EC2"), endpoint)
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, endpoint, strings.NewReader(form))
+	if err != nil {
+		return err
+	}
+	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	request.Close = true
+	credentials, err := cfg.Credentials.Retrieve(ctx)
+	if err != nil {
+		return err
+	}
+	hash := fmt.Sprintf("%x", sha256.Sum256([]byte(form)))
+	if err := v4.NewSigner().SignHTTP(ctx, credentials, request, hash, "ec2", cfg.Region, time.Now()); err != nil {
+		return err
+	}
+	response, err := cfg.HTTPClient.Do(request)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	err = xml.NewDecoder(io.LimitReader(response.Body, 64<<20)).Decode(out)
+	switch {
+	case out.ErrorCode == "UnauthorizedOperation":
+		return fmt.Errorf("%s: grant this action, as in deploy/aws/policy-doctor.json", out.ErrorCode)
+	case response.StatusCode != http.StatusOK:
+		return fmt.Errorf("status %d %s", response.StatusCode, out.ErrorCode)
+	}
+	return err
+}
