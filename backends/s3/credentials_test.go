@@ -121,7 +121,8 @@ func TestRotatedCredentialsFile(t *testing.T) {
 			require.Equal(t, puts+1, server.Calls(s3test.PutObject), "the old key was still in use")
 
 			rotate("")
-			time.Sleep(10 * time.Minute)
+			time.Sleep(61 * time.Second)
+			server.RevokeSessions()
 			mustPut(t, b, "truncated-file", []byte("x"))
 		})
 	}
