@@ -29,8 +29,14 @@ type CA struct{ Certificate }
 // New creates a CA.
 func New(t testing.TB) *CA {
 	t.Helper()
+	return NewNamed(t, "Walbridge test CA")
+}
+
+// NewNamed creates a CA with a common name. TLS clients select their certificate by the name of its CA.
+func NewNamed(t testing.TB, commonName string) *CA {
+	t.Helper()
 	return &CA{sign(t, nil, &x509.Certificate{
-		Subject: pkix.Name{CommonName: "Walbridge test CA"},
+		Subject: pkix.Name{CommonName: commonName},
 		IsCA:    true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
 	})}
 }
