@@ -94,7 +94,8 @@ func TestOAuth(t *testing.T) {
 const login = `org.apache.kafka.common.security.scram.ScramLoginModule required \
   username="alice" password="won\\"der land;";`
 
-func TestClientProperties(t *testing.T) {
+// TestConnect needs no JVM. TestClientProperties in integration/compat has many more variants.
+func TestConnect(t *testing.T) {
 	ca := testca.New(t)
 	cert := ca.Issue(t, "kafka", "kafka") // not valid for 127.0.0.1
 	pair, asPEM := cert.TLS, string(cert.CertPEM)+string(cert.KeyPEM)
@@ -150,21 +151,24 @@ func TestClientProperties(t *testing.T) {
 }
 
 func TestInvalidProperties(t *testing.T) {
+	t.Setenv("KAFKA_OPTS", "")
 	truncatedJKS := write(t, "old.jks", []byte{0xfe, 0xed, 0xfe, 0xed, 0, 0, 0, 2})
 	for _, tc := range []struct{ servers, properties, want string }{
 		{"broker-1", "", `"broker-1": must be host:port`},
-		{"broker-1:9092,", "", `"": must be host:port`},
+		{" , ", "", "must be host:port"},
 		{"b:1", "security.protocol=TLS", "security.protocol=TLS: must be one of PLAINTEXT"},
-		{"b:1", "security.protocol=SASL_SSL", "sasl.mechanism=GSSAPI: must be PLAIN"},
-		{"b:1", "security.protocol=SASL_SSL\nsasl.mechanism=PLAIN", "sasl.jaas.config: must have username"},
-		{"b:1", "security.protocol=SASL_SSL\nsasl.mechanism=OAUTHBEARER", "sasl.oauthbearer.token.endpoint.url: must"},
+		{"b:1", "security.protocol=SASL_SSL", "sasl.mechanism=GSSAPI is not supported"},
+		{"b:1", "security.protocol=SASL_SSL\nsasl.mechanism=PLAIN", "sasl.jaas.config: must be set"},
+		{"b:1", "security.protocol=SSL\nssl.enabled.protocols=TLSv1.1", "TLSv1.1 is not supported"},
+		{"b:1", "security.protocol=SASL_SSL\nsasl.mechanism=OAUTHBEARER\nsasl.jaas.config=" + login,
+			"ScramLoginModule is not supported with OAUTHBEARER"},
 		{"b:1", "security.protocol=SSL\nssl.truststore.location=/nonexistent",
 			"ssl.truststore.location: open /nonexistent"},
 		{"b:1", "security.protocol=SSL\nssl.truststore.location=" + truncatedJKS, "check ssl.truststore.password"},
 		{"b:1", "security.protocol=SSL\nssl.keystore.type=BKS\nssl.keystore.location=" + write(t, "x", nil),
-			"must be PEM, PKCS12 or JKS"},
+			"ssl.keystore.type=BKS is not supported"},
 		{"b:1", "security.protocol=SSL\nssl.truststore.certificates=x",
-			"ssl.truststore.certificates: contains no certificate"},
+			"ssl.truststore.certificates: must be PEM"},
 	} {
 		_, err := kafkaclient.New(tc.servers, write(t, "client.properties", []byte(tc.properties)))
 		require.ErrorContains(t, err, tc.want)
