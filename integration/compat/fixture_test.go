@@ -1,6 +1,7 @@
 //go:build integration
 
-// The compat suite runs the agent with supported and unsupported Kafka versions, other JDKs and other Java agents.
+// The compat suite runs the agent with supported and unsupported Kafka versions, other JDKs and other Java agents. It
+// also compares the CLI with Kafka's admin client.
 package compat_test
 
 import (
