@@ -32,7 +32,8 @@ func savingsCommand() *cobra.Command {
 		Short: "Estimate the savings for a running Kafka cluster",
 		Long: `Measure a cluster's cross-AZ replication traffic and estimate its monthly cost with and without
 Walbridge. The command is read-only and needs no installation on the brokers. It requires Describe on
-the cluster and its topics, and DescribeConfigs to exclude topics with remote.wal.storage.enable=false.
+the cluster, and Describe and DescribeConfigs on all topics. If permissions are missing or brokers do
+not respond, the report is marked as partial and the exit code is 1.
 
 The report compares zonal buckets (S3 Express One Zone, GCS Rapid) and regional ones (S3 Standard,
 regional GCS) at two latency targets each. Only the saving on topics with remote.wal.storage.enable=true
@@ -63,7 +64,7 @@ storage classes, and the other prices to --prices-class. A class with unknown pr
 			if report == nil {
 				return err
 			}
-			return errors.Join(printReport(report, cmd.OutOrStdout()), err)
+			return errors.Join(printReport(report, cmd.OutOrStdout()), err, report.Err())
 		},
 	}
 	flags := cmd.Flags()
@@ -103,7 +104,7 @@ func (o *savingsOptions) run(ctx context.Context, terminal io.Writer) (*savings.
 		return nil, exitError{exitUsage, err}
 	}
 	if reason := savings.NoSavingsReason(cluster, known, cloud.Prices[cost.Zonal]); reason != "" {
-		return &savings.Report{Cluster: cluster.ID, Reason: reason, Cloud: cloud.Name}, nil
+		return savings.NewUnmeasured(cluster, reason, cloud.Name), nil
 	}
 	if len(cloud.Prices[cost.Zonal].Unknown()) > 0 && len(cloud.Prices[cost.Regional].Unknown()) > 0 {
 		return nil, exitError{exitUsage, missingPricesError(cluster, cloud, cost.Class(o.pricesClass))}

@@ -62,6 +62,46 @@ func TestSavings(t *testing.T) {
 	}
 }
 
+func TestSavingsPartial(t *testing.T) {
+	for _, tc := range []struct {
+		name      string
+		cfg       fakekafka.Config
+		want      string
+		hasReport bool
+	}{
+		{"no ACLs", fakekafka.Config{DeniedTopics: []string{"orders", "logs"}, DenyLogDirs: true},
+			"lacks the permission to Describe topics", false},
+		{"one topic denied", fakekafka.Config{DeniedTopics: []string{"logs"}}, "the Describe permission: logs", true},
+		{"one zone left", fakekafka.Config{Offline: []int32{1}}, "broker 1 has replicas but was offline", true},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			t.Parallel() // Each measurement takes a second.
+			tc.cfg.Racks = []string{"us-east-1a", "us-east-1b", "us-east-1a"}
+			tc.cfg.Topics = map[string]float64{"orders": 90e6, "logs": 90e6}
+			kafka, err := fakekafka.Start(tc.cfg)
+			require.NoError(t, err)
+			defer kafka.Close()
+			run := func(output string) string {
+				return expect(t, exitFailed, tc.want,
+					"savings", "--for", "1s", "--bootstrap-server", kafka.ListenAddrs()[0], "--output", output)
+			}
+			if !tc.hasReport {
+				require.Empty(t, run("text"))
+				return
+			}
+			require.Regexp(t, "^PARTIAL REPORT.*\n.*"+tc.want, run("text"))
+			require.NotContains(t, run("csv"), tc.want, "gaps go to standard error")
+			var report struct {
+				Partial bool     `json:"partial"`
+				Gaps    []string `json:"gaps"`
+			}
+			require.NoError(t, json.Unmarshal([]byte(run("json")), &report))
+			require.True(t, report.Partial)
+			require.Contains(t, strings.Join(report.Gaps, "\n"), tc.want)
+		})
+	}
+}
+
 func TestSavingsUsage(t *testing.T) {
 	for args, want := range map[string]string{
 		"":                                    "--bootstrap-server is required",

@@ -23,6 +23,10 @@ type Config struct {
 	TopicConfigs map[string]map[string]string
 	// DeniedConfigs lists the topics for which DescribeConfigs fails authorization.
 	DeniedConfigs []string
+	// DeniedTopics lists the topics that are omitted from the metadata, as without the Describe permission.
+	DeniedTopics []string
+	// Offline lists the brokers that are omitted from the metadata. Their next follower leads their partitions.
+	Offline []int32
 	// DenyLogDirs makes DescribeLogDirs return an empty response, as for an unauthorized client.
 	DenyLogDirs bool
 }
@@ -72,11 +76,14 @@ func (f *fake) metadata(r kmsg.Request) kmsg.Response {
 		if f.Racks[id] != "" {
 			b.Rack = &f.Racks[id]
 		}
-		response.Brokers = append(response.Brokers, b)
+		if !slices.Contains(f.Offline, b.NodeID) {
+			response.Brokers = append(response.Brokers, b)
+		}
 	}
 	for name := range f.Topics {
 		wanted := func(t kmsg.MetadataRequestTopic) bool { return t.Topic != nil && *t.Topic == name }
-		if request.Topics != nil && !slices.ContainsFunc(request.Topics, wanted) {
+		isRequested := request.Topics == nil || slices.ContainsFunc(request.Topics, wanted)
+		if !isRequested || slices.Contains(f.DeniedTopics, name) {
 			continue
 		}
 		t := kmsg.NewMetadataResponseTopic()
@@ -84,6 +91,9 @@ func (f *fake) metadata(r kmsg.Request) kmsg.Response {
 		for p := range brokers {
 			partition := kmsg.NewMetadataResponseTopicPartition()
 			partition.Partition, partition.Leader = p, p
+			if slices.Contains(f.Offline, p) {
+				partition.Leader = (p + 1) % brokers
+			}
 			for i := range min(3, brokers) {
 				partition.Replicas = append(partition.Replicas, (p+i)%brokers)
 			}

@@ -5,7 +5,10 @@ import (
 	"errors"
 	"maps"
 	"math"
+	"net"
+	"os"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,16 +20,32 @@ import (
 
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/savings"
 	"github.com/walbridge/walbridge/integration/harness/fakekafka"
+	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
 // withCluster runs test against a fake cluster in a synctest bubble.
 func withCluster(t *testing.T, c fakekafka.Config, test func(t *testing.T, client *kgo.Client)) {
+	withDialFault(t, c, func(context.Context) error { return nil }, test)
+}
+
+// withDialFault is like withCluster, but connections to broker 2 fail if fault returns an error.
+func withDialFault(
+	t *testing.T, c fakekafka.Config, fault func(context.Context) error, test func(t *testing.T, client *kgo.Client),
+) {
 	synctest.Test(t, func(t *testing.T) {
 		var network kfake.VirtualNetwork
 		cluster, err := fakekafka.Start(c, kfake.ListenFn(network.Listen), kfake.Ports(9092, 9093, 9094))
 		require.NoError(t, err)
 		defer cluster.Close()
-		client, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.Dialer(network.DialContext))
+		dial := func(ctx context.Context, protocol, address string) (net.Conn, error) {
+			if address == cluster.ListenAddrs()[2] {
+				if err := fault(ctx); err != nil {
+					return nil, &net.OpError{Op: "dial", Net: protocol, Err: err}
+				}
+			}
+			return network.DialContext(ctx, protocol, address)
+		}
+		client, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()[0]), kgo.Dialer(dial))
 		require.NoError(t, err)
 		defer client.Close()
 		test(t, client)
@@ -104,4 +123,71 @@ func TestMeasureUnauthorized(t *testing.T) {
 		_, err := savings.Measure(t.Context(), kadm.NewClient(client), time.Minute, func(savings.Load) {})
 		require.ErrorContains(t, err, "permission to Describe the cluster")
 	})
+}
+
+func TestCoverage(t *testing.T) {
+	refuse := func(context.Context) error { return os.NewSyscallError("connect", syscall.ECONNREFUSED) }
+	drop := func(ctx context.Context) error {
+		select {
+		case <-time.After(10 * time.Second):
+		case <-ctx.Done():
+		}
+		return os.ErrDeadlineExceeded
+	}
+	// A synctest bubble starts at midnight.
+	refuseFor := func(d time.Duration) func(context.Context) error {
+		return func(ctx context.Context) error {
+			if time.Since(time.Now().Truncate(24*time.Hour)) < d {
+				return refuse(ctx)
+			}
+			return nil
+		}
+	}
+	unreachable := []string{"broker 2 (", "did not respond: logs, orders"}
+	for _, tc := range []struct {
+		name            string
+		cfg             fakekafka.Config
+		fault           func(context.Context) error
+		brokers, topics int
+		// share is the fraction of the cross-AZ traffic in the report.
+		share float64
+		gaps  []string
+	}{
+		{name: "complete", brokers: 3, topics: 2, share: 1},
+		{name: "connection refused", fault: refuse, brokers: 2, share: 2. / 3, gaps: unreachable},
+		{name: "packets dropped", fault: drop, brokers: 2, share: 2. / 3, gaps: unreachable},
+		{name: "long outage", fault: refuseFor(30 * time.Minute), brokers: 2, share: 5. / 6, gaps: unreachable},
+		{name: "short outage", fault: refuseFor(45 * time.Second), brokers: 3, topics: 2, share: 1},
+		{name: "offline broker", cfg: fakekafka.Config{Offline: []int32{2}}, brokers: 2, topics: 2, share: 0.5,
+			gaps: []string{"broker 2 has replicas but was offline"}},
+		{name: "no Describe", cfg: fakekafka.Config{DeniedTopics: []string{"logs"}}, brokers: 3, topics: 1, share: 0.5,
+			gaps: []string{"the Describe permission: logs"}},
+		{name: "no DescribeConfigs", cfg: fakekafka.Config{DeniedConfigs: []string{"logs"}}, brokers: 3, topics: 2,
+			share: 1, gaps: []string{"the DescribeConfigs permission: logs"}},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			tc.cfg.Racks, tc.cfg.Topics = threeZones, map[string]float64{"orders": 3e6, "logs": 3e6}
+			if tc.fault == nil {
+				tc.fault = refuseFor(0)
+			}
+			withDialFault(t, tc.cfg, tc.fault, func(t *testing.T, client *kgo.Client) {
+				c, err := savings.Describe(t.Context(), client)
+				require.NoError(t, err)
+				l, err := savings.Measure(t.Context(), kadm.NewClient(client), time.Hour, func(savings.Load) {})
+				require.NoError(t, err)
+				cloud, err := cost.ListPrices().Cloud("aws-us-east-1")
+				require.NoError(t, err)
+				r := savings.New(c, l, cloud)
+				require.Equal(t, savings.Coverage{
+					Partial: len(tc.gaps) > 0, Gaps: r.Gaps,
+					BrokerCount: 3, MeasuredBrokers: tc.brokers, TopicCount: 2, MeasuredTopics: tc.topics,
+				}, r.Coverage)
+				require.Len(t, r.Gaps, len(tc.gaps))
+				for i, gap := range tc.gaps {
+					require.Contains(t, r.Gaps[i], gap)
+				}
+				require.InEpsilon(t, tc.share*12e6, float64(r.Total.CrossZone)/r.Seconds, 0.02)
+			})
+		})
+	}
 }

@@ -3,6 +3,7 @@
 package savings
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -13,6 +14,24 @@ type Cluster struct {
 	Brokers map[int32]Broker
 	// Routing has the routing of each topic. A topic that is missing counts as RoutingAutomatic.
 	Routing map[string]Routing
+	// DeniedConfigs lists the topics whose configuration the user is not authorized to read.
+	DeniedConfigs []string
+	// Offline lists the brokers that have replicas but are not in Brokers.
+	Offline []int32
+}
+
+// unknownBrokers returns the IDs that are not in Brokers.
+func (c Cluster) unknownBrokers(ids []int32) []int32 {
+	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool {
+		_, ok := c.Brokers[id]
+		return ok
+	})
+}
+
+// sortedSet sorts s in place and removes duplicates.
+func sortedSet[T cmp.Ordered](s []T) []T {
+	slices.Sort(s)
+	return slices.Compact(s)
 }
 
 // Broker holds a broker's advertised host and its broker.rack, which may be empty.
@@ -25,8 +44,7 @@ func (c Cluster) Racks() (names []string) {
 			names = append(names, b.Rack)
 		}
 	}
-	slices.Sort(names)
-	return slices.Compact(names)
+	return sortedSet(names)
 }
 
 // Partition identifies a topic partition.
@@ -87,6 +105,12 @@ type Load struct {
 	Flows    []Flow
 	// Unknown lists the topics whose record size could not be determined.
 	Unknown []string
+	// Incomplete lists the topics with partitions that were sampled for too short a time. FailedBrokers has the last
+	// error of each leader that caused this.
+	Incomplete    []string
+	FailedBrokers map[int32]error
+	// Hidden lists the topics that have logs but are not in the metadata, which requires the Describe permission.
+	Hidden []string
 }
 
 // Flow holds the bytes appended to one partition.
@@ -115,7 +139,6 @@ func (m *Meter) Load() Load {
 		}
 		l.Flows = append(l.Flows, f)
 	}
-	slices.Sort(l.Unknown)
-	l.Unknown = slices.Compact(l.Unknown)
+	l.Unknown = sortedSet(l.Unknown)
 	return l
 }

@@ -29,6 +29,7 @@ func (r *Report) Text(w io.Writer) error {
 	row := func(name string, cells ...string) { fmt.Fprintln(t, strings.Join(append(cells, ""), "\t")+"  "+name) }
 	number := func(x float64) string { return p.Sprintf("%.0f", x) }
 
+	r.Coverage.print(w, len(r.Options) > 0)
 	if len(r.Options) == 0 { // not measured
 		_, err := fmt.Fprintf(w, "No savings: %s.\n", r.Reason)
 		return err

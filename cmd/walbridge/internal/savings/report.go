@@ -61,6 +61,7 @@ func AssumedLatency(class cost.Class) latency.Profile {
 type Report struct {
 	Cluster string  `json:"cluster_id"`
 	Seconds float64 `json:"measured_seconds"`
+	Coverage
 	// Recommended reports whether any option saves money. If none does, Reason explains why.
 	Recommended bool   `json:"recommended"`
 	Reason      string `json:"reason,omitempty"`
@@ -154,7 +155,7 @@ func NoSavingsReason(c Cluster, known cost.List, prices cost.Prices) string {
 func New(c Cluster, l Load, cloud cost.Cloud) Report {
 	r := Report{
 		Cluster: c.ID, Seconds: l.Duration.Seconds(), Scope: strings.ReplaceAll(scope, "\n", " "),
-		Cloud: cloud.Name, Prices: map[cost.Class]cost.Prices{},
+		Cloud: cloud.Name, Prices: map[cost.Class]cost.Prices{}, Coverage: newCoverage(c, l),
 	}
 	flows := crossAZFlows(c, l)
 	leaders := groupByLeader(flows)

@@ -3,9 +3,11 @@ package savings
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -24,14 +26,14 @@ const (
 
 func (r Routing) isDirect() bool { return r == RoutingDisabled || r == RoutingInternal }
 
-// describeRouting returns the routing of the topics. It does not use kadm, which discards the rest of a response after
-// the first authorization failure.
-func describeRouting(ctx context.Context, client kmsg.Requestor, topics kadm.TopicDetails) (map[string]Routing, error) {
-	routing := map[string]Routing{}
+// describeRouting sets Routing and DeniedConfigs. It does not use kadm, which discards the rest of a response after the
+// first authorization failure.
+func (c *Cluster) describeRouting(ctx context.Context, client kmsg.Requestor, topics kadm.TopicDetails) error {
+	c.Routing = map[string]Routing{}
 	request := kmsg.NewPtrDescribeConfigsRequest()
 	for name, t := range topics {
 		if t.IsInternal || strings.HasPrefix(name, "__") { // Kafka does not flag __remote_log_metadata as internal.
-			routing[name] = RoutingInternal
+			c.Routing[name] = RoutingInternal
 			continue
 		}
 		request.Resources = append(request.Resources, kmsg.DescribeConfigsRequestResource{
@@ -39,16 +41,20 @@ func describeRouting(ctx context.Context, client kmsg.Requestor, topics kadm.Top
 		})
 	}
 	if len(request.Resources) == 0 {
-		return routing, nil
+		return nil
 	}
 	response, err := request.RequestWith(ctx, client)
 	if err != nil {
-		return nil, fmt.Errorf("describe topic configurations: %w", err)
+		return fmt.Errorf("describe topic configurations: %w", err)
 	}
 	for _, topic := range response.Resources {
-		routing[topic.ResourceName] = parseRouting(topic)
+		c.Routing[topic.ResourceName] = parseRouting(topic)
+		if topic.ErrorCode == kerr.TopicAuthorizationFailed.Code {
+			c.DeniedConfigs = append(c.DeniedConfigs, topic.ResourceName)
+		}
 	}
-	return routing, nil
+	slices.Sort(c.DeniedConfigs)
+	return nil
 }
 
 func parseRouting(topic kmsg.DescribeConfigsResponseResource) Routing {
