@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/savings"
 	"github.com/walbridge/walbridge/server/relay/cost"
@@ -92,7 +91,6 @@ func (o *savingsOptions) run(ctx context.Context, terminal io.Writer) (*savings.
 		return nil, err
 	}
 	defer kafka.Close()
-	client := kadm.NewClient(kafka)
 	cluster, err := savings.Describe(ctx, kafka)
 	if err != nil {
 		return nil, fmt.Errorf("cluster at %s: %w", o.kafka.bootstrap, err)
@@ -116,7 +114,7 @@ func (o *savingsOptions) run(ctx context.Context, terminal io.Writer) (*savings.
 	stop := showProgress(terminal, func() string {
 		return fmt.Sprintf("%v of %v measured%v", time.Since(start).Round(time.Second), o.measure, progress.Load())
 	})
-	load, err := savings.Measure(ctx, client, o.measure, func(l savings.Load) {
+	load, err := savings.Measure(ctx, kafka, o.measure, func(l savings.Load) {
 		bytes := 0.0
 		for _, f := range l.Flows {
 			bytes += f.Bytes

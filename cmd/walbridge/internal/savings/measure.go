@@ -11,7 +11,7 @@ import (
 const (
 	// interval is the sampling interval. It is short enough that a segment deletion outweighs the appends.
 	interval = 10 * time.Second
-	// timeout applies to the metadata of a sample, and again to its other requests.
+	// timeout applies to the metadata of a sample, and again to the requests to each broker.
 	timeout = 30 * time.Second
 )
 
@@ -41,7 +41,7 @@ func Describe(ctx context.Context, client *kgo.Client) (Cluster, error) {
 
 // Measure samples the cluster's logs for d or until ctx is canceled, and calls report after each sample. If the last
 // sample fails, it returns the load so far with the error. The load's duration is zero without two samples.
-func Measure(ctx context.Context, client *kadm.Client, d time.Duration, report func(Load)) (Load, error) {
+func Measure(ctx context.Context, client *kgo.Client, d time.Duration, report func(Load)) (Load, error) {
 	var m Meter
 	var gaps gapTracker
 	load := func() Load { return gaps.annotate(m.Load()) }

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -45,7 +44,8 @@ func withDialFault(
 			}
 			return network.DialContext(ctx, protocol, address)
 		}
-		client, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()[0]), kgo.Dialer(dial))
+		seeds := []string{cluster.ListenAddrs()[2], cluster.ListenAddrs()[0]}
+		client, err := kgo.NewClient(kgo.SeedBrokers(seeds...), kgo.Dialer(dial))
 		require.NoError(t, err)
 		defer client.Close()
 		test(t, client)
@@ -62,7 +62,7 @@ func TestMeasure(t *testing.T) {
 			t.Fatalf("%+v, %v", c, err)
 		}
 		reports := 0
-		l, err := savings.Measure(t.Context(), kadm.NewClient(client), 10*time.Minute, func(savings.Load) { reports++ })
+		l, err := savings.Measure(t.Context(), client, 10*time.Minute, func(savings.Load) { reports++ })
 		require.NoError(t, err)
 		sum := map[string]float64{}
 		for _, f := range l.Flows {
@@ -109,7 +109,7 @@ func TestCancelReturnsPartialLoad(t *testing.T) {
 		for after, want := range map[time.Duration]error{time.Minute: nil, time.Second: context.Canceled} {
 			ctx, cancel := context.WithCancel(t.Context())
 			time.AfterFunc(after, cancel)
-			l, err := savings.Measure(ctx, kadm.NewClient(client), 10*time.Minute, func(savings.Load) {})
+			l, err := savings.Measure(ctx, client, 10*time.Minute, func(savings.Load) {})
 			if !errors.Is(err, want) || (l.Duration > 0) != (want == nil) || l.Duration > after {
 				t.Errorf("after %v: %v, %v", after, l.Duration, err)
 			}
@@ -120,7 +120,7 @@ func TestCancelReturnsPartialLoad(t *testing.T) {
 func TestMeasureUnauthorized(t *testing.T) {
 	cfg := fakekafka.Config{Racks: threeZones, Topics: map[string]float64{"orders": 1}, DenyLogDirs: true}
 	withCluster(t, cfg, func(t *testing.T, client *kgo.Client) {
-		_, err := savings.Measure(t.Context(), kadm.NewClient(client), time.Minute, func(savings.Load) {})
+		_, err := savings.Measure(t.Context(), client, time.Minute, func(savings.Load) {})
 		require.ErrorContains(t, err, "permission to Describe the cluster")
 	})
 }
@@ -173,7 +173,7 @@ func TestCoverage(t *testing.T) {
 			withDialFault(t, tc.cfg, tc.fault, func(t *testing.T, client *kgo.Client) {
 				c, err := savings.Describe(t.Context(), client)
 				require.NoError(t, err)
-				l, err := savings.Measure(t.Context(), kadm.NewClient(client), time.Hour, func(savings.Load) {})
+				l, err := savings.Measure(t.Context(), client, time.Hour, func(savings.Load) {})
 				require.NoError(t, err)
 				cloud, err := cost.ListPrices().Cloud("aws-us-east-1")
 				require.NoError(t, err)

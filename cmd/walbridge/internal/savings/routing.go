@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -28,7 +29,7 @@ func (r Routing) isDirect() bool { return r == RoutingDisabled || r == RoutingIn
 
 // describeRouting sets Routing and DeniedConfigs. It does not use kadm, which discards the rest of a response after the
 // first authorization failure.
-func (c *Cluster) describeRouting(ctx context.Context, client kmsg.Requestor, topics kadm.TopicDetails) error {
+func (c *Cluster) describeRouting(ctx context.Context, client *kgo.Client, topics kadm.TopicDetails) error {
 	c.Routing = map[string]Routing{}
 	request := kmsg.NewPtrDescribeConfigsRequest()
 	for name, t := range topics {
@@ -43,11 +44,11 @@ func (c *Cluster) describeRouting(ctx context.Context, client kmsg.Requestor, to
 	if len(request.Resources) == 0 {
 		return nil
 	}
-	response, err := request.RequestWith(ctx, client)
+	response, err := requestAny(ctx, client, func() kmsg.Request { return new(*request) })
 	if err != nil {
 		return fmt.Errorf("describe topic configurations: %w", err)
 	}
-	for _, topic := range response.Resources {
+	for _, topic := range response.(*kmsg.DescribeConfigsResponse).Resources {
 		c.Routing[topic.ResourceName] = parseRouting(topic)
 		if topic.ErrorCode == kerr.TopicAuthorizationFailed.Code {
 			c.DeniedConfigs = append(c.DeniedConfigs, topic.ResourceName)

@@ -10,15 +10,17 @@ import (
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // minSampled is the fraction of a partition's lifetime in the measurement that its samples must span. It tolerates a
 // leader election during the first or last sample of a long measurement.
 const minSampled = 0.95
 
-var errLogDirsDenied = errors.New("cannot read log sizes: the user needs the permission to Describe the cluster")
+// hedgeDelay is the time after which a request for any broker is also sent to the next one.
+const hedgeDelay = 2 * time.Second
 
 // sample is the state of the cluster's logs at one time.
 type sample struct {
@@ -33,77 +35,161 @@ type sample struct {
 }
 
 // takeSample returns an error if no log could be sampled, or if ctx is done.
-func takeSample(ctx context.Context, client *kadm.Client) (sample, error) {
-	metadataCtx, cancelMetadata := context.WithTimeout(ctx, timeout)
-	defer cancelMetadata()
-	m, err := client.Metadata(metadataCtx)
+func takeSample(ctx context.Context, client *kgo.Client) (sample, error) {
+	response, err := requestAny(ctx, client, func() kmsg.Request { return kmsg.NewPtrMetadataRequest() })
 	if err != nil {
 		return sample{}, fmt.Errorf("fetch metadata: %w", err)
 	}
-	if len(m.Topics) == 0 {
+	metadata := response.(*kmsg.MetadataResponse)
+	if len(metadata.Topics) == 0 {
 		return sample{}, errors.New("no topic is visible: either the cluster has none, or the user lacks the " +
 			"permission to Describe topics. It needs Describe on the cluster, and Describe and DescribeConfigs on " +
 			"all topics")
 	}
-
-	// The requests run concurrently, so that an unreachable broker does not delay the responses of the others.
 	s := sample{
 		at: time.Now(), leaders: map[Partition]int32{}, logs: map[Partition]Log{}, failures: map[int32]error{},
 		hidden: map[string]bool{},
 	}
-	requestCtx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	var ends kadm.ListedOffsets
-	var endsErr error
-	var wg sync.WaitGroup
-	// Without names, internal topics are left out.
-	wg.Go(func() { ends, endsErr = client.ListEndOffsets(requestCtx, m.Topics.Names()...) })
-	dirs, dirsErr := client.DescribeAllLogDirs(requestCtx, nil)
-	wg.Wait()
-	if ctx.Err() != nil {
-		return sample{}, ctx.Err()
+	isVisible, replicas := map[string]bool{}, map[Partition][]int32{}
+	led := map[int32]map[string][]int32{} // partition numbers by leader and topic
+	for _, b := range metadata.Brokers {
+		led[b.NodeID] = map[string][]int32{}
+	}
+	for _, t := range metadata.Topics {
+		if t.Topic == nil {
+			continue
+		}
+		isVisible[*t.Topic] = true
+		for _, p := range t.Partitions {
+			id := Partition{*t.Topic, p.Partition}
+			s.leaders[id], replicas[id] = p.Leader, p.Replicas
+			if topics, ok := led[p.Leader]; ok {
+				topics[id.Topic] = append(topics[id.Topic], id.Number)
+			}
+		}
 	}
 
-	for _, requestErr := range []error{endsErr, dirsErr} {
-		if shards, ok := errors.AsType[*kadm.ShardErrors](requestErr); ok {
-			for _, shard := range shards.Errs {
-				s.failures[shard.Broker.NodeID] = shard.Err
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	for broker, topics := range led {
+		wg.Go(func() {
+			sizes, ends, brokerErr := sampleBroker(ctx, client.Broker(int(broker)), topics)
+			mu.Lock()
+			defer mu.Unlock()
+			if brokerErr != nil {
+				s.failures[broker] = brokerErr
 			}
-		}
+			for p, size := range sizes {
+				if end, ok := ends[p]; ok {
+					s.logs[p] = Log{Leader: broker, Replicas: replicas[p], End: end, Size: size}
+				} else if !isVisible[p.Topic] && p.Topic != "__cluster_metadata" { // The KRaft log is not a topic.
+					s.hidden[p.Topic] = true
+				}
+			}
+		})
 	}
-	dirs.Each(func(dir kadm.DescribedLogDir) {
-		for topic := range dir.Topics {
-			if _, ok := m.Topics[topic]; !ok && topic != "__cluster_metadata" { // The KRaft log is not a topic.
-				s.hidden[topic] = true
-			}
-		}
-	})
-	m.Topics.EachPartition(func(p kadm.PartitionDetail) {
-		id := Partition{p.Topic, p.Partition}
-		s.leaders[id] = p.Leader
-		end, ok := ends.Lookup(p.Topic, p.Partition)
-		if size, found := logSize(dirs[p.Leader], p); found && ok && end.Err == nil {
-			s.logs[id] = Log{Leader: p.Leader, Replicas: p.Replicas, End: end.Offset, Size: size}
-		}
-	})
-	switch requestErr := cmp.Or(dirsErr, endsErr); {
+	wg.Wait()
+	switch {
+	case ctx.Err() != nil:
+		return sample{}, ctx.Err()
 	case len(s.logs) > 0:
 		return s, nil
-	case requestErr == nil, errors.Is(dirsErr, kerr.ClusterAuthorizationFailed):
-		return sample{}, errLogDirsDenied // Before version 3, the response is empty instead of an error.
-	default:
-		return sample{}, fmt.Errorf("read log sizes and offsets: %w", requestErr)
+	case len(s.failures) == 0:
+		return sample{}, errors.New("no partition has an available leader")
 	}
+	first := slices.Min(slices.Collect(maps.Keys(s.failures)))
+	return sample{}, fmt.Errorf("no log could be sampled; broker %d: %w", first, s.failures[first])
 }
 
-// logSize returns a log's size in bytes, ignoring the future replica of a move between log directories.
-func logSize(dirs kadm.DescribedLogDirs, p kadm.PartitionDetail) (int64, bool) {
-	for _, dir := range dirs {
-		if log, ok := dir.Topics.Lookup(p.Topic, p.Partition); ok && !log.IsFuture {
-			return log.Size, true
+// sampleBroker returns the sizes in bytes of all logs on a broker, and the end offsets of the given partitions.
+func sampleBroker(
+	ctx context.Context, broker *kgo.Broker, topics map[string][]int32,
+) (sizes, ends map[Partition]int64, err error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	response, err := broker.RetriableRequest(ctx, kmsg.NewPtrDescribeLogDirsRequest())
+	if err != nil {
+		return nil, nil, err
+	}
+	dirs := response.(*kmsg.DescribeLogDirsResponse)
+	if err = kerr.ErrorForCode(dirs.ErrorCode); err != nil && !errors.Is(err, kerr.ClusterAuthorizationFailed) {
+		return nil, nil, err
+	}
+	if len(dirs.Dirs) == 0 { // Before version 3, an authorization failure has no error code.
+		return nil, nil, errors.New("cannot read log sizes without the permission to Describe the cluster")
+	}
+	sizes, ends = map[Partition]int64{}, map[Partition]int64{}
+	for _, dir := range dirs.Dirs {
+		for _, t := range dir.Topics {
+			for _, p := range t.Partitions {
+				if !p.IsFuture { // The target of a move between log directories.
+					sizes[Partition{t.Topic, p.Partition}] = p.Size
+				}
+			}
 		}
 	}
-	return 0, false
+	if response, err = broker.RetriableRequest(ctx, endOffsetsRequest(topics)); err != nil {
+		return nil, nil, err
+	}
+	for _, t := range response.(*kmsg.ListOffsetsResponse).Topics {
+		for _, p := range t.Partitions {
+			if p.ErrorCode == 0 {
+				ends[Partition{t.Topic, p.Partition}] = p.Offset
+			}
+		}
+	}
+	return sizes, ends, nil
+}
+
+func endOffsetsRequest(topics map[string][]int32) *kmsg.ListOffsetsRequest {
+	const latest = -1
+	request := kmsg.NewPtrListOffsetsRequest()
+	for name, numbers := range topics {
+		t := kmsg.NewListOffsetsRequestTopic()
+		t.Topic = name
+		for _, number := range numbers {
+			p := kmsg.NewListOffsetsRequestTopicPartition()
+			p.Partition, p.Timestamp = number, latest
+			t.Partitions = append(t.Partitions, p)
+		}
+		request.Topics = append(request.Topics, t)
+	}
+	return request
+}
+
+// requestAny returns the first response of any broker. It tries the next broker after a failure or after hedgeDelay.
+// The client's own routing can spend the whole timeout on one unreachable broker.
+func requestAny(ctx context.Context, client *kgo.Client, newRequest func() kmsg.Request) (kmsg.Response, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	type result struct {
+		response kmsg.Response
+		err      error
+	}
+	brokers := slices.Concat(client.SeedBrokers(), client.DiscoveredBrokers())
+	results := make(chan result, len(brokers))
+	var firstErr error
+	for started, failed := 0, 0; failed < len(brokers); {
+		if started < len(brokers) {
+			broker := brokers[started]
+			started++
+			go func() {
+				response, err := broker.RetriableRequest(ctx, newRequest())
+				results <- result{response, err}
+			}()
+		}
+		select {
+		case r := <-results:
+			if r.err == nil {
+				return r.response, nil
+			}
+			firstErr, failed = cmp.Or(firstErr, r.err), failed+1
+		case <-time.After(hedgeDelay):
+		case <-ctx.Done():
+			return nil, cmp.Or(firstErr, ctx.Err())
+		}
+	}
+	return nil, firstErr
 }
 
 // span is the time from the first to the last observation.
