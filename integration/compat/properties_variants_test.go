@@ -314,7 +314,8 @@ func (env clientEnvironment) oauthVariants() []variant {
 			file: login(env.httpIssuer, client+` scope="a b" extension_cluster="lkc" extension_pool='p-1'`)},
 		{name: "OAuth top-level keys", want: testJWT("bob b client_credentials c"),
 			file: login(env.httpIssuer, client) +
-				"sasl.oauthbearer.client.credentials.client.id=bob\nsasl.oauthbearer.client.credentials.client.secret=b\n" +
+				"sasl.oauthbearer.client.credentials.client.id=bob\n" +
+				"sasl.oauthbearer.client.credentials.client.secret=b\n" +
 				"sasl.oauthbearer.scope=c"},
 		{name: "OAuth URL encoding", want: testJWT("a%2Bb c%2F+d client_credentials "),
 			file: login(env.httpIssuer, `clientId="a+b" clientSecret="c/ d"`) +
