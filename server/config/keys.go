@@ -114,7 +114,7 @@ var Keys = []Key{
 
 	{Path: "relay.listen", Valid: "tcp://host:port, the same port on every broker's host, or empty to disable the relay",
 		Doc: "The address for peer daemons. The port must be reachable from all broker hosts."},
-	{Path: "relay.latency_target", Valid: "10ms to 500ms, or omitted",
+	{Path: "relay.latency_target", Valid: "10ms to 500ms, or 0 for the default",
 		Doc: "The median latency that the relay may add to replication: by default 25ms with zonal buckets and 250ms " +
 			"with regional ones. It determines the upload interval, the object size and the timeouts. A higher " +
 			"target costs less and saves money at lower rates. Use the same value on all hosts."},

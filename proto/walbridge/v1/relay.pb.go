@@ -362,6 +362,8 @@ type ProducerTraffic struct {
 	// During the interval: the time with a request in flight, and the sum of all requests' times in flight.
 	BusyMicros    uint64 `protobuf:"varint,7,opt,name=busy_micros,json=busyMicros,proto3" json:"busy_micros,omitempty"`
 	RequestMicros uint64 `protobuf:"varint,8,opt,name=request_micros,json=requestMicros,proto3" json:"request_micros,omitempty"`
+	// During the interval: the requests that arrived while no other was in flight.
+	BusyPeriods uint32 `protobuf:"varint,15,opt,name=busy_periods,json=busyPeriods,proto3" json:"busy_periods,omitempty"`
 	// The most requests in flight so far. At least 2 if one has arrived before the response to the previous one.
 	MaxInFlight uint32 `protobuf:"varint,9,opt,name=max_in_flight,json=maxInFlight,proto3" json:"max_in_flight,omitempty"`
 	// The most record bytes for one partition in one request so far.
@@ -459,6 +461,13 @@ func (x *ProducerTraffic) GetBusyMicros() uint64 {
 func (x *ProducerTraffic) GetRequestMicros() uint64 {
 	if x != nil {
 		return x.RequestMicros
+	}
+	return 0
+}
+
+func (x *ProducerTraffic) GetBusyPeriods() uint32 {
+	if x != nil {
+		return x.BusyPeriods
 	}
 	return 0
 }
@@ -1697,7 +1706,7 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\n" +
 	"pipelining\x18\x04 \x01(\bR\n" +
 	"pipelining\x12;\n" +
-	"\tproducers\x18\x05 \x03(\v2\x1d.walbridge.v1.ProducerTrafficR\tproducers\"\xd1\x03\n" +
+	"\tproducers\x18\x05 \x03(\v2\x1d.walbridge.v1.ProducerTrafficR\tproducers\"\xf4\x03\n" +
 	"\x0fProducerTraffic\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1b\n" +
 	"\tclient_id\x18\x02 \x01(\tR\bclientId\x12\x16\n" +
@@ -1707,7 +1716,8 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\x13max_partition_bytes\x18\x06 \x01(\x04R\x11maxPartitionBytes\x12\x1f\n" +
 	"\vbusy_micros\x18\a \x01(\x04R\n" +
 	"busyMicros\x12%\n" +
-	"\x0erequest_micros\x18\b \x01(\x04R\rrequestMicros\x12\"\n" +
+	"\x0erequest_micros\x18\b \x01(\x04R\rrequestMicros\x12!\n" +
+	"\fbusy_periods\x18\x0f \x01(\rR\vbusyPeriods\x12\"\n" +
 	"\rmax_in_flight\x18\t \x01(\rR\vmaxInFlight\x12&\n" +
 	"\x0fmax_batch_bytes\x18\n" +
 	" \x01(\rR\rmaxBatchBytes\x12'\n" +

@@ -27,6 +27,9 @@ const (
 	// Synchronous producers have no such bursts.
 	asyncSamples = 3
 	syncSamples  = 2
+	// A producer that has overlapped requests before must wait in this many consecutive round trips. Fewer occur by
+	// chance at a high latency.
+	minRoundTrips = 20
 
 	// For probationSamples after it is relayed, a connection must keep minRateRatio of its baseline: the lower quartile
 	// of its last baselineSamples direct rates.
@@ -56,6 +59,8 @@ type producerState struct {
 	probation int
 	// overloaded and slowed count consecutive samples above the load limit and below the baseline.
 	overloaded, slowed int
+	// waiting counts consecutive samples in which it waited for its acknowledgements, and roundTrips their busy periods.
+	waiting, roundTrips int
 }
 
 // topicProducers summarizes the producers of one topic.
@@ -111,16 +116,19 @@ func (p Policy) observeProducer(
 		s.probation, s.slowed = probationSamples, 0
 	}
 	if t.GetRequests() == 0 {
-		s.overloaded = 0
+		s.overloaded, s.waiting = 0, 0
 		return s, ""
 	}
 	latency := time.Duration(t.GetRequestMicros()/uint64(t.GetRequests())) * time.Microsecond
+	var baseline float64
+	if len(s.directRates) > 0 {
+		baseline = slices.Sorted(slices.Values(s.directRates))[len(s.directRates)/4]
+	}
 
 	// A producer that waits for its acknowledgements in several threads fills neither its window nor its batches. Only
 	// its rate shows that it is latency-bound. Samples count once the followers have moved, and not during a stall.
 	if relayed && s.probation > 0 && latency >= p.Latency/2 && latency <= p.Latency+stallLatency {
 		s.probation--
-		baseline := slices.Sorted(slices.Values(s.directRates))[len(s.directRates)/4]
 		// Waiting explains a lower rate only if the connection is busy for at least the lost fraction of the time.
 		busy := float64(t.GetBusyMicros()) / 1e6 / interval.Seconds()
 		s.slowed = countIf(s.slowed, rate < minRateRatio*baseline && busy >= 1-minRateRatio)
@@ -128,6 +136,18 @@ func (p Policy) observeProducer(
 			return s, fmt.Sprintf("slowed from %.2g to %.2g MB/s when relayed; use asynchronous sends, or raise "+
 				"batch.size and buffer.memory", baseline/1e6, rate/1e6)
 		}
+	}
+
+	// A producer that blocks on a future or on flush drains its connection in every round trip, whatever its window.
+	// Random arrivals do that in at most 37 % of the time. A timer can do it too, but keeps its direct rate.
+	drained := float64(t.GetBusyPeriods()) * latency.Seconds() / interval.Seconds()
+	keepsRate := rate >= minRateRatio*baseline && rate*minRateRatio <= baseline
+	if s.waiting = countIf(s.waiting, relayed && drained >= maxRelayedLoad && !keepsRate); s.waiting <= 1 {
+		s.roundTrips = 0
+	}
+	if s.roundTrips += int(t.GetBusyPeriods()); s.waiting >= asyncSamples && s.roundTrips >= minRoundTrips &&
+		t.GetMaxInFlight() > 1 {
+		return s, "is latency-bound; use asynchronous sends, and flush less often"
 	}
 
 	window := float64(max(1, t.GetMaxInFlight()))
@@ -159,16 +179,17 @@ func producerLoad(
 	inFlight := func(count uint64) float64 { return float64(count) * latency.Seconds() / interval.Seconds() }
 	requests := inFlight(uint64(t.GetRequests()))
 	if t.GetMaxInFlight() <= 1 { // Its requests may not grow with the latency.
-		return requests, "use asynchronous sends, or raise max.in.flight.requests.per.connection"
+		return requests, "use asynchronous sends; if it does, raise linger.ms or max.in.flight.requests.per.connection"
 	}
 	// A full window makes requests grow, until each carries a full batch for the busiest partition.
 	bytes := t.GetMaxPartitionBytes()
 	if !combines {
 		bytes = t.GetBytes()
 	}
-	load, remedy = inFlight(bytes)/(window*float64(max(t.GetMaxBatchBytes(), defaultBatchBytes))), "raise batch.size"
+	load = inFlight(bytes) / (window * float64(max(t.GetMaxBatchBytes(), defaultBatchBytes)))
+	remedy = "raise batch.size and linger.ms" // Only batches that fill reveal a larger batch.size.
 	if window < defaultWindow {
-		remedy += " or max.in.flight.requests.per.connection"
+		remedy += ", or max.in.flight.requests.per.connection"
 	}
 	if l := requests / pipelineRequests; l > load {
 		load, remedy = l, "raise linger.ms"

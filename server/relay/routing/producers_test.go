@@ -209,6 +209,82 @@ func TestLatencyBoundProducers(t *testing.T) {
 	}
 }
 
+// relayTraffic returns a relayed topic's model, and a function that reports one more interval of a producer that has
+// overlapped requests before.
+func relayTraffic(t *testing.T) (*model, func(requests, busyPeriods uint32, inFlight time.Duration)) {
+	m := newModel()
+	expect(t, m.runFor(time.Minute), true, "high volume")
+	return m, func(requests, busyPeriods uint32, inFlight time.Duration) {
+		m.producers = []routing.Producer{{Topics: []routing.TopicID{{}}, Traffic: &walbridgev1.ProducerTraffic{
+			ClientId: "app", Requests: requests, BusyPeriods: busyPeriods, Bytes: uint64(requests) * record,
+			RequestMicros: uint64(inFlight.Microseconds()), MaxInFlight: 3,
+		}}}
+		m.run(interval, acksAll(20))
+	}
+}
+
+func TestBlockingProducerJoinsRelayedTopic(t *testing.T) {
+	for name, c := range map[string]struct {
+		requests, busyPeriods uint32
+		samples               int
+	}{
+		"future at 30 ms": {14, 14, 3}, "flush at 30 ms": {42, 14, 3},
+		"future at 220 ms": {2, 2, 10}, "flush at 220 ms": {6, 2, 10},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m, report := relayTraffic(t)
+			for range c.samples {
+				expect(t, m.route(), true, "high volume")
+				report(c.requests, c.busyPeriods, time.Duration(c.requests/c.busyPeriods)*interval*85/100)
+			}
+			expect(t, m.route(), false, `"app" is latency-bound; use asynchronous sends, and flush less often`)
+		})
+	}
+}
+
+// A timer of about one round trip looks like a blocking producer, until its rate on the direct route is known.
+func TestTimerCostsOneHold(t *testing.T) {
+	m, report := relayTraffic(t)
+	for range time.Hour / interval {
+		inFlight := interval / 10
+		if m.route().Relayed {
+			inFlight = interval * 85 / 100
+		}
+		report(14, 14, inFlight)
+	}
+	expect(t, m.route(), true, "headroom")
+	require.Equal(t, 3, m.changes, "route changes")
+}
+
+// Random arrivals look most like a blocking producer at one request per round trip.
+func TestRandomArrivalsStayRelayed(t *testing.T) {
+	for _, latency := range []time.Duration{30 * time.Millisecond, 250 * time.Millisecond} {
+		m, report := relayTraffic(t)
+		var arrivals []time.Duration
+		for at := time.Duration(0); at < time.Hour; at += time.Duration(m.random.ExpFloat64() * float64(latency)) {
+			arrivals = append(arrivals, at)
+		}
+		first := 1 // The first arrival that is in flight during the interval.
+		for from := time.Duration(0); from < time.Hour; from += interval {
+			var requests, busyPeriods uint32
+			var inFlight time.Duration
+			for i := first; i < len(arrivals) && arrivals[i] < from+interval; i++ {
+				inFlight += min(arrivals[i]+latency, from+interval) - max(arrivals[i], from)
+				if arrivals[i] >= from {
+					if requests++; arrivals[i]-arrivals[i-1] > latency {
+						busyPeriods++
+					}
+				}
+				if arrivals[i]+latency <= from+interval {
+					first = i + 1
+				}
+			}
+			report(requests, busyPeriods, inFlight)
+		}
+		require.Equal(t, 1, m.changes, "route changes at %v; the route is %+v", latency, m.route())
+	}
+}
+
 func TestLatencyBoundBurstsStayDirect(t *testing.T) {
 	m := newModel()
 	for range 10 {

@@ -122,8 +122,10 @@ func (p Policy) observe(
 	case !p.Pipelining:
 	case producers.objection != "":
 		objection = producers.objection
-	case s.UnmeasuredProducers || s.AcksAll && producers.count == 0:
+	case s.UnmeasuredProducers:
 		objection = "acks=all producers that are not measured; too many connections, or topics per connection"
+	case s.AcksAll && producers.count == 0:
+		objection = "acks=all producers that are not measured yet"
 	case r.shortLived >= maxShortLived:
 		objection = "acks=all producers with short-lived connections; reuse producer instances"
 	}
@@ -133,7 +135,8 @@ func (p Policy) observe(
 			r.hold *= 2
 		}
 		r.hold = min(max(r.hold, minHold), maxHold)
-		r.holdLeft, r.holdReason = r.hold, fmt.Sprintf("acks=all producer within the last %v", r.hold)
+		r.holdLeft = r.hold
+		r.holdReason = fmt.Sprintf("acks=all producer within the last %v, without produce pipelining", r.hold)
 		if p.Pipelining {
 			r.holdReason = fmt.Sprintf("within the last %v: %s", r.hold, objection)
 		}
@@ -187,9 +190,10 @@ func (p Policy) routeByVolume(r Route, s Sample, acksAll bool, total float64, in
 			total*minRate/1e6, need*minRate/1e6)
 	default:
 		worthwhile, delay = true, enterDelay
-		r.Reason = "high volume with acks=0 or acks=1"
-		if acksAll {
-			r.Reason = "high volume, and all acks=all producers have headroom"
+		if r.Reason = "high volume"; acksAll {
+			r.Reason += ", and all acks=all producers have headroom"
+		} else if s.Bytes > 0 {
+			r.Reason += " with acks=0 or acks=1"
 		}
 	}
 	if r.Relayed || s.Bytes > 0 { // The average outlasts a burst, but an idle producer's headroom is unknown.

@@ -8,7 +8,7 @@ import java.util.Deque;
 import java.util.List;
 
 /**
- * Entry points for the advice of {@link ProducePipelining}. Until it is first enabled, each one only reads a field.
+ * Entry points for the advice of {@link ProducePipelining}. Until they are activated, each one only reads a field.
  * Afterwards they stay active, because pending responses must still be ordered. Public because the advice is inlined
  * into Kafka's classes.
  */
@@ -78,11 +78,16 @@ public final class PipelineEvents {
         return broken;
     }
 
-    /** Activates the hooks, or returns false if instrumentation failed. All hooked classes must be loaded. */
-    static boolean activate(ProducePipelining active) {
+    /** Prepares {@link #activate}, or returns false if instrumentation failed. All hooked classes must be loaded. */
+    static boolean prepare() {
         // Load these classes now. On a network thread, loading would fail if the jar has been overwritten by then.
         List.of(ProcessorPipeline.class, PipelinedConnection.class, ProducerMeter.class)
                 .forEach(Class::getNestMembers);
+        return !broken;
+    }
+
+    /** Activates the hooks, or returns false if instrumentation failed. */
+    static boolean activate(ProducePipelining active) {
         if (!broken) {
             pipelining = active;
         }

@@ -59,7 +59,7 @@ public final class ProducePipelining {
             if (hooks == null) {
                 hooks = new KafkaHooks.ForPipelining(loader);
             }
-            enabled = enable && PipelineEvents.activate(this);
+            enabled = enable && PipelineEvents.prepare();
             LOG.info("Produce pipelining is {}", enabled ? "enabled" : "disabled");
         } catch (HookMismatchException | LinkageError e) {
             LOG.error("Produce pipelining is not supported on Kafka {}", KafkaVersion.get(), e);
@@ -83,10 +83,11 @@ public final class ProducePipelining {
 
     /**
      * Adds the acks=all producers' traffic since the previous call to a report that already has its topics. Does
-     * nothing while pipelining is disabled. For one thread.
+     * nothing while pipelining is disabled. The first call activates the hooks, so they never run on a broker without
+     * relayed followers. For one thread.
      */
     public void sampleProducers(TrafficReport.Builder report) {
-        if (!enabled || measurementFailed.get()) {
+        if (!enabled || !PipelineEvents.activate(this) || measurementFailed.get()) {
             stopMeasuring();
             return;
         }

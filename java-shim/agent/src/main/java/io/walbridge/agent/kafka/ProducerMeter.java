@@ -51,6 +51,7 @@ final class ProducerMeter {
         long busyNanos;
         long requestNanos;
         int requests;
+        int busyPeriods;
         int inFlight;
         int maxInFlight;
         int batches;
@@ -74,13 +75,14 @@ final class ProducerMeter {
                     .setRequests(requests).setBytes(Arrays.stream(partitionBytes).sum())
                     .setMaxPartitionBytes(Arrays.stream(partitionBytes).max().orElseThrow())
                     .setBusyMicros(TimeUnit.NANOSECONDS.toMicros(busyNanos))
-                    .setRequestMicros(TimeUnit.NANOSECONDS.toMicros(requestNanos))
+                    .setRequestMicros(TimeUnit.NANOSECONDS.toMicros(requestNanos)).setBusyPeriods(busyPeriods)
                     .setMaxInFlight(maxInFlight).setMaxBatchBytes(maxBatchBytes).setMultiPartition(multiPartition)
                     .setTransactional(transactional).setThrottled(now - throttledUntil < 0).setClosed(closed);
             Arrays.fill(partitionBytes, 0);
             busyNanos = 0;
             requestNanos = 0;
             requests = 0;
+            busyPeriods = 0;
             return traffic;
         }
     }
@@ -107,7 +109,9 @@ final class ProducerMeter {
         }
         connection.advance(now);
         connection.requests++;
-        connection.inFlight++;
+        if (connection.inFlight++ == 0) {
+            connection.busyPeriods++;
+        }
         int seenInFlight = Math.max(connection.inFlight, connection.hadUnreadBytes ? 2 : 1);
         connection.maxInFlight = Math.max(connection.maxInFlight, seenInFlight);
         connection.transactional |= transactional;

@@ -138,11 +138,9 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
 
     private void apply(Map<String, ?> properties) {
         reporter.configure(properties);
-        // A broker that has never enabled the relay does not run the pipelining hooks.
-        applyIfValid(() -> pipelining.setEnabled(
-                RelayConfig.isPipeliningEnabled(properties) && RelayConfig.isEnabled(properties)));
         applyIfValid(() -> routing.setEnabled(RelayConfig.isEnabled(properties)));
         applyIfValid(() -> routing.setCooldown(RelayConfig.cooldown(properties)));
+        applyIfValid(() -> pipelining.setEnabled(RelayConfig.isPipeliningEnabled(properties)));
         applyIfValid(() -> RelayConfig.checkKeys(properties));
     }
 

@@ -55,7 +55,7 @@ class ProducerMeterTest {
         ProducerTraffic.Builder expected = ProducerTraffic.newBuilder().setId(first.getId()).setClientId("app")
                 .addTopics(1).setMaxInFlight(2).setMaxBatchBytes(300).setMultiPartition(true);
         assertEquals(expected.clone().setRequests(2).setBytes(650).setMaxPartitionBytes(350).setBusyMicros(35_000)
-                .setRequestMicros(55_000).build(), first);
+                .setRequestMicros(55_000).setBusyPeriods(1).build(), first);
 
         sleep(7);
         meter.responseSent("c");
