@@ -64,7 +64,7 @@ func (s *settings) tokenSource(login map[string]string) (tokenSource, error) {
 	case endpoint.Scheme == "http" || endpoint.Scheme == "https":
 		return s.clientCredentials(endpoint, login)
 	case endpoint.Scheme != "file":
-		return nil, errors.New(tokenEndpoint + ": must start with https:, http: or file:")
+		return nil, errors.New(tokenEndpoint + ": the scheme must be https, http or file")
 	}
 	return func(context.Context) (string, error) {
 		token, readErr := os.ReadFile(cmp.Or(endpoint.Path, endpoint.Opaque))
