@@ -76,7 +76,7 @@ func startInProcessDaemon(zones []*discardBucket, linger time.Duration) (*endpoi
 
 func daemonOptions(cluster string, zones []*discardBucket, linger time.Duration, ready func()) daemon.Options {
 	c := config.Default()
-	c.ClusterID, c.BrokerID, c.Quorum = cluster, brokerID, len(zones)/2+1
+	c.ClusterID, c.BrokerID, c.Quorum, c.Relay.Listen = cluster, brokerID, len(zones)/2+1, ""
 	c.Combine.Linger, c.Combine.MaxFramesPerObject = config.Duration(linger), 1
 	c.Timeouts.Drain = config.Duration(5 * time.Second)
 	o := daemon.Options{

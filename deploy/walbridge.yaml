@@ -1,10 +1,18 @@
-# Configuration of the Walbridge daemon on one broker's host. To check it: walbridge config check FILE
-# Commented keys show the defaults. docs/reference/daemon-config.md explains every key.
+# Configuration of the Walbridge daemon, identical on all broker hosts. To check it: walbridge config check FILE
+# Only zones is required. Commented keys show the defaults. docs/reference/daemon-config.md explains every key.
 
-# The Kafka cluster's id: cluster.id in the broker's meta.properties.
-cluster_id: 5L6g3nShT-eMCtK--X86sw
-# The node.id of the broker on this host.
-broker_id: 1
+# One bucket per availability zone. Name each zone after its brokers' broker.rack.
+zones:
+  - {name: zone-a, url: "file:///srv/walbridge/zone-a"}
+  - {name: zone-b, url: "file:///srv/walbridge/zone-b"}
+  - {name: zone-c, url: "file:///srv/walbridge/zone-c"}
+# An upload is acknowledged when this many zones have stored it durably; by default a majority.
+# quorum: 2
+
+# Per-host overrides. By default, the broker's agent supplies its cluster.id, node.id and broker.rack.
+# cluster_id: 5L6g3nShT-eMCtK--X86sw
+# broker_id: 1
+# local_zone: zone-a
 
 # The address for the broker's agent.
 # listen: unix:///run/walbridge/walbridge.sock
@@ -12,18 +20,6 @@ broker_id: 1
 # metrics_listen: 127.0.0.1:9477
 # Profiles and metrics for the daemon's own user; off by default.
 # admin_listen: unix:///run/walbridge/admin.sock
-
-# A frame is acknowledged when `quorum` zones have stored it durably; by default a majority.
-zones:
-  - name: zone-a
-    url: file:///srv/walbridge/zone-a
-  - name: zone-b
-    url: file:///srv/walbridge/zone-b
-  - name: zone-c
-    url: file:///srv/walbridge/zone-c
-# This host's own zone, which reads try first. By default the first zone.
-# local_zone: zone-a
-# quorum: 2
 
 # Minimum retention of objects. RF=1 data is retained for as long as a restore needs it.
 # retention: 1h
@@ -65,7 +61,7 @@ zones:
 
 # Followers replicate through object storage if brokers are in different racks and walbridge.relay.enable is true.
 # relay:
-#   listen: tcp://0.0.0.0:9478   # for other brokers' daemons; same port on every host; off by default
+#   listen: tcp://:9478          # for other brokers' daemons; same port on every host; "" closes it
 #   latency_target: 25ms         # added median latency; by default 25ms for zonal buckets, 250ms for regional ones
 #   buffer_size: 128MiB          # buffered Fetch responses
 #   prices: /etc/walbridge/prices.yaml  # price overrides; optional

@@ -49,8 +49,7 @@ func configCheckCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: ok, broker %d of cluster %s, %d zones, quorum %d\n",
-				args[0], c.BrokerID, c.ClusterID, len(c.Zones), c.Quorum)
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: ok, %d zones, quorum %d\n", args[0], len(c.Zones), c.Quorum)
 			return err
 		},
 	}

@@ -20,7 +20,7 @@ import (
 
 type doctorOptions struct {
 	doctor.Options
-	config  string
+	config  configFlags
 	measure bool
 	output  outputFormat
 	timeout time.Duration
@@ -35,7 +35,8 @@ func doctorCommand() *cobra.Command {
 Buckets are tested by writing, reading, listing and deleting small objects.
 
 Run doctor as the daemon's user to test its permissions. Run it on every broker host: it records the
-zone names in the buckets to detect inconsistent configurations.
+zone names in the buckets to detect inconsistent configurations. That check needs the broker's
+identity, from the running daemon or --meta-properties.
 
 With --measure, doctor instead measures append and read latency by bucket and object size. It prints
 the estimated cost first, runs for at most 15 seconds per bucket, and deletes its test objects.
@@ -57,7 +58,7 @@ Exit codes: 0 no problems (warnings are allowed), 1 problems found, 2 invalid co
 	flags.BoolVar(&o.measure, "measure", false, "measure bucket latency instead of running the checks")
 	flags.StringVar(&o.AgentJar, "agent", agentJar, "path of the agent jar")
 	flags.DurationVar(&o.timeout, "timeout", time.Minute, "timeout for the whole command")
-	addConfigFlag(cmd, &o.config)
+	o.config.addFlags(cmd)
 	addDaemonFlags(cmd, &o.Daemon, "")
 	flags.Lookup("target").Usage += " (default: listen in --config)"
 	o.output.addFlag(cmd)
@@ -65,12 +66,15 @@ Exit codes: 0 no problems (warnings are allowed), 1 problems found, 2 invalid co
 }
 
 func (o *doctorOptions) runChecks(ctx context.Context, w io.Writer) error {
-	c, err := loadConfig(o.config)
+	c, err := loadConfig(o.config.path)
 	if err != nil {
-		return errors.Join(usageErrorf("%s is not valid", o.config), o.printFindings(w, backends.Finding{
+		return errors.Join(usageErrorf("%s is not valid", o.config.path), o.printFindings(w, backends.Finding{
 			Verdict: backends.Problem, Check: "configuration", Detail: err.Error(),
 			Remedy: "correct the file; see walbridge config reference",
 		}))
+	}
+	if err := o.config.apply(c); err != nil {
+		return err
 	}
 	findings := doctor.Run(ctx, c, o.Options)
 	if n := doctor.CountProblems(findings); n > 0 {
@@ -95,8 +99,11 @@ func (o *doctorOptions) printFindings(w io.Writer, findings ...backends.Finding)
 }
 
 func (o *doctorOptions) runMeasure(ctx context.Context, stdout, stderr io.Writer) error {
-	c, err := loadConfig(o.config)
+	c, err := loadConfig(o.config.path)
 	if err != nil {
+		return err
+	}
+	if err = o.config.apply(c); err != nil {
 		return err
 	}
 	storage, err := loadPrices(c)

@@ -16,7 +16,7 @@ import (
 const activeWindow = 10 * time.Minute
 
 type purgeOptions struct {
-	config  string
+	config  configFlags
 	broker  int32
 	before  timeFlag
 	yes     bool
@@ -59,13 +59,13 @@ restore, they remain the only backup until topic retention has deleted all resto
 	flags.BoolVar(&o.yes, "yes", false, "delete the objects instead of listing them")
 	flags.DurationVar(&o.timeout, "timeout", time.Hour, "timeout for the whole command")
 	hideDefaults(cmd, "broker")
-	addConfigFlag(cmd, &o.config)
+	o.config.addFlags(cmd)
 	o.output.addFlag(cmd)
 	return cmd
 }
 
 func (o *purgeOptions) run(ctx context.Context, w io.Writer) error {
-	c, err := loadConfig(o.config)
+	c, err := o.config.load(ctx)
 	if err != nil {
 		return err
 	}

@@ -15,7 +15,7 @@ import (
 
 type restoreOptions struct {
 	recovery.RestoreOptions
-	config     string
+	config     configFlags
 	kafka      kafkaFlags
 	onlyBroker bool
 	output     outputFormat
@@ -46,8 +46,10 @@ WARNING: risk of data loss.
 
 Exit code 3 means that the restore completed, but records or transaction markers are missing or
 corrupt; the output lists them.`,
-		Example: `  sudo walbridge restore --log-dir /var/lib/kafka --bootstrap-server broker-2:9092 --dry-run
-  sudo walbridge restore --log-dir /disk1/kafka --log-dir /disk2/kafka --bootstrap-server broker-2:9092`,
+		Example: `  sudo walbridge restore --cluster-id 5L6g3nShT-eMCtK--X86sw --broker 1 --log-dir /var/lib/kafka \
+    --bootstrap-server broker-2:9092 --dry-run
+  sudo walbridge restore --cluster-id 5L6g3nShT-eMCtK--X86sw --broker 1 --log-dir /disk1/kafka \
+    --log-dir /disk2/kafka --bootstrap-server broker-2:9092`,
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
@@ -63,18 +65,18 @@ corrupt; the output lists them.`,
 	flags := cmd.Flags()
 	flags.StringArrayVar(&o.LogDirs, "log-dir", nil, "a directory in the broker's log.dirs (required, repeatable)")
 	flags.StringArrayVar(&o.Partitions, "partition", nil, "restore only this partition, such as orders-3 (repeatable)")
-	flags.Int32Var(&o.BrokerID, "broker", -1, "node.id of the broker (default: broker_id in --config)")
+	flags.Int32Var(&o.BrokerID, "broker", -1, "node.id of the broker (default: that of this host's broker, if known)")
 	flags.BoolVar(&o.onlyBroker, "only-broker", false, "single-broker cluster: skip the safety checks and fencing")
 	flags.BoolVar(&o.DryRun, "dry-run", false, "list the partitions without fencing or writing")
 	hideDefaults(cmd, "broker")
-	addConfigFlag(cmd, &o.config)
+	o.config.addFlags(cmd)
 	o.kafka.addFlags(cmd)
 	o.output.addFlag(cmd)
 	return cmd
 }
 
 func (o *restoreOptions) run(ctx context.Context, stdout, stderr io.Writer) error {
-	job, err := newRecoveryJob(o.config, stderr)
+	job, err := newRecoveryJob(ctx, o.config, stderr)
 	if err != nil {
 		return err
 	}
@@ -83,6 +85,8 @@ func (o *restoreOptions) run(ctx context.Context, stdout, stderr io.Writer) erro
 		o.BrokerID = job.Config.BrokerID
 	}
 	switch {
+	case o.BrokerID < 0:
+		return usageErrorf("the node id is unknown: pass --broker")
 	case o.kafka.bootstrap != "":
 		if o.Kafka, err = o.kafka.newClient(); err != nil {
 			return err
@@ -97,8 +101,8 @@ func (o *restoreOptions) run(ctx context.Context, stdout, stderr io.Writer) erro
 	return finishRecovery(stdout, o.output, report, err)
 }
 
-func newRecoveryJob(configPath string, stderr io.Writer) (recovery.Job, error) {
-	c, err := loadConfig(configPath)
+func newRecoveryJob(ctx context.Context, flags configFlags, stderr io.Writer) (recovery.Job, error) {
+	c, err := flags.load(ctx)
 	progress := func(line func() string) func() { return showProgress(stderr, line) }
 	return recovery.Job{Config: c, Open: openZones, Progress: progress}, err
 }

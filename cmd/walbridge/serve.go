@@ -21,14 +21,15 @@ func serveCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "serve",
 		Short: "Run the daemon next to a broker",
-		Long: `Run the daemon. Uploads are rejected until a quorum of buckets is available.
+		Long: `Run the daemon. It learns the cluster id, node id and rack from the first agent that connects. Uploads
+are rejected until a quorum of buckets is available.
 
 SIGTERM and SIGINT shut it down gracefully, waiting up to timeouts.drain for in-flight requests.
 SIGHUP reloads the configuration. If WALBRIDGE_STOP_AT_EOF is set, the daemon also shuts down when its
 standard input is closed; the agent sets it when it runs the daemon as a child process.
 
-Exit codes: 0 graceful shutdown, 1 failure, 2 invalid configuration, 4 fenced because the broker was
-restored on another host.`,
+Exit codes: 0 graceful shutdown, 1 failure or a new broker.rack (restart it), 2 invalid configuration,
+4 fenced because the broker was restored on another host.`,
 		Example: "  walbridge serve --config /etc/walbridge/walbridge.yaml",
 		Args:    exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {

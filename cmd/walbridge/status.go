@@ -80,11 +80,15 @@ func printStatus(w io.Writer, s *walbridgev1.GetStatusResponse, output outputFor
 	var v statusView
 	v.add("daemon", "%s, incarnation %d, up %s",
 		s.GetVersion(), s.GetIncarnation(), s.GetUptime().AsDuration().Round(time.Second))
-	v.add("identity", "broker %d of cluster %s", s.GetBrokerId(), s.GetClusterId())
 	if s.GetWaitingFor() != "" {
 		v.add("waiting for", "%s", s.GetWaitingFor())
 	}
 	v.addAgent(s.GetAgent(), s.GetRelay().GetAgentConnected())
+	if s.GetBrokerId() < 0 {
+		return v.print(w)
+	}
+	v.add("identity", "broker %d of cluster %s, rack %s, local zone %s", s.GetBrokerId(), s.GetClusterId(),
+		cmp.Or(s.GetRack(), "unknown"), cmp.Or(s.GetLocalZone(), "none"))
 	v.add("uploaded", "%d frames, %s; %d frames under-replicated; %d uploads failed",
 		s.GetFramesWritten(), size(s.GetBytesWritten()), s.GetFramesUnderReplicated(), s.GetUploadsFailed())
 	v.add("in flight", "%s of %s", size(s.GetInflightBytes()), size(s.GetMaxInflightBytes()))
@@ -146,7 +150,7 @@ func (v *statusView) addZones(zones []*walbridgev1.ZoneStatus) {
 // addAgent adds the agent's last report. An agent that is connected only for the relay sends no reports.
 func (v *statusView) addAgent(a *walbridgev1.AgentStatus, connected bool) {
 	if a.GetIdentityMismatch() != "" {
-		v.add("rejected", "%s", a.GetIdentityMismatch())
+		v.add("mismatch", "%s", a.GetIdentityMismatch())
 	}
 	r := a.GetReport()
 	switch {

@@ -17,7 +17,7 @@ import (
 
 func (v *statusView) addRelay(r *walbridgev1.RelayStatus) {
 	if r == nil {
-		v.add("relay", "disabled: relay.listen is not set")
+		v.add("relay", "disabled: relay.listen is empty")
 		return
 	}
 	v.add("relay", "listening on %s", r.GetListen())
@@ -88,7 +88,7 @@ func (v *statusView) addSavings(s *walbridgev1.RelaySavings) {
 	v.add("cross-AZ", "%s avoided, %s transferred", size(s.GetAvoidedBytes()), size(s.GetCrossAzBytes()))
 	switch {
 	case s.GetCrossAzFree():
-		v.add("savings", "none: cross-AZ traffic is free here; remove relay.listen")
+		v.add("savings", "none: cross-AZ traffic is free here; set walbridge.relay.enable=false")
 	case s.DollarsPerHour != nil:
 		v.add("savings", "$%.2f per hour, based on the last minute", s.GetDollarsPerHour())
 	default:

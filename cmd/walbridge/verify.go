@@ -13,7 +13,7 @@ import (
 )
 
 type verifyOptions struct {
-	config       string
+	config       configFlags
 	broker       int32
 	since, until timeFlag
 	rate         config.Bytes
@@ -51,7 +51,7 @@ Exit codes: 0 verified, 1 some data could not be read, 3 data is corrupt, mismat
 	flags.Var(&o.until, "until", "verify only data written until this time or duration")
 	flags.Var(&o.rate, "rate", "read limit per second across all buckets; 0B disables it")
 	hideDefaults(cmd, "broker")
-	addConfigFlag(cmd, &o.config)
+	o.config.addFlags(cmd)
 	o.kafka.addFlags(cmd)
 	o.output.addFlag(cmd)
 	return cmd
@@ -70,7 +70,7 @@ type verifyReport struct {
 }
 
 func (o *verifyOptions) run(cmd *cobra.Command) error {
-	c, err := loadConfig(o.config)
+	c, err := o.config.load(cmd.Context())
 	if err != nil {
 		return err
 	}

@@ -148,7 +148,15 @@ output "instance_profile" {
   value       = aws_iam_instance_profile.broker.name
 }
 
+data "aws_availability_zone" "zone" {
+  for_each = toset(var.zones)
+  zone_id  = each.key
+}
+
 output "zones" {
-  description = "Value of the zones key in walbridge.yaml."
-  value       = [for id, zone in aws_s3_directory_bucket.zone : { name = id, url = "s3://${zone.bucket}?region=${var.region}" }]
+  description = "A complete walbridge.yaml for brokers whose broker.rack is their AZ's name or ID."
+  value = join("", concat(["zones:\n"], [
+    for id, zone in aws_s3_directory_bucket.zone :
+    "  - {name: ${data.aws_availability_zone.zone[id].name}, url: \"s3://${zone.bucket}?region=${var.region}\"}\n"
+  ]))
 }

@@ -91,6 +91,8 @@ output "client_id" {
 }
 
 output "zones" {
-  description = "Value of the zones key in walbridge.yaml."
-  value       = [{ name = data.azurerm_resource_group.kafka.location, url = "azblob://${var.account}/${azurerm_storage_container.wal.name}" }]
+  description = "A complete walbridge.yaml."
+  value = yamlencode({
+    zones = [{ name = data.azurerm_resource_group.kafka.location, url = "azblob://${var.account}/${azurerm_storage_container.wal.name}" }]
+  })
 }

@@ -1,5 +1,5 @@
 output "zones" {
-  description = "The zones section of walbridge.yaml. Add a URL prefix per Kafka cluster if clusters share the buckets."
+  description = "A complete walbridge.yaml. Add a URL prefix per Kafka cluster if clusters share the buckets."
   value = yamlencode({
     zones = [for zone in var.zones : { name = zone, url = "gs://${google_storage_bucket.wal[zone].name}?mode=zonal" }]
   })

@@ -78,7 +78,7 @@ func TestDoctorChecksAgentReport(t *testing.T) {
 	report.BrokerId = 2
 	_, err = d.Client().ReportAgent(t.Context(), report)
 	require.Error(t, err, "the daemon accepted another broker's report")
-	doctor.expect(t, 1, "problem  broker: ", "broker 2 of cluster", "-> set cluster_id and broker_id")
+	doctor.expect(t, 1, "problem  broker: ", "broker 2 of cluster", "broker_id is 1", "-> correct the daemon")
 }
 
 func TestDoctorDetectsDuplicateDaemon(t *testing.T) {

@@ -99,6 +99,20 @@ func TestStartWithoutQuorum(t *testing.T) {
 	awaitLog(t, d, "msg=serving")
 }
 
+// The broker starts after the daemon is ready, so that must not depend on its agent.
+func TestStartWithoutIdentity(t *testing.T) {
+	t.Parallel()
+	systemd := newNotifySocket(t)
+	d := newDaemon(t, "", systemd.env()...)
+	editConfig(t, d, "cluster_id: \"cluster\"\nbroker_id: 1\n", "")
+	require.NoError(t, d.Launch())
+	systemd.expect(t, "READY=1", "WATCHDOG=1", "WATCHDOG=1")
+	systemd.discard(t)
+	statusCommand(d.Target()).expect(t, 1, "the broker's agent", "-javaagent")
+	doctorCommand(d).expect(t, 0, "no agent has reported", "zone-a: works")
+	stopDaemon(t, d)
+}
+
 // While a frame writer is stuck, watchdog pings stop and the liveness probe fails. To block the writers, the test
 // fills the pipe behind stderr and then removes a bucket, which they log.
 func TestWatchdog(t *testing.T) {

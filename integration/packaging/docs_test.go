@@ -55,7 +55,8 @@ func TestDocumentedCommands(t *testing.T) {
 	forEachScript(t, "build", func(t *testing.T, script string) { runInCheckout(t, newCheckout(t), script) })
 	forEachScript(t, "installed", func(t *testing.T, script string) {
 		if !strings.Contains(script, "apt install ./") {
-			script = install + script
+			// These pages assume a running broker, whose identity the variables replace.
+			script = "export WALBRIDGE_CLUSTER_ID=cluster WALBRIDGE_BROKER_ID=1\n" + install + script
 		} else if script != install { // The AWS guide runs with the default file:// buckets instead of S3.
 			script = "mkdir -p /srv/walbridge/zone-{a,b,c}\n" + script
 		}

@@ -37,6 +37,7 @@ func TestImages(t *testing.T) {
 		image.addVolumes(t, "run/walbridge", "srv/a", "srv/b", "srv/c", "etc/walbridge")
 		const config = "/etc/walbridge/walbridge.yaml"
 		require.NoError(t, os.WriteFile(image.root+config, []byte(`cluster_id: cluster
+relay: {listen: ""}
 zones: [{name: a, url: "file:///srv/a"}, {name: b, url: "file:///srv/b"}, {name: c, url: "file:///srv/c"}]
 `), 0o644))
 		p, err := process.Start(process.Spec{

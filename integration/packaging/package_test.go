@@ -52,7 +52,7 @@ func TestPackage(t *testing.T) {
 		}
 	})
 	t.Run("example configuration", func(t *testing.T) {
-		require.Contains(t, fixture.Run(t, binary, "config", "check", config), "ok, broker 1")
+		require.Contains(t, fixture.Run(t, binary, "config", "check", config), "ok, 3 zones")
 	})
 	t.Run("agent version matches daemon", func(t *testing.T) {
 		// The exit code is 1 because the daemon is not running.
@@ -78,8 +78,9 @@ func TestExampleConfigErrors(t *testing.T) {
 		edits []string // pairs of old and new text; the last pair is the mistake
 		want  []string
 	}{
-		{"unknown key", []string{"broker_id: 1", "broker: 1"}, []string{"broker:", "unknown key", "broker_id"}},
-		{"not a number", []string{"broker_id: 1", "broker_id: kafka-1"}, []string{"broker_id", `"kafka-1"`, "0 or more"}},
+		{"unknown key", []string{"# broker_id: 1", "broker: 1"}, []string{"broker:", "unknown key", "broker_id"}},
+		{"not a number", []string{"# broker_id: 1", "broker_id: kafka-1"},
+			[]string{"broker_id", `"kafka-1"`, "0 or more"}},
 		{"duration without unit", []string{"# combine:", "combine:", "#   linger: 10ms", "  linger: 10"},
 			[]string{"combine.linger", `"10"`, "10ms"}},
 		{"section commented out", []string{"#   linger: 10ms", "  linger: 5ms"}, []string{"section", "such as combine:"}},

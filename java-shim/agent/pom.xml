@@ -102,10 +102,11 @@
                   </includes>
                 </filter>
                 <filter>
-                  <!-- The connection to the daemon is plaintext, so omit 15 MB of native TLS libraries. -->
+                  <!-- The agent uses the JDK's sockets. gRPC would try to load epoll if it found these classes. -->
                   <artifact>io.grpc:grpc-netty-shaded</artifact>
                   <excludes>
-                    <exclude>META-INF/native/*tcnative*</exclude>
+                    <exclude>META-INF/native/**</exclude>
+                    <exclude>io/grpc/netty/shaded/io/netty/channel/epoll/**</exclude>
                   </excludes>
                 </filter>
               </filters>
@@ -125,11 +126,6 @@
                 <relocation>
                   <pattern>net.bytebuddy</pattern>
                   <shadedPattern>io.walbridge.shaded.net.bytebuddy</shadedPattern>
-                </relocation>
-                <!-- Netty derives the name of its native library from its relocated package. -->
-                <relocation>
-                  <pattern>META-INF/native/libio_grpc_netty_shaded</pattern>
-                  <shadedPattern>META-INF/native/libio_walbridge_shaded_io_grpc_netty_shaded</shadedPattern>
                 </relocation>
               </relocations>
               <transformers>

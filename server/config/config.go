@@ -8,29 +8,28 @@ import (
 	"time"
 )
 
-// Config is a validated configuration with defaults applied. See [Keys] for the meaning of each field.
+// Config is a validated configuration with defaults applied. See [Keys] for the meaning of each field. Unless they are
+// configured, ClusterID and LocalZone are empty and BrokerID is -1.
 type Config struct {
-	ClusterID     string `yaml:"cluster_id"`
-	BrokerID      int32  `yaml:"broker_id"`
-	Listen        string `yaml:"listen"`
-	MetricsListen string `yaml:"metrics_listen"`
-	AdminListen   string `yaml:"admin_listen"`
-	Zones         []Zone `yaml:"zones"`
-	LocalZone     string `yaml:"local_zone"`
-	// BucketlessZone is the host's availability zone if it is not one of Zones.
-	BucketlessZone string   `yaml:"-"`
-	Quorum         int      `yaml:"quorum"`
-	Retention      Duration `yaml:"retention"`
-	Archive        string   `yaml:"archive"`
-	Socket         Socket   `yaml:"socket"`
-	TLS            TLS      `yaml:"tls"`
-	Limits         Limits   `yaml:"limits"`
-	Combine        Combine  `yaml:"combine"`
-	Pool           Pool     `yaml:"pool"`
-	Relay          Relay    `yaml:"relay"`
-	Timeouts       Timeouts `yaml:"timeouts"`
-	Tracing        Tracing  `yaml:"tracing"`
-	Log            Log      `yaml:"log"`
+	ClusterID     string   `yaml:"cluster_id"`
+	BrokerID      int32    `yaml:"broker_id"`
+	Listen        string   `yaml:"listen"`
+	MetricsListen string   `yaml:"metrics_listen"`
+	AdminListen   string   `yaml:"admin_listen"`
+	Zones         []Zone   `yaml:"zones"`
+	LocalZone     string   `yaml:"local_zone"`
+	Quorum        int      `yaml:"quorum"`
+	Retention     Duration `yaml:"retention"`
+	Archive       string   `yaml:"archive"`
+	Socket        Socket   `yaml:"socket"`
+	TLS           TLS      `yaml:"tls"`
+	Limits        Limits   `yaml:"limits"`
+	Combine       Combine  `yaml:"combine"`
+	Pool          Pool     `yaml:"pool"`
+	Relay         Relay    `yaml:"relay"`
+	Timeouts      Timeouts `yaml:"timeouts"`
+	Tracing       Tracing  `yaml:"tracing"`
+	Log           Log      `yaml:"log"`
 }
 
 // Zone is an availability zone and its bucket.

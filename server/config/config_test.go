@@ -37,11 +37,33 @@ func anyZone(zoneURL string) error {
 func TestParse(t *testing.T) {
 	c, err := Parse("w.yaml", []byte(valid), nil, anyZone)
 	require.NoError(t, err)
-	if c.Quorum != 2 || c.LocalZone != "a" || c.Combine.Linger != 0 || c.Limits.CopyBytes != 8<<20 || c.BrokerID != 1 {
+	if c.Quorum != 2 || c.LocalZone != "" || c.Combine.Linger != 0 || c.Limits.CopyBytes != 8<<20 || c.BrokerID != 1 {
 		t.Errorf("got %+v", c)
 	}
 	if c.Timeouts.Write != Duration(2*time.Second) || c.Combine.MaxFramesPerObject != 32 {
 		t.Errorf("defaults: got %+v", c)
+	}
+}
+
+func TestOnlyZonesAreRequired(t *testing.T) {
+	const zones = `zones:
+  - {name: us-east-1a, url: "s3://kafka--use1-az4--x-s3?region=us-east-1"}
+  - {name: us-east-1b, url: "s3://kafka--use1-az6--x-s3?region=us-east-1"}
+`
+	c, err := Parse("w.yaml", []byte(zones), nil, anyZone)
+	require.NoError(t, err)
+	require.False(t, c.HasIdentity())
+	require.Equal(t, "tcp://:9478", c.Relay.Listen)
+	for rack, want := range map[string]string{"us-east-1b": "us-east-1b", "use1-az6": "us-east-1b", "az6": "", "": ""} {
+		require.Equal(t, want, c.ZoneOf(rack), rack)
+	}
+	c.Zones = c.Zones[:1]
+	require.Equal(t, "us-east-1a", c.ZoneOf("us-east-1b"))
+
+	for _, more := range []string{`relay: {listen: ""}`, "cluster_id: c\nbroker_id: 0\nlisten: tcp://127.0.0.1:1"} {
+		c, err = Parse("w.yaml", []byte(zones+more), nil, anyZone)
+		require.NoError(t, err)
+		require.Empty(t, c.Relay.Listen, more)
 	}
 }
 
@@ -56,7 +78,7 @@ func TestEnvironmentOverrides(t *testing.T) {
 	}
 	tls := []string{"WALBRIDGE_TLS_CERTIFICATE=c", "WALBRIDGE_TLS_KEY=k", "WALBRIDGE_TLS_CA=a"}
 	for more, want := range map[string]TLS{
-		"": {}, "relay: {listen: \"tcp://:9478\"}": {Certificate: "c", Key: "k", CA: "a"},
+		`relay: {listen: ""}`: {}, "": {Certificate: "c", Key: "k", CA: "a"},
 	} {
 		if c, parseErr := Parse("w.yaml", []byte(valid+more), tls, anyZone); parseErr != nil || c.TLS != want {
 			t.Errorf("%q: got %+v, %v", more, c, parseErr)
@@ -64,18 +86,9 @@ func TestEnvironmentOverrides(t *testing.T) {
 	}
 	// Kubernetes sets an empty variable if a label is missing.
 	if c, parseErr := Parse("w.yaml", []byte(valid), []string{"WALBRIDGE_LOCAL_ZONE="}, anyZone); parseErr != nil ||
-		c.LocalZone != "a" {
+		c.LocalZone != "" {
 		t.Errorf("got %+v, %v", c, parseErr)
 	}
-	// The host's AZ may have no bucket.
-	if c, parseErr := Parse("w.yaml", []byte(valid), []string{"WALBRIDGE_LOCAL_ZONE=z"}, anyZone); parseErr != nil ||
-		c.LocalZone != "a" || c.BucketlessZone != "z" {
-		t.Errorf("got %+v, %v", c, parseErr)
-	}
-	const regional = "cluster_id: c\nbroker_id: 1\nzones: [{name: us-east-1, url: 's3://wal'}]\n"
-	single, err := Parse("w.yaml", []byte(regional), []string{"WALBRIDGE_LOCAL_ZONE=us-east-1a"}, anyZone)
-	require.NoError(t, err)
-	require.Equal(t, []any{1, "us-east-1", ""}, []any{single.Quorum, single.LocalZone, single.BucketlessZone})
 	_, err = Parse("w.yaml", []byte(valid), []string{"WALBRIDGE_BROKER_ID=kafka-1"}, anyZone)
 	require.ErrorContains(t, err, `WALBRIDGE_BROKER_ID: "kafka-1": must be the broker's node.id`)
 }
@@ -120,8 +133,9 @@ func TestParseErrors(t *testing.T) {
 			[]string{"w.yaml:3:7", "pool", `"4"`, "min_depth, max_depth"}},
 		{"a key without its section", "combine:\n", "", []string{"w.yaml:11:3", "such as combine:"}},
 		{"duplicate key", "broker_id: 1", "broker_id: 1\nbroker_id: 2", []string{"w.yaml:3:1", "broker_id"}},
-		{"no broker", "broker_id: 1\n", "", []string{"w.yaml", "broker_id is missing", "node.id"}},
-		{"no cluster", "cluster_id: 5L6g3nShT-eMCtK--X86sw\n", "", []string{"cluster_id is missing"}},
+		{"negative broker", "broker_id: 1", "broker_id: -2", []string{"w.yaml:2:12", "broker_id", "0 or more"}},
+		{"TCP without an identity", "broker_id: 1\nlisten: unix:///tmp/w.sock", "listen: tcp://127.0.0.1:1",
+			[]string{"w.yaml:2:9", "unless cluster_id and broker_id are set"}},
 		{"path traversal in cluster ID", "5L6g3nShT-eMCtK--X86sw", "../../etc",
 			[]string{"w.yaml:1:13", "cluster_id", "../../etc"}},
 		{"bad unit", "copy_bytes: 8MiB", "copy_bytes: 8MB", []string{"w.yaml:14:15", "copy_bytes", "8MB", "KiB"}},
@@ -160,8 +174,6 @@ func TestParseErrors(t *testing.T) {
 		{"listen without a port", "unix:///tmp/w.sock", "tcp://127.0.0.1", []string{"w.yaml:3:9", "tcp://host:port"}},
 		{"incomplete TLS", "unix:///tmp/w.sock", "tcp://0.0.0.0:1\ntls: {certificate: c.pem, key: k.pem}",
 			[]string{"tls.ca is missing", "together"}},
-		{"TLS on a socket", "broker_id: 1", "broker_id: 1\ntls: {certificate: c.pem, key: k, ca: a}",
-			[]string{"w.yaml:3:20", "unix socket"}},
 		{"world-writable socket", "broker_id: 1", "broker_id: 1\nsocket: {mode: 0666}",
 			[]string{"w.yaml:3:16", "0666", "others"}},
 		{"socket mode in letters", "broker_id: 1", "broker_id: 1\nsocket: {mode: rw}",

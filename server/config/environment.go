@@ -2,7 +2,6 @@ package config
 
 import (
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 )
@@ -20,8 +19,8 @@ const (
 	envURL         = "_URL"
 )
 
-// applyEnvironment applies secrets and per-broker values, so that all brokers can share one file. Empty variables are
-// ignored, because the Kubernetes downward API sets them for missing labels.
+// applyEnvironment applies secrets and per-broker overrides, so that all brokers can share one file. Empty variables
+// are ignored, because the Kubernetes downward API sets them for missing labels.
 func (c *Config) applyEnvironment(environ []string) error {
 	tls := map[string]*string{envCertificate: &c.TLS.Certificate, envKey: &c.TLS.Key, envCA: &c.TLS.CA}
 	for _, variable := range environ {
@@ -37,7 +36,7 @@ func (c *Config) applyEnvironment(environ []string) error {
 			}
 			c.BrokerID = int32(id)
 		case name == envLocalZone:
-			c.setLocalZone(value)
+			c.LocalZone = value
 		case tls[name] != nil:
 			if c.Relay.Listen != "" { // With a Unix socket, only the relay uses TLS.
 				*tls[name] = value
@@ -53,16 +52,6 @@ func (c *Config) applyEnvironment(environ []string) error {
 		}
 	}
 	return nil
-}
-
-// setLocalZone records the host's availability zone. It may have no bucket: S3 Express is not available in every AZ.
-// A single bucket, such as a regional one, serves all zones.
-func (c *Config) setLocalZone(name string) {
-	if slices.ContainsFunc(c.Zones, func(z Zone) bool { return z.Name == name }) {
-		c.LocalZone = name
-	} else if len(c.Zones) > 1 {
-		c.BucketlessZone = name
-	}
 }
 
 func (c *Config) setZoneURL(variable, value string) error {

@@ -28,12 +28,13 @@ const bucketURL = "file:///path, s3://bucket/prefix?region=…, gs://bucket/pref
 // Keys lists all keys in the order of the reference.
 var Keys = []Key{
 	{Path: "cluster_id", Env: envClusterID, Valid: "1 to 64 letters, digits, _ and -",
-		Doc: "The `cluster.id` in the broker's meta.properties. Uploads from other clusters are rejected."},
+		Doc: "Restricts the daemon to this `cluster.id`. Default: that of the first broker whose agent connects."},
 	{Path: "broker_id", Env: envBrokerID, Valid: "the broker's node.id, 0 or more",
-		Doc: "The `node.id` of the local broker. Uploads from other brokers are rejected."},
+		Doc: "Restricts the daemon to this `node.id`. Default: that of the first broker whose agent connects. If " +
+			"`cluster_id` is set as well, the daemon starts without the agent, and so also needs `local_zone`."},
 	{Path: "listen", Default: "unix:///run/walbridge/walbridge.sock", Valid: "unix:///absolute/path or tcp://host:port",
-		Doc: "The gRPC address for the agent and the CLI. TCP requires `tls`, except on loopback. Ignored with " +
-			"systemd socket activation."},
+		Doc: "The gRPC address for the agent and the CLI. TCP requires `cluster_id`, `broker_id` and, except on " +
+			"loopback, `tls`. Ignored with systemd socket activation."},
 	{Path: "metrics_listen", Valid: "host:port such as 127.0.0.1:9477, or empty to disable",
 		Doc: "The HTTP address for Prometheus metrics (/metrics) and the liveness probe (/livez). It has no " +
 			"authentication."},
@@ -43,13 +44,13 @@ var Keys = []Key{
 		Doc: "The availability zones, each with one bucket. An upload is acknowledged once it is durable in " +
 			"`quorum` buckets."},
 	{Path: "zones[].name", Valid: "1 to 63 letters, digits, dots and hyphens, such as use1-az4",
-		Doc: "The zone's name. It must be the same on all brokers."},
+		Doc: "The zone's name, normally its brokers' `broker.rack`. It must be the same on all brokers."},
 	{Path: "zones[].url", Valid: bucketURL, Env: "WALBRIDGE_ZONE_<NAME>_URL", Secret: true,
 		Doc: "The zone's bucket. Zones must not share a bucket, even under different prefixes. `<NAME>` is the " +
 			"zone's name in upper case, with _ for dots and hyphens."},
 	{Path: "local_zone", Env: envLocalZone, Valid: "the name of one of the zones",
-		Doc: "This host's availability zone, whose bucket is tried first. Default: the first zone. The environment " +
-			"variable is ignored if it names a zone without a bucket."},
+		Doc: "The zone whose bucket this host tries first. Default: the zone whose name or S3 AZ ID equals " +
+			"`broker.rack`, or else the first zone. It is an error if `broker.rack` matches a different zone."},
 	{Path: "quorum", Valid: "more than half of the zones and at most all, or empty for a majority",
 		Doc: "The number of buckets that must store a frame before it is acknowledged. Default: a majority."},
 
@@ -112,8 +113,10 @@ var Keys = []Key{
 	{Path: "pool.max_item_age", Default: "2m", Valid: "1s or more",
 		Doc: "The age at which an unused writer is discarded."},
 
-	{Path: "relay.listen", Valid: "tcp://host:port, the same port on every broker's host, or empty to disable the relay",
-		Doc: "The address for peer daemons. The port must be reachable from all broker hosts."},
+	{Path: "relay.listen", Default: "tcp://:9478", Valid: `tcp://host:port, the same port on every broker's host, or ""`,
+		Doc: "The address for peer daemons. The port must be reachable from all broker hosts. No records are relayed " +
+			"until the broker property `walbridge.relay.enable` is true. An empty value, the default if `listen` is " +
+			"TCP, closes the port and excludes this broker from the relay."},
 	{Path: "relay.latency_target", Valid: "10ms to 500ms, or 0 for the default",
 		Doc: "The median latency that the relay may add to replication: by default 25ms with zonal buckets and 250ms " +
 			"with regional ones. It determines the upload interval, the object size and the timeouts. A higher " +

@@ -29,14 +29,14 @@ func Parse(path string, b []byte, environ []string, checkZone func(zoneURL strin
 	if err != nil {
 		return nil, err
 	}
+	if _, _, isSet := v.position("$.relay.listen"); !isSet && !isUnixSocket(c.Listen) {
+		c.Relay.Listen = ""
+	}
 	if err = c.applyEnvironment(environ); err != nil {
 		v.errs = append(v.errs, keyError{error: err})
 	}
 	if c.Quorum == 0 {
 		c.Quorum = len(c.Zones)/2 + 1
-	}
-	if c.LocalZone == "" && len(c.Zones) > 0 {
-		c.LocalZone = c.Zones[0].Name
 	}
 	v.checkConfig(c)
 	if err := v.err(); err != nil {
@@ -45,7 +45,7 @@ func Parse(path string, b []byte, environ []string, checkZone func(zoneURL strin
 	return c, nil
 }
 
-// Default returns the default values in [Keys]. The required keys, Quorum and LocalZone are unset.
+// Default returns the default values in [Keys]. Zones, Quorum and the identity are unset.
 func Default() *Config {
 	c := &Config{BrokerID: -1}
 	if err := yaml.Unmarshal([]byte(defaults()), c); err != nil {

@@ -40,7 +40,7 @@ changes are logged and require a restart. If the file is invalid, the daemon kee
 
 func (k Key) displayDefault() string {
 	switch {
-	case k.Path == "cluster_id" || k.Path == "broker_id" || strings.HasPrefix(k.Path, "zones"):
+	case strings.HasPrefix(k.Path, "zones"):
 		return "*required*"
 	case k.Default == "" || k.Default == "[]":
 		return ""

@@ -48,15 +48,14 @@ func (v *validator) err() error {
 }
 
 var (
-	clusterIDs = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
-	zoneNames  = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9.-]{0,62}$`)
-	listIndex  = regexp.MustCompile(`\[\d+\]`)
-	headers    = regexp.MustCompile(`^([A-Za-z0-9-]+=[^,]*(,|$))*$`)
+	zoneNames = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9.-]{0,62}$`)
+	listIndex = regexp.MustCompile(`\[\d+\]`)
+	headers   = regexp.MustCompile(`^([A-Za-z0-9-]+=[^,]*(,|$))*$`)
 )
 
 func (v *validator) checkConfig(c *Config) {
-	v.require(clusterIDs.MatchString(c.ClusterID), "$.cluster_id", c.ClusterID)
-	v.require(c.BrokerID >= 0, "$.broker_id", c.BrokerID)
+	v.require(c.ClusterID == "" || clusterIDs.MatchString(c.ClusterID), "$.cluster_id", c.ClusterID)
+	v.require(c.BrokerID >= -1, "$.broker_id", c.BrokerID)
 	v.checkZones(c)
 	v.require(c.Quorum > len(c.Zones)/2 && c.Quorum <= len(c.Zones), "$.quorum", c.Quorum)
 	v.require(c.Retention >= Duration(time.Minute), "$.retention", c.Retention)
@@ -90,7 +89,7 @@ func (v *validator) checkZones(c *Config) {
 		v.checkBucket("$.archive", c.Archive, buckets, "a bucket that no zone uses")
 	}
 	local := func(z Zone) bool { return z.Name == c.LocalZone }
-	v.require(len(c.Zones) == 0 || slices.ContainsFunc(c.Zones, local), "$.local_zone", c.LocalZone)
+	v.require(c.LocalZone == "" || len(c.Zones) == 0 || slices.ContainsFunc(c.Zones, local), "$.local_zone", c.LocalZone)
 }
 
 // checkBucket validates a bucket URL and appends its failure domain to used.
@@ -132,12 +131,11 @@ func (v *validator) checkListeners(c *Config) {
 	switch {
 	case isUnixSocket(c.Listen):
 		v.checkSocketPath("$.listen", c.Listen)
-		v.require(!c.TLS.Enabled() || c.Relay.Listen != "", "$.tls.certificate", c.TLS.Certificate,
-			"omitted without relay.listen: a unix socket needs no TLS")
 	case err == nil && u.Scheme == "tcp":
 		v.require(hasPort(u.Host), "$.listen", c.Listen)
 		v.require(c.TLS.Enabled() || isLoopback(u.Host), "$.listen", c.Listen,
 			"a loopback address such as tcp://127.0.0.1:9476, unless tls.certificate, tls.key and tls.ca are set")
+		v.require(c.HasIdentity(), "$.listen", c.Listen, "a unix socket, unless cluster_id and broker_id are set")
 	default:
 		v.require(false, "$.listen", c.Listen)
 	}

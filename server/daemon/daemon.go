@@ -1,8 +1,8 @@
 // Package daemon assembles and runs the daemon. [Serve] sets up the process. [Run] connects the quorum, writers, relay,
 // GC and gRPC service, and can be embedded in tests and benchmarks.
 //
-// The gRPC server starts before the buckets are reachable, so that status can report startup failures. It stops before
-// the components that its in-flight requests depend on.
+// The gRPC server starts before the broker's identity is known and the buckets are reachable, so that status can report
+// what the daemon is waiting for. It stops before the components that its in-flight requests depend on.
 package daemon
 
 import (
@@ -13,6 +13,7 @@ import (
 	"log/slog"
 	"net"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -54,17 +55,49 @@ type Options struct {
 	// OnListening is called when the gRPC server has started, OnReady when it accepts uploads, and OnStopping when
 	// shutdown begins. Each may be nil.
 	OnListening, OnReady, OnStopping func()
+	// OnIdentity is called when the broker's identity is known. It may be nil.
+	OnIdentity func(cluster string, broker int32)
 	// OnHeartbeat is called every HeartbeatInterval while no writer is stuck. A zero interval disables it.
 	OnHeartbeat       func()
 	HeartbeatInterval time.Duration
 }
 
 // Run serves on l until ctx is canceled, drains in-flight requests, and closes l and the buckets. Uploads are rejected
-// until a quorum of buckets is available. If the broker is restored on another host, Run stops with an error that wraps
-// [fence.ErrFenced].
+// until the identity is known and a quorum of buckets is available. If the broker is restored on another host, Run
+// stops with an error that wraps [fence.ErrFenced].
 func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 	defer l.Close()
-	c := opts.Config
+	file := opts.Config
+	if err := checkRelayPort(file); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	var watchdog components
+	defer watchdog.stop()
+	var watched watchedWriters
+	if initial := opts; opts.HeartbeatInterval > 0 {
+		watchdog.start(func(ctx context.Context) { runWatchdog(ctx, &watched, initial) })
+	}
+	service := newService(opts)
+	server := startGRPC(l, service, opts, func() { cancel(nil) })
+	stopServer := sync.OnceFunc(func() { err = errors.Join(err, server.stop()) })
+	defer stopServer()
+
+	c := awaitIdentity(ctx, service, opts)
+	if c == nil {
+		for _, z := range opts.Zones {
+			err = errors.Join(err, z.Bucket.Close())
+		}
+		if opts.Archive != nil {
+			err = errors.Join(err, opts.Archive.Close())
+		}
+		return err
+	}
+	opts.Config = c
+	if opts.OnIdentity != nil {
+		opts.OnIdentity(c.ClusterID, c.BrokerID)
+	}
 	zones, err := quorum.New(opts.Zones, quorum.Options{
 		Quorum: c.Quorum, Local: c.LocalZone, ZoneTimeout: time.Duration(c.Timeouts.Write),
 		ReadTimeout: time.Duration(c.Timeouts.Read), MaxStragglerBytes: int64(c.Limits.StragglerBytes),
@@ -87,10 +120,6 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 	var running components
 	defer running.stop()
 	running.start(func(ctx context.Context) { _ = zones.Run(ctx) })
-	var watched watchedWriters
-	if opts.HeartbeatInterval > 0 {
-		running.start(func(ctx context.Context) { runWatchdog(ctx, &watched, opts) })
-	}
 
 	clock := incarnation.NewClock(time.Now())
 	fetchRelay, err := newRelay(opts, clock, zones)
@@ -102,21 +131,11 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 		relayService = fetchRelay
 		running.start(fetchRelay.Run)
 	}
-	urls := map[string]string{}
-	for _, z := range c.Zones {
-		urls[z.Name] = backends.RedactURL(z.URL)
-	}
-	service := rpc.New(rpc.Options{
-		Relay: relayService, ClusterID: c.ClusterID, BrokerID: c.BrokerID, Version: opts.Version,
-		Bucket: stored, HasArchive: archived != nil, URLs: urls,
-		MaxInflightBytes: int64(c.Limits.InflightBytes), MaxCopyBytes: int64(c.Limits.CopyBytes),
-		CopyTimeout: time.Duration(c.Timeouts.Copy), MaxOpenTime: maxOpenTime(c),
-		GRPC: opts.GRPC, Logger: opts.Logger, Registerer: opts.Registerer,
+	service.Bind(rpc.Broker{
+		Bucket: stored, Relay: relayService, LocalZone: c.LocalZone,
+		CheckRack: func(rack string) error { return checkRack(rack, file, opts, cancel) },
 	})
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	server := startGRPC(l, service, opts, func() { cancel(nil) })
-	defer func() { err = errors.Join(err, server.stop()) }()
+	defer stopServer() // Before the components above.
 	if fetchRelay != nil {
 		defer func() {
 			drain, cancel := context.WithTimeout(context.Background(), relayDrainTimeout)
@@ -128,11 +147,11 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 	// Status reports the unreplicated incarnation. It must be the higher one, or doctor detects a second daemon.
 	replicated, ok := claimIncarnation(ctx, zones, service, opts, incarnation.Replicated)
 	if !ok {
-		return nil
+		return stopReason(ctx, opts.Logger)
 	}
 	unreplicated, ok := claimIncarnation(ctx, zones, service, opts, incarnation.Unreplicated)
 	if !ok {
-		return nil
+		return stopReason(ctx, opts.Logger)
 	}
 	guard := fence.NewGuard(fence.Broker{Zones: zones, Cluster: c.ClusterID, ID: c.BrokerID})
 	copier, err := newWriters(opts, clock, zones, replicated, unreplicated, guard, cancel)
@@ -171,12 +190,35 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 		})
 	}
 	<-ctx.Done()
-	if err := context.Cause(ctx); errors.Is(err, fence.ErrFenced) {
-		opts.Logger.Error("stopping: fenced because the broker was restored on another host. "+
+	return stopReason(ctx, opts.Logger)
+}
+
+// stopReason returns the error that made the daemon cancel ctx, or nil after a normal shutdown.
+func stopReason(ctx context.Context, logger *slog.Logger) error {
+	switch err := context.Cause(ctx); {
+	case errors.Is(err, fence.ErrFenced):
+		logger.Error("stopping: fenced because the broker was restored on another host. "+
 			"Stop the broker on this host to prevent data loss", "err", err)
 		return err
+	case errors.Is(err, errRackChanged):
+		return err
+	default:
+		return nil
 	}
-	return nil
+}
+
+func newService(opts Options) *rpc.Service {
+	c, urls := opts.Config, map[string]string{}
+	for _, z := range c.Zones {
+		urls[z.Name] = backends.RedactURL(z.URL)
+	}
+	return rpc.New(rpc.Options{
+		Identity: rpc.Identity{ClusterID: c.ClusterID, BrokerID: c.BrokerID}, Version: opts.Version,
+		HasRelay: c.Relay.Listen != "", HasArchive: opts.Archive != nil, URLs: urls,
+		MaxInflightBytes: int64(c.Limits.InflightBytes), MaxCopyBytes: int64(c.Limits.CopyBytes),
+		CopyTimeout: time.Duration(c.Timeouts.Copy), MaxOpenTime: maxOpenTime(c),
+		GRPC: opts.GRPC, Logger: opts.Logger, Registerer: opts.Registerer,
+	})
 }
 
 // fenceCheckTimeout bounds the fence check before each GC pass.

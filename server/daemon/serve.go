@@ -73,7 +73,7 @@ func Serve(ctx context.Context, c *config.Config, env Environment) error {
 	if c.Tracing.Endpoint != "" {
 		tracer, err = tracing.New(ctx, tracing.Options{
 			Endpoint: c.Tracing.Endpoint, Headers: c.Tracing.Headers, SampleRatio: c.Tracing.SampleRatio,
-			Version: env.Version, Cluster: c.ClusterID, Broker: c.BrokerID,
+			Version: env.Version,
 		})
 		if err != nil {
 			return err
@@ -112,8 +112,14 @@ func Serve(ctx context.Context, c *config.Config, env Environment) error {
 
 	o := Options{
 		Config: c, Version: env.Version, GRPC: options, Storage: storage, Logger: logger, Registerer: registry,
-		// systemd starts the broker after this notification, so it must not wait for the buckets.
+		// systemd starts the broker after this notification, so it must not wait for the agent or the buckets.
 		OnListening: func() { notify(logger, notifyReady) },
+		OnIdentity: func(cluster string, broker int32) {
+			logger.Info("identified the broker", "cluster_id", cluster, "broker_id", broker)
+			if tracer != nil {
+				tracer.SetBroker(cluster, broker)
+			}
+		},
 		OnReady: func() {
 			logger.Info("serving", "version", env.Version, "listen", l.Addr().String(),
 				"zones", len(c.Zones), "quorum", c.Quorum)
@@ -133,10 +139,6 @@ func Serve(ctx context.Context, c *config.Config, env Environment) error {
 	}
 	if certs != nil {
 		o.RelayTLS = certs.relay
-	}
-	if c.BucketlessZone != "" {
-		logger.Warn("no bucket is configured for this host's availability zone", "zone", c.BucketlessZone,
-			"local_zone", c.LocalZone)
 	}
 	return Run(ctx, l, o)
 }

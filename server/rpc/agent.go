@@ -52,21 +52,6 @@ func (s *Service) ReportAgent(
 	return &walbridgev1.ReportAgentResponse{}, nil
 }
 
-// checkIdentity rejects requests from another broker or cluster. The mismatch is logged and shown in the status, since
-// both sides would otherwise appear healthy while no data is uploaded.
-func (s *Service) checkIdentity(operation, cluster string, broker int32) error {
-	kind := mismatchKind{cluster: cluster != s.opts.ClusterID, broker: broker != s.opts.BrokerID}
-	if kind == (mismatchKind{}) {
-		return nil
-	}
-	err := fmt.Errorf("%w: %s from broker %d of cluster %.100q, this daemon serves broker %d of cluster %q",
-		errIdentity, operation, broker, cluster, s.opts.BrokerID, s.opts.ClusterID)
-	if s.agent.recordMismatch(kind, err.Error()) {
-		s.opts.Logger.Warn("broker rejected: correct cluster_id and broker_id, or the address in the broker's rwsm.config.target", "err", err)
-	}
-	return err
-}
-
 func (a *agentState) recordReport(r *walbridgev1.AgentReport, pins *RetentionPins) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

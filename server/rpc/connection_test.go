@@ -37,8 +37,9 @@ func (z blockingBucket) Status() quorum.Status {
 func TestUnaryRequestsAreBoundedByConnection(t *testing.T) {
 	zones := blockingBucket{entered: make(chan struct{}, 100), unblock: make(chan struct{})}
 	s := New(Options{
-		Bucket: zones, Logger: slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry(),
+		Identity: Identity{ClusterID: "c"}, Logger: slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry(),
 	})
+	s.Bind(Broker{Bucket: zones})
 	g, _ := s.GRPC()
 	l, err := net.Listen("unix", filepath.Join(t.TempDir(), "s"))
 	require.NoError(t, err)

@@ -57,7 +57,8 @@ func (s *Service) fetchSection(
 		return err
 	}
 	defer func() { <-s.archiveSlots }()
-	batches, err := catalog.FindBatches(ctx, s.opts.Bucket, x.Object.Name(s.opts.ClusterID), catalog.TopicID(ref.TopicID),
+	object := x.Object.Name(s.Identity().ClusterID)
+	batches, err := catalog.FindBatches(ctx, s.broker.Bucket, object, catalog.TopicID(ref.TopicID),
 		ref.Partition, storedlog.Range{First: r.GetBaseOffset(), Last: r.GetLastOffset()}, int64(ref.Length))
 	if err != nil {
 		return err

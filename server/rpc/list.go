@@ -21,8 +21,8 @@ type listStream = grpc.ServerStreamingServer[walbridgev1.ListCombinedSegmentsRes
 // ListCombinedSegments streams the index of every stored frame in object name order. It lists one window at a time,
 // which bounds memory and lets a client resume with start_at.
 func (s *Service) ListCombinedSegments(r *walbridgev1.ListCombinedSegmentsRequest, stream listStream) error {
-	root := catalog.Root(s.opts.ClusterID, r.BrokerId)
-	return toStatus(catalog.Walk(stream.Context(), s.opts.Bucket, root, func(dir catalog.Dir) error {
+	root := catalog.Root(s.Identity().ClusterID, r.BrokerId)
+	return toStatus(catalog.Walk(stream.Context(), s.broker.Bucket, root, func(dir catalog.Dir) error {
 		switch prefix := dir.Path + "/"; {
 		case prefix < r.GetStartAt() && !strings.HasPrefix(r.GetStartAt(), prefix):
 			return fs.SkipDir
@@ -39,7 +39,7 @@ func (s *Service) listWindow(dir string, r *walbridgev1.ListCombinedSegmentsRequ
 		return err
 	}
 	defer func() { <-s.listSlots }()
-	objects, err := catalog.SortedObjects(stream.Context(), s.opts.Bucket, dir)
+	objects, err := catalog.SortedObjects(stream.Context(), s.broker.Bucket, dir)
 	if err != nil {
 		return fmt.Errorf("list %s: %w", dir, err)
 	}
@@ -56,7 +56,7 @@ func (s *Service) listWindow(dir string, r *walbridgev1.ListCombinedSegmentsRequ
 }
 
 func (s *Service) listObject(object backends.Object, id frame.ObjectID, topic string, stream listStream) error {
-	for f, err := range catalog.Frames(stream.Context(), s.opts.Bucket, object, frame.IndexOnly) {
+	for f, err := range catalog.Frames(stream.Context(), s.broker.Bucket, object, frame.IndexOnly) {
 		switch {
 		case errors.Is(err, backends.ErrNotFound):
 			return nil // Deleted since it was listed.

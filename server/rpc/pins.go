@@ -52,9 +52,9 @@ func (s *Service) parseObject(field string, extent []byte) (*frame.ObjectID, err
 	if err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", errInvalid, field, err)
 	}
-	if x.Object.Broker != s.opts.BrokerID {
+	if x.Object.Broker != s.Identity().BrokerID {
 		return nil, fmt.Errorf("%w: %s belongs to broker %d, this daemon serves broker %d", errInvalid, field,
-			x.Object.Broker, s.opts.BrokerID)
+			x.Object.Broker, s.Identity().BrokerID)
 	}
 	return &x.Object, nil
 }

@@ -18,7 +18,7 @@ import (
 // Pins stay in effect until they are replaced, and date from the preceding report.
 func TestRetentionPins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := New(Options{ClusterID: "c", BrokerID: 7, Logger: slog.New(slog.DiscardHandler),
+		s := New(Options{Identity: Identity{ClusterID: "c", BrokerID: 7}, Logger: slog.New(slog.DiscardHandler),
 			Registerer: prometheus.NewRegistry()})
 		report := func(n *walbridgev1.RetentionPins) {
 			t.Helper()
@@ -51,7 +51,8 @@ func TestRetentionPins(t *testing.T) {
 }
 
 func TestReportRejectsInvalidPins(t *testing.T) {
-	s := New(Options{ClusterID: "c", BrokerID: 7, Logger: slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry()})
+	s := New(Options{Identity: Identity{ClusterID: "c", BrokerID: 7}, Logger: slog.New(slog.DiscardHandler),
+		Registerer: prometheus.NewRegistry()})
 	for name, n := range map[string]*walbridgev1.RetentionPins{
 		"no extent":            {OldestExtent: []byte("no extent")},
 		"other broker":         {OldestExtent: extentOf(t, objectOf(8, 1))},

@@ -57,16 +57,15 @@ type Relay interface {
 
 // Options configures a Service. Fields without a default are required.
 type Options struct {
-	ClusterID string
-	BrokerID  int32
-	Version   string
-	Bucket    Bucket
+	// Identity is the configured identity. The first agent that calls completes it.
+	Identity Identity
+	Version  string
 	// HasArchive reports whether sections may have moved to an archive.
 	HasArchive bool
 	// MaxOpenTime is how long an object accepts frames after it is opened.
 	MaxOpenTime time.Duration
-	// Relay is nil if the relay is disabled.
-	Relay Relay
+	// HasRelay reports whether RelayService is served.
+	HasRelay bool
 	// URLs maps zones to their addresses, without secrets.
 	URLs map[string]string
 	// MaxInflightBytes limits the total size of uploads in progress, and MaxCopyBytes the size of each.
@@ -90,7 +89,8 @@ type Store struct {
 	Missing func() map[string]int
 }
 
-// Service implements walbridge.v1.WalService. It serves reads and status immediately, and accepts uploads after Open.
+// Service implements walbridge.v1.WalService. It serves the status immediately, reads after Bind, and uploads after
+// Open.
 type Service struct {
 	walbridgev1.UnimplementedWalServiceServer
 	opts       Options
@@ -98,8 +98,13 @@ type Service struct {
 	store      atomic.Pointer[Store]
 	waitingFor atomic.Pointer[string] // used while there is no store
 	agent      agentState
-	logs       *segment.Logs
-	fetcher    *catalog.Fetcher
+	identity   *identityState
+
+	// These fields are set by Bind.
+	broker  Broker
+	relay   struct{ walbridgev1.RelayServiceServer }
+	logs    *segment.Logs
+	fetcher *catalog.Fetcher
 
 	inflight      *inflight
 	uploadsFailed atomic.Uint64
@@ -116,8 +121,7 @@ func New(opts Options) *Service {
 	s := &Service{
 		opts: opts, started: time.Now(), inflight: newInflight(opts.MaxInflightBytes), listSlots: make(chan struct{}, 1),
 		archiveSlots: make(chan struct{}, 4),
-		logs:         segment.NewLogs(opts.ClusterID, opts.BrokerID),
-		fetcher:      catalog.NewFetcher(opts.ClusterID, opts.Bucket),
+		identity:     newIdentityState(opts.Identity),
 	}
 	s.stopping, s.stop = context.WithCancel(context.Background())
 	s.SetWaitReason("a quorum of buckets")
@@ -177,15 +181,15 @@ func (s *Service) GRPC() (*grpc.Server, *health.Server) {
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
 		grpc.ChainUnaryInterceptor(metrics.UnaryServerInterceptor(),
 			selector.UnaryServerInterceptor(logging.UnaryServerInterceptor(log, finished), debug),
-			recovery.UnaryServerInterceptor(panicked)),
+			recovery.UnaryServerInterceptor(panicked), s.identifyUnary),
 		grpc.ChainStreamInterceptor(metrics.StreamServerInterceptor(),
 			selector.StreamServerInterceptor(logging.StreamServerInterceptor(log, finished), debug),
-			s.boundStream, recovery.StreamServerInterceptor(panicked)),
+			s.boundStream, recovery.StreamServerInterceptor(panicked), s.identifyStream),
 	)
 	g := grpc.NewServer(options...)
 	walbridgev1.RegisterWalServiceServer(g, s)
-	if s.opts.Relay != nil {
-		walbridgev1.RegisterRelayServiceServer(g, s.opts.Relay)
+	if s.opts.HasRelay {
+		walbridgev1.RegisterRelayServiceServer(g, &s.relay)
 	}
 	h := health.NewServer()
 	grpc_health_v1.RegisterHealthServer(g, h)

@@ -14,11 +14,17 @@ import (
 func (s *Service) GetStatus(
 	_ context.Context, request *walbridgev1.GetStatusRequest,
 ) (*walbridgev1.GetStatusResponse, error) {
-	zones := s.opts.Bucket.Status()
+	if !s.identity.isBound() {
+		return &walbridgev1.GetStatusResponse{
+			Version: s.opts.Version, BrokerId: -1, WaitingFor: waitingForAgent, Agent: s.agent.status(),
+			Started: timestamppb.New(s.started), Uptime: durationpb.New(time.Since(s.started)),
+		}, nil
+	}
+	zones := s.broker.Bucket.Status()
 	r := &walbridgev1.GetStatusResponse{
 		Version:               s.opts.Version,
-		ClusterId:             s.opts.ClusterID,
-		BrokerId:              s.opts.BrokerID,
+		ClusterId:             s.Identity().ClusterID,
+		BrokerId:              s.Identity().BrokerID,
 		Started:               timestamppb.New(s.started),
 		Uptime:                durationpb.New(time.Since(s.started)),
 		Healthy:               true,
@@ -29,14 +35,15 @@ func (s *Service) GetStatus(
 		FramesUnderReplicated: zones.UnderReplicated,
 		Agent:                 s.agent.status(),
 	}
-	if s.opts.Relay != nil {
-		r.Relay = s.opts.Relay.Status()
+	s.addRack(r)
+	if s.broker.Relay != nil {
+		r.Relay = s.broker.Relay.Status()
 		r.Healthy = r.Relay.GetRoutingConfig().GetError() == ""
 		for _, p := range r.Relay.GetPeers() {
 			r.Healthy = r.Healthy && p.GetCooldownReason() == "" && p.GetFollowerCooldownReason() == ""
 		}
 		if request.GetTopics() {
-			r.Relay.Topics = s.opts.Relay.Topics()
+			r.Relay.Topics = s.broker.Relay.Topics()
 		}
 	}
 	if r.GetAgent().GetIdentityMismatch() != "" {

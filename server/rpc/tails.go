@@ -56,11 +56,11 @@ func (s *Service) readTails(r *walbridgev1.ReadTailsRequest, stream tailsStream)
 		return err
 	}
 	defer func() { <-s.listSlots }()
-	cat := catalog.New(s.opts.ClusterID, s.opts.Bucket, true, func(e *framev1.Entry) bool {
+	cat := catalog.New(s.Identity().ClusterID, s.broker.Bucket, true, func(e *framev1.Entry) bool {
 		_, ok := requested[partition{catalog.TopicID(e.GetTopicId()), e.GetPartition()}]
 		return ok
 	})
-	if err := cat.ReadSince(stream.Context(), s.opts.BrokerID, oldest, s.opts.MaxOpenTime); err != nil {
+	if err := cat.ReadSince(stream.Context(), s.Identity().BrokerID, oldest, s.opts.MaxOpenTime); err != nil {
 		return err
 	}
 	if cat.Corrupt > 0 {
@@ -134,7 +134,7 @@ func (s *Service) sendTail(
 			return err
 		}
 	}
-	err := stored.ReadTail(stream.Context(), s.opts.Bucket, parts, func(m catalog.Gap) {
+	err := stored.ReadTail(stream.Context(), s.broker.Bucket, parts, func(m catalog.Gap) {
 		s.opts.Logger.Error("data loss: records of an RF=1 partition are corrupt in all buckets",
 			"partition", stored.String(), "first_offset", m.First, "last_offset", m.Last, "err", m.Reason)
 	}, func(batches []byte) error { return sendChunks(batches, send) })

@@ -69,7 +69,7 @@ func (s *Service) handleUpload(
 	}
 	s.inflight.markReceived(r.reserved)
 	if r.relayOnly {
-		s.opts.Relay.Upload(r.sections) // The relay keeps the chunks, so they are left to the garbage collector.
+		s.broker.Relay.Upload(r.sections) // The relay keeps the chunks, so they are left to the garbage collector.
 		return &walbridgev1.CopyLogSegmentDataResponse{CombinedSegmentId: r.id}, nil
 	}
 	result, err := s.copyDurably(ctx, r)
@@ -92,8 +92,8 @@ func (s *Service) handleUpload(
 }
 
 func (s *Service) copyDurably(ctx context.Context, u upload) (result combine.Result, err error) {
-	if s.opts.Relay != nil {
-		done := s.opts.Relay.TrackWAL(u.sections)
+	if s.broker.Relay != nil {
+		done := s.broker.Relay.TrackWAL(u.sections)
 		defer func() { done(result, err) }()
 	}
 	return u.store.Copier.Copy(ctx, u.sections, u.waited)
@@ -106,7 +106,7 @@ func (s *Service) trace(ctx context.Context, x frame.Extent, entries int) {
 	if !span.IsRecording() && !debug {
 		return
 	}
-	object := x.Object.Name(s.opts.ClusterID)
+	object := x.Object.Name(s.Identity().ClusterID)
 	span.SetAttributes(attribute.String("walbridge.object", object), attribute.Int64("walbridge.position", x.Position),
 		attribute.Int("walbridge.entries", entries))
 	if debug {
@@ -247,8 +247,8 @@ func (s *Service) checkHeader(h *walbridgev1.CopyHeader) (size int64, err error)
 	switch {
 	case len(h.GetCombinedSegmentId()) != 16:
 		return 0, fmt.Errorf("%w: combined_segment_id has %d bytes, want 16", errInvalid, len(h.GetCombinedSegmentId()))
-	case h.GetRelayOnly() && s.opts.Relay == nil:
-		return 0, fmt.Errorf("%w: relay_only is set, but the daemon has no relay.listen", errInvalid)
+	case h.GetRelayOnly() && s.broker.Relay == nil:
+		return 0, fmt.Errorf("%w: relay_only is set, but the daemon's relay.listen is empty", errInvalid)
 	case len(h.GetEntries()) == 0:
 		return 0, fmt.Errorf("%w: an upload needs at least one entry", errInvalid)
 	case len(h.GetSources()) != 0 && len(h.GetSources()) != len(h.GetEntries()):

@@ -100,6 +100,28 @@ func readOwner(dir *os.Root) (cluster, broker string, err error) {
 	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
 		return "", "", errors.Join(errors.New("its meta.properties is not a regular file"), err)
 	}
+	return parseOwner(f)
+}
+
+// ReadMetaProperties returns the cluster id and node id in a broker's meta.properties file.
+func ReadMetaProperties(path string) (cluster string, broker int32, err error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return "", 0, err
+	}
+	defer func() { _ = f.Close() }()
+	cluster, node, err := parseOwner(f)
+	if err != nil {
+		return "", 0, err
+	}
+	id, err := strconv.ParseUint(node, 10, 31)
+	if err != nil {
+		return "", 0, fmt.Errorf("%s has no valid node.id", path)
+	}
+	return cluster, int32(id), nil
+}
+
+func parseOwner(f io.Reader) (cluster, broker string, err error) {
 	const maxBytes = 64 << 10
 	lines := bufio.NewScanner(io.LimitReader(f, maxBytes))
 	for lines.Scan() {

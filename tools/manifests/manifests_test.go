@@ -151,7 +151,7 @@ func validateContainers(set *appsv1.StatefulSet) error {
 	return nil
 }
 
-// checkConfiguration runs `walbridge config check` with the pod's environment variables.
+// checkConfiguration runs `walbridge config check`.
 func checkConfiguration(t *testing.T, configuration string) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "walbridge.yaml")
@@ -159,8 +159,6 @@ func checkConfiguration(t *testing.T, configuration string) {
 		t.Fatal(err)
 	}
 	cmd := exec.CommandContext(t.Context(), "../../bin/walbridge", "config", "check", file) // make build
-	cmd.Env = append(os.Environ(),
-		"WALBRIDGE_CLUSTER_ID=5L6g3nShT-eMCtK--X86sw", "WALBRIDGE_BROKER_ID=0", "WALBRIDGE_LOCAL_ZONE=us-east-1b")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v: %s", err, out)
 	}

@@ -1,7 +1,4 @@
-# One configuration for all brokers: each daemon gets broker_id and local_zone from its pod's labels.
-cluster_id: 5L6g3nShT-eMCtK--X86sw
 metrics_listen: :9477 # also for the liveness probe
-relay: {listen: "tcp://:9478"}
 zones: # names must match the node label topology.kubernetes.io/zone
   - {name: us-east-1a, url: "s3://kafka--use1-az4--x-s3/wal?region=us-east-1"}
   - {name: us-east-1b, url: "s3://kafka--use1-az6--x-s3/wal?region=us-east-1"}

@@ -1,7 +1,5 @@
-# One configuration for all brokers: the agent passes the broker ID, cluster ID, rack and certificate to the daemon.
 listen: unix:///mnt/walbridge-run/walbridge.sock
 metrics_listen: :9477
-relay: {listen: "tcp://:9478"}
 zones: # names must match the node label topology.kubernetes.io/zone
   - {name: us-east-1a, url: "s3://kafka--use1-az4--x-s3/wal?region=us-east-1"}
   - {name: us-east-1b, url: "s3://kafka--use1-az6--x-s3/wal?region=us-east-1"}

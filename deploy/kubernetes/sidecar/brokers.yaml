@@ -31,11 +31,6 @@ spec:
         - name: walbridge
           image: walbridge
           args: [serve, --config, /etc/walbridge/walbridge.yaml]
-          env:
-            - name: WALBRIDGE_BROKER_ID
-              valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
-            - name: WALBRIDGE_LOCAL_ZONE
-              valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
           ports:
             - {name: relay, containerPort: 9478}
             - {name: daemon-metrics, containerPort: 9477}

@@ -94,7 +94,7 @@ func (TopicRule) EnumDescriptor() ([]byte, []int) {
 // SessionRequest is a snapshot of the agent's state. Each one replaces the previous one.
 type SessionRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Both must match the daemon's configuration; otherwise FAILED_PRECONDITION.
+	// Both must match the daemon's identity; otherwise FAILED_PRECONDITION.
 	ClusterId string `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	BrokerId  int32  `protobuf:"varint,2,opt,name=broker_id,json=brokerId,proto3" json:"broker_id,omitempty"`
 	// Whether the relay is enabled for this broker's fetchers. While the session is open, the daemon serves other

@@ -77,6 +77,70 @@ func (ZoneState) EnumDescriptor() ([]byte, []int) {
 	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{0}
 }
 
+// BrokerIdentity is sent by the agent with every call of either service, in the metadata key "walbridge-broker-bin".
+// A daemon without a configured identity serves the first broker that calls it over the Unix socket, until it exits.
+// Before that, all calls except GetStatus fail with UNAVAILABLE. Calls of any other broker fail with IDENTITY.
+type BrokerIdentity struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	BrokerId  int32                  `protobuf:"varint,2,opt,name=broker_id,json=brokerId,proto3" json:"broker_id,omitempty"`
+	// broker.rack, or empty.
+	Rack          string `protobuf:"bytes,3,opt,name=rack,proto3" json:"rack,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BrokerIdentity) Reset() {
+	*x = BrokerIdentity{}
+	mi := &file_walbridge_v1_wal_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BrokerIdentity) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BrokerIdentity) ProtoMessage() {}
+
+func (x *BrokerIdentity) ProtoReflect() protoreflect.Message {
+	mi := &file_walbridge_v1_wal_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BrokerIdentity.ProtoReflect.Descriptor instead.
+func (*BrokerIdentity) Descriptor() ([]byte, []int) {
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *BrokerIdentity) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *BrokerIdentity) GetBrokerId() int32 {
+	if x != nil {
+		return x.BrokerId
+	}
+	return 0
+}
+
+func (x *BrokerIdentity) GetRack() string {
+	if x != nil {
+		return x.Rack
+	}
+	return ""
+}
+
 type CopyLogSegmentDataRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Payload:
@@ -91,7 +155,7 @@ type CopyLogSegmentDataRequest struct {
 
 func (x *CopyLogSegmentDataRequest) Reset() {
 	*x = CopyLogSegmentDataRequest{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[0]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -103,7 +167,7 @@ func (x *CopyLogSegmentDataRequest) String() string {
 func (*CopyLogSegmentDataRequest) ProtoMessage() {}
 
 func (x *CopyLogSegmentDataRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[0]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -116,7 +180,7 @@ func (x *CopyLogSegmentDataRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyLogSegmentDataRequest.ProtoReflect.Descriptor instead.
 func (*CopyLogSegmentDataRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{0}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{1}
 }
 
 func (x *CopyLogSegmentDataRequest) GetPayload() isCopyLogSegmentDataRequest_Payload {
@@ -178,7 +242,7 @@ func (*CopyLogSegmentDataRequest_Trailer) isCopyLogSegmentDataRequest_Payload() 
 
 type CopyHeader struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Both must match the daemon's configuration; otherwise FAILED_PRECONDITION.
+	// Both must match the daemon's identity; otherwise FAILED_PRECONDITION.
 	ClusterId string `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	BrokerId  int32  `protobuf:"varint,2,opt,name=broker_id,json=brokerId,proto3" json:"broker_id,omitempty"`
 	// The KIP's combinedSegmentId, 16 bytes; echoed in the response.
@@ -205,7 +269,7 @@ type CopyHeader struct {
 
 func (x *CopyHeader) Reset() {
 	*x = CopyHeader{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[1]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -217,7 +281,7 @@ func (x *CopyHeader) String() string {
 func (*CopyHeader) ProtoMessage() {}
 
 func (x *CopyHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[1]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -230,7 +294,7 @@ func (x *CopyHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyHeader.ProtoReflect.Descriptor instead.
 func (*CopyHeader) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{1}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *CopyHeader) GetClusterId() string {
@@ -296,7 +360,7 @@ type Source struct {
 
 func (x *Source) Reset() {
 	*x = Source{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[2]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -308,7 +372,7 @@ func (x *Source) String() string {
 func (*Source) ProtoMessage() {}
 
 func (x *Source) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[2]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -321,7 +385,7 @@ func (x *Source) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Source.ProtoReflect.Descriptor instead.
 func (*Source) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{2}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Source) GetPath() string {
@@ -349,7 +413,7 @@ type CopyTrailer struct {
 
 func (x *CopyTrailer) Reset() {
 	*x = CopyTrailer{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[3]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -361,7 +425,7 @@ func (x *CopyTrailer) String() string {
 func (*CopyTrailer) ProtoMessage() {}
 
 func (x *CopyTrailer) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[3]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -374,7 +438,7 @@ func (x *CopyTrailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyTrailer.ProtoReflect.Descriptor instead.
 func (*CopyTrailer) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{3}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *CopyTrailer) GetCrc32C() []uint32 {
@@ -398,7 +462,7 @@ type CopyLogSegmentDataResponse struct {
 
 func (x *CopyLogSegmentDataResponse) Reset() {
 	*x = CopyLogSegmentDataResponse{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[4]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -410,7 +474,7 @@ func (x *CopyLogSegmentDataResponse) String() string {
 func (*CopyLogSegmentDataResponse) ProtoMessage() {}
 
 func (x *CopyLogSegmentDataResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[4]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -423,7 +487,7 @@ func (x *CopyLogSegmentDataResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyLogSegmentDataResponse.ProtoReflect.Descriptor instead.
 func (*CopyLogSegmentDataResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{4}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *CopyLogSegmentDataResponse) GetCombinedSegmentId() []byte {
@@ -458,7 +522,7 @@ type EntryLocation struct {
 
 func (x *EntryLocation) Reset() {
 	*x = EntryLocation{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[5]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -470,7 +534,7 @@ func (x *EntryLocation) String() string {
 func (*EntryLocation) ProtoMessage() {}
 
 func (x *EntryLocation) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[5]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -483,7 +547,7 @@ func (x *EntryLocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntryLocation.ProtoReflect.Descriptor instead.
 func (*EntryLocation) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{5}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *EntryLocation) GetPosition() uint32 {
@@ -521,7 +585,7 @@ type EntryRange struct {
 
 func (x *EntryRange) Reset() {
 	*x = EntryRange{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[6]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -533,7 +597,7 @@ func (x *EntryRange) String() string {
 func (*EntryRange) ProtoMessage() {}
 
 func (x *EntryRange) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[6]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -546,7 +610,7 @@ func (x *EntryRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntryRange.ProtoReflect.Descriptor instead.
 func (*EntryRange) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{6}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *EntryRange) GetEntry() *EntryLocation {
@@ -608,7 +672,7 @@ type FetchLogSegmentRequest struct {
 
 func (x *FetchLogSegmentRequest) Reset() {
 	*x = FetchLogSegmentRequest{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[7]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -620,7 +684,7 @@ func (x *FetchLogSegmentRequest) String() string {
 func (*FetchLogSegmentRequest) ProtoMessage() {}
 
 func (x *FetchLogSegmentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[7]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -633,7 +697,7 @@ func (x *FetchLogSegmentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchLogSegmentRequest.ProtoReflect.Descriptor instead.
 func (*FetchLogSegmentRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{7}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *FetchLogSegmentRequest) GetExtent() []byte {
@@ -661,7 +725,7 @@ type FetchLogSegmentResponse struct {
 
 func (x *FetchLogSegmentResponse) Reset() {
 	*x = FetchLogSegmentResponse{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[8]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -673,7 +737,7 @@ func (x *FetchLogSegmentResponse) String() string {
 func (*FetchLogSegmentResponse) ProtoMessage() {}
 
 func (x *FetchLogSegmentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[8]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -686,7 +750,7 @@ func (x *FetchLogSegmentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchLogSegmentResponse.ProtoReflect.Descriptor instead.
 func (*FetchLogSegmentResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{8}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *FetchLogSegmentResponse) GetChunk() []byte {
@@ -718,7 +782,7 @@ type ListCombinedSegmentsRequest struct {
 
 func (x *ListCombinedSegmentsRequest) Reset() {
 	*x = ListCombinedSegmentsRequest{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[9]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -730,7 +794,7 @@ func (x *ListCombinedSegmentsRequest) String() string {
 func (*ListCombinedSegmentsRequest) ProtoMessage() {}
 
 func (x *ListCombinedSegmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[9]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -743,7 +807,7 @@ func (x *ListCombinedSegmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCombinedSegmentsRequest.ProtoReflect.Descriptor instead.
 func (*ListCombinedSegmentsRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{9}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListCombinedSegmentsRequest) GetBrokerId() int32 {
@@ -783,7 +847,7 @@ type ListCombinedSegmentsResponse struct {
 
 func (x *ListCombinedSegmentsResponse) Reset() {
 	*x = ListCombinedSegmentsResponse{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[10]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -795,7 +859,7 @@ func (x *ListCombinedSegmentsResponse) String() string {
 func (*ListCombinedSegmentsResponse) ProtoMessage() {}
 
 func (x *ListCombinedSegmentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[10]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -808,7 +872,7 @@ func (x *ListCombinedSegmentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCombinedSegmentsResponse.ProtoReflect.Descriptor instead.
 func (*ListCombinedSegmentsResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{10}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListCombinedSegmentsResponse) GetObject() string {
@@ -841,7 +905,7 @@ func (x *ListCombinedSegmentsResponse) GetError() string {
 
 type ReportAgentRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Both must match the daemon's configuration; otherwise FAILED_PRECONDITION, and status shows the mismatch.
+	// Both must match the daemon's identity; otherwise FAILED_PRECONDITION, and status shows the mismatch.
 	ClusterId     string       `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	BrokerId      int32        `protobuf:"varint,2,opt,name=broker_id,json=brokerId,proto3" json:"broker_id,omitempty"`
 	Report        *AgentReport `protobuf:"bytes,3,opt,name=report,proto3" json:"report,omitempty"`
@@ -851,7 +915,7 @@ type ReportAgentRequest struct {
 
 func (x *ReportAgentRequest) Reset() {
 	*x = ReportAgentRequest{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[11]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -863,7 +927,7 @@ func (x *ReportAgentRequest) String() string {
 func (*ReportAgentRequest) ProtoMessage() {}
 
 func (x *ReportAgentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[11]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -876,7 +940,7 @@ func (x *ReportAgentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportAgentRequest.ProtoReflect.Descriptor instead.
 func (*ReportAgentRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{11}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ReportAgentRequest) GetClusterId() string {
@@ -908,7 +972,7 @@ type ReportAgentResponse struct {
 
 func (x *ReportAgentResponse) Reset() {
 	*x = ReportAgentResponse{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[12]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -920,7 +984,7 @@ func (x *ReportAgentResponse) String() string {
 func (*ReportAgentResponse) ProtoMessage() {}
 
 func (x *ReportAgentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[12]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -933,7 +997,7 @@ func (x *ReportAgentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportAgentResponse.ProtoReflect.Descriptor instead.
 func (*ReportAgentResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{12}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{13}
 }
 
 // AgentReport is the state of an agent and its broker.
@@ -963,7 +1027,7 @@ type AgentReport struct {
 
 func (x *AgentReport) Reset() {
 	*x = AgentReport{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[13]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -975,7 +1039,7 @@ func (x *AgentReport) String() string {
 func (*AgentReport) ProtoMessage() {}
 
 func (x *AgentReport) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[13]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -988,7 +1052,7 @@ func (x *AgentReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentReport.ProtoReflect.Descriptor instead.
 func (*AgentReport) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{13}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *AgentReport) GetAgentVersion() string {
@@ -1069,7 +1133,7 @@ type RetentionPins struct {
 
 func (x *RetentionPins) Reset() {
 	*x = RetentionPins{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[14]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1081,7 +1145,7 @@ func (x *RetentionPins) String() string {
 func (*RetentionPins) ProtoMessage() {}
 
 func (x *RetentionPins) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[14]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1094,7 +1158,7 @@ func (x *RetentionPins) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetentionPins.ProtoReflect.Descriptor instead.
 func (*RetentionPins) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{14}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RetentionPins) GetOldestExtent() []byte {
@@ -1123,7 +1187,7 @@ type IneligiblePartition struct {
 
 func (x *IneligiblePartition) Reset() {
 	*x = IneligiblePartition{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[15]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1135,7 +1199,7 @@ func (x *IneligiblePartition) String() string {
 func (*IneligiblePartition) ProtoMessage() {}
 
 func (x *IneligiblePartition) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[15]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1148,7 +1212,7 @@ func (x *IneligiblePartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IneligiblePartition.ProtoReflect.Descriptor instead.
 func (*IneligiblePartition) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{15}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *IneligiblePartition) GetTopic() string {
@@ -1177,7 +1241,8 @@ type AgentStatus struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Report *AgentReport           `protobuf:"bytes,1,opt,name=report,proto3" json:"report,omitempty"`
 	Time   *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=time,proto3" json:"time,omitempty"`
-	// Set if the daemon rejected a broker with a different cluster id or broker id in the last minute.
+	// Set if the daemon rejected a broker with a different cluster id or broker id in the last minute, or if the broker's
+	// rack contradicts the daemon's local zone.
 	IdentityMismatch string `protobuf:"bytes,3,opt,name=identity_mismatch,json=identityMismatch,proto3" json:"identity_mismatch,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -1185,7 +1250,7 @@ type AgentStatus struct {
 
 func (x *AgentStatus) Reset() {
 	*x = AgentStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[16]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1197,7 +1262,7 @@ func (x *AgentStatus) String() string {
 func (*AgentStatus) ProtoMessage() {}
 
 func (x *AgentStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[16]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1210,7 +1275,7 @@ func (x *AgentStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentStatus.ProtoReflect.Descriptor instead.
 func (*AgentStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{16}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *AgentStatus) GetReport() *AgentReport {
@@ -1244,7 +1309,7 @@ type RunGCRequest struct {
 
 func (x *RunGCRequest) Reset() {
 	*x = RunGCRequest{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[17]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1256,7 +1321,7 @@ func (x *RunGCRequest) String() string {
 func (*RunGCRequest) ProtoMessage() {}
 
 func (x *RunGCRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[17]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1269,7 +1334,7 @@ func (x *RunGCRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunGCRequest.ProtoReflect.Descriptor instead.
 func (*RunGCRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{17}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RunGCRequest) GetDryRun() bool {
@@ -1295,7 +1360,7 @@ type RunGCResponse struct {
 
 func (x *RunGCResponse) Reset() {
 	*x = RunGCResponse{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[18]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1307,7 +1372,7 @@ func (x *RunGCResponse) String() string {
 func (*RunGCResponse) ProtoMessage() {}
 
 func (x *RunGCResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[18]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1320,7 +1385,7 @@ func (x *RunGCResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunGCResponse.ProtoReflect.Descriptor instead.
 func (*RunGCResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{18}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RunGCResponse) GetIncarnation() uint32 {
@@ -1360,7 +1425,7 @@ func (x *RunGCResponse) GetReason() string {
 
 type ReadTailsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Both must match the daemon's configuration; otherwise FAILED_PRECONDITION.
+	// Both must match the daemon's identity; otherwise FAILED_PRECONDITION.
 	ClusterId string `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	BrokerId  int32  `protobuf:"varint,2,opt,name=broker_id,json=brokerId,proto3" json:"broker_id,omitempty"`
 	// Objects before this extent's object, ordered by incarnation and time window, are skipped. If empty, all are
@@ -1373,7 +1438,7 @@ type ReadTailsRequest struct {
 
 func (x *ReadTailsRequest) Reset() {
 	*x = ReadTailsRequest{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[19]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1385,7 +1450,7 @@ func (x *ReadTailsRequest) String() string {
 func (*ReadTailsRequest) ProtoMessage() {}
 
 func (x *ReadTailsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[19]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1398,7 +1463,7 @@ func (x *ReadTailsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTailsRequest.ProtoReflect.Descriptor instead.
 func (*ReadTailsRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{19}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ReadTailsRequest) GetClusterId() string {
@@ -1447,7 +1512,7 @@ type LocalLog struct {
 
 func (x *LocalLog) Reset() {
 	*x = LocalLog{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[20]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1459,7 +1524,7 @@ func (x *LocalLog) String() string {
 func (*LocalLog) ProtoMessage() {}
 
 func (x *LocalLog) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[20]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1472,7 +1537,7 @@ func (x *LocalLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalLog.ProtoReflect.Descriptor instead.
 func (*LocalLog) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{20}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *LocalLog) GetTopicId() []byte {
@@ -1535,7 +1600,7 @@ type ReadTailsResponse struct {
 
 func (x *ReadTailsResponse) Reset() {
 	*x = ReadTailsResponse{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[21]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1547,7 +1612,7 @@ func (x *ReadTailsResponse) String() string {
 func (*ReadTailsResponse) ProtoMessage() {}
 
 func (x *ReadTailsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[21]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1560,7 +1625,7 @@ func (x *ReadTailsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTailsResponse.ProtoReflect.Descriptor instead.
 func (*ReadTailsResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{21}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ReadTailsResponse) GetLog() uint32 {
@@ -1622,7 +1687,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[22]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1634,7 +1699,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[22]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1647,7 +1712,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{22}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GetStatusRequest) GetTopics() bool {
@@ -1660,7 +1725,8 @@ func (x *GetStatusRequest) GetTopics() bool {
 type GetStatusResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The daemon's version.
-	Version     string                 `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`
+	Version string `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`
+	// Empty and -1 until the daemon has an identity. Until then, zones and relay are unset as well.
 	ClusterId   string                 `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	BrokerId    int32                  `protobuf:"varint,3,opt,name=broker_id,json=brokerId,proto3" json:"broker_id,omitempty"`
 	Incarnation uint32                 `protobuf:"varint,4,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
@@ -1690,14 +1756,18 @@ type GetStatusResponse struct {
 	// Unset if the relay is off.
 	Relay *RelayStatus `protobuf:"bytes,20,opt,name=relay,proto3" json:"relay,omitempty"`
 	// Unset until the daemon has an incarnation.
-	Gc            *GCStatus `protobuf:"bytes,21,opt,name=gc,proto3" json:"gc,omitempty"`
+	Gc *GCStatus `protobuf:"bytes,21,opt,name=gc,proto3" json:"gc,omitempty"`
+	// The broker's rack as last reported by its agent, and the zone whose bucket is local. Without a local zone, the
+	// first bucket is preferred.
+	Rack          string `protobuf:"bytes,35,opt,name=rack,proto3" json:"rack,omitempty"`
+	LocalZone     string `protobuf:"bytes,36,opt,name=local_zone,json=localZone,proto3" json:"local_zone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[23]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1709,7 +1779,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[23]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1722,7 +1792,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{23}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GetStatusResponse) GetVersion() string {
@@ -1872,6 +1942,20 @@ func (x *GetStatusResponse) GetGc() *GCStatus {
 	return nil
 }
 
+func (x *GetStatusResponse) GetRack() string {
+	if x != nil {
+		return x.Rack
+	}
+	return ""
+}
+
+func (x *GetStatusResponse) GetLocalZone() string {
+	if x != nil {
+		return x.LocalZone
+	}
+	return ""
+}
+
 // GCStatus describes the deletion of expired objects.
 type GCStatus struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -1887,7 +1971,7 @@ type GCStatus struct {
 
 func (x *GCStatus) Reset() {
 	*x = GCStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[24]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1899,7 +1983,7 @@ func (x *GCStatus) String() string {
 func (*GCStatus) ProtoMessage() {}
 
 func (x *GCStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[24]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1912,7 +1996,7 @@ func (x *GCStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GCStatus.ProtoReflect.Descriptor instead.
 func (*GCStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{24}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GCStatus) GetRetention() *durationpb.Duration {
@@ -1956,7 +2040,7 @@ type ArchiveStatus struct {
 
 func (x *ArchiveStatus) Reset() {
 	*x = ArchiveStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[25]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1968,7 +2052,7 @@ func (x *ArchiveStatus) String() string {
 func (*ArchiveStatus) ProtoMessage() {}
 
 func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[25]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1981,7 +2065,7 @@ func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveStatus.ProtoReflect.Descriptor instead.
 func (*ArchiveStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{25}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ArchiveStatus) GetPendingWindows() uint32 {
@@ -2013,7 +2097,7 @@ type GCZoneStatus struct {
 
 func (x *GCZoneStatus) Reset() {
 	*x = GCZoneStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[26]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2025,7 +2109,7 @@ func (x *GCZoneStatus) String() string {
 func (*GCZoneStatus) ProtoMessage() {}
 
 func (x *GCZoneStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[26]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2038,7 +2122,7 @@ func (x *GCZoneStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GCZoneStatus.ProtoReflect.Descriptor instead.
 func (*GCZoneStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{26}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GCZoneStatus) GetName() string {
@@ -2088,7 +2172,7 @@ type PoolStatus struct {
 
 func (x *PoolStatus) Reset() {
 	*x = PoolStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[27]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2100,7 +2184,7 @@ func (x *PoolStatus) String() string {
 func (*PoolStatus) ProtoMessage() {}
 
 func (x *PoolStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[27]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2113,7 +2197,7 @@ func (x *PoolStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PoolStatus.ProtoReflect.Descriptor instead.
 func (*PoolStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{27}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PoolStatus) GetReady() uint32 {
@@ -2178,7 +2262,7 @@ type WriterStatus struct {
 
 func (x *WriterStatus) Reset() {
 	*x = WriterStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[28]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2190,7 +2274,7 @@ func (x *WriterStatus) String() string {
 func (*WriterStatus) ProtoMessage() {}
 
 func (x *WriterStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[28]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2203,7 +2287,7 @@ func (x *WriterStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriterStatus.ProtoReflect.Descriptor instead.
 func (*WriterStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{28}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *WriterStatus) GetWriters() uint32 {
@@ -2246,7 +2330,7 @@ type ZoneStatus struct {
 
 func (x *ZoneStatus) Reset() {
 	*x = ZoneStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[29]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2258,7 +2342,7 @@ func (x *ZoneStatus) String() string {
 func (*ZoneStatus) ProtoMessage() {}
 
 func (x *ZoneStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[29]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2271,7 +2355,7 @@ func (x *ZoneStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ZoneStatus.ProtoReflect.Descriptor instead.
 func (*ZoneStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{29}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ZoneStatus) GetName() string {
@@ -2327,7 +2411,12 @@ var File_walbridge_v1_wal_proto protoreflect.FileDescriptor
 
 const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\n" +
-	"\x16walbridge/v1/wal.proto\x12\fwalbridge.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1ewalbridge/frame/v1/frame.proto\x1a\x18walbridge/v1/relay.proto\"\xa9\x01\n" +
+	"\x16walbridge/v1/wal.proto\x12\fwalbridge.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1ewalbridge/frame/v1/frame.proto\x1a\x18walbridge/v1/relay.proto\"`\n" +
+	"\x0eBrokerIdentity\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
+	"\tbroker_id\x18\x02 \x01(\x05R\bbrokerId\x12\x12\n" +
+	"\x04rack\x18\x03 \x01(\tR\x04rack\"\xa9\x01\n" +
 	"\x19CopyLogSegmentDataRequest\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x18.walbridge.v1.CopyHeaderH\x00R\x06header\x12\x16\n" +
 	"\x05chunk\x18\x02 \x01(\fH\x00R\x05chunk\x125\n" +
@@ -2447,7 +2536,7 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\x05error\x18\a \x01(\tR\x05errorB\x0f\n" +
 	"\r_start_offset\"*\n" +
 	"\x10GetStatusRequest\x12\x16\n" +
-	"\x06topics\x18\x01 \x01(\bR\x06topics\"\xe5\x06\n" +
+	"\x06topics\x18\x01 \x01(\bR\x06topics\"\x98\a\n" +
 	"\x11GetStatusResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x1d\n" +
 	"\n" +
@@ -2472,7 +2561,10 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\vwaiting_for\x18\x13 \x01(\tR\n" +
 	"waitingFor\x12/\n" +
 	"\x05relay\x18\x14 \x01(\v2\x19.walbridge.v1.RelayStatusR\x05relay\x12&\n" +
-	"\x02gc\x18\x15 \x01(\v2\x16.walbridge.v1.GCStatusR\x02gc\"\xcd\x01\n" +
+	"\x02gc\x18\x15 \x01(\v2\x16.walbridge.v1.GCStatusR\x02gc\x12\x12\n" +
+	"\x04rack\x18# \x01(\tR\x04rack\x12\x1d\n" +
+	"\n" +
+	"local_zone\x18$ \x01(\tR\tlocalZone\"\xcd\x01\n" +
 	"\bGCStatus\x127\n" +
 	"\tretention\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\tretention\x12\x1f\n" +
 	"\vhalt_reason\x18\x02 \x01(\tR\n" +
@@ -2541,92 +2633,93 @@ func file_walbridge_v1_wal_proto_rawDescGZIP() []byte {
 }
 
 var file_walbridge_v1_wal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_walbridge_v1_wal_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_walbridge_v1_wal_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_walbridge_v1_wal_proto_goTypes = []any{
 	(ZoneState)(0),                       // 0: walbridge.v1.ZoneState
-	(*CopyLogSegmentDataRequest)(nil),    // 1: walbridge.v1.CopyLogSegmentDataRequest
-	(*CopyHeader)(nil),                   // 2: walbridge.v1.CopyHeader
-	(*Source)(nil),                       // 3: walbridge.v1.Source
-	(*CopyTrailer)(nil),                  // 4: walbridge.v1.CopyTrailer
-	(*CopyLogSegmentDataResponse)(nil),   // 5: walbridge.v1.CopyLogSegmentDataResponse
-	(*EntryLocation)(nil),                // 6: walbridge.v1.EntryLocation
-	(*EntryRange)(nil),                   // 7: walbridge.v1.EntryRange
-	(*FetchLogSegmentRequest)(nil),       // 8: walbridge.v1.FetchLogSegmentRequest
-	(*FetchLogSegmentResponse)(nil),      // 9: walbridge.v1.FetchLogSegmentResponse
-	(*ListCombinedSegmentsRequest)(nil),  // 10: walbridge.v1.ListCombinedSegmentsRequest
-	(*ListCombinedSegmentsResponse)(nil), // 11: walbridge.v1.ListCombinedSegmentsResponse
-	(*ReportAgentRequest)(nil),           // 12: walbridge.v1.ReportAgentRequest
-	(*ReportAgentResponse)(nil),          // 13: walbridge.v1.ReportAgentResponse
-	(*AgentReport)(nil),                  // 14: walbridge.v1.AgentReport
-	(*RetentionPins)(nil),                // 15: walbridge.v1.RetentionPins
-	(*IneligiblePartition)(nil),          // 16: walbridge.v1.IneligiblePartition
-	(*AgentStatus)(nil),                  // 17: walbridge.v1.AgentStatus
-	(*RunGCRequest)(nil),                 // 18: walbridge.v1.RunGCRequest
-	(*RunGCResponse)(nil),                // 19: walbridge.v1.RunGCResponse
-	(*ReadTailsRequest)(nil),             // 20: walbridge.v1.ReadTailsRequest
-	(*LocalLog)(nil),                     // 21: walbridge.v1.LocalLog
-	(*ReadTailsResponse)(nil),            // 22: walbridge.v1.ReadTailsResponse
-	(*GetStatusRequest)(nil),             // 23: walbridge.v1.GetStatusRequest
-	(*GetStatusResponse)(nil),            // 24: walbridge.v1.GetStatusResponse
-	(*GCStatus)(nil),                     // 25: walbridge.v1.GCStatus
-	(*ArchiveStatus)(nil),                // 26: walbridge.v1.ArchiveStatus
-	(*GCZoneStatus)(nil),                 // 27: walbridge.v1.GCZoneStatus
-	(*PoolStatus)(nil),                   // 28: walbridge.v1.PoolStatus
-	(*WriterStatus)(nil),                 // 29: walbridge.v1.WriterStatus
-	(*ZoneStatus)(nil),                   // 30: walbridge.v1.ZoneStatus
-	(*v1.Entry)(nil),                     // 31: walbridge.frame.v1.Entry
-	(*v1.FrameIndex)(nil),                // 32: walbridge.frame.v1.FrameIndex
-	(*timestamppb.Timestamp)(nil),        // 33: google.protobuf.Timestamp
-	(*v1.EpochStart)(nil),                // 34: walbridge.frame.v1.EpochStart
-	(*durationpb.Duration)(nil),          // 35: google.protobuf.Duration
-	(*RelayStatus)(nil),                  // 36: walbridge.v1.RelayStatus
+	(*BrokerIdentity)(nil),               // 1: walbridge.v1.BrokerIdentity
+	(*CopyLogSegmentDataRequest)(nil),    // 2: walbridge.v1.CopyLogSegmentDataRequest
+	(*CopyHeader)(nil),                   // 3: walbridge.v1.CopyHeader
+	(*Source)(nil),                       // 4: walbridge.v1.Source
+	(*CopyTrailer)(nil),                  // 5: walbridge.v1.CopyTrailer
+	(*CopyLogSegmentDataResponse)(nil),   // 6: walbridge.v1.CopyLogSegmentDataResponse
+	(*EntryLocation)(nil),                // 7: walbridge.v1.EntryLocation
+	(*EntryRange)(nil),                   // 8: walbridge.v1.EntryRange
+	(*FetchLogSegmentRequest)(nil),       // 9: walbridge.v1.FetchLogSegmentRequest
+	(*FetchLogSegmentResponse)(nil),      // 10: walbridge.v1.FetchLogSegmentResponse
+	(*ListCombinedSegmentsRequest)(nil),  // 11: walbridge.v1.ListCombinedSegmentsRequest
+	(*ListCombinedSegmentsResponse)(nil), // 12: walbridge.v1.ListCombinedSegmentsResponse
+	(*ReportAgentRequest)(nil),           // 13: walbridge.v1.ReportAgentRequest
+	(*ReportAgentResponse)(nil),          // 14: walbridge.v1.ReportAgentResponse
+	(*AgentReport)(nil),                  // 15: walbridge.v1.AgentReport
+	(*RetentionPins)(nil),                // 16: walbridge.v1.RetentionPins
+	(*IneligiblePartition)(nil),          // 17: walbridge.v1.IneligiblePartition
+	(*AgentStatus)(nil),                  // 18: walbridge.v1.AgentStatus
+	(*RunGCRequest)(nil),                 // 19: walbridge.v1.RunGCRequest
+	(*RunGCResponse)(nil),                // 20: walbridge.v1.RunGCResponse
+	(*ReadTailsRequest)(nil),             // 21: walbridge.v1.ReadTailsRequest
+	(*LocalLog)(nil),                     // 22: walbridge.v1.LocalLog
+	(*ReadTailsResponse)(nil),            // 23: walbridge.v1.ReadTailsResponse
+	(*GetStatusRequest)(nil),             // 24: walbridge.v1.GetStatusRequest
+	(*GetStatusResponse)(nil),            // 25: walbridge.v1.GetStatusResponse
+	(*GCStatus)(nil),                     // 26: walbridge.v1.GCStatus
+	(*ArchiveStatus)(nil),                // 27: walbridge.v1.ArchiveStatus
+	(*GCZoneStatus)(nil),                 // 28: walbridge.v1.GCZoneStatus
+	(*PoolStatus)(nil),                   // 29: walbridge.v1.PoolStatus
+	(*WriterStatus)(nil),                 // 30: walbridge.v1.WriterStatus
+	(*ZoneStatus)(nil),                   // 31: walbridge.v1.ZoneStatus
+	(*v1.Entry)(nil),                     // 32: walbridge.frame.v1.Entry
+	(*v1.FrameIndex)(nil),                // 33: walbridge.frame.v1.FrameIndex
+	(*timestamppb.Timestamp)(nil),        // 34: google.protobuf.Timestamp
+	(*v1.EpochStart)(nil),                // 35: walbridge.frame.v1.EpochStart
+	(*durationpb.Duration)(nil),          // 36: google.protobuf.Duration
+	(*RelayStatus)(nil),                  // 37: walbridge.v1.RelayStatus
 }
 var file_walbridge_v1_wal_proto_depIdxs = []int32{
-	2,  // 0: walbridge.v1.CopyLogSegmentDataRequest.header:type_name -> walbridge.v1.CopyHeader
-	4,  // 1: walbridge.v1.CopyLogSegmentDataRequest.trailer:type_name -> walbridge.v1.CopyTrailer
-	31, // 2: walbridge.v1.CopyHeader.entries:type_name -> walbridge.frame.v1.Entry
-	3,  // 3: walbridge.v1.CopyHeader.sources:type_name -> walbridge.v1.Source
-	6,  // 4: walbridge.v1.CopyLogSegmentDataResponse.entries:type_name -> walbridge.v1.EntryLocation
-	6,  // 5: walbridge.v1.EntryRange.entry:type_name -> walbridge.v1.EntryLocation
-	7,  // 6: walbridge.v1.FetchLogSegmentRequest.range:type_name -> walbridge.v1.EntryRange
-	32, // 7: walbridge.v1.ListCombinedSegmentsResponse.index:type_name -> walbridge.frame.v1.FrameIndex
-	14, // 8: walbridge.v1.ReportAgentRequest.report:type_name -> walbridge.v1.AgentReport
-	16, // 9: walbridge.v1.AgentReport.ineligible_partitions:type_name -> walbridge.v1.IneligiblePartition
-	15, // 10: walbridge.v1.AgentReport.retention_pins:type_name -> walbridge.v1.RetentionPins
-	14, // 11: walbridge.v1.AgentStatus.report:type_name -> walbridge.v1.AgentReport
-	33, // 12: walbridge.v1.AgentStatus.time:type_name -> google.protobuf.Timestamp
-	33, // 13: walbridge.v1.RunGCResponse.window:type_name -> google.protobuf.Timestamp
-	21, // 14: walbridge.v1.ReadTailsRequest.logs:type_name -> walbridge.v1.LocalLog
-	34, // 15: walbridge.v1.LocalLog.lineage:type_name -> walbridge.frame.v1.EpochStart
-	33, // 16: walbridge.v1.GetStatusResponse.started:type_name -> google.protobuf.Timestamp
-	35, // 17: walbridge.v1.GetStatusResponse.uptime:type_name -> google.protobuf.Duration
-	30, // 18: walbridge.v1.GetStatusResponse.zones:type_name -> walbridge.v1.ZoneStatus
-	28, // 19: walbridge.v1.GetStatusResponse.pool:type_name -> walbridge.v1.PoolStatus
-	29, // 20: walbridge.v1.GetStatusResponse.writers:type_name -> walbridge.v1.WriterStatus
-	17, // 21: walbridge.v1.GetStatusResponse.agent:type_name -> walbridge.v1.AgentStatus
-	36, // 22: walbridge.v1.GetStatusResponse.relay:type_name -> walbridge.v1.RelayStatus
-	25, // 23: walbridge.v1.GetStatusResponse.gc:type_name -> walbridge.v1.GCStatus
-	35, // 24: walbridge.v1.GCStatus.retention:type_name -> google.protobuf.Duration
-	27, // 25: walbridge.v1.GCStatus.zones:type_name -> walbridge.v1.GCZoneStatus
-	26, // 26: walbridge.v1.GCStatus.archive:type_name -> walbridge.v1.ArchiveStatus
-	33, // 27: walbridge.v1.GCZoneStatus.last_success:type_name -> google.protobuf.Timestamp
+	3,  // 0: walbridge.v1.CopyLogSegmentDataRequest.header:type_name -> walbridge.v1.CopyHeader
+	5,  // 1: walbridge.v1.CopyLogSegmentDataRequest.trailer:type_name -> walbridge.v1.CopyTrailer
+	32, // 2: walbridge.v1.CopyHeader.entries:type_name -> walbridge.frame.v1.Entry
+	4,  // 3: walbridge.v1.CopyHeader.sources:type_name -> walbridge.v1.Source
+	7,  // 4: walbridge.v1.CopyLogSegmentDataResponse.entries:type_name -> walbridge.v1.EntryLocation
+	7,  // 5: walbridge.v1.EntryRange.entry:type_name -> walbridge.v1.EntryLocation
+	8,  // 6: walbridge.v1.FetchLogSegmentRequest.range:type_name -> walbridge.v1.EntryRange
+	33, // 7: walbridge.v1.ListCombinedSegmentsResponse.index:type_name -> walbridge.frame.v1.FrameIndex
+	15, // 8: walbridge.v1.ReportAgentRequest.report:type_name -> walbridge.v1.AgentReport
+	17, // 9: walbridge.v1.AgentReport.ineligible_partitions:type_name -> walbridge.v1.IneligiblePartition
+	16, // 10: walbridge.v1.AgentReport.retention_pins:type_name -> walbridge.v1.RetentionPins
+	15, // 11: walbridge.v1.AgentStatus.report:type_name -> walbridge.v1.AgentReport
+	34, // 12: walbridge.v1.AgentStatus.time:type_name -> google.protobuf.Timestamp
+	34, // 13: walbridge.v1.RunGCResponse.window:type_name -> google.protobuf.Timestamp
+	22, // 14: walbridge.v1.ReadTailsRequest.logs:type_name -> walbridge.v1.LocalLog
+	35, // 15: walbridge.v1.LocalLog.lineage:type_name -> walbridge.frame.v1.EpochStart
+	34, // 16: walbridge.v1.GetStatusResponse.started:type_name -> google.protobuf.Timestamp
+	36, // 17: walbridge.v1.GetStatusResponse.uptime:type_name -> google.protobuf.Duration
+	31, // 18: walbridge.v1.GetStatusResponse.zones:type_name -> walbridge.v1.ZoneStatus
+	29, // 19: walbridge.v1.GetStatusResponse.pool:type_name -> walbridge.v1.PoolStatus
+	30, // 20: walbridge.v1.GetStatusResponse.writers:type_name -> walbridge.v1.WriterStatus
+	18, // 21: walbridge.v1.GetStatusResponse.agent:type_name -> walbridge.v1.AgentStatus
+	37, // 22: walbridge.v1.GetStatusResponse.relay:type_name -> walbridge.v1.RelayStatus
+	26, // 23: walbridge.v1.GetStatusResponse.gc:type_name -> walbridge.v1.GCStatus
+	36, // 24: walbridge.v1.GCStatus.retention:type_name -> google.protobuf.Duration
+	28, // 25: walbridge.v1.GCStatus.zones:type_name -> walbridge.v1.GCZoneStatus
+	27, // 26: walbridge.v1.GCStatus.archive:type_name -> walbridge.v1.ArchiveStatus
+	34, // 27: walbridge.v1.GCZoneStatus.last_success:type_name -> google.protobuf.Timestamp
 	0,  // 28: walbridge.v1.ZoneStatus.state:type_name -> walbridge.v1.ZoneState
-	33, // 29: walbridge.v1.ZoneStatus.last_error_time:type_name -> google.protobuf.Timestamp
-	33, // 30: walbridge.v1.ZoneStatus.down_since:type_name -> google.protobuf.Timestamp
-	1,  // 31: walbridge.v1.WalService.CopyLogSegmentData:input_type -> walbridge.v1.CopyLogSegmentDataRequest
-	8,  // 32: walbridge.v1.WalService.FetchLogSegment:input_type -> walbridge.v1.FetchLogSegmentRequest
-	10, // 33: walbridge.v1.WalService.ListCombinedSegments:input_type -> walbridge.v1.ListCombinedSegmentsRequest
-	23, // 34: walbridge.v1.WalService.GetStatus:input_type -> walbridge.v1.GetStatusRequest
-	12, // 35: walbridge.v1.WalService.ReportAgent:input_type -> walbridge.v1.ReportAgentRequest
-	20, // 36: walbridge.v1.WalService.ReadTails:input_type -> walbridge.v1.ReadTailsRequest
-	18, // 37: walbridge.v1.WalService.RunGC:input_type -> walbridge.v1.RunGCRequest
-	5,  // 38: walbridge.v1.WalService.CopyLogSegmentData:output_type -> walbridge.v1.CopyLogSegmentDataResponse
-	9,  // 39: walbridge.v1.WalService.FetchLogSegment:output_type -> walbridge.v1.FetchLogSegmentResponse
-	11, // 40: walbridge.v1.WalService.ListCombinedSegments:output_type -> walbridge.v1.ListCombinedSegmentsResponse
-	24, // 41: walbridge.v1.WalService.GetStatus:output_type -> walbridge.v1.GetStatusResponse
-	13, // 42: walbridge.v1.WalService.ReportAgent:output_type -> walbridge.v1.ReportAgentResponse
-	22, // 43: walbridge.v1.WalService.ReadTails:output_type -> walbridge.v1.ReadTailsResponse
-	19, // 44: walbridge.v1.WalService.RunGC:output_type -> walbridge.v1.RunGCResponse
+	34, // 29: walbridge.v1.ZoneStatus.last_error_time:type_name -> google.protobuf.Timestamp
+	34, // 30: walbridge.v1.ZoneStatus.down_since:type_name -> google.protobuf.Timestamp
+	2,  // 31: walbridge.v1.WalService.CopyLogSegmentData:input_type -> walbridge.v1.CopyLogSegmentDataRequest
+	9,  // 32: walbridge.v1.WalService.FetchLogSegment:input_type -> walbridge.v1.FetchLogSegmentRequest
+	11, // 33: walbridge.v1.WalService.ListCombinedSegments:input_type -> walbridge.v1.ListCombinedSegmentsRequest
+	24, // 34: walbridge.v1.WalService.GetStatus:input_type -> walbridge.v1.GetStatusRequest
+	13, // 35: walbridge.v1.WalService.ReportAgent:input_type -> walbridge.v1.ReportAgentRequest
+	21, // 36: walbridge.v1.WalService.ReadTails:input_type -> walbridge.v1.ReadTailsRequest
+	19, // 37: walbridge.v1.WalService.RunGC:input_type -> walbridge.v1.RunGCRequest
+	6,  // 38: walbridge.v1.WalService.CopyLogSegmentData:output_type -> walbridge.v1.CopyLogSegmentDataResponse
+	10, // 39: walbridge.v1.WalService.FetchLogSegment:output_type -> walbridge.v1.FetchLogSegmentResponse
+	12, // 40: walbridge.v1.WalService.ListCombinedSegments:output_type -> walbridge.v1.ListCombinedSegmentsResponse
+	25, // 41: walbridge.v1.WalService.GetStatus:output_type -> walbridge.v1.GetStatusResponse
+	14, // 42: walbridge.v1.WalService.ReportAgent:output_type -> walbridge.v1.ReportAgentResponse
+	23, // 43: walbridge.v1.WalService.ReadTails:output_type -> walbridge.v1.ReadTailsResponse
+	20, // 44: walbridge.v1.WalService.RunGC:output_type -> walbridge.v1.RunGCResponse
 	38, // [38:45] is the sub-list for method output_type
 	31, // [31:38] is the sub-list for method input_type
 	31, // [31:31] is the sub-list for extension type_name
@@ -2640,21 +2733,21 @@ func file_walbridge_v1_wal_proto_init() {
 		return
 	}
 	file_walbridge_v1_relay_proto_init()
-	file_walbridge_v1_wal_proto_msgTypes[0].OneofWrappers = []any{
+	file_walbridge_v1_wal_proto_msgTypes[1].OneofWrappers = []any{
 		(*CopyLogSegmentDataRequest_Header)(nil),
 		(*CopyLogSegmentDataRequest_Chunk)(nil),
 		(*CopyLogSegmentDataRequest_Trailer)(nil),
 	}
-	file_walbridge_v1_wal_proto_msgTypes[9].OneofWrappers = []any{}
-	file_walbridge_v1_wal_proto_msgTypes[15].OneofWrappers = []any{}
-	file_walbridge_v1_wal_proto_msgTypes[21].OneofWrappers = []any{}
+	file_walbridge_v1_wal_proto_msgTypes[10].OneofWrappers = []any{}
+	file_walbridge_v1_wal_proto_msgTypes[16].OneofWrappers = []any{}
+	file_walbridge_v1_wal_proto_msgTypes[22].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_walbridge_v1_wal_proto_rawDesc), len(file_walbridge_v1_wal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   30,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

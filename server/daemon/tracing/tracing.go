@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"go.opentelemetry.io/contrib/instrumentation/google.golang.org/grpc/otelgrpc"
@@ -25,14 +26,14 @@ type Options struct {
 	Headers string
 	// SampleRatio is the fraction of requests to trace when the caller has made no sampling decision.
 	SampleRatio float64
-	// Version, Cluster and Broker identify this daemon in its traces.
-	Version, Cluster string
-	Broker           int32
+	// Version is the daemon's version.
+	Version string
 }
 
 // Tracer creates and sends traces.
 type Tracer struct {
 	provider *sdk.TracerProvider
+	exporter *brokerExporter
 }
 
 // New returns a Tracer. It does not wait for the collector, which may start later.
@@ -43,20 +44,47 @@ func New(ctx context.Context, o Options) (*Tracer, error) {
 			headers[name] = value
 		}
 	}
-	exporter, err := otlptracegrpc.New(ctx, otlptracegrpc.WithEndpointURL(o.Endpoint),
+	otlp, err := otlptracegrpc.New(ctx, otlptracegrpc.WithEndpointURL(o.Endpoint),
 		otlptracegrpc.WithHeaders(headers),
 		otlptracegrpc.WithTimeout(5*time.Second))
 	if err != nil {
 		return nil, fmt.Errorf("tracing.endpoint %s: %w", o.Endpoint, err)
 	}
-	return &Tracer{provider: sdk.NewTracerProvider(
+	exporter := &brokerExporter{SpanExporter: otlp}
+	exporter.resource.Store(resource.NewSchemaless(
+		attribute.String("service.name", "walbridge"), attribute.String("service.version", o.Version)))
+	return &Tracer{exporter: exporter, provider: sdk.NewTracerProvider(
 		sdk.WithBatcher(exporter), // Its queue is limited; it drops spans when full.
 		sdk.WithSampler(sdk.ParentBased(sdk.TraceIDRatioBased(o.SampleRatio))),
-		sdk.WithResource(resource.NewSchemaless(
-			attribute.String("service.name", "walbridge"), attribute.String("service.version", o.Version),
-			attribute.String("walbridge.cluster", o.Cluster), attribute.Int("walbridge.broker", int(o.Broker)))),
 	)}, nil
 }
+
+// SetBroker adds the broker's identity to the resource of all spans that are not exported yet.
+func (t *Tracer) SetBroker(cluster string, broker int32) {
+	t.exporter.resource.Store(resource.NewSchemaless(append(t.exporter.resource.Load().Attributes(),
+		attribute.String("walbridge.cluster", cluster), attribute.Int("walbridge.broker", int(broker)))...))
+}
+
+// brokerExporter sets the resource at export time, because a provider's resource is immutable.
+type brokerExporter struct {
+	sdk.SpanExporter
+	resource atomic.Pointer[resource.Resource]
+}
+
+func (e *brokerExporter) ExportSpans(ctx context.Context, spans []sdk.ReadOnlySpan) error {
+	wrapped := make([]sdk.ReadOnlySpan, len(spans))
+	for i, span := range spans {
+		wrapped[i] = resourceSpan{span, e.resource.Load()}
+	}
+	return e.SpanExporter.ExportSpans(ctx, wrapped)
+}
+
+type resourceSpan struct {
+	sdk.ReadOnlySpan
+	resource *resource.Resource
+}
+
+func (s resourceSpan) Resource() *resource.Resource { return s.resource }
 
 // Server adds a span to every request, continuing the caller's W3C trace context.
 func (t *Tracer) Server() grpc.ServerOption {

@@ -23,9 +23,10 @@ func TestSpansReachTheCollector(t *testing.T) {
 	require.NoError(t, err)
 	t.Cleanup(got.Close)
 	tracer, err := New(t.Context(), Options{
-		Endpoint: got.Endpoint(), Headers: "authorization=token", SampleRatio: 1, Version: "v", Cluster: "c", Broker: 1,
+		Endpoint: got.Endpoint(), Headers: "authorization=token", SampleRatio: 1, Version: "v",
 	})
 	require.NoError(t, err)
+	tracer.SetBroker("c", 1)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	service := grpc.NewServer(tracer.Server())

@@ -19,8 +19,8 @@ const maxReportAge = time.Minute
 // checkBroker checks the local broker's last report. An agent that is connected only for the relay sends no reports.
 func (ck *checker) checkBroker(s *walbridgev1.AgentStatus, connected bool) {
 	if s.GetIdentityMismatch() != "" {
-		ck.fail("broker", "set cluster_id and broker_id from the broker's meta.properties, or point the broker "+
-			"at its own daemon", "%s", s.GetIdentityMismatch())
+		ck.fail("broker", "correct the daemon's configuration and restart it, or point the broker at its own daemon "+
+			"with rwsm.config.target", "%s", s.GetIdentityMismatch())
 	}
 	report := s.GetReport()
 	age := time.Since(s.GetTime().AsTime()).Round(time.Second)

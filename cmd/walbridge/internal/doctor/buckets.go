@@ -26,7 +26,7 @@ func (ck *checker) checkBuckets(ctx context.Context, status *walbridgev1.GetStat
 	waitForRoutes := ck.startRouteChecks(ctx)
 	var last ownership
 	for _, z := range ck.config.Buckets() {
-		if ck.checkBucket(ctx, z) {
+		if ck.checkBucket(ctx, z) && ck.config.HasIdentity() {
 			last = mergeOwnership(last, ck.checkIdentity(ctx, z))
 		}
 	}
@@ -104,7 +104,7 @@ func (ck *checker) checkS3(ctx context.Context, z config.Zone) bool {
 // checkRoundTrip writes, reads, lists and deletes a small object, and reports whether all steps succeeded.
 func (ck *checker) checkRoundTrip(ctx context.Context, check string, b backends.Bucket) bool {
 	limit := time.Duration(ck.config.Timeouts.Write)
-	name := ck.config.ClusterID + "/doctor/" + ulid.Make().String()
+	name := testPrefix(ck.config) + "/doctor/" + ulid.Make().String()
 	var times []string
 	slow := false
 	for _, step := range roundTrip(b, name) {

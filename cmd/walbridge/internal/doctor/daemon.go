@@ -39,14 +39,15 @@ func (ck *checker) checkDaemon(ctx context.Context) *walbridgev1.GetStatusRespon
 	ck.pass("daemon", "%s responded in %v, incarnation %d, up %v",
 		s.GetVersion(), time.Since(start).Round(100*time.Microsecond),
 		s.GetIncarnation(), s.GetUptime().AsDuration().Round(time.Second))
-	if s.GetClusterId() != ck.config.ClusterID || s.GetBrokerId() != ck.config.BrokerID {
-		ck.fail("daemon", "restart the daemon to apply the configuration",
-			"serving broker %d of cluster %s, which differs from the configuration", s.GetBrokerId(), s.GetClusterId())
-	}
 	if s.GetVersion() != ck.Version {
 		ck.warn("daemon", "restart the daemon after an upgrade",
 			"running %s, but this binary is %s", s.GetVersion(), ck.Version)
 	}
+	if s.GetBrokerId() < 0 { // The daemon is waiting for the agent.
+		ck.checkBroker(s.GetAgent(), false)
+		return s
+	}
+	ck.checkDaemonIdentity(s)
 	if s.GetWaitingFor() != "" {
 		ck.fail("daemon", "see the zones' findings below; no restart is needed", "waiting for %s", s.GetWaitingFor())
 	}

@@ -21,11 +21,11 @@ type Options struct {
 }
 
 // Run performs all checks on a validated configuration. It writes small objects under <cluster>/doctor/ in each bucket.
+// If c has no identity, it uses that of the daemon.
 // Failures, including the cancellation of ctx, are reported as findings.
 func Run(ctx context.Context, c *config.Config, opts Options) []backends.Finding {
-	ck := &checker{Options: opts, config: c}
-	ck.pass("configuration", "broker %d of cluster %s, %d zones, quorum %d",
-		c.BrokerID, c.ClusterID, len(c.Zones), c.Quorum)
+	ck := &checker{Options: opts, config: new(*c)}
+	ck.pass("configuration", "%d zones, quorum %d", len(c.Zones), c.Quorum)
 	if len(c.Zones) == c.Quorum && !isOneRegionalBucket(c.Zones) {
 		ck.warn("configuration", "add a zone to tolerate an outage",
 			"the quorum requires all %d zones: writes fail if one is down", len(c.Zones))

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -18,6 +19,26 @@ import (
 	"github.com/walbridge/walbridge/server/fence"
 	"github.com/walbridge/walbridge/server/incarnation"
 )
+
+// checkDaemonIdentity compares the daemon's identity with the configured one, and completes the latter.
+func (ck *checker) checkDaemonIdentity(s *walbridgev1.GetStatusResponse) {
+	c := ck.config
+	if c.ClusterID != "" && c.ClusterID != s.GetClusterId() || c.BrokerID >= 0 && c.BrokerID != s.GetBrokerId() {
+		ck.fail("daemon", "restart the daemon to apply the configuration",
+			"serving broker %d of cluster %s, which differs from the configuration", s.GetBrokerId(), s.GetClusterId())
+		return
+	}
+	c.ClusterID, c.BrokerID = s.GetClusterId(), s.GetBrokerId()
+	ck.pass("identity", "broker %d of cluster %s, local zone %s", c.BrokerID, c.ClusterID,
+		cmp.Or(s.GetLocalZone(), "none"))
+	if s.GetRack() != "" && s.GetLocalZone() == "" && c.ZoneOf(s.GetRack()) == "" {
+		ck.warn("identity", "name each zone after its brokers' broker.rack, unless this AZ has no bucket",
+			"no zone matches broker.rack %q, so the bucket of %s is preferred", s.GetRack(), c.Zones[0].Name)
+	}
+}
+
+// testPrefix returns the directory for temporary objects.
+func testPrefix(c *config.Config) string { return cmp.Or(c.ClusterID, "unidentified") }
 
 // checkIdentity checks a bucket's zone names and reads this broker's latest incarnation and restore from it.
 func (ck *checker) checkIdentity(ctx context.Context, z config.Zone) ownership {

@@ -65,7 +65,7 @@ func measure(ctx context.Context, c *config.Config, n int, progress func(string)
 	all := []Measurement{}
 	var errs []error
 	for _, z := range c.Zones {
-		times, err := measureZone(ctx, c.ClusterID, z, n, progress)
+		times, err := measureZone(ctx, testPrefix(c), z, n, progress)
 		all = append(all, times...)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("zone %s: %w", z.Name, backends.RedactError(err, z.URL)))

@@ -11,7 +11,7 @@ import (
 // checkRelay reports the fetch route from each leader, grouped by fallback reason.
 func (ck *checker) checkRelay(r *walbridgev1.RelayStatus) {
 	if r == nil {
-		ck.pass("relay", "disabled: relay.listen is not set")
+		ck.pass("relay", "disabled: relay.listen is empty")
 		return
 	}
 	if problem := r.GetRoutingConfig().GetError(); problem != "" {

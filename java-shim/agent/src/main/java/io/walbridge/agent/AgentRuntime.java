@@ -7,6 +7,7 @@ import io.walbridge.agent.kafka.KafkaVersion;
 import io.walbridge.agent.relay.Relay;
 import io.walbridge.agent.upload.RelayUpload;
 import io.walbridge.agent.upload.UploadController;
+import io.walbridge.proto.v1.BrokerIdentity;
 import org.apache.kafka.common.Reconfigurable;
 import org.apache.kafka.common.config.ConfigException;
 import org.apache.kafka.common.metrics.Metrics;
@@ -97,10 +98,6 @@ final class AgentRuntime {
         } catch (IOException e) {
             LOG.error("Cannot export the broker's TLS certificate for the daemon; fetches may stay direct", e);
         }
-        environment.put("WALBRIDGE_CLUSTER_ID", broker.clusterId());
-        environment.put("WALBRIDGE_BROKER_ID", String.valueOf(broker.id()));
-        environment.put("WALBRIDGE_LOCAL_ZONE",
-                Objects.requireNonNullElse(properties.get("broker.rack"), "").toString());
         DaemonProcess daemon = new DaemonProcess(command.toString(), environment, Duration.ofSeconds(1));
         cleanups.push(daemon::close);
     }
@@ -111,7 +108,9 @@ final class AgentRuntime {
             String target = Relay.daemonTarget(broker.config());
             RelayUpload relayUpload = new RelayUpload(broker, upload, target);
             cleanups.push(relayUpload::close);
-            Relay relay = new Relay(broker.clusterView(), target, relayUpload::update);
+            BrokerIdentity identity = BrokerIdentity.newBuilder().setClusterId(broker.clusterId())
+                    .setBrokerId(broker.id()).setRack(broker.rack()).build();
+            Relay relay = new Relay(broker.clusterView(), identity, target, relayUpload::update);
             cleanups.push(relay::close);
             register(relay, RELAY_MBEAN);
             relay.configureInitial(broker.config());

@@ -79,7 +79,7 @@ class BrokerConfigReferenceTest {
     private static String table(String prefix, ConfigDef definition) {
         StringBuilder table = new StringBuilder("| property | type | default | description |\n|---|---|---|---|\n");
         for (ConfigDef.ConfigKey key : definition.configKeys().values()) {
-            if (key.hasDefault()) { // The agent sets the others.
+            if (key.hasDefault() && !key.internalConfig) { // The agent sets the others.
                 String value = ConfigDef.convertToString(key.defaultValue, key.type);
                 String range = key.validator instanceof ConfigDef.Range ? " `" + key.validator + "`" : "";
                 table.append("| `%s` | %s | %s | %s |\n".formatted(prefix + key.name,

@@ -49,13 +49,13 @@ class ShadedJarIT {
     private static final List<Pattern> ALLOWED = List.of(
             Pattern.compile("io/walbridge/.*"),
             Pattern.compile("org/apache/kafka/server/log/remote/storage/RemoteWal[A-Za-z$]*\\.class"),
-            Pattern.compile("META-INF/native/libio_walbridge_shaded_[a-z0-9_]*\\.so"),
             Pattern.compile("META-INF/services/io\\.walbridge\\.shaded\\..*"),
             Pattern.compile("META-INF/(MANIFEST\\.MF|LICENSE.*|NOTICE.*|license/.*|licenses/.*)"));
 
     @TempDir
     Path dir;
 
+    /** In particular, it has no native library, which could not be loaded from a noexec temporary directory. */
     @Test
     void containsOnlyOwnAndRelocatedClasses() throws IOException {
         try (JarFile jar = new JarFile(JAR.toFile())) {
@@ -90,7 +90,7 @@ class ShadedJarIT {
         }
     }
 
-    /** The native library must be found under its relocated name, and grpc its relocated providers. */
+    /** gRPC must find its relocated providers, and work without a native library. */
     @Test
     void callsADaemonOverAUnixSocket() throws Exception {
         Path socket = dir.resolve("s");

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.shim;
 
+import io.walbridge.proto.v1.BrokerIdentity;
 import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.common.config.ConfigDef;
 import org.apache.kafka.common.config.ConfigDef.Importance;
@@ -13,8 +14,8 @@ import java.util.TreeSet;
 
 /**
  * The configuration of {@link GrpcRemoteWalStorageManager} and {@link WalClient}. In the broker's properties the keys
- * have the prefix {@code remote.log.wal.storage.manager.impl.prefix}. The agent adds {@code cluster.id} and
- * {@code broker.id}.
+ * have the prefix {@code remote.log.wal.storage.manager.impl.prefix}. The agent adds {@code cluster.id},
+ * {@code broker.id} and {@code broker.rack}.
  */
 public final class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
 
@@ -27,6 +28,7 @@ public final class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
     public static final String TRACE_SAMPLE = "trace.sample";
     public static final String CLUSTER_ID = "cluster.id";
     public static final String BROKER_ID = "broker.id";
+    public static final String BROKER_RACK = "broker.rack";
 
     /** An upper bound of the bytes that a message adds to its chunk. */
     private static final int CHUNK_OVERHEAD = 1024;
@@ -53,7 +55,9 @@ public final class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
             .define(CLUSTER_ID, Type.STRING, ConfigDef.NO_DEFAULT_VALUE, new ConfigDef.NonEmptyString(),
                     Importance.HIGH, "The cluster's id. The broker sets it.")
             .define(BROKER_ID, Type.INT, ConfigDef.NO_DEFAULT_VALUE, ConfigDef.Range.atLeast(0),
-                    Importance.HIGH, "The broker's id. The broker sets it.");
+                    Importance.HIGH, "The broker's id. The broker sets it.")
+            .defineInternal(BROKER_RACK, Type.STRING, "", new ConfigDef.NonNullValidator(), Importance.HIGH,
+                    "The broker's rack. The broker sets it.");
 
     /** @throws ConfigException if a key is unknown or missing, or if values are invalid or contradict each other */
     public GrpcRemoteWalStorageManagerConfig(Map<String, ?> originals) {
@@ -100,6 +104,11 @@ public final class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
 
     int brokerId() {
         return getInt(BROKER_ID);
+    }
+
+    BrokerIdentity broker() {
+        return BrokerIdentity.newBuilder().setClusterId(clusterId()).setBrokerId(brokerId())
+                .setRack(getString(BROKER_RACK)).build();
     }
 
     private static void checkTarget(String name, Object value) {

@@ -3,6 +3,7 @@ package io.walbridge.shim;
 
 import com.google.protobuf.ByteString;
 import io.grpc.stub.StreamObserver;
+import io.walbridge.proto.v1.BrokerIdentity;
 import io.walbridge.proto.v1.ConnectRequest;
 import io.walbridge.proto.v1.RelayServiceGrpc;
 import io.walbridge.proto.v1.SessionRequest;
@@ -19,11 +20,13 @@ public class RelayClient implements AutoCloseable {
     private static final int MAX_MESSAGE_BYTES = 1 << 20;
 
     private final Target target;
+    private final BrokerIdentity broker;
     private volatile WalChannel channel;
 
     /** @throws IllegalArgumentException if {@code target} is invalid */
-    public RelayClient(String target) {
+    public RelayClient(String target, BrokerIdentity broker) {
         this.target = Target.parse(target);
+        this.broker = broker;
     }
 
     public boolean socketExists() {
@@ -73,7 +76,7 @@ public class RelayClient implements AutoCloseable {
 
     private synchronized WalChannel channel() {
         if (channel == null) {
-            channel = new WalChannel(target, MAX_MESSAGE_BYTES, "walbridge-relay-io");
+            channel = new WalChannel(target, broker, MAX_MESSAGE_BYTES, "walbridge-relay-io");
         }
         return channel;
     }

@@ -6,28 +6,33 @@ import io.grpc.Channel;
 import io.grpc.ClientCall;
 import io.grpc.ConnectivityState;
 import io.grpc.ManagedChannel;
+import io.grpc.Metadata;
 import io.grpc.MethodDescriptor;
 import io.grpc.netty.shaded.io.grpc.netty.NettyChannelBuilder;
 import io.grpc.netty.shaded.io.netty.channel.ChannelOption;
 import io.grpc.netty.shaded.io.netty.channel.EventLoopGroup;
 import io.grpc.netty.shaded.io.netty.channel.MultiThreadIoEventLoopGroup;
-import io.grpc.netty.shaded.io.netty.channel.epoll.Epoll;
-import io.grpc.netty.shaded.io.netty.channel.epoll.EpollDomainSocketChannel;
-import io.grpc.netty.shaded.io.netty.channel.epoll.EpollIoHandler;
 import io.grpc.netty.shaded.io.netty.channel.nio.NioIoHandler;
+import io.grpc.netty.shaded.io.netty.channel.socket.nio.NioDomainSocketChannel;
 import io.grpc.netty.shaded.io.netty.channel.socket.nio.NioSocketChannel;
-import io.grpc.netty.shaded.io.netty.channel.unix.DomainSocketAddress;
 import io.grpc.netty.shaded.io.netty.util.concurrent.DefaultThreadFactory;
-import org.apache.kafka.common.config.ConfigException;
+import io.grpc.stub.MetadataUtils;
+import io.walbridge.proto.v1.BrokerIdentity;
 
+import java.net.UnixDomainSocketAddress;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
 
 /**
  * A lazy connection to the daemon with its own event loop thread. While the daemon is down, calls fail fast and trigger
  * up to ten reconnects per second.
+ *
+ * <p>It uses the JDK's sockets. Netty's native transport would need a writable and executable temporary directory.
  */
 final class WalChannel extends Channel implements AutoCloseable {
+
+    /** See BrokerIdentity in wal.proto. */
+    static final Metadata.Key<byte[]> BROKER = Metadata.Key.of("walbridge-broker-bin", Metadata.BINARY_BYTE_MARSHALLER);
 
     private static final long RECONNECT_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
     private static final int SEND_BUFFER_BYTES = 1 << 20;
@@ -38,18 +43,14 @@ final class WalChannel extends Channel implements AutoCloseable {
     private final ManagedChannel channel;
     private final AtomicLong lastReconnect = new AtomicLong(System.nanoTime() - RECONNECT_NANOS);
 
-    WalChannel(Target target, int maxMessageBytes, String threadName) {
-        DefaultThreadFactory threads = new DefaultThreadFactory(threadName, true);
+    /** @param broker is sent with every call */
+    WalChannel(Target target, BrokerIdentity broker, int maxMessageBytes, String threadName) {
+        thread = new MultiThreadIoEventLoopGroup(1, new DefaultThreadFactory(threadName, true),
+                NioIoHandler.newFactory());
         NettyChannelBuilder builder;
         if (target.isUnix()) {
-            if (!Epoll.isAvailable()) {
-                throw new ConfigException(GrpcRemoteWalStorageManagerConfig.TARGET, target,
-                        "a Unix socket requires Linux and a java.io.tmpdir that is not mounted noexec: "
-                                + Epoll.unavailabilityCause());
-            }
-            thread = new MultiThreadIoEventLoopGroup(1, threads, EpollIoHandler.newFactory());
-            builder = NettyChannelBuilder.forAddress(new DomainSocketAddress(target.path()))
-                    .channelType(EpollDomainSocketChannel.class, DomainSocketAddress.class)
+            builder = NettyChannelBuilder.forAddress(UnixDomainSocketAddress.of(target.path()))
+                    .channelType(NioDomainSocketChannel.class, UnixDomainSocketAddress.class)
                     // gRPC sets this by default, and Netty warns that Unix sockets do not support it.
                     .withOption(ChannelOption.SO_KEEPALIVE, null)
                     // Fits a typical upload request in one write. Linux caps it at net.core.wmem_max.
@@ -57,10 +58,12 @@ final class WalChannel extends Channel implements AutoCloseable {
                     // A path is not a valid :authority.
                     .overrideAuthority("localhost");
         } else {
-            thread = new MultiThreadIoEventLoopGroup(1, threads, NioIoHandler.newFactory());
             builder = NettyChannelBuilder.forTarget(target.dns()).channelType(NioSocketChannel.class);
         }
+        Metadata headers = new Metadata();
+        headers.put(BROKER, broker.toByteArray());
         channel = builder
+                .intercept(MetadataUtils.newAttachHeadersInterceptor(headers))
                 .eventLoopGroup(thread)
                 .usePlaintext()
                 // The callbacks never block.

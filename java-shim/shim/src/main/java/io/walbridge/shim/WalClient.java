@@ -62,10 +62,10 @@ public final class WalClient implements AutoCloseable {
     private final boolean local;
     private final AtomicLong sourceErrorLoggedAt = new AtomicLong(System.nanoTime() - SOURCE_LOG_PERIOD.toNanos());
 
-    /** Connects lazily. Ignores the cluster and broker ids in {@code config}, because requests carry their own. */
+    /** Connects lazily. Every call identifies the broker in {@code config} to the daemon. */
     public WalClient(GrpcRemoteWalStorageManagerConfig config) {
         daemon = "daemon at " + config.target();
-        channel = new WalChannel(config.target(), config.maxMessageBytes(), "walbridge-io");
+        channel = new WalChannel(config.target(), config.broker(), config.maxMessageBytes(), "walbridge-io");
         copyTimeout = config.copyTimeout();
         fetchTimeout = config.fetchTimeout();
         chunkBytes = config.chunkBytes();

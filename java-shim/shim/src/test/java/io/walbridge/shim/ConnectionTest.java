@@ -7,6 +7,7 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.proto.v1.AgentReport;
+import io.walbridge.proto.v1.BrokerIdentity;
 import io.walbridge.proto.v1.ReportAgentRequest;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.junit.jupiter.api.Tag;
@@ -72,8 +73,11 @@ class ConnectionTest {
     @Test
     void reportCarriesTheConfiguredIdentity() throws Exception {
         AgentReport report = AgentReport.newBuilder().setAgentVersion("1").setLagRecords(5).build();
-        try (var daemon = new FakeDaemon(dir.resolve("s")); var manager = Fixture.manager(daemon.socket)) {
+        try (var daemon = new FakeDaemon(dir.resolve("s"));
+             var manager = Fixture.manager(daemon.socket, "broker.rack", "a")) {
             manager.report(report);
+            assertEquals(BrokerIdentity.newBuilder().setClusterId("test-cluster").setBrokerId(Fixture.BROKER)
+                    .setRack("a").build(), BrokerIdentity.parseFrom(daemon.lastBroker));
             assertEquals(ReportAgentRequest.newBuilder().setClusterId("test-cluster").setBrokerId(Fixture.BROKER)
                     .setReport(report).build(), daemon.lastReport);
         }

@@ -86,6 +86,7 @@ final class FakeDaemon implements AutoCloseable {
     /** Counted down when a client has cancelled a fetch. */
     final CountDownLatch cancelled = new CountDownLatch(1);
     volatile CopyHeader lastHeader;
+    volatile byte[] lastBroker;
     volatile ReportAgentRequest lastReport;
     /** The traceparent header of each call, or "". */
     final Queue<String> traces = new ConcurrentLinkedQueue<>();
@@ -127,6 +128,7 @@ final class FakeDaemon implements AutoCloseable {
                     @Override
                     public <Q, R> ServerCall.Listener<Q> interceptCall(ServerCall<Q, R> call, Metadata headers,
                                                                        ServerCallHandler<Q, R> next) {
+                        lastBroker = headers.get(WalChannel.BROKER);
                         String parent = headers.get(Trace.PARENT);
                         traces.add(parent == null ? "" : parent);
                         return next.startCall(call, headers);

@@ -12,6 +12,7 @@ import io.grpc.Status;
 import io.grpc.StatusRuntimeException;
 import io.grpc.stub.ClientCallStreamObserver;
 import io.grpc.stub.StreamObserver;
+import io.walbridge.proto.v1.BrokerIdentity;
 import io.walbridge.proto.v1.SessionRequest;
 import io.walbridge.proto.v1.SessionResponse;
 import org.junit.jupiter.api.Test;
@@ -27,6 +28,8 @@ import java.time.Duration;
 @Timeout(30)
 class RelayClientTest {
 
+    private static final BrokerIdentity BROKER = BrokerIdentity.getDefaultInstance();
+
     @TempDir
     Path dir;
 
@@ -36,7 +39,7 @@ class RelayClientTest {
         Path socket = dir.resolve("s");
         try (var hung = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
             hung.bind(UnixDomainSocketAddress.of(socket));
-            RelayClient client = new RelayClient("unix://" + socket);
+            RelayClient client = new RelayClient("unix://" + socket, BROKER);
             assertTrue(client.socketExists());
             var requests = (ClientCallStreamObserver<SessionRequest>) client.session(new Ignored());
             requests.onNext(SessionRequest.getDefaultInstance());
@@ -55,7 +58,7 @@ class RelayClientTest {
         Path socket = dir.resolve("s");
         try (var hung = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
             hung.bind(UnixDomainSocketAddress.of(socket));
-            RelayClient client = new RelayClient("unix://" + socket);
+            RelayClient client = new RelayClient("unix://" + socket, BROKER);
             var requests = (ClientCallStreamObserver<SessionRequest>) client.session(new Ignored());
             synchronized (client) { // The lock that close holds.
                 assertTimeoutPreemptively(Duration.ofSeconds(20), client::disconnect);
@@ -67,9 +70,9 @@ class RelayClientTest {
 
     @Test
     void detectsAMissingSocket() {
-        assertFalse(new RelayClient("unix://" + dir.resolve("none")).socketExists());
-        assertFalse(new RelayClient("dns:///localhost:9477").socketExists());
-        assertThrows(IllegalArgumentException.class, () -> new RelayClient("localhost"));
+        assertFalse(new RelayClient("unix://" + dir.resolve("none"), BROKER).socketExists());
+        assertFalse(new RelayClient("dns:///localhost:9477", BROKER).socketExists());
+        assertThrows(IllegalArgumentException.class, () -> new RelayClient("localhost", BROKER));
     }
 
     private static final class Ignored implements StreamObserver<SessionResponse> {

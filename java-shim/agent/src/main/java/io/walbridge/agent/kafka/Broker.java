@@ -15,6 +15,9 @@ public interface Broker {
 
     int id();
 
+    /** broker.rack, or empty. */
+    String rack();
+
     /** The KRaft epoch of this broker's registration; -1 before it has registered. */
     long epoch();
 

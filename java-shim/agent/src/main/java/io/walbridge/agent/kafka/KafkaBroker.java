@@ -13,6 +13,7 @@ import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Set;
 import java.util.stream.Collectors;
 
@@ -22,6 +23,7 @@ public final class KafkaBroker implements Broker {
     private final Object replicaManager;
     private final String clusterId;
     private final int id;
+    private final String rack;
     private final Map<Uuid, Path> logDirectories;
     /** Null if durable acks are disabled. */
     private final DurableAcks acks = AckEvents.acks();
@@ -37,6 +39,7 @@ public final class KafkaBroker implements Broker {
         Map<String, Object> properties = config();
         clusterId = MetaProperties.clusterId(properties);
         id = MetaProperties.brokerId(properties);
+        rack = Objects.toString(properties.get("broker.rack"), "").trim();
         logDirectories = Map.copyOf(MetaProperties.logDirectories(properties));
     }
 
@@ -93,6 +96,11 @@ public final class KafkaBroker implements Broker {
     @Override
     public int id() {
         return id;
+    }
+
+    @Override
+    public String rack() {
+        return rack;
     }
 
     @Override

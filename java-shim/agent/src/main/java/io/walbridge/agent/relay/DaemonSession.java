@@ -174,7 +174,7 @@ final class DaemonSession implements WorkerLoop.Step {
                 onClosed(daemon + ": " + status.getDescription() + cause, Duration.ZERO);
                 return;
             }
-            onClosed(status.getCode() == Status.Code.UNIMPLEMENTED ? "the " + daemon + " has no relay.listen"
+            onClosed(status.getCode() == Status.Code.UNIMPLEMENTED ? "the " + daemon + " has an empty relay.listen"
                     : daemon + ": " + status.getCode() + ": " + status.getDescription(), REJECTION_BACKOFF);
             daemon.disconnect();
         }

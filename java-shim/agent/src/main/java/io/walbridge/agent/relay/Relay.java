@@ -7,6 +7,7 @@ import io.walbridge.agent.kafka.LeaderTraffic;
 import io.walbridge.agent.kafka.ProducePipelining;
 import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.agent.worker.WorkerLoop;
+import io.walbridge.proto.v1.BrokerIdentity;
 import io.walbridge.proto.v1.SessionResponse;
 import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
 import io.walbridge.shim.RelayClient;
@@ -53,9 +54,9 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
      * @param upload receives the daemon's responses, which control the upload of relayed partitions
      * @throws ConfigException if the daemon's address is invalid
      */
-    public Relay(ClusterView view, String target, Consumer<SessionResponse> upload) {
+    public Relay(ClusterView view, BrokerIdentity broker, String target, Consumer<SessionResponse> upload) {
         try {
-            daemon = new RelayClient(target);
+            daemon = new RelayClient(target, broker);
         } catch (IllegalArgumentException e) {
             throw new ConfigException(TARGET, target, e.getMessage());
         }

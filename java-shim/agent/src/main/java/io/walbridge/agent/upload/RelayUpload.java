@@ -78,7 +78,8 @@ public final class RelayUpload implements AutoCloseable {
             storage.configure(Map.of(GrpcRemoteWalStorageManagerConfig.TARGET, daemonTarget,
                     GrpcRemoteWalStorageManagerConfig.COPY_TIMEOUT_MS, COPY_TIMEOUT.toMillis(),
                     GrpcRemoteWalStorageManagerConfig.CLUSTER_ID, broker.clusterId(),
-                    GrpcRemoteWalStorageManagerConfig.BROKER_ID, broker.id()));
+                    GrpcRemoteWalStorageManagerConfig.BROKER_ID, broker.id(),
+                    GrpcRemoteWalStorageManagerConfig.BROKER_RACK, broker.rack()));
             return storage;
         });
     }

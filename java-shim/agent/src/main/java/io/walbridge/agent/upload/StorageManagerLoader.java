@@ -33,7 +33,7 @@ final class StorageManagerLoader extends URLClassLoader {
     }
 
     /**
-     * Creates the storage manager and configures it with its own properties, cluster.id and broker.id.
+     * Creates the storage manager and configures it with its own properties, cluster.id, broker.id and broker.rack.
      *
      * @throws ConfigException if the class cannot be instantiated or rejects its configuration
      */
@@ -58,6 +58,7 @@ final class StorageManagerLoader extends URLClassLoader {
         Map<String, Object> properties = config.storageManagerConfig();
         properties.put("cluster.id", broker.clusterId());
         properties.put("broker.id", broker.id());
+        properties.put("broker.rack", broker.rack());
         return properties;
     }
 

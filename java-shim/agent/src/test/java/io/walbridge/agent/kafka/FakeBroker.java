@@ -55,6 +55,11 @@ public final class FakeBroker implements Broker {
     }
 
     @Override
+    public String rack() {
+        return "zone-a";
+    }
+
+    @Override
     public long epoch() {
         return epoch;
     }

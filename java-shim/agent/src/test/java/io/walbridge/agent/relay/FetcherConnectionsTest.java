@@ -11,6 +11,7 @@ import com.google.protobuf.UnknownFieldSet;
 import io.grpc.Status;
 import io.grpc.stub.StreamObserver;
 import io.walbridge.proto.v1.BrokerEndpoint;
+import io.walbridge.proto.v1.BrokerIdentity;
 import io.walbridge.proto.v1.SessionRequest;
 import io.walbridge.proto.v1.SessionResponse;
 import io.walbridge.shim.RelayClient;
@@ -144,7 +145,7 @@ class FetcherConnectionsTest {
         daemon.streams.get(0).onError(Status.UNIMPLEMENTED.asRuntimeException());
         session.runOnce();
         assertFalse(routing.isOpen(2));
-        assertEquals("the daemon has no relay.listen", routing.directReason(2));
+        assertEquals("the daemon has an empty relay.listen", routing.directReason(2));
         assertEquals(1, daemon.streams.size(), "reconnected without a backoff");
     }
 
@@ -211,7 +212,7 @@ class FetcherConnectionsTest {
         private boolean authentic = true;
 
         private Daemon() throws IOException {
-            super("unix:///none");
+            super("unix:///none", BrokerIdentity.getDefaultInstance());
         }
 
         void sendHeartbeat() {

@@ -1,0 +1,102 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/daemonclient"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/config"
+	"github.com/walbridge/walbridge/server/segment"
+)
+
+// configFlags locate the configuration and the identity for commands that access the buckets without a daemon.
+type configFlags struct {
+	path, clusterID, metaProperties string
+}
+
+func (f *configFlags) addFlags(cmd *cobra.Command) {
+	addConfigFlag(cmd, &f.path)
+	cmd.Flags().StringVar(&f.clusterID, "cluster-id", "", "the Kafka cluster's id (default: from the running daemon)")
+	cmd.Flags().StringVar(&f.metaProperties, "meta-properties", "",
+		"read the cluster id and node id from this meta.properties file")
+}
+
+// apply adds the identity from the flags to c. It fails if they contradict c or each other.
+func (f *configFlags) apply(c *config.Config) error {
+	set := func(flag, cluster string, broker int32) error {
+		if err := config.CheckClusterID(cluster); err != nil {
+			return usageErrorf("%s: %v", flag, err)
+		}
+		if c.ClusterID != "" && c.ClusterID != cluster {
+			return usageErrorf("%s: cluster id %s differs from the configured %s", flag, cluster, c.ClusterID)
+		}
+		if c.BrokerID >= 0 && broker >= 0 && c.BrokerID != broker {
+			return usageErrorf("%s: node id %d differs from the configured broker_id %d", flag, broker, c.BrokerID)
+		}
+		c.ClusterID, c.BrokerID = cluster, max(c.BrokerID, broker)
+		return nil
+	}
+	if f.clusterID != "" {
+		if err := set("--cluster-id", f.clusterID, -1); err != nil {
+			return err
+		}
+	}
+	if f.metaProperties == "" {
+		return nil
+	}
+	cluster, broker, err := segment.ReadMetaProperties(f.metaProperties)
+	if err != nil {
+		return usageErrorf("--meta-properties: %v", err)
+	}
+	return set("--meta-properties", cluster, broker)
+}
+
+// load returns the configuration, with the identity from the file, the flags or else the running daemon. ClusterID is
+// always set; BrokerID may be -1.
+func (f *configFlags) load(ctx context.Context) (*config.Config, error) {
+	c, err := loadConfig(f.path)
+	if err != nil {
+		return nil, err
+	}
+	if err := f.apply(c); err != nil {
+		return nil, err
+	}
+	if err := identifyFromDaemon(ctx, c); err != nil && c.ClusterID == "" {
+		return nil, usageErrorf("the cluster id is unknown: %v; pass --cluster-id or --meta-properties", err)
+	}
+	return c, nil
+}
+
+// identifyFromDaemon completes the identity in c from the daemon at c.Listen, unless that serves another broker.
+func identifyFromDaemon(ctx context.Context, c *config.Config) error {
+	if c.HasIdentity() {
+		return nil
+	}
+	daemon := daemonclient.Options{Target: c.Listen}
+	conn, err := daemon.Dial()
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	s, err := walbridgev1.NewWalServiceClient(conn).GetStatus(ctx, &walbridgev1.GetStatusRequest{})
+	switch {
+	case err != nil:
+		return daemon.Explain(err)
+	case s.GetClusterId() == "":
+		return errors.New("no broker has connected to the daemon")
+	case c.ClusterID != "" && c.ClusterID != s.GetClusterId(), c.BrokerID >= 0 && c.BrokerID != s.GetBrokerId():
+		return fmt.Errorf("the daemon serves broker %d of cluster %s", s.GetBrokerId(), s.GetClusterId())
+	}
+	c.ClusterID, c.BrokerID = s.GetClusterId(), s.GetBrokerId()
+	if c.LocalZone == "" {
+		c.LocalZone = c.ZoneOf(s.GetRack())
+	}
+	return nil
+}

@@ -1,0 +1,48 @@
+package main
+
+import (
+	"context"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/walbridge/walbridge/server/daemon"
+)
+
+func TestOfflineIdentity(t *testing.T) {
+	explicit, _, _ := zonesWithObject(t)
+	text, err := os.ReadFile(explicit)
+	require.NoError(t, err)
+	minimal := writeFile(t, strings.TrimPrefix(string(text), "cluster_id: cluster\nbroker_id: 1\n"))
+	meta := writeFile(t, "#comment\nversion=1\ncluster.id=cluster\nnode.id=1\n")
+	run := func(code int, want, command string, args ...string) {
+		t.Helper()
+		expect(t, code, want, append([]string{command, "--config", minimal}, args...)...)
+	}
+	const verified, isLocal = "1 objects, 2 frames", "is the local broker"
+
+	run(exitUsage, "the daemon is not running", "verify")
+	run(exitUsage, "pass --cluster-id or --meta-properties", "export", "--topic", "t", "--dir", t.TempDir())
+	run(exitOK, verified, "verify", "--cluster-id", "cluster")
+	run(exitOK, verified, "verify", "--meta-properties", meta)
+	run(exitUsage, isLocal, "purge", "--meta-properties", meta, "--broker", "1")
+	run(exitUsage, "pass --broker", "restore", "--cluster-id", "cluster", "--log-dir", t.TempDir(), "--dry-run")
+	run(exitUsage, "must be 1 to 64", "verify", "--cluster-id", "../cluster")
+	run(exitUsage, "differs from", "verify", "--cluster-id", "other", "--meta-properties", meta)
+	run(exitUsage, "no valid node.id", "verify", "--meta-properties", minimal)
+	run(exitFailed, "zone a: works", "doctor")
+	expect(t, exitUsage, "differs from the configured cluster", "verify", "--config", explicit, "--cluster-id", "other")
+
+	c, err := loadConfig(explicit)
+	require.NoError(t, err)
+	startDaemon(t, c.Listen, func(ctx context.Context) error {
+		return daemon.Serve(ctx, c, daemonEnvironment(explicit))
+	})
+	run(exitOK, verified, "verify")
+	run(exitUsage, isLocal, "purge", "--broker", "1")
+	run(exitOK, "No objects found", "purge", "--cluster-id", "other", "--broker", "1")
+	_, stdout, _ := walbridge(t, "doctor", "--config", minimal)
+	require.Contains(t, stdout, "identity: broker 1 of cluster cluster")
+}

@@ -1,0 +1,229 @@
+package rpc
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/protobuf/proto"
+
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/catalog"
+	"github.com/walbridge/walbridge/server/config"
+	"github.com/walbridge/walbridge/server/segment"
+)
+
+// BrokerKey is the metadata key in which the agent sends a walbridge.v1.BrokerIdentity with every call.
+const BrokerKey = "walbridge-broker-bin"
+
+// waitingForAgent completes "waiting for".
+const waitingForAgent = "the broker's agent to report the cluster id, node id and rack; " +
+	"start the broker with -javaagent, as a member of the socket's group"
+
+// Identity identifies the broker that a daemon serves. Unknown fields are empty, or -1 for BrokerID.
+type Identity struct {
+	ClusterID string
+	BrokerID  int32
+	Rack      string
+}
+
+func (id *Identity) isKnown() bool { return id.ClusterID != "" && id.BrokerID >= 0 }
+
+// Broker holds the components that depend on the identity.
+type Broker struct {
+	Bucket Bucket
+	// Relay is nil unless Options.HasRelay is set.
+	Relay Relay
+	// LocalZone is empty if no bucket is local.
+	LocalZone string
+	// CheckRack is called when the agent reports a new, non-empty rack. The status shows its error, but calls are still
+	// served. It may be nil.
+	CheckRack func(rack string) error
+}
+
+// identityState tracks the identity, which never changes once it is known.
+type identityState struct {
+	current atomic.Pointer[Identity]
+	// known is closed when current is complete, and bound by Service.Bind.
+	known, bound chan struct{}
+	// accepted is the last value of BrokerKey that passed all checks.
+	accepted atomic.Pointer[string]
+
+	mu      sync.Mutex
+	rack    string
+	rackErr error
+}
+
+func newIdentityState(configured Identity) *identityState {
+	s := &identityState{known: make(chan struct{}), bound: make(chan struct{})}
+	s.current.Store(&configured)
+	if configured.isKnown() {
+		close(s.known)
+	}
+	return s
+}
+
+func (s *identityState) isBound() bool {
+	select {
+	case <-s.bound:
+		return true
+	default:
+		return false
+	}
+}
+
+// addRack adds the rack and the local zone to a status, and their mismatch unless it already has another.
+func (s *Service) addRack(r *walbridgev1.GetStatusResponse) {
+	s.identity.mu.Lock()
+	defer s.identity.mu.Unlock()
+	r.Rack, r.LocalZone = s.identity.rack, s.broker.LocalZone
+	if err := s.identity.rackErr; err != nil && r.GetAgent().GetIdentityMismatch() == "" {
+		r.Agent = cmp.Or(r.Agent, &walbridgev1.AgentStatus{})
+		r.Agent.IdentityMismatch = err.Error()
+	}
+}
+
+// Identified returns a channel that is closed when the identity is known. From then on, calls wait for Bind or Stop.
+func (s *Service) Identified() <-chan struct{} { return s.identity.known }
+
+// Identity returns the identity, which is incomplete before Identified is closed.
+func (s *Service) Identity() Identity { return *s.identity.current.Load() }
+
+// Bind starts serving the identified broker. It must be called at most once.
+func (s *Service) Bind(b Broker) {
+	id := s.Identity()
+	s.broker, s.relay.RelayServiceServer = b, b.Relay
+	s.logs, s.fetcher = segment.NewLogs(id.ClusterID, id.BrokerID), catalog.NewFetcher(id.ClusterID, b.Bucket)
+	close(s.identity.bound)
+}
+
+func (s *Service) identifyUnary(
+	ctx context.Context, request any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler,
+) (any, error) {
+	if err := s.identify(ctx, info.FullMethod); err != nil {
+		return nil, toStatus(err)
+	}
+	return handler(ctx, request)
+}
+
+func (s *Service) identifyStream(
+	srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler,
+) error {
+	if err := s.identify(stream.Context(), info.FullMethod); err != nil {
+		return toStatus(err)
+	}
+	return handler(srv, stream)
+}
+
+// identify checks the caller's identity, if it sent one. It lets no Walbridge call except GetStatus pass before Bind.
+func (s *Service) identify(ctx context.Context, method string) error {
+	if !strings.HasPrefix(method, "/walbridge.") {
+		return nil
+	}
+	values := metadata.ValueFromIncomingContext(ctx, BrokerKey)
+	if len(values) > 0 {
+		if accepted := s.identity.accepted.Load(); accepted != nil && *accepted == values[0] {
+			return nil
+		}
+		return s.acceptBroker(ctx, values[0])
+	}
+	switch {
+	case s.identity.current.Load().isKnown():
+		return s.awaitBind(ctx)
+	case method == walbridgev1.WalService_GetStatus_FullMethodName:
+		return nil
+	}
+	return fmt.Errorf("%w for %s", errNotReady, waitingForAgent)
+}
+
+// acceptBroker checks a value of BrokerKey, and adopts it if the identity is not known yet.
+func (s *Service) acceptBroker(ctx context.Context, value string) error {
+	var m walbridgev1.BrokerIdentity
+	if err := proto.Unmarshal([]byte(value), &m); err != nil {
+		return fmt.Errorf("%w: %s: %w", errInvalid, BrokerKey, err)
+	}
+	caller := &Identity{ClusterID: m.GetClusterId(), BrokerID: m.GetBrokerId(), Rack: m.GetRack()}
+	if err := config.CheckClusterID(caller.ClusterID); err != nil {
+		return fmt.Errorf("%w: %w", errInvalid, err)
+	}
+	if caller.BrokerID < 0 {
+		return fmt.Errorf("%w: broker id %d: must be 0 or more", errInvalid, caller.BrokerID)
+	}
+	if current := s.identity.current.Load(); !current.isKnown() && current.compare(caller) == (mismatchKind{}) {
+		if p, ok := peer.FromContext(ctx); !ok || p.LocalAddr.Network() != "unix" {
+			return fmt.Errorf("%w: cluster_id and broker_id must be configured for calls over TCP", errIdentity)
+		}
+		if s.identity.current.CompareAndSwap(current, caller) {
+			close(s.identity.known)
+		}
+	}
+	if err := s.checkIdentity("call", caller.ClusterID, caller.BrokerID); err != nil {
+		return err
+	}
+	if err := s.awaitBind(ctx); err != nil {
+		return err
+	}
+	s.identity.mu.Lock()
+	defer s.identity.mu.Unlock()
+	if caller.Rack != "" && caller.Rack != s.identity.rack {
+		s.identity.rack = caller.Rack
+		if s.broker.CheckRack != nil {
+			s.identity.rackErr = s.broker.CheckRack(caller.Rack)
+		}
+	}
+	s.identity.accepted.Store(&value)
+	return nil
+}
+
+func (s *Service) awaitBind(ctx context.Context) error {
+	if s.identity.isBound() {
+		return nil
+	}
+	select {
+	case <-s.identity.bound:
+		return nil
+	case <-s.stopping.Done():
+		return errStopping
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// compare returns which of id's known fields differ from other's.
+func (id *Identity) compare(other *Identity) mismatchKind {
+	return mismatchKind{
+		cluster: id.ClusterID != "" && id.ClusterID != other.ClusterID,
+		broker:  id.BrokerID >= 0 && id.BrokerID != other.BrokerID,
+	}
+}
+
+// checkIdentity rejects requests from another broker or cluster. The mismatch is logged and shown in the status, since
+// both sides would otherwise appear healthy while no data is uploaded or relayed.
+func (s *Service) checkIdentity(operation, cluster string, broker int32) error {
+	caller, current := &Identity{ClusterID: cluster, BrokerID: broker}, s.identity.current.Load()
+	kind := current.compare(caller)
+	if kind == (mismatchKind{}) {
+		return nil
+	}
+	var reason string
+	switch configured := s.opts.Identity.compare(caller); {
+	case configured.cluster:
+		reason = fmt.Sprintf("the daemon's cluster_id is %q; correct or remove it", current.ClusterID)
+	case configured.broker:
+		reason = fmt.Sprintf("the daemon's broker_id is %d; correct or remove it", current.BrokerID)
+	default:
+		reason = fmt.Sprintf("the daemon serves broker %d of cluster %q, which connected first; "+
+			"if that broker was replaced, restart the daemon", current.BrokerID, current.ClusterID)
+	}
+	err := fmt.Errorf("%w: %s from broker %d of cluster %.100q, but %s", errIdentity, operation, broker, cluster, reason)
+	if s.agent.recordMismatch(kind, err.Error()) {
+		s.opts.Logger.Warn("broker rejected: its cluster id or node id differs from the daemon's", "err", err)
+	}
+	return err
+}
