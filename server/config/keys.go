@@ -122,8 +122,8 @@ var Keys = []Key{
 			"with regional ones. It determines the upload interval, the object size and the timeouts. A higher " +
 			"target costs less and saves money at lower rates. Use the same value on all hosts."},
 	{Path: "relay.buffer_size", Default: "128MiB", Valid: "16MiB or more",
-		Doc: "The memory limit for buffered Fetch responses and relay writes in progress. Above it, " +
-			"records are sent inline."},
+		Doc: "The memory limit for relayed requests, responses and writes in progress, as a leader and as a " +
+			"follower. Lagging followers get at most half of it. Above it, records are sent inline."},
 	{Path: "relay.prices", Valid: "a YAML file as for `walbridge savings --prices`, or empty",
 		Doc: "Price overrides for the relay's decisions and the reported savings. The relay assumes that an unknown " +
 			"price is that of AWS us-east-1."},

@@ -15,7 +15,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/walbridge/walbridge/server/config"
+	"github.com/walbridge/walbridge/server/connlimit"
 )
+
+// maxScrapers bounds the connections to metrics_listen, none of which is authenticated.
+const maxScrapers = 32
 
 // livenessHandler serves the Kubernetes liveness probe. It returns 503 if the last heartbeat is older than timeout.
 type livenessHandler struct {
@@ -58,7 +62,7 @@ func serveHTTP(c *config.Config, registry *prometheus.Registry, liveness http.Ha
 		if err != nil {
 			return nil, fmt.Errorf("metrics_listen: %w", err)
 		}
-		servers = append(servers, startHTTP(l, metrics, logger))
+		servers = append(servers, startHTTP(connlimit.Listen(l, connlimit.Options{Max: maxScrapers}), metrics, logger))
 	}
 	if c.AdminListen != "" {
 		u, err := url.Parse(c.AdminListen)
@@ -91,6 +95,7 @@ func startHTTP(l net.Listener, h http.Handler, logger *slog.Logger) *http.Server
 	// The write timeout must be long enough for CPU profiles.
 	s := &http.Server{
 		Handler: h, ReadHeaderTimeout: 5 * time.Second, WriteTimeout: 2 * time.Minute, IdleTimeout: time.Minute,
+		MaxHeaderBytes: 16 << 10,
 	}
 	go func() {
 		if err := s.Serve(l); !errors.Is(err, http.ErrServerClosed) {

@@ -5,12 +5,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"sync"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/walbridge/walbridge/backends"
 	relayv1 "github.com/walbridge/walbridge/proto/walbridge/relay/v1"
+	"github.com/walbridge/walbridge/server/connlimit"
+	"github.com/walbridge/walbridge/server/relay/buffer"
 	"github.com/walbridge/walbridge/server/relay/kafkaproto"
 	"github.com/walbridge/walbridge/server/relay/peerauth"
 	"github.com/walbridge/walbridge/server/relay/wire"
@@ -66,13 +71,15 @@ func (t *tickets) take(port int) *ticket {
 }
 
 // serveFollower serves a connection from one of the local broker's replica fetchers.
-func (r *Relay) serveFollower(ctx context.Context, broker net.Conn) {
-	defer r.conns.add(broker, true)()
+func (r *Relay) serveFollower(ctx context.Context, accepted *connlimit.Conn) {
+	defer r.conns.add(accepted, true)()
+	broker := accepted.Conn
 	t := r.tickets.take(broker.RemoteAddr().(*net.TCPAddr).Port)
 	if t == nil {
-		r.opts.Logger.Warn("relay: rejected an unannounced local connection", "from", broker.RemoteAddr().String())
+		r.limits.reject(broker.RemoteAddr(), "unannounced")
 		return
 	}
+	accepted.Admit()
 	defer t.conn.Close()
 	defer r.conns.add(t.conn, false)()
 	if _, err := broker.Write(t.proof); err != nil {
@@ -116,27 +123,32 @@ func (e *brokerError) Error() string { return "broker: " + e.err.Error() }
 
 // run forwards requests until either connection fails.
 func (f *followerSide) run(ctx context.Context) error {
-	var request []byte
-	var err error
 	for {
-		if request, err = wire.ReadKafka(f.in, request, maxRequest); err != nil {
-			return &brokerError{err}
-		}
-		r, err := kafkaproto.ParseRequest(request)
-		if err == nil {
-			err = peerauth.Authorize(r, f.opts.BrokerID)
-		}
-		if err != nil {
-			return err
-		}
-		_ = f.peer.SetDeadline(time.Now().Add(requestTimeout))
-		if err := f.peer.SendBytes(wire.KindRequest, request); err != nil {
+		if err := f.forwardRequest(); err != nil {
 			return err
 		}
 		if err := f.respond(ctx); err != nil {
 			return err
 		}
 	}
+}
+
+// forwardRequest sends the broker's next request to the leader's daemon.
+func (f *followerSide) forwardRequest() error {
+	request, err := wire.ReadKafka(f.in, wire.MaxRequest, f.limits.memory)
+	if err != nil {
+		return &brokerError{err}
+	}
+	defer request.Free()
+	r, err := kafkaproto.ParseRequest(request.Bytes)
+	if err == nil {
+		err = peerauth.Authorize(r, f.opts.BrokerID)
+	}
+	if err != nil {
+		return err
+	}
+	_ = f.peer.SetDeadline(time.Now().Add(requestTimeout))
+	return f.peer.SendBytes(wire.KindRequest, request.Bytes)
 }
 
 // maxEmptyResponse is an upper bound on the bytes of a Fetch response without partitions.
@@ -154,34 +166,59 @@ func (f *followerSide) respond(ctx context.Context) error {
 	if !kind.Is(wire.KindPointers) {
 		return f.forwardInline(kind, n)
 	}
-	var m relayv1.Response
-	if err = f.peer.ReadMessage(kind, n, &m); err != nil {
+	resend, err := f.forwardPointers(ctx, kind, n)
+	if resend == nil {
 		return err
 	}
-	buf := buffers.Get().(*[]byte)
-	response, zone, err := f.rebuild(ctx, &m, *buf)
-	if err == nil {
-		*buf = response
-		defer buffers.Put(buf)
-		if err = wire.WriteKafka(f.broker, response); err != nil {
-			return &brokerError{err}
-		}
-		return nil
-	}
-	if errors.Is(err, errPanicked) {
-		f.opts.Logger.Error("relay: panic; closing the connection", "err", err)
-		return err
-	}
-	f.stats.addReadFailure(f.leader)
-	f.opts.Logger.Warn("relay: bucket read failed; requesting the records inline",
-		"leader", f.leader, "zone", zone, "err", err)
-	if err = f.peer.Send(wire.KindResend, &relayv1.Resend{Zone: zone, Reason: err.Error()}); err != nil {
+	if err = f.peer.Send(wire.KindResend, resend); err != nil {
 		return err
 	}
 	if kind, n, err = f.peer.Next(); err != nil {
 		return err
 	}
 	return f.forwardInline(kind, n)
+}
+
+// forwardPointers rebuilds a response from a message of n bytes and writes it to the broker, or returns a resend request.
+func (f *followerSide) forwardPointers(ctx context.Context, kind wire.Kind, n int) (*relayv1.Resend, error) {
+	payload, err := f.peer.ReadPayload(kind, n, f.limits.forResponse(n))
+	if errors.Is(err, buffer.ErrExhausted) {
+		return &relayv1.Resend{BufferFull: true}, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer payload.Free() // Its budget stands for the copy of the inline bytes in m.
+	var m relayv1.Response
+	if err = proto.Unmarshal(payload.Bytes, &m); err != nil {
+		return nil, err
+	}
+	length := min(int(m.GetLength()), wire.MaxMessage) // rebuild rejects a longer response.
+	var response []byte
+	var zone string
+	buf, err := f.limits.forResponse(length).Get(length)
+	if err == nil {
+		defer buf.Free()
+		response, zone, err = f.rebuild(ctx, &m, buf.Bytes)
+	}
+	switch {
+	case err == nil:
+		if err = wire.WriteKafka(f.broker, response); err != nil {
+			return nil, &brokerError{err}
+		}
+		return nil, nil
+	case errors.Is(err, buffer.ErrExhausted):
+		return &relayv1.Resend{BufferFull: true}, nil
+	}
+	buf.Abandon()
+	if errors.Is(err, errPanicked) {
+		f.opts.Logger.Error("relay: panic; closing the connection", "err", err)
+		return nil, err
+	}
+	f.stats.addReadFailure(f.leader)
+	f.opts.Logger.Warn("relay: bucket read failed; requesting the records inline",
+		"leader", f.leader, "zone", zone, "err", err)
+	return &relayv1.Resend{Zone: wire.Truncate(zone), Reason: wire.Truncate(err.Error())}, nil
 }
 
 // forwardInline copies an inline response of n bytes to the broker.
@@ -191,14 +228,16 @@ func (f *followerSide) forwardInline(kind wire.Kind, n int) error {
 	}
 	const maxBuffered = 1 << 20
 	if n <= maxBuffered { // One write wakes the broker once.
-		b, err := f.peer.ReadPayload(n)
-		if err != nil {
-			return err
+		if buf, exhausted := f.limits.memory.Get(n); exhausted == nil {
+			defer buf.Free()
+			if _, err := io.ReadFull(f.peer, buf.Bytes); err != nil {
+				return err
+			}
+			if err := wire.WriteKafka(f.broker, buf.Bytes); err != nil {
+				return &brokerError{err}
+			}
+			return nil
 		}
-		if err := wire.WriteKafka(f.broker, b); err != nil {
-			return &brokerError{err}
-		}
-		return nil
 	}
 	if _, err := f.broker.Write(wire.KafkaLength(n)); err != nil {
 		return &brokerError{err}

@@ -14,23 +14,24 @@ import (
 
 	relayv1 "github.com/walbridge/walbridge/proto/walbridge/relay/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/connlimit"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
 	"github.com/walbridge/walbridge/server/relay/breaker"
+	"github.com/walbridge/walbridge/server/relay/buffer"
 	"github.com/walbridge/walbridge/server/relay/kafkaproto"
 	"github.com/walbridge/walbridge/server/relay/peerauth"
 	"github.com/walbridge/walbridge/server/relay/wire"
 )
 
-// maxRequest bounds a follower's request, in bytes. Kafka's socket.request.max.bytes defaults to 100 MiB, but a Fetch
-// request for 100,000 partitions takes only 5 MB.
-const maxRequest = 32 << 20
+// resendTimeout is how long a response stays buffered for a resend. It exceeds the timeout of any bucket read.
+const resendTimeout = 10 * time.Second
 
 // serveLeader serves a connection from a follower's daemon.
-func (r *Relay) serveLeader(ctx context.Context, c net.Conn) {
-	defer r.conns.add(c, false)()
-	setUserTimeout(c)
-	_ = c.SetDeadline(time.Now().Add(time.Second))
-	c, err := peerauth.Server(ctx, r.opts.TLS, c)
+func (r *Relay) serveLeader(ctx context.Context, accepted *connlimit.Conn) {
+	defer r.conns.add(accepted, false)()
+	setUserTimeout(accepted.Conn)
+	_ = accepted.SetDeadline(time.Now().Add(time.Second))
+	c, err := peerauth.Server(ctx, r.opts.TLS, accepted)
 	if err != nil {
 		r.opts.Logger.Debug("relay: rejected a peer connection", "err", err)
 		return
@@ -47,6 +48,12 @@ func (r *Relay) serveLeader(ctx context.Context, c net.Conn) {
 		_ = w.Send(wire.KindAck, newAck(&handshake, err))
 		return
 	}
+	release, err := r.limits.admit(accepted, handshake.GetFollower())
+	if err != nil {
+		_ = w.Send(wire.KindAck, newAck(&handshake, err))
+		return
+	}
+	defer release()
 	w.Count = r.stats.wireCounter(handshake.GetFollower())
 	if handshake.GetHeartbeats() {
 		r.serveHeartbeats(w, &handshake)
@@ -150,9 +157,8 @@ type leaderSide struct {
 	peer     *wire.Conn
 	broker   net.Conn
 	in       *bufio.Reader
-	// response is the latest buffered response. The follower may request a resend until its next request.
-	response []byte
-	reserved int64 // bytes acquired from Relay.memory
+	// response is the latest buffered response. If it had pointers, it is retained for a resend request.
+	response *buffer.Buffer
 	// readBreaker tracks the follower's bucket reads. While it is open, records are sent inline until retryReadsAt.
 	readBreaker  breaker.State
 	retryReadsAt time.Time
@@ -167,26 +173,32 @@ type leaderSide struct {
 // run forwards requests until either connection fails.
 func (l *leaderSide) run(ctx context.Context) error {
 	for {
-		_ = l.peer.SetDeadline(time.Now().Add(idleTimeout))
+		timeout := idleTimeout
+		if l.response != nil {
+			timeout = resendTimeout
+		}
+		_ = l.peer.SetDeadline(time.Now().Add(timeout))
 		kind, n, err := l.peer.Next()
+		if n > buffer.Uncounted { // An unfinished request must not hold its budget for long.
+			_ = l.peer.SetDeadline(time.Now().Add(resendTimeout))
+		}
+		netErr, isNetErr := errors.AsType[net.Error](err)
 		switch {
+		case isNetErr && netErr.Timeout() && l.response != nil:
+			l.free()
 		case err != nil:
 			return err
-		case kind.Is(wire.KindResend):
-			var m relayv1.Resend
-			if err := l.peer.ReadMessage(kind, n, &m); err != nil {
+		case kind == wire.KindResend:
+			if err := l.resend(n); err != nil {
 				return err
 			}
-			if err := l.resend(&m); err != nil {
+		case kind.Is(wire.KindRequest):
+			l.free()
+			if err := l.forward(ctx, kind, n); err != nil {
 				return err
 			}
-		case kind.Is(wire.KindRequest) && n <= maxRequest:
-			request, err := l.peer.ReadDecompressed(kind, n)
-			if err != nil {
-				return err
-			}
-			if err := l.forward(ctx, request); err != nil {
-				return err
+			if l.pointersSent.IsZero() {
+				l.free()
 			}
 		default:
 			return fmt.Errorf("unexpected message of kind %d and %d bytes", kind, n)
@@ -194,11 +206,22 @@ func (l *leaderSide) run(ctx context.Context) error {
 	}
 }
 
-func (l *leaderSide) resend(m *relayv1.Resend) error {
+// resend handles a resend request of n bytes.
+func (l *leaderSide) resend(n int) error {
+	var m relayv1.Resend
+	if err := l.peer.ReadMessage(n, &m); err != nil {
+		return err
+	}
 	if l.response == nil {
 		return errors.New("resend requested, but no response is buffered")
 	}
-	l.stats.addResend(l.follower, len(l.response))
+	defer l.free()
+	_ = l.peer.SetDeadline(time.Now().Add(requestTimeout))
+	if m.GetBufferFull() {
+		l.stats.addResend(l.follower, batchstore.BufferFull, len(l.response.Bytes))
+		return l.peer.SendInline(l.response.Bytes)
+	}
+	l.stats.addResend(l.follower, batchstore.ReadFailed, len(l.response.Bytes))
 	if s := l.store.Load(); s != nil {
 		s.ReportReadFailure(m.GetZone())
 	}
@@ -208,26 +231,40 @@ func (l *leaderSide) resend(m *relayv1.Resend) error {
 			"follower", l.follower, "zone", m.GetZone(), "err", m.GetReason(), "backoff", l.readBreaker.Backoff())
 		l.retryReadsAt = time.Now().Add(l.readBreaker.Backoff())
 	}
-	return l.peer.SendInline(l.response)
+	return l.peer.SendInline(l.response.Bytes)
 }
 
-// forward sends a request to the broker and its response to the follower.
-func (l *leaderSide) forward(ctx context.Context, request []byte) error {
-	r, err := kafkaproto.ParseRequest(request)
+// forwardRequest reads a request of the given kind and length, and sends it to the broker.
+func (l *leaderSide) forwardRequest(kind wire.Kind, length int) (api int16, err error) {
+	request, err := l.peer.ReadPayload(kind, length, l.limits.requests)
+	if err != nil {
+		return 0, err
+	}
+	defer request.Free()
+	r, err := kafkaproto.ParseRequest(request.Bytes)
 	if err == nil {
 		err = peerauth.Authorize(r, l.follower)
 	}
 	if err != nil {
-		return err
+		return 0, err
 	}
 	if store := l.store.Load(); store != nil && !l.pointersSent.IsZero() {
 		store.ObserveRound(time.Since(l.pointersSent))
 	}
 	l.pointersSent = time.Time{}
-	r.RaiseLimits(request, l.opts.Policy.FetchBytes())
+	r.RaiseLimits(request.Bytes, l.opts.Policy.FetchBytes())
 	_ = l.broker.SetDeadline(time.Now().Add(requestTimeout))
-	if err = wire.WriteKafka(l.broker, request); err != nil {
-		return fmt.Errorf("broker: %w", err)
+	if err = wire.WriteKafka(l.broker, request.Bytes); err != nil {
+		return 0, fmt.Errorf("broker: %w", err)
+	}
+	return r.API, nil
+}
+
+// forward sends a request to the broker and its response to the follower.
+func (l *leaderSide) forward(ctx context.Context, kind wire.Kind, length int) error {
+	api, err := l.forwardRequest(kind, length)
+	if err != nil {
+		return err
 	}
 	n, err := wire.ReadKafkaLength(l.in)
 	if err != nil && !l.brokerResponded { // TLS 1.3 reports a rejected client certificate on the first read.
@@ -238,41 +275,30 @@ func (l *leaderSide) forward(ctx context.Context, request []byte) error {
 	}
 	l.brokerResponded = true
 	_ = l.peer.SetDeadline(time.Now().Add(requestTimeout))
-	if r.API != kafkaproto.Fetch || n > wire.MaxMessage || !l.reserve(n) {
-		if r.API == kafkaproto.Fetch {
-			l.stats.addInline(l.follower, batchstore.BufferFull, n)
-		}
+	if api != kafkaproto.Fetch {
 		return l.peer.CopyInline(l.in, n)
 	}
-	if _, err := io.ReadFull(l.in, l.response); err != nil {
+	if n <= wire.MaxMessage {
+		l.response, _ = l.limits.forResponse(n).Get(n) // Without a buffer, the response is streamed.
+	}
+	if l.response == nil {
+		l.stats.addInline(l.follower, batchstore.BufferFull, n)
+		return l.peer.CopyInline(l.in, n)
+	}
+	if _, err := io.ReadFull(l.in, l.response.Bytes); err != nil {
 		return fmt.Errorf("broker: %w", err)
 	}
 	return l.respond(ctx)
 }
 
-// reserve resizes the response buffer to n bytes. It reports false if the memory budget is exhausted.
-func (l *leaderSide) reserve(n int) bool {
-	if cap(l.response) >= n && cap(l.response) <= max(1<<20, 8*n) {
-		l.response = l.response[:n]
-		return true
-	}
-	size := max(n+n/4, 16<<10)
-	l.free()
-	if !l.memory.TryAcquire(int64(size)) {
-		return false
-	}
-	l.response, l.reserved = make([]byte, n, size), int64(size)
-	return true
-}
-
 func (l *leaderSide) free() {
-	l.memory.Release(l.reserved)
-	l.response, l.reserved = nil, 0
+	l.response.Free()
+	l.response = nil
 }
 
 // respond sends the buffered response, with pointers instead of the stored batches.
 func (l *leaderSide) respond(ctx context.Context) error {
-	partitions, err := kafkaproto.ParseResponse(l.response)
+	partitions, err := kafkaproto.ParseResponse(l.response.Bytes)
 	if errors.Is(err, kafkaproto.ErrUnauthorized) {
 		return &brokerRejectedError{err, time.Now()} // Forwarding the error would push the follower out of the ISR.
 	}
@@ -282,11 +308,11 @@ func (l *leaderSide) respond(ctx context.Context) error {
 			l.opts.Logger.Warn("relay: cannot parse Fetch response; forwarding it unmodified",
 				"follower", l.follower, "err", err)
 		}
-		l.stats.addInline(l.follower, batchstore.ParseError, len(l.response))
-		return l.peer.SendInline(l.response)
+		l.stats.addInline(l.follower, batchstore.ParseError, len(l.response.Bytes))
+		return l.peer.SendInline(l.response.Bytes)
 	}
 	if len(partitions) == 0 {
-		return l.peer.SendInline(l.response)
+		return l.peer.SendInline(l.response.Bytes)
 	}
 	l.activity.responses.Add(1)
 	start := time.Now()
@@ -294,7 +320,7 @@ func (l *leaderSide) respond(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if l.response = result.Bytes; result.CatchesUp {
+	if l.response.Bytes = result.Bytes; result.CatchesUp {
 		l.lastWhole = time.Now()
 	}
 	l.stats.topics.add(result.Partitions)
@@ -302,15 +328,24 @@ func (l *leaderSide) respond(ctx context.Context) error {
 		l.stats.addInline(l.follower, reason, bytes)
 	}
 	if len(result.Pointers) == 0 {
-		return l.peer.SendInline(l.response)
+		return l.peer.SendInline(l.response.Bytes)
 	}
-	b, err := proto.Marshal(wire.EncodeResponse(l.response, result.Pointers))
+	m := wire.EncodeResponse(l.response.Bytes, result.Pointers)
+	encoded, err := l.limits.forResponse(len(l.response.Bytes)).Get(proto.Size(m))
+	if err != nil {
+		for _, p := range result.Pointers {
+			l.stats.addInline(l.follower, batchstore.BufferFull, p.Length)
+		}
+		return l.peer.SendInline(l.response.Bytes)
+	}
+	defer encoded.Free()
+	b, err := proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(encoded.Bytes[:0], m)
 	if err != nil {
 		return err
 	}
 	l.readBreaker = l.readBreaker.RecordSuccess() // Assumed; a later resend request outweighs it.
 	l.pointersSent = time.Now()
-	l.stats.addStored(l.follower, result.Pointers, len(l.response)-len(b), l.pointersSent.Sub(start))
+	l.stats.addStored(l.follower, result.Pointers, len(l.response.Bytes)-len(b), l.pointersSent.Sub(start))
 	return l.peer.SendBytes(wire.KindPointers, b)
 }
 
@@ -326,12 +361,12 @@ func (l *leaderSide) locate(
 		reason = batchstore.ReadFailed
 	} else if store != nil {
 		return store.Locate(ctx, batchstore.Response{
-			Follower: l.follower, Bytes: l.response, Partitions: partitions,
+			Follower: l.follower, Bytes: l.response.Bytes, Partitions: partitions,
 			// Kafka removes a follower from the ISR unless it reaches the log end offset as of its previous fetch.
 			Whole: now.Sub(l.lastWhole) >= l.opts.Policy.WholeInterval(),
 		})
 	}
-	result := batchstore.Result{Bytes: l.response, CatchesUp: true, Inline: map[batchstore.Reason]int{}}
+	result := batchstore.Result{Bytes: l.response.Bytes, CatchesUp: true, Inline: map[batchstore.Reason]int{}}
 	for _, p := range partitions {
 		result.Partitions = append(result.Partitions, batchstore.Served{TopicID: p.TopicID, Bytes: p.To - p.From})
 		result.Inline[reason] += p.To - p.From

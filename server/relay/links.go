@@ -19,12 +19,8 @@ import (
 // protocolVersion is the highest supported version of the protocol between daemons.
 const protocolVersion = 1
 
-const (
-	// maxRoutesBytes bounds a heartbeat response, and matches gRPC's default limit for the message to the agent.
-	maxRoutesBytes = 4 << 20
-	// maxCooldown is the agent's longest cooldown. An older link error cannot be the cause of a current fallback.
-	maxCooldown = time.Minute
-)
+// maxCooldown is the agent's longest cooldown. An older link error cannot be the cause of a current fallback.
+const maxCooldown = time.Minute
 
 // linkSet uses heartbeats to track which leaders are reachable through their daemons.
 type linkSet struct {
@@ -211,12 +207,12 @@ func (s *linkSet) sendHeartbeats(ctx context.Context, l *link) error {
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
 	for timer := (heartbeatTimer{activity: &s.relay.activity}); ; {
 		_ = c.SetDeadline(time.Now().Add(heartbeatTimeout))
-		heartbeat := &relayv1.Heartbeat{Fallback: s.relay.metadata.Load().fallback(l.leader)}
+		heartbeat := &relayv1.Heartbeat{Fallback: wire.Truncate(s.relay.metadata.Load().fallback(l.leader))}
 		if err := c.Send(wire.KindHeartbeat, heartbeat); err != nil {
 			return err
 		}
 		var ack relayv1.Ack
-		if err := c.ExpectUpTo(wire.KindAck, maxRoutesBytes, &ack); err != nil {
+		if err := c.Expect(wire.KindAck, &ack); err != nil {
 			return err
 		}
 		if ack.GetRoutes() != nil {

@@ -24,11 +24,11 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"golang.org/x/sync/semaphore"
 
 	"github.com/walbridge/walbridge/backends"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/combine"
+	"github.com/walbridge/walbridge/server/connlimit"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
 	"github.com/walbridge/walbridge/server/relay/cost"
@@ -72,8 +72,8 @@ type Options struct {
 	Subjects *regexp.Regexp
 	// Prices is used to estimate savings. There is no estimate if a price is missing.
 	Prices cost.Prices
-	// BufferSize bounds the bytes of buffered responses and of writes in progress on the leader. Records that do not
-	// fit are sent inline.
+	// BufferSize bounds the bytes of buffered responses and of writes in progress, as a leader and as a follower.
+	// Records that do not fit are sent inline.
 	BufferSize int64
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
@@ -87,7 +87,7 @@ type Relay struct {
 	source          net.Addr // source address of outgoing connections, or nil
 	peerListener    net.Listener
 	fetcherListener net.Listener
-	memory          *semaphore.Weighted
+	limits          *limits
 	links           *linkSet
 	router          *router
 	reader          *reader
@@ -115,7 +115,7 @@ func New(opts Options) (*Relay, error) {
 	if err != nil {
 		return nil, fmt.Errorf("relay: %w", err)
 	}
-	r := &Relay{opts: opts, port: port, memory: semaphore.NewWeighted(opts.BufferSize), drained: make(chan struct{})}
+	r := &Relay{opts: opts, port: port, limits: newLimits(opts), drained: make(chan struct{})}
 	if ip := net.ParseIP(host); ip != nil && !ip.IsUnspecified() {
 		r.source = &net.TCPAddr{IP: ip}
 	}
@@ -140,7 +140,7 @@ func New(opts Options) (*Relay, error) {
 func (r *Relay) RunStore(ctx context.Context, id frame.Identity) error {
 	s, err := batchstore.New(batchstore.Options{
 		Identity: id, Objects: r.opts.Objects, Zones: r.opts.Zones,
-		Policy: r.opts.Policy, Memory: r.memory, Logger: r.opts.Logger,
+		Policy: r.opts.Policy, Memory: r.limits.memory, Logger: r.opts.Logger,
 		IsRelayed: func(topic [16]byte) bool { return r.router.current(time.Now()).topics[topic].Relayed },
 	})
 	if err != nil {
@@ -224,7 +224,8 @@ func (r *Relay) Drain(ctx context.Context) {
 	}
 }
 
-func (r *Relay) accept(ctx context.Context, l net.Listener, serve func(context.Context, net.Conn)) {
+func (r *Relay) accept(ctx context.Context, l net.Listener, serve func(context.Context, *connlimit.Conn)) {
+	l = r.limits.listen(l)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for {
@@ -247,7 +248,7 @@ func (r *Relay) accept(ctx context.Context, l net.Listener, serve func(context.C
 					r.opts.Logger.Error("relay: panic; closing the connection", "err", fmt.Sprint(p))
 				}
 			}()
-			serve(ctx, c)
+			serve(ctx, c.(*connlimit.Conn))
 		})
 	}
 }

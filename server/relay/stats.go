@@ -88,9 +88,9 @@ func (s *stats) addStored(follower int32, pointers []wire.Pointer, avoided int, 
 }
 
 // addResend counts a response that was resent inline after it had been sent as pointers.
-func (s *stats) addResend(follower int32, bytes int) {
+func (s *stats) addResend(follower int32, reason batchstore.Reason, bytes int) {
 	s.withPeer(follower, func(p *peerStats) { p.avoidedBytes -= int64(bytes) })
-	s.addInline(follower, batchstore.ReadFailed, bytes)
+	s.addInline(follower, reason, bytes)
 }
 
 // addRequest counts a billable read request, whether or not it succeeds.

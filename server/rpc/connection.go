@@ -20,6 +20,7 @@ import (
 // a client that sends incomplete messages.
 const (
 	maxMessageBytes = 4 << 20
+	maxHeaderBytes  = 16 << 10
 	maxStreams      = 16
 	windowBytes     = 512 << 10
 	// maxReceiving is how many messages of streams are received at once; others wait in their flow control windows.

@@ -171,6 +171,7 @@ func (s *Service) GRPC() (*grpc.Server, *health.Server) {
 		grpc.ForceServerCodecV2(newCodec()),
 		experimental.BufferPool(&bufferPool{}),
 		grpc.MaxRecvMsgSize(maxMessageBytes),
+		grpc.MaxHeaderListSize(maxHeaderBytes),
 		grpc.MaxConcurrentStreams(maxStreams),
 		grpc.InitialWindowSize(windowBytes),
 		grpc.InitialConnWindowSize(4*windowBytes),

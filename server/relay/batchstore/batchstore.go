@@ -13,12 +13,11 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/incarnation"
 	"github.com/walbridge/walbridge/server/relay/breaker"
+	"github.com/walbridge/walbridge/server/relay/buffer"
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 )
 
@@ -58,7 +57,7 @@ type Options struct {
 	// IsRelayed is the allow-list of topic ids. Batches of other topics are never stored.
 	IsRelayed func(topic [16]byte) bool
 	// Memory bounds the bytes that are being written.
-	Memory *semaphore.Weighted
+	Memory *buffer.Budget
 	Logger *slog.Logger
 }
 

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"golang.org/x/sync/semaphore"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
@@ -22,6 +21,7 @@ import (
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/recordbatch"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
+	"github.com/walbridge/walbridge/server/relay/buffer"
 	"github.com/walbridge/walbridge/server/relay/cost"
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 	"github.com/walbridge/walbridge/server/relay/kafkaproto"
@@ -49,7 +49,7 @@ type fixture struct {
 func startStore(t *testing.T, p inlinepolicy.Policy, memory int64, zones ...backends.Zone) *batchstore.Store {
 	s, err := batchstore.New(batchstore.Options{
 		Identity: frame.Identity{ClusterID: "c", BrokerID: 1, Incarnation: 1}, Zones: zones, Policy: p,
-		Memory: semaphore.NewWeighted(memory), IsRelayed: func([16]byte) bool { return true },
+		Memory: buffer.NewBudget(memory), IsRelayed: func([16]byte) bool { return true },
 		Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 	})
 	require.NoError(t, err)

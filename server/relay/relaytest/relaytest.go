@@ -5,6 +5,7 @@ package relaytest
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"fmt"
@@ -53,6 +54,8 @@ type Options struct {
 	Zones  []backends.Zone
 	Policy inlinepolicy.Policy
 	Logger *slog.Logger
+	// BufferSize defaults to 256 MiB.
+	BufferSize int64
 	// Network defaults to TCP. Use a MemNetwork under synctest.
 	Network relay.Network
 	// TLS, if set, enables mTLS for daemons and brokers. It returns a host's certificate and ClientCAs.
@@ -176,7 +179,7 @@ func (h *Host) start(opts Options, port string) (err error) {
 	h.Metrics = prometheus.NewPedanticRegistry()
 	h.Relay, err = relay.New(relay.Options{
 		ClusterID: ClusterID, BrokerID: h.ID, Listen: net.JoinHostPort(h.ip, port), Zones: opts.Zones,
-		Policy: opts.Policy, BufferSize: 256 << 20, Logger: opts.Logger,
+		Policy: opts.Policy, BufferSize: cmp.Or(opts.BufferSize, 256<<20), Logger: opts.Logger,
 		TLS: certificates, Subjects: opts.Subjects, Network: h.network, Registerer: h.Metrics,
 	})
 	if err != nil {
@@ -278,7 +281,7 @@ func (h *Host) serveBroker() {
 			defer c.Close()
 			in := bufio.NewReader(c)
 			for {
-				b, err := wire.ReadKafka(in, nil, 1<<20)
+				b, err := readKafka(in)
 				if err != nil {
 					return
 				}
@@ -387,7 +390,17 @@ func (f *Fetcher) Fetch(replica int32) ([]byte, error) {
 	if _, err := f.Write(kmsg.NewRequestFormatter().AppendRequest(nil, r, 7)); err != nil {
 		return nil, err
 	}
-	return wire.ReadKafka(f.in, nil, wire.MaxInline)
+	return readKafka(f.in)
+}
+
+func readKafka(r *bufio.Reader) ([]byte, error) {
+	n, err := wire.ReadKafkaLength(r)
+	if err != nil {
+		return nil, err
+	}
+	b := make([]byte, n)
+	_, err = io.ReadFull(r, b)
+	return b, err
 }
 
 // Batch returns a record batch of n bytes that spans five offsets. Its records and CRC are not valid.

@@ -6,14 +6,17 @@ package wire
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"io"
 	"net"
 
 	"github.com/klauspost/compress/s2"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/walbridge/walbridge/server/connlimit"
+	"github.com/walbridge/walbridge/server/relay/buffer"
 )
 
 // Kind is a message type.
@@ -33,11 +36,31 @@ const (
 // compressed is the bit in Kind that marks an S2-compressed payload.
 const compressed = 0x80
 
-// Payload limits in bytes: MaxMessage for buffered messages, MaxInline for inline responses, which can be streamed.
+// Payload limits in bytes.
 const (
+	// MaxRequest suffices for a Fetch request with 150,000 partitions.
+	MaxRequest = 8 << 20
+	// MaxMessage bounds a buffered response, and MaxInline one that is streamed.
 	MaxMessage = 64 << 20
 	MaxInline  = 1 << 31
+	// maxAck leaves room for the routes, and matches gRPC's default limit for the message to the agent.
+	maxAck     = 4 << 20
+	maxControl = 16 << 10
+	// maxCompressed bounds a compressed payload, before and after decompression. Larger payloads are mostly records,
+	// which producers compress.
+	maxCompressed = 1 << 20
 )
+
+// maxPayload holds the limit of each valid kind.
+var maxPayload = [256]int{
+	KindHandshake: maxControl, KindAck: maxAck, KindHeartbeat: maxControl, KindResend: maxControl,
+	KindRequest: MaxRequest, KindRequest | compressed: maxCompressed,
+	KindPointers: MaxMessage, KindPointers | compressed: maxCompressed,
+	KindInline: MaxInline,
+}
+
+// Truncate shortens a free-form text, such as an error message, so that it fits into any message.
+func Truncate(text string) string { return fmt.Sprintf("%.1500s", text) }
 
 const headerSize = 5
 
@@ -45,9 +68,8 @@ const headerSize = 5
 type Conn struct {
 	net.Conn
 	// Count, if set, is called with the size of each message sent or received, including its header.
-	Count   func(bytes int)
-	in      *bufio.Reader
-	scratch []byte
+	Count func(bytes int)
+	in    *bufio.Reader
 }
 
 func (c *Conn) count(n int) {
@@ -56,37 +78,34 @@ func (c *Conn) count(n int) {
 	}
 }
 
-// New returns a Conn that uses c.
-func New(c net.Conn) *Conn { return &Conn{Conn: c, in: bufio.NewReaderSize(c, 64<<10)} }
+// New returns a Conn that uses c. It allocates little until Next is called, because the peer may be unauthenticated.
+func New(c net.Conn) *Conn { return &Conn{Conn: c, in: bufio.NewReaderSize(c, 1<<10)} }
 
-// Next reads a message header. The caller must consume the payload, with ReadPayload, ReadDecompressed, ReadMessage or
-// CopyTo, before calling Next again.
+// Next reads a message header and checks the length against the limit of its kind. The caller must consume the payload
+// before calling Next again. Next can be repeated after a timeout.
 func (c *Conn) Next() (kind Kind, length int, err error) {
-	var h [headerSize]byte
-	if _, err := io.ReadFull(c.in, h[:]); err != nil {
+	c.in = bufio.NewReaderSize(c.in, 64<<10) // Has no effect after the first call.
+	return c.next()
+}
+
+func (c *Conn) next() (kind Kind, length int, err error) {
+	h, err := c.in.Peek(headerSize)
+	if err != nil {
 		return 0, 0, err
 	}
 	kind, length = Kind(h[0]), int(binary.BigEndian.Uint32(h[1:]))
-	limit := MaxMessage
-	if kind == KindInline {
-		limit = MaxInline
-	}
-	if k := kind &^ compressed; k < KindHandshake || k > KindResend || length > limit {
-		return 0, 0, fmt.Errorf("invalid message of kind %d and %d bytes", kind, length)
+	if limit := maxPayload[kind]; limit == 0 {
+		return 0, 0, fmt.Errorf("invalid message of kind %d", kind)
+	} else if length > limit {
+		return 0, 0, fmt.Errorf("message of kind %d and %d bytes exceeds the limit of %d", kind, length, limit)
 	}
 	c.count(headerSize + length)
-	return kind, length, nil
+	_, err = c.in.Discard(headerSize)
+	return kind, length, err
 }
 
-// ReadPayload reads the current payload. The result is valid until the next read.
-func (c *Conn) ReadPayload(length int) ([]byte, error) {
-	if cap(c.scratch) < length || cap(c.scratch) > 1<<20 && length < cap(c.scratch)/8 {
-		c.scratch = make([]byte, length)
-	}
-	b := c.scratch[:length]
-	_, err := io.ReadFull(c.in, b)
-	return b, err
-}
+// Read reads from the current payload. The caller must not read beyond it.
+func (c *Conn) Read(p []byte) (int, error) { return c.in.Read(p) }
 
 // CopyTo streams the current payload to w.
 func (c *Conn) CopyTo(w io.Writer, length int) error {
@@ -94,49 +113,64 @@ func (c *Conn) CopyTo(w io.Writer, length int) error {
 	return err
 }
 
-// maxHandshake is small because the sender may be unauthenticated.
-const maxHandshake = 64 << 10
-
-// Expect reads the next message into m. It must be of the given kind, uncompressed and at most 64 KiB.
-func (c *Conn) Expect(want Kind, m proto.Message) error {
-	return c.ExpectUpTo(want, maxHandshake, m)
+// ReadPayload reads and decompresses the current payload into a buffer, which the caller must free. If the budget is
+// exhausted, it discards the payload and returns buffer.ErrExhausted.
+func (c *Conn) ReadPayload(kind Kind, length int, budget *buffer.Budget) (*buffer.Buffer, error) {
+	payload, err := budget.Get(length)
+	if err != nil {
+		_, discardErr := c.in.Discard(length)
+		return nil, cmp.Or(discardErr, err)
+	}
+	if _, err = io.ReadFull(c.in, payload.Bytes); err != nil {
+		payload.Free()
+		return nil, err
+	}
+	if kind&compressed == 0 {
+		return payload, nil
+	}
+	defer payload.Free()
+	return decompress(payload.Bytes, budget)
 }
 
-// ExpectUpTo is like Expect for a message of at most limit bytes.
-func (c *Conn) ExpectUpTo(want Kind, limit int, m proto.Message) error {
-	kind, length, err := c.Next()
+func decompress(b []byte, budget *buffer.Budget) (*buffer.Buffer, error) {
+	n, err := s2.DecodedLen(b)
+	if err != nil {
+		return nil, err
+	}
+	if n > maxCompressed {
+		return nil, fmt.Errorf("compressed message of %d bytes exceeds the limit of %d", n, maxCompressed)
+	}
+	decoded, err := budget.Get(n)
+	if err != nil {
+		return nil, err
+	}
+	if _, err = s2.Decode(decoded.Bytes, b); err != nil {
+		decoded.Free()
+		return nil, err
+	}
+	return decoded, nil
+}
+
+// Expect reads the next message into m. It must be of the given kind: a handshake, ack, heartbeat or resend request.
+func (c *Conn) Expect(want Kind, m proto.Message) error {
+	kind, length, err := c.next()
 	if err != nil {
 		return err
 	}
-	if kind != want || length > limit {
-		return fmt.Errorf("message of kind %d and %d bytes, want kind %d and at most %d", kind, length, want, limit)
+	if kind != want {
+		return fmt.Errorf("message of kind %d, want %d", kind, want)
 	}
-	return c.ReadMessage(kind, length, m)
+	return c.ReadMessage(length, m)
 }
 
-// ReadMessage unmarshals the current payload into m.
-func (c *Conn) ReadMessage(kind Kind, length int, m proto.Message) error {
-	b, err := c.ReadDecompressed(kind, length)
-	if err != nil {
+// ReadMessage unmarshals the current payload into m. It takes no budget, so it is only for the kinds of Expect.
+func (c *Conn) ReadMessage(length int, m proto.Message) error {
+	b := make([]byte, length)
+	if _, err := io.ReadFull(c.in, b); err != nil {
 		return err
 	}
 	return proto.Unmarshal(b, m)
 }
-
-// ReadDecompressed is like ReadPayload, but decompresses the payload if needed.
-func (c *Conn) ReadDecompressed(kind Kind, length int) ([]byte, error) {
-	b, err := c.ReadPayload(length)
-	if err != nil || kind&compressed == 0 {
-		return b, err
-	}
-	n, err := s2.DecodedLen(b)
-	if err != nil || n > MaxMessage {
-		return nil, fmt.Errorf("compressed message of %d bytes: %w", n, errors.Join(err, errTooLong))
-	}
-	return s2.Decode(nil, b)
-}
-
-var errTooLong = fmt.Errorf("limit is %d bytes", MaxMessage)
 
 // Is reports whether kind is k, compressed or not.
 func (kind Kind) Is(k Kind) bool { return kind&^compressed == k }
@@ -150,10 +184,10 @@ func (c *Conn) Send(kind Kind, m proto.Message) error {
 	return c.send(kind, b)
 }
 
-// SendBytes writes a message, compressed if that saves more than 10 %.
+// SendBytes writes a request or pointers, compressed if that saves more than 10 %.
 func (c *Conn) SendBytes(kind Kind, b []byte) error {
-	const minSize, maxSize = 256, 1 << 20 // Larger payloads are mostly records, which producers compress.
-	if len(b) >= minSize && len(b) <= maxSize {
+	const minSize = 256
+	if len(b) >= minSize && len(b) <= maxCompressed {
 		if encoded := s2.Encode(nil, b); len(encoded) < len(b)*9/10 {
 			kind, b = kind|compressed, encoded
 		}
@@ -183,8 +217,9 @@ func header(kind Kind, length int) []byte {
 	return binary.BigEndian.AppendUint32([]byte{byte(kind)}, uint32(length))
 }
 
-// ReadKafka reads a Kafka message of at most limit bytes and strips its length prefix. It reuses buf if possible.
-func ReadKafka(r *bufio.Reader, buf []byte, limit int) ([]byte, error) {
+// ReadKafka reads a Kafka message of at most limit bytes into a buffer, which the caller must free. It strips the
+// length prefix.
+func ReadKafka(r *bufio.Reader, limit int, budget *buffer.Budget) (*buffer.Buffer, error) {
 	n, err := ReadKafkaLength(r)
 	if err != nil {
 		return nil, err
@@ -192,11 +227,15 @@ func ReadKafka(r *bufio.Reader, buf []byte, limit int) ([]byte, error) {
 	if n > limit {
 		return nil, fmt.Errorf("request of %d bytes exceeds the limit of %d", n, limit)
 	}
-	if cap(buf) < n {
-		buf = make([]byte, n, n+n/4)
+	message, err := budget.Get(n)
+	if err != nil {
+		return nil, err
 	}
-	_, err = io.ReadFull(r, buf[:n])
-	return buf[:n], err
+	if _, err = io.ReadFull(r, message.Bytes); err != nil {
+		message.Free()
+		return nil, err
+	}
+	return message, nil
 }
 
 // ReadKafkaLength reads the length prefix of a Kafka message.
@@ -224,6 +263,9 @@ func KafkaLength(n int) []byte { return binary.BigEndian.AppendUint32(nil, uint3
 // which avoids a separate TLS record for the header.
 func write(w io.Writer, header, b []byte) error {
 	const maxCopy = 64 << 10
+	if limited, ok := w.(*connlimit.Conn); ok {
+		w = limited.Conn
+	}
 	if _, ok := w.(*net.TCPConn); !ok && len(b) < maxCopy {
 		_, err := w.Write(append(header, b...))
 		return err

@@ -2,11 +2,17 @@ package wire
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"net"
 	"testing"
 
+	"github.com/klauspost/compress/s2"
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/proto"
+
 	relayv1 "github.com/walbridge/walbridge/proto/walbridge/relay/v1"
+	"github.com/walbridge/walbridge/server/relay/buffer"
 )
 
 // reader is a read-only net.Conn.
@@ -29,42 +35,73 @@ func TestMessages(t *testing.T) {
 		_ = from.CopyInline(bytes.NewReader(long), len(long))
 	}()
 	var handshake relayv1.Handshake
-	if err := to.Expect(KindHandshake, &handshake); err != nil || len(handshake.Zones) != 2 {
-		t.Fatalf("%v, %v", &handshake, err)
-	}
-	kind, n, err := to.Next()
-	if err != nil || !kind.Is(KindRequest) || n > len(long)/10 {
-		t.Fatalf("kind %d, %d bytes, %v: want a request that is compressed", kind, n, err)
-	}
-	if got, err := to.ReadDecompressed(kind, n); err != nil || !bytes.Equal(got, long) {
-		t.Fatalf("%d bytes, %v", len(got), err)
-	}
-	for range 2 {
+	require.NoError(t, to.Expect(KindHandshake, &handshake))
+	require.Len(t, handshake.Zones, 2)
+	for _, want := range []Kind{KindRequest | compressed, KindInline, KindInline} {
 		kind, n, err := to.Next()
-		var got bytes.Buffer
-		if err == nil {
-			err = to.CopyTo(&got, n)
-		}
-		if err != nil || kind != KindInline || !bytes.Equal(got.Bytes(), long) {
-			t.Fatalf("kind %d, %d bytes, %v", kind, got.Len(), err)
-		}
+		require.NoError(t, err)
+		require.Equal(t, want, kind)
+		got, err := to.ReadPayload(kind, n, buffer.NewBudget(1<<20))
+		require.NoError(t, err)
+		require.Equal(t, long, got.Bytes)
 	}
 }
 
+func TestSizeLimits(t *testing.T) {
+	for kind, limit := range map[Kind]int{
+		KindHandshake: 16 << 10, KindHeartbeat: 16 << 10, KindResend: 16 << 10, KindAck: 4 << 20, KindRequest: 8 << 20,
+		KindPointers: 64 << 20, KindRequest | compressed: 1 << 20, KindPointers | compressed: 1 << 20,
+	} {
+		_, _, err := New(reader{Reader: bytes.NewReader(header(kind, limit))}).Next()
+		require.NoError(t, err)
+		_, _, err = New(reader{Reader: bytes.NewReader(header(kind, limit+1))}).Next()
+		require.ErrorContains(t, err, "exceeds the limit")
+	}
+	_, _, err := New(reader{Reader: bytes.NewReader(header(KindResend|compressed, 0))}).Next()
+	require.ErrorContains(t, err, "invalid message of kind")
+	_, err = decompress(s2.Encode(nil, make([]byte, 1<<20+1)), buffer.NewBudget(64<<20))
+	require.ErrorContains(t, err, "exceeds the limit")
+}
+
+// FuzzNext compares the framing with a direct reading of the input. Whatever the input, the budget must be returned.
 func FuzzNext(f *testing.F) {
-	f.Add([]byte{byte(KindHeartbeat), 0, 0, 0, 0, byte(KindRequest), 0, 0, 0, 2, 'h', 'i'})
-	f.Add([]byte{byte(KindPointers) | compressed, 0, 0, 0, 4, 3, 8, 'a', 'b'})
-	f.Add([]byte{byte(KindRequest), 0x7f, 0xff, 0xff, 0xff})
-	f.Fuzz(func(_ *testing.T, b []byte) {
-		c := New(reader{Reader: bytes.NewReader(b)})
+	message := func(kind Kind, b []byte) []byte { return append(header(kind, len(b)), b...) }
+	handshake, _ := proto.Marshal(&relayv1.Handshake{Version: 1, ClusterId: "c", Zones: []string{"a"}})
+	f.Add(append(message(KindHandshake, handshake), message(KindRequest, []byte("hi"))...))
+	f.Add(append(message(KindPointers|compressed, s2.Encode(nil, make([]byte, 100_000))), message(KindResend, nil)...))
+	f.Add(message(KindRequest|compressed, s2.Encode(nil, make([]byte, 20_000))))
+	f.Add(header(KindRequest, 30_000))
+	control := map[Kind]proto.Message{
+		KindHandshake: &relayv1.Handshake{}, KindAck: &relayv1.Ack{}, KindHeartbeat: &relayv1.Heartbeat{},
+		KindResend: &relayv1.Resend{},
+	}
+	f.Fuzz(func(t *testing.T, b []byte) {
+		const size = 64 << 10
+		c, budget := New(reader{Reader: bytes.NewReader(b)}), buffer.NewBudget(size)
 		for {
-			kind, n, err := c.Next()
-			if err != nil || n > len(b) {
-				return
+			kind, n, err := c.next()
+			if err != nil {
+				break
 			}
-			if _, err := c.ReadDecompressed(kind, n); err != nil {
-				return
+			require.Equal(t, header(kind, n), b[:headerSize])
+			var got *buffer.Buffer
+			if m := control[kind]; m != nil {
+				err = c.ReadMessage(n, m)
+			} else {
+				got, err = c.ReadPayload(kind, n, budget)
+			}
+			if err != nil && !errors.Is(err, buffer.ErrExhausted) {
+				break
+			}
+			want := b[headerSize : headerSize+n]
+			if b = b[headerSize+n:]; got != nil {
+				if kind&compressed != 0 {
+					want, _ = s2.Decode(nil, want)
+				}
+				require.True(t, bytes.Equal(want, got.Bytes))
+				got.Free()
 			}
 		}
+		require.True(t, budget.TryAcquire(size), "the budget has leaked")
 	})
 }

@@ -380,9 +380,11 @@ func (x *StoredObject) GetUlid() []byte {
 
 // Resend requests the previous response inline, after a failed bucket read.
 type Resend struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Zone          string                 `protobuf:"bytes,1,opt,name=zone,proto3" json:"zone,omitempty"`
-	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Zone   string                 `protobuf:"bytes,1,opt,name=zone,proto3" json:"zone,omitempty"`
+	Reason string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The follower has no memory to rebuild the response. No bucket is at fault.
+	BufferFull    bool `protobuf:"varint,30,opt,name=buffer_full,json=bufferFull,proto3" json:"buffer_full,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -431,6 +433,13 @@ func (x *Resend) GetReason() string {
 	return ""
 }
 
+func (x *Resend) GetBufferFull() bool {
+	if x != nil {
+		return x.BufferFull
+	}
+	return false
+}
+
 var File_walbridge_relay_v1_peer_proto protoreflect.FileDescriptor
 
 const file_walbridge_relay_v1_peer_proto_rawDesc = "" +
@@ -462,10 +471,12 @@ const file_walbridge_relay_v1_peer_proto_rawDesc = "" +
 	"\fStoredObject\x12\x12\n" +
 	"\x04zone\x18\x01 \x01(\tR\x04zone\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\rR\vincarnation\x12\x12\n" +
-	"\x04ulid\x18\x03 \x01(\fR\x04ulid\"4\n" +
+	"\x04ulid\x18\x03 \x01(\fR\x04ulid\"U\n" +
 	"\x06Resend\x12\x12\n" +
 	"\x04zone\x18\x01 \x01(\tR\x04zone\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reasonBAZ?github.com/walbridge/walbridge/proto/walbridge/relay/v1;relayv1b\x06proto3"
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1f\n" +
+	"\vbuffer_full\x18\x1e \x01(\bR\n" +
+	"bufferFullBAZ?github.com/walbridge/walbridge/proto/walbridge/relay/v1;relayv1b\x06proto3"
 
 var (
 	file_walbridge_relay_v1_peer_proto_rawDescOnce sync.Once

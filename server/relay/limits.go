@@ -1,0 +1,102 @@
+package relay
+
+import (
+	"fmt"
+	"log/slog"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/time/rate"
+
+	"github.com/walbridge/walbridge/server/connlimit"
+	"github.com/walbridge/walbridge/server/relay/buffer"
+)
+
+// The connection limits of ADR 28.
+const (
+	// maxPending bounds the unauthenticated connections of each listener, and maxPendingBytes the input of each: a TLS
+	// handshake with a long certificate chain, and the Handshake message.
+	maxPending      = 512
+	maxPendingBytes = 48 << 10
+	// maxPeerConns bounds the authenticated connections of one follower, and maxConns those of all followers.
+	maxPeerConns = 128
+	maxConns     = 1024
+)
+
+// limits bounds the relay's connections and memory. It is safe for concurrent use.
+type limits struct {
+	// memory covers the leader side, the follower side and the bucket writes. lagging and requests are shares of it,
+	// which leave at least a quarter to in-sync followers.
+	memory, lagging, requests *buffer.Budget
+	fetchBytes                int
+
+	logger   *slog.Logger
+	logOnce  rate.Sometimes
+	rejected *prometheus.CounterVec
+
+	mu         sync.Mutex
+	total      int
+	byFollower map[int32]int
+}
+
+func newLimits(opts Options) *limits {
+	memory := buffer.NewBudget(opts.BufferSize)
+	l := &limits{
+		memory: memory, lagging: memory.Share(opts.BufferSize / 2), requests: memory.Share(opts.BufferSize / 4),
+		fetchBytes: int(opts.Policy.FetchBytes()), byFollower: map[int32]int{},
+		logger: opts.Logger, logOnce: rate.Sometimes{Interval: 10 * time.Second},
+		rejected: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "walbridge_relay_connections_rejected_total",
+			Help: "Connections to the relay's ports that were closed, by reason: evicted before authentication, " +
+				"too_many after it, or unannounced on the loopback port.",
+		}, []string{"reason"}),
+	}
+	if opts.Registerer != nil {
+		opts.Registerer.MustRegister(l.rejected)
+	}
+	return l
+}
+
+// forResponse returns the budget for a Fetch response of n bytes. A response reaches the size limit of a fetch only if
+// its follower has a backlog.
+func (l *limits) forResponse(n int) *buffer.Budget {
+	if n >= l.fetchBytes {
+		return l.lagging
+	}
+	return l.memory
+}
+
+// listen bounds the unauthenticated connections of a listener.
+func (l *limits) listen(inner net.Listener) net.Listener {
+	return connlimit.Listen(inner, connlimit.Options{
+		Max: maxPending, MaxBytes: maxPendingBytes, OnEvict: func(from net.Addr) { l.reject(from, "evicted") },
+	})
+}
+
+// reject counts a closed connection. It logs only some, so that a flood does not fill the log.
+func (l *limits) reject(from net.Addr, reason string) {
+	l.rejected.WithLabelValues(reason).Inc()
+	l.logOnce.Do(func() { l.logger.Warn("relay: connection rejected", "from", from.String(), "reason", reason) })
+}
+
+// admit counts an authenticated connection until release is called. It fails if that would exceed a limit.
+func (l *limits) admit(c *connlimit.Conn, follower int32) (release func(), err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.total >= maxConns || l.byFollower[follower] >= maxPeerConns {
+		l.reject(c.RemoteAddr(), "too_many")
+		return nil, fmt.Errorf("too many relay connections: the limit is %d per follower and %d in total; "+
+			"lower num.replica.fetchers", maxPeerConns, maxConns)
+	}
+	l.total++
+	l.byFollower[follower]++
+	c.Admit()
+	return func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.total--
+		l.byFollower[follower]--
+	}, nil
+}

@@ -1,0 +1,105 @@
+package relay_test
+
+import (
+	"encoding/binary"
+	"net"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	relayv1 "github.com/walbridge/walbridge/proto/walbridge/relay/v1"
+	"github.com/walbridge/walbridge/server/relay/relaytest"
+	"github.com/walbridge/walbridge/server/relay/wire"
+)
+
+func TestFloodDoesNotAffectPeers(t *testing.T) {
+	withCluster(t, func(t *testing.T, f *fixture) {
+		f.fetchNext()
+		address := f.leader.Relay.Status().Listen
+		for i := range 600 {
+			c, err := f.network.Dial(t.Context(), &net.TCPAddr{IP: net.IPv4(127, 1, byte(i>>8), byte(i))}, address)
+			require.NoError(t, err)
+			defer c.Close()
+		}
+		synctest.Wait()
+		require.Contains(t, scrape(f.leader), `connections_rejected_total{reason="evicted"} 88`)
+		require.Equal(t, fetchBytes, f.fetchNext(), "stored bytes of an established connection")
+		f.connect(f.follower)
+		require.Equal(t, fetchBytes, f.fetchNext(), "stored bytes of a new connection")
+	})
+}
+
+func TestConnectionsPerFollower(t *testing.T) {
+	withCluster(t, func(t *testing.T, f *fixture) {
+		for range 127 { // The heartbeats use another one.
+			f.connect(f.follower)
+		}
+		_, err := f.follower.Connect(1)
+		require.ErrorContains(t, err, "too many relay connections")
+		require.NoError(t, f.fetcher.Close())
+		f.connect(f.Hosts[2])
+		synctest.Wait()
+		f.connect(f.follower)
+	}, func(o *relaytest.Options) { o.Hosts = 3 })
+}
+
+func withSmallBuffer(o *relaytest.Options) { o.BufferSize = 32 << 20 }
+
+// Stalled connections with full responses and unfinished requests would together exceed the budget.
+func TestLaggingFollowersDoNotStarveOthers(t *testing.T) {
+	withCluster(t, func(t *testing.T, f *fixture) {
+		backlog := relaytest.Response(1000, relaytest.Batch(0, 8<<20))
+		respond := func(int32) []byte { return backlog }
+		f.leader.Respond.Store(&respond)
+		f.leader.SkipUploads.Store(true)
+		fetch := kmsg.NewPtrFetchRequest()
+		fetch.Version, fetch.ReplicaState.ID = 17, 2
+		for size := 4 << 20; size > 16<<10; size /= 2 {
+			w, _ := f.dialLeader(func(*relayv1.Handshake) {})
+			defer w.Close()
+			require.NoError(t, w.SendBytes(wire.KindRequest, kmsg.NewRequestFormatter().AppendRequest(nil, fetch, 7)[4:]))
+			for range 2 {
+				w, _ = f.dialLeader(func(*relayv1.Handshake) {})
+				defer w.Close()
+				_, err := w.Write(binary.BigEndian.AppendUint32([]byte{byte(wire.KindRequest)}, uint32(size)))
+				require.NoError(t, err)
+			}
+		}
+		synctest.Wait()
+		require.Positive(t, peer(f.leader).InlineBytes["buffer_full"])
+		f.leader.SkipUploads.Store(false)
+		require.Equal(t, 3<<20, f.fetch(relaytest.Response(0, nil, relaytest.Batch(0, 3<<20))))
+	}, withSmallBuffer)
+}
+
+// The follower's daemon is also a leader, and has spent its share on that side.
+func TestFollowerWithoutMemoryRequestsRecordsInline(t *testing.T) {
+	withCluster(t, func(t *testing.T, f *fixture) {
+		backlog := relaytest.Response(1000, relaytest.Batch(0, 8<<20))
+		respond := func(int32) []byte { return backlog }
+		f.follower.Respond.Store(&respond)
+		f.follower.SkipUploads.Store(true)
+		require.NoError(t, f.Hosts[2].AwaitLeaders(2))
+		stalled, err := f.Hosts[2].Connect(2)
+		require.NoError(t, err)
+		fetch := kmsg.NewPtrFetchRequest()
+		fetch.Version, fetch.ReplicaState.ID = 17, 3
+		_, err = stalled.Write(kmsg.NewRequestFormatter().AppendRequest(nil, fetch, 7))
+		require.NoError(t, err)
+		synctest.Wait()
+
+		response := relaytest.Response(0, relaytest.Batch(0, 8<<20))
+		f.fetch(response)
+		require.Equal(t, map[string]uint64{"buffer_full": uint64(len(response))}, peer(f.leader).InlineBytes)
+		require.Zero(t, peer(f.follower).ReadsFailed)
+
+		advance(time.Minute) // The leader frees a response that was not requested again, and keeps the connection.
+		f.offset = 10
+		require.Equal(t, fetchBytes, f.fetchNext())
+		advance(time.Minute)
+		require.Equal(t, fetchBytes, f.fetchNext())
+	}, withSmallBuffer, func(o *relaytest.Options) { o.Hosts = 3 })
+}
