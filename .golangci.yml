@@ -43,7 +43,10 @@ linters:
         frame:
           list-mode: lax
           files: ["${base-path}/server/frame/**", "!$test"]
-          allow: [github.com/walbridge/walbridge/backends$, github.com/walbridge/walbridge/proto/walbridge/frame]
+          allow:
+            - github.com/walbridge/walbridge/backends$
+            - github.com/walbridge/walbridge/proto/walbridge/frame
+            - github.com/walbridge/walbridge/server/recordbatch
           deny:
             - {pkg: github.com/walbridge/walbridge, desc: the storage format is independent of the daemon}
             - {pkg: google.golang.org/grpc, desc: the storage format does no I/O}

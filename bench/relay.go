@@ -29,6 +29,7 @@ func relayGroup(ctx context.Context) ([]Row, error) {
 		s.benchmark("relay.java_throughput", express, javaThroughput, clients.JavaThroughput),
 		s.benchmark("relay.fleet_via_store", express, shareViaStore, clients.Fleet),
 		s.benchmark("relay.dollars_per_gb", express, dollarsPerGB(0.27), clients.Bulk30),
+		s.benchmark("relay.encryption_cpu", express, encryptionCPU, clients.Encryption),
 		s.benchmark("relay.cpu", express, relayCPU, clients.Bulk100),
 		// Last on this cluster, because deleting 1,000 partitions would disturb the next row.
 		s.benchmark("relay.busy_via_store", express, shareViaStore, clients.BusyOne, clients.BusyMany),
@@ -142,6 +143,12 @@ func relayCPU(name string, r clients.Results) []Row {
 	c := r.Worst(clients.CPU)
 	row := compare(name, "CPU-s/GB", c.Walbridge.Median(), c.Stock.Median(), "<=", 1.3)
 	return []Row{row.provided(viaStore(r)).provided(atFullRate(r))}
+}
+
+func encryptionCPU(name string, r clients.Results) []Row {
+	c := r.Worst(clients.EncryptionCPU)
+	row := compare(name, "CPU-s/GB", c.Walbridge.Median(), c.Stock.Median(), "<=", 1.1)
+	return []Row{row.provided(viaStore(r))}
 }
 
 func dollarsPerGB(limit float64) rowsFunc {

@@ -21,7 +21,7 @@ zones:
 # Profiles and metrics for the daemon's own user; off by default.
 # admin_listen: unix:///run/walbridge/admin.sock
 
-# Minimum retention of objects. RF=1 data is retained for as long as a restore needs it.
+# Minimum retention of the WAL upload. RF=1 data is retained for as long as a restore needs it.
 # retention: 1h
 # An optional regional bucket for RF=1 data older than the retention, at about a tenth of the price.
 # archive: s3://my-archive?region=us-east-1
@@ -63,6 +63,7 @@ zones:
 # relay:
 #   listen: tcp://:9478          # for other brokers' daemons; same port on every host; "" closes it
 #   latency_target: 25ms         # added median latency; by default 25ms for zonal buckets, 250ms for regional ones
+#   encryption: true             # of relayed batches in the buckets; needs no keys
 #   buffer_size: 128MiB          # buffered Fetch responses
 #   prices: /etc/walbridge/prices.yaml  # price overrides; optional
 #   peer_subjects: "CN=broker-.*,OU=kafka,O=Example"  # whole subjects of other daemons' certificates; any by default

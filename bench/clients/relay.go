@@ -134,7 +134,8 @@ func (r *Relay) Measure(ctx context.Context, s Scenario, pairs int, withSlow boo
 			}
 		}
 	}
-	if results, r.results = r.results, nil; !withSlow {
+	// The encryption scenario has its own baseline, which a slow round could not share.
+	if results, r.results = r.results, nil; !withSlow || len(results.filter(EncryptionCPU)) > 0 {
 		return results, nil, nil
 	}
 	if err := r.runRound(ctx, s, true, latency.ExpressSlow); err != nil {

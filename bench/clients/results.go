@@ -25,6 +25,8 @@ const (
 	RateKept      Metric = "achieved / offered rate"
 	PutRate       Metric = "PUTs/s"
 	CPU           Metric = "brokers and daemons, CPU-s/GB"
+	// EncryptionCPU is like CPU, but its baseline is the relay without encryption.
+	EncryptionCPU Metric = "CPU-s/GB without and with encryption"
 	Cost          Metric = "cents/GB"
 	reference     Metric = "for reference"
 )
@@ -55,7 +57,7 @@ type Cell struct {
 
 // compare returns the difference of two latencies, or the ratio of other values.
 func (c *Cell) compare(value, baseline float64) float64 {
-	if slices.Contains([]Metric{Throughput, bulkRate, CPU, Cost}, c.Metric) {
+	if slices.Contains([]Metric{Throughput, bulkRate, CPU, EncryptionCPU, Cost}, c.Metric) {
 		return value / baseline
 	}
 	return value - baseline

@@ -27,7 +27,8 @@ func inspectCommand() *cobra.Command {
 		Short: "List and verify the frames in a bucket or object",
 		Long: `Print the frames and entries of one object, or of all objects in a bucket, and verify their checksums.
 No daemon or broker is needed. The argument is a bucket URL as in the configuration, optionally
-followed by an object name. JSON output has one line per object.
+followed by an object name. JSON output has one line per object. The relay's encrypted sections are
+checked without their keys, which are never stored.
 
 Empty objects are unused pre-warmed writers and are not an error. Exit code 3 means that an object is
 corrupt or truncated.`,
@@ -78,6 +79,7 @@ type entryReport struct {
 	LogStartOffset int64  `json:"log_start_offset"`
 	Restorable     bool   `json:"restorable"`
 	Relayed        bool   `json:"relayed,omitempty"`
+	Encrypted      bool   `json:"encrypted,omitempty"`
 	Position       uint32 `json:"position"`
 	Length         uint32 `json:"length"`
 	CRC32C         string `json:"crc32c"`
@@ -205,7 +207,7 @@ func reportEntry(e *framev1.Entry) entryReport {
 		LeaderEpoch: e.GetLeaderEpoch(), BrokerEpoch: e.GetBrokerEpoch(),
 		BaseOffset: e.GetBaseOffset(), LastOffset: e.GetLastOffset(), MaxTimestampMS: e.GetMaxTimestampMs(),
 		LogStartOffset: e.GetLogStartOffset(), Restorable: e.GetRestorable(),
-		Relayed:  e.GetRelayed(),
+		Relayed: e.GetRelayed(), Encrypted: e.GetEncrypted(),
 		Position: e.GetPosition(), Length: e.GetLength(), CRC32C: fmt.Sprintf("%08x", e.GetCrc32C()),
 	}
 }
@@ -219,6 +221,9 @@ func printObject(w io.Writer, r objectReport) error {
 			offsets := "offsets unknown"
 			if e.Restorable || e.Relayed {
 				offsets = fmt.Sprintf("offsets %d-%d epoch %d", e.BaseOffset, e.LastOffset, e.LeaderEpoch)
+			}
+			if e.Encrypted {
+				offsets += ", encrypted"
 			}
 			fmt.Fprintf(w, "    %s-%d: %s, %d bytes at %d\n",
 				cmp.Or(e.Topic, "topic id "+e.TopicID), e.Partition, offsets, e.Length, e.Position)

@@ -110,7 +110,9 @@ func (o *purgeOptions) print(w io.Writer, stored []gc.Usage, active bool) error 
 	t := table{header: "INCARNATION\tFIRST WINDOW\tLAST WINDOW\tOBJECTS\tSIZE\tCONTENTS"}
 	for _, s := range stored {
 		contents := "replicated partitions"
-		if s.Kind != "replicated" {
+		if s.Kind == "relayed" {
+			contents = "relayed batches"
+		} else if s.Kind != "replicated" {
 			contents = "RF=1 data: may be the only copy"
 			t.footer = "WARNING: purging RF=1 data can cause permanent data loss.\n"
 		}

@@ -184,15 +184,15 @@ func (s *scenario) awaitBucketTraffic(t *testing.T) {
 }
 
 // countStoredBytes returns a counter of the topic's bytes that broker 1 replicates through a bucket from now on.
-func (s *scenario) countStoredBytes(t *testing.T, topic string) func() int {
+func (c cluster) countStoredBytes(t *testing.T, topic string) func() int {
 	var id kadm.TopicID
 	fixture.Eventually(t, "the metadata contains "+topic, func(ctx context.Context) error {
-		topics, err := s.Admin().ListTopics(ctx, topic)
+		topics, err := c.Admin().ListTopics(ctx, topic)
 		id = topics[topic].ID
 		return errors.Join(err, topics.Error())
 	})
 	total := func() int {
-		for _, counters := range relayStatus(t, s.Zones[leaderZone]).GetTopics() {
+		for _, counters := range relayStatus(t, c.Zones[leaderZone]).GetTopics() {
 			if counters.GetTopicId() == base64.RawURLEncoding.EncodeToString(id[:]) {
 				return int(counters.GetStoredBytes())
 			}

@@ -107,7 +107,7 @@ func (c *Catalog) Read(ctx context.Context) error { return c.walk(ctx, Root(c.cl
 // [incarnation.Claim]) is not sufficient, because a failed daemon start may have left a claim with the same number, so
 // an object must confirm the kind.
 type incarnationKind struct {
-	isClaimReplicated bool        // the claim's kind is Replicated
+	isClaimReplicated bool        // the claim's kind is Replicated or Relayed
 	hasReplicatedData atomic.Bool // an object contains replicated data
 }
 
@@ -133,7 +133,8 @@ func (c *Catalog) walk(ctx context.Context, root Dir, since string) error {
 			current = &incarnationKind{}
 			if length := claims[dir.Incarnation]; c.unreplicatedOnly && length > 0 {
 				owner, err := incarnation.Read(ctx, c.store, c.cluster, dir.Broker, dir.Incarnation, length)
-				current.isClaimReplicated = err == nil && owner.Kind == incarnation.Replicated
+				current.isClaimReplicated = err == nil &&
+					(owner.Kind == incarnation.Replicated || owner.Kind == incarnation.Relayed)
 			}
 		case WindowLevel:
 			if s := current; dir.Path >= since {

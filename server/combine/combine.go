@@ -105,10 +105,27 @@ func (c *Combiner) Copy(ctx context.Context, sections []frame.Section, waited ti
 	if err != nil {
 		return Result{}, fmt.Errorf("upload: %w", err)
 	}
-	r := &request{
-		ctx: ctx, sections: sections, entries: len(sections), size: size, done: make(chan struct{}),
-		due: time.Now().Add(c.opts.Linger - waited),
+	return c.submit(ctx, &request{
+		sections: sections, entries: len(sections), size: size, due: time.Now().Add(c.opts.Linger - waited),
+	})
+}
+
+// Write is like Copy for a frame that the caller has encoded with the Combiner's identity. It stores the frame as it
+// is, without lingering or copying. The frame must never change afterwards.
+func (c *Combiner) Write(ctx context.Context, f *frame.Frame) (Result, error) {
+	if f.Size() > c.opts.Caps.MaxAppend {
+		return Result{}, fmt.Errorf("upload: frame of %d bytes, at most %d: %w",
+			f.Size(), c.opts.Caps.MaxAppend, backends.ErrTooLarge)
 	}
+	// The size exceeds that of a full frame's requests, so the queue yields the request alone.
+	return c.submit(ctx, &request{
+		encoded: f, entries: len(f.Index.Entries), size: c.opts.MaxFrameBytes, due: time.Now(),
+	})
+}
+
+// submit queues r and waits for its result.
+func (c *Combiner) submit(ctx context.Context, r *request) (Result, error) {
+	r.ctx, r.done = ctx, make(chan struct{})
 	if err := c.queue.put(r); err != nil {
 		return Result{}, fmt.Errorf("upload: %w", err)
 	}

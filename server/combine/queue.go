@@ -14,7 +14,9 @@ import (
 type request struct {
 	ctx      context.Context
 	sections []frame.Section
-	entries  int // number of sections
+	// encoded, if set, replaces sections. It is not combined with other requests.
+	encoded *frame.Frame
+	entries int // number of sections
 	// size is how many bytes the sections add to a frame, including their index entries.
 	size int64
 	due  time.Time // when its linger ends

@@ -57,14 +57,22 @@ func (w *writer) next(ctx context.Context) ([]*request, error) {
 	return w.queue.next(ctx)
 }
 
-// write stores batch as one frame and completes its requests.
-func (w *writer) write(ctx context.Context, batch []*request) {
+// encode returns the frame of a batch.
+func (w *writer) encode(batch []*request) (*frame.Frame, error) {
+	if f := batch[0].encoded; f != nil {
+		return f, nil
+	}
 	var sections []frame.Section
 	for _, r := range batch {
 		sections = append(sections, r.sections...)
 		r.sections = nil // The frame has its own copy of the bytes.
 	}
-	f, err := frame.Encode(w.opts.Identity, sections)
+	return frame.Encode(w.opts.Identity, sections)
+}
+
+// write stores batch as one frame and completes its requests.
+func (w *writer) write(ctx context.Context, batch []*request) {
+	f, err := w.encode(batch)
 	if err != nil {
 		w.fail(batch, err)
 		return

@@ -103,6 +103,7 @@ type Pool struct {
 type Relay struct {
 	Listen        string   `yaml:"listen"`
 	LatencyTarget Duration `yaml:"latency_target"`
+	Encryption    bool     `yaml:"encryption"`
 	BufferSize    Bytes    `yaml:"buffer_size"`
 	Prices        string   `yaml:"prices"`
 	PeerSubjects  string   `yaml:"peer_subjects"`

@@ -55,8 +55,9 @@ var Keys = []Key{
 		Doc: "The number of buckets that must store a frame before it is acknowledged. Default: a majority."},
 
 	{Path: "retention", Default: "1h", Valid: "1m or more",
-		Doc: "The minimum time for which objects are retained. Objects of RF=1 partitions are retained for as long " +
-			"as they are needed to restore the log."},
+		Doc: "The minimum time for which objects of the WAL upload are retained. Those of RF=1 partitions are " +
+			"retained for as long as they are needed to restore the log. The relay's own objects are deleted after " +
+			"about five minutes."},
 	{Path: "archive", Valid: bucketURL + ", or empty for none", Env: envArchive, Secret: true,
 		Doc: "A regional bucket to which RF=1 data is moved after `retention` (experimental). Without it, the data " +
 			"stays in zonal storage, which costs about ten times as much. It must be the same on all brokers and " +
@@ -121,6 +122,9 @@ var Keys = []Key{
 		Doc: "The median latency that the relay may add to replication: by default 25ms with zonal buckets and 250ms " +
 			"with regional ones. It determines the upload interval, the object size and the timeouts. A higher " +
 			"target costs less and saves money at lower rates. Use the same value on all hosts."},
+	{Path: "relay.encryption", Default: "true", Valid: "true or false", Reload: true,
+		Doc: "Whether this daemon encrypts the batches that it stores for the relay. If false, anyone who can read " +
+			"the buckets can read them; followers still authenticate them. The WAL upload is never encrypted."},
 	{Path: "relay.buffer_size", Default: "128MiB", Valid: "16MiB or more",
 		Doc: "The memory limit for relayed requests, responses and writes in progress, as a leader and as a " +
 			"follower. Lagging followers get at most half of it. Above it, records are sent inline."},

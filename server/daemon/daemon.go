@@ -46,6 +46,8 @@ type Options struct {
 	GRPC []grpc.ServerOption
 	// RelayTLS returns the current mTLS configuration of the relay. It is nil without TLS.
 	RelayTLS func() *tls.Config
+	// RelayEncryption returns the current value of relay.encryption. Default: true.
+	RelayEncryption func() bool
 	// Storage determines the relay's policy and its reported savings.
 	Storage cost.Storage
 
@@ -144,15 +146,15 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 		}()
 	}
 
-	// Status reports the unreplicated incarnation. It must be the higher one, or doctor detects a second daemon.
-	replicated, ok := claimIncarnation(ctx, zones, service, opts, incarnation.Replicated)
-	if !ok {
-		return stopReason(ctx, opts.Logger)
+	// Status reports the unreplicated incarnation. It must be the highest one, or doctor detects a second daemon.
+	numbers := map[incarnation.Kind]uint32{}
+	for _, kind := range []incarnation.Kind{incarnation.Relayed, incarnation.Replicated, incarnation.Unreplicated} {
+		var ok bool
+		if numbers[kind], ok = claimIncarnation(ctx, zones, service, opts, kind); !ok {
+			return stopReason(ctx, opts.Logger)
+		}
 	}
-	unreplicated, ok := claimIncarnation(ctx, zones, service, opts, incarnation.Unreplicated)
-	if !ok {
-		return stopReason(ctx, opts.Logger)
-	}
+	replicated, unreplicated := numbers[incarnation.Replicated], numbers[incarnation.Unreplicated]
 	guard := fence.NewGuard(fence.Broker{Zones: zones, Cluster: c.ClusterID, ID: c.BrokerID})
 	copier, err := newWriters(opts, clock, zones, replicated, unreplicated, guard, cancel)
 	if err != nil {
@@ -167,7 +169,7 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 		return err
 	}
 	running.start(repairer.Run)
-	collector := newCollector(opts, clock, replicated, unreplicated, func() *rpc.RetentionPins {
+	collector := newCollector(opts, clock, numbers, func() *rpc.RetentionPins {
 		ctx, cancel := context.WithTimeout(ctx, fenceCheckTimeout)
 		defer cancel()
 		if !guard.IsCurrent(ctx) { // A fenced broker's pins do not cover the uploads of its replacement.
@@ -182,7 +184,7 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 	})
 	server.setReady()
 	if fetchRelay != nil {
-		id := frame.Identity{ClusterID: c.ClusterID, BrokerID: c.BrokerID, Incarnation: replicated}
+		id := frame.Identity{ClusterID: c.ClusterID, BrokerID: c.BrokerID, Incarnation: numbers[incarnation.Relayed]}
 		running.start(func(ctx context.Context) {
 			if err := fetchRelay.RunStore(ctx, id); err != nil {
 				opts.Logger.Error("relay: cannot open the buckets; sending all records inline", "err", err)
@@ -242,7 +244,8 @@ func newRelay(opts Options, clock incarnation.Clock, wal backends.Bucket) (*rela
 		ClusterID: c.ClusterID, BrokerID: c.BrokerID, Zones: quorum.LocalFirst(opts.Zones, c.LocalZone),
 		Listen: strings.TrimPrefix(c.Relay.Listen, "tcp://"), WAL: wal, WALLinger: time.Duration(c.Combine.Linger),
 		Subjects: subjects, BufferSize: int64(c.Relay.BufferSize), CPUPressure: cpuPressure,
-		Policy: inlinepolicy.New(opts.Storage, time.Duration(c.Relay.LatencyTarget), time.Duration(c.Retention)),
+		IsEncrypted: opts.RelayEncryption,
+		Policy:      inlinepolicy.New(opts.Storage, time.Duration(c.Relay.LatencyTarget), relayedLifetime(c)),
 		Objects: batchstore.Objects{
 			Clock: clock, MaxItemAge: time.Duration(c.Pool.MaxItemAge), Age: time.Duration(c.Combine.ObjectAge),
 		},

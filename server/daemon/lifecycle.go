@@ -21,17 +21,22 @@ func maxOpenTime(c *config.Config) time.Duration {
 	return c.MaxObjectOpenTime() + time.Duration(c.Timeouts.Copy)
 }
 
-func newCollector(opts Options, clock incarnation.Clock, replicated, unreplicated uint32,
+// relayedLifetime returns how long the relay's objects typically exist. GC adds half of a window and of its interval.
+func relayedLifetime(c *config.Config) time.Duration {
+	return gc.RelayedRetention + maxOpenTime(c) + gc.Interval
+}
+
+func newCollector(opts Options, clock incarnation.Clock, numbers map[incarnation.Kind]uint32,
 	pins func() *rpc.RetentionPins, archived *gc.Archive, repairer *repair.Repairer,
 ) *gc.Collector {
-	c := opts.Config
+	c, kinds := opts.Config, map[uint32]incarnation.Kind{}
+	for kind, number := range numbers {
+		kinds[number] = kind
+	}
 	return gc.New(gc.Options{
 		ClusterID: c.ClusterID, BrokerID: c.BrokerID, Zones: opts.Zones, Quorum: c.Quorum,
-		Clock: clock, Incarnations: map[uint32]incarnation.Kind{
-			replicated: incarnation.Replicated, unreplicated: incarnation.Unreplicated,
-		},
-		Retention: time.Duration(c.Retention), MaxOpenTime: maxOpenTime(c),
-		Pins: func() *gc.RetentionPins { return pinnedWindows(pins(), clock, unreplicated) },
+		Clock: clock, Incarnations: kinds, Retention: time.Duration(c.Retention), MaxOpenTime: maxOpenTime(c),
+		Pins: func() *gc.RetentionPins { return pinnedWindows(pins(), clock, numbers[incarnation.Unreplicated]) },
 		OnRetained: func(windows []string, unreachable []bool) {
 			repairer.Submit(repair.Plan{Windows: windows, Unreachable: unreachable})
 		},

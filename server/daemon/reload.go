@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/signal"
 	"strings"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/walbridge/walbridge/server/config"
@@ -18,6 +19,7 @@ type reloader struct {
 	// running is the active configuration.
 	running      config.Config
 	level        *slog.LevelVar
+	encryption   *atomic.Bool
 	listener     *socketauth.Listener
 	certificates *certificates // nil without TLS
 	logger       *slog.Logger
@@ -50,6 +52,8 @@ func (r *reloader) reload() {
 	applied, needRestart := config.Changes(&r.running, c)
 	r.running.Log.Level, r.running.Socket.AllowUsers, r.running.Socket.AllowGroups =
 		c.Log.Level, c.Socket.AllowUsers, c.Socket.AllowGroups
+	r.running.Relay.Encryption = c.Relay.Encryption
+	r.encryption.Store(c.Relay.Encryption)
 	r.level.Set(parseLevel(c.Log))
 	r.listener.SetAllow(allow)
 	r.logger.Info("reloaded", "applied", strings.Join(applied, " "), "wait_for_restart", strings.Join(needRestart, " "),

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -101,8 +102,11 @@ func Serve(ctx context.Context, c *config.Config, env Environment) error {
 		}
 		return b
 	}
+	var encryption atomic.Bool
+	encryption.Store(c.Relay.Encryption)
 	reloads := &reloader{
 		load: env.ReloadConfig, running: *c, level: level, listener: l, certificates: certs, logger: logger,
+		encryption: &encryption,
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	var background sync.WaitGroup
@@ -130,6 +134,7 @@ func Serve(ctx context.Context, c *config.Config, env Environment) error {
 			notify(logger, notifyWatchdog)
 		},
 		HeartbeatInterval: period,
+		RelayEncryption:   encryption.Load,
 	}
 	for _, z := range c.Zones {
 		o.Zones = append(o.Zones, backends.Zone{Name: z.Name, Bucket: openBucket(z, time.Duration(c.Timeouts.Write))})

@@ -30,6 +30,12 @@ func Decode(b []byte) (*Frame, error) {
 			return nil, corrupt(int64(e.Position), "entry %d of %d (%s-%d, %d bytes): crc32c %08x, computed %08x",
 				i, len(f.Index.Entries), e.Topic, e.Partition, e.Length, e.Crc32C, got)
 		}
+		if !e.Encrypted {
+			continue
+		}
+		if err := checkEncrypted(f.Entry(i)); err != nil {
+			return nil, corrupt(int64(e.Position), "entry %d of %d: %v", i, len(f.Index.Entries), err)
+		}
 	}
 	return f, nil
 }

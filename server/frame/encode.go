@@ -56,26 +56,34 @@ func indexedSize(e *framev1.Entry) int {
 // The sections' messages are not changed, but the returned index shares their IDs and leader epoch histories. Encode fails with
 // ErrTooLarge, or with an *InvalidError if the identity, an entry, or the length of its chunks is invalid.
 func Encode(id Identity, sections []Section) (*Frame, error) {
+	f, head, err := encodeHead(id, sections)
+	if err != nil {
+		return nil, err
+	}
+	f.Bytes = bytes.Join(parts(head, sections), nil)
+	return f, nil
+}
+
+// encodeHead returns a frame without its Bytes, and its encoded header and index.
+func encodeHead(id Identity, sections []Section) (*Frame, []byte, error) {
 	if err := check(id, sections); err != nil {
-		return nil, fmt.Errorf("encode frame: %w", err)
+		return nil, nil, fmt.Errorf("encode frame: %w", err)
 	}
 	index := newIndex(id, sections)
 	h, err := newHeader(len(index.Entries), proto.Size(index), dataLength(index))
 	if err != nil {
-		return nil, fmt.Errorf("encode frame: %w", err)
+		return nil, nil, fmt.Errorf("encode frame: %w", err)
 	}
 	assignPositions(index, h.IndexEnd())
 
 	head := make([]byte, HeaderSize, h.IndexEnd())
 	head, err = proto.MarshalOptions{Deterministic: true, UseCachedSize: true}.MarshalAppend(head, index)
 	if err != nil {
-		return nil, fmt.Errorf("encode frame: marshal index: %w", err)
+		return nil, nil, fmt.Errorf("encode frame: marshal index: %w", err)
 	}
 	h.IndexCRC32C = backends.Checksum(head[HeaderSize:])
 	h.append(head[:0])
-	f := &Frame{Header: h, Index: index, CRC32C: checksum(backends.Checksum(head), index)}
-	f.Bytes = bytes.Join(parts(head, sections), nil)
-	return f, nil
+	return &Frame{Header: h, Index: index, CRC32C: checksum(backends.Checksum(head), index)}, head, nil
 }
 
 // parts returns the byte slices of a frame in order.
@@ -141,6 +149,7 @@ func newIndex(id Identity, sections []Section) *framev1.FrameIndex {
 			Crc32C:         s.Entry.GetCrc32C(),
 			Relayed:        s.Entry.GetRelayed(),
 			Replicated:     s.Entry.GetReplicated(),
+			Encrypted:      s.Entry.GetEncrypted(),
 		}
 		pointers[i] = &entries[i]
 	}

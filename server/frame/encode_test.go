@@ -56,7 +56,8 @@ func TestRoundTrip(t *testing.T) {
 func TestEveryFieldIsStored(t *testing.T) {
 	// It cannot be restorable, but the sample is.
 	relayed, err := Encode(sampleIdentity, []Section{
-		section(&framev1.Entry{TopicId: bytes.Repeat([]byte{1}, 16), Relayed: true, Replicated: true}, []byte("batches")),
+		section(&framev1.Entry{TopicId: bytes.Repeat([]byte{1}, 16), Relayed: true, Replicated: true, Encrypted: true},
+			[]byte("batches")),
 	})
 	require.NoError(t, err)
 	e, r := sampleFrame(t).Index.Entries[0].ProtoReflect(), relayed.Index.Entries[0].ProtoReflect()

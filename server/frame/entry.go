@@ -28,6 +28,8 @@ func Validate(e *framev1.Entry) error {
 		return invalid("segment_id", "%.32x", e.GetSegmentId(), "16 bytes")
 	case e.GetRelayed() && e.GetRestorable():
 		return invalid("restorable", "%t", true, "false for an entry that is relayed")
+	case e.GetEncrypted() && !e.GetRelayed():
+		return invalid("encrypted", "%t", true, "false for an entry that is not relayed")
 	case e.GetLength() == 0 || e.GetLength() > MaxSize:
 		return invalid("length", "%d", e.GetLength(), fmt.Sprintf("1 to %d", MaxSize))
 	case e.GetRestorable():

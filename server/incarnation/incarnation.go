@@ -29,6 +29,8 @@ const maxClock = math.MaxUint32 - 1<<28
 type Kind string
 
 const (
+	// Relayed data is needed only until the followers have read it, and expires within minutes.
+	Relayed Kind = "relayed"
 	// Replicated data also exists on other brokers, and expires after the retention period.
 	Replicated Kind = "replicated"
 	// Unreplicated (RF=1) data may be the only copy, and is also retained while the agent pins it. A claim without a

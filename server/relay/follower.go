@@ -12,9 +12,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/walbridge/walbridge/backends"
 	relayv1 "github.com/walbridge/walbridge/proto/walbridge/relay/v1"
 	"github.com/walbridge/walbridge/server/connlimit"
+	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/relay/buffer"
 	"github.com/walbridge/walbridge/server/relay/kafkaproto"
 	"github.com/walbridge/walbridge/server/relay/peerauth"
@@ -216,8 +216,14 @@ func (f *followerSide) forwardPointers(ctx context.Context, kind wire.Kind, n in
 		return nil, err
 	}
 	f.stats.addReadFailure(f.leader)
-	f.opts.Logger.Warn("relay: bucket read failed; requesting the records inline",
-		"leader", f.leader, "zone", zone, "err", err)
+	if errors.Is(err, frame.ErrAuthentication) {
+		f.stats.unauthenticReads.Add(1)
+		f.opts.Logger.Warn("relay: stored records failed authentication; requesting them inline",
+			"leader", f.leader, "zone", zone, "err", err)
+	} else {
+		f.opts.Logger.Warn("relay: bucket read failed; requesting the records inline",
+			"leader", f.leader, "zone", zone, "err", err)
+	}
 	return &relayv1.Resend{Zone: wire.Truncate(zone), Reason: wire.Truncate(err.Error())}, nil
 }
 
@@ -256,8 +262,8 @@ func (b brokerWriter) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// rebuild reconstructs the leader's response and verifies its checksum. On failure, zone names the suspect bucket, if
-// any.
+// rebuild reconstructs the leader's response and authenticates the stored batches. On failure, zone names the suspect
+// bucket, if any.
 func (f *followerSide) rebuild(
 	ctx context.Context, m *relayv1.Response, buf []byte,
 ) (response []byte, zone string, err error) {
@@ -274,15 +280,14 @@ func (f *followerSide) rebuild(
 	if total > 4*wire.MaxMessage {
 		return nil, "", fmt.Errorf("%d bytes to read for a response of %d", total, len(response))
 	}
-	if failed := (*readError)(nil); errors.As(f.reader.fill(ctx, reads, response), &failed) {
-		return nil, failed.zone, failed
-	}
-	if got := backends.Checksum(response); got != m.GetCrc32C() {
-		if len(reads) > 0 {
-			zone = reads[0].Object.Zone
+	if err := f.reader.fill(ctx, reads, response, f.limits.forResponse(len(response))); err != nil {
+		if failed, ok := errors.AsType[*readError](err); ok {
+			zone = failed.zone
 		}
-		return nil, zone, fmt.Errorf("response of %d bytes: CRC-32C %08x, want %08x: %w",
-			len(response), got, m.GetCrc32C(), backends.ErrChecksum)
+		return nil, zone, err
+	}
+	if suspect, err := wire.VerifyDigest(m, response, pointers); err != nil {
+		return nil, suspect.Zone, f.reader.objectError(suspect, err)
 	}
 	f.stats.addReads(f.leader, reads, time.Since(start))
 	return response, "", nil

@@ -19,6 +19,8 @@ var (
 	readsDesc = prometheus.NewDesc("walbridge_relay_reads_total",
 		"Successful bucket reads of other leaders' batches (ok), and responses with a failed read (failed).",
 		[]string{"result"}, nil)
+	unauthenticReadsDesc = prometheus.NewDesc("walbridge_relay_read_authentication_failures_total",
+		"Responses that were resent inline because a bucket returned corrupt, modified or replaced records.", nil, nil)
 )
 
 // Describe implements prometheus.Collector.
@@ -26,6 +28,7 @@ func (s *stats) Describe(ch chan<- *prometheus.Desc) {
 	for _, desc := range []*prometheus.Desc{recordBytesDesc, wireBytesDesc, latencyDesc, readsDesc} {
 		ch <- desc
 	}
+	ch <- unauthenticReadsDesc
 }
 
 // Collect implements prometheus.Collector. A series appears with its first event.
@@ -50,6 +53,9 @@ func (s *stats) Collect(ch chan<- prometheus.Metric) {
 	}
 	counter(readsDesc, total.reads.requests, "ok")
 	counter(readsDesc, total.readFailures, "failed")
+	// Exported from the start, so that increase() sees the first failure.
+	unauthentic := float64(s.unauthenticReads.Load())
+	ch <- prometheus.MustNewConstMetric(unauthenticReadsDesc, prometheus.CounterValue, unauthentic)
 	total.writeLatency.collect(ch, "write")
 	total.readLatency.collect(ch, "read")
 }

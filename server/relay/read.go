@@ -3,7 +3,6 @@ package relay
 import (
 	"context"
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,15 +11,13 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
+	"github.com/walbridge/walbridge/server/relay/buffer"
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 	"github.com/walbridge/walbridge/server/relay/wire"
 )
 
 // maxParallelReads bounds the bucket reads of one response, excluding hedged ones.
 const maxParallelReads = 16
-
-// buffers recycles the buffers of responses and ranged reads. Those of a failed read are not returned.
-var buffers = sync.Pool{New: func() any { return new([]byte) }}
 
 // reader reads the batches of other leaders from the buckets. It is safe for concurrent use.
 type reader struct {
@@ -61,20 +58,56 @@ type readError struct {
 func (e *readError) Error() string { return e.err.Error() }
 func (e *readError) Unwrap() error { return e.err }
 
-// fill performs the reads in parallel and copies their batches into response. Its error is a *readError.
-func (r *reader) fill(ctx context.Context, reads []wire.RangedRead, response []byte) error {
-	ctx, cancel := backends.WithHiddenTimeout(ctx, r.policy.Timeout(len(response)))
+// objectError returns a *readError that names the object.
+func (r *reader) objectError(object wire.Object, err error) error {
+	return &readError{object.Zone, fmt.Errorf("object %s: %w", object.ID.Name(r.cluster), err)}
+}
+
+// fill performs the reads, and copies or decrypts their batches into response. Its error is a *readError or
+// buffer.ErrExhausted.
+func (r *reader) fill(ctx context.Context, reads []wire.RangedRead, response []byte, budget *buffer.Budget) error {
+	size := 0
+	for _, read := range reads {
+		if !read.IsVerbatim() {
+			size += read.Length
+		}
+	}
+	scratch, err := budget.Get(size)
+	if err != nil {
+		return err
+	}
+	defer scratch.Free()
+	targets, free := make([][]byte, len(reads)), scratch.Bytes
+	for i, read := range reads {
+		if read.IsVerbatim() {
+			targets[i] = response[read.Pointers[0].At:][:read.Length]
+		} else {
+			targets[i], free = free[:read.Length], free[read.Length:]
+		}
+	}
+	if err := r.readAll(ctx, reads, targets, r.policy.Timeout(len(response))); err != nil {
+		scratch.Abandon()
+		return err
+	}
+	for i, read := range reads {
+		if read.IsVerbatim() {
+			continue
+		}
+		if err := read.Extract(response, targets[i]); err != nil {
+			return r.objectError(read.Object, err)
+		}
+	}
+	return nil
+}
+
+// readAll performs the reads in parallel, each into its target.
+func (r *reader) readAll(ctx context.Context, reads []wire.RangedRead, targets [][]byte, timeout time.Duration) error {
+	ctx, cancel := backends.WithHiddenTimeout(ctx, timeout)
 	defer cancel()
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(maxParallelReads)
-	scattered := map[int]*[]byte{} // the buffers of reads that cover several pointers, by index
 	for i, read := range reads {
-		p := response[read.Pointers[0].At:][:read.Pointers[0].Length]
-		if len(read.Pointers) > 1 {
-			scattered[i] = buffers.Get().(*[]byte)
-			*scattered[i] = slices.Grow((*scattered[i])[:0], read.Length)[:read.Length]
-			p = *scattered[i]
-		}
+		p := targets[i]
 		parts := max(1, len(p)/int(r.partSize.Load()))
 		for part := range parts {
 			from, to := len(p)*part/parts, len(p)*(part+1)/parts
@@ -91,16 +124,7 @@ func (r *reader) fill(ctx context.Context, reads []wire.RangedRead, response []b
 			}
 		}
 	}
-	if err := group.Wait(); err != nil {
-		return err
-	}
-	for i, buf := range scattered {
-		for _, p := range reads[i].Pointers {
-			copy(response[p.At:][:p.Length], (*buf)[p.Position-reads[i].Position:])
-		}
-		buffers.Put(buf)
-	}
-	return nil
+	return group.Wait()
 }
 
 // readHedged fills p. If the request is slow, it starts a second one and uses the first that succeeds.

@@ -61,6 +61,8 @@ type Options struct {
 	WAL       backends.Bucket
 	WALLinger time.Duration
 	Policy    inlinepolicy.Policy
+	// IsEncrypted is called for each frame, and reports whether to encrypt it. Default: always.
+	IsEncrypted func() bool
 	// CPUPressure returns [inlinepolicy.Load.CPUPressure]. It is called twice per second. Default: no pressure.
 	CPUPressure func() float64
 	// Network opens all sockets. Default: TCP.
@@ -140,7 +142,7 @@ func New(opts Options) (*Relay, error) {
 func (r *Relay) RunStore(ctx context.Context, id frame.Identity) error {
 	s, err := batchstore.New(batchstore.Options{
 		Identity: id, Objects: r.opts.Objects, Zones: r.opts.Zones,
-		Policy: r.opts.Policy, Memory: r.limits.memory, Logger: r.opts.Logger,
+		Policy: r.opts.Policy, Memory: r.limits.memory, Logger: r.opts.Logger, IsEncrypted: r.opts.IsEncrypted,
 		IsRelayed: func(topic [16]byte) bool { return r.router.current(time.Now()).topics[topic].Relayed },
 	})
 	if err != nil {
@@ -153,7 +155,7 @@ func (r *Relay) RunStore(ctx context.Context, id frame.Identity) error {
 }
 
 // Upload receives the newly appended batches of relayed partitions from the agent, and stores them in the background.
-// The sections' bytes must never change afterwards.
+// The caller may reuse the sections' bytes when Upload returns.
 func (r *Relay) Upload(sections []frame.Section) {
 	if s := r.store.Load(); s != nil {
 		s.Upload(sections)

@@ -3,6 +3,7 @@ package relay
 import (
 	"maps"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/walbridge/walbridge/server/relay/batchstore"
@@ -36,6 +37,8 @@ func (r readStats) plus(bytes int) readStats {
 // for concurrent use.
 type stats struct {
 	topics topicStats
+	// unauthenticReads counts the responses whose stored batches failed authentication.
+	unauthenticReads atomic.Uint64
 
 	mu    sync.Mutex
 	peers map[int32]*peerStats

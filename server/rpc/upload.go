@@ -18,6 +18,7 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/combine"
 	"github.com/walbridge/walbridge/server/frame"
+	"github.com/walbridge/walbridge/server/relay/buffer"
 	"github.com/walbridge/walbridge/server/segment"
 )
 
@@ -69,7 +70,8 @@ func (s *Service) handleUpload(
 	}
 	s.inflight.markReceived(r.reserved)
 	if r.relayOnly {
-		s.broker.Relay.Upload(r.sections) // The relay keeps the chunks, so they are left to the garbage collector.
+		s.broker.Relay.Upload(r.sections)
+		r.free()
 		return &walbridgev1.CopyLogSegmentDataResponse{CombinedSegmentId: r.id}, nil
 	}
 	result, err := s.copyDurably(ctx, r)
@@ -78,7 +80,7 @@ func (s *Service) handleUpload(
 	}
 	// The frame has its own copy of the bytes. After an error a writer may still read them, so then they are left to
 	// the garbage collector.
-	r.chunks.Free()
+	r.free()
 	extent, err := result.Extent.AppendBinary(nil)
 	if err != nil {
 		return nil, err
@@ -121,9 +123,16 @@ type upload struct {
 	relayOnly bool
 	sections  []frame.Section
 	waited    time.Duration   // time spent at the broker
-	chunks    mem.BufferSlice // buffers of the sections' bytes
+	chunks    mem.BufferSlice // buffers of the sections that were received
+	files     *buffer.Buffer  // buffer of the sections that were read from files
 	reserved  *reservation
 	err       error
+}
+
+// free recycles the buffers of the sections.
+func (u upload) free() {
+	u.chunks.Free()
+	u.files.Free()
 }
 
 func (s *Service) receive(stream copyStream, evict func(error)) (r upload) {
@@ -155,7 +164,10 @@ func (s *Service) receive(stream copyStream, evict func(error)) (r upload) {
 	}
 	r.id, r.relayOnly = header.GetCombinedSegmentId(), header.GetRelayOnly()
 	r.waited = time.Duration(header.GetWaitedMs()) * time.Millisecond
-	sections, err := s.loadSections(stream.Context(), header)
+	if r.files, r.err = fileBuffers.Get(fileBytes(header)); r.err != nil {
+		return r
+	}
+	sections, err := s.loadSections(stream.Context(), header, r.files.Bytes)
 	if err != nil {
 		r.err = err
 		return r
@@ -190,8 +202,18 @@ func (s *Service) receive(stream copyStream, evict func(error)) (r upload) {
 	}
 }
 
-// loadSections returns the upload's sections. For those in the broker's files, it reads the bytes.
-func (s *Service) loadSections(ctx context.Context, h *walbridgev1.CopyHeader) ([]frame.Section, error) {
+// fileBytes returns the total length of the sections that are in the broker's files.
+func fileBytes(h *walbridgev1.CopyHeader) (n int) {
+	for i, from := range h.GetSources() {
+		if from.GetPath() != "" {
+			n += int(h.GetEntries()[i].GetLength())
+		}
+	}
+	return n
+}
+
+// loadSections returns the upload's sections. For those in the broker's files, it reads the bytes into buf.
+func (s *Service) loadSections(ctx context.Context, h *walbridgev1.CopyHeader, buf []byte) ([]frame.Section, error) {
 	sections := make([]frame.Section, len(h.GetEntries()))
 	for i, e := range h.GetEntries() {
 		sections[i].Entry = e
@@ -208,12 +230,12 @@ func (s *Service) loadSections(ctx context.Context, h *walbridgev1.CopyHeader) (
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
-		bytes, err := files.Read(from.GetPath(), from.GetPosition(), sections[i].Entry)
+		bytes, err := files.Read(buf, from.GetPath(), from.GetPosition(), sections[i].Entry)
 		if err != nil {
 			return nil, err
 		}
 		s.sourceBytes.Add(float64(len(bytes)))
-		sections[i].Chunks = [][]byte{bytes}
+		sections[i].Chunks, buf = [][]byte{bytes}, buf[len(bytes):]
 	}
 	return sections, nil
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -33,17 +34,17 @@ func (r *Reader) Close() {
 	}
 }
 
-// Read returns the bytes of a section: entry.Length bytes from position. It checks that they are exactly the record
-// batches that the entry describes, see Check, and sets the entry's crc32c and max_timestamp_ms. Every error is
-// ErrSource. It blocks only on the disk, which cannot be interrupted.
+// Read returns the bytes of a section: entry.Length bytes from position, in buf if it is large enough. It checks that
+// they are exactly the record batches that the entry describes, see Check, and sets the entry's crc32c and
+// max_timestamp_ms. Every error is ErrSource. It blocks only on the disk, which cannot be interrupted.
 //
 // The path must be <log directory>/<topic>-<partition>/<file>.log, with the entry's partition and a log directory of
 // the broker. Symbolic links that lead out of the log directory are rejected.
 //
 // The file is opened every time: after a topic is deleted and created again, the same path is another file, whose
 // batches may look the same.
-func (r *Reader) Read(path string, position uint64, entry *framev1.Entry) ([]byte, error) {
-	bytes, err := r.read(path, position, entry)
+func (r *Reader) Read(buf []byte, path string, position uint64, entry *framev1.Entry) ([]byte, error) {
+	bytes, err := r.read(buf, path, position, entry)
 	if err == nil {
 		err = check(bytes, entry)
 	}
@@ -65,7 +66,7 @@ func check(bytes []byte, entry *framev1.Entry) error {
 	return err
 }
 
-func (r *Reader) read(path string, position uint64, entry *framev1.Entry) ([]byte, error) {
+func (r *Reader) read(buf []byte, path string, position uint64, entry *framev1.Entry) ([]byte, error) {
 	if !filepath.IsAbs(path) || !strings.HasSuffix(path, ".log") {
 		return nil, errors.New("want the absolute path of a .log file")
 	}
@@ -95,7 +96,7 @@ func (r *Reader) read(path string, position uint64, entry *framev1.Entry) ([]byt
 	if size := uint64(info.Size()); position > size || uint64(length) > size-position {
 		return nil, fmt.Errorf("the file has only %d bytes", size)
 	}
-	bytes := make([]byte, length)
+	bytes := slices.Grow(buf[:0], int(length))[:length]
 	if _, err := io.ReadFull(io.NewSectionReader(f, int64(position), int64(length)), bytes); err != nil {
 		return nil, err
 	}

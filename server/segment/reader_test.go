@@ -66,7 +66,7 @@ func segmentIn(t *testing.T, dir, topic string, partition int32, content ...[]by
 func read(path string, position uint64, entry *framev1.Entry) ([]byte, error) {
 	r := NewLogs(cluster, broker).Reader()
 	defer r.Close()
-	return r.Read(path, position, entry)
+	return r.Read(nil, path, position, entry)
 }
 
 func TestRead(t *testing.T) {
@@ -186,7 +186,7 @@ func TestReadAfterTheDirectoryChanged(t *testing.T) {
 	attempt := func() error {
 		r := logs.Reader()
 		defer r.Close()
-		_, err := r.Read(path, 0, proto.CloneOf(entry))
+		_, err := r.Read(nil, path, 0, proto.CloneOf(entry))
 		return err
 	}
 	require.NoError(t, attempt())

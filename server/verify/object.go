@@ -1,6 +1,7 @@
 package verify
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -154,7 +155,7 @@ func (rs *replicaSet) compare(position int64, frames []*frame.Frame) (f *frame.F
 			continue
 		case f == nil:
 			f, first = other, rs.v.zones[i].Name
-		case other.CRC32C != f.CRC32C || other.Size() != f.Size():
+		case !bytes.Equal(other.Bytes, f.Bytes): // A bucket writer can preserve the checksums.
 			rs.v.addProblem(Problem{Object: rs.name, Error: fmt.Sprintf("%s and %s have different frames at %d", first,
 				rs.v.zones[i].Name, position)})
 			return f, replicas, false
@@ -180,9 +181,9 @@ func (rs *replicaSet) checkContent(f *frame.Frame) error {
 	return nil
 }
 
-func checkEntry(e *framev1.Entry, bytes []byte) error {
+func checkEntry(e *framev1.Entry, section []byte) error {
 	check := segment.NewCheck(e)
-	check.Add(bytes)
+	check.Add(section)
 	_, err := check.Finish()
 	return err
 }

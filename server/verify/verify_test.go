@@ -108,6 +108,22 @@ func TestRunReportsProblems(t *testing.T) {
 			fx.put(2, id, first, make([]byte, 4096))
 		}},
 		{name: "relayed", frames: 1, put: func(fx *fixture, _, _ []byte) { fx.put(1, id, fx.encode(id, 0, relayed)) }},
+		{name: "encrypted", frames: 1, put: func(fx *fixture, _, _ []byte) {
+			writer := frame.Identity{ClusterID: cluster, BrokerID: 1, Incarnation: id.Incarnation}
+			f, _, err := frame.EncodeEncrypted(writer, []frame.Section{{
+				Entry:  &framev1.Entry{TopicId: bytes.Repeat([]byte{1}, 16), Relayed: true},
+				Chunks: [][]byte{segmenttest.Batch(0, 5, 1, 1)},
+			}})
+			require.NoError(fx.t, err)
+			fx.put(1, id, f.Bytes)
+		}},
+		{name: "a change that preserves the checksums", problem: ": a and b have different frames at 0",
+			put: func(fx *fixture, first, _ []byte) {
+				forged := bytes.Clone(first)
+				segmenttest.CorruptPreservingCRC(forged[len(forged)-5:])
+				fx.put(0, id, first)
+				fx.put(1, id, forged)
+			}},
 		{name: "a flipped bit", frames: 2, problem: "b: corrupt at offset", put: func(fx *fixture, first, second []byte) {
 			flipped := bytes.Clone(second)
 			flipped[len(flipped)-1] ^= 4

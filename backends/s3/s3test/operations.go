@@ -101,6 +101,9 @@ func (s *Server) create(r *http.Request, key string, content []byte) *apiError {
 	if _, ok := s.objects[key]; ok && r.Header.Get("If-None-Match") == "*" {
 		return &apiError{http.StatusPreconditionFailed, "PreconditionFailed", "The object exists."}
 	}
+	if s.intercept != nil {
+		content = s.intercept(content)
+	}
 	s.objects[key] = object{content, metadata}
 	if s.options.Keep > 0 {
 		s.expire(key, len(content))

@@ -89,6 +89,7 @@ type Server struct {
 	sessions   map[string]session // by token
 	accessKeys []string           // the valid long-term keys
 	faults     []*Fault
+	intercept  func(content []byte) []byte
 	calls      map[string]int
 	bytes      map[string]int64
 
@@ -204,6 +205,14 @@ func (s *Server) Store(key string, content []byte, metadata http.Header) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.objects[key] = object{content, metadata}
+}
+
+// Intercept makes every later PutObject store the result of replace, as if an attacker had read and overwritten the
+// object at once. replace must not modify its argument or call the Server. nil ends the interception.
+func (s *Server) Intercept(replace func(content []byte) []byte) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.intercept = replace
 }
 
 // RevokeSessions invalidates all sessions, as AWS may do at any time.

@@ -1350,7 +1350,7 @@ type RunGCResponse struct {
 	// The daemon incarnation that wrote the objects, and the start of the one-minute window in which it opened them.
 	Incarnation uint32                 `protobuf:"varint,1,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	Window      *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=window,proto3" json:"window,omitempty"`
-	// "replicated", or "unreplicated" for RF=1 data. Empty if unknown.
+	// "relayed", "replicated", or "unreplicated" for RF=1 data. Empty if unknown.
 	Kind          string `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`
 	Expired       bool   `protobuf:"varint,4,opt,name=expired,proto3" json:"expired,omitempty"`
 	Reason        string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`

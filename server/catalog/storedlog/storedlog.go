@@ -189,7 +189,8 @@ func (l *Log) Stored() (stored Ranges) {
 	return stored
 }
 
-// compare orders sections by first offset, longest first. Sections that compare equal contain the same batches.
+// compare orders sections by first offset, longest first. Sections that compare equal contain the same batches, because
+// Kafka writes an offset only once per leader epoch. Checksums take no part in that identity.
 func compare(a, b Section) int {
 	return cmp.Or(cmp.Compare(a.First, b.First), cmp.Compare(b.Last, a.Last), cmp.Compare(a.epoch(), b.epoch()))
 }

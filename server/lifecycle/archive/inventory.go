@@ -40,7 +40,7 @@ func (inv Inventory) Missing(sections []frame.Section, maxBytes int64) ([]frame.
 	seen, last := Inventory{}, ""
 	for i, s := range sections {
 		key := leaderKey(s.Entry)
-		if i > 0 && conflicts(sections[i-1].Entry, s.Entry) {
+		if i > 0 && conflicts(sections[i-1], s) {
 			return nil, fmt.Errorf("%w: the offsets %d to %d of %s-%d are stored twice with different bytes",
 				backends.ErrChecksum,
 				s.Entry.GetBaseOffset(), s.Entry.GetLastOffset(), s.Entry.GetTopic(), s.Entry.GetPartition())
@@ -79,11 +79,12 @@ func offsets(e *framev1.Entry) storedlog.Range {
 }
 
 // conflicts reports whether two sections have the same offsets and epoch but different bytes.
-func conflicts(a, b *framev1.Entry) bool {
+func conflicts(x, y frame.Section) bool {
+	a, b := x.Entry, y.Entry
 	return a.GetRestorable() && b.GetRestorable() && a.GetPartition() == b.GetPartition() &&
 		bytes.Equal(a.GetTopicId(), b.GetTopicId()) &&
 		offsets(a) == offsets(b) && frame.BatchEpoch(a) == frame.BatchEpoch(b) &&
-		(a.GetLength() != b.GetLength() || a.GetCrc32C() != b.GetCrc32C())
+		!bytes.Equal(slices.Concat(x.Chunks...), slices.Concat(y.Chunks...))
 }
 
 // canMerge reports whether b can be appended to a. A section must not span leader epochs.

@@ -103,7 +103,7 @@ func TestMissingMergesConsecutiveSections(t *testing.T) {
 		t.Error("the batches are not in order")
 	}
 	wrong := newSection(2, 3)
-	wrong.Entry.Crc32C++
+	wrong.Chunks[0][len(wrong.Chunks[0])-1]++ // The entries have the same length and checksum.
 	if _, err := (Inventory{}).Missing(append(sections, wrong), 1000); err == nil ||
 		!strings.Contains(err.Error(), "2 to 3 of topic-1-0 are stored twice") {
 		t.Errorf("two different sections: %v", err)

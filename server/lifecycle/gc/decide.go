@@ -32,7 +32,8 @@ type State struct {
 	Now, Started time.Time
 	// Incarnations are those of the running daemon.
 	Incarnations []uint32
-	// Retention is the minimum lifetime of data. MaxOpenTime is how long an object accepts writes after it is opened.
+	// Retention is the minimum lifetime of data that is not relayed. MaxOpenTime is how long an object accepts writes
+	// after it is opened.
 	Retention, MaxOpenTime time.Duration
 	// Kinds maps incarnations to their kind. Incarnations of unknown kind are retained.
 	Kinds map[uint32]incarnation.Kind
@@ -71,7 +72,11 @@ func Decide(s State, windows []Window) []Decision {
 
 func (s State) decide(w Window, kind incarnation.Kind, age time.Duration) Decision {
 	d := Decision{Window: w, Kind: kind}
-	d.PastRetention = kind != "" && (age >= s.Retention+s.MaxOpenTime || !w.Time.After(s.PastRetention[w.Incarnation]))
+	retention := s.Retention
+	if kind == incarnation.Relayed {
+		retention = RelayedRetention
+	}
+	d.PastRetention = kind != "" && (age >= retention+s.MaxOpenTime || !w.Time.After(s.PastRetention[w.Incarnation]))
 	switch {
 	case w.Incarnation > slices.Max(s.Incarnations):
 		d.Reason = "written by a newer daemon incarnation"
@@ -79,7 +84,7 @@ func (s State) decide(w Window, kind incarnation.Kind, age time.Duration) Decisi
 		d.Reason = "kind unknown: the incarnation's claim cannot be read"
 	case !d.PastRetention:
 		d.Reason = fmt.Sprintf("within retention: data may be only %v old", max(age-s.MaxOpenTime, 0).Round(time.Second))
-	case kind == incarnation.Replicated:
+	case kind == incarnation.Replicated, kind == incarnation.Relayed:
 		d.Expired, d.Reason = true, "retention expired"
 	case s.Pins == nil:
 		d.Reason = "RF=1 data, may be the only copy: the agent has not reported retention pins"

@@ -43,6 +43,10 @@ func TestDecide(t *testing.T) {
 		"an object may have been open for three minutes": {
 			now: "13:33", windows: []Window{window(own, "12:30")}, expired: []bool{false}, reason: "only 59m0s old",
 		},
+		"relayed data expires within minutes": {
+			now: "12:35", kind: incarnation.Relayed, windows: []Window{window(own, "12:30"), window(own, "12:31")},
+			expired: []bool{true, false}, reason: "retention expired",
+		},
 		"quick restart": {
 			now: "12:34", windows: []Window{window(before, "11:30"), window(before, "11:31"), window(before, "11:59")},
 			expired: []bool{true, false, false},

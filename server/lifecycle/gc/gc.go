@@ -25,6 +25,9 @@ import (
 // Interval is the time between GC passes.
 const Interval = time.Minute
 
+// RelayedRetention is the minimum lifetime of the relay's objects. Followers read them within seconds.
+const RelayedRetention = time.Minute
+
 // Options configures a Collector. Fields without a default are required.
 type Options struct {
 	ClusterID string

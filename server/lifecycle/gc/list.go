@@ -1,6 +1,7 @@
 package gc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -114,9 +115,10 @@ func (c *Collector) resolveKinds(ctx context.Context, listings []listing, window
 }
 
 // readKind returns "" if the kind cannot be determined now. A failed daemon start may have left a claim with the same
-// number, so any claim that is not Replicated wins. An incarnation without claims is also treated as Unreplicated.
+// number, so the kind with the longest retention wins. An incarnation without claims is treated as Unreplicated.
 func (c *Collector) readKind(ctx context.Context, listings []listing, number uint32) incarnation.Kind {
-	replicated, unreachable, unreadable := false, false, false
+	var kind incarnation.Kind
+	unreachable, unreadable := false, false
 	for i, l := range listings {
 		unreachable = unreachable || l.err != nil
 		length := l.claims[number]
@@ -127,19 +129,18 @@ func (c *Collector) readKind(ctx context.Context, listings []listing, number uin
 		switch {
 		case err != nil:
 			unreadable = true
-		case owner.Kind != incarnation.Replicated:
-			return incarnation.Unreplicated
+		case owner.Kind == incarnation.Relayed:
+			kind = cmp.Or(kind, incarnation.Relayed)
+		case owner.Kind == incarnation.Replicated:
+			kind = incarnation.Replicated
 		default:
-			replicated = true
+			return incarnation.Unreplicated
 		}
 	}
-	switch {
-	case unreadable || unreachable && !replicated:
+	if unreadable || unreachable && kind == "" {
 		return ""
-	case replicated:
-		return incarnation.Replicated
 	}
-	return incarnation.Unreplicated
+	return cmp.Or(kind, incarnation.Unreplicated)
 }
 
 // unusedClaims returns a bucket's claims below first whose incarnations have no data in any bucket. It returns nil

@@ -1,6 +1,7 @@
 // Package batchstore writes the record batches of relayed partitions to object storage as the agent uploads them, and
 // replaces them with pointers in Fetch responses (ADR 24). Each batch is written once for all followers, and to a
-// single bucket, because Kafka's replication provides the durability.
+// single bucket, because Kafka's replication provides the durability. Each frame is encrypted with its own
+// key, which exists only in the index and in the pointers (ADR 26).
 //
 // A slow write is hedged in another bucket. If it still fails or times out, its batches are sent inline. Repeated
 // failures open a bucket's circuit breaker until a probe is written and read back in time.
@@ -47,7 +48,7 @@ type Objects struct {
 	MaxItemAge, Age time.Duration
 }
 
-// Options configures a Store. All fields are required.
+// Options configures a Store. Fields without a default are required.
 type Options struct {
 	Identity frame.Identity
 	Objects  Objects
@@ -56,6 +57,8 @@ type Options struct {
 	Policy inlinepolicy.Policy
 	// IsRelayed is the allow-list of topic ids. Batches of other topics are never stored.
 	IsRelayed func(topic [16]byte) bool
+	// IsEncrypted is called for each frame, and reports whether to encrypt it. Default: always.
+	IsEncrypted func() bool
 	// Memory bounds the bytes that are being written.
 	Memory *buffer.Budget
 	Logger *slog.Logger

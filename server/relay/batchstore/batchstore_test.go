@@ -26,6 +26,7 @@ import (
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 	"github.com/walbridge/walbridge/server/relay/kafkaproto"
 	"github.com/walbridge/walbridge/server/relay/relaytest"
+	"github.com/walbridge/walbridge/server/segment/segmenttest"
 )
 
 const (
@@ -78,7 +79,9 @@ func withStore(t *testing.T, test func(*testing.T, *fixture)) {
 func batch(base int64) []byte { return relaytest.Batch(base, large) }
 
 func (f *fixture) upload(partitions ...[]byte) {
-	f.Upload(relaytest.Sections(relaytest.Response(0, partitions...)))
+	response := relaytest.Response(0, partitions...)
+	f.Upload(relaytest.Sections(response))
+	clear(response) // The caller reuses its buffer.
 }
 
 // fetched is the outcome of a fetch.
@@ -104,12 +107,15 @@ func (f *fixture) fetch(r batchstore.Response, partitions ...[]byte) (got fetche
 	for _, p := range trimmed {
 		got.records = append(got.records, got.Bytes[p.From:p.To])
 	}
-	for _, p := range got.Pointers {
-		if stored := make([]byte, p.Length); p.Object.Zone != batchstore.WALZone {
-			require.NoError(f.t, f.buckets[p.Object.Zone].ReadAt(f.t.Context(), p.Object.ID.Name("c"), stored, p.Position))
-			require.True(f.t, slices.Equal(got.Bytes[p.At:][:p.Length], stored), "pointer %+v", p)
+	rebuilt := slices.Clone(got.Bytes)
+	for _, read := range express.Coalescing().Reads(got.Pointers) {
+		if o, stored := read.Object, make([]byte, read.Length); o.Zone != batchstore.WALZone {
+			require.NoError(f.t, f.buckets[o.Zone].ReadAt(f.t.Context(), o.ID.Name("c"), stored, read.Position))
+			require.NotNil(f.t, read.Pointers[0].Encryption)
+			require.NoError(f.t, read.Extract(rebuilt, stored))
 		}
 	}
+	require.True(f.t, slices.Equal(got.Bytes, rebuilt), "the stored batches differ")
 	return got
 }
 
@@ -193,6 +199,18 @@ func TestTruncatedBatchIsNotServed(t *testing.T) {
 		got := f.fetch(trimmed, rewritten)
 		require.Equal(t, 20*ms+writeTime, got.took)
 		require.Equal(t, [][]byte{rewritten}, got.records)
+	})
+}
+
+// A producer can choose a batch's size and CRC, but not its topic id, partition, offset or leader epoch.
+func TestBatchIsNotIdentifiedByItsCRC(t *testing.T) {
+	withStore(t, func(t *testing.T, f *fixture) {
+		colliding := batch(0)
+		segmenttest.CorruptPreservingCRC(colliding[1000:])
+		later := slices.Clone(colliding)
+		binary.BigEndian.PutUint64(later, 5)
+		f.upload(slices.Concat(batch(0), later), colliding)
+		require.Len(t, f.fetch(whole, slices.Concat(batch(0), later), colliding).Pointers, 2)
 	})
 }
 

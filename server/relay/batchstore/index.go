@@ -9,13 +9,14 @@ import (
 	"github.com/walbridge/walbridge/server/relay/kafkaproto"
 )
 
-// key identifies a record batch. The leader epoch distinguishes a batch from a truncated one with the same offset.
+// key identifies a record batch by topic id, partition, leader epoch and offsets. Brokers assign these, and write an
+// offset only once per leader epoch. Size and CRC, which a producer can choose, only detect a compacted batch.
 type key struct {
 	kafkaproto.PartitionID
 	recordbatch.Header
 }
 
-// location is a batch's position in a write or, if write is nil, the reason for sending it inline.
+// location is a batch's stored position in a write or, if write is nil, the reason for sending it inline.
 type location struct {
 	write           *write
 	section, offset int
@@ -24,7 +25,7 @@ type location struct {
 
 const (
 	// indexTTL is the usual minimum lifetime of an index entry. The maximum is four times as long, and must be less than half
-	// of the minimum retention of one minute, or GC could delete a batch before it is read.
+	// of gc.RelayedRetention, or GC could delete a batch before it is read.
 	indexTTL = 5 * time.Second
 	// maxGeneration bounds the index to about 64 MB. Above 50,000 batches per second, entries expire sooner.
 	maxGeneration = 250_000

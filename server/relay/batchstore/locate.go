@@ -210,10 +210,14 @@ func (c *cursor) addPointer(at location, length int) {
 	if at.write.zone != nil {
 		p.Object.Zone = at.write.zone.name
 	}
+	if p.Encryption = at.write.encryption; p.Encryption != nil {
+		p.Batches = 1
+	}
 	if n := len(c.pointers); n > 0 {
 		last := &c.pointers[n-1]
-		if last.Object == p.Object && last.At+last.Length == p.At && last.Position+int64(last.Length) == p.Position {
-			last.Length += p.Length
+		if last.Object == p.Object && last.Encryption == p.Encryption && last.At+last.Length == p.At &&
+			last.End() == p.Position {
+			last.Length, last.Batches = last.Length+p.Length, last.Batches+p.Batches
 			return
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/walbridge/walbridge/server/recordbatch"
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 	"github.com/walbridge/walbridge/server/relay/kafkaproto"
+	"github.com/walbridge/walbridge/server/relay/wire"
 )
 
 // bypassDelay is how long uploads may be too small before responses stop waiting for them.
@@ -36,17 +37,21 @@ type write struct {
 	started time.Time
 	bytes   int
 	isWAL   bool
-	done    bool
+	// encryption is nil for an unencrypted frame. Its fields are valid once the write has succeeded.
+	encryption *wire.Encryption
+	done       bool
 	// Once done, either reason is set, or result and, except for a WAL upload, zone.
 	reason Reason
 	result combine.Result
 	zone   *zone
 }
 
-// Upload writes the sections in the background, if that is cheaper than sending them inline. Their bytes must never
-// change afterwards.
+// Upload writes the sections in the background, if that is cheaper than sending them inline. The caller may reuse
+// their bytes when Upload returns.
 func (s *Store) Upload(sections []frame.Section) {
 	now, runs := time.Now(), s.relayedRuns(sections)
+	var encoding sync.WaitGroup
+	defer encoding.Wait() // After mu is released.
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	defer s.notify()
@@ -71,7 +76,7 @@ func (s *Store) Upload(sections []frame.Section) {
 		s.markInline(runs, BufferFull)
 	default:
 		for _, object := range split(runs, total, objectSize) {
-			s.startWrite(now, zone, object)
+			s.startWrite(now, zone, object, &encoding)
 		}
 	}
 }
@@ -247,30 +252,44 @@ func split(runs []run, total, objectSize int) (objects [][]run) {
 
 // addRun indexes the unknown batches of a run, which is the given section of w. The caller holds mu.
 func (s *Store) addRun(w *write, section int, r run) {
-	offset := 0
+	offset, overhead := 0, 0
+	if w.encryption != nil {
+		overhead = frame.EncryptionOverhead
+	}
 	for _, h := range recordbatch.All(r.bytes) {
 		if _, known := s.index.find(key{r.id, h}); !known {
 			s.index.put(key{r.id, h}, location{write: w, section: section, offset: offset})
 		}
-		offset += h.Size
+		offset += h.Size + overhead
 	}
-	w.bytes += offset
+	w.bytes += len(r.bytes)
 	for _, id := range r.followers {
-		s.writtenFor[id] += offset
+		s.writtenFor[id] += len(r.bytes)
 	}
 }
 
-// startWrite indexes the runs and writes them as one frame. The caller holds mu.
-func (s *Store) startWrite(now time.Time, first *zone, runs []run) {
+// startWrite indexes the runs and writes them as one frame. It reads their bytes until encoding is done. The caller
+// holds mu.
+func (s *Store) startWrite(now time.Time, first *zone, runs []run, encoding *sync.WaitGroup) {
 	w := &write{started: now}
+	if s.opts.IsEncrypted == nil || s.opts.IsEncrypted() {
+		w.encryption = &wire.Encryption{}
+	}
 	for i, r := range runs {
 		s.addRun(w, i, r)
 	}
 	s.hedges = s.hedges.Earn()
 	s.writing++
 	hedgeDelay := s.opts.Policy.HedgeDelay(time.Duration(s.writeLatency), w.bytes)
+	encoding.Add(1)
 	s.writes.Go(func() {
-		s.write(w, first, runs, hedgeDelay)
+		f, err := s.encode(w, toSections(runs))
+		encoding.Done()
+		if err != nil {
+			s.finish(w, nil, combine.Result{}, err)
+		} else {
+			s.write(w, first, f, hedgeDelay)
+		}
 		s.opts.Memory.Release(int64(w.bytes))
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -278,13 +297,25 @@ func (s *Store) startWrite(now time.Time, first *zone, runs []run) {
 	})
 }
 
-// write writes the runs to the first zone, and to a second one if that is slow or fails. The slower request is not
+// encode returns the frame of w, and sets its key. Retries and hedged requests all write these bytes.
+func (s *Store) encode(w *write, sections []frame.Section) (f *frame.Frame, err error) {
+	if w.encryption != nil {
+		f, w.encryption.Key, err = frame.EncodeEncrypted(s.opts.Identity, sections)
+		return f, err
+	}
+	for _, section := range sections {
+		section.Entry.Crc32C = backends.Checksum(section.Chunks[0])
+	}
+	return frame.Encode(s.opts.Identity, sections)
+}
+
+// write writes the frame to the first zone, and to a second one if that is slow or fails. The slower request is not
 // canceled, because its outcome determines its bucket's health.
-func (s *Store) write(w *write, first *zone, runs []run, hedgeDelay time.Duration) {
+func (s *Store) write(w *write, first *zone, f *frame.Frame, hedgeDelay time.Duration) {
 	attempt := func(z *zone) error {
 		ctx, cancel := backends.WithHiddenTimeout(context.Background(), s.opts.Policy.Timeout(w.bytes))
 		defer cancel()
-		result, err := z.write(ctx, toSections(runs))
+		result, err := z.write(ctx, f)
 		s.mu.Lock()
 		s.attempts = s.attempts.Add(time.Now(), 1)
 		s.mu.Unlock()
@@ -335,6 +366,9 @@ func (s *Store) finish(w *write, z *zone, result combine.Result, err error) {
 		return
 	}
 	w.done, w.zone, w.result = true, z, result
+	if err == nil && w.encryption != nil {
+		w.encryption.DataPosition = result.Extent.Position + int64(result.Entries[0].Position)
+	}
 	now := time.Now()
 	if err != nil {
 		w.reason = StoreTimeout
@@ -351,13 +385,14 @@ func (s *Store) finish(w *write, z *zone, result combine.Result, err error) {
 	s.notify()
 }
 
+// toSections returns the runs as sections without checksums.
 func toSections(runs []run) []frame.Section {
 	sections := make([]frame.Section, len(runs))
 	for i, r := range runs {
 		first, _ := recordbatch.Parse(r.bytes)
 		entry := &framev1.Entry{
 			TopicId: r.id.TopicID[:], Partition: r.id.Partition, Relayed: true, LeaderEpoch: first.LeaderEpoch,
-			BaseOffset: first.BaseOffset, Length: uint32(len(r.bytes)), Crc32C: backends.Checksum(r.bytes),
+			BaseOffset: first.BaseOffset, Length: uint32(len(r.bytes)),
 		}
 		for _, h := range recordbatch.All(r.bytes) {
 			entry.LastOffset = h.LastOffset

@@ -21,7 +21,7 @@ import (
 type zone struct {
 	name     string
 	bucket   backends.Bucket
-	cluster  string
+	identity frame.Identity
 	timeout  time.Duration // of a small request
 	logger   *slog.Logger
 	objects  *pool.LoadingQueue[combine.Object]
@@ -42,7 +42,7 @@ const maxParallelWrites = 32
 
 func newZone(z backends.Zone, opts *Options) (*zone, error) {
 	out := &zone{
-		name: z.Name, bucket: z.Bucket, cluster: opts.Identity.ClusterID, timeout: opts.Policy.Timeout(0),
+		name: z.Name, bucket: z.Bucket, identity: opts.Identity, timeout: opts.Policy.Timeout(0),
 		logger: opts.Logger.With("zone", z.Name), probeNow: make(chan struct{}, 1),
 	}
 	opener := &combine.Opener{Bucket: z.Bucket, Identity: opts.Identity, Clock: opts.Objects.Clock, Logger: out.logger}
@@ -55,7 +55,6 @@ func newZone(z backends.Zone, opts *Options) (*zone, error) {
 	var err error
 	out.combiner, err = combine.New(combine.Options{
 		Identity: opts.Identity, Objects: out.objects, Caps: z.Bucket.Caps(), Writers: maxParallelWrites,
-		MaxFrameBytes:  1, // The Store has chosen the object size, so writes are never combined.
 		AttemptTimeout: 2 * longest, FrameTimeout: 4 * longest,
 		Rotation: combine.Rotation{Appends: 64, Age: opts.Objects.Age}, Logger: out.logger,
 	})
@@ -93,9 +92,9 @@ func (z *zone) run(ctx context.Context) {
 	}
 }
 
-// write stores the sections as one frame, and records the outcome.
-func (z *zone) write(ctx context.Context, sections []frame.Section) (combine.Result, error) {
-	result, err := z.copy(ctx, sections)
+// write stores the frame, and records the outcome.
+func (z *zone) write(ctx context.Context, f *frame.Frame) (combine.Result, error) {
+	result, err := z.store(ctx, f)
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	switch {
@@ -110,14 +109,11 @@ func (z *zone) write(ctx context.Context, sections []frame.Section) (combine.Res
 	return result, err
 }
 
-func (z *zone) copy(ctx context.Context, sections []frame.Section) (combine.Result, error) {
+func (z *zone) store(ctx context.Context, f *frame.Frame) (combine.Result, error) {
 	z.mu.Lock()
-	z.frames++
-	for _, s := range sections {
-		z.bytes += uint64(s.Entry.GetLength())
-	}
+	z.frames, z.bytes = z.frames+1, z.bytes+f.Header.DataLength
 	z.mu.Unlock()
-	return z.combiner.Copy(ctx, sections, 0)
+	return z.combiner.Write(ctx, f)
 }
 
 // probe writes a frame and reads it back, within twice the write timeout.
@@ -126,7 +122,7 @@ func (z *zone) probe(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*z.timeout)
 	defer cancel()
 	start := time.Now()
-	result, err := z.copy(ctx, []frame.Section{{
+	f, err := frame.Encode(z.identity, []frame.Section{{
 		Entry: &framev1.Entry{
 			TopicId: bytes.Repeat([]byte{0xff}, 16), Relayed: true, Length: uint32(len(written)),
 			Crc32C: backends.Checksum(written),
@@ -136,9 +132,13 @@ func (z *zone) probe(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("probe: %w", err)
 	}
+	result, err := z.store(ctx, f)
+	if err != nil {
+		return fmt.Errorf("probe: %w", err)
+	}
 	read := make([]byte, len(written))
 	at := result.Extent.Position + int64(result.Entries[0].Position)
-	if err := z.bucket.ReadAt(ctx, result.Extent.Object.Name(z.cluster), read, at); err != nil {
+	if err := z.bucket.ReadAt(ctx, result.Extent.Object.Name(z.identity.ClusterID), read, at); err != nil {
 		return fmt.Errorf("probe: read: %w", err)
 	}
 	if !bytes.Equal(read, written) {

@@ -54,6 +54,8 @@ type Options struct {
 	Zones  []backends.Zone
 	Policy inlinepolicy.Policy
 	Logger *slog.Logger
+	// IsEncrypted defaults to always.
+	IsEncrypted func() bool
 	// BufferSize defaults to 256 MiB.
 	BufferSize int64
 	// Network defaults to TCP. Use a MemNetwork under synctest.
@@ -180,7 +182,8 @@ func (h *Host) start(opts Options, port string) (err error) {
 	h.Relay, err = relay.New(relay.Options{
 		ClusterID: ClusterID, BrokerID: h.ID, Listen: net.JoinHostPort(h.ip, port), Zones: opts.Zones,
 		Policy: opts.Policy, BufferSize: cmp.Or(opts.BufferSize, 256<<20), Logger: opts.Logger,
-		TLS: certificates, Subjects: opts.Subjects, Network: h.network, Registerer: h.Metrics,
+		IsEncrypted: opts.IsEncrypted,
+		TLS:         certificates, Subjects: opts.Subjects, Network: h.network, Registerer: h.Metrics,
 	})
 	if err != nil {
 		return err

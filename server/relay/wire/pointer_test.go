@@ -2,12 +2,13 @@ package wire
 
 import (
 	"bytes"
+	"errors"
 	"math/rand/v2"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/integration/harness/sim"
 	relayv1 "github.com/walbridge/walbridge/proto/walbridge/relay/v1"
 	"github.com/walbridge/walbridge/server/frame"
@@ -51,15 +52,17 @@ func TestResponseRoundTrip(t *testing.T) {
 		}
 		total := 0
 		for _, r := range coalescing.Reads(missing) {
-			b := store[r.Object][r.Position:][:r.Length]
-			for _, p := range r.Pointers {
-				copy(got[p.At:][:p.Length], b[p.Position-r.Position:])
-				total++
-			}
+			require.NoError(t, r.Extract(got, store[r.Object][r.Position:][:r.Length]))
+			total += len(r.Pointers)
 		}
-		if total != len(pointers) || !bytes.Equal(got, response) || backends.Checksum(got) != m.Crc32C {
+		if total != len(pointers) || !bytes.Equal(got, response) {
 			t.Fatalf("%d of %d pointers read, equal: %v", total, len(pointers), bytes.Equal(got, response))
 		}
+		_, err = VerifyDigest(&m, got, missing)
+		require.NoError(t, err)
+		m.Digest, m.DigestKey = nil, nil
+		_, err = VerifyDigest(&m, got, missing)
+		require.Equal(t, len(pointers) > 0, errors.Is(err, frame.ErrAuthentication), "without a digest: %v", err)
 	}
 }
 
@@ -81,10 +84,11 @@ func TestCoalesceReads(t *testing.T) {
 }
 
 func FuzzDecode(f *testing.F) {
-	response := []byte("a response with some batches in it")
+	response := bytes.Repeat([]byte("a response with some batches in it"), 4)
 	encoded, _ := proto.Marshal(EncodeResponse(response, []Pointer{
 		{At: 2, Length: 8, Object: object("a", 1), Position: 100},
 		{At: 16, Length: 4, Object: object("a", 1), Position: 7},
+		{At: 30, Length: 70, Object: object("a", 1), Position: 120, Encryption: &Encryption{}, Batches: 1},
 	}))
 	f.Add(encoded)
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -98,11 +102,12 @@ func FuzzDecode(f *testing.F) {
 		}
 		for _, r := range coalescing.Reads(pointers) {
 			for _, p := range r.Pointers {
-				_ = response[p.At:][:p.Length]
-				if p.Position < r.Position || p.Position+int64(p.Length) > r.Position+int64(r.Length) {
+				if p.Position < r.Position || p.End() > r.Position+int64(r.Length) {
 					t.Fatalf("%+v is not within %+v", p, r)
 				}
 			}
+			_ = r.Extract(response, append(bytes.Clone(b), make([]byte, r.Length)...)[:r.Length]) // It must not panic.
 		}
+		_, _ = VerifyDigest(&m, response, pointers)
 	})
 }

@@ -31,3 +31,11 @@ func BatchOf(content []byte, offset int64, records, leaderEpoch int32, maxTimest
 	binary.BigEndian.PutUint32(encoded[recordbatch.CRCAt:], backends.Checksum(encoded[recordbatch.AttributesAt:]))
 	return encoded
 }
+
+// CorruptPreservingCRC changes the first five bytes of b, but not the CRC-32C of any range that contains them. It
+// adds the CRC's generator polynomial.
+func CorruptPreservingCRC(b []byte) {
+	for i, x := range []byte{0xf1, 0x76, 0xec, 0x05, 0x01} {
+		b[i] ^= x
+	}
+}

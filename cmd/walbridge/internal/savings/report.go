@@ -16,8 +16,8 @@ import (
 
 const (
 	month = 730 * time.Hour
-	// retention is the daemon's default.
-	retention = time.Hour
+	// retention is how long the relay's objects exist with the daemon's defaults.
+	retention = 5 * time.Minute
 	// followerTime is the part of a fetch round outside the bucket read: the follower's append, and the network.
 	followerTime = 3 * time.Millisecond
 	// goodEnough is the fraction of the largest saving that the recommended option must achieve.

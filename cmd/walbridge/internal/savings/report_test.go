@@ -49,7 +49,7 @@ func TestOptions(t *testing.T) {
 	require.Equal(t, []string{"zonal 25", "zonal 100", "regional 250", "regional 500"}, names)
 	require.Zero(t, r.Best)
 	for i, want := range map[int]struct{ objectBytes, addedMS, costRatio float64 }{
-		0: {300_000, 28.6, 0.2623}, 2: {3_125_000, 195.7, 0.0924},
+		0: {300_000, 28.6, 0.2588}, 2: {3_125_000, 195.7, 0.0917},
 	} {
 		require.InEpsilon(t, want.objectBytes, r.Options[i].ObjectBytes, 0.001, names[i])
 		require.InEpsilon(t, want.addedMS, r.Options[i].AddedMS, 0.002, names[i])
@@ -184,7 +184,7 @@ func TestNoSavings(t *testing.T) {
 		want  string
 	}{
 		{"idle", 0, aws(t), "no cross-AZ replication"},
-		{"quiet", 600e3, aws(t), "too low: the busiest leader receives 200 KB/s, but at least 557 KB/s"},
+		{"quiet", 600e3, aws(t), "too low: the busiest leader receives 200 KB/s, but at least 556 KB/s"},
 		{"busy", 90e6, aws(t), ""},
 		{"expensive storage", 90e6, expensive, "saves too little at any throughput"},
 	} {

@@ -138,7 +138,10 @@ type Entry struct {
 	Relayed bool `protobuf:"varint,18,opt,name=relayed,proto3" json:"relayed,omitempty"`
 	// Whether the partition had RF>1 when the entry was stored, so that it expires after the retention. Otherwise this
 	// may be the only copy, and it is retained until the agent releases its retention pin.
-	Replicated    bool `protobuf:"varint,19,opt,name=replicated,proto3" json:"replicated,omitempty"`
+	Replicated bool `protobuf:"varint,19,opt,name=replicated,proto3" json:"replicated,omitempty"`
+	// Whether each record batch is encrypted with AES-GCM. It requires relayed. length and crc32c describe the stored
+	// bytes. The key is never stored.
+	Encrypted     bool `protobuf:"varint,20,opt,name=encrypted,proto3" json:"encrypted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -306,6 +309,13 @@ func (x *Entry) GetReplicated() bool {
 	return false
 }
 
+func (x *Entry) GetEncrypted() bool {
+	if x != nil {
+		return x.Encrypted
+	}
+	return false
+}
+
 // EpochStart is one line of a leader-epoch-checkpoint.
 type EpochStart struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -370,7 +380,7 @@ const file_walbridge_frame_v1_frame_proto_rawDesc = "" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
 	"\tbroker_id\x18\x02 \x01(\x05R\bbrokerId\x12 \n" +
 	"\vincarnation\x18\x03 \x01(\rR\vincarnation\x123\n" +
-	"\aentries\x18\x04 \x03(\v2\x19.walbridge.frame.v1.EntryR\aentries\"\xf4\x04\n" +
+	"\aentries\x18\x04 \x03(\v2\x19.walbridge.frame.v1.EntryR\aentries\"\x92\x05\n" +
 	"\x05Entry\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1c\n" +
@@ -399,7 +409,8 @@ const file_walbridge_frame_v1_frame_proto_rawDesc = "" +
 	"\arelayed\x18\x12 \x01(\bR\arelayed\x12\x1e\n" +
 	"\n" +
 	"replicated\x18\x13 \x01(\bR\n" +
-	"replicated\"E\n" +
+	"replicated\x12\x1c\n" +
+	"\tencrypted\x18\x14 \x01(\bR\tencrypted\"E\n" +
 	"\n" +
 	"EpochStart\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x05R\x05epoch\x12!\n" +

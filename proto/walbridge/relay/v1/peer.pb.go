@@ -238,15 +238,21 @@ func (x *Heartbeat) GetFallback() string {
 // Response is a Kafka response in which pointers replace the stored record batches.
 type Response struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Length and CRC-32C of the whole response.
+	// The length of the whole response.
 	Length uint32 `protobuf:"varint,1,opt,name=length,proto3" json:"length,omitempty"`
-	Crc32C uint32 `protobuf:"fixed32,2,opt,name=crc32c,proto3" json:"crc32c,omitempty"`
 	// All bytes that no pointer covers, concatenated.
 	Inline  []byte          `protobuf:"bytes,3,opt,name=inline,proto3" json:"inline,omitempty"`
 	Objects []*StoredObject `protobuf:"bytes,4,rep,name=objects,proto3" json:"objects,omitempty"`
 	// Four numbers per pointer, in response order: the inline bytes since the previous pointer; the index into objects;
-	// the position in the object, relative to the end of the previous pointer into that object; and the length.
-	Pointers      []int64 `protobuf:"zigzag64,5,rep,packed,name=pointers,proto3" json:"pointers,omitempty"`
+	// the position in the object, relative to the end of the previous pointer into that object; and the length in
+	// the response.
+	Pointers []int64 `protobuf:"zigzag64,5,rep,packed,name=pointers,proto3" json:"pointers,omitempty"`
+	// The number of record batches of each pointer into an encrypted frame. It determines the stored length.
+	Batches []uint32 `protobuf:"varint,20,rep,packed,name=batches,proto3" json:"batches,omitempty"`
+	// The AES-256-GMAC of the whole response with a nonce of zero, and its random, single-use key. Set if any pointer
+	// refers to unencrypted batches, such as those of the WAL upload.
+	Digest        []byte `protobuf:"bytes,21,opt,name=digest,proto3" json:"digest,omitempty"`
+	DigestKey     []byte `protobuf:"bytes,22,opt,name=digest_key,json=digestKey,proto3" json:"digest_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -288,13 +294,6 @@ func (x *Response) GetLength() uint32 {
 	return 0
 }
 
-func (x *Response) GetCrc32C() uint32 {
-	if x != nil {
-		return x.Crc32C
-	}
-	return 0
-}
-
 func (x *Response) GetInline() []byte {
 	if x != nil {
 		return x.Inline
@@ -316,13 +315,37 @@ func (x *Response) GetPointers() []int64 {
 	return nil
 }
 
-// StoredObject identifies an object written by the leader's daemon.
+func (x *Response) GetBatches() []uint32 {
+	if x != nil {
+		return x.Batches
+	}
+	return nil
+}
+
+func (x *Response) GetDigest() []byte {
+	if x != nil {
+		return x.Digest
+	}
+	return nil
+}
+
+func (x *Response) GetDigestKey() []byte {
+	if x != nil {
+		return x.DigestKey
+	}
+	return nil
+}
+
+// StoredObject identifies an object written by the leader's daemon, or one encrypted frame in it.
 type StoredObject struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Zone        string                 `protobuf:"bytes,1,opt,name=zone,proto3" json:"zone,omitempty"`
 	Incarnation uint32                 `protobuf:"varint,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	// 16 bytes.
-	Ulid          []byte `protobuf:"bytes,3,opt,name=ulid,proto3" json:"ulid,omitempty"`
+	Ulid []byte `protobuf:"bytes,3,opt,name=ulid,proto3" json:"ulid,omitempty"`
+	// The encrypted frame's key, 32 bytes, and the position of its data in the object.
+	Key           []byte `protobuf:"bytes,20,opt,name=key,proto3" json:"key,omitempty"`
+	DataPosition  int64  `protobuf:"varint,21,opt,name=data_position,json=dataPosition,proto3" json:"data_position,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -376,6 +399,20 @@ func (x *StoredObject) GetUlid() []byte {
 		return x.Ulid
 	}
 	return nil
+}
+
+func (x *StoredObject) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *StoredObject) GetDataPosition() int64 {
+	if x != nil {
+		return x.DataPosition
+	}
+	return 0
 }
 
 // Resend requests the previous response inline, after a failed bucket read.
@@ -461,17 +498,22 @@ const file_walbridge_relay_v1_peer_proto_rawDesc = "" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x12,\n" +
 	"\x06routes\x18\x03 \x01(\v2\x14.walbridge.v1.RoutesR\x06routes\"'\n" +
 	"\tHeartbeat\x12\x1a\n" +
-	"\bfallback\x18\x01 \x01(\tR\bfallback\"\xaa\x01\n" +
+	"\bfallback\x18\x01 \x01(\tR\bfallback\"\xf1\x01\n" +
 	"\bResponse\x12\x16\n" +
 	"\x06length\x18\x01 \x01(\rR\x06length\x12\x16\n" +
-	"\x06crc32c\x18\x02 \x01(\aR\x06crc32c\x12\x16\n" +
 	"\x06inline\x18\x03 \x01(\fR\x06inline\x12:\n" +
 	"\aobjects\x18\x04 \x03(\v2 .walbridge.relay.v1.StoredObjectR\aobjects\x12\x1a\n" +
-	"\bpointers\x18\x05 \x03(\x12R\bpointers\"X\n" +
+	"\bpointers\x18\x05 \x03(\x12R\bpointers\x12\x18\n" +
+	"\abatches\x18\x14 \x03(\rR\abatches\x12\x16\n" +
+	"\x06digest\x18\x15 \x01(\fR\x06digest\x12\x1d\n" +
+	"\n" +
+	"digest_key\x18\x16 \x01(\fR\tdigestKeyJ\x04\b\x02\x10\x03R\x06crc32c\"\x8f\x01\n" +
 	"\fStoredObject\x12\x12\n" +
 	"\x04zone\x18\x01 \x01(\tR\x04zone\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\rR\vincarnation\x12\x12\n" +
-	"\x04ulid\x18\x03 \x01(\fR\x04ulid\"U\n" +
+	"\x04ulid\x18\x03 \x01(\fR\x04ulid\x12\x10\n" +
+	"\x03key\x18\x14 \x01(\fR\x03key\x12#\n" +
+	"\rdata_position\x18\x15 \x01(\x03R\fdataPosition\"U\n" +
 	"\x06Resend\x12\x12\n" +
 	"\x04zone\x18\x01 \x01(\tR\x04zone\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1f\n" +

@@ -1,0 +1,95 @@
+package frame
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/walbridge/walbridge/backends"
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/segment/segmenttest"
+)
+
+var secretBatch = segmenttest.BatchOf([]byte("secret"), 0, 1, 1, 1)
+
+func relayedSection(b []byte) Section {
+	return section(&framev1.Entry{TopicId: bytes.Repeat([]byte{1}, 16), Relayed: true}, b)
+}
+
+// encrypt returns the data and the key of a frame with three equal batches in two sections.
+func encrypt(t *testing.T) ([]byte, *Key) {
+	f, key, err := EncodeEncrypted(sampleIdentity, []Section{
+		relayedSection(secretBatch), relayedSection(slices.Repeat(secretBatch, 2)),
+	})
+	require.NoError(t, err)
+	decoded, err := Decode(f.Bytes)
+	require.NoError(t, err)
+	require.Equal(t, backends.Checksum(f.Bytes), f.CRC32C)
+	require.True(t, decoded.Index.Entries[1].Encrypted)
+	require.False(t, bytes.Contains(f.Bytes, []byte("secret")) || bytes.Contains(f.Bytes, key[:]))
+	return f.Bytes[f.Header.IndexEnd():], &key
+}
+
+func TestAnyRunOfBatchesCanBeDecrypted(t *testing.T) {
+	data, key := encrypt(t)
+	stored := len(secretBatch) + EncryptionOverhead
+	for from := range 3 {
+		for to := from + 1; to <= 3; to++ {
+			got := make([]byte, (to-from)*len(secretBatch))
+			require.NoError(t, NewDecrypter(key).Decrypt(got, data[from*stored:to*stored], int64(from*stored)))
+			require.Equal(t, slices.Repeat(secretBatch, to-from), got)
+		}
+	}
+}
+
+// Equal batches have equal ciphertexts exactly if they share key and nonce.
+func TestNoncesDoNotRepeat(t *testing.T) {
+	seen := map[string]bool{}
+	for range 10 {
+		data, _ := encrypt(t)
+		for batch := range slices.Chunk(data, len(secretBatch)+EncryptionOverhead) {
+			seen[string(batch)] = true
+		}
+	}
+	require.Len(t, seen, 30)
+}
+
+func TestDecryptRejectsChanges(t *testing.T) {
+	data, key := encrypt(t)
+	other, _ := encrypt(t)
+	stored := len(secretBatch) + EncryptionOverhead
+	changes := [][]byte{
+		other, slices.Concat(data[stored:], data[:stored]), data[:2*stored], data[:len(data)-1],
+		slices.Concat(data, data[:stored]), nil,
+	}
+	for i := range data {
+		changed := bytes.Clone(data)
+		changed[i] ^= 1
+		changes = append(changes, changed)
+	}
+	for i, changed := range changes {
+		err := NewDecrypter(key).Decrypt(make([]byte, 3*len(secretBatch)), changed, 0)
+		require.ErrorIs(t, err, ErrAuthentication, "change %d", i)
+	}
+}
+
+func TestInvalidEncryptedSections(t *testing.T) {
+	_, _, err := EncodeEncrypted(sampleIdentity, []Section{relayedSection(slices.Concat(secretBatch, []byte{1}))})
+	require.ErrorContains(t, err, "after the last whole record batch is 1")
+
+	wal := sampleSections()[1]
+	wal.Chunks = [][]byte{secretBatch}
+	_, _, err = EncodeEncrypted(sampleIdentity, []Section{wal})
+	require.ErrorContains(t, err, "not relayed")
+
+	data, _ := encrypt(t)
+	truncated := relayedSection(data[:len(data)-1])
+	truncated.Entry.Encrypted = true
+	f, err := Encode(sampleIdentity, []Section{truncated})
+	require.NoError(t, err)
+	_, err = Decode(f.Bytes)
+	require.ErrorIs(t, err, backends.ErrChecksum)
+	require.ErrorContains(t, err, "invalid length")
+}
