@@ -37,6 +37,7 @@ var errParameters = errors.New("the private key has invalid encryption parameter
 var pbkdf2Hashes = map[string]func() hash.Hash{
 	"": sha1.New, "1.2.840.113549.2.7": sha1.New, "1.2.840.113549.2.8": sha256.New224,
 	"1.2.840.113549.2.9": sha256.New, "1.2.840.113549.2.10": sha512.New384, "1.2.840.113549.2.11": sha512.New,
+	"1.2.840.113549.2.12": sha512.New512_224, "1.2.840.113549.2.13": sha512.New512_256,
 }
 
 // pbes2Ciphers has the CBC ciphers by OID.
@@ -70,14 +71,16 @@ func decryptKey(der []byte, password string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(iv) != block.BlockSize() || len(info.Data)%block.BlockSize() != 0 {
+	if len(iv) != block.BlockSize() || len(info.Data) == 0 || len(info.Data)%block.BlockSize() != 0 {
 		return nil, errParameters
 	}
 	plain := make([]byte, len(info.Data))
 	cipher.NewCBCDecrypter(block, iv).CryptBlocks(plain, info.Data)
 	var key asn1.RawValue
 	padding, err := asn1.Unmarshal(plain, &key)
-	if err != nil || len(padding) == 0 || bytes.Count(padding, []byte{byte(len(padding))}) != len(padding) {
+	// CBC is not authenticated. A wrong password shows only as a plaintext that is not one padded SEQUENCE.
+	if n := len(padding); err != nil || key.Tag != asn1.TagSequence || n == 0 || n > block.BlockSize() ||
+		bytes.Count(padding, []byte{byte(n)}) != n {
 		return nil, ErrPassword
 	}
 	return key.FullBytes, nil
@@ -135,12 +138,15 @@ func pbes2Cipher(scheme pkix.AlgorithmIdentifier, password string) (block cipher
 	if !ok {
 		return nil, nil, unsupportedEncryptionError(p.Cipher.Algorithm)
 	}
+	if kdf.KeySize != 0 && kdf.KeySize != c.keySize || !unmarshals(p.Cipher.Parameters.FullBytes, &iv) {
+		return nil, nil, errParameters
+	}
 	key, err := pbkdf2.Key(newHash, password, kdf.Salt, kdf.Iterations, c.keySize)
 	if err != nil {
 		return nil, nil, err
 	}
 	block, err = c.newBlock(key)
-	return block, p.Cipher.Parameters.Bytes, err
+	return block, iv, err
 }
 
 // pkcs12KDF derives size bytes with SHA-1, as in RFC 7292, appendix B.2.
