@@ -44,6 +44,9 @@ type Request struct {
 }
 
 // ParseRequest parses a request without its length prefix.
+//
+// Kafka ignores the declared length of a tagged field that it knows. ParseRequest therefore checks it: otherwise such a
+// field could hide another replica id that only the broker sees.
 func ParseRequest(b []byte) (Request, error) {
 	c := cursor{b: b}
 	r := Request{API: c.int16("api key"), Version: c.int16("api version"), Replica: -1}
@@ -66,7 +69,11 @@ func ParseRequest(b []byte) (Request, error) {
 			c.skip(4+4+8+4+8, "partition")
 			r.limits = append(r.limits, c.pos)
 			c.skip(4, "partition max bytes")
-			c.tags(nil)
+			c.tags(func(tag int, value []byte) {
+				if tag == 0 && len(value) != 16 || tag == 1 && len(value) != 8 { // directory id, high watermark
+					c.fail("tagged field of a partition has the wrong length")
+				}
+			})
 		}
 		c.tags(nil)
 	}
@@ -77,15 +84,18 @@ func ParseRequest(b []byte) (Request, error) {
 	}
 	c.skip(max(c.uvarint("length of the rack id")-1, 0), "rack id")
 	c.tags(func(tag int, value []byte) {
-		if tag == 1 {
-			state := cursor{b: value}
-			r.Replica = state.int32("replica id")
-			state.skip(8, "replica epoch")
-			state.tags(nil)
-			if c.err == nil {
-				c.err = state.err
-			}
+		field := cursor{b: value}
+		switch tag {
+		case 0:
+			field.skip(max(field.uvarint("length of the cluster id")-1, 0), "cluster id")
+		case 1:
+			r.Replica = field.int32("replica id")
+			field.skip(8, "replica epoch")
+			field.tags(nil)
+		default:
+			return
 		}
+		c.err = field.finish("tagged field")
 	})
 	return r, c.finish("request")
 }

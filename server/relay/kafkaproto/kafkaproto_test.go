@@ -3,9 +3,12 @@ package kafkaproto
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -141,24 +144,77 @@ func FuzzTrim(f *testing.F) {
 	})
 }
 
+// Kafka would read the replica state inside the cluster id's field, and ignore the one after it.
+func TestHiddenReplicaID(t *testing.T) {
+	state := func(id byte) []byte { return append([]byte{1, 13, 0, 0, 0, id}, make([]byte, 9)...) }
+	fetch := kmsg.NewPtrFetchRequest()
+	fetch.Version = MaxFetchVersion
+	b := request(fetch)
+	b = b[:len(b)-1] // without the count of tagged fields
+	r, err := ParseRequest(slices.Concat(b, []byte{2, 0, 1, 1}, state(2)))
+	require.NoError(t, err)
+	require.EqualValues(t, 2, r.Replica)
+	_, err = ParseRequest(slices.Concat(b, []byte{2, 0, 16, 1}, state(3), state(2)))
+	require.ErrorContains(t, err, "trailing bytes")
+}
+
+// FuzzParseRequest compares the replica id with kmsg's, and checks that RaiseLimits changes only the limits.
 func FuzzParseRequest(f *testing.F) {
 	f.Add(request(followerFetch(15)))
 	f.Add(request(followerFetch(18)))
 	f.Add(request(kmsg.NewPtrApiVersionsRequest()))
-	f.Fuzz(func(_ *testing.T, b []byte) { _, _ = ParseRequest(b) })
+	decode := func(b []byte, version int16) (*kmsg.FetchRequest, error) {
+		header := kbin.Reader{Src: bytes.Clone(b[8:])}
+		header.NullableString()
+		kmsg.SkipTags(&header)
+		fetch := &kmsg.FetchRequest{Version: version}
+		return fetch, fetch.ReadFrom(header.Src)
+	}
+	f.Fuzz(func(t *testing.T, b []byte) {
+		r, err := ParseRequest(b)
+		if err != nil || r.API != Fetch {
+			return
+		}
+		want, err := decode(b, r.Version)
+		if err != nil {
+			return // For example, a null rack id. The broker rejects the request.
+		}
+		require.Equal(t, want.ReplicaState.ID, r.Replica)
+		const limit = 8 << 20
+		want.MaxBytes = max(want.MaxBytes, limit)
+		for _, topic := range want.Topics {
+			for i := range topic.Partitions {
+				topic.Partitions[i].PartitionMaxBytes = max(topic.Partitions[i].PartitionMaxBytes, limit)
+			}
+		}
+		b = bytes.Clone(b)
+		r.RaiseLimits(b, limit)
+		got, err := decode(b, r.Version)
+		require.NoError(t, err)
+		require.Equal(t, want, got)
+	})
 }
 
+// FuzzParseResponse checks that any response that parses can be trimmed, and then parses to prefixes of its records.
 func FuzzParseResponse(f *testing.F) {
 	f.Add(response())
-	f.Add(response([]byte("some"), nil, []byte("records")))
+	f.Add(response([]byte("some"), nil, bytes.Repeat([]byte("records"), 20)))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		found, err := ParseResponse(b)
-		end := 0
+		if err != nil {
+			return
+		}
+		var prefixes []Prefix
 		for _, p := range found {
-			if p.From < end || p.To <= p.From || p.To > len(b) {
-				t.Fatalf("records from %d to %d of %d bytes, after %d (%v)", p.From, p.To, len(b), end, err)
-			}
-			end = p.To
+			prefixes = append(prefixes, Prefix{p, (p.To - p.From + 1) / 2})
+		}
+		trimmed := Trim(bytes.Clone(b), prefixes)
+		again, err := ParseResponse(trimmed)
+		require.NoError(t, err)
+		require.Len(t, again, len(found))
+		for i, p := range again {
+			require.Equal(t, found[i].PartitionID, p.PartitionID)
+			require.Equal(t, b[found[i].From:][:prefixes[i].Length], trimmed[p.From:p.To])
 		}
 	})
 }

@@ -1,0 +1,32 @@
+package recordbatch
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// FuzzAll compares the batches with kmsg's, and checks that each proper prefix of one is partial.
+func FuzzAll(f *testing.F) {
+	batch := (&kmsg.RecordBatch{FirstOffset: 7, Length: 52, Magic: 2, LastOffsetDelta: 4, Records: []byte("abc")}).
+		AppendTo(nil)
+	f.Add(slices.Concat(batch, batch, batch[:62]), uint16(61))
+	f.Fuzz(func(t *testing.T, b []byte, cut uint16) {
+		rest := b
+		for batch, h := range All(b) {
+			var want kmsg.RecordBatch
+			require.NoError(t, want.ReadFrom(rest))
+			require.Equal(t, Header{
+				BaseOffset: want.FirstOffset, LastOffset: want.FirstOffset + int64(want.LastOffsetDelta),
+				LeaderEpoch: want.PartitionLeaderEpoch, Size: HeaderSize + len(want.Records), CRC: uint32(want.CRC),
+			}, h)
+			require.GreaterOrEqual(t, h.LastOffset, h.BaseOffset)
+			require.Equal(t, rest[:h.Size], batch)
+			require.False(t, IsPartial(batch))
+			require.True(t, IsPartial(batch[:int(cut)%h.Size]))
+			rest = rest[h.Size:]
+		}
+	})
+}
