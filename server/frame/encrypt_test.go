@@ -2,6 +2,7 @@ package frame
 
 import (
 	"bytes"
+	"crypto/subtle"
 	"slices"
 	"testing"
 
@@ -19,7 +20,7 @@ func relayedSection(b []byte) Section {
 }
 
 // encrypt returns the data and the key of a frame with three equal batches in two sections.
-func encrypt(t *testing.T) ([]byte, *Key) {
+func encrypt(t testing.TB) ([]byte, *Key) {
 	f, key, err := EncodeEncrypted(sampleIdentity, []Section{
 		relayedSection(secretBatch), relayedSection(slices.Repeat(secretBatch, 2)),
 	})
@@ -73,6 +74,30 @@ func TestDecryptRejectsChanges(t *testing.T) {
 		err := NewDecrypter(key).Decrypt(make([]byte, 3*len(secretBatch)), changed, 0)
 		require.ErrorIs(t, err, ErrAuthentication, "change %d", i)
 	}
+}
+
+// FuzzDecrypt reads a range of a frame that a bucket writer has modified with mask. Only whole, unmodified batches at
+// their own position may be accepted.
+func FuzzDecrypt(f *testing.F) {
+	data, key := encrypt(f)
+	stored := len(secretBatch) + EncryptionOverhead
+	f.Add([]byte{}, uint8(stored), uint8(stored), uint8(stored), uint8(len(secretBatch)))
+	f.Add([]byte{0, 0, 0, 1}, uint8(0), uint8(0), uint8(2*stored), uint8(2*len(secretBatch)))
+	f.Fuzz(func(t *testing.T, mask []byte, from, position, read, want uint8) {
+		original := data[min(int(from), len(data)):min(int(from)+int(read), len(data))]
+		src, dst := bytes.Clone(original), make([]byte, want)
+		subtle.XORBytes(src, src, mask)
+		_ = checkEncrypted(src) // It must not panic.
+		batches := len(src) / stored
+		isValid := len(src)%stored == 0 && len(dst) == batches*len(secretBatch) && bytes.Equal(src, original) &&
+			(batches == 0 || from == position && int(from)%stored == 0)
+		if err := NewDecrypter(key).Decrypt(dst, src, int64(position)); isValid {
+			require.NoError(t, err)
+			require.Equal(t, slices.Repeat(secretBatch, batches), dst)
+		} else {
+			require.ErrorIs(t, err, ErrAuthentication)
+		}
+	})
 }
 
 func TestInvalidEncryptedSections(t *testing.T) {

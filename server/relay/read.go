@@ -25,6 +25,7 @@ type reader struct {
 	buckets map[string]backends.Bucket // by zone name
 	policy  inlinepolicy.Policy
 	stats   *stats
+	memory  *buffer.Budget // for hedged reads
 	// partSize is the size of the requests into which a large read is split, in bytes.
 	partSize atomic.Int64
 
@@ -33,8 +34,10 @@ type reader struct {
 	hedges  inlinepolicy.HedgeBudget
 }
 
-func newReader(opts Options, stats *stats) *reader {
-	r := &reader{cluster: opts.ClusterID, buckets: map[string]backends.Bucket{}, policy: opts.Policy, stats: stats}
+func newReader(opts Options, stats *stats, memory *buffer.Budget) *reader {
+	r := &reader{
+		cluster: opts.ClusterID, buckets: map[string]backends.Bucket{}, policy: opts.Policy, stats: stats, memory: memory,
+	}
 	r.setCPUPressure(0)
 	for _, z := range opts.Zones {
 		r.buckets[z.Name] = z.Bucket
@@ -139,9 +142,10 @@ func (r *reader) readHedged(ctx context.Context, object wire.Object, p []byte, p
 	hedged := make(chan []byte, 1)
 	hedge := time.AfterFunc(delay, func() {
 		defer close(hedged)
-		if !r.spendHedge() {
+		if !r.spendHedge() || !r.memory.TryAcquire(int64(len(p))) {
 			return
 		}
+		defer r.memory.Release(int64(len(p)))
 		if second := make([]byte, len(p)); r.read(ctx, object, second, position) == nil {
 			hedged <- second
 			cancel()

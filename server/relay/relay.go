@@ -128,7 +128,7 @@ func New(opts Options) (*Relay, error) {
 		_ = r.peerListener.Close()
 		return nil, fmt.Errorf("relay: listen for the broker: %w", err)
 	}
-	r.links, r.reader = newLinkSet(r), newReader(opts, &r.stats)
+	r.links, r.reader = newLinkSet(r), newReader(opts, &r.stats, r.limits.memory)
 	r.router = newRouter(opts, r.stats.hasFetchers)
 	if opts.Registerer != nil {
 		opts.Registerer.MustRegister(&r.stats)
