@@ -14,18 +14,48 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/walbridge/walbridge/integration/harness/fixture"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/sim"
+	"github.com/walbridge/walbridge/integration/harness/testbed"
 )
 
 func TestPowerLoss(t *testing.T) {
 	c := startSingleBroker(t, ".*")
 	t.Run("acknowledged records survive", func(t *testing.T) { testUnflushedDataLoss(t, c) })
 	t.Run("acks wait for a quorum", func(t *testing.T) { testQuorumLoss(t, c) })
+}
+
+// Stock Kafka 4.3 and 4.4 drop the marker of a leaderless partition (KAFKA-20734).
+func TestCommitWhilePartitionIsOffline(t *testing.T) {
+	const topic = "offline"
+	ctx := fixture.Deadline(t, 3*time.Minute)
+	c := fixture.Start(t, testbed.Config{
+		Zones: 2, BucketOnlyZones: 1, Upload: topic,
+		Kafka: kafka.Config{Properties: map[string]string{durableAcksKey: "true"}},
+	})
+	createTopic(t, c, topic, 1)
+	client, leader := newClient(t, c, kgo.TransactionalID(topic), kgo.TransactionTimeout(5*time.Minute)), c.Zones[0].Broker
+	require.NoError(t, client.BeginTransaction())
+	require.NoError(t, client.ProduceSync(ctx, &kgo.Record{Topic: topic}).FirstErr())
+
+	require.NoError(t, leader.Stop(ctx))
+	awaitSessionExpiry(t, c, leader)
+	require.NoError(t, client.EndTransaction(ctx, kgo.TryCommit))
+	require.NoError(t, leader.Start(ctx))
+
+	fixture.Eventually(t, "the last stable offset passes the record and its marker", func(ctx context.Context) error {
+		offsets, err := kadm.NewClient(client).ListCommittedOffsets(ctx, topic)
+		if stable, _ := offsets.Lookup(topic, 0); stable.Offset < 2 {
+			return errors.Join(err, stable.Err, fmt.Errorf("last stable offset: %d", stable.Offset))
+		}
+		return nil
+	})
 }
 
 // testUnflushedDataLoss kills the broker under load and discards the tails of its logs, as a power failure would.

@@ -38,6 +38,16 @@ public final class AckEvents {
         return current == null ? highWatermark : current.capHighWatermark(log, highWatermark);
     }
 
+    /**
+     * Whether a partition for which Kafka found no leader still exists. Since 4.3, the transaction coordinator takes
+     * such a partition for deleted and drops its markers, so the next abort discards a committed transaction
+     * (KAFKA-20734). An RF=1 partition is leaderless whenever its broker restarts.
+     */
+    public static boolean isLeaderless(String topic, int partition) {
+        DurableAcks current = acks;
+        return current != null && current.metadata().exists(topic, partition);
+    }
+
     /** Called when the ReplicaManager is created, before the broker leads any partition. */
     static void created(Object replicaManager, Object[] arguments) {
         if (!isEnabled(arguments)) {

@@ -19,6 +19,7 @@ import java.net.InetSocketAddress;
 import java.nio.channels.SelectionKey;
 import java.nio.channels.SocketChannel;
 import java.util.Deque;
+import java.util.Optional;
 
 /** Byte Buddy advice, which is inlined into the broker methods listed in {@link KafkaHooks}. */
 final class Advices {
@@ -90,6 +91,19 @@ final class Advices {
         static void enter(@Advice.This Object log,
                           @Advice.Argument(value = 0, readOnly = false, typing = Assigner.Typing.DYNAMIC) Object to) {
             to = AckEvents.capHighWatermark(log, to);
+        }
+    }
+
+    /** For KRaftMetadataCache.getPartitionLeaderEndpoint. */
+    static final class FindingLeader {
+        private FindingLeader() {}
+
+        @Advice.OnMethodExit(suppress = Throwable.class)
+        static void exit(@Advice.Argument(0) String topic, @Advice.Argument(1) int partition,
+                         @Advice.Return(readOnly = false) Optional<Node> leader) {
+            if (leader.isEmpty() && AckEvents.isLeaderless(topic, partition)) {
+                leader = Optional.of(Node.noNode());
+            }
         }
     }
 

@@ -63,6 +63,14 @@ class BrokerMetadata {
         });
     }
 
+    boolean exists(String topic, int partition) {
+        return HookCallException.call(() -> {
+            Object found = (Object) hooks.topicByName.invokeExact((Object) hooks.topics.invokeExact(image()),
+                    (Object) topic);
+            return found != null && ((Map<?, ?>) (Object) hooks.partitions.invokeExact(found)).containsKey(partition);
+        });
+    }
+
     /** The ConfigurationsImage. Kafka replaces it only when a topic's or broker's configuration changes. */
     Object configs() {
         return HookCallException.call(() -> (Object) hooks.configs.invokeExact(image()));

@@ -80,6 +80,7 @@ final class KafkaHooks extends HookResolver {
     final MethodHandle isEmptyImage = method(metadataImage, "isEmpty", boolean.class);
     final MethodHandle topics = method(metadataImage, "topics", topicsImage);
     final MethodHandle topicById = method(topicsImage, "getTopic", topicImage, Uuid.class);
+    final MethodHandle topicByName = method(topicsImage, "getTopic", topicImage, String.class);
     final MethodHandle partitions = method(topicImage, "partitions", Map.class);
     final MethodHandle replicas =
             getter(type("org.apache.kafka.metadata.PartitionRegistration"), "replicas", int[].class);
@@ -174,7 +175,10 @@ final class KafkaHooks extends HookResolver {
                 // The high watermark is about to rise. The class moved in 4.1.
                 new WovenMethod("kafka.log.UnifiedLog", HIGH_WATERMARK, Advices.RaisingHighWatermark.class),
                 new WovenMethod("org.apache.kafka.storage.internals.log.UnifiedLog", HIGH_WATERMARK,
-                        Advices.RaisingHighWatermark.class));
+                        Advices.RaisingHighWatermark.class),
+                // The transaction coordinator looks up the destination of a marker. The class moved here in 4.3.
+                new WovenMethod("org.apache.kafka.metadata.KRaftMetadataCache", "getPartitionLeaderEndpoint",
+                        Advices.FindingLeader.class));
 
         private final Class<?> partition = type("kafka.cluster.Partition");
         private final Class<?> unifiedLog = type(
@@ -239,8 +243,6 @@ final class KafkaHooks extends HookResolver {
         private final Class<?> topicImage = type("org.apache.kafka.image.TopicImage");
         final MethodHandle brokers = method(clusterImage, "brokers", Map.class);
         final MethodHandle node = method(registration, "node", Optional.class, String.class);
-        final MethodHandle topicByName =
-                method(type("org.apache.kafka.image.TopicsImage"), "getTopic", topicImage, String.class);
         final MethodHandle topicId = method(topicImage, "id", Uuid.class);
 
         // Scala's collections.

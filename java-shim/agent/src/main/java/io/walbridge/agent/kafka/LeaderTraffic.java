@@ -85,7 +85,7 @@ public final class LeaderTraffic {
             Object configs = (Object) hooks.configs.invokeExact(image);
             for (var entry : topics.entrySet()) {
                 String name = entry.getKey();
-                Object topic = (Object) relay.topicByName.invokeExact((Object) hooks.topics.invokeExact(image),
+                Object topic = (Object) hooks.topicByName.invokeExact((Object) hooks.topics.invokeExact(image),
                         (Object) name);
                 if (topic != null) {
                     Object resource = new ConfigResource(ConfigResource.Type.TOPIC, name);

@@ -47,8 +47,9 @@ class KafkaHooksTest {
                         KafkaHooks.ForPipelining.WOVEN).flatMap(List::stream).toList()) {
                     assertTrue(canBeWoven(loader, method), method.toString());
                 }
-                assertEquals(List.of(true, true), KafkaHooks.ForAcks.WOVEN.stream()
-                        .map(method -> canBeWoven(loader, method)).filter(woven -> woven).toList(), "one UnifiedLog");
+                assertEquals(kafka.version().matches("4\\.[012]\\..*") ? 2 : 3,
+                        KafkaHooks.ForAcks.WOVEN.stream().filter(method -> canBeWoven(loader, method)).count(),
+                        "Partition, one UnifiedLog and, since 4.3, KRaftMetadataCache");
             }
         }));
     }
