@@ -49,6 +49,8 @@ type routingTable struct {
 	slowness   map[int32]routing.Slowness
 	// relayed lists the relayed topics in the order of the report.
 	relayed []*walbridgev1.RelayedTopic
+	// delaysProducers is state.DelaysProducers.
+	delaysProducers bool
 }
 
 // storeState describes the buckets at the time of a report.
@@ -112,7 +114,7 @@ func (r *router) update(now time.Time, md *clusterMetadata, report *walbridgev1.
 	}
 	state := policy.Decide(previous.state, samples, producers, interval)
 	next := &routingTable{
-		updated: now, report: report, topics: state.Routes, state: state,
+		updated: now, report: report, topics: state.Routes, state: state, delaysProducers: state.DelaysProducers(),
 		byFollower: map[int32]*walbridgev1.Routes{}, slowness: map[int32]routing.Slowness{},
 	}
 	lags := map[int32]time.Duration{}

@@ -35,7 +35,7 @@ func (r *Relay) Session(stream walbridgev1.RelayService_SessionServer) error {
 			HeartbeatTimeoutMillis: uint32((next + agentGracePeriod).Milliseconds()),
 			Routes:                 maps.Clone(leaders),
 			ReportTraffic:          r.router.hasFollowers(time.Now()),
-			UploadIntervalMicros:   uint32(r.opts.Policy.Interval(r.measurements()).Microseconds()),
+			UploadIntervalMicros:   uint32(r.uploadInterval().Microseconds()),
 			MaxWalLingerMillis:     uint32(r.maxWALLinger().Milliseconds()),
 		}
 		maps.DeleteFunc(response.Routes, func(leader int32, routes *walbridgev1.Routes) bool {
@@ -91,6 +91,15 @@ func (r *Relay) receiveMetadata(stream walbridgev1.RelayService_SessionServer) e
 		}
 		r.links.notify()
 	}
+}
+
+func (r *Relay) uploadInterval() time.Duration {
+	latency, load := r.measurements()
+	interval := r.opts.Policy.Interval(latency, load)
+	if r.router.current(time.Now()).delaysProducers {
+		return interval
+	}
+	return max(interval, r.opts.Policy.BulkInterval(load.CPUPressure))
 }
 
 func (r *Relay) applyCPUPressure() {

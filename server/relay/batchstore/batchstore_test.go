@@ -307,6 +307,22 @@ func TestSlowWriteSucceeds(t *testing.T) {
 	})
 }
 
+// At a rate that pays for hedges on average, a single hedge could still make the last minute of traffic a loss.
+func TestMarginalWriteIsNotHedged(t *testing.T) {
+	withStore(t, func(t *testing.T, f *fixture) {
+		const uploads = 200
+		for i := range int64(uploads) {
+			f.upload(batch(5 * i))
+			f.fetch(trimmed, batch(5*i))
+		}
+		f.faults[0].Set(faulty.Faults{Latency: faulty.Constant(50 * ms)}, faulty.Append)
+		marginal := relaytest.Batch(5*uploads, large*2/3)
+		f.upload(marginal)
+		require.Equal(t, 50*ms, f.fetch(trimmed, marginal).took)
+		require.EqualValues(t, uploads+1, f.frames())
+	})
+}
+
 func TestHungWriteIsHedgedInAnotherZone(t *testing.T) {
 	withStore(t, func(t *testing.T, f *fixture) {
 		for i, step := range []struct {

@@ -3,6 +3,7 @@ package batchstore
 import (
 	"bytes"
 	"context"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -281,6 +282,10 @@ func (s *Store) startWrite(now time.Time, first *zone, runs []run, encoding *syn
 	s.hedges = s.hedges.Earn()
 	s.writing++
 	hedgeDelay := s.opts.Policy.HedgeDelay(time.Duration(s.writeLatency), w.bytes)
+	u := demand(runs)
+	if u.Writes = 1; !s.opts.Policy.CanAffordHedge(u, inlinepolicy.Load{}) {
+		hedgeDelay = math.MaxInt64 // Only a failed write is repeated.
+	}
 	encoding.Add(1)
 	s.writes.Go(func() {
 		f, err := s.encode(w, toSections(runs))

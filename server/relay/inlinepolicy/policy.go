@@ -94,6 +94,14 @@ func (p Policy) Interval(l Latency, load Load) time.Duration {
 	return min(max(min(allowed, fill), affordable), p.Target)
 }
 
+// BulkInterval returns the shortest time between uploads while no acks=all producer waits for the relay. Only consumers
+// notice it, so on a busy host it may exceed the target. It reaches twice the target, and at most 50 ms, at a CPU
+// pressure of 40 %.
+func (p Policy) BulkInterval(cpuPressure float64) time.Duration {
+	const saturated, limit = 0.4, 50 * time.Millisecond
+	return seconds(min(2*p.Target, limit).Seconds() * min(cpuPressure/saturated, 1))
+}
+
 // ObjectSize returns the preferred object size in bytes. Larger uploads are written as several objects in parallel. An
 // object transfers in an eighth of the target, unless its requests would then be too expensive or the CPUs are busy.
 func (p Policy) ObjectSize(load Load) int {
@@ -130,7 +138,9 @@ func (p Policy) HedgeDelay(median time.Duration, bytes int) time.Duration {
 }
 
 // UploadTimeout returns how long a Fetch response waits for the agent to upload its batches.
-func (p Policy) UploadTimeout() time.Duration { return 3 * p.Target }
+func (p Policy) UploadTimeout(cpuPressure float64) time.Duration {
+	return 2*p.Target + max(p.Target, p.BulkInterval(cpuPressure))
+}
 
 // FetchBytes returns the minimum size limit of a relayed fetch and of each of its partitions. A follower has one fetch
 // in flight, so Kafka's default of 1 MiB would limit a partition to about 45 MB/s on S3 Express.

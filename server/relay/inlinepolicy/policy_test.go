@@ -44,6 +44,15 @@ func TestInterval(t *testing.T) {
 	}
 }
 
+func TestBulkInterval(t *testing.T) {
+	for pressure, want := range map[float64]time.Duration{0: 0, 0.2: 25 * ms, 0.4: 50 * ms, 1: 50 * ms} {
+		assert.Equal(t, want, express.BulkInterval(pressure), "pressure %v", pressure)
+		assert.GreaterOrEqual(t, express.UploadTimeout(pressure)-want, 2*express.Target, "pressure %v", pressure)
+	}
+	assert.Equal(t, 50*ms, standard.BulkInterval(1))
+	assert.Equal(t, 20*ms, New(cost.Storage{}, 10*ms, time.Hour).BulkInterval(1))
+}
+
 func TestIsWorthStoring(t *testing.T) {
 	for _, c := range []struct {
 		name   string

@@ -80,8 +80,20 @@ type Route struct {
 	hold, holdLeft time.Duration
 	holdReason     string
 	shortLived     float64
+	// acksAllLeft is positive for minHold after an acks=all request.
+	acksAllLeft time.Duration
 	// pending is how long the volume has favored the other route.
 	pending time.Duration
+}
+
+// DelaysProducers reports whether an acks=all producer has recently written to a relayed topic.
+func (s State) DelaysProducers() bool {
+	for _, r := range s.Routes {
+		if r.Relayed && r.acksAllLeft > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // Decide returns the route of every sampled topic after an interval, which must be positive. It does not modify its
@@ -117,7 +129,10 @@ func (p Policy) observe(
 	weight := 1 - math.Exp(-interval.Seconds()/rateWindow.Seconds())
 	r.Rate += weight * (float64(s.Bytes)/interval.Seconds() - r.Rate)
 	r.shortLived = r.shortLived*math.Exp(-interval.Seconds()/shortLivedWindow.Seconds()) + float64(producers.shortLived)
-	r.holdLeft = max(0, r.holdLeft-interval)
+	r.holdLeft, r.acksAllLeft = max(0, r.holdLeft-interval), max(0, r.acksAllLeft-interval)
+	if s.AcksAll {
+		r.acksAllLeft = minHold
+	}
 	switch {
 	case !p.Pipelining:
 	case producers.objection != "":

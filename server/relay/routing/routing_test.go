@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/relay/routing"
 )
@@ -162,5 +164,26 @@ func TestSlowness(t *testing.T) {
 				t.Errorf("%s: interval %d: fallBack=%t", samples, i, fallBack)
 			}
 		}
+	}
+}
+
+func TestDelaysProducers(t *testing.T) {
+	policy := routing.Policy{MinRate: func(float64) float64 { return 1 }}
+	var state routing.State
+	for i, step := range []struct {
+		relayed, direct bool // whether each topic receives an acks=all request
+		interval        time.Duration
+		want            bool
+	}{
+		{false, true, time.Second, false},
+		{true, false, time.Second, true},
+		{false, false, 29 * time.Second, true},
+		{false, false, time.Second, false},
+	} {
+		state = policy.Decide(state, map[routing.TopicID]routing.Sample{
+			{1}: {Rule: walbridgev1.TopicRule_TOPIC_RULE_TOPIC_ENABLED, Followers: 2, AcksAll: step.relayed},
+			{2}: {Rule: walbridgev1.TopicRule_TOPIC_RULE_TOPIC_DISABLED, Followers: 2, AcksAll: step.direct},
+		}, nil, step.interval)
+		require.Equal(t, step.want, state.DelaysProducers(), "step %d", i)
 	}
 }
