@@ -51,8 +51,11 @@ func TestBrokerDiagnostics(t *testing.T) {
 	t.Run("trace starts in the shim", func(t *testing.T) {
 		stopDaemon(t, d) // flushes the spans
 		all := spans.Spans()
-		i := slices.IndexFunc(all, func(span *tracev1.Span) bool { return span.GetName() == uploadSpan })
-		require.GreaterOrEqual(t, i, 0, "no upload span in %v", all)
+		// A frame is the child of its first upload. The other uploads only link to it.
+		i := slices.IndexFunc(all, func(span *tracev1.Span) bool {
+			return span.GetName() == uploadSpan && spans.ChildSpan(span.GetSpanId(), "combine.frame") != nil
+		})
+		require.GreaterOrEqual(t, i, 0, "no upload span with a frame in %v", all)
 		require.NotEmpty(t, all[i].GetParentSpanId())
 		for _, span := range all {
 			require.NotEqual(t, span.GetSpanId(), all[i].GetParentSpanId(), "the daemon started the trace")

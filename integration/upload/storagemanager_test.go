@@ -66,7 +66,8 @@ func TestThirdPartyStorageManager(t *testing.T) {
 		broker.Kill()
 		require.NoError(t, broker.Start(t.Context()))
 		produce(t, c, topic)
-		stopBroker(t, broker) // A controlled shutdown flushes the upload.
+		awaitIdle(t, c, topic)
+		stopBroker(t, broker)
 		requireSectionsEqualLog(t, sections, broker, topic)
 
 		require.Len(t, glob(t, sections, "*"), partitionsPerTopic, "only %s may be uploaded", topic)
