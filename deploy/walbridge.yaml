@@ -33,7 +33,7 @@ zones:
 #   allow_users: []              # names or numbers; if neither list is set, the file mode alone decides
 #   allow_groups: []
 
-# Required if listen is tcp://host:port, except on loopback, and for the relay if brokers use SSL or SASL_SSL.
+# Only if listen is tcp://host:port, and then required except on loopback. The relay uses the broker's keystore.
 # tls:
 #   certificate: /etc/walbridge/daemon.pem
 #   key: /etc/walbridge/daemon.key
@@ -66,7 +66,6 @@ zones:
 #   encryption: true             # of relayed batches in the buckets; needs no keys
 #   buffer_size: 128MiB          # buffered Fetch responses
 #   prices: /etc/walbridge/prices.yaml  # price overrides; optional
-#   peer_subjects: "CN=broker-.*,OU=kafka,O=Example"  # whole subjects of other daemons' certificates; any by default
 
 # timeouts:
 #   write: 2s                    # one create or append in one zone

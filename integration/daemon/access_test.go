@@ -125,17 +125,16 @@ func TestMutualTLS(t *testing.T) {
 		status.with(ca, cert).expect(t, 2, "--cert and --key must be set together")
 		status.with("--cacert", dir+"/client.key").expect(t, 2, "contains no certificate")
 		doctorCommand(d).with(ca, cert, key).
-			expect(t, 0, "responded in", "warning  certificates", "expires in", "reload the daemon")
+			expect(t, 0, "responded in", "warning  certificates", "expires in", "renew the certificate")
 		doctorCommand(d).expect(t, 0, "warning  daemon: not checked", "--cacert, --cert and --key")
 	})
 	t.Run("rotation", func(t *testing.T) {
 		installCertificates("new", newCA)
-		reload(t, d, "msg=reloaded")
 		require.Equal(t, "rejected", connect(t, oldClient.TLS))
 		require.Equal(t, "new", connect(t, newClient.TLS))
 
 		writeFile(t, dir+"/server.key", "not a key")
-		reload(t, d, "reload failed; keeping the current configuration", "tls.key")
 		require.Equal(t, "new", connect(t, newClient.TLS))
+		awaitLog(t, d, "keeping the current certificate", "tls.key")
 	})
 }

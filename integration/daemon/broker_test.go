@@ -64,8 +64,8 @@ func TestBrokerDiagnostics(t *testing.T) {
 	})
 }
 
-// With walbridge.daemon.command, as used on Strimzi, the daemon is a child process of the broker and inherits its
-// identity and TLS certificate.
+// With walbridge.daemon.command, as used on Strimzi, the daemon is a child process of the broker. It gets its
+// identity and TLS certificate from the agent.
 func TestAgentSupervisesDaemon(t *testing.T) {
 	t.Parallel()
 	dir := socketdir.New(t)

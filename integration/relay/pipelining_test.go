@@ -77,7 +77,7 @@ func startPipeliningSuite(t *testing.T, version string) *pipeliningSuite {
 		"broker.session.timeout.ms": "300000", // Keep the paused follower in the ISR.
 		"replica.lag.time.max.ms":   "300000",
 	})
-	s.cluster = startCluster(t, testbed.Config{Zones: 2, Kafka: brokers, DaemonYAML: security.DaemonYAML(t, "broker")})
+	s.cluster = startCluster(t, testbed.Config{Zones: 2, Kafka: brokers})
 	s.follower, s.leader = s.Zones[0].Broker, s.Zones[1].Broker // Broker 2 is the controller.
 	if strings.HasPrefix(s.leader.Version, "4.0.") {
 		s.produceVersion = 12

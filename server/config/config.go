@@ -3,7 +3,6 @@
 package config
 
 import (
-	"regexp"
 	"slices"
 	"time"
 )
@@ -106,15 +105,6 @@ type Relay struct {
 	Encryption    bool     `yaml:"encryption"`
 	BufferSize    Bytes    `yaml:"buffer_size"`
 	Prices        string   `yaml:"prices"`
-	PeerSubjects  string   `yaml:"peer_subjects"`
-}
-
-// Subjects compiles PeerSubjects, anchored at both ends. It returns nil if all subjects are allowed.
-func (r *Relay) Subjects() (*regexp.Regexp, error) {
-	if r.PeerSubjects == "" {
-		return nil, nil
-	}
-	return regexp.Compile("^(?:" + r.PeerSubjects + ")$")
 }
 
 // Timeouts configures request and shutdown timeouts.

@@ -76,14 +76,6 @@ func TestEnvironmentOverrides(t *testing.T) {
 	if c.ClusterID != "other" || c.BrokerID != 7 || c.LocalZone != "b" {
 		t.Errorf("got %+v", c)
 	}
-	tls := []string{"WALBRIDGE_TLS_CERTIFICATE=c", "WALBRIDGE_TLS_KEY=k", "WALBRIDGE_TLS_CA=a"}
-	for more, want := range map[string]TLS{
-		`relay: {listen: ""}`: {}, "": {Certificate: "c", Key: "k", CA: "a"},
-	} {
-		if c, parseErr := Parse("w.yaml", []byte(valid+more), tls, anyZone); parseErr != nil || c.TLS != want {
-			t.Errorf("%q: got %+v, %v", more, c, parseErr)
-		}
-	}
 	// Kubernetes sets an empty variable if a label is missing.
 	if c, parseErr := Parse("w.yaml", []byte(valid), []string{"WALBRIDGE_LOCAL_ZONE="}, anyZone); parseErr != nil ||
 		c.LocalZone != "" {

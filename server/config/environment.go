@@ -7,22 +7,18 @@ import (
 )
 
 const (
-	envClusterID   = "WALBRIDGE_CLUSTER_ID"
-	envBrokerID    = "WALBRIDGE_BROKER_ID"
-	envLocalZone   = "WALBRIDGE_LOCAL_ZONE"
-	envCertificate = "WALBRIDGE_TLS_CERTIFICATE"
-	envKey         = "WALBRIDGE_TLS_KEY"
-	envCA          = "WALBRIDGE_TLS_CA"
-	envHeaders     = "WALBRIDGE_TRACING_HEADERS"
-	envArchive     = "WALBRIDGE_ARCHIVE_URL"
-	envZone        = "WALBRIDGE_ZONE_"
-	envURL         = "_URL"
+	envClusterID = "WALBRIDGE_CLUSTER_ID"
+	envBrokerID  = "WALBRIDGE_BROKER_ID"
+	envLocalZone = "WALBRIDGE_LOCAL_ZONE"
+	envHeaders   = "WALBRIDGE_TRACING_HEADERS"
+	envArchive   = "WALBRIDGE_ARCHIVE_URL"
+	envZone      = "WALBRIDGE_ZONE_"
+	envURL       = "_URL"
 )
 
 // applyEnvironment applies secrets and per-broker overrides, so that all brokers can share one file. Empty variables
 // are ignored, because the Kubernetes downward API sets them for missing labels.
 func (c *Config) applyEnvironment(environ []string) error {
-	tls := map[string]*string{envCertificate: &c.TLS.Certificate, envKey: &c.TLS.Key, envCA: &c.TLS.CA}
 	for _, variable := range environ {
 		name, value, _ := strings.Cut(variable, "=")
 		switch {
@@ -37,10 +33,6 @@ func (c *Config) applyEnvironment(environ []string) error {
 			c.BrokerID = int32(id)
 		case name == envLocalZone:
 			c.LocalZone = value
-		case tls[name] != nil:
-			if c.Relay.Listen != "" { // With a Unix socket, only the relay uses TLS.
-				*tls[name] = value
-			}
 		case name == envHeaders:
 			c.Tracing.Headers = value
 		case name == envArchive:

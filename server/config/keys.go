@@ -72,12 +72,11 @@ var Keys = []Key{
 	{Path: "socket.allow_groups", Default: "[]", Valid: "a list of group names or numbers", Reload: true,
 		Doc: "Primary groups that may connect, in addition to `socket.allow_users`."},
 
-	{Path: "tls.certificate", Env: envCertificate, Valid: "a PEM file",
-		Doc: "The daemon's certificate chain for mTLS on TCP listeners and between relay peers. For the relay, it " +
-			"must be valid for the broker's host and trusted by the other brokers. Reloaded on SIGHUP."},
-	{Path: "tls.key", Env: envKey, Valid: "a PEM file", Doc: "The certificate's private key. Reloaded on SIGHUP."},
-	{Path: "tls.ca", Env: envCA, Valid: "a PEM file",
-		Doc: "The CA certificates that verify clients, peer daemons and brokers. Reloaded on SIGHUP."},
+	{Path: "tls.certificate", Valid: "a PEM file",
+		Doc: "The certificate chain for mTLS on a TCP `listen` address. The three files are reread for each " +
+			"connection. The relay uses the broker's keystore instead."},
+	{Path: "tls.key", Valid: "a PEM file", Doc: "The certificate's private key."},
+	{Path: "tls.ca", Valid: "a PEM file", Doc: "The CA certificates that verify clients."},
 
 	{Path: "limits.inflight_bytes", Default: "128MiB", Valid: "at least limits.copy_bytes",
 		Doc: "The maximum total size of in-flight upload requests. At the limit, a new request is rejected, or " +
@@ -131,10 +130,6 @@ var Keys = []Key{
 	{Path: "relay.prices", Valid: "a YAML file as for `walbridge savings --prices`, or empty",
 		Doc: "Price overrides for the relay's decisions and the reported savings. The relay assumes that an unknown " +
 			"price is that of AWS us-east-1."},
-	{Path: "relay.peer_subjects",
-		Valid: "with `tls`: a regular expression for whole subjects, such as `\"CN=broker-.*,OU=kafka,O=Example\"`, or empty",
-		Doc: "The certificate subjects that peer daemons may have, in the format of Kafka's SSL principals. Set it " +
-			"if the same CA issues certificates to other services on the broker hosts."},
 
 	{Path: "timeouts.write", Default: "2s", Valid: "1ms or more",
 		Doc: "The timeout for one create or append in one bucket."},

@@ -131,6 +131,8 @@ func (v *validator) checkListeners(c *Config) {
 	switch {
 	case isUnixSocket(c.Listen):
 		v.checkSocketPath("$.listen", c.Listen)
+		v.require(!c.TLS.Enabled(), "$.tls.certificate", c.TLS.Certificate,
+			"omitted: a unix socket needs no TLS, and the relay uses the broker's keystore")
 	case err == nil && u.Scheme == "tcp":
 		v.require(hasPort(u.Host), "$.listen", c.Listen)
 		v.require(c.TLS.Enabled() || isLoopback(u.Host), "$.listen", c.Listen,
@@ -193,10 +195,6 @@ func (v *validator) checkRelay(c *Config) {
 	v.require(target == 0 || target >= 10*time.Millisecond && target <= 500*time.Millisecond,
 		"$.relay.latency_target", r.LatencyTarget)
 	v.require(r.BufferSize >= 16<<20, "$.relay.buffer_size", r.BufferSize)
-	_, err = r.Subjects()
-	v.require(err == nil, "$.relay.peer_subjects", r.PeerSubjects, fmt.Sprintf("a regular expression (%v)", err))
-	v.require(r.PeerSubjects == "" || c.TLS.Enabled(), "$.relay.peer_subjects", r.PeerSubjects,
-		"omitted unless tls.certificate, tls.key and tls.ca are set")
 	if _, metrics, err := net.SplitHostPort(c.MetricsListen); err == nil && r.Listen != "" {
 		v.require(u == nil || u.Port() != metrics, "$.relay.listen", r.Listen, "a different port than metrics_listen")
 	}

@@ -4,33 +4,45 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+	"log/slog"
 	"os"
-	"sync/atomic"
+	"sync"
 
 	"google.golang.org/grpc/credentials"
 
 	"github.com/walbridge/walbridge/server/config"
 )
 
-// certificates holds the reloadable TLS configuration. A reload affects only new connections.
+// certificates holds the TLS configuration of a TCP listener. It rereads the files for each connection and scrape.
 type certificates struct {
-	files   config.TLS
-	current atomic.Pointer[tls.Config]
+	files  config.TLS
+	logger *slog.Logger
+
+	mu     sync.Mutex
+	last   *tls.Config
+	failed bool
 }
 
-func loadCertificates(files config.TLS) (*certificates, error) {
-	c := &certificates{files: files}
-	return c, c.reload()
+func loadCertificates(files config.TLS, logger *slog.Logger) (*certificates, error) {
+	loaded, err := LoadTLS(files)
+	return &certificates{files: files, logger: logger, last: loaded}, err
 }
 
-// reload rereads the files. On error, the current configuration stays in effect.
-func (c *certificates) reload() error {
+// current returns the last valid configuration. The files can be inconsistent while they are being replaced.
+func (c *certificates) current() *tls.Config {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	loaded, err := LoadTLS(c.files)
 	if err == nil {
-		c.current.Store(loaded)
+		c.last = loaded
+	} else if !c.failed {
+		c.logger.Warn("cannot reload the TLS files; keeping the current certificate", "err", err)
 	}
-	return err
+	c.failed = err != nil
+	return c.last
 }
+
+func (c *certificates) leaf() *x509.Certificate { return c.current().Certificates[0].Leaf }
 
 // LoadTLS reads the PEM files and returns a TLS 1.3 server configuration that requires client certificates.
 func LoadTLS(files config.TLS) (*tls.Config, error) {
@@ -54,16 +66,9 @@ func LoadTLS(files config.TLS) (*tls.Config, error) {
 	}, nil
 }
 
-// relay returns the TLS configuration for connections between daemons, and to brokers.
-func (c *certificates) relay() *tls.Config {
-	current := c.current.Load().Clone()
-	current.NextProtos, current.MinVersion = nil, tls.VersionTLS12 // Kafka on old JVMs does not support 1.3.
-	return current
-}
-
 func (c *certificates) credentials() credentials.TransportCredentials {
 	return credentials.NewTLS(&tls.Config{
 		MinVersion: tls.VersionTLS13, NextProtos: []string{"h2"},
-		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return c.current.Load(), nil },
+		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return c.current(), nil },
 	})
 }

@@ -7,7 +7,6 @@ package daemon
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -44,8 +43,6 @@ type Options struct {
 	Archive backends.Bucket
 	// GRPC holds additional server options, such as credentials and tracing.
 	GRPC []grpc.ServerOption
-	// RelayTLS returns the current mTLS configuration of the relay. It is nil without TLS.
-	RelayTLS func() *tls.Config
 	// RelayEncryption returns the current value of relay.encryption. Default: true.
 	RelayEncryption func() bool
 	// Storage determines the relay's policy and its reported savings.
@@ -236,20 +233,16 @@ func newRelay(opts Options, clock incarnation.Clock, wal backends.Bucket) (*rela
 	if c.Relay.Listen == "" {
 		return nil, nil
 	}
-	subjects, err := c.Relay.Subjects()
-	if err != nil {
-		return nil, err
-	}
 	return relay.New(relay.Options{
 		ClusterID: c.ClusterID, BrokerID: c.BrokerID, Zones: quorum.LocalFirst(opts.Zones, c.LocalZone),
 		Listen: strings.TrimPrefix(c.Relay.Listen, "tcp://"), WAL: wal, WALLinger: time.Duration(c.Combine.Linger),
-		Subjects: subjects, BufferSize: int64(c.Relay.BufferSize), CPUPressure: cpuPressure,
+		BufferSize: int64(c.Relay.BufferSize), CPUPressure: cpuPressure,
 		IsEncrypted: opts.RelayEncryption,
 		Policy:      inlinepolicy.New(opts.Storage, time.Duration(c.Relay.LatencyTarget), relayedLifetime(c)),
 		Objects: batchstore.Objects{
 			Clock: clock, MaxItemAge: time.Duration(c.Pool.MaxItemAge), Age: time.Duration(c.Combine.ObjectAge),
 		},
-		TLS: opts.RelayTLS, Prices: opts.Storage.Prices, Logger: opts.Logger, Registerer: opts.Registerer,
+		Prices: opts.Storage.Prices, Logger: opts.Logger, Registerer: opts.Registerer,
 	})
 }
 

@@ -17,12 +17,11 @@ import (
 type reloader struct {
 	load func() (*config.Config, error)
 	// running is the active configuration.
-	running      config.Config
-	level        *slog.LevelVar
-	encryption   *atomic.Bool
-	listener     *socketauth.Listener
-	certificates *certificates // nil without TLS
-	logger       *slog.Logger
+	running    config.Config
+	level      *slog.LevelVar
+	encryption *atomic.Bool
+	listener   *socketauth.Listener
+	logger     *slog.Logger
 }
 
 // run reloads on every SIGHUP until ctx is done.
@@ -56,8 +55,7 @@ func (r *reloader) reload() {
 	r.encryption.Store(c.Relay.Encryption)
 	r.level.Set(parseLevel(c.Log))
 	r.listener.SetAllow(allow)
-	r.logger.Info("reloaded", "applied", strings.Join(applied, " "), "wait_for_restart", strings.Join(needRestart, " "),
-		"certificates", r.certificates != nil)
+	r.logger.Info("reloaded", "applied", strings.Join(applied, " "), "wait_for_restart", strings.Join(needRestart, " "))
 }
 
 func (r *reloader) read() (*config.Config, socketauth.Allow, error) {
@@ -66,11 +64,5 @@ func (r *reloader) read() (*config.Config, socketauth.Allow, error) {
 		return nil, socketauth.Allow{}, err
 	}
 	allow, err := ResolveAllowList(c.Socket)
-	if err != nil {
-		return nil, socketauth.Allow{}, err
-	}
-	if r.certificates != nil {
-		err = r.certificates.reload()
-	}
 	return c, allow, err
 }

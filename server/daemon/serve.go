@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,6 +19,7 @@ import (
 	"github.com/walbridge/walbridge/server/daemon/socketauth"
 	"github.com/walbridge/walbridge/server/daemon/tracing"
 	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/relay/peerauth"
 )
 
 // ErrConfig is wrapped by startup errors that require a configuration change, such as an unknown user or an
@@ -61,14 +61,13 @@ func Serve(ctx context.Context, c *config.Config, env Environment) error {
 		return fmt.Errorf("%w: %w", ErrConfig, err)
 	}
 	var options []grpc.ServerOption
-	var certs *certificates
 	if c.TLS.Enabled() {
-		if certs, err = loadCertificates(c.TLS); err != nil {
-			return fmt.Errorf("%w: %w", ErrConfig, err)
+		certs, loadErr := loadCertificates(c.TLS, logger)
+		if loadErr != nil {
+			return fmt.Errorf("%w: %w", ErrConfig, loadErr)
 		}
-		if !strings.HasPrefix(c.Listen, "unix:") {
-			options = append(options, grpc.Creds(certs.credentials()))
-		}
+		options = append(options, grpc.Creds(certs.credentials()))
+		registry.MustRegister(peerauth.NewExpiryGauge(certs.leaf)) // A TCP listener excludes the relay.
 	}
 	var tracer *tracing.Tracer
 	if c.Tracing.Endpoint != "" {
@@ -105,7 +104,7 @@ func Serve(ctx context.Context, c *config.Config, env Environment) error {
 	var encryption atomic.Bool
 	encryption.Store(c.Relay.Encryption)
 	reloads := &reloader{
-		load: env.ReloadConfig, running: *c, level: level, listener: l, certificates: certs, logger: logger,
+		load: env.ReloadConfig, running: *c, level: level, listener: l, logger: logger,
 		encryption: &encryption,
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -141,9 +140,6 @@ func Serve(ctx context.Context, c *config.Config, env Environment) error {
 	}
 	if c.Archive != "" {
 		o.Archive = openBucket(config.Zone{Name: config.ArchiveName, URL: c.Archive}, time.Minute)
-	}
-	if certs != nil {
-		o.RelayTLS = certs.relay
 	}
 	return Run(ctx, l, o)
 }

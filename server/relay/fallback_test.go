@@ -69,11 +69,9 @@ func TestFallbackFromHungDaemon(t *testing.T) {
 		})
 	}
 	runCluster(t, "connecting", func(t *testing.T, f *fixture) {
+		advanceToHeartbeat()
 		f.network.SetHung(f.leader.Relay.Status().Listen, true)
-		start := time.Now()
-		_, err := f.follower.Connect(1)
-		require.Error(t, err)
-		require.Equal(t, 250*time.Millisecond, time.Since(start))
+		f.requireFallbackAfter(450 * time.Millisecond)
 	})
 }
 
@@ -162,9 +160,9 @@ func TestFallbackIfDaemonIsUnauthorized(t *testing.T) {
 
 func TestFallbackIfBrokerIsUnreachable(t *testing.T) {
 	withCluster(t, func(t *testing.T, f *fixture) {
-		f.leader.Metadata.Brokers[0].Port = 1
+		f.leader.Metadata.ListenerPort = 1
 		f.report(f.leader)
-		_, err := f.follower.Connect(1)
+		_, err := f.tryFetch(nil)
 		require.Error(t, err)
 		advanceToHeartbeat()
 		f.requireFallback("connection refused")

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"sync"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -21,86 +20,42 @@ import (
 	"github.com/walbridge/walbridge/server/relay/wire"
 )
 
-// ticketTTL is how long the daemon waits for a connection that the agent announced.
-const ticketTTL = time.Second
-
-// ticket is a connection to a leader's daemon, reserved for an announced replica fetcher.
-type ticket struct {
-	leader int32
-	proof  []byte // the agent's nonce, sent first
-	conn   *wire.Conn
-	expiry *time.Timer
-}
-
-// tickets is keyed by the fetcher's source port. Connections from other ports are rejected, so that no other local
-// process can fetch through the daemon.
-type tickets struct {
-	mu     sync.Mutex
-	byPort map[int]*ticket
-}
-
-func (t *tickets) add(port int, added *ticket) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.byPort == nil {
-		t.byPort = map[int]*ticket{}
-	}
-	if old := t.byPort[port]; old != nil {
-		_ = old.conn.Close()
-	}
-	added.expiry = time.AfterFunc(ticketTTL, func() {
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		if t.byPort[port] == added {
-			delete(t.byPort, port)
-			_ = added.conn.Close()
-		}
-	})
-	t.byPort[port] = added
-}
-
-func (t *tickets) take(port int) *ticket {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	found := t.byPort[port]
-	delete(t.byPort, port)
-	if found != nil {
-		found.expiry.Stop()
-	}
-	return found
-}
-
 // serveFollower serves a connection from one of the local broker's replica fetchers.
 func (r *Relay) serveFollower(ctx context.Context, accepted *connlimit.Conn) {
 	defer r.conns.add(accepted, true)()
 	broker := accepted.Conn
-	t := r.tickets.take(broker.RemoteAddr().(*net.TCPAddr).Port)
-	if t == nil {
+	leader, err := r.tickets.redeem(broker)
+	if err != nil {
 		r.limits.reject(broker.RemoteAddr(), "unannounced")
 		return
 	}
 	accepted.Admit()
-	defer t.conn.Close()
-	defer r.conns.add(t.conn, false)()
-	if _, err := broker.Write(t.proof); err != nil {
-		return
-	}
-	// A link failure closes both connections, which interrupts the fetch in progress.
-	release, err := r.links.attach(t.leader, broker, t.conn)
+	// A link failure closes both connections, which interrupts the handshake or fetch in progress.
+	attached, abort := context.WithCancel(ctx)
+	defer abort()
+	context.AfterFunc(attached, func() { _ = broker.Close() })
+	address, release, err := r.links.attach(leader, abort)
 	if err != nil {
 		return
 	}
 	err = errPanicked // If run panics, fail the link so that the fetcher does not retry immediately.
 	defer func() {
 		var brokerErr *brokerError
-		if errors.As(err, &brokerErr) || ctx.Err() != nil || r.stopping.Load() {
+		if errors.As(err, &brokerErr) || attached.Err() != nil || r.stopping.Load() {
 			release(nil)
 			return
 		}
-		release(fmt.Errorf("fetch from broker %d: %w", t.leader, err))
+		release(fmt.Errorf("fetch from broker %d: %w", leader, err))
 	}()
+	peer, dialErr := r.dialPeer(attached, leader, address, false) // The fetcher's first request waits meanwhile.
+	if dialErr != nil {
+		err = dialErr
+		return
+	}
+	defer peer.Close()
+	context.AfterFunc(attached, func() { _ = peer.Close() })
 	f := &followerSide{
-		Relay: r, leader: t.leader, broker: broker, in: bufio.NewReaderSize(broker, 16<<10), peer: t.conn,
+		Relay: r, leader: leader, broker: broker, in: bufio.NewReaderSize(broker, 16<<10), peer: peer,
 	}
 	err = f.run(ctx)
 }

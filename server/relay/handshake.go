@@ -4,17 +4,112 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"slices"
+	"syscall"
 	"time"
 
 	relayv1 "github.com/walbridge/walbridge/proto/walbridge/relay/v1"
 	"github.com/walbridge/walbridge/server/relay/peerauth"
+	"github.com/walbridge/walbridge/server/relay/wire"
 )
 
-// authenticate validates a handshake. It accepts only the cluster's brokers, connecting from their advertised hosts
-// and, with mTLS, presenting a certificate for that host.
-func (r *Relay) authenticate(ctx context.Context, h *relayv1.Handshake, c net.Conn) error {
+// dialPeer connects to the leader's daemon, authenticates it and completes the handshake.
+func (r *Relay) dialPeer(ctx context.Context, leader int32, address string, heartbeats bool) (_ *wire.Conn, err error) {
+	md := r.metadata.Load()
+	if err := md.checkLeader(leader); err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("daemon of broker %d at %s%s: %w", leader, address, md.sharedHostHint(leader), err)
+		}
+	}()
+	dialCtx, cancel := context.WithTimeout(ctx, peerauth.LookupTimeout)
+	defer cancel()
+	c, err := r.opts.Network.Dial(dialCtx, r.source, address)
+	if err != nil {
+		return nil, err
+	}
+	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
+	defer func() {
+		if err != nil {
+			_ = c.Close()
+		}
+	}()
+	_ = c.SetDeadline(time.Now().Add(handshakeTimeout))
+	secured, err := r.auth.Client(ctx, md.credentials, c, md.self, md.brokers[leader])
+	if err != nil {
+		return nil, explainDisconnect(err)
+	}
+	handshake := &relayv1.Handshake{
+		Version: protocolVersion, ClusterId: r.opts.ClusterID, Follower: r.opts.BrokerID,
+		Leader: leader, Heartbeats: heartbeats, SecurityProtocol: md.protocol,
+	}
+	for _, z := range r.opts.Zones {
+		handshake.Zones = append(handshake.Zones, z.Name)
+	}
+	w := wire.New(secured)
+	_ = c.SetDeadline(time.Now().Add(handshakeTimeout))
+	var ack relayv1.Ack
+	if err = w.Send(wire.KindHandshake, handshake); err == nil {
+		err = w.Expect(wire.KindAck, &ack)
+	}
+	switch {
+	case err != nil:
+		return nil, explainDisconnect(err)
+	case ack.GetError() != "":
+		return nil, &peerRejectedError{ack.GetError()}
+	case ack.GetVersion() != protocolVersion:
+		return nil, fmt.Errorf("unsupported relay protocol version %d, want %d", ack.GetVersion(), protocolVersion)
+	}
+	_ = c.SetDeadline(time.Time{})
+	return w, nil
+}
+
+// explainDisconnect lists the likely causes if the leader's daemon closed the connection without a response.
+func explainDisconnect(err error) error {
+	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
+		return fmt.Errorf("%w: its agent may be disconnected, or its broker may have another security protocol or "+
+			"no walbridge.relay.secret", err)
+	}
+	return err
+}
+
+// acceptPeer secures a connection from a follower's daemon, reads its handshake and authenticates it.
+func (r *Relay) acceptPeer(ctx context.Context, c net.Conn) (*wire.Conn, *relayv1.Handshake, error) {
+	md := r.metadata.Load()
+	switch {
+	case md == nil || md.self == nil:
+		return nil, nil, errNoAgent // The security protocol is unknown.
+	case md.credentialsErr != nil:
+		return nil, nil, md.credentialsErr
+	}
+	_ = c.SetDeadline(time.Now().Add(handshakeTimeout))
+	c, err := r.auth.Server(ctx, md.credentials, c, md.self)
+	if err != nil {
+		return nil, nil, err
+	}
+	w, h := wire.New(c), &relayv1.Handshake{}
+	if err = w.Expect(wire.KindHandshake, h); err != nil {
+		return nil, nil, err
+	}
+	if follower := md.brokers[h.GetFollower()]; follower == nil {
+		err = errUnknownBroker
+	} else if err = r.auth.Verify(ctx, md.credentials, c, follower); err == nil {
+		err = r.checkHandshake(h)
+	}
+	_ = c.SetDeadline(time.Now().Add(2 * handshakeTimeout)) // Includes the connection to the broker.
+	if err != nil {
+		_ = w.Send(wire.KindAck, newAck(h, err))
+		return nil, nil, fmt.Errorf("follower %d: %w", h.GetFollower(), err)
+	}
+	return w, h, nil
+}
+
+// checkHandshake validates the handshake of an authenticated follower.
+func (r *Relay) checkHandshake(h *relayv1.Handshake) error {
 	switch {
 	case h.GetVersion() == 0:
 		return errors.New("handshake has no protocol version")
@@ -22,24 +117,12 @@ func (r *Relay) authenticate(ctx context.Context, h *relayv1.Handshake, c net.Co
 		return fmt.Errorf("identity mismatch: this daemon serves broker %d of cluster %s",
 			r.opts.BrokerID, r.opts.ClusterID)
 	}
-	if err := r.checkFollower(h); err != nil {
-		return err
-	}
 	for _, z := range r.opts.Zones {
 		if !slices.Contains(h.GetZones(), z.Name) {
 			return fmt.Errorf("zone %s is not configured on the follower", z.Name)
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, heartbeatTimeout)
-	defer cancel()
-	host := r.metadata.Load().host(h.GetFollower())
-	if err := peerauth.VerifyAddress(ctx, c, h.GetFollower(), host); err != nil {
-		return err
-	}
-	if err := peerauth.VerifyCertificate(c, host, r.opts.Subjects); err != nil {
-		return fmt.Errorf("certificate of the daemon of broker %d: %w", h.GetFollower(), err)
-	}
-	return nil
+	return r.checkFollower(h)
 }
 
 // checkFollower returns an error if the follower's fetches cannot currently be served.

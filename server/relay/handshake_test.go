@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	relayv1 "github.com/walbridge/walbridge/proto/walbridge/relay/v1"
-	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/relay/relaytest"
 	"github.com/walbridge/walbridge/server/relay/wire"
 )
@@ -44,18 +43,6 @@ func TestOnlyReplicaFetcherRequestsAreForwarded(t *testing.T) {
 			require.ErrorIs(t, err, io.EOF)
 		})
 	}
-}
-
-func TestUnannouncedConnectionIsRejected(t *testing.T) {
-	withCluster(t, func(t *testing.T, f *fixture) {
-		f.fetchNext()
-		announced, err := f.follower.Agent.Connect(t.Context(), &walbridgev1.ConnectRequest{Leader: 1, SourcePort: 1})
-		require.NoError(t, err)
-		intruder, err := f.follower.Dial(2, announced.Port)
-		require.NoError(t, err)
-		_, err = intruder.Fetch(2)
-		require.Error(t, err)
-	})
 }
 
 func TestInvalidHandshakeIsRejected(t *testing.T) {

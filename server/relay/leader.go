@@ -2,6 +2,7 @@ package relay
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,47 +28,34 @@ import (
 const resendTimeout = 10 * time.Second
 
 // serveLeader serves a connection from a follower's daemon.
-func (r *Relay) serveLeader(ctx context.Context, accepted *connlimit.Conn) {
-	defer r.conns.add(accepted, false)()
-	setUserTimeout(accepted.Conn)
-	_ = accepted.SetDeadline(time.Now().Add(time.Second))
-	c, err := peerauth.Server(ctx, r.opts.TLS, accepted)
+func (r *Relay) serveLeader(ctx context.Context, c *connlimit.Conn) {
+	defer r.conns.add(c, false)()
+	setUserTimeout(c.Conn)
+	w, handshake, err := r.acceptPeer(ctx, c)
 	if err != nil {
-		r.opts.Logger.Debug("relay: rejected a peer connection", "err", err)
+		r.opts.Logger.Debug("relay: rejected a peer connection", "from", c.RemoteAddr().String(), "err", err)
 		return
 	}
-	w := wire.New(c)
-	var handshake relayv1.Handshake
-	if err = w.Expect(wire.KindHandshake, &handshake); err != nil {
-		r.opts.Logger.Debug("relay: handshake failed", "from", c.RemoteAddr().String(), "err", err)
-		return
-	}
-	if err = r.authenticate(ctx, &handshake, c); err != nil {
-		r.opts.Logger.Debug("relay: rejected a peer connection",
-			"follower", handshake.GetFollower(), "from", c.RemoteAddr().String(), "err", err)
-		_ = w.Send(wire.KindAck, newAck(&handshake, err))
-		return
-	}
-	release, err := r.limits.admit(accepted, handshake.GetFollower())
+	release, err := r.limits.admit(c, handshake.GetFollower())
 	if err != nil {
-		_ = w.Send(wire.KindAck, newAck(&handshake, err))
+		_ = w.Send(wire.KindAck, newAck(handshake, err))
 		return
 	}
 	defer release()
 	w.Count = r.stats.wireCounter(handshake.GetFollower())
 	if handshake.GetHeartbeats() {
-		r.serveHeartbeats(w, &handshake)
+		r.serveHeartbeats(w, handshake)
 		return
 	}
-	broker, err := r.dialBroker(ctx)
+	broker, err := r.dialBroker(ctx, c)
 	if err != nil {
 		r.rejections.Store(handshake.GetFollower(), &brokerRejectedError{err, time.Now()}) // Prevents a reconnect loop.
-		_ = w.Send(wire.KindAck, newAck(&handshake, err))
+		_ = w.Send(wire.KindAck, newAck(handshake, err))
 		return
 	}
 	defer broker.Close()
 	defer r.conns.add(broker, true)()
-	if err = w.Send(wire.KindAck, newAck(&handshake, nil)); err != nil {
+	if err = w.Send(wire.KindAck, newAck(handshake, nil)); err != nil {
 		return
 	}
 	_ = c.SetDeadline(time.Time{})
@@ -87,7 +75,7 @@ func (r *Relay) serveLeader(ctx context.Context, accepted *connlimit.Conn) {
 }
 
 // brokerRejectedError reports that the local broker does not serve relayed fetches. Direct fetches may still work: with
-// mTLS, the broker sees this daemon's principal instead of the follower's.
+// mTLS, the broker sees its own principal instead of the follower's.
 type brokerRejectedError struct {
 	err error
 	at  time.Time
@@ -126,28 +114,31 @@ func (r *Relay) serveHeartbeats(w *wire.Conn, h *relayv1.Handshake) {
 	}
 }
 
-// dialBroker connects to the inter-broker listener of this daemon's own broker.
-func (r *Relay) dialBroker(ctx context.Context) (net.Conn, error) {
+// dialBroker connects to the inter-broker listener of this daemon's own broker. It uses the bound address, because the
+// advertised one may need DNS, or lead through NAT or a load balancer. For a wildcard, it uses the address at which the
+// peer reached this host.
+func (r *Relay) dialBroker(ctx context.Context, peer net.Conn) (net.Conn, error) {
 	md := r.metadata.Load()
 	if md == nil || md.self == nil {
 		return nil, errNoAgent
 	}
-	ctx, cancel := context.WithTimeout(ctx, heartbeatTimeout)
+	if md.credentialsErr != nil {
+		return nil, md.credentialsErr
+	}
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	address := net.JoinHostPort(md.self.GetHost(), strconv.Itoa(int(md.self.GetPort())))
-	c, err := r.opts.Network.Dial(ctx, r.source, address)
+	ip := cmp.Or(md.listenerIP, peer.LocalAddr().(*net.TCPAddr).IP.String())
+	port := cmp.Or(md.listenerPort, md.self.GetPort())
+	c, err := r.opts.Network.Dial(ctx, r.source, net.JoinHostPort(ip, strconv.Itoa(int(port))))
 	if err != nil {
 		return nil, fmt.Errorf("broker %d: %w", r.opts.BrokerID, err)
 	}
-	if !md.usesTLS() {
-		return c, nil
-	}
-	tlsConn, err := peerauth.Client(ctx, r.opts.TLS, c, md.self.GetHost())
+	secured, err := md.credentials.ConnectLocalBroker(ctx, c, md.self.GetHost())
 	if err != nil {
 		_ = c.Close()
 		return nil, fmt.Errorf("broker %d: %w", r.opts.BrokerID, err)
 	}
-	return tlsConn, nil
+	return secured, nil
 }
 
 // leaderSide forwards one replica fetcher's requests to the broker, and sends each response inline or as pointers.

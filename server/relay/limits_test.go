@@ -36,13 +36,17 @@ func TestConnectionsPerFollower(t *testing.T) {
 	withCluster(t, func(t *testing.T, f *fixture) {
 		for range 127 { // The heartbeats use another one.
 			f.connect(f.follower)
+			synctest.Wait()
 		}
+		advanceToHeartbeat()
 		_, err := f.follower.Connect(1)
-		require.ErrorContains(t, err, "too many relay connections")
+		require.NoError(t, err)
+		f.requireFallback("too many relay connections")
 		require.NoError(t, f.fetcher.Close())
 		f.connect(f.Hosts[2])
-		synctest.Wait()
+		advanceToHeartbeat()
 		f.connect(f.follower)
+		require.Equal(t, fetchBytes, f.fetchNext())
 	}, func(o *relaytest.Options) { o.Hosts = 3 })
 }
 

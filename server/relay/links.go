@@ -12,7 +12,6 @@ import (
 
 	relayv1 "github.com/walbridge/walbridge/proto/walbridge/relay/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/relay/peerauth"
 	"github.com/walbridge/walbridge/server/relay/wire"
 )
 
@@ -29,14 +28,19 @@ type linkSet struct {
 	mu       sync.Mutex
 	change   chan struct{}
 	byLeader map[int32]*link
-	// fetchConns maps fetcher connections to their leaders. A link failure closes them to trigger the fallback.
-	fetchConns map[net.Conn]int32
+	// fetchers maps the functions that disconnect fetchers to their leaders. A link failure calls them to trigger the
+	// fallback.
+	fetchers map[*context.CancelFunc]int32
 }
 
 // link is the state of the connection to one leader's daemon. It is guarded by linkSet.mu.
 type link struct {
 	leader int32
+	// host is the leader's advertised host.
+	host   string
 	cancel context.CancelFunc
+	// address is the IP address and port of the heartbeat connection. Fetchers reuse it instead of waiting for DNS.
+	address string
 	// err is nil while the link is usable. After a failure, it stays set at least until retryAt.
 	err     error
 	retryAt time.Time
@@ -55,7 +59,8 @@ func (l *link) setError(err error) {
 
 func newLinkSet(r *Relay) *linkSet {
 	return &linkSet{
-		relay: r, change: make(chan struct{}), byLeader: map[int32]*link{}, fetchConns: map[net.Conn]int32{},
+		relay: r, change: make(chan struct{}), byLeader: map[int32]*link{},
+		fetchers: map[*context.CancelFunc]int32{},
 	}
 }
 
@@ -149,7 +154,7 @@ func (s *linkSet) run(ctx context.Context) {
 		// Load under the lock, so that any later update closes the channel read below.
 		md := s.relay.metadata.Load()
 		for id, l := range s.byLeader {
-			if md.checkLeader(id) != nil {
+			if md.checkLeader(id) != nil || md.host(id) != l.host {
 				l.cancel()
 				delete(s.byLeader, id)
 				s.notifyLocked()
@@ -159,7 +164,9 @@ func (s *linkSet) run(ctx context.Context) {
 			for id := range md.brokers {
 				if s.byLeader[id] == nil && md.checkLeader(id) == nil {
 					linkCtx, cancel := context.WithCancel(ctx)
-					l := &link{leader: id, cancel: cancel, err: errNotConnected, routes: &walbridgev1.Routes{}}
+					l := &link{
+						leader: id, host: md.host(id), cancel: cancel, err: errNotConnected, routes: &walbridgev1.Routes{},
+					}
 					s.byLeader[id] = l
 					wg.Go(func() { s.monitor(linkCtx, l) })
 				}
@@ -197,14 +204,15 @@ func (e *peerRejectedError) Error() string { return "rejected by peer: " + e.rea
 
 // sendHeartbeats connects to the leader's daemon and exchanges heartbeats until one fails.
 func (s *linkSet) sendHeartbeats(ctx context.Context, l *link) error {
-	dialCtx, cancel := context.WithTimeout(ctx, heartbeatTimeout)
-	c, err := s.relay.dialPeer(dialCtx, l.leader, true)
-	cancel()
+	c, err := s.relay.dialPeer(ctx, l.leader, net.JoinHostPort(l.host, s.relay.port), true)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
+	s.mu.Lock()
+	l.address = c.RemoteAddr().String()
+	s.mu.Unlock()
 	for timer := (heartbeatTimer{activity: &s.relay.activity}); ; {
 		_ = c.SetDeadline(time.Now().Add(heartbeatTimeout))
 		heartbeat := &relayv1.Heartbeat{Fallback: wire.Truncate(s.relay.metadata.Load().fallback(l.leader))}
@@ -260,9 +268,9 @@ func (s *linkSet) fail(l *link, err error) {
 	if rejected := (*peerRejectedError)(nil); errors.As(err, &rejected) || errors.Is(before, errNotConnected) {
 		return // The link was not established.
 	}
-	for c, leader := range s.fetchConns {
+	for abort, leader := range s.fetchers {
 		if leader == l.leader {
-			_ = c.Close()
+			(*abort)()
 		}
 	}
 	if before == nil {
@@ -281,76 +289,25 @@ func (s *linkSet) log(l *link) {
 		"leader", l.leader, "err", l.err)
 }
 
-// attach registers a fetcher's connections with a usable link. Calling release with an error fails the link.
-func (s *linkSet) attach(leader int32, conns ...net.Conn) (release func(err error), err error) {
+// attach registers a fetcher with a usable link, and returns the address of the leader's daemon. A link failure calls
+// abort. Calling release with an error fails the link.
+func (s *linkSet) attach(leader int32, abort context.CancelFunc) (address string, release func(error), err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := s.byLeader[leader]
 	switch {
 	case l == nil:
-		return nil, errNotConnected
+		return "", nil, errNotConnected
 	case l.err != nil:
-		return nil, l.err
+		return "", nil, l.err
 	}
-	for _, c := range conns {
-		s.fetchConns[c] = leader
-	}
-	return func(err error) {
+	s.fetchers[&abort] = leader
+	return l.address, func(err error) {
 		s.mu.Lock()
-		for _, c := range conns {
-			delete(s.fetchConns, c)
-		}
+		delete(s.fetchers, &abort)
 		s.mu.Unlock()
 		if err != nil {
 			s.fail(l, err)
 		}
 	}, nil
-}
-
-// dialPeer connects to the leader's daemon and completes the handshake.
-func (r *Relay) dialPeer(ctx context.Context, leader int32, heartbeats bool) (*wire.Conn, error) {
-	md := r.metadata.Load()
-	if err := md.checkLeader(leader); err != nil {
-		return nil, err
-	}
-	address := net.JoinHostPort(md.brokers[leader].GetHost(), r.port)
-	c, err := r.opts.Network.Dial(ctx, r.source, address)
-	if err != nil {
-		return nil, fmt.Errorf("daemon of broker %d: %w", leader, err)
-	}
-	handshake := &relayv1.Handshake{
-		Version: protocolVersion, ClusterId: r.opts.ClusterID, Follower: r.opts.BrokerID,
-		Leader: leader, Heartbeats: heartbeats,
-		SecurityProtocol: md.protocol,
-	}
-	for _, z := range r.opts.Zones {
-		handshake.Zones = append(handshake.Zones, z.Name)
-	}
-	host := md.brokers[leader].GetHost()
-	conn, err := peerauth.Client(ctx, r.opts.TLS, c, host)
-	if err == nil {
-		err = peerauth.VerifyCertificate(conn, host, r.opts.Subjects)
-	}
-	if err != nil {
-		_ = c.Close()
-		return nil, fmt.Errorf("daemon of broker %d at %s: %w", leader, address, err)
-	}
-	w := wire.New(conn)
-	deadline, _ := ctx.Deadline()
-	_ = c.SetDeadline(deadline)
-	var ack relayv1.Ack
-	if err = w.Send(wire.KindHandshake, handshake); err == nil {
-		err = w.Expect(wire.KindAck, &ack)
-	}
-	if err == nil && ack.GetError() != "" {
-		err = &peerRejectedError{ack.GetError()}
-	} else if md := ack.GetVersion(); err == nil && md != protocolVersion {
-		err = fmt.Errorf("unsupported relay protocol version %d, want %d", md, protocolVersion)
-	}
-	if err != nil {
-		_ = c.Close()
-		return nil, fmt.Errorf("daemon of broker %d at %s: %w", leader, address, err)
-	}
-	_ = c.SetDeadline(time.Time{})
-	return w, nil
 }

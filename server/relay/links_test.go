@@ -22,7 +22,7 @@ func TestFetcherOutlivesLink(t *testing.T) {
 	r.links.byLeader[1] = &link{leader: 1}
 	fetcher, broker := net.Pipe()
 	defer broker.Close()
-	if _, err := r.links.attach(1, fetcher); err != nil {
+	if _, _, err := r.links.attach(1, func() { _ = fetcher.Close() }); err != nil {
 		t.Fatal(err)
 	}
 	another := &link{leader: 1}
@@ -58,7 +58,9 @@ func TestLatestMetadataWins(t *testing.T) {
 		brokers := []*walbridgev1.BrokerEndpoint{
 			{BrokerId: 1, Host: "127.0.0.1", Rack: "a"}, {BrokerId: 2, Host: "127.0.0.1", Rack: "b"},
 		}
-		md := newClusterMetadata(&walbridgev1.SessionRequest{BrokerId: 2, Enabled: enabled, Brokers: brokers}, false)
+		md := newClusterMetadata(&walbridgev1.SessionRequest{
+			BrokerId: 2, Enabled: enabled, Brokers: brokers, SecurityProtocol: "PLAINTEXT",
+		}, nil)
 		r.metadata.Store(md)
 	}
 	for range 10 {

@@ -2,29 +2,43 @@ package relay
 
 import (
 	"errors"
-	"strings"
+	"fmt"
+	"maps"
+	"slices"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/relay/peerauth"
 )
 
 // clusterMetadata is an immutable snapshot of the agent's state. It is nil while no agent is connected.
 type clusterMetadata struct {
 	self    *walbridgev1.BrokerEndpoint
 	enabled bool
-	// hasCertificate reports whether this daemon is configured for TLS.
-	hasCertificate bool
-	protocol       string // the inter-broker security protocol
-	brokers        map[int32]*walbridgev1.BrokerEndpoint
+	// credentials is unusable if credentialsErr is set.
+	credentials    *peerauth.Credentials
+	credentialsErr error
+	// listenerIP and listenerPort are where the broker's inter-broker listener is bound. A wildcard is empty.
+	listenerIP   string
+	listenerPort int32
+	protocol     string // the inter-broker security protocol
+	brokers      map[int32]*walbridgev1.BrokerEndpoint
 	// fallbacks holds the cause of each active cooldown, by leader.
 	fallbacks     map[int32]string
 	routingConfig *walbridgev1.RoutingConfig
 }
 
-func newClusterMetadata(r *walbridgev1.SessionRequest, hasCertificate bool) *clusterMetadata {
+// newClusterMetadata applies a request. previous is the result of the session's previous request, or nil.
+func newClusterMetadata(r *walbridgev1.SessionRequest, previous *clusterMetadata) *clusterMetadata {
 	md := &clusterMetadata{
-		enabled: r.GetEnabled(), protocol: r.GetSecurityProtocol(), hasCertificate: hasCertificate,
+		enabled: r.GetEnabled(), protocol: r.GetSecurityProtocol(),
+		listenerIP: r.GetListenerIp(), listenerPort: r.GetListenerPort(),
 		brokers: map[int32]*walbridgev1.BrokerEndpoint{}, fallbacks: r.GetFallbacks(),
 		routingConfig: r.GetRoutingConfig(),
+	}
+	if previous != nil && previous.protocol == md.protocol && r.GetCredentials() == nil {
+		md.credentials, md.credentialsErr = previous.credentials, previous.credentialsErr
+	} else {
+		md.credentials, md.credentialsErr = peerauth.NewCredentials(md.protocol, r.GetClusterId(), r.GetCredentials())
 	}
 	for _, b := range r.GetBrokers() {
 		md.brokers[b.GetBrokerId()] = b
@@ -33,15 +47,23 @@ func newClusterMetadata(r *walbridgev1.SessionRequest, hasCertificate bool) *clu
 	return md
 }
 
-// usesTLS reports whether the inter-broker listener uses TLS.
-func (md *clusterMetadata) usesTLS() bool { return strings.HasSuffix(md.protocol, "SSL") }
-
 // host returns a broker's advertised host, or "" if it is unknown.
 func (md *clusterMetadata) host(broker int32) string {
 	if md == nil {
 		return ""
 	}
 	return md.brokers[broker].GetHost()
+}
+
+// sharedHostHint describes another broker that advertises the same host, or returns "". Only one of their daemons can
+// have the relay port.
+func (md *clusterMetadata) sharedHostHint(broker int32) string {
+	for _, id := range slices.Sorted(maps.Keys(md.brokers)) {
+		if id != broker && md.host(id) == md.host(broker) {
+			return fmt.Sprintf(" (broker %d advertises the same host, which is not supported)", id)
+		}
+	}
+	return ""
 }
 
 // fallback returns the cause of the agent's cooldown for a leader, or "" if there is none.
@@ -56,7 +78,6 @@ func (md *clusterMetadata) fallback(leader int32) string {
 var (
 	errNoAgent       = errors.New("the broker's agent is not connected")
 	errDisabled      = errors.New("walbridge.relay.enable is false")
-	errNoCertificate = errors.New("the inter-broker listener uses TLS, but tls.certificate is not set")
 	errNoRack        = errors.New("broker.rack is not set on both brokers")
 	errSameRack      = errors.New("both brokers are in the same rack")
 	errUnknownBroker = errors.New("the broker is not in the cluster metadata")
@@ -84,12 +105,10 @@ func (md *clusterMetadata) checkPeer(other int32) error {
 	switch {
 	case b == nil || other == md.self.GetBrokerId():
 		return errUnknownBroker
-	case md.usesTLS() && !md.hasCertificate:
-		return errNoCertificate
 	case b.GetRack() == "" || md.self.GetRack() == "":
 		return errNoRack
 	case b.GetRack() == md.self.GetRack():
 		return errSameRack
 	}
-	return nil
+	return md.credentialsErr
 }

@@ -12,12 +12,10 @@ package relay
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
-	"regexp"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -33,11 +31,15 @@ import (
 	"github.com/walbridge/walbridge/server/relay/batchstore"
 	"github.com/walbridge/walbridge/server/relay/cost"
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
+	"github.com/walbridge/walbridge/server/relay/peerauth"
 )
 
 const (
-	// heartbeatTimeout bounds each heartbeat and handshake, so that a hung daemon causes a fallback in half a second.
+	// heartbeatTimeout bounds each heartbeat, so that a hung daemon causes a fallback in half a second.
 	heartbeatTimeout = 250 * time.Millisecond
+	// handshakeTimeout bounds the setup of a connection. It is long enough for all fetchers of a broker to connect at
+	// once. Heartbeats detect a hung daemon sooner.
+	handshakeTimeout = 2 * time.Second
 	// retryDelay is how long a failed link to a peer stays down. The agent owns the longer, exponential cooldown.
 	retryDelay = time.Second
 	// requestTimeout exceeds Kafka's default replica.socket.timeout.ms of 30 s.
@@ -67,11 +69,6 @@ type Options struct {
 	CPUPressure func() float64
 	// Network opens all sockets. Default: TCP.
 	Network Network
-	// TLS is called for each connection. It returns the daemon's certificate and, in ClientCAs, the CAs of peer daemons
-	// and brokers. Default: plaintext.
-	TLS func() *tls.Config
-	// Subjects must match the subject of each peer daemon's certificate. Default: any subject.
-	Subjects *regexp.Regexp
 	// Prices is used to estimate savings. There is no estimate if a price is missing.
 	Prices cost.Prices
 	// BufferSize bounds the bytes of buffered responses and of writes in progress, as a leader and as a follower.
@@ -93,6 +90,7 @@ type Relay struct {
 	links           *linkSet
 	router          *router
 	reader          *reader
+	auth            peerauth.Authenticator
 	tickets         tickets
 	stats           stats
 	savings         savings
@@ -121,6 +119,9 @@ func New(opts Options) (*Relay, error) {
 	if ip := net.ParseIP(host); ip != nil && !ip.IsUnspecified() {
 		r.source = &net.TCPAddr{IP: ip}
 	}
+	r.auth.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+		return opts.Network.Dial(ctx, r.source, address)
+	}
 	if r.peerListener, err = opts.Network.Listen(opts.Listen); err != nil {
 		return nil, fmt.Errorf("relay: listen for peer daemons: %w", err)
 	}
@@ -131,7 +132,7 @@ func New(opts Options) (*Relay, error) {
 	r.links, r.reader = newLinkSet(r), newReader(opts, &r.stats, r.limits.memory)
 	r.router = newRouter(opts, r.stats.hasFetchers)
 	if opts.Registerer != nil {
-		opts.Registerer.MustRegister(&r.stats)
+		opts.Registerer.MustRegister(&r.stats, peerauth.NewExpiryGauge(r.certificate))
 	}
 	r.savings.register(opts.Registerer)
 	r.links.register(opts.Registerer)

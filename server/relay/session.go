@@ -81,7 +81,7 @@ func (r *Relay) receiveMetadata(stream walbridgev1.RelayService_SessionServer) e
 				"identity mismatch: agent is broker %d of cluster %q, but this daemon serves broker %d of cluster %q",
 				m.GetBrokerId(), m.GetClusterId(), r.opts.BrokerID, r.opts.ClusterID)
 		}
-		last = newClusterMetadata(m, r.opts.TLS != nil)
+		last = newClusterMetadata(m, last)
 		r.metadata.Store(last)
 		if m.GetTraffic() != nil {
 			r.applyCPUPressure()
@@ -130,26 +130,13 @@ func (r *Relay) storeState(md *clusterMetadata, report *walbridgev1.TrafficRepor
 	}
 }
 
-// maxProof bounds ConnectRequest.proof, in bytes.
-const maxProof = 64
-
-// Connect implements walbridge.v1.RelayService. It returns once the leader's daemon has connected to its broker.
-func (r *Relay) Connect(ctx context.Context, m *walbridgev1.ConnectRequest) (*walbridgev1.ConnectResponse, error) {
-	if port := m.GetSourcePort(); port == 0 || port > 65535 {
-		return nil, status.Errorf(codes.InvalidArgument, "source_port %d: must be 1 to 65535", port)
-	}
-	if n := len(m.GetProof()); n > maxProof {
-		return nil, status.Errorf(codes.InvalidArgument, "proof of %d bytes: must be at most %d", n, maxProof)
-	}
+// Connect implements walbridge.v1.RelayService.
+func (r *Relay) Connect(_ context.Context, m *walbridgev1.ConnectRequest) (*walbridgev1.ConnectResponse, error) {
 	if err := r.links.check(m.GetLeader()); err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
-	ctx, cancel := context.WithTimeout(ctx, heartbeatTimeout)
-	defer cancel()
-	c, err := r.dialPeer(ctx, m.GetLeader(), false)
-	if err != nil {
-		return nil, status.Error(codes.Unavailable, err.Error())
-	}
-	r.tickets.add(int(m.GetSourcePort()), &ticket{leader: m.GetLeader(), proof: m.GetProof(), conn: c})
-	return &walbridgev1.ConnectResponse{Port: uint32(r.fetcherListener.Addr().(*net.TCPAddr).Port)}, nil
+	id, t := r.tickets.issue(m.GetLeader())
+	return &walbridgev1.ConnectResponse{
+		Port: uint32(r.fetcherListener.Addr().(*net.TCPAddr).Port), Ticket: id[:], Proof: t.proof[:],
+	}, nil
 }

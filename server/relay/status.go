@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"crypto/x509"
 	"maps"
 	"slices"
 	"time"
@@ -19,7 +20,7 @@ func (r *Relay) Status() *walbridgev1.RelayStatus {
 	md := r.metadata.Load()
 	s.AgentConnected = md != nil
 	if md != nil {
-		s.RoutingConfig = md.routingConfig
+		s.RoutingConfig, s.Authentication = md.routingConfig, md.authentication()
 		for id := range md.brokers {
 			if _, known := peers[id]; !known && id != r.opts.BrokerID {
 				peers[id] = peerStats{}
@@ -58,4 +59,22 @@ func (r *Relay) Status() *walbridgev1.RelayStatus {
 		}
 	}
 	return s
+}
+
+func (md *clusterMetadata) authentication() *walbridgev1.RelayAuthentication {
+	if md.credentialsErr != nil {
+		return &walbridgev1.RelayAuthentication{Error: md.credentialsErr.Error()}
+	}
+	if leaf := md.credentials.Certificate(); leaf != nil {
+		return &walbridgev1.RelayAuthentication{Subject: leaf.Subject.String(), NotAfter: timestamppb.New(leaf.NotAfter)}
+	}
+	return &walbridgev1.RelayAuthentication{SharedSecret: md.credentials != nil}
+}
+
+// certificate returns the broker's certificate, or nil.
+func (r *Relay) certificate() *x509.Certificate {
+	if md := r.metadata.Load(); md != nil {
+		return md.credentials.Certificate()
+	}
+	return nil
 }

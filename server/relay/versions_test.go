@@ -70,10 +70,10 @@ func TestRollingUpgrade(t *testing.T) {
 		f.fetch([]byte("response"))
 	})
 	runCluster(t, "agent first", func(t *testing.T, f *fixture) {
-		request := withUnknownField(&walbridgev1.ConnectRequest{Leader: 1, SourcePort: 1})
+		request := withUnknownField(&walbridgev1.ConnectRequest{Leader: 1})
 		announced, err := f.follower.Agent.Connect(t.Context(), request)
 		require.NoError(t, err)
-		f.fetcher, err = f.follower.Dial(1, announced.Port)
+		f.fetcher, err = f.follower.Redeem(announced)
 		require.NoError(t, err)
 		f.fetchNext()
 	})

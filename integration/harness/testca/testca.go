@@ -51,10 +51,19 @@ func (ca *CA) Pool() *x509.CertPool {
 // Issue returns a certificate for server and client authentication. Each host is a DNS name or an IP address.
 func (ca *CA) Issue(t testing.TB, commonName string, hosts ...string) Certificate {
 	t.Helper()
+	return ca.issue(t, commonName, hosts, x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth)
+}
+
+// IssueServerOnly is like Issue, but the certificate does not allow client authentication.
+func (ca *CA) IssueServerOnly(t testing.TB, commonName string, hosts ...string) Certificate {
+	t.Helper()
+	return ca.issue(t, commonName, hosts, x509.ExtKeyUsageServerAuth)
+}
+
+func (ca *CA) issue(t testing.TB, commonName string, hosts []string, usages ...x509.ExtKeyUsage) Certificate {
+	t.Helper()
 	template := &x509.Certificate{
-		Subject:     pkix.Name{CommonName: commonName},
-		KeyUsage:    x509.KeyUsageDigitalSignature,
-		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
+		Subject: pkix.Name{CommonName: commonName}, KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: usages,
 	}
 	for _, host := range hosts {
 		if ip := net.ParseIP(host); ip != nil {

@@ -110,6 +110,11 @@ type SessionRequest struct {
 	// The leaders from which this broker fetches directly during a cooldown, by broker id, with the cause.
 	Fallbacks     map[int32]string `protobuf:"bytes,8,rep,name=fallbacks,proto3" json:"fallbacks,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	RoutingConfig *RoutingConfig   `protobuf:"bytes,9,opt,name=routing_config,json=routingConfig,proto3" json:"routing_config,omitempty"`
+	// Set in the first request and whenever it changes. The daemon keeps it in memory until the session ends.
+	Credentials *Credentials `protobuf:"bytes,25,opt,name=credentials,proto3" json:"credentials,omitempty"`
+	// The IP address and port to which the inter-broker listener is bound. The address is empty for a wildcard.
+	ListenerIp    string `protobuf:"bytes,26,opt,name=listener_ip,json=listenerIp,proto3" json:"listener_ip,omitempty"`
+	ListenerPort  int32  `protobuf:"varint,27,opt,name=listener_port,json=listenerPort,proto3" json:"listener_port,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -200,6 +205,163 @@ func (x *SessionRequest) GetRoutingConfig() *RoutingConfig {
 	return nil
 }
 
+func (x *SessionRequest) GetCredentials() *Credentials {
+	if x != nil {
+		return x.Credentials
+	}
+	return nil
+}
+
+func (x *SessionRequest) GetListenerIp() string {
+	if x != nil {
+		return x.ListenerIp
+	}
+	return ""
+}
+
+func (x *SessionRequest) GetListenerPort() int32 {
+	if x != nil {
+		return x.ListenerPort
+	}
+	return 0
+}
+
+// Credentials authenticate the daemons to each other (ADR 27). The agent sends them only to a trusted user.
+type Credentials struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// With SSL and SASL_SSL: the exportable keys that the inter-broker listener currently uses.
+	KeyPairs []*KeyPair `protobuf:"bytes,1,rep,name=key_pairs,json=keyPairs,proto3" json:"key_pairs,omitempty"`
+	// Otherwise: walbridge.relay.secret.
+	Secret string `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
+	// Whether ssl.endpoint.identification.algorithm is set.
+	VerifyHostname bool `protobuf:"varint,3,opt,name=verify_hostname,json=verifyHostname,proto3" json:"verify_hostname,omitempty"`
+	// Set if the agent cannot read the keys. All fetches are then direct.
+	Error string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
+	// The listener's trust anchors, DER-encoded.
+	TrustedCertificates [][]byte `protobuf:"bytes,5,rep,name=trusted_certificates,json=trustedCertificates,proto3" json:"trusted_certificates,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
+}
+
+func (x *Credentials) Reset() {
+	*x = Credentials{}
+	mi := &file_walbridge_v1_relay_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Credentials) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Credentials) ProtoMessage() {}
+
+func (x *Credentials) ProtoReflect() protoreflect.Message {
+	mi := &file_walbridge_v1_relay_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Credentials.ProtoReflect.Descriptor instead.
+func (*Credentials) Descriptor() ([]byte, []int) {
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Credentials) GetKeyPairs() []*KeyPair {
+	if x != nil {
+		return x.KeyPairs
+	}
+	return nil
+}
+
+func (x *Credentials) GetSecret() string {
+	if x != nil {
+		return x.Secret
+	}
+	return ""
+}
+
+func (x *Credentials) GetVerifyHostname() bool {
+	if x != nil {
+		return x.VerifyHostname
+	}
+	return false
+}
+
+func (x *Credentials) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *Credentials) GetTrustedCertificates() [][]byte {
+	if x != nil {
+		return x.TrustedCertificates
+	}
+	return nil
+}
+
+type KeyPair struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// DER-encoded, leaf first.
+	CertificateChain [][]byte `protobuf:"bytes,1,rep,name=certificate_chain,json=certificateChain,proto3" json:"certificate_chain,omitempty"`
+	// Unencrypted PKCS #8.
+	PrivateKey    []byte `protobuf:"bytes,2,opt,name=private_key,json=privateKey,proto3" json:"private_key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KeyPair) Reset() {
+	*x = KeyPair{}
+	mi := &file_walbridge_v1_relay_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KeyPair) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KeyPair) ProtoMessage() {}
+
+func (x *KeyPair) ProtoReflect() protoreflect.Message {
+	mi := &file_walbridge_v1_relay_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KeyPair.ProtoReflect.Descriptor instead.
+func (*KeyPair) Descriptor() ([]byte, []int) {
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *KeyPair) GetCertificateChain() [][]byte {
+	if x != nil {
+		return x.CertificateChain
+	}
+	return nil
+}
+
+func (x *KeyPair) GetPrivateKey() []byte {
+	if x != nil {
+		return x.PrivateKey
+	}
+	return nil
+}
+
 // RoutingConfig holds the broker's routing properties for display. Kafka treats unknown properties as sensitive, so
 // DescribeConfigs does not return them.
 type RoutingConfig struct {
@@ -215,7 +377,7 @@ type RoutingConfig struct {
 
 func (x *RoutingConfig) Reset() {
 	*x = RoutingConfig{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[1]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -227,7 +389,7 @@ func (x *RoutingConfig) String() string {
 func (*RoutingConfig) ProtoMessage() {}
 
 func (x *RoutingConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[1]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -240,7 +402,7 @@ func (x *RoutingConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RoutingConfig.ProtoReflect.Descriptor instead.
 func (*RoutingConfig) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{1}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *RoutingConfig) GetInclude() string {
@@ -282,7 +444,7 @@ type TrafficReport struct {
 
 func (x *TrafficReport) Reset() {
 	*x = TrafficReport{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[2]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -294,7 +456,7 @@ func (x *TrafficReport) String() string {
 func (*TrafficReport) ProtoMessage() {}
 
 func (x *TrafficReport) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[2]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -307,7 +469,7 @@ func (x *TrafficReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrafficReport.ProtoReflect.Descriptor instead.
 func (*TrafficReport) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{2}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *TrafficReport) GetIntervalMillis() uint32 {
@@ -381,7 +543,7 @@ type ProducerTraffic struct {
 
 func (x *ProducerTraffic) Reset() {
 	*x = ProducerTraffic{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[3]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -393,7 +555,7 @@ func (x *ProducerTraffic) String() string {
 func (*ProducerTraffic) ProtoMessage() {}
 
 func (x *ProducerTraffic) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[3]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -406,7 +568,7 @@ func (x *ProducerTraffic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProducerTraffic.ProtoReflect.Descriptor instead.
 func (*ProducerTraffic) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{3}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ProducerTraffic) GetId() uint64 {
@@ -535,7 +697,7 @@ type TopicTraffic struct {
 
 func (x *TopicTraffic) Reset() {
 	*x = TopicTraffic{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[4]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -547,7 +709,7 @@ func (x *TopicTraffic) String() string {
 func (*TopicTraffic) ProtoMessage() {}
 
 func (x *TopicTraffic) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[4]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -560,7 +722,7 @@ func (x *TopicTraffic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicTraffic.ProtoReflect.Descriptor instead.
 func (*TopicTraffic) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{4}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *TopicTraffic) GetTopicId() []byte {
@@ -634,7 +796,7 @@ type TopicFollower struct {
 
 func (x *TopicFollower) Reset() {
 	*x = TopicFollower{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[5]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -646,7 +808,7 @@ func (x *TopicFollower) String() string {
 func (*TopicFollower) ProtoMessage() {}
 
 func (x *TopicFollower) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[5]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -659,7 +821,7 @@ func (x *TopicFollower) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicFollower.ProtoReflect.Descriptor instead.
 func (*TopicFollower) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{5}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *TopicFollower) GetBrokerId() int32 {
@@ -702,7 +864,7 @@ type Routes struct {
 
 func (x *Routes) Reset() {
 	*x = Routes{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[6]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -714,7 +876,7 @@ func (x *Routes) String() string {
 func (*Routes) ProtoMessage() {}
 
 func (x *Routes) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[6]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -727,7 +889,7 @@ func (x *Routes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Routes.ProtoReflect.Descriptor instead.
 func (*Routes) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{6}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Routes) GetTopics() []*RelayedTopic {
@@ -757,7 +919,7 @@ type RelayedTopic struct {
 
 func (x *RelayedTopic) Reset() {
 	*x = RelayedTopic{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[7]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -769,7 +931,7 @@ func (x *RelayedTopic) String() string {
 func (*RelayedTopic) ProtoMessage() {}
 
 func (x *RelayedTopic) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[7]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -782,7 +944,7 @@ func (x *RelayedTopic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayedTopic.ProtoReflect.Descriptor instead.
 func (*RelayedTopic) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{7}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RelayedTopic) GetName() string {
@@ -813,13 +975,14 @@ type BrokerEndpoint struct {
 	Port     int32                  `protobuf:"varint,3,opt,name=port,proto3" json:"port,omitempty"`
 	// Empty if the broker has no rack.
 	Rack          string `protobuf:"bytes,4,opt,name=rack,proto3" json:"rack,omitempty"`
+	Fenced        bool   `protobuf:"varint,40,opt,name=fenced,proto3" json:"fenced,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BrokerEndpoint) Reset() {
 	*x = BrokerEndpoint{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[8]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -831,7 +994,7 @@ func (x *BrokerEndpoint) String() string {
 func (*BrokerEndpoint) ProtoMessage() {}
 
 func (x *BrokerEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[8]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -844,7 +1007,7 @@ func (x *BrokerEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrokerEndpoint.ProtoReflect.Descriptor instead.
 func (*BrokerEndpoint) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{8}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *BrokerEndpoint) GetBrokerId() int32 {
@@ -875,6 +1038,13 @@ func (x *BrokerEndpoint) GetRack() string {
 	return ""
 }
 
+func (x *BrokerEndpoint) GetFenced() bool {
+	if x != nil {
+		return x.Fenced
+	}
+	return false
+}
+
 type SessionResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The leaders that are currently reachable through the relay. Fetchers of all other leaders switch to direct fetches
@@ -899,7 +1069,7 @@ type SessionResponse struct {
 
 func (x *SessionResponse) Reset() {
 	*x = SessionResponse{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[9]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -911,7 +1081,7 @@ func (x *SessionResponse) String() string {
 func (*SessionResponse) ProtoMessage() {}
 
 func (x *SessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[9]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -924,7 +1094,7 @@ func (x *SessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionResponse.ProtoReflect.Descriptor instead.
 func (*SessionResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{9}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SessionResponse) GetLeaders() []int32 {
@@ -977,21 +1147,15 @@ func (x *SessionResponse) GetMaxWalLingerMillis() uint32 {
 }
 
 type ConnectRequest struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Leader int32                  `protobuf:"varint,1,opt,name=leader,proto3" json:"leader,omitempty"`
-	// The local port of the fetcher's socket. The daemon accepts connections only from announced ports, so that other
-	// local processes cannot use the relay.
-	SourcePort uint32 `protobuf:"varint,2,opt,name=source_port,json=sourcePort,proto3" json:"source_port,omitempty"`
-	// A nonce of at most 64 bytes that the daemon sends first on the connection. The connection is unencrypted, so the
-	// agent must verify that no other process has bound the port after a daemon crash.
-	Proof         []byte `protobuf:"bytes,3,opt,name=proof,proto3" json:"proof,omitempty"`
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Leader        int32                  `protobuf:"varint,1,opt,name=leader,proto3" json:"leader,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConnectRequest) Reset() {
 	*x = ConnectRequest{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[10]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1003,7 +1167,7 @@ func (x *ConnectRequest) String() string {
 func (*ConnectRequest) ProtoMessage() {}
 
 func (x *ConnectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[10]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1016,7 +1180,7 @@ func (x *ConnectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectRequest.ProtoReflect.Descriptor instead.
 func (*ConnectRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{10}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ConnectRequest) GetLeader() int32 {
@@ -1026,31 +1190,22 @@ func (x *ConnectRequest) GetLeader() int32 {
 	return 0
 }
 
-func (x *ConnectRequest) GetSourcePort() uint32 {
-	if x != nil {
-		return x.SourcePort
-	}
-	return 0
-}
-
-func (x *ConnectRequest) GetProof() []byte {
-	if x != nil {
-		return x.Proof
-	}
-	return nil
-}
-
+// ConnectResponse holds two random values that are valid for one connection within a second. They authenticate both
+// ends of the unencrypted loopback connection before it carries a Kafka request.
 type ConnectResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The port on 127.0.0.1 to connect to, within a second.
-	Port          uint32 `protobuf:"varint,1,opt,name=port,proto3" json:"port,omitempty"`
+	// The port on 127.0.0.1 to connect to.
+	Port uint32 `protobuf:"varint,1,opt,name=port,proto3" json:"port,omitempty"`
+	// The agent sends the ticket first. The daemon responds with the proof, or closes the connection.
+	Ticket        []byte `protobuf:"bytes,25,opt,name=ticket,proto3" json:"ticket,omitempty"`
+	Proof         []byte `protobuf:"bytes,26,opt,name=proof,proto3" json:"proof,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConnectResponse) Reset() {
 	*x = ConnectResponse{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[11]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1062,7 +1217,7 @@ func (x *ConnectResponse) String() string {
 func (*ConnectResponse) ProtoMessage() {}
 
 func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[11]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1075,7 +1230,7 @@ func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectResponse.ProtoReflect.Descriptor instead.
 func (*ConnectResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{11}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ConnectResponse) GetPort() uint32 {
@@ -1083,6 +1238,20 @@ func (x *ConnectResponse) GetPort() uint32 {
 		return x.Port
 	}
 	return 0
+}
+
+func (x *ConnectResponse) GetTicket() []byte {
+	if x != nil {
+		return x.Ticket
+	}
+	return nil
+}
+
+func (x *ConnectResponse) GetProof() []byte {
+	if x != nil {
+		return x.Proof
+	}
+	return nil
 }
 
 // RelayStatus describes replication through this daemon. Counters start at zero on startup.
@@ -1101,13 +1270,15 @@ type RelayStatus struct {
 	// follower has the relay enabled.
 	Routes        []*TopicRoute  `protobuf:"bytes,7,rep,name=routes,proto3" json:"routes,omitempty"`
 	RoutingConfig *RoutingConfig `protobuf:"bytes,8,opt,name=routing_config,json=routingConfig,proto3" json:"routing_config,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Unset while the agent is not connected.
+	Authentication *RelayAuthentication `protobuf:"bytes,25,opt,name=authentication,proto3" json:"authentication,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *RelayStatus) Reset() {
 	*x = RelayStatus{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[12]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1119,7 +1290,7 @@ func (x *RelayStatus) String() string {
 func (*RelayStatus) ProtoMessage() {}
 
 func (x *RelayStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[12]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1132,7 +1303,7 @@ func (x *RelayStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayStatus.ProtoReflect.Descriptor instead.
 func (*RelayStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{12}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RelayStatus) GetListen() string {
@@ -1191,6 +1362,84 @@ func (x *RelayStatus) GetRoutingConfig() *RoutingConfig {
 	return nil
 }
 
+func (x *RelayStatus) GetAuthentication() *RelayAuthentication {
+	if x != nil {
+		return x.Authentication
+	}
+	return nil
+}
+
+// RelayAuthentication describes how this daemon currently authenticates itself. If no field is set, it does not.
+type RelayAuthentication struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Why the daemon has no usable credentials. All fetches from and by this broker are then direct.
+	Error        string `protobuf:"bytes,1,opt,name=error,proto3" json:"error,omitempty"`
+	SharedSecret bool   `protobuf:"varint,2,opt,name=shared_secret,json=sharedSecret,proto3" json:"shared_secret,omitempty"`
+	// The broker's certificate, if the inter-broker listener uses TLS.
+	Subject       string                 `protobuf:"bytes,3,opt,name=subject,proto3" json:"subject,omitempty"`
+	NotAfter      *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=not_after,json=notAfter,proto3" json:"not_after,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RelayAuthentication) Reset() {
+	*x = RelayAuthentication{}
+	mi := &file_walbridge_v1_relay_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RelayAuthentication) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RelayAuthentication) ProtoMessage() {}
+
+func (x *RelayAuthentication) ProtoReflect() protoreflect.Message {
+	mi := &file_walbridge_v1_relay_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RelayAuthentication.ProtoReflect.Descriptor instead.
+func (*RelayAuthentication) Descriptor() ([]byte, []int) {
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *RelayAuthentication) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *RelayAuthentication) GetSharedSecret() bool {
+	if x != nil {
+		return x.SharedSecret
+	}
+	return false
+}
+
+func (x *RelayAuthentication) GetSubject() string {
+	if x != nil {
+		return x.Subject
+	}
+	return ""
+}
+
+func (x *RelayAuthentication) GetNotAfter() *timestamppb.Timestamp {
+	if x != nil {
+		return x.NotAfter
+	}
+	return nil
+}
+
 // TopicRoute is the leader's routing decision for a topic. A follower that has fallen back fetches all topics directly.
 type TopicRoute struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -1205,7 +1454,7 @@ type TopicRoute struct {
 
 func (x *TopicRoute) Reset() {
 	*x = TopicRoute{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[13]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1217,7 +1466,7 @@ func (x *TopicRoute) String() string {
 func (*TopicRoute) ProtoMessage() {}
 
 func (x *TopicRoute) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[13]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1230,7 +1479,7 @@ func (x *TopicRoute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicRoute.ProtoReflect.Descriptor instead.
 func (*TopicRoute) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{13}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *TopicRoute) GetTopic() string {
@@ -1279,7 +1528,7 @@ type RelaySavings struct {
 
 func (x *RelaySavings) Reset() {
 	*x = RelaySavings{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[14]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1291,7 +1540,7 @@ func (x *RelaySavings) String() string {
 func (*RelaySavings) ProtoMessage() {}
 
 func (x *RelaySavings) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[14]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1304,7 +1553,7 @@ func (x *RelaySavings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelaySavings.ProtoReflect.Descriptor instead.
 func (*RelaySavings) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{14}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RelaySavings) GetAvoidedBytes() uint64 {
@@ -1358,7 +1607,7 @@ type RelayTopic struct {
 
 func (x *RelayTopic) Reset() {
 	*x = RelayTopic{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[15]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1370,7 +1619,7 @@ func (x *RelayTopic) String() string {
 func (*RelayTopic) ProtoMessage() {}
 
 func (x *RelayTopic) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[15]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1383,7 +1632,7 @@ func (x *RelayTopic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayTopic.ProtoReflect.Descriptor instead.
 func (*RelayTopic) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{15}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RelayTopic) GetTopicId() string {
@@ -1448,7 +1697,7 @@ type RelayPeer struct {
 
 func (x *RelayPeer) Reset() {
 	*x = RelayPeer{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[16]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1460,7 +1709,7 @@ func (x *RelayPeer) String() string {
 func (*RelayPeer) ProtoMessage() {}
 
 func (x *RelayPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[16]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1473,7 +1722,7 @@ func (x *RelayPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayPeer.ProtoReflect.Descriptor instead.
 func (*RelayPeer) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{16}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RelayPeer) GetBrokerId() int32 {
@@ -1600,7 +1849,7 @@ type RelayZone struct {
 
 func (x *RelayZone) Reset() {
 	*x = RelayZone{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[17]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1612,7 +1861,7 @@ func (x *RelayZone) String() string {
 func (*RelayZone) ProtoMessage() {}
 
 func (x *RelayZone) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[17]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1625,7 +1874,7 @@ func (x *RelayZone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayZone.ProtoReflect.Descriptor instead.
 func (*RelayZone) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{17}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RelayZone) GetName() string {
@@ -1681,7 +1930,7 @@ var File_walbridge_v1_relay_proto protoreflect.FileDescriptor
 
 const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\n" +
-	"\x18walbridge/v1/relay.proto\x12\fwalbridge.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe9\x03\n" +
+	"\x18walbridge/v1/relay.proto\x12\fwalbridge.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf1\x04\n" +
 	"\x0eSessionRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
@@ -1691,10 +1940,24 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\abrokers\x18\x05 \x03(\v2\x1c.walbridge.v1.BrokerEndpointR\abrokers\x125\n" +
 	"\atraffic\x18\a \x01(\v2\x1b.walbridge.v1.TrafficReportR\atraffic\x12I\n" +
 	"\tfallbacks\x18\b \x03(\v2+.walbridge.v1.SessionRequest.FallbacksEntryR\tfallbacks\x12B\n" +
-	"\x0erouting_config\x18\t \x01(\v2\x1b.walbridge.v1.RoutingConfigR\rroutingConfig\x1a<\n" +
+	"\x0erouting_config\x18\t \x01(\v2\x1b.walbridge.v1.RoutingConfigR\rroutingConfig\x12@\n" +
+	"\vcredentials\x18\x19 \x01(\v2\x19.walbridge.v1.CredentialsB\x03\x80\x01\x01R\vcredentials\x12\x1f\n" +
+	"\vlistener_ip\x18\x1a \x01(\tR\n" +
+	"listenerIp\x12#\n" +
+	"\rlistener_port\x18\x1b \x01(\x05R\flistenerPort\x1a<\n" +
 	"\x0eFallbacksEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x05R\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\x06\x10\aR\x12excluded_topic_ids\"Y\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\x06\x10\aR\x12excluded_topic_ids\"\xcb\x01\n" +
+	"\vCredentials\x122\n" +
+	"\tkey_pairs\x18\x01 \x03(\v2\x15.walbridge.v1.KeyPairR\bkeyPairs\x12\x16\n" +
+	"\x06secret\x18\x02 \x01(\tR\x06secret\x12'\n" +
+	"\x0fverify_hostname\x18\x03 \x01(\bR\x0everifyHostname\x12\x14\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\x121\n" +
+	"\x14trusted_certificates\x18\x05 \x03(\fR\x13trustedCertificates\"W\n" +
+	"\aKeyPair\x12+\n" +
+	"\x11certificate_chain\x18\x01 \x03(\fR\x10certificateChain\x12\x1f\n" +
+	"\vprivate_key\x18\x02 \x01(\fR\n" +
+	"privateKey\"Y\n" +
 	"\rRoutingConfig\x12\x18\n" +
 	"\ainclude\x18\x01 \x01(\tR\ainclude\x12\x18\n" +
 	"\aexclude\x18\x02 \x01(\tR\aexclude\x12\x14\n" +
@@ -1750,12 +2013,13 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\fRelayedTopic\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12-\n" +
 	"\x12lagging_partitions\x18\x02 \x03(\x05R\x11laggingPartitions\x12\x19\n" +
-	"\btopic_id\x18\x03 \x01(\fR\atopicId\"i\n" +
+	"\btopic_id\x18\x03 \x01(\fR\atopicId\"\x81\x01\n" +
 	"\x0eBrokerEndpoint\x12\x1b\n" +
 	"\tbroker_id\x18\x01 \x01(\x05R\bbrokerId\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x12\n" +
 	"\x04port\x18\x03 \x01(\x05R\x04port\x12\x12\n" +
-	"\x04rack\x18\x04 \x01(\tR\x04rack\"\xc2\x03\n" +
+	"\x04rack\x18\x04 \x01(\tR\x04rack\x12\x16\n" +
+	"\x06fenced\x18( \x01(\bR\x06fenced\"\xc2\x03\n" +
 	"\x0fSessionResponse\x12\x18\n" +
 	"\aleaders\x18\x01 \x03(\x05R\aleaders\x128\n" +
 	"\x18heartbeat_timeout_millis\x18\x02 \x01(\rR\x16heartbeatTimeoutMillis\x12A\n" +
@@ -1766,14 +2030,13 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\x15max_wal_linger_millis\x18\a \x01(\rR\x12maxWalLingerMillis\x1aO\n" +
 	"\vRoutesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x05R\x03key\x12*\n" +
-	"\x05value\x18\x02 \x01(\v2\x14.walbridge.v1.RoutesR\x05value:\x028\x01\"_\n" +
+	"\x05value\x18\x02 \x01(\v2\x14.walbridge.v1.RoutesR\x05value:\x028\x01\"H\n" +
 	"\x0eConnectRequest\x12\x16\n" +
-	"\x06leader\x18\x01 \x01(\x05R\x06leader\x12\x1f\n" +
-	"\vsource_port\x18\x02 \x01(\rR\n" +
-	"sourcePort\x12\x14\n" +
-	"\x05proof\x18\x03 \x01(\fR\x05proof\"%\n" +
+	"\x06leader\x18\x01 \x01(\x05R\x06leaderJ\x04\b\x02\x10\x03J\x04\b\x03\x10\x04R\vsource_portR\x05proof\"]\n" +
 	"\x0fConnectResponse\x12\x12\n" +
-	"\x04port\x18\x01 \x01(\rR\x04port\"\x8a\x03\n" +
+	"\x04port\x18\x01 \x01(\rR\x04port\x12\x1b\n" +
+	"\x06ticket\x18\x19 \x01(\fB\x03\x80\x01\x01R\x06ticket\x12\x19\n" +
+	"\x05proof\x18\x1a \x01(\fB\x03\x80\x01\x01R\x05proof\"\xd5\x03\n" +
 	"\vRelayStatus\x12\x16\n" +
 	"\x06listen\x18\x01 \x01(\tR\x06listen\x12-\n" +
 	"\x05peers\x18\x02 \x03(\v2\x17.walbridge.v1.RelayPeerR\x05peers\x12-\n" +
@@ -1782,7 +2045,13 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\asavings\x18\x05 \x01(\v2\x1a.walbridge.v1.RelaySavingsR\asavings\x120\n" +
 	"\x06topics\x18\x06 \x03(\v2\x18.walbridge.v1.RelayTopicR\x06topics\x120\n" +
 	"\x06routes\x18\a \x03(\v2\x18.walbridge.v1.TopicRouteR\x06routes\x12B\n" +
-	"\x0erouting_config\x18\b \x01(\v2\x1b.walbridge.v1.RoutingConfigR\rroutingConfig\"~\n" +
+	"\x0erouting_config\x18\b \x01(\v2\x1b.walbridge.v1.RoutingConfigR\rroutingConfig\x12I\n" +
+	"\x0eauthentication\x18\x19 \x01(\v2!.walbridge.v1.RelayAuthenticationR\x0eauthentication\"\xa3\x01\n" +
+	"\x13RelayAuthentication\x12\x14\n" +
+	"\x05error\x18\x01 \x01(\tR\x05error\x12#\n" +
+	"\rshared_secret\x18\x02 \x01(\bR\fsharedSecret\x12\x18\n" +
+	"\asubject\x18\x03 \x01(\tR\asubject\x127\n" +
+	"\tnot_after\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\bnotAfter\"~\n" +
 	"\n" +
 	"TopicRoute\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x18\n" +
@@ -1860,65 +2129,72 @@ func file_walbridge_v1_relay_proto_rawDescGZIP() []byte {
 }
 
 var file_walbridge_v1_relay_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_walbridge_v1_relay_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_walbridge_v1_relay_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_walbridge_v1_relay_proto_goTypes = []any{
 	(TopicRule)(0),                // 0: walbridge.v1.TopicRule
 	(*SessionRequest)(nil),        // 1: walbridge.v1.SessionRequest
-	(*RoutingConfig)(nil),         // 2: walbridge.v1.RoutingConfig
-	(*TrafficReport)(nil),         // 3: walbridge.v1.TrafficReport
-	(*ProducerTraffic)(nil),       // 4: walbridge.v1.ProducerTraffic
-	(*TopicTraffic)(nil),          // 5: walbridge.v1.TopicTraffic
-	(*TopicFollower)(nil),         // 6: walbridge.v1.TopicFollower
-	(*Routes)(nil),                // 7: walbridge.v1.Routes
-	(*RelayedTopic)(nil),          // 8: walbridge.v1.RelayedTopic
-	(*BrokerEndpoint)(nil),        // 9: walbridge.v1.BrokerEndpoint
-	(*SessionResponse)(nil),       // 10: walbridge.v1.SessionResponse
-	(*ConnectRequest)(nil),        // 11: walbridge.v1.ConnectRequest
-	(*ConnectResponse)(nil),       // 12: walbridge.v1.ConnectResponse
-	(*RelayStatus)(nil),           // 13: walbridge.v1.RelayStatus
-	(*TopicRoute)(nil),            // 14: walbridge.v1.TopicRoute
-	(*RelaySavings)(nil),          // 15: walbridge.v1.RelaySavings
-	(*RelayTopic)(nil),            // 16: walbridge.v1.RelayTopic
-	(*RelayPeer)(nil),             // 17: walbridge.v1.RelayPeer
-	(*RelayZone)(nil),             // 18: walbridge.v1.RelayZone
-	nil,                           // 19: walbridge.v1.SessionRequest.FallbacksEntry
-	nil,                           // 20: walbridge.v1.SessionResponse.RoutesEntry
-	nil,                           // 21: walbridge.v1.RelayPeer.InlineBytesEntry
-	(*durationpb.Duration)(nil),   // 22: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 23: google.protobuf.Timestamp
+	(*Credentials)(nil),           // 2: walbridge.v1.Credentials
+	(*KeyPair)(nil),               // 3: walbridge.v1.KeyPair
+	(*RoutingConfig)(nil),         // 4: walbridge.v1.RoutingConfig
+	(*TrafficReport)(nil),         // 5: walbridge.v1.TrafficReport
+	(*ProducerTraffic)(nil),       // 6: walbridge.v1.ProducerTraffic
+	(*TopicTraffic)(nil),          // 7: walbridge.v1.TopicTraffic
+	(*TopicFollower)(nil),         // 8: walbridge.v1.TopicFollower
+	(*Routes)(nil),                // 9: walbridge.v1.Routes
+	(*RelayedTopic)(nil),          // 10: walbridge.v1.RelayedTopic
+	(*BrokerEndpoint)(nil),        // 11: walbridge.v1.BrokerEndpoint
+	(*SessionResponse)(nil),       // 12: walbridge.v1.SessionResponse
+	(*ConnectRequest)(nil),        // 13: walbridge.v1.ConnectRequest
+	(*ConnectResponse)(nil),       // 14: walbridge.v1.ConnectResponse
+	(*RelayStatus)(nil),           // 15: walbridge.v1.RelayStatus
+	(*RelayAuthentication)(nil),   // 16: walbridge.v1.RelayAuthentication
+	(*TopicRoute)(nil),            // 17: walbridge.v1.TopicRoute
+	(*RelaySavings)(nil),          // 18: walbridge.v1.RelaySavings
+	(*RelayTopic)(nil),            // 19: walbridge.v1.RelayTopic
+	(*RelayPeer)(nil),             // 20: walbridge.v1.RelayPeer
+	(*RelayZone)(nil),             // 21: walbridge.v1.RelayZone
+	nil,                           // 22: walbridge.v1.SessionRequest.FallbacksEntry
+	nil,                           // 23: walbridge.v1.SessionResponse.RoutesEntry
+	nil,                           // 24: walbridge.v1.RelayPeer.InlineBytesEntry
+	(*timestamppb.Timestamp)(nil), // 25: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 26: google.protobuf.Duration
 }
 var file_walbridge_v1_relay_proto_depIdxs = []int32{
-	9,  // 0: walbridge.v1.SessionRequest.brokers:type_name -> walbridge.v1.BrokerEndpoint
-	3,  // 1: walbridge.v1.SessionRequest.traffic:type_name -> walbridge.v1.TrafficReport
-	19, // 2: walbridge.v1.SessionRequest.fallbacks:type_name -> walbridge.v1.SessionRequest.FallbacksEntry
-	2,  // 3: walbridge.v1.SessionRequest.routing_config:type_name -> walbridge.v1.RoutingConfig
-	5,  // 4: walbridge.v1.TrafficReport.topics:type_name -> walbridge.v1.TopicTraffic
-	4,  // 5: walbridge.v1.TrafficReport.producers:type_name -> walbridge.v1.ProducerTraffic
-	0,  // 6: walbridge.v1.TopicTraffic.rule:type_name -> walbridge.v1.TopicRule
-	6,  // 7: walbridge.v1.TopicTraffic.followers:type_name -> walbridge.v1.TopicFollower
-	8,  // 8: walbridge.v1.Routes.topics:type_name -> walbridge.v1.RelayedTopic
-	20, // 9: walbridge.v1.SessionResponse.routes:type_name -> walbridge.v1.SessionResponse.RoutesEntry
-	7,  // 10: walbridge.v1.SessionResponse.local_routes:type_name -> walbridge.v1.Routes
-	17, // 11: walbridge.v1.RelayStatus.peers:type_name -> walbridge.v1.RelayPeer
-	18, // 12: walbridge.v1.RelayStatus.zones:type_name -> walbridge.v1.RelayZone
-	15, // 13: walbridge.v1.RelayStatus.savings:type_name -> walbridge.v1.RelaySavings
-	16, // 14: walbridge.v1.RelayStatus.topics:type_name -> walbridge.v1.RelayTopic
-	14, // 15: walbridge.v1.RelayStatus.routes:type_name -> walbridge.v1.TopicRoute
-	2,  // 16: walbridge.v1.RelayStatus.routing_config:type_name -> walbridge.v1.RoutingConfig
-	21, // 17: walbridge.v1.RelayPeer.inline_bytes:type_name -> walbridge.v1.RelayPeer.InlineBytesEntry
-	22, // 18: walbridge.v1.RelayPeer.mean_write:type_name -> google.protobuf.Duration
-	22, // 19: walbridge.v1.RelayPeer.mean_read:type_name -> google.protobuf.Duration
-	23, // 20: walbridge.v1.RelayZone.since:type_name -> google.protobuf.Timestamp
-	7,  // 21: walbridge.v1.SessionResponse.RoutesEntry.value:type_name -> walbridge.v1.Routes
-	1,  // 22: walbridge.v1.RelayService.Session:input_type -> walbridge.v1.SessionRequest
-	11, // 23: walbridge.v1.RelayService.Connect:input_type -> walbridge.v1.ConnectRequest
-	10, // 24: walbridge.v1.RelayService.Session:output_type -> walbridge.v1.SessionResponse
-	12, // 25: walbridge.v1.RelayService.Connect:output_type -> walbridge.v1.ConnectResponse
-	24, // [24:26] is the sub-list for method output_type
-	22, // [22:24] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	11, // 0: walbridge.v1.SessionRequest.brokers:type_name -> walbridge.v1.BrokerEndpoint
+	5,  // 1: walbridge.v1.SessionRequest.traffic:type_name -> walbridge.v1.TrafficReport
+	22, // 2: walbridge.v1.SessionRequest.fallbacks:type_name -> walbridge.v1.SessionRequest.FallbacksEntry
+	4,  // 3: walbridge.v1.SessionRequest.routing_config:type_name -> walbridge.v1.RoutingConfig
+	2,  // 4: walbridge.v1.SessionRequest.credentials:type_name -> walbridge.v1.Credentials
+	3,  // 5: walbridge.v1.Credentials.key_pairs:type_name -> walbridge.v1.KeyPair
+	7,  // 6: walbridge.v1.TrafficReport.topics:type_name -> walbridge.v1.TopicTraffic
+	6,  // 7: walbridge.v1.TrafficReport.producers:type_name -> walbridge.v1.ProducerTraffic
+	0,  // 8: walbridge.v1.TopicTraffic.rule:type_name -> walbridge.v1.TopicRule
+	8,  // 9: walbridge.v1.TopicTraffic.followers:type_name -> walbridge.v1.TopicFollower
+	10, // 10: walbridge.v1.Routes.topics:type_name -> walbridge.v1.RelayedTopic
+	23, // 11: walbridge.v1.SessionResponse.routes:type_name -> walbridge.v1.SessionResponse.RoutesEntry
+	9,  // 12: walbridge.v1.SessionResponse.local_routes:type_name -> walbridge.v1.Routes
+	20, // 13: walbridge.v1.RelayStatus.peers:type_name -> walbridge.v1.RelayPeer
+	21, // 14: walbridge.v1.RelayStatus.zones:type_name -> walbridge.v1.RelayZone
+	18, // 15: walbridge.v1.RelayStatus.savings:type_name -> walbridge.v1.RelaySavings
+	19, // 16: walbridge.v1.RelayStatus.topics:type_name -> walbridge.v1.RelayTopic
+	17, // 17: walbridge.v1.RelayStatus.routes:type_name -> walbridge.v1.TopicRoute
+	4,  // 18: walbridge.v1.RelayStatus.routing_config:type_name -> walbridge.v1.RoutingConfig
+	16, // 19: walbridge.v1.RelayStatus.authentication:type_name -> walbridge.v1.RelayAuthentication
+	25, // 20: walbridge.v1.RelayAuthentication.not_after:type_name -> google.protobuf.Timestamp
+	24, // 21: walbridge.v1.RelayPeer.inline_bytes:type_name -> walbridge.v1.RelayPeer.InlineBytesEntry
+	26, // 22: walbridge.v1.RelayPeer.mean_write:type_name -> google.protobuf.Duration
+	26, // 23: walbridge.v1.RelayPeer.mean_read:type_name -> google.protobuf.Duration
+	25, // 24: walbridge.v1.RelayZone.since:type_name -> google.protobuf.Timestamp
+	9,  // 25: walbridge.v1.SessionResponse.RoutesEntry.value:type_name -> walbridge.v1.Routes
+	1,  // 26: walbridge.v1.RelayService.Session:input_type -> walbridge.v1.SessionRequest
+	13, // 27: walbridge.v1.RelayService.Connect:input_type -> walbridge.v1.ConnectRequest
+	12, // 28: walbridge.v1.RelayService.Session:output_type -> walbridge.v1.SessionResponse
+	14, // 29: walbridge.v1.RelayService.Connect:output_type -> walbridge.v1.ConnectResponse
+	28, // [28:30] is the sub-list for method output_type
+	26, // [26:28] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_walbridge_v1_relay_proto_init() }
@@ -1926,14 +2202,14 @@ func file_walbridge_v1_relay_proto_init() {
 	if File_walbridge_v1_relay_proto != nil {
 		return
 	}
-	file_walbridge_v1_relay_proto_msgTypes[14].OneofWrappers = []any{}
+	file_walbridge_v1_relay_proto_msgTypes[17].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_walbridge_v1_relay_proto_rawDesc), len(file_walbridge_v1_relay_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   21,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -35,8 +35,8 @@ type RelayServiceClient interface {
 	// responds immediately, on every change of its own, and several times a second as a heartbeat. After a heartbeat
 	// timeout, the agent falls back to direct fetches.
 	Session(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[SessionRequest, SessionResponse], error)
-	// Prepares a relayed connection for a replica fetcher. Success means that the leader is currently reachable through
-	// its daemon. On UNAVAILABLE, fetch directly.
+	// Issues a ticket for a replica fetcher's connection, without waiting for the leader's daemon. On UNAVAILABLE, fetch
+	// directly.
 	Connect(ctx context.Context, in *ConnectRequest, opts ...grpc.CallOption) (*ConnectResponse, error)
 }
 
@@ -81,8 +81,8 @@ type RelayServiceServer interface {
 	// responds immediately, on every change of its own, and several times a second as a heartbeat. After a heartbeat
 	// timeout, the agent falls back to direct fetches.
 	Session(grpc.BidiStreamingServer[SessionRequest, SessionResponse]) error
-	// Prepares a relayed connection for a replica fetcher. Success means that the leader is currently reachable through
-	// its daemon. On UNAVAILABLE, fetch directly.
+	// Issues a ticket for a replica fetcher's connection, without waiting for the leader's daemon. On UNAVAILABLE, fetch
+	// directly.
 	Connect(context.Context, *ConnectRequest) (*ConnectResponse, error)
 	mustEmbedUnimplementedRelayServiceServer()
 }

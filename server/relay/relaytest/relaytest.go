@@ -8,13 +8,14 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"io"
 	"log/slog"
 	"net"
-	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -60,9 +61,10 @@ type Options struct {
 	BufferSize int64
 	// Network defaults to TCP. Use a MemNetwork under synctest.
 	Network relay.Network
-	// TLS, if set, enables mTLS for daemons and brokers. It returns a host's certificate and ClientCAs.
-	TLS      func(ip string) *tls.Config
-	Subjects *regexp.Regexp
+	// Protocol is the inter-broker security protocol. Default: PLAINTEXT.
+	Protocol string
+	// Credentials, if set, returns what a broker's agent sends. With TLS, the broker presents the last key pair.
+	Credentials func(broker int32) *walbridgev1.Credentials
 	// Daemon, if set, starts an external daemon with the given peer listen address instead of an in-process relay.
 	Daemon func(broker int32, listen string) (grpc.ClientConnInterface, error)
 }
@@ -86,14 +88,15 @@ type Host struct {
 	// SkipUploads stops the agent from uploading the batches of each response before the broker sends it.
 	SkipUploads atomic.Bool
 
-	upload  func([]frame.Section)
-	ip      string
-	broker  net.Listener
-	network relay.Network
-	session grpc.BidiStreamingClient[walbridgev1.SessionRequest, walbridgev1.SessionResponse]
-	stop    context.CancelFunc
-	done    sync.WaitGroup
-	close   []func()
+	certificate atomic.Pointer[tls.Certificate] // of the broker
+	upload      func([]frame.Section)
+	ip          string
+	broker      net.Listener
+	network     relay.Network
+	session     grpc.BidiStreamingClient[walbridgev1.SessionRequest, walbridgev1.SessionResponse]
+	stop        context.CancelFunc
+	done        sync.WaitGroup
+	close       []func()
 
 	sendMu   sync.Mutex
 	reported *walbridgev1.SessionRequest
@@ -128,10 +131,7 @@ func Start(opts Options) (_ *Cluster, err error) {
 			BrokerId: h.ID, Host: h.ip, Port: int32(h.broker.Addr().(*net.TCPAddr).Port), Rack: "rack-" + h.ip,
 		})
 	}
-	protocol := "PLAINTEXT"
-	if opts.TLS != nil {
-		protocol = "SSL"
-	}
+	protocol := cmp.Or(opts.Protocol, "PLAINTEXT")
 	for _, h := range c.Hosts {
 		h.Metadata = &walbridgev1.SessionRequest{
 			ClusterId: ClusterID, BrokerId: h.ID, Enabled: true, SecurityProtocol: protocol, Brokers: endpoints,
@@ -142,6 +142,11 @@ func Start(opts Options) (_ *Cluster, err error) {
 					Followers: slices.Delete(slices.Clone(followers), int(h.ID)-1, int(h.ID)),
 				}},
 			},
+		}
+		if opts.Credentials != nil {
+			if err := h.SetCredentials(opts.Credentials(h.ID)); err != nil {
+				return nil, err
+			}
 		}
 		if err := h.Report(); err != nil {
 			return nil, err
@@ -162,12 +167,14 @@ func (h *Host) start(opts Options, port string) (err error) {
 		return err
 	}
 	h.close = append(h.close, func() { _ = h.broker.Close() })
-	var certificates func() *tls.Config
-	if opts.TLS != nil {
-		certificates = func() *tls.Config { return opts.TLS(h.ip) }
-		t := opts.TLS(h.ip)
-		t.ClientAuth = tls.RequireAndVerifyClientCert
-		h.broker = tls.NewListener(h.broker, t)
+	if strings.HasSuffix(opts.Protocol, "SSL") {
+		config := &tls.Config{
+			GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return h.certificate.Load(), nil },
+		}
+		if opts.Protocol == "SSL" {
+			config.ClientAuth = tls.RequireAnyClientCert
+		}
+		h.broker = tls.NewListener(h.broker, config)
 	}
 	if opts.Daemon != nil {
 		daemon, daemonErr := opts.Daemon(h.ID, net.JoinHostPort(h.ip, port))
@@ -182,8 +189,7 @@ func (h *Host) start(opts Options, port string) (err error) {
 	h.Relay, err = relay.New(relay.Options{
 		ClusterID: ClusterID, BrokerID: h.ID, Listen: net.JoinHostPort(h.ip, port), Zones: opts.Zones,
 		Policy: opts.Policy, BufferSize: cmp.Or(opts.BufferSize, 256<<20), Logger: opts.Logger,
-		IsEncrypted: opts.IsEncrypted,
-		TLS:         certificates, Subjects: opts.Subjects, Network: h.network, Registerer: h.Metrics,
+		IsEncrypted: opts.IsEncrypted, Network: h.network, Registerer: h.Metrics,
 	})
 	if err != nil {
 		return err
@@ -212,6 +218,19 @@ func (h *Host) start(opts Options, port string) (err error) {
 	return nil
 }
 
+// SetCredentials makes the broker present the last key pair, if any. The next Report sends the credentials.
+func (h *Host) SetCredentials(c *walbridgev1.Credentials) error {
+	h.Metadata.Credentials = c
+	for _, pair := range c.GetKeyPairs() {
+		key, err := x509.ParsePKCS8PrivateKey(pair.GetPrivateKey())
+		if err != nil {
+			return err
+		}
+		h.certificate.Store(&tls.Certificate{Certificate: pair.GetCertificateChain(), PrivateKey: key})
+	}
+	return nil
+}
+
 // Stop simulates a crash: it closes the host's connections without draining.
 func (h *Host) Stop() {
 	if h.stop != nil {
@@ -237,7 +256,10 @@ func (h *Host) Report() (err error) {
 		}
 		h.done.Go(func() { h.repeatReport(ctx) })
 	}
-	return h.session.Send(h.reported)
+	err = h.session.Send(h.reported)
+	h.reported = proto.CloneOf(h.reported)
+	h.reported.Credentials = nil
+	return err
 }
 
 func (h *Host) repeatReport(ctx context.Context) {
@@ -348,49 +370,39 @@ type Fetcher struct {
 	in *bufio.Reader
 }
 
-// Connect announces a replica fetcher for a leader and connects it, as the agent does.
+// Connect connects a replica fetcher for a leader, as the agent does.
 func (h *Host) Connect(leader int32) (*Fetcher, error) {
-	port, err := freePort(h.network)
+	r, err := h.Agent.Connect(context.Background(), &walbridgev1.ConnectRequest{Leader: leader})
 	if err != nil {
 		return nil, err
 	}
-	const proof = "nonce"
-	r, err := h.Agent.Connect(context.Background(), &walbridgev1.ConnectRequest{
-		Leader: leader, SourcePort: uint32(port), Proof: []byte(proof),
-	})
-	if err != nil {
-		return nil, err
-	}
-	f, err := h.Dial(port, r.Port)
-	if err != nil {
-		return nil, err
-	}
-	first := make([]byte, len(proof))
-	if _, err := io.ReadFull(f.in, first); err != nil || string(first) != proof {
-		_ = f.Close()
-		return nil, fmt.Errorf("got proof %q, want %q: %w", first, proof, err)
-	}
-	return f, nil
+	return h.Redeem(r)
 }
 
-// Dial connects to the daemon's loopback port without announcing the connection.
-func (h *Host) Dial(sourcePort int, port uint32) (*Fetcher, error) {
-	source := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: sourcePort}
-	c, err := h.network.Dial(context.Background(), source, fmt.Sprintf("127.0.0.1:%d", port))
+// Redeem connects to the daemon's loopback port, sends the ticket and verifies the proof.
+func (h *Host) Redeem(r *walbridgev1.ConnectResponse) (*Fetcher, error) {
+	source := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}
+	c, err := h.network.Dial(context.Background(), source, fmt.Sprintf("127.0.0.1:%d", r.GetPort()))
 	if err != nil {
 		return nil, err
+	}
+	proof := make([]byte, len(r.GetProof()))
+	if _, err = c.Write(r.GetTicket()); err == nil {
+		_, err = io.ReadFull(c, proof)
+	}
+	if err != nil || !bytes.Equal(proof, r.GetProof()) {
+		_ = c.Close()
+		return nil, fmt.Errorf("got proof %x, want %x: %w", proof, r.GetProof(), err)
 	}
 	return &Fetcher{Conn: c, in: bufio.NewReaderSize(c, 64<<10)}, nil
 }
 
 // Fetch sends a Fetch request for the replica and returns the response without its length prefix.
 func (f *Fetcher) Fetch(replica int32) ([]byte, error) {
-	r := kmsg.NewPtrFetchRequest()
-	r.Version, r.ReplicaState.ID = kafkaproto.MaxFetchVersion-1, replica
 	if err := f.SetDeadline(time.Now().Add(5 * time.Second)); err != nil {
 		return nil, err
 	}
-	if _, err := f.Write(kmsg.NewRequestFormatter().AppendRequest(nil, r, 7)); err != nil {
+	if _, err := f.Write(FetchRequest(replica)); err != nil {
 		return nil, err
 	}
 	return readKafka(f.in)
@@ -404,6 +416,13 @@ func readKafka(r *bufio.Reader) ([]byte, error) {
 	b := make([]byte, n)
 	_, err = io.ReadFull(r, b)
 	return b, err
+}
+
+// FetchRequest returns a replica's Fetch request with its length prefix.
+func FetchRequest(replica int32) []byte {
+	r := kmsg.NewPtrFetchRequest()
+	r.Version, r.ReplicaState.ID = kafkaproto.MaxFetchVersion-1, replica
+	return kmsg.NewRequestFormatter().AppendRequest(nil, r, 7)
 }
 
 // Batch returns a record batch of n bytes that spans five offsets. Its records and CRC are not valid.

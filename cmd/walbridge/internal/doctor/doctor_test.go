@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -17,7 +16,6 @@ import (
 	"github.com/walbridge/walbridge/backends/azure"
 	"github.com/walbridge/walbridge/backends/gcs"
 	"github.com/walbridge/walbridge/backends/registry"
-	"github.com/walbridge/walbridge/integration/harness/testca"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/segment/segmenttest"
@@ -191,17 +189,18 @@ func TestGCSRules(t *testing.T) {
 	require.Equal(t, []backends.Verdict{backends.Problem, backends.Warning, backends.Warning, backends.Warning}, got)
 }
 
-// Brokers usually share relay.peer_subjects, so an expression that excludes the local certificate disables the relay.
-func TestPeerSubjectMismatch(t *testing.T) {
-	cert := testca.New(t).Issue(t, "broker-1")
-	path := filepath.Join(t.TempDir(), "both.pem")
-	require.NoError(t, os.WriteFile(path, slices.Concat(cert.CertPEM, cert.KeyPEM), 0o600))
-	for subjects, want := range map[string]string{"CN=broker-.*": "expires in", "O=Other": "does not match"} {
-		ck := checker{config: &config.Config{
-			TLS: config.TLS{Certificate: path, Key: path, CA: path}, Relay: config.Relay{PeerSubjects: subjects},
-		}}
-		ck.checkCertificates()
-		require.Equal(t, backends.Warning, ck.findings[0].Verdict)
-		require.Contains(t, ck.findings[0].Detail, want)
+func TestAuthentication(t *testing.T) {
+	in := func(d time.Duration) *timestamppb.Timestamp { return timestamppb.New(time.Now().Add(d)) }
+	for status, want := range map[*walbridgev1.RelayAuthentication]backends.Verdict{
+		{}:                                backends.OK,
+		{SharedSecret: true}:              backends.OK,
+		{NotAfter: in(2 * expiryWarning)}: backends.OK,
+		{NotAfter: in(time.Hour)}:         backends.Warning,
+		{NotAfter: in(-time.Hour)}:        backends.Problem,
+		{Error: "no exportable key"}:      backends.Problem,
+	} {
+		var ck checker
+		ck.checkAuthentication(status)
+		require.Equal(t, want, ck.findings[0].Verdict, "%v", status)
 	}
 }

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"net/url"
 	"os"
@@ -12,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/daemon"
-	"github.com/walbridge/walbridge/server/relay/peerauth"
 )
 
 // minOpenFiles is the number of file descriptors that a daemon needs with the default limits.
@@ -81,23 +82,33 @@ func (ck *checker) checkCertificates() {
 		ck.fail("certificates", "use matching PEM files that the daemon's user can read", "%v", err)
 		return
 	}
-	leaf := tlsConfig.Certificates[0].Leaf
-	subjects, _ := ck.config.Relay.Subjects() // validated by config.Load
-	if subject, err := peerauth.Subject(leaf); subjects != nil && (err != nil || !subjects.MatchString(subject)) {
-		ck.warn("certificates", "correct relay.peer_subjects, unless the peers use a different expression",
-			"%s: subject %q does not match relay.peer_subjects; peers with this setting will reject it",
-			ck.config.TLS.Certificate, subject)
-	}
-	end := leaf.NotAfter
-	const renew = "renew the certificate and reload the daemon"
+	ck.checkExpiry(ck.config.TLS.Certificate, tlsConfig.Certificates[0].Leaf.NotAfter, "renew the certificate")
+}
+
+func (ck *checker) checkExpiry(name string, end time.Time, remedy string) {
 	switch left := time.Until(end).Round(time.Minute); {
 	case left <= 0:
-		ck.fail("certificates", renew, "%s expired at %s", ck.config.TLS.Certificate, end.Format(time.RFC3339))
+		ck.fail("certificates", remedy, "%s expired at %s", name, end.Format(time.RFC3339))
 	case left < expiryWarning:
-		ck.warn("certificates", renew, "%s expires in %v, at %s", ck.config.TLS.Certificate, left,
-			end.Format(time.RFC3339))
+		ck.warn("certificates", remedy, "%s expires in %v, at %s", name, left, end.Format(time.RFC3339))
 	default:
-		ck.pass("certificates", "valid until %s", end.Format(time.RFC3339))
+		ck.pass("certificates", "%s is valid until %s", name, end.Format(time.RFC3339))
+	}
+}
+
+// checkAuthentication reports the credentials that the running daemon has received from the agent.
+func (ck *checker) checkAuthentication(a *walbridgev1.RelayAuthentication) {
+	switch {
+	case a == nil:
+	case a.GetError() != "":
+		ck.fail("authentication", "see docs/guides/security.md", "all fetches are direct: %s", a.GetError())
+	case a.GetNotAfter() != nil:
+		ck.checkExpiry(fmt.Sprintf("the broker's certificate %q", a.GetSubject()), a.GetNotAfter().AsTime(),
+			"renew it, and make the broker load it with kafka-configs.sh or a restart")
+	case a.GetSharedSecret():
+		ck.pass("authentication", "TLS with a key derived from walbridge.relay.secret")
+	default:
+		ck.pass("authentication", "none, like the PLAINTEXT inter-broker listener")
 	}
 }
 

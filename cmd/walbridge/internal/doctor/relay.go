@@ -14,6 +14,7 @@ func (ck *checker) checkRelay(r *walbridgev1.RelayStatus) {
 		ck.pass("relay", "disabled: relay.listen is empty")
 		return
 	}
+	ck.checkAuthentication(r.GetAuthentication())
 	if problem := r.GetRoutingConfig().GetError(); problem != "" {
 		ck.warn("relay", "correct the broker property", "all topics are direct: %s", problem)
 	}

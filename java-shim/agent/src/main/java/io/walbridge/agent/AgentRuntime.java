@@ -16,14 +16,12 @@ import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
-import java.io.IOException;
 import java.lang.management.ManagementFactory;
 import java.security.CodeSource;
 import java.time.Duration;
 import java.util.ArrayDeque;
 import java.util.Arrays;
 import java.util.Deque;
-import java.util.HashMap;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
@@ -92,13 +90,7 @@ final class AgentRuntime {
         if (command == null || command.toString().isBlank()) {
             return;
         }
-        Map<String, String> environment = new HashMap<>();
-        try {
-            environment.putAll(BrokerCertificate.write(properties));
-        } catch (IOException e) {
-            LOG.error("Cannot export the broker's TLS certificate for the daemon; fetches may stay direct", e);
-        }
-        DaemonProcess daemon = new DaemonProcess(command.toString(), environment, Duration.ofSeconds(1));
+        DaemonProcess daemon = new DaemonProcess(command.toString(), Duration.ofSeconds(1));
         cleanups.push(daemon::close);
     }
 

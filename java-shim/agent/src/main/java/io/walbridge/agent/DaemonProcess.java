@@ -2,6 +2,7 @@
 package io.walbridge.agent;
 
 import io.walbridge.agent.worker.Backoff;
+import io.walbridge.shim.RelayClient;
 import org.apache.kafka.common.config.ConfigDef;
 import org.apache.kafka.common.config.ConfigDef.Importance;
 import org.apache.kafka.common.config.ConfigDef.Type;
@@ -11,7 +12,6 @@ import org.slf4j.LoggerFactory;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
-import java.util.Map;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 
@@ -23,7 +23,10 @@ final class DaemonProcess implements AutoCloseable {
     static final String COMMAND = "walbridge.daemon.command";
     static final ConfigDef DEFINITION = new ConfigDef().define(COMMAND, Type.STRING, "", Importance.LOW,
             "If set, the agent runs this command as a child process and restarts it when it exits. Arguments are "
-                    + "split at whitespace, without quoting.");
+                    + "split at whitespace, without quoting.")
+            .define(RelayClient.DAEMON_USER, Type.STRING, RelayClient.DEFAULT_DAEMON_USER, Importance.LOW,
+                    "The name or uid of the daemon's user. The agent sends the broker's keys only to this user, the "
+                            + "broker's own user and root. Otherwise fetches stay direct.");
 
     private static final Duration MAX_BACKOFF = Duration.ofSeconds(30);
     /** The container exits with the broker, so give the daemon time to delete its unused objects. */
@@ -37,11 +40,9 @@ final class DaemonProcess implements AutoCloseable {
     private final Thread thread = new Thread(this::run, "walbridge-daemon");
     private Process process;
 
-    /** @param environment defaults for variables that the broker's own environment does not set */
-    DaemonProcess(String command, Map<String, String> environment, Duration initialBackoff) {
+    DaemonProcess(String command, Duration initialBackoff) {
         builder = new ProcessBuilder(List.of(command.trim().split("\\s+")))
                 .redirectOutput(ProcessBuilder.Redirect.INHERIT).redirectError(ProcessBuilder.Redirect.INHERIT);
-        environment.forEach(builder.environment()::putIfAbsent);
         builder.environment().put("WALBRIDGE_STOP_AT_EOF", "true");
         backoff = new Backoff(initialBackoff, MAX_BACKOFF);
         thread.setDaemon(true);

@@ -47,7 +47,7 @@ class BrokerConfigReferenceTest {
             and ignores `remote.log.wal.storage.manager.impl.prefix`.
 
             %s
-            ## Daemon as a child process
+            ## Daemon process
 
             Requires a broker restart.
 
@@ -84,7 +84,7 @@ class BrokerConfigReferenceTest {
                 String range = key.validator instanceof ConfigDef.Range ? " `" + key.validator + "`" : "";
                 table.append("| `%s` | %s | %s | %s |\n".formatted(prefix + key.name,
                         key.type.name().toLowerCase(Locale.ROOT) + range,
-                        value.isEmpty() ? "none" : "`" + value + "`", key.documentation));
+                        value == null || value.isEmpty() ? "none" : "`" + value + "`", key.documentation));
             }
         }
         return table.toString();

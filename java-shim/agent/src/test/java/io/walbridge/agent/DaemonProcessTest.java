@@ -13,7 +13,6 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
-import java.util.Map;
 
 @Timeout(30)
 @SuppressWarnings("try")
@@ -22,16 +21,16 @@ class DaemonProcessTest {
     Path directory;
 
     @Test
-    void passesTheEnvironmentAndStopsOnClose() throws Exception {
+    void passesArgumentsAndStopsOnClose() throws Exception {
         Path log = directory.resolve("log");
         try (DaemonProcess daemon = daemon("""
-                echo "broker $WALBRIDGE_BROKER_ID, $1" >> %s
+                echo "$1" >> %s
                 [ -n "$WALBRIDGE_STOP_AT_EOF" ] && cat
                 echo stopped >> %s
                 """.formatted(log, log), Duration.ofMillis(1))) {
             await(log, 1);
         }
-        assertEquals(List.of("broker 7, --config", "stopped"), Files.readAllLines(log), "close must wait for the exit");
+        assertEquals(List.of("--config", "stopped"), Files.readAllLines(log), "close must wait for the exit");
     }
 
     @Test
@@ -47,12 +46,12 @@ class DaemonProcessTest {
 
     @Test
     void missingExecutableDoesNotBlockClose() {
-        new DaemonProcess("/nonexistent serve", Map.of(), Duration.ofMinutes(1)).close();
+        new DaemonProcess("/nonexistent serve", Duration.ofMinutes(1)).close();
     }
 
     private DaemonProcess daemon(String script, Duration pause) throws IOException {
         Path file = Files.writeString(directory.resolve("daemon.sh"), script);
-        return new DaemonProcess("sh  " + file + " --config", Map.of("WALBRIDGE_BROKER_ID", "7"), pause);
+        return new DaemonProcess("sh  " + file + " --config", pause);
     }
 
     private static void await(Path file, int lines) throws Exception {

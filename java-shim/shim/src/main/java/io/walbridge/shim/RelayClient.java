@@ -1,30 +1,45 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.shim;
 
-import com.google.protobuf.ByteString;
 import io.grpc.stub.StreamObserver;
 import io.walbridge.proto.v1.BrokerIdentity;
 import io.walbridge.proto.v1.ConnectRequest;
+import io.walbridge.proto.v1.ConnectResponse;
 import io.walbridge.proto.v1.RelayServiceGrpc;
 import io.walbridge.proto.v1.SessionRequest;
 import io.walbridge.proto.v1.SessionResponse;
 
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.nio.file.attribute.UserPrincipal;
 import java.time.Duration;
 import java.util.concurrent.TimeUnit;
+import java.util.function.Predicate;
 
 /** A client for the daemon's RelayService, which is only served on the Unix socket. Connects lazily. Thread-safe. */
 public class RelayClient implements AutoCloseable {
+
+    /** The broker property with the daemon's user. */
+    public static final String DAEMON_USER = "walbridge.daemon.user";
+    public static final String DEFAULT_DAEMON_USER = "walbridge";
 
     private static final int MAX_MESSAGE_BYTES = 1 << 20;
 
     private final Target target;
     private final BrokerIdentity broker;
+    private final Predicate<UserPrincipal> trusted;
     private volatile WalChannel channel;
 
-    /** @throws IllegalArgumentException if {@code target} is invalid */
-    public RelayClient(String target, BrokerIdentity broker) {
+    /**
+     * @param daemonUser the name or uid of the only user, besides root and this process's, that may serve the socket
+     * @throws IllegalArgumentException if {@code target} is invalid
+     */
+    public RelayClient(String target, BrokerIdentity broker, String daemonUser) {
+        this(target, broker, peer -> DaemonUserCheck.isTrusted(peer, daemonUser));
+    }
+
+    RelayClient(String target, BrokerIdentity broker, Predicate<UserPrincipal> trusted) {
+        this.trusted = trusted;
         this.target = Target.parse(target);
         this.broker = broker;
     }
@@ -39,18 +54,14 @@ public class RelayClient implements AutoCloseable {
     }
 
     /**
-     * Announces a fetcher connection to the daemon.
+     * Requests a ticket for a fetcher's connection to the daemon.
      *
-     * @param proof a nonce that the daemon sends first on that connection, to authenticate itself
-     * @return the port on 127.0.0.1 that is relayed to the leader
      * @throws io.grpc.StatusRuntimeException if the peer link to the leader is down or the call times out
      */
-    public int connect(int leader, int sourcePort, byte[] proof, Duration timeout) {
+    public ConnectResponse connect(int leader, Duration timeout) {
         return RelayServiceGrpc.newBlockingStub(channel())
                 .withDeadlineAfter(timeout.toNanos(), TimeUnit.NANOSECONDS)
-                .connect(ConnectRequest.newBuilder().setLeader(leader).setSourcePort(sourcePort)
-                        .setProof(ByteString.copyFrom(proof)).build())
-                .getPort();
+                .connect(ConnectRequest.newBuilder().setLeader(leader).build());
     }
 
     /** Disconnects until the next call. Lock-free, because {@link #close} may be waiting for the calling callback. */
@@ -76,7 +87,7 @@ public class RelayClient implements AutoCloseable {
 
     private synchronized WalChannel channel() {
         if (channel == null) {
-            channel = new WalChannel(target, broker, MAX_MESSAGE_BYTES, "walbridge-relay-io");
+            channel = new WalChannel(target, broker, trusted, MAX_MESSAGE_BYTES, "walbridge-relay-io");
         }
         return channel;
     }

@@ -13,15 +13,18 @@ import io.grpc.netty.shaded.io.netty.channel.ChannelOption;
 import io.grpc.netty.shaded.io.netty.channel.EventLoopGroup;
 import io.grpc.netty.shaded.io.netty.channel.MultiThreadIoEventLoopGroup;
 import io.grpc.netty.shaded.io.netty.channel.nio.NioIoHandler;
-import io.grpc.netty.shaded.io.netty.channel.socket.nio.NioDomainSocketChannel;
 import io.grpc.netty.shaded.io.netty.channel.socket.nio.NioSocketChannel;
 import io.grpc.netty.shaded.io.netty.util.concurrent.DefaultThreadFactory;
+import io.grpc.netty.shaded.io.netty.util.internal.logging.InternalLoggerFactory;
+import io.grpc.netty.shaded.io.netty.util.internal.logging.JdkLoggerFactory;
 import io.grpc.stub.MetadataUtils;
 import io.walbridge.proto.v1.BrokerIdentity;
 
 import java.net.UnixDomainSocketAddress;
+import java.nio.file.attribute.UserPrincipal;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
+import java.util.function.Predicate;
 
 /**
  * A lazy connection to the daemon with its own event loop thread. While the daemon is down, calls fail fast and trigger
@@ -43,14 +46,23 @@ final class WalChannel extends Channel implements AutoCloseable {
     private final ManagedChannel channel;
     private final AtomicLong lastReconnect = new AtomicLong(System.nanoTime() - RECONNECT_NANOS);
 
-    /** @param broker is sent with every call */
-    WalChannel(Target target, BrokerIdentity broker, int maxMessageBytes, String threadName) {
+    static {
+        // At DEBUG level, Netty would write the start of each message, which may have a key, to the broker's log.
+        InternalLoggerFactory.setDefaultFactory(JdkLoggerFactory.INSTANCE);
+    }
+
+    /**
+     * @param broker is sent with every call
+     * @param trusted the users that may serve a Unix socket
+     */
+    WalChannel(Target target, BrokerIdentity broker, Predicate<UserPrincipal> trusted, int maxMessageBytes,
+            String threadName) {
         thread = new MultiThreadIoEventLoopGroup(1, new DefaultThreadFactory(threadName, true),
                 NioIoHandler.newFactory());
         NettyChannelBuilder builder;
         if (target.isUnix()) {
             builder = NettyChannelBuilder.forAddress(UnixDomainSocketAddress.of(target.path()))
-                    .channelType(NioDomainSocketChannel.class, UnixDomainSocketAddress.class)
+                    .channelFactory(() -> DaemonUserCheck.newChannel(trusted), UnixDomainSocketAddress.class)
                     // gRPC sets this by default, and Netty warns that Unix sockets do not support it.
                     .withOption(ChannelOption.SO_KEEPALIVE, null)
                     // Fits a typical upload request in one write. Linux caps it at net.core.wmem_max.

@@ -65,7 +65,8 @@ public final class WalClient implements AutoCloseable {
     /** Connects lazily. Every call identifies the broker in {@code config} to the daemon. */
     public WalClient(GrpcRemoteWalStorageManagerConfig config) {
         daemon = "daemon at " + config.target();
-        channel = new WalChannel(config.target(), config.broker(), config.maxMessageBytes(), "walbridge-io");
+        channel = new WalChannel(config.target(), config.broker(), user -> true, config.maxMessageBytes(),
+                "walbridge-io");
         copyTimeout = config.copyTimeout();
         fetchTimeout = config.fetchTimeout();
         chunkBytes = config.chunkBytes();

@@ -21,7 +21,10 @@ import org.junit.jupiter.api.io.TempDir;
 
 import java.net.StandardProtocolFamily;
 import java.net.UnixDomainSocketAddress;
+import java.nio.ByteBuffer;
 import java.nio.channels.ServerSocketChannel;
+import java.nio.file.FileSystems;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 
@@ -39,12 +42,12 @@ class RelayClientTest {
         Path socket = dir.resolve("s");
         try (var hung = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
             hung.bind(UnixDomainSocketAddress.of(socket));
-            RelayClient client = new RelayClient("unix://" + socket, BROKER);
+            RelayClient client = new RelayClient("unix://" + socket, BROKER, "");
             assertTrue(client.socketExists());
             var requests = (ClientCallStreamObserver<SessionRequest>) client.session(new Ignored());
             requests.onNext(SessionRequest.getDefaultInstance());
             var timeout = assertThrows(StatusRuntimeException.class,
-                    () -> client.connect(1, 2, new byte[1], Duration.ofMillis(50)));
+                    () -> client.connect(1, Duration.ofMillis(50)));
             assertEquals(Status.Code.DEADLINE_EXCEEDED, timeout.getStatus().getCode());
             requests.cancel("the test ends", null);
             boolean soak = "soak".equals(System.getenv("WALBRIDGE_TIER"));
@@ -58,7 +61,7 @@ class RelayClientTest {
         Path socket = dir.resolve("s");
         try (var hung = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
             hung.bind(UnixDomainSocketAddress.of(socket));
-            RelayClient client = new RelayClient("unix://" + socket, BROKER);
+            RelayClient client = new RelayClient("unix://" + socket, BROKER, "");
             var requests = (ClientCallStreamObserver<SessionRequest>) client.session(new Ignored());
             synchronized (client) { // The lock that close holds.
                 assertTimeoutPreemptively(Duration.ofSeconds(20), client::disconnect);
@@ -69,10 +72,35 @@ class RelayClientTest {
     }
 
     @Test
+    void sendsNothingToAnUntrustedUser() throws Exception {
+        Path socket = dir.resolve("s");
+        try (var impostor = ServerSocketChannel.open(StandardProtocolFamily.UNIX);
+                var client = new RelayClient("unix://" + socket, BROKER, user -> false)) {
+            impostor.bind(UnixDomainSocketAddress.of(socket));
+            var rejected = assertThrows(StatusRuntimeException.class, () -> client.connect(1, Duration.ofSeconds(20)));
+            assertEquals(Status.Code.UNAVAILABLE, rejected.getStatus().getCode());
+            assertTrue(rejected.getCause().getMessage().contains(RelayClient.DAEMON_USER), rejected.toString());
+            try (var connection = impostor.accept()) {
+                assertEquals(-1, connection.read(ByteBuffer.allocate(1)));
+            }
+        }
+    }
+
+    @Test
+    void trustsRootItselfAndTheConfiguredUser() throws Exception {
+        var users = FileSystems.getDefault().getUserPrincipalLookupService();
+        assertTrue(DaemonUserCheck.isTrusted(users.lookupPrincipalByName("root"), "no-such-user"));
+        assertTrue(DaemonUserCheck.isTrusted(Files.getOwner(dir), "no-such-user"));
+        assertTrue(DaemonUserCheck.isTrusted(users.lookupPrincipalByName("47110"), "47110"));
+        assertFalse(DaemonUserCheck.isTrusted(users.lookupPrincipalByName("47110"), "47111"));
+        assertFalse(DaemonUserCheck.isTrusted(users.lookupPrincipalByName("47110"), "no-such-user"));
+    }
+
+    @Test
     void detectsAMissingSocket() {
-        assertFalse(new RelayClient("unix://" + dir.resolve("none"), BROKER).socketExists());
-        assertFalse(new RelayClient("dns:///localhost:9477", BROKER).socketExists());
-        assertThrows(IllegalArgumentException.class, () -> new RelayClient("localhost", BROKER));
+        assertFalse(new RelayClient("unix://" + dir.resolve("none"), BROKER, "").socketExists());
+        assertFalse(new RelayClient("dns:///localhost:9477", BROKER, "").socketExists());
+        assertThrows(IllegalArgumentException.class, () -> new RelayClient("localhost", BROKER, ""));
     }
 
     private static final class Ignored implements StreamObserver<SessionResponse> {

@@ -2,12 +2,17 @@
 package io.walbridge.agent.kafka;
 
 import io.walbridge.proto.v1.BrokerEndpoint;
+import io.walbridge.proto.v1.Credentials;
 import io.walbridge.proto.v1.SessionRequest;
 import org.apache.kafka.common.Node;
 import org.apache.kafka.common.config.AbstractConfig;
 
+import java.net.InetSocketAddress;
+import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 
 /** Extracts the cluster metadata that the daemon needs from the broker's metadata cache. Not thread-safe. */
 public final class ClusterView {
@@ -17,6 +22,7 @@ public final class ClusterView {
     private final Object metadataCache;
     private final String listener;
     private final SessionRequest self;
+    private final ListenerKeys keys;
     private SessionRequest last;
     /** The MetadataImage from which {@link #last} was built. */
     private Object image;
@@ -30,12 +36,37 @@ public final class ClusterView {
             Object config = (Object) hooks.config.invokeExact(replicaManager);
             Object listenerName = (Object) relay.listenerName.invokeExact(config);
             listener = (String) (Object) relay.listenerValue.invokeExact(listenerName);
-            self = SessionRequest.newBuilder().setClusterId(clusterId).setBrokerId(brokerId)
+            self = boundAddress(config().values().get("listeners"), listener).setClusterId(clusterId)
+                    .setBrokerId(brokerId)
                     .setSecurityProtocol(((Enum<?>) (Object) relay.securityProtocol.invokeExact(config)).name())
                     .build();
+            Object dynamic = (Object) hooks.dynamicConfig.invokeExact(config);
+            keys = new ListenerKeys(relay, (List<?>) (Object) relay.reconfigurables.invokeExact(dynamic), listener);
         } catch (Throwable e) {
             throw HookCallException.rethrow(e);
         }
+    }
+
+    /** Returns a request with the listener's bound address. The value of listeners is a string or a list. */
+    static SessionRequest.Builder boundAddress(Object listeners, String listener) {
+        SessionRequest.Builder request = SessionRequest.newBuilder();
+        Matcher entry = Pattern.compile("(?i)(?:^|[\\[,\\s])" + Pattern.quote(listener) + "://([^,]*):(\\d+)")
+                .matcher(String.valueOf(listeners));
+        if (entry.find()) {
+            request.setListenerPort(Integer.parseInt(entry.group(2)));
+            InetSocketAddress bound = entry.group(1).isEmpty() ? new InetSocketAddress(0)
+                    : new InetSocketAddress(entry.group(1), 0);
+            if (!bound.isUnresolved() && !bound.getAddress().isAnyLocalAddress()) {
+                request.setListenerIp(bound.getAddress().getHostAddress());
+            }
+        }
+        return request;
+    }
+
+    /** Returns the inter-broker listener's current keys if it uses TLS, and otherwise the shared secret. */
+    public Credentials credentials(String secret) {
+        return self.getSecurityProtocol().endsWith("SSL") ? HookCallException.call(keys::current)
+                : Credentials.newBuilder().setSecret(secret).build();
     }
 
     /** Returns the broker's parsed configuration, including defaults. */
@@ -81,7 +112,8 @@ public final class ClusterView {
             if (endpoint.isPresent()) {
                 Node broker = (Node) endpoint.get();
                 view.addBrokers(BrokerEndpoint.newBuilder().setBrokerId(broker.id()).setHost(broker.host())
-                        .setPort(broker.port()).setRack(broker.hasRack() ? broker.rack() : ""));
+                        .setPort(broker.port()).setRack(broker.hasRack() ? broker.rack() : "")
+                        .setFenced((boolean) hooks.isFenced.invokeExact(registration)));
             }
         }
         return view.build();

@@ -245,6 +245,17 @@ final class KafkaHooks extends HookResolver {
         final MethodHandle node = method(registration, "node", Optional.class, String.class);
         final MethodHandle topicId = method(topicImage, "id", Uuid.class);
 
+        // The keystore and truststore of a listener.
+        final MethodHandle reconfigurables =
+                getter(type("kafka.server.DynamicBrokerConfig"), "reconfigurables", List.class);
+        private final Class<?> ssl = type("org.apache.kafka.common.security.ssl.SslFactory");
+        final MethodHandle sslFactory =
+                getter(type("org.apache.kafka.common.network.SslChannelBuilder"), "sslFactory", ssl);
+        final MethodHandle saslSslFactory =
+                getter(type("org.apache.kafka.common.network.SaslChannelBuilder"), "sslFactory", ssl);
+        final MethodHandle sslMode = getter(ssl, "connectionMode", Enum.class);
+        final MethodHandle sslConfig = getter(ssl, "sslEngineFactoryConfig", Map.class);
+
         // Scala's collections.
         private final Class<?> converters = type("scala.jdk.javaapi.CollectionConverters");
         private final Class<?> scalaMap = type("scala.collection.mutable.Map");

@@ -131,7 +131,12 @@ final class DaemonSession implements WorkerLoop.Step {
         }
         Optional<TrafficReport> report = traffic.apply(reportTraffic);
         if (report.isPresent() || !request.equals(sent)) {
-            requests.onNext(report.map(due -> request.toBuilder().setTraffic(due).build()).orElse(request));
+            SessionRequest.Builder update = request.toBuilder();
+            report.ifPresent(update::setTraffic);
+            if (sent != null && request.getCredentials().equals(sent.getCredentials())) {
+                update.clearCredentials();
+            }
+            requests.onNext(update.build());
             sent = request;
         }
     }

@@ -3,6 +3,7 @@ package io.walbridge.agent.relay;
 
 import io.walbridge.agent.kafka.FetcherPool.FetcherThread;
 import io.walbridge.agent.kafka.ReplicaFetchers;
+import io.walbridge.proto.v1.ConnectResponse;
 import io.walbridge.shim.RelayClient;
 import org.apache.kafka.clients.ClientResponse;
 import org.apache.kafka.clients.NetworkClient;
@@ -22,7 +23,6 @@ import java.net.Socket;
 import java.nio.channels.NotYetConnectedException;
 import java.nio.channels.SocketChannel;
 import java.security.MessageDigest;
-import java.security.SecureRandom;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
@@ -40,9 +40,8 @@ import java.util.stream.Collectors;
 final class FetcherConnections implements ReplicaFetchers {
     private static final Pattern THREAD = Pattern.compile("ReplicaFetcherThread-(-?\\d+)-(\\d+)");
     private static final byte[] LOOPBACK = {127, 0, 0, 1};
-    /** Limits each step of opening a relayed connection. The daemon itself may take 250 ms to dial its peer. */
+    /** Limits each step of connecting to the daemon. The first request then waits for the leader's daemon. */
     static final int CONNECT_TIMEOUT_MS = 300;
-    private static final int PROOF_BYTES = 16;
 
     private static final Logger LOG = LoggerFactory.getLogger(FetcherConnections.class);
 
@@ -51,7 +50,6 @@ final class FetcherConnections implements ReplicaFetchers {
     private final RelayClient daemon;
     private final RoutingTable routing;
     private final boolean sasl;
-    private final SecureRandom random = new SecureRandom();
     private final Runnable onRelayed;
     private final Runnable betweenFetches;
     private final Duration progressTimeout;
@@ -95,7 +93,7 @@ final class FetcherConnections implements ReplicaFetchers {
         }
         relayed.remove(thread);
         fetcher.markDirect();
-        Announcement announcement = routing.isOpen(fetcher.leader()) ? announce(channel, leader, fetcher) : null;
+        Announcement announcement = routing.isOpen(fetcher.leader()) ? announce(leader, fetcher) : null;
         logRouteChanges();
         if (announcement == null) {
             return false;
@@ -117,34 +115,29 @@ final class FetcherConnections implements ReplicaFetchers {
         }
         warmedUp = true;
         try {
-            daemon.connect(Node.noNode().id(), 1, newProof(), Duration.ofMillis(connectTimeoutMs));
+            daemon.connect(Node.noNode().id(), Duration.ofMillis(connectTimeoutMs));
         } catch (RuntimeException expected) {
             LOG.debug("The daemon rejected the warm-up call", expected);
         }
     }
 
-    private byte[] newProof() {
-        byte[] proof = new byte[PROOF_BYTES];
-        random.nextBytes(proof);
-        return proof;
-    }
-
-    /** The daemon's address for one connection, and the nonce with which it authenticates itself. */
-    private record Announcement(InetSocketAddress daemon, byte[] proof) {}
+    /** The daemon's address for one connection, and the tokens with which the agent and the daemon authenticate. */
+    private record Announcement(InetSocketAddress daemon, byte[] ticket, byte[] proof) {}
 
     /** Returns null if the daemon rejects the connection or times out. */
-    private Announcement announce(SocketChannel channel, InetSocketAddress leader, FetcherState fetcher) {
+    private Announcement announce(InetSocketAddress leader, FetcherState fetcher) {
         try {
             // Kerberos derives the service principal from the socket's host name. Like Kafka, do a reverse lookup only
             // for SASL.
             String name = sasl ? leader.getAddress().getHostName() : leader.getHostString();
             InetAddress host = InetAddress.getByAddress(name, LOOPBACK);
-            byte[] proof = newProof();
-            channel.bind(null); // A wildcard bind still allows connecting to the leader.
-            int source = ((InetSocketAddress) channel.getLocalAddress()).getPort();
-            int port = daemon.connect(fetcher.leader(), source, proof, Duration.ofMillis(connectTimeoutMs));
-            fetcher.markRelayed(port);
-            return new Announcement(new InetSocketAddress(host, port), proof);
+            ConnectResponse issued = daemon.connect(fetcher.leader(), Duration.ofMillis(connectTimeoutMs));
+            if (issued.getProof().isEmpty()) {
+                throw new IOException("the daemon issued no ticket; upgrade it");
+            }
+            fetcher.markRelayed(issued.getPort());
+            return new Announcement(new InetSocketAddress(host, issued.getPort()), issued.getTicket().toByteArray(),
+                    issued.getProof().toByteArray());
         } catch (IOException | RuntimeException e) {
             routing.fallBack(fetcher.leader(), "cannot open a relayed connection: " + e.getMessage());
             rejectedConnections.incrementAndGet();
@@ -152,13 +145,14 @@ final class FetcherConnections implements ReplicaFetchers {
         }
     }
 
-    /** Authenticates the daemon before sending anything. If it has died, another process may own its port. */
+    /** Authenticates the daemon before Kafka sends anything. If it has died, another process may own its port. */
     private void connect(SocketChannel channel, Announcement announcement) throws IOException {
         try {
             channel.configureBlocking(true); // Not yet registered with a selector.
             Socket socket = channel.socket();
             socket.connect(announcement.daemon, connectTimeoutMs);
             socket.setSoTimeout(connectTimeoutMs);
+            socket.getOutputStream().write(announcement.ticket);
             byte[] first = socket.getInputStream().readNBytes(announcement.proof.length);
             if (!MessageDigest.isEqual(announcement.proof, first)) {
                 throw new IOException("the listener failed to authenticate as the daemon");

@@ -46,6 +46,7 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
     private final FetcherConnections fetchers;
     private final DaemonSession session;
     private final Map<Thread, WorkerLoop> workers = new HashMap<>();
+    private volatile String secret = "";
     private boolean reconfigured;
 
     /**
@@ -56,7 +57,8 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
      */
     public Relay(ClusterView view, BrokerIdentity broker, String target, Consumer<SessionResponse> upload) {
         try {
-            daemon = new RelayClient(target, broker);
+            daemon = new RelayClient(target, broker, Objects.toString(
+                    view.config().originals().get(RelayClient.DAEMON_USER), RelayClient.DEFAULT_DAEMON_USER).trim());
         } catch (IllegalArgumentException e) {
             throw new ConfigException(TARGET, target, e.getMessage());
         }
@@ -70,7 +72,8 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
                 FetcherConnections.CONNECT_TIMEOUT_MS,
                 sessionWakeup::release, mover::pauseForHandoff, System::nanoTime);
         session = new DaemonSession(daemon,
-                enabled -> view.snapshot(enabled).toBuilder().setRoutingConfig(reporter.routingConfig()).build(),
+                enabled -> view.snapshot(enabled).toBuilder().setRoutingConfig(reporter.routingConfig())
+                        .setCredentials(view.credentials(secret)).build(),
                 reporter::poll, upload.andThen(this::applyLocalRoutes), routing, fetchers, sessionWakeup,
                 System::nanoTime);
         if (FetcherEvents.enable(fetchers, traffic)) {
@@ -139,6 +142,7 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
 
     private void apply(Map<String, ?> properties) {
         reporter.configure(properties);
+        applyIfValid(() -> secret = RelayConfig.secret(properties));
         applyIfValid(() -> routing.setEnabled(RelayConfig.isEnabled(properties)));
         applyIfValid(() -> routing.setCooldown(RelayConfig.cooldown(properties)));
         applyIfValid(() -> pipelining.setEnabled(RelayConfig.isPipeliningEnabled(properties)));

@@ -8,6 +8,7 @@ import org.apache.kafka.common.config.ConfigDef.Importance;
 import org.apache.kafka.common.config.ConfigDef.Range;
 import org.apache.kafka.common.config.ConfigDef.Type;
 import org.apache.kafka.common.config.ConfigException;
+import org.apache.kafka.common.config.types.Password;
 
 import java.time.Duration;
 import java.util.List;
@@ -21,6 +22,7 @@ public final class RelayConfig {
     static final String ENABLE = "walbridge.relay.enable";
     static final String AUTO_ROUTING = "walbridge.relay.auto.routing.enable";
     static final String PIPELINING = "walbridge.relay.produce.pipelining.enable";
+    static final String SECRET = "walbridge.relay.secret";
     static final String COOLDOWN_MS = "walbridge.relay.cooldown.ms";
     static final String COOLDOWN_MAX_MS = "walbridge.relay.cooldown.max.ms";
 
@@ -39,6 +41,10 @@ public final class RelayConfig {
             .define(PIPELINING, Type.BOOLEAN, true, Importance.MEDIUM,
                     "Whether the broker reads a connection's next request while an `acks=all` request to a relayed "
                             + "topic waits for replication. Automatic routing of `acks=all` topics requires it.")
+            .define(SECRET, Type.PASSWORD, null, Importance.MEDIUM,
+                    "Authenticates the daemons to each other: the output of `openssl rand -base64 32`, identical on "
+                            + "all brokers. Required if the inter-broker listener uses SASL_PLAINTEXT, optional with "
+                            + "PLAINTEXT, and ignored with TLS.")
             .define(COOLDOWN_MS, Type.INT, 1_000, Range.atLeast(1), Importance.LOW,
                     "How long fetches from a leader stay direct after a relay failure. The cooldown doubles with each "
                             + "further failure and resets after one minute without failures.")
@@ -57,6 +63,11 @@ public final class RelayConfig {
 
     static boolean isPipeliningEnabled(Map<String, ?> properties) {
         return (Boolean) parse(properties, PIPELINING);
+    }
+
+    /** Returns an empty string if it is unset. */
+    static String secret(Map<String, ?> properties) {
+        return parse(properties, SECRET) instanceof Password secret ? secret.value() : "";
     }
 
     static Backoff cooldown(Map<String, ?> properties) {

@@ -7,11 +7,13 @@ import static org.junit.jupiter.api.Assertions.assertNotNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import com.google.protobuf.ByteString;
 import com.google.protobuf.UnknownFieldSet;
 import io.grpc.Status;
 import io.grpc.stub.StreamObserver;
 import io.walbridge.proto.v1.BrokerEndpoint;
 import io.walbridge.proto.v1.BrokerIdentity;
+import io.walbridge.proto.v1.ConnectResponse;
 import io.walbridge.proto.v1.SessionRequest;
 import io.walbridge.proto.v1.SessionResponse;
 import io.walbridge.shim.RelayClient;
@@ -212,7 +214,7 @@ class FetcherConnectionsTest {
         private boolean authentic = true;
 
         private Daemon() throws IOException {
-            super("unix:///none", BrokerIdentity.getDefaultInstance());
+            super("unix:///none", BrokerIdentity.getDefaultInstance(), "");
         }
 
         void sendHeartbeat() {
@@ -248,19 +250,21 @@ class FetcherConnectionsTest {
         }
 
         @Override
-        public int connect(int leader, int sourcePort, byte[] proof, Duration timeout) {
-            assertTrue(Math.min(timeout.toMillis(), FetcherConnections.CONNECT_TIMEOUT_MS) > 250,
-                    "the call must outlast the daemon's timeout for dialing its peer");
-            ByteBuffer sent = ByteBuffer.wrap(authentic ? proof : new byte[proof.length]);
+        public ConnectResponse connect(int leader, Duration timeout) {
+            ByteString ticket = ByteString.copyFromUtf8("ticket");
+            ByteString proof = ByteString.copyFromUtf8("proof");
             new Thread(() -> {
                 try {
                     accepted = port.accept();
-                    accepted.write(sent);
+                    byte[] received = accepted.socket().getInputStream().readNBytes(ticket.size());
+                    boolean valid = authentic && ticket.equals(ByteString.copyFrom(received));
+                    accepted.write((valid ? proof : ticket).asReadOnlyByteBuffer());
                 } catch (IOException e) {
                     // The test has ended.
                 }
             }).start();
-            return port.socket().getLocalPort();
+            return ConnectResponse.newBuilder().setPort(port.socket().getLocalPort()).setTicket(ticket).setProof(proof)
+                    .build();
         }
     }
 }

@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.shim;
+
+import io.grpc.netty.shaded.io.netty.channel.Channel;
+import io.grpc.netty.shaded.io.netty.channel.ChannelHandlerContext;
+import io.grpc.netty.shaded.io.netty.channel.ChannelOutboundHandlerAdapter;
+import io.grpc.netty.shaded.io.netty.channel.ChannelPromise;
+import io.grpc.netty.shaded.io.netty.channel.socket.nio.NioDomainSocketChannel;
+import jdk.net.ExtendedSocketOptions;
+
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.net.SocketAddress;
+import java.net.StandardProtocolFamily;
+import java.nio.channels.SocketChannel;
+import java.nio.file.FileSystems;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.attribute.UserPrincipal;
+import java.nio.file.attribute.UserPrincipalNotFoundException;
+import java.util.function.Predicate;
+
+/** Fails a connection to a Unix socket, before anything is sent, unless SO_PEERCRED shows a trusted user. */
+final class DaemonUserCheck extends ChannelOutboundHandlerAdapter {
+    private final SocketChannel socket;
+    private final Predicate<UserPrincipal> trusted;
+
+    private DaemonUserCheck(SocketChannel socket, Predicate<UserPrincipal> trusted) {
+        this.socket = socket;
+        this.trusted = trusted;
+    }
+
+    /** Returns an unconnected channel with the check. */
+    static Channel newChannel(Predicate<UserPrincipal> trusted) {
+        try {
+            SocketChannel socket = SocketChannel.open(StandardProtocolFamily.UNIX);
+            Channel channel = new NioDomainSocketChannel(socket);
+            channel.pipeline().addFirst(new DaemonUserCheck(socket, trusted));
+            return channel;
+        } catch (IOException e) {
+            throw new UncheckedIOException(e);
+        }
+    }
+
+    /**
+     * Whether the peer is the given user, this process's user, or root. With socket activation, the peer is systemd.
+     *
+     * @param user a name or a uid
+     */
+    static boolean isTrusted(UserPrincipal peer, String user) {
+        try {
+            return matches(peer, "0") || peer.equals(Files.getOwner(Path.of("/proc/self"))) || matches(peer, user);
+        } catch (IOException e) {
+            throw new UncheckedIOException(e);
+        }
+    }
+
+    private static boolean matches(UserPrincipal peer, String user) throws IOException {
+        try {
+            return peer.equals(FileSystems.getDefault().getUserPrincipalLookupService().lookupPrincipalByName(user));
+        } catch (UserPrincipalNotFoundException e) {
+            return false;
+        }
+    }
+
+    @Override
+    public void connect(ChannelHandlerContext context, SocketAddress remote, SocketAddress local,
+            ChannelPromise promise) {
+        // Netty calls the listener before it reports the channel as active, which makes gRPC write.
+        context.connect(remote, local, context.newPromise().addListener(connected -> {
+            Throwable failure = connected.isSuccess() ? verify() : connected.cause();
+            if (failure == null) {
+                promise.trySuccess();
+                return;
+            }
+            promise.tryFailure(failure);
+            context.close();
+        }));
+    }
+
+    /** Returns the reason for a rejection, or null. */
+    private Throwable verify() {
+        try {
+            UserPrincipal peer = socket.getOption(ExtendedSocketOptions.SO_PEERCRED).user();
+            return trusted.test(peer) ? null : new IOException("the socket is served by the untrusted user "
+                    + peer.getName() + "; if that is the daemon's, set " + RelayClient.DAEMON_USER);
+        } catch (IOException | RuntimeException | LinkageError e) {
+            return e;
+        }
+    }
+}
