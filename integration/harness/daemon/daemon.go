@@ -41,6 +41,9 @@ type Config struct {
 	Enter func() error
 	// YAML is appended to the configuration file.
 	YAML string
+	// Minimal writes only the zones and YAML. Enter must then mount Dir at /run/walbridge, and Start does not wait for
+	// the identity.
+	Minimal bool
 }
 
 // Daemon is a daemon that can be started and stopped repeatedly. It is not safe for concurrent use.
@@ -102,10 +105,12 @@ func (d *Daemon) Start(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, time.Minute, errors.New("not ready within a minute"))
 	defer cancel()
+	request := &grpc_health_v1.HealthCheckRequest{}
+	if !d.cfg.Minimal {
+		request.Service = walbridgev1.WalService_ServiceDesc.ServiceName
+	}
 	return d.process.Await(ctx, "it is ready", func(ctx context.Context) error {
-		r, err := grpc_health_v1.NewHealthClient(d.conn).Check(ctx, &grpc_health_v1.HealthCheckRequest{
-			Service: walbridgev1.WalService_ServiceDesc.ServiceName,
-		})
+		r, err := grpc_health_v1.NewHealthClient(d.conn).Check(ctx, request)
 		if err == nil && r.Status != grpc_health_v1.HealthCheckResponse_SERVING {
 			err = fmt.Errorf("health: %v", r.Status)
 		}
@@ -185,12 +190,15 @@ func (d *Daemon) ConfigFile() string { return filepath.Join(d.cfg.Dir, "walbridg
 
 func (d *Daemon) config() string {
 	var s strings.Builder
-	fmt.Fprintf(&s, "cluster_id: %q\nbroker_id: %d\nlisten: %s\nadmin_listen: unix://%s\nzones:\n", d.cfg.ClusterID,
-		d.cfg.BrokerID, d.Target(), d.AdminSocket())
+	if !d.cfg.Minimal {
+		fmt.Fprintf(&s, "cluster_id: %q\nbroker_id: %d\nlisten: %s\nadmin_listen: unix://%s\n", d.cfg.ClusterID,
+			d.cfg.BrokerID, d.Target(), d.AdminSocket())
+	}
+	s.WriteString("zones:\n")
 	for _, zone := range d.cfg.Zones {
 		fmt.Fprintf(&s, "  - {name: %s, url: %q}\n", zone, cmp.Or(d.cfg.URLs[zone], "file://"+d.ZoneDir(zone)))
 	}
-	if !strings.Contains(d.cfg.YAML, "relay:") {
+	if !d.cfg.Minimal && !strings.Contains(d.cfg.YAML, "relay:") {
 		s.WriteString("relay: {listen: \"\"}\n") // Daemons on one host cannot share the default port.
 	}
 	s.WriteString(d.cfg.YAML)

@@ -5,6 +5,7 @@ package kafka
 import (
 	"context"
 	"crypto/rand"
+	"crypto/tls"
 	"encoding/base64"
 	"fmt"
 	"os"
@@ -50,6 +51,8 @@ type Config struct {
 	Protocol string
 	// Client has the options that a client needs to authenticate.
 	Client []kgo.Opt
+	// ClientTLS is the TLS configuration in Client, if any, for clients that need their own dialer.
+	ClientTLS *tls.Config
 	// Format has additional arguments for the command that formats the storage.
 	Format []string
 	// Heap is the JVM's -Xmx. Default 512m.

@@ -168,6 +168,22 @@ func (h *Host) Enter() error {
 	return nil
 }
 
+// EnterPrivateRun moves the calling thread into a new mount namespace, in which /run/walbridge is dir and
+// [HardenedTmp] exists. The thread must be locked, and must not be reused.
+func EnterPrivateRun(dir string) error {
+	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
+		return fmt.Errorf("create a mount namespace: %w", err)
+	}
+	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
+		return fmt.Errorf("make the mounts private: %w", err)
+	}
+	if err := unix.Mount("tmpfs", "/run", "tmpfs", 0, ""); err != nil {
+		return fmt.Errorf("mount /run: %w", err)
+	}
+	return errors.Join(os.Mkdir("/run/walbridge", 0o755), unix.Mount(dir, "/run/walbridge", "", unix.MS_BIND, ""),
+		os.Mkdir(HardenedTmp, 0o755), unix.Mount("tmpfs", HardenedTmp, "tmpfs", unix.MS_NOEXEC|unix.MS_RDONLY, ""))
+}
+
 // Dial connects from the host to an IP address and port, as net.Dialer does.
 func (h *Host) Dial(ctx context.Context, network, address string) (conn net.Conn, err error) {
 	err = onDisposableThread(func() error {

@@ -20,6 +20,9 @@ const headerBytes = 0
 // Supported reports false.
 func Supported() bool { return false }
 
+// EnterPrivateRun fails.
+func EnterPrivateRun(string) error { return ErrUnsupported }
+
 // Add fails.
 func (n *Network) Add(string) (*Host, error) { return nil, ErrUnsupported }
 

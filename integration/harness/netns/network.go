@@ -9,6 +9,9 @@ import (
 	"time"
 )
 
+// HardenedTmp is a read-only, noexec directory after [EnterPrivateRun].
+const HardenedTmp = "/run/tmp"
+
 // ErrUnsupported is returned if this process cannot create network namespaces.
 var ErrUnsupported = errors.New("network namespaces require root on Linux")
 

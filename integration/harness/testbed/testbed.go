@@ -5,9 +5,11 @@ package testbed
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -59,6 +61,9 @@ type Config struct {
 	RelayAll bool
 	// DaemonYAML is YAML that is appended to the daemons' configuration.
 	DaemonYAML string
+	// Minimal gives all daemons the same file, without an identity or addresses, and all brokers a read-only, noexec
+	// temporary directory. It requires Namespaces.
+	Minimal bool
 	// Stock leaves out the daemons and the agent.
 	Stock bool
 	// ZoneSelector installs the zone-aware replica selector. It requires Namespaces.
@@ -180,6 +185,11 @@ func (t *Testbed) createZones() error {
 			return err
 		}
 		z.network = kafka.Network{Host: host.Address, Enter: host.Enter}
+		if t.cfg.Minimal {
+			z.network.Enter = func() error {
+				return errors.Join(host.Enter(), netns.EnterPrivateRun(filepath.Join(t.cfg.Dir, z.Name)))
+			}
+		}
 		t.subnets = append(t.subnets, host.Subnet()+"="+z.Name)
 	}
 	return nil
@@ -193,11 +203,15 @@ func (t *Testbed) newCluster(ctx context.Context) (*kafka.Cluster, error) {
 	} else {
 		cfg.Options = append(slices.Clone(cfg.Options), "-XX:TieredStopAtLevel=1")
 	}
+	if t.cfg.Minimal {
+		cfg.Options = append(cfg.Options, "-Djava.io.tmpdir="+netns.HardenedTmp)
+	}
 	for _, z := range t.Zones {
 		cfg.Networks = append(cfg.Networks, z.network)
 	}
 	if t.clients != nil {
-		cfg.Client = append(slices.Clone(cfg.Client), kgo.Dialer(t.clients.Dial))
+		// franz-go does not combine a dialer with its own TLS option.
+		cfg.Client = append(slices.Clone(cfg.Client), kgo.DialTLSConfig(nil), kgo.Dialer(t.dial))
 	}
 	cfg.Properties = maps.Clone(cfg.Properties)
 	if cfg.Properties == nil {
@@ -210,6 +224,17 @@ func (t *Testbed) newCluster(ctx context.Context) (*kafka.Cluster, error) {
 	cfg.Properties["broker.session.timeout.ms"] = cmp.Or(cfg.Properties["broker.session.timeout.ms"], "6000")
 	t.cfg.Kafka = cfg
 	return kafka.New(ctx, cfg)
+}
+
+// dial connects from the clients' namespace to a broker.
+func (t *Testbed) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	conn, err := t.clients.Dial(ctx, network, address)
+	if err != nil || t.cfg.Kafka.ClientTLS == nil {
+		return conn, err
+	}
+	config := t.cfg.Kafka.ClientTLS.Clone()
+	config.ServerName, _, _ = net.SplitHostPort(address)
+	return tls.Client(conn, config), nil
 }
 
 // startProxies starts the proxies that count cross-AZ traffic on loopback.

@@ -100,6 +100,7 @@ func (t *Testbed) startDaemons(ctx context.Context) error {
 			return err
 		}
 	}
+	cfg.Minimal = t.cfg.Minimal
 	t.daemons = cfg
 	for _, z := range t.Zones {
 		if err := z.startDaemon(ctx, z.Name); err != nil {
@@ -120,7 +121,9 @@ func (z *Zone) startDaemon(ctx context.Context, subdir string) (err error) {
 	if z.Daemon, err = daemon.New(ctx, cfg); err != nil {
 		return err
 	}
-	z.Broker.Properties[targetKey] = z.Daemon.Target()
+	if !cfg.Minimal {
+		z.Broker.Properties[targetKey] = z.Daemon.Target()
+	}
 	if t.cfg.Upload != "" {
 		maps.Copy(z.Broker.Properties, upload.Settings(z.Daemon.Target(), t.cfg.Upload))
 	}
@@ -144,6 +147,12 @@ func (z *Zone) Replacement(ctx context.Context) (r *Zone, err error) {
 
 // settings returns the daemon's additional YAML configuration.
 func (z *Zone) settings() string {
+	if cfg := z.testbed.cfg; cfg.Minimal {
+		if cfg.FreeRequests {
+			return fmt.Sprintf("relay: {prices: %s}\n%s", z.testbed.pricesFile(), cfg.DaemonYAML)
+		}
+		return cfg.DaemonYAML
+	}
 	var s strings.Builder
 	listen := "tcp://" + net.JoinHostPort(z.network.Host, strconv.Itoa(z.testbed.relayPort))
 	if !z.testbed.hasRegionalBucket() {
