@@ -17,6 +17,9 @@ import (
 // clockWarning is the clock difference that is worth a warning; the store rejects requests above 15 minutes.
 const clockWarning = 30 * time.Second
 
+// stepTimeout ends the retries of a failing request. The longest step sends 20 requests.
+const stepTimeout = 10 * time.Second
+
 // Diagnose checks a zone: identity, region, clocks, permissions, storage semantics, latencies, and
 // bucket rules that delete or keep the wrong objects. retention is how long objects must live; 0 means unknown. It
 // writes a few small objects below <prefix>/doctor and deletes them. If ctx is done, it returns early with its
@@ -31,7 +34,10 @@ func Diagnose(ctx context.Context, o Options, retention time.Duration) []backend
 	defer b.Close()
 	d.b = b
 	for _, step := range []func() (more bool){d.identity, d.checkLocation, d.session, d.objects, d.rules} {
-		if !step() {
+		var cancel context.CancelFunc
+		d.ctx, cancel = context.WithTimeout(ctx, stepTimeout)
+		more := step()
+		if cancel(); !more {
 			break
 		}
 	}

@@ -31,7 +31,11 @@ func (d *diagnosis) objects() bool {
 		names[i] = fmt.Sprintf("%s/%d", dir, i)
 	}
 	wrong := dir + "/wrong"
-	defer func() { _, _ = d.b.Delete(d.ctx, append(names, wrong)) }() // also if an earlier step failed
+	defer func() { // also if an earlier request failed or timed out
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(d.ctx), 2*time.Second)
+		defer cancel()
+		_, _ = d.b.Delete(ctx, append(names, wrong))
+	}()
 
 	read := make([]byte, probeBytes)
 	return d.measure("write 256 KiB", putAction, names, func(name string) error {
@@ -97,17 +101,22 @@ func (d *diagnosis) measure(subject, action string, names []string, do func(name
 
 // checkSemantics checks that the server enforces If-None-Match and CRC-32C. Some S3-compatible servers ignore them.
 func (d *diagnosis) checkSemantics(taken, wrong string, content []byte, crc uint32) bool {
-	if err := d.append(taken, content, crc); errors.Is(err, backends.ErrExists) {
-		d.add(backends.OK, "conditional writes", "If-None-Match is enforced")
-	} else {
-		d.add(backends.Problem, "conditional writes", "a second write of the same name was not rejected (result: %q): "+
-			"the store ignores If-None-Match, and two writers could overwrite each other's objects", fmt.Sprint(err))
-	}
-	if err := d.append(wrong, content, crc^1); errors.Is(err, backends.ErrChecksum) {
-		d.add(backends.OK, "checksums", "CRC-32C is enforced")
-	} else {
-		d.add(backends.Problem, "checksums", "a write with a wrong checksum was not rejected (result: %q): "+
-			"the server would store corrupt or truncated uploads", fmt.Sprint(err))
-	}
+	d.expectRejection(d.append(taken, content, crc), backends.ErrExists, "conditional writes", "If-None-Match",
+		"a second write of the same name", "two writers could overwrite each other's objects")
+	d.expectRejection(d.append(wrong, content, crc^1), backends.ErrChecksum, "checksums", "CRC-32C",
+		"a write with a wrong checksum", "the server would store corrupt or truncated uploads")
 	return context.Cause(d.ctx) == nil
+}
+
+// expectRejection reports whether an invalid write failed with the wanted error.
+func (d *diagnosis) expectRejection(err, want error, check, feature, write, risk string) {
+	switch {
+	case errors.Is(err, want):
+		d.add(backends.OK, check, "%s is enforced", feature)
+	case err != nil:
+		d.add(backends.Problem, check, "%s failed for another reason: %v", write, err)
+	default:
+		d.add(backends.Problem, check, "%s was accepted, so %s", write, risk)
+		d.findings[len(d.findings)-1].Remedy = "upgrade the server, or use one that enforces " + feature
+	}
 }

@@ -123,7 +123,7 @@ func (r *Relay) watch(ctx context.Context, topic string) []string {
 				}
 			}
 			for _, p := range status.GetRelay().GetPeers() {
-				if p.GetFallbackActive() {
+				if p.GetCooldownReason() != "" {
 					add(p.GetFallbackReason(), "fallback of broker %d from %d", z.Broker.ID, p.GetBrokerId())
 				}
 			}

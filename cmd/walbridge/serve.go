@@ -61,6 +61,10 @@ func daemonEnvironment(configPath string) daemon.Environment {
 	return daemon.Environment{
 		Version: buildVersion(), Registry: prometheus.NewRegistry(),
 		OpenBucket: registry.OpenLazy, LoadPrices: loadPrices,
+		LookupProxy: func(ctx context.Context, bucketURL string) string {
+			location, _ := registry.Parse(bucketURL) // validated by config.Load
+			return location.Proxy(ctx)
+		},
 		ReloadConfig: func() (*config.Config, error) { return loadConfig(configPath) },
 	}
 }

@@ -1,76 +1,177 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/term"
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/daemonclient"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/relay/health"
 )
 
+const watchInterval = 2 * time.Second
+
+type statusOptions struct {
+	daemon         daemonclient.Options
+	output         outputFormat
+	cluster, watch bool
+	timeout        time.Duration
+}
+
 func statusCommand() *cobra.Command {
-	var daemon daemonclient.Options
-	var output outputFormat
-	var kafka kafkaFlags
-	var timeout time.Duration
+	var o statusOptions
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Show the state of a running daemon",
-		Long: `Show the daemon's health, buckets, uploads, relay peers and savings, and the route (direct or relayed)
-of the busiest topics that this broker leads. Counters are totals since the daemon started.
+		Short: "Show whether the relay works, and what it saves",
+		Long: `Show the verdict, the share of cross-AZ replication that the relay avoids, and the net savings. Tables
+list the traffic between brokers and the topics that stay direct, with reasons and remedies. They are
+followed by the daemon's buckets, uploads and counters since it started.
 
-With --bootstrap-server, also show the bytes that followers fetched per relayed topic. Kafka is queried
-only to resolve topic IDs to names.
+The figures come from the bytes that replica fetchers received in the last 10 seconds. They cover the
+traffic to and from this broker, or all traffic with --cluster. The daemon queries its peers for them.
 
-Exit code 1 means that the daemon is unreachable or unhealthy.`,
-		Example: `  walbridge status --output json
-  walbridge status --bootstrap-server broker-1:9092
+Exit code 1 means that the relay is enabled but failing, or that the daemon is unreachable or degraded.`,
+		Example: `  walbridge status --cluster --watch
+  walbridge status --output json
   walbridge status --target tcp://broker-1:9476 --cacert ca.pem --cert me.pem --key me.key`,
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
-			defer cancel()
-			conn, err := dialDaemon(daemon)
-			if err != nil {
-				return err
+			if o.watch {
+				return watch(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr(), o.run)
 			}
-			defer conn.Close()
-			request := &walbridgev1.GetStatusRequest{Topics: kafka.bootstrap != ""}
-			status, err := walbridgev1.NewWalServiceClient(conn).GetStatus(ctx, request)
-			if err != nil {
-				return daemon.Explain(err)
-			}
-			if kafka.bootstrap != "" {
-				if err := resolveTopicNames(ctx, status.GetRelay().GetTopics(), kafka); err != nil {
-					return err
-				}
-			}
-			if err := printStatus(cmd.OutOrStdout(), status, output); err != nil {
-				return err
-			}
-			if !status.GetHealthy() {
-				return fmt.Errorf("daemon at %s is degraded", daemon.Target)
-			}
-			return nil
+			return o.run(cmd.Context(), cmd.OutOrStdout())
 		},
 	}
-	addDaemonFlags(cmd, &daemon, defaultTarget)
-	kafka.addFlags(cmd)
-	output.addFlag(cmd)
-	cmd.Flags().DurationVar(&timeout, "timeout", 5*time.Second, "timeout for the whole command")
+	addDaemonFlags(cmd, &o.daemon, defaultTarget)
+	o.output.addFlag(cmd)
+	cmd.Flags().BoolVar(&o.cluster, "cluster", false, "show the traffic between all brokers")
+	cmd.Flags().BoolVar(&o.watch, "watch", false, "refresh every 2 seconds until interrupted")
+	cmd.Flags().DurationVar(&o.timeout, "timeout", 5*time.Second, "timeout for one report")
 	return cmd
 }
 
-func printStatus(w io.Writer, s *walbridgev1.GetStatusResponse, output outputFormat) error {
-	if output == "json" {
+// run prints one report.
+func (o *statusOptions) run(ctx context.Context, w io.Writer) error {
+	ctx, cancel := context.WithTimeout(ctx, o.timeout)
+	defer cancel()
+	conn, err := dialDaemon(o.daemon)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	request := &walbridgev1.GetStatusRequest{Topics: o.output == "json", Scope: walbridgev1.RelayScope_RELAY_SCOPE_BROKER}
+	if o.cluster {
+		request.Scope = walbridgev1.RelayScope_RELAY_SCOPE_CLUSTER
+	}
+	status, err := walbridgev1.NewWalServiceClient(conn).GetStatus(ctx, request)
+	if err != nil {
+		return o.daemon.Explain(err)
+	}
+	if err := o.print(w, status); err != nil {
+		return err
+	}
+	if !status.GetHealthy() {
+		return errors.New(verdict(status))
+	}
+	return nil
+}
+
+// watch repeats a report until ctx is done, and continues after errors other than usage errors. On a terminal, each
+// report replaces the previous one.
+func watch(ctx context.Context, stdout, stderr io.Writer, report func(context.Context, io.Writer) error) error {
+	for tick := time.Tick(watchInterval); ; {
+		var b bytes.Buffer
+		err := report(ctx, &b)
+		if _, isUsage := errors.AsType[exitError](err); isUsage {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		default:
+		}
+		text := b.String()
+		if width, height, ok := terminalSize(stdout); ok {
+			text = redraw(cmp.Or(text, fmt.Sprintln(err)), width, height)
+		} else if text == "" {
+			fmt.Fprintln(stderr, "walbridge:", err)
+		}
+		if _, err := io.WriteString(stdout, text); err != nil {
+			return err
+		}
+		select {
+		case <-tick:
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+func terminalSize(w io.Writer) (width, height int, ok bool) {
+	f, ok := w.(*os.File)
+	if !ok {
+		return 0, 0, false
+	}
+	width, height, err := term.GetSize(int(f.Fd()))
+	return cmp.Or(width, 80), cmp.Or(height, 24), err == nil
+}
+
+// redraw returns the escape sequences that replace the screen with as many lines of text as fit without scrolling.
+func redraw(text string, width, height int) string {
+	const home, eraseLine, eraseBelow = "\x1b[H", "\x1b[K", "\x1b[J"
+	screen := home
+	for line := range strings.SplitSeq(strings.TrimSuffix(text, "\n"), "\n") {
+		if height -= 1 + len(line)/width; height <= 0 {
+			break
+		}
+		screen += line + eraseLine + "\n"
+	}
+	return screen + eraseBelow
+}
+
+// verdict summarizes the status in one line. It starts in upper case if the daemon is not healthy.
+func verdict(s *walbridgev1.GetStatusResponse) string {
+	var faults []string
+	if s.GetWaitingFor() != "" {
+		faults = append(faults, "the daemon is not ready")
+	}
+	if s.GetAgent().GetIdentityMismatch() != "" {
+		faults = append(faults, "the daemon's configuration does not match the broker")
+	}
+	for _, z := range s.GetZones() {
+		if z.GetState() == walbridgev1.ZoneState_ZONE_STATE_DOWN {
+			faults = append(faults, "zone "+z.GetName()+" is down")
+		}
+	}
+	if s.GetGc().GetHaltReason() != "" {
+		faults = append(faults, "GC is halted")
+	}
+	switch h := s.GetRelay().GetHealth(); {
+	case len(h.GetProblems()) > 0:
+		return strings.Join(append([]string{health.Describe(h)}, faults...), "; ")
+	case len(faults) > 0:
+		return "DEGRADED: " + strings.Join(faults, "; ")
+	case s.GetRelay() == nil:
+		return "disabled: relay.listen is empty"
+	default:
+		return health.Describe(h)
+	}
+}
+
+func (o *statusOptions) print(w io.Writer, s *walbridgev1.GetStatusResponse) error {
+	if o.output == "json" {
 		b, err := protojson.MarshalOptions{UseProtoNames: true, EmitUnpopulated: true}.Marshal(s)
 		if err != nil {
 			return err
@@ -78,6 +179,10 @@ func printStatus(w io.Writer, s *walbridgev1.GetStatusResponse, output outputFor
 		return printJSON(w, json.RawMessage(b)) // This removes protojson's randomized whitespace.
 	}
 	var v statusView
+	v.addFields()
+	v.add("verdict", "%s", verdict(s))
+	v.addHealth(s.GetRelay(), o.cluster)
+	v.addFields()
 	v.add("daemon", "%s, incarnation %d, up %s",
 		s.GetVersion(), s.GetIncarnation(), s.GetUptime().AsDuration().Round(time.Second))
 	if s.GetWaitingFor() != "" {
@@ -97,7 +202,7 @@ func printStatus(w io.Writer, s *walbridgev1.GetStatusResponse, output outputFor
 	v.add("pool", "%d of %d writers ready, %d loading; %d created, %d acquired, %d discarded, %d failed",
 		p.GetReady(), p.GetTarget(), p.GetLoading(), p.GetCreated(), p.GetAcquired(), p.GetDiscarded(), p.GetFailed())
 	v.add("quorum", "%d of %d zones", s.GetQuorum(), len(s.GetZones()))
-	v.addZones(s.GetZones())
+	v.addZones(s)
 	v.addGC(s.GetGc())
 	v.addRelay(s.GetRelay())
 	return v.print(w)
@@ -106,41 +211,61 @@ func printStatus(w io.Writer, s *walbridgev1.GetStatusResponse, output outputFor
 // maxListed limits lists of topics and partitions in text output.
 const maxListed = 20
 
-// statusView is the text output of status: a key-value summary followed by tables.
+// statusView is the text output of status: sections of key-value fields, and tables.
 type statusView struct {
-	summary table
-	tables  []*table
+	sections []*table
+	// fields is the section that add appends to.
+	fields *table
+	// explained identifies the causes whose remedies have been added.
+	explained []string
 }
 
+func (v *statusView) addFields() { v.fields = v.addTable("", 0) }
+
 func (v *statusView) add(key, format string, args ...any) {
-	v.summary.add(key, fmt.Sprintf(format, args...))
+	v.fields.add(key, fmt.Sprintf(format, args...))
 }
 
 func (v *statusView) addTable(header string, limit int) *table {
-	t := &table{header: "\n" + header, limit: limit}
-	v.tables = append(v.tables, t)
+	t := &table{header: header, limit: limit}
+	v.sections = append(v.sections, t)
 	return t
 }
 
-func (v *statusView) print(w io.Writer) error {
-	err := v.summary.print(w)
-	for _, t := range v.tables {
+func (v *statusView) print(w io.Writer) (err error) {
+	for i, t := range v.sections {
+		if i > 0 && len(t.rows) > 0 {
+			fmt.Fprintln(w)
+		}
 		err = cmp.Or(err, t.print(w))
 	}
 	return err
 }
 
-func (v *statusView) addZones(zones []*walbridgev1.ZoneStatus) {
+func (v *statusView) addZones(s *walbridgev1.GetStatusResponse) {
 	t := v.addTable("ZONE\tSTATE\tBUCKET\tLAST ERROR", 0)
-	for _, z := range zones {
+	for _, z := range s.GetZones() {
 		state, lastError := "healthy", "-"
-		if z.GetState() == walbridgev1.ZoneState_ZONE_STATE_DOWN {
-			state = "down since " + z.GetDownSince().AsTime().Format(time.RFC3339)
+		if s.GetWaitingFor() != "" {
+			state = "unknown"
 		}
 		if z.GetLastError() != "" {
 			lastError = z.GetLastErrorTime().AsTime().Format(time.RFC3339) + ": " + z.GetLastError()
 		}
+		for _, relayed := range s.GetRelay().GetZones() {
+			if relayed.GetName() == z.GetName() && relayed.GetError() != "" {
+				state = "avoided by the relay since " + relayed.GetSince().AsTime().Format(time.RFC3339)
+				lastError = relayed.GetError()
+			}
+		}
+		if z.GetState() == walbridgev1.ZoneState_ZONE_STATE_DOWN {
+			state = "down since " + z.GetDownSince().AsTime().Format(time.RFC3339)
+		}
 		t.add(z.GetName(), state, z.GetUrl(), lastError)
+		if z.GetProxy() != "" {
+			v.add("WARNING", "zone %s uses the HTTP proxy %s, whose traffic may cost more than the relay saves",
+				z.GetName(), z.GetProxy())
+		}
 		if n := z.GetMissingObjects(); n > 0 {
 			v.add("WARNING", "reduced durability: %d RF=1 objects await re-replication to zone %s", n, z.GetName())
 		}

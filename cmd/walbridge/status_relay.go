@@ -2,121 +2,133 @@ package main
 
 import (
 	"cmp"
-	"context"
-	"encoding/base64"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/relay/health"
 )
 
-func (v *statusView) addRelay(r *walbridgev1.RelayStatus) {
-	if r == nil {
-		v.add("relay", "disabled: relay.listen is empty")
+// maxDirectTopics limits the table of direct topics in text output.
+const maxDirectTopics = 10
+
+func rate(bytesPerSecond float64) string { return fmt.Sprintf("%.2f MB/s", bytesPerSecond/1e6) }
+
+// percent rounds down, so that it never claims 100%.
+func percent(ratio float64) string { return fmt.Sprintf("%.0f%%", math.Floor(100*ratio)) }
+
+func dollars(amount float64) string {
+	if amount <= -0.005 {
+		return fmt.Sprintf("-$%.2f", -amount)
+	}
+	return fmt.Sprintf("$%.2f", math.Abs(amount))
+}
+
+// addHealth adds the relay's figures and problems, and the tables of peers and direct topics.
+func (v *statusView) addHealth(r *walbridgev1.RelayStatus, wholeCluster bool) {
+	h := r.GetHealth()
+	if !r.GetAgentConnected() {
 		return
 	}
-	v.add("relay", "listening on %s", r.GetListen())
+	scope := "to and from this broker"
+	if wholeCluster {
+		scope = "in the cluster"
+	}
+	v.add("avoided", "%s of %s of cross-AZ replication %s, over the last 10 s",
+		percent(h.GetTraffic().GetAvoidedRatio()), rate(h.GetTraffic().GetReplicatedBytesPerSecond()), scope)
+	v.addSavings(h, r.GetSavings())
+	for _, p := range h.GetProblems() {
+		v.add("problem", "%s", health.DescribeProblem(p))
+		v.addRemedy(v.fields, 1, p.GetCause())
+	}
+	for _, id := range slices.Sorted(maps.Keys(h.GetMissing())) {
+		v.add("partial", "the fetches of broker %d are not included: %s", id, h.GetMissing()[id])
+	}
+
+	flows := v.addTable("LEADER\tFOLLOWER\tREPLICATED\tCROSS-AZ\tAVOIDED\tSTATE\tREASON", 2*maxListed)
+	for _, failing := range []bool{true, false} {
+		for _, f := range h.GetFlows() {
+			if t := f.GetTraffic(); f.GetFailing() == failing && (failing || t.GetReplicatedBytesPerSecond() > 0) {
+				flows.add(f.GetLeader(), f.GetFollower(), rate(t.GetReplicatedBytesPerSecond()),
+					rate(t.GetCrossAzBytesPerSecond()), percent(t.GetAvoidedRatio()),
+					map[bool]string{true: "FAILING", false: "ok"}[failing], cmp.Or(f.GetCause().GetDetail(), "-"))
+				v.addRemedy(flows, 6, f.GetCause())
+			}
+		}
+	}
+	topics := v.addTable("DIRECT TOPIC\tCROSS-AZ\tREASON", 0)
+	for i, t := range h.GetDirectTopics() {
+		if i == maxDirectTopics {
+			topics.footer = "and more; see --output json"
+			break
+		}
+		topics.add(t.GetTopic(), rate(t.GetBytesPerSecond()), t.GetCause().GetDetail())
+		v.addRemedy(topics, 2, t.GetCause())
+	}
+}
+
+// addRemedy adds a row with the remedy in the given column, unless the same cause has been explained above.
+func (v *statusView) addRemedy(t *table, column int, c *walbridgev1.RelayCause) {
+	key := c.GetReason()
+	if key == string(health.Policy) { // Each rule has its own remedy.
+		key = c.GetDetail() + c.GetRemedy()
+	}
+	if c.GetRemedy() != "" && !slices.Contains(v.explained, key) {
+		v.explained = append(v.explained, key)
+		t.add(append(slices.Repeat([]any{""}, column), "-> "+c.GetRemedy())...)
+	}
+}
+
+func (v *statusView) addSavings(h *walbridgev1.RelayHealth, s *walbridgev1.RelaySavings) {
+	switch {
+	case s.GetCrossAzFree():
+		v.add("net savings", "none: cross-AZ traffic is free here; set walbridge.relay.enable=false")
+	case len(s.GetUnknownPrices()) > 0:
+		v.add("net savings", "unknown: set relay.prices to a file with %s", strings.Join(s.GetUnknownPrices(), ", "))
+	case h == nil || h.DollarsPerHour == nil:
+		v.add("net savings", "%s per hour on this broker, over the last minute; another daemon lacks relay.prices",
+			dollars(s.GetDollarsPerHour()))
+	default:
+		v.add("net savings", "%s per hour in the cluster and %s on this broker, over the last minute",
+			dollars(h.GetDollarsPerHour()), dollars(s.GetDollarsPerHour()))
+	}
+}
+
+// addRelay adds this daemon's routes and its counters since startup.
+func (v *statusView) addRelay(r *walbridgev1.RelayStatus) {
+	if r == nil {
+		return
+	}
+	v.add("relay", "listening on %s; %s avoided since startup", r.GetListen(), size(r.GetSavings().GetAvoidedBytes()))
 	if c := r.GetRoutingConfig(); c.GetInclude()+c.GetExclude() != "" {
 		v.add("routing", "walbridge.topics.include=%s walbridge.topics.exclude=%s", c.GetInclude(), c.GetExclude())
 	}
-	if message := r.GetRoutingConfig().GetError(); message != "" {
-		v.add("routing", "all topics are direct: %s", message)
-	}
-	if s := r.GetSavings(); s != nil {
-		v.addSavings(s)
-	}
-	zones := v.addTable("RELAY ZONE\tWRITES\tWRITTEN\tAVG SIZE\tREADS\tREAD\tSTATE", 0)
+	zones := v.addTable("RELAY ZONE\tWRITES\tWRITTEN\tAVG SIZE\tREADS\tREAD", 0)
 	for _, z := range r.GetZones() {
-		state := "healthy"
-		if z.GetError() != "" {
-			state = fmt.Sprintf("unhealthy since %s: %s", z.GetSince().AsTime().Format(time.RFC3339), z.GetError())
-		}
 		zones.add(z.GetName(), z.GetFrames(), size(z.GetBytes()), size(z.GetBytes()/max(z.GetFrames(), 1)),
-			z.GetReads(), size(z.GetReadBytes()), state)
+			z.GetReads(), size(z.GetReadBytes()))
 	}
-	v.addPeers(r.GetPeers())
-	topics := v.addTable("TOPIC\tVIA BUCKET\tINLINE", maxListed)
-	for _, t := range r.GetTopics() {
-		topics.add(cmp.Or(t.GetName(), t.GetTopicId(), "(others)"), size(t.GetStoredBytes()), size(t.GetInlineBytes()))
-	}
-	routes := v.addTable("TOPIC\tPRODUCED\tROUTE\tREASON", maxListed)
-	for _, t := range r.GetRoutes() {
-		route := "direct"
-		if t.GetRelayed() {
-			route = "relayed"
-		}
-		routes.add(t.GetTopic(), fmt.Sprintf("%.2f MB/s", t.GetBytesPerSecond()/1e6), route, t.GetReason())
-	}
-}
-
-// addPeers adds a table for each direction: this broker's fetches from leaders, and followers' fetches from it.
-func (v *statusView) addPeers(peers []*walbridgev1.RelayPeer) {
 	const precision = 10 * time.Microsecond
-	leaders := v.addTable("LEADER\tVIA BUCKET\tREADS\tFAILED\tAVG READ\tRELAY", 0)
-	followers := v.addTable("FOLLOWER\tVIA BUCKET\tINLINE\tAVG WRITE\tDETAILS", 0)
-	for _, p := range peers {
-		state := "available"
-		if p.GetFallbackReason() != "" {
-			state = "direct: " + p.GetFallbackReason()
-		}
-		leaders.add(p.GetBrokerId(), size(p.GetReadBytes()), p.GetReads(), p.GetReadsFailed(),
-			p.GetMeanRead().AsDuration().Round(precision), state)
-
-		var details []string
-		if p.GetFollowerCooldownReason() != "" {
-			details = append(details, "direct: "+p.GetFollowerCooldownReason())
-		}
-		var inline uint64
+	peers := v.addTable("PEER\tAVG READ\tFAILED READS\tAVG WRITE\tSENT VIA BUCKET\tSENT INLINE", maxListed)
+	for _, p := range r.GetPeers() {
+		var inline []string
 		for _, reason := range slices.Sorted(maps.Keys(p.GetInlineBytes())) {
-			n := p.GetInlineBytes()[reason]
-			inline += n
-			details = append(details, reason+" "+size(n))
+			inline = append(inline, reason+" "+size(p.GetInlineBytes()[reason]))
 		}
-		if p.GetFetchers() > 0 || p.GetStoredBytes() > 0 || len(details) > 0 {
-			followers.add(p.GetBrokerId(), size(p.GetStoredBytes()), size(inline),
-				p.GetMeanWrite().AsDuration().Round(precision), cmp.Or(strings.Join(details, "; "), "-"))
+		if p.GetReads()+p.GetReadsFailed()+p.GetStoredBytes() > 0 || len(inline) > 0 {
+			peers.add(p.GetBrokerId(), p.GetMeanRead().AsDuration().Round(precision), p.GetReadsFailed(),
+				p.GetMeanWrite().AsDuration().Round(precision), size(p.GetStoredBytes()),
+				cmp.Or(strings.Join(inline, "; "), "-"))
 		}
 	}
-}
-
-func (v *statusView) addSavings(s *walbridgev1.RelaySavings) {
-	v.add("cross-AZ", "%s avoided, %s transferred", size(s.GetAvoidedBytes()), size(s.GetCrossAzBytes()))
-	switch {
-	case s.GetCrossAzFree():
-		v.add("savings", "none: cross-AZ traffic is free here; set walbridge.relay.enable=false")
-	case s.DollarsPerHour != nil:
-		v.add("savings", "$%.2f per hour, based on the last minute", s.GetDollarsPerHour())
-	default:
-		v.add("savings", "unknown: set relay.prices to a file with %s", strings.Join(s.GetUnknownPrices(), ", "))
+	routes := v.addTable("RELAYED TOPIC\tPRODUCED\tREASON", maxListed)
+	for _, t := range r.GetRoutes() {
+		if t.GetRelayed() {
+			routes.add(t.GetTopic(), rate(t.GetBytesPerSecond()), t.GetReason())
+		}
 	}
-}
-
-// resolveTopicNames fills in the topic names and sorts the topics by descending traffic. Deleted topics get no name.
-func resolveTopicNames(ctx context.Context, topics []*walbridgev1.RelayTopic, flags kafkaFlags) error {
-	kafka, err := flags.newClient()
-	if err != nil {
-		return err
-	}
-	defer kafka.Close()
-	known, err := kadm.NewClient(kafka).ListTopicsWithInternal(ctx)
-	if err != nil {
-		return fmt.Errorf("list topics at %s: %w", flags.bootstrap, err)
-	}
-	names := map[string]string{}
-	for _, t := range known {
-		names[base64.RawURLEncoding.EncodeToString(t.ID[:])] = t.Topic
-	}
-	for _, t := range topics {
-		t.Name = names[t.GetTopicId()]
-	}
-	slices.SortFunc(topics, func(a, b *walbridgev1.RelayTopic) int {
-		return cmp.Or(cmp.Compare(b.GetStoredBytes()+b.GetInlineBytes(), a.GetStoredBytes()+a.GetInlineBytes()),
-			cmp.Compare(a.GetTopicId(), b.GetTopicId()))
-	})
-	return nil
 }

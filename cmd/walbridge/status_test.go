@@ -2,8 +2,14 @@ package main
 
 import (
 	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/encoding/prototext"
@@ -27,36 +33,63 @@ func TestPrintStatus(t *testing.T) {
 			"1.2 on Kafka 4.0.2", "12 partitions, lag 34 records", "risk of data loss", "completes: clicks-1, clicks-2",
 			"NOT UPLOADED REASON orders-0 compacted", "and 5 more", "conflict: excluded topics", "durable acks: orders",
 		}},
-		{"peers", `relay {peers {broker_id: 2 fallback_reason: "same rack" follower_cooldown_reason: "overdue"}
-			peers {broker_id: 3 stored_bytes: 52428800 reads: 7 read_bytes: 99
-			inline_bytes [{key: "store_timeout" value: 20480}, {key: "below_min_size" value: 100}]}}`, []string{
-			"direct: same rack 3 99 bytes 7 0 0s available",
-			"direct: overdue 3 50.0 MiB 20.1 KiB 0s below_min_size 100 bytes; store_timeout 20.0 KiB",
+		{"not ready", `waiting_for: "a quorum of buckets" zones {name: "a"}`,
+			[]string{"verdict DEGRADED: the daemon is not ready", "a unknown"}},
+		{"bucket refuses writes", `zones {name: "a" proxy: "squid:3128"} relay {zones {name: "a" error: "denied"}}`,
+			[]string{"a avoided by the relay since", "denied", "zone a uses the HTTP proxy squid:3128"}},
+		{"failing", `relay {agent_connected: true savings {dollars_per_hour: -0.02} health {
+			verdict: RELAY_VERDICT_FAILING dollars_per_hour: 0.384 missing {key: 2 value: "refused\x1b"}
+			traffic {replicated_bytes_per_second: 8e6 avoided_ratio: 0.499}
+			problems {leaders: 2 followers: 1 cause {reason: "a" detail: "refused" remedy: "start it"}}
+			flows {leader: 1 follower: 3 traffic {replicated_bytes_per_second: 4e6 avoided_ratio: 0.999}}
+			flows {leader: 2 follower: 1 failing: true cause {reason: "a" detail: "refused" remedy: "start it"}}
+			direct_topics {topic: "orders" bytes_per_second: 4e6 cause {reason: "policy" detail: "slow" remedy: "batch"}}
+			}}`, []string{
+			"verdict FAILING", "avoided 49% of 8.00 MB/s", "net savings $0.38 per hour in the cluster and -$0.02 on",
+			"problem leader 2, follower 1: refused -> start it partial the fetches of broker 2 are not included: refused L",
+			"2 1 0.00 MB/s 0.00 MB/s 0% FAILING refused 1 3 4.00 MB/s 0.00 MB/s 99% ok -",
+			"orders 4.00 MB/s slow -> batch daemon",
 		}},
-		{"routes", `relay {routing_config {exclude: "*-pii" error: "Invalid value"}
+		{"counters", `relay {routing_config {exclude: "*-pii"} savings {avoided_bytes: 52428800}
 			routes {topic: "clicks" relayed: true reason: "high volume" bytes_per_second: 20e6}
-			routes {topic: "orders" reason: "acks=all"}}`, []string{
-			"walbridge.topics.exclude=*-pii", "all topics are direct: Invalid value",
-			"clicks 20.00 MB/s relayed high volume", "orders 0.00 MB/s direct acks=all",
-		}},
-		{"savings", `relay {savings {avoided_bytes: 52428800 cross_az_bytes: 20480 dollars_per_hour: 0.384}
 			zones {name: "a" frames: 3 bytes: 307200 reads: 7 read_bytes: 20971520}
-			topics [{name: "orders" stored_bytes: 41943040 inline_bytes: 12}, {stored_bytes: 7}]}`, []string{
-			"50.0 MiB avoided, 20.0 KiB transferred", "$0.38 per hour", "a 3 300.0 KiB 100.0 KiB 7 20.0 MiB",
-			"orders 40.0 MiB 12 bytes (others) 7 bytes",
+			peers {broker_id: 3 stored_bytes: 52428800 reads_failed: 7
+			inline_bytes [{key: "store_timeout" value: 20480}, {key: "below_min_size" value: 100}]}}`, []string{
+			"verdict unknown", "walbridge.topics.exclude=*-pii", "clicks 20.00 MB/s high volume", "50.0 MiB avoided",
+			"a 3 300.0 KiB 100.0 KiB 7 20.0 MiB", "3 0s 7 0s 50.0 MiB below_min_size 100 bytes; store_timeout 20.0 KiB",
 		}},
-		{"unknown prices", `relay {savings {unknown_prices: ["write_1000", "read_gb"]}}`,
+		{"unknown prices", `relay {agent_connected: true savings {unknown_prices: ["write_1000", "read_gb"]}}`,
 			[]string{"set relay.prices to a file with write_1000, read_gb"}},
-		{"free cross-AZ traffic", `relay {savings {cross_az_free: true}}`, []string{"savings none"}},
+		{"free cross-AZ traffic", `relay {agent_connected: true savings {cross_az_free: true}}`,
+			[]string{"savings none"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			var status walbridgev1.GetStatusResponse
 			require.NoError(t, prototext.Unmarshal([]byte(tc.status), &status))
 			var out bytes.Buffer
-			require.NoError(t, printStatus(&out, &status, "text"))
+			require.NoError(t, new(statusOptions).print(&out, &status))
 			for _, want := range tc.want {
 				require.Contains(t, strings.Join(strings.Fields(out.String()), " "), want)
 			}
 		})
 	}
+}
+
+func TestWatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		var stdout, stderr strings.Builder
+		reports := 0
+		require.NoError(t, watch(ctx, &stdout, &stderr, func(_ context.Context, w io.Writer) error {
+			if reports++; reports != 2 {
+				fmt.Fprintln(w, "report", reports)
+			}
+			return errors.New("failed")
+		}))
+		require.Equal(t, "report 1\nreport 3\n", stdout.String())
+		require.Equal(t, "walbridge: failed\n", stderr.String())
+	})
+	expect(t, exitUsage, "must be unix", "status", "--watch", "--target", "/run/w.sock")
+	require.Equal(t, "\x1b[Ha\x1b[K\nwrapped\x1b[K\n\x1b[J", redraw("a\nwrapped\nhidden\n", 5, 4))
 }

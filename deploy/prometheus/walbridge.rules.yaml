@@ -23,11 +23,18 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "{{ $value | humanize }}B/s sent inline (cross-AZ) instead of through object storage"}
 
-      - alert: WalbridgeRelayFallback
-        expr: walbridge_relay_fallback_active == 1
-        for: 30m
+      # The average also catches a relay that fails after every cooldown.
+      - alert: WalbridgeRelayFailing
+        expr: avg_over_time(walbridge_relay_failing[10m]) > 0.5
+        for: 5m
         labels: {severity: warning}
-        annotations: {summary: "The broker at {{ $labels.instance }} has fallen back to direct cross-AZ fetches"}
+        annotations: {summary: "The relay at {{ $labels.instance }} is failing; run walbridge status there"}
+
+      - alert: WalbridgeNoAgent
+        expr: walbridge_relay_agent_connected == 0
+        for: 30m
+        labels: {severity: info}
+        annotations: {summary: "The broker at {{ $labels.instance }} is stopped, or its agent is not connected"}
 
       - alert: WalbridgeNegativeSavings
         expr: -sum(walbridge_relay_saved_dollars_per_hour) > 0

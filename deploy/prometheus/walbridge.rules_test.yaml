@@ -13,8 +13,10 @@ tests:
       - {series: 'walbridge_quorum_breaker_open{instance="a", zone="zone-b"}', values: '0x120'}
       - {series: 'walbridge_relay_record_bytes_total{path="store"}', values: '0+48000x120'}
       - {series: 'walbridge_relay_record_bytes_total{path="inline", reason="store_timeout"}', values: '0+12000x120'}
-      - {series: 'walbridge_relay_fallback_active{instance="a"}', values: '1x120'}
-      - {series: 'walbridge_relay_fallback_active{instance="b"}', values: '0x120'}
+      - {series: 'walbridge_relay_failing{instance="a"}', values: '1x120'}
+      - {series: 'walbridge_relay_failing{instance="b"}', values: '0x120'}
+      - {series: 'walbridge_relay_agent_connected{instance="a"}', values: '0x120'}
+      - {series: 'walbridge_relay_agent_connected{instance="b"}', values: '1x120'}
       - {series: 'walbridge_relay_saved_dollars_per_hour{instance="a"}', values: '1x120'}
       - {series: 'walbridge_relay_saved_dollars_per_hour{instance="b"}', values: '-3x120'}
       - {series: 'walbridge_server_uploads_failed_total{instance="a"}', values: '0+1x120'}
@@ -41,11 +43,16 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning}
             exp_annotations: {summary: "200B/s sent inline (cross-AZ) instead of through object storage"}
-      - alertname: WalbridgeRelayFallback
+      - alertname: WalbridgeRelayFailing
         eval_time: 2h
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
-            exp_annotations: {summary: "The broker at a has fallen back to direct cross-AZ fetches"}
+            exp_annotations: {summary: "The relay at a is failing; run walbridge status there"}
+      - alertname: WalbridgeNoAgent
+        eval_time: 2h
+        exp_alerts:
+          - exp_labels: {severity: info, instance: a}
+            exp_annotations: {summary: "The broker at a is stopped, or its agent is not connected"}
       - alertname: WalbridgeNegativeSavings
         eval_time: 2h
         exp_alerts:
@@ -81,10 +88,12 @@ tests:
   - interval: 1m
     input_series:
       - {series: 'up{job="walbridge", instance="a"}', values: '1 0 0 0 1x116'}
+      - {series: 'walbridge_relay_failing{instance="b"}', values: '0 1 1 1 0x116'}
       - {series: 'walbridge_relay_record_bytes_total{path="store"}', values: '0+60000x120'}
       - {series: 'walbridge_relay_record_bytes_total{path="inline", reason="store_timeout"}', values: '0+600x120'}
       - {series: 'walbridge_relay_record_bytes_total{path="inline", reason="below_min_size"}', values: '0+60000x120'}
       - {series: 'walbridge_relay_record_bytes_total{path="inline", reason="catch_up"}', values: '0+60000x120'}
     alert_rule_test:
       - {alertname: WalbridgeDown, eval_time: 10m, exp_alerts: []}
+      - {alertname: WalbridgeRelayFailing, eval_time: 7m, exp_alerts: []}
       - {alertname: WalbridgeHighInlineRatio, eval_time: 2h, exp_alerts: []}

@@ -29,6 +29,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/process"
 	"github.com/walbridge/walbridge/integration/harness/socketdir"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/relay/relaytest"
 )
 
@@ -77,7 +78,8 @@ func TestDashboard(t *testing.T) {
 	}
 }
 
-// startRelayTraffic relays 4 MB/s from a fake leader to two fake followers through three real daemons.
+// startRelayTraffic relays 4 MB/s from a fake leader to two fake followers through three real daemons. Another
+// 0.2 MB/s are direct.
 func startRelayTraffic(t *testing.T) (leaderBucket *s3test.Server, metricsAddresses []string) {
 	t.Helper()
 	zones, urls := []string{"zone-a", "zone-b", "zone-c"}, map[string]string{}
@@ -115,6 +117,10 @@ func startRelayTraffic(t *testing.T) (leaderBucket *s3test.Server, metricsAddres
 	}
 	cluster.Hosts[0].Respond.Store(&respond)
 	for _, host := range cluster.Hosts[1:] {
+		host.Metadata.Fetched = []*walbridgev1.FetchedTraffic{ // Repeated twice a second.
+			{Leader: 1, DirectResponses: 1, DirectBytes: map[string]uint64{"orders": 100_000}},
+		}
+		require.NoError(t, host.Report())
 		followers.Go(func() {
 			for sleep(t.Context(), 100*time.Millisecond) {
 				fetcher, err := host.Connect(1)
@@ -230,6 +236,7 @@ func drawDashboard(t *testing.T, server prometheus, panels map[string][]panelTar
 	}{
 		{"Saved per hour", "Saved, $ per hour", 1},
 		{"Replication throughput", "Replication, MB/s", 1e-6},
+		{"Cross-AZ replication avoided", "Avoided, %", 100},
 		{"Inline bytes, by reason", "Sent inline, MB/s", 1e-6},
 		{"Append latency, p99", "Append latency, p99, ms", 1e3},
 	}

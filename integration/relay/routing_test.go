@@ -167,7 +167,7 @@ func (c cluster) testBackedUpTopic(t *testing.T) {
 	counters := func() (stored, written uint64) {
 		status := relayStatus(t, c.Zones[0])
 		for _, p := range status.GetPeers() {
-			stored += p.GetStoredBytes() - p.GetInlineBytes()["read_failed"]
+			stored += p.GetStoredBytes()
 		}
 		for _, z := range status.GetZones() {
 			written += z.GetBytes()

@@ -14,14 +14,12 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/walbridge/walbridge/integration/harness/artifact"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
-	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
 // savingsTolerance is the relative error allowed between a reported figure and the link counters.
@@ -124,16 +122,13 @@ func sampleSavings(t *testing.T, w workload) (s savingsSample) {
 	defer w.Pause()()
 	c := w.cluster
 	for _, z := range c.Zones {
-		var output json.RawMessage
-		c.runCLI(t, &output, "status", "--target", z.Daemon.Target())
-		var status walbridgev1.GetStatusResponse
-		require.NoError(t, protojson.Unmarshal(output, &status))
+		status := runStatus(t, z)
+		require.True(t, status.GetHealthy() || !fixture.Soak(), "%v", status) // A busy CI host can cause fallbacks.
 		savings := status.GetRelay().GetSavings()
 		s.saved += float64(savings.GetAvoidedBytes())
-		s.crossAZ += float64(savings.GetCrossAzBytes())
 		s.dollarsPerHour += savings.GetDollarsPerHour()
 		for _, peer := range status.GetRelay().GetPeers() {
-			s.stored -= float64(peer.GetInlineBytes()["read_failed"]) // Stored, but then resent inline.
+			s.crossAZ += float64(peer.GetWireBytes())
 		}
 		for _, topic := range status.GetRelay().GetTopics() {
 			if topic.GetName() == w.topic {
@@ -156,9 +151,6 @@ func (c cluster) runCLI(t *testing.T, output any, args ...string) {
 	cmd := exec.CommandContext(t.Context(), binary, args...)
 	cmd.Stderr = &stderr
 	stdout, err := cmd.Output()
-	// During a fallback, status prints its report and exits with 1.
-	if isDegraded := args[0] == "status" && cmd.ProcessState.ExitCode() == 1 && len(c.brokerLogLines(t, fallbackMessage)) > 0; !isDegraded || fixture.Soak() {
-		require.NoError(t, err, "walbridge %v: %s%s", args, stdout, &stderr)
-	}
+	require.NoError(t, err, "walbridge %v: %s%s", args, stdout, &stderr)
 	require.NoError(t, json.Unmarshal(stdout, output))
 }

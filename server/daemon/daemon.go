@@ -41,6 +41,8 @@ type Options struct {
 	// Zones and Archive are the buckets. Archive may be nil.
 	Zones   []backends.Zone
 	Archive backends.Bucket
+	// Proxies maps zones to their HTTP proxies, for the status.
+	Proxies map[string]string
 	// GRPC holds additional server options, such as credentials and tracing.
 	GRPC []grpc.ServerOption
 	// RelayEncryption returns the current value of relay.encryption. Default: true.
@@ -213,7 +215,7 @@ func newService(opts Options) *rpc.Service {
 	}
 	return rpc.New(rpc.Options{
 		Identity: rpc.Identity{ClusterID: c.ClusterID, BrokerID: c.BrokerID}, Version: opts.Version,
-		HasRelay: c.Relay.Listen != "", HasArchive: opts.Archive != nil, URLs: urls,
+		HasRelay: c.Relay.Listen != "", HasArchive: opts.Archive != nil, URLs: urls, Proxies: opts.Proxies,
 		MaxInflightBytes: int64(c.Limits.InflightBytes), MaxCopyBytes: int64(c.Limits.CopyBytes),
 		CopyTimeout: time.Duration(c.Timeouts.Copy), MaxOpenTime: maxOpenTime(c),
 		GRPC: opts.GRPC, Logger: opts.Logger, Registerer: opts.Registerer,

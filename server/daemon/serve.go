@@ -33,6 +33,8 @@ type Environment struct {
 	Registry *prometheus.Registry
 	// OpenBucket returns a bucket without blocking. timeout applies to each later attempt to connect to it.
 	OpenBucket func(bucketURL string, timeout time.Duration, logger *slog.Logger) backends.Bucket
+	// LookupProxy returns the HTTP proxy that requests to a bucket use, or "".
+	LookupProxy func(ctx context.Context, bucketURL string) string
 	// LoadPrices returns the class and prices of the buckets. After an error, which is logged, its result is still used.
 	LoadPrices func(*config.Config) (cost.Storage, error)
 	// ReloadConfig is called on SIGHUP.
@@ -135,7 +137,9 @@ func Serve(ctx context.Context, c *config.Config, env Environment) error {
 		HeartbeatInterval: period,
 		RelayEncryption:   encryption.Load,
 	}
+	o.Proxies = map[string]string{}
 	for _, z := range c.Zones {
+		o.Proxies[z.Name] = env.LookupProxy(ctx, z.URL)
 		o.Zones = append(o.Zones, backends.Zone{Name: z.Name, Bucket: openBucket(z, time.Duration(c.Timeouts.Write))})
 	}
 	if c.Archive != "" {

@@ -101,7 +101,6 @@ func TestDisable(t *testing.T) {
 		f.report(f.follower)
 		require.NoError(t, f.follower.AwaitLeaders(0))
 		require.Zero(t, time.Since(start))
-		require.False(t, peer(f.follower).FallbackActive)
 		f.fetchNext()
 	})
 }
@@ -208,7 +207,5 @@ func TestBothDaemonsReportCooldown(t *testing.T) {
 		advanceToHeartbeat()
 		require.Equal(t, cause, peer(f.leader).FollowerCooldownReason)
 		require.Regexp(t, "^"+cause, peer(f.follower).FallbackReason)
-		require.True(t, peer(f.follower).FallbackActive)
-		require.Contains(t, scrape(f.follower), "fallback_active 1")
 	})
 }

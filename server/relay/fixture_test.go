@@ -128,7 +128,6 @@ func (f *fixture) requireFallback(reason string) {
 	f.t.Helper()
 	synctest.Wait()
 	require.Contains(f.t, peer(f.follower).FallbackReason, reason)
-	require.True(f.t, peer(f.follower).FallbackActive)
 	_, err := f.follower.Connect(1)
 	require.ErrorContains(f.t, err, reason)
 }

@@ -53,6 +53,7 @@ func (r *Relay) serveFollower(ctx context.Context, accepted *connlimit.Conn) {
 		return
 	}
 	defer peer.Close()
+	peer.Count = r.traffic.wireCounter(leader)
 	context.AfterFunc(attached, func() { _ = peer.Close() })
 	f := &followerSide{
 		Relay: r, leader: leader, broker: broker, in: bufio.NewReaderSize(broker, 16<<10), peer: peer,

@@ -11,16 +11,28 @@ import (
 	"time"
 
 	relayv1 "github.com/walbridge/walbridge/proto/walbridge/relay/v1"
+	"github.com/walbridge/walbridge/server/relay/health"
 	"github.com/walbridge/walbridge/server/relay/peerauth"
 	"github.com/walbridge/walbridge/server/relay/wire"
 )
 
 // dialPeer connects to the leader's daemon, authenticates it and completes the handshake.
-func (r *Relay) dialPeer(ctx context.Context, leader int32, address string, heartbeats bool) (_ *wire.Conn, err error) {
+func (r *Relay) dialPeer(ctx context.Context, leader int32, address string, heartbeats bool) (*wire.Conn, error) {
 	md := r.metadata.Load()
 	if err := md.checkLeader(leader); err != nil {
 		return nil, err
 	}
+	return r.dial(ctx, md, address, &relayv1.Handshake{Leader: leader, Heartbeats: heartbeats})
+}
+
+// dial is like dialPeer for the daemon of handshake.Leader. It adds this daemon's fields to the handshake.
+func (r *Relay) dial(
+	ctx context.Context, md *clusterMetadata, address string, handshake *relayv1.Handshake,
+) (_ *wire.Conn, err error) {
+	if md.credentialsErr != nil {
+		return nil, md.credentialsErr
+	}
+	leader := handshake.GetLeader()
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("daemon of broker %d at %s%s: %w", leader, address, md.sharedHostHint(leader), err)
@@ -40,13 +52,14 @@ func (r *Relay) dialPeer(ctx context.Context, leader int32, address string, hear
 	}()
 	_ = c.SetDeadline(time.Now().Add(handshakeTimeout))
 	secured, err := r.auth.Client(ctx, md.credentials, c, md.self, md.brokers[leader])
+	if isTimeout(err) {
+		return nil, err
+	}
 	if err != nil {
-		return nil, explainDisconnect(err)
+		return nil, health.Authentication.Wrap(explainDisconnect(err))
 	}
-	handshake := &relayv1.Handshake{
-		Version: protocolVersion, ClusterId: r.opts.ClusterID, Follower: r.opts.BrokerID,
-		Leader: leader, Heartbeats: heartbeats, SecurityProtocol: md.protocol,
-	}
+	handshake.Version, handshake.SecurityProtocol = protocolVersion, md.protocol
+	handshake.ClusterId, handshake.Follower = r.opts.ClusterID, r.opts.BrokerID
 	for _, z := range r.opts.Zones {
 		handshake.Zones = append(handshake.Zones, z.Name)
 	}
@@ -60,9 +73,10 @@ func (r *Relay) dialPeer(ctx context.Context, leader int32, address string, hear
 	case err != nil:
 		return nil, explainDisconnect(err)
 	case ack.GetError() != "":
-		return nil, &peerRejectedError{ack.GetError()}
+		return nil, rejectionIn(&ack)
 	case ack.GetVersion() != protocolVersion:
-		return nil, fmt.Errorf("unsupported relay protocol version %d, want %d", ack.GetVersion(), protocolVersion)
+		return nil, health.Incompatible.Errorf("unsupported relay protocol version %d, want %d",
+			ack.GetVersion(), protocolVersion)
 	}
 	_ = c.SetDeadline(time.Time{})
 	return w, nil
@@ -71,8 +85,8 @@ func (r *Relay) dialPeer(ctx context.Context, leader int32, address string, hear
 // explainDisconnect lists the likely causes if the leader's daemon closed the connection without a response.
 func explainDisconnect(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
-		return fmt.Errorf("%w: its agent may be disconnected, or its broker may have another security protocol or "+
-			"no walbridge.relay.secret", err)
+		return health.PeerRejected.Errorf("%w: its agent may be disconnected, or its broker may have another security "+
+			"protocol or no walbridge.relay.secret", err)
 	}
 	return err
 }
@@ -97,7 +111,7 @@ func (r *Relay) acceptPeer(ctx context.Context, c net.Conn) (*wire.Conn, *relayv
 	}
 	if follower := md.brokers[h.GetFollower()]; follower == nil {
 		err = errUnknownBroker
-	} else if err = r.auth.Verify(ctx, md.credentials, c, follower); err == nil {
+	} else if err = health.Authentication.Wrap(r.auth.Verify(ctx, md.credentials, c, follower)); err == nil {
 		err = r.checkHandshake(h)
 	}
 	_ = c.SetDeadline(time.Now().Add(2 * handshakeTimeout)) // Includes the connection to the broker.
@@ -114,12 +128,14 @@ func (r *Relay) checkHandshake(h *relayv1.Handshake) error {
 	case h.GetVersion() == 0:
 		return errors.New("handshake has no protocol version")
 	case h.GetClusterId() != r.opts.ClusterID || h.GetLeader() != r.opts.BrokerID:
-		return fmt.Errorf("identity mismatch: this daemon serves broker %d of cluster %s",
+		return health.IdentityMismatch.Errorf("identity mismatch: this daemon serves broker %d of cluster %s",
 			r.opts.BrokerID, r.opts.ClusterID)
+	case h.GetStatus(): // The checks below apply to fetches.
+		return nil
 	}
 	for _, z := range r.opts.Zones {
 		if !slices.Contains(h.GetZones(), z.Name) {
-			return fmt.Errorf("zone %s is not configured on the follower", z.Name)
+			return health.ZoneMismatch.Errorf("zone %s is not configured on the follower", z.Name)
 		}
 	}
 	return r.checkFollower(h)
@@ -135,12 +151,12 @@ func (r *Relay) checkFollower(h *relayv1.Handshake) error {
 		return err
 	}
 	if h.GetSecurityProtocol() != md.protocol {
-		return fmt.Errorf("security protocol mismatch: broker %d uses %s, broker %d uses %s",
+		return health.Incompatible.Errorf("security protocol mismatch: broker %d uses %s, broker %d uses %s",
 			h.GetFollower(), h.GetSecurityProtocol(), r.opts.BrokerID, md.protocol)
 	}
 	rejected, ok := r.rejections.Load(h.GetFollower())
 	if ok && time.Since(rejected.(*brokerRejectedError).at) < retryDelay {
-		return rejected.(*brokerRejectedError)
+		return health.BrokerRejected.Wrap(rejected.(*brokerRejectedError))
 	}
 	return nil
 }

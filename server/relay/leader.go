@@ -19,6 +19,7 @@ import (
 	"github.com/walbridge/walbridge/server/relay/batchstore"
 	"github.com/walbridge/walbridge/server/relay/breaker"
 	"github.com/walbridge/walbridge/server/relay/buffer"
+	"github.com/walbridge/walbridge/server/relay/health"
 	"github.com/walbridge/walbridge/server/relay/kafkaproto"
 	"github.com/walbridge/walbridge/server/relay/peerauth"
 	"github.com/walbridge/walbridge/server/relay/wire"
@@ -42,6 +43,10 @@ func (r *Relay) serveLeader(ctx context.Context, c *connlimit.Conn) {
 		return
 	}
 	defer release()
+	if handshake.GetStatus() {
+		r.serveStatus(w, handshake)
+		return
+	}
 	w.Count = r.stats.wireCounter(handshake.GetFollower())
 	if handshake.GetHeartbeats() {
 		r.serveHeartbeats(w, handshake)
@@ -50,7 +55,7 @@ func (r *Relay) serveLeader(ctx context.Context, c *connlimit.Conn) {
 	broker, err := r.dialBroker(ctx, c)
 	if err != nil {
 		r.rejections.Store(handshake.GetFollower(), &brokerRejectedError{err, time.Now()}) // Prevents a reconnect loop.
-		_ = w.Send(wire.KindAck, newAck(handshake, err))
+		_ = w.Send(wire.KindAck, newAck(handshake, health.BrokerRejected.Wrap(err)))
 		return
 	}
 	defer broker.Close()
@@ -90,7 +95,7 @@ func (e *brokerRejectedError) Unwrap() error { return e.err }
 func newAck(h *relayv1.Handshake, rejection error) *relayv1.Ack {
 	ack := &relayv1.Ack{Version: min(h.GetVersion(), protocolVersion)}
 	if rejection != nil {
-		ack.Error = rejection.Error()
+		ack.Error, ack.Reason = rejection.Error(), string(health.Of(rejection, health.PeerRejected))
 	}
 	return ack
 }
@@ -150,6 +155,8 @@ type leaderSide struct {
 	in       *bufio.Reader
 	// response is the latest buffered response. If it had pointers, it is retained for a resend request.
 	response *buffer.Buffer
+	// served describes the partitions of that response.
+	served []batchstore.Served
 	// readBreaker tracks the follower's bucket reads. While it is open, records are sent inline until retryReadsAt.
 	readBreaker  breaker.State
 	retryReadsAt time.Time
@@ -209,10 +216,10 @@ func (l *leaderSide) resend(n int) error {
 	defer l.free()
 	_ = l.peer.SetDeadline(time.Now().Add(requestTimeout))
 	if m.GetBufferFull() {
-		l.stats.addResend(l.follower, batchstore.BufferFull, len(l.response.Bytes))
+		l.stats.addResend(l.follower, batchstore.BufferFull, len(l.response.Bytes), l.served)
 		return l.peer.SendInline(l.response.Bytes)
 	}
-	l.stats.addResend(l.follower, batchstore.ReadFailed, len(l.response.Bytes))
+	l.stats.addResend(l.follower, batchstore.ReadFailed, len(l.response.Bytes), l.served)
 	if s := l.store.Load(); s != nil {
 		s.ReportReadFailure(m.GetZone())
 	}
@@ -242,7 +249,7 @@ func (l *leaderSide) forwardRequest(kind wire.Kind, length int) (api int16, err 
 	if store := l.store.Load(); store != nil && !l.pointersSent.IsZero() {
 		store.ObserveRound(time.Since(l.pointersSent))
 	}
-	l.pointersSent = time.Time{}
+	l.pointersSent, l.served = time.Time{}, nil
 	r.RaiseLimits(request.Bytes, l.opts.Policy.FetchBytes())
 	_ = l.broker.SetDeadline(time.Now().Add(requestTimeout))
 	if err = wire.WriteKafka(l.broker, request.Bytes); err != nil {
@@ -291,7 +298,9 @@ func (l *leaderSide) free() {
 func (l *leaderSide) respond(ctx context.Context) error {
 	partitions, err := kafkaproto.ParseResponse(l.response.Bytes)
 	if errors.Is(err, kafkaproto.ErrUnauthorized) {
-		return &brokerRejectedError{err, time.Now()} // Forwarding the error would push the follower out of the ISR.
+		// Forwarding the error would push the follower out of the ISR.
+		source, _, _ := net.SplitHostPort(l.broker.LocalAddr().String())
+		return &brokerRejectedError{health.Unauthorized.Errorf("%w (its host is %s)", err, source), time.Now()}
 	}
 	if err != nil {
 		if !l.loggedParseError {
@@ -335,7 +344,7 @@ func (l *leaderSide) respond(ctx context.Context) error {
 		return err
 	}
 	l.readBreaker = l.readBreaker.RecordSuccess() // Assumed; a later resend request outweighs it.
-	l.pointersSent = time.Now()
+	l.pointersSent, l.served = time.Now(), result.Partitions
 	l.stats.addStored(l.follower, result.Pointers, len(l.response.Bytes)-len(b), l.pointersSent.Sub(start))
 	return l.peer.SendBytes(wire.KindPointers, b)
 }

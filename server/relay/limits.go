@@ -1,7 +1,6 @@
 package relay
 
 import (
-	"fmt"
 	"log/slog"
 	"net"
 	"sync"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/walbridge/walbridge/server/connlimit"
 	"github.com/walbridge/walbridge/server/relay/buffer"
+	"github.com/walbridge/walbridge/server/relay/health"
 )
 
 // The connection limits of ADR 28.
@@ -87,8 +87,8 @@ func (l *limits) admit(c *connlimit.Conn, follower int32) (release func(), err e
 	defer l.mu.Unlock()
 	if l.total >= maxConns || l.byFollower[follower] >= maxPeerConns {
 		l.reject(c.RemoteAddr(), "too_many")
-		return nil, fmt.Errorf("too many relay connections: the limit is %d per follower and %d in total; "+
-			"lower num.replica.fetchers", maxPeerConns, maxConns)
+		return nil, health.ConnectionLimit.Errorf("too many relay connections: the limit is %d per follower and %d in "+
+			"total; lower num.replica.fetchers", maxPeerConns, maxConns)
 	}
 	l.total++
 	l.byFollower[follower]++

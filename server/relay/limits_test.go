@@ -97,7 +97,7 @@ func TestFollowerWithoutMemoryRequestsRecordsInline(t *testing.T) {
 
 		response := relaytest.Response(0, relaytest.Batch(0, 8<<20))
 		f.fetch(response)
-		require.Equal(t, map[string]uint64{"buffer_full": uint64(len(response))}, peer(f.leader).InlineBytes)
+		require.Equal(t, map[string]uint64{"buffer_full": 8 << 20}, peer(f.leader).InlineBytes)
 		require.Zero(t, peer(f.follower).ReadsFailed)
 
 		advance(time.Minute) // The leader frees a response that was not requested again, and keeps the connection.

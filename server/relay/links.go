@@ -8,10 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	relayv1 "github.com/walbridge/walbridge/proto/walbridge/relay/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/relay/health"
 	"github.com/walbridge/walbridge/server/relay/wire"
 )
 
@@ -116,35 +115,6 @@ func (s *linkSet) fallback(leader int32) string {
 	return cause
 }
 
-// fallbackActive reports whether a failure, rather than the configuration, forces direct fetches from any leader.
-func (s *linkSet) fallbackActive() bool {
-	md := s.relay.metadata.Load()
-	if md == nil {
-		return true
-	}
-	for id := range md.brokers {
-		if md.checkLeader(id) == nil && (s.check(id) != nil || md.fallback(id) != "") {
-			return true
-		}
-	}
-	return false
-}
-
-func (s *linkSet) register(registerer prometheus.Registerer) {
-	if registerer == nil {
-		return
-	}
-	registerer.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "walbridge_relay_fallback_active",
-		Help: "1 if fetches are direct because of a failure: no agent, an unreachable peer daemon, or a cooldown.",
-	}, func() float64 {
-		if s.fallbackActive() {
-			return 1
-		}
-		return 0
-	}))
-}
-
 // run maintains a link to every relayable leader until ctx is done.
 func (s *linkSet) run(ctx context.Context) {
 	var wg sync.WaitGroup
@@ -202,6 +172,11 @@ type peerRejectedError struct{ reason string }
 
 func (e *peerRejectedError) Error() string { return "rejected by peer: " + e.reason }
 
+// rejectionIn returns the error in an Ack, with the peer's reason.
+func rejectionIn(ack *relayv1.Ack) error {
+	return health.Parse(ack.GetReason(), health.PeerRejected).Wrap(&peerRejectedError{ack.GetError()})
+}
+
 // sendHeartbeats connects to the leader's daemon and exchanges heartbeats until one fails.
 func (s *linkSet) sendHeartbeats(ctx context.Context, l *link) error {
 	c, err := s.relay.dialPeer(ctx, l.leader, net.JoinHostPort(l.host, s.relay.port), true)
@@ -230,7 +205,7 @@ func (s *linkSet) sendHeartbeats(ctx context.Context, l *link) error {
 			s.mu.Unlock()
 		}
 		if ack.GetError() != "" {
-			s.update(l, &peerRejectedError{ack.GetError()})
+			s.update(l, rejectionIn(&ack))
 		} else {
 			s.update(l, nil)
 		}

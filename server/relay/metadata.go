@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/relay/health"
 	"github.com/walbridge/walbridge/server/relay/peerauth"
 )
 
@@ -39,6 +40,7 @@ func newClusterMetadata(r *walbridgev1.SessionRequest, previous *clusterMetadata
 		md.credentials, md.credentialsErr = previous.credentials, previous.credentialsErr
 	} else {
 		md.credentials, md.credentialsErr = peerauth.NewCredentials(md.protocol, r.GetClusterId(), r.GetCredentials())
+		md.credentialsErr = health.Authentication.Wrap(md.credentialsErr)
 	}
 	for _, b := range r.GetBrokers() {
 		md.brokers[b.GetBrokerId()] = b
@@ -76,12 +78,13 @@ func (md *clusterMetadata) fallback(leader int32) string {
 
 // Reasons for direct fetches, as shown in the status.
 var (
-	errNoAgent       = errors.New("the broker's agent is not connected")
-	errDisabled      = errors.New("walbridge.relay.enable is false")
-	errNoRack        = errors.New("broker.rack is not set on both brokers")
+	errNoAgent       = health.NoAgent.Errorf("the broker's agent is not connected")
+	errDisabled      = health.Disabled.Errorf("walbridge.relay.enable is false")
+	errFenced        = health.Fenced.Errorf("the broker is fenced")
+	errNoRack        = health.NoRack.Errorf("broker.rack is not set on both brokers")
 	errSameRack      = errors.New("both brokers are in the same rack")
 	errUnknownBroker = errors.New("the broker is not in the cluster metadata")
-	errStopping      = errors.New("the daemon is stopping")
+	errStopping      = health.PeerUnreachable.Errorf("the daemon is stopping")
 	errNotConnected  = errors.New("waiting for the first heartbeat response")
 )
 
@@ -92,6 +95,8 @@ func (md *clusterMetadata) checkLeader(leader int32) error {
 		return errNoAgent
 	case !md.enabled:
 		return errDisabled
+	case md.brokers[leader].GetFenced():
+		return errFenced
 	}
 	return md.checkPeer(leader)
 }
@@ -107,8 +112,13 @@ func (md *clusterMetadata) checkPeer(other int32) error {
 		return errUnknownBroker
 	case b.GetRack() == "" || md.self.GetRack() == "":
 		return errNoRack
-	case b.GetRack() == md.self.GetRack():
+	case md.isSameRack(other):
 		return errSameRack
 	}
 	return md.credentialsErr
+}
+
+// isSameRack reports whether the traffic with the other broker is known to stay in one AZ.
+func (md *clusterMetadata) isSameRack(other int32) bool {
+	return md.self.GetRack() != "" && md.brokers[other].GetRack() == md.self.GetRack()
 }

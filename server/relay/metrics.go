@@ -21,6 +21,20 @@ var (
 		[]string{"result"}, nil)
 	unauthenticReadsDesc = prometheus.NewDesc("walbridge_relay_read_authentication_failures_total",
 		"Responses that were resent inline because a bucket returned corrupt, modified or replaced records.", nil, nil)
+
+	failingDesc = prometheus.NewDesc("walbridge_relay_failing",
+		"1 if faults have made records cross AZs in three of the last ten seconds, or a routing property is invalid.",
+		nil, nil)
+	agentDesc = prometheus.NewDesc("walbridge_relay_agent_connected",
+		"1 if the broker's agent is connected. Without it, the broker's fetches are direct and not counted.", nil, nil)
+	replicatedDesc = prometheus.NewDesc("walbridge_relay_replicated_bytes_total",
+		"Record bytes that this broker fetched from a leader in another rack, on any route.", []string{"leader"}, nil)
+	crossAZDesc = prometheus.NewDesc("walbridge_relay_cross_az_bytes_total",
+		"Bytes that crossed AZs for those fetches: direct records, and the traffic between the daemons.",
+		[]string{"leader"}, nil)
+	directDesc = prometheus.NewDesc("walbridge_relay_direct_bytes_total",
+		"Record bytes that this broker fetched directly from a leader in another rack, by reason.",
+		[]string{"leader", "reason"}, nil)
 )
 
 // Describe implements prometheus.Collector.
@@ -42,7 +56,7 @@ func (s *stats) Collect(ch chan<- prometheus.Metric) {
 	for id, p := range s.snapshot() {
 		follower := strconv.Itoa(int(id))
 		counter(wireBytesDesc, uint64(p.wireBytes), follower)
-		counter(recordBytesDesc, uint64(p.storedBytes), follower, "store", "")
+		counter(recordBytesDesc, uint64(max(p.storedBytes, p.storedPeak)), follower, "store", "")
 		for reason, n := range p.inlineBytes {
 			counter(recordBytesDesc, n, follower, "inline", reason)
 		}
@@ -58,6 +72,33 @@ func (s *stats) Collect(ch chan<- prometheus.Metric) {
 	ch <- prometheus.MustNewConstMetric(unauthenticReadsDesc, prometheus.CounterValue, unauthentic)
 	total.writeLatency.collect(ch, "write")
 	total.readLatency.collect(ch, "read")
+}
+
+// trafficCollector exports the figures and the verdict of the status.
+type trafficCollector struct{ *Relay }
+
+// Describe implements prometheus.Collector.
+func (trafficCollector) Describe(ch chan<- *prometheus.Desc) {
+	for _, desc := range []*prometheus.Desc{failingDesc, agentDesc, replicatedDesc, crossAZDesc, directDesc} {
+		ch <- desc
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (c trafficCollector) Collect(ch chan<- prometheus.Metric) {
+	value := map[bool]float64{true: 1}
+	ch <- prometheus.MustNewConstMetric(failingDesc, prometheus.GaugeValue, value[c.traffic.isFailing.Load()])
+	ch <- prometheus.MustNewConstMetric(agentDesc, prometheus.GaugeValue, value[c.metadata.Load() != nil])
+	c.traffic.mu.Lock()
+	defer c.traffic.mu.Unlock()
+	for id, f := range c.traffic.inbound {
+		leader := strconv.Itoa(int(id))
+		ch <- prometheus.MustNewConstMetric(replicatedDesc, prometheus.CounterValue, float64(f.Replicated), leader)
+		ch <- prometheus.MustNewConstMetric(crossAZDesc, prometheus.CounterValue, float64(f.CrossAZ), leader)
+		for reason, n := range f.directBytes {
+			ch <- prometheus.MustNewConstMetric(directDesc, prometheus.CounterValue, float64(n), leader, string(reason))
+		}
+	}
 }
 
 const latencyBuckets = 20

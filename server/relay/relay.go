@@ -94,6 +94,7 @@ type Relay struct {
 	tickets         tickets
 	stats           stats
 	savings         savings
+	traffic         traffic
 	// rejections maps each follower's id to its latest *brokerRejectedError.
 	rejections sync.Map
 	activity   activity
@@ -132,10 +133,9 @@ func New(opts Options) (*Relay, error) {
 	r.links, r.reader = newLinkSet(r), newReader(opts, &r.stats, r.limits.memory)
 	r.router = newRouter(opts, r.stats.hasFetchers)
 	if opts.Registerer != nil {
-		opts.Registerer.MustRegister(&r.stats, peerauth.NewExpiryGauge(r.certificate))
+		opts.Registerer.MustRegister(&r.stats, trafficCollector{r}, peerauth.NewExpiryGauge(r.certificate))
 	}
 	r.savings.register(opts.Registerer)
-	r.links.register(opts.Registerer)
 	return r, nil
 }
 
@@ -207,6 +207,7 @@ func (r *Relay) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	wg.Go(func() { r.links.run(ctx) })
 	wg.Go(func() { r.measureSavings(ctx) })
+	wg.Go(func() { r.monitorHealth(ctx) })
 	wg.Go(func() { r.accept(ctx, r.peerListener, r.serveLeader) })
 	wg.Go(func() { r.accept(ctx, r.fetcherListener, r.serveFollower) })
 	wg.Wait()

@@ -72,12 +72,14 @@ func TestStatusAndMetrics(t *testing.T) {
 		savings := f.leader.Relay.Status().Savings
 		require.LessOrEqual(t, int(savings.AvoidedBytes), total)
 		require.GreaterOrEqual(t, int(savings.AvoidedBytes), total*95/100)
-		require.InDelta(t, 2*fetchBytes, savings.CrossAzBytes, fetchBytes)
+		require.InDelta(t, 2*fetchBytes, peer(f.leader).WireBytes, fetchBytes)
 		require.Nil(t, savings.DollarsPerHour)
 		require.NotEmpty(t, savings.UnknownPrices)
 		topics := f.leader.Relay.Topics()
 		require.Len(t, topics, 1)
-		want := &walbridgev1.RelayTopic{TopicId: "AQAAAAAAAAAAAAAAAAAAAA", StoredBytes: total, InlineBytes: fetchBytes}
+		want := &walbridgev1.RelayTopic{
+			TopicId: "AQAAAAAAAAAAAAAAAAAAAA", Name: relaytest.Topic, StoredBytes: total, InlineBytes: fetchBytes,
+		}
 		require.EqualExportedValues(t, want, topics[0])
 		require.Equal(t, latency, peer(f.leader).MeanWrite.AsDuration())
 		require.Equal(t, latency, peer(f.follower).MeanRead.AsDuration())
@@ -85,7 +87,7 @@ func TestStatusAndMetrics(t *testing.T) {
 		require.Subset(t, scrape(f.leader), []string{
 			`record_bytes_total{follower="2",path="store",reason=""} 700000`,
 			`record_bytes_total{follower="2",path="inline",reason="catch_up"} 14000`,
-			fmt.Sprint(`wire_bytes_total{follower="2"} `, savings.CrossAzBytes),
+			fmt.Sprint(`wire_bytes_total{follower="2"} `, peer(f.leader).WireBytes),
 			`store_seconds_sum{op="write"} 0.2`,
 		})
 		metrics := scrape(f.follower)

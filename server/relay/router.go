@@ -21,6 +21,8 @@ const (
 	followerTTL = 5 * time.Second
 	// maxStatusRoutes bounds the size of the status response.
 	maxStatusRoutes = 1000
+	// noBucketCause is a value of Routes.fallback.
+	noBucketCause = "the leader's daemon cannot write to any bucket in time"
 )
 
 // router applies the routing policy to the agent's traffic reports and serves the result to followers. It is safe for
@@ -140,7 +142,7 @@ func (r *router) update(now time.Time, md *clusterMetadata, report *walbridgev1.
 	for follower, lag := range lags {
 		slow, cause := lag > r.expectedLag, fmt.Sprintf("replication lag stays above %v", r.expectedLag)
 		if !store.hasBucket { // The relayed route then adds delay and saves nothing.
-			slow, cause = true, "the leader's daemon cannot write to any bucket in time"
+			slow, cause = true, noBucketCause
 		}
 		slowness, fallBack := previous.slowness[follower].Observe(slow && r.isRelaying(follower), interval)
 		if next.slowness[follower] = slowness; fallBack {
@@ -203,7 +205,7 @@ func (r *router) status(now time.Time) []*walbridgev1.TopicRoute {
 	for _, t := range table.report.GetTopics() {
 		route := table.topics[routing.TopicID(t.GetTopicId())]
 		routes = append(routes, &walbridgev1.TopicRoute{
-			Topic: t.GetName(), Relayed: route.Relayed, Reason: route.Reason,
+			Topic: t.GetName(), Relayed: route.Relayed, Reason: route.Reason, Remedy: route.Remedy(t.GetRule()),
 			BytesPerSecond: float64(int64(route.Rate)),
 		})
 	}

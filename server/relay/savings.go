@@ -105,7 +105,6 @@ func (r *Relay) savingsStatus(peers map[int32]peerStats) *walbridgev1.RelaySavin
 	s := &walbridgev1.RelaySavings{}
 	for _, p := range peers {
 		s.AvoidedBytes += uint64(max(p.avoidedBytes, 0))
-		s.CrossAzBytes += uint64(p.wireBytes)
 	}
 	if crossAZ, ok := r.opts.Prices[cost.CrossZone]; ok && crossAZ.USD == 0 {
 		s.CrossAzFree = true

@@ -31,7 +31,7 @@ func TestSavingsRateCoversLastMinute(t *testing.T) {
 
 // Topics beyond the limit are aggregated, not dropped.
 func TestTopicsAreBounded(t *testing.T) {
-	var r Relay
+	r := Relay{router: newRouter(Options{}, nil)}
 	const extra = 5
 	for i := range maxTopics + extra {
 		r.stats.topics.get([16]byte{1, byte(i), byte(i >> 8)}).fetched += 7

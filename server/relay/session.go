@@ -83,6 +83,7 @@ func (r *Relay) receiveMetadata(stream walbridgev1.RelayService_SessionServer) e
 		}
 		last = newClusterMetadata(m, last)
 		r.metadata.Store(last)
+		r.recordFetched(time.Now(), last, m.GetFetched())
 		if m.GetTraffic() != nil {
 			r.applyCPUPressure()
 			if err := r.router.update(time.Now(), last, m.GetTraffic(), r.storeState(last, m.GetTraffic())); err != nil {

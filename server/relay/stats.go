@@ -15,7 +15,8 @@ type peerStats struct {
 	// The peer as a follower.
 	fetchers     int               // currently connected
 	wireBytes    int64             // sent and received
-	storedBytes  int64             // record bytes sent through object storage
+	storedBytes  int64             // record bytes sent through object storage, net of resends
+	storedPeak   int64             // the highest storedBytes before a resend; a Prometheus counter must not decrease
 	avoidedBytes int64             // response bytes saved by pointers, net of resends
 	inlineBytes  map[string]uint64 // by reason
 	writeLatency histogram
@@ -90,10 +91,15 @@ func (s *stats) addStored(follower int32, pointers []wire.Pointer, avoided int, 
 	})
 }
 
-// addResend counts a response that was resent inline after it had been sent as pointers.
-func (s *stats) addResend(follower int32, reason batchstore.Reason, bytes int) {
-	s.withPeer(follower, func(p *peerStats) { p.avoidedBytes -= int64(bytes) })
-	s.addInline(follower, reason, bytes)
+// addResend counts a response of the given size that was resent inline after it had been sent as pointers.
+func (s *stats) addResend(follower int32, reason batchstore.Reason, bytes int, partitions []batchstore.Served) {
+	stored := s.topics.moveInline(partitions)
+	s.withPeer(follower, func(p *peerStats) {
+		p.storedPeak = max(p.storedPeak, p.storedBytes)
+		p.storedBytes -= int64(stored)
+		p.avoidedBytes -= int64(bytes)
+	})
+	s.addInline(follower, reason, stored)
 }
 
 // addRequest counts a billable read request, whether or not it succeeds.

@@ -10,15 +10,18 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/relay/health"
 )
 
-// Status returns a snapshot of the relay's peers, buckets, routes and savings.
+// Status returns a snapshot of the relay's health, peers, buckets, routes and savings, as this daemon observes them.
 func (r *Relay) Status() *walbridgev1.RelayStatus {
 	s := &walbridgev1.RelayStatus{Listen: r.peerListener.Addr().String(), Routes: r.router.status(time.Now())}
 	peers := r.stats.snapshot()
 	s.Savings = r.savingsStatus(peers)
+	o := r.observe()
+	s.AgentConnected, s.Enabled, s.Health = o.AgentConnected, o.Enabled, health.Assess(o)
+	s.Health.DirectTopics, s.Health.DollarsPerHour = health.DirectTopics(o.Flows), s.Savings.DollarsPerHour
 	md := r.metadata.Load()
-	s.AgentConnected = md != nil
 	if md != nil {
 		s.RoutingConfig, s.Authentication = md.routingConfig, md.authentication()
 		for id := range md.brokers {
@@ -40,9 +43,9 @@ func (r *Relay) Status() *walbridgev1.RelayStatus {
 		}
 		peer.CooldownReason = r.links.fallback(id)
 		peer.FollowerCooldownReason = r.router.followerFallback(time.Now(), id)
-		peer.FallbackReason, peer.FallbackActive = peer.CooldownReason, peer.CooldownReason != ""
+		peer.FallbackReason = peer.CooldownReason
 		if err := r.links.check(id); err != nil {
-			peer.FallbackReason, peer.FallbackActive = err.Error(), md.checkLeader(id) == nil
+			peer.FallbackReason = err.Error()
 		}
 		s.Peers = append(s.Peers, peer)
 	}

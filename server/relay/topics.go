@@ -29,6 +29,17 @@ func (t *topicStats) add(partitions []batchstore.Served) {
 	}
 }
 
+// moveInline reverts the stored bytes of a response that add has counted, and returns their sum.
+func (t *topicStats) moveInline(partitions []batchstore.Served) (stored int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, p := range partitions {
+		t.get(p.TopicID).stored -= uint64(p.Stored)
+		stored += p.Stored
+	}
+	return stored
+}
+
 // get returns a topic's counters, creating them if needed. The caller holds mu.
 func (t *topicStats) get(id [16]byte) *topicCounters {
 	if t.byID == nil {
@@ -45,13 +56,17 @@ func (t *topicStats) get(id [16]byte) *topicCounters {
 
 // Topics returns the bytes that followers fetched from each topic, in unspecified order.
 func (r *Relay) Topics() (all []*walbridgev1.RelayTopic) {
+	names := map[string]string{}
+	for _, t := range r.router.table.Load().report.GetTopics() {
+		names[string(t.GetTopicId())] = t.GetName()
+	}
 	t := &r.stats.topics
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for id, n := range t.byID {
 		topic := &walbridgev1.RelayTopic{StoredBytes: n.stored, InlineBytes: n.fetched - n.stored}
 		if id != [16]byte{} {
-			topic.TopicId = base64.RawURLEncoding.EncodeToString(id[:])
+			topic.TopicId, topic.Name = base64.RawURLEncoding.EncodeToString(id[:]), names[string(id[:])]
 		}
 		all = append(all, topic)
 	}

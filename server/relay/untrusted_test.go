@@ -47,12 +47,14 @@ func TestTamperedReadIsResentInline(t *testing.T) {
 			runCluster(t, fmt.Sprintf("%s,encrypted=%t", name, encrypted), func(t *testing.T, f *fixture) {
 				for i := range int64(2) {
 					first := relaytest.Batch(10*i, 5000)
-					require.Equal(t, 10_000, f.fetch(relaytest.Response(0, first, relaytest.Batch(10*i+5, 5000))))
+					f.fetch(relaytest.Response(0, first, relaytest.Batch(10*i+5, 5000)))
 					require.Equal(t, !encrypted, bytes.Contains(bucket.previous, first[100:200]))
 					require.Contains(t, scrape(f.follower), fmt.Sprint("read_authentication_failures_total ", i))
 				}
 				require.Contains(t, scrape(f.follower), `reads_total{result="failed"} 1`)
-				require.Greater(t, int(peer(f.leader).InlineBytes["read_failed"]), 10_000)
+				require.EqualValues(t, 10_000, peer(f.leader).InlineBytes["read_failed"])
+				require.EqualValues(t, 10_000, peer(f.leader).StoredBytes, "a resent response is not stored")
+				require.EqualValues(t, 10_000, f.leader.Relay.Topics()[0].StoredBytes)
 			}, func(o *relaytest.Options) {
 				o.Zones[0].Bucket, o.IsEncrypted = bucket, func() bool { return encrypted }
 			})

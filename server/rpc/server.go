@@ -49,7 +49,7 @@ type Bucket interface {
 // Relay proxies the broker's replica fetchers. It is implemented by *relay.Relay.
 type Relay interface {
 	walbridgev1.RelayServiceServer
-	Status() *walbridgev1.RelayStatus
+	StatusOf(ctx context.Context, scope walbridgev1.RelayScope) *walbridgev1.RelayStatus
 	Topics() []*walbridgev1.RelayTopic
 	Upload(sections []frame.Section)
 	TrackWAL(sections []frame.Section) (done func(combine.Result, error))
@@ -68,6 +68,8 @@ type Options struct {
 	HasRelay bool
 	// URLs maps zones to their addresses, without secrets.
 	URLs map[string]string
+	// Proxies maps zones to their HTTP proxies. Default: none.
+	Proxies map[string]string
 	// MaxInflightBytes limits the total size of uploads in progress, and MaxCopyBytes the size of each.
 	MaxInflightBytes, MaxCopyBytes int64
 	// CopyTimeout limits an upload, from its header to its response.

@@ -12,7 +12,7 @@ import (
 
 // GetStatus returns the daemon's health and counters without accessing the buckets.
 func (s *Service) GetStatus(
-	_ context.Context, request *walbridgev1.GetStatusRequest,
+	ctx context.Context, request *walbridgev1.GetStatusRequest,
 ) (*walbridgev1.GetStatusResponse, error) {
 	if !s.identity.isBound() {
 		return &walbridgev1.GetStatusResponse{
@@ -37,11 +37,8 @@ func (s *Service) GetStatus(
 	}
 	s.addRack(r)
 	if s.broker.Relay != nil {
-		r.Relay = s.broker.Relay.Status()
-		r.Healthy = r.Relay.GetRoutingConfig().GetError() == ""
-		for _, p := range r.Relay.GetPeers() {
-			r.Healthy = r.Healthy && p.GetCooldownReason() == "" && p.GetFollowerCooldownReason() == ""
-		}
+		r.Relay = s.broker.Relay.StatusOf(ctx, request.GetScope())
+		r.Healthy = r.Relay.GetHealth().GetVerdict() != walbridgev1.RelayVerdict_RELAY_VERDICT_FAILING
 		if request.GetTopics() {
 			r.Relay.Topics = s.broker.Relay.Topics()
 		}
@@ -66,7 +63,7 @@ func (s *Service) GetStatus(
 	for _, z := range zones.Zones {
 		zone := &walbridgev1.ZoneStatus{
 			Name: z.Name, Url: s.opts.URLs[z.Name], State: walbridgev1.ZoneState_ZONE_STATE_HEALTHY,
-			MissingObjects: uint64(missing[z.Name]),
+			MissingObjects: uint64(missing[z.Name]), Proxy: s.opts.Proxies[z.Name],
 		}
 		if z.Down {
 			zone.State, r.Healthy = walbridgev1.ZoneState_ZONE_STATE_DOWN, false

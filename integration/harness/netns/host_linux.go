@@ -54,7 +54,7 @@ func (n *Network) Add(zone string) (*Host, error) {
 			continue
 		}
 		h := &Host{Address: fmt.Sprintf("10.0.0.%d", last), zone: zone}
-		if err := onDisposableThread(h.create); err != nil {
+		if err := onDisposableThread(func() error { return h.create(n.MTU) }); err != nil {
 			return nil, fmt.Errorf("%w: %w", ErrUnsupported, err)
 		}
 		n.hosts[last].Store(h)
@@ -82,7 +82,7 @@ func onDisposableThread(f func() error) error {
 	return <-done
 }
 
-func (h *Host) create() (err error) {
+func (h *Host) create(mtu int) (err error) {
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 		return err
 	}
@@ -106,14 +106,14 @@ func (h *Host) create() (err error) {
 		return fmt.Errorf("offload of %s: %w", device, err)
 	}
 	h.device = os.NewFile(uintptr(fd), device)
-	if err := linkUp("lo", ""); err != nil {
+	if err := linkUp("lo", "", 0); err != nil {
 		return err
 	}
-	return linkUp(device, h.Address)
+	return linkUp(device, h.Address, mtu)
 }
 
-// linkUp assigns a /24 address to the device and brings it up.
-func linkUp(device, address string) error {
+// linkUp assigns a /24 address and an MTU, if set, to the device and brings it up.
+func linkUp(device, address string, mtu int) error {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return err
@@ -132,6 +132,9 @@ func linkUp(device, address string) error {
 	if address != "" {
 		set(unix.SIOCSIFADDR, func(r *unix.Ifreq) error { return r.SetInet4Addr(net.ParseIP(address).To4()) })
 		set(unix.SIOCSIFNETMASK, func(r *unix.Ifreq) error { return r.SetInet4Addr([]byte{255, 255, 255, 0}) })
+	}
+	if mtu != 0 {
+		set(unix.SIOCSIFMTU, func(r *unix.Ifreq) error { r.SetUint32(uint32(mtu)); return nil })
 	}
 	set(unix.SIOCSIFFLAGS, func(r *unix.Ifreq) error { r.SetUint16(unix.IFF_UP | unix.IFF_RUNNING); return nil })
 	if err != nil {

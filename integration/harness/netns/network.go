@@ -17,6 +17,9 @@ var ErrUnsupported = errors.New("network namespaces require root on Linux")
 
 // Network connects hosts. All methods except Add are safe for concurrent use.
 type Network struct {
+	// MTU applies to hosts that are added later, in bytes. Default: 1,500.
+	MTU int
+
 	delay   time.Duration
 	crossed atomic.Int64
 	hosts   [256]atomic.Pointer[Host] // by the last byte of their addresses

@@ -43,6 +43,8 @@ type Config struct {
 	Namespaces bool
 	// Delay is the one-way cross-AZ latency. It requires Namespaces.
 	Delay time.Duration
+	// MTU is [netns.Network.MTU]. It requires Namespaces.
+	MTU int
 	// Latency is the fake buckets' latency. Default: none. With [latency.Standard], all zones share one general purpose
 	// bucket instead of having a directory bucket each.
 	Latency latency.Profile
@@ -163,6 +165,7 @@ func Start(ctx context.Context, cfg Config) (_ *Testbed, err error) {
 func (t *Testbed) createZones() error {
 	if t.cfg.Namespaces {
 		t.network = netns.New(t.cfg.Delay)
+		t.network.MTU = t.cfg.MTU
 		var err error
 		if t.clients, err = t.network.Add(""); err != nil {
 			return err
@@ -184,7 +187,7 @@ func (t *Testbed) createZones() error {
 		if err != nil {
 			return err
 		}
-		z.network = kafka.Network{Host: host.Address, Enter: host.Enter}
+		z.host, z.network = host, kafka.Network{Host: host.Address, Enter: host.Enter}
 		if t.cfg.Minimal {
 			z.network.Enter = func() error {
 				return errors.Join(host.Enter(), netns.EnterPrivateRun(filepath.Join(t.cfg.Dir, z.Name)))

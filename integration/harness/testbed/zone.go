@@ -15,6 +15,7 @@ import (
 	"github.com/walbridge/walbridge/backends/s3/s3test"
 	"github.com/walbridge/walbridge/integration/harness/daemon"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
+	"github.com/walbridge/walbridge/integration/harness/netns"
 	"github.com/walbridge/walbridge/integration/harness/upload"
 )
 
@@ -29,7 +30,11 @@ type Zone struct {
 
 	testbed *Testbed
 	network kafka.Network
+	host    *netns.Host
 }
+
+// Host returns the network namespace of the broker and the daemon, or nil without Namespaces.
+func (z *Zone) Host() *netns.Host { return z.host }
 
 // targetKey is the broker property for the daemon's address.
 const targetKey = "rwsm.config.target"

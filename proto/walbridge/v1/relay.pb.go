@@ -113,8 +113,11 @@ type SessionRequest struct {
 	// Set in the first request and whenever it changes. The daemon keeps it in memory until the session ends.
 	Credentials *Credentials `protobuf:"bytes,25,opt,name=credentials,proto3" json:"credentials,omitempty"`
 	// The IP address and port to which the inter-broker listener is bound. The address is empty for a wildcard.
-	ListenerIp    string `protobuf:"bytes,26,opt,name=listener_ip,json=listenerIp,proto3" json:"listener_ip,omitempty"`
-	ListenerPort  int32  `protobuf:"varint,27,opt,name=listener_port,json=listenerPort,proto3" json:"listener_port,omitempty"`
+	ListenerIp   string `protobuf:"bytes,26,opt,name=listener_ip,json=listenerIp,proto3" json:"listener_ip,omitempty"`
+	ListenerPort int32  `protobuf:"varint,27,opt,name=listener_port,json=listenerPort,proto3" json:"listener_port,omitempty"`
+	// What this broker's replica fetchers have received since the previous message that had this field. Sent at least
+	// once a second while they are active.
+	Fetched       []*FetchedTraffic `protobuf:"bytes,40,rep,name=fetched,proto3" json:"fetched,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -226,6 +229,85 @@ func (x *SessionRequest) GetListenerPort() int32 {
 	return 0
 }
 
+func (x *SessionRequest) GetFetched() []*FetchedTraffic {
+	if x != nil {
+		return x.Fetched
+	}
+	return nil
+}
+
+// FetchedTraffic counts the record bytes in one leader's Fetch responses.
+type FetchedTraffic struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Leader int32                  `protobuf:"varint,1,opt,name=leader,proto3" json:"leader,omitempty"`
+	// Received through the daemon.
+	RelayedBytes uint64 `protobuf:"varint,2,opt,name=relayed_bytes,json=relayedBytes,proto3" json:"relayed_bytes,omitempty"`
+	// Received directly, by topic name.
+	DirectBytes map[string]uint64 `protobuf:"bytes,3,rep,name=direct_bytes,json=directBytes,proto3" json:"direct_bytes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// The number of direct responses, including empty ones.
+	DirectResponses uint32 `protobuf:"varint,4,opt,name=direct_responses,json=directResponses,proto3" json:"direct_responses,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *FetchedTraffic) Reset() {
+	*x = FetchedTraffic{}
+	mi := &file_walbridge_v1_relay_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FetchedTraffic) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FetchedTraffic) ProtoMessage() {}
+
+func (x *FetchedTraffic) ProtoReflect() protoreflect.Message {
+	mi := &file_walbridge_v1_relay_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FetchedTraffic.ProtoReflect.Descriptor instead.
+func (*FetchedTraffic) Descriptor() ([]byte, []int) {
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *FetchedTraffic) GetLeader() int32 {
+	if x != nil {
+		return x.Leader
+	}
+	return 0
+}
+
+func (x *FetchedTraffic) GetRelayedBytes() uint64 {
+	if x != nil {
+		return x.RelayedBytes
+	}
+	return 0
+}
+
+func (x *FetchedTraffic) GetDirectBytes() map[string]uint64 {
+	if x != nil {
+		return x.DirectBytes
+	}
+	return nil
+}
+
+func (x *FetchedTraffic) GetDirectResponses() uint32 {
+	if x != nil {
+		return x.DirectResponses
+	}
+	return 0
+}
+
 // Credentials authenticate the daemons to each other (ADR 27). The agent sends them only to a trusted user.
 type Credentials struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -245,7 +327,7 @@ type Credentials struct {
 
 func (x *Credentials) Reset() {
 	*x = Credentials{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[1]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -257,7 +339,7 @@ func (x *Credentials) String() string {
 func (*Credentials) ProtoMessage() {}
 
 func (x *Credentials) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[1]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -270,7 +352,7 @@ func (x *Credentials) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credentials.ProtoReflect.Descriptor instead.
 func (*Credentials) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{1}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Credentials) GetKeyPairs() []*KeyPair {
@@ -320,7 +402,7 @@ type KeyPair struct {
 
 func (x *KeyPair) Reset() {
 	*x = KeyPair{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[2]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -332,7 +414,7 @@ func (x *KeyPair) String() string {
 func (*KeyPair) ProtoMessage() {}
 
 func (x *KeyPair) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[2]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -345,7 +427,7 @@ func (x *KeyPair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyPair.ProtoReflect.Descriptor instead.
 func (*KeyPair) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{2}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *KeyPair) GetCertificateChain() [][]byte {
@@ -377,7 +459,7 @@ type RoutingConfig struct {
 
 func (x *RoutingConfig) Reset() {
 	*x = RoutingConfig{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[3]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -389,7 +471,7 @@ func (x *RoutingConfig) String() string {
 func (*RoutingConfig) ProtoMessage() {}
 
 func (x *RoutingConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[3]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -402,7 +484,7 @@ func (x *RoutingConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RoutingConfig.ProtoReflect.Descriptor instead.
 func (*RoutingConfig) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{3}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *RoutingConfig) GetInclude() string {
@@ -444,7 +526,7 @@ type TrafficReport struct {
 
 func (x *TrafficReport) Reset() {
 	*x = TrafficReport{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[4]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -456,7 +538,7 @@ func (x *TrafficReport) String() string {
 func (*TrafficReport) ProtoMessage() {}
 
 func (x *TrafficReport) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[4]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -469,7 +551,7 @@ func (x *TrafficReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrafficReport.ProtoReflect.Descriptor instead.
 func (*TrafficReport) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{4}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *TrafficReport) GetIntervalMillis() uint32 {
@@ -543,7 +625,7 @@ type ProducerTraffic struct {
 
 func (x *ProducerTraffic) Reset() {
 	*x = ProducerTraffic{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[5]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -555,7 +637,7 @@ func (x *ProducerTraffic) String() string {
 func (*ProducerTraffic) ProtoMessage() {}
 
 func (x *ProducerTraffic) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[5]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -568,7 +650,7 @@ func (x *ProducerTraffic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProducerTraffic.ProtoReflect.Descriptor instead.
 func (*ProducerTraffic) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{5}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ProducerTraffic) GetId() uint64 {
@@ -697,7 +779,7 @@ type TopicTraffic struct {
 
 func (x *TopicTraffic) Reset() {
 	*x = TopicTraffic{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[6]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -709,7 +791,7 @@ func (x *TopicTraffic) String() string {
 func (*TopicTraffic) ProtoMessage() {}
 
 func (x *TopicTraffic) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[6]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -722,7 +804,7 @@ func (x *TopicTraffic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicTraffic.ProtoReflect.Descriptor instead.
 func (*TopicTraffic) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{6}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *TopicTraffic) GetTopicId() []byte {
@@ -796,7 +878,7 @@ type TopicFollower struct {
 
 func (x *TopicFollower) Reset() {
 	*x = TopicFollower{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[7]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -808,7 +890,7 @@ func (x *TopicFollower) String() string {
 func (*TopicFollower) ProtoMessage() {}
 
 func (x *TopicFollower) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[7]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -821,7 +903,7 @@ func (x *TopicFollower) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicFollower.ProtoReflect.Descriptor instead.
 func (*TopicFollower) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{7}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *TopicFollower) GetBrokerId() int32 {
@@ -864,7 +946,7 @@ type Routes struct {
 
 func (x *Routes) Reset() {
 	*x = Routes{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[8]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -876,7 +958,7 @@ func (x *Routes) String() string {
 func (*Routes) ProtoMessage() {}
 
 func (x *Routes) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[8]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -889,7 +971,7 @@ func (x *Routes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Routes.ProtoReflect.Descriptor instead.
 func (*Routes) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{8}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Routes) GetTopics() []*RelayedTopic {
@@ -919,7 +1001,7 @@ type RelayedTopic struct {
 
 func (x *RelayedTopic) Reset() {
 	*x = RelayedTopic{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[9]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -931,7 +1013,7 @@ func (x *RelayedTopic) String() string {
 func (*RelayedTopic) ProtoMessage() {}
 
 func (x *RelayedTopic) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[9]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -944,7 +1026,7 @@ func (x *RelayedTopic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayedTopic.ProtoReflect.Descriptor instead.
 func (*RelayedTopic) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{9}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RelayedTopic) GetName() string {
@@ -982,7 +1064,7 @@ type BrokerEndpoint struct {
 
 func (x *BrokerEndpoint) Reset() {
 	*x = BrokerEndpoint{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[10]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -994,7 +1076,7 @@ func (x *BrokerEndpoint) String() string {
 func (*BrokerEndpoint) ProtoMessage() {}
 
 func (x *BrokerEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[10]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1007,7 +1089,7 @@ func (x *BrokerEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrokerEndpoint.ProtoReflect.Descriptor instead.
 func (*BrokerEndpoint) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{10}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *BrokerEndpoint) GetBrokerId() int32 {
@@ -1069,7 +1151,7 @@ type SessionResponse struct {
 
 func (x *SessionResponse) Reset() {
 	*x = SessionResponse{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[11]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1081,7 +1163,7 @@ func (x *SessionResponse) String() string {
 func (*SessionResponse) ProtoMessage() {}
 
 func (x *SessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[11]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1094,7 +1176,7 @@ func (x *SessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionResponse.ProtoReflect.Descriptor instead.
 func (*SessionResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{11}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *SessionResponse) GetLeaders() []int32 {
@@ -1155,7 +1237,7 @@ type ConnectRequest struct {
 
 func (x *ConnectRequest) Reset() {
 	*x = ConnectRequest{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[12]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1167,7 +1249,7 @@ func (x *ConnectRequest) String() string {
 func (*ConnectRequest) ProtoMessage() {}
 
 func (x *ConnectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[12]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1180,7 +1262,7 @@ func (x *ConnectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectRequest.ProtoReflect.Descriptor instead.
 func (*ConnectRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{12}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ConnectRequest) GetLeader() int32 {
@@ -1205,7 +1287,7 @@ type ConnectResponse struct {
 
 func (x *ConnectResponse) Reset() {
 	*x = ConnectResponse{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[13]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1217,7 +1299,7 @@ func (x *ConnectResponse) String() string {
 func (*ConnectResponse) ProtoMessage() {}
 
 func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[13]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1230,7 +1312,7 @@ func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectResponse.ProtoReflect.Descriptor instead.
 func (*ConnectResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{13}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ConnectResponse) GetPort() uint32 {
@@ -1272,13 +1354,17 @@ type RelayStatus struct {
 	RoutingConfig *RoutingConfig `protobuf:"bytes,8,opt,name=routing_config,json=routingConfig,proto3" json:"routing_config,omitempty"`
 	// Unset while the agent is not connected.
 	Authentication *RelayAuthentication `protobuf:"bytes,25,opt,name=authentication,proto3" json:"authentication,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Covers GetStatusRequest.scope.
+	Health *RelayHealth `protobuf:"bytes,40,opt,name=health,proto3" json:"health,omitempty"`
+	// The broker's walbridge.relay.enable.
+	Enabled       bool `protobuf:"varint,41,opt,name=enabled,proto3" json:"enabled,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RelayStatus) Reset() {
 	*x = RelayStatus{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[14]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1290,7 +1376,7 @@ func (x *RelayStatus) String() string {
 func (*RelayStatus) ProtoMessage() {}
 
 func (x *RelayStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[14]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1303,7 +1389,7 @@ func (x *RelayStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayStatus.ProtoReflect.Descriptor instead.
 func (*RelayStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{14}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RelayStatus) GetListen() string {
@@ -1369,6 +1455,20 @@ func (x *RelayStatus) GetAuthentication() *RelayAuthentication {
 	return nil
 }
 
+func (x *RelayStatus) GetHealth() *RelayHealth {
+	if x != nil {
+		return x.Health
+	}
+	return nil
+}
+
+func (x *RelayStatus) GetEnabled() bool {
+	if x != nil {
+		return x.Enabled
+	}
+	return false
+}
+
 // RelayAuthentication describes how this daemon currently authenticates itself. If no field is set, it does not.
 type RelayAuthentication struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1384,7 +1484,7 @@ type RelayAuthentication struct {
 
 func (x *RelayAuthentication) Reset() {
 	*x = RelayAuthentication{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[15]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1396,7 +1496,7 @@ func (x *RelayAuthentication) String() string {
 func (*RelayAuthentication) ProtoMessage() {}
 
 func (x *RelayAuthentication) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[15]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1409,7 +1509,7 @@ func (x *RelayAuthentication) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayAuthentication.ProtoReflect.Descriptor instead.
 func (*RelayAuthentication) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{15}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RelayAuthentication) GetError() string {
@@ -1448,13 +1548,15 @@ type TopicRoute struct {
 	Reason  string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The produce rate on this broker, averaged over a few seconds.
 	BytesPerSecond float64 `protobuf:"fixed64,4,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// How to have a direct topic relayed. It may repeat the end of `reason`.
+	Remedy        string `protobuf:"bytes,40,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TopicRoute) Reset() {
 	*x = TopicRoute{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[16]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1466,7 +1568,7 @@ func (x *TopicRoute) String() string {
 func (*TopicRoute) ProtoMessage() {}
 
 func (x *TopicRoute) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[16]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1479,7 +1581,7 @@ func (x *TopicRoute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicRoute.ProtoReflect.Descriptor instead.
 func (*TopicRoute) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{16}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *TopicRoute) GetTopic() string {
@@ -1510,12 +1612,18 @@ func (x *TopicRoute) GetBytesPerSecond() float64 {
 	return 0
 }
 
+func (x *TopicRoute) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
+	}
+	return ""
+}
+
 // RelaySavings covers the partitions that this broker leads. The sum over all daemons is the cluster's total.
 type RelaySavings struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Cross-AZ bytes avoided because followers read from object storage, and the remaining cross-AZ bytes.
+	// Cross-AZ bytes avoided because followers read from object storage.
 	AvoidedBytes uint64 `protobuf:"varint,1,opt,name=avoided_bytes,json=avoidedBytes,proto3" json:"avoided_bytes,omitempty"`
-	CrossAzBytes uint64 `protobuf:"varint,2,opt,name=cross_az_bytes,json=crossAzBytes,proto3" json:"cross_az_bytes,omitempty"`
 	// The avoided transfer cost minus this daemon's object storage cost, extrapolated from the last minute. Unset if a
 	// price is unknown.
 	DollarsPerHour *float64 `protobuf:"fixed64,3,opt,name=dollars_per_hour,json=dollarsPerHour,proto3,oneof" json:"dollars_per_hour,omitempty"`
@@ -1528,7 +1636,7 @@ type RelaySavings struct {
 
 func (x *RelaySavings) Reset() {
 	*x = RelaySavings{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[17]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1540,7 +1648,7 @@ func (x *RelaySavings) String() string {
 func (*RelaySavings) ProtoMessage() {}
 
 func (x *RelaySavings) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[17]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1553,19 +1661,12 @@ func (x *RelaySavings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelaySavings.ProtoReflect.Descriptor instead.
 func (*RelaySavings) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{17}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RelaySavings) GetAvoidedBytes() uint64 {
 	if x != nil {
 		return x.AvoidedBytes
-	}
-	return 0
-}
-
-func (x *RelaySavings) GetCrossAzBytes() uint64 {
-	if x != nil {
-		return x.CrossAzBytes
 	}
 	return 0
 }
@@ -1596,9 +1697,9 @@ type RelayTopic struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Formatted as by kafka-topics.sh. Topics beyond the first 10,000 are aggregated under an empty id.
 	TopicId string `protobuf:"bytes,1,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
-	// Resolved by `walbridge status`; the daemon leaves it empty.
+	// Empty unless the topic is in the latest traffic report.
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// Bytes sent through object storage, and inline.
+	// Bytes sent through object storage, and inline. Resent bytes count only as inline.
 	StoredBytes   uint64 `protobuf:"varint,3,opt,name=stored_bytes,json=storedBytes,proto3" json:"stored_bytes,omitempty"`
 	InlineBytes   uint64 `protobuf:"varint,4,opt,name=inline_bytes,json=inlineBytes,proto3" json:"inline_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1607,7 +1708,7 @@ type RelayTopic struct {
 
 func (x *RelayTopic) Reset() {
 	*x = RelayTopic{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[18]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1619,7 +1720,7 @@ func (x *RelayTopic) String() string {
 func (*RelayTopic) ProtoMessage() {}
 
 func (x *RelayTopic) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[18]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1632,7 +1733,7 @@ func (x *RelayTopic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayTopic.ProtoReflect.Descriptor instead.
 func (*RelayTopic) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{18}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RelayTopic) GetTopicId() string {
@@ -1685,8 +1786,6 @@ type RelayPeer struct {
 	ReadsFailed uint64               `protobuf:"varint,11,opt,name=reads_failed,json=readsFailed,proto3" json:"reads_failed,omitempty"`
 	// Cross-AZ bytes sent and received for the peer's fetches.
 	WireBytes uint64 `protobuf:"varint,12,opt,name=wire_bytes,json=wireBytes,proto3" json:"wire_bytes,omitempty"`
-	// Whether fallback_reason is a failure rather than a result of the configuration.
-	FallbackActive bool `protobuf:"varint,13,opt,name=fallback_active,json=fallbackActive,proto3" json:"fallback_active,omitempty"`
 	// The cause, while this broker fetches directly from that leader during a cooldown.
 	CooldownReason string `protobuf:"bytes,14,opt,name=cooldown_reason,json=cooldownReason,proto3" json:"cooldown_reason,omitempty"`
 	// The cause, while that broker fetches directly from this one during a cooldown.
@@ -1697,7 +1796,7 @@ type RelayPeer struct {
 
 func (x *RelayPeer) Reset() {
 	*x = RelayPeer{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[19]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1709,7 +1808,7 @@ func (x *RelayPeer) String() string {
 func (*RelayPeer) ProtoMessage() {}
 
 func (x *RelayPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[19]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1722,7 +1821,7 @@ func (x *RelayPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayPeer.ProtoReflect.Descriptor instead.
 func (*RelayPeer) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{19}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RelayPeer) GetBrokerId() int32 {
@@ -1809,13 +1908,6 @@ func (x *RelayPeer) GetWireBytes() uint64 {
 	return 0
 }
 
-func (x *RelayPeer) GetFallbackActive() bool {
-	if x != nil {
-		return x.FallbackActive
-	}
-	return false
-}
-
 func (x *RelayPeer) GetCooldownReason() string {
 	if x != nil {
 		return x.CooldownReason
@@ -1849,7 +1941,7 @@ type RelayZone struct {
 
 func (x *RelayZone) Reset() {
 	*x = RelayZone{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[20]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1861,7 +1953,7 @@ func (x *RelayZone) String() string {
 func (*RelayZone) ProtoMessage() {}
 
 func (x *RelayZone) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[20]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1874,7 +1966,7 @@ func (x *RelayZone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayZone.ProtoReflect.Descriptor instead.
 func (*RelayZone) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{20}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RelayZone) GetName() string {
@@ -1930,7 +2022,7 @@ var File_walbridge_v1_relay_proto protoreflect.FileDescriptor
 
 const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\n" +
-	"\x18walbridge/v1/relay.proto\x12\fwalbridge.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf1\x04\n" +
+	"\x18walbridge/v1/relay.proto\x12\fwalbridge.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19walbridge/v1/health.proto\"\xa9\x05\n" +
 	"\x0eSessionRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
@@ -1944,10 +2036,19 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\vcredentials\x18\x19 \x01(\v2\x19.walbridge.v1.CredentialsB\x03\x80\x01\x01R\vcredentials\x12\x1f\n" +
 	"\vlistener_ip\x18\x1a \x01(\tR\n" +
 	"listenerIp\x12#\n" +
-	"\rlistener_port\x18\x1b \x01(\x05R\flistenerPort\x1a<\n" +
+	"\rlistener_port\x18\x1b \x01(\x05R\flistenerPort\x126\n" +
+	"\afetched\x18( \x03(\v2\x1c.walbridge.v1.FetchedTrafficR\afetched\x1a<\n" +
 	"\x0eFallbacksEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x05R\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\x06\x10\aR\x12excluded_topic_ids\"\xcb\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\x06\x10\aR\x12excluded_topic_ids\"\x8a\x02\n" +
+	"\x0eFetchedTraffic\x12\x16\n" +
+	"\x06leader\x18\x01 \x01(\x05R\x06leader\x12#\n" +
+	"\rrelayed_bytes\x18\x02 \x01(\x04R\frelayedBytes\x12P\n" +
+	"\fdirect_bytes\x18\x03 \x03(\v2-.walbridge.v1.FetchedTraffic.DirectBytesEntryR\vdirectBytes\x12)\n" +
+	"\x10direct_responses\x18\x04 \x01(\rR\x0fdirectResponses\x1a>\n" +
+	"\x10DirectBytesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xcb\x01\n" +
 	"\vCredentials\x122\n" +
 	"\tkey_pairs\x18\x01 \x03(\v2\x15.walbridge.v1.KeyPairR\bkeyPairs\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\tR\x06secret\x12'\n" +
@@ -2036,7 +2137,7 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\x0fConnectResponse\x12\x12\n" +
 	"\x04port\x18\x01 \x01(\rR\x04port\x12\x1b\n" +
 	"\x06ticket\x18\x19 \x01(\fB\x03\x80\x01\x01R\x06ticket\x12\x19\n" +
-	"\x05proof\x18\x1a \x01(\fB\x03\x80\x01\x01R\x05proof\"\xd5\x03\n" +
+	"\x05proof\x18\x1a \x01(\fB\x03\x80\x01\x01R\x05proof\"\xa2\x04\n" +
 	"\vRelayStatus\x12\x16\n" +
 	"\x06listen\x18\x01 \x01(\tR\x06listen\x12-\n" +
 	"\x05peers\x18\x02 \x03(\v2\x17.walbridge.v1.RelayPeerR\x05peers\x12-\n" +
@@ -2046,31 +2147,33 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\x06topics\x18\x06 \x03(\v2\x18.walbridge.v1.RelayTopicR\x06topics\x120\n" +
 	"\x06routes\x18\a \x03(\v2\x18.walbridge.v1.TopicRouteR\x06routes\x12B\n" +
 	"\x0erouting_config\x18\b \x01(\v2\x1b.walbridge.v1.RoutingConfigR\rroutingConfig\x12I\n" +
-	"\x0eauthentication\x18\x19 \x01(\v2!.walbridge.v1.RelayAuthenticationR\x0eauthentication\"\xa3\x01\n" +
+	"\x0eauthentication\x18\x19 \x01(\v2!.walbridge.v1.RelayAuthenticationR\x0eauthentication\x121\n" +
+	"\x06health\x18( \x01(\v2\x19.walbridge.v1.RelayHealthR\x06health\x12\x18\n" +
+	"\aenabled\x18) \x01(\bR\aenabled\"\xa3\x01\n" +
 	"\x13RelayAuthentication\x12\x14\n" +
 	"\x05error\x18\x01 \x01(\tR\x05error\x12#\n" +
 	"\rshared_secret\x18\x02 \x01(\bR\fsharedSecret\x12\x18\n" +
 	"\asubject\x18\x03 \x01(\tR\asubject\x127\n" +
-	"\tnot_after\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\bnotAfter\"~\n" +
+	"\tnot_after\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\bnotAfter\"\x96\x01\n" +
 	"\n" +
 	"TopicRoute\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x18\n" +
 	"\arelayed\x18\x02 \x01(\bR\arelayed\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12(\n" +
-	"\x10bytes_per_second\x18\x04 \x01(\x01R\x0ebytesPerSecond\"\xe8\x01\n" +
+	"\x10bytes_per_second\x18\x04 \x01(\x01R\x0ebytesPerSecond\x12\x16\n" +
+	"\x06remedy\x18( \x01(\tR\x06remedy\"\xd8\x01\n" +
 	"\fRelaySavings\x12#\n" +
-	"\ravoided_bytes\x18\x01 \x01(\x04R\favoidedBytes\x12$\n" +
-	"\x0ecross_az_bytes\x18\x02 \x01(\x04R\fcrossAzBytes\x12-\n" +
+	"\ravoided_bytes\x18\x01 \x01(\x04R\favoidedBytes\x12-\n" +
 	"\x10dollars_per_hour\x18\x03 \x01(\x01H\x00R\x0edollarsPerHour\x88\x01\x01\x12%\n" +
 	"\x0eunknown_prices\x18\x04 \x03(\tR\runknownPrices\x12\"\n" +
 	"\rcross_az_free\x18\x05 \x01(\bR\vcrossAzFreeB\x13\n" +
-	"\x11_dollars_per_hour\"\x81\x01\n" +
+	"\x11_dollars_per_hourJ\x04\b\x02\x10\x03R\x0ecross_az_bytes\"\x81\x01\n" +
 	"\n" +
 	"RelayTopic\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\tR\atopicId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12!\n" +
 	"\fstored_bytes\x18\x03 \x01(\x04R\vstoredBytes\x12!\n" +
-	"\finline_bytes\x18\x04 \x01(\x04R\vinlineBytes\"\xa6\x05\n" +
+	"\finline_bytes\x18\x04 \x01(\x04R\vinlineBytes\"\x94\x05\n" +
 	"\tRelayPeer\x12\x1b\n" +
 	"\tbroker_id\x18\x01 \x01(\x05R\bbrokerId\x12\x12\n" +
 	"\x04rack\x18\x02 \x01(\tR\x04rack\x12'\n" +
@@ -2088,12 +2191,11 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\freads_failed\x18\v \x01(\x04R\vreadsFailed\x12\x1d\n" +
 	"\n" +
 	"wire_bytes\x18\f \x01(\x04R\twireBytes\x12'\n" +
-	"\x0ffallback_active\x18\r \x01(\bR\x0efallbackActive\x12'\n" +
 	"\x0fcooldown_reason\x18\x0e \x01(\tR\x0ecooldownReason\x128\n" +
 	"\x18follower_cooldown_reason\x18\x0f \x01(\tR\x16followerCooldownReason\x1a>\n" +
 	"\x10InlineBytesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xca\x01\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01J\x04\b\r\x10\x0eR\x0ffallback_active\"\xca\x01\n" +
 	"\tRelayZone\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x120\n" +
@@ -2129,72 +2231,78 @@ func file_walbridge_v1_relay_proto_rawDescGZIP() []byte {
 }
 
 var file_walbridge_v1_relay_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_walbridge_v1_relay_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_walbridge_v1_relay_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_walbridge_v1_relay_proto_goTypes = []any{
 	(TopicRule)(0),                // 0: walbridge.v1.TopicRule
 	(*SessionRequest)(nil),        // 1: walbridge.v1.SessionRequest
-	(*Credentials)(nil),           // 2: walbridge.v1.Credentials
-	(*KeyPair)(nil),               // 3: walbridge.v1.KeyPair
-	(*RoutingConfig)(nil),         // 4: walbridge.v1.RoutingConfig
-	(*TrafficReport)(nil),         // 5: walbridge.v1.TrafficReport
-	(*ProducerTraffic)(nil),       // 6: walbridge.v1.ProducerTraffic
-	(*TopicTraffic)(nil),          // 7: walbridge.v1.TopicTraffic
-	(*TopicFollower)(nil),         // 8: walbridge.v1.TopicFollower
-	(*Routes)(nil),                // 9: walbridge.v1.Routes
-	(*RelayedTopic)(nil),          // 10: walbridge.v1.RelayedTopic
-	(*BrokerEndpoint)(nil),        // 11: walbridge.v1.BrokerEndpoint
-	(*SessionResponse)(nil),       // 12: walbridge.v1.SessionResponse
-	(*ConnectRequest)(nil),        // 13: walbridge.v1.ConnectRequest
-	(*ConnectResponse)(nil),       // 14: walbridge.v1.ConnectResponse
-	(*RelayStatus)(nil),           // 15: walbridge.v1.RelayStatus
-	(*RelayAuthentication)(nil),   // 16: walbridge.v1.RelayAuthentication
-	(*TopicRoute)(nil),            // 17: walbridge.v1.TopicRoute
-	(*RelaySavings)(nil),          // 18: walbridge.v1.RelaySavings
-	(*RelayTopic)(nil),            // 19: walbridge.v1.RelayTopic
-	(*RelayPeer)(nil),             // 20: walbridge.v1.RelayPeer
-	(*RelayZone)(nil),             // 21: walbridge.v1.RelayZone
-	nil,                           // 22: walbridge.v1.SessionRequest.FallbacksEntry
-	nil,                           // 23: walbridge.v1.SessionResponse.RoutesEntry
-	nil,                           // 24: walbridge.v1.RelayPeer.InlineBytesEntry
-	(*timestamppb.Timestamp)(nil), // 25: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 26: google.protobuf.Duration
+	(*FetchedTraffic)(nil),        // 2: walbridge.v1.FetchedTraffic
+	(*Credentials)(nil),           // 3: walbridge.v1.Credentials
+	(*KeyPair)(nil),               // 4: walbridge.v1.KeyPair
+	(*RoutingConfig)(nil),         // 5: walbridge.v1.RoutingConfig
+	(*TrafficReport)(nil),         // 6: walbridge.v1.TrafficReport
+	(*ProducerTraffic)(nil),       // 7: walbridge.v1.ProducerTraffic
+	(*TopicTraffic)(nil),          // 8: walbridge.v1.TopicTraffic
+	(*TopicFollower)(nil),         // 9: walbridge.v1.TopicFollower
+	(*Routes)(nil),                // 10: walbridge.v1.Routes
+	(*RelayedTopic)(nil),          // 11: walbridge.v1.RelayedTopic
+	(*BrokerEndpoint)(nil),        // 12: walbridge.v1.BrokerEndpoint
+	(*SessionResponse)(nil),       // 13: walbridge.v1.SessionResponse
+	(*ConnectRequest)(nil),        // 14: walbridge.v1.ConnectRequest
+	(*ConnectResponse)(nil),       // 15: walbridge.v1.ConnectResponse
+	(*RelayStatus)(nil),           // 16: walbridge.v1.RelayStatus
+	(*RelayAuthentication)(nil),   // 17: walbridge.v1.RelayAuthentication
+	(*TopicRoute)(nil),            // 18: walbridge.v1.TopicRoute
+	(*RelaySavings)(nil),          // 19: walbridge.v1.RelaySavings
+	(*RelayTopic)(nil),            // 20: walbridge.v1.RelayTopic
+	(*RelayPeer)(nil),             // 21: walbridge.v1.RelayPeer
+	(*RelayZone)(nil),             // 22: walbridge.v1.RelayZone
+	nil,                           // 23: walbridge.v1.SessionRequest.FallbacksEntry
+	nil,                           // 24: walbridge.v1.FetchedTraffic.DirectBytesEntry
+	nil,                           // 25: walbridge.v1.SessionResponse.RoutesEntry
+	nil,                           // 26: walbridge.v1.RelayPeer.InlineBytesEntry
+	(*RelayHealth)(nil),           // 27: walbridge.v1.RelayHealth
+	(*timestamppb.Timestamp)(nil), // 28: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 29: google.protobuf.Duration
 }
 var file_walbridge_v1_relay_proto_depIdxs = []int32{
-	11, // 0: walbridge.v1.SessionRequest.brokers:type_name -> walbridge.v1.BrokerEndpoint
-	5,  // 1: walbridge.v1.SessionRequest.traffic:type_name -> walbridge.v1.TrafficReport
-	22, // 2: walbridge.v1.SessionRequest.fallbacks:type_name -> walbridge.v1.SessionRequest.FallbacksEntry
-	4,  // 3: walbridge.v1.SessionRequest.routing_config:type_name -> walbridge.v1.RoutingConfig
-	2,  // 4: walbridge.v1.SessionRequest.credentials:type_name -> walbridge.v1.Credentials
-	3,  // 5: walbridge.v1.Credentials.key_pairs:type_name -> walbridge.v1.KeyPair
-	7,  // 6: walbridge.v1.TrafficReport.topics:type_name -> walbridge.v1.TopicTraffic
-	6,  // 7: walbridge.v1.TrafficReport.producers:type_name -> walbridge.v1.ProducerTraffic
-	0,  // 8: walbridge.v1.TopicTraffic.rule:type_name -> walbridge.v1.TopicRule
-	8,  // 9: walbridge.v1.TopicTraffic.followers:type_name -> walbridge.v1.TopicFollower
-	10, // 10: walbridge.v1.Routes.topics:type_name -> walbridge.v1.RelayedTopic
-	23, // 11: walbridge.v1.SessionResponse.routes:type_name -> walbridge.v1.SessionResponse.RoutesEntry
-	9,  // 12: walbridge.v1.SessionResponse.local_routes:type_name -> walbridge.v1.Routes
-	20, // 13: walbridge.v1.RelayStatus.peers:type_name -> walbridge.v1.RelayPeer
-	21, // 14: walbridge.v1.RelayStatus.zones:type_name -> walbridge.v1.RelayZone
-	18, // 15: walbridge.v1.RelayStatus.savings:type_name -> walbridge.v1.RelaySavings
-	19, // 16: walbridge.v1.RelayStatus.topics:type_name -> walbridge.v1.RelayTopic
-	17, // 17: walbridge.v1.RelayStatus.routes:type_name -> walbridge.v1.TopicRoute
-	4,  // 18: walbridge.v1.RelayStatus.routing_config:type_name -> walbridge.v1.RoutingConfig
-	16, // 19: walbridge.v1.RelayStatus.authentication:type_name -> walbridge.v1.RelayAuthentication
-	25, // 20: walbridge.v1.RelayAuthentication.not_after:type_name -> google.protobuf.Timestamp
-	24, // 21: walbridge.v1.RelayPeer.inline_bytes:type_name -> walbridge.v1.RelayPeer.InlineBytesEntry
-	26, // 22: walbridge.v1.RelayPeer.mean_write:type_name -> google.protobuf.Duration
-	26, // 23: walbridge.v1.RelayPeer.mean_read:type_name -> google.protobuf.Duration
-	25, // 24: walbridge.v1.RelayZone.since:type_name -> google.protobuf.Timestamp
-	9,  // 25: walbridge.v1.SessionResponse.RoutesEntry.value:type_name -> walbridge.v1.Routes
-	1,  // 26: walbridge.v1.RelayService.Session:input_type -> walbridge.v1.SessionRequest
-	13, // 27: walbridge.v1.RelayService.Connect:input_type -> walbridge.v1.ConnectRequest
-	12, // 28: walbridge.v1.RelayService.Session:output_type -> walbridge.v1.SessionResponse
-	14, // 29: walbridge.v1.RelayService.Connect:output_type -> walbridge.v1.ConnectResponse
-	28, // [28:30] is the sub-list for method output_type
-	26, // [26:28] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	12, // 0: walbridge.v1.SessionRequest.brokers:type_name -> walbridge.v1.BrokerEndpoint
+	6,  // 1: walbridge.v1.SessionRequest.traffic:type_name -> walbridge.v1.TrafficReport
+	23, // 2: walbridge.v1.SessionRequest.fallbacks:type_name -> walbridge.v1.SessionRequest.FallbacksEntry
+	5,  // 3: walbridge.v1.SessionRequest.routing_config:type_name -> walbridge.v1.RoutingConfig
+	3,  // 4: walbridge.v1.SessionRequest.credentials:type_name -> walbridge.v1.Credentials
+	2,  // 5: walbridge.v1.SessionRequest.fetched:type_name -> walbridge.v1.FetchedTraffic
+	24, // 6: walbridge.v1.FetchedTraffic.direct_bytes:type_name -> walbridge.v1.FetchedTraffic.DirectBytesEntry
+	4,  // 7: walbridge.v1.Credentials.key_pairs:type_name -> walbridge.v1.KeyPair
+	8,  // 8: walbridge.v1.TrafficReport.topics:type_name -> walbridge.v1.TopicTraffic
+	7,  // 9: walbridge.v1.TrafficReport.producers:type_name -> walbridge.v1.ProducerTraffic
+	0,  // 10: walbridge.v1.TopicTraffic.rule:type_name -> walbridge.v1.TopicRule
+	9,  // 11: walbridge.v1.TopicTraffic.followers:type_name -> walbridge.v1.TopicFollower
+	11, // 12: walbridge.v1.Routes.topics:type_name -> walbridge.v1.RelayedTopic
+	25, // 13: walbridge.v1.SessionResponse.routes:type_name -> walbridge.v1.SessionResponse.RoutesEntry
+	10, // 14: walbridge.v1.SessionResponse.local_routes:type_name -> walbridge.v1.Routes
+	21, // 15: walbridge.v1.RelayStatus.peers:type_name -> walbridge.v1.RelayPeer
+	22, // 16: walbridge.v1.RelayStatus.zones:type_name -> walbridge.v1.RelayZone
+	19, // 17: walbridge.v1.RelayStatus.savings:type_name -> walbridge.v1.RelaySavings
+	20, // 18: walbridge.v1.RelayStatus.topics:type_name -> walbridge.v1.RelayTopic
+	18, // 19: walbridge.v1.RelayStatus.routes:type_name -> walbridge.v1.TopicRoute
+	5,  // 20: walbridge.v1.RelayStatus.routing_config:type_name -> walbridge.v1.RoutingConfig
+	17, // 21: walbridge.v1.RelayStatus.authentication:type_name -> walbridge.v1.RelayAuthentication
+	27, // 22: walbridge.v1.RelayStatus.health:type_name -> walbridge.v1.RelayHealth
+	28, // 23: walbridge.v1.RelayAuthentication.not_after:type_name -> google.protobuf.Timestamp
+	26, // 24: walbridge.v1.RelayPeer.inline_bytes:type_name -> walbridge.v1.RelayPeer.InlineBytesEntry
+	29, // 25: walbridge.v1.RelayPeer.mean_write:type_name -> google.protobuf.Duration
+	29, // 26: walbridge.v1.RelayPeer.mean_read:type_name -> google.protobuf.Duration
+	28, // 27: walbridge.v1.RelayZone.since:type_name -> google.protobuf.Timestamp
+	10, // 28: walbridge.v1.SessionResponse.RoutesEntry.value:type_name -> walbridge.v1.Routes
+	1,  // 29: walbridge.v1.RelayService.Session:input_type -> walbridge.v1.SessionRequest
+	14, // 30: walbridge.v1.RelayService.Connect:input_type -> walbridge.v1.ConnectRequest
+	13, // 31: walbridge.v1.RelayService.Session:output_type -> walbridge.v1.SessionResponse
+	15, // 32: walbridge.v1.RelayService.Connect:output_type -> walbridge.v1.ConnectResponse
+	31, // [31:33] is the sub-list for method output_type
+	29, // [29:31] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_walbridge_v1_relay_proto_init() }
@@ -2202,14 +2310,15 @@ func file_walbridge_v1_relay_proto_init() {
 	if File_walbridge_v1_relay_proto != nil {
 		return
 	}
-	file_walbridge_v1_relay_proto_msgTypes[17].OneofWrappers = []any{}
+	file_walbridge_v1_health_proto_init()
+	file_walbridge_v1_relay_proto_msgTypes[18].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_walbridge_v1_relay_proto_rawDesc), len(file_walbridge_v1_relay_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   24,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1680,7 +1680,8 @@ func (x *ReadTailsResponse) GetError() string {
 type GetStatusRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Also list the topics in relay.topics.
-	Topics        bool `protobuf:"varint,1,opt,name=topics,proto3" json:"topics,omitempty"`
+	Topics        bool       `protobuf:"varint,1,opt,name=topics,proto3" json:"topics,omitempty"`
+	Scope         RelayScope `protobuf:"varint,40,opt,name=scope,proto3,enum=walbridge.v1.RelayScope" json:"scope,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1722,6 +1723,13 @@ func (x *GetStatusRequest) GetTopics() bool {
 	return false
 }
 
+func (x *GetStatusRequest) GetScope() RelayScope {
+	if x != nil {
+		return x.Scope
+	}
+	return RelayScope_RELAY_SCOPE_UNSPECIFIED
+}
+
 type GetStatusResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The daemon's version.
@@ -1732,8 +1740,8 @@ type GetStatusResponse struct {
 	Incarnation uint32                 `protobuf:"varint,4,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	Started     *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=started,proto3" json:"started,omitempty"`
 	Uptime      *durationpb.Duration   `protobuf:"bytes,6,opt,name=uptime,proto3" json:"uptime,omitempty"`
-	// True if the daemon is ready, all buckets are healthy, GC is not halted, there is no identity mismatch, the routing
-	// configuration is valid, and no relay fallback is active.
+	// True if the daemon is ready, all buckets are healthy, GC is not halted, there is no identity mismatch, and the
+	// relay is not failing.
 	Healthy bool          `protobuf:"varint,7,opt,name=healthy,proto3" json:"healthy,omitempty"`
 	Zones   []*ZoneStatus `protobuf:"bytes,8,rep,name=zones,proto3" json:"zones,omitempty"`
 	// The number of buckets that must store a frame before it is acknowledged.
@@ -2324,8 +2332,10 @@ type ZoneStatus struct {
 	DownSince *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=down_since,json=downSince,proto3" json:"down_since,omitempty"`
 	// RF=1 objects that are missing from the bucket, or may be while it is down. They are re-replicated when it recovers.
 	MissingObjects uint64 `protobuf:"varint,7,opt,name=missing_objects,json=missingObjects,proto3" json:"missing_objects,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The host and port of the HTTP proxy that the daemon's requests use, if any.
+	Proxy         string `protobuf:"bytes,40,opt,name=proxy,proto3" json:"proxy,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ZoneStatus) Reset() {
@@ -2407,11 +2417,18 @@ func (x *ZoneStatus) GetMissingObjects() uint64 {
 	return 0
 }
 
+func (x *ZoneStatus) GetProxy() string {
+	if x != nil {
+		return x.Proxy
+	}
+	return ""
+}
+
 var File_walbridge_v1_wal_proto protoreflect.FileDescriptor
 
 const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\n" +
-	"\x16walbridge/v1/wal.proto\x12\fwalbridge.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1ewalbridge/frame/v1/frame.proto\x1a\x18walbridge/v1/relay.proto\"`\n" +
+	"\x16walbridge/v1/wal.proto\x12\fwalbridge.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1ewalbridge/frame/v1/frame.proto\x1a\x19walbridge/v1/health.proto\x1a\x18walbridge/v1/relay.proto\"`\n" +
 	"\x0eBrokerIdentity\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
@@ -2534,9 +2551,10 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\x12durable_end_offset\x18\x05 \x01(\x03R\x10durableEndOffset\x12\x1c\n" +
 	"\tkeepalive\x18\x06 \x01(\bR\tkeepalive\x12\x14\n" +
 	"\x05error\x18\a \x01(\tR\x05errorB\x0f\n" +
-	"\r_start_offset\"*\n" +
+	"\r_start_offset\"Z\n" +
 	"\x10GetStatusRequest\x12\x16\n" +
-	"\x06topics\x18\x01 \x01(\bR\x06topics\"\x98\a\n" +
+	"\x06topics\x18\x01 \x01(\bR\x06topics\x12.\n" +
+	"\x05scope\x18( \x01(\x0e2\x18.walbridge.v1.RelayScopeR\x05scope\"\x98\a\n" +
 	"\x11GetStatusResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x1d\n" +
 	"\n" +
@@ -2593,7 +2611,7 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\fWriterStatus\x12\x18\n" +
 	"\awriters\x18\x01 \x01(\rR\awriters\x12\x12\n" +
 	"\x04busy\x18\x02 \x01(\rR\x04busy\x12\x16\n" +
-	"\x06queued\x18\x03 \x01(\rR\x06queued\"\xa8\x02\n" +
+	"\x06queued\x18\x03 \x01(\rR\x06queued\"\xbe\x02\n" +
 	"\n" +
 	"ZoneStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
@@ -2604,7 +2622,8 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\x0flast_error_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\rlastErrorTime\x129\n" +
 	"\n" +
 	"down_since\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tdownSince\x12'\n" +
-	"\x0fmissing_objects\x18\a \x01(\x04R\x0emissingObjects*T\n" +
+	"\x0fmissing_objects\x18\a \x01(\x04R\x0emissingObjects\x12\x14\n" +
+	"\x05proxy\x18( \x01(\tR\x05proxy*T\n" +
 	"\tZoneState\x12\x1a\n" +
 	"\x16ZONE_STATE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12ZONE_STATE_HEALTHY\x10\x01\x12\x13\n" +
@@ -2671,8 +2690,9 @@ var file_walbridge_v1_wal_proto_goTypes = []any{
 	(*v1.FrameIndex)(nil),                // 33: walbridge.frame.v1.FrameIndex
 	(*timestamppb.Timestamp)(nil),        // 34: google.protobuf.Timestamp
 	(*v1.EpochStart)(nil),                // 35: walbridge.frame.v1.EpochStart
-	(*durationpb.Duration)(nil),          // 36: google.protobuf.Duration
-	(*RelayStatus)(nil),                  // 37: walbridge.v1.RelayStatus
+	(RelayScope)(0),                      // 36: walbridge.v1.RelayScope
+	(*durationpb.Duration)(nil),          // 37: google.protobuf.Duration
+	(*RelayStatus)(nil),                  // 38: walbridge.v1.RelayStatus
 }
 var file_walbridge_v1_wal_proto_depIdxs = []int32{
 	3,  // 0: walbridge.v1.CopyLogSegmentDataRequest.header:type_name -> walbridge.v1.CopyHeader
@@ -2691,40 +2711,41 @@ var file_walbridge_v1_wal_proto_depIdxs = []int32{
 	34, // 13: walbridge.v1.RunGCResponse.window:type_name -> google.protobuf.Timestamp
 	22, // 14: walbridge.v1.ReadTailsRequest.logs:type_name -> walbridge.v1.LocalLog
 	35, // 15: walbridge.v1.LocalLog.lineage:type_name -> walbridge.frame.v1.EpochStart
-	34, // 16: walbridge.v1.GetStatusResponse.started:type_name -> google.protobuf.Timestamp
-	36, // 17: walbridge.v1.GetStatusResponse.uptime:type_name -> google.protobuf.Duration
-	31, // 18: walbridge.v1.GetStatusResponse.zones:type_name -> walbridge.v1.ZoneStatus
-	29, // 19: walbridge.v1.GetStatusResponse.pool:type_name -> walbridge.v1.PoolStatus
-	30, // 20: walbridge.v1.GetStatusResponse.writers:type_name -> walbridge.v1.WriterStatus
-	18, // 21: walbridge.v1.GetStatusResponse.agent:type_name -> walbridge.v1.AgentStatus
-	37, // 22: walbridge.v1.GetStatusResponse.relay:type_name -> walbridge.v1.RelayStatus
-	26, // 23: walbridge.v1.GetStatusResponse.gc:type_name -> walbridge.v1.GCStatus
-	36, // 24: walbridge.v1.GCStatus.retention:type_name -> google.protobuf.Duration
-	28, // 25: walbridge.v1.GCStatus.zones:type_name -> walbridge.v1.GCZoneStatus
-	27, // 26: walbridge.v1.GCStatus.archive:type_name -> walbridge.v1.ArchiveStatus
-	34, // 27: walbridge.v1.GCZoneStatus.last_success:type_name -> google.protobuf.Timestamp
-	0,  // 28: walbridge.v1.ZoneStatus.state:type_name -> walbridge.v1.ZoneState
-	34, // 29: walbridge.v1.ZoneStatus.last_error_time:type_name -> google.protobuf.Timestamp
-	34, // 30: walbridge.v1.ZoneStatus.down_since:type_name -> google.protobuf.Timestamp
-	2,  // 31: walbridge.v1.WalService.CopyLogSegmentData:input_type -> walbridge.v1.CopyLogSegmentDataRequest
-	9,  // 32: walbridge.v1.WalService.FetchLogSegment:input_type -> walbridge.v1.FetchLogSegmentRequest
-	11, // 33: walbridge.v1.WalService.ListCombinedSegments:input_type -> walbridge.v1.ListCombinedSegmentsRequest
-	24, // 34: walbridge.v1.WalService.GetStatus:input_type -> walbridge.v1.GetStatusRequest
-	13, // 35: walbridge.v1.WalService.ReportAgent:input_type -> walbridge.v1.ReportAgentRequest
-	21, // 36: walbridge.v1.WalService.ReadTails:input_type -> walbridge.v1.ReadTailsRequest
-	19, // 37: walbridge.v1.WalService.RunGC:input_type -> walbridge.v1.RunGCRequest
-	6,  // 38: walbridge.v1.WalService.CopyLogSegmentData:output_type -> walbridge.v1.CopyLogSegmentDataResponse
-	10, // 39: walbridge.v1.WalService.FetchLogSegment:output_type -> walbridge.v1.FetchLogSegmentResponse
-	12, // 40: walbridge.v1.WalService.ListCombinedSegments:output_type -> walbridge.v1.ListCombinedSegmentsResponse
-	25, // 41: walbridge.v1.WalService.GetStatus:output_type -> walbridge.v1.GetStatusResponse
-	14, // 42: walbridge.v1.WalService.ReportAgent:output_type -> walbridge.v1.ReportAgentResponse
-	23, // 43: walbridge.v1.WalService.ReadTails:output_type -> walbridge.v1.ReadTailsResponse
-	20, // 44: walbridge.v1.WalService.RunGC:output_type -> walbridge.v1.RunGCResponse
-	38, // [38:45] is the sub-list for method output_type
-	31, // [31:38] is the sub-list for method input_type
-	31, // [31:31] is the sub-list for extension type_name
-	31, // [31:31] is the sub-list for extension extendee
-	0,  // [0:31] is the sub-list for field type_name
+	36, // 16: walbridge.v1.GetStatusRequest.scope:type_name -> walbridge.v1.RelayScope
+	34, // 17: walbridge.v1.GetStatusResponse.started:type_name -> google.protobuf.Timestamp
+	37, // 18: walbridge.v1.GetStatusResponse.uptime:type_name -> google.protobuf.Duration
+	31, // 19: walbridge.v1.GetStatusResponse.zones:type_name -> walbridge.v1.ZoneStatus
+	29, // 20: walbridge.v1.GetStatusResponse.pool:type_name -> walbridge.v1.PoolStatus
+	30, // 21: walbridge.v1.GetStatusResponse.writers:type_name -> walbridge.v1.WriterStatus
+	18, // 22: walbridge.v1.GetStatusResponse.agent:type_name -> walbridge.v1.AgentStatus
+	38, // 23: walbridge.v1.GetStatusResponse.relay:type_name -> walbridge.v1.RelayStatus
+	26, // 24: walbridge.v1.GetStatusResponse.gc:type_name -> walbridge.v1.GCStatus
+	37, // 25: walbridge.v1.GCStatus.retention:type_name -> google.protobuf.Duration
+	28, // 26: walbridge.v1.GCStatus.zones:type_name -> walbridge.v1.GCZoneStatus
+	27, // 27: walbridge.v1.GCStatus.archive:type_name -> walbridge.v1.ArchiveStatus
+	34, // 28: walbridge.v1.GCZoneStatus.last_success:type_name -> google.protobuf.Timestamp
+	0,  // 29: walbridge.v1.ZoneStatus.state:type_name -> walbridge.v1.ZoneState
+	34, // 30: walbridge.v1.ZoneStatus.last_error_time:type_name -> google.protobuf.Timestamp
+	34, // 31: walbridge.v1.ZoneStatus.down_since:type_name -> google.protobuf.Timestamp
+	2,  // 32: walbridge.v1.WalService.CopyLogSegmentData:input_type -> walbridge.v1.CopyLogSegmentDataRequest
+	9,  // 33: walbridge.v1.WalService.FetchLogSegment:input_type -> walbridge.v1.FetchLogSegmentRequest
+	11, // 34: walbridge.v1.WalService.ListCombinedSegments:input_type -> walbridge.v1.ListCombinedSegmentsRequest
+	24, // 35: walbridge.v1.WalService.GetStatus:input_type -> walbridge.v1.GetStatusRequest
+	13, // 36: walbridge.v1.WalService.ReportAgent:input_type -> walbridge.v1.ReportAgentRequest
+	21, // 37: walbridge.v1.WalService.ReadTails:input_type -> walbridge.v1.ReadTailsRequest
+	19, // 38: walbridge.v1.WalService.RunGC:input_type -> walbridge.v1.RunGCRequest
+	6,  // 39: walbridge.v1.WalService.CopyLogSegmentData:output_type -> walbridge.v1.CopyLogSegmentDataResponse
+	10, // 40: walbridge.v1.WalService.FetchLogSegment:output_type -> walbridge.v1.FetchLogSegmentResponse
+	12, // 41: walbridge.v1.WalService.ListCombinedSegments:output_type -> walbridge.v1.ListCombinedSegmentsResponse
+	25, // 42: walbridge.v1.WalService.GetStatus:output_type -> walbridge.v1.GetStatusResponse
+	14, // 43: walbridge.v1.WalService.ReportAgent:output_type -> walbridge.v1.ReportAgentResponse
+	23, // 44: walbridge.v1.WalService.ReadTails:output_type -> walbridge.v1.ReadTailsResponse
+	20, // 45: walbridge.v1.WalService.RunGC:output_type -> walbridge.v1.RunGCResponse
+	39, // [39:46] is the sub-list for method output_type
+	32, // [32:39] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_walbridge_v1_wal_proto_init() }
@@ -2732,6 +2753,7 @@ func file_walbridge_v1_wal_proto_init() {
 	if File_walbridge_v1_wal_proto != nil {
 		return
 	}
+	file_walbridge_v1_health_proto_init()
 	file_walbridge_v1_relay_proto_init()
 	file_walbridge_v1_wal_proto_msgTypes[1].OneofWrappers = []any{
 		(*CopyLogSegmentDataRequest_Header)(nil),

@@ -100,6 +100,8 @@ type Host struct {
 
 	sendMu   sync.Mutex
 	reported *walbridgev1.SessionRequest
+	// relayedBytes counts the record bytes that fetchers have received since the last report.
+	relayedBytes atomic.Uint64
 }
 
 // Start starts a cluster, which the caller must close.
@@ -270,7 +272,11 @@ func (h *Host) repeatReport(ctx context.Context) {
 		case <-time.After(reportInterval):
 		}
 		h.sendMu.Lock()
-		_ = h.session.Send(h.reported) // Await returns the stream's error.
+		m := proto.CloneOf(h.reported)
+		if n := h.relayedBytes.Swap(0); n > 0 {
+			m.Fetched = append(m.Fetched, &walbridgev1.FetchedTraffic{Leader: 1, RelayedBytes: n})
+		}
+		_ = h.session.Send(m) // Await returns the stream's error.
 		h.sendMu.Unlock()
 	}
 }
@@ -367,7 +373,8 @@ func Sections(response []byte) (sections []frame.Section) {
 // Fetcher is a replica fetcher connected to its local daemon.
 type Fetcher struct {
 	net.Conn
-	in *bufio.Reader
+	in   *bufio.Reader
+	host *Host
 }
 
 // Connect connects a replica fetcher for a leader, as the agent does.
@@ -394,7 +401,7 @@ func (h *Host) Redeem(r *walbridgev1.ConnectResponse) (*Fetcher, error) {
 		_ = c.Close()
 		return nil, fmt.Errorf("got proof %x, want %x: %w", proof, r.GetProof(), err)
 	}
-	return &Fetcher{Conn: c, in: bufio.NewReaderSize(c, 64<<10)}, nil
+	return &Fetcher{Conn: c, in: bufio.NewReaderSize(c, 64<<10), host: h}, nil
 }
 
 // Fetch sends a Fetch request for the replica and returns the response without its length prefix.
@@ -405,7 +412,12 @@ func (f *Fetcher) Fetch(replica int32) ([]byte, error) {
 	if _, err := f.Write(FetchRequest(replica)); err != nil {
 		return nil, err
 	}
-	return readKafka(f.in)
+	response, err := readKafka(f.in)
+	partitions, _ := kafkaproto.ParseResponse(response)
+	for _, p := range partitions {
+		f.host.relayedBytes.Add(uint64(p.To - p.From))
+	}
+	return response, err
 }
 
 func readKafka(r *bufio.Reader) ([]byte, error) {

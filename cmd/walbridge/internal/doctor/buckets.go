@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/url"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/oklog/ulid/v2"
@@ -24,9 +25,18 @@ import (
 // checkBuckets checks every bucket. status is nil if the daemon is unreachable.
 func (ck *checker) checkBuckets(ctx context.Context, status *walbridgev1.GetStatusResponse) {
 	waitForRoutes := ck.startRouteChecks(ctx)
+	buckets := ck.config.Buckets()
+	results, usable := make([]checker, len(buckets)), make([]bool, len(buckets))
+	var group sync.WaitGroup
+	for i, z := range buckets { // In parallel, so that the timeouts of failing buckets do not add up.
+		results[i] = checker{Options: ck.Options, config: ck.config}
+		group.Go(func() { usable[i] = results[i].checkBucket(ctx, z) })
+	}
+	group.Wait()
 	var last ownership
-	for _, z := range ck.config.Buckets() {
-		if ck.checkBucket(ctx, z) && ck.config.HasIdentity() {
+	for i, z := range buckets {
+		ck.findings = append(ck.findings, results[i].findings...)
+		if usable[i] && ck.config.HasIdentity() {
 			last = mergeOwnership(last, ck.checkIdentity(ctx, z))
 		}
 	}

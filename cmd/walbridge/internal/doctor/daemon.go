@@ -31,7 +31,8 @@ func (ck *checker) checkDaemon(ctx context.Context) *walbridgev1.GetStatusRespon
 	}
 	defer conn.Close()
 	start := time.Now()
-	s, err := walbridgev1.NewWalServiceClient(conn).GetStatus(ctx, &walbridgev1.GetStatusRequest{})
+	request := &walbridgev1.GetStatusRequest{Scope: walbridgev1.RelayScope_RELAY_SCOPE_BROKER}
+	s, err := walbridgev1.NewWalServiceClient(conn).GetStatus(ctx, request)
 	if err != nil {
 		ck.fail("daemon", "see systemctl status walbridge and journalctl -u walbridge", "%v", c.Explain(err))
 		return nil

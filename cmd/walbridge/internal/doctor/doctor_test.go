@@ -149,21 +149,18 @@ func TestRelayOnlyAgentNeedsNoReport(t *testing.T) {
 	}
 }
 
-func TestRelayWarnsOnlyOnFallback(t *testing.T) {
+func TestRelayProblemsFail(t *testing.T) {
 	var ck checker
-	ck.checkRelay(&walbridgev1.RelayStatus{Peers: []*walbridgev1.RelayPeer{
-		{BrokerId: 2, FallbackReason: "same rack"}, {BrokerId: 3, FallbackReason: "same rack"},
-		{BrokerId: 4, FallbackReason: "connection refused", FallbackActive: true}, {BrokerId: 5},
-	}})
-	var got []string
-	for _, f := range ck.findings {
-		got = append(got, f.Verdict.String()+" "+f.Detail)
-	}
-	require.Equal(t, []string{
-		"ok fetches from leaders 2, 3 are direct: same rack",
-		"warning fetches from leaders 4 are direct: connection refused",
-		"ok fetches from leaders 5 can be relayed",
-	}, got)
+	status := &walbridgev1.RelayStatus{AgentConnected: true, Health: &walbridgev1.RelayHealth{}}
+	ck.checkRelay(status)
+	require.Zero(t, CountProblems(ck.findings))
+	status.Health.Problems = []*walbridgev1.RelayProblem{{
+		Leaders: []int32{4}, Followers: []int32{1, 2}, Cause: &walbridgev1.RelayCause{Detail: "refused", Remedy: "start it"},
+	}}
+	ck.checkRelay(status)
+	require.Equal(t, []backends.Finding{
+		{Verdict: backends.Problem, Check: "relay", Detail: "leader 4, followers 1, 2: refused", Remedy: "start it"},
+	}, ck.findings[1:])
 }
 
 func TestAzureAccount(t *testing.T) {

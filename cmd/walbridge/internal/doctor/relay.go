@@ -1,47 +1,26 @@
 package doctor
 
 import (
-	"fmt"
-	"slices"
-	"strings"
-
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/relay/health"
 )
 
-// checkRelay reports the fetch route from each leader, grouped by fallback reason.
+// checkRelay reports the verdict and the problems that status shows.
 func (ck *checker) checkRelay(r *walbridgev1.RelayStatus) {
 	if r == nil {
 		ck.pass("relay", "disabled: relay.listen is empty")
 		return
 	}
-	ck.checkAuthentication(r.GetAuthentication())
-	if problem := r.GetRoutingConfig().GetError(); problem != "" {
-		ck.warn("relay", "correct the broker property", "all topics are direct: %s", problem)
+	if problem := r.GetAuthentication().GetError(); problem != "" && !r.GetEnabled() {
+		ck.warn("authentication", "correct this before you enable the relay", "%s", problem)
+	} else {
+		ck.checkAuthentication(r.GetAuthentication())
 	}
-	type reason struct {
-		text       string
-		isFallback bool
+	for _, p := range r.GetHealth().GetProblems() {
+		ck.fail("relay", p.GetCause().GetRemedy(), "%s", health.DescribeProblem(p))
 	}
-	var reasons []reason
-	leaders := map[reason][]string{}
-	for _, p := range r.GetPeers() {
-		key := reason{p.GetFallbackReason(), p.GetFallbackActive()}
-		if !slices.Contains(reasons, key) {
-			reasons = append(reasons, key)
-		}
-		leaders[key] = append(leaders[key], fmt.Sprint(p.GetBrokerId()))
-	}
-	for _, key := range reasons {
-		from := strings.Join(leaders[key], ", ")
-		switch {
-		case key.text == "":
-			ck.pass("relay", "fetches from leaders %s can be relayed", from)
-		case key.isFallback:
-			ck.warn("relay", "check that the leader's daemon is running, has the same zones, and is reachable at "+
-				"relay.listen", "fetches from leaders %s are direct: %s", from, key.text)
-		default:
-			ck.pass("relay", "fetches from leaders %s are direct: %s", from, key.text)
-		}
+	if len(r.GetHealth().GetProblems()) == 0 && r.GetAgentConnected() { // checkBroker reports a missing agent.
+		ck.pass("relay", "%s", health.Describe(r.GetHealth()))
 	}
 	for _, z := range r.GetZones() {
 		if z.GetError() != "" {

@@ -41,8 +41,10 @@ type Handshake struct {
 	// The follower's inter-broker security protocol: PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL. It must match the
 	// leader's; they can differ during a rolling migration.
 	SecurityProtocol string `protobuf:"bytes,7,opt,name=security_protocol,json=securityProtocol,proto3" json:"security_protocol,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Whether the sender only requests Ack.status. It may then be in the same rack.
+	Status        bool `protobuf:"varint,40,opt,name=status,proto3" json:"status,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Handshake) Reset() {
@@ -124,6 +126,13 @@ func (x *Handshake) GetSecurityProtocol() string {
 	return ""
 }
 
+func (x *Handshake) GetStatus() bool {
+	if x != nil {
+		return x.Status
+	}
+	return false
+}
+
 // Ack is the response to a Handshake or a Heartbeat.
 type Ack struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -133,7 +142,11 @@ type Ack struct {
 	// disconnects.
 	Version uint32 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	// The follower's routes. Set in the first heartbeat response and whenever they change.
-	Routes        *v1.Routes `protobuf:"bytes,3,opt,name=routes,proto3" json:"routes,omitempty"`
+	Routes *v1.Routes `protobuf:"bytes,3,opt,name=routes,proto3" json:"routes,omitempty"`
+	// Classifies `error`, like walbridge.v1.RelayCause.reason.
+	Reason string `protobuf:"bytes,40,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Set in a second Ack if Handshake.status is.
+	Status        *v1.RelayStatus `protobuf:"bytes,41,opt,name=status,proto3" json:"status,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -185,6 +198,20 @@ func (x *Ack) GetVersion() uint32 {
 func (x *Ack) GetRoutes() *v1.Routes {
 	if x != nil {
 		return x.Routes
+	}
+	return nil
+}
+
+func (x *Ack) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *Ack) GetStatus() *v1.RelayStatus {
+	if x != nil {
+		return x.Status
 	}
 	return nil
 }
@@ -481,7 +508,7 @@ var File_walbridge_relay_v1_peer_proto protoreflect.FileDescriptor
 
 const file_walbridge_relay_v1_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x1dwalbridge/relay/v1/peer.proto\x12\x12walbridge.relay.v1\x1a\x18walbridge/v1/relay.proto\"\xdb\x01\n" +
+	"\x1dwalbridge/relay/v1/peer.proto\x12\x12walbridge.relay.v1\x1a\x18walbridge/v1/relay.proto\"\xf3\x01\n" +
 	"\tHandshake\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x1d\n" +
 	"\n" +
@@ -492,11 +519,14 @@ const file_walbridge_relay_v1_peer_proto_rawDesc = "" +
 	"heartbeats\x18\x05 \x01(\bR\n" +
 	"heartbeats\x12\x14\n" +
 	"\x05zones\x18\x06 \x03(\tR\x05zones\x12+\n" +
-	"\x11security_protocol\x18\a \x01(\tR\x10securityProtocol\"c\n" +
+	"\x11security_protocol\x18\a \x01(\tR\x10securityProtocol\x12\x16\n" +
+	"\x06status\x18( \x01(\bR\x06status\"\xae\x01\n" +
 	"\x03Ack\x12\x14\n" +
 	"\x05error\x18\x01 \x01(\tR\x05error\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x12,\n" +
-	"\x06routes\x18\x03 \x01(\v2\x14.walbridge.v1.RoutesR\x06routes\"'\n" +
+	"\x06routes\x18\x03 \x01(\v2\x14.walbridge.v1.RoutesR\x06routes\x12\x16\n" +
+	"\x06reason\x18( \x01(\tR\x06reason\x121\n" +
+	"\x06status\x18) \x01(\v2\x19.walbridge.v1.RelayStatusR\x06status\"'\n" +
 	"\tHeartbeat\x12\x1a\n" +
 	"\bfallback\x18\x01 \x01(\tR\bfallback\"\xf1\x01\n" +
 	"\bResponse\x12\x16\n" +
@@ -534,22 +564,24 @@ func file_walbridge_relay_v1_peer_proto_rawDescGZIP() []byte {
 
 var file_walbridge_relay_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_walbridge_relay_v1_peer_proto_goTypes = []any{
-	(*Handshake)(nil),    // 0: walbridge.relay.v1.Handshake
-	(*Ack)(nil),          // 1: walbridge.relay.v1.Ack
-	(*Heartbeat)(nil),    // 2: walbridge.relay.v1.Heartbeat
-	(*Response)(nil),     // 3: walbridge.relay.v1.Response
-	(*StoredObject)(nil), // 4: walbridge.relay.v1.StoredObject
-	(*Resend)(nil),       // 5: walbridge.relay.v1.Resend
-	(*v1.Routes)(nil),    // 6: walbridge.v1.Routes
+	(*Handshake)(nil),      // 0: walbridge.relay.v1.Handshake
+	(*Ack)(nil),            // 1: walbridge.relay.v1.Ack
+	(*Heartbeat)(nil),      // 2: walbridge.relay.v1.Heartbeat
+	(*Response)(nil),       // 3: walbridge.relay.v1.Response
+	(*StoredObject)(nil),   // 4: walbridge.relay.v1.StoredObject
+	(*Resend)(nil),         // 5: walbridge.relay.v1.Resend
+	(*v1.Routes)(nil),      // 6: walbridge.v1.Routes
+	(*v1.RelayStatus)(nil), // 7: walbridge.v1.RelayStatus
 }
 var file_walbridge_relay_v1_peer_proto_depIdxs = []int32{
 	6, // 0: walbridge.relay.v1.Ack.routes:type_name -> walbridge.v1.Routes
-	4, // 1: walbridge.relay.v1.Response.objects:type_name -> walbridge.relay.v1.StoredObject
-	2, // [2:2] is the sub-list for method output_type
-	2, // [2:2] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	7, // 1: walbridge.relay.v1.Ack.status:type_name -> walbridge.v1.RelayStatus
+	4, // 2: walbridge.relay.v1.Response.objects:type_name -> walbridge.relay.v1.StoredObject
+	3, // [3:3] is the sub-list for method output_type
+	3, // [3:3] is the sub-list for method input_type
+	3, // [3:3] is the sub-list for extension type_name
+	3, // [3:3] is the sub-list for extension extendee
+	0, // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_walbridge_relay_v1_peer_proto_init() }

@@ -5,6 +5,7 @@ import io.walbridge.proto.v1.BrokerEndpoint;
 import io.walbridge.proto.v1.Credentials;
 import io.walbridge.proto.v1.SessionRequest;
 import org.apache.kafka.common.Node;
+import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.config.AbstractConfig;
 
 import java.net.InetSocketAddress;
@@ -89,6 +90,15 @@ public final class ClusterView {
     /** Whether the inter-broker listener uses SASL. */
     public boolean hasSasl() {
         return self.getSecurityProtocol().startsWith("SASL");
+    }
+
+    /** Returns a topic's name, or its id if it has been deleted. */
+    public String topicName(Uuid id) {
+        return HookCallException.call(() -> {
+            Object topics = (Object) hooks.topics.invokeExact((Object) hooks.image.invokeExact(metadataCache));
+            Object topic = (Object) hooks.topicById.invokeExact(topics, (Object) id);
+            return topic == null ? id.toString() : (String) (Object) relay.topicName.invokeExact(topic);
+        });
     }
 
     /** Returns a metadata snapshot, which is cached until it changes. It has no brokers before the initial load. */

@@ -244,6 +244,7 @@ final class KafkaHooks extends HookResolver {
         final MethodHandle brokers = method(clusterImage, "brokers", Map.class);
         final MethodHandle node = method(registration, "node", Optional.class, String.class);
         final MethodHandle topicId = method(topicImage, "id", Uuid.class);
+        final MethodHandle topicName = method(topicImage, "name", String.class);
 
         // The keystore and truststore of a listener.
         final MethodHandle reconfigurables =

@@ -5,15 +5,18 @@ import io.grpc.Status;
 import io.grpc.stub.ClientCallStreamObserver;
 import io.grpc.stub.StreamObserver;
 import io.walbridge.agent.worker.WorkerLoop;
+import io.walbridge.proto.v1.FetchedTraffic;
 import io.walbridge.proto.v1.Routes;
 import io.walbridge.proto.v1.SessionRequest;
 import io.walbridge.proto.v1.SessionResponse;
 import io.walbridge.proto.v1.TrafficReport;
 import io.walbridge.shim.RelayClient;
+import org.apache.kafka.common.Uuid;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 import java.time.Duration;
+import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
@@ -38,6 +41,7 @@ final class DaemonSession implements WorkerLoop.Step {
     private final RelayClient daemon;
     private final Function<Boolean, SessionRequest> view;
     private final Function<Boolean, Optional<TrafficReport>> traffic;
+    private final Function<Uuid, String> topicNames;
     private final Consumer<SessionResponse> leaderSide;
     private final RoutingTable routing;
     private final FetcherConnections fetchers;
@@ -59,12 +63,14 @@ final class DaemonSession implements WorkerLoop.Step {
      * @param wakeup a permit triggers a check
      */
     DaemonSession(RelayClient daemon, Function<Boolean, SessionRequest> view,
-            Function<Boolean, Optional<TrafficReport>> traffic, Consumer<SessionResponse> leaderSide,
-            RoutingTable routing, FetcherConnections fetchers, Semaphore wakeup, LongSupplier nanoClock) {
+            Function<Boolean, Optional<TrafficReport>> traffic, Function<Uuid, String> topicNames,
+            Consumer<SessionResponse> leaderSide, RoutingTable routing, FetcherConnections fetchers, Semaphore wakeup,
+            LongSupplier nanoClock) {
         this.nanoClock = nanoClock;
         this.daemon = daemon;
         this.view = view;
         this.traffic = traffic;
+        this.topicNames = topicNames;
         this.leaderSide = leaderSide;
         this.routing = routing;
         this.fetchers = fetchers;
@@ -92,6 +98,9 @@ final class DaemonSession implements WorkerLoop.Step {
         }
         fetchers.removeDeadThreads();
         fetchers.abortOverdue();
+        if (responses == null) {
+            fetchers.meter().reset(); // The next daemon would attribute these bytes to its first second.
+        }
         sendUpdate(view.apply(routing.isEnabled()).toBuilder().putAllFallbacks(routing.fallbacks()).build());
         logError();
     }
@@ -130,8 +139,11 @@ final class DaemonSession implements WorkerLoop.Step {
             return;
         }
         Optional<TrafficReport> report = traffic.apply(reportTraffic);
-        if (report.isPresent() || !request.equals(sent)) {
-            SessionRequest.Builder update = request.toBuilder();
+        // While there are traffic reports, the fetched bytes share their messages.
+        List<FetchedTraffic> fetched = report.isEmpty() && reportTraffic ? List.of()
+                : fetchers.meter().drain(topicNames, request.getEnabled());
+        if (report.isPresent() || !fetched.isEmpty() || !request.equals(sent)) {
+            SessionRequest.Builder update = request.toBuilder().addAllFetched(fetched);
             report.ifPresent(update::setTraffic);
             if (sent != null && request.getCredentials().equals(sent.getCredentials())) {
                 update.clearCredentials();

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.relay;
 
+import io.grpc.Status;
+import io.grpc.StatusRuntimeException;
 import io.walbridge.agent.kafka.FetcherPool.FetcherThread;
 import io.walbridge.agent.kafka.ReplicaFetchers;
 import io.walbridge.proto.v1.ConnectResponse;
@@ -58,6 +60,7 @@ final class FetcherConnections implements ReplicaFetchers {
     private final Map<Thread, FetcherState> fetchers = new ConcurrentHashMap<>();
     /** The open connections to the daemon. */
     private final Map<Thread, SocketChannel> relayed = new ConcurrentHashMap<>();
+    private final FetchMeter meter = new FetchMeter();
     private final AtomicLong relayedConnections = new AtomicLong();
     private final AtomicLong rejectedConnections = new AtomicLong();
     private final AtomicLong immediateRetries = new AtomicLong();
@@ -139,10 +142,19 @@ final class FetcherConnections implements ReplicaFetchers {
             return new Announcement(new InetSocketAddress(host, issued.getPort()), issued.getTicket().toByteArray(),
                     issued.getProof().toByteArray());
         } catch (IOException | RuntimeException e) {
-            routing.fallBack(fetcher.leader(), "cannot open a relayed connection: " + e.getMessage());
+            routing.fallBack(fetcher.leader(), "cannot open a relayed connection: " + describe(e));
             rejectedConnections.incrementAndGet();
             return null;
         }
+    }
+
+    /** Omits gRPC's status code and transport details. */
+    private static String describe(Exception e) {
+        if (!(e instanceof StatusRuntimeException rpc)) {
+            return e.getMessage();
+        }
+        Status status = rpc.getStatus();
+        return status.getCode() == Status.Code.DEADLINE_EXCEEDED ? "the daemon timed out" : status.getDescription();
     }
 
     /** Authenticates the daemon before Kafka sends anything. If it has died, another process may own its port. */
@@ -207,8 +219,11 @@ final class FetcherConnections implements ReplicaFetchers {
             return;
         }
         fetcher.requestCompleted();
-        if (response.responseBody() instanceof FetchResponse fetch && !fetch.data().responses().isEmpty()) {
-            fetcher.longPoll().recordActivity(fetcher.onRelayedRoute(), nanoClock.getAsLong());
+        if (response.responseBody() instanceof FetchResponse fetch) {
+            meter.record(fetcher.leader(), fetcher.isRelayed(), fetch.data());
+            if (!fetch.data().responses().isEmpty()) {
+                fetcher.longPoll().recordActivity(fetcher.onRelayedRoute(), nanoClock.getAsLong());
+            }
         }
     }
 
@@ -271,6 +286,10 @@ final class FetcherConnections implements ReplicaFetchers {
             relayed.keySet().retainAll(fetchers.keySet());
             logRouteChanges();
         }
+    }
+
+    FetchMeter meter() {
+        return meter;
     }
 
     boolean anyRelayed() {

@@ -74,8 +74,8 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
         session = new DaemonSession(daemon,
                 enabled -> view.snapshot(enabled).toBuilder().setRoutingConfig(reporter.routingConfig())
                         .setCredentials(view.credentials(secret)).build(),
-                reporter::poll, upload.andThen(this::applyLocalRoutes), routing, fetchers, sessionWakeup,
-                System::nanoTime);
+                reporter::poll, view::topicName, upload.andThen(this::applyLocalRoutes), routing, fetchers,
+                sessionWakeup, System::nanoTime);
         if (FetcherEvents.enable(fetchers, traffic)) {
             // Separate threads: the mover waits for the fetchers' locks, and the session must be able to unblock them.
             start("walbridge-relay", session);

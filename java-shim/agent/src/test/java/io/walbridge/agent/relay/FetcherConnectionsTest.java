@@ -63,8 +63,8 @@ class FetcherConnectionsTest {
         fetchers = new FetcherConnections(daemon, routing, true, Relay.progressTimeout(30_000, 500), 60_000, () -> { },
                 () -> { }, () -> now);
         var view = SessionRequest.newBuilder().addBrokers(BrokerEndpoint.newBuilder().setBrokerId(2)).build();
-        session = new DaemonSession(daemon, enabled -> view, requested -> Optional.empty(), update -> { }, routing,
-                fetchers, wakeup, () -> now);
+        session = new DaemonSession(daemon, enabled -> view, requested -> Optional.empty(), Object::toString,
+                update -> { }, routing, fetchers, wakeup, () -> now);
         session.runOnce();
         daemon.sendHeartbeat();
         Thread.currentThread().setName("ReplicaFetcherThread--1-2");

@@ -1,0 +1,307 @@
+//go:build integration
+
+package relay_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"google.golang.org/protobuf/encoding/protojson"
+
+	"github.com/walbridge/walbridge/backends/s3/s3test"
+	"github.com/walbridge/walbridge/integration/harness/artifact"
+	"github.com/walbridge/walbridge/integration/harness/fixture"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
+	"github.com/walbridge/walbridge/integration/harness/load"
+	"github.com/walbridge/walbridge/integration/harness/testbed"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/relay/health"
+)
+
+// TestStatusMatchesTraffic takes a loaded cluster through the misconfigurations of the field trials. After each one, it
+// compares the cross-AZ bytes that status has reported since the previous one with the packets between the hosts.
+func TestStatusMatchesTraffic(t *testing.T) {
+	const secretKey = "walbridge.relay.secret"
+	brokers := fixture.Security{Mechanism: "PLAIN"}.Kafka(t)
+	secret := brokers.Properties[secretKey]
+	delete(brokers.Properties, secretKey)
+	brokers.Properties["walbridge.topics.exclude"] = "audit"
+	withShortCooldown(brokers.Properties)
+	c := &meteredCluster{cluster: startCluster(t, testbed.Config{
+		Namespaces: true, MTU: 9001, Kafka: brokers, RelayAll: true, FreeRequests: true, // The MTU of an AWS VPC.
+	})}
+	ctx, first, second, third := t.Context(), c.Zones[0], c.Zones[1], c.Zones[2]
+	for _, topic := range []string{"bulk", "audit"} {
+		rate := map[string]float64{"bulk": 45, "audit": 15}[topic] // 75 % can be avoided.
+		require.NoError(t, c.CreateTopic(ctx, topic, 3, nil))
+		c.workloads = append(c.workloads, c.produce(t, load.SteadyConfig{
+			Topic: topic, Partitions: 3, Producers: 3, Rate: rate, Bytes: 64 << 10, Acks: kgo.LeaderAck(),
+		}))
+	}
+	configureSecond := func(t *testing.T, key, value string) {
+		require.NoError(t, kafka.Configure(ctx, c.Admin(), []kadm.AlterConfig{setting(key, value)}, 2))
+	}
+	config := fixture.ReadFile(t, third.Daemon.ConfigFile())
+	restartThird := func(t *testing.T, config string) {
+		third.Daemon.Kill()
+		require.NoError(t, os.WriteFile(third.Daemon.ConfigFile(), []byte(config), 0o644))
+		require.NoError(t, third.Daemon.Launch())
+	}
+	failWrites := func(kind s3test.Kind) {
+		for _, b := range c.Buckets {
+			b.Heal()
+			if kind != s3test.None {
+				b.Inject(s3test.Fault{Op: s3test.PutObject, Kind: kind, Times: -1})
+			}
+		}
+	}
+	step := func(name string, test func(t *testing.T)) {
+		require.True(t, t.Run(name, func(t *testing.T) { test(t); c.compareTraffic(t) }), "later steps depend on this one")
+	}
+
+	awaitStatus(t, first, 0, "disabled: ")
+	c.compareTraffic(t)
+	step("disabled", func(t *testing.T) {
+		awaitStatus(t, first, 0, "avoided 0% of", "-> set walbridge.relay.enable=true")
+	})
+	step("no shared secret", func(t *testing.T) {
+		require.NoError(t, c.SetRelay(ctx, true))
+		awaitProblem(t, first, 2, health.Authentication, "set "+secretKey)
+		c.configureBrokers(t, setting(secretKey, secret))
+		require.NoError(t, c.AwaitRelayed(ctx))
+	})
+	step("dead daemon", func(t *testing.T) {
+		third.Daemon.Kill()
+		awaitProblem(t, first, 3, health.PeerUnreachable, "connection refused", "partial")
+		out, err := runDoctor(t, first)
+		require.ErrorContains(t, err, "exit status 1")
+		require.Contains(t, out, "-> "+health.PeerUnreachable.Remedy())
+		failing, err := first.Daemon.Metric(ctx, "walbridge_relay_failing")
+		require.NoError(t, err)
+		require.Equal(t, 1.0, failing)
+		require.Regexp(t, "relay: failing.*"+health.PeerUnreachable, fixture.ReadFile(t, first.Daemon.LogFile()))
+	})
+	step("wrong broker id", func(t *testing.T) {
+		restartThird(t, strings.Replace(config, "broker_id: 3", "broker_id: 7", 1))
+		awaitStatus(t, third, 1, "DEGRADED", "broker_id is 7; correct or remove it")
+		awaitProblem(t, first, 3, health.PeerRejected, "agent may be disconnected")
+	})
+	step("different secrets", func(t *testing.T) {
+		restartThird(t, regexp.MustCompile(`(listen: tcp://\S+):\d+`).ReplaceAllString(config, "$1:9"))
+		configureSecond(t, secretKey, secret+"x")
+		second.Daemon.Kill() // Established connections do not use the secret.
+		require.NoError(t, second.Daemon.Start(ctx))
+		awaitProblem(t, first, 2, health.Authentication, "the shared secrets differ")
+		configureSecond(t, secretKey, "")
+	})
+	step("closed port", func(t *testing.T) {
+		awaitProblem(t, first, 3, health.PeerUnreachable, "connection refused")
+		awaitProblem(t, third, 1, health.PeerUnreachable, "connection refused")
+	})
+	step("buckets refuse writes", func(t *testing.T) {
+		restartThird(t, config)
+		require.NoError(t, c.AwaitRelayed(ctx))
+		failWrites(s3test.Denied)
+		awaitProblem(t, first, 1, health.StoreUnavailable, "AccessDenied")
+	})
+	step("no bucket has answered since the start", func(t *testing.T) {
+		failWrites(s3test.SlowDown)
+		restartThird(t, config)
+		require.NotContains(t, awaitStatus(t, third, 1, "waiting for a quorum of buckets"), " healthy ")
+	})
+	step("healthy", func(t *testing.T) {
+		failWrites(s3test.None)
+		fixture.Eventually(t, "75 % of the cluster's traffic is avoided", func(context.Context) error {
+			s := runStatus(t, first, "--cluster")
+			h := s.GetRelay().GetHealth()
+			if ratio := h.GetTraffic().GetAvoidedRatio(); !s.GetHealthy() || len(h.GetFlows()) != 6 || ratio < 0.7 {
+				return fmt.Errorf("status: %v", s)
+			}
+			require.Less(t, h.GetTraffic().GetAvoidedRatio(), 0.8)
+			return nil
+		})
+		awaitStatus(t, first, 0, "verdict working", "net savings $", "audit", "-> remove the topic from")
+		out, err := runDoctor(t, first)
+		require.NoError(t, err, out)
+		require.Contains(t, out, "relay: working")
+	})
+	step("crashed broker", func(t *testing.T) {
+		third.Broker.Kill()
+		third.Daemon.Kill()
+		fixture.Eventually(t, "broker 3 is fenced", func(context.Context) error {
+			h := runStatus(t, first).GetRelay().GetHealth()
+			for _, p := range h.GetProblems() {
+				require.NotContains(t, slices.Concat(p.GetLeaders(), p.GetFollowers()), int32(3), "%v", p)
+			}
+			if len(h.GetMissing()) > 0 {
+				return fmt.Errorf("missing: %v", h.GetMissing())
+			}
+			return nil
+		})
+		c.workloads[0].awaitAcks(t, 100)
+		awaitStatus(t, first, 0, "verdict working")
+	})
+	step("no rack", func(t *testing.T) {
+		delete(third.Broker.Properties, "broker.rack")
+		restartThird(t, config)
+		require.NoError(t, third.Broker.Start(ctx))
+		awaitProblem(t, third, 1, health.NoRack)
+		require.NoError(t, c.AwaitInSync(ctx, "bulk"))
+		require.NoError(t, c.AwaitInSync(ctx, "audit"))
+		c.compareTraffic(t)
+		awaitProblem(t, first, 3, health.NoRack)
+	})
+}
+
+// meteredCluster compares the daemons' reports with the traffic that their hosts receive from other zones.
+type meteredCluster struct {
+	cluster
+	workloads []workload
+	previous  map[*testbed.Zone]trafficCounters
+	acked     int // by the first workload, at the previous comparison
+}
+
+type trafficCounters struct {
+	daemonPID                      int
+	replicated, reported, received float64
+}
+
+// compareTraffic checks the bytes since the previous call, for each broker whose daemon has been measuring since then.
+func (c *meteredCluster) compareTraffic(t *testing.T) {
+	const tolerance, reportInterval = 0.05, 1100 * time.Millisecond
+	const minRecords = 200 // They must outweigh the controllers' traffic and the heartbeats, which status omits.
+	if bulk := c.workloads[0]; c.previous != nil {
+		require.NoError(t, bulk.AwaitAcks(t.Context(), max(0, c.acked+minRecords-bulk.Acked())))
+	}
+	for _, w := range c.workloads {
+		defer w.Pause()()
+	}
+	for _, w := range c.workloads {
+		w.awaitHighWatermark(t)
+	}
+	time.Sleep(reportInterval)
+	var sum trafficCounters
+	current := map[*testbed.Zone]trafficCounters{}
+	fixture.Eventually(t, "the agents have reported the traffic", func(context.Context) error {
+		sum = trafficCounters{}
+		for _, z := range c.Zones {
+			if z.Daemon.ExitErr() != nil {
+				continue
+			}
+			s := runStatus(t, z).GetRelay()
+			if !s.GetAgentConnected() {
+				continue
+			}
+			_, received := z.Host().Received()
+			now := trafficCounters{daemonPID: z.Daemon.PID(), received: float64(received)}
+			for _, f := range s.GetHealth().GetFlows() {
+				if int(f.GetFollower()) == z.Broker.ID {
+					now.replicated += float64(f.GetTraffic().GetReplicatedBytes())
+					now.reported += float64(f.GetTraffic().GetCrossAzBytes())
+				}
+			}
+			if current[z] = now; c.previous[z].daemonPID == now.daemonPID {
+				sum.replicated += now.replicated - c.previous[z].replicated
+				sum.reported += now.reported - c.previous[z].reported
+				sum.received += now.received - c.previous[z].received
+			}
+		}
+		if sum.received-sum.reported > tolerance*sum.replicated {
+			return fmt.Errorf("%+v", sum)
+		}
+		return nil
+	})
+	if c.previous != nil {
+		t.Logf("replicated %.1f MB; cross-AZ: reported %.1f MB, received %.1f MB; error %.1f %%", sum.replicated/1e6,
+			sum.reported/1e6, sum.received/1e6, 100*(sum.reported-sum.received)/sum.replicated)
+		require.Positive(t, sum.replicated)
+		require.InDelta(t, sum.received, sum.reported, tolerance*sum.replicated)
+	}
+	c.previous, c.acked = current, c.workloads[0].Acked()
+}
+
+// statusCommand runs `walbridge status` against a zone's daemon.
+func statusCommand(t *testing.T, z *testbed.Zone, args ...string) (stdout []byte, exitCode int) {
+	t.Helper()
+	binary, err := artifact.Daemon()
+	require.NoError(t, err)
+	args = append([]string{"status", "--target", z.Daemon.Target(), "--timeout", "1m"}, args...)
+	cmd := exec.CommandContext(t.Context(), binary, args...)
+	stdout, err = cmd.Output()
+	if _, hasExited := errors.AsType[*exec.ExitError](err); !hasExited {
+		require.NoError(t, err)
+	}
+	return stdout, cmd.ProcessState.ExitCode()
+}
+
+// runStatus returns the JSON output of status, and checks that the exit code agrees with it.
+func runStatus(t *testing.T, z *testbed.Zone, args ...string) *walbridgev1.GetStatusResponse {
+	t.Helper()
+	stdout, exitCode := statusCommand(t, z, append(args, "--output", "json")...)
+	s := &walbridgev1.GetStatusResponse{}
+	require.NoError(t, protojson.Unmarshal(stdout, s), "exit code %d", exitCode)
+	require.Equal(t, map[bool]int{true: 0, false: 1}[s.GetHealthy()], exitCode, "exit code of %v", s)
+	return s
+}
+
+// awaitStatus waits until status has the exit code and prints all texts, ignoring alignment. It returns the output.
+func awaitStatus(t *testing.T, z *testbed.Zone, wantCode int, texts ...string) (output string) {
+	t.Helper()
+	fixture.Eventually(t, fmt.Sprintf("the status of %s has %q", z.Name, texts), func(context.Context) error {
+		stdout, exitCode := statusCommand(t, z)
+		output = strings.Join(strings.Fields(string(stdout)), " ")
+		require.NotRegexp(t, "rpc error|UNAVAILABLE|DEADLINE_EXCEEDED", output)
+		if exitCode != wantCode || slices.ContainsFunc(texts, func(s string) bool { return !strings.Contains(output, s) }) {
+			return fmt.Errorf("exit code %d:\n%s", exitCode, stdout)
+		}
+		t.Logf("%s:\n%s", z.Name, stdout)
+		return nil
+	})
+	return output
+}
+
+// awaitProblem waits until the fetches from a leader fail for the reason, and status prints its remedy and the texts.
+func awaitProblem(t *testing.T, z *testbed.Zone, leader int32, reason health.Reason, texts ...string) {
+	t.Helper()
+	fixture.Eventually(t, fmt.Sprintf("%s reports %s", z.Name, reason), func(ctx context.Context) error {
+		s, err := z.Daemon.Client().GetStatus(ctx, &walbridgev1.GetStatusRequest{
+			Scope: walbridgev1.RelayScope_RELAY_SCOPE_BROKER,
+		})
+		for _, p := range s.GetRelay().GetHealth().GetProblems() {
+			if p.GetCause().GetReason() == string(reason) && slices.Contains(p.GetLeaders(), leader) {
+				return nil
+			}
+		}
+		time.Sleep(200 * time.Millisecond) // Each request causes cross-AZ traffic.
+		return errors.Join(err, fmt.Errorf("health: %v", s.GetRelay().GetHealth()))
+	})
+	awaitStatus(t, z, 1, append(texts, "verdict FAILING", "-> "+reason.Remedy())...)
+}
+
+// runDoctor runs `walbridge doctor` in the zone's network namespace.
+func runDoctor(t *testing.T, z *testbed.Zone) (string, error) {
+	var out []byte
+	done := make(chan error)
+	go func() {
+		runtime.LockOSThread() // The thread exits with this goroutine.
+		err := z.Host().Enter()
+		if err == nil {
+			out, err = z.Daemon.Run(t.Context(), "doctor")
+		}
+		done <- err
+	}()
+	err := <-done
+	return string(out), err
+}

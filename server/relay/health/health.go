@@ -1,0 +1,335 @@
+// Package health derives the relay's verdict from observed replication traffic. It has no clock and does no I/O. See
+// docs/design/adr/0030-health-from-traffic.md.
+package health
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+)
+
+const (
+	// Interval is the duration of a Sample, and Window the number of samples on which a verdict is based.
+	Interval = time.Second
+	Window   = 10
+	// A flow is failing if, in minFaultySamples of its window, faults affect minFaultRatio of the bytes that should go
+	// through the relay. A route change, a single cooldown or a broker's crash does not last that long.
+	minFaultySamples = 3
+	minFaultRatio    = 0.1
+	// minAvoidedRatio exceeds the measurement error of a relay that sends everything inline.
+	minAvoidedRatio = 0.01
+	maxTopics       = 100
+)
+
+// Cause explains cross-AZ records. Detail defaults to a description of Reason.
+type Cause struct {
+	Reason Reason
+	Detail string
+}
+
+func (c Cause) proto(bytesPerSecond float64) *walbridgev1.RelayCause {
+	return &walbridgev1.RelayCause{
+		Reason: string(c.Reason), Detail: cmp.Or(c.Detail, reasons[c.Reason].summary), Remedy: c.Reason.Remedy(),
+		BytesPerSecond: bytesPerSecond,
+	}
+}
+
+// Sample is the traffic from one leader to one follower during one Interval, as one of their daemons observed it. The
+// follower's daemon observes the totals and the direct fetches, and the leader's the records that it sends inline.
+type Sample struct {
+	// Replicated and CrossAZ are defined by walbridge.v1.RelayTraffic.
+	Replicated, CrossAZ int64
+	// Relayed counts the record bytes that went through the relay without a known fault.
+	Relayed int64
+
+	causes map[Reason]portion
+	topics map[topicReason]int64
+}
+
+type portion struct {
+	bytes  int64
+	detail string // the most recent one
+}
+
+type topicReason struct {
+	topic  string
+	reason Reason
+}
+
+// Add attributes cross-AZ record bytes to a cause. Zero bytes record fetches that returned no records. The topic is
+// empty unless the bytes were fetched directly.
+func (s *Sample) Add(cause Cause, topic string, bytes int64) {
+	if s.causes == nil {
+		s.causes, s.topics = map[Reason]portion{}, map[topicReason]int64{}
+	}
+	s.causes[cause.Reason] = portion{s.causes[cause.Reason].bytes + bytes, cause.Detail}
+	if topic != "" {
+		s.topics[topicReason{topic, cause.Reason}] += bytes
+	}
+}
+
+func (s Sample) isFaulty() bool {
+	var found bool
+	var bytes int64
+	for reason, p := range s.causes {
+		if reason.IsFault() {
+			found, bytes = true, bytes+p.bytes
+		}
+	}
+	return found && float64(bytes) >= minFaultRatio*float64(bytes+s.Relayed)
+}
+
+// Flow is one daemon's observation of the replication from a leader to a follower.
+type Flow struct {
+	Leader, Follower int32
+	// Replicated and CrossAZ are the totals since the daemon started.
+	Replicated, CrossAZ uint64
+	// Samples holds at most Window consecutive samples, oldest first.
+	Samples []Sample
+}
+
+func (f Flow) rate(bytes int64) float64 {
+	return float64(bytes) / (float64(max(1, len(f.Samples))) * Interval.Seconds())
+}
+
+func (f Flow) causes() map[Reason]portion {
+	causes := map[Reason]portion{}
+	for _, s := range f.Samples {
+		for reason, p := range s.causes {
+			causes[reason] = portion{causes[reason].bytes + p.bytes, p.detail}
+		}
+	}
+	return causes
+}
+
+func (f Flow) assess() *walbridgev1.RelayFlow {
+	traffic := &walbridgev1.RelayTraffic{ReplicatedBytes: f.Replicated, CrossAzBytes: f.CrossAZ}
+	faulty := 0
+	for _, s := range f.Samples {
+		add(traffic, &walbridgev1.RelayTraffic{
+			ReplicatedBytesPerSecond: f.rate(s.Replicated), CrossAzBytesPerSecond: f.rate(s.CrossAZ),
+		})
+		if s.isFaulty() {
+			faulty++
+		}
+	}
+	flow := &walbridgev1.RelayFlow{
+		Leader: f.Leader, Follower: f.Follower, Traffic: traffic, Failing: faulty >= minFaultySamples,
+	}
+	causes := f.causes()
+	for _, reason := range slices.Sorted(maps.Keys(causes)) {
+		p := causes[reason]
+		isCandidate := flow.Failing && reason.IsFault() || !flow.Failing && p.bytes > 0
+		if isCandidate && (flow.Cause == nil || f.rate(p.bytes) > flow.Cause.BytesPerSecond) {
+			flow.Cause = Cause{reason, p.detail}.proto(f.rate(p.bytes))
+		}
+	}
+	return flow
+}
+
+func add(sum, t *walbridgev1.RelayTraffic) {
+	sum.ReplicatedBytes += t.GetReplicatedBytes()
+	sum.CrossAzBytes += t.GetCrossAzBytes()
+	sum.ReplicatedBytesPerSecond += t.GetReplicatedBytesPerSecond()
+	sum.CrossAzBytesPerSecond += t.GetCrossAzBytesPerSecond()
+	if sum.ReplicatedBytesPerSecond > 0 {
+		sum.AvoidedRatio = max(0, 1-sum.CrossAzBytesPerSecond/sum.ReplicatedBytesPerSecond)
+	}
+}
+
+// Observation is the input of one daemon's verdict.
+type Observation struct {
+	Broker                  int32
+	AgentConnected, Enabled bool
+	// RoutingError is set if a routing property is invalid.
+	RoutingError string
+	Flows        []Flow
+}
+
+// Assess returns the verdict, its problems and the flows. It omits the direct topics and the savings.
+func Assess(o Observation) *walbridgev1.RelayHealth {
+	h := &walbridgev1.RelayHealth{Traffic: &walbridgev1.RelayTraffic{}}
+	if !o.AgentConnected {
+		return h
+	}
+	for _, f := range o.Flows {
+		h.Flows = append(h.Flows, f.assess())
+	}
+	addRoutingError(h, o.Broker, o.RoutingError)
+	conclude(h, o.Enabled)
+	return h
+}
+
+// DirectTopics returns the topics with the most direct traffic, once for each leader and reason.
+func DirectTopics(flows []Flow) (topics []*walbridgev1.DirectTopic) {
+	for _, f := range flows {
+		causes, bytes := f.causes(), map[topicReason]int64{}
+		for _, s := range f.Samples {
+			for key, n := range s.topics {
+				bytes[key] += n
+			}
+		}
+		for key, n := range bytes {
+			topics = append(topics, &walbridgev1.DirectTopic{
+				Topic: key.topic, Leader: f.Leader, BytesPerSecond: f.rate(n),
+				Cause: Cause{key.reason, causes[key.reason].detail}.proto(f.rate(n)),
+			})
+		}
+	}
+	return busiest(topics)
+}
+
+func busiest(topics []*walbridgev1.DirectTopic) []*walbridgev1.DirectTopic {
+	slices.SortFunc(topics, func(a, b *walbridgev1.DirectTopic) int {
+		return cmp.Or(cmp.Compare(b.BytesPerSecond, a.BytesPerSecond), cmp.Compare(a.Topic, b.Topic),
+			cmp.Compare(a.Leader, b.Leader))
+	})
+	return topics[:min(len(topics), maxTopics)]
+}
+
+// conclude sorts and sums the flows, adds their problems, and sets the verdict.
+func conclude(h *walbridgev1.RelayHealth, enabled bool) {
+	slices.SortFunc(h.Flows, func(a, b *walbridgev1.RelayFlow) int {
+		return cmp.Or(cmp.Compare(a.Leader, b.Leader), cmp.Compare(a.Follower, b.Follower))
+	})
+	for _, f := range h.Flows {
+		add(h.Traffic, f.Traffic)
+		if f.Failing {
+			addProblem(h, f.Cause, []int32{f.Leader}, []int32{f.Follower})
+		}
+	}
+	switch {
+	case len(h.Problems) > 0:
+		h.Verdict = walbridgev1.RelayVerdict_RELAY_VERDICT_FAILING
+	case h.Traffic.AvoidedRatio >= minAvoidedRatio:
+		h.Verdict = walbridgev1.RelayVerdict_RELAY_VERDICT_WORKING
+	case !enabled:
+		h.Verdict = walbridgev1.RelayVerdict_RELAY_VERDICT_DISABLED
+	case h.Traffic.ReplicatedBytesPerSecond == 0:
+		h.Verdict = walbridgev1.RelayVerdict_RELAY_VERDICT_IDLE
+	default:
+		h.Verdict = walbridgev1.RelayVerdict_RELAY_VERDICT_DIRECT
+	}
+}
+
+// addProblem groups problems by reason. A group keeps the detail of its first member.
+func addProblem(h *walbridgev1.RelayHealth, cause *walbridgev1.RelayCause, leaders, followers []int32) {
+	i := slices.IndexFunc(h.Problems, func(p *walbridgev1.RelayProblem) bool {
+		return p.GetCause().GetReason() == cause.GetReason()
+	})
+	if i < 0 {
+		i, h.Problems = len(h.Problems), append(h.Problems, &walbridgev1.RelayProblem{Cause: cause})
+	}
+	union := func(a, b []int32) []int32 { return slices.Compact(slices.Sorted(slices.Values(append(a, b...)))) }
+	p := h.Problems[i]
+	p.Leaders, p.Followers = union(p.Leaders, leaders), union(p.Followers, followers)
+}
+
+func addRoutingError(h *walbridgev1.RelayHealth, broker int32, message string) {
+	if message != "" {
+		addProblem(h, Cause{InvalidRouting, "all topics are direct: " + message}.proto(0), []int32{broker}, nil)
+	}
+}
+
+// Report is a daemon's response to a status request.
+type Report struct {
+	// Status is nil if the request failed with Failure.
+	Status  *walbridgev1.RelayStatus
+	Failure Cause
+	// IsExpected is set with Failure if the daemon's broker is running and in scope, so that its fetches are direct.
+	IsExpected bool
+}
+
+// Merge combines the daemons' own assessments, by broker id. It covers the traffic to and from self, which must have
+// reported, or all traffic if wholeCluster is set. It does not modify the reports.
+func Merge(self int32, reports map[int32]Report, wholeCluster bool) *walbridgev1.RelayHealth {
+	h := &walbridgev1.RelayHealth{
+		Traffic: &walbridgev1.RelayTraffic{}, DollarsPerHour: proto.Float64(0), Missing: map[int32]string{},
+	}
+	inScope := func(brokers ...int32) bool { return wholeCluster || slices.Contains(brokers, self) }
+	flows, topics, enabled := map[[2]int32]*walbridgev1.RelayFlow{}, map[string]*walbridgev1.DirectTopic{}, false
+	brokers := slices.Sorted(maps.Keys(reports))
+	for _, id := range brokers {
+		s := reports[id].Status
+		if s == nil {
+			continue
+		}
+		if savings := s.GetSavings(); savings == nil || savings.DollarsPerHour == nil {
+			h.DollarsPerHour = nil
+		} else if h.DollarsPerHour != nil {
+			*h.DollarsPerHour += savings.GetDollarsPerHour()
+		}
+		if inScope(id) {
+			enabled = enabled || s.GetEnabled()
+			addRoutingError(h, id, s.GetRoutingConfig().GetError())
+		}
+		for _, f := range s.GetHealth().GetFlows() {
+			if pair := [2]int32{f.GetLeader(), f.GetFollower()}; inScope(pair[:]...) {
+				flows[pair] = mergeFlows(flows[pair], f)
+			}
+		}
+		for _, t := range s.GetHealth().GetDirectTopics() {
+			if inScope(id, t.GetLeader()) {
+				topics[t.GetTopic()] = mergeTopics(topics[t.GetTopic()], t)
+			}
+		}
+	}
+	for _, id := range brokers {
+		if r := reports[id]; r.Status == nil {
+			cause := r.Failure.proto(0)
+			h.Missing[id] = cause.Detail
+			if f := flows[[2]int32{id, self}]; f.GetFailing() { // One fault is one problem.
+				cause = f.Cause
+			}
+			if r.IsExpected && enabled {
+				addProblem(h, cause, nil, []int32{id})
+			}
+		}
+	}
+	h.Flows, h.DirectTopics = slices.Collect(maps.Values(flows)), busiest(slices.Collect(maps.Values(topics)))
+	for _, t := range h.DirectTopics {
+		explainPolicy(t, reports[t.Leader].Status.GetRoutes())
+	}
+	conclude(h, enabled)
+	return h
+}
+
+// mergeFlows combines the leader's and the follower's view of a flow. The first argument may be nil.
+func mergeFlows(a, b *walbridgev1.RelayFlow) *walbridgev1.RelayFlow {
+	merged := &walbridgev1.RelayFlow{
+		Leader: b.GetLeader(), Follower: b.GetFollower(), Traffic: &walbridgev1.RelayTraffic{},
+		Failing: a.GetFailing() || b.GetFailing(), Cause: b.GetCause(),
+	}
+	add(merged.Traffic, a.GetTraffic())
+	add(merged.Traffic, b.GetTraffic())
+	isLarger := a.GetCause().GetBytesPerSecond() > b.GetCause().GetBytesPerSecond()
+	if a.GetFailing() && !b.GetFailing() || a.GetFailing() == b.GetFailing() && isLarger {
+		merged.Cause = a.GetCause()
+	}
+	return merged
+}
+
+// mergeTopics adds the rates and keeps the main cause. The first argument may be nil.
+func mergeTopics(a, b *walbridgev1.DirectTopic) *walbridgev1.DirectTopic {
+	merged := proto.CloneOf(b)
+	merged.BytesPerSecond += a.GetBytesPerSecond()
+	if a.GetCause().GetBytesPerSecond() > b.GetCause().GetBytesPerSecond() {
+		merged.Cause, merged.Leader = a.GetCause(), a.GetLeader()
+	}
+	return merged
+}
+
+// explainPolicy replaces the follower's generic cause with the leader's decision.
+func explainPolicy(t *walbridgev1.DirectTopic, routes []*walbridgev1.TopicRoute) {
+	for _, r := range routes {
+		if r.GetTopic() == t.Topic && !r.GetRelayed() && t.GetCause().GetReason() == string(Policy) {
+			t.Cause.Detail, t.Cause.Remedy = strings.TrimSuffix(r.GetReason(), "; "+r.GetRemedy()), r.GetRemedy()
+		}
+	}
+}

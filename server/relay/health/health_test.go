@@ -1,0 +1,127 @@
+package health
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/proto"
+
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/relay/batchstore"
+)
+
+// seconds returns n samples in which a follower read stored bytes from a bucket and fetched direct bytes of "orders".
+func seconds(n int, stored, direct int64, reason Reason) []Sample {
+	s := Sample{Replicated: stored + direct, CrossAZ: direct, Relayed: stored}
+	if reason != "" {
+		s.Add(Cause{Reason: reason}, "orders", direct)
+	}
+	return slices.Repeat([]Sample{s}, n)
+}
+
+// summarize returns the verdict, the avoided percentage and the problems.
+func summarize(h *walbridgev1.RelayHealth) string {
+	text := fmt.Sprintf("%s %.0f", strings.TrimPrefix(h.Verdict.String(), "RELAY_VERDICT_"), 100*h.Traffic.AvoidedRatio)
+	for _, p := range h.Problems {
+		text += fmt.Sprint(" ", p.Cause.Reason, p.Leaders, p.Followers)
+	}
+	return text
+}
+
+func TestVerdict(t *testing.T) {
+	relayed, then := func(n int) []Sample { return seconds(n, 100, 0, "") }, slices.Concat[[]Sample]
+	for _, tc := range []struct {
+		name    string
+		samples []Sample
+		want    string
+	}{
+		{"no fetches", seconds(10, 0, 0, ""), "IDLE 0"},
+		{"all relayed", relayed(10), "WORKING 100"},
+		{"mostly direct by policy", seconds(10, 10, 90, Policy), "WORKING 10"},
+		{"all direct by policy", seconds(10, 0, 100, Policy), "DIRECT 0"},
+		{"catching up", seconds(10, 0, 100, CatchUp), "DIRECT 0"},
+		{"fenced leader", seconds(10, 0, 100, Fenced), "DIRECT 0"},
+		{"crashed leader", then(relayed(3), seconds(2, 0, 100, PeerUnreachable), seconds(5, 0, 0, "")), "WORKING 60"},
+		{"one short cooldown", then(relayed(8), seconds(2, 0, 100, Slow)), "WORKING 80"},
+		{"a few timeouts", seconds(10, 91, 9, "store_timeout"), "WORKING 91"},
+		{"dead daemon", then(relayed(7), seconds(3, 0, 100, PeerUnreachable)), "FAILING 70 peer_unreachable[1] [2]"},
+		{"dead daemon, no records", seconds(3, 0, 0, PeerUnreachable), "FAILING 0 peer_unreachable[1] [2]"},
+		{"one of eight fetchers direct", seconds(10, 70, 10, NotMoved), "FAILING 88 not_moved[1] [2]"},
+		{"between cooldowns", then(seconds(2, 0, 100, Slow), relayed(3), seconds(2, 0, 100, Slow), relayed(3)),
+			"FAILING 60 slow[1] [2]"},
+		{"recovered", then(seconds(2, 0, 100, Slow), relayed(8)), "WORKING 80"},
+		{"the largest fault is reported",
+			then(seconds(3, 0, 1000, Policy), seconds(4, 0, 100, Unauthorized), seconds(3, 0, 100, NotMoved)),
+			"FAILING 0 unauthorized[1] [2]"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			flows := []Flow{{Leader: 1, Follower: 2, Samples: tc.samples}}
+			require.Equal(t, tc.want, summarize(Assess(Observation{AgentConnected: true, Enabled: true, Flows: flows})))
+			require.Equal(t, "UNSPECIFIED 0", summarize(Assess(Observation{Flows: flows})))
+		})
+	}
+	disabled := Observation{Broker: 2, AgentConnected: true, Flows: []Flow{{Samples: seconds(10, 0, 100, Disabled)}}}
+	require.Equal(t, "DISABLED 0", summarize(Assess(disabled)))
+	disabled.RoutingError = "invalid pattern"
+	require.Equal(t, "FAILING 0 invalid_routing[2] []", summarize(Assess(disabled)))
+}
+
+func TestMerge(t *testing.T) {
+	report := func(flows ...Flow) Report {
+		h := Assess(Observation{AgentConnected: true, Flows: flows})
+		h.DirectTopics = DirectTopics(flows)
+		return Report{Status: &walbridgev1.RelayStatus{
+			Enabled: true, Health: h, Savings: &walbridgev1.RelaySavings{DollarsPerHour: proto.Float64(1)},
+		}}
+	}
+	from := func(leader, follower int32, samples []Sample) Flow {
+		return Flow{Leader: leader, Follower: follower, Samples: samples}
+	}
+	reports := map[int32]Report{
+		1: report(),
+		2: report(from(1, 2, seconds(10, 75, 25, Policy))),
+		3: report(from(1, 3, seconds(10, 75, 25, Policy)), from(2, 3, seconds(10, 0, 100, Slow))),
+	}
+	reports[1].Status.Routes = []*walbridgev1.TopicRoute{{Topic: "orders", Reason: "is slow; batch", Remedy: "batch"}}
+	h := Merge(1, reports, false)
+	require.Equal(t, "WORKING 75", summarize(h))
+	require.Equal(t, 3.0, h.GetDollarsPerHour())
+	require.Len(t, h.DirectTopics, 1)
+	topic := h.DirectTopics[0]
+	require.Equal(t, []any{50.0, "is slow", "batch"}, []any{topic.BytesPerSecond, topic.Cause.Detail, topic.Cause.Remedy})
+	require.Equal(t, "FAILING 50 slow[2] [3]", summarize(Merge(1, reports, true)))
+
+	var inline Sample // Only the leader observes it.
+	inline.Add(Cause{Reason: "read_failed"}, "", 10)
+	reports[1] = report(from(1, 2, slices.Repeat([]Sample{inline}, 3)))
+	require.Equal(t, "FAILING 75 read_failed[1] [2]", summarize(Merge(1, reports, false)))
+
+	reports[1], reports[3] = report(), Report{Failure: Cause{PeerUnreachable, "refused"}}
+	h = Merge(1, reports, false)
+	require.Equal(t, "WORKING 75", summarize(h), "broker 3 has crashed")
+	require.Equal(t, map[int32]string{3: "refused"}, h.Missing)
+	reports[3] = Report{Failure: Cause{Reason: PeerUnreachable}, IsExpected: true}
+	require.Equal(t, "FAILING 75 peer_unreachable[] [3]", summarize(Merge(1, reports, false)), "its daemon has crashed")
+	reports[1].Status.Enabled = false
+	require.Equal(t, "WORKING 75", summarize(Merge(1, reports, false)), "it may have no daemon yet")
+}
+
+func TestReasons(t *testing.T) {
+	for reason, e := range reasons {
+		require.True(t, e.summary != "" && (e.remedy != "" || !e.isFault), "%s is not explained", reason)
+	}
+	for _, inline := range []batchstore.Reason{
+		batchstore.BelowMinSize, batchstore.StoreTimeout, batchstore.StoreUnavailable, batchstore.UploadTimeout,
+		batchstore.CatchUp, batchstore.Excluded, batchstore.BufferFull, batchstore.ReadFailed, batchstore.ParseError,
+	} {
+		require.Contains(t, reasons, Reason(inline))
+	}
+	require.Equal(t, Slow, Parse("from a future release", Slow))
+	err := BrokerRejected.Wrap(fmt.Errorf("fetch: %w", Unauthorized.Errorf("denied: %w", errors.ErrUnsupported)))
+	require.Equal(t, Unauthorized, Of(err, Slow))
+	require.ErrorIs(t, err, errors.ErrUnsupported)
+}
