@@ -21,8 +21,6 @@ type Options struct {
 	Max int
 	// MaxBytes is how much may be read from each of them. Default: no limit.
 	MaxBytes int
-	// OnEvict, if set, is called by Accept with the remote address of each evicted connection.
-	OnEvict func(net.Addr)
 }
 
 // Listener is a net.Listener whose connections are of type *Conn. It is safe for concurrent use.
@@ -59,8 +57,8 @@ func (l *Listener) Accept() (net.Conn, error) {
 	c := &Conn{Conn: inner, listener: l}
 	if evicted := l.add(c); evicted != nil {
 		_ = evicted.Conn.Close()
-		if l.opts.OnEvict != nil {
-			l.opts.OnEvict(evicted.RemoteAddr())
+		if evicted.OnEvict != nil {
+			evicted.OnEvict()
 		}
 	}
 	return c, nil
@@ -106,6 +104,9 @@ func (l *Listener) removePending(c *Conn) {
 // Conn is an accepted connection. Its handler must close it, even after an eviction.
 type Conn struct {
 	net.Conn
+	// OnEvict, if set, is called by the Accept that evicts the connection. Set it before the next call of Accept.
+	OnEvict func()
+
 	listener *Listener
 	source   *source
 	read     int

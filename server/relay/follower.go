@@ -135,7 +135,7 @@ func (f *followerSide) respond(ctx context.Context) error {
 	return f.forwardInline(kind, n)
 }
 
-// forwardPointers rebuilds a response from a message of n bytes and writes it to the broker, or returns a resend request.
+// forwardPointers delivers the response that a message of n bytes describes, or returns a resend request.
 func (f *followerSide) forwardPointers(ctx context.Context, kind wire.Kind, n int) (*relayv1.Resend, error) {
 	payload, err := f.peer.ReadPayload(kind, n, f.limits.forResponse(n))
 	if errors.Is(err, buffer.ErrExhausted) {

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"strconv"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -52,6 +51,8 @@ func (r *Relay) serveLeader(ctx context.Context, c *connlimit.Conn) {
 		r.serveHeartbeats(w, handshake)
 		return
 	}
+	r.brokerConns.Add(1)
+	defer r.brokerConns.Add(-1)
 	broker, err := r.dialBroker(ctx, c)
 	if err != nil {
 		r.rejections.Store(handshake.GetFollower(), &brokerRejectedError{err, time.Now()}) // Prevents a reconnect loop.
@@ -104,13 +105,14 @@ func newAck(h *relayv1.Handshake, rejection error) *relayv1.Ack {
 // long requestTimeout applies: a follower that stalls briefly must not lose its link.
 func (r *Relay) serveHeartbeats(w *wire.Conn, h *relayv1.Handshake) {
 	var sent *walbridgev1.Routes
-	for response := newAck(h, r.checkFollower(h)); ; {
+	check := func() error { return cmp.Or(r.checkBrokerLimits(w.LocalAddr()), r.checkFollower(h)) }
+	for response := newAck(h, check()); ; {
 		_ = w.SetDeadline(time.Now().Add(requestTimeout))
 		var heartbeat relayv1.Heartbeat
 		if w.Send(wire.KindAck, response) != nil || w.Expect(wire.KindHeartbeat, &heartbeat) != nil {
 			return
 		}
-		response = newAck(h, r.checkFollower(h))
+		response = newAck(h, check())
 		routes := r.router.heartbeat(time.Now(), h.GetFollower(), heartbeat.GetFallback())
 		if !proto.Equal(routes, sent) {
 			response.Routes = routes
@@ -130,11 +132,13 @@ func (r *Relay) dialBroker(ctx context.Context, peer net.Conn) (net.Conn, error)
 	if md.credentialsErr != nil {
 		return nil, md.credentialsErr
 	}
+	if err := r.checkBrokerLimits(peer.LocalAddr()); err != nil {
+		return nil, err
+	}
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	ip := cmp.Or(md.listenerIP, peer.LocalAddr().(*net.TCPAddr).IP.String())
-	port := cmp.Or(md.listenerPort, md.self.GetPort())
-	c, err := r.opts.Network.Dial(ctx, r.source, net.JoinHostPort(ip, strconv.Itoa(int(port))))
+	source, destination := r.brokerAddresses(md, peer.LocalAddr())
+	c, err := r.opts.Network.Dial(ctx, source, destination.String())
 	if err != nil {
 		return nil, fmt.Errorf("broker %d: %w", r.opts.BrokerID, err)
 	}

@@ -18,7 +18,7 @@ import (
 const (
 	// maxPending bounds the unauthenticated connections of each listener, and maxPendingBytes the input of each: a TLS
 	// handshake with a long certificate chain, and the Handshake message.
-	maxPending      = 512
+	maxPending      = 256
 	maxPendingBytes = 48 << 10
 	// maxPeerConns bounds the authenticated connections of one follower, and maxConns those of all followers.
 	maxPeerConns = 128
@@ -28,7 +28,7 @@ const (
 // limits bounds the relay's connections and memory. It is safe for concurrent use.
 type limits struct {
 	// memory covers the leader side, the follower side and the bucket writes. lagging and requests are shares of it,
-	// which leave at least a quarter to in-sync followers.
+	// which leave more than a third to in-sync followers.
 	memory, lagging, requests *buffer.Budget
 	fetchBytes                int
 
@@ -44,7 +44,7 @@ type limits struct {
 func newLimits(opts Options) *limits {
 	memory := buffer.NewBudget(opts.BufferSize)
 	l := &limits{
-		memory: memory, lagging: memory.Share(opts.BufferSize / 2), requests: memory.Share(opts.BufferSize / 4),
+		memory: memory, lagging: memory.Share(opts.BufferSize / 2), requests: memory.Share(opts.BufferSize / 8),
 		fetchBytes: int(opts.Policy.FetchBytes()), byFollower: map[int32]int{},
 		logger: opts.Logger, logOnce: rate.Sometimes{Interval: 10 * time.Second},
 		rejected: prometheus.NewCounterVec(prometheus.CounterOpts{
@@ -66,13 +66,6 @@ func (l *limits) forResponse(n int) *buffer.Budget {
 		return l.lagging
 	}
 	return l.memory
-}
-
-// listen bounds the unauthenticated connections of a listener.
-func (l *limits) listen(inner net.Listener) net.Listener {
-	return connlimit.Listen(inner, connlimit.Options{
-		Max: maxPending, MaxBytes: maxPendingBytes, OnEvict: func(from net.Addr) { l.reject(from, "evicted") },
-	})
 }
 
 // reject counts a closed connection. It logs only some, so that a flood does not fill the log.

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	relayv1 "github.com/walbridge/walbridge/proto/walbridge/relay/v1"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/relay/relaytest"
 	"github.com/walbridge/walbridge/server/relay/wire"
 )
@@ -25,7 +26,7 @@ func TestFloodDoesNotAffectPeers(t *testing.T) {
 			defer c.Close()
 		}
 		synctest.Wait()
-		require.Contains(t, scrape(f.leader), `connections_rejected_total{reason="evicted"} 88`)
+		require.Contains(t, scrape(f.leader), `connections_rejected_total{reason="evicted"} 344`)
 		require.Equal(t, fetchBytes, f.fetchNext(), "stored bytes of an established connection")
 		f.connect(f.follower)
 		require.Equal(t, fetchBytes, f.fetchNext(), "stored bytes of a new connection")
@@ -64,7 +65,8 @@ func TestLaggingFollowersDoNotStarveOthers(t *testing.T) {
 		for size := 4 << 20; size > 16<<10; size /= 2 {
 			w, _ := f.dialLeader(func(*relayv1.Handshake) {})
 			defer w.Close()
-			require.NoError(t, w.SendBytes(wire.KindRequest, kmsg.NewRequestFormatter().AppendRequest(nil, fetch, 7)[4:]))
+			request := kmsg.NewRequestFormatter().AppendRequest(nil, fetch, 7)[4:]
+			require.NoError(t, w.SendBytes(wire.KindRequest, request))
 			for range 2 {
 				w, _ = f.dialLeader(func(*relayv1.Handshake) {})
 				defer w.Close()
@@ -106,4 +108,47 @@ func TestFollowerWithoutMemoryRequestsRecordsInline(t *testing.T) {
 		advance(time.Minute)
 		require.Equal(t, fetchBytes, f.fetchNext())
 	}, withSmallBuffer, func(o *relaytest.Options) { o.Hosts = 3 })
+}
+
+// Two followers with eight fetchers each need 2*16+16 connections from the leader's address, and 2*(8+2) others.
+func TestBrokerConnectionLimits(t *testing.T) {
+	withCluster(t, func(t *testing.T, f *fixture) {
+		const override = "add 127.0.0.1:48 to max.connections.per.ip.overrides"
+		apply := func(limits *walbridgev1.ConnectionLimits) {
+			f.leader.Metadata.ConnectionLimits = limits
+			f.report(f.leader)
+			advance(2 * time.Second)
+		}
+		for _, tc := range []struct {
+			perIP, total int32
+			overrides    map[string]int32
+			remedy       string
+		}{
+			{48, 68, nil, ""},
+			{47, 68, nil, override},
+			{0, 68, map[string]int32{"127.0.0.1": 48}, ""},
+			{16, 68, map[string]int32{"127.0.0.2": 48}, override},
+			{48, 68, map[string]int32{"127.0.0.1": 16}, override},
+			{48, 67, nil, "raise max.connections to 68"},
+		} {
+			apply(&walbridgev1.ConnectionLimits{
+				PerIp: tc.perIP, PerIpOverrides: tc.overrides, Total: tc.total, ReplicaFetchers: 8,
+			})
+			if tc.remedy != "" {
+				f.requireFallback(tc.remedy)
+			} else {
+				require.Empty(t, peer(f.follower).FallbackReason)
+			}
+		}
+
+		apply(&walbridgev1.ConnectionLimits{PerIp: 20, Total: 100, ReplicaFetchers: 1})
+		for range 4 { // The follower has more fetchers than the leader assumes.
+			f.connect(f.follower)
+			require.Equal(t, fetchBytes, f.fetchNext())
+		}
+		f.connect(f.follower)
+		_, err := f.tryFetch(relaytest.Response(0))
+		require.Error(t, err)
+		f.requireFallback("127.0.0.1:26")
+	}, func(o *relaytest.Options) { o.Hosts = 3 })
 }

@@ -24,8 +24,9 @@ type clusterMetadata struct {
 	protocol     string // the inter-broker security protocol
 	brokers      map[int32]*walbridgev1.BrokerEndpoint
 	// fallbacks holds the cause of each active cooldown, by leader.
-	fallbacks     map[int32]string
-	routingConfig *walbridgev1.RoutingConfig
+	fallbacks        map[int32]string
+	routingConfig    *walbridgev1.RoutingConfig
+	connectionLimits *walbridgev1.ConnectionLimits
 }
 
 // newClusterMetadata applies a request. previous is the result of the session's previous request, or nil.
@@ -34,7 +35,7 @@ func newClusterMetadata(r *walbridgev1.SessionRequest, previous *clusterMetadata
 		enabled: r.GetEnabled(), protocol: r.GetSecurityProtocol(),
 		listenerIP: r.GetListenerIp(), listenerPort: r.GetListenerPort(),
 		brokers: map[int32]*walbridgev1.BrokerEndpoint{}, fallbacks: r.GetFallbacks(),
-		routingConfig: r.GetRoutingConfig(),
+		routingConfig: r.GetRoutingConfig(), connectionLimits: r.GetConnectionLimits(),
 	}
 	if previous != nil && previous.protocol == md.protocol && r.GetCredentials() == nil {
 		md.credentials, md.credentialsErr = previous.credentials, previous.credentialsErr

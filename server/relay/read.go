@@ -36,7 +36,8 @@ type reader struct {
 
 func newReader(opts Options, stats *stats, memory *buffer.Budget) *reader {
 	r := &reader{
-		cluster: opts.ClusterID, buckets: map[string]backends.Bucket{}, policy: opts.Policy, stats: stats, memory: memory,
+		cluster: opts.ClusterID, buckets: map[string]backends.Bucket{}, policy: opts.Policy,
+		stats: stats, memory: memory,
 	}
 	r.setCPUPressure(0)
 	for _, z := range opts.Zones {

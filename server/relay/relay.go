@@ -98,6 +98,8 @@ type Relay struct {
 	// rejections maps each follower's id to its latest *brokerRejectedError.
 	rejections sync.Map
 	activity   activity
+	// brokerConns counts the connections to the local broker, including those being opened.
+	brokerConns atomic.Int32
 
 	metadata atomic.Pointer[clusterMetadata]
 	store    atomic.Pointer[batchstore.Store]
@@ -229,7 +231,7 @@ func (r *Relay) Drain(ctx context.Context) {
 }
 
 func (r *Relay) accept(ctx context.Context, l net.Listener, serve func(context.Context, *connlimit.Conn)) {
-	l = r.limits.listen(l)
+	l = connlimit.Listen(l, connlimit.Options{Max: maxPending, MaxBytes: maxPendingBytes})
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for {
@@ -245,14 +247,21 @@ func (r *Relay) accept(ctx context.Context, l net.Listener, serve func(context.C
 			time.Sleep(100 * time.Millisecond)
 			continue
 		}
+		connCtx, cancel := context.WithCancel(ctx)
+		limited := c.(*connlimit.Conn)
+		limited.OnEvict = func() {
+			cancel() // Authentication may be waiting for DNS.
+			r.limits.reject(c.RemoteAddr(), "evicted")
+		}
 		wg.Go(func() {
 			defer func() {
+				cancel()
 				_ = c.Close()
 				if p := recover(); p != nil {
 					r.opts.Logger.Error("relay: panic; closing the connection", "err", fmt.Sprint(p))
 				}
 			}()
-			serve(ctx, c.(*connlimit.Conn))
+			serve(connCtx, limited)
 		})
 	}
 }

@@ -115,6 +115,8 @@ type SessionRequest struct {
 	// The IP address and port to which the inter-broker listener is bound. The address is empty for a wildcard.
 	ListenerIp   string `protobuf:"bytes,26,opt,name=listener_ip,json=listenerIp,proto3" json:"listener_ip,omitempty"`
 	ListenerPort int32  `protobuf:"varint,27,opt,name=listener_port,json=listenerPort,proto3" json:"listener_port,omitempty"`
+	// Unset means no limits.
+	ConnectionLimits *ConnectionLimits `protobuf:"bytes,30,opt,name=connection_limits,json=connectionLimits,proto3" json:"connection_limits,omitempty"`
 	// What this broker's replica fetchers have received since the previous message that had this field. Sent at least
 	// once a second while they are active.
 	Fetched       []*FetchedTraffic `protobuf:"bytes,40,rep,name=fetched,proto3" json:"fetched,omitempty"`
@@ -229,6 +231,13 @@ func (x *SessionRequest) GetListenerPort() int32 {
 	return 0
 }
 
+func (x *SessionRequest) GetConnectionLimits() *ConnectionLimits {
+	if x != nil {
+		return x.ConnectionLimits
+	}
+	return nil
+}
+
 func (x *SessionRequest) GetFetched() []*FetchedTraffic {
 	if x != nil {
 		return x.Fetched
@@ -308,6 +317,78 @@ func (x *FetchedTraffic) GetDirectResponses() uint32 {
 	return 0
 }
 
+// ConnectionLimits holds the broker's current properties that determine whether relayed fetchers fit (ADR 28).
+type ConnectionLimits struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// max.connections.per.ip, and max.connections.per.ip.overrides by resolved IP address.
+	PerIp          int32            `protobuf:"varint,1,opt,name=per_ip,json=perIp,proto3" json:"per_ip,omitempty"`
+	PerIpOverrides map[string]int32 `protobuf:"bytes,2,rep,name=per_ip_overrides,json=perIpOverrides,proto3" json:"per_ip_overrides,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// The lower of the broker's and the inter-broker listener's max.connections.
+	Total int32 `protobuf:"varint,3,opt,name=total,proto3" json:"total,omitempty"`
+	// num.replica.fetchers.
+	ReplicaFetchers int32 `protobuf:"varint,4,opt,name=replica_fetchers,json=replicaFetchers,proto3" json:"replica_fetchers,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *ConnectionLimits) Reset() {
+	*x = ConnectionLimits{}
+	mi := &file_walbridge_v1_relay_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConnectionLimits) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConnectionLimits) ProtoMessage() {}
+
+func (x *ConnectionLimits) ProtoReflect() protoreflect.Message {
+	mi := &file_walbridge_v1_relay_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConnectionLimits.ProtoReflect.Descriptor instead.
+func (*ConnectionLimits) Descriptor() ([]byte, []int) {
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ConnectionLimits) GetPerIp() int32 {
+	if x != nil {
+		return x.PerIp
+	}
+	return 0
+}
+
+func (x *ConnectionLimits) GetPerIpOverrides() map[string]int32 {
+	if x != nil {
+		return x.PerIpOverrides
+	}
+	return nil
+}
+
+func (x *ConnectionLimits) GetTotal() int32 {
+	if x != nil {
+		return x.Total
+	}
+	return 0
+}
+
+func (x *ConnectionLimits) GetReplicaFetchers() int32 {
+	if x != nil {
+		return x.ReplicaFetchers
+	}
+	return 0
+}
+
 // Credentials authenticate the daemons to each other (ADR 27). The agent sends them only to a trusted user.
 type Credentials struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -327,7 +408,7 @@ type Credentials struct {
 
 func (x *Credentials) Reset() {
 	*x = Credentials{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[2]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -339,7 +420,7 @@ func (x *Credentials) String() string {
 func (*Credentials) ProtoMessage() {}
 
 func (x *Credentials) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[2]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -352,7 +433,7 @@ func (x *Credentials) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credentials.ProtoReflect.Descriptor instead.
 func (*Credentials) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{2}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Credentials) GetKeyPairs() []*KeyPair {
@@ -402,7 +483,7 @@ type KeyPair struct {
 
 func (x *KeyPair) Reset() {
 	*x = KeyPair{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[3]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -414,7 +495,7 @@ func (x *KeyPair) String() string {
 func (*KeyPair) ProtoMessage() {}
 
 func (x *KeyPair) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[3]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -427,7 +508,7 @@ func (x *KeyPair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyPair.ProtoReflect.Descriptor instead.
 func (*KeyPair) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{3}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *KeyPair) GetCertificateChain() [][]byte {
@@ -459,7 +540,7 @@ type RoutingConfig struct {
 
 func (x *RoutingConfig) Reset() {
 	*x = RoutingConfig{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[4]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -471,7 +552,7 @@ func (x *RoutingConfig) String() string {
 func (*RoutingConfig) ProtoMessage() {}
 
 func (x *RoutingConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[4]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -484,7 +565,7 @@ func (x *RoutingConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RoutingConfig.ProtoReflect.Descriptor instead.
 func (*RoutingConfig) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{4}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *RoutingConfig) GetInclude() string {
@@ -526,7 +607,7 @@ type TrafficReport struct {
 
 func (x *TrafficReport) Reset() {
 	*x = TrafficReport{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[5]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -538,7 +619,7 @@ func (x *TrafficReport) String() string {
 func (*TrafficReport) ProtoMessage() {}
 
 func (x *TrafficReport) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[5]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -551,7 +632,7 @@ func (x *TrafficReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrafficReport.ProtoReflect.Descriptor instead.
 func (*TrafficReport) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{5}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *TrafficReport) GetIntervalMillis() uint32 {
@@ -625,7 +706,7 @@ type ProducerTraffic struct {
 
 func (x *ProducerTraffic) Reset() {
 	*x = ProducerTraffic{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[6]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -637,7 +718,7 @@ func (x *ProducerTraffic) String() string {
 func (*ProducerTraffic) ProtoMessage() {}
 
 func (x *ProducerTraffic) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[6]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -650,7 +731,7 @@ func (x *ProducerTraffic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProducerTraffic.ProtoReflect.Descriptor instead.
 func (*ProducerTraffic) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{6}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ProducerTraffic) GetId() uint64 {
@@ -779,7 +860,7 @@ type TopicTraffic struct {
 
 func (x *TopicTraffic) Reset() {
 	*x = TopicTraffic{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[7]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -791,7 +872,7 @@ func (x *TopicTraffic) String() string {
 func (*TopicTraffic) ProtoMessage() {}
 
 func (x *TopicTraffic) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[7]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -804,7 +885,7 @@ func (x *TopicTraffic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicTraffic.ProtoReflect.Descriptor instead.
 func (*TopicTraffic) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{7}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *TopicTraffic) GetTopicId() []byte {
@@ -878,7 +959,7 @@ type TopicFollower struct {
 
 func (x *TopicFollower) Reset() {
 	*x = TopicFollower{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[8]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -890,7 +971,7 @@ func (x *TopicFollower) String() string {
 func (*TopicFollower) ProtoMessage() {}
 
 func (x *TopicFollower) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[8]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -903,7 +984,7 @@ func (x *TopicFollower) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicFollower.ProtoReflect.Descriptor instead.
 func (*TopicFollower) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{8}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *TopicFollower) GetBrokerId() int32 {
@@ -946,7 +1027,7 @@ type Routes struct {
 
 func (x *Routes) Reset() {
 	*x = Routes{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[9]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -958,7 +1039,7 @@ func (x *Routes) String() string {
 func (*Routes) ProtoMessage() {}
 
 func (x *Routes) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[9]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -971,7 +1052,7 @@ func (x *Routes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Routes.ProtoReflect.Descriptor instead.
 func (*Routes) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{9}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Routes) GetTopics() []*RelayedTopic {
@@ -1001,7 +1082,7 @@ type RelayedTopic struct {
 
 func (x *RelayedTopic) Reset() {
 	*x = RelayedTopic{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[10]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1013,7 +1094,7 @@ func (x *RelayedTopic) String() string {
 func (*RelayedTopic) ProtoMessage() {}
 
 func (x *RelayedTopic) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[10]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1026,7 +1107,7 @@ func (x *RelayedTopic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayedTopic.ProtoReflect.Descriptor instead.
 func (*RelayedTopic) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{10}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RelayedTopic) GetName() string {
@@ -1064,7 +1145,7 @@ type BrokerEndpoint struct {
 
 func (x *BrokerEndpoint) Reset() {
 	*x = BrokerEndpoint{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[11]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1076,7 +1157,7 @@ func (x *BrokerEndpoint) String() string {
 func (*BrokerEndpoint) ProtoMessage() {}
 
 func (x *BrokerEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[11]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1089,7 +1170,7 @@ func (x *BrokerEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrokerEndpoint.ProtoReflect.Descriptor instead.
 func (*BrokerEndpoint) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{11}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *BrokerEndpoint) GetBrokerId() int32 {
@@ -1151,7 +1232,7 @@ type SessionResponse struct {
 
 func (x *SessionResponse) Reset() {
 	*x = SessionResponse{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[12]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1163,7 +1244,7 @@ func (x *SessionResponse) String() string {
 func (*SessionResponse) ProtoMessage() {}
 
 func (x *SessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[12]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1176,7 +1257,7 @@ func (x *SessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionResponse.ProtoReflect.Descriptor instead.
 func (*SessionResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{12}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SessionResponse) GetLeaders() []int32 {
@@ -1237,7 +1318,7 @@ type ConnectRequest struct {
 
 func (x *ConnectRequest) Reset() {
 	*x = ConnectRequest{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[13]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1249,7 +1330,7 @@ func (x *ConnectRequest) String() string {
 func (*ConnectRequest) ProtoMessage() {}
 
 func (x *ConnectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[13]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1262,7 +1343,7 @@ func (x *ConnectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectRequest.ProtoReflect.Descriptor instead.
 func (*ConnectRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{13}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ConnectRequest) GetLeader() int32 {
@@ -1287,7 +1368,7 @@ type ConnectResponse struct {
 
 func (x *ConnectResponse) Reset() {
 	*x = ConnectResponse{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[14]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1299,7 +1380,7 @@ func (x *ConnectResponse) String() string {
 func (*ConnectResponse) ProtoMessage() {}
 
 func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[14]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1312,7 +1393,7 @@ func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectResponse.ProtoReflect.Descriptor instead.
 func (*ConnectResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{14}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ConnectResponse) GetPort() uint32 {
@@ -1364,7 +1445,7 @@ type RelayStatus struct {
 
 func (x *RelayStatus) Reset() {
 	*x = RelayStatus{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[15]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1376,7 +1457,7 @@ func (x *RelayStatus) String() string {
 func (*RelayStatus) ProtoMessage() {}
 
 func (x *RelayStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[15]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1389,7 +1470,7 @@ func (x *RelayStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayStatus.ProtoReflect.Descriptor instead.
 func (*RelayStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{15}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RelayStatus) GetListen() string {
@@ -1484,7 +1565,7 @@ type RelayAuthentication struct {
 
 func (x *RelayAuthentication) Reset() {
 	*x = RelayAuthentication{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[16]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1496,7 +1577,7 @@ func (x *RelayAuthentication) String() string {
 func (*RelayAuthentication) ProtoMessage() {}
 
 func (x *RelayAuthentication) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[16]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1509,7 +1590,7 @@ func (x *RelayAuthentication) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayAuthentication.ProtoReflect.Descriptor instead.
 func (*RelayAuthentication) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{16}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RelayAuthentication) GetError() string {
@@ -1556,7 +1637,7 @@ type TopicRoute struct {
 
 func (x *TopicRoute) Reset() {
 	*x = TopicRoute{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[17]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1568,7 +1649,7 @@ func (x *TopicRoute) String() string {
 func (*TopicRoute) ProtoMessage() {}
 
 func (x *TopicRoute) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[17]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1581,7 +1662,7 @@ func (x *TopicRoute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicRoute.ProtoReflect.Descriptor instead.
 func (*TopicRoute) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{17}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *TopicRoute) GetTopic() string {
@@ -1636,7 +1717,7 @@ type RelaySavings struct {
 
 func (x *RelaySavings) Reset() {
 	*x = RelaySavings{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[18]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1648,7 +1729,7 @@ func (x *RelaySavings) String() string {
 func (*RelaySavings) ProtoMessage() {}
 
 func (x *RelaySavings) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[18]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1661,7 +1742,7 @@ func (x *RelaySavings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelaySavings.ProtoReflect.Descriptor instead.
 func (*RelaySavings) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{18}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RelaySavings) GetAvoidedBytes() uint64 {
@@ -1708,7 +1789,7 @@ type RelayTopic struct {
 
 func (x *RelayTopic) Reset() {
 	*x = RelayTopic{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[19]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1720,7 +1801,7 @@ func (x *RelayTopic) String() string {
 func (*RelayTopic) ProtoMessage() {}
 
 func (x *RelayTopic) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[19]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1733,7 +1814,7 @@ func (x *RelayTopic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayTopic.ProtoReflect.Descriptor instead.
 func (*RelayTopic) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{19}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RelayTopic) GetTopicId() string {
@@ -1796,7 +1877,7 @@ type RelayPeer struct {
 
 func (x *RelayPeer) Reset() {
 	*x = RelayPeer{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[20]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1808,7 +1889,7 @@ func (x *RelayPeer) String() string {
 func (*RelayPeer) ProtoMessage() {}
 
 func (x *RelayPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[20]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1821,7 +1902,7 @@ func (x *RelayPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayPeer.ProtoReflect.Descriptor instead.
 func (*RelayPeer) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{20}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RelayPeer) GetBrokerId() int32 {
@@ -1941,7 +2022,7 @@ type RelayZone struct {
 
 func (x *RelayZone) Reset() {
 	*x = RelayZone{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[21]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1953,7 +2034,7 @@ func (x *RelayZone) String() string {
 func (*RelayZone) ProtoMessage() {}
 
 func (x *RelayZone) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[21]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1966,7 +2047,7 @@ func (x *RelayZone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayZone.ProtoReflect.Descriptor instead.
 func (*RelayZone) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{21}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RelayZone) GetName() string {
@@ -2022,7 +2103,7 @@ var File_walbridge_v1_relay_proto protoreflect.FileDescriptor
 
 const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\n" +
-	"\x18walbridge/v1/relay.proto\x12\fwalbridge.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19walbridge/v1/health.proto\"\xa9\x05\n" +
+	"\x18walbridge/v1/relay.proto\x12\fwalbridge.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19walbridge/v1/health.proto\"\xf6\x05\n" +
 	"\x0eSessionRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
@@ -2036,7 +2117,8 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\vcredentials\x18\x19 \x01(\v2\x19.walbridge.v1.CredentialsB\x03\x80\x01\x01R\vcredentials\x12\x1f\n" +
 	"\vlistener_ip\x18\x1a \x01(\tR\n" +
 	"listenerIp\x12#\n" +
-	"\rlistener_port\x18\x1b \x01(\x05R\flistenerPort\x126\n" +
+	"\rlistener_port\x18\x1b \x01(\x05R\flistenerPort\x12K\n" +
+	"\x11connection_limits\x18\x1e \x01(\v2\x1e.walbridge.v1.ConnectionLimitsR\x10connectionLimits\x126\n" +
 	"\afetched\x18( \x03(\v2\x1c.walbridge.v1.FetchedTrafficR\afetched\x1a<\n" +
 	"\x0eFallbacksEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x05R\x03key\x12\x14\n" +
@@ -2048,7 +2130,15 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\x10direct_responses\x18\x04 \x01(\rR\x0fdirectResponses\x1a>\n" +
 	"\x10DirectBytesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xcb\x01\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x8b\x02\n" +
+	"\x10ConnectionLimits\x12\x15\n" +
+	"\x06per_ip\x18\x01 \x01(\x05R\x05perIp\x12\\\n" +
+	"\x10per_ip_overrides\x18\x02 \x03(\v22.walbridge.v1.ConnectionLimits.PerIpOverridesEntryR\x0eperIpOverrides\x12\x14\n" +
+	"\x05total\x18\x03 \x01(\x05R\x05total\x12)\n" +
+	"\x10replica_fetchers\x18\x04 \x01(\x05R\x0freplicaFetchers\x1aA\n" +
+	"\x13PerIpOverridesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"\xcb\x01\n" +
 	"\vCredentials\x122\n" +
 	"\tkey_pairs\x18\x01 \x03(\v2\x15.walbridge.v1.KeyPairR\bkeyPairs\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\tR\x06secret\x12'\n" +
@@ -2231,78 +2321,82 @@ func file_walbridge_v1_relay_proto_rawDescGZIP() []byte {
 }
 
 var file_walbridge_v1_relay_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_walbridge_v1_relay_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_walbridge_v1_relay_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
 var file_walbridge_v1_relay_proto_goTypes = []any{
 	(TopicRule)(0),                // 0: walbridge.v1.TopicRule
 	(*SessionRequest)(nil),        // 1: walbridge.v1.SessionRequest
 	(*FetchedTraffic)(nil),        // 2: walbridge.v1.FetchedTraffic
-	(*Credentials)(nil),           // 3: walbridge.v1.Credentials
-	(*KeyPair)(nil),               // 4: walbridge.v1.KeyPair
-	(*RoutingConfig)(nil),         // 5: walbridge.v1.RoutingConfig
-	(*TrafficReport)(nil),         // 6: walbridge.v1.TrafficReport
-	(*ProducerTraffic)(nil),       // 7: walbridge.v1.ProducerTraffic
-	(*TopicTraffic)(nil),          // 8: walbridge.v1.TopicTraffic
-	(*TopicFollower)(nil),         // 9: walbridge.v1.TopicFollower
-	(*Routes)(nil),                // 10: walbridge.v1.Routes
-	(*RelayedTopic)(nil),          // 11: walbridge.v1.RelayedTopic
-	(*BrokerEndpoint)(nil),        // 12: walbridge.v1.BrokerEndpoint
-	(*SessionResponse)(nil),       // 13: walbridge.v1.SessionResponse
-	(*ConnectRequest)(nil),        // 14: walbridge.v1.ConnectRequest
-	(*ConnectResponse)(nil),       // 15: walbridge.v1.ConnectResponse
-	(*RelayStatus)(nil),           // 16: walbridge.v1.RelayStatus
-	(*RelayAuthentication)(nil),   // 17: walbridge.v1.RelayAuthentication
-	(*TopicRoute)(nil),            // 18: walbridge.v1.TopicRoute
-	(*RelaySavings)(nil),          // 19: walbridge.v1.RelaySavings
-	(*RelayTopic)(nil),            // 20: walbridge.v1.RelayTopic
-	(*RelayPeer)(nil),             // 21: walbridge.v1.RelayPeer
-	(*RelayZone)(nil),             // 22: walbridge.v1.RelayZone
-	nil,                           // 23: walbridge.v1.SessionRequest.FallbacksEntry
-	nil,                           // 24: walbridge.v1.FetchedTraffic.DirectBytesEntry
-	nil,                           // 25: walbridge.v1.SessionResponse.RoutesEntry
-	nil,                           // 26: walbridge.v1.RelayPeer.InlineBytesEntry
-	(*RelayHealth)(nil),           // 27: walbridge.v1.RelayHealth
-	(*timestamppb.Timestamp)(nil), // 28: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 29: google.protobuf.Duration
+	(*ConnectionLimits)(nil),      // 3: walbridge.v1.ConnectionLimits
+	(*Credentials)(nil),           // 4: walbridge.v1.Credentials
+	(*KeyPair)(nil),               // 5: walbridge.v1.KeyPair
+	(*RoutingConfig)(nil),         // 6: walbridge.v1.RoutingConfig
+	(*TrafficReport)(nil),         // 7: walbridge.v1.TrafficReport
+	(*ProducerTraffic)(nil),       // 8: walbridge.v1.ProducerTraffic
+	(*TopicTraffic)(nil),          // 9: walbridge.v1.TopicTraffic
+	(*TopicFollower)(nil),         // 10: walbridge.v1.TopicFollower
+	(*Routes)(nil),                // 11: walbridge.v1.Routes
+	(*RelayedTopic)(nil),          // 12: walbridge.v1.RelayedTopic
+	(*BrokerEndpoint)(nil),        // 13: walbridge.v1.BrokerEndpoint
+	(*SessionResponse)(nil),       // 14: walbridge.v1.SessionResponse
+	(*ConnectRequest)(nil),        // 15: walbridge.v1.ConnectRequest
+	(*ConnectResponse)(nil),       // 16: walbridge.v1.ConnectResponse
+	(*RelayStatus)(nil),           // 17: walbridge.v1.RelayStatus
+	(*RelayAuthentication)(nil),   // 18: walbridge.v1.RelayAuthentication
+	(*TopicRoute)(nil),            // 19: walbridge.v1.TopicRoute
+	(*RelaySavings)(nil),          // 20: walbridge.v1.RelaySavings
+	(*RelayTopic)(nil),            // 21: walbridge.v1.RelayTopic
+	(*RelayPeer)(nil),             // 22: walbridge.v1.RelayPeer
+	(*RelayZone)(nil),             // 23: walbridge.v1.RelayZone
+	nil,                           // 24: walbridge.v1.SessionRequest.FallbacksEntry
+	nil,                           // 25: walbridge.v1.FetchedTraffic.DirectBytesEntry
+	nil,                           // 26: walbridge.v1.ConnectionLimits.PerIpOverridesEntry
+	nil,                           // 27: walbridge.v1.SessionResponse.RoutesEntry
+	nil,                           // 28: walbridge.v1.RelayPeer.InlineBytesEntry
+	(*RelayHealth)(nil),           // 29: walbridge.v1.RelayHealth
+	(*timestamppb.Timestamp)(nil), // 30: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 31: google.protobuf.Duration
 }
 var file_walbridge_v1_relay_proto_depIdxs = []int32{
-	12, // 0: walbridge.v1.SessionRequest.brokers:type_name -> walbridge.v1.BrokerEndpoint
-	6,  // 1: walbridge.v1.SessionRequest.traffic:type_name -> walbridge.v1.TrafficReport
-	23, // 2: walbridge.v1.SessionRequest.fallbacks:type_name -> walbridge.v1.SessionRequest.FallbacksEntry
-	5,  // 3: walbridge.v1.SessionRequest.routing_config:type_name -> walbridge.v1.RoutingConfig
-	3,  // 4: walbridge.v1.SessionRequest.credentials:type_name -> walbridge.v1.Credentials
-	2,  // 5: walbridge.v1.SessionRequest.fetched:type_name -> walbridge.v1.FetchedTraffic
-	24, // 6: walbridge.v1.FetchedTraffic.direct_bytes:type_name -> walbridge.v1.FetchedTraffic.DirectBytesEntry
-	4,  // 7: walbridge.v1.Credentials.key_pairs:type_name -> walbridge.v1.KeyPair
-	8,  // 8: walbridge.v1.TrafficReport.topics:type_name -> walbridge.v1.TopicTraffic
-	7,  // 9: walbridge.v1.TrafficReport.producers:type_name -> walbridge.v1.ProducerTraffic
-	0,  // 10: walbridge.v1.TopicTraffic.rule:type_name -> walbridge.v1.TopicRule
-	9,  // 11: walbridge.v1.TopicTraffic.followers:type_name -> walbridge.v1.TopicFollower
-	11, // 12: walbridge.v1.Routes.topics:type_name -> walbridge.v1.RelayedTopic
-	25, // 13: walbridge.v1.SessionResponse.routes:type_name -> walbridge.v1.SessionResponse.RoutesEntry
-	10, // 14: walbridge.v1.SessionResponse.local_routes:type_name -> walbridge.v1.Routes
-	21, // 15: walbridge.v1.RelayStatus.peers:type_name -> walbridge.v1.RelayPeer
-	22, // 16: walbridge.v1.RelayStatus.zones:type_name -> walbridge.v1.RelayZone
-	19, // 17: walbridge.v1.RelayStatus.savings:type_name -> walbridge.v1.RelaySavings
-	20, // 18: walbridge.v1.RelayStatus.topics:type_name -> walbridge.v1.RelayTopic
-	18, // 19: walbridge.v1.RelayStatus.routes:type_name -> walbridge.v1.TopicRoute
-	5,  // 20: walbridge.v1.RelayStatus.routing_config:type_name -> walbridge.v1.RoutingConfig
-	17, // 21: walbridge.v1.RelayStatus.authentication:type_name -> walbridge.v1.RelayAuthentication
-	27, // 22: walbridge.v1.RelayStatus.health:type_name -> walbridge.v1.RelayHealth
-	28, // 23: walbridge.v1.RelayAuthentication.not_after:type_name -> google.protobuf.Timestamp
-	26, // 24: walbridge.v1.RelayPeer.inline_bytes:type_name -> walbridge.v1.RelayPeer.InlineBytesEntry
-	29, // 25: walbridge.v1.RelayPeer.mean_write:type_name -> google.protobuf.Duration
-	29, // 26: walbridge.v1.RelayPeer.mean_read:type_name -> google.protobuf.Duration
-	28, // 27: walbridge.v1.RelayZone.since:type_name -> google.protobuf.Timestamp
-	10, // 28: walbridge.v1.SessionResponse.RoutesEntry.value:type_name -> walbridge.v1.Routes
-	1,  // 29: walbridge.v1.RelayService.Session:input_type -> walbridge.v1.SessionRequest
-	14, // 30: walbridge.v1.RelayService.Connect:input_type -> walbridge.v1.ConnectRequest
-	13, // 31: walbridge.v1.RelayService.Session:output_type -> walbridge.v1.SessionResponse
-	15, // 32: walbridge.v1.RelayService.Connect:output_type -> walbridge.v1.ConnectResponse
-	31, // [31:33] is the sub-list for method output_type
-	29, // [29:31] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	13, // 0: walbridge.v1.SessionRequest.brokers:type_name -> walbridge.v1.BrokerEndpoint
+	7,  // 1: walbridge.v1.SessionRequest.traffic:type_name -> walbridge.v1.TrafficReport
+	24, // 2: walbridge.v1.SessionRequest.fallbacks:type_name -> walbridge.v1.SessionRequest.FallbacksEntry
+	6,  // 3: walbridge.v1.SessionRequest.routing_config:type_name -> walbridge.v1.RoutingConfig
+	4,  // 4: walbridge.v1.SessionRequest.credentials:type_name -> walbridge.v1.Credentials
+	3,  // 5: walbridge.v1.SessionRequest.connection_limits:type_name -> walbridge.v1.ConnectionLimits
+	2,  // 6: walbridge.v1.SessionRequest.fetched:type_name -> walbridge.v1.FetchedTraffic
+	25, // 7: walbridge.v1.FetchedTraffic.direct_bytes:type_name -> walbridge.v1.FetchedTraffic.DirectBytesEntry
+	26, // 8: walbridge.v1.ConnectionLimits.per_ip_overrides:type_name -> walbridge.v1.ConnectionLimits.PerIpOverridesEntry
+	5,  // 9: walbridge.v1.Credentials.key_pairs:type_name -> walbridge.v1.KeyPair
+	9,  // 10: walbridge.v1.TrafficReport.topics:type_name -> walbridge.v1.TopicTraffic
+	8,  // 11: walbridge.v1.TrafficReport.producers:type_name -> walbridge.v1.ProducerTraffic
+	0,  // 12: walbridge.v1.TopicTraffic.rule:type_name -> walbridge.v1.TopicRule
+	10, // 13: walbridge.v1.TopicTraffic.followers:type_name -> walbridge.v1.TopicFollower
+	12, // 14: walbridge.v1.Routes.topics:type_name -> walbridge.v1.RelayedTopic
+	27, // 15: walbridge.v1.SessionResponse.routes:type_name -> walbridge.v1.SessionResponse.RoutesEntry
+	11, // 16: walbridge.v1.SessionResponse.local_routes:type_name -> walbridge.v1.Routes
+	22, // 17: walbridge.v1.RelayStatus.peers:type_name -> walbridge.v1.RelayPeer
+	23, // 18: walbridge.v1.RelayStatus.zones:type_name -> walbridge.v1.RelayZone
+	20, // 19: walbridge.v1.RelayStatus.savings:type_name -> walbridge.v1.RelaySavings
+	21, // 20: walbridge.v1.RelayStatus.topics:type_name -> walbridge.v1.RelayTopic
+	19, // 21: walbridge.v1.RelayStatus.routes:type_name -> walbridge.v1.TopicRoute
+	6,  // 22: walbridge.v1.RelayStatus.routing_config:type_name -> walbridge.v1.RoutingConfig
+	18, // 23: walbridge.v1.RelayStatus.authentication:type_name -> walbridge.v1.RelayAuthentication
+	29, // 24: walbridge.v1.RelayStatus.health:type_name -> walbridge.v1.RelayHealth
+	30, // 25: walbridge.v1.RelayAuthentication.not_after:type_name -> google.protobuf.Timestamp
+	28, // 26: walbridge.v1.RelayPeer.inline_bytes:type_name -> walbridge.v1.RelayPeer.InlineBytesEntry
+	31, // 27: walbridge.v1.RelayPeer.mean_write:type_name -> google.protobuf.Duration
+	31, // 28: walbridge.v1.RelayPeer.mean_read:type_name -> google.protobuf.Duration
+	30, // 29: walbridge.v1.RelayZone.since:type_name -> google.protobuf.Timestamp
+	11, // 30: walbridge.v1.SessionResponse.RoutesEntry.value:type_name -> walbridge.v1.Routes
+	1,  // 31: walbridge.v1.RelayService.Session:input_type -> walbridge.v1.SessionRequest
+	15, // 32: walbridge.v1.RelayService.Connect:input_type -> walbridge.v1.ConnectRequest
+	14, // 33: walbridge.v1.RelayService.Session:output_type -> walbridge.v1.SessionResponse
+	16, // 34: walbridge.v1.RelayService.Connect:output_type -> walbridge.v1.ConnectResponse
+	33, // [33:35] is the sub-list for method output_type
+	31, // [31:33] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_walbridge_v1_relay_proto_init() }
@@ -2311,14 +2405,14 @@ func file_walbridge_v1_relay_proto_init() {
 		return
 	}
 	file_walbridge_v1_health_proto_init()
-	file_walbridge_v1_relay_proto_msgTypes[18].OneofWrappers = []any{}
+	file_walbridge_v1_relay_proto_msgTypes[19].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_walbridge_v1_relay_proto_rawDesc), len(file_walbridge_v1_relay_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   26,
+			NumMessages:   28,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

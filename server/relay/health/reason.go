@@ -88,7 +88,7 @@ var reasons = map[Reason]explanation{
 		"run walbridge doctor on the follower's host"},
 	"upload_timeout": {true, "sent inline: the leader's agent does not upload in time",
 		"check the leader's log, CPU load and GC pauses"},
-	"buffer_full": {true, "sent inline: the leader's daemon has reached a memory limit", "raise relay.buffer_size"},
+	"buffer_full": {true, "sent inline: a daemon has reached its memory limit", "raise relay.buffer_size on both"},
 	"parse_error": {true, "sent inline: the Fetch responses cannot be parsed", "upgrade Walbridge"},
 }
 

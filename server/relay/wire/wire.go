@@ -46,6 +46,8 @@ const (
 	// maxAck leaves room for the routes, and matches gRPC's default limit for the message to the agent.
 	maxAck     = 4 << 20
 	maxControl = 16 << 10
+	// maxHandshake is small because the sender may be unauthenticated.
+	maxHandshake = 4 << 10
 	// maxCompressed bounds a compressed payload, before and after decompression. Larger payloads are mostly records,
 	// which producers compress.
 	maxCompressed = 1 << 20
@@ -53,7 +55,7 @@ const (
 
 // maxPayload holds the limit of each valid kind.
 var maxPayload = [256]int{
-	KindHandshake: maxControl, KindAck: maxAck, KindHeartbeat: maxControl, KindResend: maxControl,
+	KindHandshake: maxHandshake, KindAck: maxAck, KindHeartbeat: maxControl, KindResend: maxControl,
 	KindRequest: MaxRequest, KindRequest | compressed: maxCompressed,
 	KindPointers: MaxMessage, KindPointers | compressed: maxCompressed,
 	KindInline: MaxInline,

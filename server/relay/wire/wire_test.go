@@ -49,7 +49,7 @@ func TestMessages(t *testing.T) {
 
 func TestSizeLimits(t *testing.T) {
 	for kind, limit := range map[Kind]int{
-		KindHandshake: 16 << 10, KindHeartbeat: 16 << 10, KindResend: 16 << 10, KindAck: 4 << 20, KindRequest: 8 << 20,
+		KindHandshake: 4 << 10, KindHeartbeat: 16 << 10, KindResend: 16 << 10, KindAck: 4 << 20, KindRequest: 8 << 20,
 		KindPointers: 64 << 20, KindRequest | compressed: 1 << 20, KindPointers | compressed: 1 << 20,
 	} {
 		_, _, err := New(reader{Reader: bytes.NewReader(header(kind, limit))}).Next()

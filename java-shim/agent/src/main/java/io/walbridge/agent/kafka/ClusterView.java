@@ -2,6 +2,7 @@
 package io.walbridge.agent.kafka;
 
 import io.walbridge.proto.v1.BrokerEndpoint;
+import io.walbridge.proto.v1.ConnectionLimits;
 import io.walbridge.proto.v1.Credentials;
 import io.walbridge.proto.v1.SessionRequest;
 import org.apache.kafka.common.Node;
@@ -24,6 +25,7 @@ public final class ClusterView {
     private final String listener;
     private final SessionRequest self;
     private final ListenerKeys keys;
+    private final ConnectionLimitsView limits;
     private SessionRequest last;
     /** The MetadataImage from which {@link #last} was built. */
     private Object image;
@@ -37,6 +39,7 @@ public final class ClusterView {
             Object config = (Object) hooks.config.invokeExact(replicaManager);
             Object listenerName = (Object) relay.listenerName.invokeExact(config);
             listener = (String) (Object) relay.listenerValue.invokeExact(listenerName);
+            limits = new ConnectionLimitsView(listener);
             self = boundAddress(config().values().get("listeners"), listener).setClusterId(clusterId)
                     .setBrokerId(brokerId)
                     .setSecurityProtocol(((Enum<?>) (Object) relay.securityProtocol.invokeExact(config)).name())
@@ -105,8 +108,11 @@ public final class ClusterView {
     public SessionRequest snapshot(boolean enabled) {
         return HookCallException.call(() -> {
             Object newest = (Object) hooks.image.invokeExact(metadataCache);
-            if (last == null || newest != image || enabled != last.getEnabled()) {
-                SessionRequest view = read(newest, enabled);
+            ConnectionLimits current =
+                    limits.get((AbstractConfig) (Object) hooks.appliedConfig.invokeExact((Object) config()));
+            if (last == null || newest != image || enabled != last.getEnabled()
+                    || !current.equals(last.getConnectionLimits())) {
+                SessionRequest view = read(newest, enabled).toBuilder().setConnectionLimits(current).build();
                 last = view.equals(last) ? last : view;
                 image = newest;
             }
