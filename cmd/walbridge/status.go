@@ -71,7 +71,9 @@ func (o *statusOptions) run(ctx context.Context, w io.Writer) error {
 		return err
 	}
 	defer conn.Close()
-	request := &walbridgev1.GetStatusRequest{Topics: o.output == "json", Scope: walbridgev1.RelayScope_RELAY_SCOPE_BROKER}
+	request := &walbridgev1.GetStatusRequest{
+		Topics: o.output == "json", Scope: walbridgev1.RelayScope_RELAY_SCOPE_BROKER,
+	}
 	if o.cluster {
 		request.Scope = walbridgev1.RelayScope_RELAY_SCOPE_CLUSTER
 	}

@@ -43,10 +43,11 @@ func TestPrintStatus(t *testing.T) {
 			problems {leaders: 2 followers: 1 cause {reason: "a" detail: "refused" remedy: "start it"}}
 			flows {leader: 1 follower: 3 traffic {replicated_bytes_per_second: 4e6 avoided_ratio: 0.999}}
 			flows {leader: 2 follower: 1 failing: true cause {reason: "a" detail: "refused" remedy: "start it"}}
-			direct_topics {topic: "orders" bytes_per_second: 4e6 cause {reason: "policy" detail: "slow" remedy: "batch"}}
-			}}`, []string{
+			direct_topics {topic: "orders" bytes_per_second: 4e6
+			cause {reason: "policy" detail: "slow" remedy: "batch"}}}}`, []string{
 			"verdict FAILING", "avoided 49% of 8.00 MB/s", "net savings $0.38 per hour in the cluster and -$0.02 on",
-			"problem leader 2, follower 1: refused -> start it partial the fetches of broker 2 are not included: refused L",
+			"problem leader 2, follower 1: refused -> start it partial",
+			"the fetches of broker 2 are not included: refused L",
 			"2 1 0.00 MB/s 0.00 MB/s 0% FAILING refused 1 3 4.00 MB/s 0.00 MB/s 99% ok -",
 			"orders 4.00 MB/s slow -> batch daemon",
 		}},

@@ -68,7 +68,8 @@ func TestStatusMatchesTraffic(t *testing.T) {
 		}
 	}
 	step := func(name string, test func(t *testing.T)) {
-		require.True(t, t.Run(name, func(t *testing.T) { test(t); c.compareTraffic(t) }), "later steps depend on this one")
+		passed := t.Run(name, func(t *testing.T) { test(t); c.compareTraffic(t) })
+		require.True(t, passed, "later steps depend on it")
 	}
 
 	awaitStatus(t, first, 0, "disabled: ")
@@ -263,7 +264,8 @@ func awaitStatus(t *testing.T, z *testbed.Zone, wantCode int, texts ...string) (
 		stdout, exitCode := statusCommand(t, z)
 		output = strings.Join(strings.Fields(string(stdout)), " ")
 		require.NotRegexp(t, "rpc error|UNAVAILABLE|DEADLINE_EXCEEDED", output)
-		if exitCode != wantCode || slices.ContainsFunc(texts, func(s string) bool { return !strings.Contains(output, s) }) {
+		isMissing := func(text string) bool { return !strings.Contains(output, text) }
+		if exitCode != wantCode || slices.ContainsFunc(texts, isMissing) {
 			return fmt.Errorf("exit code %d:\n%s", exitCode, stdout)
 		}
 		t.Logf("%s:\n%s", z.Name, stdout)

@@ -56,7 +56,8 @@ func (r *Relay) StatusOf(ctx context.Context, scope walbridgev1.RelayScope) *wal
 func (r *Relay) isListening(ctx context.Context, broker *walbridgev1.BrokerEndpoint) bool {
 	ctx, cancel := context.WithTimeout(ctx, brokerCheckTimeout)
 	defer cancel()
-	c, err := r.opts.Network.Dial(ctx, r.source, net.JoinHostPort(broker.GetHost(), strconv.Itoa(int(broker.GetPort()))))
+	address := net.JoinHostPort(broker.GetHost(), strconv.Itoa(int(broker.GetPort())))
+	c, err := r.opts.Network.Dial(ctx, r.source, address)
 	if err == nil {
 		_ = c.Close()
 	}

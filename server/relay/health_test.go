@@ -2,6 +2,7 @@ package relay_test
 
 import (
 	"bytes"
+	"fmt"
 	"io"
 	"log/slog"
 	"testing"
@@ -55,6 +56,7 @@ func TestCausesOfDirectFetches(t *testing.T) {
 		health.StoreUnavailable: cooldown("the leader's daemon cannot write to any bucket in time"),
 	} {
 		var log bytes.Buffer
+		faults := map[bool]int{true: 1}[reason.IsFault()]
 		runCluster(t, string(reason), func(t *testing.T, f *fixture) {
 			cause(f)
 			f.report(f.leader)
@@ -64,11 +66,11 @@ func TestCausesOfDirectFetches(t *testing.T) {
 			require.Equal(t, reason.IsFault(), h.Verdict == walbridgev1.RelayVerdict_RELAY_VERDICT_FAILING)
 			require.InDelta(t, 2000, h.Traffic.CrossAzBytesPerSecond, 100)
 			require.Equal(t, reason != health.Fenced, h.DirectTopics[0].Cause.Remedy != "")
-			require.Contains(t, scrape(f.follower), map[bool]string{true: "failing 1", false: "failing 0"}[reason.IsFault()])
+			require.Contains(t, scrape(f.follower), fmt.Sprint("failing ", faults))
 		}, func(o *relaytest.Options) {
 			o.Logger = slog.New(slog.NewTextHandler(io.MultiWriter(&log, t.Output()), nil))
 		})
-		require.Equal(t, map[bool]int{true: 1}[reason.IsFault()], bytes.Count(log.Bytes(), []byte("relay: failing")), reason)
+		require.Equal(t, faults, bytes.Count(log.Bytes(), []byte("relay: failing")), reason)
 	}
 	runCluster(t, "different secrets", func(_ *testing.T, f *fixture) {
 		f.follower.Metadata.Credentials = &walbridgev1.Credentials{Secret: secret + "x"}
@@ -117,7 +119,8 @@ func TestHealthOfRelayedFetches(t *testing.T) {
 		require.Equal(t, walbridgev1.RelayVerdict_RELAY_VERDICT_WORKING, h.Verdict)
 		require.EqualValues(t, 10*health.Window*fetchBytes, h.Traffic.ReplicatedBytes)
 		require.InDelta(t, 0.98, h.Traffic.AvoidedRatio, 0.02)
-		require.Subset(t, scrape(f.follower), []string{`replicated_bytes_total{leader="1"} 1.4e+06`, "agent_connected 1"})
+		require.Subset(t, scrape(f.follower),
+			[]string{`replicated_bytes_total{leader="1"} 1.4e+06`, "agent_connected 1"})
 
 		f.faults.Set(faulty.Faults{Corrupt: 1}, faulty.Read)
 		h = fetch()

@@ -92,7 +92,8 @@ func TestMerge(t *testing.T) {
 	require.Equal(t, 3.0, h.GetDollarsPerHour())
 	require.Len(t, h.DirectTopics, 1)
 	topic := h.DirectTopics[0]
-	require.Equal(t, []any{50.0, "is slow", "batch"}, []any{topic.BytesPerSecond, topic.Cause.Detail, topic.Cause.Remedy})
+	require.Equal(t, []any{50.0, "is slow", "batch"},
+		[]any{topic.BytesPerSecond, topic.Cause.Detail, topic.Cause.Remedy})
 	require.Equal(t, "FAILING 50 slow[2] [3]", summarize(Merge(1, reports, true)))
 
 	var inline Sample // Only the leader observes it.

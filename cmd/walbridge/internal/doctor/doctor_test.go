@@ -155,7 +155,8 @@ func TestRelayProblemsFail(t *testing.T) {
 	ck.checkRelay(status)
 	require.Zero(t, CountProblems(ck.findings))
 	status.Health.Problems = []*walbridgev1.RelayProblem{{
-		Leaders: []int32{4}, Followers: []int32{1, 2}, Cause: &walbridgev1.RelayCause{Detail: "refused", Remedy: "start it"},
+		Leaders: []int32{4}, Followers: []int32{1, 2},
+		Cause: &walbridgev1.RelayCause{Detail: "refused", Remedy: "start it"},
 	}}
 	ck.checkRelay(status)
 	require.Equal(t, []backends.Finding{
