@@ -33,7 +33,7 @@ import (
 // TestStatusMatchesTraffic takes a loaded cluster through the misconfigurations of the field trials. After each one, it
 // compares the cross-AZ bytes that status has reported since the previous one with the packets between the hosts.
 func TestStatusMatchesTraffic(t *testing.T) {
-	const secretKey = "walbridge.relay.secret"
+	const secretKey, overridesKey = "walbridge.relay.secret", "max.connections.per.ip.overrides"
 	brokers := fixture.Security{Mechanism: "PLAIN"}.Kafka(t)
 	secret := brokers.Properties[secretKey]
 	delete(brokers.Properties, secretKey)
@@ -93,6 +93,12 @@ func TestStatusMatchesTraffic(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, 1.0, failing)
 		require.Regexp(t, "relay: failing.*"+health.PeerUnreachable, fixture.ReadFile(t, first.Daemon.LogFile()))
+	})
+	step("per-IP limit", func(t *testing.T) {
+		restartThird(t, config)
+		configureSecond(t, overridesKey, second.Host().Address+":8")
+		awaitProblem(t, first, 2, health.ConnectionLimit, overridesKey)
+		configureSecond(t, overridesKey, "")
 	})
 	step("wrong broker id", func(t *testing.T) {
 		restartThird(t, strings.Replace(config, "broker_id: 3", "broker_id: 7", 1))
