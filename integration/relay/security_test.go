@@ -22,10 +22,10 @@ func TestSecurityProtocols(t *testing.T) {
 	protocols := map[string]fixture.Security{
 		"SSL":                    {CA: ca},
 		"SASL_SSL_SCRAM-SHA-512": {CA: ca, Mechanism: "SCRAM-SHA-512"},
+		"SASL_PLAINTEXT_PLAIN":   {Mechanism: "PLAIN"},
 	}
 	if fixture.Soak() {
 		protocols["PLAINTEXT"] = fixture.Security{}
-		protocols["SASL_PLAINTEXT_PLAIN"] = fixture.Security{Mechanism: "PLAIN"}
 		protocols["SASL_PLAINTEXT_SCRAM-SHA-256"] = fixture.Security{Mechanism: "SCRAM-SHA-256"}
 		protocols["SASL_SSL_PLAIN"] = fixture.Security{CA: ca, Mechanism: "PLAIN"}
 	}

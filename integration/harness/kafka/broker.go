@@ -29,6 +29,8 @@ type Broker struct {
 	LogDirs []string
 	// Properties are written to server.properties at the next Start.
 	Properties map[string]string
+	// Hostname, if set, is advertised instead of Network.ProxyHost from the next Start on. It must resolve to it.
+	Hostname string
 	// Options are additional JVM options for the next Start, after the cluster-wide options.
 	Options []string
 

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	_ "embed"
 	"fmt"
 	"maps"
@@ -76,7 +77,8 @@ func (b *Broker) defaults() map[string]string {
 		p["inter.broker.listener.name"] = "BROKERS"
 		p["listener.security.protocol.map"] += ",BROKERS:" + b.cluster.cfg.Protocol
 		p["listeners"] += ",BROKERS://" + b.at(b.interBrokerPort)
-		p["advertised.listeners"] += ",BROKERS://" + net.JoinHostPort(b.network.ProxyHost, strconv.Itoa(b.interBrokerPort))
+		host := cmp.Or(b.Hostname, b.network.ProxyHost)
+		p["advertised.listeners"] += ",BROKERS://" + net.JoinHostPort(host, strconv.Itoa(b.interBrokerPort))
 	}
 	return p
 }

@@ -19,6 +19,7 @@ type proxies struct {
 	brokerBytes atomic.Int64 // bytes between brokers
 	daemonBytes atomic.Int64 // bytes between daemons
 	listeners   []net.Listener
+	sourceNAT   bool
 
 	mu     sync.Mutex
 	closed bool
@@ -66,6 +67,9 @@ func (p *proxies) serve(client *net.TCPConn, host string, port int) {
 	if outbound.from != 0 {
 		counter = &p.daemonBytes
 		dialer.LocalAddr = &net.TCPAddr{IP: net.IPv4(source[0], source[1], source[2], 2)}
+		if p.sourceNAT {
+			dialer.LocalAddr = &net.TCPAddr{IP: net.IPv4(source[0], source[1], source[2], 4)}
+		}
 	} else {
 		outbound.from = peekBrokerID(from)
 	}

@@ -41,6 +41,8 @@ type Config struct {
 	// Namespaces puts each zone into its own network namespace, which requires root. Otherwise the zones use loopback
 	// addresses, and proxies count the traffic between brokers and between daemons.
 	Namespaces bool
+	// SourceNAT makes the proxies connect from an address that no broker advertises. It has no effect with Namespaces.
+	SourceNAT bool
 	// Delay is the one-way cross-AZ latency. It requires Namespaces.
 	Delay time.Duration
 	// MTU is [netns.Network.MTU]. It requires Namespaces.
@@ -111,7 +113,7 @@ type Testbed struct {
 // Start returns once every broker has joined the cluster. The relay is initially disabled; see [Testbed.Relay].
 func Start(ctx context.Context, cfg Config) (_ *Testbed, err error) {
 	cfg.Zones = cmp.Or(cfg.Zones, 3)
-	t := &Testbed{cfg: cfg}
+	t := &Testbed{cfg: cfg, proxies: proxies{sourceNAT: cfg.SourceNAT}}
 	defer func() {
 		if err != nil {
 			t.Close()
