@@ -175,7 +175,8 @@ func startDNS(t *testing.T, hosts map[string]string, delay time.Duration) (resol
 			}
 			m.Response, m.Authoritative, m.Additionals = true, true, nil
 			q := m.Questions[0]
-			if a := net.ParseIP(hosts[strings.TrimSuffix(q.Name.String(), ".")]); a != nil && q.Type == dnsmessage.TypeA {
+			a := net.ParseIP(hosts[strings.TrimSuffix(q.Name.String(), ".")])
+			if a != nil && q.Type == dnsmessage.TypeA {
 				m.Answers = []dnsmessage.Resource{{
 					Header: dnsmessage.ResourceHeader{Name: q.Name, Class: q.Class},
 					Body:   &dnsmessage.AResource{A: [4]byte(a.To4())},
