@@ -45,6 +45,9 @@ type Environment struct {
 // tracing, SIGHUP handling and systemd notifications.
 func Serve(ctx context.Context, c *config.Config, env Environment) error {
 	logger, level := newLogger(c.Log)
+	if err := protectMemory(); err != nil {
+		return fmt.Errorf("disable core dumps: %w", err)
+	}
 	TuneGC()
 	limitMemory(c)
 	registry := env.Registry

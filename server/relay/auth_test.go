@@ -156,6 +156,7 @@ func TestPeerImpersonation(t *testing.T) {
 			for _, config := range s.impostors(f, 2) {
 				require.Error(t, f.tryAsFollower(config))
 			}
+			require.Contains(t, strings.Join(scrape(f.leader), "\n"), `connections_rejected_total{reason="unauthenticated"}`)
 			require.Equal(t, fetchBytes, f.fetchNext(), "the real follower is unaffected")
 		}, s.apply)
 

@@ -113,6 +113,8 @@ func (r *Relay) acceptPeer(ctx context.Context, c net.Conn) (*wire.Conn, *relayv
 		err = errUnknownBroker
 	} else if err = health.Authentication.Wrap(r.auth.Verify(ctx, md.credentials, c, follower)); err == nil {
 		err = r.checkHandshake(h)
+	} else if !follower.GetFenced() { // The certificate of a restarting broker cannot be verified yet.
+		r.limits.reject(c.RemoteAddr(), "unauthenticated", "follower", h.GetFollower(), "err", err)
 	}
 	_ = c.SetDeadline(time.Now().Add(2 * handshakeTimeout)) // Includes the connection to the broker.
 	if err != nil {

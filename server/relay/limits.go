@@ -50,7 +50,7 @@ func newLimits(opts Options) *limits {
 		rejected: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "walbridge_relay_connections_rejected_total",
 			Help: "Connections to the relay's ports that were closed, by reason: evicted before authentication, " +
-				"too_many after it, or unannounced on the loopback port.",
+				"unauthenticated, too_many after authentication, or unannounced on the loopback port.",
 		}, []string{"reason"}),
 	}
 	if opts.Registerer != nil {
@@ -69,9 +69,11 @@ func (l *limits) forResponse(n int) *buffer.Budget {
 }
 
 // reject counts a closed connection. It logs only some, so that a flood does not fill the log.
-func (l *limits) reject(from net.Addr, reason string) {
+func (l *limits) reject(from net.Addr, reason string, details ...any) {
 	l.rejected.WithLabelValues(reason).Inc()
-	l.logOnce.Do(func() { l.logger.Warn("relay: connection rejected", "from", from.String(), "reason", reason) })
+	l.logOnce.Do(func() {
+		l.logger.With(details...).Warn("relay: connection rejected", "from", from.String(), "reason", reason)
+	})
 }
 
 // admit counts an authenticated connection until release is called. It fails if that would exceed a limit.

@@ -84,8 +84,8 @@ var reasons = map[Reason]explanation{
 
 	"store_timeout": {true, "sent inline: bucket writes fail or time out",
 		"run walbridge doctor on the leader's host; if the buckets are slow, raise relay.latency_target"},
-	"read_failed": {true, "sent inline: the follower cannot read the bucket",
-		"run walbridge doctor on the follower's host"},
+	"read_failed": {true, "sent inline: the follower cannot read or authenticate the stored records",
+		"run walbridge doctor on the follower's host; if its daemon logs failed authentication, audit the bucket's writers"},
 	"upload_timeout": {true, "sent inline: the leader's agent does not upload in time",
 		"check the leader's log, CPU load and GC pauses"},
 	"buffer_full": {true, "sent inline: a daemon has reached its memory limit", "raise relay.buffer_size on both"},

@@ -106,7 +106,7 @@ func (o Options) Explain(err error) error {
 		case errors.Is(dialErr, syscall.ECONNREFUSED):
 			return fmt.Errorf("the daemon is not running: connection refused at %s", path)
 		case errors.Is(dialErr, fs.ErrPermission):
-			return fmt.Errorf("cannot connect to %s: permission denied; run as a member of socket.group", path)
+			return fmt.Errorf("cannot connect to %s: permission denied; run as root or as the daemon's user", path)
 		}
 	}
 	return fmt.Errorf("daemon at %s: %w%s", o.Target, err, o.hint(err))
