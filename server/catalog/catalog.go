@@ -1,5 +1,5 @@
 // Package catalog reads stored data. [Walk] traverses the directory tree, [Frames] scans one object, [Catalog] indexes
-// sections by partition, and [SectionReader] reads their record batches. It never writes or deletes.
+// the stored offsets by partition, and [ReadBatches] reads their record batches. It never writes or deletes.
 package catalog
 
 import (
@@ -18,8 +18,6 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
-	"github.com/walbridge/walbridge/server/catalog/storedlog"
-	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/incarnation"
 )
 
@@ -58,8 +56,8 @@ type Problem struct {
 const (
 	// maxProblems bounds a report, since a failed disk can corrupt every object.
 	maxProblems = 1000
-	// concurrency limits the time windows that are read concurrently, and the concurrent object reads in each.
-	concurrency = 8
+	// Limits on the time windows that are read concurrently, and on the concurrent object reads in each.
+	concurrency, objectConcurrency = 8, 16
 	// Read-ahead in bytes for frame.IndexOnly and frame.Whole scans.
 	indexScanReadAhead, fullScanReadAhead = 64 << 10, 16 << 20
 )
@@ -72,7 +70,8 @@ type Store interface {
 	ReadValid(ctx context.Context, name string, length int, off int64, valid func([]byte) error) ([]byte, error)
 }
 
-// Catalog is an in-memory index of stored sections. Do not access its fields while Read or ReadSince runs.
+// Catalog is an in-memory index of stored offsets. Its size depends on the number of partitions and time windows, not
+// on the number of sections. Do not access its fields while Read or ReadSince runs.
 type Catalog struct {
 	cluster          string
 	store            Store
@@ -80,39 +79,50 @@ type Catalog struct {
 	filter           func(*framev1.Entry) bool
 	objects          atomic.Int64
 
-	mu sync.Mutex
-	// Sections uses about 100 bytes of memory per section.
-	Sections map[Partition][]storedlog.Section
+	mu         sync.Mutex
+	partitions map[Partition]*partitionIndex
 	// Corrupt counts objects that cannot be read to the end. Problems describes the first 1,000.
 	Corrupt  int
 	Problems []Problem
 }
 
 // New returns an empty Catalog that indexes the restorable entries accepted by filter. Calls to filter are serialized.
+// It must not depend on offsets, because one entry represents all sections of a partition and leader state in a window.
 // If unreplicatedOnly is set, only RF=1 data is indexed.
 func New(cluster string, store Store, unreplicatedOnly bool, filter func(*framev1.Entry) bool) *Catalog {
 	return &Catalog{
 		cluster: cluster, store: store, unreplicatedOnly: unreplicatedOnly, filter: filter,
-		Sections: map[Partition][]storedlog.Section{},
+		partitions: map[Partition]*partitionIndex{},
 	}
 }
 
-// Objects returns the number of objects read so far. It may be called concurrently with Read.
+// Objects returns the number of objects indexed so far. It may be called concurrently with Read.
 func (c *Catalog) Objects() int64 { return c.objects.Load() }
+
+// Has reports whether the catalog contains any section of the partition.
+func (c *Catalog) Has(p Partition) bool { return c.partitions[p] != nil }
 
 // Read indexes all objects of the cluster. It fails if too few buckets are reachable for a complete listing.
 func (c *Catalog) Read(ctx context.Context) error { return c.walk(ctx, Root(c.cluster, nil), "") }
+
+// errReplicated stops the scan of an incarnation that contains no RF=1 data.
+var errReplicated = errors.New("the incarnation contains only replicated data")
 
 // incarnationKind tracks whether an incarnation contains only replicated data and can be skipped. Its claim (see
 // [incarnation.Claim]) is not sufficient, because a failed daemon start may have left a claim with the same number, so
 // an object must confirm the kind.
 type incarnationKind struct {
-	isClaimReplicated bool        // the claim's kind is Replicated or Relayed
-	hasReplicatedData atomic.Bool // an object contains replicated data
+	isClaimReplicated bool // the claim's kind is Replicated or Relayed
+	isConfirmed       atomic.Bool
 }
 
-func (k *incarnationKind) isReplicated() bool {
-	return k.isClaimReplicated && k.hasReplicatedData.Load()
+// check returns errReplicated if the entry confirms the claim.
+func (k *incarnationKind) check(e *framev1.Entry) error {
+	if k.isClaimReplicated && (e.GetRelayed() || e.GetReplicated()) {
+		k.isConfirmed.Store(true)
+		return errReplicated
+	}
+	return nil
 }
 
 // walk indexes the time windows below root, skipping those whose path sorts before since.
@@ -137,8 +147,8 @@ func (c *Catalog) walk(ctx context.Context, root Dir, since string) error {
 					(owner.Kind == incarnation.Replicated || owner.Kind == incarnation.Relayed)
 			}
 		case WindowLevel:
-			if s := current; dir.Path >= since {
-				group.Go(func() error { return c.readWindow(ctx, s, dir.Path) })
+			if kind := current; dir.Path >= since {
+				group.Go(func() error { return c.readWindow(ctx, kind, dir.Path) })
 			}
 		}
 		return nil
@@ -146,96 +156,36 @@ func (c *Catalog) walk(ctx context.Context, root Dir, since string) error {
 	return errors.Join(group.Wait(), err)
 }
 
-// readWindow indexes a time window. If an object is deleted concurrently, it lists the window again, because GC
-// archives data under a retention pin before it deletes the object.
-func (c *Catalog) readWindow(ctx context.Context, s *incarnationKind, dir string) error {
-	visited := map[string]bool{}
-	for !s.isReplicated() {
-		if deleted, err := c.readNewObjects(ctx, s, dir, visited); err != nil || !deleted {
-			return err
-		}
+func (c *Catalog) readWindow(ctx context.Context, kind *incarnationKind, dir string) error {
+	if kind.isConfirmed.Load() {
+		return nil
 	}
-	return nil
-}
-
-// readNewObjects indexes the window's unvisited objects and reports whether any was deleted after it was listed.
-func (c *Catalog) readNewObjects(
-	ctx context.Context, s *incarnationKind, dir string, visited map[string]bool,
-) (bool, error) {
-	var deleted atomic.Bool
-	group, groupCtx := errgroup.WithContext(ctx)
-	group.SetLimit(concurrency)
-	for object, err := range c.store.List(ctx, dir) {
-		if err != nil {
-			return false, errors.Join(group.Wait(), err)
-		}
-		cluster, id, err := frame.ParseName(object.Name)
-		if err != nil || cluster != c.cluster || visited[object.Name] {
-			continue
-		}
-		visited[object.Name] = true
-		group.Go(func() error {
-			if s.isReplicated() {
-				return nil
-			}
-			err := c.readObject(groupCtx, s, id, object)
-			if errors.Is(err, backends.ErrNotFound) {
-				deleted.Store(true)
-				return nil
-			}
-			return err
-		})
+	w, err := ListWindow(ctx, c.store, dir)
+	if err != nil {
+		return err
 	}
-	err := group.Wait()
-	return deleted.Load(), err
-}
-
-// readObject indexes an object. Corruption is recorded in Problems and is not an error.
-func (c *Catalog) readObject(ctx context.Context, s *incarnationKind, id frame.ObjectID, listed backends.Object) error {
-	c.objects.Add(1)
-	for f, err := range Frames(ctx, c.store, listed, frame.IndexOnly) {
-		switch {
-		case errors.Is(err, backends.ErrChecksum), errors.Is(err, frame.ErrVersion):
-			c.addProblem(listed.Name, err)
-			return nil
-		case err != nil:
-			return err
-		}
-		x := f.Index
-		if x.GetClusterId() != c.cluster || x.GetBrokerId() != id.Broker || x.GetIncarnation() != id.Incarnation {
-			c.addProblem(listed.Name, fmt.Errorf("frame at %d belongs to broker %d, incarnation %d, cluster %s",
-				f.Position, x.GetBrokerId(), x.GetIncarnation(), x.GetClusterId()))
-			return nil
-		}
-		if e := x.GetEntries()[0]; e.GetRelayed() || e.GetReplicated() {
-			if s.hasReplicatedData.Store(true); s.isReplicated() {
-				return nil
-			}
-		}
-		c.add(listed, f)
+	summary, err := w.summarize(ctx, c.store, kind.check)
+	if errors.Is(err, errReplicated) {
+		return nil
 	}
-	return nil
-}
-
-func (c *Catalog) add(object backends.Object, f frame.Scanned) {
+	if err != nil {
+		return err
+	}
+	c.objects.Add(int64(len(w.Objects)))
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, e := range f.Index.GetEntries() {
+	c.Corrupt += len(summary.Problems)
+	c.Problems = append(c.Problems, summary.Problems[:min(len(summary.Problems), maxProblems-len(c.Problems))]...)
+	for _, g := range summary.Groups {
+		e := g.GetLastEntry()
 		if !e.GetRestorable() || c.unreplicatedOnly && e.GetReplicated() || !c.filter(e) {
 			continue
 		}
 		p := PartitionOf(e)
-		sections := storedlog.Append(c.Sections[p], e, object.Name, f.Position)
-		sections[len(sections)-1].Durable = f.Position+f.Size() <= object.DurableSize
-		c.Sections[p] = sections
+		if c.partitions[p] == nil {
+			c.partitions[p] = &partitionIndex{groups: map[groupKey]*offsetGroup{}}
+		}
+		c.partitions[p].add(dir, g)
 	}
-}
-
-func (c *Catalog) addProblem(object string, err error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.Corrupt++
-	if len(c.Problems) < maxProblems {
-		c.Problems = append(c.Problems, Problem{object, err.Error()})
-	}
+	return nil
 }

@@ -33,9 +33,9 @@ func TestReadCoalescing(t *testing.T) {
 		{section("b", maxReadBytes+2, 9), section("a", 0, 10)}, // Storage order differs from log order.
 	}
 	var got []string
-	for s, pending := nextRead(logs); s != nil; s, pending = nextRead(logs) {
+	for s := nextRead(logs); s != nil; s = nextRead(logs) {
 		read := fmt.Sprintf("%s %d-%d:", s.object, s.start, s.end)
-		for _, p := range pending {
+		for _, p := range s.parts {
 			read += fmt.Sprintf(" %d@%d", p.log, p.Section.Position)
 		}
 		got = append(got, read)
@@ -53,10 +53,10 @@ func TestReadCoalescing(t *testing.T) {
 	}
 }
 
-// Archived sections can exceed tailMemory.
+// Archived sections can exceed maxReadAheadBytes.
 func TestReadTailOversizedSection(t *testing.T) {
 	f := catalogtest.New(t)
-	f.PutFrame(nil, f.Section(0, segmenttest.BatchOf(make([]byte, tailMemory), 0, 1, 0, 5), 0, 0))
+	f.PutFrame(nil, f.Section(0, segmenttest.BatchOf(make([]byte, maxReadAheadBytes), 0, 1, 0, 5), 0, 0))
 	f.PutBatches(0, 1, 1, nil)
 	logs := readLogs(t, f)
 	if offsets, lost := tailOffsets(t, f, logs[0]); !slices.Equal(offsets, []int64{0, 1}) || len(lost) > 0 {
@@ -126,7 +126,7 @@ func TestReadRequiresQuorum(t *testing.T) {
 	f.Buckets[0], f.Buckets[1] = faulty.Wrap(f.Buckets[0], plan), faulty.Wrap(f.Buckets[1], plan)
 	c := New(catalogtest.Cluster, f.Quorum(), true, func(*framev1.Entry) bool { return true })
 	if err := c.Read(t.Context()); err == nil {
-		t.Errorf("Read succeeded with one of three buckets: %v", c.Sections)
+		t.Errorf("Read succeeded with one of three buckets: %v", c.Logs())
 	}
 }
 

@@ -6,10 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"sync/atomic"
 	"time"
-
-	"golang.org/x/sync/semaphore"
 
 	"github.com/walbridge/walbridge/backends"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
@@ -99,10 +96,6 @@ func (r *objectReader) read(p []byte, off int64, valid func([]byte) error) error
 const (
 	maxAttempts  = 3
 	retryBackoff = time.Second
-	// Limits on concurrent reads. More would saturate a slow network and trigger hedged reads.
-	maxReads, maxInflightBytes = 64, 32 << 20
-	// maxQueuedParts is the read-ahead limit per log.
-	maxQueuedParts = 256
 )
 
 // readWithRetry tries up to maxAttempts times. Missing or corrupt data is not retried.
@@ -126,22 +119,10 @@ func IsLost(err error) bool {
 		errors.Is(err, backends.ErrChecksum)
 }
 
-// SectionReader reads and verifies sections in bulk. It is safe for concurrent use.
-type SectionReader struct {
-	store            Store
-	limit            int64
-	memory, inflight *semaphore.Weighted
-}
-
-// NewSectionReader returns a reader that buffers up to limit bytes. A larger section is read alone.
-func NewSectionReader(store Store, limit int64) *SectionReader {
-	return &SectionReader{store, limit, semaphore.NewWeighted(limit), semaphore.NewWeighted(maxInflightBytes)}
-}
-
-// read returns a section's bytes after verifying every record batch.
-func (r *SectionReader) read(ctx context.Context, s *storedlog.Section) (b []byte, err error) {
+// readSection returns a section's bytes after verifying every record batch.
+func readSection(ctx context.Context, store Store, s *storedlog.Section) (b []byte, err error) {
 	err = readWithRetry(ctx, func() error {
-		b, err = r.store.ReadValid(ctx, s.Object, int(s.Length), s.Position, func(p []byte) error {
+		b, err = store.ReadValid(ctx, s.Object, int(s.Length), s.Position, func(p []byte) error {
 			return verifySection(s, p)
 		})
 		return err
@@ -166,98 +147,3 @@ func verifySection(s *storedlog.Section, p []byte) error {
 	}
 	return nil
 }
-
-// PartData is a log part with the bytes of its whole section, or a read error.
-type PartData struct {
-	storedlog.Part
-	Bytes []byte
-	Err   error
-}
-
-// ReadParts returns one iterator per log, which yields its parts in order. Nearby sections are read ahead with one
-// request, even across logs, so each iterator must be consumed on its own goroutine. Bytes are valid until the next
-// iteration. The iterators stop early if ctx is canceled.
-func (r *SectionReader) ReadParts(ctx context.Context, logs ...[]storedlog.Part) []iter.Seq[PartData] {
-	ended := make([]atomic.Bool, len(logs))
-	queues, iterators := make([]chan pendingPart, len(logs)), make([]iter.Seq[PartData], len(logs))
-	for i, parts := range logs {
-		queues[i] = make(chan pendingPart, maxQueuedParts)
-		iterators[i] = func(yield func(PartData) bool) {
-			for range parts {
-				s, more := <-queues[i]
-				if more {
-					b, err := r.await(ctx, s)
-					more = yield(PartData{s.Part, b, err})
-					r.release(s.coalescedRead)
-				}
-				if !more {
-					break
-				}
-			}
-			ended[i].Store(true)
-			go func() { // Drain the queue so that the other logs do not block.
-				for s := range queues[i] {
-					<-s.done
-					r.release(s.coalescedRead)
-				}
-			}()
-		}
-	}
-	go func() {
-		r.prefetch(ctx, logs, queues, ended)
-		for _, q := range queues {
-			close(q)
-		}
-	}()
-	return iterators
-}
-
-// prefetch issues coalesced reads for the logs whose iterators are still active.
-func (r *SectionReader) prefetch(
-	ctx context.Context, logs [][]storedlog.Part, queues []chan pendingPart, ended []atomic.Bool,
-) {
-	for {
-		for i := range logs {
-			if ended[i].Load() {
-				logs[i] = nil
-			}
-		}
-		s, pending := nextRead(logs)
-		if s == nil || r.memory.Acquire(ctx, r.weight(s)) != nil {
-			return
-		}
-		cost := min(max(s.end-s.start, maxInflightBytes/maxReads), maxInflightBytes)
-		if r.inflight.Acquire(ctx, cost) != nil {
-			return
-		}
-		go func() {
-			s.bytes, s.err = r.store.ReadValid(ctx, s.object, int(s.end-s.start), s.start, nil)
-			close(s.done)
-			r.inflight.Release(cost)
-		}()
-		for _, p := range pending {
-			queues[p.log] <- p
-		}
-	}
-}
-
-// await returns a part's section. If the coalesced read failed or is corrupt, it rereads the section from any bucket.
-func (r *SectionReader) await(ctx context.Context, s pendingPart) ([]byte, error) {
-	<-s.done
-	if s.err == nil {
-		b := s.bytes[s.Section.Position-s.start:][:s.Section.Length]
-		if verifySection(s.Section, b) == nil {
-			return b, nil
-		}
-	}
-	return r.read(ctx, s.Section)
-}
-
-// release drops a reference, and frees the read's memory budget after the last one.
-func (r *SectionReader) release(s *coalescedRead) {
-	if s.refs.Add(-1) == 0 {
-		r.memory.Release(r.weight(s))
-	}
-}
-
-func (r *SectionReader) weight(s *coalescedRead) int64 { return min(s.end-s.start, r.limit) }

@@ -4,11 +4,8 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"iter"
 	"path"
-	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/walbridge/walbridge/backends"
@@ -89,33 +86,4 @@ func (d Dir) child(name string) (_ Dir, ok bool) {
 		d.Window = t
 		return d, err == nil
 	}
-}
-
-// Objects lists the data objects in a window's directory, in no particular order. It skips foreign objects, so
-// frame.ParseName accepts every name. A listing error is yielded last.
-func Objects(ctx context.Context, b backends.Bucket, window string) iter.Seq2[backends.Object, error] {
-	return func(yield func(backends.Object, error) bool) {
-		for object, err := range b.List(ctx, window) {
-			if err != nil {
-				yield(backends.Object{}, err)
-				return
-			}
-			if _, _, err := frame.ParseName(object.Name); err == nil && !yield(object, nil) {
-				return
-			}
-		}
-	}
-}
-
-// SortedObjects returns the result of Objects sorted by name, that is, oldest first.
-func SortedObjects(ctx context.Context, b backends.Bucket, window string) ([]backends.Object, error) {
-	var objects []backends.Object
-	for object, err := range Objects(ctx, b, window) {
-		if err != nil {
-			return nil, err
-		}
-		objects = append(objects, object)
-	}
-	slices.SortFunc(objects, func(x, y backends.Object) int { return strings.Compare(x.Name, y.Name) })
-	return objects, nil
 }

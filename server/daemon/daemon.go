@@ -215,7 +215,7 @@ func newService(opts Options) *rpc.Service {
 	}
 	return rpc.New(rpc.Options{
 		Identity: rpc.Identity{ClusterID: c.ClusterID, BrokerID: c.BrokerID}, Version: opts.Version,
-		HasRelay: c.Relay.Listen != "", HasArchive: opts.Archive != nil, URLs: urls, Proxies: opts.Proxies,
+		HasRelay: c.Relay.Listen != "", URLs: urls, Proxies: opts.Proxies,
 		MaxInflightBytes: int64(c.Limits.InflightBytes), MaxCopyBytes: int64(c.Limits.CopyBytes),
 		CopyTimeout: time.Duration(c.Timeouts.Copy), MaxOpenTime: maxOpenTime(c),
 		GRPC: opts.GRPC, Logger: opts.Logger, Registerer: opts.Registerer,

@@ -5,20 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"maps"
 	"math"
 	"os"
-	"path"
 	"path/filepath"
 	"slices"
-	"sync"
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/walbridge/walbridge/backends"
-	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/catalog"
 	"github.com/walbridge/walbridge/server/catalog/storedlog"
 	"github.com/walbridge/walbridge/server/recordbatch"
@@ -81,9 +76,7 @@ func (l *Log) selectParts(all []storedlog.Part, next int64) (parts []storedlog.P
 // Plan returns the expected result of Write if all sections are readable. Bytes is an estimate.
 func (l *Log) Plan() Result {
 	w := l.result(l.Stored(), nil)
-	for _, p := range l.selectParts(l.Parts, 0) {
-		w.Bytes += int64(float64(p.Section.Length) * float64(p.Last-p.First+1) / float64(p.Section.Last-p.Section.First+1))
-	}
+	w.Bytes = l.Bytes(l.Offsets)
 	return w
 }
 
@@ -101,12 +94,6 @@ func (l *Log) result(have storedlog.Ranges, lost []catalog.Gap) Result {
 		return w
 	}
 	w.Next = parts[len(parts)-1].Last + 1
-	for _, s := range l.Conflicting {
-		lost = append(lost, catalog.Gap{
-			Range:  storedlog.Range{First: s.First, Last: s.Last},
-			Reason: s.Object + ": stored twice with different bytes",
-		})
-	}
 	for _, gap := range have.Gaps(storedlog.Range{First: l.Offsets.First, Last: w.Next - 1}) {
 		m := catalog.Gap{Range: gap, Reason: "not found in any reachable bucket"}
 		for _, s := range lost {
@@ -124,26 +111,15 @@ type Writer struct {
 	// resume reuses the files of an interrupted run.
 	resume bool
 
-	store  catalog.Store
-	reader *catalog.SectionReader
-	bytes  atomic.Int64
-	// Semaphores that limit concurrent window rescans and fsyncs.
-	rescanSlots, syncSlots chan struct{}
+	store catalog.Store
+	bytes atomic.Int64
 }
 
-// bufferBytes bounds the data that has been read but not yet written.
-const bufferBytes = 256 << 20
-
-// concurrency limits concurrent directory opens and window rescans.
-const concurrency = 8
+// concurrency limits concurrent directory opens and fsyncs.
+const concurrency = 32
 
 // NewWriter returns a Writer that reads from store.
-func NewWriter(store catalog.Store) *Writer {
-	return &Writer{
-		store: store, reader: catalog.NewSectionReader(store, bufferBytes),
-		rescanSlots: make(chan struct{}, concurrency), syncSlots: make(chan struct{}, 32),
-	}
-}
+func NewWriter(store catalog.Store) *Writer { return &Writer{store: store} }
 
 // Bytes returns the number of bytes written so far. It may be called concurrently with Write.
 func (w *Writer) Bytes() int64 { return w.bytes.Load() }
@@ -154,23 +130,20 @@ const groupSize = 256
 // Write writes the logs. Lost sections are reported in Result.Missing, not as an error.
 func (w *Writer) Write(ctx context.Context, logs []Log) ([]Result, error) {
 	written := make([]Result, len(logs))
-	group, ctx := errgroup.WithContext(ctx)
-	group.Go(func() error {
-		for first := 0; first < len(logs); first += groupSize {
-			last := min(first+groupSize, len(logs))
-			if err := w.writeGroup(ctx, group, logs[first:last], written[first:last]); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-	return written, group.Wait()
+	var finishing errgroup.Group
+	finishing.SetLimit(concurrency)
+	var err error
+	for first := 0; first < len(logs) && err == nil; first += groupSize {
+		last := min(first+groupSize, len(logs))
+		err = w.writeGroup(ctx, &finishing, logs[first:last], written[first:last])
+	}
+	return written, errors.Join(err, finishing.Wait())
 }
 
-// writeGroup returns once the group has been read, so that its fsyncs overlap with the next group's reads.
-func (w *Writer) writeGroup(ctx context.Context, writing *errgroup.Group, logs []Log, written []Result) error {
+// writeGroup does not wait for the last fsyncs, so that they overlap with the next group's reads.
+func (w *Writer) writeGroup(ctx context.Context, finishing *errgroup.Group, logs []Log, written []Result) error {
 	dirs, outs := make([]string, len(logs)), make([]*segmentWriter, len(logs))
-	parts := make([][]storedlog.Part, len(logs))
+	selections, lost := make([]catalog.Selection, len(logs)), make([][]catalog.Gap, len(logs))
 	opening := errgroup.Group{}
 	opening.SetLimit(concurrency)
 	for i := range logs {
@@ -178,8 +151,10 @@ func (w *Writer) writeGroup(ctx context.Context, writing *errgroup.Group, logs [
 			if dirs[i], outs[i], err = w.open(&logs[i]); err != nil {
 				return fmt.Errorf("%s: %w", logs[i], err)
 			}
-			if dirs[i] != logs[i].Path() {
-				parts[i] = logs[i].selectParts(logs[i].Parts, outs[i].next)
+			selections[i] = catalog.Selection{Log: &logs[i].Log, Range: logs[i].Offsets}
+			selections[i].First = max(selections[i].First, outs[i].next)
+			if dirs[i] == logs[i].Path() {
+				selections[i].Last = -1 // It is complete.
 			}
 			return nil
 		})
@@ -187,26 +162,28 @@ func (w *Writer) writeGroup(ctx context.Context, writing *errgroup.Group, logs [
 	if err := opening.Wait(); err != nil {
 		return err
 	}
-	var reading sync.WaitGroup
-	reading.Add(len(logs))
-	for i, read := range w.reader.ReadParts(ctx, parts...) {
-		writing.Go(func() error {
+	err := catalog.ReadBatches(ctx, w.store, selections, func(i int, c catalog.Chunk) error {
+		if c.Lost != nil {
+			lost[i] = append(lost[i], catalog.Gap{Range: c.Range, Reason: c.Lost.Error()})
+		} else if err := w.writeChunk(c, outs[i]); err != nil {
+			return fmt.Errorf("%s: %w", logs[i], err)
+		}
+		return nil
+	})
+	for i := range logs {
+		if err != nil {
+			outs[i].abort()
+			continue
+		}
+		finishing.Go(func() (err error) {
 			defer outs[i].abort()
-			lost, err := w.copyLog(ctx, &logs[i], outs[i], read)
-			w.syncSlots <- struct{}{}
-			defer func() { <-w.syncSlots }()
-			reading.Done()
-			if err == nil {
-				written[i], err = logs[i].finish(dirs[i], outs[i], lost)
-			}
-			if err != nil {
+			if written[i], err = logs[i].finish(dirs[i], outs[i], lost[i]); err != nil {
 				return fmt.Errorf("%s: %w", logs[i], err)
 			}
 			return nil
 		})
 	}
-	reading.Wait()
-	return ctx.Err()
+	return err
 }
 
 // open returns the partition directory and a writer positioned after its reusable segments. The directory name ends in
@@ -257,8 +234,8 @@ func (l *Log) finish(dir string, out *segmentWriter, lost []catalog.Gap) (Result
 	result.Next, result.Bytes = max(out.next, l.Offsets.First), out.bytes
 	result.OpenTransactions = slices.Sorted(maps.Values(out.openTransactions))
 	for _, s := range l.Sections {
-		if s.Durable && s.Last < result.Next {
-			result.highWatermark = max(result.highWatermark, s.Last+1)
+		if s.Durable && s.First < result.Next {
+			result.highWatermark = max(result.highWatermark, min(s.Last+1, result.Next))
 		}
 	}
 	return result, nil
@@ -271,67 +248,18 @@ func (l *Log) hasGaps(have storedlog.Ranges, next int64) bool {
 	})
 }
 
-// copyLog writes a log's record batches. If a section is lost, it falls back to overlapping sections.
-func (w *Writer) copyLog(
-	ctx context.Context, l *Log, out *segmentWriter, parts iter.Seq[catalog.PartData],
-) (lost []catalog.Gap, err error) {
-	log, sections := l.Log.Log, l.Sections
-	rescanned := map[string]bool{} // by window
-	for ; ; parts = w.reader.ReadParts(ctx, l.selectParts(log.Parts, out.next))[0] {
-		failed, err := w.writeParts(ctx, parts, out)
-		if failed == nil {
-			return lost, err
-		}
-		s := *failed
-		window := path.Dir(s.Object)
-		if errors.Is(err, backends.ErrNotFound) && !rescanned[window] { // It may have been archived meanwhile.
-			rescanned[window] = true
-			w.rescanSlots <- struct{}{}
-			current, rescanErr := catalog.Rescan(ctx, w.store, s.Object, func(e *framev1.Entry) bool {
-				return l.Partition == catalog.PartitionOf(e)
-			})
-			<-w.rescanSlots
-			if rescanErr != nil {
-				return nil, rescanErr
-			}
-			sections = slices.DeleteFunc(slices.Clone(sections), func(o storedlog.Section) bool {
-				return path.Dir(o.Object) == window
-			})
-			sections = append(sections, current...)
-			log = log.With(sections)
+func (w *Writer) writeChunk(c catalog.Chunk, out *segmentWriter) error {
+	for batch, h := range recordbatch.All(c.Batches) {
+		if h.BaseOffset < out.next {
 			continue
 		}
-		lost = append(lost, catalog.Gap{
-			Range: storedlog.Range{First: s.First, Last: s.Last}, Reason: s.Object + ": " + err.Error(),
-		})
-		sections = storedlog.Without(sections, s)
-		log = log.With(sections)
+		if err := out.append(batch, h); err != nil {
+			return err
+		}
+		w.bytes.Add(int64(len(batch)))
 	}
-}
-
-// writeParts stops at the first lost section and returns it.
-func (w *Writer) writeParts(
-	ctx context.Context, parts iter.Seq[catalog.PartData], out *segmentWriter,
-) (failed *storedlog.Section, err error) {
-	for f := range parts {
-		if catalog.IsLost(f.Err) {
-			return f.Section, f.Err
-		}
-		if f.Err != nil {
-			return nil, f.Err
-		}
-		for batch, h := range recordbatch.All(f.Bytes) {
-			if h.BaseOffset < out.next || h.LastOffset < f.First || h.BaseOffset > f.Last {
-				continue
-			}
-			if err := out.append(batch, h); err != nil {
-				return nil, err
-			}
-			w.bytes.Add(int64(len(batch)))
-		}
-		out.written = out.written.Add(storedlog.Range{First: f.First, Last: f.Last}) // Includes compaction gaps.
-	}
-	return nil, ctx.Err()
+	out.written = out.written.Add(c.Range) // Includes compaction gaps.
+	return nil
 }
 
 // writeMetadata writes the partition's metadata files. Kafka rebuilds indexes and producer snapshots itself.

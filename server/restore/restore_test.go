@@ -199,25 +199,6 @@ func TestTransientReadErrorIsRetried(t *testing.T) {
 	})
 }
 
-// A running daemon archives data during an export.
-func TestWriteFindsArchivedSection(t *testing.T) {
-	f := catalogtest.New(t)
-	f.PutBatches(0, 0, 2, nil)
-	f.PutBatches(0, 4, 2, nil)
-	_, logs := readCatalog(t, f)
-	for _, zone := range f.Buckets {
-		if _, err := zone.Delete(t.Context(), []string{logs[0].Parts[0].Section.Object, logs[0].Parts[1].Section.Object}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	f.PutBatches(0, 0, 3, nil) // The last batch is lost.
-	logs[0].Dir = t.TempDir()
-	written, err := NewWriter(f.Quorum()).Write(t.Context(), logs)
-	if err != nil || written[0].Next != 6 || written[0].Bytes != int64(3*len(batch(0, 0))) {
-		t.Errorf("%+v, %v", written, err)
-	}
-}
-
 // failOnce fails the next read.
 type failOnce struct {
 	backends.Bucket
@@ -285,9 +266,8 @@ func TestResume(t *testing.T) {
 		// Some sections are written, and then the disk is full.
 		out, err := openSegments(logs[0].Path()+partialSuffix, 500)
 		require.NoError(t, err)
-		w := NewWriter(f.Quorum())
-		if lost, writeErr := w.writeParts(t.Context(), w.reader.ReadParts(t.Context(), logs[0].Parts[:13])[0], out); lost != nil || writeErr != nil {
-			t.Fatal(lost, writeErr)
+		for i := range int64(13) {
+			require.NoError(t, NewWriter(nil).writeChunk(catalog.Chunk{Batches: batch(0, 2*i)}, out))
 		}
 		out.abort()
 		require.NoError(t, writeFile(filepath.Join(dir, markerFile), b.properties()))
@@ -470,7 +450,7 @@ func TestWriteCoalescesReadsAcrossLogs(t *testing.T) {
 			t.Errorf("%+v", w)
 		}
 	}
-	if n := reads.Load(); n > 5*frames {
+	if n := reads.Load(); n > 10*frames { // Each group reads indexes and data.
 		t.Errorf("%d reads of %d frames", n, frames)
 	}
 }

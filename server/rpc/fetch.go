@@ -49,10 +49,10 @@ func (s *Service) fetchSection(
 		TopicID: r.GetTopicId(), Partition: r.GetPartition(),
 	}
 	err = s.fetcher.Fetch(ctx, x, ref, use)
-	if !errors.Is(err, backends.ErrNotFound) || !s.opts.HasArchive || len(ref.TopicID) != len(catalog.TopicID{}) {
+	if !errors.Is(err, backends.ErrNotFound) || len(ref.TopicID) != len(catalog.TopicID{}) {
 		return err
 	}
-	// The batches may have been archived. Archived sections are large, so only a few are read at a time.
+	// The batches may have been moved by compaction. Compacted sections are large, so only a few are read at a time.
 	if err := acquire(ctx, s.archiveSlots); err != nil {
 		return err
 	}

@@ -39,15 +39,15 @@ func (s *Service) listWindow(dir string, r *walbridgev1.ListCombinedSegmentsRequ
 		return err
 	}
 	defer func() { <-s.listSlots }()
-	objects, err := catalog.SortedObjects(stream.Context(), s.broker.Bucket, dir)
+	w, err := catalog.ListWindow(stream.Context(), s.broker.Bucket, dir)
 	if err != nil {
 		return fmt.Errorf("list %s: %w", dir, err)
 	}
-	for _, object := range objects {
+	for _, object := range w.Objects {
 		if object.Name < r.GetStartAt() {
 			continue
 		}
-		_, id, _ := frame.ParseName(object.Name) // SortedObjects returns only valid names.
+		_, id, _ := frame.ParseName(object.Name) // ListWindow returns only valid names.
 		if err := s.listObject(object, id, r.GetTopic(), stream); err != nil {
 			return err
 		}

@@ -60,8 +60,6 @@ type Options struct {
 	// Identity is the configured identity. The first agent that calls completes it.
 	Identity Identity
 	Version  string
-	// HasArchive reports whether sections may have moved to an archive.
-	HasArchive bool
 	// MaxOpenTime is how long an object accepts frames after it is opened.
 	MaxOpenTime time.Duration
 	// HasRelay reports whether RelayService is served.

@@ -76,11 +76,12 @@ func (v *Verifier) listObjects(ctx context.Context, dir string) map[string][]int
 	listCtx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	v.forEachZone(func(i int, z *zone) {
-		for o, err := range catalog.Objects(listCtx, z.Bucket, dir) {
-			if err != nil {
-				z.fail(ctx, err)
-				return
-			}
+		w, err := catalog.ListWindow(listCtx, z.Bucket, dir)
+		if err != nil {
+			z.fail(ctx, err)
+			return
+		}
+		for _, o := range w.Objects {
 			z.objects.Add(1)
 			mu.Lock()
 			sizes := objects[o.Name]

@@ -11,6 +11,12 @@ type Range struct {
 	Last  int64 `json:"last"`
 }
 
+// Intersect returns the offsets that are in both ranges, and whether there are any.
+func (r Range) Intersect(o Range) (Range, bool) {
+	both := Range{max(r.First, o.First), min(r.Last, o.Last)}
+	return both, both.First <= both.Last
+}
+
 // Ranges is a set of offsets. Its ranges are ascending and neither overlap nor touch.
 type Ranges []Range
 

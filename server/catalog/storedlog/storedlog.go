@@ -26,7 +26,17 @@ type Leader struct {
 	SegmentBytes int32
 }
 
-// Section describes and locates a stored section.
+// LeaderOf returns the leader state of a restorable entry.
+func LeaderOf(e *framev1.Entry) *Leader {
+	leader := &Leader{Epoch: e.GetLeaderEpoch(), LogStart: e.GetLogStartOffset(), SegmentBytes: e.GetSegmentBytes()}
+	for _, l := range e.GetLineage() {
+		leader.Epochs = append(leader.Epochs, Epoch{l.GetEpoch(), l.GetStartOffset()})
+	}
+	return leader
+}
+
+// Section describes and locates a stored section. Without Length, CRC32C and Position, it stands for consecutive
+// sections of one leader state and batch epoch.
 type Section struct {
 	// First and Last are the offsets of its batches, both inclusive.
 	First, Last int64
@@ -42,10 +52,7 @@ type Section struct {
 // Append adds the section of a restorable entry; frame is the position of its frame in the object. Consecutive sections
 // share an unchanged Leader, so each costs about 60 bytes.
 func Append(sections []Section, e *framev1.Entry, object string, frame int64) []Section {
-	leader := &Leader{Epoch: e.GetLeaderEpoch(), LogStart: e.GetLogStartOffset(), SegmentBytes: e.GetSegmentBytes()}
-	for _, l := range e.GetLineage() {
-		leader.Epochs = append(leader.Epochs, Epoch{l.GetEpoch(), l.GetStartOffset()})
-	}
+	leader := LeaderOf(e)
 	if n := len(sections); n > 0 {
 		if last := sections[n-1].Leader; last.Epoch == leader.Epoch && last.LogStart == leader.LogStart &&
 			last.SegmentBytes == leader.SegmentBytes && slices.Equal(last.Epochs, leader.Epochs) {

@@ -58,10 +58,11 @@ func (a *Archiver) BytesWritten() uint64 { return a.written.Load() }
 // Store archives a window, given its directory. The window must be closed to writes. If Store returns nil, all of its
 // acknowledged data is readable from the archive.
 func (a *Archiver) Store(ctx context.Context, window string) error {
-	objects, err := catalog.SortedObjects(ctx, a.zones, window)
-	if err != nil || len(objects) == 0 {
+	w, err := catalog.ListWindow(ctx, a.zones, window)
+	if err != nil || len(w.Objects) == 0 {
 		return err
 	}
+	objects := w.Objects
 	inventory, err := a.loadInventory(ctx, window)
 	if err != nil {
 		return err
@@ -95,8 +96,11 @@ func totalSize(objects []backends.Object) (bytes int64) {
 // loadInventory reads the part of a window that is already archived.
 func (a *Archiver) loadInventory(ctx context.Context, window string) (Inventory, error) {
 	inventory := Inventory{}
-	objects, err := catalog.SortedObjects(ctx, a.archive, window)
-	for _, o := range objects {
+	w, err := catalog.ListWindow(ctx, a.archive, window)
+	if err != nil {
+		return nil, err
+	}
+	for _, o := range w.Objects {
 		if err == nil {
 			err = a.readBack(ctx, o, inventory)
 		}

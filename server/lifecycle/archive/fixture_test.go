@@ -123,15 +123,13 @@ func (fx *fixture) logs(from *TieredBucket) (logs map[string]catalog.Log, batche
 	logs, batches = map[string]catalog.Log{}, map[string][]recordbatch.Header{}
 	for _, l := range c.Logs() {
 		logs[l.Topic] = l
-		for _, p := range l.Parts {
-			b := make([]byte, p.Section.Length)
-			require.NoError(fx.t, from.ReadAt(fx.t.Context(), p.Section.Object, b, p.Section.Position))
-			for _, h := range recordbatch.All(b) {
-				if h.LastOffset >= max(p.First, l.Start) && h.BaseOffset <= p.Last {
-					batches[l.Topic] = append(batches[l.Topic], h)
-				}
+		all := []catalog.Selection{{Log: &l, Range: storedlog.Range{First: l.Start, Last: 1 << 60}}}
+		require.NoError(fx.t, catalog.ReadBatches(fx.t.Context(), from, all, func(_ int, c catalog.Chunk) error {
+			for _, h := range recordbatch.All(c.Batches) {
+				batches[l.Topic] = append(batches[l.Topic], h)
 			}
-		}
+			return c.Lost
+		}))
 	}
 	return logs, batches
 }

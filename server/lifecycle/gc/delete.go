@@ -91,43 +91,31 @@ func (c *Collector) execute(ctx context.Context, z *zone, plan bucketPlan) error
 	if cause := context.Cause(ctx); err != nil && cause != nil {
 		return cause
 	}
-	for batch := range slices.Chunk(plan.claims, deleteBatchSize) {
-		var claims []string
-		for _, n := range batch {
-			claims = append(claims, incarnation.ClaimName(c.opts.ClusterID, c.opts.BrokerID, n))
-		}
-		err = errors.Join(err, z.deleteBatch(ctx, claims))
+	var claims []string
+	for _, n := range plan.claims {
+		claims = append(claims, incarnation.ClaimName(c.opts.ClusterID, c.opts.BrokerID, n))
 	}
-	return err
+	return errors.Join(err, z.delete(ctx, claims))
 }
 
-// deleteWindow deletes the data objects in a directory. Foreign objects are kept.
+// deleteWindow deletes the data objects and summaries in a directory. Foreign objects are kept.
 func (z *zone) deleteWindow(ctx context.Context, dir string) error {
-	names := make([]string, 0, deleteBatchSize)
-	for o, err := range catalog.Objects(ctx, z.Bucket, dir) {
-		if err != nil {
-			return err
-		}
-		names = append(names, o.Name)
-		if len(names) == deleteBatchSize {
-			if err := z.deleteBatch(ctx, names); err != nil {
-				return err
-			}
-			names = names[:0]
-		}
-	}
-	return z.deleteBatch(ctx, names)
-}
-
-// deleteBatch deletes up to deleteBatchSize objects.
-func (z *zone) deleteBatch(ctx context.Context, names []string) error {
-	if len(names) == 0 {
-		return nil
-	}
-	if err := z.limiter.WaitN(ctx, len(names)); err != nil {
+	w, err := catalog.ListWindow(ctx, z.Bucket, dir)
+	if err != nil {
 		return err
 	}
-	deleted, err := z.Bucket.Delete(ctx, names)
-	z.addDeleted(len(deleted))
-	return err
+	return z.delete(ctx, w.Names())
+}
+
+func (z *zone) delete(ctx context.Context, names []string) error {
+	for batch := range slices.Chunk(names, deleteBatchSize) {
+		if err := z.limiter.WaitN(ctx, len(batch)); err != nil {
+			return err
+		}
+		deleted, err := z.Bucket.Delete(ctx, batch)
+		if z.addDeleted(len(deleted)); err != nil {
+			return err
+		}
+	}
+	return nil
 }

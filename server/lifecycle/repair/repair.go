@@ -237,10 +237,11 @@ func (r *Repairer) listWindow(ctx context.Context, dir string, unreachable []boo
 		if unreachable[i] {
 			continue
 		}
-		for o, err := range catalog.Objects(ctx, zone, dir) {
-			if err != nil {
-				return nil, err
-			}
+		w, err := catalog.ListWindow(ctx, zone, dir)
+		if err != nil {
+			return nil, err
+		}
+		for _, o := range w.Objects {
 			if length, ok := lengths[o.Name]; ok && length != o.Size {
 				differ[o.Name] = true
 			}

@@ -49,25 +49,18 @@ func (r *Repairer) sample(ctx context.Context, p Plan) {
 	r.sampled.WithLabelValues(r.names[zone], result).Inc()
 }
 
-// pickFrame selects a random object of a window and a random frame in it by reservoir sampling.
+// pickFrame selects a random object of a window, and a random frame in it by reservoir sampling.
 func (r *Repairer) pickFrame(ctx context.Context, zone int, dir string) (object backends.Object, at int64, err error) {
-	n := 0
-	for o, err := range catalog.Objects(ctx, r.buckets[zone], dir) {
-		if err != nil {
-			return backends.Object{}, 0, err
-		}
-		if o.Size == 0 {
-			continue
-		}
-		if n++; rand.IntN(n) == 0 {
-			object = o
-		}
+	w, err := catalog.ListWindow(ctx, r.buckets[zone], dir)
+	if err != nil {
+		return object, 0, err
 	}
-	if object.Name == "" {
+	objects := slices.DeleteFunc(w.Objects, func(o backends.Object) bool { return o.Size == 0 })
+	if len(objects) == 0 {
 		return object, 0, nil
 	}
-	n = 0
-	end := int64(0)
+	object = objects[rand.IntN(len(objects))]
+	n, end := 0, int64(0)
 	for f, err := range catalog.Frames(ctx, r.buckets[zone], object, frame.IndexOnly) {
 		if err != nil {
 			return object, end, err

@@ -80,7 +80,7 @@ func (j Job) Restore(ctx context.Context, o RestoreOptions) (*Report, error) {
 		}
 	}
 	for p := range assigned {
-		if wanted(p) && cat.Sections[p] == nil {
+		if wanted(p) && !cat.Has(p) {
 			report.NotStored = append(report.NotStored, p.String())
 		}
 	}

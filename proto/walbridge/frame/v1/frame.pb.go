@@ -369,6 +369,142 @@ func (x *EpochStart) GetStartOffset() int64 {
 	return 0
 }
 
+// WindowSummary describes all sections of a closed time window, so that readers need not read each frame's index.
+type WindowSummary struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Groups        []*SectionGroup        `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WindowSummary) Reset() {
+	*x = WindowSummary{}
+	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WindowSummary) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WindowSummary) ProtoMessage() {}
+
+func (x *WindowSummary) ProtoReflect() protoreflect.Message {
+	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WindowSummary.ProtoReflect.Descriptor instead.
+func (*WindowSummary) Descriptor() ([]byte, []int) {
+	return file_walbridge_frame_v1_frame_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *WindowSummary) GetGroups() []*SectionGroup {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+// SectionGroup describes a window's sections that have the same partition, leader state, batch epoch and durability.
+type SectionGroup struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The entry with the highest last_offset, except that log_start_offset is the group's highest.
+	LastEntry *Entry `protobuf:"bytes,1,opt,name=last_entry,json=lastEntry,proto3" json:"last_entry,omitempty"`
+	// The ULID of the object that contains last_entry, 16 bytes.
+	LastObject []byte `protobuf:"bytes,2,opt,name=last_object,json=lastObject,proto3" json:"last_object,omitempty"`
+	// The stored offsets, as pairs: the number of offsets to skip, then the number that are stored. The first pair counts
+	// from offset 0. Empty if the entries are not restorable.
+	OffsetRuns []int64 `protobuf:"varint,3,rep,packed,name=offset_runs,json=offsetRuns,proto3" json:"offset_runs,omitempty"`
+	// Whether a quorum of buckets had the sections.
+	Durable bool `protobuf:"varint,4,opt,name=durable,proto3" json:"durable,omitempty"`
+	// The number and the total length of the sections, including duplicates.
+	Sections      int64 `protobuf:"varint,5,opt,name=sections,proto3" json:"sections,omitempty"`
+	Bytes         int64 `protobuf:"varint,6,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SectionGroup) Reset() {
+	*x = SectionGroup{}
+	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SectionGroup) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SectionGroup) ProtoMessage() {}
+
+func (x *SectionGroup) ProtoReflect() protoreflect.Message {
+	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SectionGroup.ProtoReflect.Descriptor instead.
+func (*SectionGroup) Descriptor() ([]byte, []int) {
+	return file_walbridge_frame_v1_frame_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *SectionGroup) GetLastEntry() *Entry {
+	if x != nil {
+		return x.LastEntry
+	}
+	return nil
+}
+
+func (x *SectionGroup) GetLastObject() []byte {
+	if x != nil {
+		return x.LastObject
+	}
+	return nil
+}
+
+func (x *SectionGroup) GetOffsetRuns() []int64 {
+	if x != nil {
+		return x.OffsetRuns
+	}
+	return nil
+}
+
+func (x *SectionGroup) GetDurable() bool {
+	if x != nil {
+		return x.Durable
+	}
+	return false
+}
+
+func (x *SectionGroup) GetSections() int64 {
+	if x != nil {
+		return x.Sections
+	}
+	return 0
+}
+
+func (x *SectionGroup) GetBytes() int64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
 var File_walbridge_frame_v1_frame_proto protoreflect.FileDescriptor
 
 const file_walbridge_frame_v1_frame_proto_rawDesc = "" +
@@ -414,7 +550,19 @@ const file_walbridge_frame_v1_frame_proto_rawDesc = "" +
 	"\n" +
 	"EpochStart\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x05R\x05epoch\x12!\n" +
-	"\fstart_offset\x18\x02 \x01(\x03R\vstartOffsetB`\n" +
+	"\fstart_offset\x18\x02 \x01(\x03R\vstartOffset\"I\n" +
+	"\rWindowSummary\x128\n" +
+	"\x06groups\x18\x01 \x03(\v2 .walbridge.frame.v1.SectionGroupR\x06groups\"\xd6\x01\n" +
+	"\fSectionGroup\x128\n" +
+	"\n" +
+	"last_entry\x18\x01 \x01(\v2\x19.walbridge.frame.v1.EntryR\tlastEntry\x12\x1f\n" +
+	"\vlast_object\x18\x02 \x01(\fR\n" +
+	"lastObject\x12\x1f\n" +
+	"\voffset_runs\x18\x03 \x03(\x03R\n" +
+	"offsetRuns\x12\x18\n" +
+	"\adurable\x18\x04 \x01(\bR\adurable\x12\x1a\n" +
+	"\bsections\x18\x05 \x01(\x03R\bsections\x12\x14\n" +
+	"\x05bytes\x18\x06 \x01(\x03R\x05bytesB`\n" +
 	"\x1bio.walbridge.proto.frame.v1P\x01Z?github.com/walbridge/walbridge/proto/walbridge/frame/v1;framev1b\x06proto3"
 
 var (
@@ -429,20 +577,24 @@ func file_walbridge_frame_v1_frame_proto_rawDescGZIP() []byte {
 	return file_walbridge_frame_v1_frame_proto_rawDescData
 }
 
-var file_walbridge_frame_v1_frame_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_walbridge_frame_v1_frame_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_walbridge_frame_v1_frame_proto_goTypes = []any{
-	(*FrameIndex)(nil), // 0: walbridge.frame.v1.FrameIndex
-	(*Entry)(nil),      // 1: walbridge.frame.v1.Entry
-	(*EpochStart)(nil), // 2: walbridge.frame.v1.EpochStart
+	(*FrameIndex)(nil),    // 0: walbridge.frame.v1.FrameIndex
+	(*Entry)(nil),         // 1: walbridge.frame.v1.Entry
+	(*EpochStart)(nil),    // 2: walbridge.frame.v1.EpochStart
+	(*WindowSummary)(nil), // 3: walbridge.frame.v1.WindowSummary
+	(*SectionGroup)(nil),  // 4: walbridge.frame.v1.SectionGroup
 }
 var file_walbridge_frame_v1_frame_proto_depIdxs = []int32{
 	1, // 0: walbridge.frame.v1.FrameIndex.entries:type_name -> walbridge.frame.v1.Entry
 	2, // 1: walbridge.frame.v1.Entry.lineage:type_name -> walbridge.frame.v1.EpochStart
-	2, // [2:2] is the sub-list for method output_type
-	2, // [2:2] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	4, // 2: walbridge.frame.v1.WindowSummary.groups:type_name -> walbridge.frame.v1.SectionGroup
+	1, // 3: walbridge.frame.v1.SectionGroup.last_entry:type_name -> walbridge.frame.v1.Entry
+	4, // [4:4] is the sub-list for method output_type
+	4, // [4:4] is the sub-list for method input_type
+	4, // [4:4] is the sub-list for extension type_name
+	4, // [4:4] is the sub-list for extension extendee
+	0, // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_walbridge_frame_v1_frame_proto_init() }
@@ -456,7 +608,7 @@ func file_walbridge_frame_v1_frame_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_walbridge_frame_v1_frame_proto_rawDesc), len(file_walbridge_frame_v1_frame_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   3,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
