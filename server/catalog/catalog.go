@@ -81,6 +81,8 @@ type Catalog struct {
 
 	mu         sync.Mutex
 	partitions map[Partition]*partitionIndex
+	// Pins are the retention pins of all brokers.
+	Pins *Pins
 	// Corrupt counts objects that cannot be read to the end. Problems describes the first 1,000.
 	Corrupt  int
 	Problems []Problem
@@ -126,8 +128,8 @@ func (k *incarnationKind) check(e *framev1.Entry) error {
 }
 
 // walk indexes the time windows below root, skipping those whose path sorts before since.
-func (c *Catalog) walk(ctx context.Context, root Dir, since string) error {
-	group, ctx := errgroup.WithContext(ctx)
+func (c *Catalog) walk(parent context.Context, root Dir, since string) error {
+	group, ctx := errgroup.WithContext(parent)
 	group.SetLimit(concurrency)
 	var claims map[uint32]int64
 	var current *incarnationKind
@@ -153,7 +155,12 @@ func (c *Catalog) walk(ctx context.Context, root Dir, since string) error {
 		}
 		return nil
 	})
-	return errors.Join(group.Wait(), err)
+	if err = errors.Join(group.Wait(), err); err != nil {
+		return err
+	}
+	// Pins are stored before GC acts on them, so reading them last accounts for all deleted data.
+	c.Pins, err = ReadPins(parent, c.store, c.cluster)
+	return err
 }
 
 func (c *Catalog) readWindow(ctx context.Context, kind *incarnationKind, dir string) error {

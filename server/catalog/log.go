@@ -20,6 +20,8 @@ type Log struct {
 	// Sections lists all stored offsets, including duplicates and truncated ones. Each element stands for consecutive
 	// sections, and its Object contains the last section of its leader state. Use ReadBatches to read them.
 	Sections []storedlog.Section
+	// Released is the first offset that the leader's pin retains, or 0. GC may have deleted earlier records.
+	Released int64
 
 	spans []span
 }
@@ -96,6 +98,9 @@ func (c *Catalog) Logs() (logs []Log) {
 			}
 		}
 		l.Log = storedlog.Build(l.Sections)
+		if pin := c.Pins.Of(p.TopicID, p.ID); pin.GetLeaderEpoch() >= l.Newest.Leader.Epoch {
+			l.Start, l.Released = max(l.Start, pin.GetLogStartOffset()), pin.GetFirstRequiredOffset()
+		}
 		logs = append(logs, l)
 	}
 	return logs

@@ -20,7 +20,7 @@ import (
 
 const (
 	summaryPrefix = "summary-"
-	// maxMessageBytes bounds a summary object.
+	// maxMessageBytes bounds a summary or pins object.
 	maxMessageBytes = 64 << 20
 )
 
@@ -114,7 +114,7 @@ func isInvalidGroup(g *framev1.SectionGroup) bool {
 		}
 	}
 	return frame.Validate(e) != nil || len(g.GetLastObject()) != len(ulid.ULID{}) || len(g.GetOffsetRuns())%2 != 0 ||
-		e.GetRestorable() && end != e.GetLastOffset()+1
+		g.GetBytes() <= 0 || e.GetRestorable() && end != e.GetLastOffset()+1
 }
 
 // groupKey has the fields that the sections of a group share.
@@ -137,7 +137,7 @@ func keyOf(e *framev1.Entry, durable bool) groupKey {
 	}
 }
 
-// Seal returns the content of a summary object: the message, followed by its CRC-32C.
+// Seal returns the content of a summary or pins object: the message, followed by its CRC-32C.
 func Seal(m proto.Message) []byte {
 	b, _ := proto.MarshalOptions{Deterministic: true}.Marshal(m) // Topic names are valid UTF-8.
 	return binary.BigEndian.AppendUint32(b, backends.Checksum(b))

@@ -505,6 +505,150 @@ func (x *SectionGroup) GetBytes() int64 {
 	return 0
 }
 
+// PinSet is the content of a broker's pins object.
+type PinSet struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Partitions []*Pin                 `protobuf:"bytes,1,rep,name=partitions,proto3" json:"partitions,omitempty"`
+	// The ids of deleted topics, oldest first.
+	DeletedTopicIds [][]byte `protobuf:"bytes,2,rep,name=deleted_topic_ids,json=deletedTopicIds,proto3" json:"deleted_topic_ids,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *PinSet) Reset() {
+	*x = PinSet{}
+	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PinSet) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PinSet) ProtoMessage() {}
+
+func (x *PinSet) ProtoReflect() protoreflect.Message {
+	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PinSet.ProtoReflect.Descriptor instead.
+func (*PinSet) Descriptor() ([]byte, []int) {
+	return file_walbridge_frame_v1_frame_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *PinSet) GetPartitions() []*Pin {
+	if x != nil {
+		return x.Partitions
+	}
+	return nil
+}
+
+func (x *PinSet) GetDeletedTopicIds() [][]byte {
+	if x != nil {
+		return x.DeletedTopicIds
+	}
+	return nil
+}
+
+// Pin is a partition leader's report of the offsets that must be retained. It applies to the sections that were stored
+// in leader_epoch or earlier, by any broker.
+type Pin struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Kafka's topic id, 16 bytes, big-endian.
+	TopicId        []byte `protobuf:"bytes,1,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
+	Partition      int32  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	LeaderEpoch    int32  `protobuf:"varint,3,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
+	LogStartOffset int64  `protobuf:"varint,4,opt,name=log_start_offset,json=logStartOffset,proto3" json:"log_start_offset,omitempty"`
+	// Sections that end before this offset may be deleted. It exceeds log_start_offset if tiered storage has the records
+	// in between.
+	FirstRequiredOffset int64 `protobuf:"varint,5,opt,name=first_required_offset,json=firstRequiredOffset,proto3" json:"first_required_offset,omitempty"`
+	// Records below this offset were acknowledged. 0 unless the partition has durable acks.
+	HighWatermark int64 `protobuf:"varint,50,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Pin) Reset() {
+	*x = Pin{}
+	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Pin) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Pin) ProtoMessage() {}
+
+func (x *Pin) ProtoReflect() protoreflect.Message {
+	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Pin.ProtoReflect.Descriptor instead.
+func (*Pin) Descriptor() ([]byte, []int) {
+	return file_walbridge_frame_v1_frame_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Pin) GetTopicId() []byte {
+	if x != nil {
+		return x.TopicId
+	}
+	return nil
+}
+
+func (x *Pin) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *Pin) GetLeaderEpoch() int32 {
+	if x != nil {
+		return x.LeaderEpoch
+	}
+	return 0
+}
+
+func (x *Pin) GetLogStartOffset() int64 {
+	if x != nil {
+		return x.LogStartOffset
+	}
+	return 0
+}
+
+func (x *Pin) GetFirstRequiredOffset() int64 {
+	if x != nil {
+		return x.FirstRequiredOffset
+	}
+	return 0
+}
+
+func (x *Pin) GetHighWatermark() int64 {
+	if x != nil {
+		return x.HighWatermark
+	}
+	return 0
+}
+
 var File_walbridge_frame_v1_frame_proto protoreflect.FileDescriptor
 
 const file_walbridge_frame_v1_frame_proto_rawDesc = "" +
@@ -562,7 +706,19 @@ const file_walbridge_frame_v1_frame_proto_rawDesc = "" +
 	"offsetRuns\x12\x18\n" +
 	"\adurable\x18\x04 \x01(\bR\adurable\x12\x1a\n" +
 	"\bsections\x18\x05 \x01(\x03R\bsections\x12\x14\n" +
-	"\x05bytes\x18\x06 \x01(\x03R\x05bytesB`\n" +
+	"\x05bytes\x18\x06 \x01(\x03R\x05bytes\"m\n" +
+	"\x06PinSet\x127\n" +
+	"\n" +
+	"partitions\x18\x01 \x03(\v2\x17.walbridge.frame.v1.PinR\n" +
+	"partitions\x12*\n" +
+	"\x11deleted_topic_ids\x18\x02 \x03(\fR\x0fdeletedTopicIds\"\xe6\x01\n" +
+	"\x03Pin\x12\x19\n" +
+	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
+	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12!\n" +
+	"\fleader_epoch\x18\x03 \x01(\x05R\vleaderEpoch\x12(\n" +
+	"\x10log_start_offset\x18\x04 \x01(\x03R\x0elogStartOffset\x122\n" +
+	"\x15first_required_offset\x18\x05 \x01(\x03R\x13firstRequiredOffset\x12%\n" +
+	"\x0ehigh_watermark\x182 \x01(\x03R\rhighWatermarkB`\n" +
 	"\x1bio.walbridge.proto.frame.v1P\x01Z?github.com/walbridge/walbridge/proto/walbridge/frame/v1;framev1b\x06proto3"
 
 var (
@@ -577,24 +733,27 @@ func file_walbridge_frame_v1_frame_proto_rawDescGZIP() []byte {
 	return file_walbridge_frame_v1_frame_proto_rawDescData
 }
 
-var file_walbridge_frame_v1_frame_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_walbridge_frame_v1_frame_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_walbridge_frame_v1_frame_proto_goTypes = []any{
 	(*FrameIndex)(nil),    // 0: walbridge.frame.v1.FrameIndex
 	(*Entry)(nil),         // 1: walbridge.frame.v1.Entry
 	(*EpochStart)(nil),    // 2: walbridge.frame.v1.EpochStart
 	(*WindowSummary)(nil), // 3: walbridge.frame.v1.WindowSummary
 	(*SectionGroup)(nil),  // 4: walbridge.frame.v1.SectionGroup
+	(*PinSet)(nil),        // 5: walbridge.frame.v1.PinSet
+	(*Pin)(nil),           // 6: walbridge.frame.v1.Pin
 }
 var file_walbridge_frame_v1_frame_proto_depIdxs = []int32{
 	1, // 0: walbridge.frame.v1.FrameIndex.entries:type_name -> walbridge.frame.v1.Entry
 	2, // 1: walbridge.frame.v1.Entry.lineage:type_name -> walbridge.frame.v1.EpochStart
 	4, // 2: walbridge.frame.v1.WindowSummary.groups:type_name -> walbridge.frame.v1.SectionGroup
 	1, // 3: walbridge.frame.v1.SectionGroup.last_entry:type_name -> walbridge.frame.v1.Entry
-	4, // [4:4] is the sub-list for method output_type
-	4, // [4:4] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	6, // 4: walbridge.frame.v1.PinSet.partitions:type_name -> walbridge.frame.v1.Pin
+	5, // [5:5] is the sub-list for method output_type
+	5, // [5:5] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_walbridge_frame_v1_frame_proto_init() }
@@ -608,7 +767,7 @@ func file_walbridge_frame_v1_frame_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_walbridge_frame_v1_frame_proto_rawDesc), len(file_walbridge_frame_v1_frame_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
