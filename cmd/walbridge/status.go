@@ -152,6 +152,11 @@ func verdict(s *walbridgev1.GetStatusResponse) string {
 	if s.GetAgent().GetIdentityMismatch() != "" {
 		faults = append(faults, "the daemon's configuration does not match the broker")
 	}
+	if n := len(s.GetAgent().GetReport().GetBlockedPartitions()); n > 0 {
+		faults = append(faults, fmt.Sprintf("%d partitions with durable acks are blocked", n))
+	} else if s.GetAgent().GetBlocked() {
+		faults = append(faults, "durable acks are unavailable: the broker or its upload is not running")
+	}
 	for _, z := range s.GetZones() {
 		if z.GetState() == walbridgev1.ZoneState_ZONE_STATE_DOWN {
 			faults = append(faults, "zone "+z.GetName()+" is down")
@@ -298,6 +303,15 @@ func (v *statusView) addAgent(a *walbridgev1.AgentStatus, connected bool) {
 	}
 	warn("risk of data loss: not restorable until the initial upload completes", r.GetUnrestorable())
 	warn("conflict: excluded topics that are uploaded because they have durable acks", r.GetConflictingTopics())
+	blocked := v.addTable("BLOCKED\tLOG END\tREASON", maxListed)
+	for _, p := range r.GetBlockedPartitions() {
+		name, reason := fmt.Sprintf("%s-%d", p.GetTopic(), p.GetPartition()), cmp.Or(p.GetError(), "recovering")
+		if p.GetDataLoss() {
+			reason += fmt.Sprintf("; to give them up, set walbridge.durable.accept.loss=%s:%d",
+				name, p.GetLeaderEpoch())
+		}
+		blocked.add(name, p.GetLogEndOffset(), reason)
+	}
 	t := v.addTable("NOT UPLOADED\tREASON", maxListed)
 	for _, p := range r.GetIneligiblePartitions() {
 		name := p.GetTopic()

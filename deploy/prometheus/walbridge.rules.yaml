@@ -54,6 +54,20 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "{{ $labels.instance }} is failing WAL uploads"}
 
+      - alert: WalbridgePartitionsBlocked
+        expr: >-
+          walbridge_agent_blocked_partitions > 0
+          or walbridge_agent_durable_acks == 1 and time() - walbridge_agent_last_report_timestamp_seconds > 60
+        for: 5m
+        labels: {severity: critical}
+        annotations: {summary: "Partitions with durable acks on {{ $labels.instance }} are rejecting clients"}
+
+      - alert: WalbridgeUnrestorablePartitions
+        expr: walbridge_agent_unrestorable_partitions > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} has RF=1 logs that are not fully uploaded"}
+
       - alert: WalbridgeGCStalled
         expr: walbridge_gc_halted == 1
         for: 15m

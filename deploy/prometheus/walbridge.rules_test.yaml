@@ -21,6 +21,13 @@ tests:
       - {series: 'walbridge_relay_saved_dollars_per_hour{instance="b"}', values: '-3x120'}
       - {series: 'walbridge_server_uploads_failed_total{instance="a"}', values: '0+1x120'}
       - {series: 'walbridge_server_uploads_failed_total{instance="b"}', values: '7x120'}
+      - {series: 'walbridge_agent_blocked_partitions{instance="a"}', values: '2x120'}
+      - {series: 'walbridge_agent_blocked_partitions{instance="b"}', values: '0x120'}
+      - {series: 'walbridge_agent_durable_acks{instance="b"}', values: '1x120'}
+      - {series: 'walbridge_agent_last_report_timestamp_seconds{instance="b"}', values: '0+60x120'}
+      - {series: 'walbridge_agent_durable_acks{instance="stopped"}', values: '1x120'}
+      - {series: 'walbridge_agent_last_report_timestamp_seconds{instance="stopped"}', values: '60x120'}
+      - {series: 'walbridge_agent_unrestorable_partitions{instance="a"}', values: '1x120'}
       - {series: 'walbridge_gc_halted{instance="a"}', values: '1x120'}
       - {series: 'walbridge_gc_halted{instance="b"}', values: '0x120'}
       - {series: 'walbridge_gc_archive_pending_windows{instance="a"}', values: '1+1x120'}
@@ -68,6 +75,18 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
             exp_annotations: {summary: "The certificate that a uses expires within a week"}
+      - alertname: WalbridgePartitionsBlocked
+        eval_time: 2h
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a}
+            exp_annotations: {summary: "Partitions with durable acks on a are rejecting clients"}
+          - exp_labels: {severity: critical, instance: stopped}
+            exp_annotations: {summary: "Partitions with durable acks on stopped are rejecting clients"}
+      - alertname: WalbridgeUnrestorablePartitions
+        eval_time: 2h
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations: {summary: "a has RF=1 logs that are not fully uploaded"}
       - alertname: WalbridgeGCStalled
         eval_time: 2h
         exp_alerts:

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"syscall"
 	"testing"
@@ -17,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/walbridge/walbridge/integration/harness/daemon"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
@@ -42,16 +44,15 @@ func TestRecoveryAfterRestart(t *testing.T) {
 		n.startSlowly(t)
 		n.checkRecovered(t, topics)
 	})
-	// Without its retention pin file the agent does not upload a recovered log again, so the next recovery needs objects
-	// that the new file does not list.
-	t.Run("second power failure after a start without retention pins", func(t *testing.T) {
-		pins := filepath.Join(n.broker.LogDirs[0], "walbridge-needed")
+	// The agent does not upload a recovered log again, so the next recovery needs objects older than the checkpoint.
+	t.Run("second power failure after a start without a checkpoint", func(t *testing.T) {
+		checkpoint := filepath.Join(n.broker.LogDirs[0], "walbridge-checkpoint")
 		topics := n.losePower(t, "durable-twice")
 		n.daemon.Kill()
-		require.NoError(t, errors.Join(os.RemoveAll(pins), n.daemon.Start(ctx), n.broker.Start(ctx)))
+		require.NoError(t, errors.Join(os.RemoveAll(checkpoint), n.daemon.Start(ctx), n.broker.Start(ctx)))
 		n.checkRecovered(t, topics)
-		require.NoError(t, n.broker.Stop(ctx)) // Writes the pin file.
-		require.FileExists(t, pins)
+		require.NoError(t, n.broker.Stop(ctx)) // Writes the checkpoint.
+		require.FileExists(t, checkpoint)
 		require.NoError(t, os.Remove(filepath.Join(n.broker.LogDirs[0], ".kafka_cleanshutdown")))
 		n.truncate(t, topics)
 		require.NoError(t, n.broker.Start(ctx))
@@ -59,6 +60,8 @@ func TestRecoveryAfterRestart(t *testing.T) {
 			require.EqualValues(t, acked+1, n.produce(t, topic, 1), "the next offset of %s", topic)
 		}
 	})
+	t.Run("all segments are empty", func(t *testing.T) { testEmptySegments(t, n) })
+	t.Run("an operator accepts a loss", func(t *testing.T) { testAcceptedLoss(t, n) })
 	t.Run("slow start with dynamic topics", func(t *testing.T) {
 		n.configure(t, topicsKey, "durable-.*")
 		n.broker.Properties[topicsKey] = ""
@@ -106,6 +109,77 @@ func TestRecoveryAfterRestart(t *testing.T) {
 		})
 		n.produce(t, "disabled", 1)
 	})
+}
+
+// testEmptySegments leaves a gap before the active segment, which Kafka does not notice. Consumers must not see the
+// log until the buckets are back.
+func testEmptySegments(t *testing.T, n *node) {
+	const topic = "durable-segments"
+	ctx := fixture.Deadline(t, 2*time.Minute)
+	createTopic(t, n.cluster, topic, 1)
+	producer := newClient(t, n.cluster, kgo.ProducerBatchCompression(kgo.NoCompression()))
+	for range acked {
+		record := &kgo.Record{Topic: topic, Value: make([]byte, 300_000)}
+		require.NoError(t, producer.ProduceSync(ctx, record).FirstErr())
+	}
+	n.broker.Kill()
+	segments, err := filepath.Glob(filepath.Join(n.broker.LogDirs[0], topic+"-0", "*.log"))
+	require.NoError(t, err)
+	require.Greater(t, len(segments), 2)
+	for _, segment := range segments {
+		require.NoError(t, os.Truncate(segment, 0))
+	}
+	for _, bucket := range n.cluster.Buckets[1:] {
+		bucket.Inject(outage)
+		defer bucket.Heal()
+	}
+	require.NoError(t, n.broker.Start(ctx))
+	n.awaitBlocked(t, topic+"-0")
+	request := kmsg.NewPtrListOffsetsRequest()
+	request.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{
+		{CurrentLeaderEpoch: -1, Timestamp: -1},
+	}}}
+	response, err := request.RequestWith(ctx, n.client.SeedBrokers()[0])
+	require.NoError(t, err)
+	require.Equal(t, kerr.NotLeaderForPartition.Code, response.Topics[0].Partitions[0].ErrorCode)
+
+	for _, bucket := range n.cluster.Buckets {
+		bucket.Heal()
+	}
+	n.checkRecovered(t, []string{topic})
+	consumer := newClient(t, n.cluster, kgo.ConsumeTopics(topic))
+	for offset := range int64(acked + 1) {
+		fetches := consumer.PollRecords(ctx, 1)
+		require.NoError(t, fetches.Err())
+		require.Equal(t, offset, fetches.Records()[0].Offset)
+	}
+}
+
+// testAcceptedLoss forges a claim whose high watermark is above the stored records, as after an incomplete backfill.
+func testAcceptedLoss(t *testing.T, n *node) {
+	const topic = "durable-lost"
+	ctx := fixture.Deadline(t, 2*time.Minute)
+	createTopic(t, n.cluster, topic, 1)
+	n.produce(t, topic, acked)
+	details, err := kadm.NewClient(n.client).ListTopics(ctx, topic)
+	require.NoError(t, err)
+	status, err := n.daemon.Client().GetStatus(ctx, &walbridgev1.GetStatusRequest{})
+	require.NoError(t, err)
+	id := details[topic].ID
+	stream, err := n.daemon.Client().ReadTails(ctx, &walbridgev1.ReadTailsRequest{
+		ClusterId: status.GetClusterId(), BrokerId: status.GetBrokerId(),
+		Logs: []*walbridgev1.LocalLog{{TopicId: id[:], BrokerEpoch: 1, HighWatermark: acked + 5}},
+	})
+	require.NoError(t, err)
+	_, err = stream.Recv()
+	require.NoError(t, err)
+
+	n.broker.Kill()
+	require.NoError(t, n.broker.Start(ctx))
+	setting := n.awaitBlocked(t, `offsets 10 to 14 .* set (\S+)=(\S+)`)
+	n.checkRejected(t, topic)
+	n.configure(t, setting[1], setting[2])
+	n.checkRecovered(t, []string{topic})
 }
 
 // node is a combined broker and controller with durable acks, and its daemon.
@@ -183,6 +257,20 @@ func (n *node) startSlowly(t *testing.T) {
 		return errors.Join(os.Remove(checkpoint), os.WriteFile(checkpoint, nil, 0o600), fifo.Close())
 	})
 	require.NoError(t, <-started)
+}
+
+// awaitBlocked waits until `walbridge status` fails with a blocked partition, and returns the pattern's submatches.
+func (n *node) awaitBlocked(t *testing.T, pattern string) (matches []string) {
+	t.Helper()
+	fixture.Eventually(t, "status reports a blocked partition", func(ctx context.Context) error {
+		out, err := n.daemon.Run(ctx, "status")
+		matches = regexp.MustCompile(`(?s)BLOCKED.*` + pattern).FindStringSubmatch(string(out))
+		if matches == nil || exitCode(err) != 1 {
+			return errors.Join(err, fmt.Errorf("status: %s", out))
+		}
+		return nil
+	})
+	return matches
 }
 
 func (n *node) checkRecovered(t *testing.T, topics []string) {

@@ -152,8 +152,8 @@ func findLog(t *testing.T, logDirs []string, partition string) string {
 	return ""
 }
 
-// awaitRestorable waits for a new report from each agent in which all its logs are restorable. Durable acks do not
-// cover a reassigned partition until its existing records have been uploaded.
+// awaitRestorable waits for a new report from each agent in which all its logs are restorable. Records from a time
+// with a second replica are backfilled.
 func awaitRestorable(t *testing.T, c *fixture.Cluster) {
 	since := time.Now()
 	fixture.Eventually(t, "all logs are restorable", func(ctx context.Context) error {

@@ -27,6 +27,7 @@ import (
 	"github.com/walbridge/walbridge/server/lifecycle/archive"
 	"github.com/walbridge/walbridge/server/lifecycle/gc"
 	"github.com/walbridge/walbridge/server/lifecycle/repair"
+	"github.com/walbridge/walbridge/server/recovery"
 	"github.com/walbridge/walbridge/server/relay"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
 	"github.com/walbridge/walbridge/server/relay/cost"
@@ -154,7 +155,8 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 		}
 	}
 	replicated, unreplicated := numbers[incarnation.Replicated], numbers[incarnation.Unreplicated]
-	guard := fence.NewGuard(fence.Broker{Zones: zones, Cluster: c.ClusterID, ID: c.BrokerID})
+	markers := fence.Broker{Zones: zones, Cluster: c.ClusterID, ID: c.BrokerID}
+	guard := fence.NewGuard(markers, incarnation.Self(opts.Version))
 	copier, err := newWriters(opts, clock, zones, replicated, unreplicated, guard, cancel)
 	if err != nil {
 		return err
@@ -168,18 +170,14 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 		return err
 	}
 	running.start(repairer.Run)
-	collector := newCollector(opts, clock, numbers, func() *rpc.RetentionPins {
-		ctx, cancel := context.WithTimeout(ctx, fenceCheckTimeout)
-		defer cancel()
-		if !guard.IsCurrent(ctx) { // A fenced broker's pins do not cover the uploads of its replacement.
-			return nil
-		}
-		return service.RetentionPins()
-	}, archived, repairer)
+	collector := newCollector(opts, clock, numbers, service.RetentionPins, archived, repairer)
 	running.start(collector.Run)
 	service.Open(rpc.Store{
 		Incarnation: unreplicated, Copier: copier,
-		PoolStatus: copier.poolStatus, GC: collector, Missing: repairer.Missing,
+		PoolStatus: copier.poolStatus, GC: collector, Missing: repairer.Missing, OnFenced: cancel,
+		Recoverer: recovery.New(recovery.Options{
+			Guard: guard, Store: stored, MaxOpenTime: maxOpenTime(c), Logger: opts.Logger,
+		}),
 	})
 	server.setReady()
 	if fetchRelay != nil {
@@ -217,13 +215,10 @@ func newService(opts Options) *rpc.Service {
 		Identity: rpc.Identity{ClusterID: c.ClusterID, BrokerID: c.BrokerID}, Version: opts.Version,
 		HasRelay: c.Relay.Listen != "", URLs: urls, Proxies: opts.Proxies,
 		MaxInflightBytes: int64(c.Limits.InflightBytes), MaxCopyBytes: int64(c.Limits.CopyBytes),
-		CopyTimeout: time.Duration(c.Timeouts.Copy), MaxOpenTime: maxOpenTime(c),
-		GRPC: opts.GRPC, Logger: opts.Logger, Registerer: opts.Registerer,
+		CopyTimeout: time.Duration(c.Timeouts.Copy),
+		GRPC:        opts.GRPC, Logger: opts.Logger, Registerer: opts.Registerer,
 	})
 }
-
-// fenceCheckTimeout bounds the fence check before each GC pass.
-const fenceCheckTimeout = 5 * time.Second
 
 // relayDrainTimeout is the time for replica fetchers to switch to direct connections at shutdown. They switch on their
 // next request, which an idle fetcher sends within 500 ms.

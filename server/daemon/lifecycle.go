@@ -3,17 +3,14 @@ package daemon
 import (
 	"time"
 
-	"github.com/oklog/ulid/v2"
-
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/quorum"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/config"
-	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/incarnation"
 	"github.com/walbridge/walbridge/server/lifecycle/archive"
 	"github.com/walbridge/walbridge/server/lifecycle/gc"
 	"github.com/walbridge/walbridge/server/lifecycle/repair"
-	"github.com/walbridge/walbridge/server/rpc"
 )
 
 // maxOpenTime bounds the time from an object's creation until its last append has completed.
@@ -27,7 +24,7 @@ func relayedLifetime(c *config.Config) time.Duration {
 }
 
 func newCollector(opts Options, clock incarnation.Clock, numbers map[incarnation.Kind]uint32,
-	pins func() *rpc.RetentionPins, archived *gc.Archive, repairer *repair.Repairer,
+	_ func() *walbridgev1.RetentionPins, archived *gc.Archive, repairer *repair.Repairer,
 ) *gc.Collector {
 	c, kinds := opts.Config, map[uint32]incarnation.Kind{}
 	for kind, number := range numbers {
@@ -36,34 +33,12 @@ func newCollector(opts Options, clock incarnation.Clock, numbers map[incarnation
 	return gc.New(gc.Options{
 		ClusterID: c.ClusterID, BrokerID: c.BrokerID, Zones: opts.Zones, Quorum: c.Quorum,
 		Clock: clock, Incarnations: kinds, Retention: time.Duration(c.Retention), MaxOpenTime: maxOpenTime(c),
-		Pins: func() *gc.RetentionPins { return pinnedWindows(pins(), clock, numbers[incarnation.Unreplicated]) },
+		Pins: func() *gc.RetentionPins { return nil },
 		OnRetained: func(windows []string, unreachable []bool) {
 			repairer.Submit(repair.Plan{Windows: windows, Unreachable: unreachable})
 		},
 		Archive: archived, Logger: opts.Logger, Registerer: opts.Registerer,
 	})
-}
-
-// pinnedWindows converts the agent's pins from objects to windows. RF=1 uploads after the agent's report was taken are
-// always pinned.
-func pinnedWindows(n *rpc.RetentionPins, clock incarnation.Clock, unreplicated uint32) *gc.RetentionPins {
-	if n == nil {
-		return nil
-	}
-	m := &gc.RetentionPins{Oldest: gc.Window{Incarnation: unreplicated, Time: clock.At(n.AsOf)}}
-	if n.First != nil {
-		m.First = windowOf(*n.First)
-	}
-	if n.Oldest != nil {
-		if oldest := windowOf(*n.Oldest); oldest.Compare(m.Oldest) < 0 {
-			m.Oldest = oldest
-		}
-	}
-	return m
-}
-
-func windowOf(o frame.ObjectID) gc.Window {
-	return gc.Window{Incarnation: o.Incarnation, Time: ulid.Time(o.ULID.Time())}
 }
 
 // newArchive returns a read view of the zones plus the archive, and the GC hook that archives windows. The caller

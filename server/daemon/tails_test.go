@@ -1,82 +1,83 @@
 package daemon_test
 
 import (
-	"bytes"
+	"cmp"
 	"errors"
 	"io"
 	"testing"
-	"time"
 
-	"github.com/oklog/ulid/v2"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/codes"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/daemon"
 	"github.com/walbridge/walbridge/server/frame"
-	"github.com/walbridge/walbridge/server/incarnation"
 )
 
 // tail is the result of ReadTails for one log.
 type tail struct {
-	from, durableEnd int64
-	batches          []byte
+	batches []byte
+	last    *walbridgev1.ReadTailsResponse
 }
 
-func (r *testDaemon) tail(t *testing.T, oldest []byte, end int64) (got tail) {
+// tails recovers logs of consecutive partitions, which start at offset 100.
+func (r *testDaemon) tails(t *testing.T, logs ...*walbridgev1.LocalLog) []tail {
 	t.Helper()
-	log := &walbridgev1.LocalLog{TopicId: id16, StartOffset: 100, EndOffset: end}
-	if end > 100 {
-		log.Lineage = []*framev1.EpochStart{{Epoch: 4, StartOffset: 50}}
+	for i, l := range logs {
+		l.TopicId, l.Partition, l.BrokerEpoch, l.StartOffset = id16, int32(i), cmp.Or(l.BrokerEpoch, 9), 100
+		if l.EndOffset = max(l.EndOffset, 100); l.EndOffset > 100 {
+			l.Lineage = []*framev1.EpochStart{{Epoch: 4, StartOffset: 50}}
+		}
 	}
-	stream, err := r.client.ReadTails(t.Context(), &walbridgev1.ReadTailsRequest{
-		ClusterId: cluster, BrokerId: broker, OldestExtent: oldest, Logs: []*walbridgev1.LocalLog{log},
-	})
-	for err == nil {
-		var m *walbridgev1.ReadTailsResponse
-		m, err = stream.Recv()
-		got.from, got.durableEnd = max(got.from, m.GetStartOffset()), max(got.durableEnd, m.GetDurableEndOffset())
-		got.batches = append(got.batches, m.GetChunk()...)
+	stream, err := r.client.ReadTails(t.Context(),
+		&walbridgev1.ReadTailsRequest{ClusterId: cluster, BrokerId: broker, Logs: logs})
+	require.NoError(t, err)
+	got := make([]tail, len(logs))
+	for {
+		m, err := stream.Recv()
+		if errors.Is(err, io.EOF) {
+			return got
+		}
+		require.NoError(t, err)
+		got[m.GetLog()] = tail{append(got[m.GetLog()].batches, m.GetChunk()...), m}
 	}
-	if !errors.Is(err, io.EOF) {
-		t.Fatal(err)
-	}
-	return got
 }
 
-// ReadTails returns the records missing from the end of a log. Without a checkpoint, objects of earlier incarnations
-// are retained, so they count as durable and need not be uploaded again.
 func TestReadTails(t *testing.T) {
-	origin := time.Now().Add(-time.Hour)
-	id := frame.ObjectID{Broker: broker, Incarnation: uint32(origin.Sub(incarnation.Time(0)).Seconds())}
-	id.ULID = ulid.MustNew(ulid.Timestamp(origin.Add(time.Minute)), ulid.DefaultEntropy())
-	s := section(100)
-	r := start(t, func(o *daemon.Options) {
-		var before testDaemon
-		for _, z := range o.Zones {
-			before.zones = append(before.zones, z.Bucket)
-		}
-		before.put(t, id)
-	})
-	if got := r.tail(t, nil, 100); got.from != 100 || !bytes.Equal(got.batches, s) || got.durableEnd != 110 {
-		t.Errorf("empty log: %+v", got)
-	}
-	if got := r.tail(t, nil, 110); len(got.batches) > 0 || got.durableEnd != 110 {
-		t.Errorf("complete log: %+v", got)
-	}
-	extent, err := frame.Extent{Object: id, Length: 200}.AppendBinary(nil)
+	r, s := start(t, nil), section(100)
+	recoverLog := func(l *walbridgev1.LocalLog) tail { return r.tails(t, l)[0] }
+	require.True(t, recoverLog(&walbridgev1.LocalLog{LeaderEpoch: 4, BrokerEpoch: 8}).last.GetDone())
+	h := header(s)
+	h.Entries[0].BrokerEpoch = 8
+	stored, err := r.copySections(t.Context(), h, 100, s)
 	require.NoError(t, err)
-	if got := r.tail(t, extent, 100); !bytes.Equal(got.batches, s) || got.durableEnd != 0 {
-		t.Errorf("with a checkpoint: %+v", got)
+
+	got := recoverLog(&walbridgev1.LocalLog{LeaderEpoch: 6})
+	require.Equal(t, s, got.batches, "empty log")
+	require.True(t, got.last.GetDone())
+	_, err = r.copySections(t.Context(), h, 100, s)
+	wantError(t, err, codes.Aborted, "STALE_LEADER")
+
+	got = recoverLog(&walbridgev1.LocalLog{LeaderEpoch: 7, EndOffset: 110})
+	require.Empty(t, got.batches, "complete log")
+	require.EqualValues(t, 109, got.last.GetDurable()[0].GetLast())
+	require.Contains(t, recoverLog(&walbridgev1.LocalLog{LeaderEpoch: 6}).last.GetError(), "leader epoch 7")
+
+	checkpoint := &walbridgev1.UploadCheckpoint{
+		LeaderEpoch: 4, BrokerEpoch: 8, EndOffset: 110, MatchingEndOffset: 100, Extent: stored.GetExtent(),
 	}
-	if _, err := r.copySections(t.Context(), header(s), 100, s); err != nil {
-		t.Fatal(err)
-	}
-	if got := r.tail(t, nil, 110); got.durableEnd != 0 {
-		t.Errorf("after an upload by this incarnation: %+v", got)
-	}
+	require.Equal(t, s, recoverLog(&walbridgev1.LocalLog{LeaderEpoch: 8, Checkpoint: checkpoint}).batches)
+
+	// Offsets 110 to 119 are committed, but the disk is lost before they are uploaded.
+	got = recoverLog(&walbridgev1.LocalLog{LeaderEpoch: 9, EndOffset: 120, HighWatermark: 120})
+	require.True(t, got.last.GetDone())
+	got = recoverLog(&walbridgev1.LocalLog{LeaderEpoch: 10})
+	require.True(t, got.last.GetDataLoss())
+	require.Contains(t, got.last.GetError(), "offsets 110 to 119")
+	require.Equal(t, s, recoverLog(&walbridgev1.LocalLog{LeaderEpoch: 10, AcceptLoss: true}).batches)
+	require.True(t, recoverLog(&walbridgev1.LocalLog{LeaderEpoch: 11}).last.GetDone(), "the acceptance is stored")
 }
 
 // If the only intact replica of a section is unreachable, ReadTails fails only for that log.
@@ -96,24 +97,10 @@ func TestReadTailsIsolatesFailures(t *testing.T) {
 		require.NoError(t, backends.Write(t.Context(), zone, name, flipLastBit(object))) // corrupts the second section
 	}
 	r.plans[2].Set(faulty.Faults{Fail: 1}, faulty.Read)
-	stream, err := r.client.ReadTails(t.Context(), &walbridgev1.ReadTailsRequest{
-		ClusterId: cluster, BrokerId: broker, Logs: []*walbridgev1.LocalLog{
-			{TopicId: id16, Partition: 0, StartOffset: 100, EndOffset: 100},
-			{TopicId: id16, Partition: 1, StartOffset: 100, EndOffset: 100},
-		},
-	})
-	require.NoError(t, err)
-	var bytes, problems [2]int
-	for {
-		m, err := stream.Recv()
-		if errors.Is(err, io.EOF) {
-			break
-		}
-		require.NoError(t, err)
-		bytes[m.GetLog()] += len(m.GetChunk())
-		problems[m.GetLog()] += min(len(m.GetError()), 1)
-	}
-	if bytes != [2]int{100, 0} || problems != [2]int{0, 1} {
-		t.Errorf("got %d bytes and %d problems", bytes, problems)
-	}
+	got := r.tails(t, &walbridgev1.LocalLog{LeaderEpoch: 6}, &walbridgev1.LocalLog{LeaderEpoch: 6})
+	require.Equal(t, s, got[0].batches)
+	require.True(t, got[0].last.GetDone())
+	require.Empty(t, got[1].batches)
+	require.NotEmpty(t, got[1].last.GetError())
+	require.False(t, got[1].last.GetDataLoss())
 }

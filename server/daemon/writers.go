@@ -9,6 +9,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends/quorum"
 	"github.com/walbridge/walbridge/pool"
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/combine"
 	"github.com/walbridge/walbridge/server/fence"
@@ -19,7 +20,7 @@ import (
 // writers routes uploads by kind. Replicated and RF=1 data never share an object, because their retention differs.
 type writers struct {
 	replicated, unreplicated *writer
-	// guard fences RF=1 uploads. onFenced is called when it rejects one.
+	// guard fences RF=1 uploads. onFenced is called when it finds the whole broker fenced.
 	guard    *fence.Guard
 	onFenced func(error)
 }
@@ -93,21 +94,21 @@ func (w *writers) Copy(ctx context.Context, sections []frame.Section, waited tim
 func (w *writers) copyUnreplicated(ctx context.Context, sections []frame.Section, waited time.Duration) (
 	combine.Result, error,
 ) {
-	epoch := int64(-1)
+	var entries []*framev1.Entry
 	for _, s := range sections {
-		if s.Entry.GetRestorable() { // Restore ignores other sections, so they need no fencing.
-			epoch = s.Entry.GetBrokerEpoch()
+		if s.Entry.GetRestorable() { // Recovery ignores other sections, so they need no fencing.
+			entries = append(entries, s.Entry)
 		}
 	}
-	if epoch < 0 {
+	if len(entries) == 0 {
 		return w.unreplicated.Copy(ctx, sections, waited)
 	}
-	if err := w.guard.Admit(ctx, epoch); err != nil {
+	if err := w.guard.Admit(ctx, entries); err != nil {
 		return combine.Result{}, err
 	}
 	result, err := w.unreplicated.Copy(ctx, sections, waited)
 	if err == nil {
-		err = w.guard.Confirm(ctx, epoch, result.Extent)
+		err = w.guard.Confirm(ctx, entries, result.Extent)
 	}
 	return result, err
 }

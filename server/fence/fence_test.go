@@ -2,7 +2,6 @@ package fence_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"github.com/oklog/ulid/v2"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
@@ -19,10 +19,13 @@ import (
 	"github.com/walbridge/walbridge/backends/mem"
 	"github.com/walbridge/walbridge/backends/quorum"
 	"github.com/walbridge/walbridge/integration/harness/sim"
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/fence"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/incarnation"
 )
+
+var owner = incarnation.Owner{Host: "new", Started: "today"}
 
 // fixture has three buckets with random latencies. Each simulated process gets its own quorum client.
 type fixture struct {
@@ -43,7 +46,8 @@ func newFixture(t *testing.T, seed uint64) *fixture {
 	return fx
 }
 
-func (fx *fixture) broker() fence.Broker {
+// guard returns the Guard of a new daemon process.
+func (fx *fixture) guard(broker int32) *fence.Guard {
 	var zones []backends.Zone
 	for i, s := range fx.stores {
 		zones = append(zones, backends.Zone{Name: string(rune('a' + i)), Bucket: faulty.Wrap(s, fx.plans[i])})
@@ -51,118 +55,133 @@ func (fx *fixture) broker() fence.Broker {
 	b, err := quorum.New(zones, quorum.Options{})
 	require.NoError(fx.t, err)
 	fx.t.Cleanup(func() { _ = b.Close() })
-	return fence.Broker{Zones: b, Cluster: "cluster", ID: 1}
+	return fence.NewGuard(fence.Broker{Zones: b, Cluster: "cluster", ID: broker}, owner)
 }
 
-// upload stores a frame like a daemon, and returns nil if it may be acknowledged.
-func upload(ctx context.Context, g *fence.Guard, epoch int64, name string) error {
-	if err := g.Admit(ctx, epoch); err != nil {
-		return err
-	}
-	writer, err := g.Zones.Create(ctx, name)
+// leader is a broker that leads a partition.
+type leader struct {
+	*fence.Guard
+	partition, leaderEpoch int32
+	brokerEpoch            int64
+}
+
+func (l leader) claim(ctx context.Context) error {
+	p := fence.Partition{ID: l.partition}
+	c := fence.Claim{LeaderEpoch: l.leaderEpoch, Broker: l.ID, BrokerEpoch: l.brokerEpoch}
+	histories, err := l.Claim(ctx, map[fence.Partition]fence.Claim{p: c})
 	if err != nil {
 		return err
 	}
-	defer writer.Close(ctx)
-	if err := writer.Append(ctx, []byte(name), backends.Checksum([]byte(name))); err != nil {
-		return err
-	}
-	return g.Confirm(ctx, epoch, frame.Extent{Object: frame.ObjectID{ULID: ulid.Make()}})
+	return histories[p].Check(c)
 }
 
-// A restore must find every upload that the old host acknowledges, despite concurrent uploads, daemon restarts,
-// first-time epoch registrations and bucket failures.
-func TestRestoreSeesAllAcknowledgedUploads(t *testing.T) {
+// upload stores a frame like a daemon. It may be acknowledged if the error is nil.
+func (l leader) upload(ctx context.Context) (name string, err error) {
+	id := ulid.Make()
+	name = fmt.Sprintf("data/%d/%s", l.partition, id)
+	entries := []*framev1.Entry{
+		{TopicId: make([]byte, 16), Partition: l.partition, LeaderEpoch: l.leaderEpoch, BrokerEpoch: l.brokerEpoch},
+	}
+	if err := l.Admit(ctx, entries); err != nil {
+		return name, err
+	}
+	if err := backends.Write(ctx, l.Zones, name, []byte(name)); err != nil {
+		return name, err
+	}
+	return name, l.Confirm(ctx, entries, frame.Extent{Object: frame.ObjectID{ULID: id}})
+}
+
+// A successor must find every upload that the old leader acknowledges, despite concurrent uploads, claims and notices,
+// daemon restarts and bucket failures. Broker 1 loses its partitions to brokers 2 and 3, and then to a restore.
+func TestSuccessorSeesAllAcknowledgedUploads(t *testing.T) {
 	for seed := range uint64(sim.Size(30, 100)) {
 		synctest.Test(t, func(t *testing.T) {
-			fx := newFixture(t, seed)
-			var mu sync.Mutex
-			acknowledged := map[string]bool{}
-			var daemons sync.WaitGroup
-			first := fx.random.Int64N(2) // The epoch may or may not be registered before the restore.
-			for daemon := range 2 {
-				begins := time.Duration(first+int64(daemon)) * time.Duration(fx.random.IntN(60)) * time.Millisecond
-				pause := time.Duration(fx.random.IntN(10)) * time.Millisecond
-				daemons.Go(func() {
-					g := fence.NewGuard(fx.broker())
-					time.Sleep(begins)
-					for i := range 30 {
-						time.Sleep(pause)
-						name := fmt.Sprintf("data/%d-%d", daemon, i)
-						if upload(t.Context(), g, 7, name) == nil {
-							mu.Lock()
-							acknowledged[name] = true
-							mu.Unlock()
+			ctx, fx := t.Context(), newFixture(t, seed)
+			delay := func(ms int) <-chan time.Time {
+				return time.After(time.Duration(fx.random.IntN(ms)) * time.Millisecond)
+			}
+			var acknowledged, found sync.Map
+			var actors sync.WaitGroup
+			daemons := []*fence.Guard{fx.guard(1), fx.guard(1)}
+			for partition := range int32(3) {
+				for _, g := range daemons {
+					old, begins := leader{g, partition, 1, 7}, delay(100)
+					actors.Go(func() {
+						<-begins
+						for i, err := 0, old.claim(ctx); err == nil && i < 30; i++ {
+							if name, err := old.upload(ctx); err == nil {
+								acknowledged.Store(name, seed)
+							}
 						}
+					})
+				}
+				successor, begins := leader{fx.guard((partition+1)%3 + 1), partition, 2, 8}, delay(400)
+				actors.Go(func() {
+					<-begins
+					if partition == 2 {
+						assert.NoError(t, successor.Fence(ctx, 8, owner))
+					} else {
+						assert.NoError(t, successor.claim(ctx))
+					}
+					for object, err := range successor.Zones.List(ctx, fmt.Sprint("data/", partition)) {
+						assert.NoError(t, err)
+						found.Store(object.Name, true)
 					}
 				})
 			}
-			time.Sleep(time.Duration(fx.random.IntN(150)) * time.Millisecond)
-			if fx.random.IntN(2) == 0 {
+			if <-delay(300); fx.random.IntN(2) == 0 {
 				fx.plans[fx.random.IntN(3)].Set(faulty.Faults{Fail: 1})
 			}
-			restore := fx.broker()
-			require.NoError(t, restore.Fence(t.Context(), 8, incarnation.Owner{Host: "new"}))
-			found := map[string]bool{}
-			for object, err := range restore.Zones.List(t.Context(), "data") {
-				require.NoError(t, err)
-				found[object.Name] = true
-			}
-			daemons.Wait()
-			for name := range acknowledged {
-				if !found[name] {
-					t.Errorf("seed %d: %s was acknowledged, and the restore did not find it", seed, name)
-				}
+			actors.Wait()
+			for name := range acknowledged.Range {
+				_, ok := found.Load(name)
+				require.True(t, ok, "seed %d: %s was acknowledged, and the successor did not find it", seed, name)
 			}
 		})
-		if t.Failed() {
-			return
-		}
 	}
 }
 
 func TestGuard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		fx := newFixture(t, 1)
-		old, other := fence.NewGuard(fx.broker()), fence.NewGuard(fx.broker())
-		want := func(g *fence.Guard, epoch int64, fenced bool) {
+		ctx, fx := t.Context(), newFixture(t, 1)
+		want := func(l leader, target error) error {
 			t.Helper()
-			err := upload(t.Context(), g, epoch, "data/"+ulid.Make().String())
-			if errors.Is(err, fence.ErrFenced) != fenced || !fenced && err != nil {
-				t.Errorf("upload from broker epoch %d: %v", epoch, err)
-			}
-			if g.IsCurrent(t.Context()) == fenced {
-				t.Errorf("after an upload from broker epoch %d: IsCurrent = %t", epoch, fenced)
-			}
+			_, err := l.upload(ctx)
+			require.ErrorIs(t, err, target)
+			return err
 		}
-		want(old, 5, false)
-		want(old, 9, false) // The broker was restarted.
-		for _, epoch := range []int64{12, 20} {
-			require.NoError(t, fx.broker().Fence(t.Context(), epoch, incarnation.Owner{Host: "new", Started: "today"}))
-			want(old, epoch-3, true)
-			want(other, epoch-1, true) // This epoch was never registered.
-			want(other, epoch, false)  // The restored broker.
-			want(other, epoch+1, false)
+		lead := func(l leader) leader {
+			t.Helper()
+			require.NoError(t, l.claim(ctx))
+			_ = want(l, nil)
+			return l
 		}
-		err := upload(t.Context(), fence.NewGuard(fx.broker()), 9, "data/last")
-		const message = `broker 1 was restored on host "new" at today; broker epoch 9 is fenced`
-		if err == nil || err.Error() != message {
-			t.Errorf("got %v, want %s", err, message)
-		}
-	})
-}
+		host := fx.guard(1)
+		moved, kept := lead(leader{host, 0, 1, 5}), lead(leader{host, 1, 1, 5})
+		lead(leader{fx.guard(2), 0, 2, 6})
+		_ = want(moved, fence.ErrStaleLeader)
+		_ = want(kept, nil)
+		require.ErrorIs(t, moved.claim(ctx), fence.ErrStaleLeader)
 
-// An upload must not be acknowledged if the fence marker cannot be checked.
-func TestGuardRequiresQuorum(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		fx := newFixture(t, 1)
-		g := fence.NewGuard(fx.broker())
-		require.NoError(t, upload(t.Context(), g, 5, "data/1"))
+		restarted := lead(leader{host, 1, 2, 9})
+		_ = want(kept, fence.ErrStaleLeader) // A request of the previous process must not stop the daemon.
+		replacement := lead(leader{fx.guard(1), 1, 3, 10})
+		_ = want(restarted, fence.ErrFenced)
+		restarted.leaderEpoch = 3 // The metadata names its broker ID as the leader.
+		require.ErrorIs(t, restarted.claim(ctx), fence.ErrFenced)
+
+		require.NoError(t, fx.guard(1).Fence(ctx, 12, owner))
+		require.EqualError(t, want(replacement, fence.ErrFenced),
+			`broker 1 was restored on host "new" at today; broker epoch 10 is fenced`)
+		_ = want(leader{fx.guard(1), 2, 0, 11}, fence.ErrFenced) // Without durable acks there is no claim.
+		require.ErrorIs(t, replacement.claim(ctx), fence.ErrFenced)
+		restored := lead(leader{fx.guard(1), 1, 4, 12})
+
 		for _, p := range fx.plans[:2] {
 			p.Set(faulty.Faults{Fail: 1}, faulty.Read)
 		}
-		if err := upload(t.Context(), g, 5, "data/2"); err == nil || errors.Is(err, fence.ErrFenced) {
-			t.Errorf("got %v, want another error", err)
-		}
+		_, err := restored.upload(ctx)
+		require.Error(t, err, "acknowledged without a check for notices")
+		require.NotErrorIs(t, err, fence.ErrFenced)
 	})
 }

@@ -6,12 +6,15 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/singleflight"
 
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/frame"
+	"github.com/walbridge/walbridge/server/incarnation"
 )
 
-// timeout bounds a fence check.
+// timeout bounds a check for notices.
 const timeout = 10 * time.Second
 
 // checkTTL is how long Admit relies on the previous check.
@@ -20,96 +23,151 @@ const checkTTL = time.Second
 // Guard decides whether a daemon may acknowledge RF=1 uploads. It is safe for concurrent use.
 type Guard struct {
 	Broker
+	owner  incarnation.Owner
 	shared singleflight.Group
 
-	mu    sync.Mutex
-	epoch int64 // last admitted broker epoch, or -1
-	// lastCheck is when the epoch was last seen unfenced. It is wall time, because the monotonic clock may stop during
-	// a suspend.
+	mu   sync.Mutex
+	view *view // nil until the first upload
+	// lastCheck is when the view was last seen to be current. It is wall time, because the monotonic clock may stop
+	// during a suspend.
 	lastCheck time.Time
+	// brokerEpoch is the highest one that this daemon has made a claim for.
+	brokerEpoch int64
 }
 
-// NewGuard returns a Guard for the daemon's local broker.
-func NewGuard(b Broker) *Guard { return &Guard{Broker: b, epoch: -1} }
+// view caches markers that were read while all notices before nextNotice were in a quorum. It is current until that
+// notice exists.
+type view struct {
+	nextNotice, lastRestore int64
+	histories               sync.Map // from Partition to History
+}
 
-// Admit must succeed before an upload is stored. It returns an *Error if the broker epoch is fenced. It reads the
-// buckets only for a new epoch or after checkTTL, which usually stops a resumed host from writing. Only Confirm is
-// authoritative.
-func (g *Guard) Admit(ctx context.Context, epoch int64) error {
+// NewGuard returns a Guard for the daemon's local broker. Its claims name owner.
+func NewGuard(b Broker, owner incarnation.Owner) *Guard { return &Guard{Broker: b, owner: owner} }
+
+// Admit must succeed before restorable entries are stored. Its errors are those of Confirm. It checks for notices only
+// after checkTTL, which usually stops a resumed host from writing. Only Confirm is authoritative.
+func (g *Guard) Admit(ctx context.Context, entries []*framev1.Entry) error {
 	g.mu.Lock()
-	admitted, elapsed := g.epoch == epoch, time.Now().Round(0).Sub(g.lastCheck)
+	v, elapsed := g.view, time.Now().Round(0).Sub(g.lastCheck)
 	g.mu.Unlock()
-	switch {
-	case admitted && elapsed >= 0 && elapsed < checkTTL:
-		return nil
-	case admitted:
-		return g.doShared(ctx, fmt.Sprint("again ", epoch), func(ctx context.Context) error {
-			return g.check(ctx, epoch)
-		})
+	if elapsed >= 0 && elapsed < checkTTL {
+		return g.checkEntries(ctx, v, entries)
 	}
-	return g.doShared(ctx, fmt.Sprint("start ", epoch), func(ctx context.Context) error { return g.register(ctx, epoch) })
+	return g.check(ctx, "admit", entries)
 }
 
-func (g *Guard) register(ctx context.Context, epoch int64) error {
-	now := time.Now().Round(0)
-	if err := g.Zones.Mark(ctx, g.markerName(epoch, ""), []byte("start\n")); err != nil {
-		return err
-	}
-	m, err := g.listMarkers(ctx)
-	if err != nil {
-		return err
-	}
-	if last := m.lastRestore(); epoch < last {
-		return g.fencedError(ctx, epoch, g.markerName(last, restoreSuffix))
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.epoch, g.lastCheck = epoch, now
-	return nil
+// Confirm must succeed after the entries are stored and before they are acknowledged. It returns an *Error if the
+// broker epoch is fenced, and wraps ErrStaleLeader if a leader epoch is. Uploads in the same frame share one read per
+// bucket.
+func (g *Guard) Confirm(ctx context.Context, entries []*framev1.Entry, stored frame.Extent) error {
+	return g.check(ctx, fmt.Sprint(stored.Object.ULID, stored.Position), entries)
 }
 
-// Confirm must succeed after an upload is stored and before it is acknowledged. It returns an *Error if the broker
-// epoch is fenced. Uploads in the same frame share one read per bucket.
-func (g *Guard) Confirm(ctx context.Context, epoch int64, stored frame.Extent) error {
-	key := fmt.Sprint(epoch, stored.Object.ULID, stored.Position)
-	return g.doShared(ctx, key, func(ctx context.Context) error { return g.check(ctx, epoch) })
-}
-
-func (g *Guard) check(ctx context.Context, epoch int64) error {
-	now, marker := time.Now().Round(0), g.markerName(epoch, fencedSuffix)
-	marked, err := g.Zones.Marked(ctx, marker)
-	switch {
-	case err != nil:
-		return err
-	case marked:
-		return g.fencedError(ctx, epoch, marker)
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.lastCheck = now
-	return nil
-}
-
-// doShared runs f once for all concurrent callers with the same key.
-func (g *Guard) doShared(ctx context.Context, key string, f func(context.Context) error) error {
+// check checks the entries against the current view, which concurrent callers with the same key share.
+func (g *Guard) check(ctx context.Context, key string, entries []*framev1.Entry) error {
 	done := g.shared.DoChan(key, func() (any, error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 		defer cancel()
-		return nil, f(ctx)
+		return g.currentView(ctx)
 	})
 	select {
 	case result := <-done:
-		return result.Err
+		if result.Err != nil {
+			return result.Err
+		}
+		return g.checkEntries(ctx, result.Val.(*view), entries)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-// IsCurrent reports whether the local broker is known not to be fenced. It returns false on a listing error, and after
-// a restore until the restored broker's first upload.
-func (g *Guard) IsCurrent(ctx context.Context) bool {
-	m, err := g.listMarkers(ctx)
+// currentView returns a view whose next notice was not in a quorum when the call began.
+func (g *Guard) currentView(ctx context.Context) (*view, error) {
+	for {
+		g.mu.Lock()
+		v, now, next := g.view, time.Now().Round(0), int64(1)
+		g.mu.Unlock()
+		if v != nil {
+			posted, err := g.Zones.Marked(ctx, g.markerName(v.nextNotice, noticeKind))
+			if err != nil {
+				return nil, err
+			}
+			if !posted {
+				g.mu.Lock()
+				g.lastCheck = now
+				g.mu.Unlock()
+				return v, nil
+			}
+			next = v.nextNotice + 1
+		}
+		if err := g.renewView(ctx, next); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// renewView installs an empty view whose next notice is at least atLeast, unless a concurrent call has.
+func (g *Guard) renewView(ctx context.Context, atLeast int64) error {
+	next, err := g.nextNotice(ctx, atLeast)
+	if err != nil {
+		return err
+	}
+	restore, err := g.last(ctx, g.Zones, restoreKind)
+	if err != nil {
+		return err
+	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return err == nil && max(g.epoch, 0) >= m.lastRestore()
+	if g.view == nil || g.view.nextNotice < next {
+		g.view = &view{nextNotice: next, lastRestore: restore}
+	}
+	return nil
+}
+
+func (g *Guard) checkEntries(ctx context.Context, v *view, entries []*framev1.Entry) error {
+	var group errgroup.Group
+	group.SetLimit(concurrency)
+	for _, e := range entries {
+		if _, ok := v.histories.Load(partitionOf(e)); !ok {
+			group.Go(func() error {
+				h, err := g.history(ctx, partitionOf(e))
+				if err == nil {
+					h.Claims = h.Claims[max(len(h.Claims)-1, 0):] // Only the last one can fence an upload.
+					v.histories.Store(partitionOf(e), h)
+				}
+				return err
+			})
+		}
+	}
+	if err := group.Wait(); err != nil {
+		return err
+	}
+	for _, e := range entries {
+		if err := g.checkEntry(ctx, v, e); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (g *Guard) checkEntry(ctx context.Context, v *view, e *framev1.Entry) error {
+	epoch := e.GetBrokerEpoch()
+	if v.lastRestore > 0 && epoch < v.lastRestore {
+		return g.fencedError(ctx, epoch, g.markerName(v.lastRestore, restoreKind))
+	}
+	cached, _ := v.histories.Load(partitionOf(e))
+	h := cached.(History)
+	err := h.Check(Claim{LeaderEpoch: e.GetLeaderEpoch(), BrokerEpoch: epoch})
+	if err == nil {
+		return nil
+	}
+	if err := g.checkHost(ctx, partitionOf(e), h, epoch); err != nil {
+		return err
+	}
+	return fmt.Errorf("%s-%d in leader epoch %d: %w", e.GetTopic(), e.GetPartition(), e.GetLeaderEpoch(), err)
+}
+
+func partitionOf(e *framev1.Entry) Partition {
+	return Partition{TopicID: [16]byte(e.GetTopicId()), ID: e.GetPartition()}
 }

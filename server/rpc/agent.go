@@ -15,6 +15,8 @@ import (
 const (
 	// maxIneligible limits the ineligible partitions kept from a report, so that the status fits in one message.
 	maxIneligible = 1000
+	// maxReportAge is how long an agent with durable acks may not report before the daemon counts as unhealthy.
+	maxReportAge = time.Minute
 	// mismatchTTL is how long the status shows an identity mismatch. Agents report every 10 seconds.
 	mismatchTTL = time.Minute
 )
@@ -25,7 +27,7 @@ type agentState struct {
 	report     *walbridgev1.AgentReport
 	reported   time.Time
 	ineligible int
-	pins       *RetentionPins
+	pins       *walbridgev1.RetentionPins
 	// mismatch describes the last rejection of another broker.
 	mismatch string
 	// rejectedAt has the time of the last rejection by kind.
@@ -44,21 +46,22 @@ func (s *Service) ReportAgent(
 	if r.GetReport() == nil {
 		return nil, toStatus(fmt.Errorf("%w: no report", errInvalid))
 	}
-	pins, err := s.parsePins(r.GetReport().GetRetentionPins())
-	if err != nil {
-		return nil, toStatus(err)
-	}
-	s.agent.recordReport(r.GetReport(), pins)
+	s.agent.recordReport(r.GetReport())
 	return &walbridgev1.ReportAgentResponse{}, nil
 }
 
-func (a *agentState) recordReport(r *walbridgev1.AgentReport, pins *RetentionPins) {
+// RetentionPins returns the pins that the agent reported last, or nil.
+func (s *Service) RetentionPins() *walbridgev1.RetentionPins {
+	s.agent.mu.Lock()
+	defer s.agent.mu.Unlock()
+	return s.agent.pins
+}
+
+func (a *agentState) recordReport(r *walbridgev1.AgentReport) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	// A report is known only to be newer than the previous one, so the pins of the first report are ignored.
-	if pins != nil && a.report != nil {
-		pins.AsOf = a.reported
-		a.pins = pins
+	if r.RetentionPins != nil {
+		a.pins, r.RetentionPins = r.RetentionPins, nil
 	}
 	a.report, a.reported, a.ineligible = r, time.Now(), len(r.GetIneligiblePartitions())
 	r.IneligiblePartitions = r.IneligiblePartitions[:min(len(r.IneligiblePartitions), maxIneligible)]
@@ -88,6 +91,8 @@ func (a *agentState) status() *walbridgev1.AgentStatus {
 	}
 	if a.report != nil {
 		st.Time = timestamppb.New(a.reported)
+		st.Blocked = len(a.report.GetBlockedPartitions()) > 0 ||
+			a.report.GetDurableAcks() && time.Since(a.reported) > maxReportAge
 	} else if st.IdentityMismatch == "" {
 		return nil
 	}
@@ -115,6 +120,14 @@ func (a *agentState) registerMetrics(registerer prometheus.Registerer) {
 		locked(func() float64 { return float64(a.ineligible) }))
 	gauge("unrestorable_partitions", "RF=1 partitions whose logs are not fully uploaded yet.",
 		locked(func() float64 { return float64(len(a.report.GetUnrestorable())) }))
+	gauge("blocked_partitions", "Partitions with durable acks that reject clients until they are recovered.",
+		locked(func() float64 { return float64(len(a.report.GetBlockedPartitions())) }))
+	gauge("durable_acks", "1 if the agent reports that durable acks are enabled.", locked(func() float64 {
+		if a.report.GetDurableAcks() {
+			return 1
+		}
+		return 0
+	}))
 	gauge("last_report_timestamp_seconds", "Unix time of the agent's last report, or 0.", locked(func() float64 {
 		if a.report == nil {
 			return 0

@@ -37,6 +37,7 @@ var statusMappings = []struct {
 }{
 	{errInvalid, codes.InvalidArgument, "INVALID"},
 	{fence.ErrFenced, codes.FailedPrecondition, "FENCED"},
+	{fence.ErrStaleLeader, codes.Aborted, "STALE_LEADER"},
 	{segment.ErrSource, codes.FailedPrecondition, "SOURCE"},
 	{errIdentity, codes.FailedPrecondition, "IDENTITY"},
 	{errStopping, codes.Unavailable, "UNAVAILABLE"},

@@ -13,7 +13,7 @@ import (
 	grpcprom "github.com/grpc-ecosystem/go-grpc-middleware/providers/prometheus"
 	"github.com/grpc-ecosystem/go-grpc-middleware/v2/interceptors"
 	"github.com/grpc-ecosystem/go-grpc-middleware/v2/interceptors/logging"
-	"github.com/grpc-ecosystem/go-grpc-middleware/v2/interceptors/recovery"
+	grpcrecovery "github.com/grpc-ecosystem/go-grpc-middleware/v2/interceptors/recovery"
 	"github.com/grpc-ecosystem/go-grpc-middleware/v2/interceptors/selector"
 	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc"
@@ -31,6 +31,7 @@ import (
 	"github.com/walbridge/walbridge/server/combine"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/lifecycle/gc"
+	"github.com/walbridge/walbridge/server/recovery"
 	"github.com/walbridge/walbridge/server/segment"
 )
 
@@ -60,8 +61,6 @@ type Options struct {
 	// Identity is the configured identity. The first agent that calls completes it.
 	Identity Identity
 	Version  string
-	// MaxOpenTime is how long an object accepts frames after it is opened.
-	MaxOpenTime time.Duration
 	// HasRelay reports whether RelayService is served.
 	HasRelay bool
 	// URLs maps zones to their addresses, without secrets.
@@ -85,6 +84,9 @@ type Store struct {
 	// PoolStatus describes the pre-warmed writers.
 	PoolStatus func() *walbridgev1.PoolStatus
 	GC         *gc.Collector
+	Recoverer  *recovery.Recoverer
+	// OnFenced is called after a recovery has found that another host runs the broker.
+	OnFenced func(error)
 	// Missing returns the number of missing RF=1 objects by zone name.
 	Missing func() map[string]int
 }
@@ -153,7 +155,7 @@ func (s *Service) Stop() { s.stop() }
 func (s *Service) GRPC() (*grpc.Server, *health.Server) {
 	metrics := grpcprom.NewServerMetrics(grpcprom.WithServerHandlingTimeHistogram())
 	s.opts.Registerer.MustRegister(metrics)
-	panicked := recovery.WithRecoveryHandlerContext(func(ctx context.Context, p any) error {
+	panicked := grpcrecovery.WithRecoveryHandlerContext(func(ctx context.Context, p any) error {
 		s.opts.Logger.ErrorContext(ctx, "panic in a request", "err", fmt.Sprint(p))
 		return status.Errorf(codes.Internal, "internal error: %v", p)
 	})
@@ -182,10 +184,10 @@ func (s *Service) GRPC() (*grpc.Server, *health.Server) {
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
 		grpc.ChainUnaryInterceptor(metrics.UnaryServerInterceptor(),
 			selector.UnaryServerInterceptor(logging.UnaryServerInterceptor(log, finished), debug),
-			recovery.UnaryServerInterceptor(panicked), s.identifyUnary),
+			grpcrecovery.UnaryServerInterceptor(panicked), s.identifyUnary),
 		grpc.ChainStreamInterceptor(metrics.StreamServerInterceptor(),
 			selector.StreamServerInterceptor(logging.StreamServerInterceptor(log, finished), debug),
-			s.boundStream, recovery.StreamServerInterceptor(panicked), s.identifyStream),
+			s.boundStream, grpcrecovery.StreamServerInterceptor(panicked), s.identifyStream),
 	)
 	g := grpc.NewServer(options...)
 	walbridgev1.RegisterWalServiceServer(g, s)

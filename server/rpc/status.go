@@ -43,7 +43,7 @@ func (s *Service) GetStatus(
 			r.Relay.Topics = s.broker.Relay.Topics()
 		}
 	}
-	if r.GetAgent().GetIdentityMismatch() != "" {
+	if r.GetAgent().GetIdentityMismatch() != "" || r.GetAgent().GetBlocked() {
 		r.Healthy = false
 	}
 	missing := map[string]int{}

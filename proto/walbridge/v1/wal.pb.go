@@ -1012,8 +1012,7 @@ type AgentReport struct {
 	LagRecords uint64 `protobuf:"varint,5,opt,name=lag_records,json=lagRecords,proto3" json:"lag_records,omitempty"`
 	// Selected topics and partitions that cannot be uploaded. The daemon keeps the first 1,000.
 	IneligiblePartitions []*IneligiblePartition `protobuf:"bytes,6,rep,name=ineligible_partitions,json=ineligiblePartitions,proto3" json:"ineligible_partitions,omitempty"`
-	// The RF=1 objects that GC must retain. If unset, the previous pins apply. Until the first pins are reported, GC
-	// retains all RF=1 objects.
+	// Unset while the broker's metadata may be stale; the previous pins then apply. GetStatus omits them.
 	RetentionPins *RetentionPins `protobuf:"bytes,7,opt,name=retention_pins,json=retentionPins,proto3" json:"retention_pins,omitempty"`
 	// Selected RF=1 partitions, as topic-partition, whose logs are not fully uploaded yet. A disk loss now would lose
 	// some of their records. At most 1,000.
@@ -1021,6 +1020,10 @@ type AgentReport struct {
 	// Topics that are uploaded because they have durable acks, although remote.wal.storage.enable=false or
 	// walbridge.topics.exclude excludes them. At most 1,000.
 	ConflictingTopics []string `protobuf:"bytes,9,rep,name=conflicting_topics,json=conflictingTopics,proto3" json:"conflicting_topics,omitempty"`
+	// Whether walbridge.durable.acks.enable is set.
+	DurableAcks bool `protobuf:"varint,50,opt,name=durable_acks,json=durableAcks,proto3" json:"durable_acks,omitempty"`
+	// The leader partitions that reject clients until they are recovered. At most 1,000.
+	BlockedPartitions []*BlockedPartition `protobuf:"bytes,51,rep,name=blocked_partitions,json=blockedPartitions,proto3" json:"blocked_partitions,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -1118,22 +1121,124 @@ func (x *AgentReport) GetConflictingTopics() []string {
 	return nil
 }
 
-// RetentionPins protects RF=1 objects, which may hold the only copy of a record, from GC.
+func (x *AgentReport) GetDurableAcks() bool {
+	if x != nil {
+		return x.DurableAcks
+	}
+	return false
+}
+
+func (x *AgentReport) GetBlockedPartitions() []*BlockedPartition {
+	if x != nil {
+		return x.BlockedPartitions
+	}
+	return nil
+}
+
+// BlockedPartition is a partition with durable acks that is not recovered yet.
+type BlockedPartition struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Topic       string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	Partition   int32                  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	LeaderEpoch int32                  `protobuf:"varint,3,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
+	// The progress of the recovery.
+	LogEndOffset int64 `protobuf:"varint,4,opt,name=log_end_offset,json=logEndOffset,proto3" json:"log_end_offset,omitempty"`
+	// The failure of the last attempt, if any.
+	Error string `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`
+	// Whether the recovery continues only if an operator accepts the loss that `error` describes.
+	DataLoss      bool `protobuf:"varint,6,opt,name=data_loss,json=dataLoss,proto3" json:"data_loss,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BlockedPartition) Reset() {
+	*x = BlockedPartition{}
+	mi := &file_walbridge_v1_wal_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BlockedPartition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BlockedPartition) ProtoMessage() {}
+
+func (x *BlockedPartition) ProtoReflect() protoreflect.Message {
+	mi := &file_walbridge_v1_wal_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BlockedPartition.ProtoReflect.Descriptor instead.
+func (*BlockedPartition) Descriptor() ([]byte, []int) {
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *BlockedPartition) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *BlockedPartition) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *BlockedPartition) GetLeaderEpoch() int32 {
+	if x != nil {
+		return x.LeaderEpoch
+	}
+	return 0
+}
+
+func (x *BlockedPartition) GetLogEndOffset() int64 {
+	if x != nil {
+		return x.LogEndOffset
+	}
+	return 0
+}
+
+func (x *BlockedPartition) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *BlockedPartition) GetDataLoss() bool {
+	if x != nil {
+		return x.DataLoss
+	}
+	return false
+}
+
+// RetentionPins tells GC which RF=1 records are still needed.
 type RetentionPins struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Pins this extent's object and all later ones, ordered by incarnation and time window. If empty, it pins none.
-	// Frames stored since the previous report are always pinned, because the agent may not have seen them yet.
-	OldestExtent []byte `protobuf:"bytes,1,opt,name=oldest_extent,json=oldestExtent,proto3" json:"oldest_extent,omitempty"`
-	// An extent in the first object that the agent's checkpoint covers. Earlier objects came from other, possibly lost,
-	// disks and are retained until an operator deletes them. If empty, the checkpoint covers all objects.
-	FirstExtent   []byte `protobuf:"bytes,2,opt,name=first_extent,json=firstExtent,proto3" json:"first_extent,omitempty"`
+	// The partitions that the broker leads, except those under recovery.
+	Partitions []*v1.Pin `protobuf:"bytes,65,rep,name=partitions,proto3" json:"partitions,omitempty"`
+	// The topics that the agent has seen in the cluster's metadata, and that have been gone for ten minutes.
+	DeletedTopicIds [][]byte `protobuf:"bytes,66,rep,name=deleted_topic_ids,json=deletedTopicIds,proto3" json:"deleted_topic_ids,omitempty"`
+	// The unfenced brokers.
+	LiveBrokers   []int32 `protobuf:"varint,67,rep,packed,name=live_brokers,json=liveBrokers,proto3" json:"live_brokers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RetentionPins) Reset() {
 	*x = RetentionPins{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[15]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1145,7 +1250,7 @@ func (x *RetentionPins) String() string {
 func (*RetentionPins) ProtoMessage() {}
 
 func (x *RetentionPins) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[15]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1158,19 +1263,26 @@ func (x *RetentionPins) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetentionPins.ProtoReflect.Descriptor instead.
 func (*RetentionPins) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{15}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{16}
 }
 
-func (x *RetentionPins) GetOldestExtent() []byte {
+func (x *RetentionPins) GetPartitions() []*v1.Pin {
 	if x != nil {
-		return x.OldestExtent
+		return x.Partitions
 	}
 	return nil
 }
 
-func (x *RetentionPins) GetFirstExtent() []byte {
+func (x *RetentionPins) GetDeletedTopicIds() [][]byte {
 	if x != nil {
-		return x.FirstExtent
+		return x.DeletedTopicIds
+	}
+	return nil
+}
+
+func (x *RetentionPins) GetLiveBrokers() []int32 {
+	if x != nil {
+		return x.LiveBrokers
 	}
 	return nil
 }
@@ -1187,7 +1299,7 @@ type IneligiblePartition struct {
 
 func (x *IneligiblePartition) Reset() {
 	*x = IneligiblePartition{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[16]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1199,7 +1311,7 @@ func (x *IneligiblePartition) String() string {
 func (*IneligiblePartition) ProtoMessage() {}
 
 func (x *IneligiblePartition) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[16]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1212,7 +1324,7 @@ func (x *IneligiblePartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IneligiblePartition.ProtoReflect.Descriptor instead.
 func (*IneligiblePartition) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{16}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *IneligiblePartition) GetTopic() string {
@@ -1244,13 +1356,16 @@ type AgentStatus struct {
 	// Set if the daemon rejected a broker with a different cluster id or broker id in the last minute, or if the broker's
 	// rack contradicts the daemon's local zone.
 	IdentityMismatch string `protobuf:"bytes,3,opt,name=identity_mismatch,json=identityMismatch,proto3" json:"identity_mismatch,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Whether partitions with durable acks reject records: the report lists some, or the agent has stopped reporting, as it
+	// does when its upload is disabled.
+	Blocked       bool `protobuf:"varint,50,opt,name=blocked,proto3" json:"blocked,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AgentStatus) Reset() {
 	*x = AgentStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[17]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1262,7 +1377,7 @@ func (x *AgentStatus) String() string {
 func (*AgentStatus) ProtoMessage() {}
 
 func (x *AgentStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[17]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1275,7 +1390,7 @@ func (x *AgentStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentStatus.ProtoReflect.Descriptor instead.
 func (*AgentStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{17}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *AgentStatus) GetReport() *AgentReport {
@@ -1299,6 +1414,13 @@ func (x *AgentStatus) GetIdentityMismatch() string {
 	return ""
 }
 
+func (x *AgentStatus) GetBlocked() bool {
+	if x != nil {
+		return x.Blocked
+	}
+	return false
+}
+
 type RunGCRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Report the decisions without deleting.
@@ -1309,7 +1431,7 @@ type RunGCRequest struct {
 
 func (x *RunGCRequest) Reset() {
 	*x = RunGCRequest{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[18]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1321,7 +1443,7 @@ func (x *RunGCRequest) String() string {
 func (*RunGCRequest) ProtoMessage() {}
 
 func (x *RunGCRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[18]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1334,7 +1456,7 @@ func (x *RunGCRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunGCRequest.ProtoReflect.Descriptor instead.
 func (*RunGCRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{18}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RunGCRequest) GetDryRun() bool {
@@ -1360,7 +1482,7 @@ type RunGCResponse struct {
 
 func (x *RunGCResponse) Reset() {
 	*x = RunGCResponse{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[19]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1372,7 +1494,7 @@ func (x *RunGCResponse) String() string {
 func (*RunGCResponse) ProtoMessage() {}
 
 func (x *RunGCResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[19]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1385,7 +1507,7 @@ func (x *RunGCResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunGCResponse.ProtoReflect.Descriptor instead.
 func (*RunGCResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{19}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RunGCResponse) GetIncarnation() uint32 {
@@ -1426,11 +1548,8 @@ func (x *RunGCResponse) GetReason() string {
 type ReadTailsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Both must match the daemon's identity; otherwise FAILED_PRECONDITION.
-	ClusterId string `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	BrokerId  int32  `protobuf:"varint,2,opt,name=broker_id,json=brokerId,proto3" json:"broker_id,omitempty"`
-	// Objects before this extent's object, ordered by incarnation and time window, are skipped. If empty, all are
-	// scanned.
-	OldestExtent  []byte      `protobuf:"bytes,3,opt,name=oldest_extent,json=oldestExtent,proto3" json:"oldest_extent,omitempty"`
+	ClusterId     string      `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	BrokerId      int32       `protobuf:"varint,2,opt,name=broker_id,json=brokerId,proto3" json:"broker_id,omitempty"`
 	Logs          []*LocalLog `protobuf:"bytes,4,rep,name=logs,proto3" json:"logs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1438,7 +1557,7 @@ type ReadTailsRequest struct {
 
 func (x *ReadTailsRequest) Reset() {
 	*x = ReadTailsRequest{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[20]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1450,7 +1569,7 @@ func (x *ReadTailsRequest) String() string {
 func (*ReadTailsRequest) ProtoMessage() {}
 
 func (x *ReadTailsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[20]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1463,7 +1582,7 @@ func (x *ReadTailsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTailsRequest.ProtoReflect.Descriptor instead.
 func (*ReadTailsRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{20}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ReadTailsRequest) GetClusterId() string {
@@ -1478,13 +1597,6 @@ func (x *ReadTailsRequest) GetBrokerId() int32 {
 		return x.BrokerId
 	}
 	return 0
-}
-
-func (x *ReadTailsRequest) GetOldestExtent() []byte {
-	if x != nil {
-		return x.OldestExtent
-	}
-	return nil
 }
 
 func (x *ReadTailsRequest) GetLogs() []*LocalLog {
@@ -1505,14 +1617,24 @@ type LocalLog struct {
 	// The log end offset, exclusive.
 	EndOffset int64 `protobuf:"varint,4,opt,name=end_offset,json=endOffset,proto3" json:"end_offset,omitempty"`
 	// The first offset that must be in object storage.
-	StartOffset   int64 `protobuf:"varint,5,opt,name=start_offset,json=startOffset,proto3" json:"start_offset,omitempty"`
+	StartOffset int64 `protobuf:"varint,5,opt,name=start_offset,json=startOffset,proto3" json:"start_offset,omitempty"`
+	// The epochs in which the broker leads the partition and is registered.
+	LeaderEpoch   int32 `protobuf:"varint,50,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
+	BrokerEpoch   int64 `protobuf:"varint,51,opt,name=broker_epoch,json=brokerEpoch,proto3" json:"broker_epoch,omitempty"`
+	HighWatermark int64 `protobuf:"varint,52,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"`
+	// The offsets that are missing between the log's segments, ascending.
+	Gaps []*OffsetRange `protobuf:"bytes,53,rep,name=gaps,proto3" json:"gaps,omitempty"`
+	// Limits the objects that are read. If unset, they are all read.
+	Checkpoint *UploadCheckpoint `protobuf:"bytes,54,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
+	// Whether an operator has accepted the loss of committed records in this leader epoch.
+	AcceptLoss    bool `protobuf:"varint,55,opt,name=accept_loss,json=acceptLoss,proto3" json:"accept_loss,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LocalLog) Reset() {
 	*x = LocalLog{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[21]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1524,7 +1646,7 @@ func (x *LocalLog) String() string {
 func (*LocalLog) ProtoMessage() {}
 
 func (x *LocalLog) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[21]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1537,7 +1659,7 @@ func (x *LocalLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalLog.ProtoReflect.Descriptor instead.
 func (*LocalLog) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{21}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *LocalLog) GetTopicId() []byte {
@@ -1575,32 +1697,211 @@ func (x *LocalLog) GetStartOffset() int64 {
 	return 0
 }
 
+func (x *LocalLog) GetLeaderEpoch() int32 {
+	if x != nil {
+		return x.LeaderEpoch
+	}
+	return 0
+}
+
+func (x *LocalLog) GetBrokerEpoch() int64 {
+	if x != nil {
+		return x.BrokerEpoch
+	}
+	return 0
+}
+
+func (x *LocalLog) GetHighWatermark() int64 {
+	if x != nil {
+		return x.HighWatermark
+	}
+	return 0
+}
+
+func (x *LocalLog) GetGaps() []*OffsetRange {
+	if x != nil {
+		return x.Gaps
+	}
+	return nil
+}
+
+func (x *LocalLog) GetCheckpoint() *UploadCheckpoint {
+	if x != nil {
+		return x.Checkpoint
+	}
+	return nil
+}
+
+func (x *LocalLog) GetAcceptLoss() bool {
+	if x != nil {
+		return x.AcceptLoss
+	}
+	return false
+}
+
+// OffsetRange is a range of offsets; both ends are inclusive.
+type OffsetRange struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	First         int64                  `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
+	Last          int64                  `protobuf:"varint,2,opt,name=last,proto3" json:"last,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OffsetRange) Reset() {
+	*x = OffsetRange{}
+	mi := &file_walbridge_v1_wal_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OffsetRange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OffsetRange) ProtoMessage() {}
+
+func (x *OffsetRange) ProtoReflect() protoreflect.Message {
+	mi := &file_walbridge_v1_wal_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OffsetRange.ProtoReflect.Descriptor instead.
+func (*OffsetRange) Descriptor() ([]byte, []int) {
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *OffsetRange) GetFirst() int64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *OffsetRange) GetLast() int64 {
+	if x != nil {
+		return x.Last
+	}
+	return 0
+}
+
+// UploadCheckpoint is the last known progress of this broker's RF=1 upload of a partition.
+type UploadCheckpoint struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The epochs of that upload.
+	LeaderEpoch int32 `protobuf:"varint,1,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
+	BrokerEpoch int64 `protobuf:"varint,2,opt,name=broker_epoch,json=brokerEpoch,proto3" json:"broker_epoch,omitempty"`
+	// The log was durable from its start up to this offset, exclusive.
+	EndOffset int64 `protobuf:"varint,3,opt,name=end_offset,json=endOffset,proto3" json:"end_offset,omitempty"`
+	// The local log still matches it up to this offset, exclusive.
+	MatchingEndOffset int64 `protobuf:"varint,4,opt,name=matching_end_offset,json=matchingEndOffset,proto3" json:"matching_end_offset,omitempty"`
+	// An extent that was written before the checkpoint.
+	Extent        []byte `protobuf:"bytes,5,opt,name=extent,proto3" json:"extent,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UploadCheckpoint) Reset() {
+	*x = UploadCheckpoint{}
+	mi := &file_walbridge_v1_wal_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UploadCheckpoint) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UploadCheckpoint) ProtoMessage() {}
+
+func (x *UploadCheckpoint) ProtoReflect() protoreflect.Message {
+	mi := &file_walbridge_v1_wal_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UploadCheckpoint.ProtoReflect.Descriptor instead.
+func (*UploadCheckpoint) Descriptor() ([]byte, []int) {
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *UploadCheckpoint) GetLeaderEpoch() int32 {
+	if x != nil {
+		return x.LeaderEpoch
+	}
+	return 0
+}
+
+func (x *UploadCheckpoint) GetBrokerEpoch() int64 {
+	if x != nil {
+		return x.BrokerEpoch
+	}
+	return 0
+}
+
+func (x *UploadCheckpoint) GetEndOffset() int64 {
+	if x != nil {
+		return x.EndOffset
+	}
+	return 0
+}
+
+func (x *UploadCheckpoint) GetMatchingEndOffset() int64 {
+	if x != nil {
+		return x.MatchingEndOffset
+	}
+	return 0
+}
+
+func (x *UploadCheckpoint) GetExtent() []byte {
+	if x != nil {
+		return x.Extent
+	}
+	return nil
+}
+
 type ReadTailsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// An index into ReadTailsRequest.logs.
 	Log uint32 `protobuf:"varint,1,opt,name=log,proto3" json:"log,omitempty"`
-	// The tail's first offset. If it is below the log end offset, a later leader truncated the log to it. If unset, this
-	// response has no information about the log's records.
+	// Truncate the log to this offset. It is set in the first response for a log that must change.
 	StartOffset *int64 `protobuf:"varint,2,opt,name=start_offset,json=startOffset,proto3,oneof" json:"start_offset,omitempty"`
-	// Bytes of the tail's record batches. A batch can span several messages.
+	// With start_offset: delete the whole log instead, and start it at that offset.
+	Restart bool `protobuf:"varint,50,opt,name=restart,proto3" json:"restart,omitempty"`
+	// Bytes of record batches to append. A batch can span several messages.
 	Chunk []byte `protobuf:"bytes,3,opt,name=chunk,proto3" json:"chunk,omitempty"`
 	// CRC-32C of chunk.
 	Crc32C uint32 `protobuf:"fixed32,4,opt,name=crc32c,proto3" json:"crc32c,omitempty"`
-	// The log is durable in a quorum of buckets and retained from its start offset up to this offset, so the upload can
-	// resume here. Sent in a separate response after the tail, and only if oldest_extent is empty: without a checkpoint,
-	// the agent would otherwise upload the whole log again.
-	DurableEndOffset int64 `protobuf:"varint,5,opt,name=durable_end_offset,json=durableEndOffset,proto3" json:"durable_end_offset,omitempty"`
-	// Sent every ten seconds, with no other field, while the daemon scans the buckets. The scan can take hours.
+	// Sent every ten seconds, with no other field. A scan of the buckets can take hours.
 	Keepalive bool `protobuf:"varint,6,opt,name=keepalive,proto3" json:"keepalive,omitempty"`
-	// Set if the rest of this log's tail is currently unreadable. Other logs are unaffected.
-	Error         string `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
+	// The log cannot be recovered now. Other logs are unaffected.
+	Error string `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
+	// With error: committed records are missing, so only accept_loss can complete the recovery.
+	DataLoss bool `protobuf:"varint,51,opt,name=data_loss,json=dataLoss,proto3" json:"data_loss,omitempty"`
+	// The log is recovered.
+	Done bool `protobuf:"varint,52,opt,name=done,proto3" json:"done,omitempty"`
+	// With done: the log's offsets that are in a quorum of buckets and need no upload, ascending.
+	Durable       []*OffsetRange `protobuf:"bytes,53,rep,name=durable,proto3" json:"durable,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReadTailsResponse) Reset() {
 	*x = ReadTailsResponse{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[22]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1612,7 +1913,7 @@ func (x *ReadTailsResponse) String() string {
 func (*ReadTailsResponse) ProtoMessage() {}
 
 func (x *ReadTailsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[22]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1625,7 +1926,7 @@ func (x *ReadTailsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTailsResponse.ProtoReflect.Descriptor instead.
 func (*ReadTailsResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{22}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ReadTailsResponse) GetLog() uint32 {
@@ -1642,6 +1943,13 @@ func (x *ReadTailsResponse) GetStartOffset() int64 {
 	return 0
 }
 
+func (x *ReadTailsResponse) GetRestart() bool {
+	if x != nil {
+		return x.Restart
+	}
+	return false
+}
+
 func (x *ReadTailsResponse) GetChunk() []byte {
 	if x != nil {
 		return x.Chunk
@@ -1652,13 +1960,6 @@ func (x *ReadTailsResponse) GetChunk() []byte {
 func (x *ReadTailsResponse) GetCrc32C() uint32 {
 	if x != nil {
 		return x.Crc32C
-	}
-	return 0
-}
-
-func (x *ReadTailsResponse) GetDurableEndOffset() int64 {
-	if x != nil {
-		return x.DurableEndOffset
 	}
 	return 0
 }
@@ -1677,6 +1978,27 @@ func (x *ReadTailsResponse) GetError() string {
 	return ""
 }
 
+func (x *ReadTailsResponse) GetDataLoss() bool {
+	if x != nil {
+		return x.DataLoss
+	}
+	return false
+}
+
+func (x *ReadTailsResponse) GetDone() bool {
+	if x != nil {
+		return x.Done
+	}
+	return false
+}
+
+func (x *ReadTailsResponse) GetDurable() []*OffsetRange {
+	if x != nil {
+		return x.Durable
+	}
+	return nil
+}
+
 type GetStatusRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Also list the topics in relay.topics.
@@ -1688,7 +2010,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[23]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1700,7 +2022,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[23]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1713,7 +2035,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{23}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GetStatusRequest) GetTopics() bool {
@@ -1740,8 +2062,8 @@ type GetStatusResponse struct {
 	Incarnation uint32                 `protobuf:"varint,4,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	Started     *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=started,proto3" json:"started,omitempty"`
 	Uptime      *durationpb.Duration   `protobuf:"bytes,6,opt,name=uptime,proto3" json:"uptime,omitempty"`
-	// True if the daemon is ready, all buckets are healthy, GC is not halted, there is no identity mismatch, and the
-	// relay is not failing.
+	// True if the daemon is ready, all buckets are healthy, GC is not halted, there is no identity mismatch, no
+	// partition is blocked, and the relay is not failing.
 	Healthy bool          `protobuf:"varint,7,opt,name=healthy,proto3" json:"healthy,omitempty"`
 	Zones   []*ZoneStatus `protobuf:"bytes,8,rep,name=zones,proto3" json:"zones,omitempty"`
 	// The number of buckets that must store a frame before it is acknowledged.
@@ -1775,7 +2097,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[24]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1787,7 +2109,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[24]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1800,7 +2122,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{24}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GetStatusResponse) GetVersion() string {
@@ -1979,7 +2301,7 @@ type GCStatus struct {
 
 func (x *GCStatus) Reset() {
 	*x = GCStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[25]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1991,7 +2313,7 @@ func (x *GCStatus) String() string {
 func (*GCStatus) ProtoMessage() {}
 
 func (x *GCStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[25]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2004,7 +2326,7 @@ func (x *GCStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GCStatus.ProtoReflect.Descriptor instead.
 func (*GCStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{25}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GCStatus) GetRetention() *durationpb.Duration {
@@ -2048,7 +2370,7 @@ type ArchiveStatus struct {
 
 func (x *ArchiveStatus) Reset() {
 	*x = ArchiveStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[26]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2060,7 +2382,7 @@ func (x *ArchiveStatus) String() string {
 func (*ArchiveStatus) ProtoMessage() {}
 
 func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[26]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2073,7 +2395,7 @@ func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveStatus.ProtoReflect.Descriptor instead.
 func (*ArchiveStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{26}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ArchiveStatus) GetPendingWindows() uint32 {
@@ -2105,7 +2427,7 @@ type GCZoneStatus struct {
 
 func (x *GCZoneStatus) Reset() {
 	*x = GCZoneStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[27]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2117,7 +2439,7 @@ func (x *GCZoneStatus) String() string {
 func (*GCZoneStatus) ProtoMessage() {}
 
 func (x *GCZoneStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[27]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2130,7 +2452,7 @@ func (x *GCZoneStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GCZoneStatus.ProtoReflect.Descriptor instead.
 func (*GCZoneStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{27}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *GCZoneStatus) GetName() string {
@@ -2180,7 +2502,7 @@ type PoolStatus struct {
 
 func (x *PoolStatus) Reset() {
 	*x = PoolStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[28]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2192,7 +2514,7 @@ func (x *PoolStatus) String() string {
 func (*PoolStatus) ProtoMessage() {}
 
 func (x *PoolStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[28]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2205,7 +2527,7 @@ func (x *PoolStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PoolStatus.ProtoReflect.Descriptor instead.
 func (*PoolStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{28}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PoolStatus) GetReady() uint32 {
@@ -2270,7 +2592,7 @@ type WriterStatus struct {
 
 func (x *WriterStatus) Reset() {
 	*x = WriterStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[29]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2282,7 +2604,7 @@ func (x *WriterStatus) String() string {
 func (*WriterStatus) ProtoMessage() {}
 
 func (x *WriterStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[29]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2295,7 +2617,7 @@ func (x *WriterStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriterStatus.ProtoReflect.Descriptor instead.
 func (*WriterStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{29}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *WriterStatus) GetWriters() uint32 {
@@ -2340,7 +2662,7 @@ type ZoneStatus struct {
 
 func (x *ZoneStatus) Reset() {
 	*x = ZoneStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[30]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2352,7 +2674,7 @@ func (x *ZoneStatus) String() string {
 func (*ZoneStatus) ProtoMessage() {}
 
 func (x *ZoneStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[30]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2365,7 +2687,7 @@ func (x *ZoneStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ZoneStatus.ProtoReflect.Descriptor instead.
 func (*ZoneStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{30}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ZoneStatus) GetName() string {
@@ -2495,7 +2817,7 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
 	"\tbroker_id\x18\x02 \x01(\x05R\bbrokerId\x121\n" +
 	"\x06report\x18\x03 \x01(\v2\x19.walbridge.v1.AgentReportR\x06report\"\x15\n" +
-	"\x13ReportAgentResponse\"\xa2\x03\n" +
+	"\x13ReportAgentResponse\"\x94\x04\n" +
 	"\vAgentReport\x12#\n" +
 	"\ragent_version\x18\x01 \x01(\tR\fagentVersion\x12#\n" +
 	"\rkafka_version\x18\x02 \x01(\tR\fkafkaVersion\x12\x19\n" +
@@ -2508,20 +2830,33 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\x15ineligible_partitions\x18\x06 \x03(\v2!.walbridge.v1.IneligiblePartitionR\x14ineligiblePartitions\x12B\n" +
 	"\x0eretention_pins\x18\a \x01(\v2\x1b.walbridge.v1.RetentionPinsR\rretentionPins\x12\"\n" +
 	"\funrestorable\x18\b \x03(\tR\funrestorable\x12-\n" +
-	"\x12conflicting_topics\x18\t \x03(\tR\x11conflictingTopics\"W\n" +
-	"\rRetentionPins\x12#\n" +
-	"\roldest_extent\x18\x01 \x01(\fR\foldestExtent\x12!\n" +
-	"\ffirst_extent\x18\x02 \x01(\fR\vfirstExtent\"t\n" +
+	"\x12conflicting_topics\x18\t \x03(\tR\x11conflictingTopics\x12!\n" +
+	"\fdurable_acks\x182 \x01(\bR\vdurableAcks\x12M\n" +
+	"\x12blocked_partitions\x183 \x03(\v2\x1e.walbridge.v1.BlockedPartitionR\x11blockedPartitions\"\xc2\x01\n" +
+	"\x10BlockedPartition\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
+	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12!\n" +
+	"\fleader_epoch\x18\x03 \x01(\x05R\vleaderEpoch\x12$\n" +
+	"\x0elog_end_offset\x18\x04 \x01(\x03R\flogEndOffset\x12\x14\n" +
+	"\x05error\x18\x05 \x01(\tR\x05error\x12\x1b\n" +
+	"\tdata_loss\x18\x06 \x01(\bR\bdataLoss\"\xc0\x01\n" +
+	"\rRetentionPins\x127\n" +
+	"\n" +
+	"partitions\x18A \x03(\v2\x17.walbridge.frame.v1.PinR\n" +
+	"partitions\x12*\n" +
+	"\x11deleted_topic_ids\x18B \x03(\fR\x0fdeletedTopicIds\x12!\n" +
+	"\flive_brokers\x18C \x03(\x05R\vliveBrokersJ\x04\b\x01\x10\x02J\x04\b\x02\x10\x03R\roldest_extentR\ffirst_extent\"t\n" +
 	"\x13IneligiblePartition\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12!\n" +
 	"\tpartition\x18\x02 \x01(\x05H\x00R\tpartition\x88\x01\x01\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reasonB\f\n" +
 	"\n" +
-	"_partition\"\x9d\x01\n" +
+	"_partition\"\xb7\x01\n" +
 	"\vAgentStatus\x121\n" +
 	"\x06report\x18\x01 \x01(\v2\x19.walbridge.v1.AgentReportR\x06report\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12+\n" +
-	"\x11identity_mismatch\x18\x03 \x01(\tR\x10identityMismatch\"'\n" +
+	"\x11identity_mismatch\x18\x03 \x01(\tR\x10identityMismatch\x12\x18\n" +
+	"\ablocked\x182 \x01(\bR\ablocked\"'\n" +
 	"\fRunGCRequest\x12\x17\n" +
 	"\adry_run\x18\x01 \x01(\bR\x06dryRun\"\xab\x01\n" +
 	"\rRunGCResponse\x12 \n" +
@@ -2529,29 +2864,50 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\x06window\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x06window\x12\x12\n" +
 	"\x04kind\x18\x03 \x01(\tR\x04kind\x12\x18\n" +
 	"\aexpired\x18\x04 \x01(\bR\aexpired\x12\x16\n" +
-	"\x06reason\x18\x05 \x01(\tR\x06reason\"\x9f\x01\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\"\x8f\x01\n" +
 	"\x10ReadTailsRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
-	"\tbroker_id\x18\x02 \x01(\x05R\bbrokerId\x12#\n" +
-	"\roldest_extent\x18\x03 \x01(\fR\foldestExtent\x12*\n" +
-	"\x04logs\x18\x04 \x03(\v2\x16.walbridge.v1.LocalLogR\x04logs\"\xbf\x01\n" +
+	"\tbroker_id\x18\x02 \x01(\x05R\bbrokerId\x12*\n" +
+	"\x04logs\x18\x04 \x03(\v2\x16.walbridge.v1.LocalLogR\x04logsJ\x04\b\x03\x10\x04R\roldest_extent\"\xbc\x03\n" +
 	"\bLocalLog\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x128\n" +
 	"\alineage\x18\x03 \x03(\v2\x1e.walbridge.frame.v1.EpochStartR\alineage\x12\x1d\n" +
 	"\n" +
 	"end_offset\x18\x04 \x01(\x03R\tendOffset\x12!\n" +
-	"\fstart_offset\x18\x05 \x01(\x03R\vstartOffset\"\xee\x01\n" +
+	"\fstart_offset\x18\x05 \x01(\x03R\vstartOffset\x12!\n" +
+	"\fleader_epoch\x182 \x01(\x05R\vleaderEpoch\x12!\n" +
+	"\fbroker_epoch\x183 \x01(\x03R\vbrokerEpoch\x12%\n" +
+	"\x0ehigh_watermark\x184 \x01(\x03R\rhighWatermark\x12-\n" +
+	"\x04gaps\x185 \x03(\v2\x19.walbridge.v1.OffsetRangeR\x04gaps\x12>\n" +
+	"\n" +
+	"checkpoint\x186 \x01(\v2\x1e.walbridge.v1.UploadCheckpointR\n" +
+	"checkpoint\x12\x1f\n" +
+	"\vaccept_loss\x187 \x01(\bR\n" +
+	"acceptLoss\"7\n" +
+	"\vOffsetRange\x12\x14\n" +
+	"\x05first\x18\x01 \x01(\x03R\x05first\x12\x12\n" +
+	"\x04last\x18\x02 \x01(\x03R\x04last\"\xbf\x01\n" +
+	"\x10UploadCheckpoint\x12!\n" +
+	"\fleader_epoch\x18\x01 \x01(\x05R\vleaderEpoch\x12!\n" +
+	"\fbroker_epoch\x18\x02 \x01(\x03R\vbrokerEpoch\x12\x1d\n" +
+	"\n" +
+	"end_offset\x18\x03 \x01(\x03R\tendOffset\x12.\n" +
+	"\x13matching_end_offset\x18\x04 \x01(\x03R\x11matchingEndOffset\x12\x16\n" +
+	"\x06extent\x18\x05 \x01(\fR\x06extent\"\xda\x02\n" +
 	"\x11ReadTailsResponse\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\rR\x03log\x12&\n" +
-	"\fstart_offset\x18\x02 \x01(\x03H\x00R\vstartOffset\x88\x01\x01\x12\x14\n" +
+	"\fstart_offset\x18\x02 \x01(\x03H\x00R\vstartOffset\x88\x01\x01\x12\x18\n" +
+	"\arestart\x182 \x01(\bR\arestart\x12\x14\n" +
 	"\x05chunk\x18\x03 \x01(\fR\x05chunk\x12\x16\n" +
-	"\x06crc32c\x18\x04 \x01(\aR\x06crc32c\x12,\n" +
-	"\x12durable_end_offset\x18\x05 \x01(\x03R\x10durableEndOffset\x12\x1c\n" +
+	"\x06crc32c\x18\x04 \x01(\aR\x06crc32c\x12\x1c\n" +
 	"\tkeepalive\x18\x06 \x01(\bR\tkeepalive\x12\x14\n" +
-	"\x05error\x18\a \x01(\tR\x05errorB\x0f\n" +
-	"\r_start_offset\"Z\n" +
+	"\x05error\x18\a \x01(\tR\x05error\x12\x1b\n" +
+	"\tdata_loss\x183 \x01(\bR\bdataLoss\x12\x12\n" +
+	"\x04done\x184 \x01(\bR\x04done\x123\n" +
+	"\adurable\x185 \x03(\v2\x19.walbridge.v1.OffsetRangeR\adurableB\x0f\n" +
+	"\r_start_offsetJ\x04\b\x05\x10\x06R\x12durable_end_offset\"Z\n" +
 	"\x10GetStatusRequest\x12\x16\n" +
 	"\x06topics\x18\x01 \x01(\bR\x06topics\x12.\n" +
 	"\x05scope\x18( \x01(\x0e2\x18.walbridge.v1.RelayScopeR\x05scope\"\x98\a\n" +
@@ -2652,7 +3008,7 @@ func file_walbridge_v1_wal_proto_rawDescGZIP() []byte {
 }
 
 var file_walbridge_v1_wal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_walbridge_v1_wal_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_walbridge_v1_wal_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_walbridge_v1_wal_proto_goTypes = []any{
 	(ZoneState)(0),                       // 0: walbridge.v1.ZoneState
 	(*BrokerIdentity)(nil),               // 1: walbridge.v1.BrokerIdentity
@@ -2670,82 +3026,91 @@ var file_walbridge_v1_wal_proto_goTypes = []any{
 	(*ReportAgentRequest)(nil),           // 13: walbridge.v1.ReportAgentRequest
 	(*ReportAgentResponse)(nil),          // 14: walbridge.v1.ReportAgentResponse
 	(*AgentReport)(nil),                  // 15: walbridge.v1.AgentReport
-	(*RetentionPins)(nil),                // 16: walbridge.v1.RetentionPins
-	(*IneligiblePartition)(nil),          // 17: walbridge.v1.IneligiblePartition
-	(*AgentStatus)(nil),                  // 18: walbridge.v1.AgentStatus
-	(*RunGCRequest)(nil),                 // 19: walbridge.v1.RunGCRequest
-	(*RunGCResponse)(nil),                // 20: walbridge.v1.RunGCResponse
-	(*ReadTailsRequest)(nil),             // 21: walbridge.v1.ReadTailsRequest
-	(*LocalLog)(nil),                     // 22: walbridge.v1.LocalLog
-	(*ReadTailsResponse)(nil),            // 23: walbridge.v1.ReadTailsResponse
-	(*GetStatusRequest)(nil),             // 24: walbridge.v1.GetStatusRequest
-	(*GetStatusResponse)(nil),            // 25: walbridge.v1.GetStatusResponse
-	(*GCStatus)(nil),                     // 26: walbridge.v1.GCStatus
-	(*ArchiveStatus)(nil),                // 27: walbridge.v1.ArchiveStatus
-	(*GCZoneStatus)(nil),                 // 28: walbridge.v1.GCZoneStatus
-	(*PoolStatus)(nil),                   // 29: walbridge.v1.PoolStatus
-	(*WriterStatus)(nil),                 // 30: walbridge.v1.WriterStatus
-	(*ZoneStatus)(nil),                   // 31: walbridge.v1.ZoneStatus
-	(*v1.Entry)(nil),                     // 32: walbridge.frame.v1.Entry
-	(*v1.FrameIndex)(nil),                // 33: walbridge.frame.v1.FrameIndex
-	(*timestamppb.Timestamp)(nil),        // 34: google.protobuf.Timestamp
-	(*v1.EpochStart)(nil),                // 35: walbridge.frame.v1.EpochStart
-	(RelayScope)(0),                      // 36: walbridge.v1.RelayScope
-	(*durationpb.Duration)(nil),          // 37: google.protobuf.Duration
-	(*RelayStatus)(nil),                  // 38: walbridge.v1.RelayStatus
+	(*BlockedPartition)(nil),             // 16: walbridge.v1.BlockedPartition
+	(*RetentionPins)(nil),                // 17: walbridge.v1.RetentionPins
+	(*IneligiblePartition)(nil),          // 18: walbridge.v1.IneligiblePartition
+	(*AgentStatus)(nil),                  // 19: walbridge.v1.AgentStatus
+	(*RunGCRequest)(nil),                 // 20: walbridge.v1.RunGCRequest
+	(*RunGCResponse)(nil),                // 21: walbridge.v1.RunGCResponse
+	(*ReadTailsRequest)(nil),             // 22: walbridge.v1.ReadTailsRequest
+	(*LocalLog)(nil),                     // 23: walbridge.v1.LocalLog
+	(*OffsetRange)(nil),                  // 24: walbridge.v1.OffsetRange
+	(*UploadCheckpoint)(nil),             // 25: walbridge.v1.UploadCheckpoint
+	(*ReadTailsResponse)(nil),            // 26: walbridge.v1.ReadTailsResponse
+	(*GetStatusRequest)(nil),             // 27: walbridge.v1.GetStatusRequest
+	(*GetStatusResponse)(nil),            // 28: walbridge.v1.GetStatusResponse
+	(*GCStatus)(nil),                     // 29: walbridge.v1.GCStatus
+	(*ArchiveStatus)(nil),                // 30: walbridge.v1.ArchiveStatus
+	(*GCZoneStatus)(nil),                 // 31: walbridge.v1.GCZoneStatus
+	(*PoolStatus)(nil),                   // 32: walbridge.v1.PoolStatus
+	(*WriterStatus)(nil),                 // 33: walbridge.v1.WriterStatus
+	(*ZoneStatus)(nil),                   // 34: walbridge.v1.ZoneStatus
+	(*v1.Entry)(nil),                     // 35: walbridge.frame.v1.Entry
+	(*v1.FrameIndex)(nil),                // 36: walbridge.frame.v1.FrameIndex
+	(*v1.Pin)(nil),                       // 37: walbridge.frame.v1.Pin
+	(*timestamppb.Timestamp)(nil),        // 38: google.protobuf.Timestamp
+	(*v1.EpochStart)(nil),                // 39: walbridge.frame.v1.EpochStart
+	(RelayScope)(0),                      // 40: walbridge.v1.RelayScope
+	(*durationpb.Duration)(nil),          // 41: google.protobuf.Duration
+	(*RelayStatus)(nil),                  // 42: walbridge.v1.RelayStatus
 }
 var file_walbridge_v1_wal_proto_depIdxs = []int32{
 	3,  // 0: walbridge.v1.CopyLogSegmentDataRequest.header:type_name -> walbridge.v1.CopyHeader
 	5,  // 1: walbridge.v1.CopyLogSegmentDataRequest.trailer:type_name -> walbridge.v1.CopyTrailer
-	32, // 2: walbridge.v1.CopyHeader.entries:type_name -> walbridge.frame.v1.Entry
+	35, // 2: walbridge.v1.CopyHeader.entries:type_name -> walbridge.frame.v1.Entry
 	4,  // 3: walbridge.v1.CopyHeader.sources:type_name -> walbridge.v1.Source
 	7,  // 4: walbridge.v1.CopyLogSegmentDataResponse.entries:type_name -> walbridge.v1.EntryLocation
 	7,  // 5: walbridge.v1.EntryRange.entry:type_name -> walbridge.v1.EntryLocation
 	8,  // 6: walbridge.v1.FetchLogSegmentRequest.range:type_name -> walbridge.v1.EntryRange
-	33, // 7: walbridge.v1.ListCombinedSegmentsResponse.index:type_name -> walbridge.frame.v1.FrameIndex
+	36, // 7: walbridge.v1.ListCombinedSegmentsResponse.index:type_name -> walbridge.frame.v1.FrameIndex
 	15, // 8: walbridge.v1.ReportAgentRequest.report:type_name -> walbridge.v1.AgentReport
-	17, // 9: walbridge.v1.AgentReport.ineligible_partitions:type_name -> walbridge.v1.IneligiblePartition
-	16, // 10: walbridge.v1.AgentReport.retention_pins:type_name -> walbridge.v1.RetentionPins
-	15, // 11: walbridge.v1.AgentStatus.report:type_name -> walbridge.v1.AgentReport
-	34, // 12: walbridge.v1.AgentStatus.time:type_name -> google.protobuf.Timestamp
-	34, // 13: walbridge.v1.RunGCResponse.window:type_name -> google.protobuf.Timestamp
-	22, // 14: walbridge.v1.ReadTailsRequest.logs:type_name -> walbridge.v1.LocalLog
-	35, // 15: walbridge.v1.LocalLog.lineage:type_name -> walbridge.frame.v1.EpochStart
-	36, // 16: walbridge.v1.GetStatusRequest.scope:type_name -> walbridge.v1.RelayScope
-	34, // 17: walbridge.v1.GetStatusResponse.started:type_name -> google.protobuf.Timestamp
-	37, // 18: walbridge.v1.GetStatusResponse.uptime:type_name -> google.protobuf.Duration
-	31, // 19: walbridge.v1.GetStatusResponse.zones:type_name -> walbridge.v1.ZoneStatus
-	29, // 20: walbridge.v1.GetStatusResponse.pool:type_name -> walbridge.v1.PoolStatus
-	30, // 21: walbridge.v1.GetStatusResponse.writers:type_name -> walbridge.v1.WriterStatus
-	18, // 22: walbridge.v1.GetStatusResponse.agent:type_name -> walbridge.v1.AgentStatus
-	38, // 23: walbridge.v1.GetStatusResponse.relay:type_name -> walbridge.v1.RelayStatus
-	26, // 24: walbridge.v1.GetStatusResponse.gc:type_name -> walbridge.v1.GCStatus
-	37, // 25: walbridge.v1.GCStatus.retention:type_name -> google.protobuf.Duration
-	28, // 26: walbridge.v1.GCStatus.zones:type_name -> walbridge.v1.GCZoneStatus
-	27, // 27: walbridge.v1.GCStatus.archive:type_name -> walbridge.v1.ArchiveStatus
-	34, // 28: walbridge.v1.GCZoneStatus.last_success:type_name -> google.protobuf.Timestamp
-	0,  // 29: walbridge.v1.ZoneStatus.state:type_name -> walbridge.v1.ZoneState
-	34, // 30: walbridge.v1.ZoneStatus.last_error_time:type_name -> google.protobuf.Timestamp
-	34, // 31: walbridge.v1.ZoneStatus.down_since:type_name -> google.protobuf.Timestamp
-	2,  // 32: walbridge.v1.WalService.CopyLogSegmentData:input_type -> walbridge.v1.CopyLogSegmentDataRequest
-	9,  // 33: walbridge.v1.WalService.FetchLogSegment:input_type -> walbridge.v1.FetchLogSegmentRequest
-	11, // 34: walbridge.v1.WalService.ListCombinedSegments:input_type -> walbridge.v1.ListCombinedSegmentsRequest
-	24, // 35: walbridge.v1.WalService.GetStatus:input_type -> walbridge.v1.GetStatusRequest
-	13, // 36: walbridge.v1.WalService.ReportAgent:input_type -> walbridge.v1.ReportAgentRequest
-	21, // 37: walbridge.v1.WalService.ReadTails:input_type -> walbridge.v1.ReadTailsRequest
-	19, // 38: walbridge.v1.WalService.RunGC:input_type -> walbridge.v1.RunGCRequest
-	6,  // 39: walbridge.v1.WalService.CopyLogSegmentData:output_type -> walbridge.v1.CopyLogSegmentDataResponse
-	10, // 40: walbridge.v1.WalService.FetchLogSegment:output_type -> walbridge.v1.FetchLogSegmentResponse
-	12, // 41: walbridge.v1.WalService.ListCombinedSegments:output_type -> walbridge.v1.ListCombinedSegmentsResponse
-	25, // 42: walbridge.v1.WalService.GetStatus:output_type -> walbridge.v1.GetStatusResponse
-	14, // 43: walbridge.v1.WalService.ReportAgent:output_type -> walbridge.v1.ReportAgentResponse
-	23, // 44: walbridge.v1.WalService.ReadTails:output_type -> walbridge.v1.ReadTailsResponse
-	20, // 45: walbridge.v1.WalService.RunGC:output_type -> walbridge.v1.RunGCResponse
-	39, // [39:46] is the sub-list for method output_type
-	32, // [32:39] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	18, // 9: walbridge.v1.AgentReport.ineligible_partitions:type_name -> walbridge.v1.IneligiblePartition
+	17, // 10: walbridge.v1.AgentReport.retention_pins:type_name -> walbridge.v1.RetentionPins
+	16, // 11: walbridge.v1.AgentReport.blocked_partitions:type_name -> walbridge.v1.BlockedPartition
+	37, // 12: walbridge.v1.RetentionPins.partitions:type_name -> walbridge.frame.v1.Pin
+	15, // 13: walbridge.v1.AgentStatus.report:type_name -> walbridge.v1.AgentReport
+	38, // 14: walbridge.v1.AgentStatus.time:type_name -> google.protobuf.Timestamp
+	38, // 15: walbridge.v1.RunGCResponse.window:type_name -> google.protobuf.Timestamp
+	23, // 16: walbridge.v1.ReadTailsRequest.logs:type_name -> walbridge.v1.LocalLog
+	39, // 17: walbridge.v1.LocalLog.lineage:type_name -> walbridge.frame.v1.EpochStart
+	24, // 18: walbridge.v1.LocalLog.gaps:type_name -> walbridge.v1.OffsetRange
+	25, // 19: walbridge.v1.LocalLog.checkpoint:type_name -> walbridge.v1.UploadCheckpoint
+	24, // 20: walbridge.v1.ReadTailsResponse.durable:type_name -> walbridge.v1.OffsetRange
+	40, // 21: walbridge.v1.GetStatusRequest.scope:type_name -> walbridge.v1.RelayScope
+	38, // 22: walbridge.v1.GetStatusResponse.started:type_name -> google.protobuf.Timestamp
+	41, // 23: walbridge.v1.GetStatusResponse.uptime:type_name -> google.protobuf.Duration
+	34, // 24: walbridge.v1.GetStatusResponse.zones:type_name -> walbridge.v1.ZoneStatus
+	32, // 25: walbridge.v1.GetStatusResponse.pool:type_name -> walbridge.v1.PoolStatus
+	33, // 26: walbridge.v1.GetStatusResponse.writers:type_name -> walbridge.v1.WriterStatus
+	19, // 27: walbridge.v1.GetStatusResponse.agent:type_name -> walbridge.v1.AgentStatus
+	42, // 28: walbridge.v1.GetStatusResponse.relay:type_name -> walbridge.v1.RelayStatus
+	29, // 29: walbridge.v1.GetStatusResponse.gc:type_name -> walbridge.v1.GCStatus
+	41, // 30: walbridge.v1.GCStatus.retention:type_name -> google.protobuf.Duration
+	31, // 31: walbridge.v1.GCStatus.zones:type_name -> walbridge.v1.GCZoneStatus
+	30, // 32: walbridge.v1.GCStatus.archive:type_name -> walbridge.v1.ArchiveStatus
+	38, // 33: walbridge.v1.GCZoneStatus.last_success:type_name -> google.protobuf.Timestamp
+	0,  // 34: walbridge.v1.ZoneStatus.state:type_name -> walbridge.v1.ZoneState
+	38, // 35: walbridge.v1.ZoneStatus.last_error_time:type_name -> google.protobuf.Timestamp
+	38, // 36: walbridge.v1.ZoneStatus.down_since:type_name -> google.protobuf.Timestamp
+	2,  // 37: walbridge.v1.WalService.CopyLogSegmentData:input_type -> walbridge.v1.CopyLogSegmentDataRequest
+	9,  // 38: walbridge.v1.WalService.FetchLogSegment:input_type -> walbridge.v1.FetchLogSegmentRequest
+	11, // 39: walbridge.v1.WalService.ListCombinedSegments:input_type -> walbridge.v1.ListCombinedSegmentsRequest
+	27, // 40: walbridge.v1.WalService.GetStatus:input_type -> walbridge.v1.GetStatusRequest
+	13, // 41: walbridge.v1.WalService.ReportAgent:input_type -> walbridge.v1.ReportAgentRequest
+	22, // 42: walbridge.v1.WalService.ReadTails:input_type -> walbridge.v1.ReadTailsRequest
+	20, // 43: walbridge.v1.WalService.RunGC:input_type -> walbridge.v1.RunGCRequest
+	6,  // 44: walbridge.v1.WalService.CopyLogSegmentData:output_type -> walbridge.v1.CopyLogSegmentDataResponse
+	10, // 45: walbridge.v1.WalService.FetchLogSegment:output_type -> walbridge.v1.FetchLogSegmentResponse
+	12, // 46: walbridge.v1.WalService.ListCombinedSegments:output_type -> walbridge.v1.ListCombinedSegmentsResponse
+	28, // 47: walbridge.v1.WalService.GetStatus:output_type -> walbridge.v1.GetStatusResponse
+	14, // 48: walbridge.v1.WalService.ReportAgent:output_type -> walbridge.v1.ReportAgentResponse
+	26, // 49: walbridge.v1.WalService.ReadTails:output_type -> walbridge.v1.ReadTailsResponse
+	21, // 50: walbridge.v1.WalService.RunGC:output_type -> walbridge.v1.RunGCResponse
+	44, // [44:51] is the sub-list for method output_type
+	37, // [37:44] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_walbridge_v1_wal_proto_init() }
@@ -2761,15 +3126,15 @@ func file_walbridge_v1_wal_proto_init() {
 		(*CopyLogSegmentDataRequest_Trailer)(nil),
 	}
 	file_walbridge_v1_wal_proto_msgTypes[10].OneofWrappers = []any{}
-	file_walbridge_v1_wal_proto_msgTypes[16].OneofWrappers = []any{}
-	file_walbridge_v1_wal_proto_msgTypes[22].OneofWrappers = []any{}
+	file_walbridge_v1_wal_proto_msgTypes[17].OneofWrappers = []any{}
+	file_walbridge_v1_wal_proto_msgTypes[25].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_walbridge_v1_wal_proto_rawDesc), len(file_walbridge_v1_wal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   31,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -43,6 +43,7 @@ const (
 //	INVALID      INVALID_ARGUMENT     the request is malformed or inconsistent
 //	IDENTITY     FAILED_PRECONDITION  the cluster id or broker id does not match the daemon's
 //	FENCED       FAILED_PRECONDITION  the broker epoch is fenced because the broker was restored on another host
+//	STALE_LEADER ABORTED              a later leader has claimed one of the partitions
 //	DENIED       PERMISSION_DENIED    a bucket rejected the daemon's credentials
 //	CHECKSUM     DATA_LOSS            no bucket has data that matches the checksum
 //	THROTTLED    RESOURCE_EXHAUSTED   a bucket is throttling requests
@@ -63,9 +64,9 @@ type WalServiceClient interface {
 	// Records the agent's state for status, doctor and the metrics. The agent calls it at startup, after a change, and
 	// every 10 seconds.
 	ReportAgent(ctx context.Context, in *ReportAgentRequest, opts ...grpc.CallOption) (*ReportAgentResponse, error)
-	// Reads the stored records of RF=1 partitions beyond their local log end offsets, to recover from a power loss. The
-	// agent calls it before these partitions accept produce requests. The responses for one log are consecutive; a
-	// complete log may have none.
+	// Claims partitions with durable acks for their new leader, fences their earlier leaders, and returns what makes each
+	// local log match the stored one (ADR 31). The agent calls it before these partitions serve clients. The responses
+	// for each log end with `done` or `error`.
 	ReadTails(ctx context.Context, in *ReadTailsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadTailsResponse], error)
 	// Runs a GC pass now, in addition to the one every minute, and returns the decision for each time window. Fails with
 	// UNAVAILABLE if some expired objects could not be deleted.
@@ -202,6 +203,7 @@ type WalService_RunGCClient = grpc.ServerStreamingClient[RunGCResponse]
 //	INVALID      INVALID_ARGUMENT     the request is malformed or inconsistent
 //	IDENTITY     FAILED_PRECONDITION  the cluster id or broker id does not match the daemon's
 //	FENCED       FAILED_PRECONDITION  the broker epoch is fenced because the broker was restored on another host
+//	STALE_LEADER ABORTED              a later leader has claimed one of the partitions
 //	DENIED       PERMISSION_DENIED    a bucket rejected the daemon's credentials
 //	CHECKSUM     DATA_LOSS            no bucket has data that matches the checksum
 //	THROTTLED    RESOURCE_EXHAUSTED   a bucket is throttling requests
@@ -222,9 +224,9 @@ type WalServiceServer interface {
 	// Records the agent's state for status, doctor and the metrics. The agent calls it at startup, after a change, and
 	// every 10 seconds.
 	ReportAgent(context.Context, *ReportAgentRequest) (*ReportAgentResponse, error)
-	// Reads the stored records of RF=1 partitions beyond their local log end offsets, to recover from a power loss. The
-	// agent calls it before these partitions accept produce requests. The responses for one log are consecutive; a
-	// complete log may have none.
+	// Claims partitions with durable acks for their new leader, fences their earlier leaders, and returns what makes each
+	// local log match the stored one (ADR 31). The agent calls it before these partitions serve clients. The responses
+	// for each log end with `done` or `error`.
 	ReadTails(*ReadTailsRequest, grpc.ServerStreamingServer[ReadTailsResponse]) error
 	// Runs a GC pass now, in addition to the one every minute, and returns the decision for each time window. Fails with
 	// UNAVAILABLE if some expired objects could not be deleted.

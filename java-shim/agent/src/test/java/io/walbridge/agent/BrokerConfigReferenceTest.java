@@ -35,8 +35,9 @@ class BrokerConfigReferenceTest {
             %s
             ## WAL upload
 
-            `remote.log.wal.storage.system.enable`, `walbridge.upload.topics`, `walbridge.topics.exclude` and
-            `walbridge.upload.shutdown.timeout.ms` are dynamic. `walbridge.durable.acks.enable` must be set in
+            `remote.log.wal.storage.system.enable`, `walbridge.upload.topics`, `walbridge.topics.exclude`,
+            `walbridge.durable.accept.loss` and `walbridge.upload.shutdown.timeout.ms` are dynamic.
+            `walbridge.durable.acks.enable` must be set in
             `server.properties` and requires a broker restart. Changes to the others apply when the upload is next
             enabled.
 

@@ -27,9 +27,8 @@ class PackagesTest {
             "worker", Set.of(),
             "selector", Set.of(),
             "checkpoint", Set.of("kafka", "worker"),
-            "retention", Set.of("kafka", "worker", "checkpoint"),
             "relay", Set.of("kafka", "worker"),
-            "upload", Set.of("kafka", "worker", "checkpoint", "retention"),
+            "upload", Set.of("kafka", "worker", "checkpoint"),
             "agent", Set.of("kafka", "relay", "upload", "worker"));
 
     @Test

@@ -113,12 +113,10 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
      * Streams the WAL's records beyond the ends of the logs; see ReadTails in wal.proto. Times out after ten idle
      * minutes.
      */
-    public void readTails(ByteString oldestExtent, List<LocalLog> logs, Consumer<ReadTailsResponse> handler)
-            throws RemoteStorageException {
+    public void readTails(List<LocalLog> logs, Consumer<ReadTailsResponse> handler) throws RemoteStorageException {
         client.tails(ReadTailsRequest.newBuilder()
                 .setClusterId(config.clusterId())
                 .setBrokerId(config.brokerId())
-                .setOldestExtent(oldestExtent)
                 .addAllLogs(logs)
                 .build(), TAILS_IDLE_TIMEOUT, handler);
     }

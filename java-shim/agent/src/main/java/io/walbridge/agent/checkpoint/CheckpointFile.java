@@ -25,7 +25,7 @@ import java.util.TreeMap;
 final class CheckpointFile {
     static final String NAME = "walbridge-checkpoint";
 
-    private static final int VERSION = 1;
+    private static final int VERSION = 2;
     /** Older leader epochs are dropped, which at worst causes a re-upload. */
     private static final int MAX_EPOCHS = 64;
 
@@ -75,6 +75,7 @@ final class CheckpointFile {
         writeUuid(out, position.id().topicId());
         out.writeInt(position.id().partition());
         out.writeLong(position.offset());
+        out.writeBoolean(position.replicated());
         writeUuid(out, section.remoteLogSegmentId().id());
         out.writeLong(section.startOffset());
         out.writeLong(section.endOffset());
@@ -106,13 +107,14 @@ final class CheckpointFile {
         Uuid topicId = readUuid(in);
         TopicIdPartition id = new TopicIdPartition(topicId, in.readInt(), topic);
         long offset = in.readLong();
+        boolean replicated = in.readBoolean();
         RemoteWalLogSegmentMetadata section = new RemoteWalLogSegmentMetadata(
                 new RemoteLogSegmentId(id, readUuid(in)), in.readLong(), in.readLong(), in.readLong(), in.readInt(),
                 in.readLong(), in.readLong(), in.readInt(), readEpochHistory(in), in.readLong(), readUuid(in),
                 in.readInt(),
                 readCustomMetadata(in), RemoteLogSegmentState.COPY_SEGMENT_FINISHED, Optional.of(readUuid(in)),
                 in.readLong(), in.readLong());
-        return new UploadPosition(section, offset);
+        return new UploadPosition(section, offset, replicated);
     }
 
     private static NavigableMap<Integer, Long> readEpochHistory(DataInputStream in) throws IOException {

@@ -5,6 +5,7 @@ import io.walbridge.agent.kafka.LeaderPartition;
 import io.walbridge.agent.kafka.RecordBatches;
 import io.walbridge.agent.worker.LogThrottle;
 import org.apache.kafka.common.TopicIdPartition;
+import org.apache.kafka.common.Uuid;
 import org.apache.kafka.server.log.remote.storage.RemoteResourceNotFoundException;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
@@ -34,6 +35,15 @@ public final class CheckpointVerifier {
     private final LogThrottle throttle;
     private final Map<TopicIdPartition, ResumePoint> resumePoints = new ConcurrentHashMap<>();
     private final AtomicLong invalidCount = new AtomicLong();
+    /** The last RF=1 section of each checkpoint. */
+    private final Map<Origin, RemoteWalLogSegmentMetadata> newestSections = new ConcurrentHashMap<>();
+
+    /** Positions with the same origin were all current when their checkpoint was written. */
+    private record Origin(long brokerEpoch, Uuid logDirId) {
+        Origin(RemoteWalLogSegmentMetadata section) {
+            this(section.brokerEpoch(), section.logDirId());
+        }
+    }
 
     /** @param executor its threads must never be interrupted, because that would close a segment's file channel */
     public CheckpointVerifier(RemoteWalStorageManager storage, Executor executor, LogThrottle throttle) {
@@ -46,6 +56,23 @@ public final class CheckpointVerifier {
     public void add(UploadPosition position) {
         resumePoints.merge(position.id(), new ResumePoint(position),
                 (one, other) -> isLater(other.position(), one.position()) ? other : one);
+        if (!position.replicated()) {
+            newestSections.merge(new Origin(position.section()), position.section(),
+                    (one, other) -> other.eventTimestampMs() > one.eventTimestampMs() ? other : one);
+        }
+    }
+
+    /**
+     * Returns an extent that was written before any record beyond the position was acknowledged. For an idle partition
+     * it is much newer than the position's own, which shortens the recovery.
+     */
+    public byte[] extentBefore(UploadPosition position) {
+        return newestSections.getOrDefault(new Origin(position.section()), position.section()).customMetadata()
+                .map(custom -> custom.value()).orElse(new byte[0]);
+    }
+
+    public void remove(TopicIdPartition id) {
+        resumePoints.remove(id);
     }
 
     private static boolean isLater(UploadPosition position, UploadPosition than) {
@@ -110,7 +137,8 @@ public final class CheckpointVerifier {
         try (InputStream in = storage.fetchLogSegment(section, 0, Integer.MAX_VALUE)) {
             stored = ByteBuffer.wrap(in.readAllBytes());
         } catch (RemoteResourceNotFoundException e) {
-            return replicated; // Replicated sections expire, but RF=1 sections are pinned.
+            // Replicated sections expire. RF=1 sections are pinned while the log requires them.
+            return replicated || position.offset() <= leader.firstRequiredOffset();
         }
         List<RecordBatches.Run> runs = RecordBatches.split(stored);
         if (runs.size() != 1 || !runs.get(0).bytes().equals(stored)

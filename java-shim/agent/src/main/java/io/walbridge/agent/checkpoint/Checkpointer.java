@@ -33,7 +33,6 @@ public final class Checkpointer implements Runnable {
 
     private final Map<Uuid, Path> directories;
     private final Supplier<Stream<UploadPosition>> positions;
-    private final Runnable beforeWrite;
     private final LogThrottle throttle;
     private final CountDownLatch stopped = new CountDownLatch(1);
     /** The last content read from or written to each directory. */
@@ -42,13 +41,10 @@ public final class Checkpointer implements Runnable {
     /**
      * @param directories the log directories by directory id
      * @param positions the positions to write; the last one of each partition wins
-     * @param beforeWrite runs before each checkpoint
      */
-    public Checkpointer(Map<Uuid, Path> directories, Supplier<Stream<UploadPosition>> positions,
-                        Runnable beforeWrite, LogThrottle throttle) {
+    public Checkpointer(Map<Uuid, Path> directories, Supplier<Stream<UploadPosition>> positions, LogThrottle throttle) {
         this.directories = new LinkedHashMap<>(directories);
         this.positions = positions;
-        this.beforeWrite = beforeWrite;
         this.throttle = throttle;
     }
 
@@ -77,7 +73,6 @@ public final class Checkpointer implements Runnable {
             do {
                 last = stopped.await(PERIOD.toNanos(), TimeUnit.NANOSECONDS);
                 try {
-                    beforeWrite.run();
                     write();
                 } catch (RuntimeException | Error e) {
                     if (throttle.allows(Checkpointer.class)) {

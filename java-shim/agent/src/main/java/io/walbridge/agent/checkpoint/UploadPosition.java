@@ -12,8 +12,9 @@ import java.util.NavigableMap;
  *
  * @param section an uploaded section, which carries the log's leader epoch history at that time
  * @param offset the exclusive end offset of the uploaded records; there may be skipped ranges below it
+ * @param replicated whether they were uploaded as replicated records, which expire regardless of retention pins
  */
-public record UploadPosition(RemoteWalLogSegmentMetadata section, long offset) {
+public record UploadPosition(RemoteWalLogSegmentMetadata section, long offset, boolean replicated) {
     public TopicIdPartition id() {
         return section.topicIdPartition();
     }

@@ -29,6 +29,10 @@ public final class UploadPositions {
         positions.put(position.id().topicPartition(), position);
     }
 
+    public synchronized void remove(TopicIdPartition id) {
+        positions.remove(id.topicPartition());
+    }
+
     /** Returns null if there is no position with this topic id. */
     public synchronized UploadPosition get(TopicIdPartition id) {
         UploadPosition position = positions.get(id.topicPartition());

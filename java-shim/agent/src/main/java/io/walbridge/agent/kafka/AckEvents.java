@@ -2,10 +2,14 @@
 package io.walbridge.agent.kafka;
 
 import org.apache.kafka.common.config.AbstractConfig;
+import org.apache.kafka.common.errors.NotLeaderOrFollowerException;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 import java.util.Arrays;
+import java.util.List;
+import java.util.regex.Pattern;
+import java.util.stream.Collectors;
 
 /** Entry points for the durable acks advice. Public because the advice is inlined into Kafka's classes. */
 public final class AckEvents {
@@ -13,6 +17,8 @@ public final class AckEvents {
     public static final String ENABLE = "walbridge.durable.acks.enable";
     /** The broker property that selects the topics to upload, and thereby those with durable acks. */
     public static final String TOPICS = "walbridge.upload.topics";
+    /** The broker property that lists the logs, as topic-partition:epoch, whose recovery may lose records. */
+    public static final String ACCEPT_LOSS = "walbridge.durable.accept.loss";
 
     private static final Logger LOG = LoggerFactory.getLogger(AckEvents.class);
 
@@ -30,6 +36,29 @@ public final class AckEvents {
     public static RuntimeException appendError(Object partition, Enum<?> origin, int requiredAcks) {
         DurableAcks current = acks;
         return current == null ? null : current.appendError(partition, origin.name().equals("CLIENT"), requiredAcks);
+    }
+
+    /** Whether a Partition or UnifiedLog must not serve clients, because it may lack acknowledged records. */
+    public static boolean isRecovering(Object partitionOrLog) {
+        DurableAcks current = acks;
+        return current != null && current.isRecovering(partitionOrLog);
+    }
+
+    /** Throws a retriable error if {@link #isRecovering}. */
+    public static void checkRecovered(Object partitionOrLog) {
+        if (isRecovering(partitionOrLog)) {
+            throw new NotLeaderOrFollowerException("The partition is being recovered from the WAL");
+        }
+    }
+
+    /**
+     * Returns the value of a configuration for DescribeConfigs. Kafka hides the values of unknown keys, so a visible
+     * {@link #TOPICS} tells a client that this broker provides durable acks, and for which topics.
+     */
+    public static String describeConfig(String name, String value) {
+        DurableAcks current = acks;
+        List<Pattern> topics = current != null && TOPICS.equals(name) ? current.availableTopics() : null;
+        return topics == null ? value : topics.stream().map(Pattern::pattern).collect(Collectors.joining(","));
     }
 
     /** Caps a proposed high watermark. It and the result are LogOffsetMetadata. */

@@ -12,6 +12,7 @@ import org.apache.kafka.common.network.ChannelMetadataRegistry;
 import org.apache.kafka.common.network.KafkaChannel;
 import org.apache.kafka.common.network.Selector;
 import org.apache.kafka.common.network.TransportLayer;
+import org.apache.kafka.common.protocol.Errors;
 import org.apache.kafka.common.requests.AbstractRequest;
 
 import java.io.IOException;
@@ -90,6 +91,42 @@ final class Advices {
             if (error != null) {
                 thrown = error;
             }
+        }
+    }
+
+    /** For Partition.checkCurrentLeaderEpoch, which precedes every read by a client or a follower. */
+    static final class Reading {
+        private Reading() {}
+
+        @Advice.OnMethodExit
+        static void exit(@Advice.This Object partition, @Advice.Return(readOnly = false) Errors error) {
+            if (error == Errors.NONE && AckEvents.isRecovering(partition)) {
+                error = Errors.NOT_LEADER_OR_FOLLOWER;
+            }
+        }
+    }
+
+    /**
+     * For Partition.deleteRecordsOnLeader and UnifiedLog.appendAsLeader. Unlike {@link Appending}, the latter runs
+     * under the lock that excludes leader changes.
+     */
+    static final class Modifying {
+        private Modifying() {}
+
+        @Advice.OnMethodEnter
+        static void enter(@Advice.This Object partitionOrLog) {
+            AckEvents.checkRecovered(partitionOrLog);
+        }
+    }
+
+    /** For DescribeConfigsResourceResult.setValue. */
+    static final class DescribingConfig {
+        private DescribingConfig() {}
+
+        @Advice.OnMethodEnter(suppress = Throwable.class)
+        static void enter(@Advice.FieldValue("name") String name,
+                          @Advice.Argument(value = 0, readOnly = false) String value) {
+            value = AckEvents.describeConfig(name, value);
         }
     }
 

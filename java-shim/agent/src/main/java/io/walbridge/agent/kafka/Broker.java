@@ -41,8 +41,11 @@ public interface Broker {
     /** The same for some topics. */
     List<LeaderPartition> leaderPartitions(Set<Uuid> topics);
 
-    /** Whether the cluster metadata contains the topic. Also true before any metadata is loaded. */
-    boolean hasTopic(Uuid id);
+    /** The topics in the cluster metadata. */
+    Set<Uuid> topicIds();
+
+    /** The ids of the brokers that are not fenced. */
+    List<Integer> liveBrokers();
 
     /** The configuration that is set on the topic, unparsed and without defaults. */
     Map<?, ?> topicConfig(String topic);

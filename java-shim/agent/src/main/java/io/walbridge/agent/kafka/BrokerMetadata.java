@@ -1,19 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.kafka;
 
+import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.common.config.ConfigResource;
 
-import java.util.Arrays;
+import java.util.ArrayList;
+import java.util.List;
 import java.util.Map;
+import java.util.Set;
 
 /** Reads the broker's metadata image and configuration. Thread-safe; takes none of Kafka's locks. */
 class BrokerMetadata {
     private final KafkaHooks hooks;
     private final Object replicaManager;
-    /** The TopicsImage at the time the broker was first seen unfenced; null until then. */
-    private volatile Object topicsAtStart;
+    private volatile boolean started;
     private volatile int brokerId = -1;
 
     BrokerMetadata(KafkaHooks hooks, Object replicaManager) {
@@ -37,7 +39,7 @@ class BrokerMetadata {
 
     /** See {@link Broker#hasStarted}. */
     boolean hasStarted() {
-        return topicsAtStart != null || HookCallException.call(() -> {
+        return started || HookCallException.call(() -> {
             Object image = image();
             Object registration =
                     (Object) hooks.registration.invokeExact((Object) hooks.cluster.invokeExact(image), brokerId());
@@ -46,28 +48,53 @@ class BrokerMetadata {
                     || (long) hooks.registrationEpoch.invokeExact(registration) != epoch()) {
                 return false;
             }
-            topicsAtStart = (Object) hooks.topics.invokeExact(image);
+            started = true;
             return true;
         });
     }
 
-    /** Whether the partition was created on, or moved to, this broker after it had started. */
-    boolean isAssignedAfterStart(Uuid topicId, int partition) {
-        return hasStarted() && HookCallException.call(() -> {
-            Object topic = (Object) hooks.topicById.invokeExact(topicsAtStart, (Object) topicId);
-            Object state = topic == null ? null
-                    : ((Map<?, ?>) (Object) hooks.partitions.invokeExact(topic)).get(partition);
-            return state == null
-                    || Arrays.stream((int[]) (Object) hooks.replicas.invokeExact(state))
-                    .noneMatch(id -> id == brokerId());
+    /**
+     * Whether the partition has RF=1, before or after an ongoing reassignment. A failover adds a replica with an empty
+     * log and elects it. Also true for an unknown partition.
+     */
+    boolean isUnreplicated(TopicPartition name) {
+        return HookCallException.call(() -> {
+            Object state = registration(name.topic(), name.partition());
+            return state == null || ((int[]) (Object) hooks.replicas.invokeExact(state)).length <= 1 + Math.max(
+                    ((int[]) (Object) hooks.addingReplicas.invokeExact(state)).length,
+                    ((int[]) (Object) hooks.removingReplicas.invokeExact(state)).length);
         });
     }
 
     boolean exists(String topic, int partition) {
+        return HookCallException.call(() -> registration(topic, partition) != null);
+    }
+
+    /** Returns a PartitionRegistration, or null. */
+    private Object registration(String topic, int partition) throws Throwable {
+        Object found =
+                (Object) hooks.topicByName.invokeExact((Object) hooks.topics.invokeExact(image()), (Object) topic);
+        return found == null ? null : ((Map<?, ?>) (Object) hooks.partitions.invokeExact(found)).get(partition);
+    }
+
+    /** See {@link Broker#topicIds}. */
+    @SuppressWarnings("unchecked")
+    Set<Uuid> topicIds() {
+        return HookCallException.call(() -> ((Map<Uuid, ?>) (Object) hooks.topicsById.invokeExact(
+                (Object) hooks.topics.invokeExact(image()))).keySet());
+    }
+
+    /** See {@link Broker#liveBrokers}. */
+    List<Integer> liveBrokers() {
         return HookCallException.call(() -> {
-            Object found = (Object) hooks.topicByName.invokeExact((Object) hooks.topics.invokeExact(image()),
-                    (Object) topic);
-            return found != null && ((Map<?, ?>) (Object) hooks.partitions.invokeExact(found)).containsKey(partition);
+            List<Integer> live = new ArrayList<>();
+            Object cluster = (Object) hooks.cluster.invokeExact(image());
+            for (Map.Entry<?, ?> broker : ((Map<?, ?>) (Object) hooks.registrations.invokeExact(cluster)).entrySet()) {
+                if (!(boolean) hooks.isFenced.invokeExact((Object) broker.getValue())) {
+                    live.add((Integer) broker.getKey());
+                }
+            }
+            return live;
         });
     }
 

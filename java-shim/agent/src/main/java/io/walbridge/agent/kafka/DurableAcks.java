@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.kafka;
 
+import io.walbridge.agent.kafka.AckState.Phase;
 import io.walbridge.agent.kafka.Broker.Backpressure;
 import org.apache.kafka.common.TopicPartition;
-import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.common.config.TopicConfig;
 import org.apache.kafka.common.errors.NotEnoughReplicasException;
@@ -16,7 +16,6 @@ import java.nio.file.Path;
 import java.util.Collections;
 import java.util.List;
 import java.util.Map;
-import java.util.Set;
 import java.util.WeakHashMap;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
@@ -28,14 +27,12 @@ import java.util.regex.Pattern;
 
 /**
  * Caps the high watermark of RF=1 partitions at the WAL end offset, so that acks=all producers and consumers wait for
- * the upload (ADR 19).
+ * the upload. It applies each log's {@link AckState} to Kafka (ADR 31).
  *
- * <p>This class fails closed: it determines which logs require durable acks independently of the upload, and rejects
- * their appends until they are recovered and while the upload is not running.
+ * <p>This class fails closed: it determines which logs require durable acks independently of the upload, rejects
+ * their clients until they are recovered, and rejects their appends while the upload is not running.
  */
 final class DurableAcks {
-    /** The limit of a log whose high watermark is not limited. */
-    private static final Object UNLIMITED = new Object();
     private static final short ACKS_ALL = -1;
     private static final long PAUSE_NANOS = 50_000_000;
     private static final long LOG_PERIOD_NANOS = TimeUnit.SECONDS.toNanos(30);
@@ -56,24 +53,11 @@ final class DurableAcks {
     private final AtomicLong pauseEnd = new AtomicLong(System.nanoTime());
     private volatile long nextLogNanos = System.nanoTime();
 
-    /** Whether a log may lack records that an earlier process acknowledged. */
-    private enum RecoveryState {
-        /** The log has not been examined since the broker was unfenced. */
-        UNDECIDED,
-        PENDING,
-        /** The log was reconciled with the WAL. */
-        RECOVERED,
-        /** The log was created by this process, or did not have durable acks. */
-        NOT_REQUIRED
-    }
-
     private static final class LogState {
         final TopicPartition name;
-        final AtomicReference<RecoveryState> recovery = new AtomicReference<>(RecoveryState.UNDECIDED);
+        final AtomicReference<AckState> acks = new AtomicReference<>(AckState.UNGUARDED);
         /** Whether the log has a {@link DurableMarker}. Changed under this object's lock. */
         volatile boolean marked;
-        /** The limit that the upload set: a LogOffsetMetadata or UNLIMITED. Null if it does not track the log. */
-        volatile Object limit;
         /** Whether the high watermark was held back since the last release. */
         volatile boolean heldBack;
 
@@ -115,19 +99,19 @@ final class DurableAcks {
                 return new NotLeaderOrFollowerException("not the leader of " + hooks.topicPartition.invoke(partition));
             }
             Object log = (Object) hooks.get.invokeExact(leaderLog);
-            Object limit = limit(partition, log);
-            if (limit == frozen) {
-                if (isBlocked(partition, log)) {
-                    if (!fromClient) {
-                        throttleMarkers();
-                    }
-                    return blockedError(state(log).name);
+            Phase phase = observe(partition, log).phase();
+            if (phase == Phase.UNGUARDED) {
+                return null;
+            }
+            if (phase == Phase.RECOVERING || !isAvailable()) {
+                if (!fromClient) {
+                    throttleMarkers();
                 }
-                BrokerEvents.deltaApplied(); // The upload does not track this log yet.
+                return blockedError(state(log).name);
             }
             boolean rejects = backpressure == Backpressure.REJECT_ALL
                     || backpressure == Backpressure.REJECT_ACKS_ALL && requiredAcks == ACKS_ALL;
-            return limit != UNLIMITED && rejects && fromClient
+            return rejects && fromClient
                     ? new NotEnoughReplicasException("The WAL upload backlog is too large") : null;
         } catch (Throwable e) {
             // The advice would suppress the exception and append.
@@ -164,8 +148,12 @@ final class DurableAcks {
         try {
             LogState state = state(log);
             Object partition = partition(state.name);
-            Object limit = partition == null ? frozen : limit(partition, log);
-            if (limit == UNLIMITED || (long) hooks.messageOffset.invokeExact(highWatermark)
+            AckState acks = partition == null ? null : observe(partition, log);
+            if (acks == AckState.UNGUARDED) {
+                return highWatermark;
+            }
+            Object limit = acks == null || acks.limit() == null || !uploading ? frozen : acks.limit();
+            if ((long) hooks.messageOffset.invokeExact(highWatermark)
                     <= (long) hooks.messageOffset.invokeExact(limit)) {
                 return highWatermark;
             }
@@ -177,82 +165,70 @@ final class DurableAcks {
         }
     }
 
-    private Object limit(Object partition, Object log) throws Throwable {
-        if (needsRecovery(partition, log)) {
-            return frozen;
-        }
-        Object limit = state(log).limit;
-        if (limit != null && uploading) { // An upload that is stopping may still set limits.
-            return limit;
-        }
-        return mayBeRequired(partition, log) ? frozen : UNLIMITED;
+    private AckState observe(Object partition, Object log) throws Throwable {
+        LogState state = state(log);
+        AckState acks = state.acks.get();
+        int epoch = (int) hooks.getLeaderEpoch.invokeExact(partition);
+        // The first condition only saves the cost of the others.
+        return acks.observe(epoch, acks.isRecoveredIn(epoch) || mayBeRequired(log)
+                || state.marked && metadata.isUnreplicated(state.name));
     }
 
     /**
      * Whether all appends are rejected. Records with acks=1 would reuse offsets, or pile up above the high watermark.
      */
     boolean isBlocked(Object partition, Object log) throws Throwable {
-        return needsRecovery(partition, log) || !isAvailable() && limit(partition, log) == frozen;
+        Phase phase = observe(partition, log).phase();
+        return phase == Phase.RECOVERING || phase != Phase.UNGUARDED && !isAvailable();
+    }
+
+    /** Whether a Partition, or the partition of a UnifiedLog, is led by this broker and awaits recovery. */
+    boolean isRecovering(Object partitionOrLog) {
+        try {
+            Object partition = forAcks.partition.isInstance(partitionOrLog) ? partitionOrLog
+                    : partition(state(partitionOrLog).name);
+            Object log = partition == null ? null : (Object) hooks.leaderLogIfLocal.invokeExact(partition);
+            return log != null && (boolean) hooks.isDefined.invokeExact(log)
+                    && needsRecovery(partition, (Object) hooks.get.invokeExact(log));
+        } catch (Throwable e) {
+            LOG.debug("Cannot determine whether a log awaits recovery", e);
+            return true;
+        }
+    }
+
+    /** The patterns of the topics for which durable acks work right now, or null. */
+    List<Pattern> availableTopics() {
+        return uploading ? topics() : null;
     }
 
     private boolean isAvailable() {
-        return uploading && topics() != null;
+        return availableTopics() != null;
     }
 
     /** See {@link LeaderPartition#requiresDurableAcks}. */
-    boolean isRequired(Object partition, Object log) throws Throwable {
-        return topics() != null && mayBeRequired(partition, log);
+    boolean isRequired(Object log) throws Throwable {
+        return topics() != null && mayBeRequired(log);
     }
 
     /** As isRequired, but every topic counts as selected while the selection is unknown. */
-    private boolean mayBeRequired(Object partition, Object log) throws Throwable {
-        LogState state = state(log);
-        String topic = state.name.topic();
-        if (topic.startsWith("__") || !isOnlyReplica(partition, state)) {
+    private boolean mayBeRequired(Object log) throws Throwable {
+        TopicPartition name = state(log).name;
+        if (name.topic().startsWith("__") || !metadata.isUnreplicated(name)) {
             return false;
         }
         List<Pattern> patterns = topics();
-        return (patterns == null || patterns.stream().anyMatch(pattern -> pattern.matcher(topic).matches()))
+        return (patterns == null || patterns.stream().anyMatch(pattern -> pattern.matcher(name.topic()).matches()))
                 && !((AbstractConfig) (Object) hooks.logConfig.invokeExact(log))
                         .getList(TopicConfig.CLEANUP_POLICY_CONFIG).contains(TopicConfig.CLEANUP_POLICY_COMPACT);
     }
 
-    /** Whether the partition has RF=1, or had durable acks and no added replica has joined the ISR yet. */
-    private boolean isOnlyReplica(Object partition, LogState state) throws Throwable {
-        return state.marked ? (int) hooks.size.invokeExact((Object) hooks.inSyncReplicaIds.invokeExact(partition)) <= 1
-                : (boolean) hooks.isEmpty.invokeExact((Object) hooks.remoteReplicas.invokeExact(partition));
-    }
-
     /** See {@link LeaderPartition#needsRecovery}. */
     boolean needsRecovery(Object partition, Object log) throws Throwable {
-        LogState state = state(log);
-        if (state.recovery.get() == RecoveryState.UNDECIDED) {
-            boolean started = metadata.hasStarted(); // First, so that a final decision uses no stale input.
-            boolean pending = state.marked ? isOnlyReplica(partition, state)
-                    : mayBeRequired(partition, log) && !isNew(partition, state);
-            if (!started) {
-                return pending;
-            }
-            state.recovery.compareAndSet(RecoveryState.UNDECIDED,
-                    pending ? RecoveryState.PENDING : RecoveryState.NOT_REQUIRED);
-        }
-        return state.recovery.get() == RecoveryState.PENDING;
+        return observe(partition, log).phase() == Phase.RECOVERING;
     }
 
-    /** Uses the cluster metadata, because a power failure may leave an old log empty or remove its directory. */
-    private boolean isNew(Object partition, LogState state) throws Throwable {
-        Object topicId = (Object) hooks.topicId.invokeExact(partition);
-        return (boolean) hooks.isDefined.invokeExact(topicId)
-                && metadata.isAssignedAfterStart((Uuid) (Object) hooks.get.invokeExact(topicId),
-                        state.name.partition());
-    }
-
-    void markRecovered(Object log) throws Throwable {
-        state(log).recovery.set(RecoveryState.RECOVERED);
-    }
-
-    boolean isMarked(Object log) throws Throwable {
-        return state(log).marked;
+    void markRecovered(Object log, int leaderEpoch) throws Throwable {
+        state(log).acks.updateAndGet(acks -> acks.recovered(leaderEpoch));
     }
 
     private LogState state(Object log) throws Throwable {
@@ -263,7 +239,13 @@ final class DurableAcks {
         LogState created =
                 new LogState((TopicPartition) (Object) forAcks.logName.invokeExact(log),
                         DurableMarker.exists(directory(log)));
+        BrokerEvents.deltaApplied(); // A log that has moved to another directory needs recovery, without any event.
         return states.computeIfAbsent(log, key -> created);
+    }
+
+    /** Returns the offset after the last batch of a LogSegment. */
+    long nextOffset(Object segment) throws Throwable {
+        return (long) forAcks.nextOffset.invokeExact(segment);
     }
 
     private Path directory(Object log) throws Throwable {
@@ -277,7 +259,7 @@ final class DurableAcks {
     }
 
     /** See {@link LeaderPartition#markDurable}. The caller must not hold any of Kafka's locks. */
-    void markDurable(Object partition, Object log, long offset) throws Throwable {
+    void markDurable(Object partition, Object log, int leaderEpoch, long offset) throws Throwable {
         LogState state = state(log);
         synchronized (state) {
             if (!state.marked && offset > 0) {
@@ -285,27 +267,16 @@ final class DurableAcks {
                 state.marked = true;
             }
         }
-        state.limit = (Object) hooks.offsetMetadata.invokeExact(log, offset);
-        advanceHighWatermark(partition, log);
-    }
-
-    /** See {@link LeaderPartition#suspendDurableAcks}. */
-    void suspend(Object partition, Object log) throws Throwable {
-        state(log).limit = UNLIMITED;
+        Object limit = (Object) hooks.offsetMetadata.invokeExact(log, offset);
+        state.acks.updateAndGet(acks -> acks.uploaded(leaderEpoch, limit));
         advanceHighWatermark(partition, log);
     }
 
     /** See {@link LeaderPartition#releaseAcks}. */
     void release(Object partition, Object log) throws Throwable {
         LogState state = state(log);
-        boolean wasLimited = state.limit != null || state.heldBack;
-        state.limit = null;
-        if (!metadata.hasStarted() || limit(partition, log) != UNLIMITED) {
+        if (!metadata.hasStarted() || mayBeRequired(log) || needsRecovery(partition, log)) {
             return;
-        }
-        if (wasLimited) {
-            state.heldBack = false;
-            advanceHighWatermark(partition, log);
         }
         synchronized (state) {
             if (state.marked) {
@@ -313,6 +284,11 @@ final class DurableAcks {
                 DurableMarker.delete(directory(log));
                 state.marked = false;
             }
+        }
+        state.acks.set(AckState.UNGUARDED);
+        if (state.heldBack) {
+            state.heldBack = false;
+            advanceHighWatermark(partition, log);
         }
     }
 
@@ -371,22 +347,12 @@ final class DurableAcks {
         return ((ReentrantReadWriteLock) (Object) forAcks.leaderIsrUpdateLock.invokeExact(partition)).readLock();
     }
 
-    /** Drops the limits of all other logs, which may be truncated as followers. */
-    void retain(Set<Object> logs) {
-        states.forEach((log, state) -> {
-            if (!logs.contains(log)) {
-                state.limit = null;
-            }
-        });
-    }
-
     void setBackpressure(Backpressure level) {
         backpressure = level;
     }
 
     /** See {@link Broker#setUploading}. */
     void setUploading(boolean running) {
-        retain(Set.of());
         backpressure = Backpressure.NONE;
         uploading = running;
     }

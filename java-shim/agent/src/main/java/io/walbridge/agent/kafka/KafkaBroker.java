@@ -15,7 +15,6 @@ import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
-import java.util.stream.Collectors;
 
 /** Implements {@link Broker} on top of kafka.server.ReplicaManager. */
 public final class KafkaBroker implements Broker {
@@ -137,11 +136,7 @@ public final class KafkaBroker implements Broker {
 
     @Override
     public List<LeaderPartition> leaderPartitions() {
-        List<KafkaLeaderPartition> leader = leaders();
-        if (acks != null) {
-            acks.retain(leader.stream().map(KafkaLeaderPartition::log).collect(Collectors.toSet()));
-        }
-        return List.copyOf(leader);
+        return List.copyOf(leaders());
     }
 
     @Override
@@ -181,14 +176,13 @@ public final class KafkaBroker implements Broker {
     }
 
     @Override
-    public boolean hasTopic(Uuid topicId) {
-        return HookCallException.call(() -> {
-            Object cache = (Object) hooks.metadataCache.invokeExact(replicaManager);
-            Object image = (Object) hooks.image.invokeExact(cache);
-            return (boolean) hooks.isEmptyImage.invokeExact(image)
-                    || (Object) hooks.topicById.invokeExact((Object) hooks.topics.invokeExact(image), (Object) topicId)
-                            != null;
-        });
+    public Set<Uuid> topicIds() {
+        return metadata.topicIds();
+    }
+
+    @Override
+    public List<Integer> liveBrokers() {
+        return metadata.liveBrokers();
     }
 
     @Override

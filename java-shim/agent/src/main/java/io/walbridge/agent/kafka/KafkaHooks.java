@@ -78,13 +78,15 @@ final class KafkaHooks extends HookResolver {
     private final Class<?> topicImage = type("org.apache.kafka.image.TopicImage");
     final MethodHandle metadataCache = method(replicaManager, "metadataCache", Object.class);
     final MethodHandle image = method(cache, "getImage", metadataImage);
-    final MethodHandle isEmptyImage = method(metadataImage, "isEmpty", boolean.class);
     final MethodHandle topics = method(metadataImage, "topics", topicsImage);
     final MethodHandle topicById = method(topicsImage, "getTopic", topicImage, Uuid.class);
+    final MethodHandle topicsById = method(topicsImage, "topicsById", Map.class);
     final MethodHandle topicByName = method(topicsImage, "getTopic", topicImage, String.class);
     final MethodHandle partitions = method(topicImage, "partitions", Map.class);
-    final MethodHandle replicas =
-            getter(type("org.apache.kafka.metadata.PartitionRegistration"), "replicas", int[].class);
+    private final Class<?> partitionRegistration = type("org.apache.kafka.metadata.PartitionRegistration");
+    final MethodHandle replicas = getter(partitionRegistration, "replicas", int[].class);
+    final MethodHandle addingReplicas = getter(partitionRegistration, "addingReplicas", int[].class);
+    final MethodHandle removingReplicas = getter(partitionRegistration, "removingReplicas", int[].class);
 
     // Topic configurations.
     private final Class<?> configsImage = type("org.apache.kafka.image.ConfigurationsImage");
@@ -93,10 +95,11 @@ final class KafkaHooks extends HookResolver {
             method(configsImage, "configMapForResource", Map.class,
                     type("org.apache.kafka.common.config.ConfigResource"));
 
-    // This broker's registration.
+    // The brokers' registrations.
     private final Class<?> clusterImage = type("org.apache.kafka.image.ClusterImage");
     private final Class<?> brokerRegistration = type("org.apache.kafka.metadata.BrokerRegistration");
     final MethodHandle cluster = method(metadataImage, "cluster", clusterImage);
+    final MethodHandle registrations = method(clusterImage, "brokers", Map.class);
     final MethodHandle registration = method(clusterImage, "broker", brokerRegistration, int.class);
     final MethodHandle registrationEpoch = method(brokerRegistration, "epoch", long.class);
     final MethodHandle isFenced = method(brokerRegistration, "fenced", boolean.class);
@@ -173,7 +176,17 @@ final class KafkaHooks extends HookResolver {
         static final List<WovenMethod> WOVEN = List.of(
                 // A client's records are about to be appended.
                 new WovenMethod("kafka.cluster.Partition", "appendRecordsToLeader", Advices.Appending.class),
-                // The high watermark is about to rise. The class moved in 4.1.
+                // A client reads or deletes records.
+                new WovenMethod("kafka.cluster.Partition", "checkCurrentLeaderEpoch", Advices.Reading.class),
+                new WovenMethod("kafka.cluster.Partition", "deleteRecordsOnLeader", Advices.Modifying.class),
+                // A client describes the broker's configuration.
+                new WovenMethod(
+                        "org.apache.kafka.common.message.DescribeConfigsResponseData$DescribeConfigsResourceResult",
+                        "setValue", Advices.DescribingConfig.class),
+                // The log appends them, or its high watermark is about to rise. The class moved in 4.1.
+                new WovenMethod("kafka.log.UnifiedLog", "appendAsLeader", Advices.Modifying.class),
+                new WovenMethod("org.apache.kafka.storage.internals.log.UnifiedLog", "appendAsLeader",
+                        Advices.Modifying.class),
                 new WovenMethod("kafka.log.UnifiedLog", HIGH_WATERMARK, Advices.RaisingHighWatermark.class),
                 new WovenMethod("org.apache.kafka.storage.internals.log.UnifiedLog", HIGH_WATERMARK,
                         Advices.RaisingHighWatermark.class),
@@ -181,7 +194,7 @@ final class KafkaHooks extends HookResolver {
                 new WovenMethod("org.apache.kafka.metadata.KRaftMetadataCache", "getPartitionLeaderEndpoint",
                         Advices.FindingLeader.class));
 
-        private final Class<?> partition = type("kafka.cluster.Partition");
+        final Class<?> partition = type("kafka.cluster.Partition");
         private final Class<?> unifiedLog = type(
                 "kafka.log.UnifiedLog", "org.apache.kafka.storage.internals.log.UnifiedLog");
         private final Class<?> logOffset = type("org.apache.kafka.storage.internals.log.LogOffsetMetadata");
@@ -196,6 +209,14 @@ final class KafkaHooks extends HookResolver {
         final MethodHandle raiseHighWatermark =
                 method(partition, "maybeIncrementLeaderHW", boolean.class, unifiedLog, long.class);
         final MethodHandle truncate = method(partition, "truncateTo", void.class, long.class, boolean.class);
+        /** The last parameter of restart is a scala.Option in 4.0, and later an Optional. This returns an empty one. */
+        final MethodHandle sameLogStart = method(partition, "truncateFullyAndStartAt$default$3", Object.class);
+        final MethodHandle restart;
+        final MethodHandle nextOffset =
+                method(type("org.apache.kafka.storage.internals.log.LogSegment"), "readNextOffset", long.class);
+        final MethodHandle some = method(type("scala.Option"), "apply", type("scala.Option"), Object.class);
+        final MethodHandle setEpochStart =
+                method(partition, "leaderEpochStartOffsetOpt_$eq", void.class, type("scala.Option"));
         final MethodHandle futureLogLock = getter(partition, "futureLogLock", Object.class);
         final MethodHandle appendAsFollower = method(partition, "appendRecordsToFollowerOrFutureReplica",
                 type("scala.Option"), recordType("MemoryRecords"), boolean.class, int.class);
@@ -206,7 +227,10 @@ final class KafkaHooks extends HookResolver {
         /** @throws HookMismatchException naming the first hook that is not as expected */
         ForAcks(ClassLoader loader) throws HookMismatchException {
             super(loader);
-            woven(WOVEN.subList(0, 1));
+            woven(WOVEN.subList(0, 4));
+            woven(List.of(new WovenMethod(unifiedLog.getName(), "appendAsLeader", Advices.Modifying.class)));
+            restart = method(partition, "truncateFullyAndStartAt", void.class, long.class, boolean.class,
+                    unifiedLog.getName().startsWith("kafka.") ? type("scala.Option") : Optional.class);
             method(unifiedLog, HIGH_WATERMARK, Object.class, logOffset);
         }
     }

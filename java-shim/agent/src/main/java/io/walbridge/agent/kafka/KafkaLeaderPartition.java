@@ -9,8 +9,10 @@ import org.apache.kafka.common.config.TopicConfig;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.Collection;
+import java.util.List;
 import java.util.NavigableMap;
 import java.util.Objects;
+import java.util.TreeMap;
 
 /** Wraps a kafka.cluster.Partition and its UnifiedLog. */
 final class KafkaLeaderPartition implements LeaderPartition {
@@ -92,12 +94,6 @@ final class KafkaLeaderPartition implements LeaderPartition {
             long tier = (long) hooks.highestOffsetInRemoteStorage.invokeExact(log) + 1;
             return Math.max(start, Math.max(local, tier));
         });
-    }
-
-    @Override
-    public long retentionMs() {
-        long retention = logConfig().getLong(TopicConfig.RETENTION_MS_CONFIG);
-        return retention < 0 ? Long.MAX_VALUE : retention;
     }
 
     @Override
@@ -228,7 +224,7 @@ final class KafkaLeaderPartition implements LeaderPartition {
     public void markDurable(long offset) {
         try {
             if (acks != null && isStillLeader()) {
-                acks.markDurable(partition, log, offset);
+                acks.markDurable(partition, log, leaderEpoch, offset);
             }
         } catch (Throwable e) {
             throw HookCallException.rethrow(e);
@@ -247,22 +243,8 @@ final class KafkaLeaderPartition implements LeaderPartition {
     }
 
     @Override
-    public void suspendDurableAcks() {
-        try {
-            acks.suspend(partition, log);
-        } catch (Throwable e) {
-            throw HookCallException.rethrow(e);
-        }
-    }
-
-    @Override
     public boolean requiresDurableAcks() {
-        return acks != null && HookCallException.call(() -> acks.isRequired(partition, log));
-    }
-
-    @Override
-    public boolean hadDurableAcks() {
-        return acks != null && HookCallException.call(() -> acks.isMarked(log));
+        return acks != null && HookCallException.call(() -> acks.isRequired(log));
     }
 
     @Override
@@ -273,7 +255,7 @@ final class KafkaLeaderPartition implements LeaderPartition {
     @Override
     public void markRecovered() {
         try {
-            acks.markRecovered(log);
+            acks.markRecovered(log, leaderEpoch);
         } catch (Throwable e) {
             throw HookCallException.rethrow(e);
         }
@@ -284,16 +266,43 @@ final class KafkaLeaderPartition implements LeaderPartition {
     }
 
     @Override
-    public void truncate(long offset) {
-        acks.change(this, partition, log, forAcks -> {
-            forAcks.truncate.invokeExact(partition, offset, false);
+    public boolean isLossAccepted() {
+        String accepted = Objects.toString(acks.metadata().config().originals().get(AckEvents.ACCEPT_LOSS), "");
+        return List.of(accepted.trim().split("\\s*,\\s*")).contains(id.topicPartition() + ":" + leaderEpoch);
+    }
+
+    @Override
+    public NavigableMap<Long, Long> gaps() {
+        return HookCallException.call(() -> {
+            NavigableMap<Long, Long> gaps = new TreeMap<>();
+            long next = Long.MAX_VALUE;
+            for (Object segment : (Collection<?>) (Object) hooks.logSegments.invokeExact(log)) {
+                long base = (long) hooks.baseOffset.invokeExact(segment);
+                if (next < base) {
+                    gaps.put(next, base);
+                }
+                next = Math.max(logStartOffset(), acks.nextOffset(segment));
+            }
+            return gaps;
         });
     }
 
     @Override
-    public void append(ByteBuffer batch) {
+    public void truncate(long offset, boolean restart) {
         acks.change(this, partition, log, forAcks -> {
-            Object records = (Object) hooks.readableRecords.invokeExact((Object) batch);
+            if (restart) {
+                Object sameLogStart = (Object) forAcks.sameLogStart.invokeExact(partition);
+                forAcks.restart.invokeExact(partition, offset, false, sameLogStart);
+            } else {
+                forAcks.truncate.invokeExact(partition, offset, false);
+            }
+        });
+    }
+
+    @Override
+    public void append(ByteBuffer batches) {
+        acks.change(this, partition, log, forAcks -> {
+            Object records = (Object) hooks.readableRecords.invokeExact((Object) batches);
             Object appended = (Object) forAcks.appendAsFollower.invokeExact(partition, records, false, leaderEpoch);
         });
     }
@@ -302,12 +311,10 @@ final class KafkaLeaderPartition implements LeaderPartition {
     public void beginEpoch() {
         acks.change(this, partition, log, forAcks -> {
             forAcks.assignEpochStart.invokeExact(log, leaderEpoch, logEndOffset());
+            // ListOffsets and the ISR wait until the high watermark or a follower has reached this offset.
+            Object start = (Object) forAcks.some.invokeExact((Object) epochHistory().lastEntry().getValue());
+            forAcks.setEpochStart.invokeExact(partition, start);
         });
-    }
-
-    /** The UnifiedLog. */
-    Object log() {
-        return log;
     }
 
     @Override

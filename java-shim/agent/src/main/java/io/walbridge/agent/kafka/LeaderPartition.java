@@ -45,9 +45,6 @@ public interface LeaderPartition {
      */
     long firstRequiredOffset();
 
-    /** The topic's retention.ms; Long.MAX_VALUE if it has none. */
-    long retentionMs();
-
     /** The size of the log from offset to its end, or of the whole log if it starts later. */
     long bytesFrom(long offset);
 
@@ -78,38 +75,38 @@ public interface LeaderPartition {
     void markDurable(long offset);
 
     /**
-     * Removes the cap set by {@link #markDurable}. The high watermark rises only if the log neither requires durable
-     * acks nor needs recovery. May flush the log.
+     * Restores Kafka's own acks, unless the log requires durable acks or needs recovery. May flush the log.
      */
     void releaseAcks();
 
-    /** Lets Kafka acknowledge records that are not uploaded, until the next {@link #markDurable}. */
-    void suspendDurableAcks();
-
-    /** Whether durable acks are configured for the topic, and this is its only replica. */
+    /** Whether durable acks are configured for the topic, and it has RF=1 before or after any ongoing reassignment. */
     boolean requiresDurableAcks();
 
     /**
-     * Whether the log is known to have had durable acks, in this process or an earlier one, and was not released since.
-     */
-    boolean hadDurableAcks();
-
-    /**
-     * Whether the log may lack acknowledged records that the WAL has. If so, it rejects appends until
+     * Whether the log may lack acknowledged records that the WAL has. If so, it rejects clients until
      * {@link #markRecovered}.
      */
     boolean needsRecovery();
 
-    /** Records that the log was reconciled with the WAL. This holds for the life of the process. */
+    /** Records that the log was reconciled with the WAL. This holds for this leader epoch. */
     void markRecovered();
 
-    /** Truncates the log to offset. Like the next two methods, it throws unless this leader's log is under recovery. */
-    void truncate(long offset);
+    /** Whether an operator has allowed the recovery in this leader epoch to lose committed records. */
+    boolean isLossAccepted();
 
-    /** Appends a batch with its original offsets and leader epoch. Call it between truncate and beginEpoch. */
-    void append(ByteBuffer batch);
+    /** The offsets that are missing between segments, from start to exclusive end. */
+    NavigableMap<Long, Long> gaps();
 
-    /** Starts the current leader epoch at the log end offset. */
+    /**
+     * Truncates the log to offset, or deletes it and starts it there if restart is set. Like the next two methods, it
+     * throws unless this leader's log is under recovery.
+     */
+    void truncate(long offset, boolean restart);
+
+    /** Appends batches with their original offsets and leader epochs. Call it between truncate and beginEpoch. */
+    void append(ByteBuffer batches);
+
+    /** Starts the current leader epoch at the log end offset, unless it has records. */
     void beginEpoch();
 
     /** Adds an append listener, which runs on the appending thread. */

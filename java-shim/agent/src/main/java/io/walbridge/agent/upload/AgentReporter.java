@@ -15,8 +15,8 @@ import java.util.Map;
 import java.util.Objects;
 
 /**
- * Sends the upload's status and retention pins to the daemon after each change, and every ten seconds. Failures are
- * retried and only logged at debug level, because failed uploads already report the same causes.
+ * Sends the upload's status to the daemon after each change, and every ten seconds, with the retention pins. Failures
+ * are retried and only logged at debug level, because failed uploads already report the same causes.
  */
 final class AgentReporter implements WorkerLoop.Step {
     private static final Duration POLL_INTERVAL = Duration.ofSeconds(1);
@@ -30,7 +30,7 @@ final class AgentReporter implements WorkerLoop.Step {
     private final AgentReport agent;
     private final RemoteWalManager manager;
     private final UploadMetrics metrics;
-    /** The last report without its lag, or null if sending it failed. */
+    /** The last report without its lag and pins, or null if sending it failed. */
     private AgentReport reported;
     private long reportedNanos;
     private long failedCopies;
@@ -46,7 +46,7 @@ final class AgentReporter implements WorkerLoop.Step {
         AgentReport.Builder constant = AgentReport.newBuilder()
                 .setAgentVersion(Objects.requireNonNullElse(
                         AgentReporter.class.getPackage().getImplementationVersion(), "unknown"))
-                .setKafkaVersion(KafkaVersion.get());
+                .setKafkaVersion(KafkaVersion.get()).setDurableAcks(broker.hasDurableAcks());
         broker.logDirectories().values()
                 .forEach(directory -> constant.addLogDirs(directory.toAbsolutePath().toString()));
         agent = constant.build();
@@ -65,7 +65,7 @@ final class AgentReporter implements WorkerLoop.Step {
                 .forEach(report::addIneligiblePartitions);
         manager.unrestorable().limit(MAX_NAMES).forEach(report::addUnrestorable);
         manager.conflictingTopics().limit(MAX_NAMES).forEach(report::addConflictingTopics);
-        manager.pins().ifPresent(report::setRetentionPins);
+        manager.blocked().limit(MAX_NAMES).forEach(report::addBlockedPartitions);
         AgentReport withoutLag = report.build();
         // After a failed upload the daemon may have restarted and lost the report.
         long failed = metrics.failures();
@@ -74,6 +74,7 @@ final class AgentReporter implements WorkerLoop.Step {
         }
         reported = null;
         failedCopies = failed;
+        manager.pins().ifPresent(report::setRetentionPins);
         try {
             daemon.report(report.setLagRecords(manager.getLagRecords()).build());
             reported = withoutLag;

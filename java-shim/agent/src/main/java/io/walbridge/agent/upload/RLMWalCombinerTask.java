@@ -65,11 +65,7 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
             stored.forEach(one -> one.section().partition().stored(one.section(), one.metadata()));
             metrics.copied(stored);
         } catch (BrokerFencedException e) {
-            // Two brokers with one id would compete for the same partitions. A controlled shutdown would wait minutes
-            // for the controllers, which no longer accept this broker epoch.
-            LOG.error("This broker is fenced because it was restored on another host; halting. Do not restart it on "
-                    + "this host: {}", e.getMessage());
-            Runtime.getRuntime().halt(1);
+            halt(e);
         } catch (RemoteStorageException | RuntimeException | Error e) {
             if (Thread.interrupted()) {
                 throw new InterruptedException();
@@ -81,6 +77,16 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
         consecutiveFailures = 0;
         complete(batch);
         log.stored(batch);
+    }
+
+    /**
+     * Two brokers with one id would compete for the same partitions. A controlled shutdown would wait minutes for the
+     * controllers, which no longer accept this broker epoch.
+     */
+    static void halt(BrokerFencedException e) {
+        LOG.error("This broker is fenced because it was restored on another host; halting. Do not restart it on "
+                + "this host: {}", e.getMessage());
+        Runtime.getRuntime().halt(1);
     }
 
     private void nextBatch() throws InterruptedException {

@@ -2,16 +2,21 @@
 package io.walbridge.agent.upload;
 
 import com.google.protobuf.ByteString;
+import io.walbridge.agent.checkpoint.UploadPosition;
+import io.walbridge.agent.kafka.AckEvents;
+import io.walbridge.agent.kafka.Broker;
 import io.walbridge.agent.kafka.LeaderPartition;
 import io.walbridge.agent.kafka.RecordBatches;
-import io.walbridge.agent.retention.PinTracker;
 import io.walbridge.agent.worker.Backoff;
 import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.proto.frame.v1.EpochStart;
+import io.walbridge.proto.v1.BlockedPartition;
 import io.walbridge.proto.v1.LocalLog;
+import io.walbridge.proto.v1.OffsetRange;
 import io.walbridge.proto.v1.ReadTailsResponse;
+import io.walbridge.proto.v1.UploadCheckpoint;
+import io.walbridge.shim.BrokerFencedException;
 import io.walbridge.shim.ProtoMapping;
-import org.apache.kafka.common.errors.KafkaStorageException;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -19,247 +24,243 @@ import org.slf4j.LoggerFactory;
 import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.ArrayList;
-import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.Set;
-import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.CancellationException;
 import java.util.concurrent.Executor;
-import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
 
 /**
- * Restores the tails of RF=1 logs from the WAL before they accept records. After a power failure a log may lack
- * acknowledged records, whose offsets must not be reused. A log that is ahead of the WAL is left unchanged. A storage
- * outage blocks only the logs under recovery.
+ * Recovers the logs of partitions with durable acks before they serve clients. The daemon fences the earlier leaders
+ * and decides how each log must change; this class describes the logs and applies the result (ADR 31). A failure blocks
+ * only its own log. Thread-safe.
  */
-final class Recovery implements Runnable {
+final class Recovery {
     /** For other storage managers, which {@link StorageManagerLoader} accepts only without durable acks. */
-    static final Store UNSUPPORTED = (oldestExtent, logs, handler) -> {
+    static final Store UNSUPPORTED = (logs, handler) -> {
         throw new RemoteStorageException("the storage manager cannot recover logs");
     };
 
     private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(200), Duration.ofSeconds(5));
+    /** Each attempt scans all objects, and is unlikely to succeed before an operator acts. */
+    private static final Duration DATA_LOSS_BACKOFF = Duration.ofMinutes(1);
+    /** A request has to fit into one message. */
+    private static final int MAX_LOGS = 1_000;
 
     private static final Logger LOG = LoggerFactory.getLogger(Recovery.class);
 
+    private final Broker broker;
     private final Store store;
-    private final PinTracker pins;
     private final Executor executor;
     private final Runnable onRecovered;
     private final LogThrottle throttle;
-    private final CountDownLatch stopped = new CountDownLatch(1);
-    /** The recovered logs and their durable end offsets, which are 0 if unknown. */
-    private final Map<LeaderPartition, Long> recoveredLogs = new HashMap<>();
-    private List<LeaderPartition> waiting = new ArrayList<>();
-    private boolean running;
+    private Map<LeaderPartition, Task> tasks = Map.of();
 
     /** The daemon's ReadTails RPC. */
     interface Store {
-        void readTails(ByteString oldestExtent, List<LocalLog> logs, Consumer<ReadTailsResponse> handler)
-                throws RemoteStorageException;
+        void readTails(List<LocalLog> logs, Consumer<ReadTailsResponse> handler) throws RemoteStorageException;
     }
 
+    /**
+     * A log to recover.
+     *
+     * @param position the last known progress of its RF=1 upload, or null
+     * @param extent written no later than that position was saved
+     */
+    record Request(LeaderPartition leader, UploadPosition position, ByteString extent) {}
+
     /** @param executor its threads must never be interrupted */
-    Recovery(Store store, PinTracker pins, Executor executor, Runnable onRecovered, LogThrottle throttle) {
+    Recovery(Broker broker, Store store, Executor executor, Runnable onRecovered, LogThrottle throttle) {
+        this.broker = broker;
         this.store = store;
-        this.pins = pins;
         this.executor = executor;
         this.onRecovered = onRecovered;
         this.throttle = throttle;
     }
 
-    synchronized boolean isRecovered(LeaderPartition leader) {
-        return recoveredLogs.containsKey(leader);
-    }
-
-    /** Removes and returns the offset up to which the WAL holds the log without gaps, or 0 if unknown. */
-    synchronized long takeDurableEnd(LeaderPartition leader) {
-        Long offset = recoveredLogs.remove(leader);
-        return offset == null ? 0 : offset;
-    }
-
-    /** Replaces the list of logs to recover, and recovers them asynchronously. */
-    synchronized void recover(List<LeaderPartition> logs) {
-        waiting = logs;
-        if (!running && !logs.isEmpty()) {
-            running = true;
-            try {
-                executor.execute(this);
-            } catch (RuntimeException | Error e) {
-                running = false; // Thread creation failed; the next refresh retries.
-                throw e;
-            }
+    /** Replaces the logs to recover, and cancels the recovery of all others. */
+    synchronized void track(List<Request> requests) {
+        Map<LeaderPartition, Task> next = new LinkedHashMap<>();
+        for (Request request : requests) {
+            Task task = tasks.get(request.leader());
+            next.put(request.leader(), task == null ? new Task(request) : task);
         }
+        tasks = next;
     }
 
-    void stop() {
-        stopped.countDown();
-    }
-
-    @Override
-    public void run() {
+    /** Starts an asynchronous attempt for the logs that are due. Call it at least once a second. */
+    synchronized void startDue(long nowNanos) {
+        List<Task> due = tasks.values().stream().filter(task -> task.isDue(nowNanos)).limit(MAX_LOGS).toList();
+        if (due.isEmpty()) {
+            return;
+        }
+        due.forEach(task -> task.running = true);
         try {
-            recoverWaiting();
+            executor.execute(() -> attempt(due));
         } catch (RuntimeException | Error e) {
-            synchronized (this) {
-                running = false; // Even logging can throw, for example an OutOfMemoryError.
-            }
+            due.forEach(task -> task.running = false); // Thread creation failed.
             throw e;
         }
     }
 
-    private void recoverWaiting() {
-        int failures = 0;
-        for (List<LeaderPartition> logs = next(); !logs.isEmpty(); logs = next()) {
-            Map<LeaderPartition, Throwable> failed = new LinkedHashMap<>();
-            try {
-                finished(logs, extend(logs, failed), failed.keySet());
-            } catch (RemoteStorageException | RuntimeException | Error e) {
-                logs.forEach(leader -> failed.put(leader, e));
-            }
-            failed.keySet().removeIf(leader -> !leader.isStillLeader()); // A starting broker may act on stale metadata.
-            if (failed.size() < logs.size()) {
-                failures = 0;
-            }
-            if (failed.isEmpty()) {
-                continue;
-            }
-            if (throttle.allows(Recovery.class)) {
-                Map.Entry<LeaderPartition, Throwable> first = failed.entrySet().iterator().next();
-                LOG.warn("WAL recovery failed for {} partitions (first: {}); rejecting their produce requests until it "
-                        + "succeeds: {}", failed.size(), first.getKey(), first.getValue().toString());
-                LOG.debug("WAL recovery failed", first.getValue());
-            }
-            if (isStoppedAfter(BACKOFF.delay(++failures))) {
-                return;
-            }
-        }
+    /** Returns the offsets of a recovered log that need no upload, or null if it is not recovered yet. */
+    synchronized List<OffsetRange> result(LeaderPartition leader) {
+        Task task = tasks.get(leader);
+        return task == null ? null : task.durable;
     }
 
-    private synchronized List<LeaderPartition> next() {
-        waiting = new ArrayList<>(waiting);
-        waiting.removeIf(leader -> !leader.isStillLeader() || !leader.needsRecovery()
-                || recoveredLogs.containsKey(leader));
-        running = !waiting.isEmpty();
-        return List.copyOf(waiting);
+    synchronized List<BlockedPartition> blocked() {
+        return tasks.values().stream().filter(task -> task.durable == null).map(Task::status).toList();
     }
 
-    private void finished(List<LeaderPartition> logs, Map<LeaderPartition, Long> durableEnds,
-            Set<LeaderPartition> failed) {
-        synchronized (this) {
-            recoveredLogs.keySet().removeIf(leader -> !leader.isStillLeader());
-            for (LeaderPartition leader : logs) {
-                if (!failed.contains(leader)) {
-                    recoveredLogs.put(leader, durableEnds.getOrDefault(leader, 0L));
-                    waiting.remove(leader);
+    private synchronized boolean isTracked(Task task) {
+        return tasks.get(task.leader) == task;
+    }
+
+    private void attempt(List<Task> due) {
+        List<Task> requested = new ArrayList<>();
+        try {
+            List<LocalLog> logs = new ArrayList<>();
+            for (Task task : due) {
+                task.run(() -> {
+                    logs.add(task.begin());
+                    requested.add(task);
+                });
+            }
+            store.readTails(logs, response -> {
+                Task task = requested.get(response.getLog());
+                if (response.getChunk().size() > 0 && !(isTracked(task) && task.leader.isStillLeader())) {
+                    throw new CancellationException(); // Do not wait for the rest of its log.
                 }
+                if (!task.finished) {
+                    task.run(() -> task.apply(response));
+                }
+            });
+            if (requested.stream().anyMatch(task -> !task.finished)) {
+                throw new RemoteStorageException("the daemon did not complete the recovery; upgrade it");
             }
-        }
-        if (failed.size() < logs.size()) {
-            onRecovered.run();
-        }
-    }
-
-    private boolean isStoppedAfter(Duration pause) {
-        try {
-            return stopped.await(pause.toMillis(), TimeUnit.MILLISECONDS);
-        } catch (InterruptedException e) {
-            return true; // Unreachable: this thread is never interrupted.
-        }
-    }
-
-    /** Appends the missing tails and returns the known durable end offsets. Adds per-log errors to failed. */
-    private Map<LeaderPartition, Long> extend(List<LeaderPartition> logs, Map<LeaderPartition, Throwable> failed)
-            throws RemoteStorageException {
-        TailAppender tails = new TailAppender(logs, failed);
-        try {
-            store.readTails(pins.recoveryStart(logs), logs.stream().map(Recovery::describe).toList(), tails);
+        } catch (BrokerFencedException e) {
+            RLMWalCombinerTask.halt(e);
+        } catch (CancellationException e) {
+            LOG.debug("Restarting the WAL recovery after a leader change", e);
+        } catch (RemoteStorageException | RuntimeException | Error e) {
+            requested.stream().filter(task -> !task.finished).forEach(task -> task.fail(e.toString(), false));
         } finally {
-            tails.endLog();
+            due.forEach(task -> task.running = false);
         }
-        return pins.retainsEarlierObjects() ? tails.durableEnds : Map.of(); // GC may delete unpinned objects.
     }
 
-    private static LocalLog describe(LeaderPartition leader) {
-        long end = leader.logEndOffset();
-        LocalLog.Builder log = LocalLog.newBuilder().setPartition(leader.id().partition())
-                .setStartOffset(leader.firstRequiredOffset()).setEndOffset(end)
-                .setTopicId(ProtoMapping.bytes(leader.id().topicId()));
-        leader.epochHistory().forEach((epoch, start) -> {
-            if (start < end) { // The current epoch has no records yet.
-                log.addLineage(EpochStart.newBuilder().setEpoch(epoch).setStartOffset(start));
-            }
-        });
-        return log.build();
-    }
+    /** The recovery of one log in one leader epoch. Only the thread of the current attempt modifies it. */
+    private final class Task {
+        private final Request request;
+        private final LeaderPartition leader;
+        private volatile boolean running;
+        private volatile List<OffsetRange> durable;
+        private volatile String error = "";
+        private volatile boolean dataLoss;
+        private long retryNanos = System.nanoTime();
+        private int failures;
 
-    /** Appends the streamed tails, one log at a time. */
-    private static final class TailAppender implements Consumer<ReadTailsResponse> {
-        private final List<LeaderPartition> logs;
-        private final Map<LeaderPartition, Throwable> failed;
-        private final Map<LeaderPartition, Long> durableEnds = new HashMap<>();
-        private LeaderPartition current;
-        private long end;
-        /** A partial batch from the previous chunk. */
-        private ByteString partialBatch = ByteString.EMPTY;
+        // The state of the current attempt.
+        private boolean finished;
+        private long initialEnd;
+        private ByteString partialBatch;
 
-        private TailAppender(List<LeaderPartition> logs, Map<LeaderPartition, Throwable> failed) {
-            this.logs = logs;
-            this.failed = failed;
+        Task(Request request) {
+            this.request = request;
+            leader = request.leader();
         }
 
-        @Override
-        public void accept(ReadTailsResponse tail) {
-            LeaderPartition leader = logs.get(tail.getLog());
+        boolean isDue(long nowNanos) {
+            return !running && durable == null && (nowNanos - retryNanos >= 0 || dataLoss && leader.isLossAccepted());
+        }
+
+        /** Runs a step whose failure must not affect the other logs. */
+        void run(Runnable step) {
             try {
-                if (!tail.getError().isEmpty()) {
-                    throw new KafkaStorageException(tail.getError());
-                }
-                if (tail.hasStartOffset() && !failed.containsKey(leader)) {
-                    extend(leader, tail);
-                }
+                step.run();
             } catch (RuntimeException e) {
-                failed.put(leader, e); // Continue with the other logs.
-                endLog();
+                LOG.debug("WAL recovery failed", e);
+                fail(e.toString(), false);
             }
         }
 
-        private void extend(LeaderPartition leader, ReadTailsResponse tail) {
-            if (tail.getDurableEndOffset() > 0) {
-                durableEnds.put(leader, tail.getDurableEndOffset());
+        /** Begins an attempt, and describes the log. */
+        LocalLog begin() {
+            finished = false;
+            partialBatch = ByteString.EMPTY;
+            initialEnd = leader.logEndOffset();
+            long start = leader.firstRequiredOffset();
+            LocalLog.Builder log = LocalLog.newBuilder().setTopicId(ProtoMapping.bytes(leader.id().topicId()))
+                    .setPartition(leader.id().partition()).setLeaderEpoch(leader.leaderEpoch())
+                    .setBrokerEpoch(broker.epoch()).setStartOffset(start).setEndOffset(initialEnd)
+                    .setHighWatermark(leader.highWatermark()).setAcceptLoss(leader.isLossAccepted());
+            leader.epochHistory().forEach(
+                    (epoch, offset) -> log.addLineage(EpochStart.newBuilder().setEpoch(epoch).setStartOffset(offset)));
+            leader.gaps().forEach((from, to) -> log.addGaps(OffsetRange.newBuilder().setFirst(from).setLast(to - 1)));
+            UploadPosition position = request.position();
+            if (position != null) {
+                log.setCheckpoint(UploadCheckpoint.newBuilder().setLeaderEpoch(position.section().leaderEpoch())
+                        .setBrokerEpoch(position.section().brokerEpoch()).setEndOffset(position.offset())
+                        .setMatchingEndOffset(position.resumeOffset(leader.epochHistory(), start, initialEnd))
+                        .setExtent(request.extent()));
+            }
+            return log.build();
+        }
+
+        void apply(ReadTailsResponse response) {
+            if (!response.getError().isEmpty()) {
+                fail(response.getError(), response.getDataLoss());
                 return;
             }
-            if (leader != current) {
-                endLog();
-                current = leader;
-                end = leader.logEndOffset();
-                leader.truncate(tail.getStartOffset());
+            if (response.hasStartOffset()) {
+                leader.truncate(response.getStartOffset(), response.getRestart());
             }
-            ByteBuffer bytes = ByteBuffer.wrap(partialBatch.concat(tail.getChunk()).toByteArray());
-            for (ByteBuffer batch = RecordBatches.first(bytes); batch != null; batch = RecordBatches.first(bytes)) {
-                bytes.position(bytes.position() + batch.remaining());
-                leader.append(batch);
+            append(response.getChunk());
+            if (response.getDone()) {
+                leader.beginEpoch();
+                LOG.info("Recovered {} from the WAL: the log end offset moved from {} to {}", leader, initialEnd,
+                        leader.logEndOffset());
+                finished = true;
+                durable = response.getDurableList();
+                onRecovered.run();
+            }
+        }
+
+        /** Appends the complete batches, with as few calls as Kafka's limit of one segment per append allows. */
+        private void append(ByteString chunk) {
+            ByteBuffer bytes = ByteBuffer.wrap(partialBatch.concat(chunk).toByteArray());
+            int maxBytes = leader.segmentBytes();
+            for (ByteBuffer batch = RecordBatches.first(bytes); batch != null; ) {
+                int from = bytes.position();
+                do {
+                    bytes.position(bytes.position() + batch.remaining());
+                    batch = RecordBatches.first(bytes);
+                } while (batch != null && bytes.position() - from + batch.remaining() <= maxBytes);
+                leader.append(bytes.slice(from, bytes.position() - from));
             }
             partialBatch = ByteString.copyFrom(bytes);
         }
 
-        /** Restores the current leader epoch, which the truncation removed. */
-        void endLog() {
-            LeaderPartition leader = current;
-            current = null;
-            partialBatch = ByteString.EMPTY;
-            if (leader == null) {
-                return;
+        void fail(String reason, boolean isDataLoss) {
+            finished = true;
+            error = reason;
+            dataLoss = isDataLoss;
+            retryNanos = System.nanoTime() + (isDataLoss ? DATA_LOSS_BACKOFF : BACKOFF.delay(++failures)).toNanos();
+            if (isDataLoss) {
+                LOG.error("WAL recovery found data loss in {}; rejecting its clients: {}. To give up these records, "
+                        + "set {}={}:{}", leader, reason, AckEvents.ACCEPT_LOSS, leader.id().topicPartition(),
+                        leader.leaderEpoch());
+            } else if (leader.isStillLeader() && throttle.allows(Recovery.class)) {
+                LOG.warn("WAL recovery failed for {}; rejecting its clients until it succeeds: {}", leader, reason);
             }
-            try {
-                leader.beginEpoch();
-                LOG.info("Recovered {} from the WAL: the log end offset moved from {} to {}", leader, end,
-                        leader.logEndOffset());
-            } catch (RuntimeException e) {
-                failed.put(leader, e);
-            }
+        }
+
+        BlockedPartition status() {
+            return BlockedPartition.newBuilder().setTopic(leader.id().topic()).setPartition(leader.id().partition())
+                    .setLeaderEpoch(leader.leaderEpoch()).setLogEndOffset(leader.logEndOffset()).setError(error)
+                    .setDataLoss(dataLoss).build();
         }
     }
 }

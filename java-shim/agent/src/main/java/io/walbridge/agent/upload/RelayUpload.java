@@ -159,7 +159,7 @@ public final class RelayUpload implements AutoCloseable {
         }
         try {
             for (List<WalSection> sections; !(sections = queue.poll(REQUEST_BYTES)).isEmpty(); ) {
-                new SectionUploader(broker, storage, null).offer(sections);
+                new SectionUploader(broker, storage).offer(sections);
             }
         } catch (RemoteStorageException e) {
             if (throttle.allows(RemoteStorageException.class)) {
@@ -222,7 +222,7 @@ public final class RelayUpload implements AutoCloseable {
         long start = leader.logEndOffset();
         WalPartition upload = new WalPartition(leader, true, new TreeMap<>(Map.of(leader.leaderEpoch(), start)),
                 dirtyPartitions, start, null, null);
-        upload.begin(0);
+        upload.begin();
         return upload;
     }
 }

@@ -6,10 +6,9 @@ import io.walbridge.agent.checkpoint.Checkpointer;
 import io.walbridge.agent.checkpoint.UploadPosition;
 import io.walbridge.agent.checkpoint.UploadPositions;
 import io.walbridge.agent.kafka.Broker;
-import io.walbridge.agent.retention.PinFiles;
-import io.walbridge.agent.retention.PinTracker;
 import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.agent.worker.WorkerLoop;
+import io.walbridge.proto.v1.BlockedPartition;
 import io.walbridge.proto.v1.RetentionPins;
 import io.walbridge.shim.GrpcRemoteWalStorageManager;
 import org.apache.kafka.common.TopicIdPartition;
@@ -53,8 +52,7 @@ final class RemoteWalManager {
     private final Runnable onLeadershipChange = dirtyPartitions::wake;
     private final UploadRegistry partitions;
     private final UploadPositions stoppedUploads;
-    private final PinTracker pins;
-    private final PinFiles pinFiles;
+    private final PinReporter pins;
     private final CheckpointVerifier verifier;
     private final Recovery recovery;
     private final Checkpointer checkpointer;
@@ -75,7 +73,7 @@ final class RemoteWalManager {
      * @param storage already configured; {@link #close} closes it
      */
     RemoteWalManager(RemoteWalManagerConfig config, Broker broker, RemoteWalStorageManager storage,
-                     UploadMetrics metrics, UploadPositions stoppedUploads, PinTracker pins) {
+                     UploadMetrics metrics, UploadPositions stoppedUploads, PinReporter pins) {
         this.storage = storage;
         this.metrics = metrics;
         this.stoppedUploads = stoppedUploads;
@@ -87,13 +85,11 @@ final class RemoteWalManager {
         verifier = new CheckpointVerifier(storage, recoveryPool, throttle);
         Recovery.Store store =
                 storage instanceof GrpcRemoteWalStorageManager daemon ? daemon::readTails : Recovery.UNSUPPORTED;
-        recovery = new Recovery(store, pins, recoveryPool, this::onRecovered, throttle);
+        recovery = new Recovery(broker, store, recoveryPool, this::onRecovered, throttle);
         long maxBacklog = config.getLong(RemoteWalManagerConfig.MAX_BACKLOG_BYTES);
         partitions = new UploadRegistry(broker, config.selection(), dirtyPartitions, stoppedUploads, verifier,
                 pins, recovery, newAckExecutor(throttle), maxBacklog);
-        pinFiles = new PinFiles(broker.logDirectories().values(), pins, throttle);
-        checkpointer = new Checkpointer(broker.logDirectories(), this::uploadPositions, this::updatePins,
-                throttle);
+        checkpointer = new Checkpointer(broker.logDirectories(), this::uploadPositions, throttle);
         checkpointThread = threadFactory("walbridge-checkpoint-").newThread(checkpointer);
         buffered = new MemoryBudget(config.getLong(RemoteWalManagerConfig.BUFFER_BYTES));
         readers = Executors.newFixedThreadPool(config.getInt(RemoteWalManagerConfig.THREADS),
@@ -103,7 +99,7 @@ final class RemoteWalManager {
                 config.getBoolean(RemoteWalManagerConfig.COPY_FROM_FILES), maxBacklog, linger, readers, metrics,
                 throttle), throttle);
         scannerThread = threadFactory("walbridge-scanner-").newThread(scanner);
-        SectionUploader uploader = new SectionUploader(broker, storage, pins);
+        SectionUploader uploader = new SectionUploader(broker, storage);
         UploadFailureLog log = new UploadFailureLog(throttle);
         ThreadFactory combinerFactory = threadFactory("walbridge-combiner-");
         for (int i = 0; i < config.getInt(RemoteWalManagerConfig.COMBINER_THREADS); i++) {
@@ -143,7 +139,6 @@ final class RemoteWalManager {
 
     /** Starts the threads. If this throws, the caller must call {@link #close}. */
     void start() {
-        pinFiles.load();
         checkpointer.load(verifier);
         broker.onLeadershipChange(onLeadershipChange);
         callerThreads.forEach(Thread::start);
@@ -176,7 +171,6 @@ final class RemoteWalManager {
         long deadline = System.nanoTime() + timeout.toNanos();
         callers.forEach(WorkerLoop::stop);
         scanner.stop();
-        recovery.stop();
         broker.removeOnLeadershipChange(onLeadershipChange);
         dirtyPartitions.wake();
         callerThreads.forEach(Thread::interrupt);
@@ -204,14 +198,13 @@ final class RemoteWalManager {
         }
     }
 
-    private void updatePins() {
-        pins.update(partitions.current(), broker, System.nanoTime());
-        pinFiles.write();
+    Stream<BlockedPartition> blocked() {
+        return recovery.blocked().stream();
     }
 
     /** Returns the retention pins, or empty if they are unknown. */
     Optional<RetentionPins> pins() {
-        return pins.report();
+        return pins.report(broker, System.nanoTime());
     }
 
     /** Ordered so that each partition's latest position comes last. */

@@ -42,6 +42,10 @@ public final class RemoteWalManagerConfig extends AbstractConfig {
             .define(AckEvents.ENABLE, Type.BOOLEAN, false, Importance.MEDIUM,
                     "Experimental. Whether `acks=all` on uploaded RF=1 partitions waits until the records are durable "
                             + "in a quorum of buckets.")
+            .define(AckEvents.ACCEPT_LOSS, Type.LIST, List.of(), Importance.LOW,
+                    "The partitions with durable acks that may recover without committed records, as "
+                            + "`topic-partition:epoch`. Each entry applies to one leader epoch; `walbridge status` "
+                            + "prints it.")
             .define(CLASS_NAME, Type.STRING, "io.walbridge.shim.GrpcRemoteWalStorageManager",
                     new ConfigDef.NonEmptyString(), Importance.MEDIUM, "The RemoteWalStorageManager implementation. "
                             + "Durable acks require the default, because no other can recover logs.")

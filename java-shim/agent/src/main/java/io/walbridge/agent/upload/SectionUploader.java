@@ -4,7 +4,6 @@ package io.walbridge.agent.upload;
 import io.walbridge.agent.kafka.Broker;
 import io.walbridge.agent.kafka.LeaderPartition;
 import io.walbridge.agent.kafka.RecordBatches;
-import io.walbridge.agent.retention.PinTracker;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.record.Records;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentId;
@@ -25,13 +24,10 @@ import java.util.TreeMap;
 final class SectionUploader {
     private final Broker broker;
     private final RemoteWalStorageManager storage;
-    private final PinTracker pins;
 
-    /** @param pins may be null if all partitions are replicated */
-    SectionUploader(Broker broker, RemoteWalStorageManager storage, PinTracker pins) {
+    SectionUploader(Broker broker, RemoteWalStorageManager storage) {
         this.broker = broker;
         this.storage = storage;
-        this.pins = pins;
     }
 
     /**
@@ -48,9 +44,6 @@ final class SectionUploader {
         RemoteWalCombinedLogSegmentMetadataUpdate update = request.send(storage);
         List<WalSection> included = request.sections;
         check(request.combined, included, update);
-        if (!request.combined.replicated()) {
-            included.forEach(section -> pins.pin(section.partition().leader(), section.to(), update.customMetadata()));
-        }
         List<StoredSection> stored = new ArrayList<>(included.size());
         for (int i = 0; i < included.size(); i++) {
             stored.add(new StoredSection(included.get(i),

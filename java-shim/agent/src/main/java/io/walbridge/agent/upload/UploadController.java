@@ -3,7 +3,6 @@ package io.walbridge.agent.upload;
 
 import io.walbridge.agent.checkpoint.UploadPositions;
 import io.walbridge.agent.kafka.Broker;
-import io.walbridge.agent.retention.PinTracker;
 import org.apache.kafka.common.Reconfigurable;
 import org.apache.kafka.common.TopicIdPartition;
 import org.apache.kafka.common.config.ConfigException;
@@ -41,7 +40,7 @@ public final class UploadController implements RemoteWalManagerMXBean, Reconfigu
     private final Broker broker;
     private final UploadMetrics metrics = new UploadMetrics();
     private final UploadPositions uploadPositions = new UploadPositions();
-    private final PinTracker pins = new PinTracker();
+    private final PinReporter pins = new PinReporter();
     private final ThreadPoolExecutor executor;
     /** The last valid configuration, or null. */
     private volatile RemoteWalManagerConfig config;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.upload;
 
+import com.google.protobuf.ByteString;
 import io.walbridge.agent.checkpoint.CheckpointVerifier;
 import io.walbridge.agent.checkpoint.ResumePoint;
 import io.walbridge.agent.checkpoint.UploadPosition;
@@ -9,7 +10,7 @@ import io.walbridge.agent.kafka.Broker;
 import io.walbridge.agent.kafka.Broker.Backpressure;
 import io.walbridge.agent.kafka.LeaderPartition;
 import io.walbridge.agent.kafka.TopicRules;
-import io.walbridge.agent.retention.PinTracker;
+import io.walbridge.proto.v1.OffsetRange;
 import org.apache.kafka.common.TopicIdPartition;
 import org.apache.kafka.common.Uuid;
 import org.slf4j.Logger;
@@ -30,8 +31,6 @@ import java.util.concurrent.Executor;
 /** Maintains a {@link WalPartition} for each selected partition that this broker leads. Thread-safe. */
 final class UploadRegistry {
     private static final Logger LOG = LoggerFactory.getLogger(UploadRegistry.class);
-    /** A restored log with more bytes than this left to upload is uploaded in full. */
-    private static final long MAX_RESUME_BYTES = 64 * 1024 * 1024;
     /** The delay before retrying an upload that failed to start. */
     private static final Duration RETRY_INTERVAL = Duration.ofSeconds(1);
 
@@ -39,7 +38,7 @@ final class UploadRegistry {
     private final DirtyPartitions dirtyPartitions;
     private final UploadPositions stoppedUploads;
     private final CheckpointVerifier verifier;
-    private final PinTracker pins;
+    private final PinReporter pins;
     private final Recovery recovery;
     private final Executor acks;
     private final long maxBacklog;
@@ -62,7 +61,7 @@ final class UploadRegistry {
      * @param maxBacklog the backlog in bytes above which acks=all requests are rejected
      */
     UploadRegistry(Broker broker, TopicSelection selection, DirtyPartitions dirtyPartitions,
-            UploadPositions stoppedUploads, CheckpointVerifier verifier, PinTracker pins, Recovery recovery,
+            UploadPositions stoppedUploads, CheckpointVerifier verifier, PinReporter pins, Recovery recovery,
             Executor acks, long maxBacklog) {
         this.broker = broker;
         this.selection = selection;
@@ -104,7 +103,7 @@ final class UploadRegistry {
     /** Stops all uploads permanently. */
     synchronized void stop() {
         stopped = true;
-        uploads.values().forEach(pins::recordProgress);
+        recovery.track(List.of());
         retain(Set.of());
     }
 
@@ -113,6 +112,7 @@ final class UploadRegistry {
         if (broker.leadershipVersion() != seenVersion || verifier.invalidCount() != seenInvalidCount || retryDue) {
             refresh();
         }
+        recovery.startDue(System.nanoTime());
     }
 
     /** Starts and stops uploads to match the current leadership and topic selection. */
@@ -127,8 +127,7 @@ final class UploadRegistry {
         Set<TopicIdPartition> uploaded = new HashSet<>();
         Map<String, String> ineligible = new HashMap<>();
         Set<String> conflicting = new HashSet<>();
-        List<LeaderPartition> unrecovered = new ArrayList<>();
-        uploads.values().forEach(pins::recordProgress);
+        List<Recovery.Request> unrecovered = new ArrayList<>();
         String failure = null;
         for (LeaderPartition leader : broker.leaderPartitions()) {
             try {
@@ -145,7 +144,8 @@ final class UploadRegistry {
         // A safety net for missed append notifications.
         current.stream().filter(WalPartition::hasUnread).forEach(WalPartition::markDirty);
         current.forEach(this::check);
-        recovery.recover(unrecovered);
+        recovery.track(unrecovered);
+        recovery.startDue(System.nanoTime());
         if (failure != null && !failure.equals(loggedFailure)) {
             LOG.warn("Cannot start the WAL upload of some partitions; retrying. Last error: {}", failure);
         }
@@ -154,27 +154,43 @@ final class UploadRegistry {
     }
 
     /** Returns whether the partition is being uploaded. Adds it to unrecovered if it needs recovery first. */
-    private boolean reconcile(LeaderPartition leader, boolean selected, List<LeaderPartition> unrecovered) {
+    private boolean reconcile(LeaderPartition leader, boolean selected, List<Recovery.Request> unrecovered) {
+        boolean durable = leader.requiresDurableAcks();
+        boolean needsRecovery = leader.needsRecovery(); // Even if the topic is no longer selected.
         WalPartition existing = uploads.get(leader.id());
-        boolean replicated = selected && replicated(leader, existing);
-        boolean canContinue = selected && existing != null && canContinue(existing, leader, replicated);
+        boolean replicated = selected && !durable && replicated(leader, existing);
+        boolean canContinue = selected && existing != null && !needsRecovery && existing.hasDurableAcks() == durable
+                && canContinue(existing, leader, replicated);
         if (existing != null && !canContinue) {
-            existing.stop(); // First, so that its in-flight requests cannot move the high watermark.
+            stop(existing); // First, so that its in-flight requests cannot move the high watermark.
         }
-        if (leader.needsRecovery()) { // Even if the topic is no longer selected.
-            if (!recovery.isRecovered(leader)) {
-                unrecovered.add(leader);
-                return false;
-            }
+        List<OffsetRange> recovered = needsRecovery ? recovery.result(leader) : null;
+        if (needsRecovery && recovered == null) {
+            unrecovered.add(recoveryRequest(leader));
+            return false;
+        }
+        if (needsRecovery) {
             leader.markRecovered();
         }
-        if (!selected || replicated) {
+        if (!durable) {
             leader.releaseAcks();
         }
-        if (canContinue || !selected) {
-            return canContinue;
+        return canContinue || selected && begin(leader, replicated, durable, recovered);
+    }
+
+    private Recovery.Request recoveryRequest(LeaderPartition leader) {
+        ResumePoint resumePoint = resumePoint(leader);
+        if (resumePoint == null || resumePoint.position().replicated()) {
+            return new Recovery.Request(leader, null, null);
         }
-        return begin(leader, replicated, existing);
+        UploadPosition position = resumePoint.position();
+        return new Recovery.Request(leader, position, ByteString.copyFrom(verifier.extentBefore(position)));
+    }
+
+    /** Returns the position of the partition's last upload, in this process or an earlier one, or null. */
+    private ResumePoint resumePoint(LeaderPartition leader) {
+        UploadPosition position = stoppedUploads.get(leader.id());
+        return position != null ? ResumePoint.verified(position) : verifier.get(leader.id());
     }
 
     /** False if the upload was stopped, the epoch or replication changed, or the WAL is missing earlier records. */
@@ -189,8 +205,10 @@ final class UploadRegistry {
      * when its ISR shrinks.
      */
     private boolean replicated(LeaderPartition leader, WalPartition existing) {
-        boolean wasUnreplicated = existing == null ? pins.isTracked(leader.id()) : !existing.replicated();
-        return leader.hasReplicaInSync() || leader.isReplicated() && !wasUnreplicated && !leader.requiresDurableAcks();
+        ResumePoint before = resumePoint(leader);
+        boolean wasUnreplicated =
+                existing != null ? !existing.replicated() : before != null && !before.position().replicated();
+        return leader.hasReplicaInSync() || leader.isReplicated() && !wasUnreplicated;
     }
 
     private void check(WalPartition upload) {
@@ -203,21 +221,32 @@ final class UploadRegistry {
     private void retain(Set<TopicIdPartition> uploaded) {
         uploads.forEach((id, upload) -> {
             if (!uploaded.contains(id)) {
-                upload.stop();
-                UploadPosition stored = upload.position();
-                if (stored != null) {
-                    stoppedUploads.put(stored);
-                }
+                stop(upload);
             }
         });
         uploads.keySet().retainAll(uploaded);
         current = List.copyOf(uploads.values());
     }
 
-    /** Starts an upload, resuming from an earlier position if the log still matches. False after a leader change. */
-    private boolean begin(LeaderPartition leader, boolean replicated, WalPartition before) {
-        UploadPosition stored = before != null ? before.position() : stoppedUploads.get(leader.id());
-        ResumePoint resumePoint = stored != null ? ResumePoint.verified(stored) : verifier.get(leader.id());
+    private void stop(WalPartition upload) {
+        upload.stop();
+        UploadPosition position = upload.position();
+        if (position != null) {
+            stoppedUploads.put(position);
+        }
+    }
+
+    /**
+     * Starts an upload, resuming from an earlier position if the log still matches. False after a leader change.
+     *
+     * @param recovered the offsets that need no upload according to a recovery, or null
+     */
+    private boolean begin(LeaderPartition leader, boolean replicated, boolean durable, List<OffsetRange> recovered) {
+        ResumePoint resumePoint = resumePoint(leader);
+        if (!replicated
+                && (pins.needsReupload(leader) || resumePoint != null && resumePoint.position().replicated())) {
+            resumePoint = null; // GC may have deleted the records below it.
+        }
         // Copy the view: TreeMap.headMap caches its size, so even concurrent reads are unsafe.
         NavigableMap<Integer, Long> epochHistory =
                 new TreeMap<>(leader.epochHistory().headMap(leader.leaderEpoch(), true));
@@ -225,25 +254,23 @@ final class UploadRegistry {
         if (resumePoint != null) {
             start = resumePoint.position().resumeOffset(epochHistory, start, leader.logEndOffset());
         }
-        if (!replicated) {
-            start = pins.resumeAt(leader, start);
-            // Upload the last offset again, so that the next checkpoint has a section to refer to.
-            long lastDurable = Math.min(recovery.takeDurableEnd(leader), leader.logEndOffset()) - 1;
-            if (lastDurable > start && leader.bytesFrom(lastDurable) <= MAX_RESUME_BYTES) {
-                start = lastDurable;
-            }
-        }
         if (!leader.isStillLeader()) {
             return false;
         }
-        WalPartition upload = new WalPartition(leader, replicated, epochHistory, dirtyPartitions, start, resumePoint,
-                replicated || !broker.hasDurableAcks() ? null : acks);
-        upload.begin(maxBacklog); // First, so that a failure leaves the pins unchanged for the retry.
-        if (replicated) {
-            pins.beginReplicated(leader.id(), start);
-        } else {
-            pins.begin(leader, start);
+        List<OffsetRange> stored =
+                recovered != null ? recovered : List.of(OffsetRange.newBuilder().setLast(start - 1).build());
+        WalPartition upload = durable
+                ? WalPartition.withDurableAcks(leader, epochHistory, dirtyPartitions, stored, resumePoint, acks)
+                : new WalPartition(leader, replicated, epochHistory, dirtyPartitions, start, resumePoint, null);
+        if (resumePoint == null) {
+            pins.reuploading(leader);
         }
+        if (resumePoint == null || upload.isBackfilling()) {
+            // A recovery would take the old position for that of this upload.
+            stoppedUploads.remove(leader.id());
+            verifier.remove(leader.id());
+        }
+        upload.begin();
         uploads.put(leader.id(), upload);
         return true;
     }

@@ -4,11 +4,11 @@ package io.walbridge.agent.upload;
 import io.walbridge.agent.checkpoint.ResumePoint;
 import io.walbridge.agent.checkpoint.UploadPosition;
 import io.walbridge.agent.kafka.LeaderPartition;
-import io.walbridge.agent.retention.PinTracker;
-import org.apache.kafka.common.errors.CorruptRecordException;
+import io.walbridge.proto.v1.OffsetRange;
 import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
 
 import java.time.Duration;
+import java.util.List;
 import java.util.NavigableMap;
 import java.util.concurrent.Executor;
 import java.util.concurrent.atomic.AtomicBoolean;
@@ -20,10 +20,7 @@ import java.util.concurrent.atomic.AtomicInteger;
  * <p>It has at most one reader, which starts only after a combiner has taken the previous sections. Records appended in
  * the meantime stay in the log and become one section.
  */
-final class WalPartition implements PinTracker.Upload {
-    /** A backlog that uploads quickly enough for producers to wait for it. */
-    static final int SMALL_BACKLOG_BYTES = 1024 * 1024;
-
+final class WalPartition {
     private final LeaderPartition leader;
     private final boolean replicated;
     private final NavigableMap<Integer, Long> epochHistory;
@@ -44,9 +41,14 @@ final class WalPartition implements PinTracker.Upload {
     private final Executor acks;
     /** Whether an update is scheduled. Its monitor is held while the update runs. */
     private final AtomicBoolean ackScheduled = new AtomicBoolean();
-    private volatile boolean hasDurableAcks;
-    /** The log is restorable once it is uploaded to this offset. MAX_VALUE until durable acks take effect. */
-    private volatile long restorableAt = Long.MAX_VALUE;
+    /** The log is restorable once it is uploaded to this offset. */
+    private volatile long restorableAt;
+    /** Whether the high watermark may move. See {@link #withDurableAcks}. */
+    private volatile boolean mayAcknowledge;
+    /** Uploads the offsets below this upload's start, or null. */
+    private WalPartition backfill;
+    /** The offset at which a backfill ends. */
+    private long limit = Long.MAX_VALUE;
 
     /**
      * @param epochHistory the start offset of each leader epoch, up to the current one
@@ -66,13 +68,38 @@ final class WalPartition implements PinTracker.Upload {
         this.acks = acks;
     }
 
-    @Override
-    public LeaderPartition leader() {
+    /**
+     * Creates an upload that starts at the high watermark, so that acks are durable from the first new record, and
+     * backfills the earlier offsets. It always uploads the last batch, and acknowledges nothing before a section is
+     * stored: that section's epoch history stops the next leader from preferring the records of a fenced one.
+     *
+     * @param stored the offsets that are durable already
+     */
+    static WalPartition withDurableAcks(LeaderPartition leader, NavigableMap<Integer, Long> epochHistory,
+            DirtyPartitions dirtyPartitions, List<OffsetRange> stored, ResumePoint resumedFrom, Executor acks) {
+        long first = leader.firstRequiredOffset();
+        long end = leader.logEndOffset();
+        long start = Math.max(first, Math.min(leader.highWatermark(), end - 1));
+        WalPartition tail = new WalPartition(leader, false, epochHistory, dirtyPartitions, start, resumedFrom, acks);
+        tail.skip(stored, end - 1);
+        tail.mayAcknowledge = first >= end;
+        tail.backfill = new WalPartition(leader, false, epochHistory, dirtyPartitions, first, null, null);
+        tail.backfill.limit = start;
+        tail.backfill.skip(stored, start);
+        return tail;
+    }
+
+    private void skip(List<OffsetRange> stored, long below) {
+        stored.stream().filter(range -> range.getFirst() < below)
+                .forEach(range -> durable.stored(range.getFirst(), Math.min(range.getLast() + 1, below)));
+        next = durable.end();
+    }
+
+    LeaderPartition leader() {
         return leader;
     }
 
-    @Override
-    public boolean replicated() {
+    boolean replicated() {
         return replicated;
     }
 
@@ -81,11 +108,14 @@ final class WalPartition implements PinTracker.Upload {
     }
 
     long walStart() {
-        return durable.start();
+        return backfill == null || isBackfilling() ? durable.start() : backfill.walStart();
     }
 
-    @Override
-    public long walEnd() {
+    boolean isBackfilling() {
+        return backfill != null && backfill.walEnd() < backfill.limit;
+    }
+
+    long walEnd() {
         return durable.end();
     }
 
@@ -94,14 +124,14 @@ final class WalPartition implements PinTracker.Upload {
         return resumedFrom;
     }
 
-    /** Returns the position for a later resume, or null if there is none or the resume point is not verified. */
+    /** Returns the position for a later resume, or null unless all offsets below it are known to be durable. */
     UploadPosition position() {
         RemoteWalLogSegmentMetadata section = lastStored;
-        if (resumedFrom != null && !resumedFrom.isValid()) {
+        if (isBackfilling() || resumedFrom != null && !resumedFrom.isValid()) {
             return null;
         }
         if (section != null) {
-            return new UploadPosition(section, durable.end());
+            return new UploadPosition(section, durable.end(), replicated);
         }
         return resumedFrom == null ? null : resumedFrom.position();
     }
@@ -113,42 +143,25 @@ final class WalPartition implements PinTracker.Upload {
 
     /** The number of offsets not yet durable. */
     long lag() {
-        long end = leader.logEndOffset();
-        return Math.max(0, end - Math.max(durable.end(), Math.min(end, leader.firstRequiredOffset())));
+        long end = Math.min(limit, leader.logEndOffset());
+        long own = Math.max(0, end - Math.max(durable.end(), leader.firstRequiredOffset()));
+        return backfill == null ? own : own + backfill.lag();
     }
 
     /** Starts the upload. If this throws, no append listener is registered. */
-    void begin(long maxBacklog) {
-        if (acks == null) {
-            restorableAt = leader.logEndOffset();
-        }
-        if (acks != null && hasLargeAckedBacklog(maxBacklog)) {
-            leader.suspendDurableAcks(); // Catching up may take hours.
-        } else {
-            enableDurableAcks();
-        }
+    void begin() {
+        restorableAt = leader.logEndOffset();
+        scheduleAcks();
         leader.onAppend(onAppend);
         markDirty();
-    }
-
-    /**
-     * Whether many acknowledged bytes are missing from the WAL, because the log is newly selected or the upload was
-     * disabled. Unacknowledged records do not count: their producers must keep waiting. A resumed upload gets the
-     * larger threshold, because its checkpoint may be stale.
-     */
-    private boolean hasLargeAckedBacklog(long maxBacklog) {
-        long acknowledged = leader.highWatermark();
-        try {
-            return acknowledged > next && leader.bytesFrom(next) - leader.bytesFrom(acknowledged)
-                    > (next <= leader.firstRequiredOffset() ? SMALL_BACKLOG_BYTES : maxBacklog);
-        } catch (CorruptRecordException e) {
-            return true; // The upload cannot pass the corrupt batch.
+        if (backfill != null) {
+            backfill.markDirty();
         }
     }
 
     /** Whether the log can be restored from its start, except for in-flight records. */
     boolean isRestorable() {
-        return durable.end() >= restorableAt && (resumedFrom == null || resumedFrom.isValid());
+        return durable.end() >= restorableAt && !isBackfilling() && (resumedFrom == null || resumedFrom.isValid());
     }
 
     /** Stops the upload. In-flight requests may complete, but no longer move the high watermark. */
@@ -157,6 +170,9 @@ final class WalPartition implements PinTracker.Upload {
             stopped = true;
         }
         leader.removeOnAppend(onAppend);
+        if (backfill != null) {
+            backfill.stopped = true;
+        }
     }
 
     boolean isStopped() {
@@ -177,7 +193,7 @@ final class WalPartition implements PinTracker.Upload {
     }
 
     boolean hasUnread() {
-        return !stopped && next < leader.logEndOffset();
+        return !stopped && next < Math.min(limit, leader.logEndOffset());
     }
 
     /** Whether the partition has no reader, no queued section and no active backoff. */
@@ -197,24 +213,16 @@ final class WalPartition implements PinTracker.Upload {
     void sectionRead(WalSection section) {
         pending.incrementAndGet();
         advance(section.from(), section.to());
-        if (acks != null && !hasDurableAcks && section.to() >= leader.logEndOffset()) {
-            enableDurableAcks();
-        }
     }
 
     /** Whether producers with acks=all wait for the upload. */
     boolean hasDurableAcks() {
-        return hasDurableAcks;
-    }
-
-    private void enableDurableAcks() {
-        hasDurableAcks = acks != null;
-        scheduleAcks();
+        return acks != null;
     }
 
     /** Completes delayed produce requests whose records are now durable, asynchronously. */
     private void scheduleAcks() {
-        if (hasDurableAcks && ackScheduled.compareAndSet(false, true)) {
+        if (acks != null && mayAcknowledge && ackScheduled.compareAndSet(false, true)) {
             try {
                 acks.execute(this::completeAcks);
             } catch (RuntimeException | Error e) {
@@ -229,9 +237,6 @@ final class WalPartition implements PinTracker.Upload {
         synchronized (ackScheduled) {
             if (!stopped) {
                 leader.markDurable(durable.end());
-                if (restorableAt == Long.MAX_VALUE) {
-                    restorableAt = leader.logEndOffset(); // Later offsets are acknowledged only when durable.
-                }
             }
         }
     }
@@ -239,7 +244,7 @@ final class WalPartition implements PinTracker.Upload {
     /** An upper bound of the bytes that acks=all producers are waiting for. */
     long unacknowledgedBytes() {
         long end = durable.end();
-        return hasDurableAcks && end < leader.logEndOffset() ? leader.bytesFrom(end) : 0;
+        return acks != null && end < leader.logEndOffset() ? leader.bytesFrom(end) : 0;
     }
 
     void sectionTaken() {
@@ -273,9 +278,15 @@ final class WalPartition implements PinTracker.Upload {
             durable.stored(section.from(), section.to());
             if (section.to() <= durable.end()) {
                 lastStored = metadata;
+                mayAcknowledge = true;
+                skipStored();
             }
             scheduleAcks();
         }
+    }
+
+    private synchronized void skipStored() {
+        next = Math.max(next, durable.end());
     }
 
     /**

@@ -50,7 +50,8 @@ class UploadPositionTest {
 
     private static UploadPosition end(long offset, int... epochsAndStarts) {
         TopicIdPartition id = new TopicIdPartition(Uuid.randomUuid(), 0, "t");
-        return new UploadPosition(Sections.stored(id, epochHistory(epochsAndStarts), offset - 1, offset - 1), offset);
+        return new UploadPosition(Sections.stored(id, epochHistory(epochsAndStarts), offset - 1, offset - 1), offset,
+                false);
     }
 
     private static NavigableMap<Integer, Long> epochHistory(int... epochsAndStarts) {

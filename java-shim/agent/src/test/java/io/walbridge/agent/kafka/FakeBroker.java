@@ -9,7 +9,6 @@ import org.apache.kafka.common.errors.RecordBatchTooLargeException;
 import java.io.ByteArrayOutputStream;
 import java.nio.ByteBuffer;
 import java.nio.file.Path;
-import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
@@ -21,6 +20,7 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.atomic.AtomicReference;
+import java.util.stream.Collectors;
 
 /** An in-memory broker with appends, leader elections, truncation and retention. */
 public final class FakeBroker implements Broker {
@@ -98,8 +98,14 @@ public final class FakeBroker implements Broker {
     }
 
     @Override
-    public boolean hasTopic(Uuid id) {
-        return !deletedTopics.contains(id);
+    public Set<Uuid> topicIds() {
+        return partitions.stream().map(partition -> partition.id.topicId()).filter(id -> !deletedTopics.contains(id))
+                .collect(Collectors.toSet());
+    }
+
+    @Override
+    public List<Integer> liveBrokers() {
+        return List.of(id());
     }
 
     @Override
@@ -177,10 +183,9 @@ public final class FakeBroker implements Broker {
         private long highWatermark;
         public volatile boolean needsRecovery;
         public volatile boolean requiresDurableAcks;
-        public volatile boolean hadDurableAcks;
+        public volatile boolean lossAccepted;
         /** The number of recovery appends to reject. */
         public int appendFailures;
-        public volatile long retentionMs = Duration.ofDays(7).toMillis();
         private Runnable onAppend;
 
         private FakePartition(TopicIdPartition id, Runnable leadershipChanged) {
@@ -238,7 +243,7 @@ public final class FakeBroker implements Broker {
             epochHistory.putIfAbsent(leaderEpoch, end());
             byte[] bytes = Batches.random(random, end(), leaderEpoch, maxPayload);
             log.add(new Batch(end(), end() + ByteBuffer.wrap(bytes).getInt(23), leaderEpoch, bytes));
-            if (acknowledged < 0 && !needsRecovery) {
+            if (!requiresDurableAcks && !needsRecovery) {
                 highWatermark = end();
             }
             if (leader && onAppend != null) {
@@ -328,11 +333,6 @@ public final class FakeBroker implements Broker {
         }
 
         @Override
-        public long retentionMs() {
-            return partition.retentionMs;
-        }
-
-        @Override
         public boolean hasReplicaInSync() {
             synchronized (partition) {
                 return partition.replicaInSync;
@@ -401,14 +401,11 @@ public final class FakeBroker implements Broker {
         @Override
         public void releaseAcks() {
             synchronized (partition) {
-                partition.acknowledged = -1;
-                partition.highWatermark = partition.end();
+                if (!partition.requiresDurableAcks) {
+                    partition.acknowledged = -1;
+                    partition.highWatermark = partition.end();
+                }
             }
-        }
-
-        @Override
-        public void suspendDurableAcks() {
-            releaseAcks();
         }
 
         @Override
@@ -417,8 +414,13 @@ public final class FakeBroker implements Broker {
         }
 
         @Override
-        public boolean hadDurableAcks() {
-            return partition.hadDurableAcks;
+        public boolean isLossAccepted() {
+            return partition.lossAccepted;
+        }
+
+        @Override
+        public NavigableMap<Long, Long> gaps() {
+            return new TreeMap<>();
         }
 
         @Override
@@ -432,7 +434,7 @@ public final class FakeBroker implements Broker {
         }
 
         @Override
-        public void truncate(long offset) {
+        public void truncate(long offset, boolean restart) {
             synchronized (partition) {
                 partition.log.removeIf(batch -> batch.lastOffset() >= offset);
                 partition.epochHistory.values().removeIf(start -> start >= offset);
@@ -440,16 +442,18 @@ public final class FakeBroker implements Broker {
         }
 
         @Override
-        public void append(ByteBuffer batch) {
+        public void append(ByteBuffer batches) {
             synchronized (partition) {
                 if (partition.appendFailures-- > 0) {
                     throw new RecordBatchTooLargeException("injected failure");
                 }
-                RecordBatches.Run run = RecordBatches.split(batch).get(0);
-                byte[] bytes = new byte[batch.remaining()];
-                batch.get(bytes);
-                partition.epochHistory.putIfAbsent(run.leaderEpoch(), run.baseOffset());
-                partition.log.add(new Batch(run.baseOffset(), run.lastOffset(), run.leaderEpoch(), bytes));
+                while (batches.hasRemaining()) {
+                    byte[] bytes = new byte[RecordBatches.first(batches).remaining()];
+                    batches.get(bytes);
+                    RecordBatches.Run run = RecordBatches.split(ByteBuffer.wrap(bytes)).get(0);
+                    partition.epochHistory.putIfAbsent(run.leaderEpoch(), run.baseOffset());
+                    partition.log.add(new Batch(run.baseOffset(), run.lastOffset(), run.leaderEpoch(), bytes));
+                }
             }
         }
 

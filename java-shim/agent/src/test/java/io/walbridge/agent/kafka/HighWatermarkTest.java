@@ -13,7 +13,6 @@ import net.bytebuddy.dynamic.scaffold.subclass.ConstructorStrategy;
 import net.bytebuddy.implementation.InvocationHandlerAdapter;
 import net.bytebuddy.matcher.ElementMatchers;
 import org.apache.kafka.common.TopicPartition;
-import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.common.config.ConfigDef;
 import org.apache.kafka.common.errors.NotEnoughReplicasException;
@@ -30,7 +29,6 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
-import java.util.Set;
 import java.util.concurrent.locks.ReentrantReadWriteLock;
 
 /** Tests the high watermark cap of {@link DurableAcks} against stubs of real Kafka classes. */
@@ -51,7 +49,7 @@ class HighWatermarkTest {
     private DurableAcks acks;
     private AbstractConfig config = config(AckEvents.TOPICS, "t");
     private boolean started = true;
-    private boolean assignedAfterStart;
+    private boolean unreplicated = true;
 
     @BeforeEach
     void lead() throws Exception {
@@ -65,9 +63,8 @@ class HighWatermarkTest {
                 "maybeConvertToOffsetMetadata", stored, "dir", directory.toFile(), "config", logConfig, "flush",
                 "void"));
         // Under min ISR, Kafka's maybeIncrementLeaderHW returns before it touches anything else.
-        partitionResults.putAll(Map.of("topicPartition", NAME, "leaderLogIfLocal", some(log), "topicId",
-                some(Uuid.ONE_UUID),
-                "inSyncReplicaIds", set(1), "remoteReplicas", set(), "isUnderMinIsr", true, "trace", "void"));
+        partitionResults.putAll(Map.of("topicPartition", NAME, "leaderLogIfLocal", some(log), "getLeaderEpoch", 1,
+                "isUnderMinIsr", true, "trace", "void"));
         partition = stub("kafka.cluster.Partition", partitionResults);
         Field lock = partition.getClass().getSuperclass().getDeclaredField("leaderIsrUpdateLock");
         lock.setAccessible(true);
@@ -101,16 +98,11 @@ class HighWatermarkTest {
     @Test
     void onlyRecoveryUnblocksALog() throws Throwable {
         acks.release(partition, log);
-        acks.suspend(partition, log);
-        acks.markDurable(partition, log, 5);
+        acks.markDurable(partition, log, 1, 5);
         assertBlocked();
-        acks.markRecovered(log);
-        assertAccepts(stored);
-    }
-
-    @Test
-    void aNewPartitionNeedsNoRecovery() {
-        assignedAfterStart = true;
+        assertTrue(acks.isRecovering(partition) && acks.isRecovering(log));
+        acks.markRecovered(log, 1);
+        assertFalse(acks.isRecovering(partition) || acks.isRecovering(log));
         assertAccepts(frozen);
     }
 
@@ -130,16 +122,23 @@ class HighWatermarkTest {
         acknowledge();
         acks.setUploading(false);
         acks.release(partition, log);
-        acks.suspend(partition, log); // By an upload that is still stopping.
         assertBlocked();
+        assertFalse(acks.isRecovering(partition), "consumers may still read");
+        assertNull(acks.availableTopics());
         acks.setUploading(true);
-        assertAccepts(frozen);
+        assertAccepts(stored);
     }
 
+    /** Another broker may have led in between. */
     @Test
-    void staysRecoveredInTheNextLeaderEpoch() throws Throwable {
+    void recoversInEveryLeaderEpoch() throws Throwable {
         acknowledge();
-        acks.retain(Set.of());
+        partitionResults.put("getLeaderEpoch", 3);
+        acks.markRecovered(log, 1);
+        assertBlocked();
+        acks.markRecovered(log, 3);
+        acks.markRecovered(log, 1);
+        acks.markDurable(partition, log, 1, 5);
         assertAccepts(frozen);
     }
 
@@ -150,7 +149,7 @@ class HighWatermarkTest {
         restart();
         acks.release(partition, log);
         assertBlocked();
-        acks.markRecovered(log);
+        acks.markRecovered(log, 1);
         assertFalse(calls.contains("flush"));
         acks.release(partition, log);
         assertTrue(calls.contains("flush"));
@@ -159,18 +158,11 @@ class HighWatermarkTest {
     }
 
     @Test
-    void ignoresAReplicatedPartitionWithOneReplicaInTheIsr() throws Exception {
-        partitionResults.put("remoteReplicas", set(2));
+    void ignoresAReplicatedPartition() throws Throwable {
+        acknowledge();
+        unreplicated = false;
         restart();
         assertAccepts(logEnd);
-    }
-
-    @Test
-    void recoversALogWhoseAddedReplicaIsNotInTheIsr() throws Throwable {
-        acknowledge();
-        partitionResults.put("remoteReplicas", set(2));
-        restart();
-        assertBlocked();
     }
 
     @Test
@@ -180,12 +172,13 @@ class HighWatermarkTest {
         acks.capHighWatermark(log, logEnd);
         config = config(AckEvents.TOPICS, "a(b");
         started = true;
-        acks.markRecovered(log);
+        acks.markRecovered(log, 1);
         assertBlocked();
-        assertFalse(acks.isRequired(partition, log), "a topic that may not be selected is not uploaded");
+        assertFalse(acks.isRequired(log), "a topic that may not be selected is not uploaded");
         config = config("remote.log.wal.topics", "other");
         assertBlocked();
         config = config(AckEvents.TOPICS, "other");
+        acks.release(partition, log);
         assertAccepts(logEnd);
         config = config(AckEvents.TOPICS, "a(b");
         assertAccepts(logEnd);
@@ -200,8 +193,8 @@ class HighWatermarkTest {
     }
 
     private void acknowledge() throws Throwable {
-        acks.markRecovered(log);
-        acks.markDurable(partition, log, 5);
+        acks.markRecovered(log, 1);
+        acks.markDurable(partition, log, 1, 5);
         assertAccepts(stored);
     }
 
@@ -234,8 +227,8 @@ class HighWatermarkTest {
             }
 
             @Override
-            boolean isAssignedAfterStart(Uuid topicId, int number) {
-                return assignedAfterStart;
+            boolean isUnreplicated(TopicPartition name) {
+                return unreplicated;
             }
         });
     }
@@ -246,14 +239,6 @@ class HighWatermarkTest {
 
     private Object some(Object value) throws ReflectiveOperationException {
         return KAFKA.loadClass("scala.Some").getConstructor(Object.class).newInstance(value);
-    }
-
-    private Object set(Object... elements) throws ReflectiveOperationException {
-        Object set = KAFKA.loadClass("scala.collection.immutable.Set$EmptySet$").getField("MODULE$").get(null);
-        for (Object element : elements) {
-            set = set.getClass().getMethod("incl", Object.class).invoke(set, element);
-        }
-        return set;
     }
 
     /** Returns an instance whose named methods return fixed results. No constructor runs. */

@@ -15,7 +15,6 @@ import io.walbridge.agent.checkpoint.UploadPositions;
 import io.walbridge.agent.kafka.FakeBroker;
 import io.walbridge.agent.kafka.FakeBroker.FakePartition;
 import io.walbridge.agent.kafka.LeaderPartition;
-import io.walbridge.agent.retention.PinTracker;
 import io.walbridge.agent.worker.LogThrottle;
 import org.apache.kafka.common.TopicIdPartition;
 import org.apache.kafka.common.Uuid;
@@ -111,7 +110,7 @@ class CheckpointVerifierTest {
         known.put(end(partition.id(), 1, 10));
         verifier.add(end(partition.id(), 1, 5));
         UploadRegistry partitions = new UploadRegistry(broker, new TopicSelection(List.of(Pattern.compile("t"))),
-                new DirtyPartitions(), known, verifier, new PinTracker(),
+                new DirtyPartitions(), known, verifier, new PinReporter(),
                 new Recovery(null, null, null, null, null), Runnable::run, 1 << 30);
         partitions.refresh();
         assertEquals(known.all(), partitions.current().stream().map(WalPartition::position).toList());
@@ -119,6 +118,7 @@ class CheckpointVerifierTest {
     }
 
     private static UploadPosition end(TopicIdPartition id, int leaderEpoch, long offset) {
-        return new UploadPosition(Sections.stored(id, new TreeMap<>(Map.of(leaderEpoch, 0L)), 0, offset - 1), offset);
+        return new UploadPosition(Sections.stored(id, new TreeMap<>(Map.of(leaderEpoch, 0L)), 0, offset - 1), offset,
+                true);
     }
 }

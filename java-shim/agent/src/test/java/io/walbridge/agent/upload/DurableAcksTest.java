@@ -10,17 +10,21 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
+import java.util.List;
+
 /** Records are acknowledged to acks=all producers only once they are durable. */
 @Timeout(60)
 class DurableAcksTest extends UploadTest {
+    private final FakePartition partition = lead(1).get(0);
+
     @BeforeEach
     void enableDurableAcks() {
         broker.durableAcks = true;
+        partition.requiresDurableAcks = true;
     }
 
     @Test
     void acknowledgesUploadedRecords() {
-        FakePartition partition = lead(1).get(0);
         start();
         await(() -> manager.getPartitions() == 1);
         for (int i = 0; i < 100; i++) {
@@ -34,7 +38,6 @@ class DurableAcksTest extends UploadTest {
 
     @Test
     void withholdsAcksDuringAnOutage() {
-        FakePartition partition = lead(1).get(0);
         start();
         append(partition, random, 3);
         await(() -> partition.acknowledged == partition.end());
@@ -49,7 +52,6 @@ class DurableAcksTest extends UploadTest {
 
     @Test
     void largeBacklogStaysUnacknowledgedInTheNextEpoch() {
-        FakePartition partition = lead(1).get(0);
         storage.down = true;
         start();
         await(() -> partition.acknowledged == 0);
@@ -63,63 +65,34 @@ class DurableAcksTest extends UploadTest {
         assertLogUploaded(partition);
     }
 
-    /** Producers do not wait for a backlog that was acknowledged while the upload was disabled. */
     @Test
-    void suspendsDurableAcksWhileCatchingUp() {
-        config.put("walbridge.upload.max.backlog.bytes", "1000000");
-        FakePartition partition = lead(1).get(0);
+    void acknowledgesNewRecordsDurablyDuringTheBackfill() {
+        partition.requiresDurableAcks = false;
+        append(partition, random, 50, 100_000);
+        long old = partition.batches().get(49).baseOffset();
+        partition.requiresDurableAcks = true;
+        storage.down = true;
         start();
         append(partition, random, 3);
-        await(() -> partition.acknowledged == partition.end());
-        partition.follow(2);
-        await(() -> manager.getPartitions() == 0);
-        partition.leader().releaseAcks();
-        append(partition, random, 50, 100_000);
-        storage.down = true;
-        partition.lead(3);
         await(() -> metrics.failures() > 0);
-        assertEquals(-1, partition.acknowledged);
+        assertEquals(-1, partition.acknowledged, "no section has the new epoch history yet");
+
+        storage.rejected = section -> section.startOffset() < old;
         storage.down = false;
         await(() -> partition.acknowledged == partition.end());
-    }
+        assertWalRangeUploaded(partition);
+        assertEquals(List.of("t-0"), manager.unrestorable().toList());
 
-    @Test
-    void suspendsDurableAcksDuringTheInitialUpload() {
-        config.put("remote.wal.log.manager.combiner.thread.pool.size", "1");
-        FakePartition partition = lead(1).get(0);
-        append(partition, random, 50, 500_000);
-        storage.down = true;
-        start();
-        await(() -> metrics.failures() > 0);
-        assertEquals(-1, partition.acknowledged);
-        storage.down = false;
-        await(() -> partition.acknowledged == partition.end());
-    }
-
-    @Test
-    void logIsRestorableOnlyOnceDurableAcksApply() {
-        config.put("remote.wal.log.manager.combiner.thread.pool.size", "1");
-        config.put("walbridge.upload.max.request.bytes", "100000");
-        storage.maxDelayMs = 5;
-        FakePartition partition = lead(1).get(0);
-        append(partition, random, 40, 100_000);
-        long first = partition.end();
-        start();
-        await(() -> {
-            if (manager.walEnd("t", 0) < first + 100) {
-                append(partition, random, 5, 100_000); // Keeps the upload behind the log end.
-            }
-            boolean restorable = manager.getPartitions() == 1 && manager.unrestorable().findAny().isEmpty();
-            assertTrue(!restorable || partition.acknowledged >= 0, "restorable while durable acks are suspended");
-            return restorable;
-        });
+        storage.rejected = section -> false;
+        await(() -> manager.getLagRecords() == 0 && manager.unrestorable().findAny().isEmpty());
+        assertLogUploaded(partition);
     }
 
     @Test
     void doesNotCapReplicatedPartitions() {
-        FakePartition partition = lead(1).get(0);
         start();
         await(() -> partition.acknowledged == 0);
+        partition.requiresDurableAcks = false;
         partition.replicate();
         await(() -> partition.acknowledged == -1);
         append(partition, random, 5);
@@ -130,7 +103,6 @@ class DurableAcksTest extends UploadTest {
     @Test
     void rejectsProducersWhileTheBacklogIsTooLarge() {
         config.put("walbridge.upload.max.backlog.bytes", "10000");
-        FakePartition partition = lead(1).get(0);
         start();
         await(() -> partition.acknowledged == 0);
         storage.down = true;

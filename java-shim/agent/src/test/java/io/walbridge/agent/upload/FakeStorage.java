@@ -2,7 +2,6 @@
 package io.walbridge.agent.upload;
 
 import io.walbridge.agent.kafka.FakeBroker;
-import io.walbridge.agent.retention.Extents;
 import org.apache.kafka.common.record.Records;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentMetadata.CustomMetadata;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentState;
@@ -29,7 +28,7 @@ import java.util.function.Supplier;
 
 /** In-memory storage that can be slow, fail before or after storing, and return invalid responses. */
 final class FakeStorage implements RemoteWalStorageManager {
-    record Stored(RemoteWalLogSegmentMetadata metadata, byte[] bytes, boolean replicated, long minute) {}
+    record Stored(RemoteWalLogSegmentMetadata metadata, byte[] bytes, boolean replicated) {}
 
     final ConcurrentLinkedQueue<Stored> stored = new ConcurrentLinkedQueue<>();
     final AtomicInteger largestCopy = new AtomicInteger();
@@ -43,8 +42,6 @@ final class FakeStorage implements RemoteWalStorageManager {
     /** If set, every upload throws this error. */
     volatile Supplier<Error> error;
     volatile boolean closed;
-    /** Uploads go to this time window or one of the two before it. */
-    final AtomicInteger minute = new AtomicInteger(100);
 
     @Override
     public RemoteWalCombinedLogSegmentMetadataUpdate copyLogSegmentData(
@@ -63,8 +60,8 @@ final class FakeStorage implements RemoteWalStorageManager {
         if (kind == 0) {
             throw new RemoteStorageException("failed before it was stored");
         }
-        byte[] extent = Extents.in(1, minute.get() - ThreadLocalRandom.current().nextInt(3));
-        List<RemoteLogSegmentMetadataEntry> entries = store(combined, recordsList, segments, extent);
+        byte[] extent = {1};
+        List<RemoteLogSegmentMetadataEntry> entries = store(combined, recordsList, segments);
         return switch (kind) {
             case 1 -> throw new IllegalStateException("failed after it was stored");
             case 2 -> null;
@@ -75,7 +72,7 @@ final class FakeStorage implements RemoteWalStorageManager {
     }
 
     private List<RemoteLogSegmentMetadataEntry> store(RemoteWalCombinedLogSegmentMetadata combined, List<?> records,
-                                                      List<RemoteWalLogSegmentMetadata> segments, byte[] extent) {
+                                                      List<RemoteWalLogSegmentMetadata> segments) {
         List<RemoteLogSegmentMetadataEntry> entries = new ArrayList<>();
         int position = 0;
         for (int i = 0; i < segments.size(); i++) {
@@ -86,7 +83,7 @@ final class FakeStorage implements RemoteWalStorageManager {
                     : ((ByteBuffer) records.get(i)).duplicate();
             byte[] bytes = new byte[from.remaining()];
             from.get(bytes);
-            stored.add(new Stored(segments.get(i), bytes, combined.replicated(), Extents.minute(extent)));
+            stored.add(new Stored(segments.get(i), bytes, combined.replicated()));
             entries.add(new RemoteLogSegmentMetadataEntry(
                     combined.remoteLogSegmentMetadataEntries().get(i).remoteLogSegmentId(), position,
                     position + bytes.length - 1));

@@ -8,8 +8,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import io.walbridge.agent.Simulation;
 import io.walbridge.agent.kafka.FakeBroker.Batch;
 import io.walbridge.agent.kafka.FakeBroker.FakePartition;
-import io.walbridge.agent.retention.Extents;
-import io.walbridge.agent.retention.PinFiles;
+import io.walbridge.proto.frame.v1.Pin;
 import io.walbridge.proto.v1.RetentionPins;
 import org.apache.kafka.common.Uuid;
 import org.junit.jupiter.api.BeforeEach;
@@ -31,17 +30,12 @@ import java.util.Set;
 /** The WAL must retain the records of an RF=1 partition for as long as its log does. */
 @Timeout(120)
 class UnreplicatedRetentionTest extends UploadTest {
-    /** When the daemon got the last report. */
-    private int reported;
-
     @TempDir
     Path disk;
-    @TempDir
-    Path otherDisk;
 
     @BeforeEach
     void makeLogDirectories() throws IOException {
-        broker.logDirectories = Map.of(Uuid.randomUuid(), disk, Uuid.randomUuid(), otherDisk);
+        broker.logDirectories = Map.of(Uuid.randomUuid(), disk);
         for (int i = 0; i < 4; i++) {
             Files.createDirectory(disk.resolve("t-" + i));
         }
@@ -66,7 +60,6 @@ class UnreplicatedRetentionTest extends UploadTest {
     @Test
     void staysUnreplicatedUntilAFollowerJoinsTheIsr() throws Exception {
         FakePartition partition = uploaded();
-        int before = storage.minute.getAndAdd(100);
         partition.addReplica();
         restart();
         append(partition, random, 10);
@@ -79,8 +72,7 @@ class UnreplicatedRetentionTest extends UploadTest {
             awaitUploaded(partition);
             return storage.stored.stream().anyMatch(FakeStorage.Stored::replicated);
         });
-        // A reassignment adds a replica only temporarily.
-        assertTrue(oldest() <= before, "the RF=1 objects must stay pinned");
+        assertEquals(0, pins().getPartitions(0).getFirstRequiredOffset(), "the RF=1 objects must stay pinned");
     }
 
     /** The earlier, replicated uploads are not pinned. */
@@ -99,32 +91,26 @@ class UnreplicatedRetentionTest extends UploadTest {
     }
 
     @Test
-    void pinsSurviveADiskFailure() throws Exception {
-        uploaded().follow(2);
-        long before = oldest();
-        for (Path lost : List.of(disk, otherDisk)) {
-            stop();
-            Files.delete(lost.resolve(PinFiles.NAME));
-            start();
-            assertEquals(before, oldest());
-        }
+    void reportsNoPinForALogUnderRecovery() {
+        FakePartition partition = uploaded();
+        partition.deleteRecords(5);
+        assertEquals(5, pins().getPartitions(0).getFirstRequiredOffset());
+        partition.needsRecovery = true;
+        assertEquals(0, pins().getPartitionsCount());
+        broker.started = false;
+        assertEquals(Optional.empty(), manager.pins());
     }
 
     @Test
-    void reuploadsIfAllPinFilesAreLost() throws Exception {
-        FakePartition partition = uploaded();
-        stop();
-        long stored = storage.stored.size();
-        long first = storage.minute.addAndGet(100) - 2;
-        Files.write(disk.resolve(PinFiles.NAME), new byte[] {1, 2, 3});
-        Files.delete(otherDisk.resolve(PinFiles.NAME));
-        storage.down = true;
-        start();
-        assertEquals(Optional.empty(), manager.pins(), "the pins must be unknown");
-        storage.down = false;
-        awaitUploaded(partition);
-        assertTrue(storage.stored.size() > stored);
-        assertTrue(Extents.minute(manager.pins().orElseThrow().getFirstExtent().toByteArray()) >= first);
+    void reportsADeletedTopicAfterTheGracePeriod() {
+        PinReporter pins = new PinReporter();
+        long grace = PinReporter.DELETION_GRACE.toNanos();
+        Uuid topic = lead(1).get(0).id().topicId();
+        pins.report(broker, 0);
+        broker.deletedTopics.add(topic);
+        assertEquals(0, pins.report(broker, grace).orElseThrow().getDeletedTopicIdsCount());
+        assertEquals(0, pins.report(broker, 2 * grace - 1).orElseThrow().getDeletedTopicIdsCount());
+        assertEquals(1, pins.report(broker, 2 * grace).orElseThrow().getDeletedTopicIdsCount());
     }
 
     /** Simulates random log events and restarts, while GC immediately deletes every unpinned section. */
@@ -154,14 +140,13 @@ class UnreplicatedRetentionTest extends UploadTest {
                     } else {
                         partition.removeReplicas();
                     }
-                    kept = null; // Pin files are at most a few seconds stale.
+                    kept = null; // Checkpoints are at most a few seconds stale.
                 }
                 case 8 -> {
                     stop();
-                    Path file = disk.resolve(PinFiles.NAME);
+                    Path file = disk.resolve("walbridge-checkpoint");
                     if (kept != null && random.nextBoolean()) { // A crash before the last write.
                         Files.write(file, kept);
-                        Files.write(otherDisk.resolve(PinFiles.NAME), kept);
                     } else if (Files.exists(file)) {
                         kept = Files.readAllBytes(file);
                     }
@@ -170,7 +155,6 @@ class UnreplicatedRetentionTest extends UploadTest {
                 default -> partition.append(random, 2000);
             }
             if (step % 10 == 0) {
-                storage.minute.incrementAndGet();
                 runGc();
                 assertKept(partition);
             }
@@ -186,19 +170,13 @@ class UnreplicatedRetentionTest extends UploadTest {
         }
     }
 
-    /** Applies the GC rules of ADR 12 with zero retention. */
+    /** Applies the GC rules with zero retention. */
     private void runGc() {
-        Optional<RetentionPins> report = manager.pins();
-        int asOf = reported;
-        reported = storage.minute.get();
-        if (report.isEmpty()) {
-            return;
+        for (Pin pin : pins().getPartitionsList()) {
+            storage.stored.removeIf(section -> section.metadata().topicIdPartition().partition() == pin.getPartition()
+                    && section.metadata().leaderEpoch() <= pin.getLeaderEpoch()
+                    && section.metadata().endOffset() < pin.getFirstRequiredOffset());
         }
-        long first = Extents.minute(report.get().getFirstExtent().toByteArray());
-        long oldest = report.get().getOldestExtent().isEmpty() ? asOf : Math.min(asOf,
-                Extents.minute(report.get().getOldestExtent().toByteArray()));
-        storage.stored.removeIf(section -> !section.replicated() && section.minute() >= first
-                && section.minute() < oldest - 2);
     }
 
     private void assertKept(FakePartition partition) {
@@ -240,7 +218,7 @@ class UnreplicatedRetentionTest extends UploadTest {
         return partition;
     }
 
-    private long oldest() {
-        return Extents.minute(manager.pins().orElseThrow().getOldestExtent().toByteArray());
+    private RetentionPins pins() {
+        return manager.pins().orElseThrow();
     }
 }

@@ -15,7 +15,8 @@ import io.walbridge.agent.checkpoint.UploadPositions;
 import io.walbridge.agent.kafka.FakeBroker;
 import io.walbridge.agent.kafka.FakeBroker.FakePartition;
 import io.walbridge.agent.kafka.TopicRules;
-import io.walbridge.agent.retention.PinTracker;
+import io.walbridge.proto.v1.OffsetRange;
+import io.walbridge.proto.v1.ReadTailsResponse;
 import io.walbridge.agent.worker.LogThrottle;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
@@ -35,15 +36,15 @@ class UploadRegistryTest {
 
     private final Random random = Simulation.random();
     private final FakeBroker broker = new FakeBroker();
-    private final PinTracker pins = new PinTracker();
+    private final PinReporter pins = new PinReporter();
     /** Pending high watermark updates. */
     private final Queue<Runnable> pendingAcks = new ArrayDeque<>();
     private final CheckpointVerifier verifier =
             new CheckpointVerifier(new FakeStorage(), Runnable::run, new LogThrottle(Duration.ZERO));
     private final Queue<Runnable> recoveries = new ArrayDeque<>();
-    private final Recovery recovery =
-            new Recovery((oldest, logs, handler) -> { }, pins, recoveries::add, () -> { },
-                    new LogThrottle(Duration.ZERO));
+    private final ReadTailsResponse.Builder recovered = ReadTailsResponse.newBuilder().setDone(true);
+    private final Recovery recovery = new Recovery(broker, (logs, handler) -> handler.accept(recovered.build()),
+            recoveries::add, () -> { }, new LogThrottle(Duration.ZERO));
     private final UploadRegistry partitions =
             new UploadRegistry(broker, topics("t"), new DirtyPartitions(), new UploadPositions(),
             verifier, pins, recovery, this::submitAck, 1 << 30);
@@ -59,8 +60,9 @@ class UploadRegistryTest {
         partition.lead(1);
         UploadTest.append(partition, random, 50, 100_000);
         partition.tier(partition.end());
+        partition.requiresDurableAcks = true;
         partitions.refresh();
-        pins.update(partitions.current(), broker, System.nanoTime());
+        pins.report(broker, 0);
         assertEquals(1, pendingAcks.size());
     }
 
@@ -101,10 +103,27 @@ class UploadRegistryTest {
         assertEquals(1, partitions.current().size(), "the deselected log is not uploaded");
     }
 
+    /** The last batch is uploaded again, to store the new epoch history. */
+    @Test
+    void skipsWhatAnotherBrokerHasStored() {
+        FakePartition moved = broker.create("t", 1);
+        moved.needsRecovery = true;
+        moved.requiresDurableAcks = true;
+        moved.follow(1);
+        UploadTest.append(moved, random, 20);
+        moved.lead(2);
+        recovered.addDurable(OffsetRange.newBuilder().setLast(moved.end() - 1));
+        partitions.refresh();
+        recoveries.remove().run();
+        partitions.refresh();
+        runAcks();
+        assertEquals(1, partitions.current().stream().mapToLong(WalPartition::lag).sum());
+        assertEquals(UNCAPPED, moved.acknowledged);
+    }
+
     @Test
     void uploadsAnExcludedTopicWithDurableAcksAndReportsTheConflict() {
         List<WalPartition> before = partitions.current();
-        partition.requiresDurableAcks = true;
         broker.configureTopic("t", Map.of(TopicRules.TOPIC_KEY, "false"));
         partitions.refreshIfChanged();
         assertEquals(before, partitions.current());
@@ -114,7 +133,6 @@ class UploadRegistryTest {
         assertEquals(Set.of(), partitions.conflicts());
     }
 
-    /** Durable acks are suspended while the whole log is re-uploaded. */
     @Test
     void ignoresAStaleAckAfterARestartFromTheLogStart() {
         WalPartition before = partitions.current().get(0);
@@ -128,6 +146,7 @@ class UploadRegistryTest {
     @Test
     void ignoresAStaleAckDuringARefresh() {
         FakePartition next = broker.create("t", 1);
+        next.requiresDurableAcks = true;
         next.lead(1);
         partition.tier(0);
         runsAcksInline = true; // When the second partition begins, after the first one.
@@ -138,6 +157,7 @@ class UploadRegistryTest {
 
     @Test
     void ignoresAStaleAckOnceAFollowerJoinsTheIsr() {
+        partition.requiresDurableAcks = false;
         partition.replicate();
         partitions.refresh();
         runAcks();
@@ -146,6 +166,7 @@ class UploadRegistryTest {
 
     @Test
     void ignoresAStaleAckOnceTheTopicIsDeselected() {
+        partition.requiresDurableAcks = false;
         partitions.select(topics("u"));
         partitions.refresh();
         runAcks();
@@ -182,8 +203,10 @@ class UploadRegistryTest {
         FakePartition next = broker.create("t", 1);
         next.lead(1);
         UploadTest.append(next, random, 1);
-        verifier.add(new UploadPosition(Sections.stored(next.id(), next.leader().epochHistory(), 0, 0), 1));
+        next.requiresDurableAcks = true;
+        verifier.add(new UploadPosition(Sections.stored(next.id(), next.leader().epochHistory(), 0, 0), 1, false));
         partitions.refresh();
+        next.deleteRecords(next.end()); // The upload of an empty log acknowledges at once.
         noThreads = true;
         assertThrows(OutOfMemoryError.class, partitions::refreshIfChanged);
         assertFalse(next.hasListener(), "the failed upload leaked its listener");

@@ -11,7 +11,6 @@ import io.walbridge.agent.kafka.FakeBroker;
 import io.walbridge.agent.kafka.FakeBroker.Batch;
 import io.walbridge.agent.kafka.FakeBroker.FakePartition;
 import io.walbridge.agent.kafka.RecordBatches;
-import io.walbridge.agent.retention.PinTracker;
 import io.walbridge.agent.upload.FakeStorage.Stored;
 import org.apache.kafka.common.TopicIdPartition;
 import org.junit.jupiter.api.AfterEach;
@@ -40,13 +39,12 @@ abstract class UploadTest {
     final Map<String, String> config = new HashMap<>(Map.of("walbridge.upload.topics", "t.*"));
     UploadMetrics metrics;
     RemoteWalManager manager;
-    PinTracker pins;
 
     /** Simulates a broker start, without in-memory state from earlier ones. */
     void start() {
         metrics = new UploadMetrics();
         manager = new RemoteWalManager(new RemoteWalManagerConfig(config), broker, storage, metrics,
-                new UploadPositions(), pins = new PinTracker());
+                new UploadPositions(), new PinReporter());
         manager.start();
     }
 

@@ -1,0 +1,291 @@
+// Package recovery prepares a new leader's log of a partition with durable acks: it fences the earlier leaders, reads
+// what they stored, and tells the agent how to make its log match (ADR 31).
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/walbridge/walbridge/backends"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/catalog"
+	"github.com/walbridge/walbridge/server/catalog/storedlog"
+	"github.com/walbridge/walbridge/server/fence"
+)
+
+const (
+	// maxScans limits the recoveries that hold a catalog in memory. A long one must not block all others.
+	maxScans = 2
+	// maxFailures is the number of consecutive logs with a read error after which the call fails. Each attempt takes
+	// seconds, and the likely cause is a bucket outage.
+	maxFailures = 10
+	// chunkBytes and maxRanges keep a response within gRPC's message limit.
+	chunkBytes, maxRanges = 256 << 10, 1000
+)
+
+var errLoss = errors.New("committed records are in neither the log nor the buckets")
+
+// Options configures a Recoverer. All fields are required.
+type Options struct {
+	Guard *fence.Guard
+	Store catalog.Store
+	// MaxOpenTime is how long an object accepts frames after it is opened.
+	MaxOpenTime time.Duration
+	Logger      *slog.Logger
+}
+
+// Recoverer recovers the logs of one broker. It is safe for concurrent use.
+type Recoverer struct {
+	opts  Options
+	scans *semaphore.Weighted
+}
+
+// New returns a Recoverer.
+func New(opts Options) *Recoverer { return &Recoverer{opts, semaphore.NewWeighted(maxScans)} }
+
+// Send passes a response to the agent.
+type Send func(*walbridgev1.ReadTailsResponse) error
+
+// scope is the set of objects that may have records which a local log lacks.
+type scope int
+
+const (
+	noObjects     scope = iota
+	recentObjects       // this broker's, since the checkpoint
+	allObjects          // this broker's and those of all claimants
+)
+
+// job is the recovery of one log.
+type job struct {
+	*walbridgev1.LocalLog
+	index     uint32
+	partition fence.Partition
+	claim     fence.Claim
+	history   fence.History
+	scope     scope
+	send      Send
+
+	plan      plan
+	committed int64
+	// unread has the records that remain to be sent.
+	unread   catalog.Selection
+	finished bool
+}
+
+// Recover implements ReadTails of wal.proto. Every topic_id must have 16 bytes.
+func (r *Recoverer) Recover(ctx context.Context, logs []*walbridgev1.LocalLog, send Send) error {
+	var jobs []*job
+	claims := map[fence.Partition]fence.Claim{}
+	for i, l := range logs {
+		j := &job{
+			LocalLog: l, index: uint32(i), send: send,
+			partition: fence.Partition{TopicID: [16]byte(l.GetTopicId()), ID: l.GetPartition()},
+			claim: fence.Claim{
+				LeaderEpoch: l.GetLeaderEpoch(), Broker: r.opts.Guard.ID, BrokerEpoch: l.GetBrokerEpoch(),
+				HighWatermark: l.GetHighWatermark(),
+			},
+		}
+		jobs, claims[j.partition] = append(jobs, j), j.claim
+	}
+	histories, err := r.opts.Guard.Claim(ctx, claims)
+	if err != nil {
+		return err
+	}
+	for _, j := range jobs {
+		j.history = histories[j.partition]
+		j.scope = j.narrowestScope()
+	}
+	for s := noObjects; s <= allObjects; s++ {
+		batch := slices.DeleteFunc(slices.Clone(jobs), func(j *job) bool { return j.scope != s })
+		if err := r.recoverBatch(ctx, s, batch); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (j *job) isFirstClaim() bool {
+	return !slices.ContainsFunc(j.history.Claims, func(c fence.Claim) bool { return c != j.claim })
+}
+
+func (j *job) narrowestScope() scope {
+	c := j.GetCheckpoint()
+	if len(j.GetGaps()) > 0 {
+		return allObjects
+	}
+	if c == nil {
+		// Without another claim nothing was acknowledged. An empty log may have a backup from before durable acks.
+		if j.isFirstClaim() && (j.GetLeaderEpoch() == 0 || j.GetEndOffset() > j.GetStartOffset()) {
+			return noObjects
+		}
+		return allObjects
+	}
+	s := noObjects // The checkpoint is exact if this process wrote it and has led ever since.
+	for _, o := range j.history.Claims {
+		switch {
+		case o.LeaderEpoch < c.GetLeaderEpoch():
+		case o.Broker != j.claim.Broker:
+			return allObjects
+		case o.BrokerEpoch != c.GetBrokerEpoch():
+			s = recentObjects
+		}
+	}
+	return s
+}
+
+// recoverBatch recovers logs from the objects of one scope, or widens their scope if those do not suffice.
+func (r *Recoverer) recoverBatch(ctx context.Context, s scope, jobs []*job) error {
+	found := &scan{pins: &catalog.Pins{}}
+	if s != noObjects && len(jobs) > 0 {
+		err := r.scans.Acquire(ctx, 1)
+		if err != nil {
+			return err
+		}
+		defer r.scans.Release(1)
+		if found, err = r.scan(ctx, s, jobs); err != nil {
+			return err
+		}
+	}
+	var reading []*job
+	for _, j := range jobs {
+		stored := found.describe(j)
+		j.plan, j.committed = reconcile(j.local(), stored), stored.committed
+		if s != allObjects && (len(j.plan.lost) > 0 || j.plan.end < j.GetCheckpoint().GetEndOffset()) {
+			j.scope = allObjects
+			continue
+		}
+		if err := r.begin(ctx, j); err != nil {
+			return err
+		}
+		if !j.finished {
+			j.unread = catalog.Selection{
+				Log: found.logs[j.partition], Range: storedlog.Range{First: j.plan.tail[0].First, Last: j.plan.end - 1},
+			}
+			reading = append(reading, j)
+		}
+	}
+	// Partitions share objects, so reading them together is much cheaper. After an error, read each on its own.
+	if r.read(ctx, reading...) == nil {
+		return nil
+	}
+	failures := 0
+	for _, j := range reading {
+		if err := r.read(ctx, j); err == nil {
+			failures = 0
+		} else if failures++; failures == maxFailures || j.finish(err) != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (j *job) local() localLog {
+	l := localLog{
+		start: j.GetStartOffset(), end: j.GetEndOffset(), durableEnd: j.GetCheckpoint().GetMatchingEndOffset(),
+		isFirstClaim: j.isFirstClaim(),
+	}
+	for _, e := range j.GetLineage() {
+		l.epochs = append(l.epochs, storedlog.Epoch{Epoch: e.GetEpoch(), Start: e.GetStartOffset()})
+	}
+	for _, gap := range j.GetGaps() {
+		l.gaps = append(l.gaps, storedlog.Range{First: gap.GetFirst(), Last: gap.GetLast()})
+	}
+	return l
+}
+
+// begin sends the truncation, and finishes the job if there is nothing to read.
+func (r *Recoverer) begin(ctx context.Context, j *job) error {
+	p, err := j.plan, j.history.Check(j.claim)
+	for _, lost := range p.lost {
+		if err == nil {
+			err = r.lose(ctx, j, lost, "not stored")
+		}
+	}
+	if err != nil {
+		return j.finish(err)
+	}
+	if p.restart || p.from < j.GetEndOffset() || len(p.tail) > 0 {
+		m := &walbridgev1.ReadTailsResponse{Log: j.index, StartOffset: &p.from, Restart: p.restart}
+		if err := j.send(m); err != nil {
+			return err
+		}
+	}
+	if len(p.tail) == 0 {
+		return j.finish(nil)
+	}
+	return nil
+}
+
+// read sends the unread records of the unfinished jobs, and finishes them unless it returns an error.
+func (r *Recoverer) read(ctx context.Context, jobs ...*job) error {
+	jobs = slices.DeleteFunc(slices.Clone(jobs), func(j *job) bool { return j.finished })
+	var selections []catalog.Selection
+	for _, j := range jobs {
+		selections = append(selections, j.unread)
+	}
+	err := catalog.ReadBatches(ctx, r.opts.Store, selections, func(i int, c catalog.Chunk) error {
+		if jobs[i].finished {
+			return nil
+		}
+		return r.sendChunk(ctx, jobs[i], c)
+	})
+	for _, j := range jobs {
+		if err == nil && !j.finished {
+			err = j.finish(errors.New("the stored records have changed since they were listed"))
+		}
+	}
+	return err
+}
+
+func (r *Recoverer) sendChunk(ctx context.Context, j *job, c catalog.Chunk) error {
+	switch {
+	case c.Lost == nil:
+	case c.First >= j.committed && !c.Durable && !errors.Is(c.Lost, backends.ErrChecksum):
+		// The upload never reached a quorum, so neither it nor a later record was acknowledged.
+		return j.finish(nil)
+	default:
+		if err := r.lose(ctx, j, c.Range, c.Lost.Error()); err != nil {
+			return j.finish(err)
+		}
+	}
+	for chunk := range slices.Chunk(c.Batches, chunkBytes) {
+		m := &walbridgev1.ReadTailsResponse{Log: j.index, Chunk: chunk, Crc32C: backends.Checksum(chunk)}
+		if err := j.send(m); err != nil {
+			return err
+		}
+	}
+	if j.unread.First = c.Last + 1; c.Last >= j.unread.Last {
+		return j.finish(nil)
+	}
+	return nil
+}
+
+// finish sends the last response for a log. It returns an error only if that fails.
+func (j *job) finish(failure error) error {
+	j.finished = true
+	m := &walbridgev1.ReadTailsResponse{Log: j.index, Done: failure == nil}
+	if failure != nil {
+		m.Error, m.DataLoss = failure.Error(), errors.Is(failure, errLoss)
+		return j.send(m)
+	}
+	for _, d := range j.plan.durable[:min(len(j.plan.durable), maxRanges)] {
+		m.Durable = append(m.Durable, &walbridgev1.OffsetRange{First: d.First, Last: d.Last})
+	}
+	return j.send(m)
+}
+
+// lose returns an error that wraps errLoss, unless an operator has accepted the loss.
+func (r *Recoverer) lose(ctx context.Context, j *job, gap storedlog.Range, reason string) error {
+	if !j.GetAcceptLoss() {
+		return fmt.Errorf("%w: offsets %d to %d (%s)", errLoss, gap.First, gap.Last, reason)
+	}
+	r.opts.Logger.Error("data loss: recovering an RF=1 partition without committed records, as an operator accepted",
+		"partition", j.partition.String(), "first_offset", gap.First, "last_offset", gap.Last, "err", reason)
+	return r.opts.Guard.AcceptLoss(ctx, j.partition, j.GetLeaderEpoch())
+}
