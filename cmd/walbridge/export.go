@@ -10,7 +10,7 @@ import (
 
 func exportCommand() *cobra.Command {
 	var o recovery.ExportOptions
-	var configuration configFlags
+	var jobFlags recoveryFlags
 	var output outputFormat
 	cmd := &cobra.Command{
 		Use:   "export --topic TOPIC --dir DIR",
@@ -33,7 +33,7 @@ Exit code 3 means that records are missing or corrupt; the output lists them.`,
 			case o.EndOffset < o.StartOffset:
 				return usageErrorf("--end-offset %d is before --start-offset %d", o.EndOffset, o.StartOffset)
 			}
-			job, err := newRecoveryJob(cmd.Context(), configuration, cmd.ErrOrStderr())
+			job, err := jobFlags.load(cmd.Context(), cmd.ErrOrStderr())
 			if err != nil {
 				return err
 			}
@@ -49,7 +49,7 @@ Exit code 3 means that records are missing or corrupt; the output lists them.`,
 	flags.Int64Var(&o.EndOffset, "end-offset", math.MaxInt64-1, "last offset, inclusive (default: the last stored)")
 	flags.StringVar(&o.Dir, "dir", "", "output directory, created if necessary (required)")
 	hideDefaults(cmd, "partition", "start-offset", "end-offset")
-	configuration.addFlags(cmd)
+	jobFlags.addFlags(cmd)
 	output.addFlag(cmd)
 	return cmd
 }

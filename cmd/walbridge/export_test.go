@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -28,24 +29,38 @@ func zonesWithLogs(t *testing.T, ids ...byte) (config string, log []byte) {
 	}
 	config, zones, _ := zonesWithObject(t)
 	for _, topic := range ids {
-		id := frame.ObjectID{Broker: 1, Incarnation: 1, ULID: ulid.Make()}
-		id16 := bytes.Repeat([]byte{topic}, 16)
-		f, err := frame.Encode(frame.Identity{ClusterID: "cluster", BrokerID: 1, Incarnation: 1}, []frame.Section{{
-			Entry: &framev1.Entry{
-				TopicId: id16, Topic: "orders", SegmentId: id16, Restorable: true,
-				Lineage: []*framev1.EpochStart{{}}, LastOffset: 9,
-				MaxTimestampMs: 5, LogDirId: id16, SegmentBytes: 1 << 20, Length: uint32(len(log)),
-				Crc32C: backends.Checksum(log),
-			}, Chunks: [][]byte{log},
-		}})
-		require.NoError(t, err)
-		for _, zone := range zones[:2] {
-			path := filepath.Join(zone, id.Name("cluster"))
-			require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
-			require.NoError(t, os.WriteFile(path, f.Bytes, 0o600))
-		}
+		storeLog(t, zones, topic, 0, log, 9)
 	}
 	return config, log
+}
+
+// storeLog stores a log of orders-0 that starts at offset 0 and has one leader epoch, in the first two zones.
+func storeLog(t *testing.T, zones []string, topic byte, epoch int32, log []byte, lastOffset int64) {
+	t.Helper()
+	id := frame.ObjectID{Broker: 1, Incarnation: 1, ULID: ulid.Make()}
+	id16 := bytes.Repeat([]byte{topic}, 16)
+	f, err := frame.Encode(frame.Identity{ClusterID: "cluster", BrokerID: 1, Incarnation: 1}, []frame.Section{{
+		Entry: &framev1.Entry{
+			TopicId: id16, Topic: "orders", SegmentId: id16, Restorable: true,
+			LeaderEpoch: epoch, Lineage: []*framev1.EpochStart{{Epoch: epoch}}, LastOffset: lastOffset,
+			MaxTimestampMs: 5, LogDirId: id16, SegmentBytes: 1 << 20, Length: uint32(len(log)),
+			Crc32C: backends.Checksum(log),
+		}, Chunks: [][]byte{log},
+	}})
+	require.NoError(t, err)
+	for _, zone := range zones[:2] {
+		path := filepath.Join(zone, id.Name("cluster"))
+		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
+		require.NoError(t, os.WriteFile(path, f.Bytes, 0o600))
+	}
+}
+
+// requireSegment checks the content of a segment file of orders-0.
+func requireSegment(t *testing.T, logDir string, baseOffset int, want []byte) {
+	t.Helper()
+	got, err := os.ReadFile(filepath.Join(logDir, "orders-0", fmt.Sprintf("%020d.log", baseOffset)))
+	require.NoError(t, err)
+	require.Equal(t, want, got)
 }
 
 func TestExport(t *testing.T) {
@@ -58,10 +73,7 @@ func TestExport(t *testing.T) {
 	require.True(t, r.OK)
 	require.Len(t, r.Partitions, 1)
 	batch := len(log) / 5 // Offsets 3 to 6 are in batches 1 to 3.
-	got, err := os.ReadFile(filepath.Join(out, "orders-0", "00000000000000000002.log"))
-	if err != nil || !bytes.Equal(got, log[batch:4*batch]) {
-		t.Errorf("%v, %d bytes", err, len(got))
-	}
+	requireSegment(t, out, 2, log[batch:4*batch])
 	expect(t, exitUsage, "exists: remove it", args...)
 }
 
@@ -80,16 +92,25 @@ func TestRestore(t *testing.T) {
 	args := []string{"restore", "--config", config, "--only-broker", "--log-dir", dirs[0], "--log-dir", dirs[1]}
 	require.Contains(t, expect(t, exitOK, "would be written", append(args, "--dry-run")...), "orders-0  0 to 9")
 	expect(t, exitOK, "WARNING: risk of data loss", args...)
-	got, err := os.ReadFile(filepath.Join(dirs[0], "orders-0", "00000000000000000000.log"))
-	if err != nil || !bytes.Equal(got, log) {
-		t.Errorf("%v, %d bytes", err, len(got))
-	}
+	requireSegment(t, dirs[0], 0, log)
 	for _, dir := range dirs {
-		if _, err := os.Stat(filepath.Join(dir, "meta.properties")); err != nil {
-			t.Error(err)
-		}
+		require.FileExists(t, filepath.Join(dir, "meta.properties"))
 	}
 	expect(t, exitUsage, "is not empty", args...)
+}
+
+// A broker without durable acks started on an empty disk and accepted one batch.
+func TestRestoreAsOfLeaderEpoch(t *testing.T) {
+	config, zones, _ := zonesWithObject(t)
+	log, dir := segmenttest.Batch(0, 10, 0, 5), t.TempDir()
+	storeLog(t, zones, 1, 0, log, 9)
+	storeLog(t, zones, 1, 2, segmenttest.Batch(0, 2, 2, 5), 1)
+	args := []string{"restore", "--config", config, "--only-broker", "--log-dir", dir}
+	out := expect(t, exitCorrupt, "offsets 2 to 9 are missing: truncated by a later leader", append(args, "--dry-run")...)
+	require.Contains(t, out, "offsets 0 to 9 are superseded; to use them, pass --leader-epoch orders-0=0")
+	expect(t, exitUsage, "no selected partition orders-1", append(args, "--leader-epoch", "orders-1=0")...)
+	expect(t, exitOK, "orders-0  0 to 9", append(args, "--leader-epoch", "orders-0=0")...)
+	requireSegment(t, dir, 0, log)
 }
 
 func TestCommandsReadTheArchive(t *testing.T) {
@@ -117,10 +138,7 @@ func TestCommandsReadTheArchive(t *testing.T) {
 	} {
 		expect(t, exitOK, tc.want, append(strings.Fields(tc.command), "--config", config)...)
 	}
-	got, err := os.ReadFile(filepath.Join(out, "orders-0", "00000000000000000000.log"))
-	if err != nil || !bytes.Equal(got, log) {
-		t.Errorf("%v, %d bytes", err, len(got))
-	}
+	requireSegment(t, out, 0, log)
 }
 
 func TestIncompleteRestoreExitCode(t *testing.T) {
@@ -145,5 +163,6 @@ func TestExportAndRestoreUsage(t *testing.T) {
 	} {
 		expect(t, exitUsage, tc.want, append(strings.Fields(tc.args), "--config", config)...)
 	}
+	expect(t, exitUsage, "--broker and --bootstrap-server are required", "failover", "--broker", "1")
 	expect(t, exitFailed, "no data found", "export", "--config", config, "--topic", "orders", "--dir", t.TempDir())
 }

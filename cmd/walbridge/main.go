@@ -62,8 +62,8 @@ Exit codes: 0 success, 1 failure, 2 invalid usage or configuration, 3 corrupt or
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return exitError{exitUsage, err} })
 	root.AddCommand(
 		serveCommand(), statusCommand(), doctorCommand(), configCommand(), savingsCommand(),
-		inspectCommand(), verifyCommand(), exportCommand(), restoreCommand(), gcCommand(), purgeCommand(),
-		versionCommand(), copyAgentCommand(), manCommand(root),
+		inspectCommand(), verifyCommand(), exportCommand(), failoverCommand(), restoreCommand(), gcCommand(),
+		purgeCommand(), versionCommand(), copyAgentCommand(), manCommand(root),
 	)
 	return root
 }

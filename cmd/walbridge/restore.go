@@ -15,7 +15,7 @@ import (
 
 type restoreOptions struct {
 	recovery.RestoreOptions
-	config     configFlags
+	job        recoveryFlags
 	kafka      kafkaFlags
 	onlyBroker bool
 	output     outputFormat
@@ -25,18 +25,21 @@ func restoreCommand() *cobra.Command {
 	var o restoreOptions
 	cmd := &cobra.Command{
 		Use:   "restore --log-dir DIR",
-		Short: "Rebuild the RF=1 partitions of a broker that lost its disks (experimental)",
+		Short: "Rebuild uploaded RF=1 partitions without durable acks on empty disks",
 		Long: `Write a failed broker's RF=1 partitions into the empty log directories of its replacement, from a
 quorum of buckets and the archive. Then start the broker with the same node.id; its replicated
 partitions catch up from their leaders. If restore is interrupted, run it again. The broker cannot
 start until it has completed.
 
+Partitions with durable acks need no restore: start the broker on empty disks, or use failover.
 Use restore only if all log.dirs were lost. A broker does not start with duplicate partitions.
 
-Restore queries --bootstrap-server for the lost partitions, and checks that the broker is offline and
-whether it was a controller. It aborts if a replicated partition has no leader, because the broker
-would lead it with an empty log and its followers would truncate. It then fences the old broker:
-if that host returns, its daemon exits.
+Restore queries --bootstrap-server for the lost partitions, and checks that the broker is offline.
+It aborts if a replicated partition has no leader, because the broker would lead it with an empty log
+and its followers would truncate. It then fences the old broker: if that host returns, its daemon exits.
+
+The last leader's log is restored. If that leader had lost records, the output lists them as
+superseded; --leader-epoch restores them instead of the later ones.
 
 WARNING: risk of data loss.
   - Records that had not been uploaded are lost. This includes records acknowledged with acks=all,
@@ -69,14 +72,14 @@ corrupt; the output lists them.`,
 	flags.BoolVar(&o.onlyBroker, "only-broker", false, "single-broker cluster: skip the safety checks and fencing")
 	flags.BoolVar(&o.DryRun, "dry-run", false, "list the partitions without fencing or writing")
 	hideDefaults(cmd, "broker")
-	o.config.addFlags(cmd)
+	o.job.addFlags(cmd)
 	o.kafka.addFlags(cmd)
 	o.output.addFlag(cmd)
 	return cmd
 }
 
 func (o *restoreOptions) run(ctx context.Context, stdout, stderr io.Writer) error {
-	job, err := newRecoveryJob(ctx, o.config, stderr)
+	job, err := o.job.load(ctx, stderr)
 	if err != nil {
 		return err
 	}
@@ -101,10 +104,23 @@ func (o *restoreOptions) run(ctx context.Context, stdout, stderr io.Writer) erro
 	return finishRecovery(stdout, o.output, report, err)
 }
 
-func newRecoveryJob(ctx context.Context, flags configFlags, stderr io.Writer) (recovery.Job, error) {
-	c, err := flags.load(ctx)
+// recoveryFlags are the flags that restore and export share.
+type recoveryFlags struct {
+	config       configFlags
+	leaderEpochs map[string]int
+}
+
+func (f *recoveryFlags) addFlags(cmd *cobra.Command) {
+	f.config.addFlags(cmd)
+	cmd.Flags().StringToIntVar(&f.leaderEpochs, "leader-epoch", nil,
+		"use a partition's log as of this leader epoch, such as orders-3=5 (repeatable)")
+	hideDefaults(cmd, "leader-epoch")
+}
+
+func (f *recoveryFlags) load(ctx context.Context, stderr io.Writer) (recovery.Job, error) {
+	c, err := f.config.load(ctx)
 	progress := func(line func() string) func() { return showProgress(stderr, line) }
-	return recovery.Job{Config: c, Open: openZones, Progress: progress}, err
+	return recovery.Job{Config: c, Open: openZones, Progress: progress, LeaderEpochs: f.leaderEpochs}, err
 }
 
 // finishRecovery prints the result of a restore or export and returns the command's error.
@@ -138,6 +154,10 @@ func printRecovery(w io.Writer, r *recovery.Report) error {
 		t.add(p.Dir, fmt.Sprintf("%d to %d", p.First, p.Next-1), size(p.Bytes))
 		for _, m := range p.Missing {
 			fmt.Fprintf(&notes, "DATA LOSS: %s: offsets %d to %d are missing: %s\n", p.Dir, m.First, m.Last, m.Reason)
+		}
+		for _, s := range p.Superseded {
+			fmt.Fprintf(&notes, "WARNING: %s: the records at offsets %d to %d are superseded; to use them, pass "+
+				"--leader-epoch %s-%d=%d\n", p.Dir, s.First, s.Last, p.Topic, p.Partition, s.LeaderEpoch)
 		}
 		for _, offset := range p.OpenTransactions {
 			fmt.Fprintf(&notes, "WARNING: %s: the transaction at offset %d has no end marker\n", p.Dir, offset)

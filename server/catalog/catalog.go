@@ -101,9 +101,6 @@ func New(cluster string, store Store, unreplicatedOnly bool, filter func(*framev
 // Objects returns the number of objects indexed so far. It may be called concurrently with Read.
 func (c *Catalog) Objects() int64 { return c.objects.Load() }
 
-// Has reports whether the catalog contains any section of the partition.
-func (c *Catalog) Has(p Partition) bool { return c.partitions[p] != nil }
-
 // Read indexes all objects of the cluster. It fails if too few buckets are reachable for a complete listing.
 func (c *Catalog) Read(ctx context.Context) error { return c.walk(ctx, Root(c.cluster, nil), "") }
 

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/catalog"
 	"github.com/walbridge/walbridge/server/catalog/storedlog"
 	"github.com/walbridge/walbridge/server/recordbatch"
@@ -26,14 +27,32 @@ type Log struct {
 	Dir string
 	// Offsets selects the records to write. Batches are never split.
 	Offsets storedlog.Range
+	// Committed is the last high watermark that a leader with durable acks has published, or 0.
+	Committed int64
 }
 
 // Logs returns the catalog's logs, each selected from its log start offset to its end.
 func Logs(c *catalog.Catalog) (logs []Log) {
 	for _, l := range c.Logs() {
-		logs = append(logs, Log{Log: l, Offsets: storedlog.Range{First: l.Start, Last: math.MaxInt64 - 1}})
+		logs = append(logs, newLog(l, c.Pins.Of(l.TopicID, l.ID)))
 	}
 	return logs
+}
+
+// EmptyLog returns the log of a partition without stored records. It continues at the pin's log start offset.
+func EmptyLog(p catalog.Partition, pin *framev1.Pin) Log {
+	l := catalog.Log{Partition: p, Released: pin.GetFirstRequiredOffset()}
+	l.Start, l.Newest.Leader = pin.GetLogStartOffset(), &storedlog.Leader{}
+	l.Epochs = []storedlog.Epoch{{Epoch: pin.GetLeaderEpoch(), Start: l.Start}}
+	return newLog(l, pin)
+}
+
+func newLog(stored catalog.Log, pin *framev1.Pin) Log {
+	l := Log{Log: stored, Offsets: storedlog.Range{First: stored.Start, Last: math.MaxInt64 - 1}}
+	if pin.GetLeaderEpoch() >= l.Newest.Leader.Epoch {
+		l.Committed = pin.GetHighWatermark()
+	}
+	return l
 }
 
 // Path returns the partition directory.
@@ -54,50 +73,89 @@ type Result struct {
 	First int64 `json:"first_offset"`
 	Next  int64 `json:"next_offset"`
 	// Bytes is the total size of the record batches.
-	Bytes   int64         `json:"bytes"`
-	Missing []catalog.Gap `json:"missing"`
+	Bytes int64 `json:"bytes"`
+	// Missing lists the offsets from the log start offset on that are known to have existed, but were not written.
+	Missing    []catalog.Gap `json:"missing"`
+	Superseded []Superseded  `json:"superseded,omitempty"`
 	// OpenTransactions lists the first offsets of transactions without a commit or abort marker.
 	OpenTransactions []int64 `json:"open_transactions,omitempty"`
 	// highWatermark is the end of the quorum-durable records. Later records were never acknowledged.
 	highWatermark int64
 }
 
-// selectParts clips parts to l.Offsets, starting no earlier than next.
-func (l *Log) selectParts(all []storedlog.Part, next int64) (parts []storedlog.Part) {
-	for _, p := range all {
-		p.First, p.Last = max(p.First, l.Offsets.First, next), min(p.Last, l.Offsets.Last)
-		if p.First <= p.Last {
-			parts = append(parts, p)
+// Superseded is a range of stored records that a later leader truncated from the log. They were never acknowledged,
+// unless that leader had lost records.
+type Superseded struct {
+	storedlog.Range
+	// LeaderEpoch is that of the leader that stored them. A restore as of that epoch includes them.
+	LeaderEpoch int32 `json:"leader_epoch"`
+}
+
+// selected returns the stored offsets within l.Offsets.
+func (l *Log) selected() (ranges storedlog.Ranges) {
+	for _, r := range l.Stored() {
+		if both, ok := r.Intersect(l.Offsets); ok {
+			ranges = append(ranges, both)
 		}
 	}
-	return parts
+	return ranges
+}
+
+// superseded returns the selected offsets of the sections that contradict the log's leader epoch history.
+func (l *Log) superseded() (all []Superseded) {
+	byEpoch := map[int32]storedlog.Ranges{}
+	for _, s := range l.Sections {
+		if selected, ok := l.Offsets.Intersect(storedlog.Range{First: s.First, Last: s.Last}); ok {
+			kept := l.With([]storedlog.Section{s})
+			for _, r := range kept.Stored().Gaps(selected) {
+				byEpoch[s.Leader.Epoch] = byEpoch[s.Leader.Epoch].Add(r)
+			}
+		}
+	}
+	for _, epoch := range slices.Sorted(maps.Keys(byEpoch)) {
+		for _, r := range byEpoch[epoch] {
+			all = append(all, Superseded{r, epoch})
+		}
+	}
+	return all
+}
+
+// known returns the selected offsets up to the highest one that any leader has stored, committed or moved to tiered
+// storage, or that precedes the last leader epoch.
+func (l *Log) known() storedlog.Range {
+	end := max(l.Committed, l.Released, l.Epochs[len(l.Epochs)-1].Start)
+	for _, s := range l.Sections {
+		end = max(end, s.Last+1)
+	}
+	return storedlog.Range{First: l.Offsets.First, Last: min(l.Offsets.Last, end-1)}
 }
 
 // Plan returns the expected result of Write if all sections are readable. Bytes is an estimate.
 func (l *Log) Plan() Result {
-	w := l.result(l.Stored(), nil)
+	w := l.result(l.selected(), nil)
 	w.Bytes = l.Bytes(l.Offsets)
 	return w
 }
 
-// result reports the selected offsets that are not in have, using lost to explain the gaps.
+// result reports each selected offset that is known to have existed but is not in have, using lost to explain the gaps.
 func (l *Log) result(have storedlog.Ranges, lost []catalog.Gap) Result {
 	w := Result{
 		Topic: l.Topic, TopicID: l.TopicID.String(), Partition: l.ID, Dir: l.Path(), LogStart: l.Start,
-		First: l.Offsets.First, Next: l.Offsets.First, Missing: []catalog.Gap{},
+		First: l.Offsets.First, Next: l.Offsets.First, Missing: []catalog.Gap{}, Superseded: l.superseded(),
 	}
 	if len(have) > 0 {
-		w.First = max(w.First, have[0].First)
+		w.First, w.Next = max(w.First, have[0].First), have[len(have)-1].Last+1
 	}
-	parts := l.selectParts(l.Parts, 0)
-	if len(parts) == 0 {
-		return w
+	for _, s := range w.Superseded {
+		lost = slices.Insert(lost, 0, catalog.Gap{Range: s.Range, Reason: "truncated by a later leader"})
 	}
-	w.Next = parts[len(parts)-1].Last + 1
-	for _, gap := range have.Gaps(storedlog.Range{First: l.Offsets.First, Last: w.Next - 1}) {
+	if l.Released > l.Start { // These offsets are in tiered storage.
+		have = slices.Clone(have).Add(storedlog.Range{First: l.Start, Last: l.Released - 1})
+	}
+	for _, gap := range have.Gaps(l.known()) {
 		m := catalog.Gap{Range: gap, Reason: "not found in any reachable bucket"}
 		for _, s := range lost {
-			if s.First <= gap.Last && s.Last >= gap.First {
+			if _, overlaps := s.Intersect(gap); overlaps {
 				m.Reason = s.Reason
 			}
 		}
@@ -243,8 +301,8 @@ func (l *Log) finish(dir string, out *segmentWriter, lost []catalog.Gap) (Result
 
 // hasGaps reports whether selected offsets below next are stored but not in have.
 func (l *Log) hasGaps(have storedlog.Ranges, next int64) bool {
-	return slices.ContainsFunc(l.selectParts(l.Parts, 0), func(p storedlog.Part) bool {
-		return len(have.Gaps(storedlog.Range{First: p.First, Last: min(p.Last, next-1)})) > 0
+	return slices.ContainsFunc(l.selected(), func(r storedlog.Range) bool {
+		return len(have.Gaps(storedlog.Range{First: r.First, Last: min(r.Last, next-1)})) > 0
 	})
 }
 
@@ -266,7 +324,7 @@ func (w *Writer) writeChunk(c catalog.Chunk, out *segmentWriter) error {
 func (l *Log) writeMetadata(dir string, out *segmentWriter) error {
 	if len(out.written) == 0 {
 		// All records are deleted or lost. An empty segment prevents offset reuse.
-		if err := out.roll(l.Plan().Next); err != nil {
+		if err := out.roll(max(l.Offsets.First, l.known().Last+1)); err != nil {
 			return err
 		}
 		if err := out.finish(); err != nil {

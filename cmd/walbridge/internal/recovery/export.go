@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/catalog"
 	"github.com/walbridge/walbridge/server/restore"
 )
@@ -30,15 +29,13 @@ func (j Job) Export(ctx context.Context, o ExportOptions) (*Report, error) {
 		return nil, err
 	}
 	defer store.Close()
-	cat := catalog.New(j.Config.ClusterID, store, false, func(entry *framev1.Entry) bool {
-		return entry.GetTopic() == o.Topic && (o.Partition < 0 || entry.GetPartition() == o.Partition)
+	logs, cat, err := j.readLogs(ctx, store, false, func(p catalog.Partition) bool {
+		return p.Topic == o.Topic && (o.Partition < 0 || p.ID == o.Partition)
 	})
-	report, err := j.readCatalog(ctx, cat)
 	if err != nil {
 		return nil, err
 	}
-	logs, err := o.selectTopicID(restore.Logs(cat))
-	if err != nil {
+	if logs, err = o.selectTopicID(logs); err != nil {
 		return nil, err
 	}
 	for i := range logs {
@@ -52,6 +49,7 @@ func (j Job) Export(ctx context.Context, o ExportOptions) (*Report, error) {
 	}
 	w, stop := j.newWriter(store, logs)
 	defer stop()
+	report := newReport(cat)
 	report.Partitions, err = w.Write(ctx, logs)
 	return report.finish(err, true)
 }

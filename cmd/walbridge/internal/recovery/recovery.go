@@ -10,19 +10,22 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/quorum"
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/catalog"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/lifecycle/archive"
 	"github.com/walbridge/walbridge/server/restore"
 )
 
-// Job holds the dependencies of a restore or export. All fields are required.
+// Job holds the dependencies of a restore or export. All fields but LeaderEpochs are required.
 type Job struct {
 	Config *config.Config
 	// Open returns new buckets for the zones. The job closes them.
 	Open func([]config.Zone) []backends.Zone
 	// Progress displays a status line until stop is called. It may call line from another goroutine.
 	Progress func(line func() string) (stop func())
+	// LeaderEpochs maps partition names, such as orders-3, to the last leader epoch whose uploads are used.
+	LeaderEpochs map[string]int
 }
 
 // Report is the result of a job and the JSON output of its command.
@@ -31,7 +34,7 @@ type Report struct {
 	OK         bool             `json:"ok"`
 	DryRun     bool             `json:"dry_run,omitempty"`
 	Partitions []restore.Result `json:"partitions"`
-	// NotStored lists the broker's RF=1 partitions that have no data in the buckets.
+	// NotStored lists the broker's RF=1 partitions that have no data in the buckets, and whose end offset is unknown.
 	NotStored []string `json:"not_stored,omitempty"`
 	// Corrupt is the number of corrupt objects. Problems describes the first few.
 	Corrupt  int               `json:"corrupt"`
@@ -39,12 +42,17 @@ type Report struct {
 	Error    string            `json:"error,omitempty"`
 }
 
+func newReport(c *catalog.Catalog) *Report {
+	return &Report{Corrupt: c.Corrupt, Problems: append([]catalog.Problem{}, c.Problems...)}
+}
+
 // finish sets OK and Error. Open transactions block read_committed consumers of a restored log, but are harmless in an
 // export.
 func (r *Report) finish(err error, allowOpenTransactions bool) (*Report, error) {
-	r.OK = err == nil && r.Corrupt == 0 && !slices.ContainsFunc(r.Partitions, func(p restore.Result) bool {
+	isIncomplete := func(p restore.Result) bool {
 		return len(p.Missing) > 0 || len(p.OpenTransactions) > 0 && !allowOpenTransactions
-	})
+	}
+	r.OK = err == nil && r.Corrupt == 0 && len(r.NotStored) == 0 && !slices.ContainsFunc(r.Partitions, isIncomplete)
 	if err != nil {
 		r.Error = err.Error()
 	}
@@ -71,13 +79,29 @@ func (j Job) openStore() (catalog.Store, error) {
 	return &archive.TieredBucket{Bucket: zones, Archive: archived}, err
 }
 
-func (j Job) readCatalog(ctx context.Context, c *catalog.Catalog) (*Report, error) {
-	stop := j.Progress(func() string { return fmt.Sprintf("%d objects indexed", c.Objects()) })
-	defer stop()
+// readLogs returns the stored logs of the partitions that filter accepts, as of j.LeaderEpochs.
+func (j Job) readLogs(
+	ctx context.Context, store catalog.Store, unreplicatedOnly bool, filter func(catalog.Partition) bool,
+) ([]restore.Log, *catalog.Catalog, error) {
+	c := catalog.New(j.Config.ClusterID, store, unreplicatedOnly, func(e *framev1.Entry) bool {
+		p := catalog.PartitionOf(e)
+		epoch, limited := j.LeaderEpochs[p.String()]
+		return filter(p) && (!limited || int(e.GetLeaderEpoch()) <= epoch)
+	})
+	defer j.Progress(func() string { return fmt.Sprintf("%d objects indexed", c.Objects()) })()
 	if err := c.Read(ctx); err != nil {
-		return nil, fmt.Errorf("read object indexes: %w", err)
+		return nil, nil, fmt.Errorf("read object indexes: %w", err)
 	}
-	return &Report{Corrupt: c.Corrupt, Problems: append([]catalog.Problem{}, c.Problems...)}, nil
+	logs := restore.Logs(c)
+	for name, epoch := range j.LeaderEpochs {
+		i := slices.IndexFunc(logs, func(l restore.Log) bool { return l.String() == name })
+		if i < 0 {
+			return nil, nil, usageErrorf("--leader-epoch: no selected partition %s has data of epoch %d or earlier",
+				name, epoch)
+		}
+		logs[i].Committed = 0 // It may belong to a later leader.
+	}
+	return logs, c, nil
 }
 
 // newWriter returns a writer whose progress is displayed until stop is called.

@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/walbridge/walbridge/backends/quorum"
-	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/catalog"
 	"github.com/walbridge/walbridge/server/fence"
 	"github.com/walbridge/walbridge/server/incarnation"
@@ -41,16 +40,9 @@ func (j Job) Restore(ctx context.Context, o RestoreOptions) (*Report, error) {
 	}
 	var assigned map[catalog.Partition]bool
 	if o.Kafka != nil {
-		lost, epoch, err := b.LostPartitions(ctx, o.Kafka)
-		if err != nil {
+		var err error
+		if assigned, err = j.takeOver(ctx, o); err != nil {
 			return nil, err
-		}
-		assigned = lost
-		// Fence before reading, so that the catalog includes every acknowledged upload.
-		if !o.DryRun {
-			if err := j.fence(ctx, o, epoch); err != nil {
-				return nil, fmt.Errorf("fence the old broker: %w", err)
-			}
 		}
 	}
 	store, err := j.openStore()
@@ -62,30 +54,37 @@ func (j Job) Restore(ctx context.Context, o RestoreOptions) (*Report, error) {
 		return len(o.Partitions) == 0 || slices.Contains(o.Partitions, p.String())
 	}
 	topics := map[string]bool{}
-	cat := catalog.New(b.Cluster, store, true, func(e *framev1.Entry) bool {
-		p := catalog.PartitionOf(e)
+	logs, cat, err := j.readLogs(ctx, store, true, func(p catalog.Partition) bool {
 		if !wanted(p) {
 			return false
 		}
-		topics[e.GetTopic()] = true
+		topics[p.Topic] = true
 		return assigned == nil || assigned[p]
 	})
-	report, err := j.readCatalog(ctx, cat)
 	if err != nil {
 		return nil, err
 	}
 	if o.Kafka != nil {
-		if err = restore.CheckDescribeAccess(ctx, o.Kafka, slices.Sorted(maps.Keys(topics))); err != nil {
+		if err = checkDescribeAccess(ctx, o.Kafka, slices.Sorted(maps.Keys(topics))); err != nil {
 			return nil, err
 		}
 	}
-	for p := range assigned {
-		if wanted(p) && !cat.Has(p) {
+	for _, l := range logs {
+		delete(assigned, l.Partition)
+	}
+	report := newReport(cat)
+	for _, p := range slices.SortedFunc(maps.Keys(assigned), catalog.Partition.Compare) {
+		if !wanted(p) {
+			continue
+		}
+		pin := cat.Pins.Of(p.TopicID, p.ID)
+		if pin != nil {
+			logs = append(logs, restore.EmptyLog(p, pin))
+		}
+		if pin.GetHighWatermark() == 0 {
 			report.NotStored = append(report.NotStored, p.String())
 		}
 	}
-	slices.Sort(report.NotStored)
-	logs := restore.Logs(cat)
 	if assigned == nil {
 		logs = b.LastLedLogs(logs)
 	}
@@ -103,8 +102,32 @@ func (j Job) Restore(ctx context.Context, o RestoreOptions) (*Report, error) {
 	return report.finish(err, false)
 }
 
-// fence prevents broker epochs below epoch from getting further RF=1 uploads acknowledged.
-func (j Job) fence(ctx context.Context, o RestoreOptions, epoch int64) error {
+// takeOver checks that a restore is safe, and returns the broker's RF=1 partitions. Unless this is a dry run, it fences
+// the old broker, so that a catalog that is read afterwards includes every acknowledged upload.
+func (j Job) takeOver(ctx context.Context, o RestoreOptions) (map[catalog.Partition]bool, error) {
+	cluster, err := describeCluster(ctx, o.Kafka, o.BrokerID)
+	if err != nil {
+		return nil, err
+	}
+	if cluster.id != j.Config.ClusterID {
+		return nil, fmt.Errorf("the bootstrap server belongs to cluster %s, not %s", cluster.id, j.Config.ClusterID)
+	}
+	assigned, err := cluster.unreplicatedPartitions(o.BrokerID)
+	if err != nil || o.DryRun {
+		return assigned, err
+	}
+	if err := j.fence(ctx, o); err != nil {
+		return nil, fmt.Errorf("fence the old broker: %w", err)
+	}
+	return assigned, nil
+}
+
+// fence prevents all earlier registrations of the broker from getting further RF=1 uploads acknowledged.
+func (j Job) fence(ctx context.Context, o RestoreOptions) error {
+	epoch, err := nextBrokerEpoch(ctx, o.Kafka)
+	if err != nil {
+		return fmt.Errorf("describe the KRaft quorum: %w", err)
+	}
 	c := j.Config
 	zones, err := quorum.New(j.Open(c.Zones), quorum.Options{
 		Quorum: c.Quorum, ZoneTimeout: 10 * time.Second, ReadTimeout: 10 * time.Second,

@@ -1,0 +1,85 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/recovery"
+)
+
+func failoverCommand() *cobra.Command {
+	var f recovery.Failover
+	var kafka kafkaFlags
+	var output outputFormat
+	var timeout time.Duration
+	cmd := &cobra.Command{
+		Use:   "failover --broker ID --bootstrap-server HOST:PORT",
+		Short: "Move a dead broker's RF=1 partitions with durable acks to live brokers",
+		Long: `Reassign a dead broker's RF=1 partitions to live brokers and elect them. Each new leader fences the old
+one and recovers the log from the buckets, so no acknowledged record is lost. The command waits until
+all partitions are served, and chooses another target if one fails. If it is interrupted, run it again.
+
+It refuses to run until the controller has fenced the broker. A target must run the agent with durable
+acks for the topic. Partitions without such a target are listed and stay offline; the exit code is 1.
+
+The client needs Alter, Describe and DescribeConfigs on the cluster, and Describe and DescribeConfigs
+on all topics. It needs no access to the buckets.`,
+		Example: `  walbridge failover --broker 1 --bootstrap-server broker-2:9092 --dry-run
+  walbridge failover --broker 1 --bootstrap-server broker-2:9092 --to 2,3`,
+		Args: exactArgs(0),
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			if f.BrokerID < 0 || kafka.bootstrap == "" {
+				return usageErrorf("--broker and --bootstrap-server are required")
+			}
+			if f.Kafka, err = kafka.newClient(); err != nil {
+				return err
+			}
+			defer f.Kafka.Close()
+			f.Progress = func(line func() string) func() { return showProgress(cmd.ErrOrStderr(), line) }
+			ctx, cancel := context.WithTimeoutCause(cmd.Context(), timeout, fmt.Errorf("timed out after %v", timeout))
+			defer cancel()
+			report, err := f.Run(ctx)
+			switch {
+			case report == nil:
+				return err
+			case output == "json":
+				return errors.Join(err, printJSON(cmd.OutOrStdout(), report))
+			}
+			return errors.Join(err, printFailover(cmd.OutOrStdout(), report))
+		},
+	}
+	flags := cmd.Flags()
+	flags.Int32Var(&f.BrokerID, "broker", -1, "node.id of the dead broker (required)")
+	flags.Int32SliceVar(&f.Targets, "to", nil, "node.ids of the targets (default: all live brokers with durable acks)")
+	flags.BoolVar(&f.DryRun, "dry-run", false, "list the partitions and their targets without changing the cluster")
+	flags.DurationVar(&timeout, "timeout", 12*time.Hour, "how long to wait for the targets")
+	hideDefaults(cmd, "broker", "to")
+	kafka.addFlags(cmd)
+	output.addFlag(cmd)
+	return cmd
+}
+
+func printFailover(w io.Writer, r *recovery.FailoverReport) error {
+	t := table{header: "PARTITION\tTARGET\tSTATE"}
+	moved := 0
+	for _, m := range r.Partitions {
+		switch name := fmt.Sprintf("%s-%d", m.Topic, m.Partition); {
+		case m.Target < 0:
+			t.add(name, "none", "offline: no target has durable acks for this topic")
+		case r.DryRun:
+			t.add(name, m.Target, "would be moved")
+		case m.Done:
+			t.add(name, m.Target, "moved")
+			moved++
+		default:
+			t.add(name, m.Target, "in progress")
+		}
+	}
+	t.footer = fmt.Sprintf("%d of %d partitions moved", moved, len(r.Partitions))
+	return t.print(w)
+}
