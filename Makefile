@@ -126,7 +126,7 @@ format: generators ## format the Go, Java and protobuf sources
 	@buf format -w
 
 bench: build ## measure against a baseline [ONLY=core|s3|gcs|broker|relay|clients|lifecycle|restore|rf1] [PAIRS=1]
-	@$(if $(filter-out broker relay clients rf1,$(ONLY)),,$(MAKE) agent && $(HARNESS)/kafka/install $(lastword $(KAFKAS)))
+	@$(if $(filter-out broker relay clients restore rf1,$(ONLY)),,$(MAKE) agent && $(HARNESS)/kafka/install $(lastword $(KAFKAS)))
 	@$(if $(filter-out relay clients,$(ONLY)),,bench/clients/install $(lastword $(KAFKAS)))
 	@go build -o bin/bench ./bench
 	@bin/bench $(if $(ONLY),-only $(ONLY)) $(if $(PAIRS),-pairs $(PAIRS))

@@ -21,8 +21,15 @@ import (
 	"github.com/walbridge/walbridge/server/segment/segmenttest"
 )
 
-// restoreGroup compares the throughput of `walbridge restore` with that of cp.
 func restoreGroup(ctx context.Context) ([]Row, error) {
+	return runBenchmarks(ctx,
+		benchmark{[]string{"restore.throughput"}, restoreThroughputRows},
+		benchmark{[]string{"restore.failover_seconds"}, failoverRows},
+	)
+}
+
+// restoreThroughputRows compares the throughput of `walbridge restore` with that of cp.
+func restoreThroughputRows(ctx context.Context) ([]Row, error) {
 	dir, err := os.MkdirTemp("", "walbridge-restore-") // On a disk, as a broker's logs.
 	if err != nil {
 		return nil, err
