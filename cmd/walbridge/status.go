@@ -303,6 +303,9 @@ func (v *statusView) addAgent(a *walbridgev1.AgentStatus, connected bool) {
 	}
 	warn("risk of data loss: not restorable until the initial upload completes", r.GetUnrestorable())
 	warn("conflict: excluded topics that are uploaded because they have durable acks", r.GetConflictingTopics())
+	if ids := r.GetBrokersWithoutDurableAcks(); len(ids) > 0 {
+		v.add("WARNING", "risk of data loss: brokers %v lack the agent or walbridge.durable.acks.enable=true", ids)
+	}
 	blocked := v.addTable("BLOCKED\tLOG END\tREASON", maxListed)
 	for _, p := range r.GetBlockedPartitions() {
 		name, reason := fmt.Sprintf("%s-%d", p.GetTopic(), p.GetPartition()), cmp.Or(p.GetError(), "recovering")

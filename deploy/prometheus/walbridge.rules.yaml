@@ -62,6 +62,12 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "Partitions with durable acks on {{ $labels.instance }} are rejecting clients"}
 
+      - alert: WalbridgeBrokerWithoutDurableAcks
+        expr: max(walbridge_agent_brokers_without_durable_acks) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations: {summary: "{{ $value }} brokers lack the agent or durable acks; walbridge status lists them"}
+
       - alert: WalbridgeUnrestorablePartitions
         expr: walbridge_agent_unrestorable_partitions > 0
         for: 1h

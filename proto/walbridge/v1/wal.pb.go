@@ -1024,8 +1024,10 @@ type AgentReport struct {
 	DurableAcks bool `protobuf:"varint,50,opt,name=durable_acks,json=durableAcks,proto3" json:"durable_acks,omitempty"`
 	// The leader partitions that reject clients until they are recovered. At most 1,000.
 	BlockedPartitions []*BlockedPartition `protobuf:"bytes,51,rep,name=blocked_partitions,json=blockedPartitions,proto3" json:"blocked_partitions,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// The unfenced brokers that lack the agent or walbridge.durable.acks.enable, ascending. Empty if all of them do.
+	BrokersWithoutDurableAcks []int32 `protobuf:"varint,60,rep,packed,name=brokers_without_durable_acks,json=brokersWithoutDurableAcks,proto3" json:"brokers_without_durable_acks,omitempty"`
+	unknownFields             protoimpl.UnknownFields
+	sizeCache                 protoimpl.SizeCache
 }
 
 func (x *AgentReport) Reset() {
@@ -1131,6 +1133,13 @@ func (x *AgentReport) GetDurableAcks() bool {
 func (x *AgentReport) GetBlockedPartitions() []*BlockedPartition {
 	if x != nil {
 		return x.BlockedPartitions
+	}
+	return nil
+}
+
+func (x *AgentReport) GetBrokersWithoutDurableAcks() []int32 {
+	if x != nil {
+		return x.BrokersWithoutDurableAcks
 	}
 	return nil
 }
@@ -1356,8 +1365,8 @@ type AgentStatus struct {
 	// Set if the daemon rejected a broker with a different cluster id or broker id in the last minute, or if the broker's
 	// rack contradicts the daemon's local zone.
 	IdentityMismatch string `protobuf:"bytes,3,opt,name=identity_mismatch,json=identityMismatch,proto3" json:"identity_mismatch,omitempty"`
-	// Whether partitions with durable acks reject records: the report lists some, or the agent has stopped reporting, as it
-	// does when its upload is disabled.
+	// Whether partitions with durable acks reject records: the report lists some, or the agent has stopped reporting,
+	// as it does when its upload is disabled.
 	Blocked       bool `protobuf:"varint,50,opt,name=blocked,proto3" json:"blocked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2817,7 +2826,7 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
 	"\tbroker_id\x18\x02 \x01(\x05R\bbrokerId\x121\n" +
 	"\x06report\x18\x03 \x01(\v2\x19.walbridge.v1.AgentReportR\x06report\"\x15\n" +
-	"\x13ReportAgentResponse\"\x94\x04\n" +
+	"\x13ReportAgentResponse\"\xd5\x04\n" +
 	"\vAgentReport\x12#\n" +
 	"\ragent_version\x18\x01 \x01(\tR\fagentVersion\x12#\n" +
 	"\rkafka_version\x18\x02 \x01(\tR\fkafkaVersion\x12\x19\n" +
@@ -2832,7 +2841,8 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\funrestorable\x18\b \x03(\tR\funrestorable\x12-\n" +
 	"\x12conflicting_topics\x18\t \x03(\tR\x11conflictingTopics\x12!\n" +
 	"\fdurable_acks\x182 \x01(\bR\vdurableAcks\x12M\n" +
-	"\x12blocked_partitions\x183 \x03(\v2\x1e.walbridge.v1.BlockedPartitionR\x11blockedPartitions\"\xc2\x01\n" +
+	"\x12blocked_partitions\x183 \x03(\v2\x1e.walbridge.v1.BlockedPartitionR\x11blockedPartitions\x12?\n" +
+	"\x1cbrokers_without_durable_acks\x18< \x03(\x05R\x19brokersWithoutDurableAcks\"\xc2\x01\n" +
 	"\x10BlockedPartition\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12!\n" +

@@ -6,8 +6,10 @@ import org.apache.kafka.common.errors.NotLeaderOrFollowerException;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
+import java.time.Duration;
 import java.util.Arrays;
 import java.util.List;
+import java.util.concurrent.locks.LockSupport;
 import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 
@@ -20,6 +22,12 @@ public final class AckEvents {
     /** The broker property that lists the logs, as topic-partition:epoch, whose recovery may lose records. */
     public static final String ACCEPT_LOSS = "walbridge.durable.accept.loss";
 
+    /** The supported feature in the registration of a broker with durable acks. It is never finalized. */
+    static final String FEATURE = "walbridge.durable.acks";
+
+    /** Bounds the delay of a broker whose partitions are in a failed log directory. */
+    private static final Duration ASSIGNMENT_TIMEOUT = Duration.ofSeconds(20);
+    private static final Duration ASSIGNMENT_POLL_INTERVAL = Duration.ofMillis(50);
     private static final Logger LOG = LoggerFactory.getLogger(AckEvents.class);
 
     /** Null if durable acks are disabled. */
@@ -75,6 +83,24 @@ public final class AckEvents {
     public static boolean isLeaderless(String topic, int partition) {
         DurableAcks current = acks;
         return current != null && current.metadata().exists(topic, partition);
+    }
+
+    /** Whether this broker runs with durable acks. It is known before the broker registers. */
+    public static boolean isActive() {
+        return acks != null;
+    }
+
+    /**
+     * Delays the startup until the controller knows the new log directories of this broker's partitions. It elects a
+     * broker when it unfences it, but only for partitions in known directories, and not when it learns them later. So
+     * after a disk replacement, RF=1 partitions could otherwise stay offline.
+     */
+    public static void awaitDirectoryAssignments() {
+        DurableAcks current = acks;
+        long deadline = System.nanoTime() + ASSIGNMENT_TIMEOUT.toNanos();
+        while (current != null && current.metadata().hasReplicaInLostDirectory() && System.nanoTime() - deadline < 0) {
+            LockSupport.parkNanos(ASSIGNMENT_POLL_INTERVAL.toNanos());
+        }
     }
 
     /** Called when the ReplicaManager is created, before the broker leads any partition. */

@@ -8,6 +8,7 @@ import org.apache.kafka.clients.NetworkClient;
 import org.apache.kafka.common.Node;
 import org.apache.kafka.common.config.ConfigDef;
 import org.apache.kafka.common.memory.MemoryPool;
+import org.apache.kafka.common.message.BrokerRegistrationRequestData;
 import org.apache.kafka.common.network.ChannelMetadataRegistry;
 import org.apache.kafka.common.network.KafkaChannel;
 import org.apache.kafka.common.network.Selector;
@@ -19,6 +20,7 @@ import java.io.IOException;
 import java.net.InetSocketAddress;
 import java.nio.channels.SelectionKey;
 import java.nio.channels.SocketChannel;
+import java.util.Collection;
 import java.util.Deque;
 import java.util.Optional;
 
@@ -151,6 +153,31 @@ final class Advices {
             if (leader.isEmpty() && AckEvents.isLeaderless(topic, partition)) {
                 leader = Optional.of(Node.noNode());
             }
+        }
+    }
+
+    /** For the constructor of BrokerRegistrationRequest.Builder. Every broker's metadata gets the registration. */
+    static final class Registering {
+        private Registering() {}
+
+        @Advice.OnMethodEnter(suppress = Throwable.class)
+        static void enter(@Advice.Argument(0) BrokerRegistrationRequestData request) {
+            if (AckEvents.isActive()) {
+                // Not through the collection's own type, because its superclass moved in 4.4.
+                Collection<BrokerRegistrationRequestData.Feature> features = request.features();
+                features.add(new BrokerRegistrationRequestData.Feature().setName(AckEvents.FEATURE)
+                        .setMaxSupportedVersion((short) 1));
+            }
+        }
+    }
+
+    /** For BrokerLifecycleManager.setReadyToUnfence. */
+    static final class Unfencing {
+        private Unfencing() {}
+
+        @Advice.OnMethodEnter(suppress = Throwable.class)
+        static void enter() {
+            AckEvents.awaitDirectoryAssignments();
         }
     }
 

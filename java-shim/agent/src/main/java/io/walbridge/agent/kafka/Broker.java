@@ -47,6 +47,9 @@ public interface Broker {
     /** The ids of the brokers that are not fenced. */
     List<Integer> liveBrokers();
 
+    /** Whether a broker of the cluster ran the agent with durable acks when it last registered. */
+    boolean supportsDurableAcks(int brokerId);
+
     /** The configuration that is set on the topic, unparsed and without defaults. */
     Map<?, ?> topicConfig(String topic);
 

@@ -40,9 +40,7 @@ class BrokerMetadata {
     /** See {@link Broker#hasStarted}. */
     boolean hasStarted() {
         return started || HookCallException.call(() -> {
-            Object image = image();
-            Object registration =
-                    (Object) hooks.registration.invokeExact((Object) hooks.cluster.invokeExact(image), brokerId());
+            Object registration = brokerRegistration(brokerId());
             // Stale metadata has the unfenced registration of the previous process, with an older epoch.
             if (registration == null || (boolean) hooks.isFenced.invokeExact(registration)
                     || (long) hooks.registrationEpoch.invokeExact(registration) != epoch()) {
@@ -96,6 +94,41 @@ class BrokerMetadata {
             }
             return live;
         });
+    }
+
+    /** See {@link Broker#supportsDurableAcks}. */
+    boolean supportsDurableAcks(int broker) {
+        return HookCallException.call(() -> {
+            Object registration = brokerRegistration(broker);
+            return registration != null && ((Map<?, ?>) (Object) hooks.supportedFeatures.invokeExact(registration))
+                    .containsKey(AckEvents.FEATURE);
+        });
+    }
+
+    /** Whether the metadata places one of this broker's replicas in a log directory that it has not registered. */
+    boolean hasReplicaInLostDirectory() {
+        return HookCallException.call(() -> {
+            Object self = brokerRegistration(brokerId());
+            Object topics = (Object) hooks.topics.invokeExact(image());
+            for (Object topic : ((Map<?, ?>) (Object) hooks.topicsById.invokeExact(topics)).values()) {
+                for (Object partition : ((Map<?, ?>) (Object) hooks.partitions.invokeExact(topic)).values()) {
+                    int[] replicas = (int[]) (Object) hooks.replicas.invokeExact(partition);
+                    Object[] directories = (Object[]) (Object) hooks.directories.invokeExact(partition);
+                    for (int i = 0; i < replicas.length && self != null; i++) {
+                        if (replicas[i] == brokerId()
+                                && !(boolean) hooks.hasOnlineDir.invokeExact(self, directories[i])) {
+                            return true;
+                        }
+                    }
+                }
+            }
+            return false;
+        });
+    }
+
+    /** Returns a BrokerRegistration, or null. */
+    private Object brokerRegistration(int broker) throws Throwable {
+        return (Object) hooks.registration.invokeExact((Object) hooks.cluster.invokeExact(image()), broker);
     }
 
     /** The ConfigurationsImage. Kafka replaces it only when a topic's or broker's configuration changes. */

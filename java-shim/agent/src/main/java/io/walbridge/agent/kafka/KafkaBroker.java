@@ -186,6 +186,11 @@ public final class KafkaBroker implements Broker {
     }
 
     @Override
+    public boolean supportsDurableAcks(int broker) {
+        return metadata.supportsDurableAcks(broker);
+    }
+
+    @Override
     public Map<?, ?> topicConfig(String topic) {
         return metadata.topicConfig(topic);
     }

@@ -85,6 +85,7 @@ final class KafkaHooks extends HookResolver {
     final MethodHandle partitions = method(topicImage, "partitions", Map.class);
     private final Class<?> partitionRegistration = type("org.apache.kafka.metadata.PartitionRegistration");
     final MethodHandle replicas = getter(partitionRegistration, "replicas", int[].class);
+    final MethodHandle directories = getter(partitionRegistration, "directories", Uuid[].class);
     final MethodHandle addingReplicas = getter(partitionRegistration, "addingReplicas", int[].class);
     final MethodHandle removingReplicas = getter(partitionRegistration, "removingReplicas", int[].class);
 
@@ -103,6 +104,8 @@ final class KafkaHooks extends HookResolver {
     final MethodHandle registration = method(clusterImage, "broker", brokerRegistration, int.class);
     final MethodHandle registrationEpoch = method(brokerRegistration, "epoch", long.class);
     final MethodHandle isFenced = method(brokerRegistration, "fenced", boolean.class);
+    final MethodHandle supportedFeatures = method(brokerRegistration, "supportedFeatures", Map.class);
+    final MethodHandle hasOnlineDir = method(brokerRegistration, "hasOnlineDir", boolean.class, Uuid.class);
 
     // A partition and its replicas.
     private final Class<?> partition = type("kafka.cluster.Partition");
@@ -192,7 +195,13 @@ final class KafkaHooks extends HookResolver {
                         Advices.RaisingHighWatermark.class),
                 // The transaction coordinator looks up the destination of a marker. The class moved here in 4.3.
                 new WovenMethod("org.apache.kafka.metadata.KRaftMetadataCache", "getPartitionLeaderEndpoint",
-                        Advices.FindingLeader.class));
+                        Advices.FindingLeader.class),
+                // The broker registers, and later asks to be unfenced. The second class moved in 4.3.
+                new WovenMethod("org.apache.kafka.common.requests.BrokerRegistrationRequest$Builder", "<init>",
+                        Advices.Registering.class),
+                new WovenMethod("kafka.server.BrokerLifecycleManager", "setReadyToUnfence", Advices.Unfencing.class),
+                new WovenMethod("org.apache.kafka.server.BrokerLifecycleManager", "setReadyToUnfence",
+                        Advices.Unfencing.class));
 
         final Class<?> partition = type("kafka.cluster.Partition");
         private final Class<?> unifiedLog = type(

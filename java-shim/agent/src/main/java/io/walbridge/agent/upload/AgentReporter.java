@@ -11,6 +11,7 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 import java.time.Duration;
+import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 
@@ -27,6 +28,7 @@ final class AgentReporter implements WorkerLoop.Step {
     private static final Logger LOG = LoggerFactory.getLogger(AgentReporter.class);
 
     private final Daemon daemon;
+    private final Broker broker;
     private final AgentReport agent;
     private final RemoteWalManager manager;
     private final UploadMetrics metrics;
@@ -41,6 +43,7 @@ final class AgentReporter implements WorkerLoop.Step {
 
     AgentReporter(Daemon daemon, Broker broker, RemoteWalManager manager, UploadMetrics metrics) {
         this.daemon = daemon;
+        this.broker = broker;
         this.manager = manager;
         this.metrics = metrics;
         AgentReport.Builder constant = AgentReport.newBuilder()
@@ -66,6 +69,11 @@ final class AgentReporter implements WorkerLoop.Step {
         manager.unrestorable().limit(MAX_NAMES).forEach(report::addUnrestorable);
         manager.conflictingTopics().limit(MAX_NAMES).forEach(report::addConflictingTopics);
         manager.blocked().limit(MAX_NAMES).forEach(report::addBlockedPartitions);
+        List<Integer> live = broker.liveBrokers();
+        if (live.stream().anyMatch(broker::supportsDurableAcks)) {
+            live.stream().filter(id -> !broker.supportsDurableAcks(id)).sorted()
+                    .forEach(report::addBrokersWithoutDurableAcks);
+        }
         AgentReport withoutLag = report.build();
         // After a failed upload the daemon may have restarted and lost the report.
         long failed = metrics.failures();

@@ -109,6 +109,11 @@ public final class FakeBroker implements Broker {
     }
 
     @Override
+    public boolean supportsDurableAcks(int brokerId) {
+        return durableAcks;
+    }
+
+    @Override
     public Map<?, ?> topicConfig(String topic) {
         return topicConfigs.getOrDefault(topic, Map.of());
     }

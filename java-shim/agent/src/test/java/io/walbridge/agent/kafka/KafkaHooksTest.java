@@ -47,9 +47,9 @@ class KafkaHooksTest {
                         KafkaHooks.ForPipelining.WOVEN).flatMap(List::stream).toList()) {
                     assertTrue(canBeWoven(loader, method), method.toString());
                 }
-                assertEquals(kafka.version().matches("4\\.[012]\\..*") ? 6 : 7,
+                assertEquals(kafka.version().matches("4\\.[012]\\..*") ? 8 : 9,
                         KafkaHooks.ForAcks.WOVEN.stream().filter(method -> canBeWoven(loader, method)).count(),
-                        "all except those of one UnifiedLog and, before 4.3, KRaftMetadataCache");
+                        "all except those of moved classes and, before 4.3, KRaftMetadataCache");
             }
         }));
     }
