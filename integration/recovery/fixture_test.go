@@ -64,6 +64,14 @@ func newClient(t *testing.T, c *fixture.Cluster, opts ...kgo.Opt) *kgo.Client {
 // controller returns the only broker that is also a controller.
 func controller(c *fixture.Cluster) *kafka.Broker { return c.Zones[len(c.Zones)-1].Broker }
 
+// peerOf returns the last broker with another ID.
+func peerOf(c *fixture.Cluster, b *kafka.Broker) *kafka.Broker {
+	if last := controller(c); last.ID != b.ID {
+		return last
+	}
+	return c.Zones[len(c.Zones)-2].Broker
+}
+
 // createTopic creates an RF=1 topic with one partition per given leader. It has Kafka's minimum segment size, so that
 // its logs roll.
 func createTopic(t *testing.T, c *fixture.Cluster, topic string, leaders ...int32) {
@@ -93,7 +101,10 @@ func stopAndVerify(t *testing.T, producers ...*load.Steady) {
 // awaitSessionExpiry waits until the controller has fenced the broker.
 func awaitSessionExpiry(t *testing.T, c *fixture.Cluster, b *kafka.Broker) {
 	t.Helper()
-	seed := newClient(t, c).SeedBrokers()[0]
+	client, err := kafka.NewClient([]string{peerOf(c, b).Address()})
+	require.NoError(t, err)
+	defer client.Close()
+	seed := client.SeedBrokers()[0]
 	fixture.Eventually(t, "the broker's session expires", func(ctx context.Context) error {
 		metadata, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, seed)
 		if err != nil {

@@ -97,7 +97,7 @@ func testUnflushedDataLoss(t *testing.T, c *fixture.Cluster) {
 	stopAndVerify(t, producers...)
 }
 
-// damageLog truncates the active segment at a random position and deletes some offset and time indexes.
+// damageLog truncates the active segment at a random position, often 0, and deletes some indexes.
 func damageLog(t *testing.T, random *rand.Rand, dir string) (discardedBytes int64) {
 	t.Helper()
 	files, err := os.ReadDir(dir)
@@ -115,7 +115,7 @@ func damageLog(t *testing.T, random *rand.Rand, dir string) (discardedBytes int6
 	}
 	info, err := os.Stat(active)
 	require.NoError(t, err)
-	keep := random.Int64N(info.Size() + 1)
+	keep := max(0, random.Int64N(info.Size()+1)-info.Size()/3)
 	require.NoError(t, os.Truncate(active, keep))
 	return info.Size() - keep
 }

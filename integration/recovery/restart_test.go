@@ -41,7 +41,7 @@ func TestRecoveryAfterRestart(t *testing.T) {
 
 	t.Run("slow start with static configuration", func(t *testing.T) {
 		topics := n.losePower(t, "durable-static")
-		n.startSlowly(t)
+		startSlowly(t, n.broker)
 		n.checkRecovered(t, topics)
 	})
 	// The agent does not upload a recovered log again, so the next recovery needs objects older than the checkpoint.
@@ -66,7 +66,7 @@ func TestRecoveryAfterRestart(t *testing.T) {
 		n.configure(t, topicsKey, "durable-.*")
 		n.broker.Properties[topicsKey] = ""
 		topics := n.losePower(t, "durable-topics")
-		n.startSlowly(t)
+		startSlowly(t, n.broker)
 		n.checkRecovered(t, topics)
 	})
 	t.Run("upload enabled dynamically", func(t *testing.T) {
@@ -237,17 +237,17 @@ func (n *node) truncate(t *testing.T, topics []string) {
 
 // startSlowly starts the broker and stalls log loading until it has registered, as a large amount of data would. The
 // stall comes from a FIFO in place of a checkpoint file.
-func (n *node) startSlowly(t *testing.T) {
+func startSlowly(t *testing.T, broker *kafka.Broker) {
 	t.Helper()
 	const registered = "Successfully registered broker"
-	before := countLogged(t, n.broker, registered)
-	checkpoint := filepath.Join(n.broker.LogDirs[0], "log-start-offset-checkpoint")
+	before := countLogged(t, broker, registered)
+	checkpoint := filepath.Join(broker.LogDirs[0], "log-start-offset-checkpoint")
 	require.NoError(t, os.Remove(checkpoint))
 	require.NoError(t, syscall.Mkfifo(checkpoint, 0o600))
 	started := make(chan error, 1)
-	go func() { started <- n.broker.Start(t.Context()) }()
+	go func() { started <- broker.Start(t.Context()) }()
 	fixture.Eventually(t, "the broker registers while it loads its logs", func(context.Context) error {
-		if countLogged(t, n.broker, registered) == before {
+		if countLogged(t, broker, registered) == before {
 			return errors.New("not registered")
 		}
 		fifo, err := os.OpenFile(checkpoint, os.O_WRONLY|syscall.O_NONBLOCK, 0) // Fails until the broker reads it.

@@ -120,7 +120,8 @@ func (b *Broker) PID() int { return b.process.PID() }
 // ExitErr returns nil while the broker is running, and afterwards its exit status and the tail of its log.
 func (b *Broker) ExitErr() error { return b.process.ExitErr() }
 
-func (b *Broker) format(ctx context.Context) error {
+// Format formats the log directories that are empty or missing. The broker must be stopped.
+func (b *Broker) Format(ctx context.Context) error {
 	if err := b.writeProperties(); err != nil {
 		return err
 	}
@@ -137,7 +138,7 @@ func (b *Broker) format(ctx context.Context) error {
 		// This JVM runs for a second, so the optimizing compiler is not worth it.
 		Args: []string{"-Xmx128m", "-XX:TieredStopAtLevel=1", "-Dlog4j2.configurationFile=" + b.log4j(),
 			"-cp", classPath, "kafka.tools.StorageTool", "format", "--cluster-id", b.cluster.ID,
-			"--release-version", b.cluster.release(), "--config", b.propertiesFile()},
+			"--release-version", b.cluster.release(), "--config", b.propertiesFile(), "--ignore-formatted"},
 		Log: b.LogFile(),
 	}
 	spec.Args = slices.Concat(b.classArchiveOptions(), spec.Args, b.cluster.cfg.Format)

@@ -116,7 +116,7 @@ func New(ctx context.Context, cfg Config) (*Cluster, error) {
 	}
 	group, ctx := errgroup.WithContext(ctx)
 	for _, b := range c.Brokers {
-		group.Go(func() error { return b.format(ctx) })
+		group.Go(func() error { return b.Format(ctx) })
 	}
 	return c, group.Wait()
 }

@@ -1,0 +1,220 @@
+//go:build integration
+
+package recovery_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/walbridge/walbridge/integration/harness/await"
+	"github.com/walbridge/walbridge/integration/harness/fixture"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
+	"github.com/walbridge/walbridge/integration/harness/sim"
+	"github.com/walbridge/walbridge/integration/harness/testbed"
+)
+
+func TestFailover(t *testing.T) {
+	w := startWorkload(t, kafka.Config{OneController: true}, 1, 1)
+	first, second, third := w.Zones[0], w.Zones[1], w.Zones[2]
+	all := func(z *testbed.Zone) []int { return slices.Repeat([]int{z.Broker.ID}, len(w.partitions)) }
+	_, err := w.failover(t.Context(), first)
+	require.ErrorContains(t, err, "the broker is in the cluster")
+
+	w.run(t, "frozen broker", func(t *testing.T) {
+		require.Equal(t, all(second), w.failOverFrozen(t, first, "--to=2"))
+		require.NoError(t, w.awaitReplicas(t.Context(), 2))
+	})
+	require.NoError(t, w.ExitErr(), "fencing a partition must not halt a broker")
+
+	w.run(t, "killed broker, interrupted command and killed target", func(t *testing.T) {
+		kill(second)
+		require.ElementsMatch(t, []int{1, 1, 3, 3}, w.requireFailover(t, second, "--dry-run"))
+		require.NoError(t, w.awaitReplicas(t.Context(), 2))
+
+		require.NoError(t, first.Daemon.Pause()) // The target cannot finish its recovery.
+		ctx, interrupt := context.WithCancel(t.Context())
+		result := make(chan error, 1)
+		go func() { _, err := w.failover(ctx, second, "--to=1"); result <- err }()
+		require.NoError(t, w.awaitPartitions(ctx, func(p kadm.PartitionDetail) bool { return p.Leader == 1 }))
+		interrupt()
+		require.Error(t, <-result)
+
+		require.NoError(t, first.Daemon.Resume())
+		segment := filepath.Join(first.Broker.LogDirs[0], idempotentTopic+"-0", "00000000000000000000.log")
+		fixture.Eventually(t, "the target appends recovered records", func(context.Context) error {
+			info, err := os.Stat(segment)
+			if err == nil && info.Size() == 0 {
+				return errors.New("the log is empty")
+			}
+			return err
+		})
+		kill(first)
+		awaitSessionExpiry(t, w.Cluster, first.Broker)
+		require.Equal(t, all(third), w.requireFailover(t, second))
+		require.NoError(t, w.awaitReplicas(t.Context(), 3))
+	})
+
+	w.run(t, "broker without durable acks", func(t *testing.T) {
+		first.Broker.Properties[durableAcksKey] = "false"
+		start(t, first)
+		_, err := w.failover(t.Context(), second, "--to=1")
+		require.ErrorContains(t, err, "target 1 is not a live broker that runs the agent")
+		fixture.Eventually(t, "status reports the broker", func(ctx context.Context) error {
+			status, err := third.Status(ctx)
+			if got := status.GetAgent().GetReport().GetBrokersWithoutDurableAcks(); !slices.Equal(got, []int32{1}) {
+				return errors.Join(err, fmt.Errorf("brokers without durable acks: %v", got))
+			}
+			return nil
+		})
+	})
+	w.verify(t)
+}
+
+// awaitReplicas waits until the broker is the only replica of all partitions.
+func (w *workload) awaitReplicas(ctx context.Context, broker int32) error {
+	return w.awaitPartitions(ctx, func(p kadm.PartitionDetail) bool {
+		return slices.Equal(p.Replicas, []int32{broker})
+	})
+}
+
+func (w *workload) awaitPartitions(ctx context.Context, expected func(kadm.PartitionDetail) bool) error {
+	return await.Until(ctx, time.Minute, "the partitions have moved", func(ctx context.Context) error {
+		topics, err := w.Admin().ListTopics(ctx, workloadTopics...)
+		topics.EachPartition(func(p kadm.PartitionDetail) {
+			if !expected(p) {
+				err = fmt.Errorf("%+v", p)
+			}
+		})
+		return err
+	})
+}
+
+// TestEmptyDiskRecovery wipes the disks of a combined broker and controller, which must recover without an operator.
+func TestEmptyDiskRecovery(t *testing.T) {
+	w := startWorkload(t, kafka.Config{LogDirs: 2}, 1, 1, 2)
+	z := w.Zones[0]
+	w.run(t, "all disks", func(t *testing.T) { restartWithout(t, z, z.Broker.LogDirs...) })
+	w.run(t, "one JBOD disk", func(t *testing.T) { restartWithout(t, z, z.Broker.LogDirs[1]) })
+	w.verify(t)
+}
+
+// TestDurabilityChaos injects every fault once in random order, and repeats this for MINUTES in the soak tier. One
+// bucket is unreachable during every other fault. All brokers are controllers too.
+func TestDurabilityChaos(t *testing.T) {
+	c := chaos{startWorkload(t, kafka.Config{LogDirs: 2}, 1, 2, 3), rand.New(rand.NewPCG(sim.Seed(t), 0))}
+	faults := []struct {
+		name   string
+		inject func(*testing.T, *testbed.Zone)
+	}{
+		{"power loss and slow start", c.slowRestart},
+		{"power loss of all brokers and controllers", c.restartCluster},
+		{"disk loss", c.loseDisks},
+		{"reassignment", c.reassign},
+		{"failover", c.failOver},
+		{"dynamic configuration", c.reconfigure},
+	}
+	end := time.Now()
+	if fixture.Soak() {
+		end = end.Add(fixture.SoakDuration(t))
+	}
+	for round := 0; round == 0 || time.Now().Before(end); round++ {
+		for i, n := range c.random.Perm(len(faults)) {
+			bucket := c.Buckets[c.random.IntN(len(c.Buckets))]
+			if i%2 == 1 {
+				t.Logf("bucket %s is unreachable", bucket.Bucket())
+				bucket.Inject(outage)
+			}
+			c.run(t, faults[n].name, func(t *testing.T) { faults[n].inject(t, c.randomLeader(t)) })
+			bucket.Heal()
+			require.NoError(t, c.ExitErr())
+		}
+	}
+	c.verify(t)
+}
+
+type chaos struct {
+	*workload
+	random *rand.Rand
+}
+
+// randomLeader returns the zone that leads a random partition.
+func (c chaos) randomLeader(t *testing.T) *testbed.Zone {
+	p := c.partitions[c.random.IntN(len(c.partitions))]
+	var leader int32
+	require.NoError(t, c.awaitPartitions(t.Context(), func(d kadm.PartitionDetail) bool {
+		if d.Topic == p.Topic && d.Partition == p.ID {
+			leader = d.Leader
+		}
+		return d.Leader > 0
+	}))
+	t.Logf("victim: broker %d", leader)
+	return c.Zones[leader-1]
+}
+
+// losePower kills hosts and discards the unflushed ends of their RF=1 logs.
+func (c chaos) losePower(t *testing.T, zones ...*testbed.Zone) {
+	kill(zones...)
+	for _, z := range zones {
+		for _, dir := range z.Broker.LogDirs {
+			logs, err := filepath.Glob(filepath.Join(dir, "durable-*-[0-9]"))
+			require.NoError(t, err)
+			for _, log := range logs {
+				damageLog(t, c.random, log)
+			}
+		}
+		require.NoError(t, z.Daemon.Start(t.Context()))
+	}
+}
+
+func (c chaos) slowRestart(t *testing.T, z *testbed.Zone) {
+	c.losePower(t, z)
+	startSlowly(t, z.Broker)
+}
+
+func (c chaos) restartCluster(t *testing.T, _ *testbed.Zone) {
+	c.losePower(t, c.Zones...)
+	require.NoError(t, c.Cluster.Cluster.Start(t.Context()))
+}
+
+func (c chaos) loseDisks(t *testing.T, z *testbed.Zone) {
+	dirs := z.Broker.LogDirs
+	restartWithout(t, z, [][]string{dirs, dirs[:1], dirs[1:]}[c.random.IntN(3)]...)
+}
+
+// reassign moves a topic to another broker. The faults that follow hit a log that this broker did not upload.
+func (c chaos) reassign(t *testing.T, z *testbed.Zone) {
+	topic := workloadTopics[c.random.IntN(len(workloadTopics))]
+	require.NoError(t, c.Reassign(t.Context(), topic, int32(z.Broker.ID%len(c.Zones)+1)))
+}
+
+func (c chaos) failOver(t *testing.T, z *testbed.Zone) {
+	if c.random.IntN(2) == 0 {
+		require.NotEmpty(t, c.failOverFrozen(t, z))
+		return
+	}
+	kill(z)
+	require.NotEmpty(t, c.requireFailover(t, z))
+	start(t, z)
+}
+
+// reconfigure restarts the upload. From its next start on, the broker depends on the dynamic configuration.
+func (c chaos) reconfigure(t *testing.T, z *testbed.Zone) {
+	for _, enable := range []string{"false", "true"} {
+		require.NoError(t, kafka.Configure(t.Context(), c.Admin(), []kadm.AlterConfig{
+			{Name: enableKey, Value: &enable},
+			{Name: topicsKey, Value: new(fmt.Sprint("durable-.*,other-", c.random.Int()))},
+		}))
+		time.Sleep(time.Duration(c.random.Int64N(int64(2 * time.Second))))
+	}
+	z.Broker.Properties[enableKey], z.Broker.Properties[topicsKey] = "false", ""
+}
