@@ -50,8 +50,8 @@ func failoverRows(ctx context.Context) ([]Row, error) {
 		_, err := execute(exec.CommandContext(ctx, binary, args...))
 		return err
 	}
-	err = await.Until(ctx, time.Minute, "broker 1 is fenced", func(context.Context) error { return failover("--dry-run") })
-	if err != nil {
+	dryRun := func(context.Context) error { return failover("--dry-run") }
+	if err := await.Until(ctx, time.Minute, "broker 1 is fenced", dryRun); err != nil {
 		return nil, err
 	}
 	start, done := time.Now(), make(chan error, 1)

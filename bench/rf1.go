@@ -97,7 +97,9 @@ func (b *bucketLatencies) take() float64 {
 
 // produceSequentially produces one block with one record in flight, and returns the p50 and p99 latency in ms.
 func produceSequentially(ctx context.Context, bed *testbed.Testbed, topic string) ([]float64, error) {
-	s, err := load.StartSteady(load.SteadyConfig{Client: bed.Client(), Topic: topic, Partitions: 1, Rate: 1e4, Bytes: 1000})
+	s, err := load.StartSteady(load.SteadyConfig{
+		Client: bed.Client(), Topic: topic, Partitions: 1, Rate: 1e4, Bytes: 1000,
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -106,7 +106,7 @@ func TestRestoreAsOfLeaderEpoch(t *testing.T) {
 	storeLog(t, zones, 1, 0, log, 9)
 	storeLog(t, zones, 1, 2, segmenttest.Batch(0, 2, 2, 5), 1)
 	args := []string{"restore", "--config", config, "--only-broker", "--log-dir", dir}
-	out := expect(t, exitCorrupt, "offsets 2 to 9 are missing: truncated by a later leader", append(args, "--dry-run")...)
+	out := expect(t, exitCorrupt, "2 to 9 are missing: truncated by a later leader", append(args, "--dry-run")...)
 	require.Contains(t, out, "offsets 0 to 9 are superseded; to use them, pass --leader-epoch orders-0=0")
 	expect(t, exitUsage, "no selected partition orders-1", append(args, "--leader-epoch", "orders-1=0")...)
 	expect(t, exitOK, "orders-0  0 to 9", append(args, "--leader-epoch", "orders-0=0")...)

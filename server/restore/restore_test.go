@@ -137,7 +137,8 @@ func TestRestoreBroker(t *testing.T) {
 	requireOffsets(t, r, 16)
 	require.EqualValues(t, 1, r.First)
 	require.Equal(t, []Superseded{{offsets(8, 9), 0}}, r.Superseded)
-	f.requireLog(batch(0, 0), batch(0, 2), batch(0, 4), batch(0, 6), batch(2, 8), batch(2, 10), batch(2, 12), batch(2, 14))
+	f.requireLog(batch(0, 0), batch(0, 2), batch(0, 4), batch(0, 6),
+		batch(2, 8), batch(2, 10), batch(2, 12), batch(2, 14))
 	require.Subset(t, f.files(), map[string]string{
 		"orders-0/leader-epoch-checkpoint": "0\n2\n0 0\n2 8\n",
 		"orders-0/partition.metadata":      "version: 0\ntopic_id: " + catalog.TopicID(catalogtest.TopicID).String(),

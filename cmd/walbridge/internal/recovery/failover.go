@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// topicsKey is the broker property that selects the topics with durable acks. DescribeConfigs returns its value only
-	// if the broker runs the agent with durable acks.
+	// topicsKey is the broker property that selects the topics with durable acks. DescribeConfigs returns its value
+	// only if the broker runs the agent with durable acks.
 	topicsKey = "walbridge.upload.topics"
 	// noTarget is the target of a partition that no broker can recover.
 	noTarget = -1
@@ -148,7 +148,9 @@ func (p partitionState) needsFailover(broker int32) bool {
 
 // plan returns the moves, and indexes them in f.moves.
 func (f *Failover) plan(ctx context.Context, cluster *clusterState) ([]Move, error) {
-	partitions := slices.DeleteFunc(cluster.partitions, func(p partitionState) bool { return !p.needsFailover(f.BrokerID) })
+	partitions := slices.DeleteFunc(cluster.partitions, func(p partitionState) bool {
+		return !p.needsFailover(f.BrokerID)
+	})
 	topics := kadm.TopicsSet{}
 	for _, p := range partitions {
 		topics.Add(p.Topic)
@@ -192,25 +194,26 @@ func (f *Failover) execute(ctx context.Context) error {
 	var pending, recovered atomic.Int64
 	pending.Store(int64(len(f.moves)))
 	defer f.Progress(func() string {
-		return fmt.Sprintf("%d of %d partitions to go, %d MiB on the targets", pending.Load(), len(f.moves), recovered.Load()>>20)
+		return fmt.Sprintf("%d of %d partitions to go, %d MiB on the targets",
+			pending.Load(), len(f.moves), recovered.Load()>>20)
 	})()
 	for {
 		n, err := f.step(ctx)
-		if kafkaErr, ok := errors.AsType[*kerr.Error](err); ok && !kafkaErr.Retriable || errors.Is(err, errBrokerAlive) {
+		kafkaErr, isKafkaErr := errors.AsType[*kerr.Error](err)
+		switch {
+		case isKafkaErr && !kafkaErr.Retriable, errors.Is(err, errBrokerAlive):
 			return err
-		}
-		if n == 0 && err == nil {
+		case err == nil && n == 0:
 			return nil
-		}
-		if err == nil {
+		case err == nil:
 			pending.Store(int64(n))
 			recovered.Store(f.bytesOnTargets(ctx))
 		}
 		select {
 		case <-time.After(pollInterval):
 		case <-ctx.Done():
-			return errors.Join(fmt.Errorf("%w. The targets continue to recover, and walbridge status on a target shows "+
-				"what blocks it. Repeat this command to complete the failover", context.Cause(ctx)), err)
+			return errors.Join(fmt.Errorf("%w. The targets continue to recover; walbridge status shows what "+
+				"blocks them. Repeat this command to complete the failover", context.Cause(ctx)), err)
 		}
 	}
 }
@@ -253,11 +256,11 @@ func (f *Failover) step(ctx context.Context) (pending int, err error) {
 				pending--
 				continue
 			}
-			// If the target was already a replica, Kafka still waits for the replica that an earlier reassignment added.
+			// If the target was already a replica, Kafka still waits for the one that an earlier reassignment added.
 			if slices.ContainsFunc(p.adding, func(id int32) bool { return id != leader }) {
 				revert.CancelAssign(p.Topic, p.Partition)
 			}
-			assign.Assign(p.Topic, p.Partition, []int32{leader}) // Kafka checks for completion only on a change request.
+			assign.Assign(p.Topic, p.Partition, []int32{leader}) // Kafka checks for completion only on a change.
 		}
 	}
 	admin := kadm.NewClient(f.Kafka)
