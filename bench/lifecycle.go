@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/quorum"
 	"github.com/walbridge/walbridge/backends/s3"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/incarnation"
@@ -64,14 +65,19 @@ func (p oldIncarnation) last() string { return p.object(int(incarnationAge/time.
 // runGC runs one GC pass without a rate limit, and returns the number of deleted objects.
 func runGC(ctx context.Context, b *s3.Bucket) (uint64, error) {
 	now := time.Now()
+	store, err := quorum.New([]backends.Zone{{Name: "a", Bucket: b}}, quorum.Relaxed)
+	if err != nil {
+		return 0, err
+	}
 	s := gc.New(gc.Options{
 		ClusterID: clusterID, BrokerID: 1, Zones: []backends.Zone{{Name: "a", Bucket: b}}, Quorum: 1,
+		Store:        store,
 		Clock:        incarnation.NewClock(now),
 		Incarnations: map[uint32]incarnation.Kind{uint32(now.Sub(incarnation.Time(0)) / time.Second): incarnation.Replicated},
-		Retention:    time.Hour, MaxOpenTime: 3 * time.Minute, Pins: func() *gc.RetentionPins { return nil },
+		Retention:    time.Hour, MaxOpenTime: 3 * time.Minute, Report: func() gc.Report { return gc.Report{} },
 		DeletesPerSecond: 1e9,
 	})
-	_, err := s.Collect(ctx)
+	_, err = s.Collect(ctx)
 	return s.Status().Zones[0].Deleted, err
 }
 

@@ -91,6 +91,7 @@ var groups = []struct {
 	{"clients", clientsGroup},
 	{"lifecycle", lifecycleGroup},
 	{"restore", restoreGroup},
+	{"restore", catalogGroup},
 	{"rf1", rf1Group},
 }
 

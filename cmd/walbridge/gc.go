@@ -28,7 +28,7 @@ func gcCommand() *cobra.Command {
 		Long: `Run a garbage collection pass in the daemon. The daemon also runs one every minute.
 
 For each one-minute window of stored data, gc prints whether it is retained or expired, and why.
-To delete the data of a decommissioned broker, use purge.`,
+To delete data regardless of its retention, use purge.`,
 		Example: "  walbridge gc --dry-run",
 		Args:    exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -47,6 +47,7 @@ To delete the data of a decommissioned broker, use purge.`,
 // gcWindow is one line of the JSON output.
 type gcWindow struct {
 	Window      time.Time `json:"window"`
+	Broker      int32     `json:"broker"`
 	Incarnation uint32    `json:"incarnation"`
 	Kind        string    `json:"kind"`
 	Expired     bool      `json:"expired"`
@@ -63,7 +64,7 @@ func (o *gcOptions) run(ctx context.Context, w io.Writer) error {
 	if err != nil {
 		return o.daemon.Explain(err)
 	}
-	t := table{header: "WINDOW\tSTATE\tKIND\tINCARNATION\tREASON"}
+	t := table{header: "WINDOW\tSTATE\tKIND\tBROKER\tINCARNATION\tREASON"}
 	counts := map[string]int{}
 	for {
 		r, err := stream.Recv()
@@ -73,7 +74,9 @@ func (o *gcOptions) run(ctx context.Context, w io.Writer) error {
 		if err != nil {
 			return errors.Join(t.print(w), o.daemon.Explain(err))
 		}
-		v := gcWindow{r.GetWindow().AsTime(), r.GetIncarnation(), r.GetKind(), r.GetExpired(), r.GetReason()}
+		v := gcWindow{
+			r.GetWindow().AsTime(), r.GetBrokerId(), r.GetIncarnation(), r.GetKind(), r.GetExpired(), r.GetReason(),
+		}
 		if o.output == "json" {
 			if err := printJSON(w, v); err != nil {
 				return err
@@ -85,7 +88,7 @@ func (o *gcOptions) run(ctx context.Context, w io.Writer) error {
 			state = "expired"
 		}
 		counts[state]++
-		t.add(v.Window.Format(windowLayout), state, v.Kind, v.Incarnation, v.Reason)
+		t.add(v.Window.Format(windowLayout), state, v.Kind, v.Broker, v.Incarnation, v.Reason)
 	}
 	if o.output == "text" {
 		t.footer = fmt.Sprintf("%d windows retained, %d expired", counts["retained"], counts["expired"])

@@ -338,6 +338,6 @@ func (v *statusView) addGC(s *walbridgev1.GCStatus) {
 		}
 	}
 	if a := s.GetArchive(); a.GetPendingWindows() > 0 || a.GetLastError() != "" {
-		v.add("archive", "%d windows pending: %s", a.GetPendingWindows(), cmp.Or(a.GetLastError(), "in progress"))
+		v.add("RF=1 data", "%d windows to archive; %s", a.GetPendingWindows(), cmp.Or(a.GetLastError(), "in progress"))
 	}
 }

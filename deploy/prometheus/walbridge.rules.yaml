@@ -74,6 +74,18 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} has stopped deleting expired objects"}
 
+      - alert: WalbridgeDeletesFailing
+        expr: increase(walbridge_gc_failed_deletes_total[10m]) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} cannot delete expired objects in {{ $labels.zone }}"}
+
+      - alert: WalbridgeRetentionFailing
+        expr: walbridge_gc_unreplicated_failing == 1
+        for: 90m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} cannot expire or compact RF=1 data"}
+
       - alert: WalbridgeArchiveBacklog
         expr: walbridge_gc_archive_pending_windows > 60
         for: 1h

@@ -30,6 +30,10 @@ tests:
       - {series: 'walbridge_agent_unrestorable_partitions{instance="a"}', values: '1x120'}
       - {series: 'walbridge_gc_halted{instance="a"}', values: '1x120'}
       - {series: 'walbridge_gc_halted{instance="b"}', values: '0x120'}
+      - {series: 'walbridge_gc_failed_deletes_total{instance="a", zone="zone-a"}', values: '0+1x120'}
+      - {series: 'walbridge_gc_failed_deletes_total{instance="a", zone="zone-b"}', values: '3x120'}
+      - {series: 'walbridge_gc_unreplicated_failing{instance="a"}', values: '1x120'}
+      - {series: 'walbridge_gc_unreplicated_failing{instance="b"}', values: '0x120'}
       - {series: 'walbridge_gc_archive_pending_windows{instance="a"}', values: '1+1x120'}
       - {series: 'walbridge_gc_archive_pending_windows{instance="b"}', values: '2x120'}
       - {series: 'kafka_server_ReplicaFetcherManager_Value{instance="a", name="FailedPartitionsCount"}', values: '2x120'}
@@ -92,6 +96,16 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
             exp_annotations: {summary: "a has stopped deleting expired objects"}
+      - alertname: WalbridgeDeletesFailing
+        eval_time: 2h
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, zone: zone-a}
+            exp_annotations: {summary: "a cannot delete expired objects in zone-a"}
+      - alertname: WalbridgeRetentionFailing
+        eval_time: 2h
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations: {summary: "a cannot expire or compact RF=1 data"}
       - alertname: WalbridgeArchiveBacklog
         eval_time: 2h
         exp_alerts:

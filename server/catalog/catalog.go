@@ -13,11 +13,13 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/walbridge/walbridge/backends"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/incarnation"
 )
 
@@ -106,6 +108,25 @@ func (c *Catalog) Has(p Partition) bool { return c.partitions[p] != nil }
 
 // Read indexes all objects of the cluster. It fails if too few buckets are reachable for a complete listing.
 func (c *Catalog) Read(ctx context.Context) error { return c.walk(ctx, Root(c.cluster, nil), "") }
+
+// minOpenTime is a lower bound for maxOpenTime, in case an earlier daemon was configured differently.
+const minOpenTime = 5 * time.Minute
+
+// ReadSince is like Read for one broker's objects that may contain frames written since oldest was opened. maxOpenTime
+// is how long an object accepts frames. If oldest is nil, all of the broker's objects are read.
+func (c *Catalog) ReadSince(
+	ctx context.Context, broker int32, oldest *frame.ObjectID, maxOpenTime time.Duration,
+) error {
+	since := ""
+	if oldest != nil {
+		first := *oldest
+		if err := first.ULID.SetTime(oldest.ULID.Time() - uint64(max(maxOpenTime, minOpenTime).Milliseconds())); err != nil {
+			return err
+		}
+		since = path.Dir(first.Name(c.cluster))
+	}
+	return c.walk(ctx, Root(c.cluster, &broker), since)
+}
 
 // errReplicated stops the scan of an incarnation that contains no RF=1 data.
 var errReplicated = errors.New("the incarnation contains only replicated data")

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"slices"
 	"testing"
 	"time"
 
@@ -48,46 +47,50 @@ func TestReadCoalescing(t *testing.T) {
 		"a 0-10: 2@0",
 		"c 10-20: 1@10",
 	}
-	if !slices.Equal(got, want) {
-		t.Errorf("got\n%q, want\n%q", got, want)
-	}
+	require.Equal(t, want, got)
 }
 
-// Archived sections can exceed maxReadAheadBytes.
-func TestReadTailOversizedSection(t *testing.T) {
-	f := catalogtest.New(t)
-	f.PutFrame(nil, f.Section(0, segmenttest.BatchOf(make([]byte, maxReadAheadBytes), 0, 1, 0, 5), 0, 0))
-	f.PutBatches(0, 1, 1, nil)
-	logs := readLogs(t, f)
-	if offsets, lost := tailOffsets(t, f, logs[0]); !slices.Equal(offsets, []int64{0, 1}) || len(lost) > 0 {
-		t.Errorf("base offsets = %d, lost = %v", offsets, lost)
-	}
-}
-
-// tailOffsets returns the base offsets of a log's readable batches, and the lost ranges.
-func tailOffsets(t *testing.T, f *catalogtest.Fixture, l Log) (offsets []int64, lost []storedlog.Range) {
+// readOffsets returns the base offsets of a log's readable batches, and the lost chunks.
+func readOffsets(t *testing.T, store Store, l Log) (offsets []int64, lost []Chunk) {
 	t.Helper()
-	err := l.ReadTail(t.Context(), f.Quorum(), l.Parts, func(m Gap) { lost = append(lost, m.Range) }, func(b []byte) error {
-		for _, h := range recordbatch.All(b) {
+	all := []Selection{{&l, storedlog.Range{Last: 1 << 60}}}
+	require.NoError(t, ReadBatches(t.Context(), store, all, func(_ int, c Chunk) error {
+		if c.Lost != nil {
+			lost = append(lost, c)
+		}
+		for _, h := range recordbatch.All(c.Batches) {
 			offsets = append(offsets, h.BaseOffset)
 		}
 		return nil
-	})
-	require.NoError(t, err)
+	}))
 	return offsets, lost
 }
 
+// Compacted sections can exceed the read-ahead.
+func TestReadOversizedSection(t *testing.T) {
+	f := catalogtest.New(t)
+	f.PutFrame(nil, f.Section(0, segmenttest.BatchOf(make([]byte, maxReadAheadBytes), 0, 1, 0, 5), 0, 0))
+	f.PutBatches(0, 1, 1, nil)
+	offsets, lost := readOffsets(t, f.Quorum(), readLogs(t, f)[0])
+	require.Equal(t, []int64{0, 1}, offsets)
+	require.Empty(t, lost)
+}
+
 // Unrecoverable corruption must not block a partition forever.
-func TestReadTailSkipsLostSections(t *testing.T) {
+func TestReadSkipsLostSections(t *testing.T) {
 	f := catalogtest.New(t)
 	f.PutBatches(0, 0, 1, nil)
 	f.PutBatches(0, 2, 2, catalogtest.Corrupt(0, 1, 2))
 	f.PutBatches(0, 4, 1, nil) // Duplicates the second corrupt batch.
 	f.PutBatches(0, 6, 1, nil)
-	logs := readLogs(t, f)
-	offsets, lost := tailOffsets(t, f, logs[0])
-	if !slices.Equal(offsets, []int64{0, 4, 6}) || !slices.Equal(lost, []storedlog.Range{{First: 2, Last: 3}}) {
-		t.Errorf("base offsets = %d, lost = %v", offsets, lost)
+	f.PutBatches(0, 8, 1, nil)
+	f.PutFrame(nil, f.Section(0, segmenttest.Batch(8, 2, 0, 4), 8, 9)) // Conflicts with the previous section.
+	offsets, lost := readOffsets(t, f.Quorum(), readLogs(t, f)[0])
+	require.Equal(t, []int64{0, 4, 6}, offsets)
+	require.Len(t, lost, 2)
+	for i, first := range []int64{2, 8} {
+		require.Equal(t, Chunk{storedlog.Range{First: first, Last: first + 1}, nil, lost[i].Lost, true}, lost[i])
+		require.ErrorIs(t, lost[i].Lost, backends.ErrChecksum)
 	}
 }
 
@@ -98,8 +101,8 @@ func (unreadableBucket) ReadAt(context.Context, string, []byte, int64) error {
 	return errors.New("timeout")
 }
 
-// A frame that missed the quorum is retried in another object. Without a retry, it ends the tail.
-func TestReadTailUsesRetriedFrame(t *testing.T) {
+// A frame that missed the quorum is retried in another object. Without a retry, it was never acknowledged.
+func TestReadUsesRetriedFrame(t *testing.T) {
 	f := catalogtest.New(t)
 	f.PutBatches(0, 0, 1, nil)
 	only := func(zone int, object []byte) []byte {
@@ -113,9 +116,10 @@ func TestReadTailUsesRetriedFrame(t *testing.T) {
 	f.PutBatches(0, 4, 1, only)
 	logs := readLogs(t, f)
 	f.Buckets[0] = unreadableBucket{f.Buckets[0]}
-	if offsets, lost := tailOffsets(t, f, logs[0]); !slices.Equal(offsets, []int64{0, 2}) || len(lost) > 0 {
-		t.Errorf("base offsets = %d, lost = %v", offsets, lost)
-	}
+	offsets, lost := readOffsets(t, f.Quorum(), logs[0])
+	require.Equal(t, []int64{0, 2}, offsets)
+	require.Len(t, lost, 1)
+	require.False(t, lost[0].Durable)
 }
 
 func TestReadRequiresQuorum(t *testing.T) {
@@ -125,9 +129,7 @@ func TestReadRequiresQuorum(t *testing.T) {
 	plan.Set(faulty.Faults{Fail: 1, Err: errors.New("down")}, faulty.List)
 	f.Buckets[0], f.Buckets[1] = faulty.Wrap(f.Buckets[0], plan), faulty.Wrap(f.Buckets[1], plan)
 	c := New(catalogtest.Cluster, f.Quorum(), true, func(*framev1.Entry) bool { return true })
-	if err := c.Read(t.Context()); err == nil {
-		t.Errorf("Read succeeded with one of three buckets: %v", c.Logs())
-	}
+	require.Error(t, c.Read(t.Context()))
 }
 
 // An old object may receive frames after a newer one was opened.
@@ -140,35 +142,20 @@ func TestReadSinceIncludesLongLivedObjects(t *testing.T) {
 	}
 	for maxOpenTime, want := range map[time.Duration]int{time.Minute: 0, 10 * time.Minute: 1} {
 		c := New(catalogtest.Cluster, f.Quorum(), true, func(*framev1.Entry) bool { return true })
-		if err := c.ReadSince(t.Context(), 1, &newest, maxOpenTime); err != nil || len(c.Logs()) != want {
-			t.Errorf("open for %v: %d logs, want %d, %v", maxOpenTime, len(c.Logs()), want, err)
-		}
+		require.NoError(t, c.ReadSince(t.Context(), 1, &newest, maxOpenTime))
+		require.Len(t, c.Logs(), want, maxOpenTime)
 	}
 }
 
-func TestDurableEnd(t *testing.T) {
-	const now = 8 // One above catalogtest.Incarnation.
+func TestDurable(t *testing.T) {
 	f := catalogtest.New(t)
-	f.PutBatches(0, 0, 2, nil)
-	f.PutBatches(0, 4, 2, nil)
-	check := func(from int64, before uint32, want int64) {
-		t.Helper()
-		logs := readLogs(t, f)
-		if got := logs[0].DurableEnd(from, before); got != want {
-			t.Errorf("DurableEnd(%d) = %d, want %d", from, got, want)
-		}
-	}
-	check(0, now, 8)
-	check(0, now-1, 0)
+	f.PutBatches(0, 0, 4, nil)
 	f.PutBatches(0, 8, 2, catalogtest.OnlyIn(1))
-	f.PutBatches(0, 12, 2, nil)
-	check(0, now, 8)
-	check(2, now, 8)
-	check(12, now, 16)
 	f.PutBatches(0, 8, 2, catalogtest.OnlyIn(2)) // Two uploads with one replica each are not a quorum.
-	check(0, now, 8)
+	f.PutBatches(0, 12, 2, nil)
+	require.Equal(t, storedlog.Ranges{{Last: 7}, {First: 12, Last: 15}}, readLogs(t, f)[0].Durable())
 	f.PutBatches(0, 8, 2, nil)
-	check(0, now, 16)
+	require.Equal(t, storedlog.Ranges{{Last: 15}}, readLogs(t, f)[0].Durable())
 }
 
 func readLogs(t *testing.T, f *catalogtest.Fixture) []Log {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -39,13 +40,14 @@ func fetchSection(t *testing.T, f *Fetcher, x frame.Extent, ref SectionRef) erro
 
 type countingStore struct {
 	Store
-	reads, bytes int
+	reads, bytes atomic.Int64
 }
 
 func (s *countingStore) ReadValid(
 	ctx context.Context, name string, n int, off int64, valid func([]byte) error,
 ) ([]byte, error) {
-	s.reads, s.bytes = s.reads+1, s.bytes+n
+	s.reads.Add(1)
+	s.bytes.Add(int64(n))
 	return s.Store.ReadValid(ctx, name, n, off, valid)
 }
 
@@ -58,8 +60,8 @@ func TestFetchReadsIndexOnce(t *testing.T) {
 	for _, ref := range refs {
 		require.NoError(t, fetchSection(t, fetcher, x, ref))
 	}
-	require.Equal(t, 2+len(refs), store.reads)
-	require.Equal(t, indexReadAhead+int(x.Length), store.bytes)
+	require.EqualValues(t, 2+len(refs), store.reads.Load())
+	require.EqualValues(t, indexReadAhead+x.Length, store.bytes.Load())
 }
 
 func TestFetchNeverServesCorruptData(t *testing.T) {

@@ -108,9 +108,6 @@ func (p *Pins) Of(topic TopicID, partition int32) *framev1.Pin {
 	return p.latest[partitionKey{topic, partition}]
 }
 
-// HasBroker reports whether the broker has stored pins.
-func (p *Pins) HasBroker(broker int32) bool { return p.sets[broker] != nil }
-
 // Retains reports whether a section that is past the retention period must be kept. If in doubt, it must.
 func (p *Pins) Retains(e *framev1.Entry) bool {
 	topic := TopicID(e.GetTopicId())

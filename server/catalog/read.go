@@ -17,7 +17,9 @@ import (
 
 // Frames yields the frames of an object from any bucket that has them. It stops without an error at a truncated frame,
 // which cannot have been acknowledged. Other errors are those of frame.Scan.
-func Frames(ctx context.Context, store Store, object backends.Object, depth frame.Depth) iter.Seq2[frame.Scanned, error] {
+func Frames(
+	ctx context.Context, store Store, object backends.Object, depth frame.Depth,
+) iter.Seq2[frame.Scanned, error] {
 	r := &objectReader{ctx: ctx, store: store, Object: object, readAhead: indexScanReadAhead}
 	if depth == frame.Whole {
 		r.readAhead = fullScanReadAhead

@@ -31,16 +31,24 @@ func ListWindow(ctx context.Context, b backends.Bucket, dir string) (*Window, er
 		if err != nil {
 			return nil, err
 		}
-		if _, _, err := frame.ParseName(o.Name); err == nil {
-			w.Objects = append(w.Objects, o)
-		} else if path.Dir(o.Name) == dir && strings.HasPrefix(path.Base(o.Name), summaryPrefix) {
+		if isSummary(o.Name) {
 			w.Summaries = append(w.Summaries, o)
+		} else if IsWindowObject(o.Name) {
+			w.Objects = append(w.Objects, o)
 		}
 	}
 	slices.SortFunc(w.Objects, func(x, y backends.Object) int { return strings.Compare(x.Name, y.Name) })
 	w.Objects = slices.CompactFunc(w.Objects, func(x, y backends.Object) bool { return x.Name == y.Name })
 	return w, nil
 }
+
+// IsWindowObject reports whether an object in a window's directory is a data object or a summary.
+func IsWindowObject(name string) bool {
+	_, _, err := frame.ParseName(name)
+	return err == nil || isSummary(name)
+}
+
+func isSummary(name string) bool { return strings.HasPrefix(path.Base(name), summaryPrefix) }
 
 // Names returns the names of the data objects and summaries.
 func (w *Window) Names() (names []string) {

@@ -29,21 +29,18 @@ func TestFetchFromArchive(t *testing.T) {
 	id := frame.ObjectID{Broker: broker, Incarnation: uint32(origin.Sub(incarnation.Time(0)).Seconds())}
 	id.ULID = ulid.MustNew(ulid.Timestamp(origin.Add(time.Minute)), ulid.DefaultEntropy())
 	var r testDaemon
+	var stored *frame.Frame
 	s := start(t, func(o *daemon.Options) {
 		o.Archive = archive
 		for _, z := range o.Zones {
 			r.zones = append(r.zones, z.Bucket)
 		}
-		r.put(t, id)
+		stored = r.put(t, id)
 		last := id // GC derives the minimum age of the first object from this one.
 		last.ULID = ulid.MustNew(ulid.Timestamp(origin.Add(4*time.Hour)), ulid.DefaultEntropy())
 		r.put(t, last)
 	})
-	stream, err := s.client.ListCombinedSegments(t.Context(), &walbridgev1.ListCombinedSegmentsRequest{})
-	var stored *walbridgev1.ListCombinedSegmentsResponse
-	for err == nil && stored.GetObject() != id.Name(cluster) { // It may already be archived.
-		stored, err = stream.Recv()
-	}
+	extent, err := stored.Extent(id, 0).AppendBinary(nil)
 	require.NoError(t, err)
 	eventually(t, "the object has left the zones", func() bool {
 		pass, gcErr := s.client.RunGC(t.Context(), &walbridgev1.RunGCRequest{})
@@ -54,10 +51,10 @@ func TestFetchFromArchive(t *testing.T) {
 			return z.ReadAt(t.Context(), id.Name(cluster), make([]byte, 1), 0) == nil
 		})
 	})
-	e := stored.GetIndex().GetEntries()[0]
+	e := stored.Index.GetEntries()[0]
 	read := func(last int64) ([]byte, error) {
 		stream, err := s.client.FetchLogSegment(t.Context(), &walbridgev1.FetchLogSegmentRequest{
-			Extent: stored.GetExtent(), Range: &walbridgev1.EntryRange{
+			Extent: extent, Range: &walbridgev1.EntryRange{
 				Entry:   &walbridgev1.EntryLocation{Position: e.GetPosition(), Length: e.GetLength()},
 				TopicId: e.GetTopicId(), Partition: e.GetPartition(), EndPosition: 1 << 30,
 				BaseOffset: e.GetBaseOffset(), LastOffset: last,
@@ -77,7 +74,7 @@ func TestFetchFromArchive(t *testing.T) {
 	if _, err := read(e.GetLastOffset() + 1); status.Code(err) != codes.NotFound {
 		t.Errorf("offsets that were never stored: %v", err)
 	}
-	if got := s.list(t, &walbridgev1.ListCombinedSegmentsRequest{}); len(got) != 2 || got[0] == stored.GetObject() {
+	if got := s.list(t, &walbridgev1.ListCombinedSegmentsRequest{}); len(got) != 2 || got[0] == id.Name(cluster) {
 		t.Errorf("the archive is not listed: %q", got)
 	}
 }

@@ -25,7 +25,6 @@ import (
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/incarnation"
 	"github.com/walbridge/walbridge/server/lifecycle/archive"
-	"github.com/walbridge/walbridge/server/lifecycle/gc"
 	"github.com/walbridge/walbridge/server/lifecycle/repair"
 	"github.com/walbridge/walbridge/server/recovery"
 	"github.com/walbridge/walbridge/server/relay"
@@ -110,14 +109,14 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 	}
 	defer func() { err = errors.Join(err, zones.Close()) }()
 	stored := rpc.Bucket(zones)
-	var archived *gc.Archive
 	if opts.Archive != nil {
-		var tiered *archive.TieredBucket
-		if tiered, archived, err = newArchive(opts, zones); err != nil {
+		var archived *quorum.Bucket
+		archived, err = quorum.New([]backends.Zone{{Name: config.ArchiveName, Bucket: opts.Archive}}, quorum.Relaxed)
+		if err != nil {
 			return err
 		}
-		defer tiered.Archive.Close()
-		stored = tiered
+		defer archived.Close()
+		stored = &archive.TieredBucket{Bucket: zones, Archive: archived}
 	}
 	var running components
 	defer running.stop()
@@ -170,7 +169,10 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 		return err
 	}
 	running.start(repairer.Run)
-	collector := newCollector(opts, clock, numbers, service.RetentionPins, archived, repairer)
+	collector, err := newCollector(opts, clock, numbers, stored, service.RetentionPins, repairer)
+	if err != nil {
+		return err
+	}
 	running.start(collector.Run)
 	service.Open(rpc.Store{
 		Incarnation: unreplicated, Copier: copier,

@@ -4,11 +4,12 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/backends"
-	"github.com/walbridge/walbridge/backends/quorum"
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/catalog"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/incarnation"
-	"github.com/walbridge/walbridge/server/lifecycle/archive"
+	"github.com/walbridge/walbridge/server/lifecycle/compact"
 	"github.com/walbridge/walbridge/server/lifecycle/gc"
 	"github.com/walbridge/walbridge/server/lifecycle/repair"
 )
@@ -23,33 +24,33 @@ func relayedLifetime(c *config.Config) time.Duration {
 	return gc.RelayedRetention + maxOpenTime(c) + gc.Interval
 }
 
-func newCollector(opts Options, clock incarnation.Clock, numbers map[incarnation.Kind]uint32,
-	_ func() *walbridgev1.RetentionPins, archived *gc.Archive, repairer *repair.Repairer,
-) *gc.Collector {
+func newCollector(opts Options, clock incarnation.Clock, numbers map[incarnation.Kind]uint32, store catalog.Store,
+	pins func() *walbridgev1.RetentionPins, repairer *repair.Repairer,
+) (*gc.Collector, error) {
 	c, kinds := opts.Config, map[uint32]incarnation.Kind{}
 	for kind, number := range numbers {
 		kinds[number] = kind
 	}
-	return gc.New(gc.Options{
-		ClusterID: c.ClusterID, BrokerID: c.BrokerID, Zones: opts.Zones, Quorum: c.Quorum,
-		Clock: clock, Incarnations: kinds, Retention: time.Duration(c.Retention), MaxOpenTime: maxOpenTime(c),
-		Pins: func() *gc.RetentionPins { return nil },
-		OnRetained: func(windows []string, unreachable []bool) {
-			repairer.Submit(repair.Plan{Windows: windows, Unreachable: unreachable})
-		},
-		Archive: archived, Logger: opts.Logger, Registerer: opts.Registerer,
-	})
-}
-
-// newArchive returns a read view of the zones plus the archive, and the GC hook that archives windows. The caller
-// must close the view's Archive.
-func newArchive(opts Options, zones *quorum.Bucket) (*archive.TieredBucket, *gc.Archive, error) {
-	store, err := quorum.New([]backends.Zone{{Name: config.ArchiveName, Bucket: opts.Archive}}, quorum.Relaxed)
-	if err != nil {
-		return nil, nil, err
+	var archived *backends.Zone
+	if opts.Archive != nil {
+		archived = &backends.Zone{Name: config.ArchiveName, Bucket: opts.Archive}
 	}
-	archiver, err := archive.New(opts.Zones, opts.Config.LocalZone, store)
-	return &archive.TieredBucket{Bucket: zones, Archive: store}, &gc.Archive{
-		Zone: backends.Zone{Name: config.ArchiveName, Bucket: opts.Archive}, Store: archiver.Store,
-	}, err
+	compactor, err := compact.New(opts.Zones, c.LocalZone, archived)
+	if err != nil {
+		return nil, err
+	}
+	return gc.New(gc.Options{
+		ClusterID: c.ClusterID, BrokerID: c.BrokerID, Zones: opts.Zones, Archive: archived, Quorum: c.Quorum,
+		Store: store, Compactor: compactor, OnRetained: repairer.Submit,
+		Clock: clock, Incarnations: kinds, Retention: time.Duration(c.Retention), MaxOpenTime: maxOpenTime(c),
+		Report: func() gc.Report {
+			p := pins()
+			if p == nil {
+				return gc.Report{}
+			}
+			set := &framev1.PinSet{Partitions: p.GetPartitions(), DeletedTopicIds: p.GetDeletedTopicIds()}
+			return gc.Report{Pins: set, LiveBrokers: p.GetLiveBrokers()}
+		},
+		Logger: opts.Logger, Registerer: opts.Registerer,
+	}), nil
 }

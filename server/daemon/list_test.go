@@ -63,7 +63,7 @@ func TestListResumes(t *testing.T) {
 }
 
 // put stores an object with one frame in every zone.
-func (r *testDaemon) put(t *testing.T, id frame.ObjectID) {
+func (r *testDaemon) put(t *testing.T, id frame.ObjectID) *frame.Frame {
 	t.Helper()
 	s := section(100)
 	entry := header(s).Entries[0]
@@ -74,6 +74,7 @@ func (r *testDaemon) put(t *testing.T, id frame.ObjectID) {
 	for _, zone := range r.zones {
 		require.NoError(t, backends.Write(t.Context(), zone, id.Name(cluster), f.Bytes))
 	}
+	return f
 }
 
 // list returns the names of the objects in the order of the listing.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/walbridge/walbridge/server/catalog"
 	"github.com/walbridge/walbridge/server/config"
-	"github.com/walbridge/walbridge/server/lifecycle/archive"
+	"github.com/walbridge/walbridge/server/lifecycle/compact"
 )
 
 // ballast counts as live heap, but is never written and so uses no physical memory.
@@ -32,7 +32,7 @@ func limitMemory(c *config.Config) {
 		other += int64(c.Relay.BufferSize)
 	}
 	if c.Archive != "" {
-		other += archive.Memory
+		other += compact.Memory
 	}
 	buffers := c.Limits.InflightBytes + catalog.FetchMemory + config.Bytes(len(c.Zones))*c.Limits.StragglerBytes
 	debug.SetMemoryLimit(int64(buffers) + other)

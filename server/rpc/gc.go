@@ -26,7 +26,7 @@ func (s *Service) RunGC(r *walbridgev1.RunGCRequest, stream grpc.ServerStreaming
 	for _, m := range plan.Windows {
 		err := stream.Send(&walbridgev1.RunGCResponse{
 			Incarnation: m.Incarnation, Window: timestamppb.New(m.Time), Kind: m.Kind.Label(), Expired: m.Expired,
-			Reason: m.Reason,
+			Reason: m.Reason, BrokerId: m.Broker,
 		})
 		if err != nil {
 			return err
@@ -37,9 +37,9 @@ func (s *Service) RunGC(r *walbridgev1.RunGCRequest, stream grpc.ServerStreaming
 
 func gcStatus(s gc.Status) *walbridgev1.GCStatus {
 	st := &walbridgev1.GCStatus{Retention: durationpb.New(s.Retention)}
-	st.Archive = &walbridgev1.ArchiveStatus{PendingWindows: uint32(s.Archive.PendingWindows)}
-	if s.Archive.Err != nil {
-		st.Archive.LastError = s.Archive.Err.Error()
+	st.Archive = &walbridgev1.ArchiveStatus{PendingWindows: uint32(s.PendingWindows)}
+	if s.WindowErr != nil {
+		st.Archive.LastError = s.WindowErr.Error()
 	}
 	if s.HaltErr != nil {
 		st.HaltReason = s.HaltErr.Error()

@@ -1356,8 +1356,8 @@ type AgentStatus struct {
 	// Set if the daemon rejected a broker with a different cluster id or broker id in the last minute, or if the broker's
 	// rack contradicts the daemon's local zone.
 	IdentityMismatch string `protobuf:"bytes,3,opt,name=identity_mismatch,json=identityMismatch,proto3" json:"identity_mismatch,omitempty"`
-	// Whether partitions with durable acks reject records: the report lists some, or the agent has stopped reporting, as it
-	// does when its upload is disabled.
+	// Whether partitions with durable acks reject records: the report lists some, or the agent has stopped reporting,
+	// as it does when its upload is disabled.
 	Blocked       bool `protobuf:"varint,50,opt,name=blocked,proto3" json:"blocked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1473,9 +1473,11 @@ type RunGCResponse struct {
 	Incarnation uint32                 `protobuf:"varint,1,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	Window      *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=window,proto3" json:"window,omitempty"`
 	// "relayed", "replicated", or "unreplicated" for RF=1 data. Empty if unknown.
-	Kind          string `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`
-	Expired       bool   `protobuf:"varint,4,opt,name=expired,proto3" json:"expired,omitempty"`
-	Reason        string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	Kind    string `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`
+	Expired bool   `protobuf:"varint,4,opt,name=expired,proto3" json:"expired,omitempty"`
+	Reason  string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The broker that stored the objects. A daemon may also collect the data of brokers that are gone.
+	BrokerId      int32 `protobuf:"varint,65,opt,name=broker_id,json=brokerId,proto3" json:"broker_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1543,6 +1545,13 @@ func (x *RunGCResponse) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *RunGCResponse) GetBrokerId() int32 {
+	if x != nil {
+		return x.BrokerId
+	}
+	return 0
 }
 
 type ReadTailsRequest struct {
@@ -2357,12 +2366,12 @@ func (x *GCStatus) GetArchive() *ArchiveStatus {
 	return nil
 }
 
-// ArchiveStatus describes the archiving of RF=1 data that is pinned beyond the retention.
+// ArchiveStatus describes the summarizing, compaction and archiving of RF=1 data.
 type ArchiveStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Time windows that are due but not archived yet.
 	PendingWindows uint32 `protobuf:"varint,1,opt,name=pending_windows,json=pendingWindows,proto3" json:"pending_windows,omitempty"`
-	// Empty if the last pass succeeded.
+	// The error of any window, or of reading the pins. Empty if there is none.
 	LastError     string `protobuf:"bytes,2,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2858,13 +2867,14 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\x11identity_mismatch\x18\x03 \x01(\tR\x10identityMismatch\x12\x18\n" +
 	"\ablocked\x182 \x01(\bR\ablocked\"'\n" +
 	"\fRunGCRequest\x12\x17\n" +
-	"\adry_run\x18\x01 \x01(\bR\x06dryRun\"\xab\x01\n" +
+	"\adry_run\x18\x01 \x01(\bR\x06dryRun\"\xc8\x01\n" +
 	"\rRunGCResponse\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\rR\vincarnation\x122\n" +
 	"\x06window\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x06window\x12\x12\n" +
 	"\x04kind\x18\x03 \x01(\tR\x04kind\x12\x18\n" +
 	"\aexpired\x18\x04 \x01(\bR\aexpired\x12\x16\n" +
-	"\x06reason\x18\x05 \x01(\tR\x06reason\"\x8f\x01\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\x12\x1b\n" +
+	"\tbroker_id\x18A \x01(\x05R\bbrokerId\"\x8f\x01\n" +
 	"\x10ReadTailsRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +

@@ -18,7 +18,7 @@ import (
 	"github.com/walbridge/walbridge/server/segment/segmenttest"
 )
 
-// The identity of the stored data.
+// The default identity of the stored data.
 const (
 	Cluster     = "c"
 	Broker      = 1
@@ -29,7 +29,7 @@ const (
 var (
 	// TopicID is the ID of Topic.
 	TopicID = [16]byte(bytes.Repeat([]byte{1}, 16))
-	// Window is the time window of all objects.
+	// Window is the default time window.
 	Window = time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC)
 )
 
@@ -40,6 +40,10 @@ type Fixture struct {
 	// Epochs and LogStart are the leader state that is recorded in new sections.
 	Epochs   []*framev1.EpochStart
 	LogStart int64
+	// Broker, Incarnation and Opened determine the names of new objects.
+	Broker      int32
+	Incarnation uint32
+	Opened      time.Time
 
 	t       *testing.T
 	objects uint64
@@ -47,7 +51,7 @@ type Fixture struct {
 
 // New returns a Fixture with empty buckets.
 func New(t *testing.T) *Fixture {
-	f := &Fixture{t: t, Epochs: []*framev1.EpochStart{{}}}
+	f := &Fixture{t: t, Epochs: []*framev1.EpochStart{{}}, Broker: Broker, Incarnation: Incarnation, Opened: Window}
 	for i := range f.Buckets {
 		f.Buckets[i] = mem.New(mem.Options{})
 	}
@@ -71,6 +75,16 @@ func Corrupt(zones ...int) Mutation {
 func OnlyIn(zone int) Mutation {
 	return func(z int, object []byte) []byte {
 		if z != zone {
+			return nil
+		}
+		return object
+	}
+}
+
+// MissingFrom omits the object from one zone.
+func MissingFrom(zone int) Mutation {
+	return func(z int, object []byte) []byte {
+		if z == zone {
 			return nil
 		}
 		return object
@@ -102,9 +116,10 @@ func (f *Fixture) Section(partition int32, data []byte, first, last int64) frame
 // PutFrame stores the sections as one frame in a new object.
 func (f *Fixture) PutFrame(mutate Mutation, sections ...frame.Section) (frame.Extent, []*framev1.Entry) {
 	f.objects++
-	id := frame.ObjectID{Broker: Broker, Incarnation: Incarnation}
-	id.ULID = ulid.MustNew(ulid.Timestamp(Window)+f.objects, ulid.DefaultEntropy())
-	encoded, err := frame.Encode(frame.Identity{ClusterID: Cluster, BrokerID: Broker, Incarnation: Incarnation}, sections)
+	id := frame.ObjectID{Broker: f.Broker, Incarnation: f.Incarnation}
+	id.ULID = ulid.MustNew(ulid.Timestamp(f.Opened)+f.objects, ulid.DefaultEntropy())
+	writer := frame.Identity{ClusterID: Cluster, BrokerID: f.Broker, Incarnation: f.Incarnation}
+	encoded, err := frame.Encode(writer, sections)
 	require.NoError(f.t, err)
 	for zone := range f.Buckets {
 		object := encoded.Bytes
@@ -127,13 +142,17 @@ func (f *Fixture) Put(zone int, name string, content []byte) {
 	}
 }
 
-// Quorum returns a quorum bucket over the current Buckets.
-func (f *Fixture) Quorum() *quorum.Bucket {
-	var zones []backends.Zone
+// Zones returns the current Buckets, named a, b and c.
+func (f *Fixture) Zones() (zones []backends.Zone) {
 	for i, b := range f.Buckets {
 		zones = append(zones, backends.Zone{Name: string(rune('a' + i)), Bucket: b})
 	}
-	q, err := quorum.New(zones, quorum.Options{ReadTimeout: time.Minute, HedgeDelay: time.Minute})
+	return zones
+}
+
+// Quorum returns a quorum bucket over the current Buckets.
+func (f *Fixture) Quorum() *quorum.Bucket {
+	q, err := quorum.New(f.Zones(), quorum.Options{ReadTimeout: time.Minute, HedgeDelay: time.Minute})
 	require.NoError(f.t, err)
 	return q
 }

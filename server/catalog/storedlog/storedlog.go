@@ -217,3 +217,23 @@ func (l *Log) clipToEpoch(s *Section) Part {
 	}
 	return Part{s, 0, -1}
 }
+
+// Truncated reports whether a local log with this epoch history and end offset contains records that Kafka has
+// truncated.
+func (l *Log) Truncated(epochs []Epoch, end int64) bool {
+	for i, e := range epochs {
+		j := slices.IndexFunc(l.Epochs, func(o Epoch) bool { return o.Epoch == e.Epoch })
+		if j < 0 || epochEnd(epochs, i, end) > epochEnd(l.Epochs, j, math.MaxInt64) {
+			return true
+		}
+	}
+	return false
+}
+
+// epochEnd returns the end offset of the i-th epoch in a log that ends at end.
+func epochEnd(epochs []Epoch, i int, end int64) int64 {
+	if i+1 < len(epochs) {
+		return min(end, epochs[i+1].Start)
+	}
+	return end
+}

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 )
 
@@ -62,7 +64,7 @@ func TestAppendSharesLeader(t *testing.T) {
 			LastOffset: last, LogStartOffset: start, Position: 200, Length: 10, Crc32C: 7}
 	}
 	s := Append(Append(Append(nil, entry(0, 4, 0), "o", 1000), entry(5, 9, 0), "o", 1000), entry(10, 11, 3), "p", 0)
-	if s[0].Leader != s[1].Leader || s[2].Leader == s[1].Leader || s[1].Position != 1200 || s[1].First != 5 || s[1].Last != 9 {
-		t.Errorf("%+v", s)
-	}
+	require.Same(t, s[0].Leader, s[1].Leader)
+	require.NotSame(t, s[1].Leader, s[2].Leader)
+	require.Equal(t, Section{5, 9, s[0].Leader, 10, 7, "o", 1200, false}, s[1])
 }

@@ -1,3 +1,5 @@
+// Package archive reads the zonal buckets together with the archive, a regional bucket for long-lived RF=1 data that
+// costs about a tenth. Package compact writes to it.
 package archive
 
 import (

@@ -22,23 +22,18 @@ func (w Window) Compare(o Window) int {
 	return cmp.Or(cmp.Compare(w.Incarnation, o.Incarnation), w.Time.Compare(o.Time))
 }
 
-// RetentionPins protects RF=1 data. Windows from Oldest on are pinned by the agent. Windows before First predate the
-// agent's checkpoint, so they may hold the only copy of records and are retained, too.
-type RetentionPins struct{ First, Oldest Window }
-
 // State is the input of Decide.
 type State struct {
 	// Now and Started are the current time and the daemon's start time, by its incarnation.Clock.
 	Now, Started time.Time
-	// Incarnations are those of the running daemon.
+	// Incarnations are those of the running daemon. It is empty if the broker is gone; Started is then the time at which
+	// this daemon took over its data.
 	Incarnations []uint32
 	// Retention is the minimum lifetime of data that is not relayed. MaxOpenTime is how long an object accepts writes
 	// after it is opened.
 	Retention, MaxOpenTime time.Duration
 	// Kinds maps incarnations to their kind. Incarnations of unknown kind are retained.
 	Kinds map[uint32]incarnation.Kind
-	// Pins is nil until the agent has reported. All RF=1 data is retained until then.
-	Pins *RetentionPins
 	// PastRetention holds each incarnation's newest window that an earlier pass found to be past retention. The result
 	// stays valid after the windows it was derived from are deleted.
 	PastRetention map[uint32]time.Time
@@ -47,12 +42,17 @@ type State struct {
 // Decision is the GC outcome for one window.
 type Decision struct {
 	Window
-	Kind incarnation.Kind
-	// PastRetention depends only on age. Expired means that the window is also unpinned and may be deleted.
+	// Broker and Dir are set by the Collector.
+	Broker int32
+	Dir    string
+	Kind   incarnation.Kind
+	// Age is a lower bound for the time since the end of the window. Closed means that it accepts no more writes.
+	Age    time.Duration
+	Closed bool
+	// PastRetention depends only on age. Expired means that the window is also unpinned and may be deleted. Only an
+	// inspection of its content can expire an RF=1 window.
 	PastRetention, Expired bool
-	// Archive reports whether the window should move to the archive, if one is configured.
-	Archive bool
-	Reason  string
+	Reason                 string
 }
 
 // Decide returns a Decision for each of a broker's windows, oldest first. It is a pure function.
@@ -71,39 +71,28 @@ func Decide(s State, windows []Window) []Decision {
 }
 
 func (s State) decide(w Window, kind incarnation.Kind, age time.Duration) Decision {
-	d := Decision{Window: w, Kind: kind}
+	d := Decision{Window: w, Kind: kind, Age: age}
+	if len(s.Incarnations) > 0 && w.Incarnation > slices.Max(s.Incarnations) {
+		d.Reason = "written by a newer daemon incarnation"
+		return d
+	}
 	retention := s.Retention
 	if kind == incarnation.Relayed {
 		retention = RelayedRetention
 	}
 	d.PastRetention = kind != "" && (age >= retention+s.MaxOpenTime || !w.Time.After(s.PastRetention[w.Incarnation]))
+	d.Closed = d.PastRetention || age >= s.MaxOpenTime
 	switch {
-	case w.Incarnation > slices.Max(s.Incarnations):
-		d.Reason = "written by a newer daemon incarnation"
 	case kind == "":
 		d.Reason = "kind unknown: the incarnation's claim cannot be read"
 	case !d.PastRetention:
 		d.Reason = fmt.Sprintf("within retention: data may be only %v old", max(age-s.MaxOpenTime, 0).Round(time.Second))
 	case kind == incarnation.Replicated, kind == incarnation.Relayed:
 		d.Expired, d.Reason = true, "retention expired"
-	case s.Pins == nil:
-		d.Reason = "RF=1 data, may be the only copy: the agent has not reported retention pins"
-	case (Window{w.Incarnation, w.end()}).Compare(s.Pins.First) <= 0:
-		d.Reason = "RF=1 data, may be the only copy: predates the agent's checkpoint, so only purge deletes it"
-	case s.Pins.covers(w, s.MaxOpenTime):
-		d.Reason = "pinned by the agent"
 	default:
-		d.Expired, d.Reason = true, "retention expired and not pinned"
+		d.Reason = "RF=1 data, may be the only copy: not compared with the retention pins yet"
 	}
-	d.Archive = d.PastRetention && !d.Expired && w.Incarnation <= slices.Max(s.Incarnations)
 	return d
-}
-
-// covers reports whether a window is pinned. The pin extends maxOpenTime back from Oldest, because later frames may
-// have been appended to objects that were opened earlier.
-func (p *RetentionPins) covers(w Window, maxOpenTime time.Duration) bool {
-	return w.Incarnation > p.Oldest.Incarnation ||
-		w.Incarnation == p.Oldest.Incarnation && w.end().After(p.Oldest.Time.Add(-maxOpenTime))
 }
 
 // ageEstimator computes lower bounds for the age of windows, which must be passed newest first.

@@ -2,9 +2,10 @@ package gc
 
 import (
 	"cmp"
-	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/server/incarnation"
 )
@@ -26,11 +27,9 @@ func incarnationAt(clock string) uint32 {
 func TestDecide(t *testing.T) {
 	own, before, earlier := incarnationAt("12:00"), incarnationAt("10:00"), incarnationAt("09:00")
 	window := func(n uint32, clock string) Window { return Window{n, at(clock)} }
-	pins := RetentionPins{First: window(before, "11:00"), Oldest: window(own, "12:30")}
 	for name, tc := range map[string]struct {
 		now           string
 		kind          incarnation.Kind // Default: replicated.
-		pins          *RetentionPins
 		pastRetention map[uint32]time.Time
 		windows       []Window
 		expired       []bool
@@ -77,45 +76,26 @@ func TestDecide(t *testing.T) {
 		"unreadable claim": {
 			now: "15:00", windows: []Window{window(1, "12:30")}, expired: []bool{false}, reason: "cannot be read",
 		},
-		"RF=1 without an agent report": {
+		"RF=1 does not expire by age": {
 			now: "15:00", kind: incarnation.Unreplicated, windows: []Window{window(own, "12:30")},
-			expired: []bool{false}, reason: "has not reported",
-		},
-		"RF=1 with pins": {
-			now: "15:00", kind: incarnation.Unreplicated, pins: &pins,
-			windows: []Window{window(before, "11:40"), window(own, "12:26"), window(own, "12:27"), window(own, "12:31")},
-			expired: []bool{true, true, false, false}, reason: "not pinned",
-		},
-		"RF=1 before the checkpoint": {
-			now: "15:00", kind: incarnation.Unreplicated, pins: &pins,
-			windows: []Window{window(earlier, "09:40"), window(before, "10:59"), window(before, "11:00")},
-			expired: []bool{false, false, true}, reason: "only purge",
+			expired: []bool{false}, reason: "may be the only copy",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := State{
 				Now: at(tc.now), Started: at("12:00"), Incarnations: []uint32{own}, Retention: time.Hour,
-				MaxOpenTime: 3 * time.Minute,
-				Pins:        tc.pins, PastRetention: tc.pastRetention, Kinds: map[uint32]incarnation.Kind{},
+				MaxOpenTime:   3 * time.Minute,
+				PastRetention: tc.pastRetention, Kinds: map[uint32]incarnation.Kind{},
 			}
 			for _, n := range []uint32{own, before, earlier} {
 				f.Kinds[n] = cmp.Or(tc.kind, incarnation.Replicated)
 			}
 			got := Decide(f, tc.windows)
 			for i, d := range got {
-				if d.Window != tc.windows[i] || d.Expired != tc.expired[i] {
-					t.Errorf("%v: Expired = %v, want %v for %v: %s",
-						d.Window, d.Expired, tc.expired[i], tc.windows[i], d.Reason)
-				}
+				require.Equal(t, tc.windows[i], d.Window)
+				require.Equal(t, tc.expired[i], d.Expired, "%v: %s", d.Window, d.Reason)
 			}
-			for i, d := range got {
-				if want := tc.kind == incarnation.Unreplicated && !tc.expired[i]; d.Archive != want {
-					t.Errorf("%v: Archive = %v, want %v", d.Window, d.Archive, want)
-				}
-			}
-			if !strings.Contains(got[0].Reason, tc.reason) {
-				t.Errorf("Reason = %q, want %q", got[0].Reason, tc.reason)
-			}
+			require.Contains(t, got[0].Reason, tc.reason)
 		})
 	}
 }
@@ -143,8 +123,10 @@ func TestCheckNotSuperseded(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			err := checkNotSuperseded(tc.listings, []uint32{7, 8}, 2)
-			if (err == nil) != (tc.want == "") || err != nil && !strings.Contains(err.Error(), tc.want) {
-				t.Errorf("got %v, want %q", err, tc.want)
+			if tc.want == "" {
+				require.NoError(t, err)
+			} else {
+				require.ErrorContains(t, err, tc.want)
 			}
 		})
 	}

@@ -13,8 +13,6 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/server/catalog"
-	"github.com/walbridge/walbridge/server/frame"
-	"github.com/walbridge/walbridge/server/incarnation"
 )
 
 const (
@@ -43,8 +41,8 @@ func newZone(z backends.Zone, maxRate float64) *zone {
 	}
 }
 
-// collectBucket executes a bucket's plan. Throttling aborts the pass and halves the delete rate.
-func (c *Collector) collectBucket(parent context.Context, z *zone, plan bucketPlan) error {
+// collect executes a bucket's plan. Throttling aborts the pass and halves the delete rate.
+func (z *zone) collect(parent context.Context, plan bucketPlan) error {
 	if plan.err != nil {
 		z.recordPass(parent, plan.err)
 		return plan.err
@@ -52,7 +50,7 @@ func (c *Collector) collectBucket(parent context.Context, z *zone, plan bucketPl
 	ctx, cancel := context.WithTimeout(parent, passTimeout)
 	defer cancel()
 	before := z.Status().Deleted
-	err := c.execute(ctx, z, plan)
+	err := z.execute(ctx, plan)
 	if parent.Err() == nil && ctx.Err() != nil && z.Status().Deleted > before {
 		return nil // The pass timed out but made progress.
 	}
@@ -61,26 +59,34 @@ func (c *Collector) collectBucket(parent context.Context, z *zone, plan bucketPl
 	} else if err == nil {
 		z.limiter.SetLimit(min(z.limiter.Limit()*2, z.maxRate))
 	}
-	if err != nil {
-		err = fmt.Errorf("zone %s: %w", z.Name, err)
-	}
 	z.recordPass(parent, err)
 	return err
 }
 
-func (c *Collector) dir(w Window) string {
-	return frame.WindowDir(c.opts.ClusterID, c.opts.BrokerID, w.Incarnation, w.Time)
+// forEachZone calls f concurrently for every bucket, and joins the errors.
+func (c *Collector) forEachZone(f func(i int, z *zone) error) error {
+	errs := make([]error, len(c.zones))
+	var wg sync.WaitGroup
+	for i, z := range c.zones {
+		wg.Go(func() {
+			if err := f(i, z); err != nil {
+				errs[i] = fmt.Errorf("zone %s: %w", z.Name, err)
+			}
+		})
+	}
+	wg.Wait()
+	return errors.Join(errs...)
 }
 
 // execute deletes the planned windows concurrently, then the claims. It continues after errors other than throttling.
-func (c *Collector) execute(ctx context.Context, z *zone, plan bucketPlan) error {
+func (z *zone) execute(ctx context.Context, plan bucketPlan) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	var running errgroup.Group
 	running.SetLimit(deleteConcurrency)
-	for _, w := range plan.windows {
+	for _, dir := range plan.windows {
 		running.Go(func() error {
-			err := z.deleteWindow(ctx, c.dir(w))
+			err := z.deleteWindow(ctx, dir, func(string) bool { return false })
 			if errors.Is(err, backends.ErrThrottled) {
 				stop(err)
 			}
@@ -91,20 +97,27 @@ func (c *Collector) execute(ctx context.Context, z *zone, plan bucketPlan) error
 	if cause := context.Cause(ctx); err != nil && cause != nil {
 		return cause
 	}
-	var claims []string
-	for _, n := range plan.claims {
-		claims = append(claims, incarnation.ClaimName(c.opts.ClusterID, c.opts.BrokerID, n))
-	}
-	return errors.Join(err, z.delete(ctx, claims))
+	return errors.Join(err, z.delete(ctx, plan.claims))
 }
 
-// deleteWindow deletes the data objects and summaries in a directory. Foreign objects are kept.
-func (z *zone) deleteWindow(ctx context.Context, dir string) error {
-	w, err := catalog.ListWindow(ctx, z.Bucket, dir)
-	if err != nil {
-		return err
+// deleteWindow deletes the data objects and summaries in a directory, unless keep accepts them.
+func (z *zone) deleteWindow(ctx context.Context, dir string, keep func(name string) bool) error {
+	var names []string
+	for o, err := range z.Bucket.List(ctx, dir) {
+		if err != nil {
+			return err
+		}
+		if catalog.IsWindowObject(o.Name) && !keep(o.Name) {
+			names = append(names, o.Name)
+		}
+		if len(names) == deleteBatchSize {
+			if err := z.delete(ctx, names); err != nil {
+				return err
+			}
+			names = nil
+		}
 	}
-	return z.delete(ctx, w.Names())
+	return z.delete(ctx, names)
 }
 
 func (z *zone) delete(ctx context.Context, names []string) error {
@@ -113,7 +126,7 @@ func (z *zone) delete(ctx context.Context, names []string) error {
 			return err
 		}
 		deleted, err := z.Bucket.Delete(ctx, batch)
-		if z.addDeleted(len(deleted)); err != nil {
+		if z.recordDelete(len(deleted), err); err != nil {
 			return err
 		}
 	}

@@ -1,15 +1,16 @@
-// Package gc deletes objects whose retention has expired, and moves pinned RF=1 data to the archive.
+// Package gc deletes objects whose retention has expired, and summarizes, compacts and archives RF=1 data.
 //
-// GC operates on one-minute windows and deletes objects without reading them, including unused pre-warmed objects and
-// unacknowledged writes. Each pass lists the buckets, calls [Decide], and deletes from each bucket independently. It
-// persists no state and fails closed: data is retained whenever its kind, its pins or the daemon's right to delete is
-// unknown.
+// GC operates on one-minute windows. Each pass lists the buckets, calls [Decide], and deletes the expired windows of
+// replicated data from each bucket independently, without reading them. For an RF=1 window, it compares the summary
+// with the retention pins (ADR 33). It persists no other state and fails closed: data is retained whenever its kind,
+// its content, its pins or the daemon's right to delete is unknown.
 package gc
 
 import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
@@ -19,11 +20,19 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/walbridge/walbridge/backends"
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/catalog"
+	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/incarnation"
+	"github.com/walbridge/walbridge/server/lifecycle/compact"
+	"github.com/walbridge/walbridge/server/lifecycle/repair"
 )
 
 // Interval is the time between GC passes.
 const Interval = time.Minute
+
+// archiveEvery is the number of GC passes per archive listing. Archived data lives for days, and listings are billed.
+const archiveEvery = 60
 
 // RelayedRetention is the minimum lifetime of the relay's objects. Followers read them within seconds.
 const RelayedRetention = time.Minute
@@ -35,7 +44,10 @@ type Options struct {
 	// Zones are collected independently, because relayed batches exist in only one bucket.
 	Zones []backends.Zone
 	// Archive receives data that is pinned beyond Retention. By default such data stays in the zonal buckets.
-	Archive *Archive
+	Archive *backends.Zone
+	// Store reads Zones and Archive as one bucket, and Compactor rewrites their windows.
+	Store     catalog.Store
+	Compactor *compact.Compactor
 	// Quorum is the number of buckets required for an incarnation claim.
 	Quorum int
 	// Clock and Incarnations are those with which the running daemon names its objects.
@@ -43,11 +55,11 @@ type Options struct {
 	Incarnations map[uint32]incarnation.Kind
 	// Retention and MaxOpenTime are documented in State.
 	Retention, MaxOpenTime time.Duration
-	// Pins returns the agent's retention pins, or nil if they are unknown.
-	Pins func() *RetentionPins
-	// OnRetained, if set, is called in each pass of Run with the directories of the retained RF=1 windows that are
-	// closed to writes. unreachable is indexed like Zones.
-	OnRetained func(windows []string, unreachable []bool)
+	// Report returns the agent's last report, which each pass stores as the broker's pins. Without one, only the pins
+	// in the buckets apply.
+	Report func() Report
+	// OnRetained, if set, is called in each pass of Run with the data that should be in every zonal bucket.
+	OnRetained func(repair.Plan)
 	// DeletesPerSecond limits object deletions per bucket. Default 2000, about ten times a busy broker's write rate.
 	DeletesPerSecond float64
 	// Logger defaults to discarding all output.
@@ -56,19 +68,45 @@ type Options struct {
 	Registerer prometheus.Registerer
 }
 
-// Collector garbage-collects the objects of one broker. It is safe for concurrent use.
+// Report is the agent's view of the cluster. The zero value means that it is unknown.
+type Report struct {
+	Pins *framev1.PinSet
+	// LiveBrokers lists the unfenced brokers. The daemon of the lowest one also collects the data of the brokers
+	// that are not live.
+	LiveBrokers []int32
+}
+
+// Collector garbage-collects the objects of one broker, and of those that are gone. It is safe for concurrent use.
 type Collector struct {
 	opts Options
 	// zones is Options.Zones, followed by the archive if one is configured.
-	zones   []*zone
-	archive archiveState
+	zones     []*zone
+	inspector inspector
 
-	planMu        sync.Mutex // guards kinds and pastRetention; see State
+	planMu  sync.Mutex // guards own and adopted
+	own     *brokerState
+	adopted map[int32]*brokerState
+
+	mu sync.Mutex
+	// haltErr and windowErr are the errors of the last planning and inspection.
+	haltErr, windowErr error
+	// oldest is the oldest window of the last complete plan.
+	oldest time.Time
+}
+
+// brokerState is the part of a broker's State that is kept between passes.
+type brokerState struct {
+	id            int32
+	started       time.Time
+	incarnations  []uint32
 	kinds         map[uint32]incarnation.Kind
 	pastRetention map[uint32]time.Time
+}
 
-	mu      sync.Mutex
-	haltErr error
+func newBrokerState(id int32, started time.Time, own map[uint32]incarnation.Kind) *brokerState {
+	kinds := map[uint32]incarnation.Kind{}
+	maps.Copy(kinds, own) // Some backends briefly list a new claim with length 0.
+	return &brokerState{id, started, slices.Collect(maps.Keys(own)), kinds, map[uint32]time.Time{}}
 }
 
 // New returns a Collector. Call Run to start it.
@@ -76,45 +114,54 @@ func New(opts Options) *Collector {
 	opts.DeletesPerSecond = cmp.Or(opts.DeletesPerSecond, 2000)
 	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
 	c := &Collector{
-		opts: opts, archive: archiveState{archived: map[Window]bool{}, failed: map[Window]failure{}},
-		kinds: map[uint32]incarnation.Kind{}, pastRetention: map[uint32]time.Time{},
+		opts: opts, inspector: inspector{windows: map[string]inspection{}},
+		own: newBrokerState(opts.BrokerID, opts.Clock.Started(), opts.Incarnations),
 	}
-	maps.Copy(c.kinds, opts.Incarnations) // Some backends briefly list a new claim with length 0.
 	for _, z := range opts.Zones {
 		c.zones = append(c.zones, newZone(z, opts.DeletesPerSecond))
 	}
 	if opts.Archive != nil {
-		c.zones = append(c.zones, newZone(opts.Archive.Zone, opts.DeletesPerSecond))
+		c.zones = append(c.zones, newZone(*opts.Archive, opts.DeletesPerSecond))
 	}
 	c.registerMetrics(opts.Registerer)
 	return c
 }
 
-// Run starts a pass immediately and then every Interval until ctx is canceled. A slow bucket does not delay deletes in
-// the others.
+// Run starts a pass immediately and then every Interval until ctx is canceled. A slow bucket does not delay deletes of
+// replicated data in the others.
 func (c *Collector) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
+	startUnlessBusy := func(busy *sync.Mutex, work func()) {
+		if busy.TryLock() {
+			wg.Go(func() {
+				defer busy.Unlock()
+				work()
+			})
+		}
+	}
 	tick := time.NewTicker(Interval)
 	defer tick.Stop()
 	for n := 0; ; n++ {
 		plan, err := c.plan(ctx, n%archiveEvery == 0)
-		c.setHaltError(ctx, err)
-		if err == nil && c.opts.OnRetained != nil {
-			c.opts.OnRetained(c.retainedWindows(plan))
-		}
-		for i, z := range c.zones {
-			if err == nil && !plan.zones[i].skipped && z.busy.TryLock() {
-				wg.Go(func() {
-					defer z.busy.Unlock()
-					_ = c.collectBucket(ctx, z, plan.zones[i]) // Reported by Status.
-				})
+		c.setError(ctx, &c.haltErr, err, "GC resumed", func() {
+			c.opts.Logger.Warn("GC is halted; expired objects are not being deleted", "err", err)
+		})
+		if err == nil {
+			if c.opts.OnRetained != nil {
+				c.opts.OnRetained(plan.repair)
 			}
-		}
-		if err == nil && c.archive.busy.TryLock() {
-			wg.Go(func() {
-				defer c.archive.busy.Unlock()
-				_ = c.archiveWindows(ctx, plan) // Reported by Status.
+			for i, z := range c.zones {
+				if !plan.zones[i].skipped {
+					startUnlessBusy(&z.busy, func() { _ = z.collect(ctx, plan.zones[i]) }) // Reported by Status.
+				}
+			}
+			startUnlessBusy(&c.inspector.busy, func() {
+				_ = c.inspectWindows(ctx, plan, false) // It omits the windows that are backing off.
+				err := cmp.Or(plan.pinsErr, c.inspector.totals().err)
+				c.setError(ctx, &c.windowErr, err, "GC of RF=1 data resumed", func() {
+					c.opts.Logger.Warn("GC of RF=1 data failed; it is retained", "err", err)
+				})
 			})
 		}
 		select {
@@ -125,135 +172,151 @@ func (c *Collector) Run(ctx context.Context) {
 	}
 }
 
-// retainedWindows returns the arguments of Options.OnRetained.
-func (c *Collector) retainedWindows(plan *Plan) (windows []string, unreachable []bool) {
-	deleting := map[Window]bool{}
-	for _, z := range plan.zones[:len(c.opts.Zones)] {
-		unreachable = append(unreachable, z.err != nil)
-		for _, w := range z.windows {
-			deleting[w] = true
-		}
-	}
-	now := c.opts.Clock.Now()
-	for _, d := range plan.Windows {
-		closed := d.end()
-		if c.opts.Incarnations[d.Incarnation] == "" { // The previous daemon may have overlapped with this one.
-			closed = c.opts.Clock.Started()
-		}
-		if d.Kind == incarnation.Unreplicated && plan.inZones[d.Window] && !deleting[d.Window] &&
-			now.Sub(closed) >= c.opts.MaxOpenTime {
-			windows = append(windows, c.dir(d.Window))
-		}
-	}
-	return windows, unreachable
-}
-
-// Collect runs one pass and returns the executed plan. The plan is nil only if planning failed.
-func (c *Collector) Collect(ctx context.Context) (*Plan, error) {
-	plan, err := c.Plan(ctx)
-	if err != nil {
-		return nil, err
-	}
-	errs := make([]error, len(c.zones))
-	var wg sync.WaitGroup
-	for i, z := range c.zones {
-		wg.Go(func() {
-			z.busy.Lock() // Blocks for at most passTimeout.
-			defer z.busy.Unlock()
-			errs[i] = c.collectBucket(ctx, z, plan.zones[i])
-		})
-	}
-	wg.Wait()
-	c.archive.busy.Lock()
-	defer c.archive.busy.Unlock()
-	return plan, errors.Join(append(errs, c.archiveWindows(ctx, plan))...)
-}
-
-// setHaltError records the result of planning and logs state changes.
-func (c *Collector) setHaltError(ctx context.Context, err error) {
+// setError records an error or its absence, and logs state changes.
+func (c *Collector) setError(ctx context.Context, last *error, err error, resumed string, warn func()) {
 	if ctx.Err() != nil {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if (err == nil) != (c.haltErr == nil) || errors.Is(err, ErrSuperseded) != errors.Is(c.haltErr, ErrSuperseded) {
-		if err != nil {
-			c.opts.Logger.Warn("GC is halted; expired objects are not being deleted", "err", err)
-		} else {
-			c.opts.Logger.Info("GC resumed")
-		}
+	switch {
+	case err == nil && *last != nil:
+		c.opts.Logger.Info(resumed)
+	case err != nil && (*last == nil || errors.Is(err, ErrSuperseded) != errors.Is(*last, ErrSuperseded)):
+		warn()
 	}
-	c.haltErr = err
+	*last = err
+}
+
+// Collect runs one pass that inspects every window, and returns the executed plan. The plan is nil only if planning
+// failed.
+func (c *Collector) Collect(ctx context.Context) (*Plan, error) {
+	plan, err := c.Plan(ctx)
+	if err != nil {
+		return nil, err
+	}
+	err = c.forEachZone(func(i int, z *zone) error {
+		z.busy.Lock() // Blocks for at most passTimeout.
+		defer z.busy.Unlock()
+		return z.collect(ctx, plan.zones[i])
+	})
+	c.inspector.busy.Lock()
+	defer c.inspector.busy.Unlock()
+	return plan, errors.Join(err, plan.pinsErr, c.inspectWindows(ctx, plan, true))
 }
 
 // Plan is the work of one GC pass.
 type Plan struct {
-	// Windows is sorted oldest first.
+	// Windows is sorted by broker, with the daemon's own last, and then oldest first.
 	Windows []Decision
 	zones   []bucketPlan
-	// archive is the set of windows to archive.
-	archive map[Window]bool
-	// inZones is the set of windows that exist in a zonal bucket.
-	inZones map[Window]bool
+	pins    *catalog.Pins
+	pinsErr error
+	repair  repair.Plan
 }
 
 // bucketPlan lists the deletions in one bucket.
 type bucketPlan struct {
-	windows []Window
-	claims  []uint32 // incarnations without remaining data
+	windows []string // directories
+	claims  []string // of incarnations without remaining data
 	err     error    // listing error
 	skipped bool     // not listed in this pass
 }
 
-// Plan lists all buckets and computes a pass without executing it. It fails if this daemon is or may be superseded.
+// Plan lists all buckets and computes a pass without executing it. The reasons for RF=1 windows are those of their last
+// inspection. It fails if this daemon is or may be superseded.
 func (c *Collector) Plan(ctx context.Context) (*Plan, error) { return c.plan(ctx, true) }
 
 func (c *Collector) plan(ctx context.Context, archive bool) (*Plan, error) {
 	c.planMu.Lock()
 	defer c.planMu.Unlock()
-	listings, own := c.listBuckets(ctx, archive), slices.Collect(maps.Keys(c.opts.Incarnations))
-	zones := listings[:len(c.opts.Zones)]
-	if err := checkNotSuperseded(zones, own, c.opts.Quorum); err != nil {
+	listings := c.listBuckets(ctx, c.own.id, archive)
+	if err := checkNotSuperseded(listings[:len(c.opts.Zones)], c.own.incarnations, c.opts.Quorum); err != nil {
 		return nil, err
 	}
-	windows := map[Window]Decision{}
-	for _, l := range listings {
-		for _, w := range l.windows {
-			windows[w] = Decision{}
-		}
+	plan := &Plan{zones: make([]bucketPlan, len(listings)), pins: &catalog.Pins{}}
+	report := c.opts.Report()
+	if c.adoptBrokers(ctx, report.LiveBrokers) {
+		plan.repair.Markers = []string{c.opts.ClusterID + "/partitions", c.opts.ClusterID + "/pins"}
 	}
-	claimsCtx, cancel := context.WithTimeout(ctx, claimsTimeout)
-	defer cancel()
-	c.resolveKinds(claimsCtx, zones, maps.Keys(windows)) // After a timeout, the next pass continues.
-	now := c.opts.Clock.Now()
-	plan := &Plan{zones: make([]bucketPlan, len(listings)), archive: map[Window]bool{}, inZones: map[Window]bool{}}
-	plan.Windows = Decide(State{
-		Now: now, Started: c.opts.Clock.Started(), Incarnations: own, Retention: c.opts.Retention,
-		MaxOpenTime: c.opts.MaxOpenTime, Kinds: c.kinds, Pins: c.opts.Pins(), PastRetention: c.pastRetention,
-	}, slices.Collect(maps.Keys(windows)))
-	for _, d := range plan.Windows {
-		windows[d.Window] = d
-		if d.PastRetention {
-			c.pastRetention[d.Incarnation] = d.Time
-		}
+	for _, id := range slices.Sorted(maps.Keys(c.adopted)) {
+		c.planBroker(ctx, plan, c.adopted[id], c.listBuckets(ctx, id, archive))
 	}
-	c.archive.prune(zones)
+	c.planBroker(ctx, plan, c.own, listings)
 	// Writes of an earlier incarnation may still be in flight, so keep its claim for one retention period.
-	settled := now.Sub(c.opts.Clock.Started()) > c.opts.Retention+c.opts.MaxOpenTime
-	for i, l := range listings {
-		plan.zones[i].err, plan.zones[i].skipped = l.err, l.skipped
-		for _, w := range l.windows {
-			plan.inZones[w] = plan.inZones[w] || i < len(zones)
-			switch {
-			case windows[w].Expired || i < len(zones) && c.archive.isArchived(w):
-				plan.zones[i].windows = append(plan.zones[i].windows, w)
-			case windows[w].Archive && i < len(zones) && c.opts.Archive != nil:
-				plan.archive[w] = true
+	if c.opts.Clock.Now().Sub(c.own.started) > c.opts.Retention+c.opts.MaxOpenTime {
+		for i, l := range listings {
+			for _, n := range unusedClaims(l, listings, slices.Min(c.own.incarnations)) {
+				plan.zones[i].claims = append(plan.zones[i].claims, incarnation.ClaimName(c.opts.ClusterID, c.own.id, n))
 			}
 		}
-		if settled {
-			plan.zones[i].claims = unusedClaims(l, listings, slices.Min(own))
+	}
+	for _, z := range plan.zones[:len(c.opts.Zones)] {
+		plan.repair.Unreachable = append(plan.repair.Unreachable, z.err != nil)
+	}
+	isUnreplicated := func(d Decision) bool { return d.Kind == incarnation.Unreplicated && d.PastRetention }
+	if report.Pins != nil || slices.ContainsFunc(plan.Windows, isUnreplicated) {
+		if plan.pins, plan.pinsErr = c.syncPins(ctx, report.Pins); plan.pinsErr != nil {
+			plan.pins = &catalog.Pins{}
 		}
 	}
+	c.recordPlan(plan)
 	return plan, nil
+}
+
+// syncPins stores the reported pins, if any, and returns the stored pins of all brokers. GC acts only on stored pins,
+// so that a recovery can distinguish expired records from lost ones.
+func (c *Collector) syncPins(ctx context.Context, report *framev1.PinSet) (*catalog.Pins, error) {
+	ctx, cancel := context.WithTimeout(ctx, claimsTimeout)
+	defer cancel()
+	pins, err := catalog.ReadPins(ctx, c.opts.Store, c.opts.ClusterID)
+	if err != nil || report == nil {
+		return pins, err
+	}
+	if err := catalog.CheckPins(report); err != nil {
+		return nil, fmt.Errorf("the agent's report is invalid: %w", err)
+	}
+	name, content, obsolete := pins.Update(c.opts.BrokerID, report)
+	if name == "" {
+		return pins, nil
+	}
+	if err := backends.Write(ctx, c.opts.Store, name, content); err != nil {
+		return nil, fmt.Errorf("store retention pins: %w", err)
+	}
+	_, _ = c.opts.Store.Delete(ctx, obsolete) // The next update retries.
+	return catalog.ReadPins(ctx, c.opts.Store, c.opts.ClusterID)
+}
+
+// planBroker adds a broker's windows to the plan.
+func (c *Collector) planBroker(ctx context.Context, plan *Plan, b *brokerState, listings []listing) {
+	c.resolveKinds(ctx, b, listings)
+	buckets := map[Window][]int{}
+	for i, l := range listings {
+		plan.zones[i].err, plan.zones[i].skipped = cmp.Or(plan.zones[i].err, l.err), l.skipped
+		for _, w := range l.windows {
+			buckets[w] = append(buckets[w], i)
+		}
+	}
+	plan.repair.Markers = append(plan.repair.Markers, frame.Dir(c.opts.ClusterID, b.id)+"/epochs")
+	for _, d := range Decide(State{
+		Now: c.opts.Clock.Now(), Started: b.started, Incarnations: b.incarnations, Retention: c.opts.Retention,
+		MaxOpenTime: c.opts.MaxOpenTime, Kinds: b.kinds, PastRetention: b.pastRetention,
+	}, slices.Collect(maps.Keys(buckets))) {
+		d.Broker, d.Dir = b.id, frame.WindowDir(c.opts.ClusterID, b.id, d.Incarnation, d.Time)
+		if d.PastRetention {
+			b.pastRetention[d.Incarnation] = d.Time
+		}
+		last := c.inspector.get(d.Dir)
+		if d.Expired {
+			for _, i := range buckets[d.Window] {
+				plan.zones[i].windows = append(plan.zones[i].windows, d.Dir)
+			}
+		} else if !last.expired { // Otherwise a late write has recreated the window.
+			d.apply(last)
+		}
+		if d.Kind == incarnation.Unreplicated && d.Closed && buckets[d.Window][0] < len(c.opts.Zones) {
+			plan.repair.Windows = append(plan.repair.Windows, d.Dir)
+		}
+		plan.Windows = append(plan.Windows, d)
+	}
 }

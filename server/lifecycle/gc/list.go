@@ -5,9 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
+	"io/fs"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/walbridge/walbridge/server/catalog"
@@ -32,48 +31,57 @@ type listing struct {
 	skipped bool // not listed in this pass
 }
 
-// listBuckets lists all zonal buckets concurrently, and optionally the archive.
-func (c *Collector) listBuckets(ctx context.Context, archive bool) []listing {
+// listBuckets lists a broker's data in all zonal buckets concurrently, and optionally in the archive.
+func (c *Collector) listBuckets(ctx context.Context, broker int32, archive bool) []listing {
 	listings := make([]listing, len(c.zones))
-	var zones sync.WaitGroup
-	for i, z := range c.zones {
+	_ = c.forEachZone(func(i int, z *zone) error {
 		if i >= len(c.opts.Zones) && !archive {
 			listings[i].skipped = true
-			continue
-		}
-		zones.Go(func() {
-			l := &listings[i]
-			if l.claims, l.err = c.listClaims(ctx, z); l.err == nil {
-				l.windows, l.err = c.listWindows(ctx, z)
-			}
-			if l.err != nil {
-				l.err = fmt.Errorf("zone %s: %w", z.Name, l.err)
-			}
-		})
-	}
-	zones.Wait()
-	return listings
-}
-
-func (c *Collector) listClaims(ctx context.Context, z *zone) (map[uint32]int64, error) {
-	ctx, cancel := context.WithTimeout(ctx, claimsTimeout)
-	defer cancel()
-	return incarnation.Claims(ctx, z.Bucket, c.opts.ClusterID, c.opts.BrokerID)
-}
-
-func (c *Collector) listWindows(ctx context.Context, z *zone) (all []Window, err error) {
-	ctx, cancel := context.WithTimeout(ctx, windowsTimeout)
-	defer cancel()
-	err = catalog.Walk(ctx, z.Bucket, catalog.Root(c.opts.ClusterID, &c.opts.BrokerID), func(dir catalog.Dir) error {
-		if dir.Level == catalog.WindowLevel {
-			all = append(all, Window{Incarnation: dir.Incarnation, Time: dir.Window})
+		} else if err := c.listBucket(ctx, z, broker, &listings[i]); err != nil {
+			listings[i].windows, listings[i].err = nil, fmt.Errorf("zone %s: %w", z.Name, err)
 		}
 		return nil
 	})
-	if err != nil {
-		return nil, err // Discard the partial listing.
+	return listings
+}
+
+func (c *Collector) listBucket(ctx context.Context, z *zone, broker int32, l *listing) (err error) {
+	claimsCtx, cancelClaims := context.WithTimeout(ctx, claimsTimeout)
+	defer cancelClaims()
+	if l.claims, err = incarnation.Claims(claimsCtx, z.Bucket, c.opts.ClusterID, broker); err != nil {
+		return err
 	}
-	return all, nil
+	ctx, cancel := context.WithTimeout(ctx, windowsTimeout)
+	defer cancel()
+	return catalog.Walk(ctx, z.Bucket, catalog.Root(c.opts.ClusterID, &broker), func(dir catalog.Dir) error {
+		if dir.Level == catalog.WindowLevel {
+			l.windows = append(l.windows, Window{Incarnation: dir.Incarnation, Time: dir.Window})
+		}
+		return nil
+	})
+}
+
+// adoptBrokers updates c.adopted to the brokers that have a directory but are not live, if this is the lowest live
+// broker. A wrong decision is harmless, since two daemons may collect the same broker.
+func (c *Collector) adoptBrokers(ctx context.Context, live []int32) (isLowest bool) {
+	if len(live) == 0 || slices.Min(live) != c.opts.BrokerID {
+		c.adopted = nil
+		return false
+	}
+	adopted := map[int32]*brokerState{}
+	err := catalog.Walk(ctx, c.opts.Store, catalog.Root(c.opts.ClusterID, nil), func(dir catalog.Dir) error {
+		if dir.Level == catalog.ClusterLevel {
+			return nil
+		}
+		if !slices.Contains(live, dir.Broker) {
+			adopted[dir.Broker] = cmp.Or(c.adopted[dir.Broker], newBrokerState(dir.Broker, c.opts.Clock.Now(), nil))
+		}
+		return fs.SkipDir
+	})
+	if err == nil {
+		c.adopted = adopted
+	}
+	return true
 }
 
 // checkNotSuperseded returns nil only if no newer incarnation can have a claim in a quorum. Unreachable buckets are
@@ -103,20 +111,24 @@ func checkNotSuperseded(listings []listing, own []uint32, quorum int) error {
 	return nil
 }
 
-// resolveKinds reads the claims of the windows' incarnations whose kind is still unknown.
-func (c *Collector) resolveKinds(ctx context.Context, listings []listing, windows iter.Seq[Window]) {
+// resolveKinds reads the claims of the listed incarnations whose kind is still unknown.
+func (c *Collector) resolveKinds(ctx context.Context, b *brokerState, listings []listing) {
+	ctx, cancel := context.WithTimeout(ctx, claimsTimeout) // After a timeout, the next pass continues.
+	defer cancel()
 	attempted := map[uint32]bool{}
-	for w := range windows {
-		if c.kinds[w.Incarnation] == "" && !attempted[w.Incarnation] {
-			c.kinds[w.Incarnation] = c.readKind(ctx, listings, w.Incarnation)
-			attempted[w.Incarnation] = true
+	for _, l := range listings {
+		for _, w := range l.windows {
+			if b.kinds[w.Incarnation] == "" && !attempted[w.Incarnation] {
+				b.kinds[w.Incarnation] = c.readKind(ctx, listings[:len(c.opts.Zones)], b.id, w.Incarnation)
+				attempted[w.Incarnation] = true
+			}
 		}
 	}
 }
 
 // readKind returns "" if the kind cannot be determined now. A failed daemon start may have left a claim with the same
 // number, so the kind with the longest retention wins. An incarnation without claims is treated as Unreplicated.
-func (c *Collector) readKind(ctx context.Context, listings []listing, number uint32) incarnation.Kind {
+func (c *Collector) readKind(ctx context.Context, listings []listing, broker int32, number uint32) incarnation.Kind {
 	var kind incarnation.Kind
 	unreachable, unreadable := false, false
 	for i, l := range listings {
@@ -125,7 +137,7 @@ func (c *Collector) readKind(ctx context.Context, listings []listing, number uin
 		if length == 0 {
 			continue
 		}
-		owner, err := incarnation.Read(ctx, c.zones[i].Bucket, c.opts.ClusterID, c.opts.BrokerID, number, length)
+		owner, err := incarnation.Read(ctx, c.zones[i].Bucket, c.opts.ClusterID, broker, number, length)
 		switch {
 		case err != nil:
 			unreadable = true

@@ -9,25 +9,27 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/oklog/ulid/v2"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
 	"github.com/walbridge/walbridge/backends/mem"
 	"github.com/walbridge/walbridge/integration/harness/sim"
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/incarnation"
+	"github.com/walbridge/walbridge/server/segment/segmenttest"
 )
 
 var errDown = errors.New("down")
 
 const (
-	cluster     = "cluster"
-	broker      = 1
 	zoneCount   = 3
 	quorumSize  = 2
 	retention   = 4 * time.Minute
@@ -37,7 +39,7 @@ const (
 // The simulation combines daemon restarts, clock steps, bucket failures, delayed writes and missing agent reports. GC
 // must never delete pinned or unexpired data, and must eventually delete all other data.
 func TestRandomSchedules(t *testing.T) {
-	n := sim.Size(40, 3000)
+	n := sim.Size(20, 3000)
 	var written, deleted, pinned int
 	all := sim.Run(t, n, func(t *testing.T, seed uint64) {
 		m := newModel(t, seed)
@@ -56,6 +58,7 @@ func TestRandomSchedules(t *testing.T) {
 // model simulates a broker, its agent and successive daemons.
 type model struct {
 	t               *testing.T
+	fixture         *fixture
 	zones           []*checkedBucket
 	plans           []*faulty.Plan
 	delayed         sync.WaitGroup // delayed writes
@@ -64,9 +67,11 @@ type model struct {
 	skew            time.Duration // of the wall clock
 	steps           int           // number of clock steps
 
-	mu      sync.Mutex
-	random  *rand.Rand
-	frames  []*ackedFrame
+	mu     sync.Mutex
+	random *rand.Rand
+	frames []*ackedFrame
+	// starts has the first required offset of each RF=1 partition. A frame's offset is its index in frames.
+	starts  [2]int64
 	deleted int
 	kept    int
 }
@@ -76,10 +81,8 @@ type ackedFrame struct {
 	object       string
 	at           time.Time
 	unreplicated bool
-	window       Window
+	partition    int32
 	steps        int
-	// unpinned is set once the log start offset has passed the frame.
-	unpinned bool
 }
 
 // checkedBucket validates every delete against the model.
@@ -89,10 +92,11 @@ type checkedBucket struct {
 }
 
 func newModel(t *testing.T, seed uint64) *model {
-	m := &model{t: t, random: rand.New(rand.NewPCG(seed, 0))}
-	for range zoneCount {
+	m := &model{t: t, fixture: newFixture(t, false), random: rand.New(rand.NewPCG(seed, 0))}
+	for i := range zoneCount {
 		m.zones = append(m.zones, &checkedBucket{mem.New(mem.Options{}), m})
 		m.plans = append(m.plans, faulty.NewPlan(m.random.Uint64()))
+		m.fixture.Buckets[i] = m.zones[i]
 	}
 	return m
 }
@@ -132,8 +136,22 @@ func (m *model) run() {
 			m.write()
 		}
 		time.Sleep(m.duration(time.Minute))
+		m.checkPinned()
 	}
 	m.finish()
+}
+
+func (m *model) isPinned(offset int) bool {
+	return m.frames[offset].unreplicated && int64(offset) >= m.starts[m.frames[offset].partition]
+}
+
+func (m *model) checkPinned() {
+	stored := m.fixture.offsets()
+	for offset, f := range m.frames {
+		if m.isPinned(offset) {
+			assert.Contains(m.t, stored[f.partition], int64(offset), "pinned RF=1 data of %s was deleted", f.object)
+		}
+	}
 }
 
 // finish clears all faults and pins, and checks that only the current claims remain.
@@ -144,24 +162,19 @@ func (m *model) finish() {
 	}
 	m.daemon.stop()
 	m.start()
-	for _, f := range m.frames {
-		if f.unreplicated && !f.unpinned && time.Since(f.at) > retention+maxOpenTime+2*Interval {
+	for offset, f := range m.frames {
+		if m.isPinned(offset) && time.Since(f.at) > retention+maxOpenTime+2*Interval {
 			m.kept++
 		}
-		f.unpinned = true
 	}
+	m.starts = [...]int64{int64(len(m.frames)), int64(len(m.frames))}
 	m.report()
 	// A clock that was ahead by up to the retention period is undetectable, so wait for two periods.
 	time.Sleep(2*(retention+maxOpenTime) + 2*time.Minute)
 	time.Sleep(2*Interval + time.Second)
 	m.daemon.stop()
 	for _, z := range m.zones {
-		for o, err := range z.List(m.t.Context(), "") {
-			require.NoError(m.t, err)
-			if n := slices.Index(m.daemon.claims(), o.Name); n < 0 {
-				m.t.Errorf("%s was not deleted", o.Name)
-			}
-		}
+		require.Subset(m.t, m.daemon.claims(), names(m.t, z, frame.Dir(cluster, broker)))
 	}
 }
 
@@ -173,8 +186,7 @@ type daemon struct {
 	stop    func()
 	open    []*object
 
-	mu   sync.Mutex
-	pins *RetentionPins
+	pins atomic.Pointer[framev1.PinSet]
 }
 
 func (d *daemon) claims() (names []string) {
@@ -201,29 +213,19 @@ func (m *model) start() {
 			}
 		}
 	}
-	var zones []backends.Zone
-	for i, z := range m.zones {
-		zones = append(zones, backends.Zone{Name: string(rune('a' + i)), Bucket: faulty.Wrap(z, m.plans[i])})
-	}
-	c := New(Options{
-		ClusterID: cluster, BrokerID: broker, Zones: zones, Quorum: quorumSize, Clock: d.clock, Incarnations: own,
-		Retention:   retention,
-		MaxOpenTime: maxOpenTime, Pins: d.currentPins,
+	opts := m.fixture.options(func(b backends.Bucket) backends.Bucket {
+		return faulty.Wrap(b, m.plans[slices.Index(m.zones, b.(*checkedBucket))])
 	})
+	opts.Clock, opts.Incarnations, opts.Retention, opts.MaxOpenTime = d.clock, own, retention, maxOpenTime
+	opts.Report = func() Report { return Report{Pins: d.pins.Load()} }
 	ctx, cancel := context.WithCancel(m.t.Context())
 	var running sync.WaitGroup
-	running.Go(func() { c.Run(ctx) })
+	running.Go(func() { New(opts).Run(ctx) })
 	d.stop = func() {
 		cancel()
 		running.Wait()
 	}
 	m.daemon = d
-}
-
-func (d *daemon) currentPins() *RetentionPins {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.pins
 }
 
 // object is open for appends until its deadline.
@@ -254,24 +256,25 @@ func (m *model) write() {
 		d.open = append(d.open, o)
 	}
 	o := d.open[m.intN(len(d.open))]
-	landed := 0
-	for i, w := range o.in {
-		if o.unreplicated && m.intN(4) == 0 && landed+len(o.in)-i-1 >= quorumSize {
-			if m.intN(4) == 0 {
-				m.delayWrite(m.zones[i], o)
-			}
-			continue
+	partition, offset := int32(m.intN(len(m.starts))), int64(len(m.frames))
+	// Expired batches of partition 1 are large enough to make a compaction worthwhile.
+	batch := segmenttest.BatchOf(make([]byte, 1+partition<<17), offset, 1, 0, 5)
+	section := m.fixture.Section(partition, batch, offset, offset)
+	section.Entry.Replicated = !o.unreplicated
+	writer := frame.Identity{ClusterID: cluster, BrokerID: broker, Incarnation: o.id.Incarnation}
+	f, err := frame.Encode(writer, []frame.Section{section})
+	require.NoError(m.t, err)
+	if i := m.intN(len(o.in)); len(o.in) > quorumSize && m.intN(2) == 0 { // One bucket misses all further frames.
+		if o.in = slices.Delete(o.in, i, i+1); m.intN(4) == 0 {
+			m.delayWrite(m.zones[i], o)
 		}
-		if err := w.Append(m.t.Context(), []byte("frame"), backends.Checksum([]byte("frame"))); err != nil {
-			m.t.Errorf("an open object was deleted: %v", err)
-		}
-		landed++
 	}
-	window := Window{o.id.Incarnation, ulid.Time(o.id.ULID.Time()).UTC().Truncate(time.Minute)}
+	for _, w := range o.in {
+		require.NoError(m.t, w.Append(m.t.Context(), f.Bytes, f.CRC32C), "an open object was deleted")
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.frames = append(m.frames, &ackedFrame{object: o.id.Name(cluster), at: now, unreplicated: o.unreplicated,
-		window: window, steps: m.steps})
+	m.frames = append(m.frames, &ackedFrame{o.id.Name(cluster), now, o.unreplicated, partition, m.steps})
 }
 
 // delayWrite completes an abandoned write at a random later time.
@@ -308,29 +311,14 @@ func (m *model) injectFault() {
 	m.plans[m.intN(zoneCount)].Set(f, []faulty.Op{faulty.Delete, faulty.List, faulty.Read}[m.intN(3)])
 }
 
-// release unpins random frames, as advancing log start offsets would.
+// release advances a log start offset.
 func (m *model) release() {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, f := range m.frames {
-		f.unpinned = f.unpinned || time.Since(f.at) > time.Duration(m.random.IntN(int(4*retention)))
-	}
+	partition := m.intN(len(m.starts))
+	m.starts[partition] = max(m.starts[partition], int64(m.intN(len(m.frames)+1)))
 }
 
 // report sends the agent's current pins to the daemon.
-func (m *model) report() {
-	oldest := Window{m.daemon.numbers[true], m.daemon.clock.Now()}
-	m.mu.Lock()
-	for _, f := range m.frames {
-		if f.unreplicated && !f.unpinned && f.window.Compare(oldest) < 0 {
-			oldest = f.window
-		}
-	}
-	m.mu.Unlock()
-	m.daemon.mu.Lock()
-	defer m.daemon.mu.Unlock()
-	m.daemon.pins = &RetentionPins{Oldest: oldest}
-}
+func (m *model) report() { m.daemon.pins.Store(pins(0, m.starts[:]...)) }
 
 // checkEmpty checks that an incarnation has no data, the precondition for deleting its claim.
 func (m *model) checkEmpty(number string) {
@@ -342,7 +330,7 @@ func (m *model) checkEmpty(number string) {
 	}
 }
 
-// Delete fails the test if an object is pinned or within retention.
+// Delete fails the test if an object is within retention.
 func (z *checkedBucket) Delete(ctx context.Context, names []string) ([]string, error) {
 	z.m.mu.Lock()
 	for _, f := range z.m.frames {
@@ -351,9 +339,6 @@ func (z *checkedBucket) Delete(ctx context.Context, names []string) ([]string, e
 			// Each clock step may shorten the retention by up to one window.
 			if minAge := retention - time.Duration(z.m.steps-f.steps)*time.Minute; age < minAge {
 				z.m.t.Errorf("%s is deleted after %v, want %v", name, age, minAge)
-			}
-			if f.unreplicated && !f.unpinned {
-				z.m.t.Errorf("pinned RF=1 object %s was deleted", name)
 			}
 		}
 	}

@@ -2,12 +2,13 @@ package gc
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
+
+	"github.com/walbridge/walbridge/server/frame"
+	"github.com/walbridge/walbridge/server/incarnation"
 )
 
 // Usage summarizes the stored data of one incarnation.
@@ -35,8 +36,8 @@ type Purge struct {
 func PlanPurge(ctx context.Context, opts Options, before time.Time) (*Purge, error) {
 	c := New(opts)
 	p := &Purge{collector: c, zones: make([]bucketPlan, len(c.zones))}
-	listings := c.listBuckets(ctx, true)
-	usage, windows := map[uint32]*Usage{}, map[Window]bool{}
+	listings := c.listBuckets(ctx, opts.BrokerID, true)
+	usage := map[uint32]*Usage{}
 	var last uint32 // Keep the highest claim, so that incarnations still increase if the broker returns.
 	for i, l := range listings {
 		if l.err != nil {
@@ -47,12 +48,12 @@ func PlanPurge(ctx context.Context, opts Options, before time.Time) (*Purge, err
 			if w.end().After(before) {
 				continue
 			}
-			windows[w] = true
-			p.zones[i].windows = append(p.zones[i].windows, w)
+			dir := frame.WindowDir(opts.ClusterID, opts.BrokerID, w.Incarnation, w.Time)
+			p.zones[i].windows = append(p.zones[i].windows, dir)
 			if usage[w.Incarnation] == nil {
 				usage[w.Incarnation] = &Usage{Incarnation: w.Incarnation, First: w.Time, Last: w.Time}
 			}
-			if err := c.addUsage(ctx, c.zones[i], w, usage[w.Incarnation]); err != nil {
+			if err := usage[w.Incarnation].add(ctx, c.zones[i], w, dir); err != nil {
 				return nil, err
 			}
 		}
@@ -61,48 +62,38 @@ func PlanPurge(ctx context.Context, opts Options, before time.Time) (*Purge, err
 		for i, l := range listings {
 			for n := range l.claims {
 				if n < last {
-					p.zones[i].claims = append(p.zones[i].claims, n)
+					p.zones[i].claims = append(p.zones[i].claims, incarnation.ClaimName(opts.ClusterID, opts.BrokerID, n))
 				}
 			}
 		}
 	}
-	c.resolveKinds(ctx, listings, maps.Keys(windows))
+	c.resolveKinds(ctx, c.own, listings)
 	for _, n := range slices.Sorted(maps.Keys(usage)) {
-		usage[n].Kind = c.kinds[n].Label()
+		usage[n].Kind = c.own.kinds[n].Label()
 		p.Usage = append(p.Usage, *usage[n])
 	}
 	return p, nil
 }
 
-// addUsage counts a window's objects in one bucket.
-func (c *Collector) addUsage(ctx context.Context, z *zone, w Window, to *Usage) error {
-	if w.Time.Before(to.First) {
-		to.First = w.Time
+// add counts a window's objects in one bucket.
+func (u *Usage) add(ctx context.Context, z *zone, w Window, dir string) error {
+	if w.Time.Before(u.First) {
+		u.First = w.Time
 	}
-	if w.Time.After(to.Last) {
-		to.Last = w.Time
+	if w.Time.After(u.Last) {
+		u.Last = w.Time
 	}
-	for o, err := range z.Bucket.List(ctx, c.dir(w)) {
+	for o, err := range z.Bucket.List(ctx, dir) {
 		if err != nil {
 			return fmt.Errorf("zone %s: %w", z.Name, err)
 		}
-		to.Objects++
-		to.Bytes += o.Size
+		u.Objects++
+		u.Bytes += o.Size
 	}
 	return nil
 }
 
 // Delete executes the purge.
 func (p *Purge) Delete(ctx context.Context) error {
-	errs := make([]error, len(p.zones))
-	var zones sync.WaitGroup
-	for i, z := range p.collector.zones {
-		zones.Go(func() {
-			if err := p.collector.execute(ctx, z, p.zones[i]); err != nil {
-				errs[i] = fmt.Errorf("zone %s: %w", z.Name, err)
-			}
-		})
-	}
-	zones.Wait()
-	return errors.Join(errs...)
+	return p.collector.forEachZone(func(i int, z *zone) error { return z.execute(ctx, p.zones[i]) })
 }

@@ -1,14 +1,14 @@
 package gc
 
 import (
+	"maps"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/walbridge/walbridge/backends"
-	"github.com/walbridge/walbridge/backends/mem"
+	"github.com/walbridge/walbridge/server/catalog/catalogtest"
 	"github.com/walbridge/walbridge/server/incarnation"
 )
 
@@ -24,26 +24,20 @@ func TestPurge(t *testing.T) {
 		{now.Add(-2 * time.Hour), 1, []uint32{start, start + 1}},
 		{now.Add(time.Hour), 0, []uint32{start + 1}},
 	} {
-		zone := &checkedBucket{Bucket: mem.New(mem.Options{})}
-		zone.put(t, incarnation.ClaimName(cluster, broker, start), `{"kind":"replicated"}`)
-		zone.put(t, incarnation.ClaimName(cluster, broker, start+1), `{"kind":"single"}`)
+		f := catalogtest.New(t)
+		f.Put(0, incarnation.ClaimName(cluster, broker, start), []byte(`{"kind":"replicated"}`))
+		f.Put(0, incarnation.ClaimName(cluster, broker, start+1), []byte(`{"kind":"single"}`))
 		for _, age := range []time.Duration{4 * time.Hour, time.Hour} {
-			zone.put(t, objectName(start, now.Add(-age)), "frame")
+			f.Incarnation, f.Opened = start, now.Add(-age)
+			f.PutBatches(0, 0, 1, nil)
 		}
-		opts := Options{ClusterID: cluster, BrokerID: broker, Zones: []backends.Zone{{Name: "a", Bucket: zone.Bucket}}}
+		opts := Options{ClusterID: cluster, BrokerID: broker, Zones: f.Zones()}
 		found, err := PlanPurge(t.Context(), opts, test.before)
 		require.NoError(t, err)
 		require.NoError(t, found.Delete(t.Context()))
-		remaining := New(opts).listBuckets(t.Context(), true)[0]
-		var claims []uint32
-		for n := range remaining.claims {
-			claims = append(claims, n)
-		}
-		slices.Sort(claims)
-		if remaining.err != nil || len(remaining.windows) != test.wantWindows || !slices.Equal(claims, test.wantClaims) {
-			t.Errorf("before %v: %d windows and claims %v remain (%v), want %d and %v",
-				test.before, len(remaining.windows), claims,
-				remaining.err, test.wantWindows, test.wantClaims)
-		}
+		remaining := New(opts).listBuckets(t.Context(), broker, true)[0]
+		require.NoError(t, remaining.err)
+		require.Len(t, remaining.windows, test.wantWindows)
+		require.Equal(t, test.wantClaims, slices.Sorted(maps.Keys(remaining.claims)))
 	}
 }

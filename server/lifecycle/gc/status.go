@@ -1,7 +1,9 @@
 package gc
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -13,23 +15,18 @@ type Status struct {
 	// HaltErr is non-nil while GC is halted in all buckets.
 	HaltErr error
 	// Zones lists the zonal buckets, followed by the archive if one is configured.
-	Zones   []ZoneStatus
-	Archive ArchiveStatus
-}
-
-// ArchiveStatus describes the archive backlog.
-type ArchiveStatus struct {
+	Zones []ZoneStatus
 	// PendingWindows is the number of windows waiting to be archived.
 	PendingWindows int
-	// Err is the first error of the last archiving pass.
-	Err error
+	// WindowErr is non-nil while the pins are unreadable, or a window cannot be summarized, compacted or deleted.
+	WindowErr error
 }
 
 // ZoneStatus holds the GC results for one bucket.
 type ZoneStatus struct {
 	Name string
-	// Deleted counts the objects deleted since the daemon started.
-	Deleted uint64
+	// Deleted and FailedDeletes count the deleted objects and failed requests since the daemon started.
+	Deleted, FailedDeletes uint64
 	// LastSuccess is the time of the last complete pass, or zero.
 	LastSuccess time.Time
 	// Err is the error of the last pass.
@@ -40,11 +37,57 @@ type ZoneStatus struct {
 func (c *Collector) Status() Status {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	st := Status{Retention: c.opts.Retention, HaltErr: c.haltErr, Archive: c.archive.status()}
+	st := Status{Retention: c.opts.Retention, HaltErr: c.haltErr, WindowErr: c.windowErr}
+	if c.opts.Archive != nil {
+		st.PendingWindows = c.inspector.totals().pending
+	}
 	for _, z := range c.zones {
 		st.Zones = append(st.Zones, z.Status())
 	}
 	return st
+}
+
+// totals aggregates the inspections.
+type totals struct {
+	zonalBytes, archivedBytes int64
+	// pending counts the windows past retention that have zonal data.
+	pending int
+	// err is the error of any window.
+	err error
+}
+
+func (n *inspector) totals() (t totals) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, w := range n.windows {
+		t.zonalBytes, t.archivedBytes = t.zonalBytes+w.zonalBytes, t.archivedBytes+w.archivedBytes
+		if t.err = cmp.Or(t.err, w.err); w.pastRetention && w.zonalBytes > 0 {
+			t.pending++
+		}
+	}
+	return t
+}
+
+// recordPlan drops the inspections of windows that no longer exist, and records the oldest window.
+func (c *Collector) recordPlan(plan *Plan) {
+	listed, oldest := make(map[string]bool, len(plan.Windows)), time.Time{}
+	for _, d := range plan.Windows {
+		if listed[d.Dir] = true; oldest.IsZero() || d.Time.Before(oldest) {
+			oldest = d.Time
+		}
+	}
+	archive := plan.zones[len(plan.zones)-1]
+	isArchiveUnknown := c.opts.Archive != nil && (archive.skipped || archive.err != nil)
+	c.inspector.mu.Lock()
+	maps.DeleteFunc(c.inspector.windows, func(dir string, w inspection) bool {
+		return !listed[dir] && (!isArchiveUnknown || w.archivedBytes == 0)
+	})
+	c.inspector.mu.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !isArchiveUnknown || c.oldest.IsZero() {
+		c.oldest = oldest
+	}
 }
 
 func (z *zone) Status() ZoneStatus {
@@ -53,10 +96,12 @@ func (z *zone) Status() ZoneStatus {
 	return z.status
 }
 
-func (z *zone) addDeleted(n int) {
+func (z *zone) recordDelete(deleted int, err error) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
-	z.status.Deleted += uint64(n)
+	if z.status.Deleted += uint64(deleted); err != nil {
+		z.status.FailedDeletes++
+	}
 }
 
 // recordPass records the result of a pass unless it was canceled.
@@ -75,34 +120,46 @@ func (c *Collector) registerMetrics(r prometheus.Registerer) {
 	if r == nil {
 		return
 	}
-	r.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "walbridge_gc_halted",
-		Help: "1 if GC is halted: a newer incarnation exists, or too few buckets are reachable to rule that out.",
-	}, func() float64 {
-		if c.Status().HaltErr != nil {
-			return 1
-		}
-		return 0
-	}), prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "walbridge_gc_archive_pending_windows",
-		Help: "One-minute time windows that are due but not archived yet.",
-	}, func() float64 { return float64(c.archive.status().PendingWindows) }))
+	gauge := func(name, help string, labels prometheus.Labels, value func() float64) {
+		opts := prometheus.GaugeOpts{Name: "walbridge_gc_" + name, Help: help, ConstLabels: labels}
+		r.MustRegister(prometheus.NewGaugeFunc(opts, value))
+	}
+	counter := func(name, help string, labels prometheus.Labels, value func() uint64) {
+		opts := prometheus.CounterOpts{Name: "walbridge_gc_" + name, Help: help, ConstLabels: labels}
+		r.MustRegister(prometheus.NewCounterFunc(opts, func() float64 { return float64(value()) }))
+	}
+	gauge("halted", "1 if GC is halted: a newer incarnation exists, or too few buckets are reachable to rule that out.",
+		nil, func() float64 { return oneIfFailed(c.Status().HaltErr) })
+	gauge("unreplicated_failing", "1 if RF=1 data cannot be summarized, compacted or deleted.",
+		nil, func() float64 { return oneIfFailed(c.Status().WindowErr) })
+	gauge("archive_pending_windows", "One-minute time windows that are due but not archived yet.",
+		nil, func() float64 { return float64(c.Status().PendingWindows) })
+	const storedHelp = "Bytes of uploaded data in closed time windows, without replicas, by tier: zonal or archive."
+	gauge("stored_bytes", storedHelp, prometheus.Labels{"tier": "zonal"},
+		func() float64 { return float64(c.inspector.totals().zonalBytes) })
+	gauge("stored_bytes", storedHelp, prometheus.Labels{"tier": "archive"},
+		func() float64 { return float64(c.inspector.totals().archivedBytes) })
+	gauge("oldest_object_age_seconds", "Age of the oldest time window that this daemon collects, or 0.", nil,
+		func() float64 {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			now := c.opts.Clock.Now()
+			return now.Sub(cmp.Or(c.oldest, now)).Seconds()
+		})
 	for _, z := range c.zones {
 		labels := prometheus.Labels{"zone": z.Name}
-		r.MustRegister(
-			prometheus.NewCounterFunc(prometheus.CounterOpts{
-				Name: "walbridge_gc_deleted_objects_total", ConstLabels: labels,
-				Help: "Expired objects deleted from the bucket.",
-			}, func() float64 { return float64(z.Status().Deleted) }),
-			prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-				Name: "walbridge_gc_last_success_timestamp_seconds", ConstLabels: labels,
-				Help: "Unix time of the bucket's last successful GC pass, or 0.",
-			}, func() float64 {
-				if t := z.Status().LastSuccess; !t.IsZero() {
-					return float64(t.UnixMilli()) / 1000
-				}
-				return 0
-			}),
-		)
+		counter("deleted_objects_total", "Expired objects deleted from the bucket.", labels,
+			func() uint64 { return z.Status().Deleted })
+		counter("failed_deletes_total", "Delete requests of GC that the bucket failed.", labels,
+			func() uint64 { return z.Status().FailedDeletes })
+		gauge("last_success_timestamp_seconds", "Unix time of the bucket's last successful GC pass, or 0.", labels,
+			func() float64 { return max(0, float64(z.Status().LastSuccess.UnixMilli())/1000) })
 	}
+}
+
+func oneIfFailed(err error) float64 {
+	if err != nil {
+		return 1
+	}
+	return 0
 }

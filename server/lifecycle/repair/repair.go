@@ -1,5 +1,5 @@
-// Package repair re-replicates RF=1 objects that are missing from a bucket, for example after an outage. It also
-// samples stored frames to detect corruption.
+// Package repair re-replicates RF=1 objects that are missing from a bucket, for example after an outage, and
+// the fence markers. It also samples stored frames to detect corruption.
 //
 // Repair derives its work from listings, persists no state, and deletes only its own incomplete copies, so it can be
 // interrupted at any point.
@@ -65,6 +65,8 @@ type Repairer struct {
 type Plan struct {
 	// Windows lists the directories of retained RF=1 data that are closed to writes.
 	Windows []string
+	// Markers lists the directories of fence markers and pins. They are small, and their content never changes.
+	Markers []string
 	// Unreachable is indexed like Options.Zones.
 	Unreachable []bool
 }
@@ -121,7 +123,7 @@ func (r *Repairer) Run(ctx context.Context) {
 		case p := <-r.plans:
 			r.prune(p.Windows)
 			r.sample(ctx, p)
-			r.logStateChange(ctx, r.runPass(ctx, p))
+			r.logStateChange(ctx, errors.Join(r.repairMarkers(ctx, p), r.runPass(ctx, p)))
 		case <-ctx.Done():
 			return
 		}
@@ -178,7 +180,8 @@ func (r *Repairer) repairWindow(ctx context.Context, dir string, unreachable, un
 	r.mu.Lock()
 	before := r.windows[dir]
 	r.mu.Unlock()
-	if before != nil && before.done && (!slices.Contains(before.unreachable, true) || slices.Equal(before.unreachable, unreachable)) {
+	if before != nil && before.done &&
+		(!slices.Contains(before.unreachable, true) || slices.Equal(before.unreachable, unreachable)) {
 		return nil
 	}
 	if err := r.listLimiter.Wait(ctx); err != nil {

@@ -1,11 +1,8 @@
-package archive
+package compact
 
 import (
-	"bytes"
-	"maps"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -33,46 +30,40 @@ func storedOffsets(sections []frame.Section) map[storedOffset]bool {
 	return all
 }
 
-// Every offset must be archived, regardless of order and duplicates. The oracle tracks individual offsets.
-func TestMissing(t *testing.T) {
+// Every offset must be copied, regardless of order and duplicates. The oracle tracks individual offsets.
+func TestMerge(t *testing.T) {
 	sim.Run(t, sim.Size(20, 100), func(t *testing.T, seed uint64) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		h := storedlogtest.New(random)
 		for range 100 {
 			h.Step()
 		}
-		var stored, archived []frame.Section
+		var stored, copied []frame.Section
 		for _, s := range h.Sections {
 			stored = append(stored, section(1, s, h.Content[s.Leader]))
 		}
-		inventory, maxBytes := Inventory{}, 100+random.Int64N(1000)
+		inv := inventory{}
 		for range 10 {
 			var sample []frame.Section
 			for range random.IntN(2*len(stored) + 1) {
 				sample = append(sample, stored[random.IntN(len(stored))])
 			}
-			missing, err := inventory.Missing(sample, maxBytes)
+			merged, err := inv.merge(sample)
 			require.NoError(t, err)
-			for _, s := range missing {
-				if b := slices.Concat(s.Chunks...); len(b) != int(s.Entry.Length) || backends.Checksum(b) != s.Entry.Crc32C {
-					t.Fatalf("%d bytes are not those of %v", len(b), s.Entry)
-				}
-				inventory.Add(s.Entry)
+			for _, s := range merged {
+				require.Len(t, slices.Concat(s.Chunks...), int(s.Entry.Length))
+				require.Equal(t, s.Entry.Crc32C, backends.Checksum(slices.Concat(s.Chunks...)))
 			}
-			archived = append(archived, missing...)
-			if left, err := inventory.Missing(sample, maxBytes); err != nil || len(left) > 0 {
-				t.Fatalf("%d sections are still missing, %v", len(left), err)
-			}
-			want, got := storedOffsets(sample), storedOffsets(archived)
-			maps.DeleteFunc(want, func(f storedOffset, _ bool) bool { return got[f] })
-			if len(want) > 0 {
-				t.Fatalf("the archive did not get %v", want)
-			}
+			copied = append(copied, merged...)
+			require.Subset(t, storedOffsets(copied), storedOffsets(sample))
+			again, err := inv.merge(sample)
+			require.NoError(t, err)
+			require.Empty(t, again)
 		}
 	})
 }
 
-func TestMissingMergesConsecutiveSections(t *testing.T) {
+func TestMergeConsecutiveSections(t *testing.T) {
 	leader := &storedlog.Leader{Epoch: 4, Epochs: []storedlog.Epoch{{Epoch: 1}, {Epoch: 4, Start: 6}}}
 	newSection := func(first, last int64) frame.Section {
 		epoch := int32(1)
@@ -83,29 +74,22 @@ func TestMissingMergesConsecutiveSections(t *testing.T) {
 			[]storedlogtest.Batch{{First: first, Last: last, Epoch: epoch, ID: 9}})
 	}
 	other := newSection(2, 3)
-	other.Entry.Partition = 1
+	other.Entry.Partition = 2
 	sections := []frame.Section{
 		newSection(8, 9), newSection(4, 5), other, newSection(6, 7), newSection(0, 1), newSection(10, 13),
 		newSection(2, 3), newSection(2, 3),
 	}
-	show := func(sections []frame.Section) (ranges []storedlog.Range) {
-		for _, s := range sections {
-			ranges = append(ranges, offsets(s.Entry))
-		}
-		return ranges
+	got, err := inventory{}.merge(sections)
+	require.NoError(t, err)
+	var ranges []storedlog.Range
+	for _, s := range got {
+		ranges = append(ranges, offsets(s.Entry))
 	}
-	got, err := Inventory{}.Missing(sections, 1000)
-	if want := []storedlog.Range{{First: 0, Last: 5}, {First: 6, Last: 13}, {First: 2, Last: 3}}; err != nil ||
-		!slices.Equal(show(got), want) {
-		t.Errorf("got %v, %v; want %v", show(got), err, want)
-	}
-	if !bytes.Equal(slices.Concat(got[0].Chunks...), slices.Concat(sections[4].Chunks[0], sections[6].Chunks[0], sections[1].Chunks[0])) {
-		t.Error("the batches are not in order")
-	}
+	require.Equal(t, []storedlog.Range{{First: 0, Last: 5}, {First: 6, Last: 13}, {First: 2, Last: 3}}, ranges)
+	require.Equal(t, slices.Concat(sections[4].Chunks, sections[6].Chunks, sections[1].Chunks), got[0].Chunks)
+
 	wrong := newSection(2, 3)
 	wrong.Chunks[0][len(wrong.Chunks[0])-1]++ // The entries have the same length and checksum.
-	if _, err := (Inventory{}).Missing(append(sections, wrong), 1000); err == nil ||
-		!strings.Contains(err.Error(), "2 to 3 of topic-1-0 are stored twice") {
-		t.Errorf("two different sections: %v", err)
-	}
+	_, err = inventory{}.merge(append(sections, wrong))
+	require.ErrorContains(t, err, "2 to 3 of orders-1 are stored twice")
 }

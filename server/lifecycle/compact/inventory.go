@@ -1,4 +1,4 @@
-package archive
+package compact
 
 import (
 	"bytes"
@@ -14,30 +14,20 @@ import (
 	"github.com/walbridge/walbridge/server/frame"
 )
 
-// Inventory records the archived offsets for each combination of partition and leader state.
-type Inventory map[string]storedlog.Ranges
+// inventory records the copied offsets for each combination of partition and leader state.
+type inventory map[string]storedlog.Ranges
 
-// Add records an archived section.
-func (inv Inventory) Add(e *framev1.Entry) { inv.add(leaderKey(e), e) }
-
-func (inv Inventory) add(leader string, e *framev1.Entry) { inv[leader] = inv[leader].Add(offsets(e)) }
-
-func (inv Inventory) has(leader string, e *framev1.Entry) bool {
-	return len(inv[leader].Gaps(offsets(e))) == 0
-}
-
-// Missing returns the sections that are not archived, sorted by partition and offset. Consecutive sections are merged
-// up to maxBytes. If the result is empty, the zonal replicas may be deleted. It fails with backends.ErrChecksum if two
-// sections conflict.
-func (inv Inventory) Missing(sections []frame.Section, maxBytes int64) ([]frame.Section, error) {
+// merge returns the sections that are not in the inventory, sorted by partition and offset, and adds them to it.
+// Consecutive sections are merged. It fails with backends.ErrChecksum if two sections conflict.
+func (inv inventory) merge(sections []frame.Section) ([]frame.Section, error) {
 	sections = slices.SortedFunc(slices.Values(sections), func(a, b frame.Section) int {
 		return cmp.Or(bytes.Compare(a.Entry.GetTopicId(), b.Entry.GetTopicId()),
 			cmp.Compare(a.Entry.GetPartition(), b.Entry.GetPartition()),
 			cmp.Compare(a.Entry.GetBaseOffset(), b.Entry.GetBaseOffset()),
 			cmp.Compare(b.Entry.GetLastOffset(), a.Entry.GetLastOffset()))
 	})
-	var missing []frame.Section
-	seen, last := Inventory{}, ""
+	var merged []frame.Section
+	last := ""
 	for i, s := range sections {
 		key := leaderKey(s.Entry)
 		if i > 0 && conflicts(sections[i-1], s) {
@@ -45,18 +35,18 @@ func (inv Inventory) Missing(sections []frame.Section, maxBytes int64) ([]frame.
 				backends.ErrChecksum,
 				s.Entry.GetBaseOffset(), s.Entry.GetLastOffset(), s.Entry.GetTopic(), s.Entry.GetPartition())
 		}
-		if inv.has(key, s.Entry) || seen.has(key, s.Entry) {
+		if len(inv[key].Gaps(offsets(s.Entry))) == 0 {
 			continue
 		}
-		seen.add(key, s.Entry)
-		if n := len(missing) - 1; n >= 0 && key == last && canMerge(missing[n].Entry, s.Entry, maxBytes) {
-			merge(&missing[n], s)
+		inv[key] = inv[key].Add(offsets(s.Entry))
+		if n := len(merged) - 1; n >= 0 && key == last && canMerge(merged[n].Entry, s.Entry) {
+			appendSection(&merged[n], s)
 			continue
 		}
 		last = key
-		missing = append(missing, frame.Section{Entry: proto.CloneOf(s.Entry), Chunks: slices.Clone(s.Chunks)})
+		merged = append(merged, frame.Section{Entry: proto.CloneOf(s.Entry), Chunks: slices.Clone(s.Chunks)})
 	}
-	return missing, nil
+	return merged, nil
 }
 
 // leaderKey serializes the fields that are constant across a leader's consecutive uploads. An entry that is not
@@ -88,13 +78,12 @@ func conflicts(x, y frame.Section) bool {
 }
 
 // canMerge reports whether b can be appended to a. A section must not span leader epochs.
-func canMerge(a, b *framev1.Entry, maxBytes int64) bool {
-	return a.GetRestorable() && b.GetBaseOffset() == a.GetLastOffset()+1 && frame.BatchEpoch(a) == frame.BatchEpoch(b) &&
-		int64(a.GetLength())+int64(b.GetLength()) <= maxBytes
+func canMerge(a, b *framev1.Entry) bool {
+	return a.GetRestorable() && b.GetBaseOffset() == a.GetLastOffset()+1 && frame.BatchEpoch(a) == frame.BatchEpoch(b)
 }
 
-// merge appends s to a section. Combining the checksums instead of rehashing keeps them end to end.
-func merge(to *frame.Section, s frame.Section) {
+// appendSection extends a section. Combining the checksums instead of rehashing keeps them end to end.
+func appendSection(to *frame.Section, s frame.Section) {
 	e := to.Entry
 	e.LastOffset, e.MaxTimestampMs = s.Entry.GetLastOffset(), max(e.GetMaxTimestampMs(), s.Entry.GetMaxTimestampMs())
 	e.Crc32C = frame.CombineChecksums(e.GetCrc32C(), s.Entry.GetCrc32C(), int64(s.Entry.GetLength()))

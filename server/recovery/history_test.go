@@ -1,9 +1,11 @@
-package storedlog_test
+package recovery
 
 import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/integration/harness/sim"
 	"github.com/walbridge/walbridge/server/catalog/storedlog"
@@ -12,7 +14,7 @@ import (
 
 // A truncated local log plus its tail must be a maximal prefix of the latest leader's log. The oracle compares batches
 // and ignores epochs.
-func TestTailOfRandomHistories(t *testing.T) {
+func TestReconcileRandomLeaderHistories(t *testing.T) {
 	longer, truncated, later := 0, 0, 0
 	all := sim.Run(t, sim.Size(500, 3000), func(t *testing.T, seed uint64) {
 		random := rand.New(rand.NewPCG(seed, 0))
@@ -38,26 +40,24 @@ func TestTailOfRandomHistories(t *testing.T) {
 				continue // Kafka never truncates below the log start offset.
 			}
 			epochs = slices.DeleteFunc(slices.Clone(epochs), func(e storedlog.Epoch) bool { return e.Start >= end })
-			from, parts, same := log.Tail(epochs, end)
-			common := slices.ContainsFunc(epochs, func(e storedlog.Epoch) bool {
-				return slices.ContainsFunc(log.Epochs, func(o storedlog.Epoch) bool { return o.Epoch == e.Epoch })
-			})
-			if len(epochs) > 0 && (!common || local[len(local)-1].Epoch > log.Epochs[len(log.Epochs)-1].Epoch) {
-				if later++; from != end || parts != nil || same {
-					t.Fatalf("newer or unrelated log was changed at offset %d by %+v", from, parts)
-				}
+			plan := reconcile(localLog{epochs: epochs, start: logStart, end: end},
+				storedLog{epochs: log.Epochs, start: log.Start, offsets: log.Stored()})
+			from := plan.from
+			if lastEpoch(epochs) > lastEpoch(log.Epochs) {
+				later++
+				require.True(t, from == end && plan.end == end, "a newer log was changed: %+v", plan)
 				continue
 			}
-			if !same {
-				t.Fatalf("same = false for local log %+v and stored log %+v", local, log)
+			if plan.restart {
+				local = nil
 			}
 			recovered := slices.DeleteFunc(slices.Clone(local), func(b storedlogtest.Batch) bool { return b.Last >= from })
 			if len(recovered) < len(local) {
 				truncated++
 			}
-			for _, p := range parts {
+			for _, p := range log.Parts {
 				for _, b := range h.Content[p.Section.Leader] {
-					if b.Last >= p.First && b.First <= p.Last {
+					if b.Last >= max(p.First, from) && b.First <= min(p.Last, plan.end-1) {
 						recovered = append(recovered, b)
 					}
 				}
@@ -67,7 +67,7 @@ func TestTailOfRandomHistories(t *testing.T) {
 			}
 			recovered = slices.DeleteFunc(recovered, deleted)
 			if len(recovered) > len(leaderLog) || !slices.Equal(recovered, leaderLog[:len(recovered)]) {
-				t.Fatalf("%+v plus tail at %d %+v = %+v, want a prefix of %+v", local, from, parts, recovered, leaderLog)
+				t.Fatalf("%+v plus tail at %d %+v = %+v, want a prefix of %+v", local, from, plan.tail, recovered, leaderLog)
 			}
 			if from >= logStart && len(recovered) < len(leaderLog) && slices.Contains(stored, leaderLog[len(recovered)]) {
 				t.Fatalf("%+v with the tail from %d on is missing %+v, which is stored: %+v",
