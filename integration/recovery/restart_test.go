@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -20,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/walbridge/walbridge/integration/harness/artifact"
 	"github.com/walbridge/walbridge/integration/harness/daemon"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
@@ -262,8 +264,10 @@ func (n *node) startSlowly(t *testing.T) {
 // awaitBlocked waits until `walbridge status` fails with a blocked partition, and returns the pattern's submatches.
 func (n *node) awaitBlocked(t *testing.T, pattern string) (matches []string) {
 	t.Helper()
+	binary, err := artifact.Daemon()
+	require.NoError(t, err)
 	fixture.Eventually(t, "status reports a blocked partition", func(ctx context.Context) error {
-		out, err := n.daemon.Run(ctx, "status")
+		out, err := exec.CommandContext(ctx, binary, "status", "--target", n.daemon.Target()).Output()
 		matches = regexp.MustCompile(`(?s)BLOCKED.*` + pattern).FindStringSubmatch(string(out))
 		if matches == nil || exitCode(err) != 1 {
 			return errors.Join(err, fmt.Errorf("status: %s", out))

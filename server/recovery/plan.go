@@ -19,7 +19,7 @@ type localLog struct {
 	isFirstClaim bool
 }
 
-// storedLog describes what the store has of a partition. The zero value is an empty store.
+// storedLog describes the stored records of a partition. The zero value is an empty store.
 type storedLog struct {
 	// epochs is the history of the last leader that stored a section.
 	epochs []storedlog.Epoch

@@ -1,5 +1,5 @@
 // Package recovery prepares a new leader's log of a partition with durable acks: it fences the earlier leaders, reads
-// what they stored, and tells the agent how to make its log match (ADR 31).
+// their sections, and streams the changes that make the local log match (ADR 31).
 package recovery
 
 import (
@@ -120,7 +120,7 @@ func (j *job) narrowestScope() scope {
 		return allObjects
 	}
 	if c == nil {
-		// Without another claim nothing was acknowledged. An empty log may have a backup from before durable acks.
+		// Without another claim no ack was durable. An empty log may have a backup from before durable acks.
 		if j.isFirstClaim() && (j.GetLeaderEpoch() == 0 || j.GetEndOffset() > j.GetStartOffset()) {
 			return noObjects
 		}
@@ -199,7 +199,7 @@ func (j *job) local() localLog {
 	return l
 }
 
-// begin sends the truncation, and finishes the job if there is nothing to read.
+// begin sends the truncation, and finishes the job if the tail is empty.
 func (r *Recoverer) begin(ctx context.Context, j *job) error {
 	p, err := j.plan, j.history.Check(j.claim)
 	for _, lost := range p.lost {

@@ -10,7 +10,7 @@ import (
 	"github.com/walbridge/walbridge/server/frame"
 )
 
-// scan is what the objects of one scope contain.
+// scan is the content of the objects of one scope.
 type scan struct {
 	logs map[fence.Partition]*catalog.Log
 	pins *catalog.Pins
