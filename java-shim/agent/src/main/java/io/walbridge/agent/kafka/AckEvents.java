@@ -61,6 +61,16 @@ public final class AckEvents {
         return topics == null ? value : topics.stream().map(Pattern::pattern).collect(Collectors.joining(","));
     }
 
+    /**
+     * Returns the broker epoch for a request that assigns replicas to log directories. Kafka takes it from the
+     * metadata, so a second process with this broker's id, even an unregistered one, could keep taking the registered
+     * broker's partitions offline. With the process's own epoch the controller rejects the request, and Kafka retries.
+     */
+    public static long ownBrokerEpoch(long registered) {
+        DurableAcks current = acks;
+        return current == null ? registered : current.metadata().epoch();
+    }
+
     /** Caps a proposed high watermark. It and the result are LogOffsetMetadata. */
     public static Object capHighWatermark(Object log, Object highWatermark) {
         DurableAcks current = acks;

@@ -119,6 +119,16 @@ final class Advices {
         }
     }
 
+    /** For AssignmentsManager.sendAssignments. */
+    static final class AssigningDirectories {
+        private AssigningDirectories() {}
+
+        @Advice.OnMethodEnter(suppress = Throwable.class)
+        static void enter(@Advice.Argument(value = 0, readOnly = false) long brokerEpoch) {
+            brokerEpoch = AckEvents.ownBrokerEpoch(brokerEpoch);
+        }
+    }
+
     /** For DescribeConfigsResourceResult.setValue. */
     static final class DescribingConfig {
         private DescribingConfig() {}

@@ -179,6 +179,9 @@ final class KafkaHooks extends HookResolver {
                 // A client reads or deletes records.
                 new WovenMethod("kafka.cluster.Partition", "checkCurrentLeaderEpoch", Advices.Reading.class),
                 new WovenMethod("kafka.cluster.Partition", "deleteRecordsOnLeader", Advices.Modifying.class),
+                // The broker reports the log directories of its replicas.
+                new WovenMethod("org.apache.kafka.server.AssignmentsManager", "sendAssignments",
+                        Advices.AssigningDirectories.class),
                 // A client describes the broker's configuration.
                 new WovenMethod(
                         "org.apache.kafka.common.message.DescribeConfigsResponseData$DescribeConfigsResourceResult",
@@ -227,7 +230,7 @@ final class KafkaHooks extends HookResolver {
         /** @throws HookMismatchException naming the first hook that is not as expected */
         ForAcks(ClassLoader loader) throws HookMismatchException {
             super(loader);
-            woven(WOVEN.subList(0, 4));
+            woven(WOVEN.subList(0, 5));
             woven(List.of(new WovenMethod(unifiedLog.getName(), "appendAsLeader", Advices.Modifying.class)));
             restart = method(partition, "truncateFullyAndStartAt", void.class, long.class, boolean.class,
                     unifiedLog.getName().startsWith("kafka.") ? type("scala.Option") : Optional.class);

@@ -47,7 +47,7 @@ class KafkaHooksTest {
                         KafkaHooks.ForPipelining.WOVEN).flatMap(List::stream).toList()) {
                     assertTrue(canBeWoven(loader, method), method.toString());
                 }
-                assertEquals(kafka.version().matches("4\\.[012]\\..*") ? 6 : 7,
+                assertEquals(kafka.version().matches("4\\.[012]\\..*") ? 7 : 8,
                         KafkaHooks.ForAcks.WOVEN.stream().filter(method -> canBeWoven(loader, method)).count(),
                         "all except those of one UnifiedLog and, before 4.3, KRaftMetadataCache");
             }

@@ -15,9 +15,9 @@ import io.walbridge.agent.checkpoint.UploadPositions;
 import io.walbridge.agent.kafka.FakeBroker;
 import io.walbridge.agent.kafka.FakeBroker.FakePartition;
 import io.walbridge.agent.kafka.TopicRules;
+import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.proto.v1.OffsetRange;
 import io.walbridge.proto.v1.ReadTailsResponse;
-import io.walbridge.agent.worker.LogThrottle;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 
