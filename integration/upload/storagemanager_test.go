@@ -57,8 +57,7 @@ func TestThirdPartyStorageManager(t *testing.T) {
 		for len(segmentFiles(t, broker, topic, 0)) < 2 {
 			produce(t, c, topic)
 		}
-		awaitIdle(t, c, topic)
-		stopBroker(t, broker)
+		stopBroker(t, broker) // A controlled shutdown flushes the upload.
 		requireSectionsEqualLog(t, sections, broker, topic)
 
 		require.NoError(t, broker.Start(t.Context()))

@@ -46,6 +46,13 @@ final class AgentLifecycle implements BrokerLifecycle {
         }
     }
 
+    @Override
+    public void shutdownRequested() {
+        if (started != null) {
+            started.getNow(Optional.empty()).ifPresent(AgentRuntime::flush);
+        }
+    }
+
     /** Flushes the upload, within the time limit of {@link UploadController#close}. */
     @Override
     public void shuttingDown() {

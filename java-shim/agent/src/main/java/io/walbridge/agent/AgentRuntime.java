@@ -125,6 +125,15 @@ final class AgentRuntime {
         cleanups.push(() -> ManagementFactory.getPlatformMBeanServer().unregisterMBean(name));
     }
 
+    /** See {@link UploadController#flush}. */
+    void flush() {
+        try {
+            upload.flush();
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+        }
+    }
+
     /** Flushes and stops the upload, then releases all resources. */
     void close() throws InterruptedException {
         try {

@@ -45,6 +45,16 @@ final class Advices {
         }
     }
 
+    /** For BrokerServer.shutdown. */
+    static final class ShutdownRequested {
+        private ShutdownRequested() {}
+
+        @Advice.OnMethodEnter(suppress = Throwable.class)
+        static void enter() {
+            BrokerEvents.shutdownRequested();
+        }
+    }
+
     /** For ReplicaManager.shutdown. */
     static final class ShuttingDown {
         private ShuttingDown() {}

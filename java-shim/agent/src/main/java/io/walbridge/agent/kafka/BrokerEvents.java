@@ -17,6 +17,7 @@ public final class BrokerEvents {
 
     private static volatile BrokerLifecycle lifecycle;
     private static volatile boolean disabled;
+    private static boolean shutdownRequested;
 
     private BrokerEvents() {}
 
@@ -40,6 +41,14 @@ public final class BrokerEvents {
     /** Called on a request handler thread after a leader append. Must not block. */
     public static void appended(Object partition) {
         APPEND_LISTENERS.getOrDefault(partition, List.of()).forEach(Runnable::run);
+    }
+
+    /** Called before a controlled shutdown gives up leadership. Kafka's overloads of shutdown call each other. */
+    public static synchronized void shutdownRequested() {
+        if (!shutdownRequested) {
+            shutdownRequested = true;
+            lifecycle.shutdownRequested();
+        }
     }
 
     /** Called before the ReplicaManager shuts down. */

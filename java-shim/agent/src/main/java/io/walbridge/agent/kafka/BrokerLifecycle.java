@@ -6,6 +6,9 @@ public interface BrokerLifecycle {
     /** Called after the ReplicaManager's constructor, with its arguments. */
     void created(Object replicaManager, Object[] arguments);
 
+    /** Called before a controlled shutdown, while the broker still leads its partitions. */
+    default void shutdownRequested() {}
+
     /** Called before the ReplicaManager shuts down. Clients are disconnected, but the logs are still open. */
     void shuttingDown();
 

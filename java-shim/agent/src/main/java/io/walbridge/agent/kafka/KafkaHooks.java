@@ -34,6 +34,7 @@ final class KafkaHooks extends HookResolver {
     static final List<WovenMethod> WOVEN = List.of(
             // The broker starts and shuts down.
             new WovenMethod(REPLICA_MANAGER, "<init>", Advices.Created.class),
+            new WovenMethod("kafka.server.BrokerServer", "shutdown", Advices.ShutdownRequested.class),
             new WovenMethod(REPLICA_MANAGER, "shutdown", Advices.ShuttingDown.class),
             // Leadership may have changed.
             new WovenMethod(REPLICA_MANAGER, "applyDelta", Advices.DeltaApplied.class),

@@ -37,7 +37,7 @@ import java.util.stream.Stream;
 
 /**
  * Uploads this broker's leader partitions to the WAL: the scanner finds dirty partitions, RLMWalTasks read them, and
- * RLMWalCombinerTasks upload the sections. Any backlog stays in the logs. Only {@link #close} blocks its caller.
+ * RLMWalCombinerTasks upload the sections. Any backlog stays in the logs. Only flush and close block their callers.
  */
 final class RemoteWalManager {
     private static final Duration LOG_PERIOD = Duration.ofSeconds(30);
@@ -166,10 +166,7 @@ final class RemoteWalManager {
      */
     void close(Duration flush, Duration stop) throws InterruptedException {
         try {
-            if (!awaitFlush(flush)) {
-                LOG.warn("Stopping with {} records not yet uploaded; RF=1 partitions risk data loss if this broker's "
-                        + "disk fails before the upload resumes", getLagRecords());
-            }
+            flush(flush);
         } finally {
             stop(stop);
         }
@@ -229,15 +226,19 @@ final class RemoteWalManager {
         thread.join(Math.max(1, TimeUnit.NANOSECONDS.toMillis(deadlineNanos - System.nanoTime())));
     }
 
-    private boolean awaitFlush(Duration timeout) throws InterruptedException {
+    /** Waits until the records appended so far are uploaded, unless uploads are failing. */
+    void flush(Duration timeout) throws InterruptedException {
         long deadline = System.nanoTime() + timeout.toNanos();
-        while (getLagRecords() > 0) {
+        Map<WalPartition, Long> ends =
+                activeUploads().collect(Collectors.toMap(upload -> upload, upload -> upload.leader().logEndOffset()));
+        while (activeUploads().anyMatch(each -> each.lag() > 0 && each.walEnd() < ends.getOrDefault(each, 0L))) {
             if (metrics.isFailing() || System.nanoTime() - deadline >= 0) {
-                return false;
+                LOG.warn("Stopping with {} records not yet uploaded; RF=1 partitions risk data loss if this broker's "
+                        + "disk fails before the upload resumes", getLagRecords());
+                return;
             }
             Thread.sleep(POLL.toMillis());
         }
-        return true;
     }
 
     /** The getters are documented in {@link RemoteWalManagerMXBean}. */

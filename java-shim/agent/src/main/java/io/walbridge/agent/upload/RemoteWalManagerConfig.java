@@ -73,8 +73,8 @@ public final class RemoteWalManagerConfig extends AbstractConfig {
                     "How long to collect appends into one upload request. It counts towards the daemon's "
                             + "`combine.linger`. An append does not linger if the upload is idle.")
             .define(SHUTDOWN_TIMEOUT_MS, Type.LONG, 3_000L, Range.between(0, 60_000), Importance.LOW,
-                    "How long broker shutdown waits for the upload to catch up. It does not wait while upload requests "
-                            + "are failing, or for partitions that a controlled shutdown has already given up.");
+                    "How long broker shutdown waits for the upload to catch up, before it gives up leadership and "
+                            + "again before it closes the logs. It does not wait while upload requests are failing.");
 
     private static final List<String> NAMESPACES =
             List.of("remote.log.wal.", "remote.wal.log.manager.", "walbridge.upload.", "walbridge.durable.");

@@ -70,6 +70,14 @@ public final class UploadController implements RemoteWalManagerMXBean, Reconfigu
         });
     }
 
+    /** Waits for the upload of the records appended so far, for at most walbridge.upload.shutdown.timeout.ms. */
+    public void flush() throws InterruptedException {
+        RemoteWalManager running = manager;
+        if (running != null) {
+            running.flush(Duration.ofMillis(config.getLong(RemoteWalManagerConfig.SHUTDOWN_TIMEOUT_MS)));
+        }
+    }
+
     /** Flushes and stops the upload, within walbridge.upload.shutdown.timeout.ms plus two seconds. Idempotent. */
     public void close() throws InterruptedException {
         RemoteWalManagerConfig last = config;
