@@ -20,6 +20,8 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/relay/health"
 )
 
 // savingsTolerance is the relative error allowed between a reported figure and the link counters.
@@ -123,7 +125,7 @@ func sampleSavings(t *testing.T, w workload) (s savingsSample) {
 	c := w.cluster
 	for _, z := range c.Zones {
 		status := runStatus(t, z)
-		require.True(t, status.GetHealthy() || !fixture.Soak(), "%v", status) // A busy CI host can cause fallbacks.
+		c.requireHealthy(t, status)
 		savings := status.GetRelay().GetSavings()
 		s.saved += float64(savings.GetAvoidedBytes())
 		s.dollarsPerHour += savings.GetDollarsPerHour()
@@ -139,6 +141,31 @@ func sampleSavings(t *testing.T, w workload) (s savingsSample) {
 	s.at, s.records = time.Now(), float64(w.Acked())
 	s.allLinks, s.relayLinks = float64(c.CrossAZBytes()), float64(c.RelayLinkBytes())
 	return s
+}
+
+// requireHealthy requires a healthy status without a cooldown. Outside the soak tier, it tolerates two effects of a busy
+// host: a fallback that a broker has logged, and a relay that fails only because of timeouts or a slow route change.
+func (c cluster) requireHealthy(t *testing.T, status *walbridgev1.GetStatusResponse) {
+	t.Helper()
+	hasCooldown := slices.ContainsFunc(status.GetRelay().GetPeers(), hasFallback)
+	if status.GetHealthy() && !hasCooldown {
+		return
+	}
+	require.False(t, fixture.Soak(), "%v", status)
+	if len(c.brokerLogLines(t, fallbackMessage)) > 0 {
+		return
+	}
+	require.False(t, hasCooldown, "no broker has logged a fallback: %v", status)
+	problems := status.GetRelay().GetHealth().GetProblems()
+	require.NotEmpty(t, problems, "%v", status)
+	delays := []health.Reason{"store_timeout", "upload_timeout", "read_failed", health.StoreUnavailable, health.NotMoved}
+	for _, p := range problems {
+		require.Contains(t, delays, health.Reason(p.GetCause().GetReason()), "%v", status)
+	}
+	for _, z := range status.GetZones() {
+		require.NotEqual(t, walbridgev1.ZoneState_ZONE_STATE_DOWN, z.GetState(), "%v", status)
+	}
+	require.Empty(t, status.GetWaitingFor()+status.GetGc().GetHaltReason()+status.GetAgent().GetIdentityMismatch())
 }
 
 // runCLI runs a walbridge command against the cluster and decodes its JSON output.
