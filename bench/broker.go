@@ -2,14 +2,17 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/walbridge/walbridge/integration/harness/await"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/process"
 )
 
@@ -23,88 +26,68 @@ const (
 
 // brokerGroup compares an uploading broker with a stock one. Both run throughout; one at a time is under load.
 func brokerGroup(ctx context.Context) ([]Row, error) {
-	b, err := startBrokers(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer b.close()
-	if err := errors.Join(b.chooseRate(ctx), b.warmUp(ctx), b.exitErr()); err != nil {
-		return nil, err
-	}
-	rows, err := runBenchmarks(ctx,
-		benchmark{[]string{"broker.produce_p99", "broker.cpu", "broker.wal_lag_p99"}, b.fixedRate},
-		benchmark{[]string{"broker.idle_cpu"}, b.idleCPU},
-		benchmark{[]string{"broker.throughput_max"}, b.maxThroughput},
-		benchmark{[]string{"broker.cpu_sending"}, b.streamingCPU},
-	)
-	return rows, errors.Join(err, b.exitErr())
+	return runTrial(ctx, func(t *trial) []Row {
+		b := startBrokers(t)
+		b.chooseRate(t)
+		b.warmUp(t)
+		rows, err := runBenchmarks(ctx,
+			trialOf(b.fixedRate, "broker.produce_p99", "broker.cpu", "broker.wal_lag_p99"),
+			trialOf(b.idleCPU, "broker.idle_cpu"),
+			trialOf(b.maxThroughput, "broker.throughput_max"),
+			trialOf(b.streamingCPU, "broker.cpu_sending"),
+		)
+		assert.NoError(t, err)
+		return rows
+	})
 }
 
 // chooseRate sets the fixed rate to the KIP's, or to half the stock broker's maximum if that is lower. It precedes the
 // warm-up, because saturation triggers JIT compilation of other code paths.
-func (b *brokerPair) chooseRate(ctx context.Context) error {
-	if _, err := b.stock.load.produceAtRate(ctx, kipRate, warmRound); err != nil {
-		return err
-	}
-	maxThroughput, err := b.stock.load.maxThroughput(ctx, maximumBlock)
-	if err != nil {
-		return err
-	}
+func (b *brokerPair) chooseRate(t *trial) {
+	_, err := b.stock.load.produceAtRate(t.ctx, kipRate, warmRound)
+	require.NoError(t, err)
+	maxThroughput := b.stock.load.maxThroughput(t, maximumBlock)
 	b.rate = min(kipRate, maxThroughput/2)
 	fmt.Fprintf(os.Stderr, "bench: broker: %.1f MB/s of at most %.0f MB/s\n", b.rate/1e6, maxThroughput/1e6)
-	return nil
 }
 
 // warmUp loads both brokers until JIT compilation is negligible, as in production. That takes minutes: code that runs
 // once per upload request, under 100 times per second, needs 5,000 to 15,000 calls to reach the last tier.
-func (b *brokerPair) warmUp(ctx context.Context) error {
+func (b *brokerPair) warmUp(t *trial) {
 	const minRounds, maxRounds, share = 14, 20, 0.02
 	for round := range maxRounds {
-		group, ctx := errgroup.WithContext(ctx)
-		var warm [2]bool
-		for i, s := range []*benchBroker{b.wal, b.stock} {
+		walCPU, stockCPU := b.wal.measureCPU(t), b.stock.measureCPU(t)
+		group, ctx := errgroup.WithContext(t.ctx)
+		for _, s := range []*benchBroker{b.wal, b.stock} {
 			group.Go(func() error {
-				used, compiled, err := s.cpuDuring(func() error {
-					_, err := s.load.produceAtRate(ctx, b.rate, warmRound)
-					return err
-				})
-				if err != nil {
-					return fmt.Errorf("warm-up of the %s broker: %w", s.name, err)
-				}
-				warm[i] = compiled.Seconds() < share*used.Seconds()
-				return nil
+				_, err := s.load.produceAtRate(ctx, b.rate, warmRound)
+				return err
 			})
 		}
-		if err := group.Wait(); err != nil {
-			return err
-		}
-		if warm[0] && warm[1] && round >= minRounds {
+		require.NoError(t, group.Wait(), "warm-up")
+		if max(walCPU().compilerShare(), stockCPU().compilerShare()) < share && round >= minRounds {
 			break
 		}
 	}
-	return nil
 }
 
-// cpuDuring returns the broker's CPU time while f runs, and the JIT compilers' part of it.
-func (b *benchBroker) cpuDuring(f func() error) (all, compilers time.Duration, err error) {
-	pid := b.broker.PID()
-	before, err := process.CPUTime(pid)
-	if err != nil {
-		return 0, 0, err
+// cpuUsage is a JVM's CPU time, and the JIT compilers' part of it.
+type cpuUsage struct{ all, compilers time.Duration }
+
+func (u cpuUsage) compilerShare() float64 { return u.compilers.Seconds() / u.all.Seconds() }
+
+// measureCPU returns a function that reports the broker's CPU usage since this call.
+func (b *benchBroker) measureCPU(t *trial) func() cpuUsage {
+	total := func() cpuUsage {
+		compilers, err := process.CompilerTime(b.broker.PID())
+		require.NoError(t, err)
+		return cpuUsage{cpuTime(t, b.broker.PID()), compilers}
 	}
-	compiledBefore, err := process.CompilerTime(pid)
-	if err != nil {
-		return 0, 0, err
+	before := total()
+	return func() cpuUsage {
+		now := total()
+		return cpuUsage{now.all - before.all, now.compilers - before.compilers}
 	}
-	if err := f(); err != nil {
-		return 0, 0, err
-	}
-	after, err := process.CPUTime(pid)
-	if err != nil {
-		return 0, 0, err
-	}
-	compiledAfter, err := process.CompilerTime(pid)
-	return after - before, compiledAfter - compiledBefore, err
 }
 
 // Indexes into the results of fixedRateBlocks.
@@ -114,36 +97,25 @@ const (
 	walLagP99         // ms
 )
 
-func (b *brokerPair) fixedRateBlocks(ctx context.Context) (wal, stock []float64, _ error) {
-	return interleaveMany(b.wal, b.stock, func(s *benchBroker) ([]float64, error) {
-		if _, err := b.lag.take(); err != nil {
-			return nil, err
-		}
-		var times, lags []float64
-		used, _, err := s.cpuDuring(func() (err error) {
-			if times, err = s.load.produceAtRate(ctx, b.rate, rateBlock); err == nil {
-				lags, err = b.lag.drain(ctx)
-			}
-			return err
-		})
-		if err != nil {
-			return nil, fmt.Errorf("%s broker: %w", s.name, err)
-		}
-		if s == b.wal && len(lags) == 0 {
-			return nil, errors.New("no probe record was uploaded")
-		}
+func (b *brokerPair) fixedRateBlocks(t *trial) (wal, stock []float64) {
+	wal, stock, err := interleaveMany(b.wal, b.stock, func(s *benchBroker) ([]float64, error) {
+		b.lag.take(t)
+		cpu := s.measureCPU(t)
+		times, err := s.load.produceAtRate(t.ctx, b.rate, rateBlock)
+		require.NoError(t, err, "%s broker", s.name)
+		lags := b.lag.drain(t)
+		require.True(t, s == b.stock || len(lags) > 0, "no probe record was uploaded")
 		gb := float64(len(times)) * float64(len(s.load.batch)) / 1e9
 		return []float64{
-			produceP99: quantile(times, 0.99), cpuPerGB: used.Seconds() / gb, walLagP99: quantile(lags, 0.99),
+			produceP99: quantile(times, 0.99), cpuPerGB: cpu().all.Seconds() / gb, walLagP99: quantile(lags, 0.99),
 		}, nil
 	})
+	require.NoError(t, err)
+	return wal, stock
 }
 
-func (b *brokerPair) fixedRate(ctx context.Context) ([]Row, error) {
-	wal, stock, err := b.fixedRateBlocks(ctx)
-	if err != nil {
-		return nil, err
-	}
+func (b *brokerPair) fixedRate(t *trial) []Row {
+	wal, stock := b.fixedRateBlocks(t)
 	latency := compare("broker.produce_p99", "ms", wal[produceP99], stock[produceP99], "<=", 1.1)
 	latency.Want += " or within 1 ms"
 	latency.OK = latency.OK || latency.Value <= *latency.Baseline+1
@@ -151,66 +123,44 @@ func (b *brokerPair) fixedRate(ctx context.Context) ([]Row, error) {
 		latency,
 		compare("broker.cpu", "CPU-s/GB", wal[cpuPerGB], stock[cpuPerGB], "<=", 1.15),
 		atMost("broker.wal_lag_p99", "ms", wal[walLagP99], 30),
-	}, nil
+	}
 }
 
 // streamingCPU measures the fallback for a daemon that cannot read the segment files: the broker streams the records.
-func (b *brokerPair) streamingCPU(ctx context.Context) ([]Row, error) {
+func (b *brokerPair) streamingCPU(t *trial) []Row {
 	// The setting takes effect when the upload restarts.
 	for _, change := range [][2]string{
 		{"walbridge.upload.copy.from.files", "false"},
 		{"remote.log.wal.storage.system.enable", "false"},
 		{"remote.log.wal.storage.system.enable", "true"},
 	} {
-		if err := b.wal.configure(ctx, change[0], change[1]); err != nil {
-			return nil, err
-		}
+		changes := []kadm.AlterConfig{kafka.Setting(change[0], change[1])}
+		require.NoError(t, kafka.Configure(t.ctx, kadm.NewClient(b.wal.load.clients[0]), changes, int32(b.wal.broker.ID)))
 	}
-	if err := b.warmUp(ctx); err != nil {
-		return nil, err
-	}
-	wal, stock, err := b.fixedRateBlocks(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return []Row{report("broker.cpu_sending", "CPU-s/GB", wal[cpuPerGB]).withBaseline(stock[cpuPerGB])}, nil
+	b.warmUp(t)
+	wal, stock := b.fixedRateBlocks(t)
+	return []Row{report("broker.cpu_sending", "CPU-s/GB", wal[cpuPerGB]).withBaseline(stock[cpuPerGB])}
 }
 
 // idleCPU measures both brokers concurrently, because idle brokers do not compete for CPU.
-func (b *brokerPair) idleCPU(ctx context.Context) ([]Row, error) {
-	var percent [2][]float64
+func (b *brokerPair) idleCPU(t *trial) []Row {
+	var wal, stock []float64
 	for range blocksPerSide {
-		var before [2]time.Duration
-		start := time.Now()
-		for i, s := range []*benchBroker{b.wal, b.stock} {
-			var err error
-			if before[i], err = process.CPUTime(s.broker.PID()); err != nil {
-				return nil, err
-			}
-		}
-		if err := await.Sleep(ctx, idleBlock); err != nil {
-			return nil, err
-		}
-		for i, s := range []*benchBroker{b.wal, b.stock} {
-			after, err := process.CPUTime(s.broker.PID())
-			if err != nil {
-				return nil, err
-			}
-			percent[i] = append(percent[i], 100*(after-before[i]).Seconds()/time.Since(start).Seconds())
-		}
+		start, walBefore, stockBefore := time.Now(), cpuTime(t, b.wal.broker.PID()), cpuTime(t, b.stock.broker.PID())
+		require.NoError(t, await.Sleep(t.ctx, idleBlock))
+		percent := func(used time.Duration) float64 { return 100 * used.Seconds() / time.Since(start).Seconds() }
+		wal = append(wal, percent(cpuTime(t, b.wal.broker.PID())-walBefore))
+		stock = append(stock, percent(cpuTime(t, b.stock.broker.PID())-stockBefore))
 	}
-	return []Row{
-		compare("broker.idle_cpu", "% of a core", median(percent[0]), median(percent[1]), "<=", 1.1),
-	}, nil
+	return []Row{compare("broker.idle_cpu", "% of a core", median(wal), median(stock), "<=", 1.1)}
 }
 
-func (b *brokerPair) maxThroughput(ctx context.Context) ([]Row, error) {
+func (b *brokerPair) maxThroughput(t *trial) []Row {
 	wal, stock, err := interleave(b.wal, b.stock, func(s *benchBroker) (float64, error) {
-		bytes, err := s.load.maxThroughput(ctx, maximumBlock)
-		if err == nil {
-			_, err = b.lag.drain(ctx) // The upload backlog must not slow down the next block.
-		}
-		return bytes / 1e6, err
+		bytes := s.load.maxThroughput(t, maximumBlock)
+		b.lag.drain(t) // The upload backlog must not slow down the next block.
+		return bytes / 1e6, nil
 	})
-	return []Row{report("broker.throughput_max", "MB/s", wal).withBaseline(stock)}, err
+	require.NoError(t, err)
+	return []Row{report("broker.throughput_max", "MB/s", wal).withBaseline(stock)}
 }

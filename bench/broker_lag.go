@@ -2,7 +2,6 @@ package main
 
 import (
 	"bufio"
-	"context"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -11,15 +10,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/walbridge/walbridge/integration/harness/await"
+	"github.com/stretchr/testify/require"
+
 	"github.com/walbridge/walbridge/server/frame"
 )
-
-// lagReport is the JSON line that the daemon process prints when a frame becomes quorum-durable.
-type lagReport struct {
-	Lags  []float64 // in ms, one for each probe batch
-	Error string    `json:",omitempty"`
-}
 
 // lagReporter measures the time from a probe batch's LogAppendTime until it is quorum-durable. The timestamp's
 // resolution adds up to 1 ms.
@@ -30,7 +24,8 @@ type lagReporter struct {
 	out   *json.Encoder
 }
 
-// printLags makes the buckets write a lagReport for each frame to out.
+// printLags makes the buckets write a line to out when a frame becomes quorum-durable: a JSON array with the lag of
+// each probe batch in ms, or a JSON string with an error.
 func printLags(zones []*discardBucket, out io.Writer) {
 	r := &lagReporter{zones: map[*byte]int{}, out: json.NewEncoder(out)}
 	for _, z := range zones {
@@ -48,12 +43,12 @@ func (r *lagReporter) appended(b []byte, zones int) {
 		if _, err := frame.DecodeHeader(b); err != nil {
 			return // An incarnation claim, not a frame.
 		}
-		lags, err := lagsOf(b, now)
-		report := lagReport{Lags: lags}
-		if err != nil {
-			report.Error = err.Error()
+		// Encode fails only if the parent process has exited.
+		if lags, err := lagsOf(b, now); err != nil {
+			_ = r.out.Encode(err.Error())
+		} else {
+			_ = r.out.Encode(lags)
 		}
-		_ = r.out.Encode(report) // Fails only if the parent process has exited.
 	case zones:
 		delete(r.zones, &b[0])
 	}
@@ -102,41 +97,33 @@ func (p *lagProbe) record(line []byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.last = time.Now()
-	var report lagReport
-	switch err := json.Unmarshal(line, &report); {
-	case err != nil:
-		p.err = errors.Join(p.err, fmt.Errorf("parse lag report %q: %w", line, err))
-	case report.Error != "":
-		p.err = errors.Join(p.err, errors.New(report.Error))
+	var lags []float64
+	if json.Unmarshal(line, &lags) != nil {
+		p.err = errors.Join(p.err, fmt.Errorf("lag report: %s", line))
 	}
-	p.lags = append(p.lags, report.Lags...)
+	p.lags = append(p.lags, lags...)
 }
 
 // take returns the lags since the last call.
-func (p *lagProbe) take() ([]float64, error) {
+func (p *lagProbe) take(t *trial) (lags []float64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	lags, err := p.lags, p.err
-	p.lags, p.err = nil, nil
-	return lags, err
+	err := p.err
+	lags, p.lags, p.err = p.lags, nil, nil
+	require.NoError(t, err)
+	return lags
 }
 
 // drain waits up to 10 s for the reports to stop, and returns the collected lags.
-func (p *lagProbe) drain(ctx context.Context) ([]float64, error) {
+func (p *lagProbe) drain(t *trial) []float64 {
 	const quiet, timeout = 200 * time.Millisecond, 10 * time.Second
-	start := time.Now()
-	for {
+	for start := time.Now(); ; time.Sleep(quiet / 4) {
 		p.mu.Lock()
 		since := min(time.Since(p.last), time.Since(start))
 		p.mu.Unlock()
-		switch {
-		case since > quiet:
-			return p.take()
-		case time.Since(start) > timeout:
-			return nil, errors.New("timed out waiting for the upload to catch up")
+		if since > quiet {
+			return p.take(t)
 		}
-		if err := await.Sleep(ctx, quiet/4); err != nil {
-			return nil, err
-		}
+		require.Less(t, time.Since(start), timeout, "the upload did not catch up")
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -34,28 +35,15 @@ type brokerLoad struct {
 }
 
 // newBrokerLoad returns once the broker accepts records for all partitions.
-func newBrokerLoad(ctx context.Context, b *kafka.Broker, ids map[string]kadm.TopicID) (*brokerLoad, error) {
+func newBrokerLoad(t *trial, b *kafka.Broker, ids map[string]kadm.TopicID) *brokerLoad {
 	l := &brokerLoad{
 		broker: b.ID, ids: ids,
 		batch: clients.RecordBatch(batchRecords, recordBytes), probe: clients.RecordBatch(1, 100),
 	}
 	for range connections {
-		client, err := kgo.NewClient(kgo.SeedBrokers(b.Address()))
-		if err != nil {
-			l.close()
-			return nil, err
-		}
-		l.clients = append(l.clients, client)
+		l.clients = append(l.clients, newKafkaClient(t, b))
 	}
-	if err := l.awaitReady(ctx); err != nil {
-		l.close()
-		return nil, err
-	}
-	return l, nil
-}
-
-func (l *brokerLoad) awaitReady(ctx context.Context) error {
-	return await.Until(ctx, 30*time.Second, "the broker accepts records", func(ctx context.Context) error {
+	require.NoError(t, await.Until(t.ctx, 30*time.Second, "the broker accepts records", func(ctx context.Context) error {
 		err := l.produce(ctx, 0, probeTopic, 0, l.probe)
 		for partition := range int32(loadPartitions) {
 			if err == nil {
@@ -63,13 +51,15 @@ func (l *brokerLoad) awaitReady(ctx context.Context) error {
 			}
 		}
 		return err
-	})
+	}))
+	return l
 }
 
-func (l *brokerLoad) close() {
-	for _, client := range l.clients {
-		client.Close()
-	}
+func newKafkaClient(t *trial, b *kafka.Broker) *kgo.Client {
+	client, err := kgo.NewClient(kgo.SeedBrokers(b.Address()))
+	require.NoError(t, err)
+	t.stopWith(client.Close)
+	return client
 }
 
 // produce sends a batch and returns when the broker has acknowledged it.
@@ -97,11 +87,10 @@ func (l *brokerLoad) produceAtRate(ctx context.Context, rate float64, d time.Dur
 }
 
 // maxThroughput saturates the broker and returns bytes per second.
-func (l *brokerLoad) maxThroughput(ctx context.Context, d time.Duration) (float64, error) {
-	ctx, cancel := context.WithTimeout(ctx, d+produceTimeout)
+func (l *brokerLoad) maxThroughput(t *trial, d time.Duration) float64 {
+	ctx, cancel := context.WithTimeout(t.ctx, d+produceTimeout)
 	defer cancel()
-	rate, err := closedLoop(4*connections, d, func(worker int, n int64) error {
+	return float64(len(l.batch)) * closedLoop(t, 4*connections, d, func(worker int, n int64) error {
 		return l.produce(ctx, worker%connections, loadTopic, int32(n%loadPartitions), l.batch)
 	})
-	return rate * float64(len(l.batch)), err
 }

@@ -2,28 +2,28 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
-	"sync/atomic"
 	"time"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc"
 
 	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/integration/harness/process"
 	"github.com/walbridge/walbridge/pool"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
-
-const requestBytes = 300 << 10
 
 // coreGroup measures the daemon's write path with discarding buckets.
 func coreGroup(ctx context.Context) ([]Row, error) {
 	return runBenchmarks(ctx,
-		benchmark{[]string{"core.copy_throughput"}, coreThroughput},
-		benchmark{[]string{"core.copy_added_p50", "core.copy_added_p99"}, coreAddedLatency},
-		benchmark{[]string{"core.pool_wait_p99", "core.pool_churn"}, corePool},
-		benchmark{[]string{"core.slow_zone"}, coreSlowZone},
-		benchmark{[]string{"core.requests"}, coreRequests},
-		benchmark{[]string{"core.rss"}, coreRSS},
+		trialOf(coreThroughput, "core.copy_throughput"),
+		trialOf(coreAddedLatency, "core.copy_added_p50", "core.copy_added_p99"),
+		trialOf(corePool, "core.pool_wait_p99", "core.pool_churn"),
+		trialOf(coreSlowZone, "core.slow_zone"),
+		trialOf(coreRequests, "core.requests"),
+		trialOf(coreRSS, "core.rss"),
 	)
 }
 
@@ -36,76 +36,54 @@ func newDiscardBuckets(create, appendLatency time.Duration) []*discardBucket {
 }
 
 // coreThroughput keeps 32 upload requests of 300 KiB in flight. The baseline is a gRPC server that drops them.
-func coreThroughput(ctx context.Context) ([]Row, error) {
-	product, err := startInProcessDaemon(newDiscardBuckets(0, 0), 0)
-	if err != nil {
-		return nil, err
+func coreThroughput(t *trial) []Row {
+	product := walbridgev1.NewWalServiceClient(dial(t, startDaemon(t, clusterID, newDiscardBuckets(0, 0), 0)))
+	baseline := walbridgev1.NewWalServiceClient(dial(t, startDropServer(t)))
+	p := newPayload(t, 30)
+	throughput := func(client walbridgev1.WalServiceClient, d time.Duration) float64 {
+		return requestBytes / 1e6 * closedLoop(t, 32, d, func(int, int64) error {
+			_, err := p.messages.Do(t.ctx, client)
+			return err
+		})
 	}
-	baseline, err := startDropServer()
-	if err != nil {
-		return nil, err
-	}
-	p, err := newPayload(requestBytes, 30)
-	if err != nil {
-		return nil, err
-	}
-	throughput := func(s *endpoint, d time.Duration) (float64, error) {
-		rate, loadErr := closedLoop(32, d, func(int, int64) error { return s.upload(ctx, p) })
-		return rate * float64(p.bytes) / 1e6, loadErr
-	}
-	for _, s := range []*endpoint{product, baseline} { // Warm up.
-		if _, err = throughput(s, time.Second/2); err != nil {
-			return nil, err
-		}
-	}
-	mbps, bare, err := interleave(product, baseline, func(s *endpoint) (float64, error) {
-		return throughput(s, time.Second)
+	throughput(product, time.Second/2) // Warm up.
+	throughput(baseline, time.Second/2)
+	mbps, bare, err := interleave(product, baseline, func(client walbridgev1.WalServiceClient) (float64, error) {
+		return throughput(client, time.Second), nil
 	})
-	err = errors.Join(err, product.stop(), baseline.stop())
-	return []Row{compare("core.copy_throughput", "MB/s", mbps, bare, ">=", 0.8)}, err
+	require.NoError(t, err)
+	return []Row{compare("core.copy_throughput", "MB/s", mbps, bare, ">=", 0.8)}
 }
 
-// pacedUploads sends rate requests per second in an open loop, and returns each latency in ms.
-func pacedUploads(ctx context.Context, s *endpoint, p payload, rate int, d time.Duration) ([]float64, error) {
-	return serviceTimes(time.Second/time.Duration(rate), d, func(int) error {
-		_, err := s.uploadEncoded(ctx, p)
+// pacedUploads sends 100 requests per second in an open loop, and returns each latency in ms.
+func pacedUploads(t *trial, conn *grpc.ClientConn, p payload, d time.Duration) []float64 {
+	times, err := serviceTimes(10*time.Millisecond, d, func(int) error {
+		_, err := p.uploadEncoded(t.ctx, conn)
 		return err
 	})
+	require.NoError(t, err)
+	return times
 }
 
 // coreAddedLatency measures the latency that the daemon adds to a 5 ms append.
-func coreAddedLatency(ctx context.Context) ([]Row, error) {
+func coreAddedLatency(t *trial) []Row {
 	const appendLatency = 5 * time.Millisecond
 	zones := newDiscardBuckets(appendLatency, appendLatency)
 	z := newAppendTimes(zones)
-	s, err := startInProcessDaemon(zones, 0)
-	if err != nil {
-		return nil, err
-	}
-	p, err := newPayload(requestBytes, 30)
-	if err != nil {
-		return nil, err
-	}
-	if _, err := pacedUploads(ctx, s, p, 100, 2*time.Second); err != nil { // Warm up.
-		return nil, err
-	}
+	conn, p := dial(t, startDaemon(t, clusterID, zones, 0)), newPayload(t, 30)
+	pacedUploads(t, conn, p, 2*time.Second) // Warm up.
 	var p50, p99, zone []float64
 	for range blocksPerSide {
 		const requests, interval = 400, 10 * time.Millisecond
 		extents := make([][]byte, requests)
-		added, err := serviceTimes(interval, requests*interval, func(i int) error {
-			response, err := s.uploadEncoded(ctx, p)
-			extents[i] = response.GetExtent()
+		added, err := serviceTimes(interval, requests*interval, func(i int) (err error) {
+			extents[i], err = p.uploadEncoded(t.ctx, conn)
 			return err
 		})
-		if err != nil {
-			return nil, err
-		}
+		require.NoError(t, err)
 		appends := make([]float64, requests)
 		for i, extent := range extents {
-			if appends[i], err = z.quorumMillis(extent); err != nil {
-				return nil, err
-			}
+			appends[i] = z.quorumMillis(t, extent)
 			added[i] -= appends[i]
 		}
 		p50, p99, zone = append(p50, quantile(added, 0.5)), append(p99, quantile(added, 0.99)), append(zone, median(appends))
@@ -114,120 +92,78 @@ func coreAddedLatency(ctx context.Context) ([]Row, error) {
 	return []Row{
 		atMost("core.copy_added_p50", "ms", median(p50), 1),
 		atMost("core.copy_added_p99", "ms", median(p99), 3),
-	}, s.stop()
+	}
 }
 
 // corePool drains a pool of objects that take 80 ms to open, 100 times a second.
-func corePool(ctx context.Context) ([]Row, error) {
-	const rate, openLatency = 100, 80 * time.Millisecond
+func corePool(t *trial) []Row {
+	const interval, openLatency = 10 * time.Millisecond, 80 * time.Millisecond
 	q := pool.New(pool.Options[int]{Load: func(ctx context.Context) (int, error) {
 		return 0, await.Sleep(ctx, openLatency)
 	}})
-	running, cancel := context.WithCancel(ctx)
-	defer cancel()
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		q.Run(running)
-	}()
-	drain := func(n int) ([]float64, error) {
-		waits := make([]float64, n)
-		start := time.Now()
-		for i := range n {
-			time.Sleep(time.Until(start.Add(time.Duration(i) * time.Second / rate)))
-			requested := time.Now()
-			if _, err := q.Get(ctx); err != nil {
-				return nil, err
-			}
-			waits[i] = millis(time.Since(requested))
-		}
-		return waits, nil
+	t.background(func(ctx context.Context) error { q.Run(ctx); return nil })
+	drain := func(d time.Duration) []float64 {
+		waits, err := serviceTimes(interval, d, func(int) error {
+			_, err := q.Get(t.ctx)
+			return err
+		})
+		require.NoError(t, err)
+		return waits
 	}
-	if _, err := drain(3 * rate); err != nil { // Warm up.
-		return nil, err
-	}
-	waits, err := drain(20 * rate)
-	if err != nil {
-		return nil, err
-	}
+	drain(3 * time.Second) // Warm up.
+	waits := drain(20 * time.Second)
 	stats := q.Stats()
-	cancel()
-	<-done
 	return []Row{
 		atMost("core.pool_wait_p99", "ms", quantile(waits, 0.99), 1),
 		atMost("core.pool_churn", "created/used", float64(stats.Loaded)/float64(stats.Acquired), 1.2),
-	}, nil
+	}
 }
 
 // coreSlowZone compares the p99 latency while one of three buckets hangs with that of three healthy buckets.
-func coreSlowZone(ctx context.Context) ([]Row, error) {
+func coreSlowZone(t *trial) []Row {
 	const appendLatency = 5 * time.Millisecond
-	var hang atomic.Bool
 	zones := newDiscardBuckets(appendLatency, appendLatency)
-	zones[2].hang = &hang
-	s, err := startInProcessDaemon(zones, 0)
-	if err != nil {
-		return nil, err
-	}
-	p, err := newPayload(requestBytes, 30)
-	if err != nil {
-		return nil, err
-	}
-	if _, err := pacedUploads(ctx, s, p, 100, 2*time.Second); err != nil {
-		return nil, err
-	}
+	conn, p := dial(t, startDaemon(t, clusterID, zones, 0)), newPayload(t, 30)
+	pacedUploads(t, conn, p, 2*time.Second) // Warm up.
 	degraded, healthy, err := interleave(true, false, func(hanging bool) (float64, error) {
-		hang.Store(hanging)
+		zones[2].hang.Store(hanging)
 		if !hanging {
 			time.Sleep(2500 * time.Millisecond) // Until the health probe has closed the circuit breaker.
 		}
-		times, loadErr := pacedUploads(ctx, s, p, 100, 4*time.Second)
-		return quantile(times, 0.99), loadErr
+		return quantile(pacedUploads(t, conn, p, 4*time.Second), 0.99), nil
 	})
-	return []Row{compare("core.slow_zone", "ms", degraded, healthy, "<=", 1.5)}, errors.Join(err, s.stop())
+	require.NoError(t, err)
+	return []Row{compare("core.slow_zone", "ms", degraded, healthy, "<=", 1.5)}
 }
 
 // coreRequests compares the append rates for 10,000 and 10 partitions at the same throughput.
-func coreRequests(ctx context.Context) ([]Row, error) {
+func coreRequests(t *trial) []Row {
 	many, few, err := interleave(10000, 10, func(partitions int) (float64, error) {
-		const seconds = 3
-		zones := newDiscardBuckets(time.Millisecond, 2*time.Millisecond)
-		// With 10,000 partitions, only some have new records for each request.
-		p, err := newPayload(requestBytes, min(partitions, 1000))
-		if err != nil {
-			return 0, err
-		}
-		s, err := startInProcessDaemon(zones, 10*time.Millisecond)
-		if err != nil {
-			return 0, err
-		}
-		_, err = pacedUploads(ctx, s, p, 100, seconds*time.Second)
-		var total int64
-		for _, z := range zones {
-			total += z.appends.Load()
-		}
-		return float64(total) / seconds, errors.Join(err, s.stop())
+		return runTrial(t.ctx, func(t *trial) float64 {
+			const seconds = 3
+			zones := newDiscardBuckets(time.Millisecond, 2*time.Millisecond)
+			// With 10,000 partitions, only some have new records for each request.
+			p := newPayload(t, min(partitions, 1000))
+			pacedUploads(t, dial(t, startDaemon(t, clusterID, zones, 10*time.Millisecond)), p, seconds*time.Second)
+			var total int64
+			for _, z := range zones {
+				total += z.appends.Load()
+			}
+			return float64(total) / seconds
+		})
 	})
-	return []Row{compare("core.requests", "1/s", many, few, "<=", 1.05)}, err
+	require.NoError(t, err)
+	return []Row{compare("core.requests", "1/s", many, few, "<=", 1.05)}
 }
 
 // coreRSS measures the daemon's peak RSS over 60 s at 30 MB/s.
-func coreRSS(ctx context.Context) ([]Row, error) {
-	d, err := startDaemon(ctx, daemonSettings{
+func coreRSS(t *trial) []Row {
+	d := startDaemonProcess(t, daemonSettings{
 		Cluster: clusterID, Create: time.Millisecond, Append: 2 * time.Millisecond, Linger: 10 * time.Millisecond,
 	})
-	if err != nil {
-		return nil, err
-	}
-	p, err := newPayload(requestBytes, 1000)
-	if err != nil {
-		return nil, err
-	}
-	times, err := pacedUploads(ctx, d.endpoint, p, 100, time.Minute)
-	if err != nil {
-		return nil, err
-	}
-	peak, err := process.PeakMemory(d.process.cmd.Process.Pid)
+	times := pacedUploads(t, dial(t, d.address), newPayload(t, 1000), time.Minute)
+	peak, err := process.PeakMemory(d.pid)
+	require.NoError(t, err)
 	fmt.Fprintf(os.Stderr, "bench: core.rss: %d requests, p99 %.1f ms\n", len(times), quantile(times, 0.99))
-	return []Row{atMost("core.rss", "MiB", float64(peak)/(1<<20), 256)}, errors.Join(err, d.stop())
+	return []Row{atMost("core.rss", "MiB", float64(peak)/(1<<20), 256)}
 }

@@ -1,9 +1,10 @@
 package main
 
 import (
-	"fmt"
 	"sync"
 	"time"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/server/frame"
 )
@@ -29,16 +30,12 @@ func newAppendTimes(zones []*discardBucket) *appendTimes {
 }
 
 // quorumMillis returns the duration of the append that completed the quorum: the second of three.
-func (z *appendTimes) quorumMillis(extent []byte) (float64, error) {
+func (z *appendTimes) quorumMillis(t *trial, extent []byte) float64 {
 	x, err := frame.ParseExtent(extent)
-	if err != nil {
-		return 0, err
-	}
+	require.NoError(t, err)
 	object := x.Object.Name(clusterID)
 	z.mu.Lock()
 	defer z.mu.Unlock()
-	if len(z.byObject[object]) < 2 {
-		return 0, fmt.Errorf("object %s: acknowledged after only %d appends", object, len(z.byObject[object]))
-	}
-	return millis(z.byObject[object][1]), nil
+	require.GreaterOrEqual(t, len(z.byObject[object]), 2, "appends before %s was acknowledged", object)
+	return millis(z.byObject[object][1])
 }

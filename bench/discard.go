@@ -14,14 +14,14 @@ import (
 // discardBucket verifies checksums and drops the data, so that a benchmark measures only the daemon.
 type discardBucket struct {
 	createLatency, appendLatency time.Duration
-	hang                         *atomic.Bool // if true, writes block until their context is done
+	hang                         atomic.Bool // if true, writes block until their context is done
 	appends                      atomic.Int64
 	// appended, if set, is called after each successful append.
 	appended func(object string, p []byte, elapsed time.Duration)
 }
 
 func (d *discardBucket) wait(ctx context.Context, t time.Duration) error {
-	if d.hang != nil && d.hang.Load() {
+	if d.hang.Load() {
 		<-ctx.Done()
 		return ctx.Err()
 	}

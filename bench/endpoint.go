@@ -3,16 +3,15 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
 	"net"
-	"os"
 	"path/filepath"
 	"syscall"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
@@ -27,75 +26,33 @@ const (
 	brokerID  = 1
 )
 
-// endpoint is a WalService server on a Unix socket, with a client connected to it.
-type endpoint struct {
-	path   string
-	client walbridgev1.WalServiceClient
-	conn   *grpc.ClientConn
-	cancel context.CancelFunc
-	done   chan error
-	dir    string
+// listen returns a listener on a new Unix socket.
+func listen(t *trial) net.Listener {
+	l, err := net.Listen("unix", filepath.Join(t.tempDir(""), "sock"))
+	require.NoError(t, err)
+	return l
 }
 
-// newEndpoint returns an endpoint on a new socket, and the listener for its server.
-func newEndpoint() (*endpoint, net.Listener, error) {
-	dir, err := os.MkdirTemp("", "walbridge-bench-")
-	if err != nil {
-		return nil, nil, err
-	}
-	path := filepath.Join(dir, "sock")
-	l, err := net.Listen("unix", path)
-	if err != nil {
-		return nil, nil, errors.Join(err, os.RemoveAll(dir))
-	}
-	s, err := dialEndpoint(path)
-	if err != nil {
-		return nil, nil, errors.Join(err, l.Close(), os.RemoveAll(dir))
-	}
-	s.dir, s.done = dir, make(chan error, 1)
-	return s, l, nil
-}
-
-func startInProcessDaemon(zones []*discardBucket, linger time.Duration) (*endpoint, error) {
-	s, l, err := newEndpoint()
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	s.cancel = cancel
-	ready := make(chan struct{})
-	go func() { s.done <- daemon.Run(ctx, l, daemonOptions(clusterID, zones, linger, func() { close(ready) })) }()
-	select {
-	case <-ready:
-		return s, nil
-	case err := <-s.done:
-		cancel()
-		return nil, errors.Join(errors.New("the daemon did not start"), err, s.conn.Close(), os.RemoveAll(s.dir))
-	}
-}
-
-func daemonOptions(cluster string, zones []*discardBucket, linger time.Duration, ready func()) daemon.Options {
+// startDaemon runs a daemon in this process, and returns the path of its socket.
+func startDaemon(t *trial, cluster string, zones []*discardBucket, linger time.Duration) (socket string) {
 	c := config.Default()
 	c.ClusterID, c.BrokerID, c.Quorum, c.Relay.Listen = cluster, brokerID, len(zones)/2+1, ""
 	c.Combine.Linger, c.Combine.MaxFramesPerObject = config.Duration(linger), 1
 	c.Timeouts.Drain = config.Duration(5 * time.Second)
+	l, isReady := listen(t), make(chan bool, 1)
 	o := daemon.Options{
-		Config: c, Version: "bench",
-		Logger: slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry(), OnReady: ready,
+		Config: c, Version: "bench", Logger: slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry(),
+		OnReady: func() { isReady <- true },
 	}
 	for i, z := range zones {
 		o.Zones = append(o.Zones, backends.Zone{Name: string(rune('a' + i)), Bucket: z})
 	}
-	return o
-}
-
-// target returns the gRPC target of the socket.
-func (s *endpoint) target() string { return "unix://" + s.path }
-
-func (s *endpoint) stop() error {
-	err := s.conn.Close()
-	s.cancel()
-	return errors.Join(err, <-s.done, os.RemoveAll(s.dir))
+	t.background(func(ctx context.Context) error {
+		defer close(isReady)
+		return daemon.Run(ctx, l, o)
+	})
+	require.True(t, <-isReady, "the daemon did not start")
+	return l.Addr().String()
 }
 
 // dropServer is the baseline server: it receives each request and drops it.
@@ -117,23 +74,19 @@ func (dropServer) CopyLogSegmentData(stream grpc.ClientStreamingServer[
 	}
 }
 
-func startDropServer() (*endpoint, error) {
-	s, l, err := newEndpoint()
-	if err != nil {
-		return nil, fmt.Errorf("baseline: %w", err)
-	}
-	g := grpc.NewServer()
+func startDropServer(t *trial) (socket string) {
+	l, g := listen(t), grpc.NewServer()
 	walbridgev1.RegisterWalServiceServer(g, dropServer{})
-	s.cancel = g.Stop
-	go func() { s.done <- g.Serve(l) }()
-	return s, nil
+	t.background(func(context.Context) error { return g.Serve(l) })
+	t.stopWith(g.Stop)
+	return l.Addr().String()
 }
 
 // sendBufferBytes is the shim's SO_SNDBUF. It holds a whole request.
 const sendBufferBytes = 1 << 20
 
-// dialEndpoint connects to a server, which may be in another process.
-func dialEndpoint(path string) (*endpoint, error) {
+// dial connects to a server, which may be in another process.
+func dial(t *trial, socket string) *grpc.ClientConn {
 	dialer := net.Dialer{Control: func(_, _ string, c syscall.RawConn) error {
 		var set error
 		err := c.Control(func(fd uintptr) {
@@ -141,12 +94,11 @@ func dialEndpoint(path string) (*endpoint, error) {
 		})
 		return errors.Join(err, set)
 	}}
-	conn, err := grpc.NewClient("passthrough:///"+path, grpc.WithTransportCredentials(insecure.NewCredentials()),
+	conn, err := grpc.NewClient("passthrough:///"+socket, grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithContextDialer(func(ctx context.Context, path string) (net.Conn, error) {
 			return dialer.DialContext(ctx, "unix", path)
 		}))
-	if err != nil {
-		return nil, err
-	}
-	return &endpoint{path: path, conn: conn, client: walbridgev1.NewWalServiceClient(conn)}, nil
+	require.NoError(t, err)
+	t.cleanup(conn.Close)
+	return conn
 }

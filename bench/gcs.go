@@ -11,31 +11,46 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/gcs/gcstest"
+	"github.com/walbridge/walbridge/backends/latency"
 )
 
 // defaultFramesPerObject is the default of combine.max_frames_per_object.
 const defaultFramesPerObject = 32
 
 // gcsGroup compares Walbridge with each optimization step of the Rapid Storage article, on a fake zonal bucket.
-func gcsGroup(ctx context.Context) (rows []Row, err error) {
-	fake, err := startGCSFake(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, fake.stop()) }()
+func gcsGroup(ctx context.Context) ([]Row, error) {
 	return runBenchmarks(ctx,
-		benchmark{[]string{"gcs.p50_vs_naive", "gcs.p50_vs_pooled", "gcs.p99_vs_pooled"}, fake.steps},
-		benchmark{[]string{"gcs.objects_per_gib"}, fake.rotation},
-		benchmark{[]string{"gcs.writer_memory"}, fake.writerMemory},
-		benchmark{[]string{"gcs.read_p99_many_streams"}, fake.manyStreams},
+		trialOf(gcsSteps, "gcs.p50_vs_naive", "gcs.p50_vs_pooled", "gcs.p99_vs_pooled"),
+		trialOf(gcsRotation, "gcs.objects_per_gib"),
+		trialOf(gcsWriterMemory, "gcs.writer_memory"),
+		trialOf(gcsManyStreams, "gcs.read_p99_many_streams"),
 	)
+}
+
+// gcsBucket is the fake's zonal bucket.
+const gcsBucket = "bench"
+
+func startGCS(t *trial) (address string) { return startChild(t, "gcs-server", "").address }
+
+// serveGCS starts a fake with the latencies reported in the article. It discards all data.
+func serveGCS(t *trial, _ string) (address string) {
+	server, err := gcstest.Start(gcstest.Options{Zonal: []string{gcsBucket}, Discard: true, Latency: gcstest.Latency{
+		Create: 40 * time.Millisecond, Finalize: 40 * time.Millisecond, Close: 5 * time.Millisecond,
+		Append: latency.Model{Base: time.Millisecond},
+	}})
+	require.NoError(t, err)
+	t.stopWith(server.Stop)
+	return server.Address()
 }
 
 // gcsStep is one write strategy. run makes p durable n times and returns each latency in ms.
 type gcsStep struct {
 	name string
-	run  func(ctx context.Context, p []byte, n int) ([]float64, error)
+	run  func(t *trial, p []byte, n int) []float64
 	slow bool // needs only a tenth of the samples
 }
 
@@ -45,17 +60,10 @@ var gcsSizes = []struct {
 	n     int // writes per block
 }{{"10B", 10, 100}, {"256KiB", 256 << 10, 100}, {"1MiB", 1 << 20, 60}, {"4MiB", 4 << 20, 40}}
 
-// steps compares Walbridge with the bare SDK, and writes bench/gcs.svg.
-func (f *gcsFake) steps(ctx context.Context) (rows []Row, err error) {
-	bare, err := newGCSBare(ctx, f.address)
-	if err != nil {
-		return nil, err
-	}
-	product, err := startGCSWritePath(ctx, f.address, defaultFramesPerObject)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, product.stop(), bare.client.Close()) }()
+// gcsSteps compares Walbridge with the bare SDK, and writes bench/gcs.svg.
+func gcsSteps(t *trial) (rows []Row) {
+	address := startGCS(t)
+	bare, product := newGCSBare(t, address), startGCSWritePath(t, address, defaultFramesPerObject)
 	steps := []gcsStep{
 		{"naive", bare.naive, true},
 		{"not finalized", bare.unfinalized, true},
@@ -68,10 +76,7 @@ func (f *gcsFake) steps(ctx context.Context) (rows []Row, err error) {
 		plot.steps = append(plot.steps, s.name)
 	}
 	for _, size := range gcsSizes {
-		p50, p99, err := gcsInterleave(ctx, steps, make([]byte, size.bytes), size.n)
-		if err != nil {
-			return nil, err
-		}
+		p50, p99 := gcsInterleave(t, steps, make([]byte, size.bytes), size.n)
 		plot.sizes, plot.p50, plot.p99 = append(plot.sizes, size.name), append(plot.p50, p50), append(plot.p99, p99)
 		const naive, pooled, ours = 0, 3, 4
 		switch size.name {
@@ -85,11 +90,12 @@ func (f *gcsFake) steps(ctx context.Context) (rows []Row, err error) {
 			compare("gcs.p99_vs_pooled/"+size.name, "ms", p99[ours], p99[pooled], "<=", 1.5))
 	}
 	plot.print(os.Stderr)
-	return rows, plot.write("bench/gcs.svg")
+	require.NoError(t, plot.write("bench/gcs.svg"))
+	return rows
 }
 
 // gcsInterleave runs the steps in alternating order, and returns each step's median p50 and p99 over all blocks.
-func gcsInterleave(ctx context.Context, steps []gcsStep, p []byte, n int) (p50, p99 []float64, err error) {
+func gcsInterleave(t *trial, steps []gcsStep, p []byte, n int) (p50, p99 []float64) {
 	blocks50, blocks99 := make([][]float64, len(steps)), make([][]float64, len(steps))
 	for block := range blocksPerSide + 1 {
 		for i := range steps {
@@ -100,10 +106,7 @@ func gcsInterleave(ctx context.Context, steps []gcsStep, p []byte, n int) (p50, 
 			if steps[i].slow {
 				count = n / 10
 			}
-			times, err := steps[i].run(ctx, p, count)
-			if err != nil {
-				return nil, nil, fmt.Errorf("%s: %w", steps[i].name, err)
-			}
+			times := steps[i].run(t, p, count)
 			if block > 0 { // The first one warms up.
 				blocks50[i] = append(blocks50[i], quantile(times, 0.5))
 				blocks99[i] = append(blocks99[i], quantile(times, 0.99))
@@ -113,70 +116,53 @@ func gcsInterleave(ctx context.Context, steps []gcsStep, p []byte, n int) (p50, 
 	for i := range steps {
 		p50, p99 = append(p50, median(blocks50[i])), append(p99, median(blocks99[i]))
 	}
-	return p50, p99, nil
+	return p50, p99
 }
 
-// rotation compares many frames per object with one, at 100 frames of 256 KiB per second.
-func (f *gcsFake) rotation(ctx context.Context) ([]Row, error) {
+// gcsRotation compares many frames per object with one, at 100 frames of 256 KiB per second.
+func gcsRotation(t *trial) []Row {
 	const rate, seconds, size = 100, 3, 256 << 10
+	address := startGCS(t)
+	lister := openGCS(t, address)
 	many, one, err := interleaveMany(defaultFramesPerObject, 1, func(framesPerObject int) ([]float64, error) {
-		g, err := startGCSWritePath(ctx, f.address, framesPerObject)
-		if err != nil {
-			return nil, err
-		}
-		write := g.writeFunc(ctx, make([]byte, size))
-		times, err := responseTimes(rate, time.Second, write) // Warm up.
-		if err == nil {
-			times, err = responseTimes(rate, seconds*time.Second, write)
-		}
-		if err = errors.Join(err, g.stop()); err != nil {
-			return nil, err
-		}
-		n, err := g.countObjects(ctx, f.address)
+		// The objects are counted after this trial, which deletes the unused ones.
+		times, err := runTrial(t.ctx, func(t *trial) []float64 {
+			write := startGCSWritePath(t, address, framesPerObject).writeFunc(t.ctx, make([]byte, size))
+			responseTimes(t, rate, time.Second, write) // Warm up.
+			return responseTimes(t, rate, seconds*time.Second, write)
+		})
 		gib := float64(rate*(seconds+1)*size) / (1 << 30)
-		return []float64{float64(n) / gib, quantile(times, 0.99)}, err
+		return []float64{float64(countLastObjects(t, lister)) / gib, quantile(times, 0.99)}, err
 	})
-	if err != nil {
-		return nil, err
-	}
+	require.NoError(t, err)
 	r := compare("gcs.objects_per_gib", "objects", many[0], one[0], "<=", 1./16)
 	r.Want += fmt.Sprintf(", p99 %.1f ms against %.1f ms", many[1], one[1])
 	r.OK = r.OK && many[1]/one[1] <= 1.25
-	return []Row{r}, nil
+	return []Row{r}
 }
 
-// writerMemory measures the heap and stack memory of 64 idle writers.
-func (f *gcsFake) writerMemory(ctx context.Context) ([]Row, error) {
-	b, err := openGCS(ctx, f.address)
-	if err != nil {
-		return nil, err
-	}
-	const n = 64
-	// Open all connections first, to exclude their memory.
-	first, err := gcsWriters(ctx, b, "memory/first", 32)
-	if err != nil {
-		return nil, err
-	}
+// gcsWriterMemory measures the heap and stack memory of 64 idle writers.
+func gcsWriterMemory(t *trial) []Row {
+	b := openGCS(t, startGCS(t))
+	gcsWriters(t, b, "memory/first", 32) // Open all connections first, to exclude their memory.
 	before := memoryInUse()
-	writers, err := gcsWriters(ctx, b, "memory/more", n)
-	if err != nil {
-		return nil, err
-	}
-	after := memoryInUse()
-	for _, w := range append(first, writers...) {
-		err = errors.Join(err, w.Close(ctx))
-	}
-	return []Row{atMost("gcs.writer_memory", "MiB", float64(after-before)/(1<<20), 8)}, errors.Join(err, b.Close())
+	gcsWriters(t, b, "memory/more", 64)
+	return []Row{atMost("gcs.writer_memory", "MiB", float64(memoryInUse()-before)/(1<<20), 8)}
 }
 
-func gcsWriters(ctx context.Context, b backends.Bucket, dir string, n int) ([]backends.Writer, error) {
+// gcsWriters opens n writers, and closes them when the trial ends.
+func gcsWriters(t *trial, b backends.Bucket, dir string, n int) []backends.Writer {
 	writers, errs := make([]backends.Writer, n), make([]error, n)
 	var group sync.WaitGroup
 	for i := range n {
-		group.Go(func() { writers[i], errs[i] = b.Create(ctx, fmt.Sprintf("%s/%d-%d", dir, time.Now().UnixNano(), i)) })
+		group.Go(func() { writers[i], errs[i] = b.Create(t.ctx, fmt.Sprintf("%s/%d-%d", dir, time.Now().UnixNano(), i)) })
 	}
 	group.Wait()
-	return writers, errors.Join(errs...)
+	require.NoError(t, errors.Join(errs...))
+	for _, w := range writers {
+		t.cleanup(func() error { return w.Close(t.ctx) })
+	}
+	return writers
 }
 
 func memoryInUse() int64 {
@@ -187,64 +173,40 @@ func memoryInUse() int64 {
 	return int64(m.HeapInuse + m.StackInuse)
 }
 
-// manyStreams compares the p99 latency of 100 readers with 300 and with 10 open writers, at the same append rate.
-func (f *gcsFake) manyStreams(ctx context.Context) (rows []Row, err error) {
-	const readers, readRate, appendRate = 100, 200, 50
-	b, err := openGCS(ctx, f.address)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, b.Close()) }()
-	object := fmt.Sprintf("read/%d", time.Now().UnixNano())
-	if err := backends.Write(ctx, b, object, make([]byte, 64<<10)); err != nil {
-		return nil, err
-	}
+// gcsManyStreams compares the p99 latency of 100 readers with 300 and with 10 open writers, at the same append rate.
+func gcsManyStreams(t *trial) []Row {
+	const object = "read/object"
+	b := openGCS(t, startGCS(t))
+	require.NoError(t, backends.Write(t.ctx, b, object, make([]byte, 64<<10)))
 	many, few, err := interleave(300, 10, func(writers int) (float64, error) {
-		open, gcsErr := gcsWriters(ctx, b, "streams", writers)
-		if gcsErr != nil {
-			return 0, gcsErr
-		}
-		times, gcsErr := gcsReadDuringAppends(ctx, b, object, open, readers, readRate, appendRate)
-		for _, w := range open {
-			gcsErr = errors.Join(gcsErr, w.Close(ctx))
-		}
-		return quantile(times, 0.99), gcsErr
+		return runTrial(t.ctx, func(t *trial) float64 {
+			return quantile(gcsReadDuringAppends(t, b, object, gcsWriters(t, b, "streams", writers)), 0.99)
+		})
 	})
-	return []Row{compare("gcs.read_p99_many_streams", "ms", many, few, "<=", 2)}, err
+	require.NoError(t, err)
+	return []Row{compare("gcs.read_p99_many_streams", "ms", many, few, "<=", 2)}
 }
 
 // gcsReadDuringAppends reads for two seconds while the writers append round-robin, and returns the read latencies in ms.
-func gcsReadDuringAppends(
-	ctx context.Context, b backends.Bucket, object string, writers []backends.Writer, readers, readRate, appendRate int,
-) ([]float64, error) {
-	var appender sync.WaitGroup
-	var appendErr error
-	running, stop := context.WithCancel(ctx)
-	appender.Go(func() {
-		p := make([]byte, 1000)
-		tick := time.NewTicker(time.Second / time.Duration(appendRate))
-		defer tick.Stop()
-		for i := 0; appendErr == nil; i++ {
-			select {
-			case <-tick.C:
-				appendErr = writers[i%len(writers)].Append(ctx, p, backends.Checksum(p))
-			case <-running.Done():
-				return
-			}
+func gcsReadDuringAppends(t *trial, b backends.Bucket, object string, writers []backends.Writer) []float64 {
+	const readers, readRate, appendRate = 100, 200, 50
+	t.background(func(running context.Context) (err error) {
+		p, tick := make([]byte, 1000), time.Tick(time.Second/appendRate)
+		for i := 0; err == nil && running.Err() == nil; i++ {
+			<-tick
+			err = writers[i%len(writers)].Append(t.ctx, p, backends.Checksum(p))
 		}
+		return err
 	})
 	slots := make(chan []byte, readers)
 	for range readers {
 		slots <- make([]byte, 16<<10)
 	}
-	times, err := responseTimes(readRate, 2*time.Second, func(int) error {
+	return responseTimes(t, readRate, 2*time.Second, func(int) error {
 		p := <-slots
 		defer func() { slots <- p }()
-		return b.ReadAt(ctx, object, p, 1000)
+		return b.ReadAt(t.ctx, object, p, 1000)
 	})
-	stop()
-	appender.Wait()
-	return times, errors.Join(err, appendErr)
 }
 
 // print writes the table that the plot shows.

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"cloud.google.com/go/storage"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/api/option"
 
@@ -16,19 +16,17 @@ import (
 
 // gcsBare implements the steps of the Rapid Storage article directly on the SDK.
 type gcsBare struct {
-	client *storage.Client
 	bucket *storage.BucketHandle
 	serial atomic.Int64
 }
 
-func newGCSBare(ctx context.Context, address string) (*gcsBare, error) {
+func newGCSBare(t *trial, address string) *gcsBare {
 	opts := append(gcstest.ClientOptions(address), storage.WithAppendableUploads(), storage.WithDisabledClientMetrics(),
 		option.WithGRPCConnectionPool(11)) // Same as backends/gcs.
-	client, err := storage.NewGRPCClient(ctx, opts...)
-	if err != nil {
-		return nil, err
-	}
-	return &gcsBare{client: client, bucket: client.Bucket(gcsBucket)}, nil
+	client, err := storage.NewGRPCClient(t.ctx, opts...)
+	require.NoError(t, err)
+	t.cleanup(client.Close)
+	return &gcsBare{bucket: client.Bucket(gcsBucket)}
 }
 
 // writer sizes the buffer for one write. Allocating the SDK's default of 16 MiB would distort the measurement.
@@ -38,52 +36,39 @@ func (b *gcsBare) writer(ctx context.Context, size int) *storage.Writer {
 	return w
 }
 
+func writeAndClose(w *storage.Writer, p []byte) error {
+	if _, err := w.Write(p); err != nil {
+		return err
+	}
+	return w.Close()
+}
+
 // naive creates, writes and finalizes each object.
-func (b *gcsBare) naive(ctx context.Context, p []byte, n int) ([]float64, error) {
-	return timeSequential(n, func(int) error {
-		w := b.writer(ctx, len(p))
+func (b *gcsBare) naive(t *trial, p []byte, n int) []float64 {
+	return timeSequential(t, n, func(int) error {
+		w := b.writer(t.ctx, len(p))
 		w.FinalizeOnClose = true
-		if _, err := w.Write(p); err != nil {
-			return err
-		}
-		return w.Close()
+		return writeAndClose(w, p)
 	})
 }
 
 // unfinalized closes each object without finalizing it.
-func (b *gcsBare) unfinalized(ctx context.Context, p []byte, n int) ([]float64, error) {
-	return timeSequential(n, func(int) error {
-		w := b.writer(ctx, len(p))
-		if _, err := w.Write(p); err != nil {
-			return err
-		}
-		return w.Close()
-	})
+func (b *gcsBare) unfinalized(t *trial, p []byte, n int) []float64 {
+	return timeSequential(t, n, func(int) error { return writeAndClose(b.writer(t.ctx, len(p)), p) })
 }
 
 // warmClose writes to pre-created objects and closes them.
-func (b *gcsBare) warmClose(ctx context.Context, p []byte, n int) ([]float64, error) {
-	writers, err := b.warm(ctx, len(p), n)
-	if err != nil {
-		return nil, err
-	}
-	return timeSequential(n, func(i int) error {
-		if _, err := writers[i].Write(p); err != nil {
-			return err
-		}
-		return writers[i].Close()
-	})
+func (b *gcsBare) warmClose(t *trial, p []byte, n int) []float64 {
+	writers := b.warm(t, len(p), n)
+	return timeSequential(t, n, func(i int) error { return writeAndClose(writers[i], p) })
 }
 
 // warmFlush writes to pre-created objects and flushes them. It closes them in the background.
-func (b *gcsBare) warmFlush(ctx context.Context, p []byte, n int) ([]float64, error) {
-	writers, err := b.warm(ctx, len(p), n)
-	if err != nil {
-		return nil, err
-	}
+func (b *gcsBare) warmFlush(t *trial, p []byte, n int) []float64 {
+	writers := b.warm(t, len(p), n)
 	var closing sync.WaitGroup
 	defer closing.Wait()
-	return timeSequential(n, func(i int) error {
+	return timeSequential(t, n, func(i int) error {
 		w := writers[i]
 		defer closing.Go(func() { _ = w.Close() }) // The bytes are flushed.
 		if _, err := w.Write(p); err != nil {
@@ -97,29 +82,17 @@ func (b *gcsBare) warmFlush(ctx context.Context, p []byte, n int) ([]float64, er
 }
 
 // warm creates n objects and returns their writers.
-func (b *gcsBare) warm(ctx context.Context, size, n int) ([]*storage.Writer, error) {
+func (b *gcsBare) warm(t *trial, size, n int) []*storage.Writer {
 	writers := make([]*storage.Writer, n)
 	var group errgroup.Group
 	group.SetLimit(16)
 	for i := range writers {
-		writers[i] = b.writer(ctx, size)
+		writers[i] = b.writer(t.ctx, size)
 		group.Go(func() error {
 			_, err := writers[i].Flush()
 			return err
 		})
 	}
-	return writers, group.Wait()
-}
-
-// timeSequential makes n sequential calls and returns each latency in ms.
-func timeSequential(n int, do func(i int) error) ([]float64, error) {
-	times := make([]float64, n)
-	for i := range n {
-		start := time.Now()
-		if err := do(i); err != nil {
-			return nil, err
-		}
-		times[i] = millis(time.Since(start))
-	}
-	return times, nil
+	require.NoError(t, group.Wait())
+	return writers
 }

@@ -13,6 +13,7 @@ import (
 	sdk "github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/oklog/ulid/v2"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/walbridge/walbridge/backends"
@@ -24,12 +25,7 @@ import (
 
 // lifecycleGroup measures the GC of expired objects.
 func lifecycleGroup(ctx context.Context) ([]Row, error) {
-	return runBenchmarks(ctx,
-		benchmark{[]string{"lifecycle.sweep_rate"}, func(ctx context.Context) ([]Row, error) {
-			return withRealBucket(ctx, gcRate)
-		}},
-		benchmark{[]string{"lifecycle.sweep_memory"}, gcMemory},
-	)
+	return runBenchmarks(ctx, trialOf(gcRate, "lifecycle.sweep_rate"), trialOf(gcMemory, "lifecycle.sweep_memory"))
 }
 
 // incarnationAge is how long ago the previous daemon incarnation started. It has just stopped.
@@ -61,8 +57,8 @@ func (p oldIncarnation) object(minute, n int) string {
 // last returns the only object that has not expired.
 func (p oldIncarnation) last() string { return p.object(int(incarnationAge/time.Minute)-1, 0) }
 
-// runGC runs one GC pass without a rate limit, and returns the number of deleted objects.
-func runGC(ctx context.Context, b *s3.Bucket) (uint64, error) {
+// runGC runs one GC pass without a rate limit, which must delete the given number of objects.
+func runGC(ctx context.Context, b *s3.Bucket, objects int) error {
 	now := time.Now()
 	s := gc.New(gc.Options{
 		ClusterID: clusterID, BrokerID: 1, Zones: []backends.Zone{{Name: "a", Bucket: b}}, Quorum: 1,
@@ -72,20 +68,22 @@ func runGC(ctx context.Context, b *s3.Bucket) (uint64, error) {
 		DeletesPerSecond: 1e9,
 	})
 	_, err := s.Collect(ctx)
-	return s.Status().Zones[0].Deleted, err
+	if deleted := s.Status().Zones[0].Deleted; err == nil && deleted != uint64(objects) {
+		err = fmt.Errorf("deleted %d objects, want %d", deleted, objects)
+	}
+	return err
 }
 
 // gcRate compares the deletion rates of GC and the bare SDK on a real S3 server.
-func gcRate(ctx context.Context, b realBucket) ([]Row, error) {
+func gcRate(t *trial) []Row {
 	const objects, concurrency, batchSize = 20_000, 4, 1000
-	p := newOldIncarnation()
-	store := func(name, content string) error {
+	b, p := startRealBucket(t), newOldIncarnation()
+	store := func(name, content string) {
 		path := filepath.Join(b.dir, name)
-		return errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(content), 0o644))
+		require.NoError(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(content), 0o644)))
 	}
-	if err := errors.Join(store(p.claim(), replicatedClaim), store(p.last(), "")); err != nil {
-		return nil, err
-	}
+	store(p.claim(), replicatedClaim)
+	store(p.last(), "")
 	type deleter = func(ctx context.Context, names []string) error
 	// For each deleter, block fills ten windows and measures the objects deleted per second.
 	block := func(deleters []deleter) (rates []float64, _ error) {
@@ -93,34 +91,22 @@ func gcRate(ctx context.Context, b realBucket) ([]Row, error) {
 			names := make([]string, objects)
 			for i := range names {
 				names[i] = p.object(i*10/objects, i)
-				if err := store(names[i], ""); err != nil {
-					return nil, err
-				}
+				store(names[i], "")
 			}
 			start := time.Now()
-			if err := remove(ctx, names); err != nil {
-				return nil, err
-			}
+			require.NoError(t, remove(t.ctx, names))
 			rates = append(rates, objects/time.Since(start).Seconds())
 		}
 		return rates, nil
 	}
-	product := func(ctx context.Context, names []string) error {
-		deleted, err := runGC(ctx, b.product)
-		if err == nil && deleted != uint64(len(names)) {
-			err = fmt.Errorf("deleted %d objects, want %d", deleted, len(names))
-		}
-		return err
-	}
+	product := func(ctx context.Context, names []string) error { return runGC(ctx, b.product, len(names)) }
 	bare := sdkDeleter{b.bare, b.name, concurrency, batchSize}
 	rate, baselines, err := interleaveMany([]deleter{product}, []deleter{bare.listAndDelete, bare.deleteKnown}, block)
-	if err != nil {
-		return nil, err
-	}
+	require.NoError(t, err)
 	return []Row{
 		compare("lifecycle.sweep_rate", "objects/s", rate[0], baselines[0], ">=", 0.8),
 		report("lifecycle.sweep_rate_known", "objects/s", rate[0]).withBaseline(baselines[1]),
-	}, nil
+	}
 }
 
 // sdkDeleter is the baseline for GC.

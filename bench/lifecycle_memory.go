@@ -1,11 +1,8 @@
 package main
 
 import (
-	"context"
 	"encoding/xml"
-	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -14,79 +11,44 @@ import (
 	"strings"
 	"time"
 
-	"github.com/walbridge/walbridge/backends/s3"
+	"github.com/stretchr/testify/require"
+
 	"github.com/walbridge/walbridge/backends/s3/s3test"
 	"github.com/walbridge/walbridge/server/frame"
 )
 
-// listingServerArg runs this program as a fake S3 server. It is a separate process so that its memory is not measured.
-const listingServerArg = "listing-server"
-
 const listedWindows, listedObjects, namesPerPage = 100, 1_000_000, 1000
 
 // gcMemory measures the RSS growth while GC deletes a million objects.
-func gcMemory(ctx context.Context) (rows []Row, err error) {
-	if err := setAWSCredentials(s3test.AccessKey, s3test.SecretKey); err != nil {
-		return nil, err
-	}
-	self, err := os.Executable()
-	if err != nil {
-		return nil, err
-	}
-	server, err := startChild(ctx, self, listingServerArg)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, server.stop()) }()
-	b, err := s3.Open(ctx, s3.Options{Bucket: "bench", Endpoint: server.ready, Region: s3test.Region})
-	if err != nil {
-		return nil, err
-	}
-	defer b.Close()
-	before, err := residentMiB()
-	if err != nil {
-		return nil, err
-	}
-	peak := before
-	watched := make(chan struct{})
-	watching, stop := context.WithCancel(ctx)
-	go func() {
-		defer close(watched)
-		for tick := time.Tick(10 * time.Millisecond); watching.Err() == nil; <-tick {
-			if now, residentErr := residentMiB(); residentErr == nil {
-				peak = max(peak, now)
-			}
+func gcMemory(t *trial) []Row {
+	b := openS3(t, startChild(t, "listing-server", "").address, "bench", s3test.AccessKey, s3test.SecretKey)
+	t.cleanup(b.Close)
+	before, done := residentMiB(t), make(chan error, 1)
+	go func() { done <- runGC(t.ctx, b, listedObjects) }()
+	for peak := before; ; peak = max(peak, residentMiB(t)) {
+		select {
+		case err := <-done:
+			require.NoError(t, err)
+			return []Row{atMost("lifecycle.sweep_memory", "MiB", peak-before, 64)}
+		case <-time.After(10 * time.Millisecond):
 		}
-	}()
-	deleted, err := runGC(ctx, b)
-	stop()
-	<-watched
-	if err == nil && deleted != listedObjects {
-		err = fmt.Errorf("deleted %d objects, want %d", deleted, listedObjects)
 	}
-	return []Row{atMost("lifecycle.sweep_memory", "MiB", peak-before, 64)}, err
 }
 
 // residentMiB returns this process's current RSS.
-func residentMiB() (float64, error) {
+func residentMiB(t *trial) float64 {
 	b, err := os.ReadFile("/proc/self/statm")
-	if err != nil {
-		return 0, err
-	}
+	require.NoError(t, err)
 	var size, resident int64
-	if _, err := fmt.Sscan(string(b), &size, &resident); err != nil {
-		return 0, err
-	}
-	return float64(resident) * float64(os.Getpagesize()) / (1 << 20), nil
+	_, err = fmt.Sscan(string(b), &size, &resident)
+	require.NoError(t, err)
+	return float64(resident) * float64(os.Getpagesize()) / (1 << 20)
 }
 
-// listingServerMain serves until stdin is closed.
-func listingServerMain() error {
+func serveListings(t *trial, _ string) (url string) {
 	server := httptest.NewServer(listingServer{newOldIncarnation()})
-	defer server.Close()
-	fmt.Println(server.URL)
-	_, err := io.Copy(io.Discard, os.Stdin)
-	return err
+	t.stopWith(server.Close)
+	return server.URL
 }
 
 // listingServer serves S3 listings of a million generated names. It acknowledges deletions without applying them.

@@ -6,6 +6,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/walbridge/walbridge/integration/harness/process"
 )
 
 // blocksPerSide is the number of measurements for each side of a comparison.
@@ -48,7 +52,7 @@ func interleave[S any](a, b S, block func(S) (float64, error)) (ofA, ofB float64
 
 // closedLoop makes back-to-back calls from each worker for d, and returns the total calls per second. n numbers the
 // calls.
-func closedLoop(workers int, d time.Duration, call func(worker int, n int64) error) (float64, error) {
+func closedLoop(t *trial, workers int, d time.Duration, call func(worker int, n int64) error) float64 {
 	var calls atomic.Int64
 	var group sync.WaitGroup
 	errs := make([]error, workers)
@@ -61,7 +65,8 @@ func closedLoop(workers int, d time.Duration, call func(worker int, n int64) err
 		})
 	}
 	group.Wait()
-	return float64(calls.Load()) / time.Since(start).Seconds(), cmp.Or(errs...)
+	require.NoError(t, cmp.Or(errs...))
+	return float64(calls.Load()) / time.Since(start).Seconds()
 }
 
 // serviceTimes runs an open loop for d, and returns each latency in ms from the actual start of the call. This excludes
@@ -78,14 +83,33 @@ func serviceTimes(interval, d time.Duration, call func(i int) error) ([]float64,
 }
 
 // responseTimes runs an open loop at rate calls per second, and returns each latency in ms from the scheduled start.
-func responseTimes(rate int, d time.Duration, call func(i int) error) ([]float64, error) {
+func responseTimes(t *trial, rate int, d time.Duration, call func(i int) error) []float64 {
 	times := make([]float64, int(d.Seconds()*float64(rate)))
 	errs := openLoop(time.Second/time.Duration(rate), len(times), func(i int, due time.Time) error {
 		err := call(i)
 		times[i] = millis(time.Since(due))
 		return err
 	})
-	return times, cmp.Or(errs...)
+	require.NoError(t, cmp.Or(errs...))
+	return times
+}
+
+// timeSequential makes n sequential calls and returns each latency in ms.
+func timeSequential(t *trial, n int, call func(i int) error) []float64 {
+	times := make([]float64, n)
+	for i := range n {
+		start := time.Now()
+		require.NoError(t, call(i))
+		times[i] = millis(time.Since(start))
+	}
+	return times
+}
+
+// cpuTime returns the CPU time that a process has used.
+func cpuTime(t *trial, pid int) time.Duration {
+	used, err := process.CPUTime(pid)
+	require.NoError(t, err)
+	return used
 }
 
 // openLoop starts n calls at a fixed interval without waiting for earlier ones, and returns all their errors. due is a

@@ -11,6 +11,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	sdk "github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/s3"
@@ -20,18 +21,27 @@ import (
 // s3Group measures the S3 backend: sessions and outages on a fake S3 Express, and PUT overhead on a real server.
 func s3Group(ctx context.Context) ([]Row, error) {
 	return runBenchmarks(ctx,
-		benchmark{[]string{"s3.express_sessions_cold", "s3.express_sessions_steady", "s3.express_stalls"}, s3Sessions},
-		benchmark{[]string{"s3.put_cpu", "s3.put_p99"}, func(ctx context.Context) ([]Row, error) {
-			return withRealBucket(ctx, s3Puts)
-		}},
-		benchmark{[]string{"s3.outage_failed", "s3.outage_recovery", "s3.outage_requests"}, s3Outage},
+		trialOf(s3Sessions, "s3.express_sessions_cold", "s3.express_sessions_steady", "s3.express_stalls"),
+		trialOf(s3PutCPU, "s3.put_cpu"),
+		trialOf(s3PutP99, "s3.put_p99"),
+		trialOf(s3Outage, "s3.outage_failed", "s3.outage_recovery", "s3.outage_requests"),
 	)
 }
 
-// setAWSCredentials sets the environment for the default AWS credential chain.
-func setAWSCredentials(accessKey, secretKey string) error {
-	return errors.Join(os.Setenv("AWS_ACCESS_KEY_ID", accessKey), os.Setenv("AWS_SECRET_ACCESS_KEY", secretKey),
-		os.Setenv("AWS_EC2_METADATA_DISABLED", "true"))
+// openS3 opens a bucket with the default AWS credential chain, for which it sets the environment.
+func openS3(t *trial, endpoint, bucket, accessKey, secretKey string) *s3.Bucket {
+	require.NoError(t, errors.Join(os.Setenv("AWS_ACCESS_KEY_ID", accessKey), os.Setenv("AWS_SECRET_ACCESS_KEY", secretKey),
+		os.Setenv("AWS_EC2_METADATA_DISABLED", "true")))
+	b, err := s3.Open(t.ctx, s3.Options{Bucket: bucket, Endpoint: endpoint, Region: s3test.Region})
+	require.NoError(t, err)
+	return b
+}
+
+func startFakeS3(t *trial, options s3test.Options) *s3test.Server {
+	server, err := s3test.Start(options)
+	require.NoError(t, err)
+	t.stopWith(server.Close)
+	return server
 }
 
 // s3Client returns an SDK client with default settings.
@@ -47,38 +57,28 @@ type sessionCounts struct{ cold, steady, stalls float64 }
 
 // s3Sessions compares the backend with the SDK's session provider: 64 concurrent PUTs, then 100 per second for three
 // session lifetimes.
-func s3Sessions(ctx context.Context) ([]Row, error) {
-	if err := setAWSCredentials(s3test.AccessKey, s3test.SecretKey); err != nil {
-		return nil, err
-	}
-	product, err := measureSessions(ctx, func(server *s3test.Server) (putter, func() error, error) {
-		b, err := s3.Open(ctx, s3.Options{Bucket: server.Bucket(), Endpoint: server.URL(), Region: s3test.Region})
-		if err != nil {
-			return nil, nil, err
-		}
-		return func(ctx context.Context, name string, p []byte) error { return backends.Write(ctx, b, name, p) }, b.Close, nil
+func s3Sessions(t *trial) []Row {
+	product := measureSessions(t, func(server *s3test.Server) putter {
+		b := openS3(t, server.URL(), server.Bucket(), s3test.AccessKey, s3test.SecretKey)
+		t.cleanup(b.Close)
+		return backendPutter(b)
 	})
-	if err != nil {
-		return nil, err
-	}
-	bare, err := measureSessions(ctx, func(server *s3test.Server) (putter, func() error, error) {
-		client := s3Client(server.URL(), s3test.AccessKey, s3test.SecretKey)
-		return func(ctx context.Context, name string, p []byte) error {
-			return barePut(ctx, client, server.Bucket(), name, p)
-		}, func() error { return nil }, nil
+	bare := measureSessions(t, func(server *s3test.Server) putter {
+		return barePutter(s3Client(server.URL(), s3test.AccessKey, s3test.SecretKey), server.Bucket())
 	})
-	if err != nil {
-		return nil, err
-	}
 	return []Row{
 		atMost("s3.express_sessions_cold", "sessions", product.cold, 1).withBaseline(bare.cold),
 		atMost("s3.express_sessions_steady", "sessions", product.steady, 7).withBaseline(bare.steady),
 		atMost("s3.express_stalls", "PUTs", product.stalls, 1).withBaseline(bare.stalls),
-	}, nil
+	}
 }
 
 // putter stores one object.
 type putter = func(ctx context.Context, name string, p []byte) error
+
+func backendPutter(b backends.Bucket) putter {
+	return func(ctx context.Context, name string, p []byte) error { return backends.Write(ctx, b, name, p) }
+}
 
 const (
 	sessionLife = 3 * time.Second
@@ -89,12 +89,10 @@ const (
 
 type span struct{ start, end time.Time }
 
-func measureSessions(ctx context.Context, open func(*s3test.Server) (putter, func() error, error)) (
-	l sessionCounts, err error,
-) {
+func measureSessions(t *trial, open func(*s3test.Server) putter) (l sessionCounts) {
 	var mu sync.Mutex
 	var sessions []span
-	server, err := s3test.Start(s3test.Options{
+	server := startFakeS3(t, s3test.Options{
 		SessionLife: sessionLife,
 		Latency:     map[string]time.Duration{s3test.CreateSession: sessionTime, s3test.PutObject: putTime},
 		Observe: func(op string, received, responded time.Time) {
@@ -105,25 +103,15 @@ func measureSessions(ctx context.Context, open func(*s3test.Server) (putter, fun
 			}
 		},
 	})
-	if err != nil {
-		return l, err
-	}
-	defer server.Close()
-	put, closeClient, err := open(server)
-	if err != nil {
-		return l, err
-	}
+	put := open(server)
 	start := time.Now()
-	if _, err := pacedPuts(ctx, put, "cold", 64, 0); err != nil {
-		return l, err
-	}
+	_, errs := pacedPuts(t.ctx, put, "cold", 64, 0)
+	require.Empty(t, errs)
 	l.cold = float64(server.Calls(s3test.CreateSession))
 	const rate = 100
 	remaining := 3*sessionLife - time.Since(start)
-	puts, err := pacedPuts(ctx, put, "steady", int(remaining.Seconds()*rate), time.Second/rate)
-	if err != nil {
-		return l, err
-	}
+	puts, errs := pacedPuts(t.ctx, put, "steady", int(remaining.Seconds()*rate), time.Second/rate)
+	require.Empty(t, errs)
 	l.steady = float64(server.Calls(s3test.CreateSession))
 	mu.Lock()
 	defer mu.Unlock()
@@ -132,11 +120,11 @@ func measureSessions(ctx context.Context, open func(*s3test.Server) (putter, fun
 			l.stalls++
 		}
 	}
-	return l, closeClient()
+	return l
 }
 
-// pacedPuts runs n PUTs in an open loop, and joins all their errors.
-func pacedPuts(ctx context.Context, put putter, dir string, n int, interval time.Duration) ([]span, error) {
+// pacedPuts runs n PUTs in an open loop, and returns the errors of those that failed.
+func pacedPuts(ctx context.Context, put putter, dir string, n int, interval time.Duration) ([]span, []error) {
 	p := make([]byte, 4<<10)
 	puts := make([]span, n)
 	errs := openLoop(interval, n, func(i int, _ time.Time) error {
@@ -147,7 +135,7 @@ func pacedPuts(ctx context.Context, put putter, dir string, n int, interval time
 		puts[i].end = time.Now()
 		return err
 	})
-	return puts, errors.Join(errs...)
+	return puts, slices.DeleteFunc(errs, func(err error) bool { return err == nil })
 }
 
 // isStalled reports whether a PUT was slow and a CreateSession call completed during it.

@@ -250,7 +250,7 @@ func sendInvalidFields(ctx context.Context, t *testing.T, d *daemon.Daemon) {
 			func(h *walbridgev1.CopyHeader) { h.Entries[0].Partition = -1 },
 			func(h *walbridgev1.CopyHeader) { h.Entries[0].Topic = "../../etc/passwd" },
 		} {
-			request := restorableUpload(newBatch(make([]byte, 100)))
+			request := daemon.NewUpload(clusterID, brokerID, daemon.NewBatch(make([]byte, 100))).Restorable()
 			corrupt(request.Header())
 			_, err := request.Do(t.Context(), client)
 			assertRejected(request.Header(), err)

@@ -21,7 +21,6 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/daemon"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/sim"
-	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/segment/segmenttest"
 )
@@ -122,21 +121,9 @@ func randomUpload(t *testing.T, n, size int) (request daemon.UploadRequest, sect
 	for range n {
 		records := make([]byte, size-segmenttest.Overhead)
 		_, _ = random.Read(records)
-		sections = append(sections, newBatch(records))
+		sections = append(sections, daemon.NewBatch(records))
 	}
-	return restorableUpload(sections...), sections
-}
-
-func newBatch(records []byte) []byte { return segmenttest.BatchOf(records, 0, 10, 3, -1) }
-
-// restorableUpload returns an upload of batches from newBatch. The daemon validates offsets only in restorable entries.
-func restorableUpload(batches ...[]byte) daemon.UploadRequest {
-	request := daemon.NewUpload(clusterID, brokerID, batches...)
-	for _, e := range request.Header().GetEntries() {
-		e.Restorable, e.BrokerEpoch, e.LeaderEpoch, e.Lineage = true, 1, 3, []*framev1.EpochStart{{Epoch: 3}}
-		e.MaxTimestampMs, e.LogDirId, e.SegmentBytes = -1, e.GetTopicId(), 1<<20
-	}
-	return request
+	return daemon.NewUpload(clusterID, brokerID, sections...).Restorable(), sections
 }
 
 func newRandom(t *testing.T) *rand.ChaCha8 {

@@ -10,6 +10,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/segment/segmenttest"
 )
 
 // UploadRequest is the message sequence of one CopyLogSegmentData call: a header, chunks and a trailer.
@@ -41,6 +42,19 @@ func NewUpload(clusterID string, brokerID int32, sections ...[]byte) UploadReque
 
 // Header returns the request's header, which the caller may modify.
 func (r UploadRequest) Header() *walbridgev1.CopyHeader { return r[0].GetHeader() }
+
+// Restorable marks the sections as record batches of leader epoch 3 without timestamps, and returns r. The daemon
+// validates only restorable sections.
+func (r UploadRequest) Restorable() UploadRequest {
+	for _, e := range r.Header().GetEntries() {
+		e.Restorable, e.BrokerEpoch, e.LeaderEpoch, e.Lineage = true, 1, 3, []*framev1.EpochStart{{Epoch: 3}}
+		e.MaxTimestampMs, e.LogDirId, e.SegmentBytes = -1, e.GetTopicId(), 1<<20
+	}
+	return r
+}
+
+// NewBatch returns a record batch that is valid as a section of a restorable upload.
+func NewBatch(records []byte) []byte { return segmenttest.BatchOf(records, 0, 10, 3, -1) }
 
 // Do makes the call.
 func (r UploadRequest) Do(ctx context.Context, client walbridgev1.WalServiceClient) (

@@ -20,6 +20,14 @@ func NewClient(brokers []string, opts ...kgo.Opt) (*kgo.Client, error) {
 	return kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(brokers...), kgo.AlwaysRetryEOF()}, opts...)...)
 }
 
+// Setting returns a change that sets a configuration key, or deletes it if the value is empty.
+func Setting(key, value string) kadm.AlterConfig {
+	if value == "" {
+		return kadm.AlterConfig{Op: kadm.DeleteConfig, Name: key}
+	}
+	return kadm.AlterConfig{Name: key, Value: &value}
+}
+
 // Configure changes the dynamic configuration of a broker, or of all if none is named.
 func Configure(ctx context.Context, admin *kadm.Client, changes []kadm.AlterConfig, broker ...int32) error {
 	responses, err := admin.AlterBrokerConfigs(ctx, changes, broker...)
