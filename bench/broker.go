@@ -134,8 +134,8 @@ func (b *brokerPair) streamingCPU(t *trial) []Row {
 		{"remote.log.wal.storage.system.enable", "false"},
 		{"remote.log.wal.storage.system.enable", "true"},
 	} {
-		changes := []kadm.AlterConfig{kafka.Setting(change[0], change[1])}
-		require.NoError(t, kafka.Configure(t.ctx, kadm.NewClient(b.wal.load.clients[0]), changes, int32(b.wal.broker.ID)))
+		admin, changes := kadm.NewClient(b.wal.load.clients[0]), []kadm.AlterConfig{kafka.Setting(change[0], change[1])}
+		require.NoError(t, kafka.Configure(t.ctx, admin, changes, int32(b.wal.broker.ID)))
 	}
 	b.warmUp(t)
 	wal, stock := b.fixedRateBlocks(t)

@@ -155,7 +155,8 @@ func gcsWriters(t *trial, b backends.Bucket, dir string, n int) []backends.Write
 	writers, errs := make([]backends.Writer, n), make([]error, n)
 	var group sync.WaitGroup
 	for i := range n {
-		group.Go(func() { writers[i], errs[i] = b.Create(t.ctx, fmt.Sprintf("%s/%d-%d", dir, time.Now().UnixNano(), i)) })
+		name := fmt.Sprintf("%s/%d-%d", dir, time.Now().UnixNano(), i)
+		group.Go(func() { writers[i], errs[i] = b.Create(t.ctx, name) })
 	}
 	group.Wait()
 	require.NoError(t, errors.Join(errs...))

@@ -41,7 +41,8 @@ func startGCSWritePath(t *trial, address string, appends int) gcsWritePath {
 func openGCS(t *trial, address string) *gcs.Bucket {
 	ctx, cancel := context.WithTimeout(t.ctx, 10*time.Second)
 	defer cancel()
-	b, err := gcs.Open(ctx, gcs.Options{Bucket: gcsBucket, Mode: gcs.Zonal, ClientOptions: gcstest.ClientOptions(address)})
+	options := gcs.Options{Bucket: gcsBucket, Mode: gcs.Zonal, ClientOptions: gcstest.ClientOptions(address)}
+	b, err := gcs.Open(ctx, options)
 	require.NoError(t, err)
 	t.cleanup(b.Close)
 	return b

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path"
@@ -80,7 +79,8 @@ func gcRate(t *trial) []Row {
 	b, p := startRealBucket(t), newOldIncarnation()
 	store := func(name, content string) {
 		path := filepath.Join(b.dir, name)
-		require.NoError(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(content), 0o644)))
+		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
+		require.NoError(t, os.WriteFile(path, []byte(content), 0o644))
 	}
 	store(p.claim(), replicatedClaim)
 	store(p.last(), "")

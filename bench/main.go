@@ -111,12 +111,10 @@ func runCommand() error {
 	flag.StringVar(&rowFilter, "row", "", "measure only rows whose name contains one of these comma-separated strings")
 	profile := flag.String("cpuprofile", "", "write a CPU profile to this file")
 	flag.Parse()
-	if flag.Arg(0) != "gcs-server" {
-		daemon.TuneGC() // Same settings as `walbridge serve`.
-	}
 	if servers[flag.Arg(0)] != nil {
 		return serve(flag.Arg(0), flag.Arg(1))
 	}
+	daemon.TuneGC() // Same settings as `walbridge serve`.
 	if *profile != "" {
 		f, err := os.Create(*profile)
 		if err == nil {

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/walbridge/walbridge/server/daemon"
 )
 
 // servers run in a child process, so that they share neither memory nor the Go scheduler with their clients.
@@ -69,6 +71,7 @@ func startDaemonProcess(t *trial, settings daemonSettings) child {
 }
 
 func serveDaemon(t *trial, arg string) (socket string) {
+	daemon.TuneGC()
 	var settings daemonSettings
 	require.NoError(t, json.Unmarshal([]byte(arg), &settings))
 	zones := newDiscardBuckets(settings.Create, settings.Append)

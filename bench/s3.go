@@ -30,8 +30,8 @@ func s3Group(ctx context.Context) ([]Row, error) {
 
 // openS3 opens a bucket with the default AWS credential chain, for which it sets the environment.
 func openS3(t *trial, endpoint, bucket, accessKey, secretKey string) *s3.Bucket {
-	require.NoError(t, errors.Join(os.Setenv("AWS_ACCESS_KEY_ID", accessKey), os.Setenv("AWS_SECRET_ACCESS_KEY", secretKey),
-		os.Setenv("AWS_EC2_METADATA_DISABLED", "true")))
+	require.NoError(t, errors.Join(os.Setenv("AWS_ACCESS_KEY_ID", accessKey),
+		os.Setenv("AWS_SECRET_ACCESS_KEY", secretKey), os.Setenv("AWS_EC2_METADATA_DISABLED", "true")))
 	b, err := s3.Open(t.ctx, s3.Options{Bucket: bucket, Endpoint: endpoint, Region: s3test.Region})
 	require.NoError(t, err)
 	return b

@@ -61,7 +61,8 @@ func startRealBucket(t *trial) realBucket {
 func comparePuts(t *trial, block func(put func(i int) error) float64) (product, bare float64) {
 	b, object, blocks := startRealBucket(t), make([]byte, requestBytes), 0
 	_, _ = rand.Read(object)
-	product, bare, err := interleave(backendPutter(b.product), barePutter(b.bare, b.name), func(put putter) (float64, error) {
+	productPut, barePut := backendPutter(b.product), barePutter(b.bare, b.name)
+	product, bare, err := interleave(productPut, barePut, func(put putter) (float64, error) {
 		blocks++
 		dir := fmt.Sprintf("block-%d", blocks)
 		result := block(func(i int) error {

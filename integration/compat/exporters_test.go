@@ -9,7 +9,6 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -76,16 +75,13 @@ const (
 
 // test checks that the exporter and the Walbridge agent both work in the same broker.
 func (e exporter) test(t *testing.T, cfg kafka.Config, order loadOrder) {
-	root, err := artifact.Root()
+	jars, err := artifact.Install(t.Context(), "javaagents")
 	require.NoError(t, err)
-	install := exec.CommandContext(t.Context(), filepath.Join(root, "integration/harness/javaagents/install"))
-	out, err := install.CombinedOutput()
-	require.NoError(t, err, "%s", out)
 	ports, err := process.FreePorts(1)
 	require.NoError(t, err)
 	port, config := strconv.Itoa(ports[0]), filepath.Join(t.TempDir(), "exporter.yaml")
 	require.NoError(t, os.WriteFile(config, []byte(e.config), 0o644))
-	expand := strings.NewReplacer("{jars}", filepath.Join(root, ".cache/javaagents"), "{port}", port, "{config}", config)
+	expand := strings.NewReplacer("{jars}", jars, "{port}", port, "{config}", config)
 	options := []string{agentOption(t)}
 	for _, option := range e.options {
 		options = append(options, expand.Replace(option))

@@ -5,9 +5,7 @@
 package compat_test
 
 import (
-	"context"
 	"maps"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -48,8 +46,7 @@ func agentOption(t *testing.T) string {
 // startWithRecords starts a broker, produces with every codec and producer type, and consumes the records. jvmOptions
 // must include the agent.
 func startWithRecords(t *testing.T, cfg kafka.Config, jvmOptions ...string) node {
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
-	defer cancel()
+	ctx := fixture.Deadline(t, 5*time.Minute)
 	c := fixture.Start(t, testbed.Config{Zones: 1, Upload: topic, Kafka: cfg, Prepare: func(z *testbed.Zone) error {
 		z.Broker.Options = jvmOptions
 		return nil
@@ -76,9 +73,7 @@ func startWithRecords(t *testing.T, cfg kafka.Config, jvmOptions ...string) node
 }
 
 func (n node) stopCleanly(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	require.NoError(t, n.zone.Broker.Stop(ctx))
+	require.NoError(t, n.zone.Broker.Stop(fixture.Deadline(t, time.Minute)))
 	require.FileExists(t, filepath.Join(n.zone.Broker.LogDirs[0], ".kafka_cleanshutdown"))
 }
 
@@ -101,7 +96,6 @@ func (n node) verifyUpload(t *testing.T) {
 
 // agentLog returns the agent's lines in the broker's output.
 func (n node) agentLog(t *testing.T) []string {
-	log, err := os.ReadFile(n.zone.Broker.LogFile())
-	require.NoError(t, err)
-	return regexp.MustCompile(`.*(io\.walbridge\.|Walbridge).*`).FindAllString(string(log), -1)
+	log := fixture.ReadFile(t, n.zone.Broker.LogFile())
+	return regexp.MustCompile(`.*(io\.walbridge\.|Walbridge).*`).FindAllString(log, -1)
 }

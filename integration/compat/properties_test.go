@@ -58,21 +58,16 @@ type variant struct {
 // fake broker, and compares the results and the credentials that the broker receives.
 func TestClientProperties(t *testing.T) {
 	t.Setenv("TEST_SECRET", secret)
-	binary, err := artifact.Daemon()
-	require.NoError(t, err)
 	java := startAdminProbe(t)
 	env := newClientEnvironment(t, java)
 	expand := strings.NewReplacer("@", env.dir).Replace
 	for _, v := range slices.Concat(syntaxVariants(), saslVariants(), providerVariants(), env.tlsVariants(t),
 		env.oauthVariants()) {
 		t.Run(v.name, func(t *testing.T) {
-			file := filepath.Join(t.TempDir(), "client.properties")
-			require.NoError(t, os.WriteFile(file, []byte(expand(v.file)), 0o600))
-			kafkaOpts := expand(v.kafkaOpts)
+			file, kafkaOpts := fixture.TempFile(t, expand(v.file)), expand(v.kafkaOpts)
 
 			servers, received := env.startBroker(t, v)
-			cmd := exec.CommandContext(fixture.Deadline(t, time.Minute), binary,
-				"savings", "--bootstrap-server", servers, "--command-config", file)
+			cmd := fixture.Walbridge(t, "savings", "--bootstrap-server", servers, "--command-config", file)
 			cmd.Env = append(os.Environ(), "KAFKA_OPTS="+kafkaOpts)
 			output, runErr := cmd.CombinedOutput()
 			credentials := received()
@@ -102,8 +97,6 @@ func TestClientProperties(t *testing.T) {
 type adminProbe func(t *testing.T, command ...string) string
 
 func startAdminProbe(t *testing.T) adminProbe {
-	java, err := artifact.Java()
-	require.NoError(t, err)
 	libs, err := artifact.KafkaLibs(kafka.Newest)
 	require.NoError(t, err)
 	var classPath []string // Without a logging backend, standard output has only the results.
@@ -112,7 +105,7 @@ func startAdminProbe(t *testing.T) adminProbe {
 		require.NoError(t, globErr)
 		classPath = append(classPath, jars...)
 	}
-	cmd := exec.CommandContext(fixture.Deadline(t, 8*time.Minute), java, "-Xmx256m", "-XX:TieredStopAtLevel=1",
+	cmd := exec.CommandContext(fixture.Deadline(t, 8*time.Minute), "java", "-Xmx256m", "-XX:TieredStopAtLevel=1",
 		"-XX:+UseSerialGC", "-cp", strings.Join(classPath, ":"), "testdata/AdminProbe.java")
 	cmd.Stderr = t.Output()
 	stdin, err := cmd.StdinPipe()

@@ -10,7 +10,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"sync"
@@ -55,9 +54,7 @@ func startDaemon(t *testing.T, yaml string, env ...string) *daemon.Daemon {
 
 func stopDaemon(t *testing.T, d *daemon.Daemon) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	require.NoError(t, d.Stop(ctx))
+	require.NoError(t, d.Stop(fixture.Deadline(t, time.Minute)))
 }
 
 // editConfig replaces text in the daemon's configuration file.
@@ -96,9 +93,7 @@ func (c command) with(args ...string) command { return slices.Concat(c, args) }
 
 func (c command) run(t *testing.T) (exitCode int, output string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, daemonBinary(t), c...)
+	cmd := fixture.Walbridge(t, c...)
 	out, err := cmd.CombinedOutput()
 	require.NotNil(t, cmd.ProcessState, "%v", err)
 	return cmd.ProcessState.ExitCode(), string(out)

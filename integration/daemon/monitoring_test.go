@@ -174,15 +174,14 @@ rule_files: [%q]
 scrape_configs: [{job_name: walbridge, static_configs: [{targets: [%s]}]}]
 `, fixture.RepoPath(t, alertRules), strings.Join(targets, ", ")))
 	log := filepath.Join(dir, "prometheus.log")
-	p, err := process.Start(process.Spec{Name: "prometheus", Path: "prometheus", Log: log, Args: []string{
+	spec := process.Spec{Name: "prometheus", Path: "prometheus", Log: log, Args: []string{
 		"--config.file=" + config, "--storage.tsdb.path=" + dir, "--web.listen-address=" + server.address,
-	}})
-	require.NoError(t, err)
-	t.Cleanup(p.Kill)
-	fixture.Eventually(t, "Prometheus is ready", func(context.Context) error {
-		require.NoError(t, p.ExitErr())
+	}}
+	p, err := process.Serve(fixture.Deadline(t, 2*time.Minute), spec, "it is ready", func(context.Context) error {
 		return checkContains(fixture.ReadFile(t, log), "ready to receive web requests")
 	})
+	require.NoError(t, err)
+	t.Cleanup(p.Kill)
 	return server
 }
 

@@ -4,6 +4,7 @@ package daemon_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -50,10 +51,8 @@ func TestShutdownDrainsAcceptedUploads(t *testing.T) {
 	stopped := make(chan error, 1)
 	go func() { stopped <- d.Stop(t.Context()) }()
 	fixture.Eventually(t, "new requests are rejected", func(ctx context.Context) error {
-		if _, err := d.Client().GetStatus(ctx, &walbridgev1.GetStatusRequest{}); status.Code(err) != codes.Unavailable {
-			return fmt.Errorf("GetStatus returned %v", status.Code(err))
-		}
-		return nil
+		_, err := d.Client().GetStatus(ctx, &walbridgev1.GetStatusRequest{})
+		return fixture.ErrorUnless(status.Code(err) == codes.Unavailable, "GetStatus returned %v", status.Code(err))
 	})
 	response := finish()
 	require.NoError(t, <-stopped)
@@ -170,10 +169,7 @@ func awaitInflight(t *testing.T, d *daemon.Daemon, want uint64) {
 	t.Helper()
 	fixture.Eventually(t, fmt.Sprint(want, " bytes are in flight"), func(ctx context.Context) error {
 		s, err := d.Client().GetStatus(ctx, &walbridgev1.GetStatusRequest{})
-		if err == nil && s.GetInflightBytes() != want {
-			return fmt.Errorf("%d bytes in flight", s.GetInflightBytes())
-		}
-		return err
+		return cmp.Or(err, fixture.ErrorUnless(s.GetInflightBytes() == want, "%d bytes in flight", s.GetInflightBytes()))
 	})
 }
 

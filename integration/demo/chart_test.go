@@ -2,9 +2,10 @@ package main
 
 import (
 	"encoding/xml"
-	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 )
 
 func TestChart(t *testing.T) {
@@ -25,15 +26,9 @@ func TestChart(t *testing.T) {
 		phases = append(phases, next)
 	}
 	svg := drawChart("a store", phases)
-	if err := xml.Unmarshal([]byte(svg), new(struct{})); err != nil {
-		t.Fatal(err)
-	}
-	if strings.Contains(svg, "NaN") {
-		t.Error("the chart plots samples without records")
-	}
+	require.NoError(t, xml.Unmarshal([]byte(svg), new(struct{})))
+	require.NotContains(t, svg, "NaN", "the chart plots samples without records")
 	for _, want := range []string{"−91 %", "a &lt;bucket&gt; lost", "a store", "MB/s", "default Java producer", "end to end"} {
-		if !strings.Contains(svg, want) {
-			t.Errorf("the chart does not contain %q", want)
-		}
+		require.Contains(t, svg, want)
 	}
 }

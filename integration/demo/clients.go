@@ -74,31 +74,25 @@ type javaProducer struct {
 // startJavaProducer returns when the first record is acknowledged.
 func startJavaProducer(ctx context.Context, dir string, bed *testbed.Testbed) (*javaProducer, error) {
 	root, rootErr := artifact.Root()
-	java, javaErr := artifact.Java()
 	libs, err := artifact.KafkaLibs(kafka.Newest)
-	if err = errors.Join(rootErr, javaErr, err); err != nil {
+	if err = errors.Join(rootErr, err); err != nil {
 		return nil, err
 	}
 	p := &javaProducer{}
-	p.process, err = process.Start(process.Spec{
-		Name: "Java producer", Path: java, Log: filepath.Join(dir, "producer.log"), Stdout: p,
+	p.process, err = process.Serve(ctx, process.Spec{
+		Name: "Java producer", Path: "java", Log: filepath.Join(dir, "producer.log"), Stdout: p,
 		Args: []string{
 			"-Xmx128m", "-XX:TieredStopAtLevel=1", "-cp", filepath.Join(libs, "*"),
 			filepath.Join(root, "integration", "demo", "Orders.java"), strings.Join(bed.Cluster.Addresses(), ","),
 			ordersTopic, strconv.Itoa(ordersRate), strconv.Itoa(ordersRecordBytes),
 		},
-	})
-	if err != nil {
-		return nil, err
-	}
-	err = p.process.Await(ctx, "a record is acknowledged", func(context.Context) error {
+	}, "a record is acknowledged", func(context.Context) error {
 		if len(p.drain()) == 0 {
 			return errors.New("no acknowledgement yet")
 		}
 		return nil
 	})
 	if err != nil {
-		p.process.Kill()
 		return nil, err
 	}
 	return p, nil

@@ -5,7 +5,6 @@
 package packaging_test
 
 import (
-	"context"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -87,8 +86,7 @@ func runInRoot(t *testing.T, root, script string) {
 // runScript runs a script with `bash -e` and then kills its background processes.
 func runScript(t *testing.T, dir, script string, env ...string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
-	defer cancel()
+	ctx := fixture.Deadline(t, 3*time.Minute)
 	log, err := os.Create(filepath.Join(t.TempDir(), "output")) // Background processes would keep a pipe open.
 	require.NoError(t, err)
 	defer log.Close()

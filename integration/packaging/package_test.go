@@ -3,7 +3,6 @@
 package packaging_test
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -98,8 +97,7 @@ func TestExampleConfigErrors(t *testing.T) {
 				text, line = before+edit[1]+after, strings.Count(before+edit[1], "\n")+1
 			}
 			require.NoError(t, os.WriteFile(path, []byte(text), 0o644))
-			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-			defer cancel()
+			ctx := fixture.Deadline(t, time.Minute)
 			for _, args := range [][]string{{"config", "check"}, {"serve", "--config"}, {"doctor", "--config"}} {
 				out, err := exec.CommandContext(ctx, root+"/usr/bin/walbridge", append(args, path)...).CombinedOutput()
 				require.EqualError(t, err, "exit status 2", "%v: %s", args, out)

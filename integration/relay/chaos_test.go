@@ -5,7 +5,6 @@ package relay_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -253,9 +252,6 @@ func (c cluster) awaitRelayRecovery(t *testing.T) {
 				return !r.GetRelayed() && !strings.HasPrefix(r.GetTopic(), "__")
 			})
 		})
-		if share < 0.8 || hasDirectTopic {
-			return fmt.Errorf("statuses: %v", statuses)
-		}
-		return nil
+		return fixture.ErrorUnless(share >= 0.8 && !hasDirectTopic, "statuses: %v", statuses)
 	})
 }

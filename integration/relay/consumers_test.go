@@ -57,10 +57,8 @@ func TestFetchFromFollower(t *testing.T) {
 	awaitConsumed := func(t *testing.T, records int64) {
 		for _, co := range consumers {
 			fixture.Eventually(t, co.name+" catches up", func(context.Context) error {
-				if n := co.records.Load(); n < records {
-					return fmt.Errorf("consumed %d of %d records", n, records)
-				}
-				return nil
+				n := co.records.Load()
+				return fixture.ErrorUnless(n >= records, "consumed %d of %d records", n, records)
 			})
 		}
 	}
@@ -135,16 +133,15 @@ func (c cluster) startFranzGo(t *testing.T, z *testbed.Zone, topic string) *cons
 // clientProgram returns the command that runs a Java or Python program from testdata on a topic.
 func (c cluster) clientProgram(t *testing.T, name, file, topic string) *process.Spec {
 	spec := &process.Spec{Name: name, Log: filepath.Join(c.Dir, name+".log")}
-	var err error
 	if filepath.Ext(file) == ".java" {
-		libs, libsErr := artifact.KafkaLibs(c.Zones[1].Broker.Version)
-		require.NoError(t, libsErr)
-		spec.Args = []string{"-Xmx128m", "-XX:TieredStopAtLevel=1", "-cp", filepath.Join(libs, "*")}
-		spec.Path, err = artifact.Java()
+		libs, err := artifact.KafkaLibs(c.Zones[1].Broker.Version)
+		require.NoError(t, err)
+		spec.Path, spec.Args = "java", []string{"-Xmx128m", "-XX:TieredStopAtLevel=1", "-cp", filepath.Join(libs, "*")}
 	} else {
-		spec.Path, err = artifact.Librdkafka()
+		python, err := artifact.Librdkafka()
+		require.NoError(t, err)
+		spec.Path = python
 	}
-	require.NoError(t, err)
 	brokers := strings.Join(c.Testbed.Cluster.Addresses(), ",")
 	spec.Args = append(spec.Args, filepath.Join("testdata", file), brokers, topic)
 	return spec

@@ -7,7 +7,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -106,9 +105,7 @@ func (c cluster) produce(t *testing.T, cfg load.SteadyConfig) workload {
 // send produces n records and waits for their acknowledgements. The workload must have no rate.
 func (w workload) send(t *testing.T, n int) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
-	require.NoError(t, w.Send(ctx, n), "produce to %s", w.topic)
+	require.NoError(t, w.Send(fixture.Deadline(t, 2*time.Minute), n), "produce to %s", w.topic)
 }
 
 // awaitAcks waits for n more acknowledgements, and then for the records in flight, so that no producer is stalled.
@@ -117,10 +114,9 @@ func (w workload) awaitAcks(t *testing.T, n int) {
 	require.NoError(t, w.AwaitAcks(t.Context(), n))
 	reached := time.Now()
 	fixture.Eventually(t, "no producer of "+w.topic+" is stalled", func(context.Context) error {
-		if now := time.Now(); w.MaxLatency(now) > now.Sub(reached) {
-			return fmt.Errorf("a record has been in flight for %v", w.MaxLatency(now))
-		}
-		return nil
+		now := time.Now()
+		age := w.MaxLatency(now)
+		return fixture.ErrorUnless(age <= now.Sub(reached), "a record has been in flight for %v", age)
 	})
 }
 
@@ -132,10 +128,7 @@ func (w workload) awaitHighWatermark(t *testing.T) (records int64) {
 		ends, err := w.cluster.Admin().ListEndOffsets(ctx, w.topic)
 		records = 0
 		ends.Each(func(end kadm.ListedOffset) { records += end.Offset })
-		if err == nil && records < acked {
-			return fmt.Errorf("%d of %d records are below the high watermark", records, acked)
-		}
-		return err
+		return cmp.Or(err, fixture.ErrorUnless(records >= acked, "%d of %d records are replicated", records, acked))
 	})
 	return records
 }
@@ -143,9 +136,7 @@ func (w workload) awaitHighWatermark(t *testing.T) (records int64) {
 // stop stops producing and waits for the records in flight.
 func (w workload) stop(t *testing.T) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
-	require.NoError(t, w.Stop(ctx), "flush %s", w.topic)
+	require.NoError(t, w.Stop(fixture.Deadline(t, 2*time.Minute)), "flush %s", w.topic)
 }
 
 // verify stops producing, and checks that the replicas are identical and contain every acknowledged record.
@@ -154,9 +145,7 @@ func (w workload) verify(t *testing.T) {
 	w.stop(t)
 	require.Positive(t, w.Acked(), "acknowledged records of %s", w.topic)
 	w.cluster.compareReplicas(t, w.topic)
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
-	defer cancel()
-	require.NoError(t, w.Verify(ctx))
+	require.NoError(t, w.Verify(fixture.Deadline(t, 5*time.Minute)))
 	require.NoError(t, w.cluster.ExitErr())
 }
 
@@ -186,12 +175,7 @@ func (c cluster) deleteOnCleanup(t *testing.T, topic string) {
 func rotatedReplicas(n int32) []int32 { return []int32{n%3 + 1, (n+1)%3 + 1, (n+2)%3 + 1} }
 
 // setting sets a configuration key, or deletes it if the value is empty.
-func setting(key, value string) kadm.AlterConfig {
-	if value == "" {
-		return kadm.AlterConfig{Op: kadm.DeleteConfig, Name: key}
-	}
-	return kadm.AlterConfig{Name: key, Value: &value}
-}
+var setting = kafka.Setting
 
 func (c cluster) configureBrokers(t *testing.T, settings ...kadm.AlterConfig) {
 	t.Helper()
@@ -206,8 +190,7 @@ func (c cluster) configureTopic(t *testing.T, topic, key, value string) {
 // relayStatus returns the status of a zone's daemon, including its per-topic counters.
 func relayStatus(t *testing.T, z *testbed.Zone) *walbridgev1.RelayStatus {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
+	ctx := fixture.Deadline(t, time.Minute)
 	status, err := z.Daemon.Client().GetStatus(ctx, &walbridgev1.GetStatusRequest{Topics: true})
 	require.NoError(t, err, "status of %s", z.Name)
 	return status.GetRelay()
@@ -218,10 +201,8 @@ func (c cluster) awaitPeers(t *testing.T, z *testbed.Zone, condition string, mat
 	t.Helper()
 	fixture.Eventually(t, condition, func(context.Context) error {
 		peers := relayStatus(t, z).GetPeers()
-		if len(peers) < len(c.Zones)-1 || len(slices.DeleteFunc(slices.Clone(peers), matches)) > 0 {
-			return fmt.Errorf("peers of %s: %v", z.Name, peers)
-		}
-		return nil
+		allMatch := len(slices.DeleteFunc(slices.Clone(peers), matches)) == 0
+		return fixture.ErrorUnless(len(peers) >= len(c.Zones)-1 && allMatch, "peers of %s: %v", z.Name, peers)
 	})
 }
 
@@ -229,9 +210,7 @@ func (c cluster) awaitPeers(t *testing.T, z *testbed.Zone, condition string, mat
 func (c cluster) brokerLogLines(t *testing.T, messages ...string) (lines []string) {
 	t.Helper()
 	for _, z := range c.Zones {
-		log, err := os.ReadFile(z.Broker.LogFile())
-		require.NoError(t, err)
-		for line := range strings.Lines(string(log)) {
+		for line := range strings.Lines(fixture.ReadFile(t, z.Broker.LogFile())) {
 			if slices.ContainsFunc(messages, func(message string) bool { return strings.Contains(line, message) }) {
 				lines = append(lines, fmt.Sprintf("broker %d: %s", z.Broker.ID, line))
 			}

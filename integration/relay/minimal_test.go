@@ -11,8 +11,6 @@ import (
 	"fmt"
 	"maps"
 	"net"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -130,7 +128,5 @@ func writeJKS(t *testing.T, leaf *x509.Certificate, key []byte) (path string) {
 	}
 	var encoded bytes.Buffer
 	require.NoError(t, store.Store(&encoded, []byte(storePassword)))
-	path = filepath.Join(t.TempDir(), "store.jks")
-	require.NoError(t, os.WriteFile(path, encoded.Bytes(), 0o600))
-	return path
+	return fixture.TempFile(t, encoded.Bytes())
 }

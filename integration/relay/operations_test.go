@@ -88,10 +88,8 @@ func (s *scenario) excludeTopic(t *testing.T) {
 		fixture.Eventually(t, fmt.Sprintf("%s=%t takes effect", topicKey, enabled), func(context.Context) error {
 			storedBytes := s.countStoredBytes(t, w.topic)
 			w.send(t, 30)
-			if n := storedBytes(); (n > 0) != enabled {
-				return fmt.Errorf("%d bytes were replicated through a bucket", n)
-			}
-			return nil
+			n := storedBytes()
+			return fixture.ErrorUnless((n > 0) == enabled, "%d bytes were replicated through a bucket", n)
 		})
 	}
 	w.verify(t)

@@ -123,10 +123,8 @@ func (s *pipeliningSuite) setPipelining(t *testing.T, enabled bool) {
 func (s *pipeliningSuite) awaitPipelining(t *testing.T, enabled bool) {
 	fixture.Eventually(t, pipeliningKey+" is applied", func(context.Context) error {
 		message := "Produce pipelining is " + map[bool]string{true: "enabled", false: "disabled"}[enabled]
-		if len(s.brokerLogLines(t, message)) == 0 || s.isPipelining(t) != enabled {
-			return fmt.Errorf("pipelining is not %v", enabled)
-		}
-		return nil
+		isApplied := len(s.brokerLogLines(t, message)) > 0 && s.isPipelining(t) == enabled
+		return fixture.ErrorUnless(isApplied, "pipelining is not %v", enabled)
 	})
 }
 
@@ -170,10 +168,8 @@ func (s *pipeliningSuite) awaitLogEnd(t *testing.T, offset int64, topics ...stri
 	t.Helper()
 	c := s.dial(t)
 	fixture.Eventually(t, "the leader appends the requests", func(context.Context) error {
-		if end := logEnd(c, topics...); end < offset {
-			return fmt.Errorf("log end offset %d, want %d", end, offset)
-		}
-		return nil
+		end := logEnd(c, topics...)
+		return fixture.ErrorUnless(end >= offset, "log end offset %d, want %d", end, offset)
 	})
 	time.Sleep(settleTime)
 	require.Equal(t, offset, logEnd(c, topics...), "log end offset")
@@ -289,10 +285,7 @@ func (s *pipeliningSuite) testQuota(t *testing.T) {
 	c, request := s.dial(t), s.request("relayed", -1, 20_000)
 	fixture.Eventually(t, "a pipeline is throttled", func(context.Context) error {
 		c.send(times(20, request)...)
-		if receiveInOrder(c, 20) == 0 {
-			return errors.New("no throttle time")
-		}
-		return nil
+		return fixture.ErrorUnless(receiveInOrder(c, 20) != 0, "no throttle time")
 	})
 	fixture.Eventually(t, "the throttle time is enforced", func(context.Context) error {
 		start := time.Now()
@@ -322,10 +315,7 @@ func (s *pipeliningSuite) testExhaustedPool(t *testing.T) {
 		require.NoError(t, probe.SetReadDeadline(time.Now().Add(settleTime)))
 		n, err := io.Copy(io.Discard, probe)
 		require.ErrorIs(t, err, os.ErrDeadlineExceeded)
-		if n > 0 {
-			return errors.New("it has responded")
-		}
-		return nil
+		return fixture.ErrorUnless(n == 0, "it has responded")
 	})
 	c.send(requests...)
 	time.Sleep(settleTime)
@@ -354,10 +344,7 @@ func (s *pipeliningSuite) testRequestMetrics(t *testing.T) {
 	fixture.Eventually(t, "each request is counted once", func(context.Context) error {
 		lines := s.brokerLogLines(t, t.Name())
 		lines = slices.DeleteFunc(lines, func(line string) bool { return !strings.Contains(line, `"PRODUCE"`) })
-		if len(lines) != 9 {
-			return fmt.Errorf("request log: %q", lines)
-		}
-		return nil
+		return fixture.ErrorUnless(len(lines) == 9, "request log: %q", lines)
 	})
 }
 

@@ -68,10 +68,7 @@ func awaitRoute(t *testing.T, leader *testbed.Zone, topic string, relayed bool, 
 		pending := slices.ContainsFunc(status.GetPeers(), func(p *walbridgev1.RelayPeer) bool {
 			return (p.GetFetchers() > 0) != relayed || p.GetFollowerCooldownReason() != ""
 		})
-		if !decided || pending {
-			return fmt.Errorf("status: %v", status)
-		}
-		return nil
+		return fixture.ErrorUnless(decided && !pending, "status: %v", status)
 	})
 }
 
@@ -90,10 +87,8 @@ func (c cluster) testAutomaticRouting(t *testing.T) {
 	c.configureBrokers(t, setting(auto, ""))
 	awaitRoute(t, leader, "bulk", true, "high volume")
 	fixture.Eventually(t, "the daemon stores the bulk topic", func(context.Context) error {
-		if topics := relayStatus(t, leader).GetTopics(); len(topics) == 0 || topics[0].GetStoredBytes() == 0 {
-			return fmt.Errorf("topics: %v", topics)
-		}
-		return nil
+		topics := relayStatus(t, leader).GetTopics()
+		return fixture.ErrorUnless(len(topics) > 0 && topics[0].GetStoredBytes() > 0, "topics: %v", topics)
 	})
 
 	start := time.Now()

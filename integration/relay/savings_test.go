@@ -4,9 +4,6 @@ package relay_test
 
 import (
 	"encoding/json"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -15,7 +12,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/walbridge/walbridge/integration/harness/artifact"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
@@ -33,8 +29,7 @@ const unitPrices = `{cross_zone_gb: 1, write_1000: 0, read_1000: 0, written_gb: 
 
 // TestSavingsEstimate compares the output of `walbridge savings` and `walbridge status` with the link counters.
 func TestSavingsEstimate(t *testing.T) {
-	prices := filepath.Join(t.TempDir(), "prices.yaml")
-	require.NoError(t, os.WriteFile(prices, []byte(unitPrices), 0o644))
+	prices := fixture.TempFile(t, unitPrices)
 	c := startCluster(t, testbed.Config{RelayAll: true, Relay: map[string]string{"prices": prices},
 		// Retention deletes segments during the measurement.
 		Kafka: kafka.Config{Properties: withShortCooldown(map[string]string{
@@ -143,8 +138,8 @@ func sampleSavings(t *testing.T, w workload) (s savingsSample) {
 	return s
 }
 
-// requireHealthy requires a healthy status without a cooldown. Outside the soak tier, it tolerates two effects of a busy
-// host: a fallback that a broker has logged, and a relay that fails only because of timeouts or a slow route change.
+// requireHealthy requires a healthy status without a cooldown. Outside the soak tier, it tolerates two effects of a
+// busy host: a fallback that a broker has logged, and a failing verdict due only to timeouts or a slow route change.
 func (c cluster) requireHealthy(t *testing.T, status *walbridgev1.GetStatusResponse) {
 	t.Helper()
 	hasCooldown := slices.ContainsFunc(status.GetRelay().GetPeers(), hasFallback)
@@ -171,11 +166,9 @@ func (c cluster) requireHealthy(t *testing.T, status *walbridgev1.GetStatusRespo
 // runCLI runs a walbridge command against the cluster and decodes its JSON output.
 func (c cluster) runCLI(t *testing.T, output any, args ...string) {
 	t.Helper()
-	binary, err := artifact.Daemon()
-	require.NoError(t, err)
 	args = append(args, "--output", "json", "--bootstrap-server", c.Zones[0].Broker.Address())
 	var stderr strings.Builder
-	cmd := exec.CommandContext(t.Context(), binary, args...)
+	cmd := fixture.Walbridge(t, args...)
 	cmd.Stderr = &stderr
 	stdout, err := cmd.Output()
 	require.NoError(t, err, "walbridge %v: %s%s", args, stdout, &stderr)

@@ -3,9 +3,9 @@
 package relay_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -50,19 +50,15 @@ func TestSlowDaemon(t *testing.T) {
 			for _, z := range zones {
 				fixture.Eventually(t, z.Name+" reports the fallback", func(ctx context.Context) error {
 					status, err := z.Status(ctx)
-					if err == nil && !slices.ContainsFunc(status.GetRelay().GetPeers(), hasFallback) {
-						err = fmt.Errorf("peers: %v", status.GetRelay().GetPeers())
-					}
-					return err
+					peers := status.GetRelay().GetPeers()
+					return cmp.Or(err, fixture.ErrorUnless(slices.ContainsFunc(peers, hasFallback), "peers: %v", peers))
 				})
 			}
 			t.Logf("fallback reported after %v", time.Since(start))
 			fixture.Eventually(t, "the follower reports a failing relay", func(ctx context.Context) error {
 				status, err := zones[1].Status(ctx)
-				if err == nil && len(status.GetRelay().GetHealth().GetProblems()) == 0 {
-					err = fmt.Errorf("health: %v", status.GetRelay().GetHealth())
-				}
-				return err
+				health := status.GetRelay().GetHealth()
+				return cmp.Or(err, fixture.ErrorUnless(len(health.GetProblems()) > 0, "health: %v", health))
 			})
 			// Kafka shrinks an ISR within 1.5 times replica.lag.time.max.ms. This period also spans several retries.
 			require.NoError(t, await.Sleep(ctx, time.Until(start.Add(24*time.Second))))

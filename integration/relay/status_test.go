@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -21,7 +20,6 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/walbridge/walbridge/backends/s3/s3test"
-	"github.com/walbridge/walbridge/integration/harness/artifact"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
@@ -152,10 +150,7 @@ func TestStatusMatchesTraffic(t *testing.T) {
 			for _, p := range h.GetProblems() {
 				require.NotContains(t, slices.Concat(p.GetLeaders(), p.GetFollowers()), int32(3), "%v", p)
 			}
-			if len(h.GetMissing()) > 0 {
-				return fmt.Errorf("missing: %v", h.GetMissing())
-			}
-			return nil
+			return fixture.ErrorUnless(len(h.GetMissing()) == 0, "missing: %v", h.GetMissing())
 		})
 		c.workloads[0].awaitAcks(t, 100)
 		awaitStatus(t, first, 0, "verdict working")
@@ -225,10 +220,7 @@ func (c *meteredCluster) compareTraffic(t *testing.T) {
 				sum.received += now.received - c.previous[z].received
 			}
 		}
-		if sum.received-sum.reported > tolerance*sum.replicated {
-			return fmt.Errorf("%+v", sum)
-		}
-		return nil
+		return fixture.ErrorUnless(sum.received-sum.reported <= tolerance*sum.replicated, "%+v", sum)
 	})
 	if c.previous != nil {
 		t.Logf("replicated %.1f MB; cross-AZ: reported %.1f MB, received %.1f MB; error %.1f %%", sum.replicated/1e6,
@@ -242,11 +234,8 @@ func (c *meteredCluster) compareTraffic(t *testing.T) {
 // statusCommand runs `walbridge status` against a zone's daemon.
 func statusCommand(t *testing.T, z *testbed.Zone, args ...string) (stdout []byte, exitCode int) {
 	t.Helper()
-	binary, err := artifact.Daemon()
-	require.NoError(t, err)
-	args = append([]string{"status", "--target", z.Daemon.Target(), "--timeout", "1m"}, args...)
-	cmd := exec.CommandContext(t.Context(), binary, args...)
-	stdout, err = cmd.Output()
+	cmd := fixture.Walbridge(t, append([]string{"status", "--target", z.Daemon.Target(), "--timeout", "1m"}, args...)...)
+	stdout, err := cmd.Output()
 	if _, hasExited := errors.AsType[*exec.ExitError](err); !hasExited {
 		require.NoError(t, err)
 	}
@@ -301,15 +290,9 @@ func awaitProblem(t *testing.T, z *testbed.Zone, leader int32, reason health.Rea
 // runDoctor runs `walbridge doctor` in the zone's network namespace.
 func runDoctor(t *testing.T, z *testbed.Zone) (string, error) {
 	var out []byte
-	done := make(chan error)
-	go func() {
-		runtime.LockOSThread() // The thread exits with this goroutine.
-		err := z.Host().Enter()
-		if err == nil {
-			out, err = z.Daemon.Run(t.Context(), "doctor")
-		}
-		done <- err
-	}()
-	err := <-done
+	err := z.Host().Do(func() (err error) {
+		out, err = z.Daemon.Run(t.Context(), "doctor")
+		return err
+	})
 	return string(out), err
 }

@@ -5,7 +5,6 @@ package relay_test
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"testing"
@@ -167,10 +166,8 @@ func TestBucketIsUntrusted(t *testing.T) {
 
 	require.NoError(t, c.Zones[0].SetEncryption(false))
 	fixture.Eventually(t, "the marker is found without encryption", func(context.Context) error {
-		if produce(t, relayOnlyTopic); !attacker.canRead(relayOnlyTopic) {
-			return errors.New("no object contains it")
-		}
-		return nil
+		produce(t, relayOnlyTopic)
+		return fixture.ErrorUnless(attacker.canRead(relayOnlyTopic), "no object contains it")
 	})
 	for _, topic := range topics {
 		c.compareReplicas(t, topic)

@@ -8,8 +8,6 @@ import (
 	"maps"
 	"net"
 	"os"
-	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -76,7 +74,7 @@ func TestClusterVariants(t *testing.T) {
 		shared := ca.IssueServerOnly(t, "kafka", "elsewhere.test")
 		brokers := fixture.Security{CA: ca, Mechanism: "PLAIN"}.Kafka(t)
 		brokers.Properties["ssl.endpoint.identification.algorithm"] = ""
-		brokers.Properties[interBroker+"ssl.keystore.location"] = writeTemp(t, shared.KeyPEM, shared.CertPEM)
+		brokers.Properties[interBroker+"ssl.keystore.location"] = fixture.TempFile(t, shared.KeyPEM, shared.CertPEM)
 		startVariant(t, 2, brokers, nil).requireAllRelayed(t, 1)
 	})
 }
@@ -85,7 +83,7 @@ func TestClusterVariants(t *testing.T) {
 var keystoreFormats = []func(*testing.T, testca.Certificate) map[string]string{
 	func(t *testing.T, c testca.Certificate) map[string]string {
 		key, _ := pem.Decode(c.KeyPEM)
-		secrets := writeTemp(t, []byte("password="+storePassword))
+		secrets := fixture.TempFile(t, "password="+storePassword)
 		return map[string]string{
 			"config.providers":                    "file",
 			"config.providers.file.class":         "org.apache.kafka.common.config.provider.FileConfigProvider",
@@ -99,24 +97,18 @@ var keystoreFormats = []func(*testing.T, testca.Certificate) map[string]string{
 		require.NoError(t, err)
 		return map[string]string{
 			interBroker + "ssl.keystore.type":     "PKCS12",
-			interBroker + "ssl.keystore.location": writeTemp(t, store),
+			interBroker + "ssl.keystore.location": fixture.TempFile(t, store),
 			interBroker + "ssl.keystore.password": storePassword,
 		}
 	},
 	func(t *testing.T, c testca.Certificate) map[string]string {
 		encrypted := fixture.Run(t, "openssl", "pkcs8", "-topk8", "-v1", "PBE-SHA1-3DES",
-			"-in", writeTemp(t, c.KeyPEM), "-passout", "pass:"+storePassword)
+			"-in", fixture.TempFile(t, c.KeyPEM), "-passout", "pass:"+storePassword)
 		return map[string]string{
-			interBroker + "ssl.keystore.location": writeTemp(t, []byte(encrypted), c.CertPEM),
+			interBroker + "ssl.keystore.location": fixture.TempFile(t, []byte(encrypted), c.CertPEM),
 			interBroker + "ssl.key.password":      storePassword,
 		}
 	},
-}
-
-func writeTemp(t *testing.T, parts ...[]byte) (path string) {
-	path = filepath.Join(t.TempDir(), "file")
-	require.NoError(t, os.WriteFile(path, slices.Concat(parts...), 0o600))
-	return path
 }
 
 func startVariant(t *testing.T, zones int, brokers kafka.Config, prepare func(*testbed.Zone) error) cluster {
@@ -189,5 +181,5 @@ func startDNS(t *testing.T, hosts map[string]string, delay time.Duration) (resol
 	for name, address := range hosts {
 		lines = fmt.Appendf(lines, "%s %s\n", address, name)
 	}
-	return writeTemp(t, []byte("nameserver "+ip+"\n")), writeTemp(t, lines)
+	return fixture.TempFile(t, "nameserver "+ip+"\n"), fixture.TempFile(t, lines)
 }

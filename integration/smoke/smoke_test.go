@@ -4,9 +4,9 @@
 package smoke_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -85,9 +85,6 @@ func awaitIncrease(t *testing.T, condition string, by int64, counter func(contex
 	require.NoError(t, err)
 	fixture.Eventually(t, condition, func(ctx context.Context) error {
 		now, err := counter(ctx)
-		if err == nil && now-before < by {
-			err = fmt.Errorf("%d of %d bytes", now-before, by)
-		}
-		return err
+		return cmp.Or(err, fixture.ErrorUnless(now-before >= by, "%d of %d bytes", now-before, by))
 	})
 }

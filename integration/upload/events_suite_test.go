@@ -29,7 +29,8 @@ import (
 // eventSuite is the state shared by the subtests of [TestUploadEvents]: three brokers with two log directories each.
 type eventSuite struct {
 	*fixture.Cluster
-	stream *load.Stream
+	streams map[string]*load.Stream // the running ones, by topic
+	seed    uint64
 }
 
 func startEventSuite(t *testing.T, version string) *eventSuite {
@@ -43,10 +44,7 @@ func startEventSuite(t *testing.T, version string) *eventSuite {
 			"log.retention.check.interval.ms": "500",
 		}},
 	})
-	stream, err := load.StartStream(c.Cluster.Addresses(), sim.Seed(t))
-	require.NoError(t, err)
-	t.Cleanup(stream.Close)
-	return &eventSuite{Cluster: c, stream: stream}
+	return &eventSuite{Cluster: c, streams: map[string]*load.Stream{}, seed: sim.Seed(t)}
 }
 
 func (s *eventSuite) broker(id int32) *kafka.Broker { return s.Zones[id-1].Broker }
@@ -55,15 +53,27 @@ func (s *eventSuite) broker(id int32) *kafka.Broker { return s.Zones[id-1].Broke
 func (s *eventSuite) startTopic(t *testing.T, topic string, configs map[string]string, replicas ...[]int32) {
 	t.Helper()
 	require.NoError(t, s.CreateTopicOn(t.Context(), topic, configs, replicas...))
-	s.stream.Add(load.Partitions(len(replicas), topic)...)
+	s.startLoad(t, topic, len(replicas))
+}
+
+func (s *eventSuite) startLoad(t *testing.T, topic string, partitions int) {
+	t.Helper()
+	s.seed++
+	stream, err := load.StartStream(s.Testbed.Cluster.Addresses(), topic, partitions, s.seed)
+	require.NoError(t, err)
+	t.Cleanup(stream.Close)
+	s.streams[topic] = stream
 	s.awaitProgress(t, topic)
 }
 
 func (s *eventSuite) stopLoad(t *testing.T, topics ...string) {
 	t.Helper()
-	fixture.Eventually(t, "no record is in flight", func(ctx context.Context) error {
-		return s.stream.Remove(ctx, topics...)
-	})
+	for _, topic := range topics {
+		if stream := s.streams[topic]; stream != nil {
+			delete(s.streams, topic)
+			require.NoError(t, stream.Stop(fixture.Deadline(t, 2*time.Minute)), "flush %s", topic)
+		}
+	}
 }
 
 // awaitProgress waits for 50 more acknowledged records in each partition of the topics.
@@ -71,12 +81,12 @@ func (s *eventSuite) awaitProgress(t *testing.T, topics ...string) {
 	t.Helper()
 	targets := map[load.Partition]int64{}
 	for _, p := range s.describe(t, topics...) {
-		targets[p.Partition] = s.stream.Acked(p.Partition) + 50
+		targets[p.Partition] = s.streams[p.Topic].Acked(p.ID) + 50
 	}
 	for p, target := range targets {
 		fixture.Eventually(t, "more records are acknowledged", func(context.Context) error {
-			n := s.stream.Acked(p)
-			return errorUnless(n >= target, "%v: %d records, want %d", p, n, target)
+			n := s.streams[p.Topic].Acked(p.ID)
+			return fixture.ErrorUnless(n >= target, "%v: %d records, want %d", p, n, target)
 		})
 	}
 }
@@ -123,7 +133,8 @@ func (s *eventSuite) awaitSoleLeader(t *testing.T, topic string, broker int32) {
 	fixture.Eventually(t, "the ISR shrinks", func(ctx context.Context) error {
 		metadata, err := s.Admin().Metadata(ctx, topic)
 		p := metadata.Topics[topic].Partitions[0]
-		return cmp.Or(err, errorUnless(p.Leader == broker && len(p.ISR) == 1, "leader %d, ISR %v", p.Leader, p.ISR))
+		isSole := p.Leader == broker && len(p.ISR) == 1
+		return cmp.Or(err, fixture.ErrorUnless(isSole, "leader %d, ISR %v", p.Leader, p.ISR))
 	})
 }
 
@@ -145,7 +156,7 @@ func (s *eventSuite) describe(t *testing.T, topics ...string) (states []partitio
 		metadata.Topics.EachPartition(func(p kadm.PartitionDetail) {
 			start, hasStart := starts.Lookup(p.Topic, p.Partition)
 			end, hasEnd := ends.Lookup(p.Topic, p.Partition)
-			err = errors.Join(err, p.Err, errorUnless(p.Leader > 0 && hasStart && hasEnd, "offline: %+v", p))
+			err = errors.Join(err, p.Err, fixture.ErrorUnless(p.Leader > 0 && hasStart && hasEnd, "offline: %+v", p))
 			states = append(states, partitionState{
 				Partition: load.Partition{Topic: p.Topic, ID: p.Partition}, topicID: metadata.Topics[p.Topic].ID,
 				leader: p.Leader, logStart: start.Offset, highWatermark: end.Offset,
@@ -182,7 +193,7 @@ func (s *eventSuite) awaitUploaded(t *testing.T, topic string) (offset, brokerEp
 	fixture.Eventually(t, "the WAL reaches the high watermark", func(context.Context) error {
 		entries = p.entries(s.listWAL(t, p.leader))
 		end := upload.End(p.logStart, entries)
-		return errorUnless(end >= p.highWatermark, "WAL end %d: %+v", end, p)
+		return fixture.ErrorUnless(end >= p.highWatermark, "WAL end %d: %+v", end, p)
 	})
 	return p.highWatermark, entries[0].BrokerEpoch
 }

@@ -17,7 +17,6 @@ import (
 
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
-	"github.com/walbridge/walbridge/integration/harness/load"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
@@ -101,12 +100,12 @@ func (s *eventSuite) testLogRetention(t *testing.T, topic string) {
 			}
 			size += info.Size()
 		}
-		return errorUnless(size < retentionBytes, "%d bytes follow the oldest segment", size)
+		return fixture.ErrorUnless(size < retentionBytes, "%d bytes follow the oldest segment", size)
 	}
 	s.startTopic(t, topic, smallSegments, []int32{2, 3})
 	s.produceMiB(t, topic, 3)
 	require.NoError(t, kafka.ConfigureTopic(t.Context(), s.Admin(), topic,
-		kadm.AlterConfig{Name: "retention.bytes", Value: new(strconv.Itoa(retentionBytes))}))
+		kafka.Setting("retention.bytes", strconv.Itoa(retentionBytes))))
 	fixture.Eventually(t, "old segments are deleted", retentionApplied)
 	require.Positive(t, s.describe(t, topic)[0].logStart)
 	s.produceMiB(t, topic, 2)
@@ -145,10 +144,10 @@ func (s *eventSuite) testPartitionIncrease(t *testing.T, topic string) {
 	require.NoError(t, errors.Join(err, responses.Error()))
 	fixture.Eventually(t, "the new partitions exist", func(context.Context) error {
 		n := len(s.describe(t, topic))
-		return errorUnless(n == 4, "%d partitions", n)
+		return fixture.ErrorUnless(n == 4, "%d partitions", n)
 	})
-	s.stream.Add(load.Partitions(4, topic)...)
-	s.awaitProgress(t, topic)
+	s.stopLoad(t, topic)
+	s.startLoad(t, topic, 4)
 	s.requireWALEqualsLog(t, topic)
 }
 
@@ -221,7 +220,7 @@ func awaitCheckpoint(t *testing.T, b *kafka.Broker, topics []string) {
 			if err != nil {
 				return err
 			}
-			return errorUnless(info.ModTime().After(start), "last written at %v", info.ModTime())
+			return fixture.ErrorUnless(info.ModTime().After(start), "last written at %v", info.ModTime())
 		})
 	}
 }
@@ -257,7 +256,7 @@ func (s *eventSuite) testVerifierDetectsCorruption(t *testing.T, topic string) {
 	s.requireWALEqualsLog(t, topic)
 
 	path := segmentFiles(t, s.broker(1), topic, 0)[0]
-	content := readFile(t, path)
+	content := fixture.ReadFile(t, path)
 	middle := len(content) / 2
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	require.NoError(t, err)

@@ -4,9 +4,9 @@ package upload_test
 
 import (
 	"cmp"
+	"crypto/rand"
 	"errors"
 	"io"
-	"math/rand/v2"
 	"net"
 	"sync"
 	"testing"
@@ -102,9 +102,7 @@ func sendGarbage(c net.Conn) {
 
 func randomBytes(n int) []byte {
 	b := make([]byte, n)
-	for i := range b {
-		b[i] = byte(rand.Uint32())
-	}
+	_, _ = rand.Read(b) // It never fails.
 	return b
 }
 

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -33,26 +32,11 @@ func partitionName(topic string, partition int32) string {
 	return fmt.Sprintf("%s-%d", topic, partition)
 }
 
-// errorUnless returns nil if ok, and otherwise the formatted error. It shortens the checks of [fixture.Eventually].
-func errorUnless(ok bool, format string, args ...any) error {
-	if ok {
-		return nil
-	}
-	return fmt.Errorf(format, args...)
-}
-
 func glob(t *testing.T, pattern ...string) []string {
 	t.Helper()
 	paths, err := filepath.Glob(filepath.Join(pattern...))
 	require.NoError(t, err)
 	return paths
-}
-
-func readFile(t *testing.T, path string) []byte {
-	t.Helper()
-	content, err := os.ReadFile(path)
-	require.NoError(t, err)
-	return content
 }
 
 // segmentFiles returns the paths of a partition's log segments, oldest first.
@@ -65,7 +49,7 @@ func segmentFiles(t *testing.T, b *kafka.Broker, topic string, partition int32) 
 
 // logLines returns the lines of the broker's output that contain text, including those from before a restart.
 func logLines(t *testing.T, b *kafka.Broker, text string) []string {
-	lines := strings.Split(string(readFile(t, b.LogFile())), "\n")
+	lines := strings.Split(fixture.ReadFile(t, b.LogFile()), "\n")
 	return slices.DeleteFunc(lines, func(line string) bool { return !strings.Contains(line, text) })
 }
 
@@ -73,25 +57,20 @@ func awaitLogLines(t *testing.T, b *kafka.Broker, text string, atLeast int) {
 	t.Helper()
 	fixture.Eventually(t, "the broker logs "+text, func(context.Context) error {
 		n := len(logLines(t, b, text))
-		return errorUnless(n >= atLeast, "%d lines, want %d", n, atLeast)
+		return fixture.ErrorUnless(n >= atLeast, "%d lines, want %d", n, atLeast)
 	})
 }
 
 // stopBroker requires a controlled shutdown to complete.
 func stopBroker(t *testing.T, b *kafka.Broker) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
-	require.NoError(t, b.Stop(ctx))
+	require.NoError(t, b.Stop(fixture.Deadline(t, 2*time.Minute)))
 }
 
 // runJDKTool runs java, javac or jcmd and returns its standard output.
 func runJDKTool(t *testing.T, name string, args ...string) []byte {
 	t.Helper()
-	_, err := exec.LookPath(name)
-	require.NoError(t, err, "run: apt-get install -y openjdk-17-jdk-headless")
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
+	ctx := fixture.Deadline(t, 2*time.Minute)
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Stderr = &stderr
@@ -128,7 +107,7 @@ func awaitMBean(t *testing.T, b *kafka.Broker, condition string, holds func(mbea
 	t.Helper()
 	fixture.Eventually(t, condition, func(context.Context) error {
 		m = readMBean(t, b)
-		return errorUnless(holds(m), "MBean: %+v", m)
+		return fixture.ErrorUnless(holds(m), "MBean: %+v", m)
 	})
 	return m
 }

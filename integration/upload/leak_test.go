@@ -48,7 +48,7 @@ func (s *noHarmSuite) testNoLeak(t *testing.T) {
 	require.Empty(t, logLines(t, s.leader, "Unexpected error in thread"))
 	fixture.Eventually(t, "the broker releases its resources", func(context.Context) (err error) {
 		for kind, n := range s.resources(t) {
-			err = errors.Join(err, errorUnless(n <= limits[kind], "%s: %d, limit %d", kind, n, limits[kind]))
+			err = errors.Join(err, fixture.ErrorUnless(n <= limits[kind], "%s: %d, limit %d", kind, n, limits[kind]))
 		}
 		return err
 	})
@@ -78,7 +78,7 @@ func (s *noHarmSuite) awaitUploadReleased(t *testing.T) {
 	t.Helper()
 	fixture.Eventually(t, "only the relay's threads remain", func(context.Context) error {
 		names := slices.DeleteFunc(s.threads(t, "walbridge"), func(name string) bool { return name == "walbridge-relay" })
-		return errorUnless(len(names) == 0, "threads: %q", names)
+		return fixture.ErrorUnless(len(names) == 0, "threads: %q", names)
 	})
 	fixture.Eventually(t, "the upload is garbage collected", func(context.Context) (err error) {
 		live := strings.Fields(string(runJDKTool(t, "jcmd", strconv.Itoa(s.leader.PID()), "GC.class_histogram")))
@@ -86,7 +86,7 @@ func (s *noHarmSuite) awaitUploadReleased(t *testing.T) {
 			"io.walbridge.agent.upload.RemoteWalManager", "io.walbridge.agent.upload.WalPartition",
 			"io.walbridge.agent.upload.WalSection", "io.walbridge.shim.GrpcRemoteWalStorageManager",
 		} {
-			err = errors.Join(err, errorUnless(!slices.Contains(live, class), "live instances of %s", class))
+			err = errors.Join(err, fixture.ErrorUnless(!slices.Contains(live, class), "live instances of %s", class))
 		}
 		return err
 	})
@@ -99,7 +99,7 @@ func (s *noHarmSuite) resources(t *testing.T) map[string]int {
 		counts[strings.TrimRight(name, "-0123456789")]++
 	}
 	isUnixSocket := map[string]bool{}
-	for line := range strings.Lines(string(readFile(t, "/proc/net/unix"))) {
+	for line := range strings.Lines(fixture.ReadFile(t, "/proc/net/unix")) {
 		if fields := strings.Fields(line); len(fields) > 6 {
 			isUnixSocket["socket:["+fields[6]+"]"] = true
 		}

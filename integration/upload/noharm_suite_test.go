@@ -111,8 +111,7 @@ func (s *noHarmSuite) awaitUploaded(t *testing.T, topics ...string) {
 // requireServes produces to both topics and requires a consumer to receive exactly that many records.
 func (s *noHarmSuite) requireServes(t *testing.T, records int) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
+	ctx := fixture.Deadline(t, time.Minute)
 	starts := listOffsets(t, s.Admin().ListEndOffsets, rf1Topic, rf2Topic).KOffsets()
 	require.NoError(t, load.Run(ctx, mixedLoad(s.Cluster, records, rf1Topic, rf2Topic)))
 	consumer, err := kgo.NewClient(append(s.Client(), kgo.ConsumePartitions(starts),
@@ -155,7 +154,7 @@ func (s *noHarmSuite) awaitMetric(t *testing.T, name string, matches func(float6
 	t.Helper()
 	fixture.Eventually(t, name+" has the expected value", func(context.Context) error {
 		value := s.metric(t, name)
-		return errorUnless(matches(value), "%s is %v", name, value)
+		return fixture.ErrorUnless(matches(value), "%s is %v", name, value)
 	})
 }
 
@@ -170,11 +169,8 @@ func (s *noHarmSuite) alterConfig(t *testing.T, entries ...string) {
 	t.Helper()
 	var changes []kadm.AlterConfig
 	for _, entry := range entries {
-		change := kadm.AlterConfig{Op: kadm.DeleteConfig, Name: entry}
-		if key, value, ok := strings.Cut(entry, "="); ok {
-			change = kadm.AlterConfig{Op: kadm.SetConfig, Name: key, Value: &value}
-		}
-		changes = append(changes, change)
+		key, value, _ := strings.Cut(entry, "=")
+		changes = append(changes, kafka.Setting(key, value))
 	}
 	require.NoError(t, kafka.Configure(t.Context(), s.Admin(), changes, int32(s.leader.ID)))
 }

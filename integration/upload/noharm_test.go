@@ -179,7 +179,7 @@ func (s *noHarmSuite) testInvalidConfig(t *testing.T) {
 	require.Empty(t, logLines(t, s.leader, "could not be applied"))
 	fixture.Eventually(t, "Kafka runs two log cleaners", func(context.Context) error {
 		cleaners := s.threads(t, "kafka-log-clean")
-		return errorUnless(len(cleaners) == 2, "threads: %q", cleaners)
+		return fixture.ErrorUnless(len(cleaners) == 2, "threads: %q", cleaners)
 	})
 }
 
@@ -204,7 +204,7 @@ func (s *noHarmSuite) testDaemonCrashUnderLoad(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, await.Until(t.Context(), resumeTimeout, metric+" grows", func(ctx context.Context) error {
 			now, scrapeErr := s.daemon.Metric(ctx, metric)
-			return cmp.Or(scrapeErr, errorUnless(now > before, "still %v", now))
+			return cmp.Or(scrapeErr, fixture.ErrorUnless(now > before, "still %v", now))
 		}))
 	}
 	awaitFileReads()
@@ -237,7 +237,7 @@ func (s *noHarmSuite) testBrokerRestartWithoutDaemon(t *testing.T) {
 	recoveries := len(logLines(t, s.leader, recovered))
 	s.connectDaemon(t)
 	require.NoError(t, await.Until(t.Context(), resumeTimeout, "the upload resumes", func(context.Context) error {
-		return errorUnless(s.metric(t, "records-total") > 0, "no record was uploaded")
+		return fixture.ErrorUnless(s.metric(t, "records-total") > 0, "no record was uploaded")
 	}))
 	awaitLogLines(t, s.leader, recovered, recoveries+1)
 }

@@ -105,7 +105,7 @@ func requireSectionsEqualLog(t *testing.T, dir string, broker *kafka.Broker, top
 	for partition := range int32(partitionsPerTopic) {
 		batches := map[int64][]byte{} // by base offset
 		for _, path := range glob(t, dir, partitionName(topic, partition), "*") {
-			metadata, section, _ := bytes.Cut(readFile(t, path), []byte("\n"))
+			metadata, section, _ := bytes.Cut([]byte(fixture.ReadFile(t, path)), []byte("\n"))
 			var offset, lastOffset, brokerEpoch int64
 			var leaderEpoch int32
 			var logDirID, segmentBytes string
@@ -133,7 +133,7 @@ func requireSectionsEqualLog(t *testing.T, dir string, broker *kafka.Broker, top
 			stored = append(stored, batches[offset]...)
 		}
 		for _, path := range segmentFiles(t, broker, topic, partition) {
-			log = append(log, readFile(t, path)...)
+			log = append(log, fixture.ReadFile(t, path)...)
 		}
 		require.NotEmpty(t, log)
 		require.True(t, bytes.Equal(log, stored), "partition %d: log (%d bytes) differs from storage (%d bytes)",

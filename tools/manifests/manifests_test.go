@@ -15,6 +15,8 @@ import (
 	"testing"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
@@ -54,26 +56,19 @@ func TestDocumentedOverlays(t *testing.T) {
 		found = append(found, overlayBlock.FindAllSubmatch(text, -1)...)
 		return err
 	})
-	if err != nil || len(found) == 0 {
-		t.Fatalf("found %d overlays in docs/: %v", len(found), err)
-	}
+	require.NoError(t, err)
+	require.NotEmpty(t, found, "overlays in docs/")
 	for _, m := range found {
 		example, overlay := string(m[1]), string(m[2])
 		name, _, _ := strings.Cut(overlay, "\n")
 		t.Run(name, func(t *testing.T) {
 			// Kustomize rejects absolute resource paths.
 			dir, err := os.MkdirTemp(".", "overlay")
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			defer os.RemoveAll(dir)
 			kustomization := fmt.Sprintf("resources: [../%s/%s]\n%s", examples, example, overlay)
-			if err := os.WriteFile(filepath.Join(dir, "kustomization.yaml"), []byte(kustomization), 0o644); err != nil {
-				t.Fatal(err)
-			}
-			if toYAML(t, build(t, dir)) == toYAML(t, build(t, filepath.Join(examples, example))) {
-				t.Error("the overlay has no effect")
-			}
+			require.NoError(t, os.WriteFile(filepath.Join(dir, "kustomization.yaml"), []byte(kustomization), 0o644))
+			require.NotEqual(t, toYAML(t, build(t, filepath.Join(examples, example))), toYAML(t, build(t, dir)))
 		})
 	}
 }
@@ -82,22 +77,16 @@ func TestDocumentedOverlays(t *testing.T) {
 func build(t *testing.T, dir string) resmap.ResMap {
 	t.Helper()
 	resources, err := krusty.MakeKustomizer(krusty.MakeDefaultOptions()).Run(filesys.MakeFsOnDisk(), dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, resource := range resources.Resources() {
 		manifest, err := resource.AsYAML()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if strings.HasPrefix(resource.GetApiVersion(), "kafka.strimzi.io/") {
 			err = validateStrimzi(t, resource.GetKind(), manifest)
 		} else {
 			err = validateBuiltin(manifest)
 		}
-		if err != nil {
-			t.Errorf("%s %s: %v\n%s", resource.GetKind(), resource.GetName(), err, manifest)
-		}
+		assert.NoError(t, err, "%s %s:\n%s", resource.GetKind(), resource.GetName(), manifest)
 	}
 	return resources
 }
@@ -105,9 +94,7 @@ func build(t *testing.T, dir string) resmap.ResMap {
 func toYAML(t *testing.T, resources resmap.ResMap) string {
 	t.Helper()
 	all, err := resources.AsYaml()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return string(all)
 }
 
@@ -155,26 +142,19 @@ func validateContainers(set *appsv1.StatefulSet) error {
 func checkConfiguration(t *testing.T, configuration string) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "walbridge.yaml")
-	if err := os.WriteFile(file, []byte(configuration), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(file, []byte(configuration), 0o644))
 	cmd := exec.CommandContext(t.Context(), "../../bin/walbridge", "config", "check", file) // make build
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Errorf("%v: %s", err, out)
-	}
+	out, err := cmd.CombinedOutput()
+	assert.NoError(t, err, "%s", out)
 }
 
 // validateStrimzi validates a manifest against the schema in Strimzi's CRD.
 func validateStrimzi(t *testing.T, kind string, manifest []byte) error {
 	t.Helper()
-	java := findJava21(t)
-	if out, err := exec.CommandContext(t.Context(), "./strimzi", java).CombinedOutput(); err != nil {
-		return fmt.Errorf("./strimzi: %w: %s", err, out)
-	}
+	out, err := exec.CommandContext(t.Context(), "./strimzi", findJava21(t)).CombinedOutput()
+	require.NoError(t, err, "./strimzi: %s", out)
 	content, err := os.ReadFile(filepath.Join("../../.cache/strimzi", kind+".yaml"))
-	if err != nil {
-		return err
-	}
+	require.NoError(t, err)
 	var definition struct {
 		Spec struct {
 			Versions []struct {
@@ -182,27 +162,17 @@ func validateStrimzi(t *testing.T, kind string, manifest []byte) error {
 			}
 		}
 	}
-	if err := yaml.Unmarshal(content, &definition); err != nil {
-		return err
-	}
+	require.NoError(t, yaml.Unmarshal(content, &definition))
 	schema := definition.Spec.Versions[0].Schema.OpenAPIV3Schema
 	disallowUnknownFields(schema)
 	compiler := jsonschema.NewCompiler()
-	if err := compiler.AddResource("strimzi.json", schema); err != nil {
-		return err
-	}
+	require.NoError(t, compiler.AddResource("strimzi.json", schema))
 	compiled, err := compiler.Compile("strimzi.json")
-	if err != nil {
-		return err
-	}
+	require.NoError(t, err)
 	asJSON, err := yaml.YAMLToJSONStrict(manifest)
-	if err != nil {
-		return err
-	}
+	require.NoError(t, err)
 	value, err := jsonschema.UnmarshalJSON(bytes.NewReader(asJSON))
-	if err != nil {
-		return err
-	}
+	require.NoError(t, err)
 	return compiled.Validate(value)
 }
 
@@ -225,9 +195,7 @@ func disallowUnknownFields(schema map[string]any) {
 func findJava21(t *testing.T) string {
 	t.Helper()
 	homes, err := filepath.Glob("/usr/lib/jvm/*")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	version := regexp.MustCompile(`(?m)^JAVA_VERSION="(2[1-9]|[3-9]\d)`)
 	for _, home := range append(homes, os.Getenv("JAVA_HOME_25"), os.Getenv("JAVA_HOME")) {
 		if release, _ := os.ReadFile(filepath.Join(home, "release")); version.Match(release) {

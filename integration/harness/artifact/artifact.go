@@ -3,6 +3,7 @@
 package artifact
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -32,10 +33,13 @@ func Root() (string, error) {
 }
 
 // Java returns the path of the java command.
-func Java() (string, error) { return tool("java", "apt-get install -y openjdk-17-jdk-headless") }
-
-// Node returns the path of the node command.
-func Node() (string, error) { return tool("node", "apt-get install -y nodejs npm") }
+func Java() (string, error) {
+	path, err := exec.LookPath("java")
+	if err != nil {
+		return "", missingError("java", "apt-get install -y openjdk-17-jdk-headless")
+	}
+	return path, nil
+}
 
 // JDK returns the java command of a feature release, such as 25. It uses JAVA_HOME_<release> if set, and otherwise
 // searches /usr/lib/jvm.
@@ -96,6 +100,21 @@ func Azurite(version string) (string, error) {
 	return built("Azurite", ".cache/azurite/"+version+"/node_modules/azurite/dist/src/blob/main.js", "integration/harness/azurite/install")
 }
 
+// Install runs the install script of a harness directory, and returns the directory under .cache that it fills. The
+// first call can take minutes, and logs to stderr.
+func Install(ctx context.Context, name string) (dir string, err error) {
+	root, err := Root()
+	if err != nil {
+		return "", err
+	}
+	install := exec.CommandContext(ctx, filepath.Join(root, "integration", "harness", name, "install"))
+	install.Stderr = os.Stderr
+	if err := install.Run(); err != nil {
+		return "", fmt.Errorf("%s: %w", install.Path, err)
+	}
+	return filepath.Join(root, ".cache", name), nil
+}
+
 func built(name, path, command string) (string, error) {
 	root, err := Root()
 	if err != nil {
@@ -109,12 +128,4 @@ func built(name, path, command string) (string, error) {
 		return "", fmt.Errorf("%s: %w", name, err)
 	}
 	return abs, nil
-}
-
-func tool(name, command string) (string, error) {
-	path, err := exec.LookPath(name)
-	if err != nil {
-		return "", missingError(name, command)
-	}
-	return path, nil
 }

@@ -4,6 +4,7 @@ package azurite
 import (
 	"context"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"net"
 	"net/url"
@@ -38,10 +39,6 @@ func Start(ctx context.Context, dir string, accounts ...string) (*Server, error)
 	if err != nil {
 		return nil, err
 	}
-	node, err := artifact.Node()
-	if err != nil {
-		return nil, err
-	}
 	dir = filepath.Join(dir, "azurite")
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, fmt.Errorf("azurite: %w", err)
@@ -56,27 +53,23 @@ func Start(ctx context.Context, dir string, accounts ...string) (*Server, error)
 	for _, account := range accounts {
 		keys += account + ":" + Key + ";"
 	}
-	s.process, err = process.Start(process.Spec{
-		Name: "azurite", Path: node,
+	spec := process.Spec{
+		Name: "azurite", Path: "node",
 		// The SDK is newer than the emulator.
 		Args: []string{main, "--blobPort", port, "--location", dir, "--silent", "--disableTelemetry", "--skipApiVersionCheck"},
 		Env:  []string{"AZURITE_ACCOUNTS=" + keys},
 		Log:  filepath.Join(dir, "azurite.log"),
+	}
+	s.process, err = process.Serve(ctx, spec, "it has its containers", func(ctx context.Context) (err error) {
+		for _, account := range accounts {
+			err = errors.Join(err, create(ctx, address, account))
+		}
+		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	for _, account := range accounts {
-		err = s.process.Await(ctx, "it has its containers", func(ctx context.Context) error { return create(ctx, address, account) })
-		if err != nil {
-			s.process.Kill()
-			return nil, err
-		}
-	}
-	if s.Proxy, err = startProxy(address); err != nil {
-		s.process.Kill()
-		return nil, err
-	}
+	s.Proxy = startProxy(address)
 	return s, nil
 }
 
@@ -98,7 +91,8 @@ func create(ctx context.Context, address, account string) error {
 
 // BucketURL returns the bucket URL for an account and an optional key prefix.
 func (s *Server) BucketURL(account, dir string) string {
-	return fmt.Sprintf("azblob://%s/%s/%s?endpoint=%s", account, containerName, dir, url.QueryEscape(s.url+"/"+account))
+	endpoint := url.QueryEscape(s.server.URL + "/" + account)
+	return fmt.Sprintf("azblob://%s/%s/%s?endpoint=%s", account, containerName, dir, endpoint)
 }
 
 // Environment returns the environment variables with a client's credentials.

@@ -2,10 +2,9 @@ package azurite
 
 import (
 	"bytes"
-	"fmt"
 	"io"
-	"net"
 	"net/http"
+	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
 	"strings"
@@ -43,8 +42,7 @@ const (
 
 // Proxy forwards requests and injects faults. It is safe for concurrent use.
 type Proxy struct {
-	url      string
-	server   *http.Server
+	server   *httptest.Server
 	upstream *httputil.ReverseProxy
 
 	mu     sync.Mutex
@@ -52,21 +50,15 @@ type Proxy struct {
 	down   map[string]bool
 }
 
-func startProxy(address string) (*Proxy, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return nil, fmt.Errorf("azurite: proxy: %w", err)
-	}
+func startProxy(address string) *Proxy {
 	target := &url.URL{Scheme: "http", Host: address}
 	p := &Proxy{
-		url:      "http://" + l.Addr().String(),
 		upstream: &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(target) }},
 		faults:   map[Op][]Fault{}, down: map[string]bool{},
 	}
 	p.upstream.ErrorHandler = func(http.ResponseWriter, *http.Request, error) { panic(http.ErrAbortHandler) }
-	p.server = &http.Server{Handler: p}
-	go func() { _ = p.server.Serve(l) }()
-	return p, nil
+	p.server = httptest.NewServer(p)
+	return p
 }
 
 // Inject makes the next requests of a kind fail, one for each fault.
@@ -140,7 +132,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		body[len(body)/2] ^= 1
 	}
 	if fault == Lost || fault == DropResponse || fault == Duplicated {
-		p.send(discardWriter{http.Header{}}, r, body)
+		p.send(httptest.NewRecorder(), r, body)
 	}
 	switch fault {
 	case Busy:
@@ -168,14 +160,8 @@ func reject(w http.ResponseWriter, status int, code string) {
 	w.WriteHeader(status)
 }
 
-func (p *Proxy) close() { _ = p.server.Close() }
-
-// discardWriter drops a response.
-type discardWriter struct{ header http.Header }
-
-func (w discardWriter) Header() http.Header         { return w.header }
-func (w discardWriter) Write(b []byte) (int, error) { return len(b), nil }
-func (w discardWriter) WriteHeader(int)             {}
+// close does not wait for hanging requests, unlike [httptest.Server.Close].
+func (p *Proxy) close() { _ = p.server.Config.Close() }
 
 // truncatingWriter aborts the connection halfway through the first write.
 type truncatingWriter struct{ http.ResponseWriter }

@@ -141,13 +141,9 @@ func (b *Broker) format(ctx context.Context) error {
 		Log: b.LogFile(),
 	}
 	spec.Args = slices.Concat(b.classArchiveOptions(), spec.Args, b.cluster.cfg.Format)
-	p, err := process.Start(spec)
-	if err != nil {
-		return err
-	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
-	return p.Wait(ctx)
+	return process.Run(ctx, spec)
 }
 
 // Launch starts the broker's process without waiting for it to join the cluster.
@@ -203,11 +199,7 @@ func (b *Broker) awaitReady(ctx context.Context, want int) error {
 		if err != nil {
 			return err
 		}
-		self := false
-		for _, id := range brokers.NodeIDs() {
-			self = self || int(id) == b.ID
-		}
-		if !self || len(brokers) < want {
+		if !slices.Contains(brokers.NodeIDs(), int32(b.ID)) || len(brokers) < want {
 			return fmt.Errorf("its metadata lists %d of %d brokers", len(brokers), want)
 		}
 		return nil

@@ -56,14 +56,11 @@ func buildClassArchive(ctx context.Context, libs, path string) error {
 	if err := c.Brokers[0].Stop(ctx); err != nil {
 		return err
 	}
-	dump, err := process.Start(process.Spec{Name: "CDS dump", Path: c.cfg.Java, Log: filepath.Join(dir, "dump.log"), Args: []string{
+	dump := process.Spec{Name: "CDS dump", Path: c.cfg.Java, Log: filepath.Join(dir, "dump.log"), Args: []string{
 		"-Xshare:dump", "-Xmx" + c.cfg.Heap, "-XX:SharedClassListFile=" + list, "-XX:SharedArchiveFile=" + archive,
 		"-cp", filepath.Join(libs, "*"),
-	}})
-	if err != nil {
-		return err
-	}
-	if err := dump.Wait(ctx); err != nil {
+	}}
+	if err := process.Run(ctx, dump); err != nil {
 		return err
 	}
 	return os.Rename(archive, path)

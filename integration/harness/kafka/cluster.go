@@ -3,11 +3,11 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
 	"encoding/base64"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -88,15 +88,9 @@ type Cluster struct {
 
 // New creates the cluster's files and formats its storage. It starts no process.
 func New(ctx context.Context, cfg Config) (*Cluster, error) {
-	if cfg.Version == "" {
-		cfg.Version = Newest
-	}
-	if cfg.Protocol == "" {
-		cfg.Protocol = "PLAINTEXT"
-	}
-	if cfg.Heap == "" {
-		cfg.Heap = "512m"
-	}
+	cfg.Version = cmp.Or(cfg.Version, Newest)
+	cfg.Protocol = cmp.Or(cfg.Protocol, "PLAINTEXT")
+	cfg.Heap = cmp.Or(cfg.Heap, "512m")
 	cfg.Brokers = max(1, cfg.Brokers)
 	cfg.LogDirs = max(1, cfg.LogDirs)
 	if cfg.Java == "" {
@@ -175,10 +169,7 @@ func newClusterID() string {
 
 func writeFile(path, content string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
+		return err
 	}
-	if err := os.WriteFile(path, []byte(content), 0o644); err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
-	}
-	return nil
+	return os.WriteFile(path, []byte(content), 0o644)
 }

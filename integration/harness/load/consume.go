@@ -2,7 +2,9 @@ package load
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -32,14 +34,15 @@ func Read(ctx context.Context, client []kgo.Opt, partitions []Partition, visit f
 		return err
 	}
 	defer consumer.Close()
-	var remaining map[Partition]int64
+	var remaining map[Partition]Range
 	// ListOffsets fails briefly after a leader election.
 	if err := await.Until(ctx, timeout, "the end offsets are available", func(ctx context.Context) (err error) {
-		remaining, err = lastOffsets(ctx, kadm.NewClient(consumer), partitions)
+		remaining, err = Ranges(ctx, kadm.NewClient(consumer), partitions)
 		return err
 	}); err != nil {
 		return err
 	}
+	maps.DeleteFunc(remaining, func(_ Partition, r Range) bool { return r.End <= r.Start })
 	for len(remaining) > 0 {
 		fetches := consumer.PollFetches(ctx)
 		if err := fetches.Err(); err != nil {
@@ -50,7 +53,7 @@ func Read(ctx context.Context, client []kgo.Opt, partitions []Partition, visit f
 				visit(r)
 			}
 			// The last offset of a log is a transaction's marker or a committed record.
-			if p := (Partition{Topic: r.Topic, ID: r.Partition}); r.Offset >= remaining[p] {
+			if p := (Partition{Topic: r.Topic, ID: r.Partition}); r.Offset >= remaining[p].End-1 {
 				delete(remaining, p)
 			}
 		})
@@ -58,9 +61,16 @@ func Read(ctx context.Context, client []kgo.Opt, partitions []Partition, visit f
 	return nil
 }
 
-// lastOffsets returns the last offset of each partition that is not empty.
-func lastOffsets(ctx context.Context, admin *kadm.Client, partitions []Partition) (map[Partition]int64, error) {
-	topics := Topics(partitions)
+// Range is a partition's log start offset and high watermark.
+type Range struct{ Start, End int64 }
+
+// Ranges returns the offset range of each partition. It fails if one is unknown or has no leader.
+func Ranges(ctx context.Context, admin *kadm.Client, partitions []Partition) (map[Partition]Range, error) {
+	set := kadm.TopicsSet{}
+	for _, p := range partitions {
+		set.Add(p.Topic, p.ID)
+	}
+	topics := set.Topics()
 	starts, err := admin.ListStartOffsets(ctx, topics...)
 	if err != nil {
 		return nil, fmt.Errorf("log start offsets: %w", err)
@@ -69,19 +79,17 @@ func lastOffsets(ctx context.Context, admin *kadm.Client, partitions []Partition
 	if err != nil {
 		return nil, fmt.Errorf("log end offsets: %w", err)
 	}
-	last := map[Partition]int64{}
+	ranges := map[Partition]Range{}
 	for _, p := range partitions {
-		start, _ := starts.Lookup(p.Topic, p.ID)
-		end, ok := ends.Lookup(p.Topic, p.ID)
-		if !ok {
+		start, hasStart := starts.Lookup(p.Topic, p.ID)
+		end, hasEnd := ends.Lookup(p.Topic, p.ID)
+		if !hasStart || !hasEnd {
 			return nil, fmt.Errorf("unknown partition %s-%d", p.Topic, p.ID)
 		}
-		if end.Err != nil {
-			return nil, fmt.Errorf("log end offset of %s-%d: %w", p.Topic, p.ID, end.Err)
+		if err := errors.Join(start.Err, end.Err); err != nil {
+			return nil, fmt.Errorf("offsets of %s-%d: %w", p.Topic, p.ID, err)
 		}
-		if end.Offset > start.Offset {
-			last[p] = end.Offset - 1
-		}
+		ranges[p] = Range{start.Offset, end.Offset}
 	}
-	return last, nil
+	return ranges, nil
 }

@@ -1,9 +1,10 @@
 // Package load generates Kafka traffic. [Run] produces a fixed number of records with every codec and producer type,
-// [Stream] produces to a changing set of partitions, and [Steady] verifies its acknowledged records.
+// [Stream] produces such records continuously, and [Steady] verifies its acknowledged records.
 package load
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -11,6 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/walbridge/walbridge/integration/harness/kafka"
 )
 
 // Partition is a partition to produce to.
@@ -28,17 +31,6 @@ func Partitions(n int, topics ...string) []Partition {
 		}
 	}
 	return partitions
-}
-
-// Topics returns the topics of the partitions, without duplicates.
-func Topics(partitions []Partition) []string {
-	var topics []string
-	for _, p := range partitions {
-		if !slices.Contains(topics, p.Topic) {
-			topics = append(topics, p.Topic)
-		}
-	}
-	return topics
 }
 
 // Config configures a load.
@@ -61,6 +53,26 @@ var Codecs = map[string]kgo.CompressionCodec{
 	"zstd":   kgo.ZstdCompression(),
 }
 
+// mode is a kind of producer.
+type mode string
+
+const (
+	plain         mode = "plain"
+	idempotent    mode = "idempotent"
+	transactional mode = "transactional"
+)
+
+func (m mode) options(codec string) []kgo.Opt {
+	opts := []kgo.Opt{kgo.ProducerBatchCompression(Codecs[codec]), kgo.RecordPartitioner(kgo.ManualPartitioner())}
+	switch m {
+	case plain:
+		return append(opts, kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.LeaderAck()))
+	case transactional:
+		return append(opts, kgo.TransactionalID("walbridge-load-"+codec), kgo.TransactionTimeout(timeout))
+	}
+	return opts
+}
+
 // timeout bounds an acknowledgement or the end of a transaction. flushTimeout also covers records in flight, which an
 // idempotent client cannot cancel.
 const (
@@ -81,7 +93,7 @@ func Run(ctx context.Context, cfg Config) error {
 			remaining, producers = remaining-share, producers-1
 			group.Go(func() error {
 				if err := produce(ctx, cfg, m, codec, share); err != nil {
-					return fmt.Errorf("%s producer with codec %s: %w", m.name, codec, err)
+					return fmt.Errorf("%s producer with codec %s: %w", m, codec, err)
 				}
 				return nil
 			})
@@ -91,10 +103,7 @@ func Run(ctx context.Context, cfg Config) error {
 }
 
 func produce(ctx context.Context, cfg Config, m mode, codec string, records int) error {
-	client, err := kgo.NewClient(slices.Concat(cfg.Client, m.options(codec), []kgo.Opt{
-		kgo.SeedBrokers(cfg.Brokers...), kgo.AlwaysRetryEOF(),
-		kgo.ProducerBatchCompression(Codecs[codec]),
-		kgo.RecordPartitioner(kgo.ManualPartitioner()),
+	client, err := kafka.NewClient(cfg.Brokers, slices.Concat(cfg.Client, m.options(codec), []kgo.Opt{
 		// The client fetches metadata before it retries, for example while the last transaction's markers are written.
 		// By default it would wait up to 5 seconds.
 		kgo.MetadataMinAge(20 * time.Millisecond),
@@ -105,15 +114,35 @@ func produce(ctx context.Context, cfg Config, m mode, codec string, records int)
 		return err
 	}
 	defer client.Close()
-	return m.run(ctx, &producer{client: client, cfg: cfg, source: newSource(cfg, m.name+codec), remaining: records})
+	source := newSource(cfg.Seed, string(m)+codec)
+	p := &producer{client: client, source: source, partitions: cfg.Partitions, remaining: records}
+	for n := 0; p.remaining > 0 && err == nil; n++ {
+		if m == transactional {
+			err = p.transact(ctx, n%4 != 0) // Abort every fourth transaction, starting with the first.
+		} else {
+			err = p.sendBurst(ctx)
+		}
+	}
+	return err
 }
 
 // producer is one client with its share of the load.
 type producer struct {
-	client    *kgo.Client
-	cfg       Config
-	source    *source
-	remaining int
+	client     *kgo.Client
+	source     *source
+	partitions []Partition
+	remaining  int
+}
+
+// transact sends a burst in a transaction, which it ends only after the records are in the log.
+func (p *producer) transact(ctx context.Context, commit bool) error {
+	if err := p.client.BeginTransaction(); err != nil {
+		return fmt.Errorf("begin a transaction: %w", err)
+	}
+	err := p.sendBurst(ctx)
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errors.New("transaction did not end in time"))
+	defer cancel()
+	return errors.Join(err, p.client.EndTransaction(ctx, kgo.TransactionEndTry(commit && err == nil)))
 }
 
 // sendBurst produces a few hundred records and waits for their acknowledgements.
@@ -122,7 +151,8 @@ func (p *producer) sendBurst(ctx context.Context) error {
 	p.remaining -= n
 	failed := make(chan error, n) // large enough that callbacks never block
 	for range n {
-		p.client.Produce(ctx, p.source.next(), func(r *kgo.Record, err error) {
+		to := p.partitions[p.source.rand.IntN(len(p.partitions))]
+		p.client.Produce(ctx, p.source.record(to), func(r *kgo.Record, err error) {
 			if err != nil {
 				failed <- fmt.Errorf("produce to %s-%d: %w", r.Topic, r.Partition, err)
 			}
@@ -143,15 +173,14 @@ func (p *producer) sendBurst(ctx context.Context) error {
 
 // source generates records; the same seed gives the same ones.
 type source struct {
-	rand       *rand.Rand
-	partitions []Partition
-	text       []byte
+	rand *rand.Rand
+	text []byte
 }
 
-func newSource(cfg Config, name string) *source {
-	var seed [32]byte
-	copy(seed[:], fmt.Appendf(nil, "%d %s", cfg.Seed, name))
-	s := &source{rand: rand.New(rand.NewChaCha8(seed)), partitions: cfg.Partitions}
+func newSource(seed uint64, name string) *source {
+	var key [32]byte
+	copy(key[:], fmt.Appendf(nil, "%d %s", seed, name))
+	s := &source{rand: rand.New(rand.NewChaCha8(key))}
 	// Text that compresses about as well as real data.
 	const letters = "etaoinshrdlu {}:,\"0123456789"
 	for range 64 << 10 {
@@ -160,17 +189,9 @@ func newSource(cfg Config, name string) *source {
 	return s
 }
 
-// next returns a record for one of the partitions.
-func (s *source) next() *kgo.Record {
-	to := s.partitions[s.rand.IntN(len(s.partitions))]
-	r := s.record()
-	r.Topic, r.Partition = to.Topic, to.ID
-	return r
-}
-
-// record returns a record without a partition. Most are small, one in 256 is large; some have no key, value or headers.
-func (s *source) record() *kgo.Record {
-	r := &kgo.Record{}
+// record returns the next record. Most are small, one in 256 is large; some have no key, value or headers.
+func (s *source) record(to Partition) *kgo.Record {
+	r := &kgo.Record{Topic: to.Topic, Partition: to.ID}
 	if s.rand.IntN(8) > 0 {
 		r.Key = s.randomText(1 + s.rand.IntN(32))
 	}

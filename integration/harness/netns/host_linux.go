@@ -187,12 +187,19 @@ func EnterPrivateRun(dir string) error {
 		os.Mkdir(HardenedTmp, 0o755), unix.Mount("tmpfs", HardenedTmp, "tmpfs", unix.MS_NOEXEC|unix.MS_RDONLY, ""))
 }
 
-// Dial connects from the host to an IP address and port, as net.Dialer does.
-func (h *Host) Dial(ctx context.Context, network, address string) (conn net.Conn, err error) {
-	err = onDisposableThread(func() error {
+// Do calls f in the host's network namespace, which the sockets and processes that f creates inherit.
+func (h *Host) Do(f func() error) error {
+	return onDisposableThread(func() error {
 		if err := h.Enter(); err != nil {
 			return err
 		}
+		return f()
+	})
+}
+
+// Dial connects from the host to an IP address and port, as net.Dialer does.
+func (h *Host) Dial(ctx context.Context, network, address string) (conn net.Conn, err error) {
+	err = h.Do(func() error {
 		conn, err = new(net.Dialer).DialContext(ctx, network, address)
 		return err
 	})
@@ -201,10 +208,7 @@ func (h *Host) Dial(ctx context.Context, network, address string) (conn net.Conn
 
 // Listen listens on a TCP port of the host. Port 0 selects a free one.
 func (h *Host) Listen(port int) (l net.Listener, err error) {
-	err = onDisposableThread(func() error {
-		if err := h.Enter(); err != nil {
-			return err
-		}
+	err = h.Do(func() error {
 		l, err = net.Listen("tcp4", net.JoinHostPort(h.Address, fmt.Sprint(port)))
 		return err
 	})

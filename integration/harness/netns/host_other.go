@@ -27,6 +27,7 @@ func EnterPrivateRun(string) error { return ErrUnsupported }
 func (n *Network) Add(string) (*Host, error) { return nil, ErrUnsupported }
 
 func (h *Host) Enter() error                                           { return ErrUnsupported }
+func (h *Host) Do(func() error) error                                  { return ErrUnsupported }
 func (h *Host) Dial(context.Context, string, string) (net.Conn, error) { return nil, ErrUnsupported }
 func (h *Host) Listen(int) (net.Listener, error)                       { return nil, ErrUnsupported }
 

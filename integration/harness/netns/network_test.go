@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/walbridge/walbridge/integration/harness/netns"
 )
 
@@ -19,9 +21,7 @@ func add(t *testing.T, n *netns.Network, zone string) *netns.Host {
 	if errors.Is(err, netns.ErrUnsupported) {
 		t.Skip(err)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return h
 }
 
@@ -29,16 +29,12 @@ func add(t *testing.T, n *netns.Network, zone string) *netns.Host {
 func connect(t *testing.T, from, to *netns.Host) (client, server net.Conn) {
 	t.Helper()
 	l, err := to.Listen(0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer l.Close()
-	if client, err = from.Dial(t.Context(), "tcp", l.Addr().String()); err != nil {
-		t.Fatal(err)
-	}
-	if server, err = l.Accept(); err != nil {
-		t.Fatal(err)
-	}
+	client, err = from.Dial(t.Context(), "tcp", l.Addr().String())
+	require.NoError(t, err)
+	server, err = l.Accept()
+	require.NoError(t, err)
 	t.Cleanup(func() { client.Close(); server.Close() })
 	return client, server
 }
@@ -52,9 +48,8 @@ func roundTrip(t *testing.T, from, to *netns.Host) time.Duration {
 	for range 101 {
 		sent := time.Now()
 		_, _ = client.Write([]byte{1})
-		if _, err := io.ReadFull(client, make([]byte, 1)); err != nil {
-			t.Fatal(err)
-		}
+		_, err := io.ReadFull(client, make([]byte, 1))
+		require.NoError(t, err)
 		times = append(times, time.Since(sent))
 	}
 	slices.Sort(times)
@@ -67,15 +62,12 @@ func TestNetwork(t *testing.T) {
 	defer n.Close()
 	a, b, client := add(t, n, "a"), add(t, n, "b"), add(t, n, "")
 
-	if a.Subnet() == b.Subnet() || a.Subnet() != add(t, n, "a").Subnet() {
-		t.Errorf("zones a and b have the subnets %s and %s", a.Subnet(), b.Subnet())
-	}
+	require.NotEqual(t, a.Subnet(), b.Subnet())
+	require.Equal(t, a.Subnet(), add(t, n, "a").Subnet())
 
 	local, remote := roundTrip(t, client, a), roundTrip(t, a, b)
 	t.Logf("round trip: %v local, %v cross-AZ", local, remote)
-	if remote < 2*delay || local > remote {
-		t.Errorf("cross-AZ round trip = %v, want at least %v and more than the local %v", remote, 2*delay, local)
-	}
+	require.GreaterOrEqual(t, remote, max(2*delay, local), "cross-AZ round trip")
 
 	const size = 64 << 20
 	for _, tc := range []struct {
@@ -93,18 +85,16 @@ func TestNetwork(t *testing.T) {
 			_, _ = in.Write(make([]byte, size))
 			in.Close()
 		}()
-		if got, err := io.Copy(io.Discard, out); got != size || err != nil {
-			t.Fatalf("%s: %d bytes arrived, %v", tc.name, got, err)
-		}
+		got, err := io.Copy(io.Discard, out)
+		require.NoError(t, err, tc.name)
+		require.EqualValues(t, size, got, tc.name)
 		crossed := n.CrossAZBytes() - before
 		t.Logf("%s: %.0f MB/s", tc.name, size/1e6/time.Since(began).Seconds())
 		local, remote := b.Received()
 		local, remote = local-localBefore, remote-remoteBefore
-		if other := tc.zone == "a"; other != (remote >= size) || other != (local < size) {
-			t.Errorf("%s: the host got %d bytes from its own zone and %d from others", tc.name, local, remote)
-		}
-		if crossed < tc.low || crossed > tc.top {
-			t.Errorf("%s: %d bytes crossed, want %d to %d", tc.name, crossed, tc.low, tc.top)
-		}
+		require.Equal(t, tc.zone == "a", remote >= size, "%s: %d bytes from other zones", tc.name, remote)
+		require.Equal(t, tc.zone == "a", local < size, "%s: %d bytes from its own zone", tc.name, local)
+		require.GreaterOrEqual(t, crossed, tc.low, tc.name)
+		require.LessOrEqual(t, crossed, tc.top, tc.name)
 	}
 }

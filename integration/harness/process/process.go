@@ -63,6 +63,28 @@ func Start(spec Spec) (*Process, error) {
 	return p, nil
 }
 
+// Run starts the process and calls [Process.Wait].
+func Run(ctx context.Context, spec Spec) error {
+	p, err := Start(spec)
+	if err != nil {
+		return err
+	}
+	return p.Wait(ctx)
+}
+
+// Serve starts the process and calls [Process.Await]. If that fails, it kills the process.
+func Serve(ctx context.Context, spec Spec, condition string, ready func(context.Context) error) (*Process, error) {
+	p, err := Start(spec)
+	if err != nil {
+		return nil, err
+	}
+	if err := p.Await(ctx, condition, ready); err != nil {
+		p.Kill()
+		return nil, err
+	}
+	return p, nil
+}
+
 // run starts the child and waits for it on one thread, since Pdeathsig fires when the thread that forked exits.
 func (p *Process) run(started chan<- error) {
 	runtime.LockOSThread()

@@ -22,9 +22,7 @@ func start(t *testing.T, script string) *process.Process {
 	t.Helper()
 	log := filepath.Join(t.TempDir(), "log")
 	p, err := process.Start(process.Spec{Name: "child", Path: "/bin/sh", Args: []string{"-c", script}, Log: log})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(p.Kill)
 	eventually(t, "it has printed a line", func() bool {
 		b, _ := os.ReadFile(log)
@@ -37,16 +35,10 @@ func TestExitErrorIncludesLogTail(t *testing.T) {
 	p := start(t, "for i in $(seq 100); do echo line $i; done; echo broken >&2; exit 3")
 	err := p.Await(t.Context(), "it is ready", func(context.Context) error { return errors.New("not yet") })
 	for _, want := range []string{"child exited", "exit status 3", "line 100\n    broken"} {
-		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("error %q does not contain %q", err, want)
-		}
+		require.ErrorContains(t, err, want)
 	}
-	if strings.Contains(err.Error(), "line 50\n") {
-		t.Errorf("error %q contains more than the tail of the log", err)
-	}
-	if p.ExitErr() == nil {
-		t.Error("ExitErr is nil after the process exited")
-	}
+	require.NotContains(t, err.Error(), "line 50\n", "more than the tail of the log")
+	require.Error(t, p.ExitErr())
 }
 
 func TestAwaitHonorsContext(t *testing.T) {
@@ -55,31 +47,22 @@ func TestAwaitHonorsContext(t *testing.T) {
 	defer cancel()
 	notYet := errors.New("not yet")
 	err := p.Await(ctx, "it is ready", func(context.Context) error { return notYet })
-	if !errors.Is(err, context.DeadlineExceeded) || !errors.Is(err, notYet) {
-		t.Errorf("error = %v, want the context's and the last attempt's", err)
-	}
-	if p.ExitErr() != nil {
-		t.Error("Await killed the process")
-	}
+	require.ErrorIs(t, err, context.DeadlineExceeded)
+	require.ErrorIs(t, err, notYet)
+	require.NoError(t, p.ExitErr(), "Await killed the process")
 }
 
 func TestStop(t *testing.T) {
 	p := start(t, `trap 'exit 0' TERM; echo up; while :; do sleep 0.01; done`)
-	if err := p.Stop(t.Context()); err != nil {
-		t.Errorf("stop: %v", err)
-	}
+	require.NoError(t, p.Stop(t.Context()))
 }
 
 func TestStopKillsOnTimeout(t *testing.T) {
 	p := start(t, `trap '' TERM; echo up; while :; do sleep 0.01; done`)
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
-	if err := p.Stop(ctx); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("error = %v, want DeadlineExceeded", err)
-	}
-	if p.ExitErr() == nil {
-		t.Error("the process is still running")
-	}
+	require.ErrorIs(t, p.Stop(ctx), context.DeadlineExceeded)
+	require.Error(t, p.ExitErr(), "the process is still running")
 }
 
 func TestKillKillsTheWholeGroup(t *testing.T) {
@@ -88,20 +71,10 @@ func TestKillKillsTheWholeGroup(t *testing.T) {
 		Name: "child", Path: "/bin/sh", Args: []string{"-c", "sleep 60 & wait"},
 		Log: filepath.Join(t.TempDir(), "log"), Stdout: &out,
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	// Kill waits for EOF on stdout, which the grandchild keeps open.
-	killed := make(chan struct{})
-	go func() {
-		p.Kill()
-		close(killed)
-	}()
-	select {
-	case <-killed:
-	case <-time.After(10 * time.Second):
-		t.Error("the grandchild still runs")
-	}
+	kill := func() bool { p.Kill(); return true }
+	require.Eventually(t, kill, 10*time.Second, time.Millisecond, "the grandchild still runs")
 }
 
 // If a process is killed, its child is killed, too. This test starts itself as that process.
@@ -116,18 +89,14 @@ func TestChildDiesWithParent(t *testing.T) {
 	log := filepath.Join(t.TempDir(), "log")
 	parent := exec.Command(os.Args[0], "-test.run", "^"+t.Name()+"$")
 	parent.Env = append(os.Environ(), role+"="+log)
-	if err := parent.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, parent.Start())
 	var child int
 	eventually(t, "the child runs", func() bool {
 		b, _ := os.ReadFile(log)
 		child, _ = strconv.Atoi(strings.TrimSpace(string(b)))
 		return child != 0
 	})
-	if err := parent.Process.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, parent.Process.Kill())
 	_ = parent.Wait()
 	eventually(t, "the child is gone", func() bool { return hasExited(child) })
 }

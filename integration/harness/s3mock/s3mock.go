@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"os"
-	"os/exec"
 	"path/filepath"
 
 	"github.com/walbridge/walbridge/integration/harness/artifact"
@@ -22,25 +20,13 @@ type Server struct {
 
 // Install downloads the server's jars if necessary and returns their class path.
 func Install(ctx context.Context) (string, error) {
-	root, err := artifact.Root()
-	if err != nil {
-		return "", err
-	}
-	install := exec.CommandContext(ctx, filepath.Join(root, "integration", "harness", "s3mock", "install"))
-	install.Stderr = os.Stderr
-	if err := install.Run(); err != nil {
-		return "", fmt.Errorf("integration/harness/s3mock/install: %w", err)
-	}
-	return filepath.Join(root, ".cache", "s3mock", "libs", "*"), nil
+	dir, err := artifact.Install(ctx, "s3mock")
+	return filepath.Join(dir, "libs", "*"), err
 }
 
 // Start starts a server with one bucket, stored under dir, and waits until it is ready.
 func Start(ctx context.Context, dir, bucket string) (*Server, error) {
 	classPath, err := Install(ctx)
-	if err != nil {
-		return nil, err
-	}
-	java, err := artifact.Java()
 	if err != nil {
 		return nil, err
 	}
@@ -50,21 +36,16 @@ func Start(ctx context.Context, dir, bucket string) (*Server, error) {
 	}
 	_, port, _ := net.SplitHostPort(address)
 	s := &Server{url: "http://" + address}
-	s.process, err = process.Start(process.Spec{
-		Name: "s3mock", Path: java,
+	s.process, err = process.Serve(ctx, process.Spec{
+		Name: "s3mock", Path: "java",
 		Args: []string{
 			"-Xmx256m", "-XX:TieredStopAtLevel=1", "-cp", classPath, "com.adobe.testing.s3mock.S3MockApplication",
 			"--com.adobe.testing.s3mock.httpPort=" + port, "--server.port=0",
 			"--com.adobe.testing.s3mock.store.root=" + dir, "--com.adobe.testing.s3mock.store.initialBuckets=" + bucket,
 		},
 		Log: filepath.Join(dir, "s3mock.log"),
-	})
+	}, "it has its bucket", func(ctx context.Context) error { return s.headBucket(ctx, bucket) })
 	if err != nil {
-		return nil, err
-	}
-	err = s.process.Await(ctx, "it has its bucket", func(ctx context.Context) error { return s.headBucket(ctx, bucket) })
-	if err != nil {
-		s.process.Kill()
 		return nil, err
 	}
 	return s, nil

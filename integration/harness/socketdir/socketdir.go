@@ -4,6 +4,8 @@ package socketdir
 import (
 	"os"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // New returns a directory that is removed when the test passes, and kept with its logs otherwise. Its path is short enough
@@ -11,12 +13,8 @@ import (
 func New(t testing.TB) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "wal")
-	if err == nil {
-		err = os.Chmod(dir, 0o755) // Some tests run processes as another user.
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, os.Chmod(dir, 0o755)) // Some tests run processes as another user.
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("logs are kept in %s", dir)

@@ -6,8 +6,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/server/segment/segmenttest"
 )
@@ -32,9 +33,7 @@ func TestCompareLogs(t *testing.T) {
 				end = at[i+1]
 			}
 			name := fmt.Sprintf("%020d.log", first*each)
-			if err := os.WriteFile(filepath.Join(dir, name), slices.Concat(log[first:end]...), 0o644); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, os.WriteFile(filepath.Join(dir, name), slices.Concat(log[first:end]...), 0o644))
 		}
 		return dir
 	}
@@ -59,16 +58,11 @@ func TestCompareLogs(t *testing.T) {
 		this := write(log, 0, 50)
 		matched, extra, err := CompareLogs(this, tc.other)
 		if tc.err != "" {
-			if err == nil || !strings.Contains(err.Error(), tc.err) {
-				t.Errorf("%s: error %v, want %q", name, err, tc.err)
-			}
+			require.ErrorContains(t, err, tc.err, name)
 			continue
 		}
-		if err != nil || matched != tc.matched || extra != tc.extra {
-			t.Errorf("%s: got %d, %d, %v; want %d, %d", name, matched, extra, err, tc.matched, tc.extra)
-		}
-		if matched, extra, err := CompareLogs(tc.other, this); err != nil || matched != tc.matched || extra != -tc.extra {
-			t.Errorf("%s, reversed: got %d, %d, %v; want %d, %d", name, matched, extra, err, tc.matched, -tc.extra)
-		}
+		require.Equal(t, []any{tc.matched, tc.extra, nil}, []any{matched, extra, err}, name)
+		matched, extra, err = CompareLogs(tc.other, this)
+		require.Equal(t, []any{tc.matched, -tc.extra, nil}, []any{matched, extra, err}, "%s, reversed", name)
 	}
 }

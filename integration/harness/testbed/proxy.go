@@ -2,6 +2,7 @@ package testbed
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -14,17 +15,30 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 )
 
-// proxies forwards and counts the traffic between loopback zones. The zero value is ready to use.
+// proxies forwards and counts the traffic between loopback zones.
 type proxies struct {
 	brokerBytes atomic.Int64 // bytes between brokers
 	daemonBytes atomic.Int64 // bytes between daemons
-	listeners   []net.Listener
 	sourceNAT   bool
+	// close ends ctx, which closes all listeners and connections.
+	ctx   context.Context
+	close context.CancelFunc
 
-	mu     sync.Mutex
-	closed bool
-	conns  map[net.Conn]bool
-	cuts   map[link]chan struct{} // closed when the link is healed
+	mu   sync.Mutex
+	cuts map[link]chan struct{} // closed when the link is healed
+}
+
+func newProxies(sourceNAT bool) *proxies {
+	p := &proxies{sourceNAT: sourceNAT, cuts: map[link]chan struct{}{}}
+	p.ctx, p.close = context.WithCancel(context.Background())
+	return p
+}
+
+// own closes c when the proxies are closed, or when release is called.
+func (p *proxies) own(c io.Closer) (release func()) {
+	ctx, release := context.WithCancel(p.ctx)
+	context.AfterFunc(ctx, func() { _ = c.Close() })
+	return release
 }
 
 // link is one direction between two zones, each identified by the third octet of its address.
@@ -38,8 +52,8 @@ func (p *proxies) add(network kafka.Network, port int) error {
 	if err != nil {
 		return fmt.Errorf("proxy for %s: %w", network.Host, err)
 	}
-	p.listeners = append(p.listeners, l)
 	go func() {
+		defer p.own(l)()
 		for {
 			conn, err := l.Accept()
 			if err != nil {
@@ -54,11 +68,7 @@ func (p *proxies) add(network kafka.Network, port int) error {
 // serve proxies one connection. A daemon connects from its zone's address, which is translated to the advertised
 // address of its broker. A broker connects from 127.0.0.1 and is identified by its client ID.
 func (p *proxies) serve(client *net.TCPConn, host string, port int) {
-	defer client.Close()
-	if !p.track(client) {
-		return
-	}
-	defer p.untrack(client)
+	defer p.own(client)()
 	counter := &p.brokerBytes
 	dialer := net.Dialer{}
 	from := bufio.NewReaderSize(client, 64<<10)
@@ -78,16 +88,12 @@ func (p *proxies) serve(client *net.TCPConn, host string, port int) {
 	}
 	p.await(outbound) // The TCP handshake needs both directions.
 	p.await(outbound.reverse())
-	conn, err := dialer.Dial("tcp", net.JoinHostPort(host, strconv.Itoa(port)))
+	conn, err := dialer.DialContext(p.ctx, "tcp", net.JoinHostPort(host, strconv.Itoa(port)))
 	if err != nil {
 		return
 	}
 	server := conn.(*net.TCPConn)
-	defer server.Close()
-	if !p.track(server) {
-		return
-	}
-	defer p.untrack(server)
+	defer p.own(server)()
 	var group sync.WaitGroup
 	group.Go(func() { p.forward(outbound, server, client, from, counter) })
 	group.Go(func() { p.forward(outbound.reverse(), client, server, server, counter) })
@@ -138,10 +144,7 @@ func (p *proxies) forward(w link, to, from *net.TCPConn, in io.Reader, counter *
 func (p *proxies) cut(w link) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.cuts == nil {
-		p.cuts = map[link]chan struct{}{}
-	}
-	if p.cuts[w] == nil && !p.closed {
+	if p.cuts[w] == nil {
 		p.cuts[w] = make(chan struct{})
 	}
 }
@@ -161,42 +164,9 @@ func (p *proxies) await(w link) {
 	healed := p.cuts[w]
 	p.mu.Unlock()
 	if healed != nil {
-		<-healed
+		select {
+		case <-healed:
+		case <-p.ctx.Done():
+		}
 	}
-}
-
-func (p *proxies) track(conns ...net.Conn) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.closed {
-		return false
-	}
-	if p.conns == nil {
-		p.conns = map[net.Conn]bool{}
-	}
-	for _, c := range conns {
-		p.conns[c] = true
-	}
-	return true
-}
-
-func (p *proxies) untrack(conns ...net.Conn) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, c := range conns {
-		delete(p.conns, c)
-	}
-}
-
-func (p *proxies) close() {
-	for _, l := range p.listeners {
-		_ = l.Close()
-	}
-	p.mu.Lock()
-	p.closed = true
-	for c := range p.conns {
-		_ = c.Close()
-	}
-	p.mu.Unlock()
-	p.heal()
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 )
 
@@ -14,9 +16,7 @@ import (
 func echo(t *testing.T, p *proxies) *net.TCPConn {
 	const port = "127.0.2.1:0"
 	echo, err := net.Listen("tcp", port)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { echo.Close() })
 	go func() {
 		c, acceptErr := echo.Accept()
@@ -26,34 +26,28 @@ func echo(t *testing.T, p *proxies) *net.TCPConn {
 	}()
 	t.Cleanup(p.close)
 	at := echo.Addr().(*net.TCPAddr).Port
-	if err := p.add(kafka.Network{Host: "127.0.2.1", ProxyHost: "127.0.2.2"}, at); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, p.add(kafka.Network{Host: "127.0.2.1", ProxyHost: "127.0.2.2"}, at))
 	c, err := net.DialTCP("tcp", nil, &net.TCPAddr{IP: net.IPv4(127, 0, 2, 2), Port: at})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { c.Close() })
 	return c
 }
 
 // The first request of a SASL handshake has no client ID.
 func TestShortRequest(t *testing.T) {
-	c := echo(t, new(proxies))
+	c := echo(t, newProxies(false))
 	request := []byte("\x00\x00\x00\x0a\x00\x12\x00\x00\x00\x00\x00\x00\xff\xff")
-	if _, err := c.Write(request); err != nil {
-		t.Fatal(err)
-	}
+	_, err := c.Write(request)
+	require.NoError(t, err)
 	_ = c.SetReadDeadline(time.Now().Add(10 * time.Second))
-	if _, err := io.ReadFull(c, make([]byte, len(request))); err != nil {
-		t.Fatal(err)
-	}
+	_, err = io.ReadFull(c, make([]byte, len(request)))
+	require.NoError(t, err)
 }
 
 // A cut delays the traffic of one link until it is healed.
 func TestCut(t *testing.T) {
-	var p proxies
-	c := echo(t, &p)
+	p := newProxies(false)
+	c := echo(t, p)
 	// The client ID identifies broker 3, in zone 3.
 	in := bufio.NewReader(c)
 	request := "\x00\x00\x00\x18\x00\x01\x00\x0f\x00\x00\x00\x00\x00\x12broker-3-fetcher-0\n"
@@ -63,32 +57,21 @@ func TestCut(t *testing.T) {
 		return err
 	}
 	send := func() {
-		if _, err := io.WriteString(c, request); err != nil {
-			t.Fatal(err)
-		}
+		_, err := io.WriteString(c, request)
+		require.NoError(t, err)
 	}
 	const shortTimeout, longTimeout = 100 * time.Millisecond, 10 * time.Second
 	send()
-	if err := exchange(longTimeout); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, exchange(longTimeout))
 	p.cut(link{1, 2})
 	send()
-	if err := exchange(longTimeout); err != nil {
-		t.Errorf("after a cut between other zones: %v", err)
-	}
+	require.NoError(t, exchange(longTimeout), "after a cut between other zones")
 	for _, w := range []link{{3, 2}, {2, 3}} {
 		p.cut(w)
 		send()
-		if exchange(shortTimeout) == nil {
-			t.Errorf("the proxy forwarded bytes although %v is cut", w)
-		}
+		require.Error(t, exchange(shortTimeout), "the proxy forwarded bytes although %v is cut", w)
 		p.heal()
-		if err := exchange(longTimeout); err != nil {
-			t.Errorf("after %v was healed: %v", w, err)
-		}
+		require.NoError(t, exchange(longTimeout), "after %v was healed", w)
 	}
-	if p.brokerBytes.Load()+p.daemonBytes.Load() == 0 {
-		t.Error("no cross-AZ bytes were counted")
-	}
+	require.Positive(t, p.brokerBytes.Load()+p.daemonBytes.Load(), "cross-AZ bytes")
 }

@@ -19,8 +19,8 @@ import (
 
 // SetRelay sets walbridge.relay.enable for all brokers.
 func (t *Testbed) SetRelay(ctx context.Context, on bool) error {
-	value := strconv.FormatBool(on)
-	return kafka.Configure(ctx, t.Admin(), []kadm.AlterConfig{{Name: "walbridge.relay.enable", Value: &value}})
+	enable := kafka.Setting("walbridge.relay.enable", strconv.FormatBool(on))
+	return kafka.Configure(ctx, t.Admin(), []kadm.AlterConfig{enable})
 }
 
 // Relay enables or disables the relay and waits until all followers have switched.

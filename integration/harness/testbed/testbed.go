@@ -102,7 +102,7 @@ type Testbed struct {
 	network *netns.Network
 	clients *netns.Host
 	subnets []string // CIDR=zone
-	proxies proxies
+	proxies *proxies
 	// daemons is the configuration that all daemons share.
 	daemons daemon.Config
 	// relayPort is the port of every daemon's relay listener.
@@ -113,7 +113,7 @@ type Testbed struct {
 // Start returns once every broker has joined the cluster. The relay is initially disabled; see [Testbed.Relay].
 func Start(ctx context.Context, cfg Config) (_ *Testbed, err error) {
 	cfg.Zones = cmp.Or(cfg.Zones, 3)
-	t := &Testbed{cfg: cfg, proxies: proxies{sourceNAT: cfg.SourceNAT}}
+	t := &Testbed{cfg: cfg, proxies: newProxies(cfg.SourceNAT)}
 	defer func() {
 		if err != nil {
 			t.Close()
@@ -218,15 +218,12 @@ func (t *Testbed) newCluster(ctx context.Context) (*kafka.Cluster, error) {
 		// franz-go does not combine a dialer with its own TLS option.
 		cfg.Client = append(slices.Clone(cfg.Client), kgo.DialTLSConfig(nil), kgo.Dialer(t.dial))
 	}
-	cfg.Properties = maps.Clone(cfg.Properties)
-	if cfg.Properties == nil {
-		cfg.Properties = map[string]string{}
-	}
+	// Detect failed brokers sooner than Kafka's default of 9 s.
+	cfg.Properties = map[string]string{"broker.session.timeout.ms": "6000"}
+	maps.Copy(cfg.Properties, t.cfg.Kafka.Properties)
 	if t.cfg.RelayAll {
 		cfg.Properties["walbridge.topics.include"] = ".*"
 	}
-	// Detect failed brokers sooner than Kafka's default of 9 s.
-	cfg.Properties["broker.session.timeout.ms"] = cmp.Or(cfg.Properties["broker.session.timeout.ms"], "6000")
 	t.cfg.Kafka = cfg
 	return kafka.New(ctx, cfg)
 }

@@ -36,31 +36,13 @@ func checkUploaded(ctx context.Context, d *daemon.Daemon, admin *kadm.Client, pa
 	if err != nil {
 		return err
 	}
-	topics := load.Topics(partitions)
-	starts, err := admin.ListStartOffsets(ctx, topics...)
-	if err != nil {
-		return fmt.Errorf("log start offsets: %w", err)
-	}
-	ends, err := admin.ListEndOffsets(ctx, topics...)
-	if err != nil {
-		return fmt.Errorf("log end offsets: %w", err)
-	}
-	var behind []string
-	for _, partition := range partitions {
-		start, _ := starts.Lookup(partition.Topic, partition.ID)
-		end, _ := ends.Lookup(partition.Topic, partition.ID)
-		if err := errors.Join(start.Err, end.Err); err != nil {
-			return fmt.Errorf("offsets of %s-%d: %w", partition.Topic, partition.ID, err)
-		}
-		if walEnd := End(start.Offset, stored[partition]); walEnd != end.Offset {
-			behind = append(behind, fmt.Sprintf("%s-%d: WAL end %d, log end %d",
-				partition.Topic, partition.ID, walEnd, end.Offset))
+	ranges, err := load.Ranges(ctx, admin, partitions)
+	for p, log := range ranges {
+		if end := End(log.Start, stored[p]); end != log.End {
+			return fmt.Errorf("%s-%d: WAL end %d, log end %d", p.Topic, p.ID, end, log.End)
 		}
 	}
-	if len(behind) > 0 {
-		return fmt.Errorf("the upload of %d partitions is incomplete; first: %s", len(behind), behind[0])
-	}
-	return nil
+	return err
 }
 
 // End returns the first offset at or after start that is missing from entries, which must belong to one partition.

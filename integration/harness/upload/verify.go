@@ -21,12 +21,8 @@ import (
 
 // Verified summarizes the WAL data that matches the broker's logs.
 type Verified struct {
-	Partitions     int   `json:"partitions"`
-	Records        int   `json:"records"`
-	ControlRecords int   `json:"control_records"`
-	Objects        int   `json:"objects"`
-	Entries        int   `json:"entries"`
-	Bytes          int64 `json:"bytes"`
+	Partitions int `json:"partitions"`
+	Records    int `json:"records"`
 	// LogBytes counts each batch once, even if it is stored several times.
 	LogBytes int64 `json:"log_bytes"`
 	// TruncatedBatches are stored, but no longer in the log.
@@ -58,28 +54,23 @@ func VerifyPartitions(ctx context.Context, dir string, c *kafka.Cluster, b *kafk
 func verify(ctx context.Context, dir string, c *kafka.Cluster, b *kafka.Broker, d *daemon.Daemon, selection ...string) (
 	*Verified, error,
 ) {
-	classPath, err := verifierClassPath()
-	if err != nil {
+	verifier, verifierErr := artifact.VerifyJar()
+	agent, agentErr := artifact.AgentJar()
+	libs, libsErr := artifact.KafkaLibs(kafka.Newest) // Its classes can read the segments of every version.
+	if err := errors.Join(verifierErr, agentErr, libsErr); err != nil {
 		return nil, err
 	}
-	java, err := artifact.Java()
-	if err != nil {
-		return nil, err
-	}
+	classPath := strings.Join([]string{verifier, agent, filepath.Join(libs, "*")}, ":")
+	ctx, cancel := context.WithTimeoutCause(ctx, 2*time.Minute, errors.New("took longer than two minutes"))
+	defer cancel()
 	var out bytes.Buffer
-	child, err := process.Start(process.Spec{
-		Name: "verifier", Path: java, Log: filepath.Join(dir, "verify.log"), Stdout: &out,
+	exitErr := process.Run(ctx, process.Spec{
+		Name: "verifier", Path: "java", Log: filepath.Join(dir, "verify.log"), Stdout: &out,
 		// This JVM is too short-lived to benefit from the optimizing compiler.
 		Args: append([]string{"-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", classPath, "io.walbridge.verify.Main",
 			"--target", d.Target(), "--cluster-id", c.ID, "--broker-id", strconv.Itoa(b.ID),
 			"--log-dirs", strings.Join(b.LogDirs, ",")}, selection...),
 	})
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithTimeoutCause(ctx, 2*time.Minute, errors.New("took longer than two minutes"))
-	defer cancel()
-	exitErr := child.Wait(ctx)
 	var result struct {
 		Verified
 		Error string `json:"error"`
@@ -94,21 +85,4 @@ func verify(ctx context.Context, dir string, c *kafka.Cluster, b *kafka.Broker, 
 		return nil, exitErr
 	}
 	return &result.Verified, nil
-}
-
-// verifierClassPath uses the newest Kafka's classes, which can read the segments of every version.
-func verifierClassPath() (string, error) {
-	verifier, err := artifact.VerifyJar()
-	if err != nil {
-		return "", err
-	}
-	agent, err := artifact.AgentJar()
-	if err != nil {
-		return "", err
-	}
-	libs, err := artifact.KafkaLibs(kafka.Newest)
-	if err != nil {
-		return "", err
-	}
-	return strings.Join([]string{verifier, agent, filepath.Join(libs, "*")}, ":"), nil
 }

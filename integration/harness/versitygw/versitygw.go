@@ -3,11 +3,9 @@ package versitygw
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 
 	"github.com/walbridge/walbridge/integration/harness/artifact"
@@ -33,20 +31,8 @@ type Server struct {
 
 // Install returns the path of the server's binary. The first call builds it, which takes minutes and logs to stderr.
 func Install(ctx context.Context) (string, error) {
-	root, err := artifact.Root()
-	if err != nil {
-		return "", err
-	}
-	path := filepath.Join(root, ".cache", "versitygw", Version, "versitygw")
-	if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
-		return path, err
-	}
-	install := exec.CommandContext(ctx, filepath.Join(root, "integration", "harness", "versitygw", "install"))
-	install.Stderr = os.Stderr
-	if err := install.Run(); err != nil {
-		return "", fmt.Errorf("integration/harness/versitygw/install: %w", err)
-	}
-	return path, nil
+	dir, err := artifact.Install(ctx, "versitygw")
+	return filepath.Join(dir, Version, "versitygw"), err
 }
 
 // Start creates the buckets as subdirectories of dir, starts a server, and waits until it is ready.
@@ -65,17 +51,13 @@ func Start(ctx context.Context, dir string, buckets ...string) (*Server, error) 
 			return nil, fmt.Errorf("versitygw: %w", err)
 		}
 	}
-	s.process, err = process.Start(process.Spec{
+	s.process, err = process.Serve(ctx, process.Spec{
 		Name: "versitygw", Path: path,
 		Args: []string{"--port", address, "--region", Region, "--quiet", "--keep-alive", "posix", s.dir},
 		Env:  []string{"ROOT_ACCESS_KEY=" + AccessKey, "ROOT_SECRET_KEY=" + SecretKey},
 		Log:  filepath.Join(s.dir, "versitygw.log"),
-	})
+	}, "it is ready", s.ping)
 	if err != nil {
-		return nil, err
-	}
-	if err := s.process.Await(ctx, "it is ready", s.ping); err != nil {
-		s.process.Kill()
 		return nil, err
 	}
 	return s, nil
