@@ -4,6 +4,7 @@ package org.apache.kafka.server.log.remote.storage;
 import org.apache.kafka.common.TopicIdPartition;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentMetadata.CustomMetadata;
+import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMetadataUpdate.Fields;
 
 import java.util.List;
 import java.util.Objects;
@@ -15,10 +16,7 @@ import java.util.Optional;
  */
 public class RemoteWalCombinedLogSegmentMetadata extends RemoteLogMetadata {
 
-    private final Uuid combinedSegmentId;
-    private final List<RemoteLogSegmentMetadataEntry> remoteLogSegmentMetadataEntries;
-    private final Optional<CustomMetadata> customMetadata;
-    private final RemoteLogSegmentState state;
+    private final Fields fields;
     private final boolean replicated;
 
     /**
@@ -38,25 +36,13 @@ public class RemoteWalCombinedLogSegmentMetadata extends RemoteLogMetadata {
                                                RemoteLogSegmentState state,
                                                int brokerId,
                                                long eventTimestampMs) {
-        this(combinedSegmentId, remoteLogSegmentMetadataEntries, customMetadata, state, brokerId, eventTimestampMs,
-                false);
+        this(new Fields(combinedSegmentId, remoteLogSegmentMetadataEntries, customMetadata, state, brokerId,
+                eventTimestampMs), false);
     }
 
-    private RemoteWalCombinedLogSegmentMetadata(Uuid combinedSegmentId,
-                                                List<RemoteLogSegmentMetadataEntry> remoteLogSegmentMetadataEntries,
-                                                Optional<CustomMetadata> customMetadata,
-                                                RemoteLogSegmentState state,
-                                                int brokerId,
-                                                long eventTimestampMs,
-                                                boolean replicated) {
-        super(brokerId, eventTimestampMs);
-        this.combinedSegmentId = Objects.requireNonNull(combinedSegmentId, "combinedSegmentId can not be null");
-        this.remoteLogSegmentMetadataEntries = List.copyOf(remoteLogSegmentMetadataEntries);
-        if (this.remoteLogSegmentMetadataEntries.isEmpty()) {
-            throw new IllegalArgumentException("remoteLogSegmentMetadataEntries can not be empty");
-        }
-        this.customMetadata = Objects.requireNonNull(customMetadata, "customMetadata can not be null");
-        this.state = Objects.requireNonNull(state, "state can not be null");
+    private RemoteWalCombinedLogSegmentMetadata(Fields fields, boolean replicated) {
+        super(fields.brokerId(), fields.eventTimestampMs());
+        this.fields = fields;
         this.replicated = replicated;
     }
 
@@ -76,8 +62,8 @@ public class RemoteWalCombinedLogSegmentMetadata extends RemoteLogMetadata {
                                                int brokerId,
                                                long eventTimestampMs,
                                                boolean replicated) {
-        this(combinedSegmentId, remoteLogSegmentMetadataEntries, Optional.empty(),
-                RemoteLogSegmentState.COPY_SEGMENT_STARTED, brokerId, eventTimestampMs, replicated);
+        this(new Fields(combinedSegmentId, remoteLogSegmentMetadataEntries, Optional.empty(),
+                RemoteLogSegmentState.COPY_SEGMENT_STARTED, brokerId, eventTimestampMs), replicated);
     }
 
     /** Like the other constructor, for log segments of RF=1 partitions. */
@@ -90,17 +76,17 @@ public class RemoteWalCombinedLogSegmentMetadata extends RemoteLogMetadata {
 
     /** @return unique id of this combined log segment. */
     public Uuid combinedSegmentId() {
-        return combinedSegmentId;
+        return fields.combinedSegmentId();
     }
 
     /** @return the entry of each log segment, in the order of the segments; unmodifiable and not empty. */
     public List<RemoteLogSegmentMetadataEntry> remoteLogSegmentMetadataEntries() {
-        return remoteLogSegmentMetadataEntries;
+        return fields.remoteLogSegmentMetadataEntries();
     }
 
     /** @return Custom metadata. */
     public Optional<CustomMetadata> customMetadata() {
-        return customMetadata;
+        return fields.customMetadata();
     }
 
     /**
@@ -113,7 +99,7 @@ public class RemoteWalCombinedLogSegmentMetadata extends RemoteLogMetadata {
      * </ul>
      */
     public RemoteLogSegmentState state() {
-        return state;
+        return fields.state();
     }
 
     /**
@@ -127,7 +113,7 @@ public class RemoteWalCombinedLogSegmentMetadata extends RemoteLogMetadata {
     /** A combined log segment belongs to many partitions. Returns that of the first entry. */
     @Override
     public TopicIdPartition topicIdPartition() {
-        return remoteLogSegmentMetadataEntries.get(0).remoteLogSegmentId().topicIdPartition();
+        return remoteLogSegmentMetadataEntries().get(0).remoteLogSegmentId().topicIdPartition();
     }
 
     /**
@@ -139,117 +125,40 @@ public class RemoteWalCombinedLogSegmentMetadata extends RemoteLogMetadata {
      */
     public RemoteWalCombinedLogSegmentMetadata createWithUpdates(
             RemoteWalCombinedLogSegmentMetadataUpdate rwclsmUpdate) {
-        if (!combinedSegmentId.equals(rwclsmUpdate.combinedSegmentId())) {
+        if (!combinedSegmentId().equals(rwclsmUpdate.combinedSegmentId())) {
             throw new IllegalArgumentException("Given rwclsmUpdate does not have this instance's combinedSegmentId.");
         }
-        return new RemoteWalCombinedLogSegmentMetadata(combinedSegmentId,
-                rwclsmUpdate.remoteLogSegmentMetadataEntries(), rwclsmUpdate.customMetadata(), rwclsmUpdate.state(),
-                rwclsmUpdate.brokerId(), rwclsmUpdate.eventTimestampMs(), replicated);
+        return new RemoteWalCombinedLogSegmentMetadata(rwclsmUpdate.fields, replicated);
     }
 
     @Override
     public boolean equals(Object o) {
-        if (this == o) {
-            return true;
-        }
-        if (o == null || getClass() != o.getClass()) {
-            return false;
-        }
-        RemoteWalCombinedLogSegmentMetadata that = (RemoteWalCombinedLogSegmentMetadata) o;
-        return combinedSegmentId.equals(that.combinedSegmentId)
-                && remoteLogSegmentMetadataEntries.equals(that.remoteLogSegmentMetadataEntries)
-                && customMetadata.equals(that.customMetadata)
-                && state == that.state
-                && replicated == that.replicated
-                && eventTimestampMs() == that.eventTimestampMs()
-                && brokerId() == that.brokerId();
+        return o instanceof RemoteWalCombinedLogSegmentMetadata that && getClass() == o.getClass()
+                && fields.equals(that.fields) && replicated == that.replicated;
     }
 
     @Override
     public int hashCode() {
-        return Objects.hash(combinedSegmentId, remoteLogSegmentMetadataEntries, customMetadata, state,
-                eventTimestampMs(), brokerId(), replicated);
+        return Objects.hash(fields, replicated);
     }
 
     @Override
     public String toString() {
-        return "RemoteWalCombinedLogSegmentMetadata{" +
-                "combinedSegmentId=" + combinedSegmentId +
-                ", remoteLogSegmentMetadataEntries=" + remoteLogSegmentMetadataEntries +
-                ", customMetadata=" + customMetadata +
-                ", state=" + state +
-                ", replicated=" + replicated +
-                ", brokerId=" + brokerId() +
-                ", eventTimestampMs=" + eventTimestampMs() +
-                '}';
+        return "RemoteWalCombinedLogSegmentMetadata{" + fields + ", replicated=" + replicated + "}";
     }
 
     /**
      * Metadata entry for each log segment. Positions are in bytes and both inclusive, so that a segment's length is
-     * {@code endFilePosition - startFilePosition + 1}; both are -1 until the segment is copied. Immutable.
+     * {@code endFilePosition - startFilePosition + 1}; both are -1 until the segment is copied.
+     *
+     * @param remoteLogSegmentId Universally unique remote log segment id.
+     * @param startFilePosition  Position of the segment's first byte in the combined segment, or -1.
+     * @param endFilePosition    Position of the segment's last byte in the combined segment, or -1.
      */
-    public static class RemoteLogSegmentMetadataEntry {
-
-        private final RemoteLogSegmentId remoteLogSegmentId;
-        private final long startFilePosition; // start position in the file for this segment
-        private final long endFilePosition;   // end position in the file for this segment
-
-        /**
-         * Creates an instance with the given place of a log segment.
-         *
-         * @param remoteLogSegmentId Universally unique remote log segment id.
-         * @param startFilePosition  Position of the segment's first byte in the combined segment, or -1.
-         * @param endFilePosition    Position of the segment's last byte in the combined segment, or -1.
-         */
-        public RemoteLogSegmentMetadataEntry(RemoteLogSegmentId remoteLogSegmentId,
-                                             long startFilePosition,
-                                             long endFilePosition) {
-            this.remoteLogSegmentId = Objects.requireNonNull(remoteLogSegmentId, "remoteLogSegmentId can not be null");
-            this.startFilePosition = startFilePosition;
-            this.endFilePosition = endFilePosition;
-        }
-
-        /** @return unique id of this entry's log segment. */
-        public RemoteLogSegmentId remoteLogSegmentId() {
-            return remoteLogSegmentId;
-        }
-
-        /** @return position of the segment's first byte in the combined segment, or -1. */
-        public long startFilePosition() {
-            return startFilePosition;
-        }
-
-        /** @return position of the segment's last byte in the combined segment, inclusive, or -1. */
-        public long endFilePosition() {
-            return endFilePosition;
-        }
-
-        @Override
-        public boolean equals(Object o) {
-            if (this == o) {
-                return true;
-            }
-            if (o == null || getClass() != o.getClass()) {
-                return false;
-            }
-            RemoteLogSegmentMetadataEntry that = (RemoteLogSegmentMetadataEntry) o;
-            return startFilePosition == that.startFilePosition
-                    && endFilePosition == that.endFilePosition
-                    && remoteLogSegmentId.equals(that.remoteLogSegmentId);
-        }
-
-        @Override
-        public int hashCode() {
-            return Objects.hash(remoteLogSegmentId, startFilePosition, endFilePosition);
-        }
-
-        @Override
-        public String toString() {
-            return "RemoteLogSegmentMetadataEntry{" +
-                    "remoteLogSegmentId=" + remoteLogSegmentId +
-                    ", startFilePosition=" + startFilePosition +
-                    ", endFilePosition=" + endFilePosition +
-                    '}';
+    public record RemoteLogSegmentMetadataEntry(RemoteLogSegmentId remoteLogSegmentId, long startFilePosition,
+                                                long endFilePosition) {
+        public RemoteLogSegmentMetadataEntry {
+            Objects.requireNonNull(remoteLogSegmentId, "remoteLogSegmentId can not be null");
         }
     }
 }

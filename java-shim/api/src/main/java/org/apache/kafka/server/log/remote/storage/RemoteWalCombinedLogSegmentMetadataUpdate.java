@@ -17,10 +17,22 @@ import java.util.Optional;
  */
 public class RemoteWalCombinedLogSegmentMetadataUpdate extends RemoteLogMetadata {
 
-    private final Uuid combinedSegmentId;
-    private final List<RemoteLogSegmentMetadataEntry> remoteLogSegmentMetadataEntries;
-    private final Optional<CustomMetadata> customMetadata;
-    private final RemoteLogSegmentState state;
+    /** The fields that this class shares with {@link RemoteWalCombinedLogSegmentMetadata}. */
+    record Fields(Uuid combinedSegmentId, List<RemoteLogSegmentMetadataEntry> remoteLogSegmentMetadataEntries,
+                  Optional<CustomMetadata> customMetadata, RemoteLogSegmentState state, int brokerId,
+                  long eventTimestampMs) {
+        Fields {
+            Objects.requireNonNull(combinedSegmentId, "combinedSegmentId can not be null");
+            remoteLogSegmentMetadataEntries = List.copyOf(remoteLogSegmentMetadataEntries);
+            if (remoteLogSegmentMetadataEntries.isEmpty()) {
+                throw new IllegalArgumentException("remoteLogSegmentMetadataEntries can not be empty");
+            }
+            Objects.requireNonNull(customMetadata, "customMetadata can not be null");
+            Objects.requireNonNull(state, "state can not be null");
+        }
+    }
+
+    final Fields fields;
 
     /**
      * Creates an instance with the given update of a combined log segment.
@@ -41,73 +53,49 @@ public class RemoteWalCombinedLogSegmentMetadataUpdate extends RemoteLogMetadata
             int brokerId,
             long eventTimestampMs) {
         super(brokerId, eventTimestampMs);
-        this.combinedSegmentId = Objects.requireNonNull(combinedSegmentId, "combinedSegmentId can not be null");
-        this.remoteLogSegmentMetadataEntries = List.copyOf(remoteLogSegmentMetadataEntries);
-        if (this.remoteLogSegmentMetadataEntries.isEmpty()) {
-            throw new IllegalArgumentException("remoteLogSegmentMetadataEntries can not be empty");
-        }
-        this.customMetadata = Objects.requireNonNull(customMetadata, "customMetadata can not be null");
-        this.state = Objects.requireNonNull(state, "state can not be null");
+        fields = new Fields(combinedSegmentId, remoteLogSegmentMetadataEntries, customMetadata, state, brokerId,
+                eventTimestampMs);
     }
 
     /** @return unique id of the combined log segment. */
     public Uuid combinedSegmentId() {
-        return combinedSegmentId;
+        return fields.combinedSegmentId;
     }
 
     /** @return the entry of each log segment, in the order of the segments; unmodifiable and not empty. */
     public List<RemoteLogSegmentMetadataEntry> remoteLogSegmentMetadataEntries() {
-        return remoteLogSegmentMetadataEntries;
+        return fields.remoteLogSegmentMetadataEntries;
     }
 
     /** @return Custom metadata. */
     public Optional<CustomMetadata> customMetadata() {
-        return customMetadata;
+        return fields.customMetadata;
     }
 
     /** @return the state of the combined log segment. */
     public RemoteLogSegmentState state() {
-        return state;
+        return fields.state;
     }
 
     /** The first entry's partition, as in {@link RemoteWalCombinedLogSegmentMetadata#topicIdPartition()}. */
     @Override
     public TopicIdPartition topicIdPartition() {
-        return remoteLogSegmentMetadataEntries.get(0).remoteLogSegmentId().topicIdPartition();
+        return remoteLogSegmentMetadataEntries().get(0).remoteLogSegmentId().topicIdPartition();
     }
 
     @Override
     public boolean equals(Object o) {
-        if (this == o) {
-            return true;
-        }
-        if (o == null || getClass() != o.getClass()) {
-            return false;
-        }
-        RemoteWalCombinedLogSegmentMetadataUpdate that = (RemoteWalCombinedLogSegmentMetadataUpdate) o;
-        return combinedSegmentId.equals(that.combinedSegmentId)
-                && remoteLogSegmentMetadataEntries.equals(that.remoteLogSegmentMetadataEntries)
-                && customMetadata.equals(that.customMetadata)
-                && state == that.state
-                && eventTimestampMs() == that.eventTimestampMs()
-                && brokerId() == that.brokerId();
+        return o instanceof RemoteWalCombinedLogSegmentMetadataUpdate that && getClass() == o.getClass()
+                && fields.equals(that.fields);
     }
 
     @Override
     public int hashCode() {
-        return Objects.hash(combinedSegmentId, remoteLogSegmentMetadataEntries, customMetadata, state,
-                eventTimestampMs(), brokerId());
+        return fields.hashCode();
     }
 
     @Override
     public String toString() {
-        return "RemoteWalCombinedLogSegmentMetadataUpdate{" +
-                "combinedSegmentId=" + combinedSegmentId +
-                ", remoteLogSegmentMetadataEntries=" + remoteLogSegmentMetadataEntries +
-                ", customMetadata=" + customMetadata +
-                ", state=" + state +
-                ", brokerId=" + brokerId() +
-                ", eventTimestampMs=" + eventTimestampMs() +
-                '}';
+        return "RemoteWalCombinedLogSegmentMetadataUpdate{" + fields + "}";
     }
 }

@@ -23,21 +23,18 @@ import java.util.TreeMap;
  */
 public class RemoteWalLogSegmentMetadata extends RemoteLogMetadata {
 
-    private final RemoteLogSegmentId remoteLogSegmentId;
-    private final long startOffset;
-    private final long endOffset;
-    private final long maxTimestampMs;
-    private final long brokerEpoch;
-    private final int leaderEpoch;
-    private final NavigableMap<Integer, Long> segmentLeaderEpochs;
-    private final long logStartOffset;
-    private final Uuid logDirId;
-    private final int segmentBytes;
-    private final Optional<CustomMetadata> customMetadata;
-    private final RemoteLogSegmentState state;
-    private final Optional<Uuid> combinedSegmentId;
-    private final long startFilePosition;
-    private final long endFilePosition;
+    /** The fields that no update changes. */
+    private record Section(RemoteLogSegmentId remoteLogSegmentId, long startOffset, long endOffset, long maxTimestampMs,
+                           long brokerEpoch, int leaderEpoch, NavigableMap<Integer, Long> segmentLeaderEpochs,
+                           long logStartOffset, Uuid logDirId, int segmentBytes) {}
+
+    /** The state and location of the copy, which an update replaces. */
+    private record Copy(int brokerId, long eventTimestampMs, Optional<CustomMetadata> customMetadata,
+                        RemoteLogSegmentState state, Optional<Uuid> combinedSegmentId, long startFilePosition,
+                        long endFilePosition) {}
+
+    private final Section section;
+    private final Copy copy;
 
     /**
      * Creates an instance with the given metadata of a section.
@@ -81,32 +78,27 @@ public class RemoteWalLogSegmentMetadata extends RemoteLogMetadata {
                                        long startFilePosition,
                                        long endFilePosition) {
         super(brokerId, eventTimestampMs);
-        this.remoteLogSegmentId = Objects.requireNonNull(remoteLogSegmentId, "remoteLogSegmentId can not be null");
+        Objects.requireNonNull(remoteLogSegmentId, "remoteLogSegmentId can not be null");
         if (startOffset < 0) {
             throw new IllegalArgumentException("Unexpected start offset = " + startOffset + ". StartOffset for a "
                     + "remote segment cannot be negative");
         }
-        this.startOffset = startOffset;
         if (endOffset < startOffset) {
             throw new IllegalArgumentException("Unexpected end offset = " + endOffset + ". EndOffset for a remote "
                     + "segment cannot be less than startOffset = " + startOffset);
         }
-        this.endOffset = endOffset;
-        this.maxTimestampMs = maxTimestampMs;
-        this.brokerEpoch = brokerEpoch;
-        this.leaderEpoch = leaderEpoch;
         if (segmentLeaderEpochs == null || segmentLeaderEpochs.isEmpty()) {
             throw new IllegalArgumentException("segmentLeaderEpochs can not be null or empty");
         }
-        this.segmentLeaderEpochs = Collections.unmodifiableNavigableMap(new TreeMap<>(segmentLeaderEpochs));
-        this.logStartOffset = logStartOffset;
-        this.logDirId = Objects.requireNonNull(logDirId, "logDirId can not be null");
-        this.segmentBytes = segmentBytes;
-        this.customMetadata = Objects.requireNonNull(customMetadata, "customMetadata can not be null");
-        this.state = Objects.requireNonNull(state, "state can not be null");
-        this.combinedSegmentId = Objects.requireNonNull(combinedSegmentId, "combinedSegmentId can not be null");
-        this.startFilePosition = startFilePosition;
-        this.endFilePosition = endFilePosition;
+        Objects.requireNonNull(logDirId, "logDirId can not be null");
+        Objects.requireNonNull(customMetadata, "customMetadata can not be null");
+        Objects.requireNonNull(state, "state can not be null");
+        Objects.requireNonNull(combinedSegmentId, "combinedSegmentId can not be null");
+        section = new Section(remoteLogSegmentId, startOffset, endOffset, maxTimestampMs, brokerEpoch, leaderEpoch,
+                Collections.unmodifiableNavigableMap(new TreeMap<>(segmentLeaderEpochs)), logStartOffset, logDirId,
+                segmentBytes);
+        copy = new Copy(brokerId, eventTimestampMs, customMetadata, state, combinedSegmentId, startFilePosition,
+                endFilePosition);
     }
 
     /**
@@ -143,60 +135,40 @@ public class RemoteWalLogSegmentMetadata extends RemoteLogMetadata {
                 RemoteLogSegmentState.COPY_SEGMENT_STARTED, Optional.empty(), -1, -1);
     }
 
-    private RemoteWalLogSegmentMetadata(RemoteWalLogSegmentMetadata section,
-                                        int brokerId,
-                                        long eventTimestampMs,
-                                        Optional<CustomMetadata> customMetadata,
-                                        RemoteLogSegmentState state,
-                                        Uuid combinedSegmentId,
-                                        long startFilePosition,
-                                        long endFilePosition) {
-        super(brokerId, eventTimestampMs);
-        this.remoteLogSegmentId = section.remoteLogSegmentId;
-        this.startOffset = section.startOffset;
-        this.endOffset = section.endOffset;
-        this.maxTimestampMs = section.maxTimestampMs;
-        this.brokerEpoch = section.brokerEpoch;
-        this.leaderEpoch = section.leaderEpoch;
-        this.segmentLeaderEpochs = section.segmentLeaderEpochs;
-        this.logStartOffset = section.logStartOffset;
-        this.logDirId = section.logDirId;
-        this.segmentBytes = section.segmentBytes;
-        this.customMetadata = customMetadata;
-        this.state = state;
-        this.combinedSegmentId = Optional.of(combinedSegmentId);
-        this.startFilePosition = startFilePosition;
-        this.endFilePosition = endFilePosition;
+    private RemoteWalLogSegmentMetadata(Section section, Copy copy) {
+        super(copy.brokerId, copy.eventTimestampMs);
+        this.section = section;
+        this.copy = copy;
     }
 
     /** @return unique id of this section. */
     public RemoteLogSegmentId remoteLogSegmentId() {
-        return remoteLogSegmentId;
+        return section.remoteLogSegmentId;
     }
 
     /** @return Start offset of this section (inclusive). */
     public long startOffset() {
-        return startOffset;
+        return section.startOffset;
     }
 
     /** @return End offset of this section (inclusive). */
     public long endOffset() {
-        return endOffset;
+        return section.endOffset;
     }
 
     /** @return Maximum record timestamp of this section in milliseconds, or -1 if it has none. */
     public long maxTimestampMs() {
-        return maxTimestampMs;
+        return section.maxTimestampMs;
     }
 
     /** @return KRaft epoch of the broker that copied this section. */
     public long brokerEpoch() {
-        return brokerEpoch;
+        return section.brokerEpoch;
     }
 
     /** @return Leader epoch of the partition under which this section was copied. */
     public int leaderEpoch() {
-        return leaderEpoch;
+        return section.leaderEpoch;
     }
 
     /**
@@ -204,44 +176,44 @@ public class RemoteWalLogSegmentMetadata extends RemoteLogMetadata {
      * unmodifiable and not empty.
      */
     public NavigableMap<Integer, Long> segmentLeaderEpochs() {
-        return segmentLeaderEpochs;
+        return section.segmentLeaderEpochs;
     }
 
     /** @return Log start offset of the partition when this section was copied. */
     public long logStartOffset() {
-        return logStartOffset;
+        return section.logStartOffset;
     }
 
     /** @return Id of the log directory that holds the partition. */
     public Uuid logDirId() {
-        return logDirId;
+        return section.logDirId;
     }
 
     /** @return the topic's segment.bytes. */
     public int segmentBytes() {
-        return segmentBytes;
+        return section.segmentBytes;
     }
 
     /** @return Custom metadata of the combined log segment. */
     public Optional<CustomMetadata> customMetadata() {
-        return customMetadata;
+        return copy.customMetadata;
     }
 
     /** @return the state of this section. */
     public RemoteLogSegmentState state() {
-        return state;
+        return copy.state;
     }
 
     /** @return unique id of the combined log segment to which this section belongs. */
     public Optional<Uuid> combinedSegmentId() {
-        return combinedSegmentId;
+        return copy.combinedSegmentId;
     }
 
     /**
      * @return position of this section's first byte in the combined log segment, or -1 if it is not copied yet.
      */
     public long startFilePosition() {
-        return startFilePosition;
+        return copy.startFilePosition;
     }
 
     /**
@@ -249,12 +221,12 @@ public class RemoteWalLogSegmentMetadata extends RemoteLogMetadata {
      * yet.
      */
     public long endFilePosition() {
-        return endFilePosition;
+        return copy.endFilePosition;
     }
 
     @Override
     public TopicIdPartition topicIdPartition() {
-        return remoteLogSegmentId.topicIdPartition();
+        return remoteLogSegmentId().topicIdPartition();
     }
 
     /**
@@ -265,8 +237,8 @@ public class RemoteWalLogSegmentMetadata extends RemoteLogMetadata {
      * @return a new instance that differs from this one in the combined log segment.
      */
     public RemoteWalLogSegmentMetadata createWithUpdate(Uuid combinedSegmentId) {
-        return new RemoteWalLogSegmentMetadata(this, brokerId(), eventTimestampMs(), customMetadata, state,
-                combinedSegmentId, startFilePosition, endFilePosition);
+        return new RemoteWalLogSegmentMetadata(section, new Copy(brokerId(), eventTimestampMs(), customMetadata(),
+                state(), Optional.of(combinedSegmentId), startFilePosition(), endFilePosition()));
     }
 
     /**
@@ -277,69 +249,27 @@ public class RemoteWalLogSegmentMetadata extends RemoteLogMetadata {
      * @return a new instance created by applying the given update on this instance.
      */
     public RemoteWalLogSegmentMetadata createWithUpdate(RemoteWalLogSegmentMetadataUpdate rwlsmUpdate) {
-        if (!remoteLogSegmentId.equals(rwlsmUpdate.remoteLogSegmentId())) {
+        if (!remoteLogSegmentId().equals(rwlsmUpdate.remoteLogSegmentId())) {
             throw new IllegalArgumentException("Given rwlsmUpdate does not have this instance's remoteLogSegmentId.");
         }
-        return new RemoteWalLogSegmentMetadata(this, rwlsmUpdate.brokerId(), rwlsmUpdate.eventTimestampMs(),
-                rwlsmUpdate.customMetadata(), rwlsmUpdate.state(), rwlsmUpdate.combinedSegmentId(),
-                rwlsmUpdate.startFilePosition(), rwlsmUpdate.endFilePosition());
+        return new RemoteWalLogSegmentMetadata(section, new Copy(rwlsmUpdate.brokerId(), rwlsmUpdate.eventTimestampMs(),
+                rwlsmUpdate.customMetadata(), rwlsmUpdate.state(), Optional.of(rwlsmUpdate.combinedSegmentId()),
+                rwlsmUpdate.startFilePosition(), rwlsmUpdate.endFilePosition()));
     }
 
     @Override
     public boolean equals(Object o) {
-        if (this == o) {
-            return true;
-        }
-        if (o == null || getClass() != o.getClass()) {
-            return false;
-        }
-        RemoteWalLogSegmentMetadata that = (RemoteWalLogSegmentMetadata) o;
-        return startOffset == that.startOffset
-                && endOffset == that.endOffset
-                && maxTimestampMs == that.maxTimestampMs
-                && brokerEpoch == that.brokerEpoch
-                && leaderEpoch == that.leaderEpoch
-                && logStartOffset == that.logStartOffset
-                && segmentBytes == that.segmentBytes
-                && startFilePosition == that.startFilePosition
-                && endFilePosition == that.endFilePosition
-                && eventTimestampMs() == that.eventTimestampMs()
-                && brokerId() == that.brokerId()
-                && state == that.state
-                && remoteLogSegmentId.equals(that.remoteLogSegmentId)
-                && segmentLeaderEpochs.equals(that.segmentLeaderEpochs)
-                && logDirId.equals(that.logDirId)
-                && customMetadata.equals(that.customMetadata)
-                && combinedSegmentId.equals(that.combinedSegmentId);
+        return o instanceof RemoteWalLogSegmentMetadata that && getClass() == o.getClass()
+                && section.equals(that.section) && copy.equals(that.copy);
     }
 
     @Override
     public int hashCode() {
-        return Objects.hash(remoteLogSegmentId, startOffset, endOffset, maxTimestampMs, brokerEpoch, leaderEpoch,
-                segmentLeaderEpochs, logStartOffset, logDirId, segmentBytes, customMetadata, state, combinedSegmentId,
-                startFilePosition, endFilePosition, eventTimestampMs(), brokerId());
+        return Objects.hash(section, copy);
     }
 
     @Override
     public String toString() {
-        return "RemoteWalLogSegmentMetadata{" +
-                "remoteLogSegmentId=" + remoteLogSegmentId +
-                ", startOffset=" + startOffset +
-                ", endOffset=" + endOffset +
-                ", maxTimestampMs=" + maxTimestampMs +
-                ", brokerId=" + brokerId() +
-                ", brokerEpoch=" + brokerEpoch +
-                ", eventTimestampMs=" + eventTimestampMs() +
-                ", leaderEpoch=" + leaderEpoch +
-                ", segmentLeaderEpochs=" + segmentLeaderEpochs +
-                ", logStartOffset=" + logStartOffset +
-                ", logDirId=" + logDirId +
-                ", segmentBytes=" + segmentBytes +
-                ", customMetadata=" + customMetadata +
-                ", state=" + state +
-                ", combinedSegmentId=" + combinedSegmentId +
-                ", startFilePosition=" + startFilePosition +
-                ", endFilePosition=" + endFilePosition +
-                '}';
+        return "RemoteWalLogSegmentMetadata{" + section + ", " + copy + "}";
     }
 }

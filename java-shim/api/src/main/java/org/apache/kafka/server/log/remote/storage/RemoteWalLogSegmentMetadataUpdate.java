@@ -14,13 +14,12 @@ import java.util.Optional;
  */
 public class RemoteWalLogSegmentMetadataUpdate extends RemoteLogMetadata {
 
-    private final RemoteLogSegmentId remoteLogSegmentId;
-    private final Optional<CustomMetadata> customMetadata;
-    private final RemoteLogSegmentState state;
-    private final Uuid combinedSegmentId;
-    private final TopicIdPartition combinedCoordinatorTopicPartition;
-    private final long startFilePosition;
-    private final long endFilePosition;
+    private record Fields(RemoteLogSegmentId remoteLogSegmentId, long eventTimestampMs,
+                          Optional<CustomMetadata> customMetadata, RemoteLogSegmentState state, int brokerId,
+                          Uuid combinedSegmentId, TopicIdPartition combinedCoordinatorTopicPartition,
+                          long startFilePosition, long endFilePosition) {}
+
+    private final Fields fields;
 
     /**
      * Creates an instance with the given update of a log segment.
@@ -47,94 +46,68 @@ public class RemoteWalLogSegmentMetadataUpdate extends RemoteLogMetadata {
                                              long startFilePosition,
                                              long endFilePosition) {
         super(brokerId, eventTimestampMs);
-        this.remoteLogSegmentId = Objects.requireNonNull(remoteLogSegmentId, "remoteLogSegmentId can not be null");
-        this.customMetadata = Objects.requireNonNull(customMetadata, "customMetadata can not be null");
-        this.state = Objects.requireNonNull(state, "state can not be null");
-        this.combinedSegmentId = Objects.requireNonNull(combinedSegmentId, "combinedSegmentId can not be null");
-        this.combinedCoordinatorTopicPartition = Objects.requireNonNull(combinedCoordinatorTopicPartition,
-                "combinedCoordinatorTopicPartition can not be null");
-        this.startFilePosition = startFilePosition;
-        this.endFilePosition = endFilePosition;
+        Objects.requireNonNull(remoteLogSegmentId, "remoteLogSegmentId can not be null");
+        Objects.requireNonNull(customMetadata, "customMetadata can not be null");
+        Objects.requireNonNull(state, "state can not be null");
+        Objects.requireNonNull(combinedSegmentId, "combinedSegmentId can not be null");
+        Objects.requireNonNull(combinedCoordinatorTopicPartition, "combinedCoordinatorTopicPartition can not be null");
+        fields = new Fields(remoteLogSegmentId, eventTimestampMs, customMetadata, state, brokerId, combinedSegmentId,
+                combinedCoordinatorTopicPartition, startFilePosition, endFilePosition);
     }
 
     /** @return unique id of the log segment. */
     public RemoteLogSegmentId remoteLogSegmentId() {
-        return remoteLogSegmentId;
+        return fields.remoteLogSegmentId;
     }
 
     /** @return Custom metadata of the combined log segment. */
     public Optional<CustomMetadata> customMetadata() {
-        return customMetadata;
+        return fields.customMetadata;
     }
 
     /** @return the state of the log segment. */
     public RemoteLogSegmentState state() {
-        return state;
+        return fields.state;
     }
 
     /** @return unique id of the combined log segment. */
     public Uuid combinedSegmentId() {
-        return combinedSegmentId;
+        return fields.combinedSegmentId;
     }
 
     /** @return the partition with which the combined log segment's metadata is kept. */
     public TopicIdPartition combinedCoordinatorTopicPartition() {
-        return combinedCoordinatorTopicPartition;
+        return fields.combinedCoordinatorTopicPartition;
     }
 
     /** @return position of the segment's first byte in the combined segment. */
     public long startFilePosition() {
-        return startFilePosition;
+        return fields.startFilePosition;
     }
 
     /** @return position of the segment's last byte in the combined segment, inclusive. */
     public long endFilePosition() {
-        return endFilePosition;
+        return fields.endFilePosition;
     }
 
     @Override
     public TopicIdPartition topicIdPartition() {
-        return remoteLogSegmentId.topicIdPartition();
+        return remoteLogSegmentId().topicIdPartition();
     }
 
     @Override
     public boolean equals(Object o) {
-        if (this == o) {
-            return true;
-        }
-        if (o == null || getClass() != o.getClass()) {
-            return false;
-        }
-        RemoteWalLogSegmentMetadataUpdate that = (RemoteWalLogSegmentMetadataUpdate) o;
-        return remoteLogSegmentId.equals(that.remoteLogSegmentId)
-                && customMetadata.equals(that.customMetadata)
-                && state == that.state
-                && combinedSegmentId.equals(that.combinedSegmentId)
-                && combinedCoordinatorTopicPartition.equals(that.combinedCoordinatorTopicPartition)
-                && startFilePosition == that.startFilePosition
-                && endFilePosition == that.endFilePosition
-                && eventTimestampMs() == that.eventTimestampMs()
-                && brokerId() == that.brokerId();
+        return o instanceof RemoteWalLogSegmentMetadataUpdate that && getClass() == o.getClass()
+                && fields.equals(that.fields);
     }
 
     @Override
     public int hashCode() {
-        return Objects.hash(remoteLogSegmentId, customMetadata, state, combinedSegmentId,
-                combinedCoordinatorTopicPartition, startFilePosition, endFilePosition, eventTimestampMs(), brokerId());
+        return fields.hashCode();
     }
 
     @Override
     public String toString() {
-        return "RemoteWalLogSegmentMetadataUpdate{" +
-                "remoteLogSegmentId=" + remoteLogSegmentId +
-                ", customMetadata=" + customMetadata +
-                ", state=" + state +
-                ", combinedSegmentId=" + combinedSegmentId +
-                ", combinedCoordinatorTopicPartition=" + combinedCoordinatorTopicPartition +
-                ", startFilePosition=" + startFilePosition +
-                ", endFilePosition=" + endFilePosition +
-                ", brokerId=" + brokerId() +
-                ", eventTimestampMs=" + eventTimestampMs() +
-                '}';
+        return "RemoteWalLogSegmentMetadataUpdate{" + fields + "}";
     }
 }
