@@ -5,17 +5,15 @@ import io.walbridge.proto.frame.v1.Entry;
 import io.walbridge.proto.frame.v1.EpochStart;
 import io.walbridge.proto.v1.ListCombinedSegmentsRequest;
 import io.walbridge.proto.v1.ListCombinedSegmentsResponse;
+import io.walbridge.shim.ProtoMapping;
 import io.walbridge.shim.WalClient;
 import org.apache.kafka.common.TopicIdPartition;
-import org.apache.kafka.common.TopicPartition;
-import org.apache.kafka.common.Uuid;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentId;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentMetadata.CustomMetadata;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentState;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
 
-import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -26,10 +24,10 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.stream.Collectors;
 
-/** The WAL entries of one broker, by partition. */
+/** The WAL entries of one broker, by partition name. */
 final class Listing {
     private final Set<String> objects = new HashSet<>();
-    private final Map<TopicPartition, List<RemoteWalLogSegmentMetadata>> entries = new HashMap<>();
+    private final Map<String, List<RemoteWalLogSegmentMetadata>> entries = new HashMap<>();
 
     static Listing of(WalClient client, int brokerId, Duration timeout) throws RemoteStorageException {
         Listing listing = new Listing();
@@ -41,11 +39,11 @@ final class Listing {
         return objects.size();
     }
 
-    Set<TopicPartition> partitions() {
+    Set<String> partitions() {
         return entries.keySet();
     }
 
-    List<RemoteWalLogSegmentMetadata> entries(TopicPartition partition) {
+    List<RemoteWalLogSegmentMetadata> entries(String partition) {
         return entries.getOrDefault(partition, List.of());
     }
 
@@ -59,28 +57,24 @@ final class Listing {
         }
         objects.add(frame.getObject());
         for (Entry entry : frame.getIndex().getEntriesList()) {
-            entries.computeIfAbsent(new TopicPartition(entry.getTopic(), entry.getPartition()), p -> new ArrayList<>())
+            entries.computeIfAbsent(entry.getTopic() + "-" + entry.getPartition(), name -> new ArrayList<>())
                     .add(metadata(frame, entry));
         }
     }
 
     private static RemoteWalLogSegmentMetadata metadata(ListCombinedSegmentsResponse frame, Entry entry) {
-        TopicIdPartition partition = new TopicIdPartition(uuid(entry.getTopicId().asReadOnlyByteBuffer()),
+        TopicIdPartition partition = new TopicIdPartition(ProtoMapping.uuid(entry.getTopicId()),
                 entry.getPartition(), entry.getTopic());
         long position = Integer.toUnsignedLong(entry.getPosition());
         return new RemoteWalLogSegmentMetadata(
-                new RemoteLogSegmentId(partition, uuid(entry.getSegmentId().asReadOnlyByteBuffer())),
+                new RemoteLogSegmentId(partition, ProtoMapping.uuid(entry.getSegmentId())),
                 entry.getBaseOffset(), entry.getLastOffset(), entry.getMaxTimestampMs(),
                 frame.getIndex().getBrokerId(), entry.getBrokerEpoch(), 0, entry.getLeaderEpoch(),
                 entry.getLineageList().stream()
                         .collect(Collectors.toMap(EpochStart::getEpoch, EpochStart::getStartOffset)),
-                entry.getLogStartOffset(), uuid(entry.getLogDirId().asReadOnlyByteBuffer()), entry.getSegmentBytes(),
+                entry.getLogStartOffset(), ProtoMapping.uuid(entry.getLogDirId()), entry.getSegmentBytes(),
                 Optional.of(new CustomMetadata(frame.getExtent().toByteArray())),
                 RemoteLogSegmentState.COPY_SEGMENT_FINISHED, Optional.empty(),
                 position, position + Integer.toUnsignedLong(entry.getLength()) - 1);
-    }
-
-    private static Uuid uuid(ByteBuffer bytes) {
-        return new Uuid(bytes.getLong(), bytes.getLong());
     }
 }

@@ -5,6 +5,7 @@ import org.apache.kafka.common.record.internal.ControlRecordType;
 import org.apache.kafka.common.record.internal.MemoryRecords;
 import org.apache.kafka.common.record.internal.MutableRecordBatch;
 import org.apache.kafka.common.record.internal.Record;
+import org.apache.kafka.common.record.internal.RecordBatch;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
 
@@ -21,21 +22,26 @@ import java.util.Map;
  */
 final class PartitionCheck {
     private final BrokerLog log;
-    private final EntryReader reader;
-    private final Summary summary = new Summary();
+    private final Summary summary;
     private EpochHistory epochHistory;
     /** The first offset not yet covered by an entry. */
     private long covered;
 
-    PartitionCheck(BrokerLog log, EntryReader reader) {
-        this.log = log;
-        this.reader = reader;
-        covered = log.start();
+    /** Reads a complete entry from the WAL. */
+    interface EntryReader {
+        byte[] read(RemoteWalLogSegmentMetadata entry) throws IOException, RemoteStorageException;
     }
 
-    Summary run(List<RemoteWalLogSegmentMetadata> all) throws MismatchException, IOException, RemoteStorageException {
+    PartitionCheck(BrokerLog log, Summary summary) {
+        this.log = log;
+        this.summary = summary;
+        covered = log.start;
+    }
+
+    void run(List<RemoteWalLogSegmentMetadata> all, EntryReader reader)
+            throws MismatchException, IOException, RemoteStorageException {
         List<RemoteWalLogSegmentMetadata> entries = all.stream()
-                .filter(entry -> entry.topicIdPartition().topicId().equals(log.topicId()))
+                .filter(entry -> entry.topicIdPartition().topicId().equals(log.topicId))
                 .sorted(Comparator.comparingLong(RemoteWalLogSegmentMetadata::startOffset)
                         .thenComparingInt(RemoteWalLogSegmentMetadata::leaderEpoch))
                 .toList();
@@ -43,30 +49,29 @@ final class PartitionCheck {
         for (RemoteWalLogSegmentMetadata entry : entries) {
             check(entry, reader.read(entry));
         }
-        if (covered != log.end()) {
-            throw new MismatchException("%s: stored up to offset %d, but the log ends at %d", log, covered, log.end());
+        if (covered != log.end) {
+            throw new MismatchException("%s: stored up to offset %d, but the log ends at %d", log, covered, log.end);
         }
         checkEpochHistory();
-        summary.partition();
-        return summary;
+        summary.add("partitions", 1);
     }
 
     /** Checks that every non-empty epoch has the same start offset in the WAL and the log. */
     private void checkEpochHistory() throws MismatchException {
-        for (Map.Entry<Integer, Long> epoch : log.epochs().entrySet()) {
+        for (Map.Entry<Integer, Long> epoch : log.epochs.entrySet()) {
             long start = epoch.getValue();
             Long stored = epochHistory.start(epoch.getKey());
             // Kafka moves an epoch's start offset when the log start passes it, and also records empty epochs.
-            boolean written = log.epochs().higherEntry(epoch.getKey()) == null ? start < log.end()
-                    : start < log.epochs().higherEntry(epoch.getKey()).getValue();
-            if (written && start > log.start() && (stored == null || stored != start)) {
+            boolean written = log.epochs.higherEntry(epoch.getKey()) == null ? start < log.end
+                    : start < log.epochs.higherEntry(epoch.getKey()).getValue();
+            if (written && start > log.start && (stored == null || stored != start)) {
                 throw new MismatchException("%s: leader epoch %d starts at %s in the WAL, but at %d in the log",
                         log, epoch.getKey(), stored, start);
             }
         }
     }
 
-    private void check(RemoteWalLogSegmentMetadata entry, byte[] stored) throws MismatchException, IOException {
+    private void check(RemoteWalLogSegmentMetadata entry, byte[] stored) throws MismatchException {
         MemoryRecords records = MemoryRecords.readableRecords(ByteBuffer.wrap(stored));
         int epoch = EpochHistory.batchEpoch(entry);
         long next = entry.startOffset();
@@ -79,8 +84,8 @@ final class PartitionCheck {
             }
             next = batch.nextOffset();
             if (!epochHistory.contains(epoch, batch.baseOffset(), batch.lastOffset())) {
-                summary.truncated();
-            } else if (batch.lastOffset() >= log.start()) {
+                summary.add("truncated_batches", 1); // Or its epoch lies below the log start.
+            } else if (batch.lastOffset() >= log.start) {
                 compare(batch);
                 cover(batch);
             }
@@ -89,22 +94,27 @@ final class PartitionCheck {
             throw new MismatchException("%s: entry %d-%d of %d bytes holds whole batches up to offset %d, in %d bytes",
                     log, entry.startOffset(), entry.endOffset(), stored.length, next - 1, records.validBytes());
         }
-        summary.entry(stored.length);
+        summary.add("entries", 1);
+        summary.add("bytes", stored.length);
     }
 
-    private void compare(MutableRecordBatch batch) throws MismatchException, IOException {
-        ByteBuffer stored = ByteBuffer.allocate(batch.sizeInBytes());
-        batch.writeTo(stored);
-        ByteBuffer own = log.batch(batch.baseOffset());
+    private void compare(MutableRecordBatch batch) throws MismatchException {
+        RecordBatch own = log.batches.get(batch.baseOffset());
         if (own == null) {
             throw new MismatchException("wrong records: %s: the batch of offset %d is not in the log", log,
                     batch.baseOffset());
         }
-        int at = stored.flip().mismatch(own);
+        int at = bytes(batch).mismatch(bytes(own));
         if (at >= 0) {
             throw new MismatchException("wrong records: %s: byte %d of the batch of offset %d differs from the log",
                     log, at, batch.baseOffset());
         }
+    }
+
+    private static ByteBuffer bytes(RecordBatch batch) {
+        ByteBuffer bytes = ByteBuffer.allocate(batch.sizeInBytes());
+        batch.writeTo(bytes);
+        return bytes.flip();
     }
 
     /** Validates a batch and counts it, unless an earlier entry held it. */
@@ -115,7 +125,7 @@ final class PartitionCheck {
         if (batch.lastOffset() < covered) {
             return;
         }
-        summary.log(batch.sizeInBytes());
+        summary.add("log_bytes", batch.sizeInBytes());
         batch.ensureValid();
         long n = 0;
         String control = null;
@@ -131,9 +141,13 @@ final class PartitionCheck {
             n++;
         }
         if (control != null) {
-            summary.control(control, n);
+            summary.add("control_records", n);
+            summary.addBatch(control);
         } else {
-            summary.data(batch, n);
+            summary.add("records", n);
+            summary.addBatch(batch.compressionType().name);
+            summary.addBatch(
+                    batch.isTransactional() ? "transactional" : batch.hasProducerId() ? "idempotent" : "plain");
         }
         covered = batch.nextOffset();
     }

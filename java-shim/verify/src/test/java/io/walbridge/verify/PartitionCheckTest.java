@@ -54,10 +54,10 @@ class PartitionCheckTest {
         store(0, 3, 4, batch(3, 0, 2));
         store(1, 5, 5, commit(5, 1));
         Summary summary = check();
-        assertEquals(5, summary.records());
-        assertEquals(1, summary.controlRecords());
-        assertEquals(3, summary.entries());
-        assertEquals(Map.of("gzip", 2L, "plain", 2L, "commit", 1L), summary.batches());
+        assertEquals(5, summary.counts.get("records"));
+        assertEquals(1, summary.counts.get("control_records"));
+        assertEquals(3, summary.counts.get("entries"));
+        assertEquals(Map.of("gzip", 2L, "plain", 2L, "commit", 1L), summary.batches);
     }
 
     @Test
@@ -66,8 +66,8 @@ class PartitionCheckTest {
         store(0, 3, 4, batch(3, 0, 2));
         store(1, 5, 5, commit(5, 1));
         Summary summary = check();
-        assertEquals(5, summary.records());
-        assertEquals(3, summary.entries());
+        assertEquals(5, summary.counts.get("records"));
+        assertEquals(3, summary.counts.get("entries"));
     }
 
     @Test
@@ -75,8 +75,8 @@ class PartitionCheckTest {
         store(0, 0, 7, batch(0, 0, 3), batch(3, 0, 2), batch(5, 0, 3));
         store(1, 5, 5, commit(5, 1));
         Summary summary = check();
-        assertEquals(5, summary.records());
-        assertEquals(1, summary.truncatedBatches());
+        assertEquals(5, summary.counts.get("records"));
+        assertEquals(1, summary.counts.get("truncated_batches"));
     }
 
     @Test
@@ -133,7 +133,7 @@ class PartitionCheckTest {
         logStart = 4;
         store(0, 3, 4, batch(3, 0, 2));
         store(1, 5, 5, commit(5, 1));
-        assertEquals(2, check().records());
+        assertEquals(2, check().counts.get("records"));
         entries.remove(0);
         assertMismatch("offsets 4-4 are not stored");
     }
@@ -144,7 +144,7 @@ class PartitionCheckTest {
         store(0, 0, 2, batch(0, 0, 1), batch(1, 0, 2)); // not the log's batches
         store(0, 3, 4, batch(3, 0, 2));
         store(1, 5, 5, commit(5, 1));
-        assertEquals(2, check().records());
+        assertEquals(2, check().counts.get("records"));
     }
 
     /** The entry was copied by the leader of epoch 1; its batches are of epoch 0. */
@@ -152,7 +152,7 @@ class PartitionCheckTest {
     void acceptsBatchesUploadedByALaterLeader() throws Exception {
         store(1, 0, 4, batch(0, 0, 3), batch(3, 0, 2));
         store(1, 5, 5, commit(5, 1));
-        assertEquals(5, check().records());
+        assertEquals(5, check().counts.get("records"));
     }
 
     @Test
@@ -160,7 +160,7 @@ class PartitionCheckTest {
         store(0, 0, 4, batch(0, 0, 3), batch(3, 0, 2));
         store(1, 5, 5, commit(5, 1));
         entries.add(0, metadata(Uuid.randomUuid(), 9, 0, 2));
-        assertEquals(5, check().records());
+        assertEquals(5, check().counts.get("records"));
     }
 
     @Test
@@ -185,9 +185,9 @@ class PartitionCheckTest {
     }
 
     private Summary check() throws Exception {
-        try (BrokerLog log = new BrokerLog(dir, logStart)) {
-            return new PartitionCheck(log, stored::get).run(entries);
-        }
+        Summary summary = new Summary();
+        new PartitionCheck(new BrokerLog(dir, logStart), summary).run(entries, stored::get);
+        return summary;
     }
 
     private void store(int epoch, long base, long last, ByteBuffer... batches) {
