@@ -15,6 +15,8 @@ import java.util.Comparator;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.NavigableMap;
+import java.util.TreeMap;
 
 /**
  * Reconstructs a partition from its WAL entries, ignoring other topic ids and truncated batches. The result must equal
@@ -23,7 +25,8 @@ import java.util.Map;
 final class PartitionCheck {
     private final BrokerLog log;
     private final Summary summary;
-    private EpochHistory epochHistory;
+    /** The newest entry's leader epoch history, which identifies truncated batches (docs/reference/format.md). */
+    private NavigableMap<Integer, Long> epochHistory;
     /** The first offset not yet covered by an entry. */
     private long covered;
 
@@ -45,7 +48,10 @@ final class PartitionCheck {
                 .sorted(Comparator.comparingLong(RemoteWalLogSegmentMetadata::startOffset)
                         .thenComparingInt(RemoteWalLogSegmentMetadata::leaderEpoch))
                 .toList();
-        epochHistory = EpochHistory.newest(entries);
+        epochHistory = entries.stream()
+                .max(Comparator.comparingInt(RemoteWalLogSegmentMetadata::leaderEpoch)
+                        .thenComparingLong(RemoteWalLogSegmentMetadata::endOffset))
+                .map(RemoteWalLogSegmentMetadata::segmentLeaderEpochs).orElseGet(TreeMap::new);
         for (RemoteWalLogSegmentMetadata entry : entries) {
             check(entry, reader.read(entry));
         }
@@ -60,7 +66,7 @@ final class PartitionCheck {
     private void checkEpochHistory() throws MismatchException {
         for (Map.Entry<Integer, Long> epoch : log.epochs.entrySet()) {
             long start = epoch.getValue();
-            Long stored = epochHistory.start(epoch.getKey());
+            Long stored = epochHistory.get(epoch.getKey());
             // Kafka moves an epoch's start offset when the log start passes it, and also records empty epochs.
             boolean written = log.epochs.higherEntry(epoch.getKey()) == null ? start < log.end
                     : start < log.epochs.higherEntry(epoch.getKey()).getValue();
@@ -73,7 +79,7 @@ final class PartitionCheck {
 
     private void check(RemoteWalLogSegmentMetadata entry, byte[] stored) throws MismatchException {
         MemoryRecords records = MemoryRecords.readableRecords(ByteBuffer.wrap(stored));
-        int epoch = EpochHistory.batchEpoch(entry);
+        int epoch = batchEpoch(entry);
         long next = entry.startOffset();
         for (MutableRecordBatch batch : records.batches()) {
             if (batch.baseOffset() != next || batch.partitionLeaderEpoch() != epoch) {
@@ -83,7 +89,7 @@ final class PartitionCheck {
                         batch.partitionLeaderEpoch());
             }
             next = batch.nextOffset();
-            if (!epochHistory.contains(epoch, batch.baseOffset(), batch.lastOffset())) {
+            if (!isInEpoch(epoch, batch.baseOffset(), batch.lastOffset())) {
                 summary.add("truncated_batches", 1); // Or its epoch lies below the log start.
             } else if (batch.lastOffset() >= log.start) {
                 compare(batch);
@@ -96,6 +102,22 @@ final class PartitionCheck {
         }
         summary.add("entries", 1);
         summary.add("bytes", stored.length);
+    }
+
+    /** Returns the leader epoch of an entry's batches, or -1. */
+    private static int batchEpoch(RemoteWalLogSegmentMetadata entry) {
+        return entry.segmentLeaderEpochs().entrySet().stream()
+                .filter(epoch -> epoch.getValue() <= entry.startOffset())
+                .mapToInt(Map.Entry::getKey).max().orElse(-1);
+    }
+
+    /** Whether the batch lies within its epoch's offset range, and so was not truncated. */
+    private boolean isInEpoch(int epoch, long baseOffset, long lastOffset) {
+        Long start = epochHistory.get(epoch);
+        Map.Entry<Integer, Long> next = epochHistory.higherEntry(epoch);
+        // The first epoch's start moves with the log start, perhaps into a batch.
+        return start != null && (start <= baseOffset || epoch == epochHistory.firstKey() && start <= lastOffset)
+                && (next == null || lastOffset < next.getValue());
     }
 
     private void compare(MutableRecordBatch batch) throws MismatchException {
