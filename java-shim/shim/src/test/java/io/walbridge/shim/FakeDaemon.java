@@ -9,6 +9,7 @@ import io.grpc.Server;
 import io.grpc.ServerCall;
 import io.grpc.ServerCallHandler;
 import io.grpc.ServerInterceptor;
+import io.grpc.Status;
 import io.grpc.StatusRuntimeException;
 import io.grpc.netty.shaded.io.grpc.netty.NettyServerBuilder;
 import io.grpc.netty.shaded.io.netty.channel.Channel;
@@ -42,14 +43,10 @@ import io.walbridge.proto.v1.Source;
 import io.walbridge.proto.v1.WalServiceGrpc;
 
 import java.io.IOException;
-import java.io.OutputStream;
-import java.io.RandomAccessFile;
 import java.io.UncheckedIOException;
-import java.nio.ByteBuffer;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
-import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.Queue;
@@ -139,7 +136,7 @@ final class FakeDaemon implements AutoCloseable {
     }
 
     /** An error as the daemon sends it, with an ErrorInfo. */
-    static StatusRuntimeException error(io.grpc.Status.Code code, String reason, String message) {
+    static StatusRuntimeException error(Status.Code code, String reason, String message) {
         return StatusProto.toStatusRuntimeException(com.google.rpc.Status.newBuilder()
                 .setCode(code.value())
                 .setMessage(message)
@@ -210,7 +207,7 @@ final class FakeDaemon implements AutoCloseable {
             }
             ByteString stored = extents.get(request.getExtent());
             if (stored == null) {
-                responses.onError(error(io.grpc.Status.Code.NOT_FOUND, "NOT_FOUND", "no such object"));
+                responses.onError(error(Status.Code.NOT_FOUND, "NOT_FOUND", "no such object"));
                 return;
             }
             ByteString bytes = range(stored, request.getRange());
@@ -220,7 +217,9 @@ final class FakeDaemon implements AutoCloseable {
             if (faults.longByOne) {
                 bytes = bytes.concat(ByteString.copyFromUtf8("x"));
             }
-            new Chunks(bytes, responses).start();
+            Chunks sender = new Chunks(bytes, responses);
+            responses.setOnReadyHandler(sender::more);
+            sender.more();
         }
 
         @Override
@@ -270,7 +269,7 @@ final class FakeDaemon implements AutoCloseable {
     /** Receives and validates one upload request. */
     private final class Copy implements StreamObserver<CopyLogSegmentDataRequest> {
         private final ServerCallStreamObserver<CopyLogSegmentDataResponse> responses;
-        private final ByteString.Output bytes = ByteString.newOutput();
+        private ByteString sent = ByteString.EMPTY;
         private CopyHeader header;
         private List<Integer> crcs;
 
@@ -292,7 +291,7 @@ final class FakeDaemon implements AutoCloseable {
                     chunks.incrementAndGet();
                     chunkBytes.addAndGet(request.getChunk().size());
                     if (!faults.discard) {
-                        write(bytes, request.getChunk());
+                        sent = sent.concat(request.getChunk());
                     }
                 }
                 case TRAILER -> crcs = request.getTrailer().getCrc32CList();
@@ -310,14 +309,13 @@ final class FakeDaemon implements AutoCloseable {
                 return;
             }
             if (crcs == null) {
-                responses.onError(error(io.grpc.Status.Code.INVALID_ARGUMENT, "INVALID", "no trailer"));
+                responses.onError(error(Status.Code.INVALID_ARGUMENT, "INVALID", "no trailer"));
                 return;
             }
-            ByteString extent = extent();
+            ByteString extent = ByteString.copyFromUtf8("%040d".formatted(extents.size()));
             var response = CopyLogSegmentDataResponse.newBuilder()
                     .setCombinedSegmentId(header.getCombinedSegmentId()).setExtent(extent);
             int position = FIRST_POSITION;
-            ByteString sent = bytes.toByteString();
             ByteString stored = ByteString.EMPTY;
             int at = 0;
             int chunked = 0;
@@ -325,14 +323,14 @@ final class FakeDaemon implements AutoCloseable {
                 Entry entry = header.getEntries(i);
                 if (WalClient.hasSource(header, i)) {
                     if (faults.noFiles) {
-                        responses.onError(error(io.grpc.Status.Code.FAILED_PRECONDITION, "SOURCE", "section " + i));
+                        responses.onError(error(Status.Code.FAILED_PRECONDITION, "SOURCE", "section " + i));
                         return;
                     }
                     stored = stored.concat(read(header.getSources(i), entry.getLength()));
                 } else if (!faults.discard) {
                     ByteString section = sent.substring(at, at + entry.getLength());
                     if (crc(section) != crcs.get(chunked)) {
-                        responses.onError(error(io.grpc.Status.Code.DATA_LOSS, "CHECKSUM", "section " + i));
+                        responses.onError(error(Status.Code.DATA_LOSS, "CHECKSUM", "section " + i));
                         return;
                     }
                     stored = stored.concat(section);
@@ -349,21 +347,12 @@ final class FakeDaemon implements AutoCloseable {
         }
 
         private ByteString read(Source source, int length) {
-            try (var file = new RandomAccessFile(source.getPath(), "r")) {
-                byte[] section = new byte[length];
-                file.seek(source.getPosition());
-                file.readFully(section);
-                return ByteString.copyFrom(section);
+            try {
+                return ByteString.copyFrom(Files.readAllBytes(Path.of(source.getPath())), (int) source.getPosition(),
+                        length);
             } catch (IOException e) {
                 throw new UncheckedIOException(e);
             }
-        }
-
-        private ByteString extent() {
-            byte[] extent = new byte[40];
-            Arrays.fill(extent, (byte) 'e');
-            ByteBuffer.wrap(extent).putLong(extents.size());
-            return ByteString.copyFrom(extent);
         }
     }
 
@@ -378,11 +367,6 @@ final class FakeDaemon implements AutoCloseable {
         Chunks(ByteString bytes, ServerCallStreamObserver<FetchLogSegmentResponse> responses) {
             this.bytes = bytes;
             this.responses = responses;
-        }
-
-        void start() {
-            responses.setOnReadyHandler(this::more);
-            more();
         }
 
         private void more() {
@@ -412,14 +396,6 @@ final class FakeDaemon implements AutoCloseable {
                 done = true;
                 responses.onCompleted();
             }
-        }
-    }
-
-    private static void write(OutputStream target, ByteString bytes) {
-        try {
-            bytes.writeTo(target);
-        } catch (IOException e) {
-            throw new AssertionError(e);
         }
     }
 }

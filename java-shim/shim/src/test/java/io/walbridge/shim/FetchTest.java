@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.shim;
 
+import static io.walbridge.shim.Fixture.assertThrowsWith;
 import static org.junit.jupiter.api.Assertions.assertArrayEquals;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertInstanceOf;
@@ -15,10 +16,8 @@ import io.walbridge.proto.v1.EntryRange;
 import io.walbridge.proto.v1.ListCombinedSegmentsRequest;
 import org.apache.kafka.server.log.remote.storage.RemoteResourceNotFoundException;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
-import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.Timeout;
 
 import java.io.ByteArrayOutputStream;
 import java.io.IOException;
@@ -27,26 +26,18 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
-import java.util.concurrent.TimeUnit;
 
-@Timeout(60)
 class FetchTest extends DaemonTest {
 
     private static final ByteString EXTENT = ByteString.copyFromUtf8("extent");
     private static final int SIZE = 3_000_000;
+    private static final EntryRange WHOLE = range(0, SIZE, 0, SIZE - 1);
 
-    private WalClient client;
     private final byte[] bytes = Fixture.bytes(SIZE);
 
     @BeforeEach
-    void connect() {
+    void store() {
         daemon.extents.put(EXTENT, ByteString.copyFrom(bytes));
-        client = Fixture.client(daemon.socket);
-    }
-
-    @AfterEach
-    void disconnect() {
-        client.close();
     }
 
     @Test
@@ -59,8 +50,7 @@ class FetchTest extends DaemonTest {
     @Test
     void wrongChecksumOfTheFirstChunkFailsTheFetch() {
         daemon.faults.wrongCrc = true;
-        var e = assertThrows(RemoteStorageException.class, () -> client.fetch(EXTENT, whole()));
-        assertTrue(e.getMessage().contains("CRC-32C mismatch"), e.getMessage());
+        assertThrowsWith(RemoteStorageException.class, "CRC-32C mismatch", () -> client.fetch(EXTENT, WHOLE));
     }
 
     @Test
@@ -91,8 +81,7 @@ class FetchTest extends DaemonTest {
 
     @Test
     void timesOutIfTheDaemonHangs() throws Exception {
-        client.close();
-        client = Fixture.client(daemon.socket, "fetch.timeout.ms", 500);
+        configure("fetch.timeout.ms", 500);
         daemon.faults.hang = true;
         daemon.faults.from = 2;
         assertFails("DEADLINE_EXCEEDED", 20_000);
@@ -100,17 +89,16 @@ class FetchTest extends DaemonTest {
 
     @Test
     void notFoundFailsBeforeThereIsAStream() {
-        var e = assertThrows(RemoteResourceNotFoundException.class,
-                () -> client.fetch(ByteString.copyFromUtf8("other"), whole()));
-        assertTrue(e.getMessage().contains("NOT_FOUND (NOT_FOUND): no such object"), e.getMessage());
+        assertThrowsWith(RemoteResourceNotFoundException.class, "NOT_FOUND (NOT_FOUND): no such object",
+                () -> client.fetch(ByteString.copyFromUtf8("other"), WHOLE));
     }
 
     @Test
     void closeCancelsAtOnce() throws Exception {
-        InputStream stream = client.fetch(EXTENT, whole());
+        InputStream stream = client.fetch(EXTENT, WHOLE);
         assertEquals(bytes[0] & 0xff, stream.read());
         stream.close();
-        assertTrue(daemon.cancelled.await(30, TimeUnit.SECONDS), "the call was not cancelled");
+        assertCancelled();
         assertThrows(IOException.class, stream::read);
         stream.close();
         assertTrue(daemon.bytesSent.get() < SIZE, "sent: " + daemon.bytesSent);
@@ -118,13 +106,11 @@ class FetchTest extends DaemonTest {
 
     @Test
     void abandonedStreamTimesOut() throws Exception {
-        client.close();
-        client = Fixture.client(daemon.socket, "fetch.timeout.ms", 3_000);
+        configure("fetch.timeout.ms", 3_000);
         client.status(Duration.ofSeconds(30)); // Connect before the deadline starts.
-        InputStream stream = client.fetch(EXTENT, whole());
-        assertTrue(daemon.cancelled.await(30, TimeUnit.SECONDS), "the call was not cancelled");
-        var e = assertThrows(IOException.class, stream::readAllBytes);
-        assertTrue(e.getMessage().contains("DEADLINE_EXCEEDED"), e.getMessage());
+        InputStream stream = client.fetch(EXTENT, WHOLE);
+        assertCancelled();
+        assertThrowsWith(IOException.class, "DEADLINE_EXCEEDED", stream::readAllBytes);
     }
 
     @Test
@@ -160,7 +146,7 @@ class FetchTest extends DaemonTest {
     private void assertFails(String how, int bytesBefore) throws Exception {
         ByteArrayOutputStream got = new ByteArrayOutputStream();
         RemoteStorageException failure;
-        try (InputStream stream = client.fetch(EXTENT, whole())) {
+        try (InputStream stream = client.fetch(EXTENT, WHOLE)) {
             IOException e = assertThrows(IOException.class, () -> stream.transferTo(got));
             failure = assertInstanceOf(RemoteStorageException.class, e.getCause());
             assertThrows(IOException.class, stream::read, "a read after the error must not return EOF");
@@ -180,10 +166,6 @@ class FetchTest extends DaemonTest {
             Thread.sleep(200);
         }
         return before;
-    }
-
-    private static EntryRange whole() {
-        return range(0, SIZE, 0, SIZE - 1);
     }
 
     private static EntryRange range(int position, int length, long start, long end) {

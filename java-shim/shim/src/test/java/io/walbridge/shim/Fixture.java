@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.shim;
 
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
 import org.apache.kafka.common.TopicIdPartition;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.Uuid;
@@ -10,6 +13,7 @@ import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMet
 import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMetadataUpdate;
 import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
 import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadataUpdate;
+import org.junit.jupiter.api.function.Executable;
 
 import java.nio.file.Path;
 import java.util.ArrayList;
@@ -23,16 +27,8 @@ import java.util.TreeMap;
 final class Fixture {
 
     static final int BROKER = 3;
-    static final long SEED = seed();
 
     private Fixture() {
-    }
-
-    /** A manager that connects to {@code socket}; {@code settings} are pairs of key and value. */
-    static GrpcRemoteWalStorageManager manager(Path socket, Object... settings) {
-        GrpcRemoteWalStorageManager manager = new GrpcRemoteWalStorageManager();
-        manager.configure(settings(socket, settings));
-        return manager;
     }
 
     static WalClient client(Path socket, Object... settings) {
@@ -53,7 +49,7 @@ final class Fixture {
 
     static byte[] bytes(int size) {
         byte[] bytes = new byte[size];
-        new Random(SEED + size).nextBytes(bytes);
+        new Random(size).nextBytes(bytes);
         return bytes;
     }
 
@@ -93,10 +89,8 @@ final class Fixture {
         return copied;
     }
 
-    private static long seed() {
-        String given = System.getenv("WALBRIDGE_SEED");
-        long seed = given == null || given.isEmpty() ? System.nanoTime() : Long.parseUnsignedLong(given);
-        System.out.println("WALBRIDGE_SEED=" + seed);
-        return seed;
+    static void assertThrowsWith(Class<? extends Throwable> type, String messagePart, Executable action) {
+        String message = assertThrows(type, action).getMessage();
+        assertTrue(message.contains(messagePart), message);
     }
 }

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.shim;
 
+import static io.walbridge.shim.Fixture.assertThrowsWith;
 import static org.junit.jupiter.api.Assertions.assertEquals;
-import static org.junit.jupiter.api.Assertions.assertThrows;
-import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import org.apache.kafka.common.config.ConfigException;
 import org.junit.jupiter.api.Test;
@@ -51,7 +50,7 @@ class GrpcRemoteWalStorageManagerConfigTest {
         "unix:///0123456789012345678901234567890123456789012345678901234567890123456789012345678901234567890123456789"
                 + "01234567"})
     void invalidTargets(String target) {
-        assertRejected(Map.of("target", target), "target");
+        assertThrowsWith(ConfigException.class, "target", () -> config(Map.of("target", target)));
     }
 
     @ParameterizedTest
@@ -70,7 +69,7 @@ class GrpcRemoteWalStorageManagerConfigTest {
         "copy.timeout, 5",
     })
     void invalidValuesAreNamed(String key, String value) {
-        assertRejected(Map.of(key, value), key);
+        assertThrowsWith(ConfigException.class, key, () -> config(Map.of(key, value)));
     }
 
     @ParameterizedTest
@@ -78,13 +77,7 @@ class GrpcRemoteWalStorageManagerConfigTest {
     void identityIsRequired(String key) {
         Map<String, Object> settings = new HashMap<>(Map.of("cluster.id", "c", "broker.id", 1));
         settings.remove(key);
-        var e = assertThrows(ConfigException.class, () -> new GrpcRemoteWalStorageManagerConfig(settings));
-        assertTrue(e.getMessage().contains(key), e.getMessage());
-    }
-
-    private static void assertRejected(Map<String, String> settings, String key) {
-        var e = assertThrows(ConfigException.class, () -> config(settings));
-        assertTrue(e.getMessage().contains(key), e.getMessage());
+        assertThrowsWith(ConfigException.class, key, () -> new GrpcRemoteWalStorageManagerConfig(settings));
     }
 
     private static GrpcRemoteWalStorageManagerConfig config(Map<String, String> settings) {

@@ -6,109 +6,72 @@ import static org.junit.jupiter.api.Assertions.assertInstanceOf;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import com.google.protobuf.ByteString;
-import io.walbridge.proto.v1.EntryLocation;
-import io.walbridge.proto.v1.EntryRange;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.function.Executable;
 
 import java.io.IOException;
 import java.io.InputStream;
 import java.io.InterruptedIOException;
 import java.nio.channels.FileChannel;
 import java.time.Duration;
-import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.FutureTask;
 import java.util.concurrent.TimeUnit;
+import java.util.function.BooleanSupplier;
 
-@Timeout(60)
 class InterruptTest extends DaemonTest {
 
     @Test
     void copyIsCancelledAndTheFlagKept() throws Exception {
         daemon.faults.hang = true;
-        var segments = Fixture.segments(1);
-        try (var manager = Fixture.manager(daemon.socket)) {
-            var result = new CompletableFuture<Exception>();
-            Thread copy = thread(result, () -> manager.copyLogSegmentData(Fixture.combined(segments),
-                    TestRecords.list(TestRecords.inMemory(new byte[10])), segments));
-            while (daemon.lastHeader == null) {
-                Thread.sleep(1);
-            }
-            copy.interrupt();
-            Exception e = result.get(30, TimeUnit.SECONDS);
-            assertEquals(RemoteStorageException.class, e.getClass());
-            assertTrue(e.getMessage().endsWith("interrupted"), e.getMessage());
-            assertTrue(daemon.cancelled.await(30, TimeUnit.SECONDS), "the call was not cancelled");
-        }
+        Exception e = interrupt(this::copySmall, () -> daemon.lastHeader != null);
+        assertEquals(RemoteStorageException.class, e.getClass());
+        assertTrue(e.getMessage().endsWith("interrupted"), e.getMessage());
+        assertCancelled();
     }
 
     @Test
     void interruptDoesNotCloseTheBrokersFile() throws Exception {
         daemon.faults.discard = true;
-        Object records = TestRecords.inFile(TestRecords.sparse(dir.resolve("log").toFile(), 1 << 30));
-        var segments = Fixture.segments(1);
-        try (var manager = Fixture.manager(daemon.socket)) {
-            var result = new CompletableFuture<Exception>();
-            Thread copy = thread(result, () -> manager.copyLogSegmentData(Fixture.combined(segments),
-                    TestRecords.list(records)));
-            while (daemon.chunks.get() < 20) {
-                Thread.sleep(1);
-            }
-            copy.interrupt();
-            assertEquals(RemoteStorageException.class, result.get(30, TimeUnit.SECONDS).getClass());
-        }
+        Object records = TestRecords.sparse(dir.resolve("log"), 1 << 30);
+        Exception e = interrupt(() -> copyWithKipMethod(records), () -> daemon.chunks.get() >= 20);
+        assertEquals(RemoteStorageException.class, e.getClass());
         var channel = (FileChannel) records.getClass().getMethod("channel").invoke(records);
         assertTrue(channel.isOpen(), "the interrupt closed the segment's FileChannel");
     }
 
     @Test
     void fetchIsCancelledAndTheFlagKept() throws Exception {
-        ByteString extent = ByteString.copyFromUtf8("e");
-        daemon.extents.put(extent, ByteString.copyFrom(new byte[100_000]));
+        var segment = copy(TestRecords.inMemory(new byte[100_000])).get(0);
         daemon.faults.hang = true;
         daemon.faults.from = 1;
-        var range = EntryRange.newBuilder().setEntry(EntryLocation.newBuilder().setLength(100_000))
-                .setEndPosition(99_999).build();
-        try (var client = Fixture.client(daemon.socket); InputStream stream = client.fetch(extent, range)) {
-            var result = new CompletableFuture<Exception>();
-            Thread reader = thread(result, stream::readAllBytes);
-            reader.interrupt();
-            Exception e = result.get(30, TimeUnit.SECONDS);
-            assertInstanceOf(InterruptedIOException.class, e);
-            assertTrue(daemon.cancelled.await(30, TimeUnit.SECONDS), "the call was not cancelled");
+        try (InputStream stream = manager.fetchLogSegment(segment, 0, 99_999)) {
+            assertInstanceOf(InterruptedIOException.class, interrupt(stream::readAllBytes, () -> true));
+            assertCancelled();
             assertThrows(IOException.class, stream::read);
         }
     }
 
     @Test
     void interruptBeforeTheCallFailsIt() throws Exception {
-        try (var client = Fixture.client(daemon.socket)) {
-            Thread.currentThread().interrupt();
-            assertThrows(RemoteStorageException.class, () -> client.status(Duration.ofSeconds(5)));
+        Thread.currentThread().interrupt();
+        assertThrows(RemoteStorageException.class, () -> client.status(Duration.ofSeconds(5)));
+        assertTrue(Thread.interrupted(), "the interrupt flag was cleared");
+    }
+
+    /** Runs the action on a new thread, interrupts it once it is ready, and returns its exception. */
+    private static Exception interrupt(Executable action, BooleanSupplier isReady) throws Exception {
+        var result = new FutureTask<>(() -> {
+            Exception e = assertThrows(Exception.class, action, "the action was not interrupted");
             assertTrue(Thread.interrupted(), "the interrupt flag was cleared");
-        }
-    }
-
-    private interface Action {
-        void run() throws Exception;
-    }
-
-    /** Runs the action on a new thread. {@code result} gets its exception, or fails if the interrupt flag is clear. */
-    private static Thread thread(CompletableFuture<Exception> result, Action action) {
-        Thread thread = new Thread(() -> {
-            try {
-                action.run();
-                result.completeExceptionally(new AssertionError("the action was not interrupted"));
-            } catch (Exception e) {
-                if (Thread.currentThread().isInterrupted()) {
-                    result.complete(e);
-                } else {
-                    result.completeExceptionally(new AssertionError("the interrupt flag was cleared", e));
-                }
-            }
+            return e;
         });
+        Thread thread = new Thread(result);
         thread.start();
-        return thread;
+        while (!isReady.getAsBoolean()) {
+            Thread.sleep(1);
+        }
+        thread.interrupt();
+        return result.get(30, TimeUnit.SECONDS);
     }
 }

@@ -15,10 +15,13 @@ import io.grpc.stub.StreamObserver;
 import io.walbridge.proto.v1.BrokerIdentity;
 import io.walbridge.proto.v1.SessionRequest;
 import io.walbridge.proto.v1.SessionResponse;
+import org.junit.jupiter.api.AutoClose;
+import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
+import java.io.IOException;
 import java.net.StandardProtocolFamily;
 import java.net.UnixDomainSocketAddress;
 import java.nio.ByteBuffer;
@@ -35,52 +38,51 @@ class RelayClientTest {
 
     @TempDir
     Path dir;
+    /** A socket that never responds. The kernel still accepts connections for a frozen process. */
+    @AutoClose
+    ServerSocketChannel server;
+    String target;
 
-    /** The kernel still accepts connections for a frozen process. */
+    @BeforeEach
+    void listen() throws IOException {
+        server = ServerSocketChannel.open(StandardProtocolFamily.UNIX);
+        server.bind(UnixDomainSocketAddress.of(dir.resolve("s")));
+        target = "unix://" + dir.resolve("s");
+    }
+
     @Test
     void hungDaemonBlocksNeitherConnectNorClose() throws Exception {
-        Path socket = dir.resolve("s");
-        try (var hung = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
-            hung.bind(UnixDomainSocketAddress.of(socket));
-            RelayClient client = new RelayClient("unix://" + socket, BROKER, "");
-            assertTrue(client.socketExists());
-            var requests = (ClientCallStreamObserver<SessionRequest>) client.session(new Ignored());
-            requests.onNext(SessionRequest.getDefaultInstance());
-            var timeout = assertThrows(StatusRuntimeException.class,
-                    () -> client.connect(1, Duration.ofMillis(50)));
-            assertEquals(Status.Code.DEADLINE_EXCEEDED, timeout.getStatus().getCode());
-            requests.cancel("the test ends", null);
-            boolean soak = "soak".equals(System.getenv("WALBRIDGE_TIER"));
-            assertTimeout(Duration.ofSeconds(soak ? 3 : 30), client::close);
-        }
+        RelayClient client = new RelayClient(target, BROKER, "");
+        assertTrue(client.socketExists());
+        var requests = (ClientCallStreamObserver<SessionRequest>) client.session(new Ignored());
+        requests.onNext(SessionRequest.getDefaultInstance());
+        var timeout = assertThrows(StatusRuntimeException.class,
+                () -> client.connect(1, Duration.ofMillis(50)));
+        assertEquals(Status.Code.DEADLINE_EXCEEDED, timeout.getStatus().getCode());
+        requests.cancel("the test ends", null);
+        boolean soak = "soak".equals(System.getenv("WALBRIDGE_TIER"));
+        assertTimeout(Duration.ofSeconds(soak ? 3 : 30), client::close);
     }
 
     /** A gRPC callback may call disconnect while close is waiting for that callback. */
     @Test
     void disconnectDoesNotWaitForClose() throws Exception {
-        Path socket = dir.resolve("s");
-        try (var hung = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
-            hung.bind(UnixDomainSocketAddress.of(socket));
-            RelayClient client = new RelayClient("unix://" + socket, BROKER, "");
-            var requests = (ClientCallStreamObserver<SessionRequest>) client.session(new Ignored());
-            synchronized (client) { // The lock that close holds.
-                assertTimeoutPreemptively(Duration.ofSeconds(20), client::disconnect);
-            }
-            requests.cancel("the test ends", null);
-            client.close();
+        RelayClient client = new RelayClient(target, BROKER, "");
+        var requests = (ClientCallStreamObserver<SessionRequest>) client.session(new Ignored());
+        synchronized (client) { // The lock that close holds.
+            assertTimeoutPreemptively(Duration.ofSeconds(20), client::disconnect);
         }
+        requests.cancel("the test ends", null);
+        client.close();
     }
 
     @Test
     void sendsNothingToAnUntrustedUser() throws Exception {
-        Path socket = dir.resolve("s");
-        try (var impostor = ServerSocketChannel.open(StandardProtocolFamily.UNIX);
-                var client = new RelayClient("unix://" + socket, BROKER, user -> false)) {
-            impostor.bind(UnixDomainSocketAddress.of(socket));
+        try (var client = new RelayClient(target, BROKER, user -> false)) {
             var rejected = assertThrows(StatusRuntimeException.class, () -> client.connect(1, Duration.ofSeconds(20)));
             assertEquals(Status.Code.UNAVAILABLE, rejected.getStatus().getCode());
             assertTrue(rejected.getCause().getMessage().contains(RelayClient.DAEMON_USER), rejected.toString());
-            try (var connection = impostor.accept()) {
+            try (var connection = server.accept()) {
                 assertEquals(-1, connection.read(ByteBuffer.allocate(1)));
             }
         }

@@ -7,6 +7,7 @@ import java.io.File;
 import java.io.IOException;
 import java.io.RandomAccessFile;
 import java.nio.ByteBuffer;
+import java.nio.file.Path;
 import java.util.List;
 
 /** The running Kafka's records, made without naming their package, which Kafka 4.3 changed. */
@@ -20,20 +21,20 @@ final class TestRecords {
                 .invoke(null, ByteBuffer.wrap(bytes));
     }
 
-    static Object inFile(File file) throws ReflectiveOperationException {
-        return type("FileRecords").getMethod("open", File.class).invoke(null, file);
+    static Object inFile(Path file) throws ReflectiveOperationException {
+        return type("FileRecords").getMethod("open", File.class).invoke(null, file.toFile());
     }
 
     static Object slice(Object fileRecords, int position, int size) throws ReflectiveOperationException {
         return fileRecords.getClass().getMethod("slice", int.class, int.class).invoke(fileRecords, position, size);
     }
 
-    /** A file of zeros that takes no space. */
-    static File sparse(File file, long size) throws IOException {
-        try (RandomAccessFile f = new RandomAccessFile(file, "rw")) {
+    /** FileRecords of zeros that take no space. */
+    static Object sparse(Path file, long size) throws IOException, ReflectiveOperationException {
+        try (RandomAccessFile f = new RandomAccessFile(file.toFile(), "rw")) {
             f.setLength(size);
         }
-        return file;
+        return inFile(file);
     }
 
     @SuppressWarnings("unchecked")
