@@ -40,56 +40,32 @@ final class BrokerRecords {
      * @throws IllegalArgumentException unless they are MemoryRecords or FileRecords
      */
     static Section section(Object records, FileReads reads) {
-        if (MEMORY.isInstance(records)) {
-            return Section.of(buffer(records));
-        }
-        if (FILE.isInstance(records)) {
-            return new FileSection(records, size(records), reads);
+        try {
+            if (MEMORY.isInstance(records)) {
+                return Section.of((ByteBuffer) MEMORY_BUFFER.invokeExact(records));
+            }
+            if (FILE.isInstance(records)) {
+                return new FileSection(records, (int) FILE_SIZE.invokeExact(records), source(records), reads);
+            }
+        } catch (Throwable e) {
+            throw unexpected(e);
         }
         throw new IllegalArgumentException("cannot copy records of class "
                 + (records == null ? "null" : records.getClass().getName()));
     }
 
-    private record FileSection(Object records, int sizeInBytes, FileReads reads) implements Section {
-        @Override
-        public Source source() {
-            return BrokerRecords.source(records);
-        }
-
+    private record FileSection(Object records, int sizeInBytes, Source source, FileReads reads) implements Section {
         @Override
         public ByteBuffer read(int position, int length) throws IOException, InterruptedException {
             return reads.call(() -> readInto(records, position, length));
         }
     }
 
-    private static ByteBuffer buffer(Object memoryRecords) {
-        try {
-            return (ByteBuffer) MEMORY_BUFFER.invokeExact(memoryRecords);
-        } catch (Throwable e) {
-            throw unexpected(e);
-        }
-    }
-
-    private static int size(Object fileRecords) {
-        try {
-            return (int) FILE_SIZE.invokeExact(fileRecords);
-        } catch (Throwable e) {
-            throw unexpected(e);
-        }
-    }
-
-    private static Source source(Object fileRecords) {
-        if (FILE_START == null) {
-            return Source.getDefaultInstance();
-        }
-        try {
-            return Source.newBuilder()
-                    .setPath(((File) FILE_FILE.invokeExact(fileRecords)).getAbsolutePath())
-                    .setPosition((int) FILE_START.invokeExact(fileRecords))
-                    .build();
-        } catch (Throwable e) {
-            throw unexpected(e);
-        }
+    private static Source source(Object fileRecords) throws Throwable {
+        return FILE_START == null ? Source.getDefaultInstance() : Source.newBuilder()
+                .setPath(((File) FILE_FILE.invokeExact(fileRecords)).getAbsolutePath())
+                .setPosition((int) FILE_START.invokeExact(fileRecords))
+                .build();
     }
 
     private static ByteBuffer readInto(Object fileRecords, int position, int length) throws IOException {

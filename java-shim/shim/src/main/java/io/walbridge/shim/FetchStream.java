@@ -34,11 +34,6 @@ final class FetchStream extends InputStream {
         this.missing = length;
     }
 
-    /** Waits for the first chunk, so that early errors are thrown before the stream is returned. */
-    void awaitFirst() throws RemoteStorageException {
-        nextChunk();
-    }
-
     @Override
     public int read() throws IOException {
         return fill() ? chunk.get() & 0xff : -1;
@@ -87,7 +82,8 @@ final class FetchStream extends InputStream {
         return chunk.hasRemaining();
     }
 
-    private void nextChunk() throws RemoteStorageException {
+    /** Waits for the next chunk or EOF. */
+    void nextChunk() throws RemoteStorageException {
         if (failure == null) {
             failure = receive();
         }

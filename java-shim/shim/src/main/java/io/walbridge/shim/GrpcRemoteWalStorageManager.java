@@ -76,7 +76,7 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
         List<Entry> entries = new ArrayList<>(sections.size());
         for (int i = 0; i < sections.size(); i++) {
             var id = combined.remoteLogSegmentMetadataEntries().get(i).remoteLogSegmentId();
-            entries.add(ProtoMapping.entry(id, sections.get(i).sizeInBytes()));
+            entries.add(ProtoMapping.entry(id, sections.get(i).sizeInBytes()).build());
         }
         return copy(combined, entries, sections, List.of());
     }
@@ -166,14 +166,8 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
         if (!client.isLocal()) {
             return List.of();
         }
-        List<Source> sources = new ArrayList<>(sections.size());
-        boolean any = false;
-        for (Section section : sections) {
-            Source source = section.source();
-            sources.add(source);
-            any |= !source.getPath().isEmpty();
-        }
-        return any ? sources : List.of();
+        List<Source> sources = sections.stream().map(Section::source).toList();
+        return sources.stream().allMatch(source -> source.getPath().isEmpty()) ? List.of() : sources;
     }
 
     private RemoteWalCombinedLogSegmentMetadataUpdate copy(RemoteWalCombinedLogSegmentMetadata combined,

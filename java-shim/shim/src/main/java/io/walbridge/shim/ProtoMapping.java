@@ -33,13 +33,19 @@ public final class ProtoMapping {
     }
 
     /** Builds an entry without restore metadata. */
-    static Entry entry(RemoteLogSegmentId id, int length) {
-        return baseEntry(id, length).build();
+    static Entry.Builder entry(RemoteLogSegmentId id, int length) {
+        TopicIdPartition partition = id.topicIdPartition();
+        return Entry.newBuilder()
+                .setTopicId(bytes(partition.topicId()))
+                .setTopic(partition.topic())
+                .setPartition(partition.partition())
+                .setSegmentId(bytes(id.id()))
+                .setLength(length);
     }
 
     /** Builds a restorable entry. */
     static Entry entry(RemoteWalLogSegmentMetadata segment, int length, boolean replicated) {
-        Entry.Builder entry = baseEntry(segment.remoteLogSegmentId(), length)
+        Entry.Builder entry = entry(segment.remoteLogSegmentId(), length)
                 .setRestorable(true)
                 .setReplicated(replicated)
                 .setBrokerEpoch(segment.brokerEpoch())
@@ -74,6 +80,22 @@ public final class ProtoMapping {
                 .setBaseOffset(segment.startOffset())
                 .setLastOffset(segment.endOffset())
                 .build();
+    }
+
+    /**
+     * Returns the length of a range. Its end is inclusive and is clamped to the entry.
+     *
+     * @throws IllegalArgumentException if the range is negative, inverted or starts beyond the entry
+     */
+    static int length(EntryRange range) {
+        long entry = Integer.toUnsignedLong(range.getEntry().getLength());
+        long start = range.getStartPosition();
+        long end = Math.min(range.getEndPosition(), entry - 1);
+        if (start < 0 || end < start) {
+            throw new IllegalArgumentException("invalid range " + start + " to " + range.getEndPosition()
+                    + " in an entry of " + entry + " bytes");
+        }
+        return Math.toIntExact(end - start + 1);
     }
 
     /** Validates and converts a response. The extent becomes the custom metadata. */
@@ -121,16 +143,6 @@ public final class ProtoMapping {
         }
         ByteBuffer buffer = bytes.asReadOnlyByteBuffer();
         return new Uuid(buffer.getLong(), buffer.getLong());
-    }
-
-    private static Entry.Builder baseEntry(RemoteLogSegmentId id, int length) {
-        TopicIdPartition partition = id.topicIdPartition();
-        return Entry.newBuilder()
-                .setTopicId(bytes(partition.topicId()))
-                .setTopic(partition.topic())
-                .setPartition(partition.partition())
-                .setSegmentId(bytes(id.id()))
-                .setLength(length);
     }
 
     private static int unsigned(long value, RemoteWalLogSegmentMetadata segment) throws RemoteStorageException {

@@ -10,20 +10,11 @@ import io.grpc.protobuf.StatusProto;
 import org.apache.kafka.server.log.remote.storage.RemoteResourceNotFoundException;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 
-import java.lang.invoke.MethodHandle;
-import java.lang.invoke.MethodHandles;
-import java.lang.invoke.MethodType;
-
 /**
  * Maps gRPC statuses to Kafka's exceptions. Messages have the form {@code operation: code (reason): description}, where
  * the optional reason comes from {@code google.rpc.ErrorInfo}; see wal.proto.
  */
 final class StatusMapping {
-
-    private static final String STORAGE_PACKAGE = RemoteStorageException.class.getPackageName();
-
-    /** {@code (String, Throwable)}: RetriableRemoteStorageException, or its superclass before Kafka 4.2. */
-    private static final MethodHandle RETRIABLE = retriable();
 
     /** The daemon cannot read a section's file or found different content. Sending the bytes may succeed. */
     private static final String SOURCE = "SOURCE";
@@ -86,28 +77,14 @@ final class StatusMapping {
         return "";
     }
 
+    /** Returns a RetriableRemoteStorageException, or its superclass before Kafka 4.2. */
     private static RemoteStorageException retriable(String message, Throwable cause) {
         try {
-            return (RemoteStorageException) RETRIABLE.invokeExact(message, cause);
-        } catch (Throwable e) {
-            throw new IllegalStateException(e);
-        }
-    }
-
-    private static MethodHandle retriable() {
-        Class<?> type;
-        try {
-            type = Class.forName(STORAGE_PACKAGE + ".RetriableRemoteStorageException", true,
-                    StatusMapping.class.getClassLoader());
-        } catch (ClassNotFoundException before42) {
-            type = RemoteStorageException.class;
-        }
-        try {
-            return MethodHandles.publicLookup()
-                    .findConstructor(type, MethodType.methodType(void.class, String.class, Throwable.class))
-                    .asType(MethodType.methodType(RemoteStorageException.class, String.class, Throwable.class));
-        } catch (ReflectiveOperationException e) {
-            throw new LinkageError("unsupported Kafka version: " + type.getName() + " differs from 4.0 to 4.4", e);
+            return Class.forName(RemoteStorageException.class.getPackageName() + ".RetriableRemoteStorageException")
+                    .asSubclass(RemoteStorageException.class).getConstructor(String.class, Throwable.class)
+                    .newInstance(message, cause);
+        } catch (ReflectiveOperationException before42) {
+            return new RemoteStorageException(message, cause);
         }
     }
 }

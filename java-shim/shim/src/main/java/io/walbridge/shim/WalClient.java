@@ -54,11 +54,7 @@ public final class WalClient implements AutoCloseable {
 
     private final String daemon;
     private final WalChannel channel;
-    private final Duration copyTimeout;
-    private final Duration fetchTimeout;
-    private final int chunkBytes;
-    private final int maxMessageBytes;
-    private final double traceSample;
+    private final GrpcRemoteWalStorageManagerConfig config;
     private final boolean local;
     private final AtomicLong sourceErrorLoggedAt = new AtomicLong(System.nanoTime() - SOURCE_LOG_PERIOD.toNanos());
 
@@ -67,11 +63,7 @@ public final class WalClient implements AutoCloseable {
         daemon = "daemon at " + config.target();
         channel = new WalChannel(config.target(), config.broker(), user -> true, config.maxMessageBytes(),
                 "walbridge-io");
-        copyTimeout = config.copyTimeout();
-        fetchTimeout = config.fetchTimeout();
-        chunkBytes = config.chunkBytes();
-        maxMessageBytes = config.maxMessageBytes();
-        traceSample = config.traceSample();
+        this.config = config;
         local = config.target().isUnix();
     }
 
@@ -86,7 +78,7 @@ public final class WalClient implements AutoCloseable {
     public CopyLogSegmentDataResponse copy(CopyHeader header, List<? extends Section> sections)
             throws RemoteStorageException {
         check(header, sections);
-        Trace trace = Trace.begin(traceSample);
+        Trace trace = Trace.begin(config.traceSample());
         try {
             try {
                 return send(header, sections, trace);
@@ -113,8 +105,9 @@ public final class WalClient implements AutoCloseable {
         for (int i = 0; i < sections.size(); i++) {
             bytes += hasSource(header, i) ? 0 : sections.get(i).sizeInBytes();
         }
-        try (var call = new BlockingCall<>(channel, bytes > SHORT_BYTES ? COPY : SHORT_COPY, copyTimeout, trace)) {
-            boolean sent = new CopySender(call, chunkBytes).send(header, sections);
+        var method = bytes > SHORT_BYTES ? COPY : SHORT_COPY;
+        try (var call = new BlockingCall<>(channel, method, config.copyTimeout(), trace)) {
+            boolean sent = new CopySender(call, config.chunkBytes()).send(header, sections);
             if (sent) {
                 call.halfClose();
             }
@@ -158,14 +151,14 @@ public final class WalClient implements AutoCloseable {
      * @throws IllegalArgumentException if the range is negative, inverted or starts beyond the entry
      */
     public InputStream fetch(ByteString extent, EntryRange range) throws RemoteStorageException {
-        Trace trace = Trace.begin(traceSample);
+        Trace trace = Trace.begin(config.traceSample());
         String operation = daemon + ": fetch of partition " + range.getPartition() + " of topic id "
                 + ProtoMapping.uuid(range.getTopicId()) + trace;
-        int length = Ranges.length(range);
+        int length = ProtoMapping.length(range);
         var request = FetchLogSegmentRequest.newBuilder().setExtent(extent).setRange(range).build();
-        var call = start(WalServiceGrpc.getFetchLogSegmentMethod(), request, fetchTimeout, trace);
+        var call = start(WalServiceGrpc.getFetchLogSegmentMethod(), request, config.fetchTimeout(), trace);
         FetchStream stream = new FetchStream(call, operation, length);
-        stream.awaitFirst();
+        stream.nextChunk(); // Throws early errors before the stream is returned.
         return stream;
     }
 
@@ -257,9 +250,9 @@ public final class WalClient implements AutoCloseable {
                         + Integer.toUnsignedLong(header.getEntries(i).getLength()));
             }
         }
-        if (header.getSerializedSize() > maxMessageBytes - Long.BYTES) {
+        if (header.getSerializedSize() > config.maxMessageBytes() - Long.BYTES) {
             throw new IllegalArgumentException("the header of " + sections.size() + " sections has "
-                    + header.getSerializedSize() + " bytes, more than max.message.bytes = " + maxMessageBytes);
+                    + header.getSerializedSize() + " bytes, more than max.message.bytes = " + config.maxMessageBytes());
         }
     }
 }
