@@ -27,8 +27,6 @@ final class Advices {
 
     /** For the constructors of ReplicaManager. */
     static final class Created {
-        private Created() {}
-
         @Advice.OnMethodExit(suppress = Throwable.class)
         static void exit(@Advice.This Object replicaManager, @Advice.AllArguments Object[] arguments) {
             BrokerEvents.created(replicaManager, arguments);
@@ -37,8 +35,6 @@ final class Advices {
 
     /** For ReplicaManager.applyDelta. */
     static final class DeltaApplied {
-        private DeltaApplied() {}
-
         @Advice.OnMethodExit(suppress = Throwable.class, onThrowable = Throwable.class)
         static void exit() {
             BrokerEvents.deltaApplied();
@@ -57,8 +53,6 @@ final class Advices {
 
     /** For ReplicaManager.shutdown. */
     static final class ShuttingDown {
-        private ShuttingDown() {}
-
         @Advice.OnMethodEnter(suppress = Throwable.class)
         static void enter() {
             BrokerEvents.shuttingDown();
@@ -67,8 +61,6 @@ final class Advices {
 
     /** For Partition.appendRecordsToLeader. */
     static final class Appended {
-        private Appended() {}
-
         @Advice.OnMethodExit(suppress = Throwable.class)
         static void exit(@Advice.This Object partition) {
             BrokerEvents.appended(partition);
@@ -119,8 +111,6 @@ final class Advices {
 
     /** For Selector.doConnect. Skips the original method if the channel was connected to the daemon. */
     static final class Connecting {
-        private Connecting() {}
-
         @Advice.OnMethodEnter(skipOn = Advice.OnNonDefaultValue.class, suppress = Throwable.class)
         static boolean enter(@Advice.Argument(0) SocketChannel channel,
                              @Advice.Argument(1) InetSocketAddress address) throws IOException {
@@ -135,8 +125,6 @@ final class Advices {
 
     /** For SslChannelBuilder.buildChannel. Substitutes plaintext on loopback connections to the daemon. */
     static final class Channel {
-        private Channel() {}
-
         @Advice.OnMethodEnter(skipOn = Advice.OnNonDefaultValue.class, suppress = Throwable.class)
         static KafkaChannel enter(@Advice.Argument(0) String id, @Advice.Argument(1) SelectionKey key,
                                   @Advice.Argument(2) int maxReceiveSize, @Advice.Argument(3) MemoryPool memory,
@@ -154,8 +142,6 @@ final class Advices {
 
     /** The same for SaslChannelBuilder.buildTransportLayer. */
     static final class Transport {
-        private Transport() {}
-
         @Advice.OnMethodEnter(skipOn = Advice.OnNonDefaultValue.class, suppress = Throwable.class)
         static TransportLayer enter(@Advice.Argument(1) SelectionKey key) throws IOException {
             return FetcherEvents.plainTransport(key);
@@ -171,8 +157,6 @@ final class Advices {
 
     /** For BrokerBlockingSender.sendRequest, on the fetcher's thread. */
     static final class Sending {
-        private Sending() {}
-
         @Advice.OnMethodEnter(suppress = Throwable.class)
         static void enter(@Advice.FieldValue("networkClient") NetworkClient client,
                           @Advice.FieldValue("sourceNode") Node leader,
@@ -199,8 +183,6 @@ final class Advices {
 
     /** For ReplicaFetcherThread.doWork. */
     static final class BetweenFetches {
-        private BetweenFetches() {}
-
         @Advice.OnMethodEnter(suppress = Throwable.class)
         static void enter() {
             FetcherEvents.betweenFetches();
@@ -209,8 +191,6 @@ final class Advices {
 
     /** For FetchRequest.Builder.forReplica. */
     static final class BuildingFetch {
-        private BuildingFetch() {}
-
         @Advice.OnMethodEnter(suppress = Throwable.class)
         static void enter(@Advice.Argument(value = 3, readOnly = false) int maxWaitMs) {
             maxWaitMs = FetcherEvents.maxWaitMs(maxWaitMs);
@@ -219,8 +199,6 @@ final class Advices {
 
     /** For Partition.appendRecordsToLeader. */
     static final class Producing {
-        private Producing() {}
-
         @Advice.OnMethodEnter(suppress = Throwable.class)
         static void enter(@Advice.This Object partition, @Advice.Argument(0) Object records,
                           @Advice.Argument(2) int requiredAcks) throws Throwable {
@@ -230,8 +208,6 @@ final class Advices {
 
     /** For the end of LogConfig's static initializer. */
     static final class Defined {
-        private Defined() {}
-
         @Advice.OnMethodExit(suppress = Throwable.class)
         static void exit(@Advice.FieldValue("CONFIG") ConfigDef settings) {
             FetcherEvents.topicConfigsDefined(settings);
@@ -240,8 +216,6 @@ final class Advices {
 
     /** For Processor.processNewResponses. */
     static final class BeforePoll {
-        private BeforePoll() {}
-
         @Advice.OnMethodEnter(suppress = Throwable.class)
         static void enter(@Advice.FieldValue("selector") Selector selector,
                           @Advice.FieldValue("responseQueue") Deque<Object> responseQueue) {
@@ -251,8 +225,6 @@ final class Advices {
 
     /** For Processor.processCompletedReceives. */
     static final class AfterPoll {
-        private AfterPoll() {}
-
         @Advice.OnMethodEnter(suppress = Throwable.class)
         static void enter() throws Throwable {
             PipelineEvents.afterPoll();
@@ -261,8 +233,6 @@ final class Advices {
 
     /** For RequestChannel.sendRequest. An exception makes Kafka close the connection, which preserves ordering. */
     static final class RequestReceived {
-        private RequestReceived() {}
-
         @Advice.OnMethodEnter
         static void enter(@Advice.Argument(0) Object request) throws Throwable {
             PipelineEvents.received(request);
@@ -271,8 +241,6 @@ final class Advices {
 
     /** For KafkaApis.handleProduceRequest. */
     static final class ProduceHandled {
-        private ProduceHandled() {}
-
         @Advice.OnMethodExit(suppress = Throwable.class)
         static void exit(@Advice.Argument(0) Object request) throws Throwable {
             PipelineEvents.appended(request);
@@ -281,8 +249,6 @@ final class Advices {
 
     /** For Processor.dequeueResponse. Repeats the original method if the response is held. */
     static final class ResponseDequeued {
-        private ResponseDequeued() {}
-
         @Advice.OnMethodExit(repeatOn = Advice.OnNonDefaultValue.class)
         static boolean exit(@Advice.Return Object response) throws Throwable {
             return PipelineEvents.hold(response);
@@ -291,8 +257,6 @@ final class Advices {
 
     /** For Processor.handleChannelMuteEvent. Skips the original method for a pipelined connection. */
     static final class MuteEvent {
-        private MuteEvent() {}
-
         @Advice.OnMethodEnter(skipOn = Advice.OnNonDefaultValue.class)
         static boolean enter(@Advice.Argument(0) String id, @Advice.Argument(1) KafkaChannel.ChannelMuteEvent event) {
             return PipelineEvents.handleMuteEvent(id, event);
@@ -301,8 +265,6 @@ final class Advices {
 
     /** For Processor.tryUnmuteChannel. */
     static final class Unmuting {
-        private Unmuting() {}
-
         @Advice.OnMethodEnter(skipOn = Advice.OnNonDefaultValue.class)
         static boolean enter(@Advice.Argument(0) String id) {
             return PipelineEvents.staysMuted(id);

@@ -65,21 +65,13 @@ public final class KafkaBroker implements Broker {
 
     /** Registers for dynamic configuration changes. The callbacks must not block. */
     public void addReconfigurable(Reconfigurable reconfigurable) {
-        try {
-            Object config = (Object) hooks.config.invokeExact(replicaManager);
-            hooks.addReconfigurable.invokeExact(config, (Object) reconfigurable);
-        } catch (Throwable e) {
-            throw HookCallException.rethrow(e);
-        }
+        HookCallException.call(() ->
+                hooks.addReconfigurable.invoke(hooks.config.invoke(replicaManager), reconfigurable));
     }
 
     public void removeReconfigurable(Reconfigurable reconfigurable) {
-        try {
-            Object config = (Object) hooks.config.invokeExact(replicaManager);
-            hooks.removeReconfigurable.invokeExact(config, (Object) reconfigurable);
-        } catch (Throwable e) {
-            throw HookCallException.rethrow(e);
-        }
+        HookCallException.call(() ->
+                hooks.removeReconfigurable.invoke(hooks.config.invoke(replicaManager), reconfigurable));
     }
 
     /** @throws HookMismatchException if one of the relay's hooks is missing */

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.kafka;
 
+import org.apache.kafka.common.errors.CorruptRecordException;
+
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.List;
@@ -33,81 +35,55 @@ public final class RecordBatches {
     public record Run(ByteBuffer bytes, int leaderEpoch, long baseOffset, long lastOffset, long maxTimestamp,
                       long records) {}
 
-    /** Returns the first batch, or null if it is incomplete. */
+    /**
+     * Returns the first batch, or null if it is incomplete.
+     *
+     * @throws CorruptRecordException if it is not a v2 record batch
+     */
     public static ByteBuffer first(ByteBuffer bytes) {
         int at = bytes.position();
         if (bytes.remaining() < HEADER) {
             return null;
         }
         int size = LOG_OVERHEAD + bytes.getInt(at + LENGTH);
-        check(bytes, at, size);
+        long baseOffset = bytes.getLong(at);
+        byte magic = bytes.get(at + MAGIC);
+        if (magic != MAGIC_V2) {
+            throw new CorruptRecordException("record batch at offset " + baseOffset + " has format v" + magic
+                    + "; only v2 (written since Kafka 0.11) can be stored");
+        }
+        if (size < HEADER) {
+            throw new CorruptRecordException("record batch at offset " + baseOffset + " has an invalid size of " + size
+                    + " bytes");
+        }
         return size > bytes.remaining() ? null : bytes.slice(at, size);
     }
 
     /**
      * Splits bytes at leader epoch changes, ignoring a trailing partial batch.
      *
-     * @throws CorruptBatchException if the bytes are not v2 record batches
+     * @throws CorruptRecordException if the bytes are not v2 record batches
      */
     public static List<Run> split(ByteBuffer bytes) {
         List<Run> runs = new ArrayList<>(1);
-        Run open = null;
-        int openAt = 0;
-        int at = bytes.position();
-        while (bytes.limit() - at >= HEADER) {
-            int size = LOG_OVERHEAD + bytes.getInt(at + LENGTH);
-            check(bytes, at, size);
-            if (size > bytes.limit() - at) {
-                break;
+        ByteBuffer rest = bytes.duplicate();
+        for (ByteBuffer batch = first(rest); batch != null; batch = first(rest)) {
+            rest.position(rest.position() + batch.remaining());
+            Run run = describe(batch);
+            if (!runs.isEmpty() && runs.get(runs.size() - 1).leaderEpoch == run.leaderEpoch) {
+                Run before = runs.remove(runs.size() - 1);
+                int size = before.bytes.remaining() + batch.remaining();
+                run = new Run(bytes.slice(rest.position() - size, size), run.leaderEpoch, before.baseOffset,
+                        run.lastOffset, Math.max(before.maxTimestamp, run.maxTimestamp), before.records + run.records);
             }
-            if (open != null && open.leaderEpoch() != bytes.getInt(at + LEADER_EPOCH)) {
-                runs.add(open);
-                open = null;
-            }
-            if (open == null) {
-                openAt = at;
-                open = batch(bytes, at, size);
-            } else {
-                open = append(open, bytes.slice(openAt, at + size - openAt), batch(bytes, at, size));
-            }
-            at += size;
-        }
-        if (open != null) {
-            runs.add(open);
+            runs.add(run);
         }
         return runs;
     }
 
-    private static Run batch(ByteBuffer bytes, int at, int size) {
-        long baseOffset = bytes.getLong(at);
-        return new Run(bytes.slice(at, size), bytes.getInt(at + LEADER_EPOCH), baseOffset,
-                baseOffset + bytes.getInt(at + LAST_OFFSET_DELTA), bytes.getLong(at + MAX_TIMESTAMP),
-                bytes.getInt(at + RECORD_COUNT));
-    }
-
-    private static Run append(Run run, ByteBuffer both, Run batch) {
-        return new Run(both, run.leaderEpoch(), run.baseOffset(), batch.lastOffset(),
-                Math.max(run.maxTimestamp(), batch.maxTimestamp()), run.records() + batch.records());
-    }
-
-    private static void check(ByteBuffer bytes, int at, int size) {
-        long baseOffset = bytes.getLong(at);
-        byte magic = bytes.get(at + MAGIC);
-        if (magic != MAGIC_V2) {
-            throw new CorruptBatchException("record batch at offset " + baseOffset + " has format v" + magic
-                    + "; only v2 (written since Kafka 0.11) can be stored");
-        }
-        if (size < HEADER) {
-            throw new CorruptBatchException("record batch at offset " + baseOffset + " has an invalid size of " + size
-                    + " bytes");
-        }
-    }
-
-    static final class CorruptBatchException extends RuntimeException {
-        private static final long serialVersionUID = 1L;
-
-        CorruptBatchException(String message) {
-            super(message);
-        }
+    private static Run describe(ByteBuffer batch) {
+        long baseOffset = batch.getLong(0);
+        return new Run(batch, batch.getInt(LEADER_EPOCH), baseOffset, baseOffset + batch.getInt(LAST_OFFSET_DELTA),
+                batch.getLong(MAX_TIMESTAMP), batch.getInt(RECORD_COUNT));
     }
 }

@@ -61,10 +61,11 @@ final class FetcherConnections implements ReplicaFetchers {
     /** The open connections to the daemon. */
     private final Map<Thread, SocketChannel> relayed = new ConcurrentHashMap<>();
     private final FetchMeter meter = new FetchMeter();
-    private final AtomicLong relayedConnections = new AtomicLong();
-    private final AtomicLong rejectedConnections = new AtomicLong();
-    private final AtomicLong immediateRetries = new AtomicLong();
-    private final AtomicLong abortedConnections = new AtomicLong();
+    // The counters of RelayMXBean.
+    final AtomicLong relayedConnections = new AtomicLong();
+    final AtomicLong rejectedConnections = new AtomicLong();
+    final AtomicLong immediateRetries = new AtomicLong();
+    final AtomicLong abortedConnections = new AtomicLong();
     private boolean warmedUp;
     /** The relayed leaders as last logged. */
     private Set<Integer> reported = Set.of();
@@ -299,22 +300,6 @@ final class FetcherConnections implements ReplicaFetchers {
     Set<Integer> relayedLeaders() {
         return fetchers.values().stream().filter(FetcherState::isRelayed).map(FetcherState::leader)
                 .collect(Collectors.toCollection(TreeSet::new));
-    }
-
-    long relayedConnections() {
-        return relayedConnections.get();
-    }
-
-    long rejectedConnections() {
-        return rejectedConnections.get();
-    }
-
-    long immediateRetries() {
-        return immediateRetries.get();
-    }
-
-    long abortedConnections() {
-        return abortedConnections.get();
     }
 
     /** Returns null if the thread is not a replica fetcher. */

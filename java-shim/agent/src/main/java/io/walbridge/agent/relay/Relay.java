@@ -187,22 +187,22 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
 
     @Override
     public long getRelayedConnections() {
-        return fetchers.relayedConnections();
+        return fetchers.relayedConnections.get();
     }
 
     @Override
     public long getRejectedConnections() {
-        return fetchers.rejectedConnections();
+        return fetchers.rejectedConnections.get();
     }
 
     @Override
     public long getImmediateRetries() {
-        return fetchers.immediateRetries();
+        return fetchers.immediateRetries.get();
     }
 
     @Override
     public long getAbortedConnections() {
-        return fetchers.abortedConnections();
+        return fetchers.abortedConnections.get();
     }
 
     @Override

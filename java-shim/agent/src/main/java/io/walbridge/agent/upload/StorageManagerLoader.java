@@ -101,17 +101,11 @@ final class StorageManagerLoader extends URLClassLoader {
         }
         synchronized (getClassLoadingLock(name)) {
             Class<?> loaded = findLoadedClass(name);
-            if (loaded == null) {
-                try {
-                    loaded = findClass(name);
-                } catch (ClassNotFoundException e) {
-                    return super.loadClass(name, resolve);
-                }
+            try {
+                return loaded != null ? loaded : findClass(name);
+            } catch (ClassNotFoundException e) {
+                return super.loadClass(name, resolve);
             }
-            if (resolve) {
-                resolveClass(loaded);
-            }
-            return loaded;
         }
     }
 
