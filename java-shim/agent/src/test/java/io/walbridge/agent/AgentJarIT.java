@@ -2,41 +2,218 @@
 package io.walbridge.agent;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNotNull;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import io.grpc.Server;
+import io.grpc.netty.shaded.io.grpc.netty.NettyServerBuilder;
+import io.grpc.netty.shaded.io.netty.channel.ChannelOption;
+import io.grpc.netty.shaded.io.netty.channel.EventLoopGroup;
+import io.grpc.netty.shaded.io.netty.channel.MultiThreadIoEventLoopGroup;
+import io.grpc.netty.shaded.io.netty.channel.epoll.EpollIoHandler;
+import io.grpc.netty.shaded.io.netty.channel.epoll.EpollServerDomainSocketChannel;
+import io.grpc.netty.shaded.io.netty.channel.unix.DomainSocketAddress;
+import io.grpc.stub.StreamObserver;
+import io.walbridge.proto.v1.GetStatusRequest;
+import io.walbridge.proto.v1.GetStatusResponse;
+import io.walbridge.proto.v1.WalServiceGrpc;
+import org.apache.kafka.clients.CommonClientConfigs;
+import org.apache.kafka.server.log.remote.storage.RemoteStorageManager;
+import org.junit.jupiter.api.AutoClose;
+import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.io.TempDir;
+import org.slf4j.LoggerFactory;
 
+import java.io.File;
 import java.io.IOException;
+import java.net.URL;
+import java.net.URLClassLoader;
+import java.nio.file.Files;
 import java.nio.file.Path;
+import java.time.Duration;
+import java.util.ArrayList;
 import java.util.List;
+import java.util.Map;
 import java.util.concurrent.TimeUnit;
+import java.util.jar.JarEntry;
 import java.util.jar.JarFile;
+import java.util.jar.JarOutputStream;
+import java.util.regex.Pattern;
+import java.util.stream.Stream;
 
+/** The shaded jar must be self-contained, must not conflict with Kafka's class path, and must never break a JVM. */
+@Timeout(120)
 class AgentJarIT {
-    static final Path JAR = Path.of("target", "walbridge-agent.jar");
+    private static final Path JAR = Path.of("target", "walbridge-agent.jar");
+    private static final Path PLAIN_JAR = Path.of("target", "walbridge-agent-plain.jar");
+    private static final String AGENT = "io/walbridge/agent/Agent.class";
+    private static final List<String> DISABLED = List.of("Walbridge is disabled: the agent failed with "
+            + "java.lang.NoClassDefFoundError; the jar may have been overwritten in place");
+    private static final List<Pattern> ALLOWED = List.of(
+            Pattern.compile("io/walbridge/.*"),
+            Pattern.compile("org/apache/kafka/server/log/remote/storage/RemoteWal[A-Za-z$]*\\.class"),
+            Pattern.compile("META-INF/services/io\\.walbridge\\.shaded\\..*"),
+            Pattern.compile("META-INF/(MANIFEST\\.MF|LICENSE.*|NOTICE.*|license/.*|licenses/.*)"));
+
+    @TempDir
+    Path dir;
+    @AutoClose
+    private JarFile jar;
+    /** The copy of the jar with which child JVMs run. */
+    private Path copy;
+
+    @BeforeEach
+    void open() throws IOException {
+        jar = new JarFile(JAR.toFile());
+        copy = Files.copy(JAR, dir.resolve("agent.jar"));
+    }
 
     /** A broker that starts during a build must never see the unshaded jar under the final name. */
     @Test
     void plainJarHasASeparateName() throws IOException {
-        Path plain = Path.of("target", "walbridge-agent-plain.jar");
-        try (JarFile jar = new JarFile(plain.toFile()); JarFile whole = new JarFile(JAR.toFile())) {
-            assertTrue(jar.stream().allMatch(entry -> whole.getEntry(entry.getName()) != null
-                    || entry.isDirectory() || entry.getName().startsWith("META-INF/")));
-            assertTrue(whole.size() > 2 * jar.size());
+        try (JarFile plain = new JarFile(PLAIN_JAR.toFile())) {
+            assertTrue(files(plain).allMatch(name -> jar.getEntry(name) != null || name.startsWith("META-INF/")));
+            assertTrue(jar.size() > 2 * plain.size());
+        }
+    }
+
+    /** In particular, it has no native library, which could not be loaded from a noexec temporary directory. */
+    @Test
+    void containsOnlyOwnAndRelocatedClasses() {
+        assertEquals(List.of(), files(jar)
+                .filter(name -> ALLOWED.stream().noneMatch(allowed -> allowed.matcher(name).matches())).toList());
+    }
+
+    @Test
+    void manifestNamesTheAgent() throws IOException {
+        assertEquals("io.walbridge.agent.Agent", jar.getManifest().getMainAttributes().getValue("Premain-Class"));
+        assertNotNull(jar.getEntry(AGENT));
+    }
+
+    @Test
+    void servicesNameClassesOfTheJar() throws IOException {
+        List<String> services = files(jar).filter(name -> name.startsWith("META-INF/services/")).toList();
+        assertFalse(services.isEmpty());
+        for (String service : services) {
+            new String(read(service)).lines().filter(line -> !line.isBlank()).forEach(name ->
+                    assertNotNull(jar.getEntry(name.replace('.', '/') + ".class"), service + " names " + name));
         }
     }
 
     /** KAFKA_OPTS also applies to Kafka's tools, where the agent must load no further classes. */
     @Test
     void isInactiveOutsideBrokers() throws Exception {
-        Process java = new ProcessBuilder(Path.of(System.getProperty("java.home"), "bin", "java").toString(),
-                "-javaagent:" + JAR.toAbsolutePath(), "-Xlog:class+load:stdout:tags", "-version")
-                .redirectErrorStream(true).start();
-        String output = new String(java.getInputStream().readAllBytes());
-        assertTrue(java.waitFor(30, TimeUnit.SECONDS));
-        assertEquals(0, java.exitValue(), output);
-        assertEquals(List.of("io.walbridge.agent.Agent"), output.lines().map(String::strip)
+        assertEquals(List.of("io.walbridge.agent.Agent"), java("-Xlog:class+load:stdout:tags", "-version").lines()
                 .filter(line -> line.contains("io.walbridge"))
                 .map(line -> line.replaceFirst(".*(io\\.walbridge[\\w.$]*).*", "$1")).distinct().toList());
+    }
+
+    @Test
+    void intactJarReportsNoError() throws Exception {
+        assertEquals(List.of(), runBroker());
+    }
+
+    @Test
+    void reportsATruncatedJar() throws Exception {
+        assertEquals(DISABLED, runBroker(copy, Files.createFile(dir.resolve("empty"))));
+    }
+
+    @Test
+    void reportsAnOverwrittenJar() throws Exception {
+        assertEquals(DISABLED, runBroker(copy, PLAIN_JAR));
+    }
+
+    @Test
+    void reportsClassesMissingInPremain() throws Exception {
+        try (JarOutputStream part = new JarOutputStream(Files.newOutputStream(copy), jar.getManifest())) {
+            part.putNextEntry(new JarEntry(AGENT));
+            part.write(read(AGENT));
+        }
+        assertEquals(DISABLED, runBroker());
+    }
+
+    /** gRPC must find its relocated providers, and work without a native library. */
+    @Test
+    void callsADaemonOverAUnixSocket() throws Exception {
+        Path socket = dir.resolve("s");
+        EventLoopGroup threads = new MultiThreadIoEventLoopGroup(1, EpollIoHandler.newFactory());
+        Server server = NettyServerBuilder.forAddress(new DomainSocketAddress(socket.toFile()))
+                .channelType(EpollServerDomainSocketChannel.class)
+                .bossEventLoopGroup(threads)
+                .workerEventLoopGroup(threads)
+                .withChildOption(ChannelOption.SO_KEEPALIVE, null)
+                .addService(new StatusOnly())
+                .build()
+                .start();
+        try (URLClassLoader broker = brokerWithTheJar()) {
+            assertEquals("over the socket", version(broker, "unix://" + socket));
+        } finally {
+            server.shutdownNow();
+            server.awaitTermination(5, TimeUnit.SECONDS);
+            threads.shutdownGracefully(0, 1, TimeUnit.SECONDS);
+        }
+    }
+
+    /** Calls {@code WalClient.status} with the shaded jar's classes and returns the version. */
+    private static String version(ClassLoader jar, String target) throws Exception {
+        Class<?> configClass = jar.loadClass("io.walbridge.shim.GrpcRemoteWalStorageManagerConfig");
+        Class<?> clientClass = jar.loadClass("io.walbridge.shim.WalClient");
+        assertTrue(clientClass.getProtectionDomain().getCodeSource().getLocation().getPath()
+                .endsWith("walbridge-agent.jar"));
+        Object config = configClass.getConstructor(Map.class)
+                .newInstance(Map.of("target", target, "cluster.id", "c", "broker.id", 1));
+        try (AutoCloseable client = (AutoCloseable) clientClass.getConstructor(configClass).newInstance(config)) {
+            Object status = clientClass.getMethod("status", Duration.class).invoke(client, Duration.ofSeconds(20));
+            return (String) status.getClass().getMethod("getVersion").invoke(status);
+        }
+    }
+
+    /** Returns a loader with only the jar and the dependencies that a broker provides. */
+    private static URLClassLoader brokerWithTheJar() throws IOException {
+        return new URLClassLoader(new URL[] {JAR.toUri().toURL(), location(CommonClientConfigs.class),
+            location(RemoteStorageManager.class), location(LoggerFactory.class)}, ClassLoader.getPlatformClassLoader());
+    }
+
+    /** Runs the stub broker, which must succeed, and returns the agent's lines from stderr. */
+    private List<String> runBroker(Path... arguments) throws Exception {
+        List<String> command = new ArrayList<>(List.of("-cp", Path.of(location(kafka.Kafka.class).toURI())
+                + File.pathSeparator + Path.of(location(LoggerFactory.class).toURI()), "kafka.Kafka"));
+        Stream.of(arguments).map(Path::toString).forEach(command::add);
+        assertEquals("served", java(command.toArray(String[]::new)).strip());
+        return Files.readAllLines(dir.resolve("stderr")).stream().filter(line -> line.startsWith("Walbridge")).toList();
+    }
+
+    /** Runs a JVM with the agent, requires it to succeed, and returns its stdout. */
+    private String java(String... arguments) throws Exception {
+        ProcessBuilder builder = new ProcessBuilder(Path.of(System.getProperty("java.home"), "bin", "java").toString(),
+                "-XX:TieredStopAtLevel=1", "-javaagent:" + copy).redirectError(dir.resolve("stderr").toFile());
+        builder.command().addAll(List.of(arguments));
+        Process java = builder.start();
+        String output = new String(java.getInputStream().readAllBytes());
+        assertEquals(0, java.waitFor(), Files.readString(dir.resolve("stderr")));
+        return output;
+    }
+
+    private byte[] read(String entry) throws IOException {
+        return jar.getInputStream(jar.getEntry(entry)).readAllBytes();
+    }
+
+    private static Stream<String> files(JarFile jar) {
+        return jar.stream().filter(entry -> !entry.isDirectory()).map(JarEntry::getName);
+    }
+
+    private static URL location(Class<?> type) {
+        return type.getProtectionDomain().getCodeSource().getLocation();
+    }
+
+    private static final class StatusOnly extends WalServiceGrpc.WalServiceImplBase {
+        @Override
+        public void getStatus(GetStatusRequest request, StreamObserver<GetStatusResponse> responses) {
+            responses.onNext(GetStatusResponse.newBuilder().setVersion("over the socket").build());
+            responses.onCompleted();
+        }
     }
 }

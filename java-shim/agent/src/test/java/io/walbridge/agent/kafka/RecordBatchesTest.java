@@ -6,6 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.agent.Simulation;
+import org.apache.kafka.common.errors.CorruptRecordException;
 import org.junit.jupiter.api.Test;
 
 import java.io.ByteArrayOutputStream;
@@ -37,7 +38,7 @@ class RecordBatchesTest {
     void rejectsOldFormats() {
         byte[] old = Batches.batch(42, 1, 1, 0, new byte[1]);
         old[16] = 1;
-        Exception error = assertThrows(RecordBatches.CorruptBatchException.class,
+        Exception error = assertThrows(CorruptRecordException.class,
                 () -> RecordBatches.split(ByteBuffer.wrap(old)));
         assertTrue(error.getMessage().contains("offset 42 has format v1"), error.getMessage());
     }
@@ -46,7 +47,7 @@ class RecordBatchesTest {
     void rejectsAnInvalidLength() {
         byte[] bad = Batches.batch(42, 1, 1, 0, new byte[1]);
         ByteBuffer.wrap(bad).putInt(8, -12);
-        assertThrows(RecordBatches.CorruptBatchException.class, () -> RecordBatches.split(ByteBuffer.wrap(bad)));
+        assertThrows(CorruptRecordException.class, () -> RecordBatches.split(ByteBuffer.wrap(bad)));
     }
 
     @Test

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.kafka;
 
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 
 import java.io.IOException;
 import java.io.UncheckedIOException;
-import java.net.MalformedURLException;
 import java.net.URL;
 import java.net.URLClassLoader;
 import java.nio.file.Files;
@@ -32,23 +32,9 @@ public record StockKafka(String version, Path libs) {
 
     /** Returns an isolated loader that shares only the classes passed between the agent and the broker. */
     public URLClassLoader loader() {
-        return new URLClassLoader(urls(), new Shared());
-    }
-
-    private URL[] urls() {
-        try (Stream<Path> jars = Files.list(libs)) {
-            return jars.filter(jar -> jar.toString().endsWith(".jar")).map(StockKafka::url).toArray(URL[]::new);
-        } catch (IOException e) {
-            throw new UncheckedIOException(e);
-        }
-    }
-
-    private static URL url(Path jar) {
-        try {
-            return jar.toUri().toURL();
-        } catch (MalformedURLException e) {
-            throw new UncheckedIOException(e);
-        }
+        URL[] jars = Stream.of(libs.toFile().listFiles((directory, name) -> name.endsWith(".jar")))
+                .map(jar -> assertDoesNotThrow(() -> jar.toURI().toURL())).toArray(URL[]::new);
+        return new URLClassLoader(jars, new Shared());
     }
 
     private static final class Shared extends ClassLoader {

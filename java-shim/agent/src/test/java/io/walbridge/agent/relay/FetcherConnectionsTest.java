@@ -19,6 +19,7 @@ import io.walbridge.proto.v1.SessionResponse;
 import io.walbridge.shim.RelayClient;
 import org.apache.kafka.common.requests.FetchRequest;
 import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 
@@ -41,7 +42,10 @@ class FetcherConnectionsTest {
     private final String name = Thread.currentThread().getName();
     private long now;
     private final RoutingTable routing = new RoutingTable(() -> { }, () -> now);
+    @AutoClose
     private ServerSocketChannel leader;
+    @AutoClose
+    private SocketChannel channel;
     private Daemon daemon;
     private FetcherConnections fetchers;
     private DaemonSession session;
@@ -58,6 +62,7 @@ class FetcherConnectionsTest {
     @BeforeEach
     void start() throws Exception {
         leader = listen();
+        channel = open();
         daemon = new Daemon();
         routing.setEnabled(true);
         fetchers = new FetcherConnections(daemon, routing, true, Relay.progressTimeout(30_000, 500), 60_000, () -> { },
@@ -74,7 +79,6 @@ class FetcherConnectionsTest {
     void stop() throws IOException {
         Thread.currentThread().setName(name);
         daemon.port.close();
-        leader.close();
     }
 
     @Test
@@ -93,20 +97,16 @@ class FetcherConnectionsTest {
     @Test
     void socketKeepsTheLeadersHostName() throws IOException {
         InetAddress named = InetAddress.getByAddress("broker-2.example", new byte[] {127, 0, 0, 1});
-        try (SocketChannel channel = open()) {
-            assertTrue(fetchers.connect(channel, new InetSocketAddress(named, 9092)));
-            assertEquals("broker-2.example", channel.socket().getInetAddress().getHostName());
-        }
+        assertTrue(fetchers.connect(channel, new InetSocketAddress(named, 9092)));
+        assertEquals("broker-2.example", channel.socket().getInetAddress().getHostName());
     }
 
     /** A process that took over a dead daemon's port would otherwise receive the broker's SASL credentials. */
     @Test
     void rejectsAnUnauthenticatedListener() throws IOException {
         daemon.authentic = false;
-        try (SocketChannel channel = open()) {
-            assertThrows(IOException.class, () -> fetchers.connect(channel, address(leader)));
-            assertFalse(channel.isOpen());
-        }
+        assertThrows(IOException.class, () -> fetchers.connect(channel, address(leader)));
+        assertFalse(channel.isOpen());
         var fetch = FetchRequest.Builder.forReplica(FetcherState.MIN_FETCH_VERSION, 1, 1, 500, 1, Map.of());
         try (SocketChannel next = open()) {
             assertNotNull(fetchers.afterFailure(fetch, new IOException("connection failed")), "Kafka would back off");
@@ -116,22 +116,20 @@ class FetcherConnectionsTest {
 
     @Test
     void fallsBackFromAHungDaemonAfter300MsForOneSecond() throws Exception {
-        try (SocketChannel channel = open()) {
-            assertTrue(fetchers.connect(channel, address(leader)));
-            assertTrue(fetchers.anyRelayed());
-            long lastHeartbeat = now;
-            session.runOnce();
-            assertEquals(Duration.ofMillis(300), Duration.ofNanos(now - lastHeartbeat));
-            assertEquals(Map.of(2, "fallback for 1 s: the daemon missed its heartbeat"), routing.fallbacks());
-            assertEquals(-1, channel.read(ByteBuffer.allocate(1)));
-            assertFalse(fetchers.anyRelayed());
-        }
+        assertTrue(fetchers.connect(channel, address(leader)));
+        assertTrue(fetchers.anyRelayed());
+        long lastHeartbeat = now;
+        session.runOnce();
+        assertEquals(Duration.ofMillis(300), Duration.ofNanos(now - lastHeartbeat));
+        assertEquals(Map.of(2, "fallback for 1 s: the daemon missed its heartbeat"), routing.fallbacks());
+        assertEquals(-1, channel.read(ByteBuffer.allocate(1)));
+        assertFalse(fetchers.anyRelayed());
         daemon.sendHeartbeat();
-        try (SocketChannel channel = open()) {
+        try (SocketChannel next = open()) {
             now += Duration.ofSeconds(1).toNanos() - 1;
-            assertFalse(fetchers.connect(channel, address(leader)));
+            assertFalse(fetchers.connect(next, address(leader)));
             now++;
-            assertTrue(fetchers.connect(channel, address(leader)));
+            assertTrue(fetchers.connect(next, address(leader)));
         }
     }
 
@@ -162,34 +160,28 @@ class FetcherConnectionsTest {
     @Test
     void aDirectFetcherNeverConnectsToTheDaemon() throws IOException {
         Thread.currentThread().setName("ReplicaFetcherThread-0-2");
-        try (SocketChannel channel = open()) {
-            assertFalse(fetchers.connect(channel, address(leader)));
-        }
+        assertFalse(fetchers.connect(channel, address(leader)));
     }
 
     @Test
     void anOverdueFetchFallsBackDespiteHeartbeats() throws Exception {
-        try (SocketChannel channel = open()) {
-            assertTrue(fetchers.connect(channel, address(leader)));
-            fetchers.beforeSend(null, null,
-                    FetchRequest.Builder.forReplica(FetcherState.MIN_FETCH_VERSION, 1, 1, 500, 1, Map.of()));
-            now += Duration.ofMillis(2_500).toNanos() - 1;
-            daemon.sendHeartbeat();
-            session.check(now);
-            assertTrue(routing.isOpen(2));
-            session.check(++now);
-            assertEquals(Map.of(2, "fallback for 1 s: a fetch is overdue"), routing.fallbacks());
-            assertEquals(-1, channel.read(ByteBuffer.allocate(1)));
-        }
+        assertTrue(fetchers.connect(channel, address(leader)));
+        fetchers.beforeSend(null, null,
+                FetchRequest.Builder.forReplica(FetcherState.MIN_FETCH_VERSION, 1, 1, 500, 1, Map.of()));
+        now += Duration.ofMillis(2_500).toNanos() - 1;
+        daemon.sendHeartbeat();
+        session.check(now);
+        assertTrue(routing.isOpen(2));
+        session.check(++now);
+        assertEquals(Map.of(2, "fallback for 1 s: a fetch is overdue"), routing.fallbacks());
+        assertEquals(-1, channel.read(ByteBuffer.allocate(1)));
     }
 
     /** The leader could not fence such a fetch if a frozen daemon delivered it after the follower's restart. */
     @Test
     void fetchesWithoutABrokerEpochAreDirect() throws IOException {
-        try (SocketChannel channel = open()) {
-            fetchers.beforeSend(null, null, FetchRequest.Builder.forReplica((short) 14, 1, 1, 500, 1, Map.of()));
-            assertFalse(fetchers.connect(channel, address(leader)));
-        }
+        fetchers.beforeSend(null, null, FetchRequest.Builder.forReplica((short) 14, 1, 1, 500, 1, Map.of()));
+        assertFalse(fetchers.connect(channel, address(leader)));
     }
 
     /** Opens a non-blocking channel, as Kafka does. */

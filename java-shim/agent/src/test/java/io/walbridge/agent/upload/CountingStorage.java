@@ -7,50 +7,26 @@ import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMetadata;
 import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMetadataUpdate;
 import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
-import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
 
 import java.io.InputStream;
 import java.util.List;
 import java.util.Map;
-import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicInteger;
 
 /** A FakeStorage that is instantiated by class name. The counters cover all instances. */
-public final class CountingStorage implements RemoteWalStorageManager {
-    private static final AtomicInteger CREATED = new AtomicInteger();
-    private static final AtomicInteger CLOSED = new AtomicInteger();
-    private static final AtomicInteger WAITING = new AtomicInteger();
-    private static volatile boolean failToConfigure;
-    private static volatile CountDownLatch released = new CountDownLatch(0);
-
-    private final FakeStorage storage = new FakeStorage();
+public final class CountingStorage extends FakeStorage {
+    static final AtomicInteger CREATED = new AtomicInteger();
+    static final AtomicInteger CLOSED = new AtomicInteger();
+    static final AtomicInteger UPLOADS = new AtomicInteger();
+    static volatile boolean failToConfigure;
+    /** Until this completes, uploads and close block uninterruptibly. */
+    static volatile CompletableFuture<Void> released = CompletableFuture.completedFuture(null);
 
     static void reset() {
         CREATED.set(0);
         CLOSED.set(0);
-        WAITING.set(0);
-    }
-
-    static int created() {
-        return CREATED.get();
-    }
-
-    static int closed() {
-        return CLOSED.get();
-    }
-
-    static int waiting() {
-        return WAITING.get();
-    }
-
-    static void failToConfigure(boolean fail) {
-        failToConfigure = fail;
-    }
-
-    /** While hung, uploads and close block uninterruptibly. */
-    static void setHung(boolean hung) {
-        released.countDown();
-        released = new CountDownLatch(hung ? 1 : 0);
+        UPLOADS.set(0);
     }
 
     @Override
@@ -65,14 +41,9 @@ public final class CountingStorage implements RemoteWalStorageManager {
     public RemoteWalCombinedLogSegmentMetadataUpdate copyLogSegmentData(
             RemoteWalCombinedLogSegmentMetadata combined, List<Records> recordsList,
             List<RemoteWalLogSegmentMetadata> segments) throws RemoteStorageException {
-        await();
-        return storage.copyLogSegmentData(combined, recordsList, segments);
-    }
-
-    @Override
-    public RemoteWalCombinedLogSegmentMetadataUpdate copyLogSegmentData(
-            RemoteWalCombinedLogSegmentMetadata combined, List<Records> recordsList) {
-        throw new AssertionError("the agent must use the overload with segment metadata");
+        UPLOADS.incrementAndGet();
+        released.join();
+        return super.copyLogSegmentData(combined, recordsList, segments);
     }
 
     @Override
@@ -82,24 +53,7 @@ public final class CountingStorage implements RemoteWalStorageManager {
 
     @Override
     public void close() {
-        await();
+        released.join();
         CLOSED.incrementAndGet();
-    }
-
-    private static void await() {
-        CountDownLatch latch = released;
-        WAITING.incrementAndGet();
-        boolean interrupted = false;
-        while (true) {
-            try {
-                latch.await();
-                break;
-            } catch (InterruptedException e) {
-                interrupted = true;
-            }
-        }
-        if (interrupted) {
-            Thread.currentThread().interrupt();
-        }
     }
 }

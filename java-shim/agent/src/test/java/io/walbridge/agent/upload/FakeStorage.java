@@ -28,7 +28,7 @@ import java.util.function.Predicate;
 import java.util.function.Supplier;
 
 /** In-memory storage that can be slow, fail before or after storing, and return invalid responses. */
-final class FakeStorage implements RemoteWalStorageManager {
+class FakeStorage implements RemoteWalStorageManager {
     record Stored(RemoteWalLogSegmentMetadata metadata, byte[] bytes, boolean replicated, long minute) {}
 
     final ConcurrentLinkedQueue<Stored> stored = new ConcurrentLinkedQueue<>();

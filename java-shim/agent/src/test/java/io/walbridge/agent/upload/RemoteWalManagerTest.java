@@ -40,10 +40,7 @@ class RemoteWalManagerTest extends UploadTest {
 
     @Test
     void relayDoesNotDependOnAnotherStorageManager() {
-        FakePartition partition = lead(1).get(0);
-        append(partition, random, 5);
-        start();
-        awaitUploaded(partition);
+        uploaded(5);
         assertEquals(Map.of(), manager.walEnds(Duration.ofSeconds(1)));
     }
 
@@ -118,10 +115,7 @@ class RemoteWalManagerTest extends UploadTest {
     @Test
     void sendsBytesIfCopyFromFilesIsDisabled() {
         config.put("walbridge.upload.copy.from.files", "false");
-        FakePartition partition = lead(1).get(0);
-        append(partition, random, 10);
-        start();
-        awaitUploaded(partition);
+        uploaded(10);
         assertEquals(0, storage.fromFiles.get());
     }
 
@@ -247,10 +241,7 @@ class RemoteWalManagerTest extends UploadTest {
 
     @Test
     void resumesAfterRegainingLeadership() throws InterruptedException {
-        FakePartition partition = lead(1).get(0);
-        append(partition, random, 10);
-        start();
-        awaitUploaded(partition);
+        FakePartition partition = uploaded(10);
         partition.follow(2);
         await(() -> manager.getPartitions() == 0);
         assertEquals(-1, manager.walEnd("t", 0));
@@ -265,10 +256,7 @@ class RemoteWalManagerTest extends UploadTest {
 
     @Test
     void reuploadsTruncatedOffsets() {
-        FakePartition partition = lead(1).get(0);
-        append(partition, random, 10);
-        start();
-        awaitUploaded(partition);
+        FakePartition partition = uploaded(10);
         partition.follow(2);
         await(() -> manager.getPartitions() == 0);
         partition.truncate(4);

@@ -246,15 +246,6 @@ class RestartTest extends UploadTest {
         partitions.forEach(partition -> await(() -> firstMissing(partition) == null));
     }
 
-    /** Returns a fully uploaded partition. */
-    private FakePartition uploaded(int batches) {
-        FakePartition partition = lead(1).get(0);
-        append(partition, random, batches);
-        start();
-        awaitUploaded(partition);
-        return partition;
-    }
-
     /** Counts the records uploaded across all restarts. */
     private long records() {
         return storage.stored.stream()

@@ -3,7 +3,7 @@ package io.walbridge.agent.upload;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
-import static org.junit.jupiter.api.Assertions.assertInstanceOf;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.agent.kafka.RecordBatches;
@@ -14,15 +14,15 @@ import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.TreeMap;
-import java.util.concurrent.ArrayBlockingQueue;
-import java.util.concurrent.BlockingQueue;
-import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.FutureTask;
+import java.util.stream.Stream;
 
 @Timeout(60)
 class SectionQueueTest {
+    private final SectionQueue queue = new SectionQueue(10);
+
     @Test
     void batchesUpToMaxBytes() throws Exception {
-        SectionQueue queue = new SectionQueue(10);
         List<WalSection> sections = List.of(section(400), section(400), section(400), section(2000), section(1));
         assertEquals(5, queue.offer(sections));
         assertEquals(sections.subList(0, 2), queue.take(1000));
@@ -33,59 +33,41 @@ class SectionQueueTest {
 
     @Test
     void acceptsUpToItsCapacity() throws Exception {
-        SectionQueue queue = new SectionQueue(3);
+        SectionQueue small = new SectionQueue(3);
         List<WalSection> sections = List.of(section(1), section(2), section(3), section(4));
-        assertEquals(0, queue.offer(List.of()));
-        assertTrue(queue.hasCapacity());
-        assertEquals(3, queue.offer(sections));
-        assertFalse(queue.hasCapacity());
-        assertEquals(0, queue.offer(sections));
-        assertEquals(sections.subList(0, 3), queue.take(1000));
-        assertTrue(queue.hasCapacity());
+        assertEquals(0, small.offer(List.of()));
+        assertTrue(small.hasCapacity());
+        assertEquals(3, small.offer(sections));
+        assertFalse(small.hasCapacity());
+        assertEquals(0, small.offer(sections));
+        assertEquals(sections.subList(0, 3), small.take(1000));
+        assertTrue(small.hasCapacity());
     }
 
     /** An offer wakes only one combiner. */
     @Test
     void remainingSectionsWakeAnotherCombiner() throws Exception {
-        SectionQueue queue = new SectionQueue(10);
-        BlockingQueue<List<WalSection>> taken = new ArrayBlockingQueue<>(3);
-        for (int i = 0; i < 3; i++) {
-            CompletableFuture.runAsync(() -> {
-                try {
-                    taken.add(queue.take(1000));
-                } catch (InterruptedException e) {
-                    throw new IllegalStateException(e);
-                }
-            }, task -> new Thread(task).start());
-        }
+        var takes = Stream.generate(() -> new FutureTask<>(() -> queue.take(1000))).limit(3).toList();
+        takes.forEach(take -> new Thread(take).start());
         assertEquals(3, queue.offer(List.of(section(900), section(900), section(900))));
-        for (int i = 0; i < 3; i++) {
-            assertEquals(1, taken.take().size());
+        for (var take : takes) {
+            assertEquals(1, take.get().size());
         }
     }
 
     @Test
     void staysUsableAfterAnInterrupt() throws Exception {
-        SectionQueue queue = new SectionQueue(10);
-        CompletableFuture<Throwable> ended = new CompletableFuture<>();
-        Thread waiting = new Thread(() -> {
-            try {
-                queue.take(1000);
-                ended.complete(null);
-            } catch (InterruptedException e) {
-                ended.complete(e);
-            }
-        });
+        var take = new FutureTask<>(() -> assertThrows(InterruptedException.class, () -> queue.take(1000)));
+        Thread waiting = new Thread(take);
         waiting.start();
         waiting.interrupt();
-        assertInstanceOf(InterruptedException.class, ended.get());
+        take.get();
         assertEquals(1, queue.offer(List.of(section(1))));
         assertEquals(1, queue.take(1000).size());
     }
 
     @Test
     void alternatesBetweenReplicatedAndUnreplicatedSections() throws Exception {
-        SectionQueue queue = new SectionQueue(10);
         WalSection[] unreplicated = {section(400), section(400), section(400)};
         WalSection[] replicated = {section(400, true), section(400, true), section(400, true)};
         queue.offer(List.of(unreplicated[0], replicated[0], unreplicated[1], unreplicated[2], replicated[1],

@@ -21,6 +21,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Random;
+import java.util.concurrent.CompletableFuture;
 import java.util.stream.Collectors;
 
 @Timeout(60)
@@ -47,7 +48,7 @@ class UploadControllerTest {
     void close() throws InterruptedException {
         upload.close();
         await(() -> threads().isEmpty());
-        assertEquals(CountingStorage.created(), CountingStorage.closed(), "storage managers closed");
+        assertEquals(CountingStorage.CREATED.get(), CountingStorage.CLOSED.get(), "storage managers closed");
     }
 
     @Test
@@ -56,7 +57,7 @@ class UploadControllerTest {
         await(this::caughtUp);
         for (int i = 0; i < 10; i++) {
             upload.setEnabled(false);
-            await(() -> CountingStorage.closed() == CountingStorage.created());
+            await(() -> CountingStorage.CLOSED.get() == CountingStorage.CREATED.get());
             assertFalse(upload.isEnabled());
             assertEquals(0, upload.getPartitions());
             append(5);
@@ -65,7 +66,7 @@ class UploadControllerTest {
         }
         await(() -> upload.getRecords() >= partition.end());
         assertEquals(partition.end(), upload.getRecords(), "every record is stored once");
-        assertEquals(11, CountingStorage.created());
+        assertEquals(11, CountingStorage.CREATED.get());
     }
 
     @Test
@@ -112,7 +113,7 @@ class UploadControllerTest {
         await(() -> upload.getPartitions() == 2 && upload.getLagRecords() == 0);
         await(() -> upload.getRecords() >= partition.end() + other.end());
         assertEquals(partition.end() + other.end(), upload.getRecords(), "every record is stored once");
-        assertEquals(1, CountingStorage.created());
+        assertEquals(1, CountingStorage.CREATED.get());
     }
 
     @Test
@@ -155,11 +156,11 @@ class UploadControllerTest {
 
     @Test
     void failedStartReleasesItsResources() {
-        CountingStorage.failToConfigure(true);
+        CountingStorage.failToConfigure = true;
         upload.configureInitial(config);
         assertThrows(IllegalStateException.class, () -> upload.setEnabled(true));
         assertFalse(upload.isEnabled());
-        CountingStorage.failToConfigure(false);
+        CountingStorage.failToConfigure = false;
         upload.setEnabled(true);
         await(this::caughtUp);
     }
@@ -184,11 +185,11 @@ class UploadControllerTest {
 
     @Test
     void closeTimesOutIfStorageHangs() throws InterruptedException {
-        CountingStorage.setHung(true);
+        CountingStorage.released = new CompletableFuture<>();
         upload.configureInitial(configured(RemoteWalManagerConfig.SHUTDOWN_TIMEOUT_MS, "100"));
-        await(() -> CountingStorage.waiting() > 0);
+        await(() -> CountingStorage.UPLOADS.get() > 0);
         upload.close();
-        CountingStorage.setHung(false);
+        CountingStorage.released.complete(null);
     }
 
     private Map<String, String> configured(String key, String value) {

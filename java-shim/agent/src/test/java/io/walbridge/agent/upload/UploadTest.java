@@ -76,6 +76,15 @@ abstract class UploadTest {
         return partitions;
     }
 
+    /** Starts the upload, and returns a fully uploaded partition. */
+    FakePartition uploaded(int batches) {
+        FakePartition partition = lead(1).get(0);
+        append(partition, random, batches);
+        start();
+        awaitUploaded(partition);
+        return partition;
+    }
+
     static void append(FakePartition partition, Random random, int batches) {
         append(partition, random, batches, 1000);
     }
