@@ -1,9 +1,10 @@
 package backends
 
 import (
-	"errors"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 func TestCheckName(t *testing.T) {
@@ -26,15 +27,11 @@ func TestCheckName(t *testing.T) {
 		"é":                      false,
 		strings.Repeat("a", 513): false,
 	} {
-		err := CheckName(name)
-		if (err == nil) != ok {
-			t.Errorf("CheckName(%q) = %v, want ok %v", name, err, ok)
-		}
-		if err != nil && !errors.Is(err, ErrName) {
-			t.Errorf("CheckName(%q) = %v, want ErrName", name, err)
+		if ok {
+			require.NoError(t, CheckName(name))
+		} else {
+			require.ErrorIs(t, CheckName(name), ErrName, "%q", name)
 		}
 	}
-	if err := CheckDir(""); err != nil {
-		t.Errorf("CheckDir of the whole bucket: %v", err)
-	}
+	require.NoError(t, CheckDir(""), "the whole bucket")
 }

@@ -6,6 +6,9 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/walbridge/walbridge/backends"
 )
 
@@ -21,26 +24,19 @@ func concurrency(t testing.TB, b backends.Bucket) {
 			for j := range objects {
 				name := fmt.Sprintf("concurrency/%d/%d/%d", j%2, i, j)
 				w, err := b.Create(ctx, name)
-				if err != nil {
-					t.Errorf("Create(%s): %v", name, err)
+				if !assert.NoError(t, err) {
 					return
 				}
 				content := []byte(name + "\n")
-				if err := appendTo(ctx, w, content); err != nil {
-					t.Errorf("Append to %s: %v", name, err)
-				}
+				assert.NoError(t, Append(ctx, w, content))
 				durable <- content
 				for k := range min(b.Caps().Appends-1, 3) {
 					p := pattern(fmt.Sprint(name, k), 1000)
-					if err := appendTo(ctx, w, p); err != nil {
-						t.Errorf("Append to %s: %v", name, err)
-					}
+					assert.NoError(t, Append(ctx, w, p))
 					content = append(bytes.Clone(content), p...)
 					durable <- content
 				}
-				if err := w.Close(ctx); err != nil {
-					t.Errorf("Close of the Writer of %s: %v", name, err)
-				}
+				assert.NoError(t, w.Close(ctx))
 			}
 		})
 	}
@@ -50,32 +46,22 @@ func concurrency(t testing.TB, b backends.Bucket) {
 			for content := range durable {
 				name, _, _ := bytes.Cut(content, []byte("\n"))
 				got := make([]byte, len(content))
-				if err := b.ReadAt(ctx, string(name), got, 0); err != nil || !bytes.Equal(got, content) {
-					t.Errorf("ReadAt(%s) of %d durable bytes: wrong bytes, or error %v", name, len(content), err)
-				}
-				if err := backends.Write(ctx, b, other, content); err != nil {
-					t.Errorf("create %s: %v", other, err)
-				}
+				assert.NoError(t, b.ReadAt(ctx, string(name), got, 0))
+				assert.True(t, bytes.Equal(got, content), "%s: wrong content", name)
+				assert.NoError(t, backends.Write(ctx, b, other, content))
 				listed := false
 				for o, err := range b.List(ctx, "concurrency") {
-					if err != nil {
-						t.Errorf("List during writes: %v", err)
-					}
+					assert.NoError(t, err)
 					listed = listed || o.Name == string(name)
 				}
-				if !listed {
-					t.Errorf("List during writes omitted %s", name)
-				}
-				if _, err := b.Delete(ctx, []string{other}); err != nil {
-					t.Errorf("Delete(%s): %v", other, err)
-				}
+				assert.True(t, listed, "List during writes omitted %s", name)
+				_, err := b.Delete(ctx, []string{other})
+				assert.NoError(t, err)
 			}
 		})
 	}
 	writing.Wait()
 	close(durable)
 	reading.Wait()
-	if got, want := len(list(t, b, "")), writers*objects; got != want {
-		t.Errorf("%d objects in the end, want %d", got, want)
-	}
+	require.Len(t, list(t, b, ""), writers*objects)
 }

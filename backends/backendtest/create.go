@@ -2,10 +2,11 @@ package backendtest
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
 )
@@ -15,43 +16,37 @@ func wantExists(t testing.TB, b backends.Bucket, name string) {
 	t.Helper()
 	w, err := b.Create(deadline(t), name)
 	if err == nil {
-		err = appendTo(deadline(t), w, pattern("intruder", 100))
-		closeWriter(t, w, name)
+		err = Append(deadline(t), w, pattern("intruder", 100))
+		MustClose(t, w)
 	}
-	if !errors.Is(err, backends.ErrExists) {
-		t.Errorf("second Create(%s) and its first Append: error %v, want ErrExists", name, err)
-	}
+	require.ErrorIs(t, err, backends.ErrExists, "the second Create of %s, or its first Append", name)
 }
 
 func createExists(t testing.TB, b backends.Bucket) {
 	const name = "create/a"
 	p := pattern(name, 300)
-	w := create(t, b, name)
-	mustAppend(t, w, name, p)
+	w := MustCreate(t, b, name)
+	MustAppend(t, w, p)
 	wantExists(t, b, name) // while its writer is open
-	closeWriter(t, w, name)
+	MustClose(t, w)
 	wantExists(t, b, name)
-	wantContent(t, b, name, p)
+	WantContent(t, b, name, p)
 }
 
 // Either Create or the first Append reserves the name. In both cases, only one writer can append.
 func createExistsEmpty(t testing.TB, b backends.Bucket) {
 	const name = "create/a"
 	p := pattern(name, 300)
-	first := create(t, b, name)
+	first := MustCreate(t, b, name)
 	second, err := b.Create(deadline(t), name)
-	if err != nil && !errors.Is(err, backends.ErrExists) {
-		t.Fatalf("second Create(%s): error %v, want nil or ErrExists", name, err)
+	MustAppend(t, first, p)
+	if err == nil {
+		err = Append(deadline(t), second, pattern("second", 300))
+		MustClose(t, second)
 	}
-	mustAppend(t, first, name, p)
-	if second != nil {
-		if err := appendTo(deadline(t), second, pattern("second", 300)); !errors.Is(err, backends.ErrExists) {
-			t.Errorf("first Append of the second creator of %s: error %v, want ErrExists", name, err)
-		}
-		closeWriter(t, second, name)
-	}
-	closeWriter(t, first, name)
-	wantContent(t, b, name, p)
+	require.ErrorIs(t, err, backends.ErrExists, "the second Create, or its first Append")
+	MustClose(t, first)
+	WantContent(t, b, name, p)
 }
 
 func createConcurrent(t testing.TB, b backends.Bucket) {
@@ -71,17 +66,14 @@ func createConcurrent(t testing.TB, b backends.Bucket) {
 		group.Wait()
 		winners := 0
 		for i, err := range errs {
-			switch {
-			case err == nil:
+			if err == nil {
 				winners++
-				wantContent(t, b, name, pattern(fmt.Sprint(i), 200))
-			case !errors.Is(err, backends.ErrExists):
-				t.Errorf("creator %d of %s: error %v, want nil or ErrExists", i, name, err)
+				WantContent(t, b, name, pattern(fmt.Sprint(i), 200))
+			} else {
+				require.ErrorIs(t, err, backends.ErrExists)
 			}
 		}
-		if winners != 1 {
-			t.Fatalf("%d of %d concurrent creators of %s won, want 1", winners, creators, name)
-		}
+		require.Equal(t, 1, winners, "successful creators of %s", name)
 	}
 }
 
@@ -89,12 +81,10 @@ func createConcurrent(t testing.TB, b backends.Bucket) {
 // Writer that appended nothing changes neither, and the object can be deleted.
 func createEmpty(t testing.TB, b backends.Bucket) {
 	const name = "create/a"
-	w := create(t, b, name)
+	w := MustCreate(t, b, name)
 	open := exists(t, b, name)
-	closeWriter(t, w, name)
-	if closed := exists(t, b, name); closed != open {
-		t.Errorf("%s: exists %v before the Close of its unused Writer, %v after it", name, open, closed)
-	}
+	MustClose(t, w)
+	require.Equal(t, open, exists(t, b, name), "existence before and after the Close of an unused Writer")
 	if open {
 		wantEnd(t, b, name, 0)
 		wantList(t, b, "create", name)
@@ -112,11 +102,9 @@ func createOutlivesCtx(t testing.TB, b backends.Bucket) {
 	ctx, cancel := context.WithCancel(deadline(t))
 	w, err := b.Create(ctx, name)
 	cancel()
-	if err != nil {
-		t.Fatalf("Create(%s): %v", name, err)
-	}
+	require.NoError(t, err)
 	p := pattern(name, 100)
-	mustAppend(t, w, name, p)
-	closeWriter(t, w, name)
-	wantContent(t, b, name, p)
+	MustAppend(t, w, p)
+	MustClose(t, w)
+	WantContent(t, b, name, p)
 }

@@ -2,10 +2,11 @@ package backendtest
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
 )
@@ -17,41 +18,24 @@ func contextDone(t testing.TB, b backends.Bucket) {
 	expired, cancel := context.WithDeadline(t.Context(), time.Unix(0, 0))
 	defer cancel()
 	p := pattern("p", 100)
-	put(t, b, "ctx/old", p)
+	Put(t, b, "ctx/old", p)
 	for _, ctx := range []context.Context{canceled, expired} {
-		wantContextError := func(op string, err error) {
-			t.Helper()
-			if !errors.Is(err, ctx.Err()) {
-				t.Errorf("%s with a canceled ctx: error %v, want %v", op, err, ctx.Err())
-			}
-		}
-		w, err := b.Create(ctx, "ctx/new")
-		wantContextError("Create", err)
-		if err == nil {
-			closeWriter(t, w, "ctx/new")
-		}
-		wantContextError("ReadAt", b.ReadAt(ctx, "ctx/old", make([]byte, 10), 0))
-
-		n, last := 0, error(nil)
-		for _, err := range b.List(ctx, "ctx") {
-			n, last = n+1, err
-		}
-		wantContextError("List", last)
-		if n != 1 {
-			t.Errorf("List with a canceled ctx yielded %d times, want once, with the error", n)
-		}
+		_, err := b.Create(ctx, "ctx/new")
+		require.ErrorIs(t, err, ctx.Err(), "Create")
+		require.ErrorIs(t, b.ReadAt(ctx, "ctx/old", make([]byte, 10), 0), ctx.Err(), "ReadAt")
+		wantListError(ctx, t, b, "ctx", ctx.Err())
 
 		deleted, err := b.Delete(ctx, []string{"ctx/old"})
-		wantContextError("Delete", err)
-		if slices.Contains(deleted, "ctx/old") && exists(t, b, "ctx/old") {
-			t.Errorf("Delete with a canceled ctx confirmed an object that still exists")
+		require.ErrorIs(t, err, ctx.Err(), "Delete")
+		if slices.Contains(deleted, "ctx/old") {
+			require.False(t, exists(t, b, "ctx/old"), "Delete confirmed an object that still exists")
 		}
 
 		const name = "ctx/append"
 		wantDeleted(t, b, name)
-		w = create(t, b, name)
-		wantContextError("Append", appendTo(ctx, w, p))
-		wantAppendsFail(t, w, name)
-		closeWriter(t, w, name)
+		w := MustCreate(t, b, name)
+		require.ErrorIs(t, Append(ctx, w, p), ctx.Err(), "Append")
+		wantAppendsFail(t, w)
+		MustClose(t, w)
 	}
 }

@@ -16,9 +16,15 @@ import (
 // mutant is a store with one bug.
 type mutant struct {
 	name  string
-	wrap  func(backends.Bucket) backends.Bucket
+	wrap  mutation
 	fails []string
 }
+
+type (
+	store    = backends.Bucket
+	writer   = backends.Writer
+	mutation = func(store) store // adds a bug
+)
 
 // broken replaces methods of a Bucket; those that are nil stay.
 type broken struct {
@@ -94,10 +100,10 @@ func (w *brokenWriter) Close(ctx context.Context) error {
 	return w.Writer.Close(ctx)
 }
 
-// writers returns a mutant's wrap that breaks its Writers.
-func writers(breakIt func(backends.Writer) *brokenWriter) func(backends.Bucket) backends.Bucket {
-	return func(b backends.Bucket) backends.Bucket {
-		return &broken{Bucket: b, create: func(ctx context.Context, name string) (backends.Writer, error) {
+// writers breaks a store's Writers.
+func writers(breakIt func(writer) *brokenWriter) mutation {
+	return func(b store) store {
+		return &broken{Bucket: b, create: func(ctx context.Context, name string) (writer, error) {
 			w, err := b.Create(ctx, name)
 			if err != nil {
 				return nil, err
@@ -107,13 +113,28 @@ func writers(breakIt func(backends.Writer) *brokenWriter) func(backends.Bucket) 
 	}
 }
 
-// lists returns a mutant's wrap that breaks its listings.
-func lists(breakIt func(backends.Bucket, context.Context, string) listing,
-) func(backends.Bucket) backends.Bucket {
-	return func(b backends.Bucket) backends.Bucket {
-		return &broken{Bucket: b, list: func(ctx context.Context, dir string) listing {
-			return breakIt(b, ctx, dir)
+// appends replaces the Append of a store's Writers.
+func appends(f func(w writer, ctx context.Context, p []byte, crc uint32) error) mutation {
+	return writers(func(w writer) *brokenWriter {
+		return &brokenWriter{Writer: w, append: func(ctx context.Context, p []byte, crc uint32) error {
+			return f(w, ctx, p, crc)
 		}}
+	})
+}
+
+// reads replaces a store's ReadAt.
+func reads(f func(b store, ctx context.Context, name string, p []byte, off int64) error) mutation {
+	return func(b store) store {
+		return &broken{Bucket: b, readAt: func(ctx context.Context, name string, p []byte, off int64) error {
+			return f(b, ctx, name, p, off)
+		}}
+	}
+}
+
+// lists replaces a store's List.
+func lists(f func(store, context.Context, string) listing) mutation {
+	return func(b store) store {
+		return &broken{Bucket: b, list: func(ctx context.Context, dir string) listing { return f(b, ctx, dir) }}
 	}
 }
 
@@ -121,8 +142,7 @@ func lists(breakIt func(backends.Bucket, context.Context, string) listing,
 type listing = iter.Seq2[backends.Object, error]
 
 // filtered lists the objects that keep accepts.
-func filtered(seq listing, keep func(backends.Object) bool,
-) listing {
+func filtered(seq listing, keep func(backends.Object) bool) listing {
 	return func(yield func(backends.Object, error) bool) {
 		for o, err := range seq {
 			if (err != nil || keep(o)) && !yield(o, err) {
@@ -133,8 +153,8 @@ func filtered(seq listing, keep func(backends.Object) bool,
 }
 
 var mutants = []mutant{
-	{"create overwrites", func(b backends.Bucket) backends.Bucket {
-		return &broken{Bucket: b, create: func(ctx context.Context, name string) (backends.Writer, error) {
+	{"create overwrites", func(b store) store {
+		return &broken{Bucket: b, create: func(ctx context.Context, name string) (writer, error) {
 			w, err := b.Create(ctx, name)
 			if errors.Is(err, backends.ErrExists) {
 				_, _ = b.Delete(ctx, []string{name})
@@ -144,8 +164,8 @@ var mutants = []mutant{
 		}}
 	}, []string{"Create/Exists", "Create/ExistsEmpty", "Create/Concurrent"}},
 
-	{"an existing object is another error", func(b backends.Bucket) backends.Bucket {
-		return &broken{Bucket: b, create: func(ctx context.Context, name string) (backends.Writer, error) {
+	{"an existing object is another error", func(b store) store {
+		return &broken{Bucket: b, create: func(ctx context.Context, name string) (writer, error) {
 			w, err := b.Create(ctx, name)
 			if errors.Is(err, backends.ErrExists) {
 				err = backends.ErrDenied
@@ -155,11 +175,11 @@ var mutants = []mutant{
 	}, []string{"Create/Exists", "Create/ExistsEmpty", "Create/Concurrent", "Create/Empty"}},
 
 	{"an empty object is not listed", lists(
-		func(b backends.Bucket, ctx context.Context, dir string) listing {
+		func(b store, ctx context.Context, dir string) listing {
 			return filtered(b.List(ctx, dir), func(o backends.Object) bool { return o.Size > 0 })
 		}), []string{"Create/Empty"}},
 
-	{"directories are found by the start of their names", func(b backends.Bucket) backends.Bucket {
+	{"directories are found by the start of their names", func(b store) store {
 		return &broken{Bucket: b, dirs: func(ctx context.Context, dir string) (dirs []string, err error) {
 			for o, err := range b.List(ctx, "") {
 				if err != nil {
@@ -173,8 +193,8 @@ var mutants = []mutant{
 		}}
 	}, []string{"Dirs"}},
 
-	{"a writer ends with the ctx of its Create", func(b backends.Bucket) backends.Bucket {
-		return &broken{Bucket: b, create: func(created context.Context, name string) (backends.Writer, error) {
+	{"a writer ends with the ctx of its Create", func(b store) store {
+		return &broken{Bucket: b, create: func(created context.Context, name string) (writer, error) {
 			w, err := b.Create(created, name)
 			return &brokenWriter{Writer: w, append: func(_ context.Context, p []byte, crc uint32) error {
 				return w.Append(created, p, crc)
@@ -182,7 +202,7 @@ var mutants = []mutant{
 		}}
 	}, []string{"Create/OutlivesCtx"}},
 
-	{"bytes are stored at Close", writers(func(w backends.Writer) *brokenWriter {
+	{"bytes are stored at Close", writers(func(w writer) *brokenWriter {
 		var kept []byte
 		return &brokenWriter{
 			Writer: w,
@@ -196,7 +216,7 @@ var mutants = []mutant{
 		}
 	}), []string{"Append/Readable", "Append/Many", "Concurrency"}},
 
-	{"only the first Append counts", writers(func(w backends.Writer) *brokenWriter {
+	{"only the first Append counts", writers(func(w writer) *brokenWriter {
 		var once sync.Once
 		return &brokenWriter{Writer: w, append: func(ctx context.Context, p []byte, crc uint32) (err error) {
 			once.Do(func() { err = w.Append(ctx, p, crc) })
@@ -204,137 +224,115 @@ var mutants = []mutant{
 		}}
 	}), []string{"Append/Many", "Append/TooMany", "Concurrency"}},
 
-	{"an Append ends at 1 MiB", writers(func(w backends.Writer) *brokenWriter {
-		return &brokenWriter{Writer: w, append: func(ctx context.Context, p []byte, crc uint32) error {
-			if len(p) > 1<<20 {
-				p = p[:1<<20]
-				crc = backends.Checksum(p)
-			}
-			return w.Append(ctx, p, crc)
-		}}
+	{"an Append ends at 1 MiB", appends(func(w writer, ctx context.Context, p []byte, crc uint32) error {
+		if len(p) > 1<<20 {
+			p = p[:1<<20]
+			crc = backends.Checksum(p)
+		}
+		return w.Append(ctx, p, crc)
 	}), []string{"Append/Large", "Append/TooLarge"}},
 
-	{"the checksum is not checked", writers(func(w backends.Writer) *brokenWriter {
-		return &brokenWriter{Writer: w, append: func(ctx context.Context, p []byte, _ uint32) error {
-			return w.Append(ctx, p, backends.Checksum(p))
-		}}
+	{"the checksum is not checked", appends(func(w writer, ctx context.Context, p []byte, _ uint32) error {
+		return w.Append(ctx, p, backends.Checksum(p))
 	}), []string{"Append/Checksum"}},
 
-	{"the checksum is checked afterwards", writers(func(w backends.Writer) *brokenWriter {
-		return &brokenWriter{Writer: w, append: func(ctx context.Context, p []byte, crc uint32) error {
-			if err := w.Append(ctx, p, backends.Checksum(p)); err != nil {
-				return err
-			}
-			if crc != backends.Checksum(p) {
-				return errors.Join(backends.ErrChecksum, w.Close(ctx))
-			}
-			return nil
-		}}
-	}), []string{"Append/Checksum"}},
-
-	{"a wrong checksum is not final", writers(func(w backends.Writer) *brokenWriter {
-		return &brokenWriter{Writer: w, append: func(ctx context.Context, p []byte, crc uint32) error {
-			if crc != backends.Checksum(p) {
-				return backends.ErrChecksum
-			}
-			return w.Append(ctx, p, crc)
-		}}
-	}), []string{"Append/Checksum"}},
-
-	{"Append scribbles", writers(func(w backends.Writer) *brokenWriter {
-		return &brokenWriter{Writer: w, append: func(ctx context.Context, p []byte, crc uint32) error {
-			err := w.Append(ctx, p, crc)
-			if cap(p) > len(p) {
-				p[:cap(p)][len(p)]++
-			}
+	{"the checksum is checked afterwards", appends(func(w writer, ctx context.Context, p []byte, crc uint32) error {
+		if err := w.Append(ctx, p, backends.Checksum(p)); err != nil {
 			return err
-		}}
+		}
+		if crc != backends.Checksum(p) {
+			return errors.Join(backends.ErrChecksum, w.Close(ctx))
+		}
+		return nil
+	}), []string{"Append/Checksum"}},
+
+	{"a wrong checksum is not final", appends(func(w writer, ctx context.Context, p []byte, crc uint32) error {
+		if crc != backends.Checksum(p) {
+			return backends.ErrChecksum
+		}
+		return w.Append(ctx, p, crc)
+	}), []string{"Append/Checksum"}},
+
+	{"Append scribbles", appends(func(w writer, ctx context.Context, p []byte, crc uint32) error {
+		err := w.Append(ctx, p, crc)
+		if cap(p) > len(p) {
+			p[:cap(p)][len(p)]++
+		}
+		return err
 	}), []string{"Append/Untouched"}},
 
-	{"a closed writer writes", writers(func(w backends.Writer) *brokenWriter {
+	{"a closed writer writes", writers(func(w writer) *brokenWriter {
 		return &brokenWriter{Writer: w, close: func(context.Context) error { return nil }}
 	}), []string{"Append/AfterClose"}},
 
-	{"an Append to a deleted object is silently lost", writers(func(w backends.Writer) *brokenWriter {
-		return &brokenWriter{Writer: w, append: func(ctx context.Context, p []byte, crc uint32) error {
-			if err := w.Append(ctx, p, crc); !errors.Is(err, backends.ErrNotFound) {
-				return err
-			}
-			return nil
-		}}
+	{"a deleted object accepts Appends", appends(func(w writer, ctx context.Context, p []byte, crc uint32) error {
+		if err := w.Append(ctx, p, crc); !errors.Is(err, backends.ErrNotFound) {
+			return err
+		}
+		return nil
 	}), []string{"Append/AfterDelete"}},
 
-	{"more Appends than Caps reports", func(b backends.Bucket) backends.Bucket {
+	{"more Appends than Caps reports", func(b store) store {
 		return &broken{Bucket: b, caps: func() backends.Caps { return backends.Caps{Appends: 2, MaxAppend: 2 << 20} }}
 	}, []string{"Append/TooMany"}},
 
-	{"larger Appends than Caps reports", func(b backends.Bucket) backends.Bucket {
+	{"larger Appends than Caps reports", func(b store) store {
 		return &broken{Bucket: b, caps: func() backends.Caps { return backends.Caps{Appends: 4, MaxAppend: 1 << 20} }}
 	}, []string{"Append/TooLarge"}},
 
-	{"a read returns partial results", func(b backends.Bucket) backends.Bucket {
-		return &broken{Bucket: b, readAt: func(ctx context.Context, name string, p []byte, off int64) error {
-			for {
-				err := b.ReadAt(ctx, name, p, off)
-				if !errors.Is(err, backends.ErrRange) || len(p) == 0 {
-					return err
-				}
-				p = p[:len(p)-1]
-			}
-		}}
-	}, []string{"ReadAt/Range", "Append/Readable"}},
-
-	{"a negative offset is 0", func(b backends.Bucket) backends.Bucket {
-		return &broken{Bucket: b, readAt: func(ctx context.Context, name string, p []byte, off int64) error {
-			return b.ReadAt(ctx, name, p, max(off, 0))
-		}}
-	}, []string{"ReadAt/Range"}},
-
-	{"an empty range is always there", func(b backends.Bucket) backends.Bucket {
-		return &broken{Bucket: b, readAt: func(ctx context.Context, name string, p []byte, off int64) error {
-			if len(p) == 0 {
-				return nil
-			}
-			return b.ReadAt(ctx, name, p, off)
-		}}
-	}, []string{"ReadAt/Range", "ReadAt/NotFound"}},
-
-	{"a missing object is out of range", func(b backends.Bucket) backends.Bucket {
-		return &broken{Bucket: b, readAt: func(ctx context.Context, name string, p []byte, off int64) error {
+	{"reads are partial", reads(func(b store, ctx context.Context, name string, p []byte, off int64) error {
+		for {
 			err := b.ReadAt(ctx, name, p, off)
-			if errors.Is(err, backends.ErrNotFound) {
-				err = backends.ErrRange
+			if !errors.Is(err, backends.ErrRange) || len(p) == 0 {
+				return err
 			}
-			return err
-		}}
-	}, []string{"ReadAt/NotFound", "Delete/Gone"}},
+			p = p[:len(p)-1]
+		}
+	}), []string{"ReadAt/Range", "Append/Readable"}},
 
-	{"a read fills the whole buffer", func(b backends.Bucket) backends.Bucket {
-		return &broken{Bucket: b, readAt: func(ctx context.Context, name string, p []byte, off int64) error {
-			if whole := p[:cap(p)]; b.ReadAt(ctx, name, whole, off) == nil {
-				return nil
-			}
-			return b.ReadAt(ctx, name, p, off)
-		}}
-	}, []string{"ReadAt/Confined"}},
+	{"a negative offset is 0", reads(func(b store, ctx context.Context, name string, p []byte, off int64) error {
+		return b.ReadAt(ctx, name, p, max(off, 0))
+	}), []string{"ReadAt/Range"}},
 
-	{"List is flat", lists(func(b backends.Bucket, ctx context.Context, dir string) listing {
+	{"an empty range always exists", reads(func(b store, ctx context.Context, name string, p []byte, off int64) error {
+		if len(p) == 0 {
+			return nil
+		}
+		return b.ReadAt(ctx, name, p, off)
+	}), []string{"ReadAt/Range", "ReadAt/NotFound"}},
+
+	{"ErrNotFound becomes ErrRange", reads(func(b store, ctx context.Context, name string, p []byte, off int64) error {
+		err := b.ReadAt(ctx, name, p, off)
+		if errors.Is(err, backends.ErrNotFound) {
+			err = backends.ErrRange
+		}
+		return err
+	}), []string{"ReadAt/NotFound", "Delete/Gone"}},
+
+	{"a read fills the whole buffer", reads(func(b store, ctx context.Context, name string, p []byte, off int64) error {
+		if whole := p[:cap(p)]; b.ReadAt(ctx, name, whole, off) == nil {
+			return nil
+		}
+		return b.ReadAt(ctx, name, p, off)
+	}), []string{"ReadAt/Confined"}},
+
+	{"List is flat", lists(func(b store, ctx context.Context, dir string) listing {
 		return filtered(b.List(ctx, dir), func(o backends.Object) bool {
 			parent := path.Dir(o.Name)
 			return parent == dir || dir == "" && parent == "."
 		})
 	}), []string{"List/Recursive", "List/Many", "List/DeleteDuring", "Concurrency"}},
 
-	{"List takes a prefix", lists(func(b backends.Bucket, ctx context.Context, dir string) listing {
+	{"List takes a prefix", lists(func(b store, ctx context.Context, dir string) listing {
 		return filtered(b.List(ctx, ""), func(o backends.Object) bool { return strings.HasPrefix(o.Name, dir) })
 	}), []string{"List/Boundaries"}},
 
-	{"List stops after a page", lists(func(b backends.Bucket, ctx context.Context, dir string) listing {
+	{"List stops after a page", lists(func(b store, ctx context.Context, dir string) listing {
 		n := 0
 		return filtered(b.List(ctx, dir), func(backends.Object) bool { n++; return n <= 50 })
 	}), []string{"List/Many"}},
 
-	{"List does not stop", lists(func(b backends.Bucket, ctx context.Context, dir string) listing {
+	{"List does not stop", lists(func(b store, ctx context.Context, dir string) listing {
 		return func(yield func(backends.Object, error) bool) {
 			for o, err := range b.List(ctx, dir) {
 				yield(o, err)
@@ -342,7 +340,7 @@ var mutants = []mutant{
 		}
 	}), []string{"List/Stop"}},
 
-	{"List fails on deleted objects", lists(func(b backends.Bucket, ctx context.Context, dir string) listing {
+	{"List fails on deleted objects", lists(func(b store, ctx context.Context, dir string) listing {
 		return func(yield func(backends.Object, error) bool) {
 			for o, err := range b.List(ctx, dir) {
 				if !yield(o, errors.Join(err, b.ReadAt(ctx, o.Name, nil, 0))) {
@@ -356,7 +354,7 @@ var mutants = []mutant{
 		}
 	}), []string{"List/DeleteDuring"}},
 
-	{"deleting a missing object is an error", func(b backends.Bucket) backends.Bucket {
+	{"deleting a missing object is an error", func(b store) store {
 		return &broken{Bucket: b, delete: func(ctx context.Context, names []string) ([]string, error) {
 			for i, name := range names {
 				if err := b.ReadAt(ctx, name, nil, 0); errors.Is(err, backends.ErrNotFound) {
@@ -367,7 +365,7 @@ var mutants = []mutant{
 		}}
 	}, []string{"Delete/Gone", "Delete/Directory"}},
 
-	{"a directory is deleted recursively", func(b backends.Bucket) backends.Bucket {
+	{"a directory is deleted recursively", func(b store) store {
 		return &broken{Bucket: b, delete: func(ctx context.Context, names []string) ([]string, error) {
 			for _, name := range names {
 				for o := range b.List(ctx, name) {
@@ -378,18 +376,18 @@ var mutants = []mutant{
 		}}
 	}, []string{"Delete/Directory"}},
 
-	{"more are confirmed than are deleted", func(b backends.Bucket) backends.Bucket {
+	{"more are confirmed than are deleted", func(b store) store {
 		return &broken{Bucket: b, delete: func(ctx context.Context, names []string) ([]string, error) {
 			_, err := b.Delete(ctx, names[:min(len(names), 20)])
 			return names, err
 		}}
 	}, []string{"Delete/Many", "List/Many"}},
 
-	{"names are cleaned", func(b backends.Bucket) backends.Bucket {
+	{"names are cleaned", func(b store) store {
 		clean := func(name string) string { return strings.TrimLeft(path.Clean("/"+name), "/.") }
 		return &broken{
 			Bucket: b,
-			create: func(ctx context.Context, name string) (backends.Writer, error) { return b.Create(ctx, clean(name)) },
+			create: func(ctx context.Context, name string) (writer, error) { return b.Create(ctx, clean(name)) },
 			readAt: func(ctx context.Context, name string, p []byte, off int64) error {
 				return b.ReadAt(ctx, clean(name), p, off)
 			},
@@ -397,35 +395,31 @@ var mutants = []mutant{
 		}
 	}, []string{"Names/Invalid"}},
 
-	{"case does not matter", func(b backends.Bucket) backends.Bucket {
-		return &broken{Bucket: b, create: func(ctx context.Context, name string) (backends.Writer, error) {
+	{"case does not matter", func(b store) store {
+		return &broken{Bucket: b, create: func(ctx context.Context, name string) (writer, error) {
 			return b.Create(ctx, strings.ToLower(name))
 		}}
 	}, []string{"Names/Valid"}},
 
-	{"ctx is ignored", func(b backends.Bucket) backends.Bucket {
-		return &broken{Bucket: b, readAt: func(ctx context.Context, name string, p []byte, off int64) error {
-			return b.ReadAt(context.WithoutCancel(ctx), name, p, off)
-		}}
-	}, []string{"Ctx/Ended"}},
-
-	{"a canceled ctx is any error", writers(func(w backends.Writer) *brokenWriter {
-		return &brokenWriter{Writer: w, append: func(ctx context.Context, p []byte, crc uint32) error {
-			if err := w.Append(ctx, p, crc); err != nil {
-				return errors.New(err.Error())
-			}
-			return nil
-		}}
+	{"ctx is ignored", reads(func(b store, ctx context.Context, name string, p []byte, off int64) error {
+		return b.ReadAt(context.WithoutCancel(ctx), name, p, off)
 	}), []string{"Ctx/Ended"}},
 
-	{"caps follow the load", func(b backends.Bucket) backends.Bucket {
+	{"a canceled ctx is any error", appends(func(w writer, ctx context.Context, p []byte, crc uint32) error {
+		if err := w.Append(ctx, p, crc); err != nil {
+			return errors.New(err.Error())
+		}
+		return nil
+	}), []string{"Ctx/Ended"}},
+
+	{"caps follow the load", func(b store) store {
 		var calls atomic.Int64
 		return &broken{Bucket: b, caps: func() backends.Caps {
 			return backends.Caps{Appends: 4, MaxAppend: 2<<20 - calls.Add(1)}
 		}}
 	}, []string{"Caps/Constant"}},
 
-	{"a durable byte is readable later", func(b backends.Bucket) backends.Bucket {
+	{"a durable byte is readable later", func(b store) store {
 		var mu sync.Mutex
 		seen := make(map[string]bool)
 		return &broken{Bucket: b, readAt: func(ctx context.Context, name string, p []byte, off int64) error {
@@ -439,9 +433,7 @@ var mutants = []mutant{
 		}}
 	}, []string{"Append/Readable", "Append/Large", "ReadAt/Range"}},
 
-	{"a read returns zeros", func(b backends.Bucket) backends.Bucket {
-		return &broken{Bucket: b, readAt: func(ctx context.Context, name string, p []byte, off int64) error {
-			return b.ReadAt(ctx, name, bytes.Clone(p), off)
-		}}
-	}, []string{"Append/Readable", "ReadAt/Range", "Create/Exists", "Delete/Directory"}},
+	{"a read returns zeros", reads(func(b store, ctx context.Context, name string, p []byte, off int64) error {
+		return b.ReadAt(ctx, name, bytes.Clone(p), off)
+	}), []string{"Append/Readable", "ReadAt/Range", "Create/Exists", "Delete/Directory"}},
 }

@@ -1,10 +1,11 @@
 package backendtest
 
 import (
-	"errors"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
 )
@@ -17,39 +18,22 @@ var invalidNames = []string{
 
 func namesInvalid(t testing.TB, b backends.Bucket) {
 	ctx := deadline(t)
-	put(t, b, "names/good", pattern("good", 10))
+	Put(t, b, "names/good", pattern("good", 10))
 	for _, name := range append([]string{""}, invalidNames...) {
-		if w, err := b.Create(ctx, name); !errors.Is(err, backends.ErrName) {
-			t.Errorf("Create(%q): error %v, want ErrName", name, err)
-			if err == nil {
-				closeWriter(t, w, name)
-			}
-		}
-		if err := b.ReadAt(ctx, name, make([]byte, 1), 0); !errors.Is(err, backends.ErrName) {
-			t.Errorf("ReadAt(%q): error %v, want ErrName", name, err)
-		}
+		_, err := b.Create(ctx, name)
+		require.ErrorIs(t, err, backends.ErrName, "Create(%q)", name)
+		require.ErrorIs(t, b.ReadAt(ctx, name, make([]byte, 1), 0), backends.ErrName, "ReadAt(%q)", name)
 		deleted, err := b.Delete(ctx, []string{name})
-		if !errors.Is(err, backends.ErrName) || slices.Contains(deleted, name) {
-			t.Errorf("Delete(%q) = %q, %v, want ErrName", name, deleted, err)
-		}
+		require.ErrorIs(t, err, backends.ErrName, "Delete(%q)", name)
+		require.NotContains(t, deleted, name)
 	}
 	for _, dir := range invalidNames {
-		n, last := 0, error(nil)
-		for _, err := range b.List(ctx, dir) {
-			n, last = n+1, err
-		}
-		if n != 1 || !errors.Is(last, backends.ErrName) {
-			t.Errorf("List(%q) yields %d times, at last error %v, want ErrName once", dir, n, last)
-		}
+		wantListError(ctx, t, b, dir, backends.ErrName)
 	}
 	// A Delete with a bad name among good ones may have deleted those it confirms, and no others.
 	deleted, err := b.Delete(ctx, []string{"names/good", "names/../b"})
-	if !errors.Is(err, backends.ErrName) {
-		t.Errorf("Delete of a good and a bad name: error %v, want ErrName", err)
-	}
-	if confirmed := slices.Contains(deleted, "names/good"); confirmed == exists(t, b, "names/good") {
-		t.Errorf("Delete confirms %q, and names/good exists: %v", deleted, !confirmed)
-	}
+	require.ErrorIs(t, err, backends.ErrName)
+	require.NotEqual(t, slices.Contains(deleted, "names/good"), exists(t, b, "names/good"), "confirmed %q", deleted)
 }
 
 func namesValid(t testing.TB, b backends.Bucket) {
@@ -59,10 +43,10 @@ func namesValid(t testing.TB, b backends.Bucket) {
 		strings.Repeat("0123456/", backends.MaxName/8-1) + "longest.",
 	}
 	for _, name := range names {
-		put(t, b, name, pattern(name, 20))
+		Put(t, b, name, pattern(name, 20))
 	}
 	for _, name := range names {
-		wantContent(t, b, name, pattern(name, 20))
+		WantContent(t, b, name, pattern(name, 20))
 	}
 	wantList(t, b, "", names...)
 	wantDeleted(t, b, names...)

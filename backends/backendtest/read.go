@@ -2,9 +2,10 @@ package backendtest
 
 import (
 	"bytes"
-	"errors"
 	"math"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
 )
@@ -12,7 +13,7 @@ import (
 func readRange(t testing.TB, b backends.Bucket) {
 	const name, size = "read/a", 1000
 	want := pattern(name, size)
-	put(t, b, name, want)
+	Put(t, b, name, want)
 	for _, r := range []struct {
 		off int64
 		n   int
@@ -41,19 +42,16 @@ func readRange(t testing.TB, b backends.Bucket) {
 		{math.MinInt64, 1, backends.ErrRange},
 	} {
 		p := make([]byte, r.n)
-		err := b.ReadAt(deadline(t), name, p, r.off)
-		if !errors.Is(err, r.err) {
-			t.Errorf("ReadAt(%s of %d bytes, %d bytes, %d): error %v, want %v", name, size, r.n, r.off, err, r.err)
-		}
-		if err == nil && r.err == nil && !bytes.Equal(p, want[r.off:r.off+int64(r.n)]) {
-			t.Errorf("ReadAt(%s, %d bytes, %d) returned wrong content", name, r.n, r.off)
+		require.ErrorIs(t, b.ReadAt(deadline(t), name, p, r.off), r.err, "%d bytes at %d", r.n, r.off)
+		if r.err == nil {
+			require.Equal(t, want[r.off:r.off+int64(r.n)], p, "%d bytes at %d", r.n, r.off)
 		}
 	}
 }
 
 func readNotFound(t testing.TB, b backends.Bucket) {
 	wantMissing(t, b, "read/a") // in an empty bucket
-	put(t, b, "read/a/b", pattern("b", 10))
+	Put(t, b, "read/a/b", pattern("b", 10))
 	wantMissing(t, b, "read/a") // a directory
 	wantMissing(t, b, "read/a/c")
 	wantMissing(t, b, "read/a/b/c") // below an object
@@ -63,14 +61,10 @@ func readNotFound(t testing.TB, b backends.Bucket) {
 // ReadAt writes only to p, not to the bytes around it.
 func readConfined(t testing.TB, b backends.Bucket) {
 	const name, before, n, after = "read/a", 10, 100, 300
-	put(t, b, name, pattern(name, 1000))
+	Put(t, b, name, pattern(name, 1000))
 	frame := pattern("frame", before+n+after)
 	want := bytes.Clone(frame)
 	copy(want[before:], pattern(name, 1000)[50:50+n])
-	if err := b.ReadAt(deadline(t), name, frame[before:before+n], 50); err != nil {
-		t.Fatalf("ReadAt(%s): %v", name, err)
-	}
-	if !bytes.Equal(frame, want) {
-		t.Errorf("ReadAt(%s) into the middle of a buffer: unexpected buffer content", name)
-	}
+	require.NoError(t, b.ReadAt(deadline(t), name, frame[before:before+n], 50))
+	require.Equal(t, want, frame)
 }

@@ -7,12 +7,15 @@
 //
 // Stores may differ in three ways, and the suite adapts to them: the number and length of Appends per object
 // (Caps), whether an object exists before its first Append, and whether Create or the first Append returns ErrExists.
+//
+// The package also exports the helpers that the backends' own tests share.
 package backendtest
 
 import (
-	"context"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
 )
@@ -66,27 +69,15 @@ func Run(t *testing.T, open func(t *testing.T) backends.Bucket) {
 		t.Run(c.name, func(t *testing.T) {
 			b := open(t)
 			c.run(t, b)
-			if err := b.Close(); err != nil {
-				t.Errorf("Close of the Bucket: %v", err)
-			}
+			require.NoError(t, b.Close(), "Close of the Bucket")
 		})
 	}
 }
 
 func capsConstant(t testing.TB, b backends.Bucket) {
 	before := b.Caps()
-	if before.Appends < 1 || before.MaxAppend < 1 {
-		t.Fatalf("Caps() = %+v: a store takes at least one Append of at least one byte", before)
-	}
-	put(t, b, "caps/a", pattern("a", 10))
-	if after := b.Caps(); after != before {
-		t.Errorf("Caps() = %+v, then %+v", before, after)
-	}
-}
-
-// deadline returns a ctx for one check.
-func deadline(t testing.TB) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), timeout)
-	t.Cleanup(cancel)
-	return ctx
+	require.Positive(t, before.Appends)
+	require.Positive(t, before.MaxAppend)
+	Put(t, b, "caps/a", pattern("a", 10))
+	require.Equal(t, before, b.Caps())
 }

@@ -3,8 +3,11 @@ package backendtest
 import (
 	"fmt"
 	"runtime"
+	"slices"
 	"sync"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/mem"
@@ -19,41 +22,24 @@ func TestMutants(t *testing.T) {
 	for _, m := range mutants {
 		t.Run(m.name, func(t *testing.T) {
 			for _, name := range m.fails {
-				c := find(t, name)
+				i := slices.IndexFunc(checks, func(c check) bool { return c.name == name })
+				require.NotEqual(t, -1, i, "no check %s", name)
 				caught[name] = true
-				if failures := record(t, c, m.wrap(conformingBucket())); len(failures) == 0 {
-					t.Errorf("passes the check %s", name)
-				} else if testing.Verbose() {
-					t.Logf("%s: %s", name, failures[0])
-				}
+				require.NotEmpty(t, record(t, checks[i], m.wrap(conformingBucket())), "passes the check %s", name)
 			}
 		})
 	}
 	for _, c := range checks {
-		if !caught[c.name] {
-			t.Errorf("no mutant fails the check %s", c.name)
-		}
-		if failures := record(t, c, conformingBucket()); len(failures) > 0 {
-			t.Errorf("check %s failed on a conforming store: %q", c.name, failures)
-		}
+		require.True(t, caught[c.name], "no mutant fails the check %s", c.name)
+		require.Empty(t, record(t, c, conformingBucket()), "check %s failed on a conforming store", c.name)
 	}
-}
-
-func find(t *testing.T, name string) check {
-	for _, c := range checks {
-		if c.name == name {
-			return c
-		}
-	}
-	t.Fatalf("no check %s", name)
-	return check{}
 }
 
 // record runs one check and returns its failures instead of failing t.
 func record(t *testing.T, c check, b backends.Bucket) []string {
 	r := &recorder{TB: t}
 	done := make(chan struct{})
-	go func() { // its own goroutine, since Fatalf and Skipf end it
+	go func() { // its own goroutine, since FailNow and Skipf end it
 		defer close(done)
 		defer func() {
 			if p := recover(); p != nil {
@@ -80,9 +66,6 @@ func (r *recorder) Errorf(format string, args ...any) {
 	r.failures = append(r.failures, fmt.Sprintf(format, args...))
 }
 
-func (r *recorder) Fatalf(format string, args ...any) {
-	r.Errorf(format, args...)
-	runtime.Goexit()
-}
+func (r *recorder) FailNow() { runtime.Goexit() }
 
 func (r *recorder) Skipf(string, ...any) { runtime.Goexit() }

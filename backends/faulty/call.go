@@ -29,6 +29,7 @@ type call struct {
 	at        uint64 // where a Torn operation ends, or which bit Corrupt flips
 	err       error
 	stuckFor  time.Duration
+	timeout   time.Duration
 }
 
 // step is an operation, a part of it, or its corrupted form.
@@ -36,6 +37,11 @@ type step func(context.Context) error
 
 // run executes the operation with its fault. part and corrupted are nil if the operation does not support them.
 func (c *call) run(ctx context.Context, whole, part, corrupted step) error {
+	if c.timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, c.timeout)
+		defer cancel()
+	}
 	if err := sleep(ctx, c.latency); err != nil {
 		return c.wrap(err)
 	}

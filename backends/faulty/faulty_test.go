@@ -3,7 +3,6 @@ package faulty_test
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"math/bits"
 	"slices"
@@ -62,38 +61,9 @@ func newZone(t *testing.T) *zone {
 	z := &zone{plan: faulty.NewPlan(7), real: mem.New(mem.Options{})}
 	z.Bucket = faulty.Wrap(z.real, z.plan)
 	for i := range 10 {
-		z.put(t, fmt.Sprintf("dir/old%d", i))
+		backendtest.Put(t, z, fmt.Sprintf("dir/old%d", i), content)
 	}
 	return z
-}
-
-func (z *zone) put(t *testing.T, name string) {
-	t.Helper()
-	w, err := z.Create(t.Context(), name)
-	if err == nil {
-		err = w.Append(t.Context(), content, backends.Checksum(content))
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// stored returns the object as it is; nil is a missing one.
-func (z *zone) stored(t *testing.T, name string) []byte {
-	t.Helper()
-	for o, err := range z.real.List(t.Context(), "") {
-		if err != nil {
-			t.Fatal(err)
-		}
-		if o.Name == name {
-			p := make([]byte, o.Size)
-			if err := z.real.ReadAt(t.Context(), name, p, 0); err != nil {
-				t.Fatal(err)
-			}
-			return p
-		}
-	}
-	return nil
 }
 
 // outcome is a fault's effect on the caller and on the backend.
@@ -113,10 +83,11 @@ var outcomes = map[string]outcome{
 	"response dropped": {faulty.Faults{DropResponse: 1}, context.DeadlineExceeded, deadline, true},
 	"stuck":            {faulty.Faults{Stuck: 1, StuckFor: stuckFor}, nil, delay + stuckFor, true},
 	"too slow":         {faulty.Faults{Latency: faulty.Constant(time.Hour)}, context.DeadlineExceeded, deadline, false},
+	"own timeout":      {faulty.Faults{Hang: 1, Timeout: 2 * delay}, context.DeadlineExceeded, 2 * delay, false},
 }
 
 // runWithFault runs run on a zone with o's fault injected into op, and checks the error and the time it takes.
-func runWithFault(t *testing.T, op faulty.Op, run func(context.Context, *zone, outcome) error) {
+func runWithFault(t *testing.T, op faulty.Op, run func(*testing.T, context.Context, *zone, outcome) error) {
 	for name, o := range outcomes {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -125,154 +96,99 @@ func runWithFault(t *testing.T, op faulty.Op, run func(context.Context, *zone, o
 					o.faults.Latency = faulty.Constant(delay)
 				}
 				z.plan.Set(o.faults, op)
-				ctx, cancel := context.WithTimeout(t.Context(), deadline)
-				defer cancel()
 				start := time.Now()
-				err := run(ctx, z, o)
-				if !errors.Is(err, o.err) {
-					t.Errorf("error %v, want %v", err, o.err)
-				}
-				if took := time.Since(start); took != o.took {
-					t.Errorf("took %v, want %v", took, o.took)
-				}
+				require.ErrorIs(t, run(t, backendtest.Within(t, deadline), z, o), o.err)
+				require.Equal(t, o.took, time.Since(start))
 			})
 		})
 	}
 }
 
 func TestAppend(t *testing.T) {
-	runWithFault(t, faulty.Append, func(ctx context.Context, z *zone, o outcome) error {
-		w, err := z.Create(ctx, name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		err = w.Append(ctx, content, backends.Checksum(content))
-		if got := z.stored(t, name); bytes.Equal(got, content) != o.done {
-			t.Errorf("stored %q, want all of it: %v", got, o.done)
-		}
+	runWithFault(t, faulty.Append, func(t *testing.T, ctx context.Context, z *zone, o outcome) error {
+		w := backendtest.MustCreate(t, z, name)
+		err := backendtest.Append(ctx, w, content)
+		require.Equal(t, o.done, bytes.Equal(backendtest.Stored(t, z.real, name), content), "stored")
 		if err != nil {
 			z.plan.Set(faulty.Faults{})
-			if again := w.Append(t.Context(), content, backends.Checksum(content)); !errors.Is(again, backends.ErrClosed) {
-				t.Errorf("Append after an error: %v, want ErrClosed", again)
-			}
+			require.ErrorIs(t, backendtest.Append(t.Context(), w, content), backends.ErrClosed)
 		}
 		return err
 	})
 }
 
 func TestCreate(t *testing.T) {
-	runWithFault(t, faulty.Create, func(ctx context.Context, z *zone, o outcome) error {
+	runWithFault(t, faulty.Create, func(t *testing.T, ctx context.Context, z *zone, o outcome) error {
 		w, err := z.Create(ctx, name)
-		if (w != nil) != (err == nil) {
-			t.Errorf("Create = %v, %v", w, err)
-		}
-		if got := z.stored(t, name); (got != nil) != o.done {
-			t.Errorf("object exists: %v, want %v", got != nil, o.done)
-		}
+		require.Equal(t, err == nil, w != nil, "returned a Writer")
+		require.Equal(t, o.done, backendtest.Stored(t, z.real, name) != nil, "created")
 		return err
 	})
 }
 
 func TestRead(t *testing.T) {
-	runWithFault(t, faulty.Read, func(ctx context.Context, z *zone, _ outcome) error {
+	runWithFault(t, faulty.Read, func(t *testing.T, ctx context.Context, z *zone, _ outcome) error {
 		p := make([]byte, len(content))
 		err := z.ReadAt(ctx, "dir/old0", p, 0)
-		if err == nil && !bytes.Equal(p, content) {
-			t.Errorf("read %q", p)
+		if err == nil {
+			require.Equal(t, content, p)
 		}
 		return err
 	})
 }
 
 func TestList(t *testing.T) {
-	runWithFault(t, faulty.List, func(ctx context.Context, z *zone, o outcome) error {
-		n, last := list(ctx, z)
-		if (n == 10) != o.done {
-			t.Errorf("listed %d of 10 objects, want all: %v", n, o.done)
-		}
-		return last
+	runWithFault(t, faulty.List, func(t *testing.T, ctx context.Context, z *zone, o outcome) error {
+		names, err := backendtest.Names(ctx, z, "dir")
+		require.Equal(t, o.done, len(names) == 10, "listed %q", names)
+		return err
 	})
 }
 
-func list(ctx context.Context, b backends.Bucket) (n int, last error) {
-	for _, err := range b.List(ctx, "dir") {
-		if err != nil {
-			return n, err
-		}
-		n++
-	}
-	return n, nil
-}
-
 func TestDelete(t *testing.T) {
-	runWithFault(t, faulty.Delete, func(ctx context.Context, z *zone, o outcome) error {
+	runWithFault(t, faulty.Delete, func(t *testing.T, ctx context.Context, z *zone, o outcome) error {
 		deleted, err := z.Delete(ctx, []string{"dir/old0"})
-		if gone := z.stored(t, "dir/old0") == nil; gone != o.done {
-			t.Errorf("object gone: %v, want %v", gone, o.done)
-		}
-		if confirmed := len(deleted) == 1; confirmed != (err == nil) {
-			t.Errorf("Delete = %q, %v", deleted, err)
-		}
+		require.Equal(t, o.done, backendtest.Stored(t, z.real, "dir/old0") == nil, "deleted")
+		require.Equal(t, err == nil, len(deleted) == 1, "confirmed")
 		return err
 	})
 }
 
 // A CloseWriter releases the Writer, even if it fails.
 func TestCloseWriter(t *testing.T) {
-	runWithFault(t, faulty.CloseWriter, func(ctx context.Context, z *zone, _ outcome) error {
-		w, err := z.Create(ctx, name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		err = w.Close(ctx)
-		if appendErr := w.Append(t.Context(), content, backends.Checksum(content)); !errors.Is(appendErr, backends.ErrClosed) {
-			t.Errorf("Append after Close: %v, want ErrClosed", appendErr)
-		}
+	runWithFault(t, faulty.CloseWriter, func(t *testing.T, ctx context.Context, z *zone, _ outcome) error {
+		w := backendtest.MustCreate(t, z, name)
+		err := w.Close(ctx)
+		require.ErrorIs(t, backendtest.Append(t.Context(), w, content), backends.ErrClosed)
 		return err
 	})
 }
 
 func TestTorn(t *testing.T) {
 	z := newZone(t)
-	z.plan.Set(faulty.Faults{Torn: 1})
-	z.plan.Set(faulty.Faults{}, faulty.Create)
-	var lengths []int
+	z.plan.Set(faulty.Faults{Torn: 1}, faulty.Append, faulty.List, faulty.Delete)
+	lengths := map[int]bool{}
 	for i := range 20 {
 		name := fmt.Sprintf("torn/%d", i)
-		w, err := z.Create(t.Context(), name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := w.Append(t.Context(), content, backends.Checksum(content)); !errors.Is(err, faulty.ErrInjected) {
-			t.Fatalf("Append: %v", err)
-		}
-		got := z.stored(t, name)
-		if len(got) == len(content) || !bytes.HasPrefix(content, got) {
-			t.Errorf("a torn Append stored %q", got)
-		}
-		lengths = append(lengths, len(got))
+		require.ErrorIs(t, backends.Write(t.Context(), z, name, content), faulty.ErrInjected)
+		got := backendtest.Stored(t, z.real, name)
+		require.Less(t, len(got), len(content))
+		require.True(t, bytes.HasPrefix(content, got), "stored %q", got)
+		lengths[len(got)] = true
 	}
-	if slices.Sort(lengths); len(slices.Compact(lengths)) < 5 {
-		t.Errorf("torn Appends stored these lengths only: %v", lengths)
-	}
+	require.GreaterOrEqual(t, len(lengths), 5, "distinct lengths")
 
-	n, err := list(t.Context(), z)
-	if !errors.Is(err, faulty.ErrInjected) || n >= 10 {
-		t.Errorf("a torn List yields %d of 10 objects, error %v", n, err)
-	}
+	listed, err := backendtest.Names(t.Context(), z, "dir")
+	require.ErrorIs(t, err, faulty.ErrInjected)
+	require.Less(t, len(listed), 10)
 
-	var names []string
-	for i := range 10 {
-		names = append(names, fmt.Sprintf("dir/old%d", i))
-	}
+	names, err := backendtest.Names(t.Context(), z.real, "dir")
+	require.NoError(t, err)
 	deleted, err := z.Delete(t.Context(), names)
-	if !errors.Is(err, faulty.ErrInjected) || len(deleted) == len(names) {
-		t.Errorf("a torn Delete = %q, %v", deleted, err)
-	}
+	require.ErrorIs(t, err, faulty.ErrInjected)
+	require.Less(t, len(deleted), len(names))
 	for _, name := range names {
-		if gone := z.stored(t, name) == nil; gone != slices.Contains(deleted, name) {
-			t.Errorf("a torn Delete confirms %q; %s gone: %v", deleted, name, gone)
-		}
+		require.Equal(t, slices.Contains(deleted, name), backendtest.Stored(t, z.real, name) == nil, name)
 	}
 }
 
@@ -280,31 +196,17 @@ func TestCorrupt(t *testing.T) {
 	z := newZone(t)
 	sent := bytes.Clone(content)
 	z.plan.Set(faulty.Faults{Corrupt: 1}, faulty.Append)
-	w, err := z.Create(t.Context(), name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := w.Append(t.Context(), sent, backends.Checksum(sent)); err != nil {
-		t.Fatal(err)
-	}
-	if !bytes.Equal(sent, content) {
-		t.Error("the Append corrupted the bytes of its caller")
-	}
-	if got := z.stored(t, name); differ(got, content) != 1 {
-		t.Errorf("a corrupt Append stored %q", got)
-	}
-	if err := w.Append(t.Context(), sent, 0); !errors.Is(err, backends.ErrChecksum) {
-		t.Errorf("Append with a wrong checksum: %v, want ErrChecksum", err)
-	}
+	w := backendtest.MustCreate(t, z, name)
+	backendtest.MustAppend(t, w, sent)
+	require.Equal(t, content, sent, "the caller's bytes")
+	require.Equal(t, 1, differ(backendtest.Stored(t, z.real, name), content))
+	require.ErrorIs(t, w.Append(t.Context(), sent, 0), backends.ErrChecksum)
 
 	z.plan.Set(faulty.Faults{Corrupt: 1}, faulty.Read)
 	p := make([]byte, len(content))
-	if err := z.ReadAt(t.Context(), "dir/old0", p, 0); err != nil || differ(p, content) != 1 {
-		t.Errorf("a corrupt ReadAt read %q, %v", p, err)
-	}
-	if got := z.stored(t, "dir/old0"); !bytes.Equal(got, content) {
-		t.Errorf("a corrupt ReadAt changed the object to %q", got)
-	}
+	require.NoError(t, z.ReadAt(t.Context(), "dir/old0", p, 0))
+	require.Equal(t, 1, differ(p, content))
+	backendtest.WantContent(t, z.real, "dir/old0", content)
 }
 
 // differ returns in how many bits a and b differ.
@@ -323,10 +225,7 @@ func TestLatencyDependsOnSize(t *testing.T) {
 		z := newZone(t)
 		z.plan.Set(faulty.Faults{Latency: faulty.Modeled(latency.Model{Base: time.Second, PerMB: time.Second})})
 		start, p := time.Now(), make([]byte, 2e6)
-		w, err := z.Create(t.Context(), "dir/sized")
-		require.NoError(t, err)
-		require.NoError(t, w.Append(t.Context(), p, backends.Checksum(p)))
-		require.NoError(t, w.Close(t.Context()))
+		backendtest.Put(t, z, "dir/sized", p)
 		require.Equal(t, 5*time.Second, time.Since(start), "three operations and 2 MB")
 		require.NoError(t, z.ReadAt(t.Context(), "dir/sized", p[:1e6], 0))
 		require.Equal(t, 7*time.Second, time.Since(start), "four operations and 3 MB")
@@ -343,12 +242,8 @@ func TestOutage(t *testing.T) {
 		start := time.Now()
 		for time.Since(start) < 30*time.Second {
 			at := time.Since(start)
-			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-			err := z.ReadAt(ctx, "dir/old0", make([]byte, 1), 0)
-			cancel()
-			if closed := at >= 10*time.Second && at < 20*time.Second; closed != (err != nil) {
-				t.Errorf("%v after the start: error %v", at, err)
-			}
+			err := z.ReadAt(backendtest.Within(t, 100*time.Millisecond), "dir/old0", make([]byte, 1), 0)
+			require.Equal(t, at >= 10*time.Second && at < 20*time.Second, err != nil, "after %v: %v", at, err)
 			time.Sleep(100 * time.Millisecond)
 		}
 	})
@@ -366,7 +261,5 @@ func TestConcurrentUse(t *testing.T) {
 		})
 	}
 	group.Wait()
-	if got := z.plan.Count(faulty.Read); got != 400 {
-		t.Errorf("Count(Read) = %d, want 400", got)
-	}
+	require.Equal(t, 400, z.plan.Count(faulty.Read))
 }

@@ -59,6 +59,8 @@ type Faults struct {
 	Err error
 	// StuckFor is the duration of Stuck.
 	StuckFor time.Duration
+	// Timeout is the store's own limit for an operation, which also ends Hang and DropResponse; 0 means none.
+	Timeout time.Duration
 }
 
 // Plan holds the faults of the Buckets wrapped with it. It can be changed at any time, which affects later operations,
@@ -141,6 +143,7 @@ func (p *Plan) draw(op Op, name string, bytes int) call {
 		at:        k.faultRand.Uint64(),
 		err:       cmp.Or(f.Err, ErrInjected),
 		stuckFor:  f.StuckFor,
+		timeout:   f.Timeout,
 	}
 	if f.Latency != nil {
 		c.latency = f.Latency(k.latency, bytes)

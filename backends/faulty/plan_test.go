@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/walbridge/walbridge/backends/latency"
 )
 
@@ -27,12 +29,8 @@ func TestDeterminism(t *testing.T) {
 		p.Set(faults, Read)
 		p.draw(Read, "b", 0)
 	})
-	if !slices.Equal(want, same) {
-		t.Error("interleaved Reads changed the faults of the Appends")
-	}
-	if slices.Equal(want, draw(2, func(*Plan) {})) {
-		t.Error("a different seed produced the same faults")
-	}
+	require.Equal(t, want, same, "interleaved Reads changed the faults of the Appends")
+	require.NotEqual(t, want, draw(2, func(*Plan) {}), "a different seed produced the same faults")
 }
 
 func TestProbabilities(t *testing.T) {
@@ -46,9 +44,7 @@ func TestProbabilities(t *testing.T) {
 	for f, want := range map[faultKind]float64{
 		none: 0.5, fail: 0.01, torn: 0.02, lostAck: 0.04, hang: 0.08, dropResponse: 0.05, stuck: 0.1, corrupt: 0.2,
 	} {
-		if got := seen[f] / n; math.Abs(got-want) > 0.005 {
-			t.Errorf("fault %d affects %.4f of the operations, want %.2f", f, got, want)
-		}
+		require.InDelta(t, want, seen[f]/n, 0.005, "fault %d", f)
 	}
 }
 
@@ -69,14 +65,9 @@ func TestLatency(t *testing.T) {
 			all[i] = l.latency(r, 1e6)
 		}
 		slices.Sort(all)
-		if all[0] < l.lower || all[len(all)-1] > l.end {
-			t.Errorf("%s: from %v to %v, want %v to %v", l.name, all[0], all[len(all)-1], l.lower, l.end)
-		}
-		for q, want := range map[float64]time.Duration{0.5: l.mid, 0.99: l.p99} {
-			got := all[int(q*float64(len(all)))]
-			if math.Abs(float64(got-want)) > 0.03*float64(want) {
-				t.Errorf("%s: quantile %v is %v, want %v", l.name, q, got, want)
-			}
-		}
+		require.GreaterOrEqual(t, all[0], l.lower, l.name)
+		require.LessOrEqual(t, all[len(all)-1], l.end, l.name)
+		require.InEpsilon(t, l.mid, all[len(all)/2], 0.03, l.name)
+		require.InEpsilon(t, l.p99, all[len(all)*99/100], 0.03, l.name)
 	}
 }

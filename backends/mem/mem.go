@@ -17,6 +17,7 @@ import (
 	"sync"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/internal/objstore"
 )
 
 // Options configure a Bucket. The zero value is a store with appends.
@@ -66,7 +67,31 @@ func (b *Bucket) Create(ctx context.Context, name string) (backends.Writer, erro
 	if err != nil {
 		return nil, fmt.Errorf("mem: create %s: %w", name, err)
 	}
-	return w, nil
+	wrap := func(_ context.Context, err error) error { return fmt.Errorf("mem: append %s: %w", name, err) }
+	return &objstore.Writer{Caps: b.caps, Store: w.store, WrapError: wrap}, nil
+}
+
+// writer appends to one object.
+type writer struct {
+	bucket *Bucket
+	name   string
+	object *object // nil until the object exists
+}
+
+func (w *writer) store(_ context.Context, p []byte, _ uint32, _ int64) (err error) {
+	w.bucket.mu.Lock()
+	defer w.bucket.mu.Unlock()
+	if w.object == nil {
+		if w.object, err = w.bucket.add(w.name); err != nil {
+			return err
+		}
+	}
+	// The object was deleted: do not acknowledge unreadable data.
+	if w.bucket.objects[w.name] != w.object {
+		return backends.ErrNotFound
+	}
+	w.object.data = append(w.object.data, p...)
+	return nil
 }
 
 // add creates the object name. The caller holds mu.
@@ -127,14 +152,12 @@ func (b *Bucket) snapshot(ctx context.Context, dir string) ([]backends.Object, e
 	if err := cmp.Or(backends.CheckDir(dir), ctx.Err()); err != nil {
 		return nil, err
 	}
-	if dir != "" {
-		dir += "/"
-	}
+	prefix := objstore.DirPrefix("", dir)
 	b.mu.RLock()
 	defer b.mu.RUnlock()
 	var list []backends.Object
 	for name, o := range b.objects {
-		if strings.HasPrefix(name, dir) {
+		if strings.HasPrefix(name, prefix) {
 			list = append(list, backends.Object{Name: name, Size: int64(len(o.data))})
 		}
 	}
@@ -147,10 +170,7 @@ func (b *Bucket) Dirs(ctx context.Context, dir string) ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("mem: list directories of %q: %w", dir, err)
 	}
-	prefix := 0
-	if dir != "" {
-		prefix = len(dir) + 1
-	}
+	prefix := len(objstore.DirPrefix("", dir))
 	dirs := map[string]bool{}
 	for _, o := range objects {
 		if part, _, deeper := strings.Cut(o.Name[prefix:], "/"); deeper {

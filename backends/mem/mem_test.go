@@ -3,6 +3,8 @@ package mem_test
 import (
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/backendtest"
 	"github.com/walbridge/walbridge/backends/mem"
@@ -23,19 +25,8 @@ func TestConformance(t *testing.T) {
 
 // Objects survive Close, so that tests can simulate a restart.
 func TestReopen(t *testing.T) {
-	ctx, b, p := t.Context(), mem.New(mem.Options{}), []byte("kept")
-	w, err := b.Create(ctx, "a/b")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := w.Append(ctx, p, backends.Checksum(p)); err != nil {
-		t.Fatal(err)
-	}
-	if err := b.Close(); err != nil {
-		t.Fatal(err)
-	}
-	got := make([]byte, len(p))
-	if err := b.ReadAt(ctx, "a/b", got, 0); err != nil || string(got) != string(p) {
-		t.Fatalf("ReadAt after Close = %q, %v", got, err)
-	}
+	b := mem.New(mem.Options{})
+	backendtest.MustAppend(t, backendtest.MustCreate(t, b, "a/b"), "kept")
+	require.NoError(t, b.Close())
+	backendtest.WantContent(t, b, "a/b", "kept")
 }

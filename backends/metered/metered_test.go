@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/backendtest"
@@ -37,9 +38,7 @@ type sample struct {
 func gather(t *testing.T, reg prometheus.Gatherer) map[string]sample {
 	t.Helper()
 	families, err := reg.Gather()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	samples := make(map[string]sample)
 	for _, f := range families {
 		for _, m := range f.GetMetric() {
@@ -69,25 +68,16 @@ func TestSeconds(t *testing.T) {
 			plan.Set(faulty.Faults{Latency: faulty.Constant(time.Duration(i+1) * time.Second)}, op)
 		}
 		for i := range 3 {
-			if err := backends.Write(t.Context(), a, fmt.Sprintf("dir/%d", i), content); err != nil {
-				t.Fatal(err)
-			}
+			backendtest.Put(t, a, fmt.Sprintf("dir/%d", i), content)
 		}
-		if err := backends.Write(t.Context(), b, "dir/0", content); err != nil {
-			t.Fatal(err)
-		}
-		if err := a.ReadAt(t.Context(), "dir/0", make([]byte, 10), 0); err != nil {
-			t.Fatal(err)
-		}
+		backendtest.Put(t, b, "dir/0", content)
+		require.NoError(t, a.ReadAt(t.Context(), "dir/0", make([]byte, 10), 0))
 		for _, err := range a.List(t.Context(), "dir") {
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			time.Sleep(time.Hour)
 		}
-		if _, err := a.Delete(t.Context(), []string{"dir/0"}); err != nil {
-			t.Fatal(err)
-		}
+		_, err := a.Delete(t.Context(), []string{"dir/0"})
+		require.NoError(t, err)
 		got := gather(t, reg)
 		for labels, want := range map[string]sample{
 			"op=create,result=ok,zone=a": {3, 3},
@@ -100,9 +90,7 @@ func TestSeconds(t *testing.T) {
 			"op=append,result=ok,zone=b": {0, 1},
 			"op=read,result=ok,zone=b":   {0, 0},
 		} {
-			if got := got["operation_seconds{"+labels+"}"]; got != want {
-				t.Errorf("%s: %d operations in %v s, want %d in %v s", labels, got.count, got.value, want.count, want.value)
-			}
+			require.Equal(t, want, got["operation_seconds{"+labels+"}"], labels)
 		}
 	})
 }
@@ -121,31 +109,21 @@ func TestResults(t *testing.T) {
 	} {
 		reg, plan := prometheus.NewRegistry(), faulty.NewPlan(1)
 		b := metered.Wrap(faulty.Wrap(mem.New(mem.Options{}), plan), "a", reg)
-		w, err2 := b.Create(t.Context(), "dir/open")
-		if err2 != nil {
-			t.Fatal(err2)
-		}
+		w := backendtest.MustCreate(t, b, "dir/open")
 		plan.Set(faulty.Faults{Fail: 1, Err: err})
-		if writeErr := backends.Write(t.Context(), b, "dir/0", content); writeErr == nil {
-			t.Fatal("Create succeeds")
-		}
-		_ = w.Append(t.Context(), content, backends.Checksum(content))
+		require.Error(t, backends.Write(t.Context(), b, "dir/0", content))
+		_ = backendtest.Append(t.Context(), w, content)
 		w.Close(t.Context())
 		_ = b.ReadAt(t.Context(), "dir/open", make([]byte, 1), 0)
 		_, _ = b.Delete(t.Context(), []string{"dir/open"})
-		for range b.List(t.Context(), "dir") {
-		}
+		_, _ = backendtest.Names(t.Context(), b, "dir")
 		got := gather(t, reg)
 		for _, op := range []string{"create", "append", "close", "read", "list", "delete"} {
 			labels := fmt.Sprintf("op=%s,result=%s,zone=a", op, want)
-			if n := got["operation_seconds{"+labels+"}"].count; n != 1 {
-				t.Errorf("%s that ends with %q: %d with the labels %s, want 1", op, err, n, labels)
-			}
+			require.EqualValues(t, 1, got["operation_seconds{"+labels+"}"].count, labels)
 		}
 		for _, name := range []string{"appended_bytes_total", "read_bytes_total", "deleted_objects_total"} {
-			if got := got[name+"{zone=a}"].value; got != 0 {
-				t.Errorf("%s is %v after failures, want 0", name, got)
-			}
+			require.Zero(t, got[name+"{zone=a}"].value, name)
 		}
 	}
 }
@@ -155,9 +133,7 @@ func TestCounters(t *testing.T) {
 	b := metered.Wrap(mem.New(mem.Options{}), "a", reg)
 	metered.Wrap(mem.New(mem.Options{}), "b", reg)
 	for i := range 3 {
-		if err := backends.Write(t.Context(), b, fmt.Sprintf("dir/%d", i), content); err != nil {
-			t.Fatal(err)
-		}
+		backendtest.Put(t, b, fmt.Sprintf("dir/%d", i), content)
 	}
 	for _, off := range []int64{0, 4, 5} { // the last one is out of range
 		_ = b.ReadAt(t.Context(), "dir/0", make([]byte, 6), off)
@@ -165,19 +141,15 @@ func TestCounters(t *testing.T) {
 	for range b.List(t.Context(), "dir") {
 		break
 	}
-	for range b.List(t.Context(), "dir") {
-	}
+	_, _ = backendtest.Names(t.Context(), b, "dir")
 	_, _ = b.Delete(t.Context(), []string{"dir/0", "dir/never"})
 	got := gather(t, reg)
 	for name, want := range map[string]float64{
 		"appended_bytes_total": 30, "read_bytes_total": 12, "listed_objects_total": 4, "deleted_objects_total": 2,
 	} {
-		if got := got[name+"{zone=a}"].value; got != want {
-			t.Errorf("%s of zone a is %v, want %v", name, got, want)
-		}
-		if got, ok := got[name+"{zone=b}"]; got.value != 0 || !ok {
-			t.Errorf("%s of zone b is %v, shown: %v, want 0, shown", name, got.value, ok)
-		}
+		require.Equal(t, want, got[name+"{zone=a}"].value, name)
+		require.Contains(t, got, name+"{zone=b}")
+		require.Zero(t, got[name+"{zone=b}"].value, name)
 	}
 }
 
@@ -192,17 +164,11 @@ func TestInFlight(t *testing.T) {
 			go func() { _ = b.ReadAt(ctx, "dir/0", make([]byte, 1), 0) }()
 		}
 		synctest.Wait()
-		if n := gather(t, reg)["operations_in_flight{op=read,zone=a}"].value; n != 3 {
-			t.Errorf("%v reads in flight, want 3", n)
-		}
+		require.Equal(t, 3.0, gather(t, reg)["operations_in_flight{op=read,zone=a}"].value)
 		cancel()
 		synctest.Wait()
 		got := gather(t, reg)
-		if n := got["operations_in_flight{op=read,zone=a}"].value; n != 0 {
-			t.Errorf("%v reads in flight after their end, want 0", n)
-		}
-		if n := got["operation_seconds{op=read,result=canceled,zone=a}"].count; n != 3 {
-			t.Errorf("%d reads canceled, want 3", n)
-		}
+		require.Zero(t, got["operations_in_flight{op=read,zone=a}"].value)
+		require.EqualValues(t, 3, got["operation_seconds{op=read,result=canceled,zone=a}"].count)
 	})
 }

@@ -71,12 +71,12 @@ func (l *lazyBucket) Create(ctx context.Context, name string) (backends.Writer, 
 	return b.Create(ctx, name)
 }
 
-func (l *lazyBucket) ReadAt(ctx context.Context, name string, p []byte, muted int64) error {
+func (l *lazyBucket) ReadAt(ctx context.Context, name string, p []byte, off int64) error {
 	b, err := l.get(ctx)
 	if err != nil {
 		return err
 	}
-	return b.ReadAt(ctx, name, p, muted)
+	return b.ReadAt(ctx, name, p, off)
 }
 
 func (l *lazyBucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object, error] {

@@ -21,9 +21,8 @@ func TestOpenLazyRecovers(t *testing.T) {
 	backendtest.Run(t, func(t *testing.T) backends.Bucket {
 		dir := filepath.Join(t.TempDir(), "zone")
 		l := OpenLazy("file://"+dir, time.Minute, slog.New(slog.DiscardHandler))
-		if _, err := l.Create(t.Context(), "a"); err == nil {
-			t.Error("Create succeeded in a missing directory")
-		}
+		_, err := l.Create(t.Context(), "a")
+		require.Error(t, err, "Create in a missing directory")
 		require.NoError(t, os.Mkdir(dir, 0o700))
 		return l
 	})
@@ -42,16 +41,14 @@ func TestCapsBeforeOpen(t *testing.T) {
 		"gs://bucket": false, "gs://bucket?mode=regional": false,
 		"s3://bucket--use1-az4--x-s3?region=us-east-1": false, "azblob://account/container": true,
 	} {
-		if got := capsOf(t, bucketURL); got.Appends > 1 != appends || got.MaxAppend < 1 {
-			t.Errorf("%s: %+v, appends %v", bucketURL, got, appends)
-		}
+		caps := capsOf(t, bucketURL)
+		require.Equal(t, appends, caps.Appends > 1, bucketURL)
+		require.Positive(t, caps.MaxAppend, bucketURL)
 	}
 	b, err := file.Open(t.Context(), t.TempDir())
 	require.NoError(t, err)
 	defer b.Close()
-	if got := capsOf(t, "file:///srv/a"); got != b.Caps() {
-		t.Errorf("file bucket: got %+v before Open, want %+v", got, b.Caps())
-	}
+	require.Equal(t, b.Caps(), capsOf(t, "file:///srv/a"))
 }
 
 func TestMutedHandler(t *testing.T) {
@@ -63,7 +60,6 @@ func TestMutedHandler(t *testing.T) {
 	logger.WithGroup("g").Warn("again")
 	muted.Store(false)
 	logger.Warn("later")
-	if got := out.String(); strings.Count(got, "zone=a") != 2 || strings.Contains(got, "again") {
-		t.Errorf("logged %q", got)
-	}
+	require.Equal(t, 2, strings.Count(out.String(), "zone=a"), out.String())
+	require.NotContains(t, out.String(), "again")
 }
