@@ -15,9 +15,8 @@ type Stats struct {
 	// Loaded is the sum of Acquired, DiscardedExpired, DiscardedClosed and the items that are ready.
 	Loaded, Acquired, DiscardedExpired, DiscardedClosed uint64
 	// LoadErrors counts failed loads; LastError is the last error, nil if there was none.
-	LoadErrors    uint64
-	LastError     error
-	LastErrorTime time.Time
+	LoadErrors uint64
+	LastError  error
 }
 
 func (q *LoadingQueue[T]) Stats() Stats {

@@ -5,6 +5,7 @@
 package pool
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +19,9 @@ import (
 // ErrClosed is returned by Get after Run has ended.
 var ErrClosed = errors.New("pool closed")
 
+// callTimeout limits one call of Load or Discard. A load is also limited by MaxItemAge.
+const callTimeout = 5 * time.Second
+
 // Options configure a LoadingQueue. The zero value of a field is its default.
 type Options[T any] struct {
 	// Load makes one item. Required. Up to LoadConcurrency goroutines call it at once. It must return soon after its
@@ -29,10 +33,6 @@ type Options[T any] struct {
 
 	// MaxItemAge is the age, counted from the start of its load, at which an item is discarded. Default 2 minutes.
 	MaxItemAge time.Duration
-	// LoadTimeout limits one load. Default 5 seconds; at most MaxItemAge.
-	LoadTimeout time.Duration
-	// DiscardTimeout limits one discard. Default 5 seconds.
-	DiscardTimeout time.Duration
 	// LoadConcurrency is the maximum number of concurrent loads. It limits the rate of Gets to LoadConcurrency / the
 	// duration of one load. Default 16.
 	LoadConcurrency int
@@ -48,24 +48,14 @@ type Options[T any] struct {
 }
 
 func (o Options[T]) withDefaults() Options[T] {
-	def(&o.MaxItemAge, 2*time.Minute)
-	def(&o.LoadTimeout, 5*time.Second)
-	o.LoadTimeout = min(o.LoadTimeout, o.MaxItemAge)
-	def(&o.DiscardTimeout, 5*time.Second)
-	def(&o.LoadConcurrency, 16)
-	def(&o.MinDepth, 4)
-	def(&o.MaxDepth, 256)
-	o.MaxDepth = max(o.MaxDepth, o.MinDepth)
+	o.MaxItemAge = cmp.Or(o.MaxItemAge, 2*time.Minute)
+	o.LoadConcurrency = cmp.Or(o.LoadConcurrency, 16)
+	o.MinDepth = cmp.Or(o.MinDepth, 4)
+	o.MaxDepth = max(cmp.Or(o.MaxDepth, 256), o.MinDepth)
 	if o.Discard == nil {
 		o.Discard = func(context.Context, T) {}
 	}
 	return o
-}
-
-func def[V int | time.Duration](v *V, d V) {
-	if *v == 0 {
-		*v = d
-	}
 }
 
 // LoadingQueue is a FIFO queue that fills itself by calling Load. All methods are safe for concurrent use.
@@ -80,7 +70,7 @@ type LoadingQueue[T any] struct {
 	mu sync.Mutex
 	// ready has the items in the order in which they were loaded; it is empty while a Get waits.
 	ready   []item[T]
-	waiters []*waiter[T]
+	waiters []waiter[T]
 	loading map[*load]struct{}
 	drain   drain
 	latency latency
@@ -98,7 +88,7 @@ type item[T any] struct {
 
 // waiter is one blocked Get. Its channel has room for one item, so that sending never blocks. It is closed with the
 // queue.
-type waiter[T any] struct{ items chan T }
+type waiter[T any] chan T
 
 // New returns a queue; Run fills it.
 func New[T any](opts Options[T]) *LoadingQueue[T] {
@@ -129,7 +119,7 @@ func (q *LoadingQueue[T]) Get(ctx context.Context) (T, error) {
 }
 
 // take returns an item, or a waiter to wait for one.
-func (q *LoadingQueue[T]) take(ctx context.Context, now time.Time) (v T, w *waiter[T], err error) {
+func (q *LoadingQueue[T]) take(ctx context.Context, now time.Time) (v T, w waiter[T], err error) {
 	if err := ctx.Err(); err != nil {
 		return v, nil, fmt.Errorf("pool: %w", err)
 	}
@@ -142,7 +132,7 @@ func (q *LoadingQueue[T]) take(ctx context.Context, now time.Time) (v T, w *wait
 	q.drain.add(now, q.latency.mean())
 	q.discardExpired(now)
 	if len(q.ready) == 0 {
-		w = &waiter[T]{items: make(chan T, 1)}
+		w = make(waiter[T], 1)
 		q.waiters = append(q.waiters, w)
 		return v, w, nil
 	}
@@ -152,31 +142,35 @@ func (q *LoadingQueue[T]) take(ctx context.Context, now time.Time) (v T, w *wait
 	return v, nil, nil
 }
 
-func (q *LoadingQueue[T]) wait(ctx context.Context, w *waiter[T]) (T, error) {
+func (q *LoadingQueue[T]) wait(ctx context.Context, w waiter[T]) (v T, err error) {
+	var ok bool
 	select {
-	case v, ok := <-w.items:
-		if !ok {
-			return v, ErrClosed
-		}
-		return v, nil
+	case v, ok = <-w:
 	case <-ctx.Done():
-	}
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if i := slices.Index(q.waiters, w); i >= 0 {
-		q.waiters = slices.Delete(q.waiters, i, i+1)
-		var none T
-		if q.failures > 0 {
-			return none, fmt.Errorf("pool: %w; last load: %w", ctx.Err(), q.stats.LastError)
+		if err := q.withdraw(w, ctx.Err()); err != nil {
+			return v, err
 		}
-		return none, fmt.Errorf("pool: %w", ctx.Err())
+		v, ok = <-w // It was served or closed at the same moment: the item belongs to the caller.
 	}
-	// It may have been served or closed at the same moment: then the item belongs to the caller.
-	v, ok := <-w.items
 	if !ok {
 		return v, ErrClosed
 	}
 	return v, nil
+}
+
+// withdraw removes a canceled waiter and returns its error, or nil if it is no longer waiting.
+func (q *LoadingQueue[T]) withdraw(w waiter[T], cause error) error {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	i := slices.Index(q.waiters, w)
+	if i < 0 {
+		return nil
+	}
+	q.waiters = slices.Delete(q.waiters, i, i+1)
+	if q.failures > 0 {
+		return fmt.Errorf("pool: %w; last load: %w", cause, q.stats.LastError)
+	}
+	return fmt.Errorf("pool: %w", cause)
 }
 
 func (q *LoadingQueue[T]) wake() {

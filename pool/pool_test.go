@@ -3,7 +3,6 @@ package pool_test
 import (
 	"context"
 	"errors"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -13,116 +12,117 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
 
 	"github.com/walbridge/walbridge/integration/harness/sim"
 	"github.com/walbridge/walbridge/pool"
 )
 
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+const ms = time.Millisecond
+
+var errBoom = errors.New("boom")
+
 // source makes numbered items and counts them.
 type source struct {
-	// latency and fail decide the n-th load, from 0. Default: 80 ms, no error.
-	latency func(n int) time.Duration
-	fail    func(n int) error
+	// outcome returns the latency and the error of the n-th load, from 0. Default: 80 ms, no error.
+	outcome func(n int) (time.Duration, error)
 
-	mu               sync.Mutex
-	started          []time.Time
-	running, highest int
-	created          map[int]time.Time
-	discarded        map[int]int
+	mu                      sync.Mutex
+	loads, running, highest int
+	created                 map[int]time.Time
+	discarded               map[int]int
+}
+
+func taking(d time.Duration) *source {
+	return &source{outcome: func(int) (time.Duration, error) { return d, nil }}
 }
 
 func (s *source) load(ctx context.Context) (int, error) {
 	s.mu.Lock()
-	n := len(s.started)
-	s.started = append(s.started, time.Now())
+	n, started := s.loads, time.Now()
+	s.loads++
 	s.running++
 	s.highest = max(s.highest, s.running)
+	latency, err := 80*ms, error(nil)
+	if s.outcome != nil {
+		latency, err = s.outcome(n)
+	}
 	s.mu.Unlock()
-	defer func() {
-		s.mu.Lock()
-		s.running--
-		s.mu.Unlock()
-	}()
-	latency, err := 80*time.Millisecond, error(nil)
-	if s.latency != nil {
-		latency = s.latency(n)
-	}
-	if s.fail != nil {
-		err = s.fail(n)
-	}
 	select {
 	case <-time.After(latency):
 	case <-ctx.Done():
-		return 0, ctx.Err()
-	}
-	if err != nil {
-		return 0, err
+		err = ctx.Err()
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.created == nil {
-		s.created = map[int]time.Time{}
+	s.running--
+	if err == nil {
+		s.created[n] = started
 	}
-	s.created[n] = s.started[n]
-	return n, nil
+	return n, err
 }
 
 func (s *source) discard(_ context.Context, n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.discarded == nil {
-		s.discarded = map[int]int{}
-	}
 	s.discarded[n]++
 }
 
-// run starts a queue in the test's bubble. The returned function closes it and waits for its end.
-func run(t *testing.T, opts pool.Options[int]) (*pool.LoadingQueue[int], func()) {
-	t.Helper()
-	q := pool.New(opts)
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		q.Run(ctx)
-	}()
-	return q, func() {
-		cancel()
-		<-done
-	}
+// queue is a running queue. stop closes it and waits for its end.
+type queue struct {
+	*pool.LoadingQueue[int]
+	stop func()
 }
 
-func get(t *testing.T, q *pool.LoadingQueue[int]) int {
-	t.Helper()
-	v, err := q.Get(t.Context())
-	if err != nil {
-		t.Fatal(err)
+// run runs a queue in the test's bubble until the test ends. Load defaults to that of s.
+func run(t *testing.T, s *source, opts pool.Options[int]) queue {
+	s.created, s.discarded = map[int]time.Time{}, map[int]int{}
+	if opts.Discard = s.discard; opts.Load == nil {
+		opts.Load = s.load
 	}
-	return v
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	q := queue{pool.New(opts), func() { cancel(); running.Wait() }}
+	running.Go(func() { q.Run(ctx) })
+	t.Cleanup(q.stop)
+	return q
+}
+
+// get returns an item and the time that it waited. It may be called from any goroutine.
+func get(t *testing.T, q queue) (int, time.Duration) {
+	t.Helper()
+	requested := time.Now()
+	v, err := q.Get(t.Context())
+	assert.NoError(t, err)
+	return v, time.Since(requested)
+}
+
+// drain calls Get n times, with a pause after each, and returns the times that they waited.
+func drain(t *testing.T, q queue, n int, pause time.Duration) []time.Duration {
+	waits := make([]time.Duration, n)
+	for i := range waits {
+		_, waits[i] = get(t, q)
+		time.Sleep(pause)
+	}
+	return waits
 }
 
 func TestSteadyDrainNeverWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &source{}
-		q, stop := run(t, pool.Options[int]{Load: s.load, Discard: s.discard})
-		defer stop()
-		var used int
+		q := run(t, &source{}, pool.Options[int]{})
 		var waits []time.Duration
-		for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); used++ {
-			requested := time.Now()
-			get(t, q)
-			waits = append(waits, time.Since(requested))
-			time.Sleep(10*time.Millisecond - time.Since(requested)%(10*time.Millisecond))
+		for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); {
+			_, wait := get(t, q)
+			waits = append(waits, wait)
+			time.Sleep(10*ms - wait%(10*ms))
 		}
-		if late := slices.Max(waits[100:]); late > 0 {
-			t.Errorf("a Get waited %v after warm-up", late)
-		}
-		if st := q.Stats(); float64(st.Loaded)/float64(used) > 1.2 {
-			t.Errorf("%d items loaded, %d used", st.Loaded, used)
-		}
-		if n := q.Stats().Target; n > 64 {
-			t.Errorf("target depth %d, with 8 Gets per load", n)
-		}
+		require.Zero(t, slices.Max(waits[100:]), "the longest wait after warm-up")
+		require.LessOrEqual(t, float64(q.Stats().Loaded)/float64(len(waits)), 1.2, "loads per Get")
+		require.LessOrEqual(t, q.Stats().Target, 64, "with 8 Gets per load")
 	})
 }
 
@@ -131,189 +131,125 @@ func TestUnsteadyDrainRarelyWaits(t *testing.T) {
 	random := seeded(t)
 	synctest.Test(t, func(t *testing.T) {
 		latencies := rand.New(rand.NewPCG(random.Uint64(), 0))
-		s := &source{latency: func(int) time.Duration {
-			return 40*time.Millisecond + time.Duration(latencies.ExpFloat64()*float64(40*time.Millisecond))
-		}}
-		// The queue's Load is serialized so that latencies are drawn in order.
-		var mu sync.Mutex
-		draw := s.latency
-		s.latency = func(n int) time.Duration {
-			mu.Lock()
-			defer mu.Unlock()
-			return draw(n)
-		}
-		q, stop := run(t, pool.Options[int]{Load: s.load, LoadConcurrency: 32})
-		defer stop()
-		var waits []time.Duration
-		for range 30_000 {
-			time.Sleep(time.Duration(random.ExpFloat64() * float64(10*time.Millisecond)))
-			requested := time.Now()
-			get(t, q)
-			waits = append(waits, time.Since(requested))
+		q := run(t, &source{outcome: func(int) (time.Duration, error) {
+			return 40*ms + time.Duration(latencies.ExpFloat64()*float64(40*ms)), nil
+		}}, pool.Options[int]{LoadConcurrency: 32})
+		waits := make([]time.Duration, 30_000)
+		for i := range waits {
+			time.Sleep(time.Duration(random.ExpFloat64() * float64(10*ms)))
+			_, waits[i] = get(t, q)
 		}
 		waits = waits[300:]
 		slices.Sort(waits)
-		if p99 := waits[len(waits)*99/100]; p99 > time.Millisecond {
-			t.Errorf("p99 of a Get is %v", p99)
-		}
-		if st := q.Stats(); float64(st.Loaded)/float64(st.Acquired) > 1.2 {
-			t.Errorf("%d items loaded, %d used", st.Loaded, st.Acquired)
-		}
+		require.LessOrEqual(t, waits[len(waits)*99/100], ms, "p99")
+		require.LessOrEqual(t, float64(q.Stats().Loaded)/float64(q.Stats().Acquired), 1.2, "loads per Get")
 	})
 }
 
 func TestRepeatedBurstDoesNotWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &source{}
-		q, stop := run(t, pool.Options[int]{Load: s.load, LoadConcurrency: 64})
-		defer stop()
-		var last time.Duration
+		q := run(t, &source{}, pool.Options[int]{LoadConcurrency: 64})
+		var waits []time.Duration
 		for range 3 {
 			time.Sleep(3 * time.Second)
-			last = 0
-			for range 100 { // 100 ms at 1,000/s.
-				requested := time.Now()
-				get(t, q)
-				last = max(last, time.Since(requested))
-				time.Sleep(time.Millisecond)
-			}
+			waits = drain(t, q, 100, ms) // 100 ms at 1,000/s.
 		}
-		if last > 0 {
-			t.Errorf("a Get of the third burst waited %v", last)
-		}
+		require.Zero(t, slices.Max(waits), "the longest wait of the third burst")
 	})
 }
 
 func TestIdleHour(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &source{}
-		q, stop := run(t, pool.Options[int]{Load: s.load, Discard: s.discard, MaxItemAge: time.Minute, MinDepth: 3})
-		defer stop()
+		q := run(t, s, pool.Options[int]{MaxItemAge: time.Minute, MinDepth: 3})
 		time.Sleep(time.Second)
 		for second := range 3600 {
-			if n := q.Stats().Depth; n < 3 {
-				t.Fatalf("%d items ready after %d seconds", n, second)
-			}
+			require.GreaterOrEqual(t, q.Stats().Depth, 3, "after %d seconds", second)
 			time.Sleep(time.Second)
 		}
 		synctest.Wait()
-		if n, most := len(s.started), 3*(1+60); n > most {
-			t.Errorf("%d loads in an idle hour, want at most %d: 3 per minute after the first 3", n, most)
-		}
+		require.LessOrEqual(t, s.loads, 3*(1+60), "3 per minute after the first 3")
 	})
 }
 
 func TestSurplusOfABurstIsNotReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &source{}
-		q, stop := run(t, pool.Options[int]{Load: s.load, Discard: s.discard, MaxItemAge: time.Minute})
-		defer stop()
-		for range 1000 {
-			get(t, q)
-			time.Sleep(10 * time.Millisecond)
-		}
-		if q.Stats().Depth < 8 {
-			t.Fatalf("%d items ready at the end of the burst", q.Stats().Depth)
-		}
+		q := run(t, &source{}, pool.Options[int]{MaxItemAge: time.Minute})
+		drain(t, q, 1000, 10*ms)
+		require.GreaterOrEqual(t, q.Stats().Depth, 8, "at the end of the burst")
 		time.Sleep(10 * time.Minute)
-		if st := q.Stats(); st.Depth > 2*4 || st.Target != 4 {
-			t.Errorf("depth %d and target %d after 10 idle minutes, want 4", st.Depth, st.Target)
-		}
+		require.LessOrEqual(t, q.Stats().Depth, 2*4)
+		require.Equal(t, 4, q.Stats().Target)
 	})
 }
 
 func TestFailingLoadBacksOffAndRecovers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		boom := errors.New("boom")
 		var healed atomic.Bool
-		s := &source{
-			latency: func(int) time.Duration { return time.Millisecond },
-			fail: func(int) error {
-				if healed.Load() {
-					return nil
-				}
-				return boom
-			},
-		}
-		q, stop := run(t, pool.Options[int]{Load: s.load})
-		defer stop()
+		s := &source{outcome: func(int) (time.Duration, error) {
+			if healed.Load() {
+				return ms, nil
+			}
+			return ms, errBoom
+		}}
+		q := run(t, s, pool.Options[int]{})
 		ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
 		defer cancel()
-		if _, err := q.Get(ctx); !errors.Is(err, boom) || !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("Get during the outage: %v, want its deadline and the load's error", err)
-		}
+		_, err := q.Get(ctx)
+		require.ErrorIs(t, err, errBoom)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
 		synctest.Wait()
-		if n := len(s.started); n < 30 || n > 140 {
-			t.Errorf("%d loads in an outage of a minute, want one or two per second", n)
-		}
-		if st := q.Stats(); !errors.Is(st.LastError, boom) || st.LoadErrors != uint64(len(s.started)-st.Loading) {
-			t.Errorf("got %+v after %d loads", st, len(s.started))
-		}
+		require.True(t, 30 <= s.loads && s.loads <= 140, "%d loads in a minute, want one or two per second", s.loads)
+		require.ErrorIs(t, q.Stats().LastError, errBoom)
+		require.EqualValues(t, s.loads-q.Stats().Loading, q.Stats().LoadErrors)
 		healed.Store(true)
-		requested := time.Now()
-		get(t, q)
-		if d := time.Since(requested); d > 1100*time.Millisecond {
-			t.Errorf("recovered after %v", d)
-		}
-		time.Sleep(100 * time.Millisecond)
-		if n := q.Stats().Depth; n < 4 {
-			t.Errorf("%d items ready soon after the recovery", n)
-		}
+		_, wait := get(t, q)
+		require.LessOrEqual(t, wait, 1100*ms)
+		time.Sleep(100 * ms)
+		require.GreaterOrEqual(t, q.Stats().Depth, 4, "soon after the recovery")
 	})
 }
 
 // Loads that fail together count as one failure: a short outage must not lead to a long backoff.
 func TestLoadsThatFailTogetherCountOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &source{fail: func(n int) error {
+		q := run(t, &source{outcome: func(n int) (time.Duration, error) {
 			if n < 16 {
-				return errors.New("boom")
+				return 80 * ms, errBoom
 			}
-			return nil
-		}}
-		q, stop := run(t, pool.Options[int]{Load: s.load, MinDepth: 16})
-		defer stop()
-		requested := time.Now()
-		get(t, q)
-		if d, most := time.Since(requested), (80+20+80)*time.Millisecond; d > most {
-			t.Errorf("16 loads failed together; the first item came after %v, want %v at most", d, most)
-		}
+			return 80 * ms, nil
+		}}, pool.Options[int]{MinDepth: 16})
+		_, wait := get(t, q)
+		require.LessOrEqual(t, wait, (80+20+80)*ms)
 	})
 }
 
 // Waiting Gets are not future demand, so MaxDepth does not delay their loads.
 func TestEachWaiterHasALoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &source{}
-		q, stop := run(t, pool.Options[int]{Load: s.load, MinDepth: 1, MaxDepth: 1, LoadConcurrency: 16})
-		defer stop()
+		q := run(t, &source{}, pool.Options[int]{MinDepth: 1, MaxDepth: 1, LoadConcurrency: 16})
 		began := time.Now()
 		var all sync.WaitGroup
 		for range 16 {
 			all.Go(func() { get(t, q) })
 		}
 		all.Wait()
-		if d := time.Since(began); d != 80*time.Millisecond {
-			t.Errorf("16 Gets took %v, a load takes 80 ms", d)
-		}
+		require.Equal(t, 80*ms, time.Since(began), "the duration of one load")
 	})
 }
 
 func TestItemExpiresAtMaxAge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &source{}
-		q, stop := run(t, pool.Options[int]{Load: s.load, Discard: s.discard, MaxItemAge: time.Minute})
-		defer stop()
+		q := run(t, s, pool.Options[int]{MaxItemAge: time.Minute})
 		var all sync.WaitGroup
 		for range 50 { // Some before the queue's own timer, some after.
 			all.Go(func() {
 				time.Sleep(time.Minute)
-				v := get(t, q)
+				v, _ := get(t, q)
 				s.mu.Lock()
 				defer s.mu.Unlock()
-				if age := time.Since(s.created[v]); age >= time.Minute {
-					t.Errorf("got an item %v old", age)
-				}
+				assert.Less(t, time.Since(s.created[v]), time.Minute)
 			})
 		}
 		all.Wait()
@@ -322,122 +258,79 @@ func TestItemExpiresAtMaxAge(t *testing.T) {
 
 func TestItemExpiresDuringLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &source{latency: func(n int) time.Duration {
+		s := &source{outcome: func(n int) (time.Duration, error) {
 			if n == 0 {
-				return 2 * time.Minute
+				return 2 * time.Minute, nil
 			}
-			return 80 * time.Millisecond
+			return 80 * ms, nil
 		}}
 		load := func(ctx context.Context) (int, error) { return s.load(context.WithoutCancel(ctx)) }
-		q, stop := run(t, pool.Options[int]{Load: load, Discard: s.discard, MaxItemAge: time.Minute, LoadConcurrency: 1})
-		defer stop()
-		v := get(t, q)
+		v, _ := get(t, run(t, s, pool.Options[int]{Load: load, MaxItemAge: time.Minute, LoadConcurrency: 1}))
 		synctest.Wait() // The discard has its own goroutine.
-		if v == 0 || s.discarded[0] != 1 {
-			t.Errorf("got item %d, discarded %v; item 0 had already expired when its load completed", v, s.discarded)
-		}
+		require.NotZero(t, v, "item 0 had already expired when its load completed")
+		require.Equal(t, 1, s.discarded[0])
 	})
 }
 
 // A third of the loads fail; the others must still keep up with the Gets.
 func TestSomeLoadsFail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &source{fail: func(n int) error {
+		q := run(t, &source{outcome: func(n int) (time.Duration, error) {
 			if n%3 == 0 {
-				return errors.New("boom")
+				return 80 * ms, errBoom
 			}
-			return nil
-		}}
-		q, stop := run(t, pool.Options[int]{Load: s.load, LoadConcurrency: 32})
-		defer stop()
-		var waited time.Duration
-		for i := range 3000 {
-			requested := time.Now()
-			get(t, q)
-			if i > 300 {
-				waited = max(waited, time.Since(requested))
-			}
-			time.Sleep(10 * time.Millisecond)
-		}
-		if waited > 0 {
-			t.Errorf("a Get waited %v", waited)
-		}
+			return 80 * ms, nil
+		}}, pool.Options[int]{LoadConcurrency: 32})
+		require.Zero(t, slices.Max(drain(t, q, 3000, 10*ms)[301:]), "the longest wait after warm-up")
 	})
 }
 
 func TestHungLoadsDoNotStopTheOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &source{latency: func(n int) time.Duration {
+		q := run(t, &source{outcome: func(n int) (time.Duration, error) {
 			if n%20 == 0 {
-				return time.Hour
+				return time.Hour, nil
 			}
-			return 80 * time.Millisecond
-		}}
-		q, stop := run(t, pool.Options[int]{Load: s.load, Discard: s.discard, LoadConcurrency: 64})
-		defer stop()
-		var waited time.Duration
-		for i := range 3000 {
-			requested := time.Now()
-			get(t, q)
-			if i > 300 {
-				waited = max(waited, time.Since(requested))
-			}
-			time.Sleep(10 * time.Millisecond)
-		}
-		if waited > 0 {
-			t.Errorf("a Get waited %v", waited)
-		}
-		if st := q.Stats(); !errors.Is(st.LastError, context.DeadlineExceeded) {
-			t.Errorf("last error %v, want the hung loads' timeout", st.LastError)
-		}
+			return 80 * ms, nil
+		}}, pool.Options[int]{LoadConcurrency: 64})
+		require.Zero(t, slices.Max(drain(t, q, 3000, 10*ms)[301:]), "the longest wait after warm-up")
+		require.ErrorIs(t, q.Stats().LastError, context.DeadlineExceeded)
 	})
 }
 
 func TestGetsAreServedInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &source{latency: func(int) time.Duration { return time.Second }}
-		q, stop := run(t, pool.Options[int]{Load: s.load, LoadConcurrency: 1, LoadTimeout: time.Minute})
-		defer stop()
-		var mu sync.Mutex
-		var order []int
-		var all sync.WaitGroup
+		q := run(t, taking(time.Second), pool.Options[int]{LoadConcurrency: 1})
+		served := make(chan int)
 		for i := range 20 {
-			all.Go(func() {
-				if v, err := q.Get(t.Context()); err != nil || v != i {
-					t.Errorf("Get %d got item %d, %v", i, v, err)
-				}
-				mu.Lock()
-				defer mu.Unlock()
-				order = append(order, i)
-			})
+			go func() {
+				v, _ := get(t, q)
+				assert.Equal(t, i, v)
+				served <- i
+			}()
 			synctest.Wait()
 		}
-		all.Wait()
-		if !slices.IsSorted(order) || len(order) != 20 {
-			t.Errorf("served in order %v", order)
+		for i := range 20 {
+			assert.Equal(t, i, <-served)
 		}
 	})
 }
 
 func TestGetHonoursContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &source{latency: func(int) time.Duration { return time.Second }}
-		q, stop := run(t, pool.Options[int]{Load: s.load, LoadConcurrency: 1, MinDepth: 1})
-		defer stop()
-		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		q := run(t, taking(time.Second), pool.Options[int]{LoadConcurrency: 1, MinDepth: 1})
+		ctx, cancel := context.WithTimeout(t.Context(), 100*ms)
 		defer cancel()
 		requested := time.Now()
-		if _, err := q.Get(ctx); !errors.Is(err, context.DeadlineExceeded) || time.Since(requested) != 100*time.Millisecond {
-			t.Errorf("got %v after %v", err, time.Since(requested))
-		}
-		// The canceled Get is not served: the first item is for the next one.
-		if v := get(t, q); v != 0 || time.Since(requested) != time.Second {
-			t.Errorf("got item %d after %v", v, time.Since(requested))
-		}
+		_, err := q.Get(ctx)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.Equal(t, 100*ms, time.Since(requested))
+		v, _ := get(t, q)
+		require.Zero(t, v, "the canceled Get is not served: the first item is for the next one")
+		require.Equal(t, time.Second, time.Since(requested))
 		time.Sleep(5 * time.Second)
-		if _, err := q.Get(ctx); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("Get with an expired context: %v, want DeadlineExceeded", err)
-		}
+		_, err = q.Get(ctx)
+		require.ErrorIs(t, err, context.DeadlineExceeded, "with an expired context")
 	})
 }
 
@@ -453,15 +346,12 @@ func TestClose(t *testing.T) {
 			}
 			return v, err
 		}
-		q, stop := run(t, pool.Options[int]{Load: load, Discard: s.discard, LoadConcurrency: 4})
-		for range 2 {
-			get(t, q)
-		}
+		q := run(t, s, pool.Options[int]{Load: load, LoadConcurrency: 4})
+		drain(t, q, 2, 0)
 		time.Sleep(time.Second)
-		if st := q.Stats(); st.Depth != 2 || st.Loading == 0 {
-			t.Fatalf("before the close: %+v", st)
-		}
 		loading := q.Stats().Loading
+		assert.Positive(t, loading)
+		assert.Equal(t, 2, q.Stats().Depth)
 		blocked := make(chan error)
 		for range 3 { // Two Gets receive the ready items.
 			go func() {
@@ -469,36 +359,22 @@ func TestClose(t *testing.T) {
 				blocked <- err
 			}()
 		}
-		for range 2 {
-			if err := <-blocked; err != nil {
-				t.Error(err)
-			}
-		}
-		stopped := make(chan struct{})
+		assert.NoError(t, errors.Join(<-blocked, <-blocked))
+		var stopped atomic.Bool
 		go func() {
-			stop()
-			close(stopped)
+			q.stop()
+			stopped.Store(true)
 		}()
-		if err := <-blocked; !errors.Is(err, pool.ErrClosed) {
-			t.Errorf("blocked Get: %v, want ErrClosed", err)
-		}
-		if _, err := q.Get(t.Context()); !errors.Is(err, pool.ErrClosed) {
-			t.Errorf("Get after close: %v, want ErrClosed", err)
-		}
-		select {
-		case <-stopped:
-			t.Error("Run returned before its loads")
-		default:
-		}
+		assert.ErrorIs(t, <-blocked, pool.ErrClosed)
+		_, err := q.Get(t.Context())
+		assert.ErrorIs(t, err, pool.ErrClosed)
+		synctest.Wait()
+		assert.False(t, stopped.Load(), "Run returned before its loads")
 		close(slow)
-		<-stopped
-		if len(s.discarded) < loading {
-			t.Errorf("discarded %v, want the %d that were being loaded", s.discarded, loading)
-		}
+		q.stop()
+		require.GreaterOrEqual(t, len(s.discarded), loading, "the items that were being loaded")
 		for v, times := range s.discarded {
-			if times != 1 {
-				t.Errorf("item %d discarded %d times", v, times)
-			}
+			require.Equal(t, 1, times, "discards of item %d", v)
 		}
 	})
 }
@@ -507,16 +383,9 @@ func TestClose(t *testing.T) {
 // either handed out or discarded, exactly once.
 func TestAnySchedule(t *testing.T) {
 	random := seeded(t)
-	schedules := 300
-	if testing.Short() {
-		schedules = 50
-	}
-	for range schedules {
+	for range sim.Size(50, 300) {
 		seed := random.Uint64()
 		synctest.Test(t, func(t *testing.T) { anySchedule(t, rand.New(rand.NewPCG(seed, 0))) })
-		if t.Failed() {
-			return
-		}
 	}
 }
 
@@ -527,26 +396,24 @@ func anySchedule(t *testing.T, random *rand.Rand) {
 		defer mu.Unlock()
 		return time.Duration(random.Int64N(int64(n)))
 	}
-	maxAge := 100*time.Millisecond + below(5*time.Second)
+	maxAge := 100*ms + below(5*time.Second)
 	failing := below(100)
-	s := &source{
-		latency: func(int) time.Duration { return below(1 + below(400*time.Millisecond)) },
-		fail: func(int) error {
-			if below(100) < failing {
-				return errors.New("boom")
-			}
-			return nil
-		},
-	}
+	s := &source{outcome: func(int) (time.Duration, error) {
+		latency := below(1 + below(400*ms))
+		if below(100) < failing {
+			return latency, errBoom
+		}
+		return latency, nil
+	}}
 	opts := pool.Options[int]{
-		Load: s.load, Discard: s.discard, MaxItemAge: maxAge,
-		LoadConcurrency: 1 + int(below(8)), MinDepth: 1 + int(below(5)), MaxDepth: 5 + int(below(20)),
+		MaxItemAge: maxAge, LoadConcurrency: 1 + int(below(8)),
+		MinDepth: 1 + int(below(5)), MaxDepth: 5 + int(below(20)),
 	}
-	q, stop := run(t, opts)
+	q := run(t, s, opts)
 	used := map[int]int{}
 	var all sync.WaitGroup
 	for range 1 + below(8) {
-		pause := 1 + below(300*time.Millisecond)
+		pause := 1 + below(300*ms)
 		all.Go(func() {
 			for range below(100) {
 				ctx, cancel := context.WithTimeout(t.Context(), below(time.Second))
@@ -555,9 +422,7 @@ func anySchedule(t *testing.T, random *rand.Rand) {
 				if err == nil {
 					s.mu.Lock()
 					used[v]++
-					if age := time.Since(s.created[v]); age >= maxAge {
-						t.Errorf("got an item %v old, at most %v is allowed", age, maxAge)
-					}
+					assert.Less(t, time.Since(s.created[v]), maxAge)
 					s.mu.Unlock()
 				}
 				time.Sleep(below(pause))
@@ -567,40 +432,31 @@ func anySchedule(t *testing.T, random *rand.Rand) {
 	if below(2) == 0 {
 		all.Wait()
 	}
-	stop()
+	q.stop()
 	all.Wait()
-	if s.highest > opts.LoadConcurrency {
-		t.Errorf("%d loads at once, at most %d are allowed", s.highest, opts.LoadConcurrency)
-	}
+	require.LessOrEqual(t, s.highest, opts.LoadConcurrency, "concurrent loads")
 	for v := range s.created {
-		if used[v]+s.discarded[v] != 1 {
-			t.Errorf("item %d handed out %d times and discarded %d times", v, used[v], s.discarded[v])
-		}
+		require.Equal(t, 1, used[v]+s.discarded[v], "item %d, handed out %d times", v, used[v])
 	}
 	st := q.Stats()
-	want := pool.Stats{
+	require.Equal(t, pool.Stats{
 		Loaded: uint64(len(s.created)), Acquired: uint64(len(used)),
 		DiscardedExpired: st.DiscardedExpired, DiscardedClosed: uint64(len(s.discarded)) - st.DiscardedExpired,
-		LoadErrors: st.LoadErrors, LastError: st.LastError, LastErrorTime: st.LastErrorTime,
-	}
-	if st != want {
-		t.Errorf("stats %+v, want %+v", st, want)
-	}
+		LoadErrors: st.LoadErrors, LastError: st.LastError,
+	}, st)
 }
 
 func TestMetrics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		reg := prometheus.NewPedanticRegistry()
 		s := &source{}
-		q, stop := run(t, pool.Options[int]{Load: s.load, Registerer: reg, MaxItemAge: time.Minute})
+		q := run(t, s, pool.Options[int]{Registerer: reg, MaxItemAge: time.Minute})
 		time.Sleep(61 * time.Second)
 		get(t, q)
 		time.Sleep(time.Second)
-		stop()
+		q.stop()
 		families, err := reg.Gather()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		got := map[string]float64{}
 		for _, f := range families {
 			for _, m := range f.GetMetric() {
@@ -612,15 +468,12 @@ func TestMetrics(t *testing.T) {
 			}
 		}
 		loaded := float64(len(s.created))
-		want := map[string]float64{
+		require.Equal(t, map[string]float64{
 			"walbridge_pool_depth": 0, "walbridge_pool_target": 0, "walbridge_pool_loading": 0, "walbridge_pool_waiting": 0,
 			"walbridge_pool_loaded_total": loaded, "walbridge_pool_load_seconds": loaded,
 			"walbridge_pool_acquired_total": 1, "walbridge_pool_wait_seconds": 1, "walbridge_pool_load_errors_total": 0,
 			"walbridge_pool_discarded_total expired": 4, "walbridge_pool_discarded_total closed": loaded - 5,
-		}
-		if !maps.Equal(got, want) {
-			t.Errorf("got  %v\nwant %v", got, want)
-		}
+		}, got)
 	})
 }
 
@@ -629,17 +482,11 @@ func seeded(t *testing.T) *rand.Rand { return rand.New(rand.NewPCG(sim.Seed(t), 
 // With OnDemand, a queue that is never used loads nothing.
 func TestOnDemand(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &source{}
-		q, stop := run(t, pool.Options[int]{Load: s.load, Discard: s.discard, OnDemand: true, MinDepth: 3})
-		defer stop()
+		q := run(t, &source{}, pool.Options[int]{OnDemand: true, MinDepth: 3})
 		time.Sleep(time.Hour)
-		if st := q.Stats(); st.Loaded != 0 || st.Target != 0 {
-			t.Errorf("before the first Get: %+v", st)
-		}
+		require.Zero(t, q.Stats())
 		get(t, q)
 		time.Sleep(time.Second)
-		if st := q.Stats(); st.Depth < 3 {
-			t.Errorf("after the first Get: %+v", st)
-		}
+		require.GreaterOrEqual(t, q.Stats().Depth, 3)
 	})
 }

@@ -3,6 +3,7 @@ package pool
 import (
 	"context"
 	"math/rand/v2"
+	"slices"
 	"time"
 )
 
@@ -69,7 +70,7 @@ func (q *LoadingQueue[T]) step(ctx context.Context, now time.Time) (next time.Ti
 }
 
 func (q *LoadingQueue[T]) load(ctx context.Context, l *load) {
-	loadCtx, cancel := context.WithTimeout(ctx, q.opts.LoadTimeout)
+	loadCtx, cancel := context.WithTimeout(ctx, min(callTimeout, q.opts.MaxItemAge))
 	defer cancel()
 	v, err := q.opts.Load(loadCtx)
 
@@ -94,7 +95,7 @@ func (q *LoadingQueue[T]) load(ctx context.Context, l *load) {
 	case q.isExpired(i, now):
 		q.discard(v, &q.stats.DiscardedExpired)
 	case len(q.waiters) > 0:
-		q.waiters[0].items <- v
+		q.waiters[0] <- v
 		q.waiters = q.waiters[1:]
 		q.stats.Acquired++
 	default:
@@ -104,7 +105,7 @@ func (q *LoadingQueue[T]) load(ctx context.Context, l *load) {
 
 func (q *LoadingQueue[T]) failed(l *load, err error, now time.Time) {
 	q.stats.LoadErrors++
-	q.stats.LastError, q.stats.LastErrorTime = err, now
+	q.stats.LastError = err
 	if l.failures < q.failures {
 		return
 	}
@@ -118,16 +119,13 @@ func (q *LoadingQueue[T]) isExpired(i item[T], now time.Time) bool {
 
 // discardExpired removes old items from ready. They can be anywhere in it, since loads end in any order.
 func (q *LoadingQueue[T]) discardExpired(now time.Time) {
-	kept := q.ready[:0]
-	for _, i := range q.ready {
-		if q.isExpired(i, now) {
+	q.ready = slices.DeleteFunc(q.ready, func(i item[T]) bool {
+		expired := q.isExpired(i, now)
+		if expired {
 			q.discard(i.value, &q.stats.DiscardedExpired)
-		} else {
-			kept = append(kept, i)
 		}
-	}
-	clear(q.ready[len(kept):])
-	q.ready = kept
+		return expired
+	})
 }
 
 // discard disposes of v in the background, even while the queue is closing.
@@ -136,7 +134,7 @@ func (q *LoadingQueue[T]) discard(v T, counter *uint64) {
 	q.background.Go(func() {
 		q.discarding <- struct{}{}
 		defer func() { <-q.discarding }()
-		ctx, cancel := context.WithTimeout(context.Background(), q.opts.DiscardTimeout)
+		ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 		defer cancel()
 		q.opts.Discard(ctx, v)
 	})
@@ -147,7 +145,7 @@ func (q *LoadingQueue[T]) close() {
 	defer q.mu.Unlock()
 	q.closed = true
 	for _, w := range q.waiters {
-		close(w.items)
+		close(w)
 	}
 	for _, i := range q.ready {
 		q.discard(i.value, &q.stats.DiscardedClosed)

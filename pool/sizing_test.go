@@ -4,6 +4,8 @@ import (
 	"math"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 )
 
 func TestDepth(t *testing.T) {
@@ -19,31 +21,22 @@ func TestDepth(t *testing.T) {
 		{1000, time.Second, 256},
 		{math.Inf(1), time.Second, 256},
 	} {
-		if got := depth(tc.rate, tc.latency, 4, 256); got != tc.want {
-			t.Errorf("depth(%v/s, %v) = %d, want %d", tc.rate, tc.latency, got, tc.want)
-		}
+		require.Equal(t, tc.want, depth(tc.rate, tc.latency, 4, 256), "%v/s, %v", tc.rate, tc.latency)
 	}
 }
 
 func TestDrainRate(t *testing.T) {
 	var d drain
 	now := time.Now()
-	if r := d.rate(now); r != 0 {
-		t.Errorf("rate %v before the first Get", r)
-	}
+	require.Zero(t, d.rate(now), "before the first Get")
 	for range 1000 {
 		now = now.Add(10 * time.Millisecond)
 		d.add(now, 80*time.Millisecond)
 	}
-	if r := d.rate(now); r < 95 || r > 110 {
-		t.Errorf("rate %v, 100 Gets per second", r)
-	}
-	if r := d.rate(now.Add(5 * time.Second)); r < 70 {
-		t.Errorf("rate %v: the peak decayed within 5 seconds", r)
-	}
-	if r := d.rate(now.Add(10 * time.Minute)); r != 0 {
-		t.Errorf("rate %v after 10 idle minutes", r)
-	}
+	require.GreaterOrEqual(t, d.rate(now), 95.0)
+	require.LessOrEqual(t, d.rate(now), 110.0)
+	require.GreaterOrEqual(t, d.rate(now.Add(5*time.Second)), 70.0, "the peak decays slowly")
+	require.Zero(t, d.rate(now.Add(10*time.Minute)))
 }
 
 func TestLatencyFollowsTheStoreAndIgnoresAnOutlier(t *testing.T) {
@@ -52,25 +45,18 @@ func TestLatencyFollowsTheStoreAndIgnoresAnOutlier(t *testing.T) {
 		l.add(80 * time.Millisecond)
 	}
 	l.add(10 * time.Second)
-	if m := l.mean(); m > 120*time.Millisecond {
-		t.Errorf("mean %v after one load of 10 s among those of 80 ms", m)
-	}
+	require.LessOrEqual(t, l.mean(), 120*time.Millisecond)
 	for range 50 {
 		l.add(800 * time.Millisecond)
 	}
-	if m := l.mean(); m < 700*time.Millisecond {
-		t.Errorf("mean %v after 50 loads of 800 ms", m)
-	}
+	require.GreaterOrEqual(t, l.mean(), 700*time.Millisecond)
 }
 
 func TestBackoffIsBounded(t *testing.T) {
 	for n := 1; n < 2000; n++ {
-		low, high := backoff(n, 0), backoff(n, 0.999)
-		if low < 10*time.Millisecond || high > time.Second || low > high {
-			t.Fatalf("after %d failures %v to %v", n, low, high)
-		}
+		bounds := []time.Duration{10 * time.Millisecond, backoff(n, 0), backoff(n, 0.999), time.Second}
+		require.IsNonDecreasing(t, bounds, "after %d failures", n)
 	}
-	if backoff(1, 0.999) > 20*time.Millisecond || backoff(20, 0) < 500*time.Millisecond {
-		t.Error("backoff does not grow")
-	}
+	require.LessOrEqual(t, backoff(1, 0.999), 20*time.Millisecond)
+	require.GreaterOrEqual(t, backoff(20, 0), 500*time.Millisecond)
 }
