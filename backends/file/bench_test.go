@@ -1,10 +1,13 @@
-package file_test
+package file
 
 import (
 	"fmt"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/backendtest"
 )
 
 var sizes = []int{4 << 10, 300 << 10, 1 << 20, 4 << 20}
@@ -14,9 +17,7 @@ func BenchmarkCreate(b *testing.B) {
 	bucket, ctx := open(b, b.TempDir()), b.Context()
 	for i := 0; b.Loop(); i++ {
 		w, err := bucket.Create(ctx, fmt.Sprintf("cluster/1/0000000001/20260102T0304/%026d", i))
-		if err != nil {
-			b.Fatal(err)
-		}
+		require.NoError(b, err)
 		w.Close(ctx)
 	}
 }
@@ -33,15 +34,11 @@ func BenchmarkAppend(b *testing.B) {
 			for i := 0; b.Loop(); i++ {
 				if i%perObject == 0 {
 					b.StopTimer()
-					name := fmt.Sprintf("a/%d", i/perObject)
 					if w != nil {
 						w.Close(ctx)
 						_, _ = bucket.Delete(ctx, []string{fmt.Sprintf("a/%d", i/perObject-1)})
 					}
-					var err error
-					if w, err = bucket.Create(ctx, name); err != nil {
-						b.Fatal(err)
-					}
+					w = backendtest.MustCreate(b, bucket, fmt.Sprintf("a/%d", i/perObject))
 					b.StartTimer()
 				}
 				if err := w.Append(ctx, p, crc); err != nil {
@@ -58,14 +55,7 @@ func BenchmarkRead(b *testing.B) {
 	for _, size := range sizes {
 		b.Run(fmt.Sprintf("%dKiB", size>>10), func(b *testing.B) {
 			bucket, ctx, p := open(b, b.TempDir()), b.Context(), make([]byte, size)
-			w, err := bucket.Create(ctx, "a/b")
-			if err == nil {
-				err = w.Append(ctx, p, backends.Checksum(p))
-			}
-			if err != nil {
-				b.Fatal(err)
-			}
-			w.Close(ctx)
+			backendtest.Put(b, bucket, "a/b", p)
 			b.SetBytes(int64(size))
 			for b.Loop() {
 				if err := bucket.ReadAt(ctx, "a/b", p, 0); err != nil {

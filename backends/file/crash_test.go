@@ -1,20 +1,18 @@
-package file_test
+package file
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"os/exec"
-	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
-	"github.com/walbridge/walbridge/backends"
-	"github.com/walbridge/walbridge/backends/file"
+	"github.com/walbridge/walbridge/backends/backendtest"
 )
 
 // appenderDir, if set, makes the test binary the process that TestKilled kills.
@@ -30,7 +28,7 @@ func TestMain(m *testing.M) {
 
 // appendForever prints the object and its length after every durable Append.
 func appendForever(ctx context.Context, dir string) error {
-	b, err := file.Open(ctx, dir)
+	b, err := Open(ctx, dir)
 	if err != nil {
 		return err
 	}
@@ -42,7 +40,7 @@ func appendForever(ctx context.Context, dir string) error {
 		}
 		for end := 0; end < 1<<20; {
 			p := bytesOf(name, 1<<21)[end : end+1+rand.IntN(1<<18)]
-			if err := w.Append(ctx, p, backends.Checksum(p)); err != nil {
+			if err := backendtest.Append(ctx, w, p); err != nil {
 				return err
 			}
 			end += len(p)
@@ -68,48 +66,31 @@ func bytesOf(name string, n int) []byte {
 func TestKilled(t *testing.T) {
 	dir := t.TempDir()
 	exe, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	cmd := exec.CommandContext(t.Context(), exe)
 	cmd.Env = append(os.Environ(), appenderDir+"="+dir)
 	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, cmd.Start())
 	durable := make(map[string]int)
 	lines := bufio.NewScanner(out)
 	for n := 0; lines.Scan(); n++ {
 		var name string
 		var end int
-		if _, err := fmt.Sscan(lines.Text(), &name, &end); err != nil {
-			t.Fatalf("unexpected output %q", lines.Text())
-		}
+		_, scanErr := fmt.Sscan(lines.Text(), &name, &end)
+		require.NoError(t, scanErr, lines.Text())
 		durable[name] = end
 		if n == 50 {
 			_ = cmd.Process.Kill() // keep reading: it may have reported more
 		}
 	}
-	if err := cmd.Wait(); err == nil || !strings.Contains(err.Error(), "killed") {
-		t.Fatalf("the process ended with %v, want it killed", err)
-	}
+	require.ErrorContains(t, cmd.Wait(), "killed")
 	b := open(t, dir)
 	for name, end := range durable {
-		got := make([]byte, end)
-		if err := b.ReadAt(t.Context(), name, got, 0); err != nil || !bytes.Equal(got, bytesOf(name, end)) {
-			t.Errorf("%s: cannot read back all %d durable bytes, error %v", name, end, err)
-		}
+		backendtest.WantPrefix(t, b, name, bytesOf(name, end))
 	}
 	for o, err := range b.List(t.Context(), "") {
-		if err != nil {
-			t.Fatal(err)
-		}
-		got := make([]byte, o.Size)
-		if err := b.ReadAt(t.Context(), o.Name, got, 0); err != nil || !bytes.Equal(got, bytesOf(o.Name, int(o.Size))) {
-			t.Errorf("%s: its %d bytes are not those that were appended, error %v", o.Name, o.Size, err)
-		}
+		require.NoError(t, err)
+		backendtest.WantContent(t, b, o.Name, bytesOf(o.Name, int(o.Size)))
 	}
 }

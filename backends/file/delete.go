@@ -3,8 +3,11 @@ package file
 import (
 	"cmp"
 	"context"
+	"errors"
 	"os"
 	"path"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/walbridge/walbridge/backends"
 )
@@ -55,7 +58,7 @@ func (b *Bucket) deleteIn(dir string, names []string) error {
 		return err // an object has no children
 	}
 	for _, name := range names {
-		err := unlink(root, d, name)
+		err := unlinkat(d, name, 0) // never removes a directory
 		if err == nil || isNotExist(err) {
 			continue
 		}
@@ -79,8 +82,28 @@ func prune(root *os.Root, dir string) {
 		if err != nil {
 			return
 		}
-		if cmp.Or(rmdir(parent, dir), parent.Close()) != nil {
+		if cmp.Or(unlinkat(parent, dir, unix.AT_REMOVEDIR), parent.Close()) != nil {
 			return
 		}
 	}
+}
+
+// unlinkat removes the last part of name from dir.
+func unlinkat(dir *os.File, name string, flags int) error {
+	return control(dir, func(fd int) error { return unix.Unlinkat(fd, path.Base(name), flags) })
+}
+
+// control runs a system call on f's descriptor, and repeats it after EINTR.
+func control(f *os.File, call func(fd int) error) error {
+	conn, err := f.SyscallConn()
+	if err != nil {
+		return err
+	}
+	var callErr error = unix.EINTR
+	err = conn.Control(func(fd uintptr) {
+		for errors.Is(callErr, unix.EINTR) {
+			callErr = call(int(fd))
+		}
+	})
+	return cmp.Or(err, callErr)
 }

@@ -1,42 +1,25 @@
 package file
 
-import "context"
+import (
+	"context"
 
-// slots limits the number of detached calls; nil means no limit.
-type slots chan struct{}
-
-func (s slots) acquire(ctx context.Context) error {
-	if err := ctx.Err(); err != nil || s == nil {
-		return err
-	}
-	select {
-	case s <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-func (s slots) release() {
-	if s != nil {
-		<-s
-	}
-}
+	"golang.org/x/sync/semaphore"
+)
 
 // detach returns the result of call or, if ctx is done first, ctx's error. Then the call continues in the background and
 // keeps its slot. If it succeeds later, drop is called with its value.
-func detach[T any](ctx context.Context, s slots, call func() (T, error), drop func(T)) (T, error) {
+func detach[T any](ctx context.Context, s *semaphore.Weighted, call func() (T, error), drop func(T)) (T, error) {
 	type result struct {
 		value T
 		err   error
 	}
 	var none T
-	if err := s.acquire(ctx); err != nil {
+	if err := s.Acquire(ctx, 1); err != nil {
 		return none, err
 	}
 	results := make(chan result) // unbuffered: a send succeeds only if the value is received
 	go func() {
-		defer s.release()
+		defer s.Release(1)
 		v, err := call()
 		select {
 		case results <- result{v, err}:
@@ -55,7 +38,7 @@ func detach[T any](ctx context.Context, s slots, call func() (T, error), drop fu
 }
 
 // detachErr is detach for a call that returns only an error.
-func detachErr(ctx context.Context, s slots, call func() error) error {
+func detachErr(ctx context.Context, s *semaphore.Weighted, call func() error) error {
 	_, err := detach(ctx, s, func() (struct{}, error) { return struct{}{}, call() }, func(struct{}) {})
 	return err
 }

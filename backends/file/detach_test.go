@@ -6,57 +6,49 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/semaphore"
+
+	"github.com/walbridge/walbridge/backends/backendtest"
 )
 
 var errLate = errors.New("late")
 
 // A call that outlives its ctx keeps its slot, and its result is dropped.
 func TestDetachLate(t *testing.T) {
-	for _, late := range []error{nil, errLate} {
+	for late, wantDropped := range map[error][]int{nil: {7}, errLate: nil} {
 		synctest.Test(t, func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-			defer cancel()
-			s := make(slots, 1)
+			s := semaphore.NewWeighted(1)
 			var dropped []int
 			start := time.Now()
 			call := func() (int, error) { time.Sleep(time.Minute); return 7, late }
-			v, err := detach(ctx, s, call, func(v int) { dropped = append(dropped, v) })
-			if v != 0 || !errors.Is(err, context.DeadlineExceeded) || time.Since(start) != time.Second {
-				t.Errorf("detach = %d, %v after %v, want DeadlineExceeded after 1s", v, err, time.Since(start))
-			}
-			if len(s) != 1 {
-				t.Error("the slot was released while the call was running")
-			}
+			v, err := detach(backendtest.Within(t, time.Second), s, call, func(v int) { dropped = append(dropped, v) })
+			require.Zero(t, v)
+			require.ErrorIs(t, err, context.DeadlineExceeded)
+			require.Equal(t, time.Second, time.Since(start))
+			require.False(t, s.TryAcquire(1), "the slot was released while the call was running")
 
-			waiting, cancel := context.WithTimeout(t.Context(), time.Second)
-			defer cancel()
-			if err := detachErr(waiting, s, func() error { return nil }); !errors.Is(err, context.DeadlineExceeded) {
-				t.Errorf("a call without a slot: error %v, want DeadlineExceeded", err)
-			}
+			err = detachErr(backendtest.Within(t, time.Second), s, func() error { return nil })
+			require.ErrorIs(t, err, context.DeadlineExceeded, "a call without a slot")
 
 			time.Sleep(time.Hour)
 			synctest.Wait()
-			if len(s) != 0 {
-				t.Error("the call kept its slot")
-			}
-			if late == nil && (len(dropped) != 1 || dropped[0] != 7) || late != nil && len(dropped) != 0 {
-				t.Errorf("late error %v: dropped %v", late, dropped)
-			}
+			require.True(t, s.TryAcquire(1), "the call kept its slot")
+			require.Equal(t, wantDropped, dropped)
 		})
 	}
 }
 
 func TestDetachInTime(t *testing.T) {
-	drop := func(int) { t.Error("dropped") }
-	if v, err := detach(t.Context(), nil, func() (int, error) { return 7, errLate }, drop); v != 7 || !errors.Is(err, errLate) {
-		t.Errorf("detach = %d, %v", v, err)
-	}
+	s, drop := semaphore.NewWeighted(2), func(int) { t.Error("dropped") }
+	v, err := detach(t.Context(), s, func() (int, error) { return 7, errLate }, drop)
+	require.Equal(t, 7, v)
+	require.ErrorIs(t, err, errLate)
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	never := func() (int, error) { t.Error("called"); return 0, nil }
-	if _, err := detach(ended, nil, never, drop); !errors.Is(err, context.Canceled) {
-		t.Errorf("detach with a canceled ctx: %v", err)
-	}
+	_, err = detach(ended, s, func() (int, error) { t.Error("called"); return 0, nil }, drop)
+	require.ErrorIs(t, err, context.Canceled)
 }
 
 // After a ReadAt has failed, the caller may reuse its buffer.
@@ -66,7 +58,5 @@ func TestTargetRevoked(t *testing.T) {
 	dst.put([]byte("ab"), 1)
 	dst.revoke()
 	dst.put([]byte("xyz"), 0)
-	if string(p) != ".ab." {
-		t.Errorf("buffer %q, want %q", p, ".ab.")
-	}
+	require.Equal(t, ".ab.", string(p))
 }

@@ -28,15 +28,16 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"iter"
 	"math"
 	"os"
 	"path"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/internal/objstore"
 )
 
 const (
@@ -58,7 +59,7 @@ const (
 type Bucket struct {
 	rootDir *rootDir
 
-	appends, otherSlots slots
+	appends, otherSlots *semaphore.Weighted
 
 	// How to sync a file or directory, and only a file's content and length. Tests replace these.
 	sync, datasync func(*os.File) error
@@ -69,16 +70,17 @@ type Bucket struct {
 // that one, and the objects in the old one are no longer accessible.
 func Open(ctx context.Context, dir string) (*Bucket, error) {
 	// Allow one call per path, because each call into a hung file system blocks a thread.
-	alone, _ := opening.LoadOrStore(dir, make(slots, 1))
-	p, err := detach(ctx, alone.(slots), func() (*rootDir, error) { return openRootDir(dir) }, func(p *rootDir) { _ = p.close() })
+	alone, _ := opening.LoadOrStore(dir, semaphore.NewWeighted(1))
+	load := func() (*rootDir, error) { return openRootDir(dir) }
+	p, err := detach(ctx, alone.(*semaphore.Weighted), load, func(p *rootDir) { _ = p.close() })
 	if err != nil {
 		return nil, fmt.Errorf("file: open bucket: %w", err)
 	}
 	return &Bucket{
 		rootDir:    p,
-		appends:    make(slots, maxCalls),
-		otherSlots: make(slots, maxCalls),
-		sync:       fsync,
+		appends:    semaphore.NewWeighted(maxCalls),
+		otherSlots: semaphore.NewWeighted(maxCalls),
+		sync:       (*os.File).Sync,
 		datasync:   fdatasync,
 	}, nil
 }
@@ -91,11 +93,13 @@ func (b *Bucket) Create(ctx context.Context, name string) (backends.Writer, erro
 	if err := backends.CheckName(name); err != nil {
 		return nil, b.wrapError("create", name, err)
 	}
-	w, err := detach(ctx, b.otherSlots, func() (*writer, error) { return b.create(name) }, func(w *writer) { _ = w.file.Close() })
+	create := func() (*writer, error) { return b.create(name) }
+	w, err := detach(ctx, b.otherSlots, create, func(w *writer) { _ = w.file.Close() })
 	if err != nil {
 		return nil, b.wrapError("create", name, err)
 	}
-	return w, nil
+	wrap := func(_ context.Context, err error) error { return b.wrapError("append", name, err) }
+	return &objstore.Writer{Caps: b.Caps(), Store: w.append, WrapError: wrap, Release: w.close}, nil
 }
 
 func (b *Bucket) create(name string) (*writer, error) {
@@ -109,7 +113,7 @@ func (b *Bucket) create(name string) (*writer, error) {
 	}
 	w := &writer{bucket: b, root: root, name: name, file: f}
 	if w.info, err = f.Stat(); err == nil {
-		err = b.syncNew(root, f, path.Dir(name))
+		err = b.syncNew(root, f, name)
 	}
 	if err != nil {
 		_ = f.Close()
@@ -138,14 +142,16 @@ func createFile(root *os.Root, name string) (*os.File, error) {
 	return nil, fmt.Errorf("its directory was deleted %d times, last error: %v", createAttempts, err) //nolint:errorlint // Must not match ErrNotFound.
 }
 
-// syncNew makes a new file, its directory dir and all parents durable. It syncs directories that already existed, too,
+// syncNew makes a new file and all its parent directories durable. It syncs directories that already existed, too,
 // since the process that created them may not have synced them yet. It syncs them in parallel, so that the file system
 // can combine them into one journal write.
-func (b *Bucket) syncNew(root *os.Root, f *os.File, dir string) error {
+func (b *Bucket) syncNew(root *os.Root, f *os.File, name string) error {
 	var group errgroup.Group
 	group.Go(func() error { return b.sync(f) })
-	for d := range ancestors(dir) {
-		group.Go(func() error { return b.syncDir(root, d) })
+	for name != "." {
+		dir := path.Dir(name)
+		group.Go(func() error { return b.syncDir(root, dir) })
+		name = dir
 	}
 	return group.Wait()
 }
@@ -156,15 +162,6 @@ func (b *Bucket) syncDir(root *os.Root, dir string) error {
 		return err
 	}
 	return cmp.Or(b.sync(d), d.Close())
-}
-
-// ancestors yields dir and its parents, up to the bucket's directory.
-func ancestors(dir string) iter.Seq[string] {
-	return func(yield func(string) bool) {
-		for yield(dir) && dir != "." {
-			dir = path.Dir(dir)
-		}
-	}
 }
 
 // Caps implements backends.Bucket.

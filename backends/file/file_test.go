@@ -1,4 +1,4 @@
-package file_test
+package file
 
 import (
 	"errors"
@@ -6,41 +6,29 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/backendtest"
-	"github.com/walbridge/walbridge/backends/file"
 )
 
-func open(t testing.TB, dir string) *file.Bucket {
+func open(t testing.TB, dir string) *Bucket {
 	t.Helper()
-	b, err := file.Open(t.Context(), dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	b, err := Open(t.Context(), dir)
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, b.Close()) })
 	return b
 }
 
-func mustPut(t *testing.T, b backends.Bucket, name, content string) {
+func list(t *testing.T, b backends.Bucket) []string {
 	t.Helper()
-	if err := backends.Write(t.Context(), b, name, []byte(content)); err != nil {
-		t.Fatal(err)
-	}
-}
-
-func list(t *testing.T, b backends.Bucket) (names []string) {
-	t.Helper()
-	for o, err := range b.List(t.Context(), "") {
-		if err != nil {
-			t.Fatal(err)
-		}
-		names = append(names, o.Name)
-	}
-	slices.Sort(names)
+	names, err := backendtest.Names(t.Context(), b, "")
+	require.NoError(t, err)
 	return names
 }
 
@@ -51,26 +39,24 @@ func TestConformance(t *testing.T) {
 // If a bucket's file system is not mounted, that is an error, not an empty bucket.
 func TestOpenMissing(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "zone")
-	if _, err := file.Open(t.Context(), dir); !errors.Is(err, fs.ErrNotExist) || !strings.Contains(err.Error(), dir) {
-		t.Errorf("Open of a missing directory: %v, want one that names it", err)
-	}
-	if _, err := os.Lstat(dir); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("Lstat after the failed Open: error %v, want ErrNotExist", err)
-	}
+	_, err := Open(t.Context(), dir)
+	require.ErrorIs(t, err, fs.ErrNotExist)
+	require.ErrorContains(t, err, dir)
+	_, err = os.Lstat(dir)
+	require.ErrorIs(t, err, fs.ErrNotExist)
 }
 
 // Objects are plain files with exactly the appended bytes.
 func TestPlainFiles(t *testing.T) {
 	dir := t.TempDir()
 	b := open(t, dir)
-	mustPut(t, b, "a/b/c", "content")
-	if got, err := os.ReadFile(filepath.Join(dir, "a/b/c")); err != nil || string(got) != "content" {
-		t.Errorf("the file holds %q, %v", got, err)
-	}
+	backendtest.Put(t, b, "a/b/c", "content")
+	got, err := os.ReadFile(filepath.Join(dir, "a/b/c"))
+	require.NoError(t, err)
+	require.Equal(t, "content", string(got))
 	for o, err := range b.List(t.Context(), "a") {
-		if want := (backends.Object{Name: "a/b/c", Size: 7}); err != nil || o != want {
-			t.Errorf("List yields %+v, %v, want %+v", o, err, want)
-		}
+		require.NoError(t, err)
+		require.Equal(t, backends.Object{Name: "a/b/c", Size: 7}, o)
 	}
 }
 
@@ -80,8 +66,8 @@ func TestForeignFiles(t *testing.T) {
 	secret := filepath.Join(outside, "secret")
 	dir := t.TempDir()
 	b := open(t, dir)
-	mustPut(t, b, "a/b", "content")
-	for _, err := range []error{
+	backendtest.Put(t, b, "a/b", "content")
+	require.NoError(t, errors.Join(
 		os.WriteFile(secret, []byte("secret"), 0o600),
 		os.WriteFile(filepath.Join(dir, "a/.tmp"), nil, 0o600),
 		os.WriteFile(filepath.Join(dir, "a/b~"), nil, 0o600),
@@ -91,41 +77,26 @@ func TestForeignFiles(t *testing.T) {
 		os.Symlink(secret, filepath.Join(dir, "a/link")),
 		os.Symlink("../../"+filepath.Base(outside)+"/secret", filepath.Join(dir, "a/relative")),
 		os.Symlink(outside, filepath.Join(dir, "linked")),
-	} {
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	if got := list(t, b); !slices.Equal(got, []string{"a/b"}) {
-		t.Errorf("List = %q, want a/b alone", got)
-	}
+	))
+	require.Equal(t, []string{"a/b"}, list(t, b))
 	for _, name := range []string{"a/link", "a/relative", "linked/secret"} {
-		if err := b.ReadAt(t.Context(), name, make([]byte, 6), 0); err == nil {
-			t.Errorf("ReadAt(%s) followed a symlink out of the bucket", name)
-		}
+		require.Error(t, b.ReadAt(t.Context(), name, make([]byte, 6), 0), name)
 	}
-	if err := backends.Write(t.Context(), b, "linked/new", []byte("content")); err == nil {
-		t.Error("Create followed a symlink out of the bucket")
-	}
-	if err := backends.Write(t.Context(), b, "a/link", []byte("content")); !errors.Is(err, backends.ErrExists) {
-		t.Errorf("Create over a symbolic link: %v, want ErrExists", err)
-	}
-	if _, err := b.Delete(t.Context(), []string{"linked/secret"}); err == nil {
-		t.Error("Delete followed a symlink out of the bucket")
-	}
-	if got, err := os.ReadFile(secret); err != nil || string(got) != "secret" {
-		t.Errorf("the file outside holds %q, %v", got, err)
-	}
-	if entries, err := os.ReadDir(outside); err != nil || len(entries) != 1 {
-		t.Errorf("the directory outside the bucket contains %v, error %v, want one entry", entries, err)
-	}
+	require.Error(t, backends.Write(t.Context(), b, "linked/new", []byte("content")))
+	require.ErrorIs(t, backends.Write(t.Context(), b, "a/link", []byte("content")), backends.ErrExists)
+	_, err := b.Delete(t.Context(), []string{"linked/secret"})
+	require.Error(t, err)
+	got, err := os.ReadFile(secret)
+	require.NoError(t, err)
+	require.Equal(t, "secret", string(got))
+	entries, err := os.ReadDir(outside)
+	require.NoError(t, err)
+	require.Len(t, entries, 1)
 }
 
 func TestLongPart(t *testing.T) {
 	name := "a/" + strings.Repeat("n", 300)
-	if err := backends.Write(t.Context(), open(t, t.TempDir()), name, []byte("content")); !errors.Is(err, backends.ErrName) {
-		t.Errorf("Create of a part of 300 bytes: %v, want ErrName", err)
-	}
+	require.ErrorIs(t, backends.Write(t.Context(), open(t, t.TempDir()), name, []byte("content")), backends.ErrName)
 }
 
 func TestDenied(t *testing.T) {
@@ -134,24 +105,16 @@ func TestDenied(t *testing.T) {
 	}
 	dir := t.TempDir()
 	b := open(t, dir)
-	mustPut(t, b, "a/b", "content")
+	backendtest.Put(t, b, "a/b", "content")
 	sub := filepath.Join(dir, "a")
-	if err := os.Chmod(sub, 0o500); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Chmod(sub, 0o500))
 	t.Cleanup(func() { _ = os.Chmod(sub, 0o700) })
-	if err := backends.Write(t.Context(), b, "a/c", []byte("content")); !errors.Is(err, backends.ErrDenied) {
-		t.Errorf("Create: %v, want ErrDenied", err)
-	}
-	if deleted, err := b.Delete(t.Context(), []string{"a/b"}); !errors.Is(err, backends.ErrDenied) || len(deleted) > 0 {
-		t.Errorf("Delete = %q, %v, want ErrDenied", deleted, err)
-	}
-	if err := os.Chmod(filepath.Join(sub, "b"), 0); err != nil {
-		t.Fatal(err)
-	}
-	if err := b.ReadAt(t.Context(), "a/b", make([]byte, 1), 0); !errors.Is(err, backends.ErrDenied) {
-		t.Errorf("ReadAt: %v, want ErrDenied", err)
-	}
+	require.ErrorIs(t, backends.Write(t.Context(), b, "a/c", []byte("content")), backends.ErrDenied)
+	deleted, err := b.Delete(t.Context(), []string{"a/b"})
+	require.ErrorIs(t, err, backends.ErrDenied)
+	require.Empty(t, deleted)
+	require.NoError(t, os.Chmod(filepath.Join(sub, "b"), 0))
+	require.ErrorIs(t, b.ReadAt(t.Context(), "a/b", make([]byte, 1), 0), backends.ErrDenied)
 }
 
 // Deletes remove empty directories, but no others.
@@ -159,7 +122,7 @@ func TestPrune(t *testing.T) {
 	dir := t.TempDir()
 	b := open(t, dir)
 	for _, name := range []string{"a/1/x", "a/1/y", "a/2/x", "b/1/x"} {
-		mustPut(t, b, name, "content")
+		backendtest.Put(t, b, name, "content")
 	}
 	for _, step := range []struct {
 		del  string
@@ -170,12 +133,9 @@ func TestPrune(t *testing.T) {
 		{"a/2/x", []string{"b", "b/1"}},
 		{"b/1/x", nil},
 	} {
-		if _, err := b.Delete(t.Context(), []string{step.del}); err != nil {
-			t.Fatal(err)
-		}
-		if got := dirs(t, dir); !slices.Equal(got, step.want) {
-			t.Errorf("directories after the Delete of %s: %q, want %q", step.del, got, step.want)
-		}
+		_, err := b.Delete(t.Context(), []string{step.del})
+		require.NoError(t, err)
+		require.Equal(t, step.want, dirs(t, dir), "after the Delete of %s", step.del)
 	}
 }
 
@@ -188,9 +148,7 @@ func dirs(t *testing.T, dir string) (names []string) {
 		}
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return names
 }
 
@@ -198,33 +156,21 @@ func dirs(t *testing.T, dir string) (names []string) {
 func TestSharedDirectory(t *testing.T) {
 	dir := t.TempDir()
 	ours, theirs := open(t, dir), open(t, dir)
-	mustPut(t, ours, "a/b", "content")
-	p := make([]byte, 7)
-	if err := theirs.ReadAt(t.Context(), "a/b", p, 0); err != nil || string(p) != "content" {
-		t.Fatalf("the other process reads %q, %v", p, err)
-	}
-	if err := backends.Write(t.Context(), theirs, "a/b", []byte("other")); !errors.Is(err, backends.ErrExists) {
-		t.Fatalf("the other process creates it again: %v, want ErrExists", err)
-	}
+	backendtest.Put(t, ours, "a/b", "content")
+	backendtest.WantContent(t, theirs, "a/b", "content")
+	require.ErrorIs(t, backends.Write(t.Context(), theirs, "a/b", []byte("other")), backends.ErrExists)
 	var group sync.WaitGroup
-	for i, b := range []*file.Bucket{ours, theirs, ours, theirs} {
+	for i, b := range []*Bucket{ours, theirs, ours, theirs} {
 		group.Go(func() {
 			for j := range 100 {
 				name := fmt.Sprintf("minute/%d/%d", j%2, i)
-				if err := backends.Write(t.Context(), b, name, []byte(name)); err != nil {
-					t.Error(err)
-				}
-				if err := b.ReadAt(t.Context(), name, make([]byte, len(name)), 0); err != nil {
-					t.Error(err)
-				}
-				if _, err := b.Delete(t.Context(), []string{name}); err != nil {
-					t.Error(err)
-				}
+				assert.NoError(t, backends.Write(t.Context(), b, name, []byte(name)))
+				assert.NoError(t, b.ReadAt(t.Context(), name, make([]byte, len(name)), 0))
+				_, err := b.Delete(t.Context(), []string{name})
+				assert.NoError(t, err)
 			}
 		})
 	}
 	group.Wait()
-	if got := list(t, ours); !slices.Equal(got, []string{"a/b"}) {
-		t.Errorf("left over: %q", got)
-	}
+	require.Equal(t, []string{"a/b"}, list(t, ours))
 }

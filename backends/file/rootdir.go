@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"sync"
+	"syscall"
 )
 
 // errFileSystemChanged means that the bucket's file system was unmounted or replaced. Objects must not be written to
@@ -24,23 +25,15 @@ type rootDir struct {
 }
 
 func openRootDir(path string) (*rootDir, error) {
-	root, info, err := openRoot(path)
+	root, err := os.OpenRoot(path)
 	if err != nil {
 		return nil, err
 	}
-	return &rootDir{path: path, root: root, info: info}, nil
-}
-
-func openRoot(path string) (*os.Root, os.FileInfo, error) {
-	root, err := os.OpenRoot(path)
-	if err != nil {
-		return nil, nil, err
-	}
 	info, err := root.Stat(".")
 	if err != nil {
-		return nil, nil, errors.Join(err, root.Close())
+		return nil, errors.Join(err, root.Close())
 	}
-	return root, info, nil
+	return &rootDir{path: path, root: root, info: info}, nil
 }
 
 // current returns the directory that is now at the path.
@@ -54,16 +47,16 @@ func (d *rootDir) current() (*os.Root, error) {
 	if os.SameFile(info, d.info) {
 		return d.root, nil
 	}
-	if !sameDevice(info, d.info) {
+	if info.Sys().(*syscall.Stat_t).Dev != d.info.Sys().(*syscall.Stat_t).Dev {
 		return nil, fmt.Errorf("the bucket's directory is on %w", errFileSystemChanged)
 	}
-	root, info, err := openRoot(d.path)
+	next, err := openRootDir(d.path)
 	if err != nil {
 		return nil, rootDirError(err)
 	}
 	_ = d.root.Close() // Calls in progress continue.
-	d.root, d.info = root, info
-	return root, nil
+	d.root, d.info = next.root, next.info
+	return d.root, nil
 }
 
 // rootDirError wraps an error about the bucket's directory. A missing directory must not look like a missing object.

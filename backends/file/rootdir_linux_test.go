@@ -1,12 +1,13 @@
-package file_test
+package file
 
 import (
 	"errors"
 	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
 )
@@ -24,18 +25,12 @@ func TestOtherFileSystem(t *testing.T) {
 		t.Skipf("no second file system to write to: %v", joinErr)
 	}
 	dir := filepath.Join(t.TempDir(), "zone")
-	if err := os.Symlink(home, dir); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Symlink(home, dir))
 	bucket := open(t, dir)
-	if err := errors.Join(os.Remove(dir), os.Symlink(other, dir)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(os.Remove(dir), os.Symlink(other, dir)))
 	err = backends.Write(t.Context(), bucket, "a/b", []byte("content"))
-	if err == nil || !strings.Contains(err.Error(), "restart the daemon if the change is intended") {
-		t.Errorf("Create: %v, want an error with the remedy", err)
-	}
-	if entries, err := os.ReadDir(other); err != nil || len(entries) > 0 {
-		t.Errorf("the other file system holds %v, %v", entries, err)
-	}
+	require.ErrorContains(t, err, "restart the daemon if the change is intended")
+	entries, err := os.ReadDir(other)
+	require.NoError(t, err)
+	require.Empty(t, entries)
 }

@@ -7,36 +7,16 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
-// writer implements backends.Writer.
+// writer appends to one file. Its fields do not change, because a system call may outlive its Append.
 type writer struct {
 	bucket *Bucket
 	root   *os.Root // where the file was created
 	name   string
 	file   *os.File
 	info   os.FileInfo // detects that the file was replaced
-	size   int64
-	closed bool
 }
 
-func (w *writer) Append(ctx context.Context, p []byte, crc uint32) error {
-	if err := w.append(ctx, p, crc); err != nil {
-		w.closed = true
-		return w.bucket.wrapError("append", w.name, err)
-	}
-	w.size += int64(len(p))
-	return nil
-}
-
-func (w *writer) append(ctx context.Context, p []byte, crc uint32) error {
-	switch {
-	case w.closed:
-		return backends.ErrClosed
-	case int64(len(p)) > maxAppend:
-		return backends.ErrTooLarge
-	case backends.Checksum(p) != crc:
-		return backends.ErrChecksum
-	}
-	off := w.size // The call may outlive this one, so it must not read fields of w that change.
+func (w *writer) append(ctx context.Context, p []byte, _ uint32, off int64) error {
 	return detachErr(ctx, w.bucket.appends, func() error { return w.store(p, off) })
 }
 
@@ -65,10 +45,9 @@ func (w *writer) store(p []byte, off int64) error {
 	return nil
 }
 
-// Close closes the file even if ctx is done. An Append's system call that is still running keeps the file open until
-// it returns. Close takes no slot, since it must always happen.
-func (w *writer) Close(ctx context.Context) error {
-	w.closed = true
+// close closes the file even if ctx is done. An Append's system call that is still running keeps the file open until
+// it returns. close takes no slot, since it must always happen.
+func (w *writer) close(ctx context.Context, _ bool) error {
 	closed := make(chan error, 1)
 	go func() { closed <- w.file.Close() }()
 	var err error
