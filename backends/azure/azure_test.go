@@ -12,6 +12,7 @@ import (
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
+	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
 )
@@ -24,9 +25,9 @@ func TestParseURL(t *testing.T) {
 			Account: "dev", Container: "wal", Endpoint: "http://127.0.0.1:10000/dev",
 		},
 	} {
-		if got, err := ParseURL(zone); err != nil || got != want {
-			t.Errorf("%s: %+v, %v, want %+v", zone, got, err, want)
-		}
+		got, err := ParseURL(zone)
+		require.NoError(t, err)
+		require.Equal(t, want, got)
 	}
 	for zone, want := range map[string]string{
 		"azblob:///zone-a":                                   "azblob://account/container",
@@ -40,22 +41,22 @@ func TestParseURL(t *testing.T) {
 		"azblob://walbridge/wal?endpoint=host":               "https://host or http://host:port/account",
 		"azblob://walbridge/wal/" + strings.Repeat("p", 512): "at most 511",
 	} {
-		if _, err := ParseURL(zone); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret") {
-			t.Errorf("%s: %v, want an error containing %q", zone, err, want)
-		}
+		_, err := ParseURL(zone)
+		require.ErrorContains(t, err, want, zone)
+		require.NotContains(t, err.Error(), "secret")
 	}
 }
 
 func TestAppendBeyondLimits(t *testing.T) {
 	b := &Bucket{}
-	full := &writer{bucket: b, blocks: Caps.Appends}
-	if err := full.Append(t.Context(), nil, 0); !errors.Is(err, backends.ErrTooMany) {
-		t.Errorf("Append beyond the block limit: %v, want ErrTooMany", err)
+	full := b.newWriter("full", nil)
+	full.Store = func(context.Context, []byte, uint32, int64) error { return nil }
+	for range Caps.Appends {
+		require.NoError(t, full.Append(t.Context(), nil, 0))
 	}
-	empty := &writer{bucket: b}
-	if err := empty.Append(t.Context(), make([]byte, Caps.MaxAppend+1), 0); !errors.Is(err, backends.ErrTooLarge) {
-		t.Errorf("Append of an oversized block: %v, want ErrTooLarge", err)
-	}
+	require.ErrorIs(t, full.Append(t.Context(), nil, 0), backends.ErrTooMany)
+	empty := b.newWriter("empty", nil)
+	require.ErrorIs(t, empty.Append(t.Context(), make([]byte, Caps.MaxAppend+1), 0), backends.ErrTooLarge)
 }
 
 // fakeCredential issues tokens until a given time. Each request takes a second, and each token is valid for an hour.
@@ -79,13 +80,9 @@ func TestTokens(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const works = 12 * time.Hour
 		refresher, err := startTokenRefresher(t.Context(), fakeCredential{until: time.Now().Add(works)}, slog.New(slog.DiscardHandler))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		defer refresher.close()
-		if got := refresher.principal(); got != "client-7" {
-			t.Errorf("principal = %q, want client-7", got)
-		}
+		require.Equal(t, "client-7", refresher.principal())
 		getToken := func() error {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 			defer cancel()
@@ -97,17 +94,11 @@ func TestTokens(t *testing.T) {
 		}
 		for range works / time.Minute {
 			time.Sleep(time.Minute)
-			if err := getToken(); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, getToken())
 		}
 		time.Sleep(50 * time.Minute)
-		if err := getToken(); err != nil {
-			t.Errorf("GetToken before the cached token expired: %v", err)
-		}
+		require.NoError(t, getToken(), "GetToken before the cached token expired")
 		time.Sleep(11 * time.Minute)
-		if err := getToken(); err == nil {
-			t.Error("GetToken succeeded with an expired token")
-		}
+		require.Error(t, getToken(), "with an expired token")
 	})
 }

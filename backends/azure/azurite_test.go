@@ -5,13 +5,16 @@ package azure_test
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/azure"
@@ -19,8 +22,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/azurite"
 )
 
-// errAny stands for any error that wraps none of the sentinel errors of package backends.
-var errAny = errors.New("any error")
+var within = backendtest.Within
 
 // opTimeout exceeds the duration of any successful operation, and bounds the wait for a hung one.
 const opTimeout = 2 * time.Second
@@ -34,9 +36,7 @@ type suite struct {
 func TestAzurite(t *testing.T) {
 	t.Setenv("AZURE_STORAGE_KEY", azurite.Key)
 	server, err := azurite.Start(within(t, time.Minute), t.TempDir(), "zonea")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(server.Close)
 	s := &suite{Server: server}
 	t.Run("Conformance", func(t *testing.T) { backendtest.Run(t, s.open) })
@@ -50,61 +50,30 @@ func TestAzurite(t *testing.T) {
 	t.Run("Account", s.account)
 }
 
-func within(t *testing.T, d time.Duration) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), d)
-	t.Cleanup(cancel)
-	return ctx
-}
-
 func (s *suite) open(t *testing.T) backends.Bucket {
 	t.Helper()
 	o, err := azure.ParseURL(s.BucketURL("zonea", fmt.Sprintf("check/%d", s.dirs.Add(1))))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	b, err := azure.Open(t.Context(), o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	t.Cleanup(func() { b.Close() })
 	return b
 }
 
 func put(t *testing.T, b backends.Bucket, name, content string) backends.Writer {
 	t.Helper()
 	w, err := b.Create(within(t, opTimeout), name)
-	if err == nil {
-		err = w.Append(within(t, opTimeout), []byte(content), backends.Checksum([]byte(content)))
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, backendtest.Append(within(t, opTimeout), w, content))
 	return w
 }
 
 func wantContent(t *testing.T, b backends.Bucket, name, want string) {
 	t.Helper()
 	got := make([]byte, len(want))
-	if err := b.ReadAt(within(t, opTimeout), name, got, 0); err != nil || string(got) != want {
-		t.Errorf("%s has %.30q, error %v, want %.30q", name, got, err, want)
-	}
-	if err := b.ReadAt(within(t, opTimeout), name, make([]byte, 1), int64(len(want))); !errors.Is(err, backends.ErrRange) {
-		t.Errorf("%s does not end after %d bytes: %v", name, len(want), err)
-	}
-}
-
-// matches reports whether err is the expected error: nil, a sentinel, or an error without one.
-func matches(err, want error) bool {
-	if !errors.Is(want, errAny) {
-		return errors.Is(err, want)
-	}
-	for _, sentinel := range []error{
-		backends.ErrExists, backends.ErrNotFound, backends.ErrRange, backends.ErrChecksum, backends.ErrThrottled, backends.ErrDenied,
-	} {
-		if errors.Is(err, sentinel) {
-			return false
-		}
-	}
-	return err != nil
+	require.NoError(t, b.ReadAt(within(t, opTimeout), name, got, 0))
+	require.True(t, string(got) == want, "%s has %.30q, want %.30q", name, got, want)
+	require.ErrorIs(t, b.ReadAt(within(t, opTimeout), name, make([]byte, 1), int64(len(want))), backends.ErrRange)
 }
 
 // A successful Append stores its bytes exactly once. It fails if the stored bytes could belong to another writer.
@@ -118,32 +87,27 @@ func (s *suite) append(t *testing.T) {
 		"internal error":   {azurite.Internal, nil, true},
 		"reset":            {azurite.Reset, nil, true},
 		"hangs":            {azurite.Hang, nil, true},
-		"lost response":    {azurite.Lost, errAny, true},
-		"dropped response": {azurite.DropResponse, errAny, true},
-		"sent twice":       {azurite.Duplicated, errAny, true},
+		"lost response":    {azurite.Lost, backendtest.ErrUnknown, true},
+		"dropped response": {azurite.DropResponse, backendtest.ErrUnknown, true},
+		"sent twice":       {azurite.Duplicated, backendtest.ErrUnknown, true},
 		"wrong bytes":      {azurite.Flipped, backends.ErrChecksum, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := s.open(t)
-			defer b.Close()
 			first, second := strings.Repeat("first ", 100), strings.Repeat("second", 30_000)
 			w := put(t, b, "a", first)
 			s.Inject(azurite.Append, tc.fault)
-			err := w.Append(within(t, opTimeout), []byte(second), backends.Checksum([]byte(second)))
-			if !matches(err, tc.want) {
-				t.Errorf("Append: %v, want %v", err, tc.want)
-			}
+			err := backendtest.Append(within(t, opTimeout), w, second)
+			backendtest.WantError(t, err, tc.want)
 			content := first
 			if tc.stored {
 				content += second
 			}
 			if err == nil {
-				if err := w.Append(within(t, opTimeout), []byte("third"), backends.Checksum([]byte("third"))); err != nil {
-					t.Errorf("the next Append: %v", err)
-				}
+				require.NoError(t, backendtest.Append(within(t, opTimeout), w, "third"))
 				content += "third"
-			} else if err := w.Append(within(t, opTimeout), nil, 0); !errors.Is(err, backends.ErrClosed) {
-				t.Errorf("Append after a failed one: %v, want ErrClosed", err)
+			} else {
+				require.ErrorIs(t, w.Append(within(t, opTimeout), nil, 0), backends.ErrClosed)
 			}
 			wantContent(t, b, "a", content)
 		})
@@ -152,38 +116,29 @@ func (s *suite) append(t *testing.T) {
 
 func (s *suite) throttled(t *testing.T) {
 	b := s.open(t)
-	defer b.Close()
 	w := put(t, b, "a", "first")
-	busy := make([]azurite.Fault, 20)
-	for i := range busy {
-		busy[i] = azurite.Busy
-	}
-	s.Inject(azurite.Append, busy...)
-	if err := w.Append(within(t, time.Second), []byte("x"), backends.Checksum([]byte("x"))); !errors.Is(err, backends.ErrThrottled) {
-		t.Errorf("Append while the service throttles: %v, want ErrThrottled", err)
-	}
-	s.ClearFaults()
+	s.Inject(azurite.Append, slices.Repeat([]azurite.Fault{azurite.Busy}, 20)...)
+	defer s.ClearFaults()
+	require.ErrorIs(t, backendtest.Append(within(t, time.Second), w, "x"), backends.ErrThrottled)
 }
 
 // A Create that fails may leave an empty object behind. The next one, under another name, works.
 func (s *suite) create(t *testing.T) {
 	b := s.open(t)
-	defer b.Close()
 	for fault, want := range map[azurite.Fault]error{
-		azurite.Busy: backends.ErrThrottled, azurite.Internal: errAny, azurite.Lost: errAny, azurite.DropResponse: context.DeadlineExceeded,
-		azurite.Duplicated: backends.ErrExists,
+		azurite.Busy: backends.ErrThrottled, azurite.Duplicated: backends.ErrExists,
+		azurite.Internal: backendtest.ErrUnknown, azurite.Lost: backendtest.ErrUnknown,
+		azurite.DropResponse: context.DeadlineExceeded,
 	} {
 		s.Inject(azurite.Create, fault)
-		if _, err := b.Create(within(t, time.Second), fmt.Sprint("a", fault)); !matches(err, want) {
-			t.Errorf("Create with fault %d: %v, want %v", fault, err, want)
-		}
+		_, err := b.Create(within(t, time.Second), fmt.Sprint("a", fault))
+		backendtest.WantError(t, err, want, "fault %d", fault)
 		put(t, b, fmt.Sprint("b", fault), "x")
 	}
 }
 
 func (s *suite) read(t *testing.T) {
 	b := s.open(t)
-	defer b.Close()
 	content := strings.Repeat("content", 10_000)
 	put(t, b, "a", content)
 	for _, fault := range []azurite.Fault{azurite.Busy, azurite.Internal, azurite.Reset, azurite.Hang, azurite.Truncated} {
@@ -192,20 +147,16 @@ func (s *suite) read(t *testing.T) {
 		s.Inject(azurite.List, fault)
 		n := 0
 		for o, err := range b.List(within(t, opTimeout), "") {
-			if err != nil || o.Size != int64(len(content)) {
-				t.Errorf("List with fault %d: %v, %v", fault, o, err)
-			}
+			require.NoError(t, err, "fault %d", fault)
+			require.EqualValues(t, len(content), o.Size)
 			n++
 		}
-		if n != 1 {
-			t.Errorf("List with fault %d returned %d objects, want 1", fault, n)
-		}
+		require.Equal(t, 1, n, "objects listed with fault %d", fault)
 	}
 }
 
 func (s *suite) delete(t *testing.T) {
 	b := s.open(t)
-	defer b.Close()
 	names := make([]string, 40)
 	for i := range names {
 		names[i] = fmt.Sprint("a", i)
@@ -213,18 +164,16 @@ func (s *suite) delete(t *testing.T) {
 	}
 	s.Inject(azurite.Delete, azurite.Busy, azurite.Lost, azurite.Reset, azurite.Duplicated, azurite.Internal)
 	deleted, err := b.Delete(within(t, opTimeout), names)
-	if err != nil || len(deleted) != len(names) {
-		t.Errorf("Delete confirmed %d of %d objects, error %v", len(deleted), len(names), err)
-	}
-	for o, err := range b.List(within(t, opTimeout), "") {
-		t.Errorf("List after Delete returned %v, %v, want no objects", o, err)
-	}
+	require.NoError(t, err)
+	require.ElementsMatch(t, names, deleted)
+	left, err := backendtest.Names(within(t, opTimeout), b, "")
+	require.NoError(t, err)
+	require.Empty(t, left)
 }
 
 // Operations time out while the service is unresponsive, and succeed once it recovers.
 func (s *suite) outage(t *testing.T) {
 	b := s.open(t)
-	defer b.Close()
 	w := put(t, b, "a", "x")
 	s.Blackhole("zonea")
 	short := within(t, 500*time.Millisecond)
@@ -233,11 +182,9 @@ func (s *suite) outage(t *testing.T) {
 	_, deleteErr := b.Delete(short, []string{"a"})
 	for op, err := range map[string]error{
 		"Create": createErr, "Dirs": dirsErr, "Delete": deleteErr, "ReadAt": b.ReadAt(short, "a", make([]byte, 1), 0),
-		"Append": w.Append(short, []byte("y"), backends.Checksum([]byte("y"))),
+		"Append": backendtest.Append(short, w, "y"),
 	} {
-		if !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("%s: %v, want DeadlineExceeded", op, err)
-		}
+		assert.ErrorIs(t, err, context.DeadlineExceeded, op)
 	}
 	s.Heal("zonea")
 	wantContent(t, b, "a", "x")
@@ -247,9 +194,7 @@ func (s *suite) opens(t *testing.T) {
 	var log bytes.Buffer
 	open := func(zone string) error {
 		o, err := azure.ParseURL(zone)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		o.Logger = slog.New(slog.NewTextHandler(&log, nil))
 		b, err := azure.Open(within(t, opTimeout), o)
 		if err == nil {
@@ -257,26 +202,19 @@ func (s *suite) opens(t *testing.T) {
 		}
 		return err
 	}
-	if err := open(s.BucketURL("zonea", "")); err != nil {
-		t.Error(err)
-	}
-	if n := strings.Count(log.String(), "identity="); n != 1 || strings.Contains(log.String(), azurite.Key) {
-		t.Errorf("the identity must be logged once, without the key: %q", log.String())
-	}
-	if err := open(strings.Replace(s.BucketURL("zonea", ""), "/wal/", "/missing/", 1)); !matches(err, errAny) || !strings.Contains(err.Error(), "no such container") {
-		t.Errorf("Open of a missing container: %v, want a 'no such container' error", err)
-	}
+	require.NoError(t, open(s.BucketURL("zonea", "")))
+	require.Equal(t, 1, strings.Count(log.String(), "identity="), log.String())
+	require.NotContains(t, log.String(), azurite.Key)
+	err := open(strings.Replace(s.BucketURL("zonea", ""), "/wal/", "/missing/", 1))
+	backendtest.WantError(t, err, backendtest.ErrUnknown)
+	require.ErrorContains(t, err, "no such container")
 	t.Setenv("AZURE_STORAGE_KEY", "d3Jvbmc=")
-	if err := open(s.BucketURL("zonea", "")); !errors.Is(err, backends.ErrDenied) {
-		t.Errorf("Open with an invalid key: %v, want ErrDenied", err)
-	}
+	require.ErrorIs(t, open(s.BucketURL("zonea", "")), backends.ErrDenied, "Open with an invalid key")
 }
 
 func (s *suite) account(t *testing.T) {
-	b := s.open(t)
-	defer b.Close()
-	a, err := b.(*azure.Bucket).Account(within(t, opTimeout))
-	if err != nil || a.Premium || a.SKU == "" || a.SoftDeleteRetention != 0 {
-		t.Errorf("Account = %+v, %v, want a standard account without soft delete", a, err)
-	}
+	a, err := s.open(t).(*azure.Bucket).Account(within(t, opTimeout))
+	require.NoError(t, err)
+	require.NotEmpty(t, a.SKU)
+	require.Equal(t, azure.Account{SKU: a.SKU}, a, "a standard account without soft delete")
 }

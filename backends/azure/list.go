@@ -10,16 +10,17 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/container"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/internal/objstore"
 )
 
 // List implements backends.Bucket. It skips blobs whose names backends.CheckName rejects.
 func (b *Bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object, error] {
 	return func(yield func(backends.Object, error) bool) {
-		prefix, err := b.dirPrefix(dir)
-		if err != nil {
+		if err := backends.CheckDir(dir); err != nil {
 			yield(backends.Object{}, b.wrapError("list", dir, err))
 			return
 		}
+		prefix := objstore.DirPrefix(b.options.Prefix, dir)
 		from := func(marker *string) *runtime.Pager[container.ListBlobsFlatResponse] {
 			return b.client.NewListBlobsFlatPager(&container.ListBlobsFlatOptions{Prefix: &prefix, Marker: marker})
 		}
@@ -30,7 +31,7 @@ func (b *Bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object
 				return
 			}
 			for _, item := range page.Segment.BlobItems {
-				name, ok := b.name(*item.Name)
+				name, ok := objstore.Name(b.options.Prefix, *item.Name)
 				if ok && !yield(backends.Object{Name: name, Size: *item.Properties.ContentLength}, nil) {
 					return
 				}
@@ -41,10 +42,10 @@ func (b *Bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object
 
 // Dirs implements backends.Bucket.
 func (b *Bucket) Dirs(ctx context.Context, dir string) (dirs []string, err error) {
-	prefix, err := b.dirPrefix(dir)
-	if err != nil {
+	if err := backends.CheckDir(dir); err != nil {
 		return nil, b.wrapError("list directories of", dir, err)
 	}
+	prefix := objstore.DirPrefix(b.options.Prefix, dir)
 	from := func(marker *string) *runtime.Pager[container.ListBlobsHierarchyResponse] {
 		return b.client.NewListBlobsHierarchyPager("/", &container.ListBlobsHierarchyOptions{Prefix: &prefix, Marker: marker})
 	}
@@ -54,7 +55,7 @@ func (b *Bucket) Dirs(ctx context.Context, dir string) (dirs []string, err error
 			return nil, b.wrapError("list directories of", dir, err)
 		}
 		for _, p := range page.Segment.BlobPrefixes {
-			if name, ok := b.name(strings.TrimSuffix(*p.Name, "/")); ok {
+			if name, ok := objstore.Name(b.options.Prefix, strings.TrimSuffix(*p.Name, "/")); ok {
 				dirs = append(dirs, name)
 			}
 		}
@@ -81,20 +82,4 @@ func pages[T any](
 			marker = next(page)
 		}
 	}
-}
-
-// dirPrefix returns the prefix of the blobs below dir.
-func (b *Bucket) dirPrefix(dir string) (string, error) {
-	prefix := b.blob(dir)
-	if prefix != "" {
-		prefix += "/"
-	}
-	return prefix, backends.CheckDir(dir)
-}
-
-// name converts a blob name to an object name, and reports whether the result is valid.
-func (b *Bucket) name(blob string) (string, bool) {
-	prefix, _ := b.dirPrefix("")
-	name, ok := strings.CutPrefix(blob, prefix)
-	return name, ok && backends.CheckName(name) == nil
 }
