@@ -50,7 +50,7 @@ func newBucket(ctx context.Context, o Options) (*Bucket, error) {
 	if o.dial != nil {
 		b.http.Transport.(*http.Transport).DialContext = o.dial
 	}
-	_, b.express = zoneID(o.Bucket)
+	b.express = o.ZoneID() != ""
 	b.base = newRefresher("credentials", (&chain{options: o, config: cfg}).fetch, o.Logger)
 	b.credentials = b.base
 	b.client = s3.NewFromConfig(cfg, b.clientOptions)

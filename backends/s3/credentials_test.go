@@ -8,12 +8,12 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends/s3"
@@ -26,15 +26,11 @@ func TestRotatedKeys(t *testing.T) {
 	keys, config := filepath.Join(dir, "keys"), filepath.Join(dir, "config")
 	rotate := func(accessKey, secretKey string) {
 		text := fmt.Sprintf(`{"Version": 1, "AccessKeyId": %q, "SecretAccessKey": %q}`, accessKey, secretKey)
-		if err := os.WriteFile(keys, []byte(text), 0o600); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, os.WriteFile(keys, []byte(text), 0o600))
 	}
 	rotate("OLDKEY", "old")
 	profile := fmt.Sprintf("[profile host]\ncredential_process = cat %s\n", keys)
-	if err := os.WriteFile(config, []byte(profile), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(config, []byte(profile), 0o600))
 	var refused sync.Once
 	server := startExpress(t, s3test.Options{Observe: func(op string, _, _ time.Time) {
 		if op == s3test.CreateSession {
@@ -46,42 +42,43 @@ func TestRotatedKeys(t *testing.T) {
 	o := options(server)
 	o.Profile = "host"
 	b := open(t, o)
-	defer b.Close()
 	mustPut(t, b, "rotated", []byte("x"))
-	if n := server.Calls(s3test.CreateSession); n < 2 {
-		t.Errorf("%d CreateSession requests: the old keys were not used", n)
-	}
+	require.GreaterOrEqual(t, server.Calls(s3test.CreateSession), 2, "the old keys were not used")
 }
 
-// A role is assumed with the credentials, and shown in the log.
-func TestAssumeRole(t *testing.T) {
-	const role = "arn:aws:iam::111122223333:role/walbridge"
-	var form string
+const role = "arn:aws:iam::111122223333:role/walbridge"
+
+// startSTS makes the SDK use an STS whose roles have the fake bucket's credentials. It returns the last request.
+func startSTS(t *testing.T) *atomic.Pointer[http.Request] {
+	last := new(atomic.Pointer[http.Request])
 	sts := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var body bytes.Buffer
-		_, _ = body.ReadFrom(r.Body)
-		form = body.String()
+		assert.NoError(t, r.ParseForm())
+		last.Store(r)
 		fmt.Fprintf(w, `<AssumeRoleResponse><AssumeRoleResult><Credentials><AccessKeyId>%s</AccessKeyId>
 			<SecretAccessKey>%s</SecretAccessKey><SessionToken>token</SessionToken>
 			<Expiration>2099-01-01T00:00:00Z</Expiration></Credentials></AssumeRoleResult></AssumeRoleResponse>`,
 			s3test.AccessKey, s3test.SecretKey)
 	}))
-	defer sts.Close()
+	t.Cleanup(sts.Close)
+	t.Setenv("AWS_ENDPOINT_URL_STS", sts.URL)
+	return last
+}
+
+// A role is assumed with the credentials, and shown in the log.
+func TestAssumeRole(t *testing.T) {
+	request := startSTS(t)
 	server := startExpress(t, s3test.Options{})
 	environment(t, "USERKEY", "user")
-	t.Setenv("AWS_ENDPOINT_URL_STS", sts.URL)
 	var log bytes.Buffer
 	o := options(server)
 	o.RoleARN, o.ExternalID, o.Logger = role, "external", slog.New(slog.NewTextHandler(&log, nil))
 	b := open(t, o)
 	mustPut(t, b, "assumed", []byte("x"))
 	b.Close()
-	if !strings.Contains(form, "ExternalId=external") || !strings.Contains(form, "RoleSessionName=walbridge") {
-		t.Errorf("unexpected STS request %q", form)
-	}
-	if text := log.String(); !strings.Contains(text, role) || !strings.Contains(text, "AssumeRoleProvider") {
-		t.Errorf("the log lacks the role:\n%s", text)
-	}
+	require.Equal(t, "external", request.Load().PostForm.Get("ExternalId"))
+	require.Equal(t, "walbridge", request.Load().PostForm.Get("RoleSessionName"))
+	require.Contains(t, log.String(), role)
+	require.Contains(t, log.String(), "AssumeRoleProvider")
 }
 
 // credentialsFile makes the chain use a shared credentials file, and returns a function that replaces its access key.
@@ -105,7 +102,7 @@ func TestRotatedCredentialsFile(t *testing.T) {
 		runVirtual(t, bucket, func(t *testing.T) {
 			server := startExpress(t, s3test.Options{Bucket: bucket})
 			rotate := credentialsFile(t, s3test.AccessKey)
-			b := openExpress(t, server)
+			b := open(t, options(server))
 
 			rotate("SECOND")
 			server.SetAccessKeys("SECOND")
@@ -130,19 +127,10 @@ func TestRotatedCredentialsFile(t *testing.T) {
 
 // The role is assumed with the rotated keys. A truncated file does not select the next source of the chain.
 func TestRotatedCredentialsFileWithRole(t *testing.T) {
-	var authorization atomic.Value
-	sts := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		authorization.Store(r.Header.Get("Authorization"))
-		fmt.Fprint(w, `<AssumeRoleResponse><AssumeRoleResult><Credentials><AccessKeyId>ROLE</AccessKeyId>
-			<SecretAccessKey>s</SecretAccessKey><SessionToken>t</SessionToken>
-			<Expiration>2099-01-01T00:00:00Z</Expiration></Credentials></AssumeRoleResult></AssumeRoleResponse>`)
-	}))
-	defer sts.Close()
-	const role = "arn:aws:iam::111122223333:role/walbridge"
+	request := startSTS(t)
 	for name, o := range map[string]s3.Options{"role_arn": {RoleARN: role}, "source_profile": {Profile: "role"}} {
 		t.Run(name, func(t *testing.T) {
 			rotate := credentialsFile(t, "FIRST")
-			t.Setenv("AWS_ENDPOINT_URL_STS", sts.URL)
 			profile := "[profile role]\nsource_profile = default\nrole_arn = " + role
 			require.NoError(t, os.WriteFile(os.Getenv("AWS_CONFIG_FILE"), []byte(profile), 0o600))
 			o.Region = s3test.Region
@@ -151,7 +139,7 @@ func TestRotatedCredentialsFileWithRole(t *testing.T) {
 			for _, key := range []string{"FIRST", "SECOND"} {
 				rotate(key)
 				require.NoError(t, fetch())
-				require.Contains(t, authorization.Load(), "Credential="+key+"/")
+				require.Contains(t, request.Load().Header.Get("Authorization"), "Credential="+key+"/")
 			}
 			rotate("")
 			require.ErrorContains(t, fetch(), "reload the shared credentials")

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/aws/smithy-go"
@@ -69,9 +70,7 @@ func (d *deletion) attempt(ctx context.Context) error {
 		return err
 	}
 	for _, o := range out.Deleted {
-		if o.Key != nil {
-			d.confirm(*o.Key)
-		}
+		d.confirm(aws.ToString(o.Key))
 	}
 	var worst error
 	for _, e := range out.Errors {
@@ -112,10 +111,7 @@ func (d *deletion) failed(e types.Error) error {
 		d.confirm(*e.Key)
 		return nil
 	}
-	err := &smithy.GenericAPIError{Code: *e.Code}
-	if e.Message != nil {
-		err.Message = *e.Message
-	}
+	err := &smithy.GenericAPIError{Code: *e.Code, Message: aws.ToString(e.Message)}
 	if retryClass(err, d.bucket.express) != retry.Permanent {
 		return err
 	}

@@ -81,7 +81,7 @@ func (d *diagnosis) identity() bool {
 // checkLocation reports the bucket's kind and location, and compares the clocks.
 func (d *diagnosis) checkLocation() bool {
 	kind := "a regional general purpose bucket"
-	if id, express := zoneID(d.b.options.Bucket); express {
+	if id := d.b.options.ZoneID(); id != "" {
 		kind = "S3 Express One Zone in zone " + id
 	} else if d.b.options.Endpoint != "" {
 		kind = "an S3 server at " + d.b.options.Endpoint

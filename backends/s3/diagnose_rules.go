@@ -2,7 +2,6 @@ package s3
 
 import (
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -10,6 +9,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/internal/objstore"
 )
 
 // rules checks bucket rules that delete or keep objects. This needs permissions that the daemon does not need, so
@@ -35,7 +35,7 @@ func (d *diagnosis) lifecycle() {
 	}
 	before := len(d.findings)
 	for _, rule := range out.Rules {
-		if rule.Status == types.ExpirationStatusEnabled && overlap(rulePrefix(rule), d.b.options.Prefix) {
+		if rule.Status == types.ExpirationStatusEnabled && objstore.Overlaps(d.b.options.Prefix, rulePrefix(rule)) {
 			d.rule(rule)
 		}
 	}
@@ -72,14 +72,6 @@ func rulePrefix(rule types.LifecycleRule) string {
 	}
 	//lint:ignore SA1019 old rules still have it
 	return aws.ToString(rule.Prefix) //nolint:staticcheck // Existing rules still use the deprecated field.
-}
-
-// overlap reports whether a rule for keys that start with rule can affect keys below the directory dir.
-func overlap(rule, dir string) bool {
-	if dir != "" {
-		dir += "/"
-	}
-	return strings.HasPrefix(rule, dir) || strings.HasPrefix(dir, rule)
 }
 
 func (d *diagnosis) versioning() {

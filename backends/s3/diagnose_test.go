@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/s3"
 	"github.com/walbridge/walbridge/backends/s3/s3test"
@@ -84,9 +86,7 @@ func TestDiagnoseExpress(t *testing.T) {
 			}
 			findings := s3.Diagnose(within(t, 20*time.Second), options(server), tc.retention)
 			wantFinding(t, findings, tc.severity, tc.want)
-			if keys := server.Keys(); len(keys) > 0 {
-				t.Errorf("Diagnose did not delete %q", keys)
-			}
+			require.Empty(t, server.Keys(), "objects that Diagnose did not delete")
 		})
 	}
 }
@@ -97,13 +97,9 @@ func wantFinding(t *testing.T, findings []backends.Finding, severity backends.Ve
 	found := false
 	for _, f := range findings {
 		found = found || f.Verdict == severity && strings.Contains(f.Check+": "+f.Detail, want)
-		if f.Verdict > severity {
-			t.Errorf("worse than %v: %v %s: %s", severity, f.Verdict, f.Check, f.Detail)
-		}
+		require.LessOrEqual(t, f.Verdict, severity, "%s: %s", f.Check, f.Detail)
 	}
-	if !found {
-		t.Errorf("no %v with %q among %v", severity, want, findings)
-	}
+	require.True(t, found, "no %v with %q among %v", severity, want, findings)
 }
 
 func TestDiagnoseWithoutCredentials(t *testing.T) {
@@ -135,13 +131,8 @@ func TestDiagnoseDenied(t *testing.T) {
 			defer server.Close()
 			o := s3.Options{Bucket: "b", Endpoint: "http://127.0.0.1", WarmConnections: -1}
 			o.SetDialer(network.DialContext)
-			found := false
-			for _, f := range s3.Diagnose(within(t, 10*time.Second), o, 0) {
-				found = found || f.Verdict == backends.Problem && strings.Contains(f.Detail, action+" is missing")
-			}
-			if !found {
-				t.Errorf("%s denied, but no finding names %s", method, action)
-			}
+			findings := s3.Diagnose(within(t, 10*time.Second), o, 0)
+			wantFinding(t, findings, backends.Problem, action+" is missing")
 		})
 	}
 }

@@ -94,17 +94,15 @@ func options(s fake) s3.Options {
 func open(t *testing.T, o s3.Options) *s3.Bucket {
 	t.Helper()
 	b, err := s3.Open(t.Context(), o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	t.Cleanup(func() { b.Close() })
 	return b
 }
 
-func openExpress(t *testing.T, s fake) *s3.Bucket {
+func openExpress(t *testing.T, o s3test.Options) (fake, *s3.Bucket) {
 	t.Helper()
-	b := open(t, options(s))
-	t.Cleanup(func() { b.Close() })
-	return b
+	server := startExpress(t, o)
+	return server, open(t, options(server))
 }
 
 func TestConformanceExpress(t *testing.T) {
@@ -133,14 +131,11 @@ func TestGeneralPurposeBucket(t *testing.T) {
 func TestFakeLatencyDependsOnSize(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const ms = time.Millisecond
-		b := openExpress(t, startExpress(t, s3test.Options{Profile: latency.Profile{
+		_, b := openExpress(t, s3test.Options{Profile: latency.Profile{
 			Put: latency.Model{Base: 5 * ms, PerMB: 10 * ms}, Get: latency.Model{Base: 4 * ms, PerMB: 20 * ms},
-		}}))
+		}})
 		start, p := time.Now(), make([]byte, 2e6)
-		w, err := b.Create(t.Context(), "a")
-		require.NoError(t, err)
-		require.NoError(t, w.Append(t.Context(), p, backends.Checksum(p)))
-		require.NoError(t, w.Close(t.Context()))
+		mustPut(t, b, "a", p)
 		require.Equal(t, 25*ms, time.Since(start), "PUT of 2 MB")
 		start = time.Now()
 		require.NoError(t, b.ReadAt(t.Context(), "a", p[:5e5], 1e6))
@@ -151,8 +146,6 @@ func TestFakeLatencyDependsOnSize(t *testing.T) {
 func parse(t *testing.T, zone string) s3.Options {
 	t.Helper()
 	o, err := s3.ParseURL(zone)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return o
 }

@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/s3"
 )
@@ -64,24 +66,18 @@ func TestKilledClient(t *testing.T) {
 			zone := zoneURL("zone-a", fmt.Sprintf("round/%d", round), server.URL())
 			stored := runAndKill(t, zone, 1+round%3, rand.N(30*time.Millisecond))
 			b := open(t, parse(t, zone))
-			defer b.Close()
 			found := map[string]bool{}
 			for o, err := range b.List(within(t, opTimeout), "killed") {
-				if err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, err)
 				found[o.Name] = true
 				var n int
-				if _, err := fmt.Sscanf(o.Name, "killed/%d", &n); err != nil || o.Size != killedBytes {
-					t.Errorf("%s has %d bytes", o.Name, o.Size)
-					continue
-				}
+				_, scanErr := fmt.Sscanf(o.Name, "killed/%d", &n)
+				require.NoError(t, scanErr)
+				require.EqualValues(t, killedBytes, o.Size, o.Name)
 				wantContent(t, b, o.Name, killedContent(n))
 			}
 			for n := range stored {
-				if name := fmt.Sprintf("killed/%d", n); !found[name] {
-					t.Errorf("acknowledged object %s is missing", name)
-				}
+				require.Contains(t, found, fmt.Sprintf("killed/%d", n), "an acknowledged object")
 			}
 		})
 	}
@@ -92,19 +88,13 @@ func TestKilledClient(t *testing.T) {
 func runAndKill(t *testing.T, zone string, n int, after time.Duration) (stored int) {
 	t.Helper()
 	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	child := exec.CommandContext(within(t, time.Minute), self)
 	child.Env = append(os.Environ(), childZone+"="+zone)
 	child.Stderr = os.Stderr
 	out, err := child.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := child.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, child.Start())
 	lines := bufio.NewScanner(out)
 	for lines.Scan() {
 		switch line := lines.Text(); {
@@ -118,8 +108,6 @@ func runAndKill(t *testing.T, zone string, n int, after time.Duration) (stored i
 		}
 	}
 	_ = child.Wait() // killed
-	if stored < n {
-		t.Fatalf("stored %d objects before the kill, want %d at least", stored, n)
-	}
+	require.GreaterOrEqual(t, stored, n, "objects stored before the kill")
 	return stored
 }

@@ -10,29 +10,22 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/internal/objstore"
 )
 
 // List implements backends.Bucket. It skips keys that are not valid names, such as directory markers. A directory
 // bucket lists without order and start key, and only whole directories, so other buckets are used the same way.
 func (b *Bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object, error] {
 	return func(yield func(backends.Object, error) bool) {
-		err := backends.CheckDir(dir)
-		for token, more := (*string)(nil), true; more && err == nil; {
-			if err = ctx.Err(); err != nil {
-				break
-			}
-			var page *s3.ListObjectsV2Output
-			if page, err = b.page(ctx, dir, token, nil); err != nil {
-				break
-			}
-			for _, o := range b.objects(page) {
-				if !yield(o, nil) {
-					return
+		err := b.pages(ctx, dir, nil, func(page *s3.ListObjectsV2Output) bool {
+			for _, o := range page.Contents {
+				name, ok := objstore.Name(b.options.Prefix, aws.ToString(o.Key))
+				if ok && o.Size != nil && !yield(backends.Object{Name: name, Size: *o.Size}, nil) {
+					return false
 				}
 			}
-			token = page.NextContinuationToken
-			more = token != nil
-		}
+			return true
+		})
 		if err != nil {
 			yield(backends.Object{}, b.wrapError("list", dir, err))
 		}
@@ -40,8 +33,15 @@ func (b *Bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object
 }
 
 // Dirs implements backends.Bucket.
-func (b *Bucket) Dirs(ctx context.Context, dir string) ([]string, error) {
-	dirs, err := b.dirs(ctx, dir)
+func (b *Bucket) Dirs(ctx context.Context, dir string) (dirs []string, err error) {
+	err = b.pages(ctx, dir, aws.String("/"), func(page *s3.ListObjectsV2Output) bool {
+		for _, p := range page.CommonPrefixes {
+			if name, ok := objstore.Name(b.options.Prefix, strings.TrimSuffix(aws.ToString(p.Prefix), "/")); ok {
+				dirs = append(dirs, name)
+			}
+		}
+		return true
+	})
 	if err != nil {
 		return nil, b.wrapError("list directories of", dir, err)
 	}
@@ -49,59 +49,28 @@ func (b *Bucket) Dirs(ctx context.Context, dir string) ([]string, error) {
 	return dirs, nil
 }
 
-func (b *Bucket) dirs(ctx context.Context, dir string) (dirs []string, err error) {
+// pages calls visit, until it returns false, with each page of the objects below dir or, with a delimiter, of the
+// directories directly below it.
+func (b *Bucket) pages(
+	ctx context.Context, dir string, delimiter *string, visit func(*s3.ListObjectsV2Output) bool,
+) error {
 	if err := backends.CheckDir(dir); err != nil {
-		return nil, err
+		return err
 	}
-	for token, more := (*string)(nil), true; more; {
-		page, err := b.page(ctx, dir, token, aws.String("/"))
-		if err != nil {
-			return nil, err
-		}
-		for _, p := range page.CommonPrefixes {
-			if name, ok := b.name(strings.TrimSuffix(aws.ToString(p.Prefix), "/")); ok {
-				dirs = append(dirs, name)
-			}
-		}
-		token = page.NextContinuationToken
-		more = token != nil
-	}
-	return dirs, nil
-}
-
-// page returns one page of the objects below dir or, with a delimiter, of the directories directly below it.
-func (b *Bucket) page(ctx context.Context, dir string, token, delimiter *string) (page *s3.ListObjectsV2Output, err error) {
-	in := &s3.ListObjectsV2Input{Bucket: &b.options.Bucket, ContinuationToken: token, Delimiter: delimiter}
-	if prefix := b.key(dir); prefix != "" {
-		prefix += "/"
+	in := &s3.ListObjectsV2Input{Bucket: &b.options.Bucket, Delimiter: delimiter}
+	if prefix := objstore.DirPrefix(b.options.Prefix, dir); prefix != "" {
 		in.Prefix = &prefix
 	}
-	err = b.do(ctx, func(ctx context.Context) error {
-		page, err = b.client.ListObjectsV2(ctx, in)
-		return err
-	})
-	return page, err
-}
-
-func (b *Bucket) objects(page *s3.ListObjectsV2Output) []backends.Object {
-	objects := make([]backends.Object, 0, len(page.Contents))
-	for _, o := range page.Contents {
-		if o.Key == nil || o.Size == nil {
-			continue
+	for ctx.Err() == nil {
+		var page *s3.ListObjectsV2Output
+		err := b.do(ctx, func(ctx context.Context) (err error) {
+			page, err = b.client.ListObjectsV2(ctx, in)
+			return err
+		})
+		if err != nil || !visit(page) || page.NextContinuationToken == nil {
+			return err
 		}
-		if name, ok := b.name(*o.Key); ok {
-			objects = append(objects, backends.Object{Name: name, Size: *o.Size})
-		}
+		in.ContinuationToken = page.NextContinuationToken
 	}
-	return objects
-}
-
-// name returns the name for a key, if it is a valid one.
-func (b *Bucket) name(key string) (string, bool) {
-	prefix := ""
-	if b.options.Prefix != "" {
-		prefix = b.options.Prefix + "/"
-	}
-	name, ok := strings.CutPrefix(key, prefix)
-	return name, ok && backends.CheckName(name) == nil
+	return ctx.Err()
 }

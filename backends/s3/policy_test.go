@@ -26,9 +26,7 @@ func TestPolicies(t *testing.T) {
 		},
 	} {
 		text, err := os.ReadFile(filepath.Join("..", "..", "deploy", "aws", file))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		var policy struct {
 			Statement []struct {
 				Effect           string
@@ -36,39 +34,28 @@ func TestPolicies(t *testing.T) {
 				Condition        struct{ StringNotEquals map[string]string }
 			}
 		}
-		if err := json.Unmarshal(text, &policy); err != nil {
-			t.Errorf("%s: %v", file, err)
-			continue
-		}
+		require.NoError(t, json.Unmarshal(text, &policy), file)
 		got := map[string]bool{}
 		for _, s := range policy.Statement {
 			mustDeny := file == "policy-require-endpoint.json"
 			require.Equal(t, map[bool]string{false: "Allow", true: "Deny"}[mustDeny], s.Effect, file)
 			require.Equal(t, mustDeny, s.Condition.StringNotEquals["aws:SourceVpce"] != "", file)
-			for _, action := range words(s.Action) {
+			for _, word := range words(s.Action) {
+				action := word.(string)
 				// EC2's Describe actions do not support resource-level permissions.
 				needsWildcard := strings.HasPrefix(action, "ec2:Describe")
 				require.Equal(t, needsWildcard, slices.Contains(words(s.Resource), "*"), action)
 				got[action] = true
 			}
 		}
-		if actions := slices.Sorted(maps.Keys(got)); !slices.Equal(actions, want) {
-			t.Errorf("%s grants %s, want %s", file, strings.Join(actions, " "), strings.Join(want, " "))
-		}
+		require.Equal(t, want, slices.Sorted(maps.Keys(got)), file)
 	}
 }
 
 // words returns the strings of a value that is one string or a list of them.
-func words(v any) (words []string) {
-	switch v := v.(type) {
-	case string:
-		return []string{v}
-	case []any:
-		for _, w := range v {
-			if s, ok := w.(string); ok {
-				words = append(words, s)
-			}
-		}
+func words(v any) []any {
+	if list, ok := v.([]any); ok {
+		return list
 	}
-	return words
+	return []any{v}
 }

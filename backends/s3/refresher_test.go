@@ -12,6 +12,10 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/walbridge/walbridge/backends/backendtest"
 )
 
 // source makes numbered credentials, slowly.
@@ -39,9 +43,7 @@ func (s *source) fetch(ctx context.Context) (grant, error) {
 func withRefresher(t *testing.T, s *source, test func(t *testing.T, k *refresher)) {
 	synctest.Test(t, func(t *testing.T) {
 		k := newRefresher("session", s.fetch, slog.New(slog.DiscardHandler))
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		go k.run(ctx)
+		go k.run(t.Context())
 		test(t, k)
 	})
 }
@@ -49,9 +51,7 @@ func withRefresher(t *testing.T, s *source, test func(t *testing.T, k *refresher
 func mustRetrieve(t *testing.T, k *refresher) aws.Credentials {
 	t.Helper()
 	c, err := k.Retrieve(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return c
 }
 
@@ -62,15 +62,13 @@ func TestRefresherFetchesOnce(t *testing.T) {
 		var group sync.WaitGroup
 		for range 64 {
 			group.Go(func() {
-				if c, err := k.Retrieve(t.Context()); err != nil || c.AccessKeyID != "key1" {
-					t.Errorf("got %q, %v", c.AccessKeyID, err)
-				}
+				c, err := k.Retrieve(t.Context())
+				assert.NoError(t, err)
+				assert.Equal(t, "key1", c.AccessKeyID)
 			})
 		}
 		group.Wait()
-		if n := s.calls.Load(); n != 1 {
-			t.Errorf("%d fetches, want 1", n)
-		}
+		require.EqualValues(t, 1, s.calls.Load())
 	})
 }
 
@@ -82,13 +80,9 @@ func TestRefresherRenewsAhead(t *testing.T) {
 		for start := time.Now(); time.Since(start) < 30*time.Second; time.Sleep(5 * time.Millisecond) {
 			requested := time.Now()
 			mustRetrieve(t, k)
-			if wait := time.Since(requested); wait > 0 {
-				t.Fatalf("waited %v, %v after the start", wait, requested.Sub(start))
-			}
+			require.Zero(t, time.Since(requested), "%v after the start", requested.Sub(start))
 		}
-		if n := s.calls.Load(); n < 6 || n > 7 {
-			t.Errorf("%d fetches in 3 lifetimes, want 2 in each", n)
-		}
+		require.Contains(t, []int64{6, 7}, s.calls.Load(), "fetches in 3 lifetimes")
 	})
 }
 
@@ -96,15 +90,10 @@ func TestRefresherRenewsAhead(t *testing.T) {
 func TestRefresherOutlivesCallers(t *testing.T) {
 	s := &source{takes: time.Second, lifetime: time.Minute}
 	withRefresher(t, s, func(t *testing.T, k *refresher) {
-		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-		defer cancel()
-		if _, err := k.Retrieve(ctx); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("got %v, want the ctx's error", err)
-		}
+		_, err := k.Retrieve(backendtest.Within(t, 100*time.Millisecond))
+		require.ErrorIs(t, err, context.DeadlineExceeded)
 		mustRetrieve(t, k)
-		if n := s.calls.Load(); n != 1 {
-			t.Errorf("%d fetches, want 1: the first one must not end with its caller", n)
-		}
+		require.EqualValues(t, 1, s.calls.Load(), "the first fetch must not end with its caller")
 	})
 }
 
@@ -116,24 +105,17 @@ func TestRefresherOutage(t *testing.T) {
 		down := errors.New("no route")
 		s.fail.Store(&down)
 		time.Sleep(9 * time.Second)
-		if c := mustRetrieve(t, k); c.AccessKeyID != "key1" {
-			t.Errorf("got %q", c.AccessKeyID)
-		}
+		require.Equal(t, "key1", mustRetrieve(t, k).AccessKeyID)
 		time.Sleep(2 * time.Second)
 		before := s.calls.Load()
-		if _, err := k.Retrieve(t.Context()); !errors.Is(err, down) {
-			t.Errorf("got %v, want the fetch's error", err)
-		}
+		_, err := k.Retrieve(t.Context())
+		require.ErrorIs(t, err, down)
 		time.Sleep(time.Minute)
-		if n := s.calls.Load() - before; n > 130 {
-			t.Errorf("%d fetches in a minute of failures", n)
-		}
+		require.LessOrEqual(t, s.calls.Load()-before, int64(130), "fetches in a minute of failures")
 		s.fail.Store(nil)
 		start := time.Now()
 		mustRetrieve(t, k)
-		if d := time.Since(start); d > fetchPause {
-			t.Errorf("recovered %v after the outage", d)
-		}
+		require.LessOrEqual(t, time.Since(start), fetchPause)
 	})
 }
 
@@ -148,9 +130,8 @@ func TestRefresherEvicts(t *testing.T) {
 		}
 		c := mustRetrieve(t, k)
 		k.evict(old)
-		if again := mustRetrieve(t, k); c.AccessKeyID != "key2" || again != c {
-			t.Errorf("got %q, then %q, want key2", c.AccessKeyID, again.AccessKeyID)
-		}
+		require.Equal(t, "key2", c.AccessKeyID)
+		require.Equal(t, c, mustRetrieve(t, k))
 	})
 }
 
@@ -161,9 +142,7 @@ func TestRefresherEvictionsArePaced(t *testing.T) {
 		for start := time.Now(); time.Since(start) < 10*time.Second; {
 			k.evict(mustRetrieve(t, k))
 		}
-		if n := s.calls.Load(); n > 11 {
-			t.Errorf("%d fetches in 10 s, want one a second", n)
-		}
+		require.LessOrEqual(t, s.calls.Load(), int64(11))
 	})
 }
 
@@ -172,8 +151,8 @@ func TestRefresherHang(t *testing.T) {
 	s := &source{takes: time.Hour, lifetime: time.Minute}
 	withRefresher(t, s, func(t *testing.T, k *refresher) {
 		start := time.Now()
-		if _, err := k.Retrieve(t.Context()); !errors.Is(err, context.DeadlineExceeded) || time.Since(start) != fetchTimeout {
-			t.Errorf("got %v after %v", err, time.Since(start))
-		}
+		_, err := k.Retrieve(t.Context())
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.Equal(t, fetchTimeout, time.Since(start))
 	})
 }

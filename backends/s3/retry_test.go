@@ -4,18 +4,17 @@ import (
 	"context"
 	"errors"
 	"io"
-	"log/slog"
 	"net/http"
 	"testing"
-	"testing/synctest"
 	"time"
 
-	"github.com/aws/aws-sdk-go-v2/aws"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/smithy-go"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
+	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/backendtest"
 	"github.com/walbridge/walbridge/backends/internal/retry"
 )
 
@@ -70,23 +69,16 @@ func TestErrorClassification(t *testing.T) {
 		{"a mistake of ours", errors.New("bad parameter"), retry.Permanent, retry.Permanent, nil},
 		{"out of range", backends.ErrRange, retry.Permanent, retry.Permanent, backends.ErrRange},
 	} {
-		if got := retryClass(tc.err, false); got != tc.plain {
-			t.Errorf("%s: verdict %d, want %d", tc.name, got, tc.plain)
-		}
-		if got := retryClass(tc.err, true); got != tc.express {
-			t.Errorf("%s, with a directory bucket: verdict %d, want %d", tc.name, got, tc.express)
-		}
+		require.Equal(t, tc.plain, retryClass(tc.err, false), tc.name)
+		require.Equal(t, tc.express, retryClass(tc.err, true), "%s, with a directory bucket", tc.name)
 		err := classify(tc.err)
-		if !errors.Is(err, tc.err) || !errors.Is(classify(err), tc.err) {
-			t.Errorf("%s: the original error is not wrapped: %v", tc.name, err)
-		}
+		require.ErrorIs(t, err, tc.err, tc.name)
+		require.ErrorIs(t, classify(err), tc.err, tc.name)
 		for _, sentinel := range []error{
 			backends.ErrExists, backends.ErrNotFound, backends.ErrRange, backends.ErrChecksum, backends.ErrThrottled,
 			backends.ErrDenied, backends.ErrName,
 		} {
-			if errors.Is(err, sentinel) != (errors.Is(sentinel, tc.sentinel)) {
-				t.Errorf("%s: %v, want sentinel %v only", tc.name, err, tc.sentinel)
-			}
+			require.Equal(t, errors.Is(sentinel, tc.sentinel), errors.Is(err, sentinel), "%s: %v", tc.name, sentinel)
 		}
 	}
 }
@@ -95,23 +87,14 @@ func TestRedirectRegion(t *testing.T) {
 	err := responseError(301, "PermanentRedirect")
 	r, _ := errors.AsType[*awshttp.ResponseError](err)
 	r.Response.Header.Set("X-Amz-Bucket-Region", "eu-west-1")
-	if got := redirectRegion(err); got != "eu-west-1" {
-		t.Errorf("got %q", got)
-	}
+	require.Equal(t, "eu-west-1", redirectRegion(err))
 }
 
 // withBucket runs a test of do in virtual time, with credentials that are always available.
 func withBucket(t *testing.T, test func(t *testing.T, b *Bucket)) {
-	synctest.Test(t, func(t *testing.T) {
-		s := &source{lifetime: time.Hour}
-		b := &Bucket{clock: newClock(), credentials: newRefresher("session", s.fetch, slog.New(slog.DiscardHandler))}
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		go b.credentials.run(ctx)
-		if _, err := b.credentials.Retrieve(ctx); err != nil {
-			t.Fatal(err)
-		}
-		test(t, b)
+	withRefresher(t, &source{lifetime: time.Hour}, func(t *testing.T, k *refresher) {
+		mustRetrieve(t, k)
+		test(t, &Bucket{clock: newClock(), credentials: k})
 	})
 }
 
@@ -128,16 +111,11 @@ func TestDoUntilTheDeadline(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withBucket(t, func(t *testing.T, b *Bucket) {
-				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
-				defer cancel()
-				start, n := time.Now(), 0
-				err := b.do(ctx, func(ctx context.Context) error { n++; return tc.op(ctx) })
-				if err == nil || time.Since(start) > 2*time.Second {
-					t.Errorf("%v after %v", err, time.Since(start))
-				}
-				if n < tc.atLeast || n > tc.atMost {
-					t.Errorf("%d attempts, want %d to %d", n, tc.atLeast, tc.atMost)
-				}
+				ctx, start, n := backendtest.Within(t, 2*time.Second), time.Now(), 0
+				require.Error(t, b.do(ctx, func(ctx context.Context) error { n++; return tc.op(ctx) }))
+				require.LessOrEqual(t, time.Since(start), 2*time.Second)
+				require.GreaterOrEqual(t, n, tc.atLeast)
+				require.LessOrEqual(t, n, tc.atMost)
 			})
 		})
 	}
@@ -146,10 +124,8 @@ func TestDoUntilTheDeadline(t *testing.T) {
 func TestDoWithoutDeadline(t *testing.T) {
 	withBucket(t, func(t *testing.T, b *Bucket) {
 		start := time.Now()
-		err := b.do(t.Context(), func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() })
-		if err == nil || time.Since(start) > retry.MaxDuration {
-			t.Errorf("%v after %v", err, time.Since(start))
-		}
+		require.Error(t, b.do(t.Context(), func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }))
+		require.LessOrEqual(t, time.Since(start), retry.MaxDuration)
 	})
 }
 
@@ -157,35 +133,26 @@ func TestDoFinal(t *testing.T) {
 	withBucket(t, func(t *testing.T, b *Bucket) {
 		n := 0
 		err := b.do(t.Context(), func(context.Context) error { n++; return responseError(403, "AccessDenied") })
-		if !errors.Is(err, backends.ErrDenied) || n != 1 {
-			t.Errorf("%d attempts, %v", n, err)
-		}
+		require.ErrorIs(t, err, backends.ErrDenied)
+		require.Equal(t, 1, n)
 	})
 }
 
 // Rejected credentials are renewed once per operation, which is retried with the new ones.
 func TestDoRenews(t *testing.T) {
 	withBucket(t, func(t *testing.T, b *Bucket) {
-		var keys []string
-		op := func(context.Context) error {
-			c, err := b.credentials.Retrieve(t.Context())
-			keys = append(keys, c.AccessKeyID)
-			if err != nil || c.AccessKeyID == "key1" {
+		n := 0
+		require.NoError(t, b.do(t.Context(), func(context.Context) error {
+			if n++; mustRetrieve(t, b.credentials).AccessKeyID == "key1" {
 				return responseError(400, "ExpiredToken")
 			}
 			return nil
-		}
-		if err := b.do(t.Context(), op); err != nil || len(keys) != 2 {
-			t.Errorf("attempts with %q, %v", keys, err)
-		}
-		keys = nil
-		err := b.do(t.Context(), func(context.Context) error {
-			keys = append(keys, "")
-			return responseError(400, "ExpiredToken")
-		})
-		if !errors.Is(err, backends.ErrDenied) || len(keys) != 3 {
-			t.Errorf("%d attempts, %v", len(keys), err)
-		}
+		}))
+		require.Equal(t, 2, n)
+		n = 0
+		err := b.do(t.Context(), func(context.Context) error { n++; return responseError(400, "ExpiredToken") })
+		require.ErrorIs(t, err, backends.ErrDenied)
+		require.Equal(t, 3, n)
 	})
 }
 
@@ -194,10 +161,7 @@ func TestDoCanceled(t *testing.T) {
 	withBucket(t, func(t *testing.T, b *Bucket) {
 		ctx, cancel := context.WithCancel(t.Context())
 		err := b.do(ctx, func(context.Context) error { cancel(); return responseError(500, "InternalError") })
-		if !errors.Is(err, context.Canceled) || code(err) != "InternalError" {
-			t.Errorf("got %v", err)
-		}
+		require.ErrorIs(t, err, context.Canceled)
+		require.Equal(t, "InternalError", code(err))
 	})
 }
-
-var _ aws.CredentialsProvider = (*refresher)(nil)

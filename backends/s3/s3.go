@@ -17,6 +17,7 @@
 package s3
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,6 +32,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/internal/objstore"
 )
 
 // maxAppend, in bytes, keeps an Append within one request and one deadline. S3 itself allows 5 GiB.
@@ -107,12 +109,8 @@ func (b *Bucket) check(ctx context.Context) error {
 	}
 	b.options.Logger.Info("bucket credentials resolved", "bucket", b.options.Bucket, "access_key", id.AccessKeyID,
 		"account", id.AccountID, "source", id.Source, "role", b.options.RoleARN, "express", b.express)
-	return b.headBucket(ctx)
-}
-
-func (b *Bucket) headBucket(ctx context.Context) error {
-	err := b.do(ctx, func(ctx context.Context) error {
-		_, err := b.client.HeadBucket(ctx, &s3.HeadBucketInput{Bucket: &b.options.Bucket})
+	err = b.do(ctx, func(ctx context.Context) (err error) {
+		_, err = b.client.HeadBucket(ctx, &s3.HeadBucketInput{Bucket: &b.options.Bucket})
 		if status(err) == http.StatusNotFound {
 			return errNoBucket // not ErrNotFound, which is about objects
 		}
@@ -128,17 +126,21 @@ var errNoBucket = errors.New("no such bucket in this region, or these credential
 
 // Create implements backends.Bucket. Append creates the object and may return ErrExists.
 func (b *Bucket) Create(ctx context.Context, name string) (backends.Writer, error) {
-	err := backends.CheckName(name)
-	if err == nil {
-		err = ctx.Err()
-	}
+	err := cmp.Or(backends.CheckName(name), ctx.Err())
 	if err == nil {
 		_, err = b.credentials.Retrieve(ctx)
 	}
 	if err != nil {
 		return nil, b.wrapError("create", name, err)
 	}
-	return &writer{bucket: b, name: name}, nil
+	return &objstore.Writer{
+		Caps:          b.Caps(),
+		StoreVerifies: true,
+		Store: func(ctx context.Context, p []byte, crc uint32, _ int64) error {
+			return b.put(ctx, b.key(name), p, crc)
+		},
+		WrapError: func(_ context.Context, err error) error { return b.wrapError("append", name, err) },
+	}, nil
 }
 
 // Caps implements backends.Bucket.

@@ -4,10 +4,8 @@ package s3_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/url"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -17,6 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	sdk "github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/backendtest"
@@ -30,15 +29,10 @@ func startVersitygw(t *testing.T, buckets ...string) *versitygw.Server {
 	t.Helper()
 	environment(t, versitygw.AccessKey, versitygw.SecretKey)
 	// The first build takes minutes, so only the test binary's own timeout applies.
-	if _, err := versitygw.Install(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-	defer cancel()
-	s, err := versitygw.Start(ctx, t.TempDir(), buckets...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	_, err := versitygw.Install(t.Context())
+	require.NoError(t, err)
+	s, err := versitygw.Start(within(t, 30*time.Second), t.TempDir(), buckets...)
+	require.NoError(t, err)
 	t.Cleanup(s.Close)
 	return s
 }
@@ -51,22 +45,16 @@ func TestConformanceVersitygw(t *testing.T) {
 	server := startVersitygw(t, "zone-a")
 	conformance(t, server.URL(), "zone-a", func(b backends.Bucket) backends.Bucket { return b })
 	b := open(t, parse(t, zoneURL("zone-a", "pages", server.URL())))
-	defer b.Close()
 	backendtest.ListMany(t, b, 1100) // A page has 1000.
 }
 
 func startS3Mock(t *testing.T, bucket string) *s3mock.Server {
 	t.Helper()
 	environment(t, "any", "any")
-	if _, err := s3mock.Install(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
-	s, err := s3mock.Start(ctx, t.TempDir(), bucket)
-	if err != nil {
-		t.Fatal(err)
-	}
+	_, err := s3mock.Install(t.Context())
+	require.NoError(t, err)
+	s, err := s3mock.Start(within(t, 2*time.Minute), t.TempDir(), bucket)
+	require.NoError(t, err)
 	t.Cleanup(s.Close)
 	return s
 }
@@ -120,19 +108,13 @@ func TestOpenRefuses(t *testing.T) {
 		"no region":          {Bucket: "zone-a"},
 		"an odd prefix":      {Bucket: "zone-a", Prefix: "../zone-b", Endpoint: server.URL()},
 	} {
-		b, err := s3.Open(within(t, time.Second), o)
-		if err == nil {
-			b.Close()
-		}
-		if err == nil || errors.Is(err, backends.ErrNotFound) || !strings.Contains(err.Error(), o.Bucket) {
-			t.Errorf("%s: %v", name, err)
-		}
+		_, err := s3.Open(within(t, time.Second), o)
+		require.ErrorContains(t, err, o.Bucket, name)
+		require.NotErrorIs(t, err, backends.ErrNotFound, name)
 	}
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "wrong")
 	_, err := s3.Open(within(t, opTimeout), parse(t, zoneURL("zone-a", "", server.URL())))
-	if !errors.Is(err, backends.ErrDenied) {
-		t.Errorf("a wrong secret: %v, want ErrDenied", err)
-	}
+	require.ErrorIs(t, err, backends.ErrDenied, "a wrong secret")
 }
 
 // A real server, with versioning and a rule.
@@ -147,22 +129,20 @@ func TestDiagnoseS3Mock(t *testing.T) {
 		BaseEndpoint: aws.String(server.URL()), UsePathStyle: true, Region: "us-east-1",
 		Credentials: credentials.NewStaticCredentialsProvider("any", "any", ""),
 	})
-	if _, err := client.PutBucketVersioning(t.Context(), &sdk.PutBucketVersioningInput{
+	_, err := client.PutBucketVersioning(t.Context(), &sdk.PutBucketVersioningInput{
 		Bucket:                  aws.String("zone-b"),
 		VersioningConfiguration: &types.VersioningConfiguration{Status: types.BucketVersioningStatusEnabled},
-	}); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := client.PutBucketLifecycleConfiguration(t.Context(), &sdk.PutBucketLifecycleConfigurationInput{
+	})
+	require.NoError(t, err)
+	_, err = client.PutBucketLifecycleConfiguration(t.Context(), &sdk.PutBucketLifecycleConfigurationInput{
 		Bucket: aws.String("zone-b"),
 		LifecycleConfiguration: &types.BucketLifecycleConfiguration{Rules: []types.LifecycleRule{{
 			ID: aws.String("tidy"), Status: types.ExpirationStatusEnabled,
 			Filter:     &types.LifecycleRuleFilter{Prefix: aws.String("")},
 			Expiration: &types.LifecycleExpiration{Days: aws.Int32(1)},
 		}}},
-	}); err != nil {
-		t.Fatal(err)
-	}
+	})
+	require.NoError(t, err)
 	wantFinding(t, s3.Diagnose(within(t, time.Minute), o, time.Hour), backends.Warning, "versioning: enabled")
 	wantFinding(t, s3.Diagnose(within(t, time.Minute), o, 48*time.Hour), backends.Problem, `lifecycle: rule "tidy"`)
 }

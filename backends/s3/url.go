@@ -111,18 +111,10 @@ func printable(s string) bool {
 
 // ZoneID returns the id of the zone of an S3 Express bucket, such as use1-az4. It is empty for other buckets.
 func (o Options) ZoneID() string {
-	id, _ := zoneID(o.Bucket)
-	return id
-}
-
-const directorySuffix = "--x-s3"
-
-// zoneID returns the id of a directory bucket's zone. Other buckets have none.
-func zoneID(bucket string) (id string, express bool) {
-	base, express := strings.CutSuffix(bucket, directorySuffix)
+	base, express := strings.CutSuffix(o.Bucket, "--x-s3")
 	at := strings.LastIndex(base, "--")
 	if !express || at < 1 {
-		return "", false
+		return ""
 	}
-	return base[at+2:], true
+	return base[at+2:]
 }

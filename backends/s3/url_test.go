@@ -1,9 +1,10 @@
 package s3
 
 import (
-	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 func TestParseURL(t *testing.T) {
@@ -18,9 +19,8 @@ func TestParseURL(t *testing.T) {
 		},
 	} {
 		got, err := ParseURL(zone)
-		if err != nil || !reflect.DeepEqual(got, want) {
-			t.Errorf("%s: %+v, %v, want %+v", zone, got, err, want)
-		}
+		require.NoError(t, err)
+		require.Equal(t, want, got)
 	}
 }
 
@@ -43,12 +43,9 @@ func TestParseURLRefuses(t *testing.T) {
 		"s3://b?meta.Walbridge=x":            "must not be reserved",
 		"s3://b?meta.a=b%0Ac":                "printable",
 	} {
-		if _, err := ParseURL(zone); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v, want an error containing %q", zone, err, want)
-		}
-	}
-	if _, err := ParseURL("s3://key:secret@b"); err != nil && strings.Contains(err.Error(), "secret") {
-		t.Errorf("the error shows a secret: %v", err)
+		_, err := ParseURL(zone)
+		require.ErrorContains(t, err, want, zone)
+		require.NotContains(t, err.Error(), "secret")
 	}
 }
 
@@ -57,8 +54,6 @@ func TestZoneID(t *testing.T) {
 		"walbridge--use1-az4--x-s3": "use1-az4", "a--b--use1-az4--x-s3": "use1-az4", "walbridge": "", "a--x-s3": "",
 		"--x-s3": "", "use1-az4--x-s3-no": "",
 	} {
-		if id, express := zoneID(bucket); id != want || express != (want != "") {
-			t.Errorf("%s: %q, %v, want %q", bucket, id, express, want)
-		}
+		require.Equal(t, want, Options{Bucket: bucket}.ZoneID(), bucket)
 	}
 }

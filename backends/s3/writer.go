@@ -38,42 +38,6 @@ func stampedChecksum(stamp string) (crc uint32, ok bool) {
 	return uint32(n), err == nil
 }
 
-// writer implements backends.Writer.
-type writer struct {
-	bucket   *Bucket
-	name     string
-	appended bool
-	closed   bool
-}
-
-func (w *writer) Append(ctx context.Context, p []byte, crc uint32) error {
-	if err := w.append(ctx, p, crc); err != nil {
-		w.closed = true
-		return w.bucket.wrapError("append", w.name, err)
-	}
-	w.appended = true
-	return nil
-}
-
-func (w *writer) append(ctx context.Context, p []byte, crc uint32) error {
-	switch {
-	case w.closed:
-		return backends.ErrClosed
-	case w.appended:
-		return backends.ErrTooMany
-	case len(p) > maxAppend:
-		return backends.ErrTooLarge
-	case ctx.Err() != nil:
-		return ctx.Err()
-	}
-	return w.bucket.put(ctx, w.bucket.key(w.name), p, crc)
-}
-
-func (w *writer) Close(context.Context) error {
-	w.closed = true
-	return nil
-}
-
 // put creates the object key. Attempts do not hash p: the store compares it with crc.
 func (b *Bucket) put(ctx context.Context, key string, p []byte, crc uint32) error {
 	stamp := newStamp(crc)

@@ -95,7 +95,7 @@ func (s *Server) pass(w http.ResponseWriter, r *http.Request, q request, fault K
 	case SessionEnds:
 		_, _ = io.Copy(io.Discard, r.Body)
 		s.RevokeSessions()
-		(&apiError{http.StatusBadRequest, "ExpiredToken", "The provided token has expired."}).write(w, r)
+		expired.write(w, r)
 	case Reset:
 		_, _ = io.CopyN(io.Discard, r.Body, r.ContentLength/2)
 		reset(w)

@@ -130,9 +130,7 @@ func (s *Server) get(w http.ResponseWriter, r *http.Request, q request, fault Ki
 		(&apiError{http.StatusNotFound, "NoSuchKey", "There is no such key."}).write(w, r)
 		return
 	}
-	for name, values := range o.metadata {
-		w.Header()[name] = values
-	}
+	maps.Copy(w.Header(), o.metadata)
 	content, status := o.content, http.StatusOK
 	if ranged := r.Header.Get("Range"); ranged != "" && fault != NoRange {
 		first, last, ok := parseRange(ranged, int64(len(content)))

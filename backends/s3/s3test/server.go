@@ -8,9 +8,11 @@
 package s3test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"hash/fnv"
+	"maps"
 	"net"
 	"net/http"
 	"slices"
@@ -109,15 +111,9 @@ type session struct {
 
 // Start returns a Server that runs until Close.
 func Start(o Options) (*Server, error) {
-	if o.Bucket == "" {
-		o.Bucket = "walbridge--use1-az4--x-s3"
-	}
-	if o.SessionLife == 0 {
-		o.SessionLife = 5 * time.Minute
-	}
-	if o.PageSize == 0 {
-		o.PageSize = 1000
-	}
+	o.Bucket = cmp.Or(o.Bucket, "walbridge--use1-az4--x-s3")
+	o.SessionLife = cmp.Or(o.SessionLife, 5*time.Minute)
+	o.PageSize = cmp.Or(o.PageSize, 1000)
 	if o.OnViolation == nil {
 		o.OnViolation = func(string, ...any) {}
 	}
@@ -184,12 +180,7 @@ func (s *Server) Connections() int64 { return s.connections.Load() }
 func (s *Server) Keys() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	keys := make([]string, 0, len(s.objects))
-	for key := range s.objects {
-		keys = append(keys, key)
-	}
-	slices.Sort(keys)
-	return keys
+	return slices.Sorted(maps.Keys(s.objects))
 }
 
 // Object returns a copy of an object, and its metadata as headers.
