@@ -47,20 +47,3 @@ func newClient(
 func retryable(err error) bool {
 	return storage.ShouldRetry(err) && status.Code(err) != codes.ResourceExhausted
 }
-
-// slots limits concurrent calls.
-type slots chan struct{}
-
-func (s slots) acquire(ctx context.Context) error {
-	if err := ctx.Err(); err != nil {
-		return err
-	}
-	select {
-	case s <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-func (s slots) release() { <-s }

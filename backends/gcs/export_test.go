@@ -8,12 +8,7 @@ func OverJSON(client *storage.Client, o Options) (*Bucket, error) {
 	if err != nil {
 		return nil, err
 	}
-	bucket := client.Bucket(o.Bucket)
-	return &Bucket{
-		opts: o, writeClient: client, writes: bucket, reads: bucket,
-		writers: make(slots, o.MaxWriters), calls: make(slots, o.MaxReads),
-	}, nil
+	b := newBucket(o)
+	b.writeClient, b.writes, b.reads = client, client.Bucket(o.Bucket), client.Bucket(o.Bucket)
+	return b, nil
 }
-
-// RulesOf exposes rulesOf to tests.
-var RulesOf = rulesOf

@@ -1,10 +1,8 @@
 package gcs_test
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -13,12 +11,14 @@ import (
 	"time"
 
 	"cloud.google.com/go/storage"
+	"github.com/stretchr/testify/require"
 	"google.golang.org/api/option"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/backendtest"
 	"github.com/walbridge/walbridge/backends/gcs"
 	"github.com/walbridge/walbridge/backends/gcs/gcstest"
 )
@@ -57,26 +57,17 @@ func TestCreateFaults(t *testing.T) {
 		"denied":             {denied, backends.ErrDenied},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := start(t, gcstest.Options{})
-			b := open(t, s, gcs.Options{Bucket: "zonal"})
-			defer close(t, b)
+			s, b := startAndOpen(t, "zonal")
 			s.Inject(gcstest.Create, c.fault)
 			w, err := b.Create(faultContext(t, c.fault), "a")
-			if !matches(err, c.want) {
-				t.Fatalf("Create: error %v, want %v", err, c.want)
-			}
+			backendtest.WantError(t, err, c.want)
 			if err == nil {
-				appendAll(t, w, "x")
-				closeWriter(t, w)
-				wantContent(t, b, "a", "x")
+				backendtest.MustAppend(t, w, "x")
+				backendtest.MustClose(t, w)
+				backendtest.WantContent(t, b, "a", "x")
 			}
-			w, err = b.Create(deadline(t), "b")
-			if err != nil {
-				t.Fatalf("the next Create: %v", err)
-			}
-			appendAll(t, w, "y")
-			closeWriter(t, w)
-			wantContent(t, b, "b", "y")
+			backendtest.Put(t, b, "b", "y")
+			backendtest.WantContent(t, b, "b", "y")
 		})
 	}
 }
@@ -107,32 +98,25 @@ func TestAppendFaults(t *testing.T) {
 				continue // The backends suite runs all sizes.
 			}
 			t.Run(fmt.Sprintf("%s/%d", name, size), func(t *testing.T) {
-				s := start(t, gcstest.Options{})
-				b := open(t, s, gcs.Options{Bucket: "zonal"})
-				defer close(t, b)
-				w, err := b.Create(deadline(t), "a")
-				if err != nil {
-					t.Fatal(err)
-				}
+				s, b := startAndOpen(t, "zonal")
+				w := backendtest.MustCreate(t, b, "a")
 				first, second, third := random(size), random(size), random(size)
-				appendAll(t, w, first)
+				backendtest.MustAppend(t, w, first)
 				s.Inject(gcstest.Append, c.fault)
-				err = w.Append(faultContext(t, c.fault), []byte(second), backends.Checksum([]byte(second)))
-				if !matches(err, c.want) {
-					t.Fatalf("Append: error %v, want %v", err, c.want)
-				}
+				err := backendtest.Append(faultContext(t, c.fault), w, second)
+				backendtest.WantError(t, err, c.want)
 				switch {
 				case err == nil:
-					appendAll(t, w, third)
-					wantContent(t, b, "a", first+second+third)
+					backendtest.MustAppend(t, w, third)
+					backendtest.WantContent(t, b, "a", first+second+third)
 				case c.fault.Silent && c.fault.Applied: // A busy server may still be applying it.
-					wantPrefix(t, b, "a", first)
+					backendtest.WantPrefix(t, b, "a", first)
 				case c.fault.Applied:
-					wantContent(t, b, "a", first+second)
+					backendtest.WantContent(t, b, "a", first+second)
 				default:
-					wantContent(t, b, "a", first)
+					backendtest.WantContent(t, b, "a", first)
 				}
-				closeWriter(t, w)
+				backendtest.MustClose(t, w)
 			})
 		}
 	}
@@ -149,23 +133,16 @@ func TestStaleStream(t *testing.T) {
 		codes.OK:                 errAny,
 	} {
 		t.Run(code.String(), func(t *testing.T) {
-			s := start(t, gcstest.Options{})
-			b := open(t, s, gcs.Options{Bucket: "zonal"})
-			defer close(t, b)
-			w, err := b.Create(deadline(t), "a")
-			if err != nil {
-				t.Fatal(err)
-			}
+			s, b := startAndOpen(t, "zonal")
+			w := backendtest.MustCreate(t, b, "a")
 			s.BreakStreams(code)
-			err = w.Append(deadline(t), []byte("x"), backends.Checksum([]byte("x")))
-			if !matches(err, want) {
-				t.Errorf("Append on a stream that ended with %v: error %v, want %v", code, err, want)
-			}
-			closeWriter(t, w)
+			err := backendtest.Append(deadline(t), w, "x")
+			backendtest.WantError(t, err, want)
+			backendtest.MustClose(t, w)
 			if err == nil {
-				wantContent(t, b, "a", "x")
+				backendtest.WantContent(t, b, "a", "x")
 			} else {
-				wantContent(t, b, "a", "")
+				backendtest.WantContent(t, b, "a", "")
 			}
 		})
 	}
@@ -177,19 +154,12 @@ func TestTakenOver(t *testing.T) {
 		t.Run(code.String(), func(t *testing.T) {
 			s := start(t, gcstest.Options{FencedCode: code})
 			b := open(t, s, gcs.Options{Bucket: "zonal"})
-			defer close(t, b)
-			w, err := b.Create(deadline(t), "a")
-			if err != nil {
-				t.Fatal(err)
-			}
-			appendAll(t, w, "old")
+			w := backendtest.MustCreate(t, b, "a")
+			backendtest.MustAppend(t, w, "old")
 			takeOver(t, s, "a", "new")
-			err = w.Append(deadline(t), []byte("late"), backends.Checksum([]byte("late")))
-			if !matches(err, errAny) {
-				t.Errorf("Append to an object that was taken over: error %v, want an error without a sentinel", err)
-			}
-			closeWriter(t, w)
-			wantContent(t, b, "a", "oldnew")
+			backendtest.WantError(t, backendtest.Append(deadline(t), w, "late"), errAny)
+			backendtest.MustClose(t, w)
+			backendtest.WantContent(t, b, "a", "oldnew")
 		})
 	}
 }
@@ -199,67 +169,45 @@ func takeOver(t *testing.T, s *gcstest.Server, name, p string) {
 	t.Helper()
 	ctx := deadline(t)
 	client, err := storage.NewGRPCClient(ctx, append(s.ClientOptions(), storage.WithDisabledClientMetrics())...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer client.Close()
 	object := client.Bucket("zonal").Object(name)
 	attrs, err := object.Attrs(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	w, _, err := object.Generation(attrs.Generation).NewWriterFromAppendableObject(ctx, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := w.Write([]byte(p)); err != nil {
-		t.Fatal(err)
-	}
-	if err := w.Close(); err != nil {
-		t.Fatal(err)
+	require.NoError(t, err)
+	_, err = w.Write([]byte(p))
+	require.NoError(t, err)
+	require.NoError(t, w.Close())
+}
+
+// operations returns one call of each kind. w is the Writer of the object a.
+func operations(b *gcs.Bucket, w backends.Writer) map[gcstest.Op]func(context.Context) error {
+	return map[gcstest.Op]func(context.Context) error{
+		gcstest.Create: func(ctx context.Context) error { _, err := b.Create(ctx, "b"); return err },
+		gcstest.Append: func(ctx context.Context) error { return backendtest.Append(ctx, w, "x") },
+		gcstest.Read:   func(ctx context.Context) error { return b.ReadAt(ctx, "a", make([]byte, 1), 0) },
+		gcstest.Delete: func(ctx context.Context) error { _, err := b.Delete(ctx, []string{"a"}); return err },
+		gcstest.List:   func(ctx context.Context) error { _, err := backendtest.Names(ctx, b, ""); return err },
 	}
 }
 
 // If the service never responds, an operation fails at its deadline.
 func TestSilence(t *testing.T) {
-	s := start(t, gcstest.Options{})
-	b := open(t, s, gcs.Options{Bucket: "zonal"})
-	defer close(t, b)
-	w, err := b.Create(deadline(t), "a")
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Inject(gcstest.Create, silentBefore)
-	s.Inject(gcstest.Append, silentBefore)
-	s.Inject(gcstest.Read, silentBefore)
-	s.Inject(gcstest.Delete, silentBefore)
-	s.Inject(gcstest.List, silentBefore)
-	for op, call := range map[string]func(context.Context) error{
-		"Create": func(ctx context.Context) error { _, err := b.Create(ctx, "b"); return err },
-		"Append": func(ctx context.Context) error { return w.Append(ctx, []byte("x"), backends.Checksum([]byte("x"))) },
-		"ReadAt": func(ctx context.Context) error { return b.ReadAt(ctx, "a", make([]byte, 1), 0) },
-		"Delete": func(ctx context.Context) error { _, err := b.Delete(ctx, []string{"a"}); return err },
-		"List": func(ctx context.Context) error {
-			for _, err := range b.List(ctx, "") {
-				return err
-			}
-			return nil
-		},
-	} {
-		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	s, b := startAndOpen(t, "zonal")
+	w := backendtest.MustCreate(t, b, "a")
+	for op, call := range operations(b, w) {
+		s.Inject(op, silentBefore)
 		done := make(chan error, 1)
-		go func() { done <- call(ctx) }()
+		go func() { done <- call(backendtest.Within(t, 50*time.Millisecond)) }()
 		select {
 		case err := <-done:
-			if !errors.Is(err, context.DeadlineExceeded) {
-				t.Errorf("%s: error %v, want %v", op, err, context.DeadlineExceeded)
-			}
+			require.ErrorIs(t, err, context.DeadlineExceeded, "operation %d", op)
 		case <-time.After(10 * time.Second):
-			t.Fatalf("%s did not return when its ctx was done", op)
+			t.Fatalf("operation %d did not return when its ctx was done", op)
 		}
-		cancel()
 	}
-	closeWriter(t, w)
+	backendtest.MustClose(t, w)
 }
 
 // The regional bucket's write is never repeated: it fails, and the object exists or not.
@@ -272,23 +220,15 @@ func TestPutFaults(t *testing.T) {
 		"clean end after":    cleanEndAfter,
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := start(t, gcstest.Options{})
-			b := open(t, s, gcs.Options{Bucket: "regional"})
-			defer close(t, b)
-			w, err := b.Create(deadline(t), "a")
-			if err != nil {
-				t.Fatal(err)
-			}
+			s, b := startAndOpen(t, "regional")
+			w := backendtest.MustCreate(t, b, "a")
 			s.Inject(gcstest.Finalize, fault)
-			err = w.Append(deadline(t), []byte("x"), backends.Checksum([]byte("x")))
-			if err == nil || errors.Is(err, backends.ErrExists) {
-				t.Errorf("Append: error %v, want that the outcome is unknown", err)
-			}
-			closeWriter(t, w)
+			backendtest.WantError(t, backendtest.Append(deadline(t), w, "x"), errAny)
+			backendtest.MustClose(t, w)
 			if fault.Applied {
-				wantContent(t, b, "a", "x")
-			} else if err := b.ReadAt(deadline(t), "a", nil, 0); !errors.Is(err, backends.ErrNotFound) {
-				t.Errorf("ReadAt of an unwritten object: error %v", err)
+				backendtest.WantContent(t, b, "a", "x")
+			} else {
+				require.ErrorIs(t, b.ReadAt(deadline(t), "a", nil, 0), backends.ErrNotFound)
 			}
 		})
 	}
@@ -315,23 +255,15 @@ func TestReadFaults(t *testing.T) {
 				continue // Only zonal buckets do that.
 			}
 			t.Run(name+"/"+bucket, func(t *testing.T) {
-				s := start(t, gcstest.Options{})
-				b := open(t, s, gcs.Options{Bucket: bucket})
-				defer close(t, b)
-				w, err := b.Create(deadline(t), "a")
-				if err != nil {
-					t.Fatal(err)
-				}
+				s, b := startAndOpen(t, bucket)
+				w := backendtest.MustCreate(t, b, "a")
 				want := random(2<<20 + 1000) // two messages
-				appendAll(t, w, want)
+				backendtest.MustAppend(t, w, want)
 				s.Inject(gcstest.Read, c.fault)
 				got := make([]byte, len(want))
-				if err := b.ReadAt(deadline(t), "a", got, 0); !matches(err, c.want) {
-					t.Errorf("ReadAt: error %v, want %v", err, c.want)
-				} else if err == nil && string(got) != want {
-					t.Error("ReadAt returned the wrong content")
-				}
-				closeWriter(t, w)
+				backendtest.WantError(t, b.ReadAt(deadline(t), "a", got, 0), c.want)
+				require.True(t, c.want != nil || string(got) == want, "wrong content")
+				backendtest.MustClose(t, w)
 			})
 		}
 	}
@@ -352,26 +284,16 @@ func TestReadRefusedEarly(t *testing.T) {
 				}
 				return s, err
 			}
-			s := start(t, gcstest.Options{})
-			b, err := gcs.Open(t.Context(), gcs.Options{Bucket: bucket, ClientOptions: append(s.ClientOptions(),
-				option.WithGRPCDialOption(grpc.WithChainStreamInterceptor(refuse)))})
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer close(t, b)
-			w, err := b.Create(deadline(t), "a")
-			if err != nil {
-				t.Fatal(err)
-			}
-			appendAll(t, w, "x")
-			closeWriter(t, w)
+			b := open(t, start(t, gcstest.Options{}), gcs.Options{Bucket: bucket, ClientOptions: []option.ClientOption{
+				option.WithGRPCDialOption(grpc.WithChainStreamInterceptor(refuse)),
+			}})
+			backendtest.Put(t, b, "a", "x")
 			refusals.Store(2)
-			wantContent(t, b, "a", "x")
+			backendtest.WantContent(t, b, "a", "x")
 			refusals.Store(1000)
-			err = b.ReadAt(deadline(t), "a", make([]byte, 1), 0)
-			if !matches(err, errAny) || !strings.Contains(err.Error(), "the service restarts") {
-				t.Errorf("ReadAt while every stream is refused: error %v, want the service's reason", err)
-			}
+			err := b.ReadAt(deadline(t), "a", make([]byte, 1), 0)
+			backendtest.WantError(t, err, errAny)
+			require.ErrorContains(t, err, "the service restarts")
 		})
 	}
 }
@@ -386,79 +308,20 @@ func (refusedStream) RecvMsg(any) error {
 }
 
 // errAny is any error that wraps no sentinel, so that a caller tries again elsewhere.
-var errAny = errors.New("any")
+var errAny = backendtest.ErrUnknown
 
-func matches(err, want error) bool {
-	if !errors.Is(want, errAny) {
-		return errors.Is(err, want)
-	}
-	for _, sentinel := range []error{
-		backends.ErrExists, backends.ErrNotFound, backends.ErrRange, backends.ErrChecksum, backends.ErrThrottled,
-		backends.ErrDenied, backends.ErrName, backends.ErrClosed,
-	} {
-		if errors.Is(err, sentinel) {
-			return false
-		}
-	}
-	return err != nil
-}
-
-func deadline(t testing.TB) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-	t.Cleanup(cancel)
-	return ctx
-}
+func deadline(t testing.TB) context.Context { return backendtest.Within(t, 30*time.Second) }
 
 // faultContext returns a shorter deadline for a silent service.
 func faultContext(t testing.TB, fault gcstest.Fault) context.Context {
 	if !fault.Silent {
 		return deadline(t)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
-	t.Cleanup(cancel)
-	return ctx
+	return backendtest.Within(t, 500*time.Millisecond)
 }
 
 func random(n int) string {
 	p := make([]byte, n)
 	_, _ = rand.Read(p) // It never fails.
 	return string(p)
-}
-
-func appendAll(t testing.TB, w backends.Writer, p string) {
-	t.Helper()
-	if err := w.Append(deadline(t), []byte(p), backends.Checksum([]byte(p))); err != nil {
-		t.Fatalf("Append: %v", err)
-	}
-}
-
-func closeWriter(t testing.TB, w backends.Writer) {
-	t.Helper()
-	if err := w.Close(deadline(t)); err != nil {
-		t.Errorf("Close of the Writer: %v", err)
-	}
-}
-
-func close(t testing.TB, b *gcs.Bucket) {
-	t.Helper()
-	if err := b.Close(); err != nil {
-		t.Errorf("Close of the Bucket: %v", err)
-	}
-}
-
-// wantPrefix checks that the object starts with these bytes.
-func wantPrefix(t testing.TB, b *gcs.Bucket, name, want string) {
-	t.Helper()
-	got := make([]byte, len(want))
-	if err := b.ReadAt(deadline(t), name, got, 0); err != nil || !bytes.Equal(got, []byte(want)) {
-		t.Errorf("ReadAt(%s) of %d bytes: wrong content, or error %v", name, len(want), err)
-	}
-}
-
-func wantContent(t testing.TB, b *gcs.Bucket, name, want string) {
-	t.Helper()
-	wantPrefix(t, b, name, want)
-	if err := b.ReadAt(deadline(t), name, make([]byte, 1), int64(len(want))); !errors.Is(err, backends.ErrRange) {
-		t.Errorf("ReadAt(%s) beyond its %d bytes: error %v, want ErrRange", name, len(want), err)
-	}
 }

@@ -27,10 +27,12 @@ import (
 	"sync"
 
 	"cloud.google.com/go/storage"
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/api/option"
 	"google.golang.org/grpc"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/internal/objstore"
 )
 
 // Mode is how objects are written.
@@ -43,6 +45,9 @@ const (
 	// Regional objects are written in one request.
 	Regional Mode = "regional"
 )
+
+// maxReads is the maximum number of concurrent calls other than those of Writers.
+const maxReads = 256
 
 // Options configure a Bucket. The zero value of a field is its default.
 type Options struct {
@@ -60,8 +65,6 @@ type Options struct {
 	// MaxWriters is the maximum number of open Writers: at the limit, Create waits for a Close. It also determines the
 	// number of connections for writers. Default 512.
 	MaxWriters int
-	// MaxReads is the maximum number of other concurrent calls. Default 256.
-	MaxReads int
 
 	// Logger logs the identity when the bucket is opened. Default: no log.
 	Logger *slog.Logger
@@ -74,15 +77,14 @@ type Options struct {
 
 func (o Options) withDefaults() (Options, error) {
 	o.MaxWriters = cmp.Or(o.MaxWriters, 512)
-	o.MaxReads = cmp.Or(o.MaxReads, 256)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	switch {
 	case o.Bucket == "":
 		return o, errors.New("no bucket name")
 	case o.Mode != "" && o.Mode != Zonal && o.Mode != Regional:
 		return o, fmt.Errorf("mode %q: must be %s or %s", o.Mode, Zonal, Regional)
-	case o.MaxWriters < 0 || o.MaxReads < 0:
-		return o, errors.New("MaxWriters or MaxReads is negative")
+	case o.MaxWriters < 0:
+		return o, errors.New("MaxWriters is negative")
 	}
 	return o, backends.CheckDir(o.Prefix)
 }
@@ -97,7 +99,7 @@ type Bucket struct {
 	// connections.
 	writeClient, readClient *storage.Client
 	writes, reads           *storage.BucketHandle
-	writers, calls          slots
+	writers, calls          *semaphore.Weighted
 	handles                 handleCache
 
 	stop       context.CancelFunc // nil without a credentials file
@@ -114,12 +116,16 @@ func Open(ctx context.Context, o Options) (*Bucket, error) {
 	return b, nil
 }
 
+func newBucket(o Options) *Bucket {
+	return &Bucket{opts: o, writers: semaphore.NewWeighted(int64(o.MaxWriters)), calls: semaphore.NewWeighted(maxReads)}
+}
+
 func open(ctx context.Context, o Options) (_ *Bucket, err error) {
 	o, err = o.withDefaults()
 	if err != nil {
 		return nil, err
 	}
-	b := &Bucket{opts: o, writers: make(slots, o.MaxWriters), calls: make(slots, o.MaxReads)}
+	b := newBucket(o)
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, b.Close())
@@ -146,7 +152,7 @@ func open(ctx context.Context, o Options) (_ *Bucket, err error) {
 	if b.zonal {
 		readOptions = append(readOptions, storage.WithGRPCBidiReads())
 	}
-	if b.readClient, err = newClient(ctx, common, o.MaxReads, readOptions...); err != nil {
+	if b.readClient, err = newClient(ctx, common, maxReads, readOptions...); err != nil {
 		return nil, err
 	}
 	b.reads = b.readClient.Bucket(o.Bucket)
@@ -200,9 +206,4 @@ func (b *Bucket) Close() error {
 }
 
 // object returns the object's full name in the bucket.
-func (b *Bucket) object(name string) string {
-	if b.opts.Prefix == "" {
-		return name
-	}
-	return b.opts.Prefix + "/" + name
-}
+func (b *Bucket) object(name string) string { return objstore.DirPrefix(b.opts.Prefix, "") + name }

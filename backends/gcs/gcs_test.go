@@ -3,6 +3,7 @@ package gcs_test
 import (
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
 	"github.com/walbridge/walbridge/backends"
@@ -18,22 +19,32 @@ func start(t testing.TB, o gcstest.Options) *gcstest.Server {
 	t.Helper()
 	o.Zonal, o.Regional = []string{"zonal"}, []string{"regional"}
 	s, err := gcstest.Start(o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(s.Stop)
 	return s
 }
 
+// open opens a bucket of the fake, and closes it at the end of the test.
 func open(t testing.TB, s *gcstest.Server, o gcs.Options) *gcs.Bucket {
 	t.Helper()
-	o.ClientOptions = s.ClientOptions()
+	o.ClientOptions = append(s.ClientOptions(), o.ClientOptions...)
 	b, err := gcs.Open(t.Context(), o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, b.Close()) })
 	return b
 }
+
+// startAndOpen starts a fake with the default options, and opens one of its buckets.
+func startAndOpen(t testing.TB, bucket string) (*gcstest.Server, *gcs.Bucket) {
+	t.Helper()
+	s := start(t, gcstest.Options{})
+	return s, open(t, s, gcs.Options{Bucket: bucket})
+}
+
+// closedLater leaves Close to the cleanup of open, which also runs after a skipped check.
+type closedLater struct{ *gcs.Bucket }
+
+func (closedLater) Close() error { return nil }
 
 func TestConformance(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -51,9 +62,7 @@ func TestConformance(t *testing.T) {
 		}
 		t.Run(name, func(t *testing.T) {
 			backendtest.Run(t, func(t *testing.T) backends.Bucket {
-				b := open(t, start(t, c.server), c.bucket)
-				t.Cleanup(func() { _ = b.Close() }) // Skipped checks do not close the bucket.
-				return b
+				return closedLater{open(t, start(t, c.server), c.bucket)}
 			})
 		})
 	}

@@ -4,11 +4,10 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"io"
-	"net/http"
 	"os"
 	"time"
 
+	"cloud.google.com/go/compute/metadata"
 	"golang.org/x/oauth2/google"
 )
 
@@ -27,7 +26,8 @@ func whoami(ctx context.Context) identity {
 	case err != nil:
 		return identity{name: "unknown", source: err.Error()}
 	case creds.JSON == nil:
-		return identity{name: cmp.Or(instanceAccount(ctx), "unknown"), source: "metadata server"}
+		email, _ := metadata.EmailWithContext(ctx, "default")
+		return identity{name: cmp.Or(email, "unknown"), source: "metadata server"}
 	}
 	source := cmp.Or(os.Getenv("GOOGLE_APPLICATION_CREDENTIALS"), "gcloud's application default credentials")
 	return identity{name: account(creds.JSON), source: source}
@@ -45,24 +45,4 @@ func account(file []byte) string {
 		return "unknown"
 	}
 	return cmp.Or(f.ClientEmail, f.Impersonation, f.Audience, f.Type)
-}
-
-// instanceAccount queries the metadata server for the service account of this machine.
-func instanceAccount(ctx context.Context) string {
-	const url = "http://metadata.google.internal/computeMetadata/v1/instance/service-accounts/default/email"
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return ""
-	}
-	req.Header.Set("Metadata-Flavor", "Google")
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return ""
-	}
-	defer resp.Body.Close()
-	email, err := io.ReadAll(io.LimitReader(resp.Body, 1<<10))
-	if err != nil || resp.StatusCode != http.StatusOK {
-		return ""
-	}
-	return string(email)
 }

@@ -3,8 +3,9 @@ package gcs
 import (
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // The log names the credentials and their source, but no secrets.
@@ -21,16 +22,13 @@ func TestIdentity(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "credentials.json")
-			if err := os.WriteFile(path, []byte(c.file), 0o600); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, os.WriteFile(path, []byte(c.file), 0o600))
 			t.Setenv("GOOGLE_APPLICATION_CREDENTIALS", path)
 			got := whoami(t.Context())
-			if got.name != c.want || strings.Contains(got.name+got.source, "SECRET") {
-				t.Errorf("identity %+v, want %q", got, c.want)
-			}
-			if c.want != "unknown" && got.source != path {
-				t.Errorf("source %q, want the file", got.source)
+			require.Equal(t, c.want, got.name)
+			require.NotContains(t, got.source, "SECRET")
+			if c.want != "unknown" {
+				require.Equal(t, path, got.source)
 			}
 		})
 	}

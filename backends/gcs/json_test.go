@@ -50,17 +50,11 @@ func TestConformanceOverJSON(t *testing.T) {
 	backendtest.Run(t, func(t *testing.T) backends.Bucket {
 		client, err := storage.NewClient(t.Context(), option.WithEndpoint(url+"/storage/v1/"),
 			option.WithHTTPClient(&http.Client{Transport: transport}), storage.WithJSONReads())
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		name := fmt.Sprintf("walbridge-%d-%d", start, n.Add(1))
-		if err := client.Bucket(name).Create(t.Context(), "p", nil); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, client.Bucket(name).Create(t.Context(), "p", nil))
 		b, err := gcs.OverJSON(client, gcs.Options{Bucket: name, Prefix: "json"})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		return b
 	})
 }

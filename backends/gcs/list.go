@@ -11,21 +11,34 @@ import (
 	"google.golang.org/api/iterator"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/internal/objstore"
 )
 
 // List implements backends.Bucket. The size of an object that is being written may lag. It skips names that
 // backends.CheckName rejects, such as folder markers.
 func (b *Bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object, error] {
 	return func(yield func(backends.Object, error) bool) {
-		if err := b.list(ctx, dir, yield); err != nil {
+		query := new(storage.Query)
+		_ = query.SetAttrSelection([]string{"Name", "Size"}) // It fails only for unknown attributes.
+		err := b.list(ctx, dir, query, func(o *storage.ObjectAttrs) bool {
+			name, ok := objstore.Name(b.opts.Prefix, o.Name)
+			return !ok || yield(backends.Object{Name: name, Size: o.Size}, nil)
+		})
+		if err != nil {
 			yield(backends.Object{}, b.wrapError(ctx, "list", dir, err))
 		}
 	}
 }
 
 // Dirs implements backends.Bucket.
-func (b *Bucket) Dirs(ctx context.Context, dir string) ([]string, error) {
-	dirs, err := b.dirs(ctx, dir)
+func (b *Bucket) Dirs(ctx context.Context, dir string) (dirs []string, err error) {
+	err = b.list(ctx, dir, &storage.Query{Delimiter: "/"}, func(o *storage.ObjectAttrs) bool {
+		// Objects have a name and directories a prefix.
+		if name, ok := objstore.Name(b.opts.Prefix, strings.TrimSuffix(o.Prefix, "/")); ok {
+			dirs = append(dirs, name)
+		}
+		return true
+	})
 	if err != nil {
 		return nil, b.wrapError(ctx, "list directories of", dir, err)
 	}
@@ -33,69 +46,25 @@ func (b *Bucket) Dirs(ctx context.Context, dir string) ([]string, error) {
 	return dirs, nil
 }
 
-func (b *Bucket) dirs(ctx context.Context, dir string) (dirs []string, err error) {
-	if err := backends.CheckDir(dir); err != nil {
-		return nil, err
-	}
-	if err := b.calls.acquire(ctx); err != nil {
-		return nil, err
-	}
-	defer b.calls.release()
-	query := b.dirQuery(dir)
-	query.Delimiter = "/"
-	for objects := b.reads.Objects(ctx, query); ; {
-		o, err := objects.Next()
-		if errors.Is(err, iterator.Done) {
-			return dirs, nil
-		}
-		if err != nil {
-			return nil, err
-		}
-		// Objects have a name and directories a prefix.
-		name := strings.TrimSuffix(strings.TrimPrefix(o.Prefix, b.object("")), "/")
-		if o.Prefix != "" && backends.CheckName(name) == nil {
-			dirs = append(dirs, name)
-		}
-	}
-}
-
-// dirQuery returns the query for the objects below dir.
-func (b *Bucket) dirQuery(dir string) *storage.Query {
-	query := &storage.Query{Prefix: b.object("")}
-	if dir != "" {
-		query.Prefix += dir + "/"
-	}
-	return query
-}
-
-// list returns nil if yield stops it.
-func (b *Bucket) list(ctx context.Context, dir string, yield func(backends.Object, error) bool) error {
+// list calls visit with the results of query below dir, until it returns false.
+func (b *Bucket) list(
+	ctx context.Context, dir string, query *storage.Query, visit func(*storage.ObjectAttrs) bool,
+) error {
 	if err := backends.CheckDir(dir); err != nil {
 		return err
 	}
-	if err := b.calls.acquire(ctx); err != nil {
+	if err := b.calls.Acquire(ctx, 1); err != nil {
 		return err
 	}
-	defer b.calls.release()
-	root := b.object("")
-	query := b.dirQuery(dir)
-	if err := query.SetAttrSelection([]string{"Name", "Size"}); err != nil {
-		return err
-	}
+	defer b.calls.Release(1)
+	query.Prefix = objstore.DirPrefix(b.opts.Prefix, dir)
 	for objects := b.reads.Objects(ctx, query); ; {
 		o, err := objects.Next()
 		if errors.Is(err, iterator.Done) {
 			return nil
 		}
-		if err != nil {
+		if err != nil || !visit(o) {
 			return err
-		}
-		name := strings.TrimPrefix(o.Name, root)
-		if backends.CheckName(name) != nil {
-			continue
-		}
-		if !yield(backends.Object{Name: name, Size: o.Size}, nil) {
-			return nil
 		}
 	}
 }

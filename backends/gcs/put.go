@@ -10,30 +10,6 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
-// putWriter writes a whole object to a regional bucket.
-type putWriter struct {
-	bucket *Bucket
-	name   string
-	used   bool
-	closed bool
-}
-
-func (w *putWriter) Append(ctx context.Context, p []byte, crc uint32) error {
-	err := checkAppend(w.closed, p, crc)
-	if err == nil && w.used {
-		err = backends.ErrTooMany
-	}
-	if err == nil {
-		w.used = true
-		err = w.bucket.put(ctx, w.name, p, crc)
-	}
-	if err != nil {
-		w.closed = true
-		return w.bucket.wrapError(ctx, "append", w.name, err)
-	}
-	return nil
-}
-
 // put writes the object in one request. The service verifies its checksum, and rejects it if the name is in use. It is
 // not retried: a second attempt would find the first one's object.
 func (b *Bucket) put(ctx context.Context, name string, p []byte, crc uint32) error {
@@ -65,11 +41,5 @@ func (b *Bucket) put(ctx context.Context, name string, p []byte, crc uint32) err
 		return fmt.Errorf("the object has %d bytes with CRC-32C %08x, should have %d with %08x",
 			a.Size, a.CRC32C, len(p), crc)
 	}
-	return nil
-}
-
-func (w *putWriter) Close(context.Context) error {
-	w.closed = true
-	w.bucket.writers.release()
 	return nil
 }

@@ -21,10 +21,10 @@ func (b *Bucket) ReadAt(ctx context.Context, name string, p []byte, off int64) e
 	if err := backends.CheckName(name); err != nil {
 		return b.wrapError(ctx, "read", name, err)
 	}
-	if err := b.calls.acquire(ctx); err != nil {
+	if err := b.calls.Acquire(ctx, 1); err != nil {
 		return b.wrapError(ctx, "read", name, err)
 	}
-	defer b.calls.release()
+	defer b.calls.Release(1)
 	if err := b.readAt(ctx, name, p, off); err != nil {
 		return fmt.Errorf("%w, at %d+%d", b.wrapError(ctx, "read", name, err), off, len(p))
 	}

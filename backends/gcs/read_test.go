@@ -7,22 +7,20 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/backendtest"
 	"github.com/walbridge/walbridge/backends/gcs"
 	"github.com/walbridge/walbridge/backends/gcs/gcstest"
 )
 
 func TestReadHandleIsReused(t *testing.T) {
-	s := start(t, gcstest.Options{})
-	b := open(t, s, gcs.Options{Bucket: "zonal"})
-	defer close(t, b)
-	w, err := b.Create(deadline(t), "a")
-	require.NoError(t, err)
-	defer closeWriter(t, w)
+	s, b := startAndOpen(t, "zonal")
+	w := backendtest.MustCreate(t, b, "a")
+	defer backendtest.MustClose(t, w)
 	content := ""
 	for _, p := range []string{"first", "second", random(2<<20 + 1000)} {
-		appendAll(t, w, p)
+		backendtest.MustAppend(t, w, p)
 		content += p
-		wantPrefix(t, b, "a", content)
+		backendtest.WantPrefix(t, b, "a", content)
 	}
 	require.Equal(t, 1, s.Count(gcstest.Open), "opens while the object grows")
 
@@ -30,10 +28,10 @@ func TestReadHandleIsReused(t *testing.T) {
 	require.ErrorIs(t, b.ReadAt(deadline(t), "a", make([]byte, 1), 0), backends.ErrThrottled)
 
 	s.ExpireReadHandles()
-	wantPrefix(t, b, "a", content)
-	wantPrefix(t, b, "a", content)
+	backendtest.WantPrefix(t, b, "a", content)
+	backendtest.WantPrefix(t, b, "a", content)
 	require.Equal(t, 2, s.Count(gcstest.Open), "opens after the handle has expired")
-	wantContent(t, b, "a", content)
+	backendtest.WantContent(t, b, "a", content)
 }
 
 func TestReadAfterDelete(t *testing.T) {
@@ -48,19 +46,14 @@ func TestReadAfterDelete(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := start(t, gcstest.Options{ReadDeleted: c.readDeleted})
 			reader := open(t, s, gcs.Options{Bucket: "zonal"})
-			defer close(t, reader)
-			w, err := reader.Create(deadline(t), "a")
-			require.NoError(t, err)
-			appendAll(t, w, "content")
-			closeWriter(t, w)
-			wantPrefix(t, reader, "a", "content")
+			backendtest.Put(t, reader, "a", "content")
+			backendtest.WantPrefix(t, reader, "a", "content")
 
 			deleter := reader
 			if c.isOtherClient {
 				deleter = open(t, s, gcs.Options{Bucket: "zonal"})
-				defer close(t, deleter)
 			}
-			_, err = deleter.Delete(deadline(t), []string{"a"})
+			_, err := deleter.Delete(deadline(t), []string{"a"})
 			require.NoError(t, err)
 			require.ErrorIs(t, reader.ReadAt(deadline(t), "a", make([]byte, c.size), 1), backends.ErrNotFound)
 		})

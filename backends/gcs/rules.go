@@ -2,10 +2,11 @@ package gcs
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"cloud.google.com/go/storage"
+
+	"github.com/walbridge/walbridge/backends/internal/objstore"
 )
 
 // Rules are the bucket's settings that delete or keep objects.
@@ -41,10 +42,6 @@ func matchesLiveObjects(c storage.LifecycleCondition) bool {
 
 // matchesPrefix reports whether a rule can apply to objects in the directory dir.
 func matchesPrefix(c storage.LifecycleCondition, dir string) bool {
-	if dir != "" {
-		dir += "/"
-	}
-	return len(c.MatchesPrefix) == 0 || slices.ContainsFunc(c.MatchesPrefix, func(p string) bool {
-		return strings.HasPrefix(p, dir) || strings.HasPrefix(dir, p)
-	})
+	overlaps := func(prefix string) bool { return objstore.Overlaps(dir, prefix) }
+	return len(c.MatchesPrefix) == 0 || slices.ContainsFunc(c.MatchesPrefix, overlaps)
 }

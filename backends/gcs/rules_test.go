@@ -1,38 +1,34 @@
-package gcs_test
+package gcs
 
 import (
-	"reflect"
 	"testing"
 	"time"
 
 	"cloud.google.com/go/storage"
-
-	"github.com/walbridge/walbridge/backends/gcs"
+	"github.com/stretchr/testify/require"
 )
 
 func TestRules(t *testing.T) {
-	remove := storage.LifecycleAction{Type: storage.DeleteAction}
-	rule := func(c storage.LifecycleCondition) storage.BucketAttrs {
-		return storage.BucketAttrs{Lifecycle: storage.Lifecycle{Rules: []storage.LifecycleRule{{Action: remove, Condition: c}}}}
-	}
 	const day = 24 * time.Hour
+	type condition = storage.LifecycleCondition
 	for name, tc := range map[string]struct {
-		attrs storage.BucketAttrs
-		want  gcs.Rules
+		action    string
+		condition condition
+		want      []time.Duration
 	}{
-		"none":           {},
-		"by age":         {rule(storage.LifecycleCondition{AgeInDays: 2}), gcs.Rules{Expirations: []time.Duration{2 * day}}},
-		"everything":     {rule(storage.LifecycleCondition{AllObjects: true}), gcs.Rules{Expirations: []time.Duration{0}}},
-		"ours":           {rule(storage.LifecycleCondition{AgeInDays: 1, MatchesPrefix: []string{"x", "wal/c"}}), gcs.Rules{Expirations: []time.Duration{day}}},
-		"another prefix": {rule(storage.LifecycleCondition{AgeInDays: 1, MatchesPrefix: []string{"walrus/"}}), gcs.Rules{}},
-		"old versions":   {rule(storage.LifecycleCondition{AgeInDays: 1, NumNewerVersions: 1}), gcs.Rules{}},
-		"another class": {storage.BucketAttrs{Lifecycle: storage.Lifecycle{Rules: []storage.LifecycleRule{{
-			Action: storage.LifecycleAction{Type: storage.SetStorageClassAction}}}}}, gcs.Rules{}},
-		"kept": {storage.BucketAttrs{VersioningEnabled: true, SoftDeletePolicy: &storage.SoftDeletePolicy{RetentionDuration: 7 * day}},
-			gcs.Rules{SoftDeleteRetention: 7 * day, Versions: true}},
+		"by age":     {"Delete", condition{AgeInDays: 2}, []time.Duration{2 * day}},
+		"everything": {"Delete", condition{AllObjects: true}, []time.Duration{0}},
+		"ours":       {"Delete", condition{AgeInDays: 1, MatchesPrefix: []string{"x", "wal/c"}}, []time.Duration{day}},
+		"elsewhere":  {"Delete", condition{AgeInDays: 1, MatchesPrefix: []string{"walrus/"}}, nil},
+		"noncurrent": {"Delete", condition{AgeInDays: 1, NumNewerVersions: 1}, nil},
+		"transition": {"SetStorageClass", condition{}, nil},
 	} {
-		if got := gcs.RulesOf(&tc.attrs, "wal"); !reflect.DeepEqual(got, tc.want) {
-			t.Errorf("%s: %+v, want %+v", name, got, tc.want)
-		}
+		rule := storage.LifecycleRule{Action: storage.LifecycleAction{Type: tc.action}, Condition: tc.condition}
+		attrs := &storage.BucketAttrs{Lifecycle: storage.Lifecycle{Rules: []storage.LifecycleRule{rule}}}
+		require.Equal(t, Rules{Expirations: tc.want}, rulesOf(attrs, "wal"), name)
 	}
+	require.Zero(t, rulesOf(&storage.BucketAttrs{}, "wal"))
+	require.Equal(t, Rules{SoftDeleteRetention: 7 * day, Versions: true}, rulesOf(&storage.BucketAttrs{
+		VersioningEnabled: true, SoftDeletePolicy: &storage.SoftDeletePolicy{RetentionDuration: 7 * day},
+	}, "wal"))
 }

@@ -2,19 +2,22 @@ package gcs_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"os"
 	"runtime"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
+
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/backendtest"
 	"github.com/walbridge/walbridge/backends/gcs"
 	"github.com/walbridge/walbridge/backends/gcs/gcstest"
+	"github.com/walbridge/walbridge/integration/harness/sim"
 	"github.com/walbridge/walbridge/pool"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/combine"
@@ -25,59 +28,36 @@ import (
 // the limit waits until its ctx is done or another one is closed.
 func TestManyWriters(t *testing.T) {
 	const writers = 300
-	s := start(t, gcstest.Options{MaxStreams: 100})
+	s := start(t, gcstest.Options{})
 	b := open(t, s, gcs.Options{Bucket: "zonal", MaxWriters: writers})
-	defer close(t, b)
 	opened := make([]backends.Writer, writers)
-	var group sync.WaitGroup
+	var group errgroup.Group
 	for i := range writers {
-		group.Go(func() {
-			w, err := b.Create(deadline(t), fmt.Sprint(i))
-			if err != nil {
-				t.Errorf("Create: %v", err)
-				return
-			}
-			opened[i] = w
+		group.Go(func() (err error) {
+			opened[i], err = b.Create(deadline(t), fmt.Sprint(i))
+			return err
 		})
 	}
-	group.Wait()
-	if t.Failed() {
-		t.FailNow()
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
-	defer cancel()
-	if _, err := b.Create(ctx, "more"); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("Create beyond MaxWriters: error %v, want %v", err, context.DeadlineExceeded)
-	}
+	require.NoError(t, group.Wait())
+	_, err := b.Create(backendtest.Within(t, 20*time.Millisecond), "more")
+	require.ErrorIs(t, err, context.DeadlineExceeded)
 	for i, w := range opened {
 		if i%10 == 0 {
-			appendAll(t, w, "x")
-			wantContent(t, b, fmt.Sprint(i), "x")
+			backendtest.MustAppend(t, w, "x")
+			backendtest.WantContent(t, b, fmt.Sprint(i), "x")
 		}
-		closeWriter(t, w)
+		backendtest.MustClose(t, w)
 		if i == 0 {
-			w, err := b.Create(deadline(t), "more")
-			if err != nil {
-				t.Errorf("Create after another writer's Close: %v", err)
-				continue
-			}
-			closeWriter(t, w)
+			backendtest.MustClose(t, backendtest.MustCreate(t, b, "more"))
 		}
 	}
 }
 
-// A thousand pooled writers, or WALBRIDGE_WRITERS, leave nothing behind after they were used or discarded.
+// A thousand pooled writers leave nothing behind after they were used or discarded.
 func TestPooledWritersLeak(t *testing.T) {
-	writers := 1000
-	if testing.Short() {
-		writers = 100
-	}
-	if n, err := strconv.Atoi(os.Getenv("WALBRIDGE_WRITERS")); err == nil {
-		writers = n
-	}
+	writers := sim.Size(100, 1000)
 	s := start(t, gcstest.Options{Discard: true})
 	b := open(t, s, gcs.Options{Bucket: "zonal"})
-	defer close(t, b)
 	var name atomic.Int64
 	type item struct {
 		name string
@@ -85,9 +65,8 @@ func TestPooledWritersLeak(t *testing.T) {
 	}
 	discard := func(ctx context.Context, i item) {
 		_ = i.w.Close(ctx)
-		if _, err := b.Delete(ctx, []string{i.name}); err != nil {
-			t.Errorf("Delete: %v", err)
-		}
+		_, err := b.Delete(ctx, []string{i.name})
+		assert.NoError(t, err)
 	}
 	cycle := func(n int) {
 		queue := pool.New(pool.Options[item]{
@@ -102,17 +81,12 @@ func TestPooledWritersLeak(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var group sync.WaitGroup
 		group.Go(func() { queue.Run(ctx) })
-		p := []byte("x")
 		for range n {
 			// Not deadline, whose contexts the test keeps.
 			ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 			i, err := queue.Get(ctx)
-			if err == nil {
-				err = i.w.Append(ctx, p, backends.Checksum(p))
-			}
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
+			require.NoError(t, backendtest.Append(ctx, i.w, "x"))
 			discard(ctx, i)
 			cancel()
 		}
@@ -122,23 +96,18 @@ func TestPooledWritersLeak(t *testing.T) {
 	cycle(writers / 10)
 	goroutines, heap := usage(0)
 	cycle(writers)
-	if n, bytes := usage(goroutines); n > goroutines || bytes > heap+heap/2+4<<20 {
-		t.Errorf("after %d writers: %d goroutines and %d bytes, before them %d and %d", writers, n, bytes, goroutines, heap)
-	} else {
-		t.Logf("after %d writers: %d goroutines and %d KiB, before them %d and %d KiB",
-			writers, n, bytes>>10, goroutines, heap>>10)
-	}
+	goroutinesAfter, heapAfter := usage(goroutines)
+	require.LessOrEqual(t, goroutinesAfter, goroutines)
+	require.LessOrEqual(t, heapAfter, heap+heap/2+4<<20)
 }
 
 // usage returns the number of goroutines and the heap size; streams end shortly after they were closed.
 func usage(want int) (goroutines int, heap uint64) {
-	ticker := time.NewTicker(10 * time.Millisecond)
-	defer ticker.Stop()
 	for i := range 3000 {
 		if goroutines = runtime.NumGoroutine(); goroutines <= want || want == 0 && i == 100 {
 			break
 		}
-		<-ticker.C
+		time.Sleep(10 * time.Millisecond)
 	}
 	runtime.GC()
 	var m runtime.MemStats
@@ -154,9 +123,7 @@ func TestCopyTakesFreshWriter(t *testing.T) {
 		"clean end": cleanEnd, "clean end after": cleanEndAfter, "wrong checksum": wrongChecksum,
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := start(t, gcstest.Options{})
-			b := open(t, s, gcs.Options{Bucket: "zonal"})
-			defer close(t, b)
+			s, b := startAndOpen(t, "zonal")
 			identity := frame.Identity{ClusterID: "test", BrokerID: 1, Incarnation: 1}
 			opener := &combine.Opener{Bucket: b, Identity: identity}
 			queue := pool.New(pool.Options[combine.Object]{
@@ -165,9 +132,7 @@ func TestCopyTakesFreshWriter(t *testing.T) {
 			c, err := combine.New(combine.Options{
 				Identity: identity, Objects: queue, Caps: b.Caps(), Writers: 1, AttemptTimeout: time.Second,
 			})
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			ctx, cancel := context.WithCancel(t.Context())
 			var group sync.WaitGroup
 			group.Go(func() { c.Run(ctx) })
@@ -175,17 +140,12 @@ func TestCopyTakesFreshWriter(t *testing.T) {
 			s.Inject(gcstest.Append, fault)
 			p := []byte(random(1000))
 			r, err := c.Copy(deadline(t), []frame.Section{section(p)}, 0)
-			if err != nil {
-				t.Fatalf("Copy: %v", err)
-			}
-			if retries := c.Stats().Retries; retries > 1 {
-				t.Errorf("%d retries, want 1 at most", retries)
-			}
+			require.NoError(t, err)
+			require.LessOrEqual(t, int(c.Stats().Retries), 1)
 			got := make([]byte, len(p))
 			at := r.Extent.Position + int64(r.Entries[0].Position)
-			if err := b.ReadAt(deadline(t), r.Extent.Object.Name("test"), got, at); err != nil || string(got) != string(p) {
-				t.Errorf("ReadAt of the upload: wrong content, or error %v", err)
-			}
+			require.NoError(t, b.ReadAt(deadline(t), r.Extent.Object.Name("test"), got, at))
+			require.Equal(t, p, got)
 			cancel()
 			group.Wait()
 		})

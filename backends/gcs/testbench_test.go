@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"cloud.google.com/go/storage"
+	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/backendtest"
@@ -25,14 +26,10 @@ import (
 //	WALBRIDGE_STORAGE_TESTBENCH=localhost:8888 go test -tags testbench ./backends/gcs
 func TestConformanceOfTestbench(t *testing.T) {
 	address := os.Getenv("WALBRIDGE_STORAGE_TESTBENCH")
-	if address == "" {
-		t.Fatal("set WALBRIDGE_STORAGE_TESTBENCH to the server's gRPC address")
-	}
+	require.NotEmpty(t, address, "set WALBRIDGE_STORAGE_TESTBENCH to the server's gRPC address")
 	options := gcstest.ClientOptions(address)
 	client, err := storage.NewGRPCClient(t.Context(), append(options, storage.WithDisabledClientMetrics())...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer client.Close()
 	started, n := time.Now().Unix(), atomic.Int64{}
 	for mode, attrs := range map[gcs.Mode]*storage.BucketAttrs{
@@ -42,13 +39,9 @@ func TestConformanceOfTestbench(t *testing.T) {
 		t.Run(string(mode), func(t *testing.T) {
 			backendtest.Run(t, func(t *testing.T) backends.Bucket {
 				name := fmt.Sprintf("walbridge-%d-%d", started, n.Add(1))
-				if err := client.Bucket(name).Create(t.Context(), "p", attrs); err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, client.Bucket(name).Create(t.Context(), "p", attrs))
 				b, err := gcs.Open(t.Context(), gcs.Options{Bucket: name, Mode: mode, ClientOptions: options})
-				if err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, err)
 				t.Cleanup(func() { _ = b.Close() })
 				return b
 			})

@@ -9,6 +9,7 @@ import (
 	"cloud.google.com/go/storage"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/internal/objstore"
 )
 
 const contentType = "application/octet-stream"
@@ -20,8 +21,6 @@ type writer struct {
 	sdk    *storage.Writer
 	// cancel ends the stream. The SDK's calls take no context except for the Writer's lifetime.
 	cancel context.CancelFunc
-	size   int64
-	closed bool
 	// durable is how many bytes the service has confirmed.
 	durable atomic.Int64
 }
@@ -32,17 +31,24 @@ func (b *Bucket) Create(ctx context.Context, name string) (backends.Writer, erro
 	if err := backends.CheckName(name); err != nil {
 		return nil, b.wrapError(ctx, "create", name, err)
 	}
-	if err := b.writers.acquire(ctx); err != nil {
-		return nil, b.wrapError(ctx, "create", name, fmt.Errorf("%d writers are open: %w", len(b.writers), err))
+	if err := b.writers.Acquire(ctx, 1); err != nil {
+		return nil, b.wrapError(ctx, "create", name, fmt.Errorf("limit of %d writers: %w", b.opts.MaxWriters, err))
+	}
+	w := &objstore.Writer{
+		Caps:      b.Caps(),
+		WrapError: func(ctx context.Context, err error) error { return b.wrapError(ctx, "append", name, err) },
 	}
 	if !b.zonal {
-		return &putWriter{bucket: b, name: name}, nil
+		w.Store = func(ctx context.Context, p []byte, crc uint32, _ int64) error { return b.put(ctx, name, p, crc) }
+		w.Release = func(context.Context, bool) error { b.writers.Release(1); return nil }
+		return w, nil
 	}
-	w, err := b.create(ctx, name)
+	stream, err := b.create(ctx, name)
 	if err != nil {
-		b.writers.release()
+		b.writers.Release(1)
 		return nil, b.wrapError(ctx, "create", name, err)
 	}
+	w.Store, w.Release = stream.append, stream.close
 	return w, nil
 }
 
@@ -88,20 +94,8 @@ func (w *writer) call(ctx context.Context, call func() error) error {
 	return err
 }
 
-func (w *writer) Append(ctx context.Context, p []byte, crc uint32) error {
-	if err := w.append(ctx, p, crc); err != nil {
-		w.closed = true
-		return w.bucket.wrapError(ctx, "append", w.name, err)
-	}
-	w.size += int64(len(p))
-	return nil
-}
-
-func (w *writer) append(ctx context.Context, p []byte, crc uint32) error {
-	if err := checkAppend(w.closed, p, crc); err != nil {
-		return err
-	}
-	want := w.size + int64(len(p))
+func (w *writer) append(ctx context.Context, p []byte, _ uint32, off int64) error {
+	want := off + int64(len(p))
 	if err := w.call(ctx, func() error { return w.write(p, want) }); err != nil {
 		return err
 	}
@@ -122,31 +116,14 @@ func (w *writer) write(p []byte, want int64) error {
 	return err
 }
 
-// checkAppend checks an Append before it is sent.
-func checkAppend(closed bool, p []byte, crc uint32) error {
-	switch {
-	case closed:
-		return backends.ErrClosed
-	case int64(len(p)) > maxAppend:
-		return backends.ErrTooLarge
-	case backends.Checksum(p) != crc:
-		return backends.ErrChecksum
-	}
-	return nil
-}
-
-// Close ends the stream. If it ends cleanly, the object's metadata is updated sooner; nothing depends on that.
-func (w *writer) Close(ctx context.Context) error {
-	defer w.bucket.writers.release()
-	broken := w.closed
-	w.closed = true
-	if broken {
-		w.release()
+// close ends the stream. If it ends cleanly, the object's metadata is updated sooner; nothing depends on that.
+func (w *writer) close(ctx context.Context, failed bool) error {
+	defer w.bucket.writers.Release(1)
+	defer w.release()
+	if failed {
 		return nil
 	}
-	err := w.call(ctx, w.sdk.Close)
-	w.release()
-	if err != nil {
+	if err := w.call(ctx, w.sdk.Close); err != nil {
 		return w.bucket.wrapError(ctx, "close", w.name, err)
 	}
 	return nil

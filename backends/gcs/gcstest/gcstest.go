@@ -10,7 +10,6 @@ package gcstest
 import (
 	"cmp"
 	"context"
-	"errors"
 	"net"
 	"sync"
 	"time"
@@ -23,15 +22,16 @@ import (
 	"github.com/walbridge/walbridge/backends/latency"
 )
 
+// maxStreams is the maximum number of concurrent streams per connection, supposedly like the real service. Others wait
+// in the client.
+const maxStreams = 100
+
 // Options configure a Server.
 type Options struct {
 	// Zonal and Regional are the names of the buckets.
 	Zonal, Regional []string
 	// Latency is the latency of operations.
 	Latency Latency
-	// MaxStreams is the maximum number of concurrent streams per connection; others wait in the client. Default 100,
-	// supposedly like the real service.
-	MaxStreams uint32
 	// FencedCode ends the stream of a writer after another one has taken over its object. Default Aborted.
 	FencedCode codes.Code
 	// KeepUnfinalized rejects deletes of objects that are not finalized.
@@ -67,13 +67,17 @@ type Server struct {
 	counts      map[Op]int
 }
 
-// New returns a Server. Serve starts it.
-func New(o Options) *Server {
-	o.MaxStreams = cmp.Or(o.MaxStreams, 100)
+// Start returns a running Server on a free port.
+func Start(o Options) (*Server, error) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return nil, err
+	}
 	o.FencedCode = cmp.Or(o.FencedCode, codes.Aborted)
 	s := &Server{
 		opts:        o,
-		grpc:        grpc.NewServer(grpc.MaxConcurrentStreams(o.MaxStreams)),
+		grpc:        grpc.NewServer(grpc.MaxConcurrentStreams(maxStreams)),
+		address:     l.Addr().String(),
 		buckets:     map[string]*bucket{},
 		faults:      map[Op][]Fault{},
 		routes:      map[string]string{},
@@ -88,36 +92,17 @@ func New(o Options) *Server {
 		s.buckets[name] = &bucket{name: name, objects: map[string]*object{}}
 	}
 	s.grpc.RegisterService(&service, s)
-	return s
-}
-
-// Start returns a running Server on a free port.
-func Start(o Options) (*Server, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return nil, err
-	}
-	s := New(o)
-	s.address = l.Addr().String()
-	go func() { _ = s.Serve(l) }() // returns after Stop.
+	go func() { _ = s.grpc.Serve(l) }() // returns after Stop.
 	return s, nil
-}
-
-// Serve serves until Stop.
-func (s *Server) Serve(l net.Listener) error {
-	if err := s.grpc.Serve(l); err != nil && !errors.Is(err, grpc.ErrServerStopped) {
-		return err
-	}
-	return nil
 }
 
 // Stop closes all connections. The content is lost.
 func (s *Server) Stop() { s.grpc.Stop() }
 
-// Address returns the address of a Server from Start.
+// Address returns the Server's host and port.
 func (s *Server) Address() string { return s.address }
 
-// ClientOptions returns SDK options to connect to a Server from Start.
+// ClientOptions returns SDK options to connect to the Server.
 func (s *Server) ClientOptions() []option.ClientOption { return ClientOptions(s.address) }
 
 // ClientOptions returns SDK options to connect to the Server at address.
@@ -141,10 +126,8 @@ func pause(ctx context.Context, d time.Duration) {
 	if d <= 0 {
 		return
 	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-time.After(d):
 	case <-ctx.Done():
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
@@ -24,14 +25,10 @@ type client struct {
 func newClient(t *testing.T, o Options) *client {
 	o.Zonal, o.Regional = []string{"zonal"}, []string{"regional"}
 	s, err := Start(o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(s.Stop)
 	conn, err := grpc.NewClient(s.address, grpc.WithTransportCredentials(insecure.NewCredentials()))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { _ = conn.Close() })
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	t.Cleanup(cancel)
@@ -42,9 +39,7 @@ func newClient(t *testing.T, o Options) *client {
 func (c *client) open() *client {
 	desc := &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}
 	stream, err := c.conn.NewStream(c.ctx, desc, "/google.storage.v2.Storage/BidiWriteObject")
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	require.NoError(c.t, err)
 	opened := *c
 	opened.stream = stream
 	return &opened
@@ -52,17 +47,13 @@ func (c *client) open() *client {
 
 func (c *client) send(m message) {
 	c.t.Helper()
-	if err := c.stream.SendMsg(m.Interface()); err != nil {
-		c.t.Fatal(err)
-	}
+	require.NoError(c.t, c.stream.SendMsg(m.Interface()))
 }
 
 func (c *client) receive() message {
 	c.t.Helper()
 	m := newMessage("BidiWriteObjectResponse")
-	if err := c.stream.RecvMsg(m.Interface()); err != nil {
-		c.t.Fatal(err)
-	}
+	require.NoError(c.t, c.stream.RecvMsg(m.Interface()))
 	return m
 }
 
@@ -70,9 +61,7 @@ func (c *client) receive() message {
 func (c *client) wantEnd(code codes.Code) {
 	c.t.Helper()
 	err := c.stream.RecvMsg(newMessage("BidiWriteObjectResponse").Interface())
-	if status.Code(err) != code {
-		c.t.Errorf("the stream ends with %v, want code %v", err, code)
-	}
+	require.Equal(c.t, code, status.Code(err), err)
 }
 
 func spec(bucket string, appendable bool) message {
@@ -95,9 +84,7 @@ func (c *client) create() (*client, message) {
 	w := c.open()
 	w.send(data(spec("zonal", true), 0, "abc", true))
 	made := w.receive()
-	if got := w.receive().int("persisted_size"); got != 3 {
-		c.t.Fatalf("%d bytes are persisted, want 3", got)
-	}
+	require.EqualValues(c.t, 3, w.receive().int("persisted_size"))
 	return w, made
 }
 
@@ -111,15 +98,10 @@ func takeover(made message, handle bool) message {
 }
 
 func TestOffsets(t *testing.T) {
-	for name, c := range map[string]struct {
-		off  int64
-		code codes.Code
-	}{"gap": {4, codes.OutOfRange}, "again": {0, codes.OutOfRange}} {
-		t.Run(name, func(t *testing.T) {
-			w, _ := newClient(t, Options{}).create()
-			w.send(data(request(), c.off, "x", true))
-			w.wantEnd(c.code)
-		})
+	for _, off := range []int64{4, 0} { // a gap, and a repetition
+		w, _ := newClient(t, Options{}).create()
+		w.send(data(request(), off, "x", true))
+		w.wantEnd(codes.OutOfRange)
 	}
 }
 
@@ -157,8 +139,8 @@ func TestObjectChecksums(t *testing.T) {
 			}
 			if c.want != codes.OK {
 				w.wantEnd(c.want)
-			} else if got := w.receive().message("resource").int("size"); got != 3 {
-				t.Errorf("the object has %d bytes, want 3", got)
+			} else {
+				require.EqualValues(t, 3, w.receive().message("resource").int("size"))
 			}
 		})
 	}
@@ -168,9 +150,7 @@ func TestObjectChecksums(t *testing.T) {
 func TestUnfinished(t *testing.T) {
 	w := newClient(t, Options{}).open()
 	w.send(data(spec("regional", false), 0, "abc", false))
-	if err := w.stream.CloseSend(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, w.stream.CloseSend())
 	w.wantEnd(codes.InvalidArgument)
 }
 
@@ -184,13 +164,11 @@ func TestResend(t *testing.T) {
 			w, made := newClient(t, Options{}).create()
 			again := w.open()
 			again.send(data(takeover(made, true), 0, c.p, true))
-			if got := again.receive().message("resource").int("size"); got != 3 {
-				t.Errorf("size %d when it is opened again, want 3", got)
-			}
+			require.EqualValues(t, 3, again.receive().message("resource").int("size"))
 			if c.want != codes.OK {
 				again.wantEnd(c.want)
-			} else if got := again.receive().int("persisted_size"); got != 5 {
-				t.Errorf("%d bytes are persisted, want 5", got)
+			} else {
+				require.EqualValues(t, 5, again.receive().int("persisted_size"))
 			}
 		})
 	}
@@ -207,9 +185,7 @@ func TestFencing(t *testing.T) {
 	again.send(takeover(made, true))
 	again.wantEnd(codes.FailedPrecondition)
 	other.send(data(request(), 3, "x", true))
-	if got := other.receive().int("persisted_size"); got != 4 {
-		t.Errorf("%d bytes are persisted, want 4", got)
-	}
+	require.EqualValues(t, 4, other.receive().int("persisted_size"))
 }
 
 func TestFinalized(t *testing.T) {

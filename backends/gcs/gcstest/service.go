@@ -74,10 +74,9 @@ func (s *Server) getBucket(ctx context.Context, req message) (message, error) {
 			return err
 		}
 		resp.set("name", req.string("name")).set("bucket_id", b.name)
+		resp.set("location", "US-EAST1").set("location_type", "region").set("storage_class", "STANDARD")
 		if b.zonal {
-			resp.set("location", "US-EAST1").set("location_type", "zone").set("storage_class", "RAPID")
-		} else {
-			resp.set("location", "US-EAST1").set("location_type", "region").set("storage_class", "STANDARD")
+			resp.set("location_type", "zone").set("storage_class", "RAPID")
 		}
 		return nil
 	})
