@@ -3,30 +3,31 @@ package quorum
 import (
 	"context"
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/backendtest"
+	"github.com/walbridge/walbridge/backends/internal/objstore"
 )
 
-// discard is a store that verifies the CRC of its input and drops it.
-type discard struct{ backends.Bucket }
-
-func (discard) Create(context.Context, string) (backends.Writer, error) { return discardWriter{}, nil }
-
-func (discard) Caps() backends.Caps { return backends.Caps{Appends: 1 << 30, MaxAppend: 1 << 30} }
-
-func (discard) Close() error { return nil }
-
-type discardWriter struct{}
-
-func (discardWriter) Append(_ context.Context, p []byte, crc uint32) error {
-	if backends.Checksum(p) != crc {
-		return backends.ErrChecksum
-	}
-	return nil
+// spy is a store that passes its input to a function and drops it.
+type spy struct {
+	backends.Bucket
+	appended func([]byte)
 }
 
-func (discardWriter) Close(context.Context) error { return nil }
+func (s spy) Create(context.Context, string) (backends.Writer, error) {
+	return &objstore.Writer{
+		Caps:      s.Caps(),
+		Store:     func(_ context.Context, p []byte, _ uint32, _ int64) error { s.appended(p); return nil },
+		WrapError: func(_ context.Context, err error) error { return err },
+	}, nil
+}
+
+func (spy) Caps() backends.Caps { return backends.Caps{Appends: 1 << 30, MaxAppend: 1 << 30} }
+
+func (spy) Close() error { return nil }
 
 // BenchmarkAppend measures the overhead of the quorum. The allocated bytes show that it copies nothing.
 func BenchmarkAppend(b *testing.B) {
@@ -35,22 +36,12 @@ func BenchmarkAppend(b *testing.B) {
 			b.Run(fmt.Sprintf("%d KiB/%d zones", size>>10, zones), func(b *testing.B) {
 				p := make([]byte, size)
 				crc := backends.Checksum(p)
-				w, err := discard{}.Create(b.Context(), "x")
+				var bucket backends.Bucket = spy{appended: func([]byte) {}}
 				if zones > 0 {
-					var list []backends.Zone
-					for i := range zones {
-						list = append(list, backends.Zone{Name: fmt.Sprint("zone", i), Bucket: discard{}})
-					}
-					var bucket *Bucket
-					if bucket, err = New(list, Options{}); err != nil {
-						b.Fatal(err)
-					}
-					defer bucket.Close()
-					w, err = bucket.Create(b.Context(), "x")
+					bucket = newTest(b, Options{}, slices.Repeat([]backends.Bucket{bucket}, zones)...)
 				}
-				if err != nil {
-					b.Fatal(err)
-				}
+				defer bucket.Close()
+				w := backendtest.MustCreate(b, bucket, "x")
 				b.SetBytes(int64(size))
 				b.ReportAllocs()
 				for b.Loop() {
@@ -58,9 +49,7 @@ func BenchmarkAppend(b *testing.B) {
 						b.Fatal(err)
 					}
 				}
-				if err := w.Close(b.Context()); err != nil {
-					b.Fatal(err)
-				}
+				backendtest.MustClose(b, w)
 			})
 		}
 	}

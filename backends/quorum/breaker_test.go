@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/walbridge/walbridge/integration/harness/sim"
 )
 
@@ -16,9 +18,7 @@ func TestBreakerStates(t *testing.T) {
 	var b breaker
 	want := func(d time.Duration, state breakerState) {
 		t.Helper()
-		if got := b.state(at(d), rule); got != state {
-			t.Fatalf("%v after the start: state %d, want %d", d, got, state)
-		}
+		require.Equal(t, state, b.state(at(d), rule), "%v after the start", d)
 	}
 	want(0, closed)
 	b = b.failed(at(0), rule).failed(at(0), rule)
@@ -30,9 +30,7 @@ func TestBreakerStates(t *testing.T) {
 	want(999*time.Millisecond, open)
 	b = b.failed(at(900*time.Millisecond), rule) // started before the breaker opened
 	want(time.Second, halfOpen)
-	if due := b.remainingCooldown(at(900*time.Millisecond), rule); due != 100*time.Millisecond {
-		t.Fatalf("due in %v, want 100 ms", due)
-	}
+	require.Equal(t, 100*ms, b.remainingCooldown(at(900*time.Millisecond), rule))
 	b = b.restartCooldown(at(2 * time.Second))
 	want(2*time.Second, open)
 	want(3*time.Second, halfOpen)
@@ -65,19 +63,13 @@ func TestBreakerRandom(t *testing.T) {
 			due := b.remainingCooldown(now, rule)
 			b = b.failed(now, rule)
 			since++
-			if before == open && b.remainingCooldown(now, rule) != due {
-				t.Fatal("a failure while the circuit breaker was open changed the cooldown")
+			if before == open {
+				require.Equal(t, due, b.remainingCooldown(now, rule), "a failure while open changed the cooldown")
 			}
 		}
-		state := b.state(now, rule)
-		if (state == closed) != (since < rule.failures) {
-			t.Fatalf("state %d after %d failures", state, since)
-		}
-		if state == open && b.remainingCooldown(now, rule) > rule.interval {
-			t.Fatalf("open for another %v", b.remainingCooldown(now, rule))
-		}
-		if (state == halfOpen) != (since >= rule.failures && b.remainingCooldown(now, rule) <= 0) {
-			t.Fatalf("state %d, due in %v", state, b.remainingCooldown(now, rule))
-		}
+		state, due := b.state(now, rule), b.remainingCooldown(now, rule)
+		require.Equal(t, since < rule.failures, state == closed, "state %d after %d failures", state, since)
+		require.False(t, state == open && due > rule.interval, "open for another %v", due)
+		require.Equal(t, since >= rule.failures && due <= 0, state == halfOpen, "state %d, due in %v", state, due)
 	}
 }

@@ -4,11 +4,12 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"iter"
 	"math"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/backendtest"
@@ -21,16 +22,14 @@ import (
 const never = time.Minute
 
 // newTest returns an open Bucket with zones named a, b, c and so on.
-func newTest(t *testing.T, opts Options, stores ...backends.Bucket) *Bucket {
+func newTest(t testing.TB, opts Options, stores ...backends.Bucket) *Bucket {
 	t.Helper()
 	zones := make([]backends.Zone, len(stores))
 	for i, store := range stores {
 		zones[i] = backends.Zone{Name: string(rune('a' + i)), Bucket: store}
 	}
 	b, err := New(zones, opts)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return b
 }
 
@@ -71,6 +70,7 @@ func TestConformanceFaulty(t *testing.T) {
 		"all":         {Fail: 0.1, Torn: 0.1, LostAck: 0.1, Hang: 0.1, DropResponse: 0.1, Stuck: 0.1, StuckFor: 3 * ms},
 		"corrupt":     {Corrupt: 1},
 	} {
+		f.Timeout = 2 * ms
 		for _, faultyZone := range []int{0, 2} { // the local zone, and another
 			if testing.Short() && name != "all" && name != "corrupt" {
 				continue // The backends suite also runs each fault separately.
@@ -86,7 +86,7 @@ func TestConformanceFaulty(t *testing.T) {
 					stores := []backends.Bucket{
 						mem.New(mem.Options{}), mem.New(mem.Options{}), mem.New(mem.Options{}),
 					}
-					stores[faultyZone] = timeoutBucket{faulty.Wrap(stores[faultyZone], plan)}
+					stores[faultyZone] = faulty.Wrap(stores[faultyZone], plan)
 					return &checked{Bucket: newTest(t, Options{
 						ZoneTimeout: never, ReadTimeout: never, MaxLag: never, HedgeDelay: ms, BreakerFailures: math.MaxInt,
 					}, stores...), content: make(map[string][]byte)}
@@ -94,57 +94,6 @@ func TestConformanceFaulty(t *testing.T) {
 			})
 		}
 	}
-}
-
-// timeoutBucket is a store with its own timeouts.
-type timeoutBucket struct{ backends.Bucket }
-
-func (b timeoutBucket) timeout(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(ctx, 2*ms)
-}
-
-func (b timeoutBucket) Create(ctx context.Context, name string) (backends.Writer, error) {
-	ctx, cancel := b.timeout(ctx)
-	defer cancel()
-	w, err := b.Bucket.Create(ctx, name)
-	return timeoutWriter{w, b}, err
-}
-
-func (b timeoutBucket) ReadAt(ctx context.Context, name string, p []byte, off int64) error {
-	ctx, cancel := b.timeout(ctx)
-	defer cancel()
-	return b.Bucket.ReadAt(ctx, name, p, off)
-}
-
-func (b timeoutBucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object, error] {
-	return func(yield func(backends.Object, error) bool) {
-		ctx, cancel := b.timeout(ctx)
-		defer cancel()
-		b.Bucket.List(ctx, dir)(yield)
-	}
-}
-
-func (b timeoutBucket) Dirs(ctx context.Context, dir string) ([]string, error) {
-	ctx, cancel := b.timeout(ctx)
-	defer cancel()
-	return b.Bucket.Dirs(ctx, dir)
-}
-
-type timeoutWriter struct {
-	backends.Writer
-	bucket timeoutBucket
-}
-
-func (w timeoutWriter) Append(ctx context.Context, p []byte, crc uint32) error {
-	ctx, cancel := w.bucket.timeout(ctx)
-	defer cancel()
-	return w.Writer.Append(ctx, p, crc)
-}
-
-func (w timeoutWriter) Close(ctx context.Context) error {
-	ctx, cancel := w.bucket.timeout(ctx)
-	defer cancel()
-	return w.Writer.Close(ctx)
 }
 
 // checked is a Bucket that verifies reads against the appended data, like a reader with an extent.

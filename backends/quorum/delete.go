@@ -46,7 +46,8 @@ func (b *Bucket) deleteIn(ctx context.Context, i int, operation string, names []
 	ctx, cancel := context.WithTimeout(ctx, b.opts.BulkTimeout)
 	defer cancel()
 	for _, name := range names {
-		if w := b.writers.get(name); w != nil {
+		if v, ok := b.writers.Load(name); ok {
+			w := v.(*writer)
 			if err := w.wait(ctx, w.zones[i].isIdle); err != nil {
 				return nil, fmt.Errorf("zone %s: delete %s: its writer is still busy: %w", z.name, name, err)
 			}

@@ -49,8 +49,12 @@ func count(errs []error, target error) int {
 	return n
 }
 
-// all reports whether errs is not empty and all of it matches target.
-func all(errs []error, target error) bool {
-	n := count(errs, target)
-	return n > 0 && n+count(errs, nil) == len(errs)
+// unanimous returns the sentinels that all of errs match. It ignores nil errors, and needs at least one other.
+func unanimous(errs []error, sentinels ...error) (is []error) {
+	for _, sentinel := range sentinels {
+		if n := count(errs, sentinel); n > 0 && n+count(errs, nil) == len(errs) {
+			is = append(is, sentinel)
+		}
+	}
+	return is
 }

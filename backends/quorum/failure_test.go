@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/walbridge/walbridge/backends"
 )
 
@@ -47,51 +49,29 @@ func oracleRead(errs []error, quorum int) error {
 func TestReadFailure(t *testing.T) {
 	claims := []error{backends.ErrNotFound, backends.ErrRange, backends.ErrChecksum, backends.ErrDenied,
 		backends.ErrThrottled}
+	results := []error{backends.ErrNotFound, backends.ErrRange, backends.ErrChecksum, errDead, errSilent}
 	for n := 1; n <= 6; n++ {
-		errs := make([]error, n)
-		var walk func(i int)
-		walk = func(i int) {
-			if i < n {
-				for _, err := range []error{
-					backends.ErrNotFound, backends.ErrRange, backends.ErrChecksum, errDead, errSilent,
-				} {
-					errs[i] = err
-					walk(i + 1)
-				}
-				return
-			}
+		for errs := range combinations(n, results...) {
 			for quorum := n/2 + 1; quorum <= n; quorum++ {
 				responses := slices.DeleteFunc(slices.Clone(errs), func(err error) bool { return errors.Is(err, errSilent) })
 				want, err := oracleRead(errs, quorum), readFailure("read x", responses, n, quorum)
-				for _, claim := range claims {
-					if errors.Is(err, claim) != (errors.Is(claim, want)) {
-						t.Fatalf("zones return %v, quorum %d: %v, want %v", errs, quorum, err, want)
-					}
-				}
+				isWrong := func(claim error) bool { return errors.Is(err, claim) != errors.Is(claim, want) }
+				require.False(t, slices.ContainsFunc(claims, isWrong), "%v, quorum %d: %v", errs, quorum, err)
 			}
 		}
-		walk(0)
 	}
 }
 
 func TestReadFailureOfAll(t *testing.T) {
 	for _, sentinel := range []error{backends.ErrDenied, backends.ErrThrottled} {
-		if err := readFailure("read x", []error{sentinel, sentinel}, 2, 2); !errors.Is(err, sentinel) {
-			t.Errorf("all zones return %v: %v", sentinel, err)
-		}
-		if err := readFailure("read x", []error{sentinel, errDead}, 2, 2); errors.Is(err, sentinel) {
-			t.Errorf("one zone returns %v: %v", sentinel, err)
-		}
+		require.ErrorIs(t, readFailure("read x", []error{sentinel, sentinel}, 2, 2), sentinel)
+		require.NotErrorIs(t, readFailure("read x", []error{sentinel, errDead}, 2, 2), sentinel)
 	}
 }
 
 func TestInAll(t *testing.T) {
 	names := []string{"a", "b", "c", "d", "a"}
 	lists := [][]string{{"d", "a", "c", "a"}, {"a", "b", "d"}, {"a", "a", "d", "x"}}
-	if got, want := inAll(names, lists), []string{"a", "d", "a"}; !slices.Equal(got, want) {
-		t.Errorf("inAll = %q, want %q", got, want)
-	}
-	if got := inAll(names, [][]string{names, nil, names}); got != nil {
-		t.Errorf("inAll = %q where one list is empty", got)
-	}
+	require.Equal(t, []string{"a", "d", "a"}, inAll(names, lists))
+	require.Nil(t, inAll(names, [][]string{names, nil, names}))
 }

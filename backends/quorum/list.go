@@ -25,11 +25,7 @@ const maxListed = 1 << 22
 // failures are ignored.
 func (b *Bucket) List(ctx context.Context, dir string) iter.Seq2[backends.Object, error] {
 	return func(yield func(backends.Object, error) bool) {
-		if err := backends.CheckDir(dir); err != nil {
-			yield(backends.Object{}, fmt.Errorf("quorum: list %s: %w", dir, err))
-			return
-		}
-		if err := b.checkOpen(ctx); err != nil {
+		if err := cmp.Or(backends.CheckDir(dir), b.checkOpen(ctx)); err != nil {
 			yield(backends.Object{}, fmt.Errorf("quorum: list %s: %w", dir, err))
 			return
 		}
@@ -182,11 +178,5 @@ func bulkSentinels(ctx context.Context, errs []error) []error {
 	if err := ctx.Err(); err != nil {
 		return []error{err}
 	}
-	var is []error
-	for _, sentinel := range []error{backends.ErrDenied, backends.ErrThrottled} {
-		if all(errs, sentinel) {
-			is = append(is, sentinel)
-		}
-	}
-	return is
+	return unanimous(errs, backends.ErrDenied, backends.ErrThrottled)
 }

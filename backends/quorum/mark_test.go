@@ -3,60 +3,51 @@ package quorum
 import (
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/walbridge/walbridge/backends/faulty"
 )
 
+func (c *cluster) wantMarked(name string, want bool) {
+	c.t.Helper()
+	marked, err := c.Marked(c.t.Context(), name)
+	require.NoError(c.t, err)
+	require.Equal(c.t, want, marked, name)
+}
+
 func TestMark(t *testing.T) {
-	lacks := func(t *testing.T, z *cluster, name string, want bool) {
-		t.Helper()
-		var marked bool
-		err := took(t, 5*ms, func() (err error) { marked, err = z.Marked(t.Context(), name); return err })
-		if err != nil || marked == want {
-			t.Errorf("%s is marked: %t, %v", name, marked, err)
-		}
-	}
-	inBubble(t, 3, Options{}, func(t *testing.T, z *cluster) {
-		lacks(t, z, "x", true)
+	inBubble(t, Options{}, func(t *testing.T, z *cluster) {
+		took(t, 5*ms, func() { z.wantMarked("x", false) })
 		for _, down := range []int{a, b, c} { // Each zone fails in turn.
 			z.plans[down].Set(dead, faulty.Create, faulty.Append)
-			if err := z.Mark(t.Context(), "x", []byte("by")); err != nil {
-				t.Errorf("mark again, without zone %d: %v", down, err)
-			}
+			require.NoError(t, z.Mark(t.Context(), "x", []byte("by")), "without zone %d", down)
 			z.plans[down].Set(takes(5 * ms))
-			lacks(t, z, "x", false)
+			took(t, 5*ms, func() { z.wantMarked("x", true) })
 		}
-		lacks(t, z, "y", true)
+		took(t, 5*ms, func() { z.wantMarked("y", false) })
 	})
 }
 
 // A marker without a quorum may or may not be visible. A retry completes it with any quorum of zones.
 func TestMarkAfterAFailure(t *testing.T) {
-	inBubble(t, 3, Options{}, func(t *testing.T, z *cluster) {
+	inBubble(t, Options{}, func(t *testing.T, z *cluster) {
 		z.plans[b].Set(dead, faulty.Create, faulty.Append)
 		z.plans[c].Set(dead, faulty.Create, faulty.Append)
-		if err := z.Mark(t.Context(), "x", []byte("by")); err == nil {
-			t.Error("Mark succeeded with only one of three zones available")
-		}
+		require.Error(t, z.Mark(t.Context(), "x", []byte("by")))
 		z.plans[b].Set(takes(5 * ms))
-		if err := z.Mark(t.Context(), "x", []byte("by")); err != nil {
-			t.Error(err)
-		}
+		require.NoError(t, z.Mark(t.Context(), "x", []byte("by")))
 		z.plans[a].Set(dead, faulty.Read)
-		if marked, err := z.Marked(t.Context(), "x"); !marked || err != nil {
-			t.Errorf("with the zones b and c: %t, %v", marked, err)
-		}
+		z.wantMarked("x", true)
 	})
 }
 
 func TestMarkedNeedsEnoughZones(t *testing.T) {
-	inBubble(t, 3, Options{}, func(t *testing.T, z *cluster) {
+	inBubble(t, Options{}, func(t *testing.T, z *cluster) {
 		z.plans[a].Set(dead, faulty.Read)
-		if marked, err := z.Marked(t.Context(), "x"); marked || err != nil {
-			t.Errorf("with two zones: %t, %v", marked, err)
-		}
+		z.wantMarked("x", false)
 		z.plans[b].Set(hangs, faulty.Read)
-		if marked, err := z.Marked(t.Context(), "x"); marked || err == nil {
-			t.Errorf("with one zone: %t, %v", marked, err)
-		}
+		marked, err := z.Marked(t.Context(), "x")
+		require.Error(t, err)
+		require.False(t, marked)
 	})
 }

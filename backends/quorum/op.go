@@ -62,10 +62,10 @@ func (z *zone) begin(ctx context.Context, kind opKind, operation string, bytes i
 ) (*op, error) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
-	if !z.load.admits(z.opts.loadLimit()) {
+	if z.load.ops >= z.opts.MaxOps {
 		return nil, fmt.Errorf("zone %s: %s: %w (%d)", z.name, operation, errBusy, z.load.ops)
 	}
-	z.load = z.load.begin()
+	z.load.ops++
 	z.written = z.written || kind == opOpen || kind == opWrite
 	o := &op{zone: z, kind: kind, operation: operation, bytes: bytes, timeout: timeout, report: report}
 	o.ctx, o.cancel = context.WithTimeout(context.WithoutCancel(ctx), timeout)
@@ -82,7 +82,7 @@ func (o *op) abandon() {
 		return
 	}
 	o.reported = true
-	o.zone.load = o.zone.load.markStuck()
+	o.zone.load.stuck++
 	if o.kind.countsAsFailure(err) {
 		o.zone.failed(err)
 	}
@@ -104,9 +104,14 @@ func (o *op) end(err error) {
 	if o.kind != opOpen && !o.aborted {
 		o.zone.lastActivity = time.Now()
 	}
-	o.zone.load = o.zone.load.end(o.bytes, o.late, reported)
+	o.zone.load.ops--
+	if o.late {
+		o.zone.load.stragglers--
+		o.zone.load.stragglerBytes -= o.bytes
+	}
 	switch {
 	case reported: // It has failed already.
+		o.zone.load.stuck--
 	case err != nil:
 		if !o.aborted && o.kind.countsAsFailure(err) {
 			o.zone.failed(err)
@@ -128,9 +133,10 @@ func (o *op) detach() bool {
 	if o.ended || o.late {
 		return true
 	}
-	fits := o.zone.load.holds(o.bytes, o.zone.opts.loadLimit())
 	o.late = true
-	o.zone.load = o.zone.load.detach(o.bytes)
+	o.zone.load.stragglers++
+	o.zone.load.stragglerBytes += o.bytes
+	fits := o.zone.load.stragglerBytes <= o.zone.opts.MaxStragglerBytes
 	if !fits {
 		o.aborted = true
 		o.cancel()

@@ -52,10 +52,6 @@ type Options struct {
 	BreakerFailures int
 	// ProbeInterval is the cooldown between attempts on a zone that is down. Default 1 s.
 	ProbeInterval time.Duration
-	// IdleInterval is how long a zone may be idle before it is checked with one small read. Default 15 s.
-	IdleInterval time.Duration
-	// ProbeDir is the directory of the objects that probes write and delete. Default "probe".
-	ProbeDir string
 
 	// Logger logs zone outages and recoveries. Default: no log.
 	Logger *slog.Logger
@@ -81,8 +77,6 @@ func (o Options) withDefaults(zones []backends.Zone) (Options, error) {
 	o.MaxOps = cmp.Or(o.MaxOps, 1024)
 	o.BreakerFailures = cmp.Or(o.BreakerFailures, 5)
 	o.ProbeInterval = cmp.Or(o.ProbeInterval, time.Second)
-	o.IdleInterval = cmp.Or(o.IdleInterval, 15*time.Second)
-	o.ProbeDir = cmp.Or(o.ProbeDir, "probe")
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	return o, o.check(zones)
 }
@@ -108,12 +102,9 @@ func (o Options) check(zones []backends.Zone) error {
 	if o.Local != "" && !names[o.Local] {
 		return fmt.Errorf("quorum: the local zone %s is not one of the zones", o.Local)
 	}
-	if err := backends.CheckName(o.ProbeDir); err != nil {
-		return fmt.Errorf("quorum: probe directory: %w", err)
-	}
 	for name, d := range map[string]time.Duration{
 		"ZoneTimeout": o.ZoneTimeout, "ReadTimeout": o.ReadTimeout, "BulkTimeout": o.BulkTimeout, "Grace": o.Grace,
-		"ProbeInterval": o.ProbeInterval, "IdleInterval": o.IdleInterval,
+		"ProbeInterval": o.ProbeInterval,
 	} {
 		if d < 0 {
 			return fmt.Errorf("quorum: %s is %v, want a positive duration", name, d)
@@ -127,8 +118,4 @@ func (o Options) check(zones []backends.Zone) error {
 
 func (o Options) breakerRule() breakerRule {
 	return breakerRule{failures: o.BreakerFailures, interval: o.ProbeInterval}
-}
-
-func (o Options) loadLimit() loadLimit {
-	return loadLimit{ops: o.MaxOps, stragglerBytes: o.MaxStragglerBytes}
 }

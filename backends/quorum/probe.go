@@ -11,7 +11,14 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
-// Run probes zones that are down every ProbeInterval, and idle zones every IdleInterval, so that Status is correct even
+const (
+	// idleInterval is how long a zone may be idle before it is checked with one small read.
+	idleInterval = 15 * time.Second
+	// probeDir is the directory of the objects that probes write and delete.
+	probeDir = "probe"
+)
+
+// Run probes zones that are down every ProbeInterval, and idle zones every 15 s, so that Status is correct even
 // without writes. It returns when ctx is done and its goroutines are done. Run is optional: without it, a zone that
 // is down is tried with real writes after ProbeInterval.
 func (b *Bucket) Run(ctx context.Context) error {
@@ -63,7 +70,7 @@ func (z *zone) nextProbe() (time.Duration, probeKind) {
 	case z.breaker.failures > 0:
 		return z.lastActivity.Add(z.opts.ProbeInterval).Sub(now), writeProbe
 	}
-	return z.lastActivity.Add(z.opts.IdleInterval).Sub(now), readProbe
+	return z.lastActivity.Add(idleInterval).Sub(now), readProbe
 }
 
 // prober probes a zone.
@@ -78,7 +85,7 @@ const maxLeftovers = 100
 
 // probe probes the zone and records the result.
 func (p *prober) probe(ctx context.Context, kind probeKind) {
-	name := path.Join(p.opts.ProbeDir, rand.Text())
+	name := path.Join(probeDir, rand.Text())
 	if kind == readProbe {
 		_ = p.call(ctx, opRead, "probe "+name, p.opts.ReadTimeout, func(ctx context.Context) error {
 			return p.bucket.ReadAt(ctx, name, make([]byte, 1), 0)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -20,7 +21,7 @@ type Bucket struct {
 	opts            Options
 	zones           []*zone // the local one first
 	metrics         *metrics
-	writers         writers
+	writers         sync.Map // name -> *writer, until the writer's last goroutine exits
 	underReplicated atomic.Uint64
 	closed          atomic.Bool
 }
@@ -75,17 +76,10 @@ func New(zones []backends.Zone, opts Options) (*Bucket, error) {
 
 // LocalFirst returns the zones with the local one first.
 func LocalFirst(zones []backends.Zone, local string) []backends.Zone {
-	zones = slices.Clone(zones)
-	slices.SortStableFunc(zones, func(a, b backends.Zone) int {
-		switch local {
-		case a.Name:
-			return -1
-		case b.Name:
-			return 1
-		}
-		return 0
-	})
-	return zones
+	if i := slices.IndexFunc(zones, func(z backends.Zone) bool { return z.Name == local }); i > 0 {
+		return slices.Concat(zones[i:i+1], zones[:i], zones[i+1:])
+	}
+	return slices.Clone(zones)
 }
 
 // Create implements backends.Bucket. It returns when a quorum of buckets has opened the object; other zones may join
@@ -97,11 +91,7 @@ func (b *Bucket) Create(ctx context.Context, name string) (backends.Writer, erro
 	if err := b.check(ctx, name); err != nil {
 		return nil, fmt.Errorf("quorum: create %s: %w", name, err)
 	}
-	w, err := b.create(ctx, name)
-	if err != nil {
-		return nil, err
-	}
-	return w, nil
+	return b.create(ctx, name)
 }
 
 // check returns an error if name is invalid, ctx is done, or the Bucket is closed.

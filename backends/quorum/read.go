@@ -195,11 +195,7 @@ func readFailure(operation string, errs []error, zones, quorum int) error {
 	if claim := readOutcome(errs, zones, quorum); claim != nil {
 		f.is = append(f.is, claim)
 	}
-	for _, sentinel := range []error{backends.ErrDenied, backends.ErrThrottled} {
-		if all(errs, sentinel) {
-			f.is = append(f.is, sentinel)
-		}
-	}
+	f.is = append(f.is, unanimous(errs, backends.ErrDenied, backends.ErrThrottled)...)
 	return f
 }
 

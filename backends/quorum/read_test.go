@@ -9,45 +9,44 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/backendtest"
 	"github.com/walbridge/walbridge/backends/faulty"
 )
 
 // withObject runs f with three zones that all have the object x with one frame.
 func withObject(t *testing.T, opts Options, f func(t *testing.T, z *cluster)) {
 	t.Helper()
-	inBubble(t, 3, opts, func(t *testing.T, z *cluster) {
+	inBubble(t, opts, func(t *testing.T, z *cluster) {
 		z.put("x", frame(1))
 		time.Sleep(time.Second)
 		f(t, z)
 	})
 }
 
-func (c *cluster) readX(ctx context.Context) ([]byte, error) {
-	p := make([]byte, len(frame(1)))
-	return p, c.ReadAt(ctx, "x", p, 0)
+func (c *cluster) readX(ctx context.Context) error {
+	return c.ReadAt(ctx, "x", make([]byte, len(frame(1))), 0)
+}
+
+// keepOnly deletes x from all zones but one.
+func (c *cluster) keepOnly(zone int) {
+	for _, store := range slices.Delete(slices.Clone(c.real), zone, zone+1) {
+		_, err := store.Delete(c.t.Context(), []string{"x"})
+		require.NoError(c.t, err)
+	}
 }
 
 func wantRead(t *testing.T, d time.Duration, z *cluster) {
 	t.Helper()
-	var p []byte
-	err := took(t, d, func() (err error) {
-		p, err = z.readX(t.Context())
-		return err
-	})
-	if err != nil || !bytes.Equal(p, frame(1)) {
-		t.Errorf("read %q, %v", p, err)
-	}
+	took(t, d, func() { backendtest.WantPrefix(t, z, "x", frame(1)) })
 }
 
 func wantReads(t *testing.T, z *cluster, want ...int) {
 	t.Helper()
-	var got []int
-	for _, plan := range z.plans {
-		got = append(got, plan.Count(faulty.Read))
-	}
-	if !slices.Equal(got, want) {
-		t.Errorf("reads of the zones: %v, want %v", got, want)
+	for i, plan := range z.plans {
+		require.Equal(t, want[i], plan.Count(faulty.Read), "reads of zone %d", i)
 	}
 }
 
@@ -94,16 +93,12 @@ func TestReadHedged(t *testing.T) {
 func TestReadLoser(t *testing.T) {
 	withObject(t, Options{}, func(t *testing.T, z *cluster) {
 		z.plans[a].Set(faulty.Faults{Stuck: 1, StuckFor: 100 * ms}, faulty.Read)
-		p, err := z.readX(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
+		p := make([]byte, len(frame(1)))
+		require.NoError(t, z.ReadAt(t.Context(), "x", p, 0))
 		clear(p)
 		z.wantMetric(float64(len(p)), "straggler_bytes", "a")
 		time.Sleep(time.Second)
-		if !bytes.Equal(p, make([]byte, len(p))) {
-			t.Errorf("a slow zone wrote %q", p)
-		}
+		require.Equal(t, make([]byte, len(p)), p)
 		z.wantMetric(0, "straggler_bytes", "a")
 	})
 }
@@ -116,9 +111,7 @@ func TestReadWithOpenBreaker(t *testing.T) {
 			wantRead(t, 25*ms, z)
 		}
 		time.Sleep(2 * time.Second)
-		if !z.Status().Zones[a].Down {
-			t.Fatal("zone a is not down")
-		}
+		z.wantDown(a, true)
 		wantRead(t, 5*ms, z)
 		wantReads(t, z, 5, 6, 0)
 		z.plans[a].Recover()
@@ -131,17 +124,11 @@ func TestReadWithOpenBreaker(t *testing.T) {
 func TestReadCanceled(t *testing.T) {
 	withObject(t, Options{HedgeDelay: -1}, func(t *testing.T, z *cluster) {
 		z.plans[a].Set(hangs, faulty.Read)
-		ctx, cancel := context.WithTimeout(t.Context(), 100*ms)
-		defer cancel()
-		wantError(t, took(t, 100*ms, func() error {
-			_, err := z.readX(ctx)
-			return err
-		}), context.DeadlineExceeded)
+		ctx := backendtest.Within(t, 100*ms)
+		took(t, 100*ms, func() { require.ErrorIs(t, z.readX(ctx), context.DeadlineExceeded) })
 		synctest.Wait()
 		z.wantMetric(0, "straggler_bytes", "a") // reads that are no longer needed are canceled
-		if err := z.Status().Zones[a].LastError; err != nil {
-			t.Errorf("a canceled read was recorded as a zone failure: %v", err)
-		}
+		require.NoError(t, z.Status().Zones[a].LastError, "a canceled read is not a zone failure")
 	})
 }
 
@@ -150,41 +137,33 @@ func TestReadValid(t *testing.T) {
 		corrupting := faulty.Faults{Corrupt: 1}
 		read := func(want []byte) error {
 			p, err := z.ReadValid(t.Context(), "x", len(want), 0, is(want))
-			if err == nil && !bytes.Equal(p, frame(1)) {
-				t.Errorf("read %q", p)
+			if err == nil {
+				require.Equal(t, frame(1), p)
 			}
 			return err
 		}
 		right := frame(1)
 		z.plans[a].Set(corrupting, faulty.Read)
-		if err := read(right); err != nil {
-			t.Error(err)
-		}
+		require.NoError(t, read(right))
 		wantReads(t, z, 1, 1, 0)
 		z.wantMetric(1, "reads_total", "a", "checksum")
 		z.plans[b].Set(corrupting, faulty.Read)
-		if err := read(right); err != nil {
-			t.Error(err)
-		}
+		require.NoError(t, read(right))
 		z.plans[c].Set(dead, faulty.Read)
 		wantUnknownOutcome(t, read(right)) // c may have it
 		z.plans[c].Set(corrupting, faulty.Read)
-		wantError(t, read(right), backends.ErrChecksum)
+		require.ErrorIs(t, read(right), backends.ErrChecksum)
+		z.setAll(takes(0))
+		require.ErrorIs(t, read(bytes.Repeat([]byte{1}, len(right))), backends.ErrChecksum)
 		for i := range 3 {
-			z.plans[i].Set(takes(0))
-		}
-		wantError(t, read(bytes.Repeat([]byte{1}, len(right))), backends.ErrChecksum)
-		for _, status := range z.Status().Zones {
-			if status.Down {
-				t.Errorf("a checksum mismatch opened the circuit breaker of zone %s", status.Name)
-			}
+			z.wantDown(i, false) // A checksum mismatch does not open the circuit breaker.
 		}
 	})
 }
 
 // If one zone lacks the bytes, another is read. If no quorum can have them, the read reports that they do not exist.
 func TestReadAbsent(t *testing.T) {
-	inBubble(t, 3, Options{MaxLag: -1}, func(t *testing.T, z *cluster) {
+	inBubble(t, Options{MaxLag: -1}, func(t *testing.T, z *cluster) {
 		z.plans[a].Set(dead, faulty.Create)
 		w := z.create("x")
 		time.Sleep(time.Second)
@@ -196,22 +175,19 @@ func TestReadAbsent(t *testing.T) {
 
 		long := make([]byte, 100)
 		z.plans[b].Set(takes(0))
-		wantError(t, z.ReadAt(t.Context(), "x", long, 0), backends.ErrRange)
-		wantError(t, z.ReadAt(t.Context(), "y", long, 0), backends.ErrNotFound)
+		require.ErrorIs(t, z.ReadAt(t.Context(), "x", long, 0), backends.ErrRange)
+		require.ErrorIs(t, z.ReadAt(t.Context(), "y", long, 0), backends.ErrNotFound)
 		z.plans[c].Outage(dead)
-		wantError(t, z.ReadAt(t.Context(), "x", long, 0), backends.ErrRange)
-		wantError(t, z.ReadAt(t.Context(), "y", long, 0), backends.ErrNotFound)
+		require.ErrorIs(t, z.ReadAt(t.Context(), "x", long, 0), backends.ErrRange)
+		require.ErrorIs(t, z.ReadAt(t.Context(), "y", long, 0), backends.ErrNotFound)
 		z.plans[b].Outage(hangs)
 		wantUnknownOutcome(t, z.ReadAt(t.Context(), "x", long, 0)) // both may have it
 		wantUnknownOutcome(t, z.ReadAt(t.Context(), "y", long, 0))
-		if _, err := z.readX(t.Context()); err == nil {
-			t.Error("read succeeded although two zones are unresponsive and the third has no object")
+		require.Error(t, z.readX(t.Context()), "two zones are unresponsive and the third has no object")
+		for _, plan := range z.plans {
+			plan.Outage(faulty.Faults{Fail: 1, Err: backends.ErrDenied})
 		}
-		z.plans[a].Outage(faulty.Faults{Fail: 1, Err: backends.ErrDenied})
-		z.plans[b].Outage(faulty.Faults{Fail: 1, Err: backends.ErrDenied})
-		z.plans[c].Outage(faulty.Faults{Fail: 1, Err: backends.ErrDenied})
-		_, err := z.readX(t.Context())
-		wantError(t, err, backends.ErrDenied)
+		require.ErrorIs(t, z.readX(t.Context()), backends.ErrDenied)
 	})
 }
 
@@ -223,11 +199,9 @@ func TestReadAbsentOfDeadZone(t *testing.T) {
 			beyond := func(most time.Duration) {
 				t.Helper()
 				start := time.Now()
-				wantError(t, z.ReadAt(t.Context(), "x", make([]byte, 1), int64(len(frame(1)))), backends.ErrRange)
-				wantError(t, z.ReadAt(t.Context(), "y", make([]byte, 1), 0), backends.ErrNotFound)
-				if d := time.Since(start); d > most {
-					t.Errorf("zone %d is dead: two reads of a missing range took %v, want at most %v", dead, d, most)
-				}
+				require.ErrorIs(t, z.ReadAt(t.Context(), "x", make([]byte, 1), int64(len(frame(1)))), backends.ErrRange)
+				require.ErrorIs(t, z.ReadAt(t.Context(), "y", make([]byte, 1), 0), backends.ErrNotFound)
+				require.LessOrEqual(t, time.Since(start), most, "zone %d is dead", dead)
 			}
 			for range 5 {
 				beyond(100 * ms)
@@ -249,26 +223,15 @@ func TestReadFromRecoveredZone(t *testing.T) {
 			}
 			reader := newTest(t, Options{}, stores...)
 			read := func() error { return reader.ReadAt(t.Context(), "x", make([]byte, len(frame(1))), 0) }
-			for i := range 3 {
-				if i == back {
-					continue
-				}
-				if _, err := z.real[i].Delete(t.Context(), []string{"x"}); err != nil {
-					t.Fatal(err)
-				}
-			}
+			z.keepOnly(back)
 			z.plans[back].Outage(dead)
 			for range 10 {
-				if err := read(); err == nil {
-					t.Fatal("read succeeded during the zone's outage")
-				}
+				require.Error(t, read(), "during the outage of zone %d", back)
 			}
 			z.plans[back].Recover()
 			time.Sleep(time.Second)
 			for range 3 {
-				if err := read(); err != nil {
-					t.Errorf("zone %d has recovered: %v", back, err)
-				}
+				require.NoError(t, read(), "zone %d has recovered", back)
 			}
 		})
 	}
@@ -278,17 +241,8 @@ func TestReadFromRecoveredZone(t *testing.T) {
 func TestReadLastCopy(t *testing.T) {
 	for last := range 3 {
 		withObject(t, Options{}, func(t *testing.T, z *cluster) {
-			for i := range 3 {
-				if i == last {
-					continue
-				}
-				if _, err := z.real[i].Delete(t.Context(), []string{"x"}); err != nil {
-					t.Fatal(err)
-				}
-			}
-			if p, err := z.readX(t.Context()); err != nil || !bytes.Equal(p, frame(1)) {
-				t.Errorf("only zone %d has the object: read %q, %v", last, p, err)
-			}
+			z.keepOnly(last)
+			backendtest.WantPrefix(t, z, "x", frame(1))
 		})
 	}
 }
@@ -297,24 +251,18 @@ func (c *cluster) list(ctx context.Context, dir string) (map[string]int64, error
 	sizes := make(map[string]int64)
 	var last error
 	for o, err := range c.List(ctx, dir) {
-		if last != nil {
-			c.t.Error("the listing continues after its error")
-		}
+		require.NoError(c.t, last, "the listing continues after its error")
 		if last = err; err == nil {
-			if _, twice := sizes[o.Name]; twice {
-				c.t.Errorf("%s is listed twice", o.Name)
-			}
+			require.NotContains(c.t, sizes, o.Name, "listed twice")
+			require.LessOrEqual(c.t, o.DurableSize, o.Size, o.Name)
 			sizes[o.Name] = o.Size
-			if o.DurableSize > o.Size {
-				c.t.Errorf("%s: DurableSize exceeds Size: %+v", o.Name, o)
-			}
 		}
 	}
 	return sizes, last
 }
 
 func TestList(t *testing.T) {
-	inBubble(t, 3, Options{MaxLag: -1}, func(t *testing.T, z *cluster) {
+	inBubble(t, Options{MaxLag: -1}, func(t *testing.T, z *cluster) {
 		const n = 30
 		for i := range n {
 			z.plans[i%3].Set(faulty.Faults{Torn: 1}, faulty.Append) // each is complete in two zones
@@ -327,20 +275,13 @@ func TestList(t *testing.T) {
 		}
 		want := func(d time.Duration) {
 			t.Helper()
-			var sizes map[string]int64
-			if err := took(t, d, func() (err error) {
-				sizes, err = z.list(t.Context(), "dir")
-				return err
-			}); err != nil {
-				t.Error(err)
-			}
-			if len(sizes) != n {
-				t.Errorf("%d objects listed, want %d", len(sizes), n)
-			}
+			start := time.Now()
+			sizes, err := z.list(t.Context(), "dir")
+			require.NoError(t, err)
+			require.Equal(t, d, time.Since(start))
+			require.Len(t, sizes, n)
 			for name, size := range sizes {
-				if size != int64(len(frame(1))) {
-					t.Errorf("%s is listed with size %d, want %d", name, size, len(frame(1)))
-				}
+				require.EqualValues(t, len(frame(1)), size, name)
 			}
 		}
 		want(5 * ms)
@@ -361,42 +302,33 @@ func TestList(t *testing.T) {
 		z.plans[c].Set(faulty.Faults{Torn: 1}, faulty.List)
 		sizes, err := z.list(t.Context(), "dir")
 		wantUnknownOutcome(t, err)
-		if len(sizes) != n {
-			t.Errorf("%d objects listed of the one zone that lists, want %d", len(sizes), n)
-		}
+		require.Len(t, sizes, n, "the objects of the one zone that lists")
 		z.plans[c].Set(hangs, faulty.List)
-		wantUnknownOutcome(t, took(t, 30*time.Second, func() error {
-			_, listErr := z.list(t.Context(), "dir")
-			return listErr
-		}))
-		ctx, cancel := context.WithTimeout(t.Context(), 100*ms)
-		defer cancel()
-		_, err = z.list(ctx, "dir")
-		wantError(t, err, context.DeadlineExceeded)
+		took(t, 30*time.Second, func() { _, err = z.list(t.Context(), "dir") })
+		wantUnknownOutcome(t, err)
+		_, err = z.list(backendtest.Within(t, 100*ms), "dir")
+		require.ErrorIs(t, err, context.DeadlineExceeded)
 	})
 }
 
 // A zone that is known to be down does not delay listings.
 func TestListWithoutDeadZone(t *testing.T) {
 	withObject(t, Options{}, func(t *testing.T, z *cluster) {
-		z.plans[b].Outage(dead)
-		for i := range 5 {
-			z.put(fmt.Sprintf("dead/%d", i), frame(i))
-		}
+		z.breakZone(b, 5)
 		z.plans[b].Outage(hangs)
-		if err := took(t, 5*ms, func() error { _, err := z.list(t.Context(), ""); return err }); err != nil {
-			t.Error(err)
-		}
+		var err error
+		took(t, 5*ms, func() { _, err = z.list(t.Context(), "") })
+		require.NoError(t, err)
 		z.plans[c].Outage(dead)
 		z.plans[b].Recover()
-		if sizes, err := z.list(t.Context(), ""); err != nil || len(sizes) != 6 {
-			t.Errorf("%d objects listed, %v, want 6, including the recovered zone's", len(sizes), err)
-		}
+		sizes, err := z.list(t.Context(), "")
+		require.NoError(t, err)
+		require.Len(t, sizes, 6, "including the recovered zone's")
 	})
 }
 
 func TestDelete(t *testing.T) {
-	inBubble(t, 3, Options{}, func(t *testing.T, z *cluster) {
+	inBubble(t, Options{}, func(t *testing.T, z *cluster) {
 		names := []string{"x", "y", "z", "never"}
 		for _, name := range names[:3] {
 			z.put(name, frame(1))
@@ -405,12 +337,10 @@ func TestDelete(t *testing.T) {
 		z.plans[c].Outage(dead)
 		deleted, err := z.Delete(t.Context(), names)
 		wantUnknownOutcome(t, err)
-		if len(deleted) != 0 {
-			t.Errorf("Delete confirmed %q while a zone was down", deleted)
-		}
+		require.Empty(t, deleted)
 		z.wantStored(a, "x")
 		z.wantStored(c, "x", 1)
-		wantError(t, func() error { _, readErr := z.readX(t.Context()); return readErr }(), backends.ErrNotFound)
+		require.ErrorIs(t, z.readX(t.Context()), backends.ErrNotFound)
 		z.plans[c].Recover()
 
 		// A name is confirmed only if every zone has deleted it.
@@ -418,7 +348,7 @@ func TestDelete(t *testing.T) {
 		confirmed := make(map[string]bool)
 		for range 10 {
 			deleted, err = z.Delete(t.Context(), names)
-			wantError(t, err, backends.ErrThrottled)
+			require.ErrorIs(t, err, backends.ErrThrottled)
 			for _, name := range deleted {
 				confirmed[name] = true
 			}
@@ -428,32 +358,21 @@ func TestDelete(t *testing.T) {
 				}
 			}
 		}
-		if !confirmed["x"] {
-			t.Error("a zone that is throttled makes no progress")
-		}
+		require.True(t, confirmed["x"], "a zone that is throttled makes no progress")
 		z.plans[c].Set(takes(5*ms), faulty.Delete)
-		if deleted, err = z.Delete(t.Context(), names); err != nil || !slices.Equal(deleted, names) {
-			t.Errorf("Delete = %q, %v", deleted, err)
-		}
+		deleted, err = z.Delete(t.Context(), names)
+		require.NoError(t, err)
+		require.Equal(t, names, deleted)
 
 		z.plans[c].Set(hangs, faulty.Delete)
-		ctx, cancel := context.WithTimeout(t.Context(), 100*ms)
-		defer cancel()
-		_, err = z.Delete(ctx, names)
-		wantError(t, err, context.DeadlineExceeded)
-		wantUnknownOutcome(t, took(t, 30*time.Second, func() error {
-			_, err := z.Delete(t.Context(), names)
-			return err
-		}))
+		_, err = z.Delete(backendtest.Within(t, 100*ms), names)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		took(t, 30*time.Second, func() { _, err = z.Delete(t.Context(), names) })
+		wantUnknownOutcome(t, err)
 		// Delete does not wait for a zone that is down.
-		z.plans[c].Outage(dead)
-		for i := range 5 {
-			z.put(fmt.Sprintf("dead/%d", i), frame(i))
-		}
+		z.breakZone(c, 5)
 		z.plans[c].Outage(hangs)
-		wantUnknownOutcome(t, took(t, 5*ms, func() error {
-			_, err := z.Delete(t.Context(), names)
-			return err
-		}))
+		took(t, 5*ms, func() { _, err = z.Delete(t.Context(), names) })
+		wantUnknownOutcome(t, err)
 	})
 }

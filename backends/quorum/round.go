@@ -67,11 +67,8 @@ func (r *round) noQuorumError() error {
 	if count(r.errs, backends.ErrExists) > 0 {
 		f.is = append(f.is, backends.ErrExists) // One zone is enough: the name is in use.
 	}
-	for _, sentinel := range []error{backends.ErrDenied, backends.ErrThrottled, backends.ErrNotFound, backends.ErrRange} {
-		if all(r.errs, sentinel) {
-			f.is = append(f.is, sentinel)
-		}
-	}
+	f.is = append(f.is,
+		unanimous(r.errs, backends.ErrDenied, backends.ErrThrottled, backends.ErrNotFound, backends.ErrRange)...)
 	// If the caller's checksum is right, the bytes were corrupted in transit to a zone.
 	if r.kind == opWrite && count(r.errs, backends.ErrChecksum) > 0 && backends.Checksum(r.p) != r.crc {
 		f.is = append(f.is, backends.ErrChecksum)

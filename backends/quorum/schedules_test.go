@@ -6,13 +6,17 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/backendtest"
 	"github.com/walbridge/walbridge/backends/faulty"
 	"github.com/walbridge/walbridge/backends/mem"
 	"github.com/walbridge/walbridge/integration/harness/sim"
@@ -27,32 +31,21 @@ import (
 //   - every acknowledged frame had W successful appends at that moment;
 //   - no call exceeds its timeout, and no goroutine leaks.
 func TestSchedules(t *testing.T) {
-	seed, schedules := sim.Seed(t), uint64(2000)
-	if testing.Short() {
-		schedules = 100
-	}
+	schedules := sim.Size(100, 2000)
 	var total outcomes
-	for i := range schedules {
-		synctest.Test(t, func(t *testing.T) {
-			defer func() { // The outer test ends with the first that fails.
-				if t.Failed() {
-					t.Logf("schedule %d of seed %d", i, seed)
-				}
-			}()
-			s := newSchedule(t, rand.New(rand.NewPCG(seed, i)))
-			s.run()
-			s.check()
-			total.acked += s.acked
-			total.refused += s.refused
-		})
-	}
-	t.Logf("%d appends acknowledged, %d not", total.acked, total.refused)
-	if total.acked < int(schedules) || total.refused < int(schedules)/10 {
-		t.Errorf("%d appends acknowledged, %d not: insufficient coverage", total.acked, total.refused)
+	ranAll := sim.Run(t, schedules, func(t *testing.T, seed uint64) {
+		s := newSchedule(t, rand.New(rand.NewPCG(seed, 0)), &total)
+		s.run()
+		s.check()
+	})
+	if ranAll {
+		require.GreaterOrEqual(t, int(total.acked.Load()), schedules, "insufficient coverage")
+		require.GreaterOrEqual(t, int(total.refused.Load()), schedules/10, "insufficient coverage")
 	}
 }
 
-type outcomes struct{ acked, refused int }
+// outcomes counts appends.
+type outcomes struct{ acked, refused atomic.Int64 }
 
 // schedule is one simulation.
 type schedule struct {
@@ -68,7 +61,7 @@ type schedule struct {
 	registry *prometheus.Registry
 	mu       sync.Mutex
 	objects  map[string]*object
-	outcomes
+	*outcomes
 }
 
 // object is the history of one name.
@@ -78,8 +71,8 @@ type object struct {
 	deleted bool   // possibly
 }
 
-func newSchedule(t *testing.T, r *rand.Rand) *schedule {
-	s := &schedule{t: t, r: r, objects: make(map[string]*object), registry: prometheus.NewRegistry()}
+func newSchedule(t *testing.T, r *rand.Rand, total *outcomes) *schedule {
+	s := &schedule{t: t, r: r, objects: make(map[string]*object), registry: prometheus.NewRegistry(), outcomes: total}
 	n := 1 + r.IntN(5)
 	if r.IntN(2) == 0 {
 		n = 3
@@ -152,11 +145,7 @@ func (s *schedule) run() {
 	ctx, cancel := context.WithCancel(s.t.Context())
 	var background, lanes sync.WaitGroup
 	if s.r.IntN(2) == 0 {
-		background.Go(func() {
-			if err := s.bucket.Run(ctx); err != nil {
-				s.t.Error(err)
-			}
-		})
+		background.Go(func() { assert.NoError(s.t, s.bucket.Run(ctx)) })
 	}
 	for _, plan := range s.plans {
 		if s.r.IntN(3) == 0 {
@@ -207,33 +196,26 @@ func (s *schedule) write(r *rand.Rand, name string) {
 	for n := range 1 + r.IntN(5) {
 		p := bytes.Repeat(fmt.Appendf(nil, "%s frame %d;", name, n), 1+r.IntN(10))
 		o.all = append(o.all, p...)
-		err = s.inTime(name, func() error { return appendTo(ctx, w, p) })
-		s.took(o, name, n, p, err)
-		if err != nil {
-			wantError(s.t, appendTo(ctx, w, p), backends.ErrClosed)
+		if s.inTime(name, func() error { return appendTo(ctx, w, p) }) != nil {
+			s.refused.Add(1)
+			assert.ErrorIs(s.t, appendTo(ctx, w, p), backends.ErrClosed)
 			break
 		}
+		s.acknowledged(o, name, n)
 		if r.IntN(2) == 0 {
 			time.Sleep(time.Duration(r.Int64N(int64(10 * ms))))
 		}
 	}
-	if err := w.Close(ctx); err != nil {
-		s.t.Errorf("Close of %s: %v", name, err)
-	}
+	assert.NoError(s.t, w.Close(ctx))
 	if r.IntN(6) == 0 {
 		o.deleted = true
 		s.remove(name)
 	}
 }
 
-// took records the result of an append.
-func (s *schedule) took(o *object, name string, n int, p []byte, err error) {
-	if err != nil {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.refused++
-		return
-	}
+// acknowledged records that the n-th append succeeded, and checks that it had a quorum.
+func (s *schedule) acknowledged(o *object, name string, n int) {
+	s.acked.Add(1)
 	o.acked = len(o.all)
 	votes := 0
 	for _, a := range s.audits {
@@ -241,12 +223,7 @@ func (s *schedule) took(o *object, name string, n int, p []byte, err error) {
 			votes++
 		}
 	}
-	if votes < s.quorum {
-		s.t.Errorf("frame %d of %s was acknowledged with %d of %d votes", n, name, votes, s.quorum)
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.acked++
+	assert.GreaterOrEqual(s.t, votes, s.quorum, "votes for frame %d of %s", n, name)
 }
 
 // inTime checks that f takes no longer than the configured timeouts allow.
@@ -255,9 +232,7 @@ func (s *schedule) inTime(name string, f func() error) error {
 	err := f()
 	most := s.opts.ZoneTimeout + s.opts.Grace + max(s.opts.MaxLag, 0)
 	// Zones in reserve are tried after the others have failed.
-	if d := time.Since(start); d > 2*most {
-		s.t.Errorf("%s took %v, want at most %v: %v", name, d, 2*most, err)
-	}
+	assert.LessOrEqual(s.t, time.Since(start), 2*most, "%s: %v", name, err)
 	return err
 }
 
@@ -265,25 +240,20 @@ func (s *schedule) inTime(name string, f func() error) error {
 func (s *schedule) remove(name string) {
 	deleted, err := s.bucket.Delete(s.t.Context(), []string{name})
 	if len(deleted) == 0 {
-		if err == nil {
-			s.t.Errorf("Delete of %s confirms nothing, without an error", name)
-		}
+		assert.Error(s.t, err, "Delete of %s confirms nothing", name)
 		return
 	}
 	time.Sleep(3 * time.Second)
 	for i, b := range s.real {
-		if got := stored(s.t, b, name); got != nil {
-			s.t.Errorf("zone %d holds %d bytes of %s, whose deletion was confirmed", i, len(got), name)
-		}
+		assert.Nil(s.t, stored(s.t, b, name), "zone %d has %s, whose deletion was confirmed", i, name)
 	}
 }
 
 func (s *schedule) check() {
 	time.Sleep(10 * time.Second) // All faults are over.
-	for _, status := range s.bucket.Status().Zones {
-		if status.StragglerOps != 0 || status.StragglerBytes != 0 || status.StuckOps != 0 {
-			s.t.Errorf("straggler or stuck operations remain after the faults ended: %+v", status)
-		}
+	synctest.Wait()
+	for _, z := range s.bucket.zones {
+		require.Zero(s.t, z.load, "zone %s", z.name)
 	}
 	for name, o := range s.objects {
 		if o.deleted {
@@ -292,29 +262,21 @@ func (s *schedule) check() {
 		holders := 0
 		for i, b := range s.real {
 			got := stored(s.t, b, name)
-			if !bytes.HasPrefix(o.all, got) {
-				s.t.Errorf("zone %d holds %q of %s, which is not a prefix of %q", i, got, name, o.all)
-			}
+			require.True(s.t, bytes.HasPrefix(o.all, got), "zone %d holds %q, not a prefix of %q", i, got, o.all)
 			if len(got) >= o.acked {
 				holders++
 			}
 		}
-		if holders < s.quorum {
-			s.t.Errorf("%d zones hold the %d bytes acknowledged of %s, want %d", holders, o.acked, name, s.quorum)
-		}
+		require.GreaterOrEqual(s.t, holders, s.quorum, "zones with the %d bytes acknowledged of %s", o.acked, name)
 	}
 	s.readWithout()
-	if err := s.bucket.Close(); err != nil {
-		s.t.Error(err)
-	}
+	require.NoError(s.t, s.bucket.Close())
 	open := 0
 	for _, a := range s.audits {
 		open += a.open
 	}
 	// Close is skipped in a zone with MaxOps operations in progress.
-	if skipped := metric(s.t, s.registry, "closes_total", resultBusy); open != int(skipped) {
-		s.t.Errorf("%d Writers of the zones are open, want %v", open, skipped)
-	}
+	require.EqualValues(s.t, metric(s.t, s.registry, "closes_total", resultBusy), float64(open), "open Writers")
 }
 
 // readWithout reads and lists all acknowledged frames from any N-W+1 zones while the others are dead.
@@ -326,24 +288,15 @@ func (s *schedule) readWithout() {
 		}
 	}
 	ctx := s.t.Context()
-	listed := make(map[string]bool)
-	for o, err := range s.bucket.List(ctx, "") {
-		if err != nil {
-			s.t.Error(err)
-		}
-		listed[o.Name] = true
-	}
+	listed, err := backendtest.Names(ctx, s.bucket, "")
+	require.NoError(s.t, err)
 	for name, o := range s.objects {
 		if o.deleted || o.acked == 0 {
 			continue
 		}
-		_, err := s.bucket.ReadValid(ctx, name, o.acked, 0, is(o.all[:o.acked]))
-		if err != nil {
-			s.t.Errorf("%s is not read as it was acknowledged: %v", name, err)
-		}
-		if !listed[name] {
-			s.t.Errorf("%s is not listed", name)
-		}
+		_, err = s.bucket.ReadValid(ctx, name, o.acked, 0, is(o.all[:o.acked]))
+		require.NoError(s.t, err)
+		require.Contains(s.t, listed, name)
 	}
 }
 
@@ -383,14 +336,11 @@ type auditWriter struct {
 }
 
 func (w *auditWriter) Append(ctx context.Context, p []byte, crc uint32) error {
-	if !w.busy.TryLock() {
-		w.audit.t.Errorf("%s: two calls of a Writer at once", w.name)
+	if !assert.True(w.audit.t, w.busy.TryLock(), "%s: two calls of a Writer at once", w.name) {
 		return backends.ErrClosed
 	}
 	defer w.busy.Unlock()
-	if w.dead || w.closed {
-		w.audit.t.Errorf("%s: a dropped zone received a frame", w.name)
-	}
+	assert.False(w.audit.t, w.dead || w.closed, "%s: a dropped zone received a frame", w.name)
 	err := w.Writer.Append(ctx, p, crc)
 	w.dead = err != nil
 	if err == nil {
@@ -402,14 +352,11 @@ func (w *auditWriter) Append(ctx context.Context, p []byte, crc uint32) error {
 }
 
 func (w *auditWriter) Close(ctx context.Context) error {
-	if !w.busy.TryLock() {
-		w.audit.t.Errorf("%s: Close during another call of the Writer", w.name)
+	if !assert.True(w.audit.t, w.busy.TryLock(), "%s: Close during another call of the Writer", w.name) {
 		return backends.ErrClosed
 	}
 	defer w.busy.Unlock()
-	if w.closed {
-		w.audit.t.Errorf("%s: closed twice", w.name)
-	}
+	assert.False(w.audit.t, w.closed, "%s: closed twice", w.name)
 	w.closed = true
 	w.audit.mu.Lock()
 	w.audit.open--

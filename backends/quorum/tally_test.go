@@ -1,10 +1,15 @@
 package quorum
 
 import (
-	"math/rand"
-	"reflect"
+	"cmp"
+	"iter"
+	"math/rand/v2"
+	"slices"
 	"testing"
-	"testing/quick"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/walbridge/walbridge/integration/harness/sim"
 )
 
 // vote is one zone's vote, as the oracle keeps it.
@@ -45,42 +50,19 @@ func oracleVerdict(votes []vote, quorum int) Verdict {
 	return Lost
 }
 
-func votesFor(votes []vote, v vote) int {
-	n := 0
-	for _, have := range votes {
-		if have == v {
-			n++
+// combinations yields every sequence of n values. It reuses the slice.
+func combinations[T any](n int, values ...T) iter.Seq[[]T] {
+	return func(yield func([]T) bool) {
+		if n == 0 {
+			yield(nil)
+			return
 		}
-	}
-	return n
-}
-
-func checkTally(t *testing.T, votes []vote, quorum int) {
-	t.Helper()
-	tally := NewTally(len(votes), quorum)
-	for zone, v := range votes {
-		if v == none {
-			continue
-		}
-		if !tally.Vote(zone, v == yes) {
-			t.Fatalf("votes %v, quorum %d: the first vote of zone %d does not count", votes, quorum, zone)
-		}
-		if tally.Vote(zone, v == no) {
-			t.Fatalf("votes %v, quorum %d: the second vote of zone %d counts", votes, quorum, zone)
-		}
-	}
-	if got, want := tally.Verdict(), oracleVerdict(votes, quorum); got != want {
-		t.Errorf("votes %v, quorum %d: %v, want %v", votes, quorum, got, want)
-	}
-	if got, want := tally.Copies(), votesFor(votes, yes); got != want {
-		t.Errorf("votes %v: %d copies, want %d", votes, got, want)
-	}
-	if got, want := tally.Complete(), votesFor(votes, none) == 0; got != want {
-		t.Errorf("votes %v: complete %v, want %v", votes, got, want)
-	}
-	for zone, v := range votes {
-		if tally.Voted(zone) != (v != none) {
-			t.Errorf("votes %v: zone %d voted %v", votes, zone, tally.Voted(zone))
+		for head := range combinations(n-1, values...) {
+			for _, v := range values {
+				if !yield(append(head, v)) {
+					return
+				}
+			}
 		}
 	}
 }
@@ -88,64 +70,43 @@ func checkTally(t *testing.T, votes []vote, quorum int) {
 // Every combination of votes of up to seven zones, with every quorum.
 func TestTallyExhaustive(t *testing.T) {
 	for n := 1; n <= 7; n++ {
-		votes := make([]vote, n)
-		var walk func(i int)
-		walk = func(i int) {
-			if i == n {
-				for quorum := 1; quorum <= n; quorum++ {
-					checkTally(t, votes, quorum)
+		for votes := range combinations(n, none, yes, no) {
+			for quorum := 1; quorum <= n; quorum++ {
+				tally, copies := NewTally(n, quorum), 0
+				for zone, v := range votes {
+					if v != none {
+						require.True(t, tally.Vote(zone, v == yes), "the first vote counts")
+						require.False(t, tally.Vote(zone, v == no), "the second vote does not count")
+					}
+					if v == yes {
+						copies++
+					}
 				}
-				return
-			}
-			for _, v := range []vote{none, yes, no} {
-				votes[i] = v
-				walk(i + 1)
-			}
-		}
-		walk(0)
-	}
-}
-
-// ballots is a sequence of votes; zones may vote more than once.
-type ballots struct {
-	zones, quorum int
-	order         []int
-	stored        []bool
-}
-
-func (ballots) Generate(r *rand.Rand, _ int) reflect.Value {
-	b := ballots{zones: 1 + r.Intn(12)}
-	b.quorum = 1 + r.Intn(b.zones)
-	for range r.Intn(2 * b.zones) {
-		b.order = append(b.order, r.Intn(b.zones))
-		b.stored = append(b.stored, r.Intn(2) == 0)
-	}
-	return reflect.ValueOf(b)
-}
-
-// For any order of votes, the verdict after each vote matches the oracle, and it never changes once decided.
-func TestTallyQuick(t *testing.T) {
-	property := func(b ballots) bool {
-		tally, votes, before := NewTally(b.zones, b.quorum), make([]vote, b.zones), Possible
-		for i, zone := range b.order {
-			if counted := tally.Vote(zone, b.stored[i]); counted != (votes[zone] == none) {
-				return false
-			}
-			if votes[zone] == none {
-				votes[zone] = no
-				if b.stored[i] {
-					votes[zone] = yes
+				require.Equal(t, oracleVerdict(votes, quorum), tally.Verdict(), "votes %v, quorum %d", votes, quorum)
+				require.Equal(t, copies, tally.Copies(), votes)
+				require.Equal(t, !slices.Contains(votes, none), tally.Complete(), votes)
+				for zone, v := range votes {
+					require.True(t, tally.Voted(zone) == (v != none), votes)
 				}
 			}
-			verdict := tally.Verdict()
-			if verdict != oracleVerdict(votes, b.quorum) || before != Possible && verdict != before {
-				return false
-			}
-			before = verdict
 		}
-		return true
 	}
-	if err := quick.Check(property, &quick.Config{MaxCount: 5000}); err != nil {
-		t.Error(err)
+}
+
+// For any order of votes, the verdict after each vote matches the oracle, and it never changes once decided. Zones may
+// vote more than once.
+func TestTallyRandom(t *testing.T) {
+	r := rand.New(rand.NewPCG(sim.Seed(t), 0))
+	for range 5000 {
+		zones := 1 + r.IntN(12)
+		quorum := 1 + r.IntN(zones)
+		tally, votes := NewTally(zones, quorum), make([]vote, zones)
+		for range r.IntN(2 * zones) {
+			zone, v, before := r.IntN(zones), pick(r, yes, no), tally.Verdict()
+			require.Equal(t, votes[zone] == none, tally.Vote(zone, v == yes))
+			votes[zone] = cmp.Or(votes[zone], v)
+			require.Equal(t, oracleVerdict(votes, quorum), tally.Verdict(), "votes %v, quorum %d", votes, quorum)
+			require.True(t, before == Possible || before == tally.Verdict(), "the verdict changed")
+		}
 	}
 }

@@ -26,9 +26,10 @@ type writer struct {
 }
 
 // create opens name in the zones and returns a writer when a quorum of them has opened it.
-func (b *Bucket) create(ctx context.Context, name string) (*writer, error) {
+func (b *Bucket) create(ctx context.Context, name string) (backends.Writer, error) {
 	w := &writer{bucket: b, name: name, zones: make([]zoneWriter, len(b.zones))}
-	if !b.writers.add(w) {
+	// Two concurrent Creates in one process could split the zones so that neither gets a quorum.
+	if _, exists := b.writers.LoadOrStore(name, w); exists {
 		return nil, fmt.Errorf("quorum: create %s: %w: another writer has it open", name, backends.ErrExists)
 	}
 	r := newRound(ctx, opOpen, "create "+name, len(b.zones), b.opts.Quorum)
@@ -226,7 +227,7 @@ func (w *writer) finish() {
 		w.zones[i].release()
 	}
 	if w.running == 0 {
-		w.bucket.writers.remove(w)
+		w.bucket.writers.CompareAndDelete(w.name, w)
 	}
 }
 

@@ -35,6 +35,14 @@ type zone struct {
 	downSince    time.Time // zero unless it is down
 }
 
+// load counts a zone's operations in progress.
+type load struct {
+	ops            int   // operations in progress
+	stragglers     int   // those whose callers have returned
+	stragglerBytes int64 // bytes held by stragglers
+	stuck          int   // operations that timed out and are still running
+}
+
 func newZone(z backends.Zone, opts *Options, m *metrics) *zone {
 	zone := &zone{name: z.Name, bucket: z.Bucket, opts: opts, tripped: make(chan struct{}, 1)}
 	zone.metrics = m.ofZone(zone)
@@ -94,9 +102,9 @@ func (z *zone) skipReason(n int64) string {
 	switch {
 	case z.breaker.state(time.Now(), z.opts.breakerRule()) == open:
 		return reasonBreaker
-	case !z.load.holds(n, z.opts.loadLimit()):
+	case z.load.stragglerBytes+n > z.opts.MaxStragglerBytes:
 		return reasonStragglerBytes
-	case !z.load.admits(z.opts.loadLimit()):
+	case z.load.ops >= z.opts.MaxOps:
 		return reasonBusy
 	}
 	return ""

@@ -1,9 +1,7 @@
 package quorum
 
 import (
-	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -11,17 +9,29 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/backendtest"
 	"github.com/walbridge/walbridge/backends/faulty"
 	"github.com/walbridge/walbridge/backends/mem"
 )
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const ms = time.Millisecond
 
 var (
 	dead  = faulty.Faults{Fail: 1}
 	hangs = faulty.Faults{Hang: 1}
+)
+
+var (
+	appendTo   = backendtest.Append[[]byte]
+	mustAppend = backendtest.MustAppend[[]byte]
+	mustClose  = backendtest.MustClose
+	stored     = backendtest.Stored
 )
 
 func takes(d time.Duration) faulty.Faults { return faulty.Faults{Latency: faulty.Constant(d)} }
@@ -35,13 +45,13 @@ type cluster struct {
 	registry *prometheus.Registry
 }
 
-// newCluster returns a cluster of n zones in which every operation takes 5 ms.
-func newCluster(t *testing.T, n int, opts Options) *cluster {
+// newCluster returns a cluster of three zones in which every operation takes 5 ms.
+func newCluster(t *testing.T, opts Options) *cluster {
 	t.Helper()
 	c := &cluster{t: t, registry: prometheus.NewRegistry()}
 	opts.Registerer = c.registry
 	var stores []backends.Bucket
-	for i := range n {
+	for i := range 3 {
 		c.real = append(c.real, mem.New(mem.Options{}))
 		c.plans = append(c.plans, faulty.NewPlan(uint64(i)))
 		c.plans[i].Set(takes(5 * ms))
@@ -52,86 +62,58 @@ func newCluster(t *testing.T, n int, opts Options) *cluster {
 }
 
 // inBubble runs f with a cluster in a synctest bubble, and closes it.
-func inBubble(t *testing.T, n int, opts Options, f func(t *testing.T, c *cluster)) {
+func inBubble(t *testing.T, opts Options, f func(t *testing.T, c *cluster)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, n, opts)
+		c := newCluster(t, opts)
 		f(t, c)
-		if err := c.Close(); err != nil {
-			t.Errorf("Close: %v", err)
-		}
+		require.NoError(t, c.Close())
 	})
 }
 
 // running runs Run until the end of the test.
 func (c *cluster) running(t *testing.T) {
-	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
-	go func() { done <- c.Run(ctx) }()
-	t.Cleanup(func() {
-		cancel()
-		if err := <-done; err != nil {
-			t.Errorf("Run: %v", err)
-		}
-	})
+	go func() { done <- c.Run(t.Context()) }()
+	t.Cleanup(func() { require.NoError(t, <-done) })
 }
 
 func (c *cluster) create(name string) backends.Writer {
 	c.t.Helper()
-	w, err := c.Create(c.t.Context(), name)
-	if err != nil {
-		c.t.Fatalf("Create: %v", err)
-	}
-	return w
+	return backendtest.MustCreate(c.t, c, name)
 }
 
 func (c *cluster) put(name string, p []byte) {
 	c.t.Helper()
-	w := c.create(name)
-	mustAppend(c.t, w, p)
-	mustClose(c.t, w)
+	backendtest.Put(c.t, c, name, p)
 }
 
-func appendTo(ctx context.Context, w backends.Writer, p []byte) error {
-	return w.Append(ctx, p, backends.Checksum(p))
-}
-
-func mustAppend(t *testing.T, w backends.Writer, p []byte) {
-	t.Helper()
-	if err := appendTo(t.Context(), w, p); err != nil {
-		t.Fatalf("Append: %v", err)
+// setAll sets the faults of all zones.
+func (c *cluster) setAll(f faulty.Faults, ops ...faulty.Op) {
+	for _, plan := range c.plans {
+		plan.Set(f, ops...)
 	}
 }
 
-func mustClose(t *testing.T, w backends.Writer) {
-	t.Helper()
-	if err := w.Close(t.Context()); err != nil {
-		t.Fatalf("Close of the Writer: %v", err)
+// breakZone starts an outage of zone i, and writes n objects so that it is detected.
+func (c *cluster) breakZone(i, n int) {
+	c.plans[i].Outage(dead)
+	for j := range n {
+		c.put(fmt.Sprintf("dead/%d", j), frame(j))
 	}
+}
+
+// wantDown checks whether zone i is down, in which case it must have an error, and returns its status.
+func (c *cluster) wantDown(i int, down bool) ZoneStatus {
+	c.t.Helper()
+	s := c.Status().Zones[i]
+	require.Equal(c.t, down, s.Down, "%+v", s)
+	require.False(c.t, down && s.LastError == nil, "%+v", s)
+	return s
 }
 
 // frame returns the n-th frame of a test.
 func frame(n int) []byte { return fmt.Appendf(nil, "frame %d;", n) }
-
-// stored returns the real content of the object in zone i; nil if it is missing.
-func (c *cluster) stored(i int, name string) []byte { return stored(c.t, c.real[i], name) }
-
-func stored(t *testing.T, b *mem.Bucket, name string) []byte {
-	t.Helper()
-	for o, err := range b.List(context.Background(), "") {
-		if err != nil {
-			t.Fatal(err)
-		}
-		if o.Name == name {
-			p := make([]byte, o.Size)
-			if err := b.ReadAt(context.Background(), name, p, 0); err != nil {
-				t.Fatal(err)
-			}
-			return p
-		}
-	}
-	return nil
-}
 
 // wantStored checks which frames zone i has; none means that the object is missing.
 func (c *cluster) wantStored(i int, name string, frames ...int) {
@@ -140,9 +122,7 @@ func (c *cluster) wantStored(i int, name string, frames ...int) {
 	for _, n := range frames {
 		want = append(want, frame(n)...)
 	}
-	if got := c.stored(i, name); !bytes.Equal(got, want) {
-		c.t.Errorf("zone %d holds %q of %s, want %q", i, got, name, want)
-	}
+	require.Equal(c.t, string(want), string(stored(c.t, c.real[i], name)), "%s in zone %d", name, i)
 }
 
 func (c *cluster) metric(name string, labels ...string) float64 {
@@ -154,9 +134,7 @@ func (c *cluster) metric(name string, labels ...string) float64 {
 func metric(t *testing.T, registry *prometheus.Registry, name string, labels ...string) float64 {
 	t.Helper()
 	families, err := registry.Gather()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	sum, found := 0.0, false
 	for _, family := range families {
 		if family.GetName() != "walbridge_quorum_"+name {
@@ -173,48 +151,27 @@ func metric(t *testing.T, registry *prometheus.Registry, name string, labels ...
 			sum, found = sum+m.GetCounter().GetValue()+m.GetGauge().GetValue(), true
 		}
 	}
-	if !found {
-		t.Fatalf("no metric %s %q", name, labels)
-	}
+	require.True(t, found, "no metric %s %q", name, labels)
 	return sum
 }
 
 func (c *cluster) wantMetric(want float64, name string, labels ...string) {
 	c.t.Helper()
-	if got := c.metric(name, labels...); got != want {
-		c.t.Errorf("%s %q is %v, want %v", name, labels, got, want)
-	}
+	require.Equal(c.t, want, c.metric(name, labels...), "%s %q", name, labels)
 }
 
-// took checks that f takes want, and returns its error.
-func took(t *testing.T, want time.Duration, f func() error) error {
+// took checks that f takes exactly want.
+func took(t *testing.T, want time.Duration, f func()) {
 	t.Helper()
 	start := time.Now()
-	err := f()
-	if d := time.Since(start); d != want {
-		t.Errorf("took %v, want %v (error %v)", d, want, err)
-	}
-	return err
+	f()
+	require.Equal(t, want, time.Since(start))
 }
 
-func wantError(t *testing.T, err, want error) {
-	t.Helper()
-	if !errors.Is(err, want) {
-		t.Errorf("error %v, want %v", err, want)
-	}
-}
-
-// wantUnknownOutcome checks that err wraps no sentinel: "unavailable, outcome unknown".
+// wantUnknownOutcome checks that err wraps neither a sentinel nor the error of a context.
 func wantUnknownOutcome(t *testing.T, err error) {
 	t.Helper()
-	if err == nil {
-		t.Error("no error")
-	}
-	for _, sentinel := range append([]error{
-		backends.ErrDenied, backends.ErrThrottled, context.DeadlineExceeded, context.Canceled,
-	}, objectErrors...) {
-		if errors.Is(err, sentinel) {
-			t.Errorf("error %v wraps %v, want no sentinel", err, sentinel)
-		}
-	}
+	backendtest.WantError(t, err, backendtest.ErrUnknown)
+	require.NotErrorIs(t, err, context.DeadlineExceeded)
+	require.NotErrorIs(t, err, context.Canceled)
 }

@@ -85,7 +85,7 @@ func (zw *zoneWriter) exit() {
 	defer w.mu.Unlock()
 	zw.running = false
 	if w.running--; w.running == 0 {
-		w.bucket.writers.remove(w)
+		w.bucket.writers.CompareAndDelete(w.name, w)
 	}
 	w.wake()
 }
