@@ -3,6 +3,8 @@ package frame
 import (
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/walbridge/walbridge/backends"
 )
 
@@ -13,9 +15,7 @@ func TestCombineChecksumsAgainstHashing(t *testing.T) {
 		b := data[:rnd.IntN(1+1<<rnd.IntN(18))]
 		n := rnd.IntN(len(b) + 1)
 		got := CombineChecksums(backends.Checksum(b[:n]), backends.Checksum(b[n:]), int64(len(b)-n))
-		if want := backends.Checksum(b); got != want {
-			t.Fatalf("of %d and %d bytes: %08x, want %08x", n, len(b)-n, got, want)
-		}
+		require.Equal(t, backends.Checksum(b), got, "of %d and %d bytes", n, len(b)-n)
 	}
 }
 
@@ -26,9 +26,7 @@ func TestCombineChecksumsOverLongRuns(t *testing.T) {
 	for k := range 62 {
 		crc := rnd.Uint32()
 		twice := CombineChecksums(CombineChecksums(crc, 0, 1<<k), 0, 1<<k)
-		if once := CombineChecksums(crc, 0, 1<<(k+1)); once != twice {
-			t.Errorf("combining 2^%d bytes with %08x: %08x in one step, %08x in two halves", k+1, crc, once, twice)
-		}
+		require.Equal(t, twice, CombineChecksums(crc, 0, 1<<(k+1)), "2^%d bytes after %08x", k+1, crc)
 	}
 }
 

@@ -55,10 +55,7 @@ func DecodeIndex(b []byte) (*Frame, error) {
 		return nil, err
 	}
 	index := new(framev1.FrameIndex)
-	if err := unmarshalIndex(b[HeaderSize:], index); err != nil {
-		return nil, corrupt(HeaderSize, "index: %v", err)
-	}
-	if err := checkIndex(h, index); err != nil {
+	if err := unmarshalIndex(h, b[HeaderSize:], index); err != nil {
 		return nil, corrupt(HeaderSize, "index: %v", err)
 	}
 	return &Frame{Header: h, Index: index, CRC32C: checksum(backends.Checksum(b), index)}, nil
@@ -72,15 +69,14 @@ func (h Header) verifyIndex(index []byte) error {
 	return nil
 }
 
-func unmarshalIndex(b []byte, index *framev1.FrameIndex) error {
+// unmarshalIndex also checks the rules that Encode guarantees.
+func unmarshalIndex(h Header, b []byte, index *framev1.FrameIndex) error {
 	if err := checkShape(b); err != nil {
 		return err
 	}
-	return proto.Unmarshal(b, index)
-}
-
-// checkIndex checks the rules that Encode guarantees.
-func checkIndex(h Header, index *framev1.FrameIndex) error {
+	if err := proto.Unmarshal(b, index); err != nil {
+		return err
+	}
 	id := Identity{ClusterID: index.ClusterId, BrokerID: index.BrokerId, Incarnation: index.Incarnation}
 	if err := id.Validate(); err != nil {
 		return err

@@ -2,7 +2,6 @@ package frame
 
 import (
 	"bytes"
-	"errors"
 	"math"
 	"runtime"
 	"testing"
@@ -17,16 +16,10 @@ import (
 )
 
 func TestDecodeDetectsEveryFlip(t *testing.T) {
-	b := sampleFrame(t).Bytes
-	for i := range b {
-		for bit := range 8 {
-			b[i] ^= 1 << bit
-			_, err := Decode(b)
-			if c, ok := errors.AsType[*CorruptError](err); !ok || !errors.Is(err, backends.ErrChecksum) || c.Truncated {
-				t.Errorf("byte %d bit %d flipped: %v, want a *CorruptError", i, bit, err)
-			}
-			b[i] ^= 1 << bit
-		}
+	for i, b := range bitFlips(sampleFrame(t).Bytes) {
+		_, err := Decode(b)
+		require.False(t, requireCorrupt(t, err).Truncated, "byte %d", i)
+		require.ErrorIs(t, err, backends.ErrChecksum)
 	}
 }
 
@@ -34,45 +27,34 @@ func TestDecodeDetectsEveryLength(t *testing.T) {
 	b := sampleFrame(t).Bytes
 	for n := range b {
 		_, err := Decode(b[:n])
-		if c, ok := errors.AsType[*CorruptError](err); !ok || !c.Truncated || c.Offset != int64(n) {
-			t.Errorf("%d of %d bytes: %v, want a *CorruptError that is Truncated at %d", n, len(b), err, n)
-		}
+		require.True(t, requireCorrupt(t, err).Truncated, err)
+		require.EqualValues(t, n, requireCorrupt(t, err).Offset)
 	}
 	_, err := Decode(append(b, 0))
-	if c, ok := errors.AsType[*CorruptError](err); !ok || c.Truncated || c.Offset != int64(len(b)) {
-		t.Errorf("a byte too many: %v, want a *CorruptError at %d", err, len(b))
-	}
+	require.False(t, requireCorrupt(t, err).Truncated)
+	require.EqualValues(t, len(b), requireCorrupt(t, err).Offset)
 }
 
 func TestDecodeIndexNeedsNoData(t *testing.T) {
 	want := sampleFrame(t)
 	f, err := DecodeIndex(want.Bytes[:want.Header.IndexEnd()])
 	require.NoError(t, err)
-	if f.CRC32C != want.CRC32C || f.Size() != want.Size() || !proto.Equal(f.Index, want.Index) || f.Bytes != nil {
-		t.Errorf("DecodeIndex = %+v, want %+v without bytes", f, want)
-	}
+	requireSame(t, withoutBytes(want), f)
 }
 
 // Relayed entries are the smallest valid ones.
 func TestDecodeRelayed(t *testing.T) {
-	want, err := Encode(sampleIdentity, []Section{
-		section(&framev1.Entry{TopicId: bytes.Repeat([]byte{1}, 16), Relayed: true}, []byte("batches")),
-	})
-	require.NoError(t, err)
-	got, err := Decode(want.Bytes)
-	require.NoError(t, err)
-	if !proto.Equal(got.Index, want.Index) {
-		t.Errorf("Decode = %v, want %v", got.Index, want.Index)
-	}
+	want := encode(t, relayedSection([]byte("batches")))
+	requireSame(t, want, decode(t, want.Bytes))
 }
 
 func TestDecodeNewerVersion(t *testing.T) {
 	for _, i := range []int{4, 5, 6, 7, 24, 25, 26, 27} { // version, flags, reserved
 		b := sampleFrame(t).Bytes
 		b[i]++
-		if _, err := Decode(resealHeader(b)); !errors.Is(err, ErrVersion) || errors.Is(err, backends.ErrChecksum) {
-			t.Errorf("byte %d changed: %v, want ErrVersion alone", i, err)
-		}
+		_, err := Decode(resealHeader(b))
+		require.ErrorIs(t, err, ErrVersion, "byte %d", i)
+		require.NotErrorIs(t, err, backends.ErrChecksum, "byte %d", i)
 	}
 }
 
@@ -85,11 +67,7 @@ func TestDecodeIgnoresUnknownFields(t *testing.T) {
 	assignPositions(f.Index, HeaderSize+int64(proto.Size(f.Index)))
 	index, err := proto.Marshal(f.Index)
 	require.NoError(t, err)
-	decoded, err := Decode(seal(index, f.Bytes[f.Header.IndexEnd():]))
-	require.NoError(t, err)
-	if string(decoded.Entry(1)) != "some records" {
-		t.Errorf("entry 1 is %q", decoded.Entry(1))
-	}
+	require.Equal(t, "some records", string(decode(t, seal(index, f.Bytes[f.Header.IndexEnd():])).Entry(1)))
 }
 
 // These frames have correct checksums.
@@ -108,20 +86,15 @@ func TestDecodeRejectsInvalidIndex(t *testing.T) {
 	} {
 		f := sampleFrame(t)
 		change(f.Index)
-		index, err := proto.Marshal(f.Index)
-		require.NoError(t, err)
 		// If the index became longer or shorter, the positions are off by the difference.
-		shift := uint32(len(index)) - f.Header.IndexLength
+		shift := uint32(proto.Size(f.Index)) - f.Header.IndexLength
 		for _, e := range f.Index.Entries {
 			e.Position += shift
 		}
-		if index, err = proto.Marshal(f.Index); err != nil {
-			t.Fatal(err)
-		}
+		index, err := proto.Marshal(f.Index)
+		require.NoError(t, err)
 		_, err = Decode(seal(index, f.Bytes[f.Header.IndexEnd():]))
-		if _, ok := errors.AsType[*CorruptError](err); !ok {
-			t.Errorf("%s: %v, want a *CorruptError", name, err)
-		}
+		require.ErrorAs(t, err, new(*CorruptError), name)
 	}
 }
 
@@ -131,23 +104,18 @@ func TestDecodeHeaderBoundsItsLengths(t *testing.T) {
 		{IndexLength: 100, DataLength: MaxSize - 100 - HeaderSize + 1},
 		{IndexLength: math.MaxUint32, DataLength: math.MaxUint64},
 	} {
-		if _, err := DecodeHeader(h.append(nil)); err == nil {
-			t.Errorf("DecodeHeader accepts %+v", h)
-		}
+		_, err := DecodeHeader(h.append(nil))
+		require.Error(t, err, h)
 	}
 	largest := Header{IndexLength: MaxIndex, DataLength: MaxSize - MaxIndex - HeaderSize}
-	if h, err := DecodeHeader(largest.append(nil)); h != largest || err != nil || h.Size() != MaxSize {
-		t.Errorf("DecodeHeader = %+v, %v, want %+v", h, err, largest)
-	}
+	h, err := DecodeHeader(largest.append(nil))
+	require.NoError(t, err)
+	require.Equal(t, largest, h)
+	require.EqualValues(t, MaxSize, h.Size())
 }
 
 func TestDecodeBoundsAllocations(t *testing.T) {
-	repeat := func(b []byte) (all []byte) {
-		for len(all) < sim.Size(512<<10, 4<<20) {
-			all = append(all, b...)
-		}
-		return all
-	}
+	repeat := func(b []byte) []byte { return bytes.Repeat(b, sim.Size(512<<10, 4<<20)/len(b)+1) }
 	entry := func(lineage []byte) []byte {
 		e := append(make([]byte, 0, 64+len(lineage)), lineage...)
 		for _, field := range []protowire.Number{1, 4} {
@@ -177,27 +145,16 @@ func TestDecodeBoundsAllocations(t *testing.T) {
 		runtime.ReadMemStats(&before)
 		_, err := Decode(b)
 		runtime.ReadMemStats(&after)
-		if err == nil {
-			t.Errorf("%s: no error", name)
-		}
-		times := float64(after.TotalAlloc-before.TotalAlloc) / float64(len(b))
-		t.Logf("%s: %d bytes, allocates %.1f times as many: %v", name, len(b), times, err)
-		if times > 20 {
-			t.Errorf("%s: allocates %.1f times the frame's size, want at most 20", name, times)
-		}
+		require.Error(t, err, name)
+		require.LessOrEqual(t, after.TotalAlloc-before.TotalAlloc, uint64(20*len(b)), name)
 	}
 }
 
 func BenchmarkDecode(b *testing.B) {
-	f, err := Encode(sampleIdentity, frame4MiB())
-	if err != nil {
-		b.Fatal(err)
-	}
+	f := encode(b, frame4MiB()...)
 	b.SetBytes(f.Size())
 	b.ReportAllocs()
 	for b.Loop() {
-		if _, err := Decode(f.Bytes); err != nil {
-			b.Fatal(err)
-		}
+		decode(b, f.Bytes)
 	}
 }

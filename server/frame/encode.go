@@ -2,6 +2,7 @@ package frame
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"math"
 
@@ -66,7 +67,7 @@ func Encode(id Identity, sections []Section) (*Frame, error) {
 
 // encodeHead returns a frame without its Bytes, and its encoded header and index.
 func encodeHead(id Identity, sections []Section) (*Frame, []byte, error) {
-	if err := check(id, sections); err != nil {
+	if err := cmp.Or(id.Validate(), ValidateSections(sections)); err != nil {
 		return nil, nil, fmt.Errorf("encode frame: %w", err)
 	}
 	index := newIndex(id, sections)
@@ -99,10 +100,8 @@ func parts(head []byte, sections []Section) [][]byte {
 	return all
 }
 
-func check(id Identity, sections []Section) error {
-	if err := id.Validate(); err != nil {
-		return err
-	}
+// ValidateSections returns an *InvalidError if there is no section, or an entry or the length of its chunks is invalid.
+func ValidateSections(sections []Section) error {
 	if len(sections) == 0 {
 		return invalid("number of sections", "%d", 0, "1 or more")
 	}

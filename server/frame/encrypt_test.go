@@ -25,10 +25,8 @@ func encrypt(t testing.TB) ([]byte, *Key) {
 		relayedSection(secretBatch), relayedSection(slices.Repeat(secretBatch, 2)),
 	})
 	require.NoError(t, err)
-	decoded, err := Decode(f.Bytes)
-	require.NoError(t, err)
 	require.Equal(t, backends.Checksum(f.Bytes), f.CRC32C)
-	require.True(t, decoded.Index.Entries[1].Encrypted)
+	require.True(t, decode(t, f.Bytes).Index.Entries[1].Encrypted)
 	require.False(t, bytes.Contains(f.Bytes, []byte("secret")) || bytes.Contains(f.Bytes, key[:]))
 	return f.Bytes[f.Header.IndexEnd():], &key
 }
@@ -65,9 +63,7 @@ func TestDecryptRejectsChanges(t *testing.T) {
 		other, slices.Concat(data[stored:], data[:stored]), data[:2*stored], data[:len(data)-1],
 		slices.Concat(data, data[:stored]), nil,
 	}
-	for i := range data {
-		changed := bytes.Clone(data)
-		changed[i] ^= 1
+	for _, changed := range bitFlips(data) {
 		changes = append(changes, changed)
 	}
 	for i, changed := range changes {
@@ -112,9 +108,7 @@ func TestInvalidEncryptedSections(t *testing.T) {
 	data, _ := encrypt(t)
 	truncated := relayedSection(data[:len(data)-1])
 	truncated.Entry.Encrypted = true
-	f, err := Encode(sampleIdentity, []Section{truncated})
-	require.NoError(t, err)
-	_, err = Decode(f.Bytes)
+	_, err = Decode(encode(t, truncated).Bytes)
 	require.ErrorIs(t, err, backends.ErrChecksum)
 	require.ErrorContains(t, err, "invalid length")
 }

@@ -1,10 +1,11 @@
 package frame
 
 import (
-	"errors"
 	"math"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 )
@@ -55,14 +56,9 @@ func TestValidateNamesTheField(t *testing.T) {
 	} {
 		e := sampleSections()[0].Entry
 		c.wrong(e)
-		err := Validate(e)
-		if invalid, ok := errors.AsType[*InvalidError](err); !ok || invalid.Field != c.field {
-			t.Errorf("Validate = %v, want an *InvalidError for %s", err, c.field)
-		}
+		requireInvalid(t, Validate(e), c.field)
 	}
-	if err := Validate(nil); err == nil {
-		t.Error("Validate(nil) succeeded, want an error")
-	}
+	require.Error(t, Validate(nil))
 }
 
 func TestValidateAcceptsEdgeCases(t *testing.T) {
@@ -89,8 +85,6 @@ func TestValidateAcceptsEdgeCases(t *testing.T) {
 	} {
 		e := sampleSections()[0].Entry
 		change(e)
-		if err := Validate(e); err != nil {
-			t.Errorf("%s: %v", name, err)
-		}
+		require.NoError(t, Validate(e), name)
 	}
 }

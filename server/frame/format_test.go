@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
@@ -17,9 +18,7 @@ const formatDoc = "../../docs/reference/format.md"
 func TestFormatExampleIsFresh(t *testing.T) {
 	const marker = "<!-- Made by go test ./server/frame -update -->\n"
 	prose, _, ok := strings.Cut(string(read(t, formatDoc)), marker)
-	if !ok {
-		t.Fatalf("%s has no line %q", formatDoc, marker)
-	}
+	require.True(t, ok, "%s has no line %q", formatDoc, marker)
 	checkGolden(t, formatDoc, []byte(prose+marker+example(t)))
 }
 
@@ -108,9 +107,7 @@ func (d *dump) message(b []byte, desc protoreflect.MessageDescriptor, path strin
 			d.message(value, field.Message(), name+".")
 		case field.Kind() == protoreflect.StringKind:
 			d.field(b[:n], "%s: %q", name, value)
-		case kind == protowire.BytesType:
-			d.field(b[:n], "%s", name)
-		case field.Name() == "crc32c":
+		case kind == protowire.BytesType || field.Name() == "crc32c":
 			d.field(b[:n], "%s", name)
 		case kind == protowire.Fixed32Type:
 			v, _ := protowire.ConsumeFixed32(b[tag:])

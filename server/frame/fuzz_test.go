@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/walbridge/walbridge/backends"
 )
@@ -30,22 +29,16 @@ func decodeAnything(t *testing.T, b []byte) {
 		checkDecodeError(t, err)
 		return
 	}
-	if crc := backends.Checksum(b); decoded.CRC32C != crc || decoded.Size() != int64(len(b)) {
-		t.Fatalf("%d bytes, crc32c %08x, want %d, %08x", decoded.Size(), decoded.CRC32C, len(b), crc)
-	}
+	require.Equal(t, backends.Checksum(b), decoded.CRC32C)
+	require.EqualValues(t, len(b), decoded.Size())
 	var sections []Section
 	for i, e := range decoded.Index.Entries {
 		sections = append(sections, Section{Entry: e, Chunks: [][]byte{decoded.Entry(i)}})
 	}
 	x := decoded.Index
 	encoded, err := Encode(Identity{ClusterID: x.ClusterId, BrokerID: x.BrokerId, Incarnation: x.Incarnation}, sections)
-	if err != nil {
-		t.Fatalf("Encode rejects a decoded frame: %v", err)
-	}
-	again, err := Decode(encoded.Bytes)
-	if err != nil || !proto.Equal(again.Index, encoded.Index) {
-		t.Fatalf("Decode(Encode(%v)) = %v, %v", encoded.Index, again, err)
-	}
+	require.NoError(t, err)
+	requireSame(t, encoded, decode(t, encoded.Bytes))
 }
 
 func FuzzScan(f *testing.F) {
@@ -54,47 +47,36 @@ func FuzzScan(f *testing.F) {
 		indexes, indexErr := collect(b, IndexOnly)
 		end := int64(0)
 		for i, s := range indexes {
-			if s.Position != end {
-				t.Fatalf("frame %d is at %d, but the one before ends at %d", i, s.Position, end)
-			}
+			require.Equal(t, end, s.Position)
 			end += s.Size()
-			if i < len(whole) && (s.CRC32C != whole[i].CRC32C || backends.Checksum(whole[i].Bytes) != s.CRC32C) {
-				t.Fatalf("frame %d: crc32c %08x and %08x of the same frame", i, s.CRC32C, whole[i].CRC32C)
+			if i < len(whole) {
+				require.Equal(t, s.CRC32C, whole[i].CRC32C)
+				require.Equal(t, s.CRC32C, backends.Checksum(whole[i].Bytes))
 			}
 		}
-		if len(whole) > len(indexes) || wholeErr == nil && indexErr != nil {
-			t.Fatalf("%d frames, %v; %d indexes, %v", len(whole), wholeErr, len(indexes), indexErr)
-		}
+		require.LessOrEqual(t, len(whole), len(indexes))
+		require.False(t, wholeErr == nil && indexErr != nil, indexErr)
 		for _, err := range []error{wholeErr, indexErr} {
 			if err != nil {
 				checkDecodeError(t, err)
 			}
 		}
-		if indexErr == nil && end != int64(len(b)) {
-			t.Fatalf("frames end at %d of %d without an error", end, len(b))
-		}
+		require.True(t, indexErr != nil || end == int64(len(b)), "frames end at %d of %d without an error", end, len(b))
 	})
 }
 
 func checkDecodeError(t *testing.T, err error) {
-	_, ok := errors.AsType[*CorruptError](err)
-	if !ok && !errors.Is(err, ErrVersion) {
-		t.Fatalf("neither a *CorruptError nor ErrVersion: %v", err)
+	if !errors.Is(err, ErrVersion) {
+		requireCorrupt(t, err)
 	}
-	if len(err.Error()) > 2000 {
-		t.Fatalf("an error of %d bytes: %.200s", len(err.Error()), err)
-	}
+	require.LessOrEqual(t, len(err.Error()), 2000)
 }
 
 func FuzzParseExtent(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		parse := func(b []byte) {
-			e, err := ParseExtent(b)
-			if err != nil {
-				return
-			}
-			if again, err := e.AppendBinary(nil); string(again) != string(b) || err != nil {
-				t.Fatalf("%x parsed as %v, which encodes as %x, error %v", b, e, again, err)
+			if e, err := ParseExtent(b); err == nil {
+				require.Equal(t, b, marshal(t, e))
 			}
 		}
 		parse(b)
@@ -106,14 +88,10 @@ func FuzzParseExtent(f *testing.F) {
 
 func FuzzParseName(f *testing.F) {
 	f.Fuzz(func(t *testing.T, name string) {
-		cluster, id, err := ParseName(name)
-		if err != nil {
-			return
+		if cluster, id, err := ParseName(name); err == nil {
+			require.Equal(t, name, id.Name(cluster))
+			require.NoError(t, backends.CheckName(name))
 		}
-		if again := id.Name(cluster); again != name {
-			t.Fatalf("%q parsed as %v, which formats as %q", name, id, again)
-		}
-		require.NoError(t, backends.CheckName(name))
 	})
 }
 

@@ -1,7 +1,6 @@
 package frame
 
 import (
-	"errors"
 	"math"
 	"strings"
 	"testing"
@@ -15,27 +14,27 @@ import (
 
 const sampleName = "5L6g3nShT-eMCtK--X86sw/1/0000000007/20261130T1407/01M8PCG6H3E9J2M6N0PR4TVWXY"
 
+// requireName checks that name parses to the cluster and the id.
+func requireName(t *testing.T, name, cluster string, id ObjectID) {
+	t.Helper()
+	gotCluster, gotID, err := ParseName(name)
+	require.NoError(t, err)
+	require.Equal(t, cluster, gotCluster)
+	require.Equal(t, id, gotID)
+}
+
 func TestName(t *testing.T) {
-	if got := sampleObject.Name(sampleIdentity.ClusterID); got != sampleName {
-		t.Errorf("Name = %q, want %q", got, sampleName)
-	}
-	cluster, id, err := ParseName(sampleName)
-	if cluster != sampleIdentity.ClusterID || id != sampleObject || err != nil {
-		t.Errorf("ParseName = %q, %v, %v", cluster, id, err)
-	}
+	require.Equal(t, sampleName, sampleObject.Name(sampleIdentity.ClusterID))
+	requireName(t, sampleName, sampleIdentity.ClusterID, sampleObject)
 }
 
 func TestNamesAtTheLimits(t *testing.T) {
 	last := ObjectID{Broker: math.MaxInt32, Incarnation: math.MaxUint32}
 	require.NoError(t, last.ULID.SetTime(maxTime-1))
 	for _, id := range []ObjectID{{}, last} {
-		name := id.Name(strings.Repeat("c", maxCluster))
-		if err := backends.CheckName(name); err != nil {
-			t.Error(err)
-		}
-		if _, got, err := ParseName(name); got != id || err != nil {
-			t.Errorf("ParseName(%q) = %v, %v, want %v", name, got, err, id)
-		}
+		cluster := strings.Repeat("c", maxCluster)
+		require.NoError(t, backends.CheckName(id.Name(cluster)))
+		requireName(t, id.Name(cluster), cluster, id)
 	}
 }
 
@@ -48,9 +47,7 @@ func TestDirsArePrefixesOfName(t *testing.T) {
 		WindowDir(cluster, 1, 7, minute),
 		WindowDir(cluster, 1, 7, elsewhere),
 	} {
-		if !strings.HasPrefix(sampleName, dir+"/") {
-			t.Errorf("%q is not a directory of %q", dir, sampleName)
-		}
+		require.True(t, strings.HasPrefix(sampleName, dir+"/"), dir)
 	}
 }
 
@@ -76,16 +73,13 @@ func TestParseNameIsStrict(t *testing.T) {
 		"c/1/0000000007/20261130T1407/01M8PCG6H3E9J2M6N0PR4TVWXU", // no letter U in a ULID
 		"c/1/0000000007/108890802T0531/7ZZZZZZZZZZZZZZZZZZZZZZZZZ",
 	} {
-		if cluster, id, err := ParseName(name); err == nil {
-			t.Errorf("ParseName(%q) = %q, %v, want an error", name, cluster, id)
-		}
+		_, _, err := ParseName(name)
+		require.Error(t, err, name)
 	}
 }
 
 func TestCheckCluster(t *testing.T) {
 	for _, cluster := range []string{"", "a/b", "..", "a b", strings.Repeat("c", maxCluster+1)} {
-		if _, ok := errors.AsType[*InvalidError](CheckCluster(cluster)); !ok {
-			t.Errorf("CheckCluster(%q) did not return an *InvalidError", cluster)
-		}
+		requireInvalid(t, CheckCluster(cluster), "cluster id")
 	}
 }

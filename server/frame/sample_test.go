@@ -3,19 +3,17 @@ package frame
 import (
 	"bytes"
 	"encoding/binary"
+	"iter"
 	"math/rand/v2"
-	"os"
 	"strconv"
 	"testing"
-	"time"
 
-	"github.com/google/go-cmp/cmp"
 	"github.com/oklog/ulid/v2"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/testing/protocmp"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/integration/harness/sim"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 )
 
@@ -65,11 +63,31 @@ func section(e *framev1.Entry, chunks ...[]byte) Section {
 	return Section{Entry: e, Chunks: chunks}
 }
 
-func sampleFrame(t testing.TB) *Frame {
-	t.Helper()
-	f, err := Encode(sampleIdentity, sampleSections())
+func sampleFrame(t testing.TB) *Frame { return encode(t, sampleSections()...) }
+
+func encode(t testing.TB, sections ...Section) *Frame {
+	f, err := Encode(sampleIdentity, sections)
 	require.NoError(t, err)
 	return f
+}
+
+func decode(t testing.TB, b []byte) *Frame {
+	f, err := Decode(b)
+	require.NoError(t, err)
+	return f
+}
+
+// bitFlips yields a copy of b for each bit, with that bit flipped, and the position of its byte.
+func bitFlips(b []byte) iter.Seq2[int, []byte] {
+	return func(yield func(int, []byte) bool) {
+		for bit := range 8 * len(b) {
+			changed := bytes.Clone(b)
+			changed[bit/8] ^= 1 << (bit % 8)
+			if !yield(bit/8, changed) {
+				return
+			}
+		}
+	}
 }
 
 // seal adds a valid header to an arbitrary index and data.
@@ -99,19 +117,7 @@ func object(b []byte) ReadFunc {
 	}
 }
 
-// random returns a random source. If the test fails, it prints the seed, which WALBRIDGE_SEED can set.
-func random(t *testing.T) *rand.Rand {
-	t.Helper()
-	seed := uint64(time.Now().UnixNano())
-	if s := os.Getenv("WALBRIDGE_SEED"); s != "" {
-		var err error
-		if seed, err = strconv.ParseUint(s, 10, 64); err != nil {
-			t.Fatalf("WALBRIDGE_SEED: %v", err)
-		}
-	}
-	t.Logf("WALBRIDGE_SEED=%d", seed)
-	return rand.New(rand.NewPCG(seed, 0))
-}
+func random(t *testing.T) *rand.Rand { return rand.New(rand.NewPCG(sim.Seed(t), 0)) }
 
 func randomBytes(rnd *rand.Rand, n int) []byte {
 	b := make([]byte, n)
@@ -152,16 +158,26 @@ func randomSection(rnd *rand.Rand, maxLength int) Section {
 	return section(e, append(chunks, data)...)
 }
 
-func joined(s Section) []byte { return bytes.Join(s.Chunks, nil) }
+// withoutBytes returns f as DecodeIndex would.
+func withoutBytes(f *Frame) *Frame { return &Frame{Header: f.Header, Index: f.Index, CRC32C: f.CRC32C} }
 
-// checkSame compares two frames.
-func checkSame(t *testing.T, got, want *Frame) {
+func requireSame(t *testing.T, want, got *Frame) {
 	t.Helper()
-	if got.Header != want.Header || got.CRC32C != want.CRC32C || !bytes.Equal(got.Bytes, want.Bytes) {
-		t.Fatalf("%+v crc32c %08x %x, want %+v crc32c %08x %x",
-			got.Header, got.CRC32C, got.Bytes, want.Header, want.CRC32C, want.Bytes)
-	}
-	if !proto.Equal(got.Index, want.Index) {
-		t.Fatalf("index, want -, got +:\n%s", cmp.Diff(want.Index, got.Index, protocmp.Transform()))
-	}
+	require.Equal(t, want.Header, got.Header)
+	require.Equal(t, want.CRC32C, got.CRC32C)
+	require.Equal(t, want.Bytes, got.Bytes)
+	require.True(t, proto.Equal(want.Index, got.Index), "index is %v, want %v", got.Index, want.Index)
+}
+
+func requireCorrupt(t *testing.T, err error) (c *CorruptError) {
+	t.Helper()
+	require.ErrorAs(t, err, &c)
+	return c
+}
+
+func requireInvalid(t *testing.T, err error, field string) {
+	t.Helper()
+	var invalid *InvalidError
+	require.ErrorAs(t, err, &invalid, field)
+	require.Equal(t, field, invalid.Field)
 }

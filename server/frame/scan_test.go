@@ -1,23 +1,17 @@
 package frame
 
 import (
-	"bytes"
-	"errors"
 	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/walbridge/walbridge/backends"
 )
 
 // twoFrames returns an object and its frames.
 func twoFrames(t testing.TB) ([]byte, []Scanned) {
-	t.Helper()
-	first := sampleFrame(t)
-	second, err := Encode(sampleIdentity, sampleSections()[1:])
-	require.NoError(t, err)
+	first, second := sampleFrame(t), encode(t, sampleSections()[1])
 	return slices.Concat(first.Bytes, second.Bytes), []Scanned{{0, first}, {first.Size(), second}}
 }
 
@@ -35,17 +29,13 @@ func collect(b []byte, depth Depth) ([]Scanned, error) {
 // checkFrames compares the frames that were found with those that were written.
 func checkFrames(t *testing.T, got, want []Scanned, depth Depth) {
 	t.Helper()
-	if len(got) != len(want) {
-		t.Fatalf("%d frames, want %d", len(got), len(want))
-	}
-	for i, g := range got {
-		w := want[i]
-		if g.Position != w.Position || g.Header != w.Header || g.CRC32C != w.CRC32C || !proto.Equal(g.Index, w.Index) {
-			t.Errorf("frame %d: %+v, want %+v", i, g, w)
+	require.Len(t, got, len(want))
+	for i, w := range want {
+		if depth == IndexOnly {
+			w.Frame = withoutBytes(w.Frame)
 		}
-		if depth == Whole && !bytes.Equal(g.Bytes, w.Bytes) || depth == IndexOnly && g.Bytes != nil {
-			t.Errorf("frame %d, depth %d: bytes %x", i, depth, g.Bytes)
-		}
+		require.Equal(t, w.Position, got[i].Position)
+		requireSame(t, w.Frame, got[i].Frame)
 	}
 }
 
@@ -62,18 +52,17 @@ func TestScan(t *testing.T) {
 		checkFrames(t, got, want, depth)
 		for _, s := range got {
 			e := s.Extent(sampleObject, s.Position)
-			if crc := backends.Checksum(b[e.Position:][:e.Length]); e.CRC32C != crc || e.Object != sampleObject {
-				t.Errorf("extent %v, want crc32c %08x", e, crc)
-			}
+			require.Equal(t, backends.Checksum(b[e.Position:][:e.Length]), e.CRC32C)
+			require.Equal(t, sampleObject, e.Object)
 		}
 	})
 }
 
 func TestScanEmptyObject(t *testing.T) {
 	eachDepth(t, func(t *testing.T, depth Depth) {
-		if got, err := collect(nil, depth); len(got) != 0 || err != nil {
-			t.Errorf("%d frames, %v, want neither", len(got), err)
-		}
+		got, err := collect(nil, depth)
+		require.NoError(t, err)
+		require.Empty(t, got)
 	})
 }
 
@@ -81,24 +70,18 @@ func TestScanEmptyObject(t *testing.T) {
 func TestScanDetectsEveryTruncation(t *testing.T) {
 	eachDepth(t, func(t *testing.T, depth Depth) {
 		b, want := twoFrames(t)
-		boundaries := []int64{0, want[1].Position}
-		for n := range b {
+		for n := range int64(len(b)) {
 			got, err := collect(b[:n], depth)
-			whole := 0
-			if int64(n) >= want[1].Position {
-				whole = 1
-			}
+			whole := min(n/want[1].Position, 1)
 			checkFrames(t, got, want[:whole], depth)
-			if slices.Contains(boundaries, int64(n)) {
-				if err != nil {
-					t.Errorf("Scan of %d bytes (%d complete frames): unexpected error %v", n, whole, err)
-				}
+			if n == want[whole].Position {
+				require.NoError(t, err, "%d bytes", n)
 				continue
 			}
-			c, ok := errors.AsType[*CorruptError](err)
-			if !ok || !c.Truncated || c.Object != sampleName || c.Offset < want[whole].Position || c.Offset > int64(n) {
-				t.Errorf("%d of %d bytes: %v, want a *CorruptError that is Truncated", n, len(b), err)
-			}
+			c := requireCorrupt(t, err)
+			require.True(t, c.Truncated, err)
+			require.Equal(t, sampleName, c.Object)
+			require.IsNonDecreasing(t, []int64{want[whole].Position, c.Offset, n})
 		}
 	})
 }
@@ -107,30 +90,19 @@ func TestScanDetectsEveryTruncation(t *testing.T) {
 func TestScanDetectsEveryFlip(t *testing.T) {
 	eachDepth(t, func(t *testing.T, depth Depth) {
 		b, want := twoFrames(t)
-		for i := range b {
-			damaged := 0
-			if int64(i) >= want[1].Position {
-				damaged = 1
-			}
+		for i, changed := range bitFlips(b) {
+			damaged := min(int64(i)/want[1].Position, 1)
 			f := want[damaged]
-			inData := int64(i)-f.Position >= f.Header.IndexEnd()
-			for bit := range 8 {
-				changed := bytes.Clone(b)
-				changed[i] ^= 1 << bit
-				got, err := collect(changed, depth)
-				if depth == IndexOnly && inData {
-					if err != nil {
-						t.Errorf("byte %d bit %d: %v", i, bit, err)
-					}
-					checkFrames(t, got, want, depth)
-					continue
-				}
-				c, ok := errors.AsType[*CorruptError](err)
-				if !ok || c.Object != sampleName || c.Offset < f.Position || c.Offset > int64(i) {
-					t.Errorf("byte %d bit %d: %v, want a *CorruptError at or before it", i, bit, err)
-				}
-				checkFrames(t, got, want[:damaged], depth)
+			got, err := collect(changed, depth)
+			if inData := int64(i)-f.Position >= f.Header.IndexEnd(); depth == IndexOnly && inData {
+				require.NoError(t, err, "byte %d", i)
+				checkFrames(t, got, want, depth)
+				continue
 			}
+			c := requireCorrupt(t, err)
+			require.Equal(t, sampleName, c.Object)
+			require.IsNonDecreasing(t, []int64{f.Position, c.Offset, int64(i)})
+			checkFrames(t, got, want[:damaged], depth)
 		}
 	})
 }
@@ -141,9 +113,7 @@ func TestScanZeroFilledTail(t *testing.T) {
 		b, want := twoFrames(t)
 		got, err := collect(append(b, make([]byte, 4096)...), depth)
 		checkFrames(t, got, want, depth)
-		if c, ok := errors.AsType[*CorruptError](err); !ok || c.Offset != int64(len(b)) {
-			t.Errorf("%v, want a *CorruptError at %d", err, len(b))
-		}
+		require.EqualValues(t, len(b), requireCorrupt(t, err).Offset)
 	})
 }
 
@@ -155,9 +125,7 @@ func TestScanNewerVersion(t *testing.T) {
 		resealHeader(next)
 		got, err := collect(b, depth)
 		checkFrames(t, got, want[:1], depth)
-		if !errors.Is(err, ErrVersion) {
-			t.Errorf("%v, want ErrVersion", err)
-		}
+		require.ErrorIs(t, err, ErrVersion)
 	})
 }
 
@@ -178,17 +146,13 @@ func TestScanReturnsReadErrors(t *testing.T) {
 				last = err
 			}
 			if calls < failing {
-				if want := 2*3 + 2; calls != want || last != nil {
-					t.Errorf("%d reads, %v, want %d", calls, last, want)
-				}
+				require.NoError(t, last)
+				require.Equal(t, 2*3+2, calls)
 				return
 			}
-			if !errors.Is(last, backends.ErrThrottled) || errors.Is(last, backends.ErrChecksum) {
-				t.Errorf("read %d fails: %v", failing, last)
-			}
-			if calls != failing {
-				t.Errorf("read %d failed, but Scan made %d reads", failing, calls)
-			}
+			require.ErrorIs(t, last, backends.ErrThrottled)
+			require.NotErrorIs(t, last, backends.ErrChecksum)
+			require.Equal(t, failing, calls)
 		}
 	})
 }
@@ -203,23 +167,17 @@ func TestScanStopsOnBreak(t *testing.T) {
 	for range Scan(sampleName, read, Whole) {
 		break
 	}
-	if calls != 3 {
-		t.Errorf("%d reads for one frame, want 3", calls)
-	}
+	require.Equal(t, 3, calls, "reads for one frame")
 }
 
 // A header can claim 2 GiB in an object of 32 bytes.
 func TestScanBoundsAllocations(t *testing.T) {
 	h := Header{IndexLength: MaxIndex, DataLength: MaxSize - MaxIndex - HeaderSize}.append(nil)
 	read := func(p []byte, off int64, _ func([]byte) error) error {
-		if len(p) > HeaderSize {
-			t.Errorf("a read of %d bytes", len(p))
-		}
+		require.LessOrEqual(t, len(p), HeaderSize)
 		return object(h)(p, off, nil)
 	}
 	for _, err := range Scan(sampleName, read, Whole) {
-		if c, ok := errors.AsType[*CorruptError](err); !ok || !c.Truncated {
-			t.Errorf("%v, want a *CorruptError that is Truncated", err)
-		}
+		require.True(t, requireCorrupt(t, err).Truncated)
 	}
 }
