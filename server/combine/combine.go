@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/walbridge/walbridge/backends"
@@ -24,8 +25,12 @@ var (
 	ErrFull = errors.New("too many uploads queued")
 )
 
-// maxClosing is the maximum number of objects being closed. At the limit a writer waits, at most for CloseTimeout.
-const maxClosing = 256
+const (
+	// maxClosing is the maximum number of objects being closed. At the limit a writer waits, at most for closeTimeout.
+	maxClosing = 256
+	// closeTimeout limits the closing of an object, which happens in the background.
+	closeTimeout = 5 * time.Second
+)
 
 // Combiner packs uploads into frames and writes them. All methods are safe for concurrent use.
 type Combiner struct {
@@ -36,7 +41,9 @@ type Combiner struct {
 	closing    chan struct{}
 	background sync.WaitGroup
 	metrics    *metrics
-	totals     totals
+
+	// The counters of Stats.
+	frames, bytes, uploads, failedFrames, retries atomic.Uint64
 }
 
 // Location is the position of a section in its frame, in bytes.
@@ -87,7 +94,7 @@ func (c *Combiner) Run(ctx context.Context) {
 	}
 	writers.Wait()
 	for _, r := range c.queue.drain() {
-		c.complete(r, Result{}, ErrClosed)
+		r.complete(Result{}, ErrClosed)
 	}
 	c.background.Wait()
 }
@@ -147,22 +154,12 @@ func (c *Combiner) submit(ctx context.Context, r *request) (Result, error) {
 // check returns how many bytes the sections add to a frame. Sections that pass can be encoded, so one upload cannot
 // make a shared frame fail.
 func (c *Combiner) check(sections []frame.Section) (size int64, err error) {
-	if len(sections) == 0 {
-		return 0, errors.New("no sections")
+	if err := frame.ValidateSections(sections); err != nil {
+		return 0, err
 	}
 	var total int64
-	for i, s := range sections {
-		if err := frame.Validate(s.Entry); err != nil {
-			return 0, fmt.Errorf("section %d: %w", i, err)
-		}
-		var n int64
-		for _, chunk := range s.Chunks {
-			n += int64(len(chunk))
-		}
-		if n != int64(s.Entry.Length) {
-			return 0, fmt.Errorf("section %d: %d bytes given, the entry declares %d", i, n, s.Entry.Length)
-		}
-		total += n
+	for _, s := range sections {
+		total += int64(s.Entry.Length)
 	}
 	if total > c.opts.MaxCopyBytes {
 		return 0, fmt.Errorf("%d bytes, at most %d: %w", total, c.opts.MaxCopyBytes, backends.ErrTooLarge)
@@ -177,17 +174,12 @@ func (c *Combiner) check(sections []frame.Section) (size int64, err error) {
 	return size - c.emptyFrame, nil
 }
 
-func (c *Combiner) complete(r *request, result Result, err error) {
-	r.result, r.err = result, err
-	close(r.done)
-}
-
 // closeAsync closes o in the background.
 func (c *Combiner) closeAsync(o Object) {
 	c.closing <- struct{}{}
 	c.background.Go(func() {
 		defer func() { <-c.closing }()
-		ctx, cancel := context.WithTimeout(context.Background(), c.opts.CloseTimeout)
+		ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 		defer cancel()
 		if err := o.Writer.Close(ctx); err != nil {
 			// Harmless: the appended bytes are already durable.

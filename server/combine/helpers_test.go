@@ -1,11 +1,15 @@
 package combine_test
 
 import (
+	"bytes"
 	"context"
-	"log/slog"
+	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
@@ -14,6 +18,10 @@ import (
 	"github.com/walbridge/walbridge/server/combine"
 	"github.com/walbridge/walbridge/server/frame"
 )
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+const ms = time.Millisecond
 
 var identity = frame.Identity{ClusterID: "c", BrokerID: 1, Incarnation: 7}
 
@@ -32,67 +40,87 @@ func section(partition, n int) frame.Section {
 	}
 }
 
-func content(s frame.Section) string {
-	var b []byte
-	for _, c := range s.Chunks {
-		b = append(b, c...)
-	}
-	return string(b)
-}
+// source adapts a function to a Source without pre-warming.
+type source func(context.Context) (combine.Object, error)
 
-// opener adapts an Opener to a Source without pre-warming.
-type opener struct{ combine.Opener }
-
-func (o *opener) Get(ctx context.Context) (combine.Object, error) { return o.Open(ctx) }
+func (s source) Get(ctx context.Context) (combine.Object, error) { return s(ctx) }
 
 // fixture is a running Combiner over a store in memory with injected faults.
 type fixture struct {
 	*combine.Combiner
-	t     *testing.T
-	store *mem.Bucket
-	plan  *faulty.Plan
-	stop  func()
+	t       *testing.T
+	store   *mem.Bucket
+	plan    *faulty.Plan
+	stop    func()
+	started time.Time
+	callers sync.WaitGroup
 }
 
-// start runs a Combiner over a store; plan sets the latency of its appends. The caller need not set Identity, Objects
-// or Caps in opts.
-func start(t *testing.T, store *mem.Bucket, opts combine.Options) *fixture {
+// start runs a Combiner until the test ends. The caller need not set Identity, Objects or Caps in opts.
+func start(t *testing.T, store mem.Options, opts combine.Options) *fixture {
 	t.Helper()
-	fx := &fixture{t: t, store: store, plan: faulty.NewPlan(1)}
-	bucket := faulty.Wrap(store, fx.plan)
+	fx := &fixture{t: t, store: mem.New(store), plan: faulty.NewPlan(1), started: time.Now()}
+	bucket := faulty.Wrap(fx.store, fx.plan)
 	opts.Identity, opts.Caps = identity, bucket.Caps()
 	if opts.Objects == nil {
-		opts.Objects = &opener{combine.Opener{
-			Bucket: bucket, Identity: identity, Logger: slog.New(slog.DiscardHandler),
-		}}
+		opts.Objects = source((&combine.Opener{Bucket: bucket, Identity: identity}).Open)
 	}
 	c, err := combine.New(opts)
 	require.NoError(t, err)
-	fx.Combiner = c
-	fx.stop = run(t, c.Run)
+	fx.Combiner, fx.stop = c, run(t, c.Run)
+	t.Cleanup(fx.stop)
 	return fx
+}
+
+// withCombiner runs test in a synctest bubble.
+func withCombiner(t *testing.T, opts combine.Options, test func(*testing.T, *fixture)) {
+	synctest.Test(t, func(t *testing.T) { test(t, start(t, mem.Options{}, opts)) })
 }
 
 // run runs f until the returned function is called, which waits for f's end.
 func run(t *testing.T, f func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		f(ctx)
-	}()
+	var running sync.WaitGroup
+	running.Go(func() { f(ctx) })
 	return func() {
 		cancel()
-		<-done
+		running.Wait()
 	}
 }
 
-// upload uploads one section and checks that it can be read back.
-func (fx *fixture) upload(s frame.Section) combine.Result {
+func (fx *fixture) elapsed() time.Duration { return time.Since(fx.started) }
+func (fx *fixture) appends() int           { return fx.plan.Count(faulty.Append) }
+
+func (fx *fixture) delayAppends(d time.Duration) {
+	fx.plan.Set(faulty.Faults{Latency: faulty.Constant(d)}, faulty.Append)
+}
+
+// try uploads a small section and returns the error.
+func (fx *fixture) try(ctx context.Context) error {
+	_, err := fx.Copy(ctx, []frame.Section{section(0, 50)}, 0)
+	return err
+}
+
+func (fx *fixture) tryFor(timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(fx.t.Context(), timeout)
+	defer cancel()
+	return fx.try(ctx)
+}
+
+// startUploads starts n uploads in fx.callers, each after the previous one has blocked.
+func (fx *fixture) startUploads(n int) {
+	for i := range n {
+		fx.callers.Go(func() { fx.upload(section(i, 50)) })
+		synctest.Wait()
+	}
+}
+
+// upload uploads the sections and checks that they can be read back.
+func (fx *fixture) upload(sections ...frame.Section) combine.Result {
 	fx.t.Helper()
-	result, err := fx.Copy(fx.t.Context(), []frame.Section{s}, 0)
+	result, err := fx.Copy(fx.t.Context(), sections, 0)
 	require.NoError(fx.t, err)
-	fx.checkStored(result, s)
+	fx.checkStored(result, sections...)
 	return result
 }
 
@@ -108,16 +136,11 @@ func checkFrame(t *testing.T, b []byte, result combine.Result, sections ...frame
 	t.Helper()
 	f, err := frame.Decode(b)
 	require.NoError(t, err)
-	if f.CRC32C != result.Extent.CRC32C || f.Index.Incarnation != identity.Incarnation {
-		t.Fatalf("extent %v of a frame with crc32c %08x by %v", result.Extent, f.CRC32C, f.Index)
-	}
-	if len(result.Entries) != len(sections) {
-		t.Fatalf("%d locations for %d sections", len(result.Entries), len(sections))
-	}
+	require.Equal(t, f.CRC32C, result.Extent.CRC32C)
+	require.Equal(t, identity.Incarnation, f.Index.Incarnation)
+	require.Len(t, result.Entries, len(sections))
 	for i, l := range result.Entries {
-		if got := string(b[l.Position : l.Position+l.Length]); got != content(sections[i]) {
-			t.Fatalf("entry %d of partition %d has the wrong content", i, sections[i].Entry.Partition)
-		}
+		require.Equal(t, bytes.Join(sections[i].Chunks, nil), b[l.Position:][:l.Length])
 	}
 }
 

@@ -5,8 +5,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
-
-	"github.com/walbridge/walbridge/server/frame"
 )
 
 type metrics struct {
@@ -44,11 +42,6 @@ func newMetrics(reg prometheus.Registerer, stats func() Stats) *metrics {
 			Name: "walbridge_combine_frames_failed_total", Help: "Frames not known to be durable, by reason.",
 		}, []string{"reason"}),
 	}
-}
-
-func (m *metrics) frame(f *frame.Frame, uploads int) {
-	m.frameBytes.Observe(float64(f.Size()))
-	m.frameUploads.Observe(float64(uploads))
 }
 
 func (m *metrics) append(took time.Duration, err error) {

@@ -1,6 +1,7 @@
 package combine
 
 import (
+	"cmp"
 	"log/slog"
 	"time"
 
@@ -40,8 +41,6 @@ type Options struct {
 	AttemptTimeout time.Duration
 	// FrameTimeout limits all attempts to write a frame, even if its uploads have more time. Default 30 seconds.
 	FrameTimeout time.Duration
-	// CloseTimeout limits the closing of an object, which happens in the background. Default 5 seconds.
-	CloseTimeout time.Duration
 
 	// Logger receives background errors. Default: none.
 	Logger *slog.Logger
@@ -60,26 +59,15 @@ type Rotation struct {
 }
 
 func (o Options) withDefaults() Options {
-	setDefault(&o.Writers, 4)
-	setDefault(&o.MaxFrameBytes, 4<<20)
-	o.MaxFrameBytes = min(o.MaxFrameBytes, o.Caps.MaxAppend)
-	setDefault(&o.MaxCopyBytes, 64<<20)
-	setDefault(&o.MaxQueued, 4096)
-	setDefault(&o.Rotation.Appends, 1)
-	o.Rotation.Appends = min(o.Rotation.Appends, o.Caps.Appends)
-	setDefault(&o.Rotation.Bytes, 64<<20)
-	setDefault(&o.Rotation.Age, time.Minute)
-	setDefault(&o.AttemptTimeout, 3*time.Second)
-	setDefault(&o.FrameTimeout, 30*time.Second)
-	setDefault(&o.CloseTimeout, 5*time.Second)
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Writers = cmp.Or(o.Writers, 4)
+	o.MaxFrameBytes = min(cmp.Or(o.MaxFrameBytes, 4<<20), o.Caps.MaxAppend)
+	o.MaxCopyBytes = cmp.Or(o.MaxCopyBytes, 64<<20)
+	o.MaxQueued = cmp.Or(o.MaxQueued, 4096)
+	o.Rotation.Appends = min(cmp.Or(o.Rotation.Appends, 1), o.Caps.Appends)
+	o.Rotation.Bytes = cmp.Or(o.Rotation.Bytes, 64<<20)
+	o.Rotation.Age = cmp.Or(o.Rotation.Age, time.Minute)
+	o.AttemptTimeout = cmp.Or(o.AttemptTimeout, 3*time.Second)
+	o.FrameTimeout = cmp.Or(o.FrameTimeout, 30*time.Second)
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	return o
-}
-
-func setDefault[V int | int64 | time.Duration](v *V, d V) {
-	if *v == 0 {
-		*v = d
-	}
 }

@@ -28,6 +28,11 @@ type request struct {
 	lastErr atomic.Pointer[error]
 }
 
+func (r *request) complete(result Result, err error) {
+	r.result, r.err = result, err
+	close(r.done)
+}
+
 // queue has the uploads that no writer has taken yet, in FIFO order.
 type queue struct {
 	frameBytes int64 // bytes of a full frame
@@ -60,7 +65,10 @@ func (q *queue) put(r *request) error {
 	q.waiting = append(q.waiting, r)
 	q.bytes += r.size
 	if first || q.bytes >= q.frameBytes {
-		q.wake()
+		select {
+		case q.changed <- struct{}{}:
+		default:
+		}
 	}
 	return nil
 }
@@ -143,11 +151,4 @@ func (q *queue) queued() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return len(q.waiting)
-}
-
-func (q *queue) wake() {
-	select {
-	case q.changed <- struct{}{}:
-	default:
-	}
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/walbridge/walbridge/backends"
 )
 
@@ -17,9 +19,7 @@ func TestAttemptTimeout(t *testing.T) {
 		150 * time.Millisecond: minAttemptTimeout, // All but 50 ms: a second attempt could not succeed in those.
 		50 * time.Millisecond:  50 * time.Millisecond,
 	} {
-		if got := attemptTimeout(left, limit); got != want {
-			t.Errorf("with %v left an attempt gets %v, want %v", left, got, want)
-		}
+		require.Equal(t, want, attemptTimeout(left, limit), "with %v left", left)
 	}
 }
 
@@ -27,11 +27,8 @@ func TestBackoffIsBounded(t *testing.T) {
 	other := errors.New("boom")
 	for n := 1; n < 2000; n++ {
 		low, high := backoff(n, other, 0), backoff(n, backends.ErrThrottled, 0.999)
-		if low < 2*time.Millisecond || high > 500*time.Millisecond || low > high {
-			t.Fatalf("after %d attempts %v to %v", n, low, high)
-		}
+		require.GreaterOrEqual(t, low, 2*time.Millisecond)
+		require.IsNonDecreasing(t, []time.Duration{low, high, 500 * time.Millisecond})
 	}
-	if first, throttled := backoff(1, other, 0.999), backoff(1, backends.ErrThrottled, 0); throttled < 10*first {
-		t.Errorf("a throttled first attempt waits %v, another one %v", throttled, first)
-	}
+	require.GreaterOrEqual(t, backoff(1, backends.ErrThrottled, 0), 10*backoff(1, other, 0.999))
 }

@@ -5,9 +5,11 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
@@ -26,7 +28,7 @@ func TestRandomSchedules(t *testing.T) {
 	n := sim.Size(50, 3000)
 	var acked, failed int
 	all := sim.Run(t, n, func(t *testing.T, seed uint64) {
-		s := newSchedule(t, seed)
+		s := &schedule{t: t, random: rand.New(rand.NewPCG(seed, 0))}
 		s.run()
 		acked += len(s.acked)
 		failed += s.failed
@@ -35,9 +37,8 @@ func TestRandomSchedules(t *testing.T) {
 		return
 	}
 	t.Logf("%d uploads acknowledged, %d failed", acked, failed)
-	if acked < 5*n || failed < n {
-		t.Errorf("%d uploads acknowledged and %d failed in %d schedules: insufficient coverage", acked, failed, n)
-	}
+	require.GreaterOrEqual(t, acked, 5*n, "insufficient coverage")
+	require.GreaterOrEqual(t, failed, n, "insufficient coverage")
 }
 
 const (
@@ -53,20 +54,17 @@ type schedule struct {
 	bucket *quorum.Bucket
 	*combine.Combiner
 
+	nextID atomic.Int64
+
 	mu     sync.Mutex
 	random *rand.Rand
 	acked  []ackedUpload
 	failed int
-	nextID int
 }
 
 type ackedUpload struct {
 	result   combine.Result
 	sections []frame.Section
-}
-
-func newSchedule(t *testing.T, seed uint64) *schedule {
-	return &schedule{t: t, random: rand.New(rand.NewPCG(seed, 0))}
 }
 
 // intN returns a random number from 0 to n-1.
@@ -139,9 +137,7 @@ func (s *schedule) start() (stop func()) {
 		stopWriters()
 		stopPool()
 		stopZones()
-		if err := s.bucket.Close(); err != nil {
-			s.t.Errorf("close of healthy zones: %v", err)
-		}
+		require.NoError(s.t, s.bucket.Close())
 	}
 }
 
@@ -150,20 +146,9 @@ func (s *schedule) injectFaults(ctx context.Context, p *faulty.Plan) {
 	ops := []faulty.Op{faulty.Create, faulty.Append, faulty.CloseWriter, faulty.Read, faulty.List, faulty.Delete}
 	for ctx.Err() == nil {
 		f := faulty.Faults{Latency: faulty.Exponential(1 + s.duration(40*ms)), StuckFor: s.duration(4 * time.Second)}
-		chance := float64(s.intN(100)) / 100
-		switch s.intN(10) {
-		case 0:
-			f.Fail = chance
-		case 1:
-			f.Torn = chance
-		case 2:
-			f.LostAck = chance
-		case 3:
-			f.Hang = chance
-		case 4:
-			f.DropResponse = chance
-		case 5:
-			f.Stuck = chance
+		chances := []*float64{&f.Fail, &f.Torn, &f.LostAck, &f.Hang, &f.DropResponse, &f.Stuck}
+		if chance, i := float64(s.intN(100))/100, s.intN(10); i < len(chances) {
+			*chances[i] = chance
 		}
 		switch s.intN(4) {
 		case 0:
@@ -185,12 +170,7 @@ func (s *schedule) injectFaults(ctx context.Context, p *faulty.Plan) {
 func (s *schedule) sections() []frame.Section {
 	var sections []frame.Section
 	for range 1 + s.intN(3) {
-		n := 1 + s.intN(1+s.intN(3000))
-		s.mu.Lock()
-		s.nextID++
-		id := s.nextID
-		s.mu.Unlock()
-		sections = append(sections, section(id, n))
+		sections = append(sections, section(int(s.nextID.Add(1)), 1+s.intN(1+s.intN(3000))))
 	}
 	return sections
 }
@@ -201,11 +181,10 @@ func (s *schedule) uploadOnce() {
 	if s.intN(5) == 0 {
 		defer time.AfterFunc(s.duration(100*ms), cancel).Stop()
 	}
-	sections, startTime := s.sections(), time.Now()
+	sections := s.sections()
 	result, err := s.Copy(ctx, sections, 0)
-	if d, _ := ctx.Deadline(); time.Now().After(d) {
-		s.t.Errorf("Copy returned %v after its deadline of %v", time.Since(d), d.Sub(startTime))
-	}
+	deadline, _ := ctx.Deadline()
+	assert.LessOrEqual(s.t, time.Now(), deadline, "Copy returned after its deadline")
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err != nil {
@@ -221,8 +200,7 @@ func (s *schedule) checkRecovery() {
 	defer cancel()
 	sections := s.sections()
 	result, err := s.Copy(ctx, sections, 0)
-	if err != nil {
-		s.t.Errorf("upload after recovery: %v", err)
+	if !assert.NoError(s.t, err, "upload after recovery") {
 		return
 	}
 	s.acked = append(s.acked, ackedUpload{result, sections})
@@ -234,11 +212,9 @@ func (s *schedule) checkRecovery() {
 			_, err := frame.Decode(b)
 			return err
 		})
-		if err != nil {
-			s.t.Error(err)
-			return
+		if assert.NoError(s.t, err) {
+			checkFrame(s.t, got, a.result, a.sections...)
 		}
-		checkFrame(s.t, got, a.result, a.sections...)
 	}
 	for _, p := range s.plans {
 		p.Recover()
@@ -258,7 +234,5 @@ func (s *schedule) checkStored(a ackedUpload) {
 		checkFrame(s.t, b, a.result, a.sections...)
 		replicas++
 	}
-	if replicas < quorumSize {
-		s.t.Errorf("acknowledged extent %v is in %d zones, want %d", a.result.Extent, replicas, quorumSize)
-	}
+	require.GreaterOrEqual(s.t, replicas, quorumSize, "replicas of the acknowledged extent %v", a.result.Extent)
 }

@@ -1,11 +1,6 @@
 package combine
 
-import (
-	"sync"
-	"time"
-
-	"github.com/walbridge/walbridge/server/frame"
-)
+import "time"
 
 // Stats is a snapshot of a Combiner, with counts since New.
 type Stats struct {
@@ -51,44 +46,14 @@ func (c *Combiner) Heartbeats() []Heartbeat {
 
 // Stats returns the current counters.
 func (c *Combiner) Stats() Stats {
-	s := c.totals.load()
-	s.Writers, s.Queued = len(c.writers), c.queue.queued()
+	s := Stats{
+		Writers: len(c.writers), Queued: c.queue.queued(), Frames: c.frames.Load(), Bytes: c.bytes.Load(),
+		Uploads: c.uploads.Load(), FailedFrames: c.failedFrames.Load(), Retries: c.retries.Load(),
+	}
 	for _, b := range c.Heartbeats() {
 		if b.State != Idle {
 			s.Busy++
 		}
 	}
 	return s
-}
-
-// totals has the counts of Stats.
-type totals struct {
-	mu    sync.Mutex
-	stats Stats
-}
-
-func (t *totals) written(f *frame.Frame, uploads int) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.stats.Frames++
-	t.stats.Bytes += uint64(f.Size())
-	t.stats.Uploads += uint64(uploads)
-}
-
-func (t *totals) failed() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.stats.FailedFrames++
-}
-
-func (t *totals) retried() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.stats.Retries++
-}
-
-func (t *totals) load() Stats {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.stats
 }

@@ -91,8 +91,11 @@ func (w *writer) write(ctx context.Context, batch []*request) {
 		return
 	}
 	span.stored(w.opts.Identity.ClusterID, extent)
-	w.metrics.frame(f, len(batch))
-	w.totals.written(f, len(batch))
+	w.metrics.frameBytes.Observe(float64(f.Size()))
+	w.metrics.frameUploads.Observe(float64(len(batch)))
+	w.frames.Add(1)
+	w.bytes.Add(uint64(f.Size()))
+	w.uploads.Add(uint64(len(batch)))
 	entries := f.Index.Entries
 	for _, r := range batch {
 		locations := make([]Location, r.entries)
@@ -100,15 +103,15 @@ func (w *writer) write(ctx context.Context, batch []*request) {
 			locations[i] = Location{Position: e.Position, Length: e.Length}
 		}
 		entries = entries[r.entries:]
-		w.complete(r, Result{Extent: extent, Entries: locations}, nil)
+		r.complete(Result{Extent: extent, Entries: locations}, nil)
 	}
 }
 
 func (w *writer) fail(batch []*request, err error) {
 	w.metrics.failures.WithLabelValues(reason(err)).Inc()
-	w.totals.failed()
+	w.failedFrames.Add(1)
 	for _, r := range batch {
-		w.complete(r, Result{}, err)
+		r.complete(Result{}, err)
 	}
 }
 
@@ -154,7 +157,7 @@ func (w *writer) store(ctx, callersCtx context.Context, f *frame.Frame, batch []
 			r.lastErr.Store(&err)
 		}
 		w.metrics.retries.WithLabelValues(reason(err)).Inc()
-		w.totals.retried()
+		w.retries.Add(1)
 		w.setState(BackingOff)
 		select {
 		case <-time.After(backoff(attempt, err, rand.Float64())):

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -35,29 +33,21 @@ func TestFailedAppendIsRetriedOnNewObject(t *testing.T) {
 		"response dropped": {DropResponse: 1},
 	} {
 		t.Run(desc, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				fx := start(t, mem.New(mem.Options{}), combine.Options{Rotation: combine.Rotation{Appends: 100}})
-				defer fx.stop()
+			withCombiner(t, combine.Options{Rotation: combine.Rotation{Appends: 100}}, func(t *testing.T, fx *fixture) {
 				fx.upload(section(0, 50)) // The writer has an object with one frame.
 				fx.plan.Set(faults, faulty.Append)
 				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 				defer cancel()
-				go func() {
-					time.Sleep(ms)
-					fx.plan.Set(faulty.Faults{}, faulty.Append)
-				}()
+				time.AfterFunc(ms, func() { fx.plan.Set(faulty.Faults{}, faulty.Append) })
 				s := section(1, 60)
 				result, err := fx.Copy(ctx, []frame.Section{s}, 0)
 				require.NoError(t, err)
 				fx.checkStored(result, s)
-				if result.Extent.Position != 0 {
-					t.Errorf("extent %v, want the start of another object", result.Extent)
-				}
-				if n := fx.Stats().Retries; n == 0 {
-					t.Error("no retry is counted")
-				}
+				require.Zero(t, result.Extent.Position, "the frame must start another object")
+				require.Positive(t, fx.Stats().Retries)
+				require.EqualValues(t, result.Extent.Length, fx.objects()[name(result)])
 				whole := map[string]bool{}
-				for object, size := range fx.objects() {
+				for object := range fx.objects() {
 					for f, err := range frame.Scan(object, func(p []byte, off int64, _ func([]byte) error) error {
 						return fx.store.ReadAt(t.Context(), object, p, off)
 					}, frame.Whole) {
@@ -69,13 +59,8 @@ func TestFailedAppendIsRetriedOnNewObject(t *testing.T) {
 							whole[string(f.Bytes)] = true
 						}
 					}
-					if object == name(result) && size != int64(result.Extent.Length) {
-						t.Errorf("object of %d bytes, the frame has %d", size, result.Extent.Length)
-					}
 				}
-				if len(whole) != 1 {
-					t.Errorf("%d different frames with the section, want identical ones", len(whole))
-				}
+				require.Len(t, whole, 1, "all frames with the section must be identical")
 			})
 		})
 	}
@@ -83,88 +68,55 @@ func TestFailedAppendIsRetriedOnNewObject(t *testing.T) {
 
 func TestPermanentErrorsAreNotRetried(t *testing.T) {
 	for _, err := range []error{backends.ErrDenied, backends.ErrTooLarge, backends.ErrName} {
-		synctest.Test(t, func(t *testing.T) {
-			fx := start(t, mem.New(mem.Options{}), combine.Options{})
-			defer fx.stop()
+		withCombiner(t, combine.Options{}, func(t *testing.T, fx *fixture) {
 			fx.plan.Set(faulty.Faults{Fail: 1, Err: err}, faulty.Append)
-			startTime := time.Now()
-			if _, got := fx.Copy(t.Context(), []frame.Section{section(0, 50)}, 0); !errors.Is(got, err) {
-				t.Errorf("got %v, want %v", got, err)
-			}
-			if n, d := fx.plan.Count(faulty.Append), time.Since(startTime); n != 1 || d != 0 {
-				t.Errorf("%v: %d appends in %v, want 1", err, n, d)
-			}
+			require.ErrorIs(t, fx.try(t.Context()), err)
+			require.Equal(t, 1, fx.appends(), err)
+			require.Zero(t, fx.elapsed(), err)
 		})
 	}
 }
 
 func TestMemoryCorruptionIsNotRetried(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		fx := start(t, mem.New(mem.Options{}), combine.Options{})
-		defer fx.stop()
+	withCombiner(t, combine.Options{}, func(t *testing.T, fx *fixture) {
 		s := section(0, 50)
 		s.Chunks[0][3] ^= 1
-		if _, err := fx.Copy(t.Context(), []frame.Section{s}, 0); !errors.Is(err, backends.ErrChecksum) {
-			t.Errorf("upload of damaged bytes: %v, want ErrChecksum", err)
-		}
-		if n := fx.plan.Count(faulty.Append); n != 1 {
-			t.Errorf("%d appends, want 1", n)
-		}
+		_, err := fx.Copy(t.Context(), []frame.Section{s}, 0)
+		require.ErrorIs(t, err, backends.ErrChecksum)
+		require.Equal(t, 1, fx.appends())
 		fx.upload(section(0, 50))
 	})
 }
 
 // However little time the caller has, a first append that hangs leaves time for a second one.
 func TestRetryFitsDeadline(t *testing.T) {
-	for _, limit := range []time.Duration{300 * ms, time.Second, 5 * time.Second, time.Minute} {
-		synctest.Test(t, func(t *testing.T) {
-			fx := start(t, mem.New(mem.Options{}), combine.Options{})
-			defer fx.stop()
+	for _, timeout := range []time.Duration{300 * ms, time.Second, 5 * time.Second, time.Minute} {
+		withCombiner(t, combine.Options{}, func(t *testing.T, fx *fixture) {
 			fx.plan.Set(faulty.Faults{Hang: 1}, faulty.Append)
 			time.AfterFunc(ms, func() { fx.plan.Set(faulty.Faults{}, faulty.Append) })
-			ctx, cancel := context.WithTimeout(t.Context(), limit)
-			defer cancel()
-			if _, err := fx.Copy(ctx, []frame.Section{section(0, 50)}, 0); err != nil {
-				t.Errorf("with %v: %v", limit, err)
-			}
+			require.NoError(t, fx.tryFor(timeout), timeout)
 		})
 	}
 }
 
 func TestTimeoutIncludesLastError(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		fx := start(t, mem.New(mem.Options{}), combine.Options{})
-		defer fx.stop()
+	withCombiner(t, combine.Options{}, func(t *testing.T, fx *fixture) {
 		boom := errors.New("boom")
 		fx.plan.Set(faulty.Faults{Fail: 1, Err: boom}, faulty.Append)
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-		defer cancel()
-		_, err := fx.Copy(ctx, []frame.Section{section(0, 50)}, 0)
-		if !errors.Is(err, context.DeadlineExceeded) || !errors.Is(err, boom) {
-			t.Errorf("got %v, want the deadline and why the last append failed", err)
-		}
-		if n := fx.plan.Count(faulty.Append); n < 15 || n > 60 {
-			t.Errorf("%d attempts in 10 seconds", n)
-		}
+		err := fx.tryFor(10 * time.Second)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.ErrorIs(t, err, boom)
+		require.IsNonDecreasing(t, []int{15, fx.appends(), 60})
 		synctest.Wait()
-		if s := fx.Stats(); s.FailedFrames != 1 || s.Frames != 0 || s.Busy != 0 {
-			t.Errorf("stats %+v", s)
-		}
+		require.Equal(t, combine.Stats{Writers: 4, FailedFrames: 1, Retries: fx.Stats().Retries}, fx.Stats())
 	})
 }
 
 func TestFrameTimeout(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		fx := start(t, mem.New(mem.Options{}), combine.Options{FrameTimeout: 20 * time.Second})
-		defer fx.stop()
+	withCombiner(t, combine.Options{FrameTimeout: 20 * time.Second}, func(t *testing.T, fx *fixture) {
 		fx.plan.Set(faulty.Faults{Hang: 1}, faulty.Append)
-		startTime := time.Now()
-		if _, err := fx.Copy(t.Context(), []frame.Section{section(0, 50)}, 0); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("got %v, want a timeout", err)
-		}
-		if d := time.Since(startTime); d < 15*time.Second || d > 20*time.Second {
-			t.Errorf("timed out after %v", d)
-		}
+		require.ErrorIs(t, fx.try(t.Context()), context.DeadlineExceeded)
+		require.WithinRange(t, time.Now(), fx.started.Add(15*time.Second), fx.started.Add(20*time.Second))
 	})
 }
 
@@ -188,128 +140,87 @@ func TestRotation(t *testing.T) {
 	} {
 		t.Run(desc, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				fx := start(t, mem.New(tc.store), combine.Options{Writers: 1, Rotation: tc.rotation})
+				fx := start(t, tc.store, combine.Options{Writers: 1, Rotation: tc.rotation})
 				frames, ends := map[string]int{}, map[string]int64{}
 				for i := range 6 {
 					x := fx.upload(section(i, size)).Extent
 					object := x.Object.Name(identity.ClusterID)
-					if x.Position != ends[object] {
-						t.Errorf("frame at %d of an object of %d bytes", x.Position, ends[object])
-					}
+					require.Equal(t, ends[object], x.Position)
 					frames[object]++
 					ends[object] += int64(x.Length)
 					time.Sleep(tc.pause)
 				}
-				if got := slices.Sorted(maps.Values(frames)); !slices.Equal(got, tc.want) {
-					t.Errorf("objects with %v frames, want %v", got, tc.want)
-				}
+				require.Equal(t, tc.want, slices.Sorted(maps.Values(frames)))
 				fx.stop()
-				if opened, closed := fx.plan.Count(faulty.Create), fx.plan.Count(faulty.CloseWriter); opened != closed {
-					t.Errorf("%d objects opened, %d closed", opened, closed)
-				}
+				require.Equal(t, fx.plan.Count(faulty.Create), fx.plan.Count(faulty.CloseWriter))
 			})
 		})
 	}
 }
 
 func TestIdleWriterRotatesByAge(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		fx := start(t, mem.New(mem.Options{}), combine.Options{
-			Writers: 3, Rotation: combine.Rotation{Appends: 100, Age: time.Second},
-		})
-		defer fx.stop()
-		fx.plan.Set(faulty.Faults{Latency: faulty.Constant(ms)}, faulty.Append)
-		var all sync.WaitGroup
-		for i := range 3 {
-			all.Go(func() { fx.upload(section(i, 50)) })
-			synctest.Wait()
-		}
-		all.Wait()
+	opts := combine.Options{Writers: 3, Rotation: combine.Rotation{Appends: 100, Age: time.Second}}
+	withCombiner(t, opts, func(t *testing.T, fx *fixture) {
+		fx.delayAppends(ms)
+		fx.startUploads(3)
+		fx.callers.Wait()
 		time.Sleep(998 * ms)
-		if n := fx.plan.Count(faulty.CloseWriter); n != 0 {
-			t.Errorf("%d objects closed early", n)
-		}
+		require.Zero(t, fx.plan.Count(faulty.CloseWriter))
 		time.Sleep(5 * ms)
-		if n := fx.plan.Count(faulty.CloseWriter); n != 3 {
-			t.Errorf("%d objects closed at their age, want 3", n)
-		}
+		require.Equal(t, 3, fx.plan.Count(faulty.CloseWriter))
 	})
 }
 
 // Uploads do not wait for closes. A close that hangs costs no time until very many do.
 func TestCloseIsInTheBackground(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		fx := start(t, mem.New(mem.Options{}), combine.Options{Writers: 1})
-		defer fx.stop()
+	withCombiner(t, combine.Options{Writers: 1}, func(t *testing.T, fx *fixture) {
 		fx.plan.Set(faulty.Faults{Hang: 1}, faulty.CloseWriter)
-		startTime := time.Now()
 		for i := range 256 {
 			fx.upload(section(i, 50))
 		}
-		if d := time.Since(startTime); d != 0 {
-			t.Errorf("uploads waited %v for objects to be closed", d)
-		}
+		require.Zero(t, fx.elapsed())
 		fx.upload(section(0, 50))
-		if d := time.Since(startTime); d != 5*time.Second {
-			t.Errorf("with 256 objects being closed an upload waited %v, want the timeout of a close", d)
-		}
+		require.Equal(t, 5*time.Second, fx.elapsed(), "the timeout of a close")
 	})
 }
 
 func TestNewRejectsInvalidOptions(t *testing.T) {
 	for _, caps := range []backends.Caps{{}, {Appends: 1}, {MaxAppend: 1}} {
-		if _, err := combine.New(combine.Options{Identity: identity, Objects: blockingSource{}, Caps: caps}); err == nil {
-			t.Errorf("accepts %+v", caps)
-		}
+		_, err := combine.New(combine.Options{Identity: identity, Caps: caps})
+		require.Error(t, err, caps)
 	}
-	_, err := combine.New(combine.Options{Objects: blockingSource{}, Caps: backends.Caps{Appends: 1, MaxAppend: 1 << 20}})
-	if err == nil {
-		t.Error("New without an identity: got no error")
-	}
+	_, err := combine.New(combine.Options{Caps: backends.Caps{Appends: 1, MaxAppend: 1 << 20}})
+	require.Error(t, err, "without an identity")
 }
 
 func TestOpenerNamesAndDiscards(t *testing.T) {
-	store := mem.New(mem.Options{})
-	fx := &fixture{t: t, store: store}
-	o := &opener{combine.Opener{Bucket: store, Identity: identity}}
+	fx := &fixture{t: t, store: mem.New(mem.Options{})}
+	o := &combine.Opener{Bucket: fx.store, Identity: identity}
 	names := map[string]bool{}
 	for range 100 {
 		object, err := o.Open(t.Context())
 		require.NoError(t, err)
 		n := object.ID.Name(identity.ClusterID)
-		if cluster, id, err := frame.ParseName(n); err != nil || cluster != identity.ClusterID || id != object.ID {
-			t.Fatalf("name %s: %v", n, err)
-		}
-		if object.ID.Broker != identity.BrokerID || object.ID.Incarnation != identity.Incarnation {
-			t.Fatalf("name %s has the wrong broker ID or incarnation", n)
-		}
-		if _, ok := fx.objects()[n]; !ok || names[n] {
-			t.Fatalf("%s is not a new object of the store", n)
-		}
+		cluster, id, err := frame.ParseName(n)
+		require.NoError(t, err)
+		require.Equal(t, object.ID, id)
+		require.Equal(t, identity, frame.Identity{ClusterID: cluster, BrokerID: id.Broker, Incarnation: id.Incarnation})
+		require.Contains(t, fx.objects(), n)
 		names[n] = true
 		o.Discard(t.Context(), object)
-		if len(fx.objects()) != 0 {
-			t.Fatalf("objects remain after Discard: %v", fx.objects())
-		}
-		if err := object.Writer.Append(t.Context(), []byte("x"), backends.Checksum([]byte("x"))); err == nil {
-			t.Fatal("Append succeeded after Discard")
-		}
+		require.Empty(t, fx.objects())
+		require.Error(t, object.Writer.Append(t.Context(), []byte("x"), backends.Checksum([]byte("x"))))
 	}
+	require.Len(t, names, 100)
 }
 
 func TestMetrics(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		reg := prometheus.NewPedanticRegistry()
-		fx := start(t, mem.New(mem.Options{}), combine.Options{Writers: 1, Registerer: reg})
-		defer fx.stop()
+	reg := prometheus.NewPedanticRegistry()
+	withCombiner(t, combine.Options{Writers: 1, Registerer: reg}, func(t *testing.T, fx *fixture) {
 		fx.upload(section(0, 50))
 		fx.plan.Set(faulty.Faults{Fail: 1, Err: backends.ErrThrottled}, faulty.Append)
-		time.AfterFunc(ms, func() {
-			fx.plan.Set(faulty.Faults{Fail: 1, Err: backends.ErrDenied}, faulty.Append)
-		})
-		if _, err := fx.Copy(t.Context(), []frame.Section{section(0, 50)}, 0); !errors.Is(err, backends.ErrDenied) {
-			t.Error(err)
-		}
+		time.AfterFunc(ms, func() { fx.plan.Set(faulty.Faults{Fail: 1, Err: backends.ErrDenied}, faulty.Append) })
+		require.ErrorIs(t, fx.try(t.Context()), backends.ErrDenied)
 		synctest.Wait()
 		families, err := reg.Gather()
 		require.NoError(t, err)
@@ -323,37 +234,25 @@ func TestMetrics(t *testing.T) {
 				got[name] = m.GetCounter().GetValue() + m.GetGauge().GetValue() + float64(m.GetHistogram().GetSampleCount())
 			}
 		}
-		want := map[string]float64{
+		require.Equal(t, map[string]float64{
 			"walbridge_combine_frame_bytes": 1, "walbridge_combine_frame_uploads": 1,
 			"walbridge_combine_append_seconds ok": 1, "walbridge_combine_append_seconds error": 2,
 			"walbridge_combine_retries_total throttled": 1, "walbridge_combine_frames_failed_total denied": 1,
 			"walbridge_combine_writers_busy": 0, "walbridge_combine_uploads_queued": 0,
-		}
-		if !maps.Equal(got, want) {
-			t.Errorf("got  %v\nwant %v", got, want)
-		}
+		}, got)
 	})
-}
-
-// emptyPool has no object, and returns the reason when the caller's time is up.
-type emptyPool struct{}
-
-func (emptyPool) Get(ctx context.Context) (combine.Object, error) {
-	<-ctx.Done()
-	time.Sleep(ms) // As on a busy machine.
-	return combine.Object{}, fmt.Errorf("%w; last load: zone a is unreachable", ctx.Err())
 }
 
 // If a caller's deadline expires while no object is available, the error includes the cause.
 func TestTimeoutIncludesPoolError(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		fx := start(t, mem.New(mem.Options{}), combine.Options{Objects: emptyPool{}})
-		defer fx.stop()
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		_, err := fx.Copy(ctx, []frame.Section{section(0, 50)}, 0)
-		if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "zone a is unreachable") {
-			t.Errorf("got %v", err)
-		}
+	emptyPool := source(func(ctx context.Context) (combine.Object, error) {
+		<-ctx.Done()
+		time.Sleep(ms) // As on a busy machine.
+		return combine.Object{}, fmt.Errorf("%w; last load: zone a is unreachable", ctx.Err())
+	})
+	withCombiner(t, combine.Options{Objects: emptyPool}, func(t *testing.T, fx *fixture) {
+		err := fx.tryFor(time.Second)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.ErrorContains(t, err, "zone a is unreachable")
 	})
 }
