@@ -54,12 +54,16 @@ func (l *Logs) openDir(path string) (*os.Root, error) {
 	return dir, nil
 }
 
+// verify checks the directory's meta.properties, unless it did so recently. Another directory may be at its path now.
 func (l *Logs) verify(path string, dir *os.Root) error {
 	identity, err := dir.Stat(".")
 	if err != nil {
 		return err
 	}
-	if l.isCached(path, identity) {
+	l.mu.Lock()
+	known, ok := l.known[path]
+	l.mu.Unlock()
+	if ok && time.Now().Before(known.until) && os.SameFile(known.identity, identity) {
 		return nil
 	}
 	cluster, broker, err := readOwner(dir)
@@ -69,25 +73,13 @@ func (l *Logs) verify(path string, dir *os.Root) error {
 	if cluster != l.cluster || broker != strconv.Itoa(int(l.broker)) {
 		return fmt.Errorf("its meta.properties names broker %.100q of cluster %.100q", broker, cluster)
 	}
-	l.cache(path, identity)
-	return nil
-}
-
-// isCached reports whether the directory was recently checked. Another directory may be at its path now.
-func (l *Logs) isCached(path string, identity os.FileInfo) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	known, ok := l.known[path]
-	return ok && time.Now().Before(known.until) && os.SameFile(known.identity, identity)
-}
-
-func (l *Logs) cache(path string, identity os.FileInfo) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.known) >= maxDirs {
 		clear(l.known)
 	}
 	l.known[path] = logDir{identity: identity, until: time.Now().Add(verifyTTL)}
+	return nil
 }
 
 // readOwner returns the cluster and broker in the directory's meta.properties.

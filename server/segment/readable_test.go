@@ -3,7 +3,6 @@ package segment
 import (
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -20,12 +19,8 @@ func TestReadable(t *testing.T) {
 	segment := segmentIn(t, looped, "clicks", 0)
 	require.NoError(t, os.Remove(segment))
 	require.NoError(t, os.Symlink(filepath.Base(segment), segment))
-	if err := logs.Readable(ours); err != nil {
-		t.Errorf("Readable of this broker's log directory: %v", err)
-	}
+	require.NoError(t, logs.Readable(ours))
 	for dir, want := range map[string]string{others: "names broker", looped: "clicks-0/", "/nonexistent": "no such file"} {
-		if err := logs.Readable(dir); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: got %v, want %s", dir, err, want)
-		}
+		require.ErrorContains(t, logs.Readable(dir), want)
 	}
 }

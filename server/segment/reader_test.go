@@ -3,13 +3,11 @@ package segment
 import (
 	"bytes"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 	"testing"
 
@@ -74,13 +72,10 @@ func TestRead(t *testing.T) {
 	before := segmenttest.Batch(0, 100, 1, 5)
 	path := segment(t, before, want, segmenttest.Batch(107, 1, epoch, 999))
 	got, err := read(path, uint64(len(before)), entry)
-	if err != nil || !bytes.Equal(got, want) {
-		t.Fatalf("got %d bytes, %v, want %d", len(got), err, len(want))
-	}
-	if entry.MaxTimestampMs != 90 || entry.Crc32C != backends.Checksum(want) {
-		t.Errorf("max_timestamp_ms %d, crc32c %08x, want those of the batches, 90 and %08x", entry.MaxTimestampMs,
-			entry.Crc32C, backends.Checksum(want))
-	}
+	require.NoError(t, err)
+	require.Equal(t, want, got)
+	require.EqualValues(t, 90, entry.MaxTimestampMs)
+	require.Equal(t, backends.Checksum(want), entry.Crc32C)
 }
 
 // If any byte of a section is corrupt, the section is rejected.
@@ -92,9 +87,8 @@ func TestReadDetectsEveryCorruptByte(t *testing.T) {
 			wrong := bytes.Clone(b)
 			wrong[i] ^= flip
 			require.NoError(t, os.WriteFile(path, wrong, 0o644))
-			if _, err := read(path, 0, proto.CloneOf(entry)); !errors.Is(err, ErrSource) {
-				t.Fatalf("byte %d ^ %#x: got %v, want ErrSource", i, flip, err)
-			}
+			_, err := read(path, 0, proto.CloneOf(entry))
+			require.ErrorIs(t, err, ErrSource, "byte %d ^ %#x", i, flip)
 		}
 	}
 }
@@ -138,9 +132,8 @@ func TestReadRejectsInvalidSource(t *testing.T) {
 				tc.change(entry)
 			}
 			_, err := read(tc.path, tc.position, entry)
-			if !errors.Is(err, ErrSource) || !strings.Contains(err.Error(), tc.want) {
-				t.Errorf("got %v, want ErrSource with %q", err, tc.want)
-			}
+			require.ErrorIs(t, err, ErrSource)
+			require.ErrorContains(t, err, tc.want)
 		})
 	}
 }
@@ -171,9 +164,8 @@ func TestReadIsConfinedToLogDirs(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			_, err := read(tc.path, 0, proto.CloneOf(entry))
-			if !errors.Is(err, ErrSource) || !strings.Contains(err.Error(), tc.want) {
-				t.Errorf("got %v, want ErrSource with %q", err, tc.want)
-			}
+			require.ErrorIs(t, err, ErrSource)
+			require.ErrorContains(t, err, tc.want)
 		})
 	}
 }
@@ -195,16 +187,10 @@ func TestReadAfterTheDirectoryChanged(t *testing.T) {
 	other := newLogDir(t, "another", broker)
 	segmentIn(t, other, "orders", 3, b)
 	require.NoError(t, os.Symlink(other, dir))
-	if err := attempt(); !errors.Is(err, ErrSource) {
-		t.Errorf("Read after the directory was replaced by another cluster's: %v, want ErrSource", err)
-	}
+	require.ErrorIs(t, attempt(), ErrSource, "the directory belongs to another cluster")
 	require.NoError(t, os.Remove(dir))
-	if err := os.Symlink(dir+".old", dir); err != nil { // Log directories are often symlinks.
-		t.Fatal(err)
-	}
-	if err := attempt(); err != nil {
-		t.Errorf("Read through a symlinked log directory: %v", err)
-	}
+	require.NoError(t, os.Symlink(dir+".old", dir)) // Log directories are often symlinks.
+	require.NoError(t, attempt())
 }
 
 // The check's result and checksum do not depend on how the input is split, for both valid and corrupt input.
@@ -226,9 +212,8 @@ func TestCheckIsIndependentOfChunking(t *testing.T) {
 			rest = rest[n:]
 		}
 		crc, err := c.Finish()
-		if crc != backends.Checksum(b) || fmt.Sprint(err) != fmt.Sprint(want) {
-			t.Fatalf("seed %d: %08x, %v; want %08x, %v", seed, crc, err, backends.Checksum(b), want)
-		}
+		require.Equal(t, backends.Checksum(b), crc, "seed %d", seed)
+		require.Equal(t, fmt.Sprint(want), fmt.Sprint(err), "seed %d", seed)
 	}
 }
 
@@ -237,9 +222,8 @@ func TestCheckAcceptsOffsetGaps(t *testing.T) {
 	b := slices.Concat(segmenttest.Batch(100, 1, epoch, 70), segmenttest.Batch(104, 3, epoch, 80))
 	_, entry := section()
 	entry.Length = uint32(len(b))
-	if _, err := read(segment(t, b), 0, entry); err != nil {
-		t.Error(err)
-	}
+	_, err := read(segment(t, b), 0, entry)
+	require.NoError(t, err)
 }
 
 // FuzzCheck looks for bytes that the check accepts although they are not consecutive batches up to the last offset.
@@ -259,14 +243,11 @@ func FuzzCheck(f *testing.F) {
 			var batch kmsg.RecordBatch
 			size := recordbatch.LogOverhead + int(int32(binary.BigEndian.Uint32(rest[recordbatch.LengthAt:])))
 			require.NoError(t, batch.ReadFrom(rest[:size]))
-			if batch.FirstOffset < next || batch.PartitionLeaderEpoch != epoch {
-				t.Fatalf("offset %d of epoch %d, want %d", batch.FirstOffset, batch.PartitionLeaderEpoch, next)
-			}
+			require.GreaterOrEqual(t, batch.FirstOffset, next)
+			require.EqualValues(t, epoch, batch.PartitionLeaderEpoch)
 			next = batch.FirstOffset + int64(batch.LastOffsetDelta) + 1
 			rest = rest[size:]
 		}
-		if next != entry.LastOffset+1 {
-			t.Fatalf("accepted up to offset %d, want %d", next-1, entry.LastOffset)
-		}
+		require.Equal(t, entry.LastOffset+1, next)
 	})
 }
