@@ -34,7 +34,7 @@ func flatten(v reflect.Value, path string, into map[string]string) {
 		into[strings.TrimPrefix(path, ".")] = fmt.Sprint(v.Interface())
 		return
 	}
-	for i := range v.NumField() {
-		flatten(v.Field(i), path+"."+v.Type().Field(i).Tag.Get("yaml"), into)
+	for field, value := range v.Fields() {
+		flatten(value, path+"."+field.Tag.Get("yaml"), into)
 	}
 }

@@ -73,60 +73,40 @@ func keysIn(prefix string) (names []string) {
 	return names
 }
 
-// find returns the key at pos, or the one whose value or list item starts there.
-func find(file *ast.File, pos *token.Position) *ast.MappingValueNode {
-	f := &finder{pos: pos}
+// nodes returns all nodes of a kind, which must have the Go type N, parents first.
+func nodes[N ast.Node](file *ast.File, kind ast.NodeType) (found []N) {
 	for _, d := range file.Docs {
 		if d.Body != nil {
-			ast.Walk(f, d.Body)
+			for _, n := range ast.Filter(kind, d.Body) {
+				found = append(found, n.(N))
+			}
 		}
 	}
-	return f.found
+	return found
 }
 
-type finder struct {
-	pos   *token.Position
-	found *ast.MappingValueNode
-}
-
-// Visit implements ast.Visitor.
-func (f *finder) Visit(n ast.Node) ast.Visitor {
-	if m, ok := n.(*ast.MappingValueNode); ok {
+// find returns the innermost key at pos, or the one whose value or list item starts there.
+func find(file *ast.File, pos *token.Position) (found *ast.MappingValueNode) {
+	isAtPos := func(n ast.Node) bool {
+		t := n.GetToken()
+		return t != nil && t.Position.Line == pos.Line && t.Position.Column == pos.Column
+	}
+	for _, m := range nodes[*ast.MappingValueNode](file, ast.MappingValueType) {
 		list, _ := m.Value.(*ast.SequenceNode)
-		if f.startsAt(m.Key) || f.startsAt(m.Value) || list != nil && slices.ContainsFunc(list.Values, f.startsAt) {
-			f.found = m
+		if isAtPos(m.Key) || isAtPos(m.Value) || list != nil && slices.ContainsFunc(list.Values, isAtPos) {
+			found = m
 		}
 	}
-	return f
-}
-
-func (f *finder) startsAt(n ast.Node) bool {
-	t := n.GetToken()
-	return t != nil && t.Position.Line == f.pos.Line && t.Position.Column == f.pos.Column
+	return found
 }
 
 // remove removes a key and its value from the file, and reports whether it was there.
 func remove(file *ast.File, key *ast.MappingValueNode) bool {
-	r := &remover{key: key}
-	for _, d := range file.Docs {
-		if d.Body != nil {
-			ast.Walk(r, d.Body)
+	for _, m := range nodes[*ast.MappingNode](file, ast.MappingType) {
+		if i := slices.Index(m.Values, key); i >= 0 {
+			m.Values = slices.Delete(m.Values, i, i+1)
+			return true
 		}
 	}
-	return r.removed
-}
-
-type remover struct {
-	key     *ast.MappingValueNode
-	removed bool
-}
-
-// Visit implements ast.Visitor.
-func (r *remover) Visit(n ast.Node) ast.Visitor {
-	if m, ok := n.(*ast.MappingNode); ok {
-		before := len(m.Values)
-		m.Values = slices.DeleteFunc(m.Values, func(v *ast.MappingValueNode) bool { return v == r.key })
-		r.removed = r.removed || len(m.Values) < before
-	}
-	return r
+	return false
 }

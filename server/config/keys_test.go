@@ -3,7 +3,6 @@ package config
 import (
 	"os"
 	"reflect"
-	"slices"
 	"strings"
 	"testing"
 
@@ -22,25 +21,17 @@ func TestKeysMatchConfigFields(t *testing.T) {
 			fields = append(fields, path)
 			return
 		}
-		for i := range t.NumField() {
-			if key := t.Field(i).Tag.Get("yaml"); key != "-" {
-				walk(t.Field(i).Type, strings.TrimPrefix(path+"."+key, "."))
-			}
+		for field := range t.Fields() {
+			walk(field.Type, strings.TrimPrefix(path+"."+field.Tag.Get("yaml"), "."))
 		}
 	}
 	walk(reflect.TypeFor[Config](), "")
 	var keys []string
 	for _, k := range Keys {
 		keys = append(keys, k.Path)
-		if k.Doc == "" || k.Valid == "" {
-			t.Errorf("%s: Doc or Valid is empty", k.Path)
-		}
+		require.True(t, k.Doc != "" && k.Valid != "", "%s: Doc or Valid is empty", k.Path)
 	}
-	slices.Sort(fields)
-	slices.Sort(keys)
-	if !slices.Equal(fields, keys) {
-		t.Errorf("Config has %q\nKeys has %q", fields, keys)
-	}
+	require.ElementsMatch(t, fields, keys)
 }
 
 // The example shows every key that has a default, with that default.
@@ -66,43 +57,32 @@ func TestExampleShowsTheDefaults(t *testing.T) {
 		shown[name] = value
 	}
 	for _, k := range Keys {
-		if k.Default != "" && shown[k.Path] != k.Default {
-			t.Errorf("%s: the example shows %q, the default is %q", k.Path, shown[k.Path], k.Default)
+		if k.Default != "" {
+			require.Equal(t, k.Default, shown[k.Path], k.Path)
 		}
 	}
 }
 
 func TestSecretsFromTheEnvironment(t *testing.T) {
-	env := []string{"WALBRIDGE_ZONE_B_URL=s3://b?external_id=hush", "WALBRIDGE_TRACING_HEADERS=authorization=hush"}
-	c, err := Parse("w.yaml", []byte(valid), env, anyZone)
-	require.NoError(t, err)
-	if c.Zones[1].URL != "s3://b?external_id=hush" || c.Tracing.Headers != "authorization=hush" {
-		t.Errorf("got %+v", c)
-	}
-	if _, err := Parse("w.yaml", []byte(valid), []string{"WALBRIDGE_ZONE_X_URL=file:///x"}, anyZone); err == nil {
-		t.Error("a variable for an unknown zone was accepted")
-	}
+	c := mustParse(t, valid, "WALBRIDGE_ZONE_B_URL=s3://b?external_id=hush",
+		"WALBRIDGE_TRACING_HEADERS=authorization=hush")
+	require.Equal(t, "s3://b?external_id=hush", c.Zones[1].URL)
+	require.Equal(t, "authorization=hush", c.Tracing.Headers)
 	// Errors must not leak secrets.
 	for _, invalid := range []string{
 		"WALBRIDGE_TRACING_HEADERS=hush", "WALBRIDGE_ZONE_B_URL=file:///srv/a?external_id=hush",
+		"WALBRIDGE_ZONE_X_URL=file:///hush",
 	} {
-		if _, err := Parse("w.yaml", []byte(valid), []string{invalid}, anyZone); err == nil ||
-			strings.Contains(err.Error(), "hush") {
-			t.Errorf("%s: got %v", invalid, err)
-		}
+		_, err := parse(valid, invalid)
+		require.Error(t, err, invalid)
+		require.NotContains(t, err.Error(), "hush")
 	}
 }
 
 func TestChanges(t *testing.T) {
-	a, err := Parse("w.yaml", []byte(valid), nil, anyZone)
-	require.NoError(t, err)
-	text := strings.Replace(valid, "linger: 0s", "linger: 1ms",
-		1) + "log: {level: debug}\nsocket: {allow_users: [kafka]}\n"
-	b, err := Parse("w.yaml", []byte(text), nil, anyZone)
-	require.NoError(t, err)
-	applied, needRestart := Changes(a, b)
-	if !slices.Equal(applied, []string{"log.level", "socket.allow_users"}) ||
-		!slices.Equal(needRestart, []string{"combine.linger"}) {
-		t.Errorf("applied %q, need restart %q", applied, needRestart)
-	}
+	text := strings.Replace(valid, "linger: 0s", "linger: 1ms", 1)
+	text += "log: {level: debug}\nsocket: {allow_users: [kafka]}\n"
+	applied, needRestart := Changes(mustParse(t, valid), mustParse(t, text))
+	require.Equal(t, []string{"log.level", "socket.allow_users"}, applied)
+	require.Equal(t, []string{"combine.linger"}, needRestart)
 }
