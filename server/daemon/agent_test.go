@@ -4,13 +4,11 @@ import (
 	"bytes"
 	"log/slog"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/protobuf/proto"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/daemon"
@@ -20,9 +18,8 @@ import (
 func TestAgentReports(t *testing.T) {
 	registry := prometheus.NewRegistry()
 	r := start(t, func(o *daemon.Options) { o.Registerer = registry })
-	if st := r.status(t); st.Agent != nil || !st.GetHealthy() {
-		t.Errorf("before a report: %v", st)
-	}
+	require.Nil(t, r.status(t).Agent)
+	require.True(t, r.status(t).GetHealthy())
 	var last *walbridgev1.AgentReport
 	for n := range uint64(2) {
 		last = &walbridgev1.AgentReport{
@@ -37,22 +34,18 @@ func TestAgentReports(t *testing.T) {
 		require.NoError(t, err)
 	}
 	st := r.status(t)
-	if !proto.Equal(st.GetAgent().GetReport(), last) || st.GetAgent().GetTime() == nil || !st.GetHealthy() {
-		t.Errorf("got %v, want %v", st.GetAgent(), last)
-	}
+	require.EqualExportedValues(t, last, st.GetAgent().GetReport())
+	require.NotNil(t, st.GetAgent().GetTime())
+	require.True(t, st.GetHealthy())
 	families, err := registry.Gather()
 	require.NoError(t, err)
 	got := map[string]float64{}
 	for _, f := range families {
-		got[f.GetName()] = f.GetMetric()[0].GetGauge().GetValue()
+		got[strings.TrimPrefix(f.GetName(), "walbridge_agent_")] = f.GetMetric()[0].GetGauge().GetValue()
 	}
-	for name, want := range map[string]float64{
+	require.Subset(t, got, map[string]float64{
 		"partitions": 12, "lag_records": 1, "ineligible_partitions": 1, "unrestorable_partitions": 1, "identity_mismatch": 0,
-	} {
-		if v, ok := got["walbridge_agent_"+name]; !ok || v != want {
-			t.Errorf("walbridge_agent_%s is %v, want %v", name, v, want)
-		}
-	}
+	})
 	_, err = r.client.ReportAgent(t.Context(), &walbridgev1.ReportAgentRequest{ClusterId: cluster, BrokerId: broker})
 	wantError(t, err, codes.InvalidArgument, "INVALID")
 }
@@ -75,20 +68,18 @@ func TestIdentityMismatch(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var log lockedBuffer
+			var log bytes.Buffer
 			r := start(t, func(o *daemon.Options) { o.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
 			for range 3 {
 				wantError(t, send(r, "other", broker), codes.FailedPrecondition, "IDENTITY")
 				wantError(t, send(r, cluster, broker+1), codes.FailedPrecondition, "IDENTITY")
 			}
 			st := r.status(t)
-			if st.GetHealthy() || !strings.Contains(st.GetAgent().GetIdentityMismatch(), "broker 8 of cluster") ||
-				st.GetAgent().Report != nil {
-				t.Errorf("got %v", st)
-			}
-			if n := strings.Count(log.String(), "level=WARN msg=\"broker rejected"); n != 2 {
-				t.Errorf("logged %d times, want 2: %s", n, log.String())
-			}
+			require.False(t, st.GetHealthy())
+			require.Contains(t, st.GetAgent().GetIdentityMismatch(), "broker 8 of cluster")
+			require.Nil(t, st.GetAgent().Report)
+			require.NoError(t, r.stop()) // The daemon no longer writes to the log.
+			require.Equal(t, 2, strings.Count(log.String(), `level=WARN msg="broker rejected`), &log)
 		})
 	}
 }
@@ -98,21 +89,4 @@ func (r *testDaemon) status(t *testing.T) *walbridgev1.GetStatusResponse {
 	st, err := r.client.GetStatus(t.Context(), &walbridgev1.GetStatusRequest{})
 	require.NoError(t, err)
 	return st
-}
-
-type lockedBuffer struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (b *lockedBuffer) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.b.Write(p)
-}
-
-func (b *lockedBuffer) String() string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.b.String()
 }

@@ -1,14 +1,10 @@
 package daemon_test
 
 import (
-	"bytes"
-	"errors"
-	"io"
 	"slices"
 	"testing"
 	"time"
 
-	"github.com/oklog/ulid/v2"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -17,67 +13,43 @@ import (
 	"github.com/walbridge/walbridge/backends/mem"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/daemon"
-	"github.com/walbridge/walbridge/server/frame"
-	"github.com/walbridge/walbridge/server/incarnation"
 )
 
 // After a restart, the agent validates its checkpoint by fetching the last extent. If that failed for archived data,
 // it would upload the whole log again.
 func TestFetchFromArchive(t *testing.T) {
-	archive := mem.New(mem.Options{})
 	origin := time.Now().Add(-5 * time.Hour)
-	id := frame.ObjectID{Broker: broker, Incarnation: uint32(origin.Sub(incarnation.Time(0)).Seconds())}
-	id.ULID = ulid.MustNew(ulid.Timestamp(origin.Add(time.Minute)), ulid.DefaultEntropy())
-	var r testDaemon
-	s := start(t, func(o *daemon.Options) {
-		o.Archive = archive
-		for _, z := range o.Zones {
-			r.zones = append(r.zones, z.Bucket)
-		}
-		r.put(t, id)
-		last := id // GC derives the minimum age of the first object from this one.
-		last.ULID = ulid.MustNew(ulid.Timestamp(origin.Add(4*time.Hour)), ulid.DefaultEntropy())
-		r.put(t, last)
+	id := objectAt(origin, time.Minute)
+	r := start(t, func(o *daemon.Options) {
+		o.Archive = mem.New(mem.Options{})
+		beforeStart(o).put(t, id)
+		beforeStart(o).put(t, objectAt(origin, 4*time.Hour)) // GC derives the first object's minimum age from this one.
 	})
-	stream, err := s.client.ListCombinedSegments(t.Context(), &walbridgev1.ListCombinedSegmentsRequest{})
+	stream, err := r.client.ListCombinedSegments(t.Context(), &walbridgev1.ListCombinedSegmentsRequest{})
 	var stored *walbridgev1.ListCombinedSegmentsResponse
 	for err == nil && stored.GetObject() != id.Name(cluster) { // It may already be archived.
 		stored, err = stream.Recv()
 	}
 	require.NoError(t, err)
 	eventually(t, "the object has left the zones", func() bool {
-		pass, gcErr := s.client.RunGC(t.Context(), &walbridgev1.RunGCRequest{})
-		for gcErr == nil {
-			_, gcErr = pass.Recv()
-		}
-		return errors.Is(gcErr, io.EOF) && !slices.ContainsFunc(r.zones, func(z backends.Bucket) bool {
+		_, gcErr := receiveAll(r.client.RunGC(t.Context(), &walbridgev1.RunGCRequest{}))
+		return gcErr == nil && !slices.ContainsFunc(r.zones, func(z backends.Bucket) bool {
 			return z.ReadAt(t.Context(), id.Name(cluster), make([]byte, 1), 0) == nil
 		})
 	})
 	e := stored.GetIndex().GetEntries()[0]
-	read := func(last int64) ([]byte, error) {
-		stream, err := s.client.FetchLogSegment(t.Context(), &walbridgev1.FetchLogSegmentRequest{
-			Extent: stored.GetExtent(), Range: &walbridgev1.EntryRange{
-				Entry:   &walbridgev1.EntryLocation{Position: e.GetPosition(), Length: e.GetLength()},
-				TopicId: e.GetTopicId(), Partition: e.GetPartition(), EndPosition: 1 << 30,
-				BaseOffset: e.GetBaseOffset(), LastOffset: last,
-			},
-		})
-		var all []byte
-		for err == nil {
-			var m *walbridgev1.FetchLogSegmentResponse
-			m, err = stream.Recv()
-			all = append(all, m.GetChunk()...)
-		}
-		return all, err
+	rng := &walbridgev1.EntryRange{
+		Entry:   &walbridgev1.EntryLocation{Position: e.GetPosition(), Length: e.GetLength()},
+		TopicId: e.GetTopicId(), Partition: e.GetPartition(), EndPosition: 1 << 30,
+		BaseOffset: e.GetBaseOffset(), LastOffset: e.GetLastOffset(),
 	}
-	if got, err := read(e.GetLastOffset()); !errors.Is(err, io.EOF) || !bytes.Equal(got, section(100)) {
-		t.Errorf("got %d bytes, %v", len(got), err)
-	}
-	if _, err := read(e.GetLastOffset() + 1); status.Code(err) != codes.NotFound {
-		t.Errorf("offsets that were never stored: %v", err)
-	}
-	if got := s.list(t, &walbridgev1.ListCombinedSegmentsRequest{}); len(got) != 2 || got[0] == stored.GetObject() {
-		t.Errorf("the archive is not listed: %q", got)
-	}
+	got, err := r.fetch(t.Context(), stored.GetExtent(), rng)
+	require.NoError(t, err)
+	require.Equal(t, section(100), got)
+	rng.LastOffset++
+	_, err = r.fetch(t.Context(), stored.GetExtent(), rng)
+	require.Equal(t, codes.NotFound, status.Code(err), "offsets that were never stored: %v", err)
+	names := r.list(t, &walbridgev1.ListCombinedSegmentsRequest{})
+	require.Len(t, names, 2)
+	require.NotEqual(t, stored.GetObject(), names[0], "the archive is not listed")
 }

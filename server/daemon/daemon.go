@@ -13,6 +13,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -20,6 +21,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/quorum"
+	"github.com/walbridge/walbridge/server/combine"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/fence"
 	"github.com/walbridge/walbridge/server/frame"
@@ -76,9 +78,10 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 	defer cancel(nil)
 	var watchdog components
 	defer watchdog.stop()
-	var watched watchedWriters
+	var watched atomic.Pointer[writers]
 	if initial := opts; opts.HeartbeatInterval > 0 {
-		watchdog.start(func(ctx context.Context) { runWatchdog(ctx, &watched, initial) })
+		heartbeats := func() []combine.Heartbeat { return watched.Load().heartbeats() }
+		watchdog.start(func(ctx context.Context) { runWatchdog(ctx, heartbeats, initial) })
 	}
 	service := newService(opts)
 	server := startGRPC(l, service, opts, func() { cancel(nil) })

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/test/bufconn"
 
+	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/config"
@@ -27,65 +28,43 @@ func TestCopyAndFetch(t *testing.T) {
 	sections := [][]byte{section(300_000), section(segmenttest.Overhead), section(2000)}
 	resp, err := r.copySections(t.Context(), header(sections...), 1000, sections...)
 	require.NoError(t, err)
-	if !bytes.Equal(resp.GetCombinedSegmentId(), id16) || len(resp.GetExtent()) > 64 || len(resp.GetEntries()) != 3 {
-		t.Fatalf("got %v", resp)
-	}
-	for i, s := range sections {
-		got, err := r.fetch(t.Context(), resp.GetExtent(), wholeEntry(resp.GetEntries()[i]))
-		if err != nil || !bytes.Equal(got, s) {
-			t.Errorf("section %d: got %d bytes and %v, want %d", i, len(got), err, len(s))
-		}
-	}
+	require.Equal(t, id16, resp.GetCombinedSegmentId())
+	require.LessOrEqual(t, len(resp.GetExtent()), 64)
+	r.wantStored(t, resp, sections...)
 	rng := wholeEntry(resp.GetEntries()[2])
 	rng.StartPosition, rng.EndPosition = 1, 3
-	if got, err := r.fetch(t.Context(), resp.GetExtent(), rng); err != nil || !bytes.Equal(got, sections[2][1:4]) {
-		t.Errorf("bytes 1 to 3, inclusive: got %q and %v", got, err)
-	}
+	got, err := r.fetch(t.Context(), resp.GetExtent(), rng)
+	require.NoError(t, err)
+	require.Equal(t, sections[2][1:4], got, "the end position is inclusive")
 }
 
 // An invalid upload is rejected with a specific code and is not stored.
 func TestCopyErrors(t *testing.T) {
 	s := section(100)
-	for _, tc := range []struct {
-		name   string
-		change func(*walbridgev1.CopyHeader)
-		data   []byte
-		code   codes.Code
-		reason string
-	}{
-		{"other cluster", func(h *walbridgev1.CopyHeader) { h.ClusterId = "other" }, s,
-			codes.FailedPrecondition, "IDENTITY"},
-		{"other broker", func(h *walbridgev1.CopyHeader) { h.BrokerId++ }, s, codes.FailedPrecondition, "IDENTITY"},
-		{"no id", func(h *walbridgev1.CopyHeader) { h.CombinedSegmentId = nil }, s, codes.InvalidArgument, "INVALID"},
-		{"no entry", func(h *walbridgev1.CopyHeader) { h.Entries = nil }, s, codes.InvalidArgument, "INVALID"},
-		{"bad entry", func(h *walbridgev1.CopyHeader) { h.Entries[0].Topic = "../x" }, s,
-			codes.InvalidArgument, "INVALID"},
-		{"too large", func(h *walbridgev1.CopyHeader) { h.Entries[0].Length = 600 << 10 }, s,
-			codes.InvalidArgument, "INVALID"},
-		{"truncated", func(h *walbridgev1.CopyHeader) { h.Entries[0].Length++ }, s, codes.InvalidArgument, "INVALID"},
-		{"too long", func(h *walbridgev1.CopyHeader) { h.Entries[0].Length-- }, s, codes.InvalidArgument, "INVALID"},
+	for name, change := range map[string]func(*walbridgev1.CopyHeader){
+		"other cluster": func(h *walbridgev1.CopyHeader) { h.ClusterId = "other" },
+		"other broker":  func(h *walbridgev1.CopyHeader) { h.BrokerId++ },
+		"no id":         func(h *walbridgev1.CopyHeader) { h.CombinedSegmentId = nil },
+		"no entry":      func(h *walbridgev1.CopyHeader) { h.Entries = nil },
+		"bad entry":     func(h *walbridgev1.CopyHeader) { h.Entries[0].Topic = "../x" },
+		"too large":     func(h *walbridgev1.CopyHeader) { h.Entries[0].Length = 600 << 10 },
+		"truncated":     func(h *walbridgev1.CopyHeader) { h.Entries[0].Length++ },
+		"too long":      func(h *walbridgev1.CopyHeader) { h.Entries[0].Length-- },
 	} {
-		t.Run(tc.name, func(t *testing.T) {
-			r := start(t, nil)
-			h := header(s)
-			tc.change(h)
-			_, err := r.copySections(t.Context(), h, 100, tc.data)
-			wantError(t, err, tc.code, tc.reason)
+		t.Run(name, func(t *testing.T) {
+			r, h := start(t, nil), header(s)
+			change(h)
+			if _, err := r.copySections(t.Context(), h, 100, s); h.ClusterId != cluster || h.BrokerId != broker {
+				wantError(t, err, codes.FailedPrecondition, "IDENTITY")
+			} else {
+				wantError(t, err, codes.InvalidArgument, "INVALID")
+			}
 			wantNothingStored(t, r)
 		})
 	}
 	t.Run("wrong checksum", func(t *testing.T) {
 		r := start(t, nil)
-		stream, err := r.client.CopyLogSegmentData(t.Context())
-		require.NoError(t, err)
-		for _, m := range []*walbridgev1.CopyLogSegmentDataRequest{
-			{Payload: &walbridgev1.CopyLogSegmentDataRequest_Header{Header: header(s)}},
-			{Payload: &walbridgev1.CopyLogSegmentDataRequest_Chunk{Chunk: s}},
-			{Payload: &walbridgev1.CopyLogSegmentDataRequest_Trailer{Trailer: &walbridgev1.CopyTrailer{Crc32C: []uint32{1}}}},
-		} {
-			_ = stream.Send(m)
-		}
-		_, err = stream.CloseAndRecv()
+		_, err := r.copyChunks(t.Context(), header(s), [][]byte{s}, []uint32{1})
 		wantError(t, err, codes.DataLoss, "CHECKSUM")
 		wantNothingStored(t, r)
 	})
@@ -99,9 +78,7 @@ func wantNothingStored(t *testing.T, r *testDaemon) {
 
 func TestFetchErrors(t *testing.T) {
 	r := start(t, nil)
-	s := section(100)
-	resp, err := r.copySections(t.Context(), header(s), 100, s)
-	require.NoError(t, err)
+	resp := r.upload(t)
 	x, err := frame.ParseExtent(resp.GetExtent())
 	require.NoError(t, err)
 	other := x
@@ -136,10 +113,7 @@ func TestFetchErrors(t *testing.T) {
 		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			got, err := r.fetch(t.Context(), tc.extent, tc.rng)
-			if err == nil {
-				t.Fatalf("served %q", got)
-			}
+			_, err := r.fetch(t.Context(), tc.extent, tc.rng)
 			wantError(t, err, tc.code, tc.reason)
 		})
 	}
@@ -152,58 +126,40 @@ func TestInflightBound(t *testing.T) {
 		o.Config.Limits.InflightBytes, o.Config.Limits.CopyBytes = 1000, 1000
 		appends = gateAppends(o)
 	})
-	appends.close()
+	appends.closed.Store(true)
 	s := section(600)
+	upload := func() error {
+		_, err := r.copySections(t.Context(), header(s), 100, s)
+		return err
+	}
 	first := make(chan error, 1)
-	go func() {
-		_, err := r.copySections(context.Background(), header(s), 100, s)
-		first <- err
-	}()
+	go func() { first <- upload() }()
 	r.awaitInflight(t, 600)
-	_, err := r.copySections(t.Context(), header(s), 100, s)
-	wantError(t, err, codes.ResourceExhausted, "FULL")
+	wantError(t, upload(), codes.ResourceExhausted, "FULL")
 	appends.open()
-	if err := <-first; err != nil {
-		t.Errorf("in-flight upload: %v", err)
-	}
-	if _, err := r.copySections(t.Context(), header(s), 100, s); err != nil {
-		t.Errorf("upload after the first completed: %v", err)
-	}
+	require.NoError(t, <-first)
+	require.NoError(t, upload())
 }
 
 // A stalled upload that has reserved the whole memory budget is evicted by another connection's upload.
 func TestStalledUploadIsEvicted(t *testing.T) {
 	r := start(t, func(o *daemon.Options) { o.Config.Limits.InflightBytes, o.Config.Limits.CopyBytes = 1000, 1000 })
-	stalled, err := r.client.CopyLogSegmentData(t.Context())
-	require.NoError(t, err)
-	h := header(section(1000))
-	err = stalled.Send(&walbridgev1.CopyLogSegmentDataRequest{
-		Payload: &walbridgev1.CopyLogSegmentDataRequest_Header{Header: h},
-	})
-	require.NoError(t, err)
+	stalled := r.startUpload(t, header(section(1000)))
 	r.awaitInflight(t, 1000)
 	conn, err := grpc.NewClient(r.conn.Target(), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	require.NoError(t, err)
 	defer conn.Close()
 	second := &testDaemon{client: walbridgev1.NewWalServiceClient(conn)}
 	s := section(600)
-	if _, err := second.copySections(t.Context(), header(s), 100, s); err != nil {
-		t.Errorf("upload on the second connection: %v", err)
-	}
+	_, err = second.copySections(t.Context(), header(s), 100, s)
+	require.NoError(t, err)
 	wantError(t, stalled.RecvMsg(&walbridgev1.CopyLogSegmentDataResponse{}), codes.ResourceExhausted, "FULL")
 }
 
 // A stalled upload releases its memory after timeouts.copy.
 func TestStalledUploadTimesOut(t *testing.T) {
 	r := start(t, func(o *daemon.Options) { o.Config.Timeouts.Copy = config.Duration(200 * time.Millisecond) })
-	s := section(100)
-	stream, err := r.client.CopyLogSegmentData(t.Context())
-	require.NoError(t, err)
-	h := &walbridgev1.CopyLogSegmentDataRequest{
-		Payload: &walbridgev1.CopyLogSegmentDataRequest_Header{Header: header(s)},
-	}
-	require.NoError(t, stream.Send(h))
-	err = stream.RecvMsg(&walbridgev1.CopyLogSegmentDataResponse{})
+	err := r.startUpload(t, header(section(100))).RecvMsg(&walbridgev1.CopyLogSegmentDataResponse{})
 	wantError(t, err, codes.DeadlineExceeded, "UNAVAILABLE")
 	r.awaitInflight(t, 0)
 }
@@ -211,18 +167,11 @@ func TestStalledUploadTimesOut(t *testing.T) {
 // The loss of one zone appears in the status but does not fail requests.
 func TestZoneLost(t *testing.T) {
 	r := start(t, nil)
-	s := section(100)
-	before, err := r.copySections(t.Context(), header(s), 100, s)
-	require.NoError(t, err)
+	before := r.upload(t)
 	r.plans[0].Set(faulty.Faults{Fail: 1}, faulty.Create, faulty.Append, faulty.Read, faulty.List, faulty.Delete)
-	if got, err := r.fetch(t.Context(), before.GetExtent(), wholeEntry(before.GetEntries()[0])); err != nil ||
-		!bytes.Equal(got, s) {
-		t.Errorf("read with the local zone lost: %q, %v", got, err)
-	}
+	r.wantStored(t, before, section(100))
 	for range 20 {
-		if _, err := r.copySections(t.Context(), header(s), 100, s); err != nil {
-			t.Fatalf("copy with one zone lost: %v", err)
-		}
+		r.upload(t)
 	}
 	eventually(t, "zone a is down", func() bool {
 		return r.status(t).GetZones()[0].GetState() == walbridgev1.ZoneState_ZONE_STATE_DOWN
@@ -240,10 +189,9 @@ func TestQuorumLost(t *testing.T) {
 		for _, p := range r.plans[:2] {
 			p.Set(faulty.Faults{Fail: 1}, faulty.Create, faulty.Append)
 		}
-		s := section(100)
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		_, err := r.copySections(ctx, header(s), 100, s)
+		_, err := r.tryUpload(ctx)
 		require.Contains(t, []codes.Code{codes.Unavailable, codes.DeadlineExceeded}, status.Code(err), err)
 		require.Regexp(t, "zone [ab]", err.Error())
 	})
@@ -251,14 +199,12 @@ func TestQuorumLost(t *testing.T) {
 
 func TestListAndIncarnation(t *testing.T) {
 	r := start(t, nil)
-	s := section(100)
-	resp, err := r.copySections(t.Context(), header(s), 100, s)
-	require.NoError(t, err)
+	resp := r.upload(t)
 	found := r.listFrames(t, &walbridgev1.ListCombinedSegmentsRequest{})
-	if len(found) != 1 || !bytes.Equal(found[0].GetExtent(), resp.GetExtent()) ||
-		found[0].GetIndex().GetEntries()[0].GetTopic() != "orders" || found[0].GetIndex().GetIncarnation() == 0 {
-		t.Errorf("listed %v, want extent %x", found, resp.GetExtent())
-	}
+	require.Len(t, found, 1)
+	require.Equal(t, resp.GetExtent(), found[0].GetExtent())
+	require.Equal(t, "orders", found[0].GetIndex().GetEntries()[0].GetTopic())
+	require.NotZero(t, found[0].GetIndex().GetIncarnation())
 	otherBroker := int32(broker + 1)
 	require.Empty(t, r.list(t, &walbridgev1.ListCombinedSegmentsRequest{BrokerId: &otherBroker}))
 	require.Empty(t, r.list(t, &walbridgev1.ListCombinedSegmentsRequest{Topic: "other"}))
@@ -271,18 +217,15 @@ func TestStopDrains(t *testing.T) {
 		appends = gateAppends(o)
 		o.OnStopping = appends.open
 	})
-	appends.close()
-	s := section(100)
-	answered := make(chan error, 1)
+	appends.closed.Store(true)
+	completed := make(chan error, 1)
 	go func() {
-		_, err := r.copySections(context.Background(), header(s), 100, s)
-		answered <- err
+		_, err := r.tryUpload(t.Context())
+		completed <- err
 	}()
 	r.awaitInflight(t, 100)
 	require.NoError(t, r.stop())
-	if err := <-answered; err != nil {
-		t.Errorf("in-flight upload: %v", err)
-	}
+	require.NoError(t, <-completed)
 }
 
 // A listing falls back to other zones if the local replica is corrupt.
@@ -305,23 +248,15 @@ func TestListSkipsCorruptReplica(t *testing.T) {
 		objects[m.GetObject()] = true
 		delete(want, string(m.GetExtent()))
 	}
-	if len(want) > 0 || len(objects) != 1 {
-		t.Errorf("%d acknowledged frames are not listed; %d objects, want 1", len(want), len(objects))
-	}
+	require.Empty(t, want, "acknowledged frames are not listed")
+	require.Len(t, objects, 1)
 }
 
 // Empty chunks are rejected, because they would bypass the memory limit.
 func TestEmptyChunk(t *testing.T) {
 	r := start(t, nil)
-	stream, err := r.client.CopyLogSegmentData(t.Context())
-	require.NoError(t, err)
-	for _, m := range []*walbridgev1.CopyLogSegmentDataRequest{
-		{Payload: &walbridgev1.CopyLogSegmentDataRequest_Header{Header: header(section(100))}},
-		{Payload: &walbridgev1.CopyLogSegmentDataRequest_Chunk{}},
-	} {
-		_ = stream.Send(m)
-	}
-	_, err = stream.CloseAndRecv()
+	s := section(100)
+	_, err := r.copyChunks(t.Context(), header(s), [][]byte{{}, s}, []uint32{backends.Checksum(s)})
 	wantError(t, err, codes.InvalidArgument, "INVALID")
 	wantNothingStored(t, r)
 }

@@ -10,7 +10,9 @@ import (
 	"math"
 	"net"
 	"path/filepath"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -43,13 +45,14 @@ var id16 = bytes.Repeat([]byte{0xa1}, 16)
 
 // testDaemon is a daemon over three zones in memory with injected faults.
 type testDaemon struct {
-	client walbridgev1.WalServiceClient
-	conn   *grpc.ClientConn
-	plans  []*faulty.Plan
-	zones  []backends.Bucket
-	ready  chan struct{} // closed when it accepts uploads
-	done   chan error    // the result of Run
-	stop   func() error
+	client    walbridgev1.WalServiceClient
+	conn      *grpc.ClientConn
+	plans     []*faulty.Plan
+	zones     []backends.Bucket
+	listening chan struct{} // closed when its gRPC server has started
+	ready     chan struct{} // closed when it accepts uploads
+	done      chan error    // the result of Run
+	stop      func() error
 }
 
 func start(t *testing.T, change func(*daemon.Options)) *testDaemon {
@@ -71,8 +74,8 @@ func startOn(t *testing.T, l net.Listener, change func(*daemon.Options)) *testDa
 	select {
 	case <-r.ready:
 	case err := <-r.done:
-		r.done <- err
-		t.Fatalf("the daemon did not start: %v", err)
+		r.done <- nil
+		require.FailNow(t, "the daemon did not start", err)
 	}
 	return r
 }
@@ -80,7 +83,7 @@ func startOn(t *testing.T, l net.Listener, change func(*daemon.Options)) *testDa
 // launch starts a daemon and does not wait for it.
 func launch(t *testing.T, l net.Listener, change func(*daemon.Options)) *testDaemon {
 	t.Helper()
-	r := &testDaemon{ready: make(chan struct{}), done: make(chan error, 1)}
+	r := &testDaemon{listening: make(chan struct{}), ready: make(chan struct{}), done: make(chan error, 1)}
 	c := config.Default()
 	c.ClusterID, c.BrokerID, c.Quorum, c.Relay.Listen = cluster, broker, 2, ""
 	c.Limits.InflightBytes, c.Limits.CopyBytes = 1<<20, 512<<10
@@ -88,8 +91,8 @@ func launch(t *testing.T, l net.Listener, change func(*daemon.Options)) *testDae
 	const long = config.Duration(time.Minute) // Tests of a timeout override it.
 	c.Timeouts = config.Timeouts{Write: long, Read: long, Copy: long, Drain: long}
 	opts := daemon.Options{
-		Config: c, Version: "test",
-		Logger: slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry(), OnReady: func() { close(r.ready) },
+		Config: c, Version: "test", Logger: slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry(),
+		OnListening: func() { close(r.listening) }, OnReady: func() { close(r.ready) },
 	}
 	for i, name := range []string{"a", "b", "c"} {
 		plan := faulty.NewPlan(uint64(i))
@@ -106,11 +109,7 @@ func launch(t *testing.T, l net.Listener, change func(*daemon.Options)) *testDae
 		cancel()
 		return <-r.done
 	})
-	t.Cleanup(func() {
-		if err := r.stop(); err != nil {
-			t.Errorf("Run: %v", err)
-		}
-	})
+	t.Cleanup(func() { require.NoError(t, r.stop()) })
 	target, options := l.Addr().String(), []grpc.DialOption{grpc.WithTransportCredentials(insecure.NewCredentials())}
 	switch l := l.(type) {
 	case *net.UnixListener:
@@ -128,6 +127,13 @@ func launch(t *testing.T, l net.Listener, change func(*daemon.Options)) *testDae
 	return r
 }
 
+// awaitExit returns the error with which the daemon stops by itself.
+func (r *testDaemon) awaitExit() error {
+	err := <-r.done
+	r.done <- nil
+	return err
+}
+
 // eventually polls until ok returns true.
 func eventually(t *testing.T, condition string, ok func() bool) {
 	t.Helper()
@@ -142,34 +148,17 @@ func (r *testDaemon) awaitInflight(t *testing.T, want uint64) {
 		func() bool { return r.status(t).GetInflightBytes() == want })
 }
 
-// gate blocks appends while it is closed.
+// gate blocks appends from when closed is set until open is called.
 type gate struct {
-	mu     sync.Mutex
-	opened chan struct{} // closed while the gate is open
+	closed atomic.Bool
+	opened chan struct{}
 }
 
-func (g *gate) close() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.opened = make(chan struct{})
-}
-
-func (g *gate) open() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	close(g.opened)
-}
-
-func (g *gate) pass() <-chan struct{} {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.opened
-}
+func (g *gate) open() { close(g.opened) }
 
 // gateAppends puts a gate in front of all appends. It starts open, because the daemon writes its claims at startup.
 func gateAppends(o *daemon.Options) *gate {
 	g := &gate{opened: make(chan struct{})}
-	g.open()
 	for i := range o.Zones {
 		o.Zones[i].Bucket = gatedBucket{o.Zones[i].Bucket, g}
 	}
@@ -192,12 +181,14 @@ type gatedWriter struct {
 }
 
 func (w gatedWriter) Append(ctx context.Context, p []byte, crc uint32) error {
-	select {
-	case <-w.gate.pass():
-		return w.Writer.Append(ctx, p, crc)
-	case <-ctx.Done():
-		return ctx.Err()
+	if w.gate.closed.Load() {
+		select {
+		case <-w.gate.opened:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
 	}
+	return w.Writer.Append(ctx, p, crc)
 }
 
 // section returns a record batch of length bytes that matches the entries of header.
@@ -219,49 +210,95 @@ func header(sections ...[]byte) *walbridgev1.CopyHeader {
 	return h
 }
 
-// copySections sends the sections after h in chunks of n bytes and returns the response.
-func (r *testDaemon) copySections(ctx context.Context, h *walbridgev1.CopyHeader, n int, sections ...[]byte) (
-	*walbridgev1.CopyLogSegmentDataResponse, error,
+type (
+	copyRequest  = walbridgev1.CopyLogSegmentDataRequest
+	copyResponse = walbridgev1.CopyLogSegmentDataResponse
+)
+
+// startUpload sends only the header of an upload.
+func (r *testDaemon) startUpload(t *testing.T, h *walbridgev1.CopyHeader) grpc.ClientStream {
+	t.Helper()
+	stream, err := r.client.CopyLogSegmentData(t.Context())
+	require.NoError(t, err)
+	require.NoError(t, stream.Send(&copyRequest{Payload: &walbridgev1.CopyLogSegmentDataRequest_Header{Header: h}}))
+	return stream
+}
+
+// copyChunks sends a header, the chunks and a trailer with the checksums, and returns the response.
+func (r *testDaemon) copyChunks(ctx context.Context, h *walbridgev1.CopyHeader, chunks [][]byte, crcs []uint32) (
+	*copyResponse, error,
 ) {
 	stream, err := r.client.CopyLogSegmentData(ctx)
 	if err != nil {
 		return nil, err
 	}
-	send := func(m *walbridgev1.CopyLogSegmentDataRequest) { _ = stream.Send(m) } // The response has the error.
-	send(&walbridgev1.CopyLogSegmentDataRequest{Payload: &walbridgev1.CopyLogSegmentDataRequest_Header{Header: h}})
-	trailer := &walbridgev1.CopyTrailer{}
-	for _, s := range sections {
-		trailer.Crc32C = append(trailer.Crc32C, backends.Checksum(s))
+	// The response has the error of a failed Send.
+	_ = stream.Send(&copyRequest{Payload: &walbridgev1.CopyLogSegmentDataRequest_Header{Header: h}})
+	for _, chunk := range chunks {
+		_ = stream.Send(&copyRequest{Payload: &walbridgev1.CopyLogSegmentDataRequest_Chunk{Chunk: chunk}})
 	}
-	for rest := bytes.Join(sections, nil); len(rest) > 0; rest = rest[min(n, len(rest)):] {
-		send(&walbridgev1.CopyLogSegmentDataRequest{
-			Payload: &walbridgev1.CopyLogSegmentDataRequest_Chunk{Chunk: rest[:min(n, len(rest))]},
-		})
-	}
-	send(&walbridgev1.CopyLogSegmentDataRequest{
-		Payload: &walbridgev1.CopyLogSegmentDataRequest_Trailer{Trailer: trailer},
-	})
+	trailer := &walbridgev1.CopyTrailer{Crc32C: crcs}
+	_ = stream.Send(&copyRequest{Payload: &walbridgev1.CopyLogSegmentDataRequest_Trailer{Trailer: trailer}})
 	return stream.CloseAndRecv()
 }
 
-func (r *testDaemon) fetch(ctx context.Context, extent []byte, rng *walbridgev1.EntryRange) ([]byte, error) {
-	stream, err := r.client.FetchLogSegment(ctx, &walbridgev1.FetchLogSegmentRequest{Extent: extent, Range: rng})
-	if err != nil {
-		return nil, err
+// copySections sends the sections after h in chunks of n bytes and returns the response.
+func (r *testDaemon) copySections(ctx context.Context, h *walbridgev1.CopyHeader, n int, sections ...[]byte) (
+	*copyResponse, error,
+) {
+	var crcs []uint32
+	for _, s := range sections {
+		crcs = append(crcs, backends.Checksum(s))
 	}
-	var got []byte
-	for {
-		m, err := stream.Recv()
-		if errors.Is(err, io.EOF) {
-			return got, nil
+	return r.copyChunks(ctx, h, slices.Collect(slices.Chunk(bytes.Join(sections, nil), n)), crcs)
+}
+
+// tryUpload uploads section(100).
+func (r *testDaemon) tryUpload(ctx context.Context) (*copyResponse, error) {
+	return r.copySections(ctx, header(section(100)), 100, section(100))
+}
+
+func (r *testDaemon) upload(t *testing.T) *copyResponse {
+	t.Helper()
+	resp, err := r.tryUpload(t.Context())
+	require.NoError(t, err)
+	return resp
+}
+
+// receiveAll returns the messages of a stream that was opened with the result err.
+func receiveAll[M any](stream grpc.ServerStreamingClient[M], err error) (all []*M, _ error) {
+	for err == nil {
+		var m *M
+		if m, err = stream.Recv(); err == nil {
+			all = append(all, m)
 		}
-		if err != nil {
-			return nil, err
-		}
+	}
+	if errors.Is(err, io.EOF) {
+		return all, nil
+	}
+	return nil, err
+}
+
+func (r *testDaemon) fetch(ctx context.Context, extent []byte, rng *walbridgev1.EntryRange) (got []byte, _ error) {
+	request := &walbridgev1.FetchLogSegmentRequest{Extent: extent, Range: rng}
+	all, err := receiveAll(r.client.FetchLogSegment(ctx, request))
+	for _, m := range all {
 		if m.GetCrc32C() != backends.Checksum(m.GetChunk()) {
 			return nil, errors.New("chunk checksum mismatch")
 		}
 		got = append(got, m.GetChunk()...)
+	}
+	return got, err
+}
+
+// wantStored checks that the entries of an upload can be fetched, and are the sections.
+func (r *testDaemon) wantStored(t *testing.T, resp *copyResponse, sections ...[]byte) {
+	t.Helper()
+	require.Len(t, resp.GetEntries(), len(sections))
+	for i, want := range sections {
+		got, err := r.fetch(t.Context(), resp.GetExtent(), wholeEntry(resp.GetEntries()[i]))
+		require.NoError(t, err)
+		require.Equal(t, want, got, "section %d", i)
 	}
 }
 
@@ -269,9 +306,8 @@ func (r *testDaemon) wantHealth(t *testing.T, service string, want grpc_health_v
 	t.Helper()
 	got, err := grpc_health_v1.NewHealthClient(r.conn).Check(t.Context(),
 		&grpc_health_v1.HealthCheckRequest{Service: service})
-	if err != nil || got.GetStatus() != want {
-		t.Errorf("health of %q: got %v, %v, want %v", service, got, err, want)
-	}
+	require.NoError(t, err)
+	require.Equal(t, want, got.GetStatus(), service)
 }
 
 func wholeEntry(l *walbridgev1.EntryLocation) *walbridgev1.EntryRange {
@@ -282,14 +318,9 @@ func wholeEntry(l *walbridgev1.EntryLocation) *walbridgev1.EntryRange {
 func wantError(t *testing.T, err error, code codes.Code, reason string) {
 	t.Helper()
 	st := status.Convert(err)
-	if st.Code() != code {
-		t.Errorf("got %v, want %v", err, code)
-		return
-	}
-	for _, d := range st.Details() {
-		if info, ok := d.(*errdetails.ErrorInfo); ok && info.GetReason() == reason && info.GetDomain() == "walbridge" {
-			return
-		}
-	}
-	t.Errorf("got %v with details %v, want reason %s", err, st.Details(), reason)
+	require.Equal(t, code, st.Code(), err)
+	require.NotEmpty(t, st.Details(), err)
+	info := st.Details()[0].(*errdetails.ErrorInfo)
+	require.Equal(t, reason, info.GetReason(), err)
+	require.Equal(t, "walbridge", info.GetDomain())
 }

@@ -32,13 +32,10 @@ func startGRPC(l net.Listener, service *rpc.Service, opts Options, onExit func()
 	g.setStatus(grpc_health_v1.HealthCheckResponse_NOT_SERVING)
 	go func() {
 		defer onExit()
-		err := g.grpc.Serve(l)
-		if err != nil && !errors.Is(err, grpc.ErrServerStopped) {
-			err = fmt.Errorf("serve on %s: %w", l.Addr(), err)
-		} else {
-			err = nil
+		if err := g.grpc.Serve(l); err != nil && !errors.Is(err, grpc.ErrServerStopped) {
+			g.served <- fmt.Errorf("serve on %s: %w", l.Addr(), err)
 		}
-		g.served <- err
+		close(g.served)
 	}()
 	call(opts.OnListening)
 	return g

@@ -45,14 +45,9 @@ func (r *testDaemon) openSession(ctx context.Context) error {
 }
 
 func TestIdentityFromAgent(t *testing.T) {
-	listening := make(chan struct{})
-	r := launch(t, listenUnix(t), func(o *daemon.Options) {
-		withIdentity("", -1, "")(o)
-		o.OnListening = func() { close(listening) }
-	})
-	<-listening
-	s := section(100)
-	_, err := r.copySections(t.Context(), header(s), 100, s)
+	r := launch(t, listenUnix(t), withIdentity("", -1, ""))
+	<-r.listening
+	_, err := r.tryUpload(t.Context())
 	wantError(t, err, codes.Unavailable, "UNAVAILABLE")
 	wantError(t, r.openSession(asBroker(t, "../other", broker, "")), codes.InvalidArgument, "INVALID")
 	wantError(t, r.openSession(asBroker(t, cluster, -1, "")), codes.InvalidArgument, "INVALID")
@@ -66,7 +61,7 @@ func TestIdentityFromAgent(t *testing.T) {
 	agent := asBroker(t, cluster, broker, "b")
 	require.NoError(t, r.openSession(agent), "the first call must not need a retry")
 	<-r.ready
-	_, err = r.copySections(agent, header(s), 100, s)
+	_, err = r.tryUpload(agent)
 	require.NoError(t, err)
 	st = r.status(t)
 	require.Equal(t, []any{cluster, int32(broker), "b", "b", "b"},
@@ -119,9 +114,7 @@ func TestRackChangeRestartsTheDaemon(t *testing.T) {
 	}
 	<-r.ready
 	_ = r.openSession(asBroker(t, cluster, broker, "c")) // It races with the shutdown.
-	err := <-r.done
-	r.done <- nil
-	require.ErrorContains(t, err, "broker.rack has changed")
+	require.ErrorContains(t, r.awaitExit(), "broker.rack has changed")
 }
 
 // Any local user can connect to a loopback port that systemd passes to the daemon.
@@ -140,7 +133,5 @@ func TestRelayPortInUse(t *testing.T) {
 	r := launch(t, listenUnix(t), func(o *daemon.Options) {
 		o.Config.ClusterID, o.Config.Relay.Listen = "", "tcp://"+l.Addr().String()
 	})
-	err = <-r.done
-	r.done <- nil
-	require.ErrorContains(t, err, "relay.listen: ")
+	require.ErrorContains(t, r.awaitExit(), "relay.listen: ")
 }

@@ -2,9 +2,7 @@ package daemon_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"iter"
 	"slices"
 	"strings"
@@ -18,6 +16,7 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/daemon"
 	"github.com/walbridge/walbridge/server/frame"
+	"github.com/walbridge/walbridge/server/incarnation"
 )
 
 // windowOnlyBucket rejects listings broader than one window, which could return millions of objects.
@@ -46,7 +45,7 @@ func TestListResumes(t *testing.T) {
 	} {
 		for i := range 6 {
 			id := writer
-			id.ULID = ulid.MustNew(ulid.Timestamp(origin.Add(time.Duration(i)*30*time.Second)), ulid.DefaultEntropy())
+			id.ULID = ulid.MustNewDefault(origin.Add(time.Duration(i) * 30 * time.Second))
 			r.put(t, id)
 			names = append(names, id.Name(cluster))
 		}
@@ -60,6 +59,23 @@ func TestListResumes(t *testing.T) {
 	window := frame.WindowDir(cluster, 7, 12, origin.Add(time.Minute))
 	got := r.list(t, &walbridgev1.ListCombinedSegmentsRequest{BrokerId: &broker, StartAt: window})
 	require.Equal(t, names[14:], got)
+}
+
+// objectAt names an object that was opened some time after the start of its incarnation.
+func objectAt(started time.Time, after time.Duration) frame.ObjectID {
+	return frame.ObjectID{
+		Broker: broker, Incarnation: uint32(started.Sub(incarnation.Time(0)).Seconds()),
+		ULID: ulid.MustNewDefault(started.Add(after)),
+	}
+}
+
+// beforeStart gives access to the zones of a daemon that has not started yet.
+func beforeStart(o *daemon.Options) *testDaemon {
+	r := &testDaemon{}
+	for _, z := range o.Zones {
+		r.zones = append(r.zones, z.Bucket)
+	}
+	return r
 }
 
 // put stores an object with one frame in every zone.
@@ -89,14 +105,7 @@ func (r *testDaemon) listFrames(t *testing.T, req *walbridgev1.ListCombinedSegme
 	frames []*walbridgev1.ListCombinedSegmentsResponse,
 ) {
 	t.Helper()
-	stream, err := r.client.ListCombinedSegments(t.Context(), req)
+	frames, err := receiveAll(r.client.ListCombinedSegments(t.Context(), req))
 	require.NoError(t, err)
-	for {
-		m, err := stream.Recv()
-		if errors.Is(err, io.EOF) {
-			return frames
-		}
-		require.NoError(t, err)
-		frames = append(frames, m)
-	}
+	return frames
 }

@@ -3,7 +3,7 @@ package daemon_test
 import (
 	"bytes"
 	"net"
-	"strings"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -55,28 +55,15 @@ func TestCopyFromFiles(t *testing.T) {
 			h.CombinedSegmentId = bytes.Repeat([]byte{byte(len(name))}, 16)
 			resp, err := r.copySections(ctx, h, 700, chunks...)
 			require.NoError(t, err)
-			for i, want := range sections {
-				got, err := r.fetch(ctx, resp.GetExtent(), wholeEntry(resp.GetEntries()[i]))
-				if err != nil || !bytes.Equal(got, want) {
-					t.Errorf("section %d: got %d bytes, %v, want %d", i, len(got), err, len(want))
-				}
+			r.wantStored(t, resp, sections...)
+			frames := r.listFrames(t, &walbridgev1.ListCombinedSegmentsRequest{})
+			at := slices.IndexFunc(frames, func(m *walbridgev1.ListCombinedSegmentsResponse) bool {
+				return bytes.Equal(m.GetExtent(), resp.GetExtent())
+			})
+			require.NotEqual(t, -1, at, "the frame is not listed")
+			for i, e := range frames[at].GetIndex().GetEntries() {
+				require.Equal(t, map[bool]int64{true: 7777, false: 8888}[files[i]], e.GetMaxTimestampMs())
 			}
-			for _, frame := range r.listFrames(t, &walbridgev1.ListCombinedSegmentsRequest{}) {
-				if !bytes.Equal(frame.GetExtent(), resp.GetExtent()) {
-					continue
-				}
-				for i, e := range frame.GetIndex().GetEntries() {
-					want := int64(8888)
-					if files[i] {
-						want = 7777
-					}
-					if e.GetMaxTimestampMs() != want {
-						t.Errorf("entry %d: max_timestamp_ms %d, want %d", i, e.GetMaxTimestampMs(), want)
-					}
-				}
-				return
-			}
-			t.Fatal("the frame is not listed")
 		})
 	}
 }
@@ -99,9 +86,8 @@ func TestCopyRejectsMismatchedBatches(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			_, err := r.copySections(t.Context(), header(section(100), tc.section), 30, section(100), tc.section)
 			wantError(t, err, codes.InvalidArgument, "INVALID")
-			if !strings.Contains(err.Error(), "entry 1 (orders-1)") || !strings.Contains(err.Error(), tc.want) {
-				t.Errorf("%v does not contain %q", err, tc.want)
-			}
+			require.ErrorContains(t, err, "entry 1 (orders-1)")
+			require.ErrorContains(t, err, tc.want)
 			wantNothingStored(t, r)
 		})
 	}
@@ -109,9 +95,8 @@ func TestCopyRejectsMismatchedBatches(t *testing.T) {
 	old := segmenttest.Batch(30, 10, 1, 1)
 	h := header(old)
 	h.Entries[0].BaseOffset, h.Entries[0].LastOffset = 30, 39
-	if _, err := r.copySections(t.Context(), h, 30, old); err != nil {
-		t.Error(err)
-	}
+	_, err := r.copySections(t.Context(), h, 30, old)
+	require.NoError(t, err)
 }
 
 func flipLastBit(b []byte) []byte {
@@ -122,8 +107,7 @@ func flipLastBit(b []byte) []byte {
 func TestCopyRejectsInvalidSources(t *testing.T) {
 	ctx := t.Context()
 	r := start(t, nil)
-	wrong := batches()
-	wrong[len(wrong)-1] ^= 1
+	wrong := flipLastBit(batches())
 	for _, tc := range []struct {
 		name    string
 		sources []*walbridgev1.Source

@@ -2,7 +2,7 @@ package daemon
 
 import (
 	"context"
-	"sync/atomic"
+	"slices"
 	"time"
 
 	"github.com/walbridge/walbridge/server/combine"
@@ -12,51 +12,24 @@ import (
 // ignores its context, for example on a hung NFS mount, and requires a restart.
 const stuckAfter = 5 * time.Second
 
-type heartbeatSource interface {
-	Heartbeats() []combine.Heartbeat
-}
-
-// watchedWriters reports no heartbeats until the writers have started.
-type watchedWriters struct {
-	atomic.Pointer[writers]
-}
-
-func (ww *watchedWriters) Heartbeats() []combine.Heartbeat {
-	if w := ww.Load(); w != nil {
-		return w.Heartbeats()
-	}
-	return nil
-}
-
 // runWatchdog calls opts.OnHeartbeat periodically while no writer is stuck, until ctx is canceled.
-func runWatchdog(ctx context.Context, source heartbeatSource, opts Options) {
+func runWatchdog(ctx context.Context, heartbeats func() []combine.Heartbeat, opts Options) {
 	limit := time.Duration(opts.Config.Timeouts.Copy) + stuckAfter
-	tick := time.NewTicker(opts.HeartbeatInterval)
-	defer tick.Stop()
-	wasStuck := false
-	for {
-		index, heartbeat, stuck := firstStuck(source.Heartbeats(), limit, time.Now())
-		if stuck && !wasStuck {
-			opts.Logger.Error("writer stuck; withholding systemd watchdog pings",
-				"writer", index, "state", heartbeat.State.String(), "since", heartbeat.Since)
-		}
-		if wasStuck = stuck; !stuck {
+	isStuck := func(h combine.Heartbeat) bool { return h.State != combine.Idle && time.Since(h.Since) > limit }
+	for tick, wasStuck := time.Tick(opts.HeartbeatInterval), false; ; {
+		all := heartbeats()
+		i := slices.IndexFunc(all, isStuck)
+		if i < 0 {
 			opts.OnHeartbeat()
+		} else if !wasStuck {
+			opts.Logger.Error("writer stuck; withholding systemd watchdog pings",
+				"writer", i, "state", all[i].State.String(), "since", all[i].Since)
 		}
+		wasStuck = i >= 0
 		select {
-		case <-tick.C:
+		case <-tick:
 		case <-ctx.Done():
 			return
 		}
 	}
-}
-
-// firstStuck returns the first busy writer that has been in one state for longer than limit, if there is one.
-func firstStuck(all []combine.Heartbeat, limit time.Duration, now time.Time) (int, combine.Heartbeat, bool) {
-	for i, h := range all {
-		if h.State != combine.Idle && now.Sub(h.Since) > limit {
-			return i, h, true
-		}
-	}
-	return 0, combine.Heartbeat{}, false
 }

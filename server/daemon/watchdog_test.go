@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"context"
 	"log/slog"
 	"sync/atomic"
 	"testing"
@@ -14,15 +13,6 @@ import (
 	"github.com/walbridge/walbridge/server/config"
 )
 
-// fakeWriters has one idle writer and one that the test controls.
-type fakeWriters struct {
-	second atomic.Pointer[combine.Heartbeat]
-}
-
-func (f *fakeWriters) Heartbeats() []combine.Heartbeat {
-	return []combine.Heartbeat{{State: combine.Idle}, *f.second.Load()}
-}
-
 // Heartbeats pause only while a writer is stuck.
 func TestWatchdog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -31,22 +21,15 @@ func TestWatchdog(t *testing.T) {
 			Config: config.Default(), Logger: slog.New(slog.DiscardHandler),
 			OnHeartbeat: func() { heartbeats.Add(1) }, HeartbeatInterval: time.Second,
 		}
-		source := &fakeWriters{}
-		source.second.Store(&combine.Heartbeat{State: combine.Appending, Since: time.Now()})
-		ctx, cancel := context.WithCancel(t.Context())
-		done := make(chan struct{})
-		go func() {
-			defer close(done)
-			runWatchdog(ctx, source, opts)
-		}()
+		var second atomic.Pointer[combine.Heartbeat] // The first writer is idle.
+		second.Store(&combine.Heartbeat{State: combine.Appending, Since: time.Now()})
+		go runWatchdog(t.Context(), func() []combine.Heartbeat { return []combine.Heartbeat{{}, *second.Load()} }, opts)
 		time.Sleep(15*time.Second + 500*time.Millisecond)
 		require.EqualValues(t, 16, heartbeats.Load(), "while busy")
 		time.Sleep(time.Minute)
 		require.EqualValues(t, 16, heartbeats.Load(), "while stuck")
-		source.second.Store(&combine.Heartbeat{State: combine.Idle, Since: time.Now()})
+		second.Store(&combine.Heartbeat{State: combine.Idle, Since: time.Now()})
 		time.Sleep(10 * time.Second)
 		require.EqualValues(t, 26, heartbeats.Load(), "after recovery")
-		cancel()
-		<-done
 	})
 }

@@ -112,8 +112,11 @@ func (w *writers) copyUnreplicated(ctx context.Context, sections []frame.Section
 	return result, err
 }
 
-// Heartbeats returns the state of all frame writers.
-func (w *writers) Heartbeats() []combine.Heartbeat {
+// heartbeats returns the state of all frame writers. There are none if w is nil.
+func (w *writers) heartbeats() []combine.Heartbeat {
+	if w == nil {
+		return nil
+	}
 	return append(w.replicated.Heartbeats(), w.unreplicated.Heartbeats()...)
 }
 

@@ -1,10 +1,7 @@
 package daemon_test
 
 import (
-	"bytes"
-	"errors"
-	"slices"
-	"strings"
+	"cmp"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -31,23 +28,14 @@ func TestSeparateIncarnationPerKind(t *testing.T) {
 			require.NoError(t, err)
 			x, err := frame.ParseExtent(resp.GetExtent())
 			require.NoError(t, err)
-			if n := x.Object.Incarnation; kinds[kind] != 0 && kinds[kind] != n {
-				t.Errorf("%s data is in incarnations %d and %d", kind, kinds[kind], n)
-			}
-			kinds[kind] = x.Object.Incarnation
-			if owner := owner(t, r.zones[0], x.Object.Incarnation); owner.Kind != kind {
-				t.Errorf("%s data is in an incarnation for %q", kind, owner.Kind)
-			}
-			if got, err := r.fetch(t.Context(), resp.GetExtent(), wholeEntry(resp.GetEntries()[0])); err != nil ||
-				!bytes.Equal(got, s) {
-				t.Errorf("read %q, %v", got, err)
-			}
+			kinds[kind] = cmp.Or(kinds[kind], x.Object.Incarnation)
+			require.Equal(t, kinds[kind], x.Object.Incarnation, kind)
+			require.Equal(t, kind, owner(t, r.zones[0], x.Object.Incarnation).Kind)
+			r.wantStored(t, resp, s)
 		}
 	}
-	if st := r.status(t); st.GetFramesWritten() != 6 ||
-		st.GetIncarnation() != max(kinds["single"], kinds["replicated"]) {
-		t.Errorf("kinds %v, status %v", kinds, st)
-	}
+	require.EqualValues(t, 6, r.status(t).GetFramesWritten())
+	require.Equal(t, max(kinds[incarnation.Unreplicated], kinds[incarnation.Replicated]), r.status(t).GetIncarnation())
 }
 
 // Status must report the highest incarnation even with the relay enabled, or doctor detects a second daemon.
@@ -73,17 +61,11 @@ func TestUnusedKindCreatesNoObjects(t *testing.T) {
 	s := section(100)
 	h := header(s)
 	h.Entries[0].Replicated = true
-	if _, err := r.copySections(t.Context(), h, 100, s); err != nil {
-		t.Fatal(err)
-	}
-	var names []string
-	for o, err := range r.zones[0].List(t.Context(),
-		frame.IncarnationDir(cluster, broker, r.status(t).GetIncarnation())) {
-		require.NoError(t, err)
-		names = append(names, o.Name)
-	}
-	if len(names) > 0 {
-		t.Errorf("unexpected RF=1 objects: %q", slices.Sorted(slices.Values(names)))
+	_, err := r.copySections(t.Context(), h, 100, s)
+	require.NoError(t, err)
+	dir := frame.IncarnationDir(cluster, broker, r.status(t).GetIncarnation())
+	for o, err := range r.zones[0].List(t.Context(), dir) {
+		require.Failf(t, "unexpected RF=1 object", "%s: %v", o.Name, err)
 	}
 }
 
@@ -102,9 +84,8 @@ func TestFencedDaemonStops(t *testing.T) {
 	s := section(100)
 	h := header(s)
 	h.Entries[0].BrokerEpoch = 7
-	if _, err := r.copySections(t.Context(), h, 100, s); err != nil {
-		t.Fatal(err)
-	}
+	_, err := r.copySections(t.Context(), h, 100, s)
+	require.NoError(t, err)
 	var zones []backends.Zone
 	for i, z := range r.zones {
 		zones = append(zones, backends.Zone{Name: string(rune('a' + i)), Bucket: z})
@@ -114,17 +95,11 @@ func TestFencedDaemonStops(t *testing.T) {
 	by := incarnation.Owner{Host: "new-host"}
 	require.NoError(t, (fence.Broker{Zones: other, Cluster: cluster, ID: broker}).Fence(t.Context(), 8, by))
 	h.Entries[0].Replicated = true
-	if _, err := r.copySections(t.Context(), h, 100, s); err != nil {
-		t.Errorf("upload of a replicated partition: %v", err)
-	}
+	_, err = r.copySections(t.Context(), h, 100, s)
+	require.NoError(t, err, "upload of a replicated partition")
 	h.Entries[0].Replicated = false
 	_, err = r.copySections(t.Context(), h, 100, s)
 	wantError(t, err, codes.FailedPrecondition, "FENCED")
-	if !strings.Contains(err.Error(), "new-host") {
-		t.Errorf("%v does not name the host", err)
-	}
-	if err := <-r.done; !errors.Is(err, fence.ErrFenced) {
-		t.Errorf("Run = %v, want ErrFenced", err)
-	}
-	r.done <- nil
+	require.ErrorContains(t, err, "new-host")
+	require.ErrorIs(t, r.awaitExit(), fence.ErrFenced)
 }

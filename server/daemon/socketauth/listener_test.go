@@ -1,18 +1,17 @@
 package socketauth
 
 import (
-	"errors"
 	"io"
 	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/stretchr/testify/require"
 )
 
@@ -32,27 +31,8 @@ func TestPermits(t *testing.T) {
 		{"the daemon's user", Allow{UIDs: []uint32{7}}, Peer{UID: 50, Local: true}, true},
 		{"TCP client", Allow{UIDs: []uint32{7}}, Peer{Name: "10.0.0.1"}, true},
 	} {
-		if got := tc.allow.permits(tc.peer, 50); got != tc.want {
-			t.Errorf("%s: %v, want %v", tc.name, got, tc.want)
-		}
+		require.Equal(t, tc.want, tc.allow.permits(tc.peer, 50), tc.name)
 	}
-}
-
-type logBuffer struct {
-	mu sync.Mutex
-	strings.Builder
-}
-
-func (b *logBuffer) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.Builder.Write(p)
-}
-
-func (b *logBuffer) lines() int {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return strings.Count(b.String(), "connection rejected")
 }
 
 func listen(t *testing.T, opts Options) (l *Listener, dial func() net.Conn) {
@@ -75,23 +55,17 @@ func listen(t *testing.T, opts Options) (l *Listener, dial func() net.Conn) {
 func requireClosed(t *testing.T, c net.Conn) {
 	t.Helper()
 	_ = c.SetReadDeadline(time.Now().Add(time.Minute))
-	if _, err := c.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
-		t.Errorf("read: %v, want a closed connection", err)
-	}
+	_, err := c.Read(make([]byte, 1))
+	require.ErrorIs(t, err, io.EOF)
 }
 
 // Excess connections are rejected with rate-limited logging, and closed connections free their slots.
 func TestFlood(t *testing.T) {
-	var log logBuffer
+	var log strings.Builder // guarded by l.mu
 	l, dial := listen(t, Options{Max: 4, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	accepted := make(chan net.Conn)
 	go func() {
-		for {
-			c, err := l.Accept()
-			if err != nil {
-				close(accepted)
-				return
-			}
+		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
 			accepted <- c
 		}
 	}()
@@ -103,15 +77,11 @@ func TestFlood(t *testing.T) {
 	for range 50 {
 		requireClosed(t, dial())
 	}
-	registry := prometheus.NewRegistry()
-	registry.MustRegister(l.rejected)
-	families, err := registry.Gather()
-	if err != nil || families[0].GetMetric()[0].GetCounter().GetValue() != 50 {
-		t.Errorf("rejected %v, %v; want 50", families, err)
-	}
-	if n, limit := log.lines(), 1+int(time.Since(start).Seconds()); n < 1 || n > limit {
-		t.Errorf("%d log lines for 50 rejections, want 1 to %d", n, limit)
-	}
+	require.EqualValues(t, 50, testutil.ToFloat64(l.rejected))
+	l.mu.Lock()
+	lines := strings.Count(log.String(), "connection rejected")
+	l.mu.Unlock()
+	require.IsNonDecreasing(t, []int{1, lines, 1 + int(time.Since(start).Seconds())})
 	first.Close()
 	first.Close() // A second close releases nothing.
 	dial()
@@ -126,7 +96,8 @@ func TestPeerIsThisProcess(t *testing.T) {
 	require.NoError(t, err)
 	defer c.Close()
 	p, err := identify(c)
-	if err != nil || p.PID != int32(os.Getpid()) || p.UID != uint32(os.Getuid()) || !p.Local {
-		t.Errorf("peer %+v, %v", p, err)
-	}
+	require.NoError(t, err)
+	require.EqualValues(t, os.Getpid(), p.PID)
+	require.EqualValues(t, os.Getuid(), p.UID)
+	require.True(t, p.Local)
 }

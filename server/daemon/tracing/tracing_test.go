@@ -1,6 +1,7 @@
 package tracing
 
 import (
+	"fmt"
 	"net"
 	"testing"
 
@@ -38,9 +39,8 @@ func TestSpansReachTheCollector(t *testing.T) {
 	defer conn.Close()
 	const parent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 	ctx := metadata.AppendToOutgoingContext(t.Context(), "traceparent", parent)
-	if _, err := grpc_health_v1.NewHealthClient(conn).Check(ctx, &grpc_health_v1.HealthCheckRequest{}); err != nil {
-		t.Fatal(err)
-	}
+	_, err = grpc_health_v1.NewHealthClient(conn).Check(ctx, &grpc_health_v1.HealthCheckRequest{})
+	require.NoError(t, err)
 	b := tracer.Wrap(mem.New(mem.Options{}), "zone-a")
 	w, err := b.Create(t.Context(), "object")
 	require.NoError(t, err)
@@ -52,20 +52,12 @@ func TestSpansReachTheCollector(t *testing.T) {
 	for _, s := range got.Spans() {
 		names[s.GetName()] = s
 	}
-	if s := names["grpc.health.v1.Health/Check"]; s == nil || s.GetTraceId()[0] != 0x0a ||
-		s.GetParentSpanId()[0] != 0xb7 {
-		t.Errorf("trace context not propagated: %v", got.Spans())
-	}
-	if s := names["zone.append"]; s == nil || len(s.GetAttributes()) != 3 ||
-		s.GetStatus().GetCode() == tracev1.Status_STATUS_CODE_ERROR {
-		t.Errorf("append: %v", s)
-	}
-	if s := names["zone.read"]; s == nil || s.GetStatus().GetCode() != tracev1.Status_STATUS_CODE_ERROR {
-		t.Errorf("a failed read: %v", s)
-	}
-	if h := got.Header("authorization"); len(h) != 1 || h[0] != "token" {
-		t.Errorf("authorization header = %q", h)
-	}
+	check := names["grpc.health.v1.Health/Check"]
+	require.Equal(t, parent, fmt.Sprintf("00-%x-%x-01", check.GetTraceId(), check.GetParentSpanId()))
+	require.Len(t, names["zone.append"].GetAttributes(), 3)
+	require.NotEqual(t, tracev1.Status_STATUS_CODE_ERROR, names["zone.append"].GetStatus().GetCode())
+	require.Equal(t, tracev1.Status_STATUS_CODE_ERROR, names["zone.read"].GetStatus().GetCode())
+	require.Equal(t, []string{"token"}, got.Header("authorization"))
 }
 
 func TestConformance(t *testing.T) {
