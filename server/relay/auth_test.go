@@ -6,7 +6,6 @@ import (
 	"encoding/pem"
 	"fmt"
 	"io"
-	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -94,19 +93,11 @@ func (f *fixture) forbidRequests() {
 // tryAsFollower connects to the leader's daemon from broker 2's host. It returns the error of the handshake, or sends a
 // request and returns nil.
 func (f *fixture) tryAsFollower(config *tls.Config) error {
-	c, err := f.network.Dial(f.t.Context(), &net.TCPAddr{IP: net.ParseIP(hostOf(2))}, f.leader.Relay.Status().Listen)
-	require.NoError(f.t, err)
-	defer c.Close()
-	if config != nil {
-		c = tls.Client(c, config)
-	}
-	w, ack := wire.New(c), &relayv1.Ack{}
-	_ = w.Send(wire.KindHandshake, &relayv1.Handshake{
-		Version: 1, ClusterId: relaytest.ClusterID, Follower: 2, Leader: 1, Zones: []string{"a", "b"},
-		SecurityProtocol: f.leader.Metadata.SecurityProtocol,
-	})
+	w, ack := f.sendHandshake(config, func(*relayv1.Handshake) {}), &relayv1.Ack{}
+	defer w.Close()
 	_ = w.SendBytes(wire.KindRequest, relaytest.FetchRequest(2)[4:]) // An impostor does not wait for the response.
-	if err = w.Expect(wire.KindAck, ack); err == nil && ack.Error != "" {
+	err := w.Expect(wire.KindAck, ack)
+	if err == nil && ack.Error != "" {
 		err = fmt.Errorf("rejected: %s", ack.Error)
 	}
 	advance(time.Second)
@@ -242,18 +233,14 @@ func TestCertificateVerification(t *testing.T) {
 		runCluster(t, reason, func(t *testing.T, f *fixture) {
 			f.setCredentials(f.leader, keystore(s.ca, leader()))
 			advance(time.Second)
-			_, err := f.tryFetch(nil)
-			require.Error(t, err)
-			f.requireFallback(reason)
+			f.requireFetchFails(reason)
 		}, s.apply)
 	}
 	runCluster(t, "the pinned certificate loses its CA", func(t *testing.T, f *fixture) {
 		c := proto.CloneOf(f.follower.Metadata.Credentials)
 		c.TrustedCertificates = testca.New(t).TLS.Certificate
 		f.setCredentials(f.follower, c)
-		_, err := f.tryFetch(nil)
-		require.Error(t, err)
-		f.requireFallback("unknown authority")
+		f.requireFetchFails("unknown authority")
 	}, s.apply)
 	runCluster(t, "several keys", func(t *testing.T, f *fixture) {
 		advance(time.Second)

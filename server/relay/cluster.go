@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strconv"
 	"sync"
 	"time"
 
 	relayv1 "github.com/walbridge/walbridge/proto/walbridge/relay/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/relay/health"
+	"github.com/walbridge/walbridge/server/relay/peerauth"
 	"github.com/walbridge/walbridge/server/relay/wire"
 )
 
@@ -56,8 +56,7 @@ func (r *Relay) StatusOf(ctx context.Context, scope walbridgev1.RelayScope) *wal
 func (r *Relay) isListening(ctx context.Context, broker *walbridgev1.BrokerEndpoint) bool {
 	ctx, cancel := context.WithTimeout(ctx, brokerCheckTimeout)
 	defer cancel()
-	address := net.JoinHostPort(broker.GetHost(), strconv.Itoa(int(broker.GetPort())))
-	c, err := r.opts.Network.Dial(ctx, r.source, address)
+	c, err := r.auth.Dial(ctx, peerauth.Address(broker))
 	if err == nil {
 		_ = c.Close()
 	}

@@ -56,12 +56,11 @@ func TestFallbackFromHungDaemon(t *testing.T) {
 				f.fetchNext()
 			}
 			advanceToHeartbeat()
-			address := f.leader.Relay.Status().Listen
-			f.network.SetHung(address, true)
+			f.setLeaderHung(true)
 			f.requireFallbackAfter(want)
 			f.requireFallback("timeout")
 
-			f.network.SetHung(address, false)
+			f.setLeaderHung(false)
 			start := time.Now()
 			f.connect(f.follower)
 			require.Equal(t, time.Second, time.Since(start), "time until the link recovers")
@@ -70,7 +69,7 @@ func TestFallbackFromHungDaemon(t *testing.T) {
 	}
 	runCluster(t, "connecting", func(t *testing.T, f *fixture) {
 		advanceToHeartbeat()
-		f.network.SetHung(f.leader.Relay.Status().Listen, true)
+		f.setLeaderHung(true)
 		f.requireFallbackAfter(450 * time.Millisecond)
 	})
 }

@@ -2,6 +2,7 @@ package relay_test
 
 import (
 	"bytes"
+	"crypto/tls"
 	"log/slog"
 	"net"
 	"testing"
@@ -21,10 +22,8 @@ import (
 	"github.com/walbridge/walbridge/server/relay/wire"
 )
 
-const (
-	// fetchBytes is the size of the records in fixture.fetchNext.
-	fetchBytes = 14_000
-)
+// fetchBytes is the size of the records in fixture.fetchNext.
+const fetchBytes = 14_000
 
 // policy is the default, except that requests are free, so that small responses are stored too.
 var policy = inlinepolicy.New(cost.Storage{Prices: cost.Prices{cost.Writes: {}, cost.Reads: {}}}, 0, time.Hour)
@@ -92,14 +91,20 @@ func (f *fixture) connect(h *relaytest.Host) *relaytest.Fetcher {
 	return fetcher
 }
 
+// setResponse makes h's broker return response for every fetch.
+func setResponse(h *relaytest.Host, response []byte) {
+	h.Respond.Store(new(func(int32) []byte { return response }))
+}
+
+func (f *fixture) setLeaderHung(hung bool) { f.network.SetHung(f.leader.Relay.Status().Listen, hung) }
+
 // tryFetch makes the leader return response and fetches it as broker 2, connecting on first use.
 func (f *fixture) tryFetch(response []byte) ([]byte, error) {
 	f.t.Helper()
 	if f.fetcher == nil {
 		f.connect(f.follower)
 	}
-	respond := func(int32) []byte { return response }
-	f.leader.Respond.Store(&respond)
+	setResponse(f.leader, response)
 	return f.fetcher.Fetch(2)
 }
 
@@ -132,18 +137,37 @@ func (f *fixture) requireFallback(reason string) {
 	require.ErrorContains(f.t, err, reason)
 }
 
-// dialLeader connects from broker 2's host and sends its handshake, after applying modify.
-func (f *fixture) dialLeader(modify func(*relayv1.Handshake)) (*wire.Conn, *relayv1.Ack) {
+// requireFetchFails checks that the next fetch fails, and causes a fallback for the given reason.
+func (f *fixture) requireFetchFails(reason string) {
+	f.t.Helper()
+	_, err := f.tryFetch(relaytest.Response(0))
+	require.Error(f.t, err)
+	f.requireFallback(reason)
+}
+
+// sendHandshake connects to the leader's daemon from broker 2's host and sends its handshake, after applying modify. A
+// nil config is plaintext.
+func (f *fixture) sendHandshake(config *tls.Config, modify func(*relayv1.Handshake)) *wire.Conn {
 	f.t.Helper()
 	c, err := f.network.Dial(f.t.Context(), &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}, f.leader.Relay.Status().Listen)
 	require.NoError(f.t, err)
+	if config != nil {
+		c = tls.Client(c, config)
+	}
 	handshake := &relayv1.Handshake{
 		Version: 1, ClusterId: relaytest.ClusterID, Follower: 2, Leader: 1, Zones: []string{"a", "b"},
-		SecurityProtocol: "PLAINTEXT",
+		SecurityProtocol: f.leader.Metadata.SecurityProtocol,
 	}
 	modify(handshake)
-	w, ack := wire.New(c), &relayv1.Ack{}
-	require.NoError(f.t, w.Send(wire.KindHandshake, handshake))
+	w := wire.New(c)
+	_ = w.Send(wire.KindHandshake, handshake) // Reading the response fails as well.
+	return w
+}
+
+// dialLeader is like sendHandshake without TLS, and also returns the response.
+func (f *fixture) dialLeader(modify func(*relayv1.Handshake)) (*wire.Conn, *relayv1.Ack) {
+	f.t.Helper()
+	w, ack := f.sendHandshake(nil, modify), &relayv1.Ack{}
 	require.NoError(f.t, w.Expect(wire.KindAck, ack))
 	return w, ack
 }

@@ -22,7 +22,8 @@ import (
 
 // serveFollower serves a connection from one of the local broker's replica fetchers.
 func (r *Relay) serveFollower(ctx context.Context, accepted *connlimit.Conn) {
-	defer r.conns.add(accepted, true)()
+	r.fetcherConns.Add(1)
+	defer r.fetcherConns.Add(-1)
 	broker := accepted.Conn
 	leader, err := r.tickets.redeem(broker)
 	if err != nil {
@@ -47,9 +48,8 @@ func (r *Relay) serveFollower(ctx context.Context, accepted *connlimit.Conn) {
 		}
 		release(fmt.Errorf("fetch from broker %d: %w", leader, err))
 	}()
-	peer, dialErr := r.dialPeer(attached, leader, address, false) // The fetcher's first request waits meanwhile.
-	if dialErr != nil {
-		err = dialErr
+	peer, err := r.dialPeer(attached, leader, address, false) // The fetcher's first request waits meanwhile.
+	if err != nil {
 		return
 	}
 	defer peer.Close()

@@ -94,11 +94,8 @@ func explainDisconnect(err error) error {
 // acceptPeer secures a connection from a follower's daemon, reads its handshake and authenticates it.
 func (r *Relay) acceptPeer(ctx context.Context, c net.Conn) (*wire.Conn, *relayv1.Handshake, error) {
 	md := r.metadata.Load()
-	switch {
-	case md == nil || md.self == nil:
-		return nil, nil, errNoAgent // The security protocol is unknown.
-	case md.credentialsErr != nil:
-		return nil, nil, md.credentialsErr
+	if err := md.checkReady(); err != nil {
+		return nil, nil, err
 	}
 	_ = c.SetDeadline(time.Now().Add(handshakeTimeout))
 	c, err := r.auth.Server(ctx, md.credentials, c, md.self)

@@ -14,22 +14,14 @@ import (
 
 // Both daemons filter requests, because the leader's cannot trust the follower's.
 func TestOnlyReplicaFetcherRequestsAreForwarded(t *testing.T) {
-	fetch := func(replica int32) kmsg.Request {
-		r := kmsg.NewPtrFetchRequest()
-		r.Version, r.ReplicaState.ID = 17, replica
-		return r
-	}
-	for name, request := range map[string]kmsg.Request{
-		"produce": kmsg.NewPtrProduceRequest(), "metadata": kmsg.NewPtrMetadataRequest(),
-		"consumer fetch": fetch(-1), "fetch by another broker": fetch(3),
+	for name, message := range map[string][]byte{
+		"produce":                 kmsg.NewRequestFormatter().AppendRequest(nil, kmsg.NewPtrProduceRequest(), 7),
+		"metadata":                kmsg.NewRequestFormatter().AppendRequest(nil, kmsg.NewPtrMetadataRequest(), 7),
+		"consumer fetch":          relaytest.FetchRequest(-1),
+		"fetch by another broker": relaytest.FetchRequest(3),
 	} {
 		runCluster(t, name, func(t *testing.T, f *fixture) {
-			respond := func(int32) []byte {
-				t.Error("the request reached the broker")
-				return relaytest.Response(0)
-			}
-			f.leader.Respond.Store(&respond)
-			message := kmsg.NewRequestFormatter().AppendRequest(nil, request, 7)
+			f.forbidRequests()
 			_, err := f.connect(f.follower).Write(message)
 			require.NoError(t, err)
 			_, err = f.fetcher.Read(make([]byte, 1))

@@ -75,13 +75,13 @@ func TestCausesOfDirectFetches(t *testing.T) {
 	runCluster(t, "different secrets", func(_ *testing.T, f *fixture) {
 		f.follower.Metadata.Credentials = &walbridgev1.Credentials{Secret: secret + "x"}
 		f.report(f.follower)
-		f.network.SetHung(f.leader.Relay.Status().Listen, true) // Makes the link reconnect.
+		f.setLeaderHung(true) // Makes the link reconnect.
 		advance(time.Second)
-		f.network.SetHung(f.leader.Relay.Status().Listen, false)
+		f.setLeaderHung(false)
 		f.requireProblem(health.Authentication)
 	}, (&security{t: t, protocol: "SASL_PLAINTEXT"}).apply)
 	runCluster(t, "hung daemon", func(_ *testing.T, f *fixture) {
-		f.network.SetHung(f.leader.Relay.Status().Listen, true)
+		f.setLeaderHung(true)
 		f.requireProblem(health.Slow)
 	})
 	runCluster(t, "dead daemon", func(_ *testing.T, f *fixture) {

@@ -3,6 +3,8 @@ package relay
 import (
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 )
 
 func TestHeartbeatInterval(t *testing.T) {
@@ -16,13 +18,7 @@ func TestHeartbeatInterval(t *testing.T) {
 		}
 		return n
 	}
-	if n := countHeartbeats(10*time.Second, func() {}); n != 51 {
-		t.Errorf("%d heartbeats in 10 s without records, want one every 200 ms", n)
-	}
-	if wait := other.next(now.Add(50 * time.Millisecond)); wait != 150*time.Millisecond {
-		t.Errorf("second timer fires after %v, want it aligned with the first", wait)
-	}
-	if n := countHeartbeats(10*time.Second, func() { shared.responses.Add(1) }); n != 100 {
-		t.Errorf("%d heartbeats in 10 s with records, want one every 100 ms", n)
-	}
+	require.Equal(t, 51, countHeartbeats(10*time.Second, func() {}), "without records")
+	require.Equal(t, 150*time.Millisecond, other.next(now.Add(50*time.Millisecond)), "idle timers are aligned")
+	require.Equal(t, 100, countHeartbeats(10*time.Second, func() { shared.responses.Add(1) }), "with records")
 }

@@ -29,7 +29,6 @@ const resendTimeout = 10 * time.Second
 
 // serveLeader serves a connection from a follower's daemon.
 func (r *Relay) serveLeader(ctx context.Context, c *connlimit.Conn) {
-	defer r.conns.add(c, false)()
 	setUserTimeout(c.Conn)
 	w, handshake, err := r.acceptPeer(ctx, c)
 	if err != nil {
@@ -60,7 +59,7 @@ func (r *Relay) serveLeader(ctx context.Context, c *connlimit.Conn) {
 		return
 	}
 	defer broker.Close()
-	defer r.conns.add(broker, true)()
+	defer context.AfterFunc(ctx, func() { _ = broker.Close() })()
 	if err = w.Send(wire.KindAck, newAck(handshake, nil)); err != nil {
 		return
 	}
@@ -126,13 +125,7 @@ func (r *Relay) serveHeartbeats(w *wire.Conn, h *relayv1.Handshake) {
 // peer reached this host.
 func (r *Relay) dialBroker(ctx context.Context, peer net.Conn) (net.Conn, error) {
 	md := r.metadata.Load()
-	if md == nil || md.self == nil {
-		return nil, errNoAgent
-	}
-	if md.credentialsErr != nil {
-		return nil, md.credentialsErr
-	}
-	if err := r.checkBrokerLimits(peer.LocalAddr()); err != nil {
+	if err := cmp.Or(md.checkReady(), r.checkBrokerLimits(peer.LocalAddr())); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
@@ -184,9 +177,8 @@ func (l *leaderSide) run(ctx context.Context) error {
 		if n > buffer.Uncounted { // An unfinished request must not hold its budget for long.
 			_ = l.peer.SetDeadline(time.Now().Add(resendTimeout))
 		}
-		netErr, isNetErr := errors.AsType[net.Error](err)
 		switch {
-		case isNetErr && netErr.Timeout() && l.response != nil:
+		case isTimeout(err) && l.response != nil:
 			l.free()
 		case err != nil:
 			return err

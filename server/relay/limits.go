@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 	"golang.org/x/time/rate"
 
 	"github.com/walbridge/walbridge/server/connlimit"
@@ -43,20 +44,16 @@ type limits struct {
 
 func newLimits(opts Options) *limits {
 	memory := buffer.NewBudget(opts.BufferSize)
-	l := &limits{
+	return &limits{
 		memory: memory, lagging: memory.Share(opts.BufferSize / 2), requests: memory.Share(opts.BufferSize / 8),
 		fetchBytes: int(opts.Policy.FetchBytes()), byFollower: map[int32]int{},
 		logger: opts.Logger, logOnce: rate.Sometimes{Interval: 10 * time.Second},
-		rejected: prometheus.NewCounterVec(prometheus.CounterOpts{
+		rejected: promauto.With(opts.Registerer).NewCounterVec(prometheus.CounterOpts{
 			Name: "walbridge_relay_connections_rejected_total",
 			Help: "Connections to the relay's ports that were closed, by reason: evicted before authentication, " +
 				"unauthenticated, too_many after authentication, or unannounced on the loopback port.",
 		}, []string{"reason"}),
 	}
-	if opts.Registerer != nil {
-		opts.Registerer.MustRegister(l.rejected)
-	}
-	return l
 }
 
 // forResponse returns the budget for a Fetch response of n bytes. A response reaches the size limit of a fetch only if

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	relayv1 "github.com/walbridge/walbridge/proto/walbridge/relay/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
@@ -56,17 +55,12 @@ func withSmallBuffer(o *relaytest.Options) { o.BufferSize = 32 << 20 }
 // Stalled connections with full responses and unfinished requests would together exceed the budget.
 func TestLaggingFollowersDoNotStarveOthers(t *testing.T) {
 	withCluster(t, func(t *testing.T, f *fixture) {
-		backlog := relaytest.Response(1000, relaytest.Batch(0, 8<<20))
-		respond := func(int32) []byte { return backlog }
-		f.leader.Respond.Store(&respond)
+		setResponse(f.leader, relaytest.Response(1000, relaytest.Batch(0, 8<<20)))
 		f.leader.SkipUploads.Store(true)
-		fetch := kmsg.NewPtrFetchRequest()
-		fetch.Version, fetch.ReplicaState.ID = 17, 2
 		for size := 4 << 20; size > 16<<10; size /= 2 {
 			w, _ := f.dialLeader(func(*relayv1.Handshake) {})
 			defer w.Close()
-			request := kmsg.NewRequestFormatter().AppendRequest(nil, fetch, 7)[4:]
-			require.NoError(t, w.SendBytes(wire.KindRequest, request))
+			require.NoError(t, w.SendBytes(wire.KindRequest, relaytest.FetchRequest(2)[4:]))
 			for range 2 {
 				w, _ = f.dialLeader(func(*relayv1.Handshake) {})
 				defer w.Close()
@@ -84,21 +78,16 @@ func TestLaggingFollowersDoNotStarveOthers(t *testing.T) {
 // The follower's daemon is also a leader, and has spent its share on that side.
 func TestFollowerWithoutMemoryRequestsRecordsInline(t *testing.T) {
 	withCluster(t, func(t *testing.T, f *fixture) {
-		backlog := relaytest.Response(1000, relaytest.Batch(0, 8<<20))
-		respond := func(int32) []byte { return backlog }
-		f.follower.Respond.Store(&respond)
+		setResponse(f.follower, relaytest.Response(1000, relaytest.Batch(0, 8<<20)))
 		f.follower.SkipUploads.Store(true)
 		require.NoError(t, f.Hosts[2].AwaitLeaders(2))
 		stalled, err := f.Hosts[2].Connect(2)
 		require.NoError(t, err)
-		fetch := kmsg.NewPtrFetchRequest()
-		fetch.Version, fetch.ReplicaState.ID = 17, 3
-		_, err = stalled.Write(kmsg.NewRequestFormatter().AppendRequest(nil, fetch, 7))
+		_, err = stalled.Write(relaytest.FetchRequest(3))
 		require.NoError(t, err)
 		synctest.Wait()
 
-		response := relaytest.Response(0, relaytest.Batch(0, 8<<20))
-		f.fetch(response)
+		f.fetch(relaytest.Response(0, relaytest.Batch(0, 8<<20)))
 		require.Equal(t, map[string]uint64{"buffer_full": 8 << 20}, peer(f.leader).InlineBytes)
 		require.Zero(t, peer(f.follower).ReadsFailed)
 
@@ -147,8 +136,6 @@ func TestBrokerConnectionLimits(t *testing.T) {
 			require.Equal(t, fetchBytes, f.fetchNext())
 		}
 		f.connect(f.follower)
-		_, err := f.tryFetch(relaytest.Response(0))
-		require.Error(t, err)
-		f.requireFallback("127.0.0.1:26")
+		f.requireFetchFails("127.0.0.1:26")
 	}, func(o *relaytest.Options) { o.Hosts = 3 })
 }

@@ -1,12 +1,10 @@
 package relay
 
 import (
-	"context"
 	"errors"
-	"io"
 	"log/slog"
 	"net"
-	"os"
+	"sync"
 	"testing"
 	"time"
 
@@ -20,23 +18,15 @@ func TestFetcherOutlivesLink(t *testing.T) {
 	r := &Relay{opts: Options{Logger: slog.New(slog.DiscardHandler)}}
 	r.links = newLinkSet(r)
 	r.links.byLeader[1] = &link{leader: 1}
-	fetcher, broker := net.Pipe()
-	defer broker.Close()
-	if _, _, err := r.links.attach(1, func() { _ = fetcher.Close() }); err != nil {
-		t.Fatal(err)
-	}
+	isAborted := false
+	_, _, err := r.links.attach(1, func() { isAborted = true })
+	require.NoError(t, err)
 	another := &link{leader: 1}
 	r.links.byLeader[1] = another
 	r.links.fail(&link{leader: 2}, errors.New("another leader"))
-	_ = broker.SetReadDeadline(time.Now().Add(time.Millisecond))
-	if _, err := broker.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("another link's failure closed the connection: %v", err)
-	}
-	_ = broker.SetReadDeadline(time.Time{})
+	require.False(t, isAborted, "another link's failure closed the connection")
 	r.links.fail(another, errors.New("timeout"))
-	if _, err := broker.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
-		t.Errorf("%v, want io.EOF", err)
-	}
+	require.True(t, isAborted)
 	r.links.fail(another, net.ErrClosed)
 	require.EqualError(t, another.err, "timeout", "the closed connection must not mask the cause")
 }
@@ -46,14 +36,9 @@ func TestFetcherOutlivesLink(t *testing.T) {
 func TestLatestMetadataWins(t *testing.T) {
 	r := &Relay{port: "1", opts: Options{BrokerID: 2, Network: TCP{}, Logger: slog.New(slog.DiscardHandler)}}
 	r.links = newLinkSet(r)
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		r.links.run(ctx)
-	}()
-	defer func() { <-done }()
-	defer cancel()
+	var running sync.WaitGroup
+	running.Go(func() { r.links.run(t.Context()) })
+	t.Cleanup(running.Wait)
 	setEnabled := func(enabled bool) {
 		brokers := []*walbridgev1.BrokerEndpoint{
 			{BrokerId: 1, Host: "127.0.0.1", Rack: "a"}, {BrokerId: 2, Host: "127.0.0.1", Rack: "b"},

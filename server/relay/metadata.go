@@ -89,6 +89,14 @@ var (
 	errNotConnected  = errors.New("waiting for the first heartbeat response")
 )
 
+// checkReady returns nil if the broker's endpoint, security protocol and credentials are known.
+func (md *clusterMetadata) checkReady() error {
+	if md == nil || md.self == nil {
+		return errNoAgent
+	}
+	return md.credentialsErr
+}
+
 // checkLeader returns nil if the configuration allows relayed fetches from the leader.
 func (md *clusterMetadata) checkLeader(leader int32) error {
 	switch {

@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/walbridge/walbridge/backends"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
@@ -98,15 +99,15 @@ type Relay struct {
 	// rejections maps each follower's id to its latest *brokerRejectedError.
 	rejections sync.Map
 	activity   activity
-	// brokerConns counts the connections to the local broker, including those being opened.
-	brokerConns atomic.Int32
+	// brokerConns counts the connections to the local broker, including those being opened, and fetcherConns those
+	// from its replica fetchers.
+	brokerConns, fetcherConns atomic.Int32
 
 	metadata atomic.Pointer[clusterMetadata]
 	store    atomic.Pointer[batchstore.Store]
 
 	stopping atomic.Bool
 	drained  chan struct{} // closed when Drain is done
-	conns    connSet
 }
 
 // New opens the listeners. Call Run to serve and eventually close them.
@@ -137,7 +138,7 @@ func New(opts Options) (*Relay, error) {
 	if opts.Registerer != nil {
 		opts.Registerer.MustRegister(&r.stats, trafficCollector{r}, peerauth.NewExpiryGauge(r.certificate))
 	}
-	r.savings.register(opts.Registerer)
+	r.savings.dollars = promauto.With(opts.Registerer).NewGaugeVec(savingsOpts, nil)
 	return r, nil
 }
 
@@ -198,14 +199,6 @@ func (r *Relay) hasBucket() bool {
 
 // Run serves until ctx is done, and returns once all connections are closed.
 func (r *Relay) Run(ctx context.Context) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	stop := context.AfterFunc(ctx, func() {
-		_ = r.peerListener.Close()
-		_ = r.fetcherListener.Close()
-		r.conns.closeAll()
-	})
-	defer stop()
 	var wg sync.WaitGroup
 	wg.Go(func() { r.links.run(ctx) })
 	wg.Go(func() { r.measureSavings(ctx) })
@@ -221,17 +214,19 @@ func (r *Relay) Drain(ctx context.Context) {
 	defer close(r.drained)
 	r.stopping.Store(true)
 	r.links.notify()
-	for tick := time.NewTicker(5 * time.Millisecond); r.conns.fetcherCount() > 0; {
+	for tick := time.Tick(5 * time.Millisecond); r.brokerConns.Load()+r.fetcherConns.Load() > 0; {
 		select {
-		case <-tick.C:
+		case <-tick:
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
+// accept serves l until ctx is done, and then closes it and its connections.
 func (r *Relay) accept(ctx context.Context, l net.Listener, serve func(context.Context, *connlimit.Conn)) {
 	l = connlimit.Listen(l, connlimit.Options{Max: maxPending, MaxBytes: maxPendingBytes})
+	context.AfterFunc(ctx, func() { _ = l.Close() })
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for {
@@ -254,6 +249,7 @@ func (r *Relay) accept(ctx context.Context, l net.Listener, serve func(context.C
 			r.limits.reject(c.RemoteAddr(), "evicted")
 		}
 		wg.Go(func() {
+			defer context.AfterFunc(ctx, func() { _ = c.Close() })()
 			defer func() {
 				cancel()
 				_ = c.Close()
@@ -263,50 +259,5 @@ func (r *Relay) accept(ctx context.Context, l net.Listener, serve func(context.C
 			}()
 			serve(connCtx, limited)
 		})
-	}
-}
-
-// connSet tracks open connections for Drain and shutdown.
-type connSet struct {
-	mu     sync.Mutex
-	open   map[net.Conn]bool // whether a replica fetcher uses it
-	closed bool
-}
-
-// add tracks conn until remove is called. After closeAll, it closes conn immediately.
-func (c *connSet) add(conn net.Conn, isFetcher bool) (remove func()) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.closed {
-		_ = conn.Close()
-	}
-	if c.open == nil {
-		c.open = map[net.Conn]bool{}
-	}
-	c.open[conn] = isFetcher
-	return func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		delete(c.open, conn)
-	}
-}
-
-func (c *connSet) fetcherCount() (n int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, isFetcher := range c.open {
-		if isFetcher {
-			n++
-		}
-	}
-	return n
-}
-
-func (c *connSet) closeAll() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.closed = true
-	for conn := range c.open {
-		_ = conn.Close()
 	}
 }

@@ -32,14 +32,9 @@ type usageSample struct {
 	usage cost.Usage
 }
 
-func (s *savings) register(registerer prometheus.Registerer) {
-	s.dollars = prometheus.NewGaugeVec(prometheus.GaugeOpts{
-		Name: "walbridge_relay_saved_dollars_per_hour",
-		Help: "Net savings rate over the last minute. Absent if a price is unknown; see relay.prices.",
-	}, nil)
-	if registerer != nil {
-		registerer.MustRegister(s.dollars)
-	}
+var savingsOpts = prometheus.GaugeOpts{
+	Name: "walbridge_relay_saved_dollars_per_hour",
+	Help: "Net savings rate over the last minute. Absent if a price is unknown; see relay.prices.",
 }
 
 // perHour returns the savings rate since the oldest sample, in dollars per hour.
@@ -63,16 +58,15 @@ func (s *savings) record(now usageSample) {
 
 // measureSavings samples the usage and updates the savings metric until ctx is done.
 func (r *Relay) measureSavings(ctx context.Context) {
-	for tick := time.NewTicker(savingsStep); ; {
+	for tick := time.Tick(savingsStep); ; {
 		now := r.sampleUsage()
 		if len(r.opts.Prices.Unknown()) == 0 {
 			r.savings.dollars.WithLabelValues().Set(r.savings.perHour(r.opts.Prices, now))
 		}
 		r.savings.record(now)
 		select {
-		case <-tick.C:
+		case <-tick:
 		case <-ctx.Done():
-			tick.Stop()
 			return
 		}
 	}

@@ -1,19 +1,20 @@
 package relay
 
 import (
-	"math"
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
 func TestSavingsRateCoversLastMinute(t *testing.T) {
 	prices := cost.Prices{cost.CrossZone: {USD: 0.02}, cost.Writes: {USD: 0.001}}
 	var s savings
-	if got := s.perHour(prices, usageSample{at: time.Now()}); got != 0 {
-		t.Errorf("$%v an hour before anything was measured", got)
-	}
+	require.Zero(t, s.perHour(prices, usageSample{at: time.Now()}), "before anything was measured")
 	// One idle hour, then 100 GB avoided and 1,000 writes per minute.
 	at, usage := time.Now(), cost.Usage{}
 	for minute := time.Duration(0); minute < 2*time.Hour; minute += savingsStep {
@@ -23,10 +24,7 @@ func TestSavingsRateCoversLastMinute(t *testing.T) {
 			usage[cost.Writes] += 1000 * savingsStep.Minutes()
 		}
 	}
-	got, want := s.perHour(prices, usageSample{at.Add(2 * time.Hour), usage}), 60*(100*0.02-0.001)
-	if math.Abs(got-want) > 1e-6 {
-		t.Errorf("$%v an hour, want %v", got, want)
-	}
+	require.InDelta(t, 60*(100*0.02-0.001), s.perHour(prices, usageSample{at.Add(2 * time.Hour), usage}), 1e-6)
 }
 
 // Topics beyond the limit are aggregated, not dropped.
@@ -36,14 +34,8 @@ func TestTopicsAreBounded(t *testing.T) {
 	for i := range maxTopics + extra {
 		r.stats.topics.get([16]byte{1, byte(i), byte(i >> 8)}).fetched += 7
 	}
-	var others uint64
 	all := r.Topics()
-	for _, topic := range all {
-		if topic.GetTopicId() == "" {
-			others = topic.GetInlineBytes()
-		}
-	}
-	if len(all) != maxTopics+1 || others != extra*7 {
-		t.Errorf("%d topics, %d aggregated bytes", len(all), others)
-	}
+	require.Len(t, all, maxTopics+1)
+	others := slices.IndexFunc(all, func(topic *walbridgev1.RelayTopic) bool { return topic.GetTopicId() == "" })
+	require.EqualValues(t, extra*7, all[others].GetInlineBytes())
 }

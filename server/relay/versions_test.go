@@ -91,10 +91,8 @@ func TestFallbackFromIncompatibleLeader(t *testing.T) {
 			f.requireFallback(reason)
 		})
 	}
-	runCluster(t, "unknown response kind", func(t *testing.T, f *fixture) {
+	runCluster(t, "unknown response kind", func(_ *testing.T, f *fixture) {
 		f.replaceLeader(futureLeader(1, 77))
-		_, err := f.tryFetch(nil)
-		require.Error(t, err)
-		f.requireFallback("message of kind 77")
+		f.requireFetchFails("message of kind 77")
 	})
 }

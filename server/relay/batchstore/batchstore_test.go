@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
@@ -166,9 +167,9 @@ func TestFollowersShareAWrite(t *testing.T) {
 			var followers sync.WaitGroup
 			for id := range int32(2) {
 				followers.Go(func() {
-					if got := f.fetch(batchstore.Response{Follower: id}, batch(5*i)); got.took != ms+writeTime || !got.CatchesUp {
-						t.Errorf("record %d took %v; catches up: %t", i, got.took, got.CatchesUp)
-					}
+					got := f.fetch(batchstore.Response{Follower: id}, batch(5*i))
+					assert.Equal(t, ms+writeTime, got.took, "record %d", i)
+					assert.True(t, got.CatchesUp, "record %d", i)
 				})
 			}
 			followers.Wait()
@@ -361,28 +362,36 @@ func TestAllBucketsHung(t *testing.T) {
 	})
 }
 
-// slowBucket times out on real frames but passes probes.
-type slowBucket struct{ backends.Bucket }
-
-type slowWriter struct{ backends.Writer }
-
-func (b slowBucket) Create(ctx context.Context, name string) (backends.Writer, error) {
-	w, err := b.Bucket.Create(ctx, name)
-	return slowWriter{w}, err
+// probeOnlyBucket stores only probes. Other appends return the result of onFrame.
+type probeOnlyBucket struct {
+	backends.Bucket
+	onFrame func(context.Context) error
 }
 
-func (w slowWriter) Append(ctx context.Context, p []byte, crc uint32) error {
+type probeOnlyWriter struct {
+	backends.Writer
+	onFrame func(context.Context) error
+}
+
+func (b probeOnlyBucket) Create(ctx context.Context, name string) (backends.Writer, error) {
+	w, err := b.Bucket.Create(ctx, name)
+	return probeOnlyWriter{w, b.onFrame}, err
+}
+
+func (w probeOnlyWriter) Append(ctx context.Context, p []byte, crc uint32) error {
 	if len(p) > 1000 {
-		<-ctx.Done()
-		return ctx.Err()
+		return w.onFrame(ctx)
 	}
 	return w.Writer.Append(ctx, p, crc)
 }
 
 func TestBackoffWhenOnlyProbesSucceed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fixture{t: t}
-		f.Store = startStore(t, express, 16<<20, backends.Zone{Name: "a", Bucket: slowBucket{mem.New(mem.Options{})}})
+		bucket := probeOnlyBucket{mem.New(mem.Options{}), func(ctx context.Context) error {
+			<-ctx.Done()
+			return ctx.Err()
+		}}
+		f := &fixture{t: t, Store: startStore(t, express, 16<<20, backends.Zone{Name: "a", Bucket: bucket})}
 		timeouts := 0
 		for i := range int64(500) {
 			f.upload(batch(5 * i))

@@ -153,8 +153,8 @@ func simulate(t *testing.T, sc scenario, size workload, seed uint64) (*simulatio
 	s.template = relaytest.Batch(0, size.batchBytes)
 	plan := faulty.NewPlan(seed)
 	plan.Set(faulty.Faults{Latency: faulty.Modeled(sc.profile.Put)}, faulty.Append)
-	bucket := faulty.Wrap(discardBucket{mem.New(mem.Options{Appends: 1})}, plan)
-	s.store = startStore(t, s.policy, 128<<20, backends.Zone{Name: "a", Bucket: bucket})
+	discard := probeOnlyBucket{mem.New(mem.Options{Appends: 1}), func(context.Context) error { return nil }}
+	s.store = startStore(t, s.policy, 128<<20, backends.Zone{Name: "a", Bucket: faulty.Wrap(discard, plan)})
 
 	random := rand.New(rand.NewPCG(seed, 0))
 	assigned, byFollower := followersOf(random, sc.brokers, size.topics, 60), map[int][]int{}
@@ -378,21 +378,4 @@ func (s *simulation) receive(result batchstore.Result, next []int, used cost.Usa
 			next[p.Partition]++
 		}
 	}
-}
-
-// discardBucket stores only probes.
-type discardBucket struct{ backends.Bucket }
-
-type discardWriter struct{ backends.Writer }
-
-func (b discardBucket) Create(ctx context.Context, name string) (backends.Writer, error) {
-	w, err := b.Bucket.Create(ctx, name)
-	return discardWriter{w}, err
-}
-
-func (w discardWriter) Append(ctx context.Context, p []byte, crc uint32) error {
-	if len(p) > 1000 {
-		return nil
-	}
-	return w.Writer.Append(ctx, p, crc)
 }

@@ -56,9 +56,16 @@ func (i Item) String() string { return units[i].name }
 func (i Item) MarshalText() ([]byte, error) { return []byte(i.String()), nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
-func (i *Item) UnmarshalText(name []byte) (err error) {
-	*i, err = parseItem(string(name))
-	return err
+func (i *Item) UnmarshalText(name []byte) error {
+	var names []string
+	for item := range items {
+		if item.String() == string(name) {
+			*i = item
+			return nil
+		}
+		names = append(names, item.String())
+	}
+	return fmt.Errorf("%q: must be one of %s", name, strings.Join(names, ", "))
 }
 
 // Usage holds the quantity of each Item.
@@ -104,8 +111,8 @@ func (p Prices) Replace(file string) error {
 		return fmt.Errorf("%s: %w", file, err)
 	}
 	for name, usd := range overrides {
-		item, err := parseItem(name)
-		if err != nil {
+		var item Item
+		if err := item.UnmarshalText([]byte(name)); err != nil {
 			return fmt.Errorf("%s: %w", file, err)
 		}
 		if usd == nil || *usd < 0 {
@@ -114,17 +121,6 @@ func (p Prices) Replace(file string) error {
 		p[item] = Price{USD: *usd, Source: file}
 	}
 	return nil
-}
-
-func parseItem(name string) (Item, error) {
-	var names []string
-	for i, u := range units {
-		if u.name == name {
-			return Item(i), nil
-		}
-		names = append(names, u.name)
-	}
-	return 0, fmt.Errorf("%q: must be one of %s", name, strings.Join(names, ", "))
 }
 
 // Class is a storage class.
@@ -178,7 +174,7 @@ func ListPrices() List {
 	var file struct {
 		Clouds []struct {
 			Name, Racks             string
-			Prices, Zonal, Regional map[string]Price
+			Prices, Zonal, Regional Prices
 		}
 		Managed []struct{ Name, Hosts, Source string }
 	}
@@ -188,29 +184,17 @@ func ListPrices() List {
 	var l List
 	anchored := func(expression string) *regexp.Regexp { return regexp.MustCompile("^(?:" + expression + ")$") }
 	for _, c := range file.Clouds {
-		l.Clouds = append(l.Clouds, Cloud{Name: c.Name, racks: anchored(c.Racks), Prices: map[Class]Prices{
-			Zonal: mustParse(c.Prices, c.Zonal), Regional: mustParse(c.Prices, c.Regional),
-		}})
+		cloud := Cloud{Name: c.Name, racks: anchored(c.Racks), Prices: map[Class]Prices{Zonal: {}, Regional: {}}}
+		for class, own := range map[Class]Prices{Zonal: c.Zonal, Regional: c.Regional} {
+			maps.Copy(cloud.Prices[class], c.Prices)
+			maps.Copy(cloud.Prices[class], own)
+		}
+		l.Clouds = append(l.Clouds, cloud)
 	}
 	for _, m := range file.Managed {
 		l.Services = append(l.Services, Service{Name: m.Name, Source: m.Source, hosts: anchored(m.Hosts)})
 	}
 	return l
-}
-
-// mustParse merges sections of prices.yaml.
-func mustParse(sections ...map[string]Price) Prices {
-	prices := Prices{}
-	for _, section := range sections {
-		for name, price := range section {
-			item, err := parseItem(name)
-			if err != nil {
-				panic(err)
-			}
-			prices[item] = price
-		}
-	}
-	return prices
 }
 
 // Cloud returns the named cloud, or an error that lists the valid names.

@@ -1,7 +1,6 @@
 package cost_test
 
 import (
-	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -22,28 +21,20 @@ func TestEveryPriceHasASource(t *testing.T) {
 		}
 	}
 	for _, s := range known.Services {
-		if !strings.HasPrefix(s.Source, "https://") {
-			t.Errorf("%s: source %q", s.Name, s.Source)
-		}
+		require.Regexp(t, "^https://", s.Source, s.Name)
 	}
 }
 
 // The example from the S3 FAQ: 1,000,000 writes and 9,000,000 reads of 10 KB, and 10 GB stored for a month.
 func TestDollars(t *testing.T) {
 	aws, err := cost.ListPrices().Cloud("aws-us-east-1")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	got := aws.Prices[cost.Zonal].Dollars(cost.Usage{
 		cost.Writes: 1e6, cost.Reads: 9e6, cost.Written: 1e6 * 10 << 10,
 		cost.Read: 9e6 * 10 << 10, cost.StoredMonth: 10 << 30,
 	})
-	if math.Abs(got-2.58) > 0.005 {
-		t.Errorf("$%.3f, want $2.58", got)
-	}
-	if unknown := aws.Prices[cost.Zonal].Unknown(); unknown != nil {
-		t.Errorf("unknown: %v", unknown)
-	}
+	require.InDelta(t, 2.58, got, 0.005)
+	require.Empty(t, aws.Prices[cost.Zonal].Unknown())
 }
 
 func TestAssumedPrices(t *testing.T) {
@@ -78,9 +69,8 @@ func TestDetect(t *testing.T) {
 		{"", ""},
 	} {
 		got, found := known.Detect(strings.Fields(tc.racks))
-		if got.Name != tc.want || found != (tc.want != "") {
-			t.Errorf("%s: %q, %v, want %q", tc.racks, got.Name, found, tc.want)
-		}
+		require.Equal(t, tc.want, got.Name, tc.racks)
+		require.Equal(t, tc.want != "", found, tc.racks)
 	}
 	for host, want := range map[string]string{
 		"b-1.orders.x1y2z3.c4.kafka.eu-west-1.amazonaws.com":    "Amazon MSK",
@@ -88,13 +78,11 @@ func TestDetect(t *testing.T) {
 		"boot-ab12.c3.kafka-serverless.us-east-1.amazonaws.com": "Amazon MSK",
 		"kafka.example.org": "",
 	} {
-		if got, _ := known.Managed(host); got.Name != want {
-			t.Errorf("%s: %q, want %q", host, got.Name, want)
-		}
+		got, _ := known.Managed(host)
+		require.Equal(t, want, got.Name, host)
 	}
-	if _, err := known.Cloud("aws-mars-1"); err == nil || !strings.Contains(err.Error(), "azure") {
-		t.Errorf("an unknown cloud: %v", err)
-	}
+	_, err := known.Cloud("aws-mars-1")
+	require.ErrorContains(t, err, "azure")
 }
 
 func TestReplace(t *testing.T) {
@@ -106,24 +94,19 @@ func TestReplace(t *testing.T) {
 		{"write_1000:  # not filled in", "write_1000: must be a number"},
 	} {
 		path := filepath.Join(t.TempDir(), "prices.yaml")
-		if err := os.WriteFile(path, []byte(tc.file), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(path, []byte(tc.file), 0o600))
 		gcp, err := cost.ListPrices().Cloud("gcp")
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		prices := gcp.Prices[cost.Zonal]
 		unknown := len(prices.Unknown())
 		err = prices.Replace(path)
 		if tc.want != "" {
-			if err == nil || !strings.Contains(err.Error(), tc.want) || !strings.Contains(err.Error(), path) {
-				t.Errorf("%q: %v, want %q", tc.file, err, tc.want)
-			}
+			require.ErrorContains(t, err, tc.want)
+			require.ErrorContains(t, err, path)
 			continue
 		}
-		if err != nil || prices[cost.CrossZone].USD != 0.012 || len(prices.Unknown()) != unknown-1 {
-			t.Errorf("%v, %v", prices, err)
-		}
+		require.NoError(t, err)
+		require.Equal(t, 0.012, prices[cost.CrossZone].USD)
+		require.Len(t, prices.Unknown(), unknown-1)
 	}
 }

@@ -2,9 +2,7 @@ package kafkaproto
 
 import (
 	"bytes"
-	"errors"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -38,40 +36,41 @@ func followerFetch(version int16) *kmsg.FetchRequest {
 	return r
 }
 
+const limit = 8 << 20
+
+// raiseLimits is the reference for RaiseLimits.
+func raiseLimits(r *kmsg.FetchRequest) *kmsg.FetchRequest {
+	r.MaxBytes = max(r.MaxBytes, limit)
+	for _, topic := range r.Topics {
+		for i := range topic.Partitions {
+			topic.Partitions[i].PartitionMaxBytes = max(topic.Partitions[i].PartitionMaxBytes, limit)
+		}
+	}
+	return r
+}
+
 func TestParseRequest(t *testing.T) {
+	parse := func(b []byte) Request {
+		r, err := ParseRequest(b)
+		require.NoError(t, err)
+		return r
+	}
 	for version := int16(MinFetchVersion); version <= MaxFetchVersion; version++ {
 		fetch := followerFetch(version)
 		fetch.MaxBytes, fetch.Topics[0].Partitions[1].PartitionMaxBytes = 1<<20, 9<<20
 		b := request(fetch)
-		r, err := ParseRequest(b)
-		if err != nil || r.API != Fetch || r.Version != version || r.Replica != 2 {
-			t.Errorf("version %d: %+v, %v", version, r, err)
-		}
-		r.RaiseLimits(b, 8<<20)
-		fetch.MaxBytes = max(fetch.MaxBytes, 8<<20)
-		for _, topic := range fetch.Topics {
-			for i := range topic.Partitions {
-				topic.Partitions[i].PartitionMaxBytes = max(topic.Partitions[i].PartitionMaxBytes, 8<<20)
-			}
-		}
-		if !bytes.Equal(b, request(fetch)) {
-			t.Errorf("version %d: RaiseLimits differs from kmsg's encoding", version)
-		}
+		require.EqualExportedValues(t, Request{API: Fetch, Version: version, Replica: 2}, parse(b))
+		parse(b).RaiseLimits(b, limit)
+		require.Equal(t, request(raiseLimits(fetch)), b, "version %d", version)
 	}
 	consumer := followerFetch(17)
 	consumer.ReplicaState = kmsg.NewFetchRequestReplicaState()
-	if r, err := ParseRequest(request(consumer)); err != nil || r.Replica != -1 {
-		t.Errorf("consumer: %+v, %v", r, err)
-	}
-	if r, err := ParseRequest(request(kmsg.NewPtrApiVersionsRequest())); err != nil || r.API != ApiVersions {
-		t.Errorf("api versions: %+v, %v", r, err)
-	}
-	if _, err := ParseRequest(request(followerFetch(14))); !errors.Is(err, ErrVersion) {
-		t.Errorf("version 14: %v, want ErrVersion", err)
-	}
-	if _, err := ParseRequest([]byte{0, 1}); err == nil || !strings.Contains(err.Error(), "truncated") {
-		t.Errorf("two bytes: %v", err)
-	}
+	require.EqualValues(t, -1, parse(request(consumer)).Replica)
+	require.EqualValues(t, ApiVersions, parse(request(kmsg.NewPtrApiVersionsRequest())).API)
+	_, err := ParseRequest(request(followerFetch(14)))
+	require.ErrorIs(t, err, ErrVersion)
+	_, err = ParseRequest([]byte{0, 1})
+	require.ErrorContains(t, err, "truncated")
 }
 
 // response serializes a Fetch response, without its length prefix, with one topic for each element of records.
@@ -95,27 +94,20 @@ func TestParseResponse(t *testing.T) {
 	records := [][]byte{bytes.Repeat([]byte{1}, 300), nil, bytes.Repeat([]byte{3}, 70_000)}
 	b := response(records...)
 	found, err := ParseResponse(b)
-	if err != nil || len(found) != 2 {
-		t.Fatalf("%d partitions with records, %v", len(found), err)
-	}
-	for i, want := range []int{0, 2} {
+	require.NoError(t, err)
+	require.Len(t, found, 2)
+	for i, want := range []int32{0, 2} {
 		p := found[i]
-		if p.TopicID != [16]byte{byte(want + 1)} || p.Partition != int32(want) || p.HighWatermark != int64(100+want) ||
-			!bytes.Equal(b[p.From:p.To], records[want]) {
-			t.Errorf("partition %d: %+v", want, p)
-		}
+		require.Equal(t, PartitionID{[16]byte{byte(want + 1)}, want}, p.PartitionID)
+		require.EqualValues(t, 100+want, p.HighWatermark)
+		require.Equal(t, records[want], b[p.From:p.To])
 	}
-	for cut := range len(b) {
-		if cut > 400 {
-			break
-		}
-		if _, err := ParseResponse(b[:cut]); err == nil {
-			t.Fatalf("truncated after %d bytes: no error", cut)
-		}
+	for cut := range 401 {
+		_, err = ParseResponse(b[:cut])
+		require.Error(t, err, "truncated after %d bytes", cut)
 	}
-	if _, err := ParseResponse(append(b, 0)); err == nil {
-		t.Error("trailing byte: no error")
-	}
+	_, err = ParseResponse(append(b, 0))
+	require.ErrorContains(t, err, "trailing bytes")
 }
 
 // FuzzTrim compares Trim with kmsg's encoding of the shorter records.
@@ -133,13 +125,9 @@ func FuzzTrim(f *testing.F) {
 			prefixes = append(prefixes, Prefix{partitions[i], len(records[i])})
 		}
 		trimmed := Trim(full, prefixes)
-		if !bytes.Equal(trimmed, response(records...)) {
-			t.Fatal("the response differs from kmsg's encoding")
-		}
+		require.Equal(t, response(records...), trimmed)
 		for i, p := range prefixes {
-			if !bytes.Equal(trimmed[p.From:p.To], records[i]) {
-				t.Errorf("partition %d: records at %d to %d differ", i, p.From, p.To)
-			}
+			require.Equal(t, records[i], trimmed[p.From:p.To])
 		}
 	})
 }
@@ -180,18 +168,11 @@ func FuzzParseRequest(f *testing.F) {
 			return // For example, a null rack id. The broker rejects the request.
 		}
 		require.Equal(t, want.ReplicaState.ID, r.Replica)
-		const limit = 8 << 20
-		want.MaxBytes = max(want.MaxBytes, limit)
-		for _, topic := range want.Topics {
-			for i := range topic.Partitions {
-				topic.Partitions[i].PartitionMaxBytes = max(topic.Partitions[i].PartitionMaxBytes, limit)
-			}
-		}
 		b = bytes.Clone(b)
 		r.RaiseLimits(b, limit)
 		got, err := decode(b, r.Version)
 		require.NoError(t, err)
-		require.Equal(t, want, got)
+		require.Equal(t, raiseLimits(want), got)
 	})
 }
 

@@ -70,12 +70,13 @@ type resolvedHost struct {
 	at    time.Time
 }
 
-func address(broker *walbridgev1.BrokerEndpoint) string {
+// Address returns the advertised host and port of a broker.
+func Address(broker *walbridgev1.BrokerEndpoint) string {
 	return net.JoinHostPort(broker.GetHost(), strconv.Itoa(int(broker.GetPort())))
 }
 
 func (a *Authenticator) listenerOf(broker *walbridgev1.BrokerEndpoint) *listener {
-	key := listenerKey{broker.GetBrokerId(), address(broker)}
+	key := listenerKey{broker.GetBrokerId(), Address(broker)}
 	l, _ := a.listeners.LoadOrStore(key, &listener{probing: make(chan struct{}, 1)})
 	return l.(*listener)
 }
@@ -158,7 +159,7 @@ func (a *Authenticator) match(
 ) (leaf *x509.Certificate, err error) {
 	defer func() {
 		if err != nil {
-			err = fmt.Errorf("authentication failed: broker %d at %s: %w", broker.GetBrokerId(), address(broker), err)
+			err = fmt.Errorf("authentication failed: broker %d at %s: %w", broker.GetBrokerId(), Address(broker), err)
 		}
 	}()
 	l := a.listenerOf(broker)
@@ -213,7 +214,7 @@ func (l *listener) record(chain []*x509.Certificate, err error, now time.Time) {
 func (a *Authenticator) probe(
 	ctx context.Context, c *Credentials, broker *walbridgev1.BrokerEndpoint,
 ) ([]*x509.Certificate, error) {
-	conn, err := a.Dial(ctx, address(broker))
+	conn, err := a.Dial(ctx, Address(broker))
 	if err != nil {
 		return nil, err
 	}

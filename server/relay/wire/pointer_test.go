@@ -39,25 +39,18 @@ func TestResponseRoundTrip(t *testing.T) {
 			at += n
 		}
 		encoded, err := proto.Marshal(EncodeResponse(response, pointers))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		var m relayv1.Response
-		if err = proto.Unmarshal(encoded, &m); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, proto.Unmarshal(encoded, &m))
 		got, missing, err := DecodeResponse(&m, 3, bytes.Repeat([]byte{0xff}, len(response)), len(response))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		total := 0
 		for _, r := range coalescing.Reads(missing) {
 			require.NoError(t, r.Extract(got, store[r.Object][r.Position:][:r.Length]))
 			total += len(r.Pointers)
 		}
-		if total != len(pointers) || !bytes.Equal(got, response) {
-			t.Fatalf("%d of %d pointers read, equal: %v", total, len(pointers), bytes.Equal(got, response))
-		}
+		require.Len(t, pointers, total)
+		require.True(t, bytes.Equal(response, got), "the rebuilt response differs")
 		_, err = VerifyDigest(&m, got, missing)
 		require.NoError(t, err)
 		m.Digest, m.DigestKey = nil, nil
@@ -78,9 +71,9 @@ func TestCoalesceReads(t *testing.T) {
 		at(object("a", 1), 500_000, 10), at(object("a", 1), 0, 4000), at(object("a", 2), 0, 5),
 		at(object("a", 1), 5000, 1000), at(object("a", 1), 7000, 100), at(object("b", 1), 100, 5),
 	})
-	if len(reads) != 5 || reads[0].Length != 6000 || len(reads[0].Pointers) != 2 {
-		t.Errorf("%+v", reads)
-	}
+	require.Len(t, reads, 5)
+	require.Equal(t, 6000, reads[0].Length)
+	require.Len(t, reads[0].Pointers, 2)
 }
 
 func FuzzDecode(f *testing.F) {
@@ -102,9 +95,8 @@ func FuzzDecode(f *testing.F) {
 		}
 		for _, r := range coalescing.Reads(pointers) {
 			for _, p := range r.Pointers {
-				if p.Position < r.Position || p.End() > r.Position+int64(r.Length) {
-					t.Fatalf("%+v is not within %+v", p, r)
-				}
+				require.GreaterOrEqual(t, p.Position, r.Position)
+				require.LessOrEqual(t, p.End(), r.Position+int64(r.Length))
 			}
 			_ = r.Extract(response, append(bytes.Clone(b), make([]byte, r.Length)...)[:r.Length]) // It must not panic.
 		}
