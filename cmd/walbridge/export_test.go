@@ -9,13 +9,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/oklog/ulid/v2"
 	"github.com/stretchr/testify/require"
 
-	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/recovery"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
-	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/restore"
 	"github.com/walbridge/walbridge/server/segment/segmenttest"
 )
@@ -28,22 +25,11 @@ func zonesWithLogs(t *testing.T, ids ...byte) (config string, log []byte) {
 	}
 	config, zones, _ := zonesWithObject(t)
 	for _, topic := range ids {
-		id := frame.ObjectID{Broker: 1, Incarnation: 1, ULID: ulid.Make()}
 		id16 := bytes.Repeat([]byte{topic}, 16)
-		f, err := frame.Encode(frame.Identity{ClusterID: "cluster", BrokerID: 1, Incarnation: 1}, []frame.Section{{
-			Entry: &framev1.Entry{
-				TopicId: id16, Topic: "orders", SegmentId: id16, Restorable: true,
-				Lineage: []*framev1.EpochStart{{}}, LastOffset: 9,
-				MaxTimestampMs: 5, LogDirId: id16, SegmentBytes: 1 << 20, Length: uint32(len(log)),
-				Crc32C: backends.Checksum(log),
-			}, Chunks: [][]byte{log},
-		}})
-		require.NoError(t, err)
-		for _, zone := range zones[:2] {
-			path := filepath.Join(zone, id.Name("cluster"))
-			require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
-			require.NoError(t, os.WriteFile(path, f.Bytes, 0o600))
-		}
+		putObject(t, zones[:2], &framev1.Entry{
+			TopicId: id16, Topic: "orders", SegmentId: id16, Restorable: true, Lineage: []*framev1.EpochStart{{}},
+			LastOffset: 9, MaxTimestampMs: 5, LogDirId: id16, SegmentBytes: 1 << 20,
+		}, log)
 	}
 	return config, log
 }
@@ -58,10 +44,7 @@ func TestExport(t *testing.T) {
 	require.True(t, r.OK)
 	require.Len(t, r.Partitions, 1)
 	batch := len(log) / 5 // Offsets 3 to 6 are in batches 1 to 3.
-	got, err := os.ReadFile(filepath.Join(out, "orders-0", "00000000000000000002.log"))
-	if err != nil || !bytes.Equal(got, log[batch:4*batch]) {
-		t.Errorf("%v, %d bytes", err, len(got))
-	}
+	requireFile(t, log[batch:4*batch], out, "orders-0", "00000000000000000002.log")
 	expect(t, exitUsage, "exists: remove it", args...)
 }
 
@@ -80,14 +63,9 @@ func TestRestore(t *testing.T) {
 	args := []string{"restore", "--config", config, "--only-broker", "--log-dir", dirs[0], "--log-dir", dirs[1]}
 	require.Contains(t, expect(t, exitOK, "would be written", append(args, "--dry-run")...), "orders-0  0 to 9")
 	expect(t, exitOK, "WARNING: risk of data loss", args...)
-	got, err := os.ReadFile(filepath.Join(dirs[0], "orders-0", "00000000000000000000.log"))
-	if err != nil || !bytes.Equal(got, log) {
-		t.Errorf("%v, %d bytes", err, len(got))
-	}
+	requireFile(t, log, dirs[0], "orders-0", "00000000000000000000.log")
 	for _, dir := range dirs {
-		if _, err := os.Stat(filepath.Join(dir, "meta.properties")); err != nil {
-			t.Error(err)
-		}
+		require.FileExists(t, filepath.Join(dir, "meta.properties"))
 	}
 	expect(t, exitUsage, "is not empty", args...)
 }
@@ -104,9 +82,7 @@ func TestCommandsReadTheArchive(t *testing.T) {
 		}
 		require.NoError(t, errors.Join(err, os.RemoveAll(filepath.Join(zone, "cluster"))))
 	}
-	text, err := os.ReadFile(config)
-	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(config, append([]byte("archive: file://"+archive+"\n"), text...), 0o600))
+	require.NoError(t, os.WriteFile(config, []byte("archive: file://"+archive+"\n"+readFile(t, config)), 0o600))
 	out := filepath.Join(t.TempDir(), "out")
 	for _, tc := range []struct{ command, want string }{
 		{"export --topic orders --dir " + out, "orders-0  0 to 9"},
@@ -117,10 +93,7 @@ func TestCommandsReadTheArchive(t *testing.T) {
 	} {
 		expect(t, exitOK, tc.want, append(strings.Fields(tc.command), "--config", config)...)
 	}
-	got, err := os.ReadFile(filepath.Join(out, "orders-0", "00000000000000000000.log"))
-	if err != nil || !bytes.Equal(got, log) {
-		t.Errorf("%v, %d bytes", err, len(got))
-	}
+	requireFile(t, log, out, "orders-0", "00000000000000000000.log")
 }
 
 func TestIncompleteRestoreExitCode(t *testing.T) {

@@ -32,10 +32,8 @@ func testPurge(t *testing.T) {
 		require.Equal(t, left, countReplicas(), "object replicas after %q", args)
 	}
 	purge(exitUsage, 3, "is the local broker", "--broker", "1", "--yes")
-	b, err := os.ReadFile(config)
-	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(config,
-		[]byte(strings.Replace(string(b), "broker_id: 1", "broker_id: 2", 1)), 0o600))
+	other := strings.Replace(readFile(t, config), "broker_id: 1", "broker_id: 2", 1)
+	require.NoError(t, os.WriteFile(config, []byte(other), 0o600))
 	purge(exitUsage, 3, "--broker is required", "--yes")
 	purge(exitOK, 3, "No objects found", "--broker", "3", "--yes")
 	purge(exitFailed, 3, "stop its daemon first", "--broker", "1", "--yes")
@@ -60,12 +58,9 @@ func TestGC(t *testing.T) {
 	})
 	stdout := expect(t, exitOK, "", "gc", "--dry-run", "--target", c.Listen, "--output", "json")
 	var m gcWindow
-	if err := json.Unmarshal([]byte(strings.SplitN(stdout, "\n", 2)[0]), &m); err != nil {
-		t.Fatalf("%v: %s", err, stdout)
-	}
-	if m.Expired || m.Incarnation != 1 || m.Kind != "unreplicated" || !strings.Contains(m.Reason, "within retention") {
-		t.Errorf("got %+v", m)
-	}
+	require.NoError(t, json.NewDecoder(strings.NewReader(stdout)).Decode(&m), stdout)
+	require.Equal(t, gcWindow{Window: m.Window, Incarnation: 1, Kind: "unreplicated", Reason: m.Reason}, m)
+	require.Contains(t, m.Reason, "within retention")
 	expect(t, exitOK, "0 expired", "gc", "--target", c.Listen)
 	require.FileExists(t, filepath.Join(zones[0], name))
 }

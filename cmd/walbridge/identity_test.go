@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"os"
 	"strings"
 	"testing"
 
@@ -13,9 +12,7 @@ import (
 
 func TestOfflineIdentity(t *testing.T) {
 	explicit, _, _ := zonesWithObject(t)
-	text, err := os.ReadFile(explicit)
-	require.NoError(t, err)
-	minimal := writeFile(t, strings.TrimPrefix(string(text), "cluster_id: cluster\nbroker_id: 1\n"))
+	minimal := writeFile(t, strings.TrimPrefix(readFile(t, explicit), "cluster_id: cluster\nbroker_id: 1\n"))
 	meta := writeFile(t, "#comment\nversion=1\ncluster.id=cluster\nnode.id=1\n")
 	run := func(code int, want, command string, args ...string) {
 		t.Helper()

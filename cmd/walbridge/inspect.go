@@ -98,18 +98,25 @@ func inspect(ctx context.Context, w io.Writer, target string, output outputForma
 		return err
 	}
 	defer bucket.Close()
-	printReport := printObject
-	if output == "json" {
-		printReport = func(w io.Writer, r objectReport) error { return printJSON(w, r) }
-	}
-	if name != "" {
+	objects, corrupt, skipped := 0, 0, 0
+	report := func(name string) error {
 		r, err := inspectObject(ctx, bucket, name, depth)
 		if err != nil {
 			return err
 		}
-		return errors.Join(printReport(w, r), corruptError(r.State == "corrupt", 1))
+		if objects++; r.State == "corrupt" {
+			corrupt++
+		}
+		if output == "json" {
+			return printJSON(w, r)
+		}
+		printObject(w, r)
+		return nil
 	}
-	objects, corrupt, skipped := 0, 0, 0
+	if name != "" {
+		reportErr := report(name)
+		return errors.Join(reportErr, corruptError(corrupt))
+	}
 	for object, err := range bucket.List(ctx, "") {
 		if err != nil {
 			return fmt.Errorf("list %s: %w", bucketURL, err)
@@ -118,18 +125,8 @@ func inspect(ctx context.Context, w io.Writer, target string, output outputForma
 			skipped++ // Metadata or an unrelated object.
 			continue
 		}
-		r, err := inspectObject(ctx, bucket, object.Name, depth)
-		if errors.Is(err, backends.ErrNotFound) {
-			continue // Deleted since it was listed.
-		}
-		if err != nil {
-			return err
-		}
-		objects++
-		if r.State == "corrupt" {
-			corrupt++
-		}
-		if err := printReport(w, r); err != nil {
+		// The object may have been deleted since it was listed.
+		if err = report(object.Name); err != nil && !errors.Is(err, backends.ErrNotFound) {
 			return err
 		}
 	}
@@ -139,11 +136,11 @@ func inspect(ctx context.Context, w io.Writer, target string, output outputForma
 			fmt.Fprintf(w, "skipped %d objects with unrecognized names: check the URL's prefix\n", skipped)
 		}
 	}
-	return corruptError(corrupt > 0, corrupt)
+	return corruptError(corrupt)
 }
 
-func corruptError(corrupt bool, n int) error {
-	if !corrupt {
+func corruptError(n int) error {
+	if n == 0 {
 		return nil
 	}
 	return exitError{exitCorrupt, fmt.Errorf("%d corrupt objects", n)}
@@ -212,7 +209,7 @@ func reportEntry(e *framev1.Entry) entryReport {
 	}
 }
 
-func printObject(w io.Writer, r objectReport) error {
+func printObject(w io.Writer, r objectReport) {
 	fmt.Fprintf(w, "%s: %s, %d frames, %d bytes\n", r.Object, r.State, len(r.Frames), r.Bytes)
 	for _, f := range r.Frames {
 		fmt.Fprintf(w, "  frame at %d: %d bytes, CRC-32C %s, %d entries\n",
@@ -232,5 +229,4 @@ func printObject(w io.Writer, r objectReport) error {
 	if r.Error != "" {
 		fmt.Fprintf(w, "  %s\n", r.Error)
 	}
-	return nil
 }

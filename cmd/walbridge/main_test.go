@@ -17,7 +17,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
-	"github.com/walbridge/walbridge/backends/file"
 	"github.com/walbridge/walbridge/integration/harness/await"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/frame"
@@ -104,6 +103,18 @@ func writeFile(t *testing.T, content string) (path string) {
 	return path
 }
 
+func readFile(t *testing.T, path ...string) string {
+	t.Helper()
+	b, err := os.ReadFile(filepath.Join(path...))
+	require.NoError(t, err)
+	return string(b)
+}
+
+func requireFile(t *testing.T, want []byte, path ...string) {
+	t.Helper()
+	require.Equal(t, string(want), readFile(t, path...))
+}
+
 func TestConfigCheck(t *testing.T) {
 	expect(t, exitOK, ": ok", "config", "check", "../../deploy/walbridge.yaml")
 	invalid := writeFile(t, "cluster_id: x\nbroker: 1\n")
@@ -119,31 +130,31 @@ func TestDoctorWithMissingBucket(t *testing.T) {
 	require.JSONEq(t, "[]", stdout)
 }
 
+// putObject writes a new object of broker 1 into the file zones, with one frame for each section.
+func putObject(t *testing.T, zones []string, entry *framev1.Entry, sections ...[]byte) (name string) {
+	t.Helper()
+	var object []byte
+	for _, s := range sections {
+		entry.Length, entry.Crc32C = uint32(len(s)), backends.Checksum(s)
+		f, err := frame.Encode(frame.Identity{ClusterID: "cluster", BrokerID: 1, Incarnation: 1},
+			[]frame.Section{{Entry: entry, Chunks: [][]byte{s}}})
+		require.NoError(t, err)
+		object = append(object, f.Bytes...)
+	}
+	name = frame.ObjectID{Broker: 1, Incarnation: 1, ULID: ulid.Make()}.Name("cluster")
+	for _, zone := range zones {
+		require.NoError(t, os.MkdirAll(filepath.Join(zone, filepath.Dir(name)), 0o755))
+		require.NoError(t, os.WriteFile(filepath.Join(zone, name), object, 0o600))
+	}
+	return name
+}
+
 // zoneWithObject creates a file zone with one object of two frames.
 func zoneWithObject(t *testing.T) (dir, name string) {
 	t.Helper()
-	dir = t.TempDir()
-	b, err := file.Open(t.Context(), dir)
-	require.NoError(t, err)
-	defer b.Close()
-	id := frame.ObjectID{Broker: 1, Incarnation: 1, ULID: ulid.Make()}
-	name = id.Name("cluster")
-	w, err := b.Create(t.Context(), name)
-	require.NoError(t, err)
-	id16 := bytes.Repeat([]byte{1}, 16)
-	for range 2 {
-		section := []byte("record batches")
-		f, err := frame.Encode(frame.Identity{ClusterID: "cluster", BrokerID: 1, Incarnation: 1}, []frame.Section{{
-			Entry: &framev1.Entry{
-				Topic: "orders", TopicId: id16, SegmentId: id16, Length: uint32(len(section)),
-				Crc32C: backends.Checksum(section),
-			}, Chunks: [][]byte{section},
-		}})
-		require.NoError(t, err)
-		require.NoError(t, w.Append(t.Context(), f.Bytes, f.CRC32C))
-	}
-	require.NoError(t, w.Close(t.Context()))
-	return dir, name
+	dir, id16, section := t.TempDir(), bytes.Repeat([]byte{1}, 16), []byte("record batches")
+	entry := &framev1.Entry{Topic: "orders", TopicId: id16, SegmentId: id16}
+	return dir, putObject(t, []string{dir}, entry, section, section)
 }
 
 func TestInspect(t *testing.T) {
@@ -155,17 +166,11 @@ func TestInspect(t *testing.T) {
 		var frames int
 		for line := range strings.Lines(stdout) {
 			var r objectReport
-			if err := json.Unmarshal([]byte(line), &r); err != nil {
-				t.Fatalf("%s: %v in %s", target, err, line)
-			}
+			require.NoError(t, json.Unmarshal([]byte(line), &r), line)
 			frames += len(r.Frames)
-			if len(r.Frames) == 0 != (r.State == "empty") {
-				t.Errorf("%s: %d frames, state %s", target, len(r.Frames), r.State)
-			}
+			require.Equal(t, len(r.Frames) == 0, r.State == "empty", line)
 		}
-		if frames != 2 {
-			t.Errorf("%s: %d frames, want 2: %s", target, frames, stdout)
-		}
+		require.Equal(t, 2, frames, stdout)
 	}
 	expect(t, exitOK, "orders-0", "inspect", "file://"+dir)
 	expect(t, exitOK, "check the URL's prefix", "inspect", "file://"+filepath.Dir(dir))
@@ -187,8 +192,7 @@ func TestSplitObject(t *testing.T) {
 		"s3://bucket/prefix/" + object + "?region=x": {"s3://bucket/prefix?region=x", object},
 	} {
 		zone, name, err := splitObject(target)
-		if err != nil || zone != want[0] || name != want[1] {
-			t.Errorf("%s: got %q, %q, %v", target, zone, name, err)
-		}
+		require.NoError(t, err)
+		require.Equal(t, want, [2]string{zone, name})
 	}
 }

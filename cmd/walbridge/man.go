@@ -1,15 +1,13 @@
 package main
 
 import (
-	"fmt"
 	"os"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/cobra/doc"
 )
 
-// manCommand writes the manual pages for the packages, dated SOURCE_DATE_EPOCH.
+// manCommand writes the manual pages for the packages. Cobra dates them SOURCE_DATE_EPOCH.
 func manCommand(root *cobra.Command) *cobra.Command {
 	return &cobra.Command{
 		Use: "man DIRECTORY", Short: "Write the manual pages", Hidden: true, Args: exactArgs(1),
@@ -19,16 +17,7 @@ func manCommand(root *cobra.Command) *cobra.Command {
 				return err
 			}
 			root.DisableAutoGenTag = true
-			header := &doc.GenManHeader{
-				Section: "1", Source: "Walbridge " + buildVersion(), Manual: "Walbridge", Date: new(time.Time),
-			}
-			if epoch := os.Getenv("SOURCE_DATE_EPOCH"); epoch != "" {
-				var seconds int64
-				if _, err := fmt.Sscan(epoch, &seconds); err != nil {
-					return usageErrorf("SOURCE_DATE_EPOCH %q: %w", epoch, err)
-				}
-				*header.Date = time.Unix(seconds, 0).UTC()
-			}
+			header := &doc.GenManHeader{Section: "1", Source: "Walbridge " + buildVersion(), Manual: "Walbridge"}
 			return doc.GenManTree(root, header, args[0])
 		},
 	}

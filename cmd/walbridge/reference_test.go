@@ -30,9 +30,7 @@ func TestReferences(t *testing.T) {
 		if os.Getenv("WALBRIDGE_WRITE") != "" {
 			require.NoError(t, os.WriteFile(path, []byte(want), 0o644))
 		}
-		got, err := os.ReadFile(path)
-		require.NoError(t, err)
-		require.Equal(t, want, string(got), "%s is stale; rerun this test with WALBRIDGE_WRITE=1", path)
+		require.Equal(t, want, readFile(t, path), "%s is stale; rerun this test with WALBRIDGE_WRITE=1", path)
 	}
 }
 
@@ -84,9 +82,7 @@ func describe(t *testing.T, registry *prometheus.Registry) (lines []string) {
 			continue
 		}
 		m := description.FindStringSubmatch(d.String())
-		if m == nil {
-			t.Fatalf("cannot parse %s", d)
-		}
+		require.NotNil(t, m, "cannot parse %s", d)
 		var labels []string
 		for _, label := range strings.FieldsFunc(m[3]+","+m[4], func(r rune) bool { return r == ',' }) {
 			name, _, _ := strings.Cut(label, "=")

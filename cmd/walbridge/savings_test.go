@@ -54,10 +54,9 @@ func TestSavings(t *testing.T) {
 			}
 			stdout := expect(t, exitOK, "", append(args, "--output", "json")...)
 			var r savings.Report
-			if err := json.Unmarshal([]byte(stdout), &r); err != nil || r.Cluster != "fake" ||
-				r.Recommended == (r.Reason != "") {
-				t.Errorf("%v: %s", err, stdout)
-			}
+			require.NoError(t, json.Unmarshal([]byte(stdout), &r), stdout)
+			require.Equal(t, "fake", r.Cluster)
+			require.Equal(t, r.Reason == "", r.Recommended, stdout)
 		})
 	}
 }

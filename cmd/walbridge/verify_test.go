@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -27,8 +28,7 @@ func zonesWithObject(t *testing.T) (config string, zones []string, name string) 
 
 func flipLastBit(t *testing.T, path string) {
 	t.Helper()
-	b, err := os.ReadFile(path)
-	require.NoError(t, err)
+	b := []byte(readFile(t, path))
 	b[len(b)-1] ^= 1
 	require.NoError(t, os.WriteFile(path, b, 0o600))
 }
@@ -58,29 +58,25 @@ func TestVerify(t *testing.T) {
 			require.Contains(t, expect(t, tc.code, tc.stderr, append(args, "--since", "10m")...), tc.text)
 			stdout := expect(t, tc.code, "", append(args, "--output", "json")...)
 			var r verifyReport
-			if err := json.Unmarshal([]byte(stdout), &r); err != nil {
-				t.Fatalf("%v: %s", err, stdout)
-			}
-			if r.OK != (tc.code == exitOK) || r.Corrupt != tc.corrupt || r.Frames != 2 || r.BelowQuorum != 0 {
-				t.Errorf("unexpected report: %s", stdout)
-			}
+			require.NoError(t, json.Unmarshal([]byte(stdout), &r), stdout)
+			require.Equal(t, tc.code == exitOK, r.OK)
+			require.Equal(t, tc.corrupt, r.Corrupt)
+			require.EqualValues(t, 2, r.Frames)
+			require.Zero(t, r.BelowQuorum)
 		})
 	}
 }
 
 func TestVerifyUsage(t *testing.T) {
 	config, _, _ := zonesWithObject(t)
-	for _, tc := range []struct {
-		args []string
-		want string
-	}{
-		{[]string{"--since", "yesterday"}, "must be a time, such as"},
-		{[]string{"--since", "1h", "--until", "2h"}, "is before --since"},
-		{[]string{"--rate", "10"}, "is not a size"},
-		{[]string{"--output", "xml"}, "text or json"},
-		{[]string{"--command-config", "x"}, "--bootstrap-server"},
-		{[]string{"--bootstrap-server", "broker"}, "must be host:port"},
+	for args, want := range map[string]string{
+		"--since yesterday":         "must be a time, such as",
+		"--since 1h --until 2h":     "is before --since",
+		"--rate 10":                 "is not a size",
+		"--output xml":              "text or json",
+		"--command-config x":        "--bootstrap-server",
+		"--bootstrap-server broker": "must be host:port",
 	} {
-		expect(t, exitUsage, tc.want, append([]string{"verify", "--config", config}, tc.args...)...)
+		expect(t, exitUsage, want, append([]string{"verify", "--config", config}, strings.Fields(args)...)...)
 	}
 }

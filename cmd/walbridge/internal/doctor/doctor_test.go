@@ -116,14 +116,11 @@ func TestAgentReport(t *testing.T) {
 			for _, f := range ck.findings {
 				if f.Verdict != backends.OK {
 					bad = append(bad, fmt.Sprintf("%s: %s", f.Verdict, f.Detail))
-				}
-				if f.Verdict != backends.OK && f.Remedy == "" {
-					t.Errorf("%s: no remedy", f.Detail)
+					require.NotEmpty(t, f.Remedy, f.Detail)
 				}
 			}
-			if tc.want == "" && len(bad) > 0 || tc.want != "" && (len(bad) != 1 || !strings.Contains(bad[0], tc.want)) {
-				t.Errorf("got %q, want %q", bad, tc.want)
-			}
+			require.Len(t, bad, min(len(tc.want), 1))
+			require.Contains(t, strings.Join(bad, ""), tc.want)
 		})
 	}
 }
@@ -133,9 +130,8 @@ func TestUnixSocketNeedsNoClientCertificate(t *testing.T) {
 		Listen: "unix:///nonexistent", TLS: config.TLS{Certificate: "a.pem", Key: "a.key", CA: "ca.pem"},
 	}}
 	ck.checkDaemon(t.Context())
-	if len(ck.findings) != 1 || !strings.Contains(ck.findings[0].Detail, "the daemon is not running") {
-		t.Errorf("%+v", ck.findings)
-	}
+	require.Len(t, ck.findings, 1)
+	require.Contains(t, ck.findings[0].Detail, "the daemon is not running")
 }
 
 func TestRelayOnlyAgentNeedsNoReport(t *testing.T) {
@@ -143,9 +139,8 @@ func TestRelayOnlyAgentNeedsNoReport(t *testing.T) {
 	for _, s := range []*walbridgev1.AgentStatus{nil, stale} {
 		var ck checker
 		ck.checkBroker(s, true)
-		if len(ck.findings) != 1 || ck.findings[0].Verdict != backends.OK {
-			t.Errorf("%+v", ck.findings)
-		}
+		require.Len(t, ck.findings, 1)
+		require.Equal(t, backends.OK, ck.findings[0].Verdict)
 	}
 }
 

@@ -17,18 +17,15 @@ func TestMeasureSkipsFailedBucketAndCleansUp(t *testing.T) {
 	require.ErrorContains(t, err, "zone a: ")
 	require.Len(t, all, len(measuredSizes))
 	for i, z := range all {
-		if z.Zone != "b" || z.Bytes != measuredSizes[i] || z.Objects < 1 ||
-			z.Append.P50 <= 0 || z.Append.P99 < z.Append.P50 || z.Read.P50 <= 0 {
-			t.Errorf("%+v", z)
-		}
+		require.Equal(t, []any{"b", measuredSizes[i]}, []any{z.Zone, z.Bytes})
+		require.Positive(t, z.Objects)
+		require.Positive(t, min(z.Append.P50, z.Read.P50))
+		require.GreaterOrEqual(t, z.Append.P99, z.Append.P50)
 	}
-	err = filepath.WalkDir(zone, func(name string, d os.DirEntry, err error) error {
-		if err == nil && !d.IsDir() {
-			t.Errorf("%s was not deleted", name)
-		}
+	require.NoError(t, filepath.WalkDir(zone, func(name string, d os.DirEntry, err error) error {
+		require.True(t, err != nil || d.IsDir(), "%s was not deleted", name)
 		return err
-	})
-	require.NoError(t, err)
+	}))
 }
 
 func TestPercentiles(t *testing.T) {

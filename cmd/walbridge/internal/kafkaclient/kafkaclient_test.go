@@ -51,6 +51,17 @@ func jks(t *testing.T, ca *testca.CA, pair tls.Certificate) (trust, keys []byte)
 	return t1.Bytes(), k1.Bytes()
 }
 
+// ping connects to the cluster with the given client.properties.
+func ping(t *testing.T, cluster *kfake.Cluster, properties string) error {
+	servers := strings.Join(cluster.ListenAddrs(), ", ")
+	client, err := kafkaclient.New(servers, write(t, "client.properties", []byte(properties)))
+	require.NoError(t, err)
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+	return client.Ping(ctx)
+}
+
 func TestOAuth(t *testing.T) {
 	issuer := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if id, secret, _ := r.BasicAuth(); id != "alice" || secret != "wonderland" || r.FormValue("scope") != "kafka" {
@@ -76,19 +87,11 @@ func TestOAuth(t *testing.T) {
 		}
 		return response, nil, true
 	})
-	for secret, ok := range map[string]bool{"wonderland": true, "looking-glass": false} {
-		client, err := kafkaclient.New(cluster.ListenAddrs()[0], write(t, "client.properties", []byte(
-			"security.protocol=SASL_PLAINTEXT\nsasl.mechanism=OAUTHBEARER\nsasl.oauthbearer.token.endpoint.url="+issuer.URL+
-				"\nsasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required "+
-				`clientId="alice" clientSecret="`+secret+`" scope="kafka";`)))
-		require.NoError(t, err)
-		defer client.Close()
-		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-		defer cancel()
-		if err := client.Ping(ctx); (err == nil) != ok {
-			t.Errorf("with %s: %v", secret, err)
-		}
-	}
+	properties := "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=OAUTHBEARER\nsasl.oauthbearer.token.endpoint.url=" +
+		issuer.URL + "\nsasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule " +
+		`required clientId="alice" scope="kafka" clientSecret=`
+	require.NoError(t, ping(t, cluster, properties+`"wonderland";`))
+	require.Error(t, ping(t, cluster, properties+`"looking-glass";`))
 }
 
 const login = `org.apache.kafka.common.security.scram.ScramLoginModule required \
@@ -136,15 +139,10 @@ func TestConnect(t *testing.T) {
 			cluster, err := kfake.NewCluster(append(tc.cluster, kfake.NumBrokers(1))...)
 			require.NoError(t, err)
 			defer cluster.Close()
-			client, err := kafkaclient.New(strings.Join(cluster.ListenAddrs(), ", "),
-				write(t, "client.properties", []byte(tc.properties)))
-			require.NoError(t, err)
-			defer client.Close()
-			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-			defer cancel()
-			err = client.Ping(ctx)
-			if (err == nil) != (tc.wantErr == "") || err != nil && !strings.Contains(err.Error(), tc.wantErr) {
-				t.Errorf("got %v, want %q", err, tc.wantErr)
+			if err = ping(t, cluster, tc.properties); tc.wantErr == "" {
+				require.NoError(t, err)
+			} else {
+				require.ErrorContains(t, err, tc.wantErr)
 			}
 		})
 	}

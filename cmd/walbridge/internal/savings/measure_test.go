@@ -2,12 +2,8 @@ package savings_test
 
 import (
 	"context"
-	"errors"
-	"maps"
-	"math"
 	"net"
 	"os"
-	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -19,7 +15,6 @@ import (
 
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/savings"
 	"github.com/walbridge/walbridge/integration/harness/fakekafka"
-	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
 // withCluster runs test against a fake cluster in a synctest bubble.
@@ -58,25 +53,22 @@ func TestMeasure(t *testing.T) {
 	cfg := fakekafka.Config{Racks: threeZones, Topics: map[string]float64{"orders": 3e6, "idle": 0}}
 	withCluster(t, cfg, func(t *testing.T, client *kgo.Client) {
 		c, err := savings.Describe(t.Context(), client)
-		if err != nil || c.ID != "fake" || strings.Join(c.Racks(), " ") != strings.Join(threeZones, " ") {
-			t.Fatalf("%+v, %v", c, err)
-		}
+		require.NoError(t, err)
+		require.Equal(t, "fake", c.ID)
+		require.Equal(t, threeZones, c.Racks())
 		reports := 0
 		l, err := savings.Measure(t.Context(), client, 10*time.Minute, func(savings.Load) { reports++ })
 		require.NoError(t, err)
 		sum := map[string]float64{}
 		for _, f := range l.Flows {
 			sum[f.Topic] += f.Bytes
-			if len(f.Replicas) != 3 || f.Replicas[0] != f.Leader {
-				t.Errorf("%+v", f)
-			}
+			require.Len(t, f.Replicas, 3)
+			require.Equal(t, f.Leader, f.Replicas[0])
 		}
-		if got := sum["orders"] / l.Duration.Seconds(); math.Abs(got-3e6) > 3e3 || sum["idle"] != 0 {
-			t.Errorf("orders: %.0f bytes a second, want 3 million; idle: %.0f bytes", got, sum["idle"])
-		}
-		if l.Duration < 10*time.Minute || l.Duration > 11*time.Minute || reports < 60 {
-			t.Errorf("measured for %v with %d reports, want 10m and at least 60", l.Duration, reports)
-		}
+		require.InDelta(t, 3e6, sum["orders"]/l.Duration.Seconds(), 3e3)
+		require.Zero(t, sum["idle"])
+		require.IsNonDecreasing(t, []time.Duration{10 * time.Minute, l.Duration, 11 * time.Minute})
+		require.GreaterOrEqual(t, reports, 60)
 	})
 }
 
@@ -97,9 +89,8 @@ func TestDescribeRouting(t *testing.T) {
 	}
 	withCluster(t, cfg, func(t *testing.T, client *kgo.Client) {
 		c, err := savings.Describe(t.Context(), client)
-		if err != nil || !maps.Equal(c.Routing, want) {
-			t.Errorf("routing = %v, %v; want %v", c.Routing, err, want)
-		}
+		require.NoError(t, err)
+		require.Equal(t, want, c.Routing)
 	})
 }
 
@@ -110,9 +101,9 @@ func TestCancelReturnsPartialLoad(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			time.AfterFunc(after, cancel)
 			l, err := savings.Measure(ctx, client, 10*time.Minute, func(savings.Load) {})
-			if !errors.Is(err, want) || (l.Duration > 0) != (want == nil) || l.Duration > after {
-				t.Errorf("after %v: %v, %v", after, l.Duration, err)
-			}
+			require.ErrorIs(t, err, want)
+			require.Equal(t, want == nil, l.Duration > 0)
+			require.LessOrEqual(t, l.Duration, after)
 		}
 	})
 }
@@ -175,9 +166,7 @@ func TestCoverage(t *testing.T) {
 				require.NoError(t, err)
 				l, err := savings.Measure(t.Context(), client, time.Hour, func(savings.Load) {})
 				require.NoError(t, err)
-				cloud, err := cost.ListPrices().Cloud("aws-us-east-1")
-				require.NoError(t, err)
-				r := savings.New(c, l, cloud)
+				r := savings.New(c, l, aws(t))
 				require.Equal(t, savings.Coverage{
 					Partial: len(tc.gaps) > 0, Gaps: r.Gaps,
 					BrokerCount: 3, MeasuredBrokers: tc.brokers, TopicCount: 2, MeasuredTopics: tc.topics,

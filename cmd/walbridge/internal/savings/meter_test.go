@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/savings"
 )
 
@@ -38,9 +40,8 @@ func TestMeter(t *testing.T) {
 			m.Add(now, logs)
 		}
 		l := m.Load()
-		if l.Flows[0].Bytes != tc.want || slices.Contains(l.Unknown, "t") != tc.unknown ||
-			l.Duration != time.Duration(len(tc.logs)-1)*10*time.Second {
-			t.Errorf("%s: %+v, want %.0f bytes", tc.name, l, tc.want)
-		}
+		require.Equal(t, tc.want, l.Flows[0].Bytes, tc.name)
+		require.Equal(t, tc.unknown, slices.Contains(l.Unknown, "t"), tc.name)
+		require.Equal(t, time.Duration(len(tc.logs)-1)*10*time.Second, l.Duration, tc.name)
 	}
 }

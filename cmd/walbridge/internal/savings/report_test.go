@@ -2,8 +2,6 @@ package savings_test
 
 import (
 	"fmt"
-	"math"
-	"strings"
 	"testing"
 	"time"
 
@@ -24,17 +22,14 @@ func TestStockCost(t *testing.T) {
 	c, l := example("us-east-1x", 3, map[string]float64{"a": 60e6, "b": 30e6})
 	r := savings.New(c, l, aws(t))
 	want := 180e6 / (1 << 30) * 730 * 3600 * 0.02
-	if math.Abs(r.Total.Stock-want) > 0.01 || r.Total.CrossZone != 180e6*600 {
-		t.Errorf("$%.2f for %d bytes, want $%.2f", r.Total.Stock, r.Total.CrossZone, want)
-	}
-	if a, b := r.Topics[0], r.Topics[1]; a.Name != "a" || math.Abs(a.Stock-2*b.Stock) > 0.01 ||
-		math.Abs(a.Stock+b.Stock-want) > 0.01 {
-		t.Errorf("topics: %+v", r.Topics)
-	}
+	require.InDelta(t, want, r.Total.Stock, 0.01)
+	require.EqualValues(t, 180e6*600, r.Total.CrossZone)
+	a, b := r.Topics[0], r.Topics[1]
+	require.Equal(t, "a", a.Name)
+	require.InDelta(t, 2*b.Stock, a.Stock, 0.01)
+	require.InDelta(t, want, a.Stock+b.Stock, 0.01)
 	for i, o := range r.Options {
-		if sum := r.Topics[0].Walbridge[i] + r.Topics[1].Walbridge[i]; math.Abs(r.Total.Stock-sum-o.Saved) > 0.01 {
-			t.Errorf("%d ms: the topics cost $%.2f, and $%.2f is saved", o.TargetMS, sum, o.Saved)
-		}
+		require.InDelta(t, r.Total.Stock-a.Walbridge[i]-b.Walbridge[i], o.Saved, 0.01, "%d ms", o.TargetMS)
 	}
 }
 
@@ -112,10 +107,9 @@ func TestOnlyCrossAZReplicasCount(t *testing.T) {
 		{Topic: "local", Leader: 0, Replicas: []int32{0, 1}, Bytes: 1000},
 	}}
 	r := savings.New(c, l, aws(t))
-	if r.Total.CrossZone != 1000 || len(r.Topics) != 1 || len(r.Notes) != 1 ||
-		!strings.HasSuffix(r.Notes[0], "rack: 3") {
-		t.Errorf("%+v", r)
-	}
+	require.EqualValues(t, 1000, r.Total.CrossZone)
+	require.Len(t, r.Topics, 1)
+	require.Equal(t, []string{"excluded brokers without broker.rack: 3"}, r.Notes)
 }
 
 // Direct topics cost the same with Walbridge, and their volume does not help other topics to fill objects.
@@ -128,18 +122,11 @@ func TestDirectTopicsSaveNothing(t *testing.T) {
 			"orders": savings.RoutingDisabled, "__consumer_offsets": savings.RoutingInternal,
 		}
 		got := savings.New(c, l, aws(t))
-		if got.Recommended != want.Recommended {
-			t.Errorf("%g B/s: use = %t, want %t", rate, got.Recommended, want.Recommended)
-		}
+		require.Equal(t, want.Recommended, got.Recommended, "%g B/s", rate)
 		for i, o := range got.Options {
-			if math.Abs(o.Saved-want.Options[i].Saved) > 0.01 {
-				t.Errorf("%g B/s, %d ms: saved $%.2f, want $%.2f", rate, o.TargetMS,
-					o.Saved, want.Options[i].Saved)
-			}
+			require.InDelta(t, want.Options[i].Saved, o.Saved, 0.01, "%g B/s, %d ms", rate, o.TargetMS)
 		}
-		if report := text(t, c, l); !strings.Contains(report, "orders (direct: disabled)") {
-			t.Errorf("orders is not marked as direct:\n%s", report)
-		}
+		require.Contains(t, text(t, c, l), "orders (direct: disabled)")
 	}
 }
 
@@ -168,9 +155,8 @@ func TestNoSavings(t *testing.T) {
 	} {
 		cloud, _ := known.Detect(tc.cluster.Racks())
 		got := savings.NoSavingsReason(tc.cluster, known, cloud.Prices[cost.Zonal])
-		if !strings.Contains(got, tc.want) || (got == "") != (tc.want == "") {
-			t.Errorf("%s: %q, want %q", tc.name, got, tc.want)
-		}
+		require.Contains(t, got, tc.want, tc.name)
+		require.Equal(t, tc.want == "", got == "", tc.name)
 	}
 
 	expensive := aws(t)
@@ -189,8 +175,8 @@ func TestNoSavings(t *testing.T) {
 		{"expensive storage", 90e6, expensive, "saves too little at any throughput"},
 	} {
 		c, l := example("us-east-1x", 3, map[string]float64{"t": tc.rate})
-		if r := savings.New(c, l, tc.cloud); r.Recommended != (tc.want == "") || !strings.Contains(r.Reason, tc.want) {
-			t.Errorf("%s: %v, %q, want %q", tc.name, r.Recommended, r.Reason, tc.want)
-		}
+		r := savings.New(c, l, tc.cloud)
+		require.Equal(t, tc.want == "", r.Recommended, tc.name)
+		require.Contains(t, r.Reason, tc.want, tc.name)
 	}
 }
