@@ -11,7 +11,6 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"github.com/walbridge/walbridge/backends"
-	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/segment"
 )
@@ -174,18 +173,13 @@ func (rs *replicaSet) checkContent(f *frame.Frame) error {
 			x.GetBrokerId(), x.GetIncarnation(), x.GetClusterId())
 	}
 	for i, e := range x.GetEntries() {
-		if err := checkEntry(e, f.Entry(i)); err != nil {
+		check := segment.NewCheck(e)
+		check.Add(f.Entry(i))
+		if _, err := check.Finish(); err != nil {
 			return fmt.Errorf("entry %d (%s-%d): %w", i, e.GetTopic(), e.GetPartition(), err)
 		}
 	}
 	return nil
-}
-
-func checkEntry(e *framev1.Entry, section []byte) error {
-	check := segment.NewCheck(e)
-	check.Add(section)
-	_, err := check.Finish()
-	return err
 }
 
 func (v *Verifier) failedZones() (n int) {

@@ -79,6 +79,6 @@ func (r *reader) readDirect(ctx context.Context, p []byte, off int64) error {
 	if err := r.zone.Bucket.ReadAt(ctx, r.name, p, off); err != nil {
 		return err
 	}
-	v.bytes.Add(int64(len(p)))
+	v.updateReport(func(r *Report) { r.Bytes += int64(len(p)) })
 	return nil
 }

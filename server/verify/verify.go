@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -91,10 +90,9 @@ type Verifier struct {
 	zones   []*zone
 	limiter *rate.Limiter
 
-	windows, totalWindows, bytes, corrupt atomic.Int64
-
-	mu     sync.Mutex
-	report Report
+	mu           sync.Mutex
+	report       Report
+	totalWindows int
 }
 
 // New returns a Verifier. Call Run to start it.
@@ -111,9 +109,9 @@ func New(opts Options) *Verifier {
 
 // Progress returns the current counters. It may be called concurrently with Run.
 func (v *Verifier) Progress() Progress {
-	return Progress{
-		Windows: v.windows.Load(), TotalWindows: v.totalWindows.Load(), Bytes: v.bytes.Load(), Corrupt: v.corrupt.Load(),
-	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return Progress{int64(v.report.Windows), int64(v.totalWindows), v.report.Bytes, int64(v.report.Corrupt)}
 }
 
 // Run verifies the windows, oldest first. Corruption is reported in the Report; an error means that the Report is
@@ -123,7 +121,6 @@ func (v *Verifier) Run(ctx context.Context) (Report, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	r := v.report
-	r.Bytes = v.bytes.Load()
 	for _, z := range v.zones {
 		zoneReport := ZoneReport{Name: z.Name, Objects: int(z.objects.Load())}
 		if failed := z.failed.Load(); failed != nil {
@@ -137,12 +134,11 @@ func (v *Verifier) Run(ctx context.Context) (Report, error) {
 
 func (v *Verifier) run(ctx context.Context) error {
 	windows := v.listWindows(ctx)
-	v.totalWindows.Store(int64(len(windows)))
+	v.updateReport(func(*Report) { v.totalWindows = len(windows) })
 	for _, dir := range windows {
 		if err := v.verifyWindow(ctx, dir); err != nil {
 			return err
 		}
-		v.windows.Add(1)
 		v.updateReport(func(r *Report) { r.Windows++ })
 	}
 	return ctx.Err()
@@ -161,7 +157,6 @@ func (v *Verifier) verifyWindow(ctx context.Context, dir string) error {
 }
 
 func (v *Verifier) addProblem(p Problem) {
-	v.corrupt.Add(1)
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.report.Corrupt++

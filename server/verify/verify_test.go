@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,32 +12,25 @@ import (
 	"github.com/oklog/ulid/v2"
 	"github.com/stretchr/testify/require"
 
-	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
-	"github.com/walbridge/walbridge/backends/mem"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/catalog/catalogtest"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/segment/segmenttest"
 	"github.com/walbridge/walbridge/server/verify"
 )
 
-const cluster = "c"
+const cluster = catalogtest.Cluster
 
 // now is when the tests' objects were opened. No more frames are added to them.
-var now = time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC)
+var now = catalogtest.Window
 
 type fixture struct {
-	t     *testing.T
-	zones []backends.Zone
+	*catalogtest.Fixture
+	t *testing.T
 }
 
-func newFixture(t *testing.T) *fixture {
-	fx := &fixture{t: t}
-	for _, name := range []string{"a", "b", "c"} {
-		fx.zones = append(fx.zones, backends.Zone{Name: name, Bucket: mem.New(mem.Options{})})
-	}
-	return fx
-}
+func newFixture(t *testing.T) *fixture { return &fixture{catalogtest.New(t), t} }
 
 func object(broker int32, opened time.Time) frame.ObjectID {
 	return frame.ObjectID{Broker: broker, Incarnation: 7, ULID: ulid.MustNew(ulid.Timestamp(opened), ulid.DefaultEntropy())}
@@ -46,33 +38,24 @@ func object(broker int32, opened time.Time) frame.ObjectID {
 
 // encode returns a frame with two record batches that start at offset.
 func (fx *fixture) encode(id frame.ObjectID, offset int64, change func(*framev1.Entry)) []byte {
-	section := slices.Concat(segmenttest.Batch(offset, 3, 0, 5), segmenttest.Batch(offset+3, 2, 0, 6))
-	id16 := bytes.Repeat([]byte{1}, 16)
-	e := &framev1.Entry{
-		TopicId: id16, Topic: "orders", SegmentId: id16, Restorable: true, Lineage: []*framev1.EpochStart{{}},
-		BaseOffset: offset, LastOffset: offset + 4, MaxTimestampMs: 6, LogDirId: id16, SegmentBytes: 1 << 20,
-		Length: uint32(len(section)), Crc32C: backends.Checksum(section),
-	}
+	batches := slices.Concat(segmenttest.Batch(offset, 3, 0, 5), segmenttest.Batch(offset+3, 2, 0, 5))
+	section := fx.Section(0, batches, offset, offset+4)
 	if change != nil {
-		change(e)
+		change(section.Entry)
 	}
 	f, err := frame.Encode(frame.Identity{ClusterID: cluster, BrokerID: id.Broker, Incarnation: id.Incarnation},
-		[]frame.Section{{Entry: e, Chunks: [][]byte{section}}})
+		[]frame.Section{section})
 	require.NoError(fx.t, err)
 	return f.Bytes
 }
 
 // put writes an object to a zone.
 func (fx *fixture) put(zone int, id frame.ObjectID, parts ...[]byte) {
-	w, err := fx.zones[zone].Bucket.Create(fx.t.Context(), id.Name(cluster))
-	require.NoError(fx.t, err)
-	for _, p := range parts {
-		require.NoError(fx.t, w.Append(fx.t.Context(), p, backends.Checksum(p)))
-	}
+	fx.Put(zone, id.Name(cluster), slices.Concat(parts...))
 }
 
 func (fx *fixture) run(opts verify.Options) (verify.Report, error) {
-	opts.Cluster, opts.Zones, opts.Quorum = cluster, fx.zones, 2
+	opts.Cluster, opts.Zones, opts.Quorum = cluster, fx.Zones(), 2
 	return verify.New(opts).Run(fx.t.Context())
 }
 
@@ -155,17 +138,12 @@ func TestRunReportsProblems(t *testing.T) {
 			tc.put(fx, fx.encode(id, 0, nil), fx.encode(id, 5, nil))
 			report, err := fx.run(verify.Options{})
 			require.NoError(t, err)
-			if report.Objects != 1 || report.Frames != tc.frames || report.BelowQuorum != tc.below ||
-				report.Truncated != tc.truncated {
-				t.Errorf("%+v", report)
-			}
-			problem := ""
+			require.Equal(t, []int{1, tc.frames, tc.below, tc.truncated},
+				[]int{report.Objects, report.Frames, report.BelowQuorum, report.Truncated})
+			require.Len(t, report.Problems, report.Corrupt)
+			require.Equal(t, tc.problem != "", report.Corrupt > 0, report.Problems)
 			for _, p := range report.Problems {
-				problem += p.Zone + ": " + p.Error
-			}
-			if report.Corrupt != len(report.Problems) || (tc.problem == "") != (problem == "") ||
-				!strings.Contains(problem, tc.problem) {
-				t.Errorf("problems %+v, want %q", report.Problems, tc.problem)
+				require.Contains(t, p.Zone+": "+p.Error, tc.problem)
 			}
 		})
 	}
@@ -185,9 +163,9 @@ func TestRunFilters(t *testing.T) {
 		2: {From: now.Add(90 * time.Second), To: now.Add(time.Minute)},
 		1: {From: now.Add(2 * time.Minute)},
 	} {
-		if report, err := fx.run(opts); err != nil || report.Objects != want {
-			t.Errorf("%+v: %d objects, %v; want %d", opts, report.Objects, err, want)
-		}
+		report, err := fx.run(opts)
+		require.NoError(t, err)
+		require.Equal(t, want, report.Objects, opts)
 	}
 }
 
@@ -203,14 +181,11 @@ func TestBucketFailure(t *testing.T) {
 	broken := errors.New("the disk is gone")
 	plan := faulty.NewPlan(1)
 	plan.Set(faulty.Faults{Fail: 1, Err: broken}, faulty.Read)
-	fx.zones[1].Bucket = faulty.Wrap(fx.zones[1].Bucket, plan)
+	fx.Buckets[1] = faulty.Wrap(fx.Buckets[1], plan)
 	report, err := fx.run(verify.Options{})
-	if !errors.Is(err, broken) {
-		t.Errorf("error %v", err)
-	}
-	if report.Frames != 3 || report.BelowQuorum != 0 || report.Corrupt != 0 || report.Zones[1].Error == "" {
-		t.Errorf("%+v", report)
-	}
+	require.ErrorIs(t, err, broken)
+	require.Equal(t, []int{3, 0, 0}, []int{report.Frames, report.BelowQuorum, report.Corrupt})
+	require.NotEmpty(t, report.Zones[1].Error)
 }
 
 func TestInflightFrameIsNotBelowQuorum(t *testing.T) {
@@ -220,9 +195,9 @@ func TestInflightFrameIsNotBelowQuorum(t *testing.T) {
 		f := fx.encode(id, 0, nil)
 		fx.put(0, id, f)
 		time.AfterFunc(100*time.Millisecond, func() { fx.put(2, id, f) })
-		if report, err := fx.run(verify.Options{}); err != nil || report.Frames != 1 || report.BelowQuorum != 0 {
-			t.Errorf("%+v, %v", report, err)
-		}
+		report, err := fx.run(verify.Options{})
+		require.NoError(t, err)
+		require.Equal(t, []int{1, 0}, []int{report.Frames, report.BelowQuorum})
 	})
 }
 
@@ -236,12 +211,10 @@ func TestRateLimit(t *testing.T) {
 		start := time.Now()
 		size := int64(100 * len(f))
 		report, err := fx.run(verify.Options{BytesPerSecond: size / 10})
-		if err != nil || report.Frames != 100 {
-			t.Fatalf("%+v, %v", report, err)
-		}
-		if took := time.Since(start); took < 18*time.Second || report.Bytes < 2*size {
-			t.Errorf("read %d bytes in %v", report.Bytes, took)
-		}
+		require.NoError(t, err)
+		require.Equal(t, 100, report.Frames)
+		require.GreaterOrEqual(t, time.Since(start), 18*time.Second)
+		require.GreaterOrEqual(t, report.Bytes, 2*size)
 	})
 }
 
@@ -257,11 +230,10 @@ func TestOnFrame(t *testing.T) {
 		got = append(got, durable)
 		return nil
 	}
-	if _, err := fx.run(verify.Options{OnFrame: onFrame}); err != nil || !slices.Equal(got, []bool{true, false}) {
-		t.Errorf("%v, %v", got, err)
-	}
+	_, err := fx.run(verify.Options{OnFrame: onFrame})
+	require.NoError(t, err)
+	require.Equal(t, []bool{true, false}, got)
 	errStop := errors.New("enough")
-	if _, err := fx.run(verify.Options{OnFrame: func(context.Context, *frame.Frame, bool) error { return errStop }}); !errors.Is(err, errStop) {
-		t.Errorf("error %v", err)
-	}
+	_, err = fx.run(verify.Options{OnFrame: func(context.Context, *frame.Frame, bool) error { return errStop }})
+	require.ErrorIs(t, err, errStop)
 }

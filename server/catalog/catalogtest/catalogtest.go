@@ -127,13 +127,17 @@ func (f *Fixture) Put(zone int, name string, content []byte) {
 	}
 }
 
-// Quorum returns a quorum bucket over the current Buckets.
-func (f *Fixture) Quorum() *quorum.Bucket {
-	var zones []backends.Zone
+// Zones returns the current Buckets, named a, b and c.
+func (f *Fixture) Zones() (zones []backends.Zone) {
 	for i, b := range f.Buckets {
 		zones = append(zones, backends.Zone{Name: string(rune('a' + i)), Bucket: b})
 	}
-	q, err := quorum.New(zones, quorum.Options{ReadTimeout: time.Minute, HedgeDelay: time.Minute})
+	return zones
+}
+
+// Quorum returns a quorum bucket over the current Buckets.
+func (f *Fixture) Quorum() *quorum.Bucket {
+	q, err := quorum.New(f.Zones(), quorum.Options{ReadTimeout: time.Minute, HedgeDelay: time.Minute})
 	require.NoError(f.t, err)
 	return q
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -106,25 +107,40 @@ func (fx *fixture) run(repairer *Repairer, limit time.Duration, unreachable ...b
 	time.Sleep(time.Minute) // Let abandoned operations time out.
 }
 
+// read returns the content of a bucket's objects by name.
+func (fx *fixture) read(zone int) map[string][]byte {
+	objects := map[string][]byte{}
+	for o, err := range fx.stores[zone].List(fx.t.Context(), "") {
+		require.NoError(fx.t, err)
+		objects[o.Name] = make([]byte, o.Size)
+		require.NoError(fx.t, fx.stores[zone].ReadAt(fx.t.Context(), o.Name, objects[o.Name], 0))
+	}
+	return objects
+}
+
+// corrupt flips a bit in the last frame of a replica.
+func (fx *fixture) corrupt(zone int, name string) {
+	object := fx.read(zone)[name]
+	object[len(object)-1] ^= 1
+	_, err := fx.stores[zone].Delete(fx.t.Context(), []string{name})
+	require.NoError(fx.t, err)
+	require.NoError(fx.t, backends.Write(fx.t.Context(), fx.stores[zone], name, object))
+}
+
 // missing counts the frames that are not readable from one bucket.
 func (fx *fixture) missing(zone int) int {
 	found := map[string]bool{}
-	for _, dir := range fx.dirs {
-		for o, err := range fx.stores[zone].List(fx.t.Context(), dir) {
-			require.NoError(fx.t, err)
-			content := make([]byte, o.Size)
-			require.NoError(fx.t, fx.stores[zone].ReadAt(fx.t.Context(), o.Name, content, 0))
-			read := func(p []byte, off int64, _ func([]byte) error) error {
-				if off+int64(len(p)) > o.Size {
-					return backends.ErrRange
-				}
-				copy(p, content[off:])
-				return nil
+	for name, content := range fx.read(zone) {
+		read := func(p []byte, off int64, _ func([]byte) error) error {
+			if off+int64(len(p)) > int64(len(content)) {
+				return backends.ErrRange
 			}
-			for f, err := range frame.Scan(o.Name, read, frame.Whole) {
-				if err == nil {
-					found[string(f.Entry(0))] = true
-				}
+			copy(p, content[off:])
+			return nil
+		}
+		for f, err := range frame.Scan(name, read, frame.Whole) {
+			if err == nil {
+				found[string(f.Entry(0))] = true
 			}
 		}
 	}
@@ -156,22 +172,19 @@ func TestRepairConverges(t *testing.T) {
 			repairer := fx.start()
 			fx.run(repairer, time.Hour, false, false, false)
 			for zone := range fx.stores {
-				if n := fx.missing(zone); n > 0 {
-					t.Errorf("seed %d: zone %d is missing %d of %d frames", seed, zone, n, fx.frames)
+				require.Zero(t, fx.missing(zone), "seed %d, zone %d", seed, zone)
+			}
+			require.Zero(t, slices.Max(append(slices.Collect(maps.Values(repairer.Missing())), 0)), fx.log.String())
+			copies := func() (n int) {
+				for _, p := range fx.plans {
+					n += p.Count(faulty.Create)
 				}
+				return n
 			}
-			copies := fx.plans[0].Count(faulty.Create) + fx.plans[1].Count(faulty.Create) + fx.plans[2].Count(faulty.Create)
+			before := copies()
 			fx.run(fx.start(), time.Hour, false, false, false)
-			if now := fx.plans[0].Count(faulty.Create) + fx.plans[1].Count(faulty.Create) + fx.plans[2].Count(faulty.Create); now > copies {
-				t.Errorf("seed %d: a restarted Repairer copied %d objects again", seed, now-copies)
-			}
-			if missing := repairer.Missing(); missing["a"]+missing["b"]+missing["c"] > 0 {
-				t.Errorf("seed %d: still missing: %v; log: %s", seed, missing, fx.log.String())
-			}
+			require.Equal(t, before, copies(), "seed %d: a restarted Repairer copied objects again", seed)
 		})
-		if t.Failed() {
-			return
-		}
 	}
 }
 
@@ -187,43 +200,27 @@ func TestRepairAfterOutage(t *testing.T) {
 		repairer := fx.start()
 		for range 3 {
 			fx.run(repairer, time.Hour, false, false, true)
-			if got := repairer.Missing(); got["a"] != 0 || got["b"] != 0 || got["c"] != 6 {
-				t.Errorf("missing while c is unreachable: %v", got)
-			}
+			require.Equal(t, map[string]int{"a": 0, "b": 0, "c": 6}, repairer.Missing())
 		}
-		lists := fx.plans[0].Count(faulty.List)
-		if limit := 5 + 3; lists > limit { // One per window, plus samples.
-			t.Errorf("a was listed %d times, want %d at most", lists, limit)
-		}
+		require.LessOrEqual(t, fx.plans[0].Count(faulty.List), 5+3, "one listing per window, plus samples")
 		fx.run(repairer, time.Hour, false, false, false)
-		if got := repairer.Missing(); got["c"] != 0 || fx.missing(2) != 0 {
-			t.Errorf("missing after c has returned: %v, %d frames", got, fx.missing(2))
-		}
+		require.Zero(t, repairer.Missing()["c"])
+		require.Zero(t, fx.missing(2))
 	})
 }
 
 func TestSamplingRepairsCorruption(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fx := newFixture(t, 1, mem.Options{})
-		name := fx.put(0, 3, 3, -1)
-		var object []byte
-		for o := range fx.stores[0].List(t.Context(), fx.dirs[0]) {
-			object = make([]byte, o.Size)
-			require.NoError(t, fx.stores[0].ReadAt(t.Context(), name, object, 0))
-		}
-		object[len(object)-1] ^= 1
-		require.NoError(t, backends.Write(t.Context(), fx.stores[2], name, object))
+		name := fx.put(0, 3, 3, 3)
+		fx.corrupt(2, name)
 		repairer := fx.start()
 		for range 200 {
 			fx.run(repairer, time.Minute, false, false, false)
 		}
-		if n := fx.missing(2); n > 0 {
-			t.Errorf("the zone is still missing %d frames; log: %s", n, fx.log.String())
-		}
+		require.Zero(t, fx.missing(2), fx.log.String())
 		for _, want := range []string{"level=WARN", "zone=c", name, "offset="} {
-			if !bytes.Contains(fx.log.Bytes(), []byte(want)) {
-				t.Errorf("the log is missing %s: %s", want, fx.log.String())
-			}
+			require.Contains(t, fx.log.String(), want)
 		}
 	})
 }
@@ -232,33 +229,14 @@ func TestSamplingRepairsCorruption(t *testing.T) {
 func TestFailuresDoNotBlockOtherRepairs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fx := newFixture(t, 1, mem.Options{})
-		bad := fx.put(0, 2, -1, -1)
-		object, other := make([]byte, 0), fx.put(0, 2, -1, -1)
-		for o := range fx.stores[0].List(t.Context(), fx.dirs[0]) {
-			if o.Name == bad {
-				object = make([]byte, o.Size)
-			}
-		}
-		require.NoError(t, fx.stores[0].ReadAt(t.Context(), bad, object, 0))
-		object[len(object)-1] ^= 1
-		if _, err := fx.stores[0].Delete(t.Context(), []string{bad}); err != nil {
-			t.Fatal(err)
-		}
-		require.NoError(t, backends.Write(t.Context(), fx.stores[0], bad, object))
+		bad, other := fx.put(0, 2, -1, -1), fx.put(0, 2, -1, -1)
+		fx.corrupt(0, bad)
 		fx.plans[1].Set(faulty.Faults{Fail: 1}, faulty.Create)
 		repairer := fx.start()
 		for range 5 {
 			fx.run(repairer, time.Minute, false, false, false)
 		}
-		var names []string
-		for o := range fx.stores[2].List(t.Context(), fx.dirs[0]) {
-			names = append(names, o.Name)
-		}
-		want := []string{bad, other}
-		slices.Sort(names)
-		if slices.Sort(want); !slices.Equal(names, want) || fx.missing(2) != 1 {
-			t.Errorf("zone c has %q and is missing %d frames, want %q and the corrupt one; log: %s",
-				names, fx.missing(2), want, fx.log.String())
-		}
+		require.ElementsMatch(t, []string{bad, other}, slices.Collect(maps.Keys(fx.read(2))), fx.log.String())
+		require.Equal(t, 1, fx.missing(2), "only the corrupt frame")
 	})
 }

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
-	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/walbridge/walbridge/backends"
-	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/catalog/catalogtest"
 	"github.com/walbridge/walbridge/server/catalog/storedlog"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/recordbatch"
@@ -29,7 +29,7 @@ type kafka struct {
 	log    [][]byte
 }
 
-const topic = "orders"
+const topic = catalogtest.Topic
 
 // partitioned is a client hook that signals each record that has been added to a batch.
 type partitioned chan struct{}
@@ -63,30 +63,23 @@ func newKafka(t *testing.T, replicas int16) *kafka {
 	for b := range recordbatch.All(s.log) {
 		k.log = append(k.log, bytes.Clone(b))
 	}
-	if len(k.log) != 10 {
-		t.Fatalf("the log has %d batches", len(k.log))
-	}
+	require.Len(t, k.log, 10)
 	return k
 }
 
-// frame encodes the batches with perSection batches in each section.
-func (k *kafka) frame(perSection int, batches ...[]byte) *frame.Frame {
+// compare passes the batches to c as one frame, with perSection batches in each section.
+func (k *kafka) compare(c *Comparison, durable bool, perSection int, batches ...[]byte) {
 	var sections []frame.Section
-	for ; len(batches) > 0; batches = batches[min(perSection, len(batches)):] {
-		group := batches[:min(perSection, len(batches))]
+	for group := range slices.Chunk(batches, perSection) {
 		first, _ := recordbatch.Parse(group[0])
 		last, _ := recordbatch.Parse(group[len(group)-1])
-		b := bytes.Join(group, nil)
-		id := bytes.Repeat([]byte{1}, 16)
-		sections = append(sections, frame.Section{Chunks: [][]byte{b}, Entry: &framev1.Entry{
-			TopicId: k.id[:], Topic: topic, SegmentId: id, Restorable: true, Lineage: []*framev1.EpochStart{{}},
-			BaseOffset: first.BaseOffset, LastOffset: last.LastOffset, LogDirId: id, SegmentBytes: 1, Length: uint32(len(b)),
-			Crc32C: backends.Checksum(b),
-		}})
+		s := catalogtest.New(k.t).Section(0, slices.Concat(group...), first.BaseOffset, last.LastOffset)
+		s.Entry.TopicId = k.id[:]
+		sections = append(sections, s)
 	}
 	f, err := frame.Encode(frame.Identity{ClusterID: "c"}, sections)
 	require.NoError(k.t, err)
-	return f
+	require.NoError(k.t, c.CompareFrame(k.t.Context(), f, durable))
 }
 
 // modified changes a batch's last byte and updates its checksum.
@@ -106,71 +99,48 @@ func withEpoch(epoch uint32, batch []byte) []byte {
 
 func TestComparison(t *testing.T) {
 	gaps := storedlog.Ranges{{First: 0, Last: 2}, {First: 15, Last: 20}}
-	for _, tc := range []struct {
-		name     string
+	withGaps := func(k *kafka, c *Comparison) { k.compare(c, true, 1, slices.Concat(k.log[1:5], k.log[7:])...) }
+	withMismatch := func(k *kafka, c *Comparison) { k.compare(c, true, 2, append(k.log, modified(k.log[4]))...) }
+	for name, tc := range map[string]struct {
 		replicas int16
-		put      func(k *kafka, c *Comparison) error
+		put      func(k *kafka, c *Comparison)
 		want     Report
 		missing  storedlog.Ranges
 	}{
-		{name: "complete", replicas: 1, want: Report{Matched: 10}, put: func(k *kafka, c *Comparison) error {
-			return c.CompareFrame(k.t.Context(), k.frame(3, k.log...), true)
-		}},
-		{name: "gaps", replicas: 1, want: Report{Matched: 7, Missing: 9}, missing: gaps,
-			put: func(k *kafka, c *Comparison) error {
-				return c.CompareFrame(k.t.Context(), k.frame(1, append(k.log[1:5:5], k.log[7:]...)...), true)
-			}},
-		{name: "below quorum", replicas: 1, want: Report{Matched: 10, Missing: 9}, missing: gaps,
-			put: func(k *kafka, c *Comparison) error {
-				if err := c.CompareFrame(k.t.Context(), k.frame(1, k.log[0], k.log[5], k.log[6]), false); err != nil {
-					return err
-				}
-				return c.CompareFrame(k.t.Context(), k.frame(1, append(k.log[1:5:5], k.log[7:]...)...), true)
-			}},
-		{name: "replicated with gaps", replicas: 3, want: Report{Matched: 7}, missing: gaps[1:],
-			put: func(k *kafka, c *Comparison) error {
-				return c.CompareFrame(k.t.Context(), k.frame(1, append(k.log[1:5:5], k.log[7:]...)...), true)
-			}},
-		{name: "mismatch", replicas: 1, want: Report{Matched: 10, Mismatched: 1}, put: func(k *kafka, c *Comparison) error {
-			return c.CompareFrame(k.t.Context(), k.frame(2, append(k.log[:10:10], modified(k.log[4]))...), true)
-		}},
-		{name: "a compacted topic", replicas: 1, want: Report{Matched: 10, NotInLog: 1},
-			put: func(k *kafka, c *Comparison) error {
-				compact := "compact"
-				if _, err := k.admin.AlterTopicConfigs(k.t.Context(),
-					[]kadm.AlterConfig{{Name: "cleanup.policy", Value: &compact}}, topic); err != nil {
-					return err
-				}
-				return c.CompareFrame(k.t.Context(), k.frame(2, append(k.log[:10:10], modified(k.log[4]))...), true)
-			}},
-		{name: "truncated under another leader", replicas: 1, want: Report{Matched: 10, NotInLog: 1},
-			put: func(k *kafka, c *Comparison) error {
-				return c.CompareFrame(k.t.Context(), k.frame(2, append(k.log[:10:10], withEpoch(9, k.log[4]))...), true)
-			}},
-		{name: "expired", replicas: 1, want: Report{Matched: 6, NotInLog: 4}, put: func(k *kafka, c *Comparison) error {
-			offsets := kadm.Offsets{}
-			offsets.AddOffset(topic, 0, 12, -1)
-			if _, err := k.admin.DeleteRecords(k.t.Context(), offsets); err != nil {
-				return err
-			}
-			return c.CompareFrame(k.t.Context(), k.frame(1, k.log...), true)
-		}},
+		"complete": {1, func(k *kafka, c *Comparison) { k.compare(c, true, 3, k.log...) }, Report{Matched: 10}, nil},
+		"gaps":     {1, withGaps, Report{Matched: 7, Missing: 9}, gaps},
+		"below quorum": {1, func(k *kafka, c *Comparison) {
+			k.compare(c, false, 1, k.log[0], k.log[5], k.log[6])
+			withGaps(k, c)
+		}, Report{Matched: 10, Missing: 9}, gaps},
+		"replicated with gaps": {3, withGaps, Report{Matched: 7}, gaps[1:]},
+		"mismatch":             {1, withMismatch, Report{Matched: 10, Mismatched: 1}, nil},
+		"a compacted topic": {1, func(k *kafka, c *Comparison) {
+			compact := []kadm.AlterConfig{{Name: "cleanup.policy", Value: new("compact")}}
+			_, err := k.admin.AlterTopicConfigs(k.t.Context(), compact, topic)
+			require.NoError(k.t, err)
+			withMismatch(k, c)
+		}, Report{Matched: 10, NotInLog: 1}, nil},
+		"truncated under another leader": {1, func(k *kafka, c *Comparison) {
+			k.compare(c, true, 2, append(k.log, withEpoch(9, k.log[4]))...)
+		}, Report{Matched: 10, NotInLog: 1}, nil},
+		"expired": {1, func(k *kafka, c *Comparison) {
+			_, err := k.admin.DeleteRecords(k.t.Context(), kadm.Offsets{topic: {0: {Topic: topic, At: 12}}})
+			require.NoError(k.t, err)
+			k.compare(c, true, 1, k.log...)
+		}, Report{Matched: 6, NotInLog: 4}, nil},
 	} {
-		t.Run(tc.name, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			k := newKafka(t, tc.replicas)
 			c := New(k.client)
-			require.NoError(t, tc.put(k, c))
+			tc.put(k, c)
 			got, err := c.Finish(t.Context(), true)
 			require.NoError(t, err)
-			if len(got.Partitions) != 1 || !reflect.DeepEqual(got.Partitions[0].Missing, tc.missing) {
-				t.Errorf("partitions %+v, want missing %v", got.Partitions, tc.missing)
-			}
-			if int64(len(got.Problems)) != got.Mismatched {
-				t.Errorf("%d different batches: %q", got.Mismatched, got.Problems)
-			}
-			if got.Partitions, got.Problems = nil, nil; !reflect.DeepEqual(got, tc.want) {
-				t.Errorf("got %+v, want %+v", got, tc.want)
-			}
+			require.Len(t, got.Partitions, 1)
+			require.Equal(t, tc.missing, got.Partitions[0].Missing)
+			require.Len(t, got.Problems, int(got.Mismatched))
+			got.Partitions, got.Problems = nil, nil
+			require.Equal(t, tc.want, got)
 		})
 	}
 }
@@ -178,14 +148,11 @@ func TestComparison(t *testing.T) {
 func TestDeletedTopic(t *testing.T) {
 	k := newKafka(t, 1)
 	c := New(k.client)
-	f := k.frame(1, k.log...)
-	require.NoError(t, c.CompareFrame(t.Context(), f, true))
-	if _, err := k.admin.DeleteTopic(t.Context(), topic); err != nil {
-		t.Fatal(err)
-	}
-	require.NoError(t, c.CompareFrame(t.Context(), f, true))
-	r, err := c.Finish(t.Context(), true)
-	if err != nil || r.Matched != 10 || r.NotInLog != 10 || len(r.Partitions) != 0 {
-		t.Errorf("%+v, %v", r, err)
-	}
+	k.compare(c, true, 1, k.log...)
+	_, err := k.admin.DeleteTopic(t.Context(), topic)
+	require.NoError(t, err)
+	k.compare(c, true, 1, k.log...)
+	got, err := c.Finish(t.Context(), true)
+	require.NoError(t, err)
+	require.Equal(t, Report{Matched: 10, NotInLog: 10, Partitions: []Partition{}}, got)
 }
