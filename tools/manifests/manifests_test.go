@@ -43,6 +43,35 @@ func TestExamples(t *testing.T) {
 	}
 }
 
+// A node pool's template.pod and template.kafkaContainer each replace those of the Kafka resource, so every mount must
+// have its volume in the pool.
+func TestStrimziPoolIsSelfContained(t *testing.T) {
+	var pools int
+	for _, resource := range build(t, filepath.Join(examples, "example-strimzi")).Resources() {
+		if resource.GetKind() != "KafkaNodePool" {
+			continue
+		}
+		pools++
+		var pool struct {
+			Spec struct {
+				Template struct {
+					KafkaContainer corev1.Container
+					Pod            corev1.PodSpec
+				}
+			}
+		}
+		require.NoError(t, yaml.Unmarshal([]byte(resource.MustYaml()), &pool))
+		template := pool.Spec.Template
+		require.Len(t, template.KafkaContainer.VolumeMounts, len(template.Pod.Volumes))
+		for i, volume := range template.Pod.Volumes {
+			require.Equal(t, volume.Name, template.KafkaContainer.VolumeMounts[i].Name)
+		}
+		require.Contains(t, resource.MustYaml(), "reference: registry.example.com/walbridge-agent:")
+		require.Regexp(t, `configMap:\s+name: walbridge-\w{10}`, resource.MustYaml(), "the generated ConfigMap")
+	}
+	require.NotZero(t, pools)
+}
+
 // overlayBlock matches a documented kustomization fragment. Its info string names the example that it applies to.
 var overlayBlock = regexp.MustCompile("(?ms)^```yaml (example-[a-z]+)\n(.*?)^```")
 

@@ -14,6 +14,30 @@ spec:
     requests: {cpu: "2", memory: 9Gi}
     limits: {memory: 9Gi}
   jvmOptions: {"-Xms": 4g, "-Xmx": 4g}
+  # Every broker pool needs these. A pool's template.pod or template.kafkaContainer replaces the one in the Kafka
+  # resource as a whole, so a toleration here would remove volumes that were declared there.
+  template:
+    kafkaContainer:
+      env:
+        - {name: KAFKA_OPTS, value: "-javaagent:/mnt/walbridge/usr/share/walbridge/walbridge-agent.jar"}
+      volumeMounts:
+        - {name: walbridge, mountPath: /mnt/walbridge, readOnly: true}
+        - {name: walbridge-config, mountPath: /mnt/walbridge-config, readOnly: true}
+        - {name: walbridge-run, mountPath: /mnt/walbridge-run}
+    pod:
+      volumes:
+        - name: walbridge
+          image: {reference: walbridge-agent}
+        - name: walbridge-config
+          configMap: {name: walbridge}
+        - name: walbridge-run
+          emptyDir: {}
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: DoNotSchedule
+          labelSelector:
+            matchLabels: {strimzi.io/cluster: kafka, strimzi.io/pool-name: brokers}
 ---
 apiVersion: kafka.strimzi.io/v1
 kind: Kafka
@@ -32,21 +56,6 @@ spec:
       rwsm.config.target: unix:///mnt/walbridge-run/walbridge.sock
       walbridge.relay.enable: true
     template:
-      kafkaContainer:
-        env:
-          - {name: KAFKA_OPTS, value: "-javaagent:/mnt/walbridge/usr/share/walbridge/walbridge-agent.jar"}
-        volumeMounts:
-          - {name: walbridge, mountPath: /mnt/walbridge, readOnly: true}
-          - {name: walbridge-config, mountPath: /mnt/walbridge-config, readOnly: true}
-          - {name: walbridge-run, mountPath: /mnt/walbridge-run}
-      pod:
-        volumes:
-          - name: walbridge
-            image: {reference: walbridge-agent}
-          - name: walbridge-config
-            configMap: {name: walbridge}
-          - name: walbridge-run
-            emptyDir: {}
       serviceAccount:
         metadata:
           annotations: {eks.amazonaws.com/role-arn: "arn:aws:iam::123456789012:role/kafka"}

@@ -1,7 +1,7 @@
-# Kustomize transformer configuration: the ConfigMap and image references in Strimzi's Kafka resource.
+# Kustomize transformer configuration: the ConfigMap and image references in Strimzi's node pools.
 nameReference:
   - kind: ConfigMap
     fieldSpecs:
-      - {kind: Kafka, path: spec/kafka/template/pod/volumes/configMap/name}
+      - {kind: KafkaNodePool, path: spec/template/pod/volumes/configMap/name}
 images:
-  - {kind: Kafka, path: "spec/kafka/template/pod/volumes[]/image/reference"}
+  - {kind: KafkaNodePool, path: "spec/template/pod/volumes[]/image/reference"}
