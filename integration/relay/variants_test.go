@@ -20,6 +20,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
+	"github.com/walbridge/walbridge/integration/harness/netns"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 	"github.com/walbridge/walbridge/integration/harness/testca"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
@@ -33,6 +34,9 @@ const interBroker = "listener.name.brokers."
 // their connections come from yet another address.
 func TestClusterVariants(t *testing.T) {
 	t.Run("SSL, a key format and principal per broker, CN only, slow DNS", func(t *testing.T) {
+		if !netns.Supported() { // The test binds port 53 and creates a mount namespace.
+			t.Skip(netns.ErrUnsupported)
+		}
 		ca := testca.New(t)
 		hosts := map[string]string{"b1.test": "127.0.1.2", "b2.test": "127.0.2.2", "b3.test": "127.0.3.2"}
 		resolvConf, hostsFile := startDNS(t, hosts, 40*time.Millisecond)

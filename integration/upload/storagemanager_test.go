@@ -38,6 +38,7 @@ func TestThirdPartyStorageManager(t *testing.T) {
 	properties := map[string]string{
 		enableKey: "true", topicsKey: "wal-.*", classNameKey: "com.example.FileStorage",
 		"remote.log.wal.storage.manager.class.path": classes + "/", "rwsm.config.dir": storage,
+		"walbridge.upload.shutdown.timeout.ms": "60000", // A busy host can exceed the default of 3 s.
 	}
 	c := fixture.Start(t, testbed.Config{Dir: dir, Zones: 1, Stock: true, Prepare: func(z *testbed.Zone) error {
 		z.Broker.Options, z.Broker.Properties = []string{"-javaagent:" + agentJar}, properties
@@ -49,6 +50,8 @@ func TestThirdPartyStorageManager(t *testing.T) {
 	t.Run("receives_every_batch", func(t *testing.T) {
 		createTopic(t, c, "wal-compacted", map[string]string{"cleanup.policy": "compact"}, 1)
 		createTopic(t, c, "other", nil, 1)
+		produce(t, c, topic)
+		awaitIdle(t, c, topic) // The agent starts asynchronously, and flushes only uploads that have begun.
 		client, clientErr := kgo.NewClient(c.Client()...)
 		require.NoError(t, clientErr)
 		defer client.Close()

@@ -106,7 +106,8 @@ class AgentJarIT {
     /** KAFKA_OPTS also applies to Kafka's tools, where the agent must load no further classes. */
     @Test
     void isInactiveOutsideBrokers() throws Exception {
-        assertEquals(List.of("io.walbridge.agent.Agent"), java("-Xlog:class+load:stdout:tags", "-version").lines()
+        String output = java("-Xlog:class+load:stdout:tags", "-version") + Files.readString(dir.resolve("stderr"));
+        assertEquals(List.of("io.walbridge.agent.Agent"), output.lines()
                 .filter(line -> line.contains("io.walbridge"))
                 .map(line -> line.replaceFirst(".*(io\\.walbridge[\\w.$]*).*", "$1")).distinct().toList());
     }

@@ -149,16 +149,63 @@ public class RemoteWalCombinedLogSegmentMetadata extends RemoteLogMetadata {
 
     /**
      * Metadata entry for each log segment. Positions are in bytes and both inclusive, so that a segment's length is
-     * {@code endFilePosition - startFilePosition + 1}; both are -1 until the segment is copied.
-     *
-     * @param remoteLogSegmentId Universally unique remote log segment id.
-     * @param startFilePosition  Position of the segment's first byte in the combined segment, or -1.
-     * @param endFilePosition    Position of the segment's last byte in the combined segment, or -1.
+     * {@code endFilePosition - startFilePosition + 1}; both are -1 until the segment is copied. Immutable.
      */
-    public record RemoteLogSegmentMetadataEntry(RemoteLogSegmentId remoteLogSegmentId, long startFilePosition,
-                                                long endFilePosition) {
-        public RemoteLogSegmentMetadataEntry {
-            Objects.requireNonNull(remoteLogSegmentId, "remoteLogSegmentId can not be null");
+    public static class RemoteLogSegmentMetadataEntry {
+
+        private final RemoteLogSegmentId remoteLogSegmentId;
+        private final long startFilePosition; // start position in the file for this segment
+        private final long endFilePosition;   // end position in the file for this segment
+
+        /**
+         * Creates an instance with the given place of a log segment.
+         *
+         * @param remoteLogSegmentId Universally unique remote log segment id.
+         * @param startFilePosition  Position of the segment's first byte in the combined segment, or -1.
+         * @param endFilePosition    Position of the segment's last byte in the combined segment, or -1.
+         */
+        public RemoteLogSegmentMetadataEntry(RemoteLogSegmentId remoteLogSegmentId,
+                                             long startFilePosition,
+                                             long endFilePosition) {
+            this.remoteLogSegmentId = Objects.requireNonNull(remoteLogSegmentId, "remoteLogSegmentId can not be null");
+            this.startFilePosition = startFilePosition;
+            this.endFilePosition = endFilePosition;
+        }
+
+        /** @return unique id of this entry's log segment. */
+        public RemoteLogSegmentId remoteLogSegmentId() {
+            return remoteLogSegmentId;
+        }
+
+        /** @return position of the segment's first byte in the combined segment, or -1. */
+        public long startFilePosition() {
+            return startFilePosition;
+        }
+
+        /** @return position of the segment's last byte in the combined segment, inclusive, or -1. */
+        public long endFilePosition() {
+            return endFilePosition;
+        }
+
+        @Override
+        public boolean equals(Object o) {
+            return o instanceof RemoteLogSegmentMetadataEntry that && getClass() == o.getClass()
+                    && remoteLogSegmentId.equals(that.remoteLogSegmentId)
+                    && startFilePosition == that.startFilePosition && endFilePosition == that.endFilePosition;
+        }
+
+        @Override
+        public int hashCode() {
+            return Objects.hash(remoteLogSegmentId, startFilePosition, endFilePosition);
+        }
+
+        @Override
+        public String toString() {
+            return "RemoteLogSegmentMetadataEntry{" +
+                    "remoteLogSegmentId=" + remoteLogSegmentId +
+                    ", startFilePosition=" + startFilePosition +
+                    ", endFilePosition=" + endFilePosition +
+                    '}';
         }
     }
 }
