@@ -4,19 +4,15 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/oklog/ulid/v2"
 	"github.com/stretchr/testify/require"
 
-	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/recovery"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
-	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/restore"
 	"github.com/walbridge/walbridge/server/segment/segmenttest"
 )
@@ -37,30 +33,12 @@ func zonesWithLogs(t *testing.T, ids ...byte) (config string, log []byte) {
 // storeLog stores a log of orders-0 that starts at offset 0 and has one leader epoch, in the first two zones.
 func storeLog(t *testing.T, zones []string, topic byte, epoch int32, log []byte, lastOffset int64) {
 	t.Helper()
-	id := frame.ObjectID{Broker: 1, Incarnation: 1, ULID: ulid.Make()}
 	id16 := bytes.Repeat([]byte{topic}, 16)
-	f, err := frame.Encode(frame.Identity{ClusterID: "cluster", BrokerID: 1, Incarnation: 1}, []frame.Section{{
-		Entry: &framev1.Entry{
-			TopicId: id16, Topic: "orders", SegmentId: id16, Restorable: true,
-			LeaderEpoch: epoch, Lineage: []*framev1.EpochStart{{Epoch: epoch}}, LastOffset: lastOffset,
-			MaxTimestampMs: 5, LogDirId: id16, SegmentBytes: 1 << 20, Length: uint32(len(log)),
-			Crc32C: backends.Checksum(log),
-		}, Chunks: [][]byte{log},
-	}})
-	require.NoError(t, err)
-	for _, zone := range zones[:2] {
-		path := filepath.Join(zone, id.Name("cluster"))
-		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
-		require.NoError(t, os.WriteFile(path, f.Bytes, 0o600))
-	}
-}
-
-// requireSegment checks the content of a segment file of orders-0.
-func requireSegment(t *testing.T, logDir string, baseOffset int, want []byte) {
-	t.Helper()
-	got, err := os.ReadFile(filepath.Join(logDir, "orders-0", fmt.Sprintf("%020d.log", baseOffset)))
-	require.NoError(t, err)
-	require.Equal(t, want, got)
+	putObject(t, zones[:2], &framev1.Entry{
+		TopicId: id16, Topic: "orders", SegmentId: id16, Restorable: true,
+		LeaderEpoch: epoch, Lineage: []*framev1.EpochStart{{Epoch: epoch}},
+		LastOffset: lastOffset, MaxTimestampMs: 5, LogDirId: id16, SegmentBytes: 1 << 20,
+	}, log)
 }
 
 func TestExport(t *testing.T) {
@@ -73,7 +51,7 @@ func TestExport(t *testing.T) {
 	require.True(t, r.OK)
 	require.Len(t, r.Partitions, 1)
 	batch := len(log) / 5 // Offsets 3 to 6 are in batches 1 to 3.
-	requireSegment(t, out, 2, log[batch:4*batch])
+	requireFile(t, log[batch:4*batch], out, "orders-0", "00000000000000000002.log")
 	expect(t, exitUsage, "exists: remove it", args...)
 }
 
@@ -92,7 +70,7 @@ func TestRestore(t *testing.T) {
 	args := []string{"restore", "--config", config, "--only-broker", "--log-dir", dirs[0], "--log-dir", dirs[1]}
 	require.Contains(t, expect(t, exitOK, "would be written", append(args, "--dry-run")...), "orders-0  0 to 9")
 	expect(t, exitOK, "WARNING: risk of data loss", args...)
-	requireSegment(t, dirs[0], 0, log)
+	requireFile(t, log, dirs[0], "orders-0", "00000000000000000000.log")
 	for _, dir := range dirs {
 		require.FileExists(t, filepath.Join(dir, "meta.properties"))
 	}
@@ -110,7 +88,7 @@ func TestRestoreAsOfLeaderEpoch(t *testing.T) {
 	require.Contains(t, out, "offsets 0 to 9 are superseded; to use them, pass --leader-epoch orders-0=0")
 	expect(t, exitUsage, "no selected partition orders-1", append(args, "--leader-epoch", "orders-1=0")...)
 	expect(t, exitOK, "orders-0  0 to 9", append(args, "--leader-epoch", "orders-0=0")...)
-	requireSegment(t, dir, 0, log)
+	requireFile(t, log, dir, "orders-0", "00000000000000000000.log")
 }
 
 func TestCommandsReadTheArchive(t *testing.T) {
@@ -125,9 +103,7 @@ func TestCommandsReadTheArchive(t *testing.T) {
 		}
 		require.NoError(t, errors.Join(err, os.RemoveAll(filepath.Join(zone, "cluster"))))
 	}
-	text, err := os.ReadFile(config)
-	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(config, append([]byte("archive: file://"+archive+"\n"), text...), 0o600))
+	require.NoError(t, os.WriteFile(config, []byte("archive: file://"+archive+"\n"+readFile(t, config)), 0o600))
 	out := filepath.Join(t.TempDir(), "out")
 	for _, tc := range []struct{ command, want string }{
 		{"export --topic orders --dir " + out, "orders-0  0 to 9"},
@@ -138,7 +114,7 @@ func TestCommandsReadTheArchive(t *testing.T) {
 	} {
 		expect(t, exitOK, tc.want, append(strings.Fields(tc.command), "--config", config)...)
 	}
-	requireSegment(t, out, 0, log)
+	requireFile(t, log, out, "orders-0", "00000000000000000000.log")
 }
 
 func TestIncompleteRestoreExitCode(t *testing.T) {

@@ -4,6 +4,7 @@ package daemon_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -21,7 +22,6 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/daemon"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/sim"
-	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/segment/segmenttest"
 )
@@ -51,10 +51,8 @@ func TestShutdownDrainsAcceptedUploads(t *testing.T) {
 	stopped := make(chan error, 1)
 	go func() { stopped <- d.Stop(t.Context()) }()
 	fixture.Eventually(t, "new requests are rejected", func(ctx context.Context) error {
-		if _, err := d.Client().GetStatus(ctx, &walbridgev1.GetStatusRequest{}); status.Code(err) != codes.Unavailable {
-			return fmt.Errorf("GetStatus returned %v", status.Code(err))
-		}
-		return nil
+		_, err := d.Client().GetStatus(ctx, &walbridgev1.GetStatusRequest{})
+		return fixture.ErrorUnless(status.Code(err) == codes.Unavailable, "GetStatus returned %v", status.Code(err))
 	})
 	response := finish()
 	require.NoError(t, <-stopped)
@@ -122,21 +120,9 @@ func randomUpload(t *testing.T, n, size int) (request daemon.UploadRequest, sect
 	for range n {
 		records := make([]byte, size-segmenttest.Overhead)
 		_, _ = random.Read(records)
-		sections = append(sections, newBatch(records))
+		sections = append(sections, daemon.NewBatch(records))
 	}
-	return restorableUpload(sections...), sections
-}
-
-func newBatch(records []byte) []byte { return segmenttest.BatchOf(records, 0, 10, 3, -1) }
-
-// restorableUpload returns an upload of batches from newBatch. The daemon validates offsets only in restorable entries.
-func restorableUpload(batches ...[]byte) daemon.UploadRequest {
-	request := daemon.NewUpload(clusterID, brokerID, batches...)
-	for _, e := range request.Header().GetEntries() {
-		e.Restorable, e.BrokerEpoch, e.LeaderEpoch, e.Lineage = true, 1, 3, []*framev1.EpochStart{{Epoch: 3}}
-		e.MaxTimestampMs, e.LogDirId, e.SegmentBytes = -1, e.GetTopicId(), 1<<20
-	}
-	return request
+	return daemon.NewUpload(clusterID, brokerID, sections...).Restorable(), sections
 }
 
 func newRandom(t *testing.T) *rand.ChaCha8 {
@@ -183,10 +169,7 @@ func awaitInflight(t *testing.T, d *daemon.Daemon, want uint64) {
 	t.Helper()
 	fixture.Eventually(t, fmt.Sprint(want, " bytes are in flight"), func(ctx context.Context) error {
 		s, err := d.Client().GetStatus(ctx, &walbridgev1.GetStatusRequest{})
-		if err == nil && s.GetInflightBytes() != want {
-			return fmt.Errorf("%d bytes in flight", s.GetInflightBytes())
-		}
-		return err
+		return cmp.Or(err, fixture.ErrorUnless(s.GetInflightBytes() == want, "%d bytes in flight", s.GetInflightBytes()))
 	})
 }
 

@@ -38,6 +38,7 @@ func TestThirdPartyStorageManager(t *testing.T) {
 	properties := map[string]string{
 		enableKey: "true", topicsKey: "wal-.*", classNameKey: "com.example.FileStorage",
 		"remote.log.wal.storage.manager.class.path": classes + "/", "rwsm.config.dir": storage,
+		"walbridge.upload.shutdown.timeout.ms": "60000", // A busy host can exceed the default of 3 s.
 	}
 	c := fixture.Start(t, testbed.Config{Dir: dir, Zones: 1, Stock: true, Prepare: func(z *testbed.Zone) error {
 		z.Broker.Options, z.Broker.Properties = []string{"-javaagent:" + agentJar}, properties
@@ -49,6 +50,8 @@ func TestThirdPartyStorageManager(t *testing.T) {
 	t.Run("receives_every_batch", func(t *testing.T) {
 		createTopic(t, c, "wal-compacted", map[string]string{"cleanup.policy": "compact"}, 1)
 		createTopic(t, c, "other", nil, 1)
+		produce(t, c, topic)
+		awaitIdle(t, c, topic) // The agent starts asynchronously, and flushes only uploads that have begun.
 		client, clientErr := kgo.NewClient(c.Client()...)
 		require.NoError(t, clientErr)
 		defer client.Close()
@@ -105,7 +108,7 @@ func requireSectionsEqualLog(t *testing.T, dir string, broker *kafka.Broker, top
 	for partition := range int32(partitionsPerTopic) {
 		batches := map[int64][]byte{} // by base offset
 		for _, path := range glob(t, dir, partitionName(topic, partition), "*") {
-			metadata, section, _ := bytes.Cut(readFile(t, path), []byte("\n"))
+			metadata, section, _ := bytes.Cut([]byte(fixture.ReadFile(t, path)), []byte("\n"))
 			var offset, lastOffset, brokerEpoch int64
 			var leaderEpoch int32
 			var logDirID, segmentBytes string
@@ -133,7 +136,7 @@ func requireSectionsEqualLog(t *testing.T, dir string, broker *kafka.Broker, top
 			stored = append(stored, batches[offset]...)
 		}
 		for _, path := range segmentFiles(t, broker, topic, partition) {
-			log = append(log, readFile(t, path)...)
+			log = append(log, fixture.ReadFile(t, path)...)
 		}
 		require.NotEmpty(t, log)
 		require.True(t, bytes.Equal(log, stored), "partition %d: log (%d bytes) differs from storage (%d bytes)",

@@ -13,6 +13,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -20,12 +21,12 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/quorum"
+	"github.com/walbridge/walbridge/server/combine"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/fence"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/incarnation"
 	"github.com/walbridge/walbridge/server/lifecycle/archive"
-	"github.com/walbridge/walbridge/server/lifecycle/gc"
 	"github.com/walbridge/walbridge/server/lifecycle/repair"
 	"github.com/walbridge/walbridge/server/recovery"
 	"github.com/walbridge/walbridge/server/relay"
@@ -77,9 +78,10 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 	defer cancel(nil)
 	var watchdog components
 	defer watchdog.stop()
-	var watched watchedWriters
+	var watched atomic.Pointer[writers]
 	if initial := opts; opts.HeartbeatInterval > 0 {
-		watchdog.start(func(ctx context.Context) { runWatchdog(ctx, &watched, initial) })
+		heartbeats := func() []combine.Heartbeat { return watched.Load().heartbeats() }
+		watchdog.start(func(ctx context.Context) { runWatchdog(ctx, heartbeats, initial) })
 	}
 	service := newService(opts)
 	server := startGRPC(l, service, opts, func() { cancel(nil) })
@@ -110,14 +112,14 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 	}
 	defer func() { err = errors.Join(err, zones.Close()) }()
 	stored := rpc.Bucket(zones)
-	var archived *gc.Archive
 	if opts.Archive != nil {
-		var tiered *archive.TieredBucket
-		if tiered, archived, err = newArchive(opts, zones); err != nil {
+		var archived *quorum.Bucket
+		archived, err = quorum.New([]backends.Zone{{Name: config.ArchiveName, Bucket: opts.Archive}}, quorum.Relaxed)
+		if err != nil {
 			return err
 		}
-		defer tiered.Archive.Close()
-		stored = tiered
+		defer archived.Close()
+		stored = &archive.TieredBucket{Bucket: zones, Archive: archived}
 	}
 	var running components
 	defer running.stop()
@@ -170,7 +172,10 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 		return err
 	}
 	running.start(repairer.Run)
-	collector := newCollector(opts, clock, numbers, service.RetentionPins, archived, repairer)
+	collector, err := newCollector(opts, clock, numbers, stored, service.RetentionPins, repairer)
+	if err != nil {
+		return err
+	}
 	running.start(collector.Run)
 	service.Open(rpc.Store{
 		Incarnation: unreplicated, Copier: copier,
