@@ -91,7 +91,6 @@ var groups = []struct {
 	{"clients", clientsGroup},
 	{"lifecycle", lifecycleGroup},
 	{"restore", restoreGroup},
-	{"restore", catalogGroup},
 	{"rf1", rf1Group},
 }
 

@@ -24,6 +24,7 @@ import (
 func restoreGroup(ctx context.Context) ([]Row, error) {
 	return runBenchmarks(ctx,
 		benchmark{[]string{"restore.throughput"}, restoreThroughputRows},
+		benchmark{[]string{"restore.catalog_rss", "restore.catalog_seconds"}, catalogRSS},
 		benchmark{[]string{"restore.failover_seconds"}, failoverRows},
 	)
 }

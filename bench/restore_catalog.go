@@ -30,10 +30,6 @@ const (
 	openWindows = 5
 )
 
-func catalogGroup(ctx context.Context) ([]Row, error) {
-	return runBenchmarks(ctx, benchmark{[]string{"restore.catalog_rss", "restore.catalog_seconds"}, catalogRSS})
-}
-
 // catalogRSS measures this process's peak RSS while it indexes a day of RF=1 data and reads the last two minutes.
 func catalogRSS(ctx context.Context) ([]Row, error) {
 	debug.FreeOSMemory()

@@ -46,7 +46,7 @@ func failoverRows(ctx context.Context) ([]Row, error) {
 
 	bed.Zones[0].Close()
 	failover := func(args ...string) error {
-		args = append(args, "failover", "--broker=1", "--bootstrap-server", bed.Zones[1].Broker.Address())
+		args = append([]string{"failover", "--broker=1", "--bootstrap-server", bed.Zones[1].Broker.Address()}, args...)
 		_, err := execute(exec.CommandContext(ctx, binary, args...))
 		return err
 	}

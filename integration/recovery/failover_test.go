@@ -211,8 +211,7 @@ func (c chaos) failOver(t *testing.T, z *testbed.Zone) {
 func (c chaos) reconfigure(t *testing.T, z *testbed.Zone) {
 	for _, enable := range []string{"false", "true"} {
 		require.NoError(t, kafka.Configure(t.Context(), c.Admin(), []kadm.AlterConfig{
-			{Name: enableKey, Value: &enable},
-			{Name: topicsKey, Value: new(fmt.Sprint("durable-.*,other-", c.random.Int()))},
+			kafka.Setting(enableKey, enable), kafka.Setting(topicsKey, fmt.Sprint("durable-.*,other-", c.random.Int())),
 		}))
 		time.Sleep(time.Duration(c.random.Int64N(int64(2 * time.Second))))
 	}

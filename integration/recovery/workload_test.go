@@ -137,8 +137,9 @@ func (w *workload) failover(ctx context.Context, from *testbed.Zone, args ...str
 	if err != nil {
 		return nil, err
 	}
-	cmd := exec.CommandContext(ctx, binary, append(args, "failover", "--output", "json", "--timeout", "2m",
-		"--broker", strconv.Itoa(from.Broker.ID), "--bootstrap-server", peerOf(w.Cluster, from.Broker).Address())...)
+	cmd := exec.CommandContext(ctx, binary, "failover", "--output", "json", "--timeout", "2m",
+		"--broker", strconv.Itoa(from.Broker.ID), "--bootstrap-server", peerOf(w.Cluster, from.Broker).Address())
+	cmd.Args = append(cmd.Args, args...)
 	out, err := cmd.CombinedOutput() // It is valid JSON only if there is no progress output.
 	if err != nil {
 		return nil, fmt.Errorf("%w: %s", err, out)
