@@ -26,7 +26,9 @@ const (
 
 	pollInterval = 250 * time.Millisecond
 	// stepTimeout bounds the requests of one poll, so that a frozen target does not stall the others.
-	stepTimeout = 30 * time.Second
+	stepTimeout = 15 * time.Second
+	// describeAttempts outlasts a broker that forwards requests to a frozen controller, which takes up to a minute.
+	describeAttempts = 6
 )
 
 // Failover moves the RF=1 partitions of a dead broker to live ones. It only reassigns partitions and elects leaders;
@@ -70,7 +72,7 @@ type FailoverReport struct {
 
 // Run returns once the targets serve the partitions, or ctx is done. The report is nil if planning fails.
 func (f *Failover) Run(ctx context.Context) (*FailoverReport, error) {
-	cluster, err := describeCluster(ctx, f.Kafka, f.BrokerID)
+	cluster, err := f.describe(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -93,6 +95,20 @@ func (f *Failover) Run(ctx context.Context) (*FailoverReport, error) {
 		report.Error = err.Error()
 	}
 	return report, err
+}
+
+// describe retries after a timeout. Each attempt reaches the controller through a random broker.
+func (f *Failover) describe(ctx context.Context) (cluster *clusterState, err error) {
+	for range describeAttempts {
+		attempt, cancel := context.WithTimeout(ctx, stepTimeout)
+		cluster, err = describeCluster(attempt, f.Kafka, f.BrokerID)
+		timedOut := attempt.Err() != nil
+		cancel()
+		if err == nil || !timedOut {
+			break
+		}
+	}
+	return cluster, err
 }
 
 // findTargets sets f.selections. It fails if there is no target, or if one in f.Targets is unsuitable.
