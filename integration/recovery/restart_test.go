@@ -141,7 +141,7 @@ func testEmptySegments(t *testing.T, n *node) {
 	request.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{
 		{CurrentLeaderEpoch: -1, Timestamp: -1},
 	}}}
-	response, err := request.RequestWith(ctx, n.client.SeedBrokers()[0])
+	response, err := request.RequestWith(ctx, newClient(t, n.cluster).SeedBrokers()[0]) // Not retried.
 	require.NoError(t, err)
 	require.Equal(t, kerr.NotLeaderForPartition.Code, response.Topics[0].Partitions[0].ErrorCode)
 
