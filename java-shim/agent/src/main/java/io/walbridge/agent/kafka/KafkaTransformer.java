@@ -79,9 +79,12 @@ public final class KafkaTransformer implements ClassFileTransformer {
             return methods.isEmpty() || AckEvents.isBroken() ? null
                     : Weaver.weave(loader, name, classFile, methods);
         } catch (RuntimeException | Error e) {
-            AckEvents.markBroken();
-            LoggerFactory.getLogger(KafkaTransformer.class)
-                    .error("Durable acks are not supported: cannot instrument {}", name, e);
+            try { // First, because the next call throws again if AckEvents itself cannot be linked.
+                LoggerFactory.getLogger(KafkaTransformer.class)
+                        .error("Durable acks are not supported: cannot instrument {}", name, e);
+            } finally {
+                AckEvents.markBroken();
+            }
             return null;
         }
     }
