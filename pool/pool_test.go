@@ -81,7 +81,8 @@ type queue struct {
 // run runs a queue in the test's bubble until the test ends. Load defaults to that of s.
 func run(t *testing.T, s *source, opts pool.Options[int]) queue {
 	s.created, s.discarded = map[int]time.Time{}, map[int]int{}
-	if opts.Discard = s.discard; opts.Load == nil {
+	opts.Discard = s.discard
+	if opts.Load == nil {
 		opts.Load = s.load
 	}
 	ctx, cancel := context.WithCancel(t.Context())

@@ -104,7 +104,8 @@ func inspect(ctx context.Context, w io.Writer, target string, output outputForma
 		if err != nil {
 			return err
 		}
-		if objects++; r.State == "corrupt" {
+		objects++
+		if r.State == "corrupt" {
 			corrupt++
 		}
 		if output == "json" {

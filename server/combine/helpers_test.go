@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
@@ -115,12 +116,13 @@ func (fx *fixture) startUploads(n int) {
 	}
 }
 
-// upload uploads the sections and checks that they can be read back.
+// upload uploads the sections and checks that they can be read back. It may be called from any goroutine.
 func (fx *fixture) upload(sections ...frame.Section) combine.Result {
 	fx.t.Helper()
 	result, err := fx.Copy(fx.t.Context(), sections, 0)
-	require.NoError(fx.t, err)
-	fx.checkStored(result, sections...)
+	if assert.NoError(fx.t, err) {
+		fx.checkStored(result, sections...)
+	}
 	return result
 }
 
@@ -128,19 +130,20 @@ func (fx *fixture) upload(sections ...frame.Section) combine.Result {
 func (fx *fixture) checkStored(result combine.Result, sections ...frame.Section) {
 	fx.t.Helper()
 	b := make([]byte, result.Extent.Length)
-	require.NoError(fx.t, fx.store.ReadAt(fx.t.Context(), name(result), b, result.Extent.Position))
+	assert.NoError(fx.t, fx.store.ReadAt(fx.t.Context(), name(result), b, result.Extent.Position))
 	checkFrame(fx.t, b, result, sections...)
 }
 
 func checkFrame(t *testing.T, b []byte, result combine.Result, sections ...frame.Section) {
 	t.Helper()
 	f, err := frame.Decode(b)
-	require.NoError(t, err)
-	require.Equal(t, f.CRC32C, result.Extent.CRC32C)
-	require.Equal(t, identity.Incarnation, f.Index.Incarnation)
-	require.Len(t, result.Entries, len(sections))
+	if !assert.NoError(t, err) || !assert.Len(t, result.Entries, len(sections)) {
+		return
+	}
+	assert.Equal(t, f.CRC32C, result.Extent.CRC32C)
+	assert.Equal(t, identity.Incarnation, f.Index.Incarnation)
 	for i, l := range result.Entries {
-		require.Equal(t, bytes.Join(sections[i].Chunks, nil), b[l.Position:][:l.Length])
+		assert.Equal(t, bytes.Join(sections[i].Chunks, nil), b[l.Position:][:l.Length])
 	}
 }
 

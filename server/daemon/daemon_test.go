@@ -54,7 +54,8 @@ func TestCopyErrors(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r, h := start(t, nil), header(s)
 			change(h)
-			if _, err := r.copySections(t.Context(), h, 100, s); h.ClusterId != cluster || h.BrokerId != broker {
+			_, err := r.copySections(t.Context(), h, 100, s)
+			if h.ClusterId != cluster || h.BrokerId != broker {
 				wantError(t, err, codes.FailedPrecondition, "IDENTITY")
 			} else {
 				wantError(t, err, codes.InvalidArgument, "INVALID")

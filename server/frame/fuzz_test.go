@@ -67,7 +67,7 @@ func FuzzScan(f *testing.F) {
 
 func checkDecodeError(t *testing.T, err error) {
 	if !errors.Is(err, ErrVersion) {
-		requireCorrupt(t, err)
+		require.ErrorAs(t, err, new(*CorruptError))
 	}
 	require.LessOrEqual(t, len(err.Error()), 2000)
 }

@@ -48,8 +48,9 @@ func (r *Relay) serveFollower(ctx context.Context, accepted *connlimit.Conn) {
 		}
 		release(fmt.Errorf("fetch from broker %d: %w", leader, err))
 	}()
-	peer, err := r.dialPeer(attached, leader, address, false) // The fetcher's first request waits meanwhile.
-	if err != nil {
+	peer, dialErr := r.dialPeer(attached, leader, address, false) // The fetcher's first request waits meanwhile.
+	if dialErr != nil {
+		err = dialErr // After a successful dial, err must remain errPanicked.
 		return
 	}
 	defer peer.Close()

@@ -49,7 +49,7 @@ func TestResponseRoundTrip(t *testing.T) {
 			require.NoError(t, r.Extract(got, store[r.Object][r.Position:][:r.Length]))
 			total += len(r.Pointers)
 		}
-		require.Len(t, pointers, total)
+		require.Equal(t, len(pointers), total, "pointers read")
 		require.True(t, bytes.Equal(response, got), "the rebuilt response differs")
 		_, err = VerifyDigest(&m, got, missing)
 		require.NoError(t, err)

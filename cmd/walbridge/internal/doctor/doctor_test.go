@@ -119,8 +119,12 @@ func TestAgentReport(t *testing.T) {
 					require.NotEmpty(t, f.Remedy, f.Detail)
 				}
 			}
-			require.Len(t, bad, min(len(tc.want), 1))
-			require.Contains(t, strings.Join(bad, ""), tc.want)
+			if tc.want == "" {
+				require.Empty(t, bad)
+			} else {
+				require.Len(t, bad, 1)
+				require.Contains(t, bad[0], tc.want)
+			}
 		})
 	}
 }
