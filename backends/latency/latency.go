@@ -54,3 +54,19 @@ var (
 	// Standard is S3 Standard, or a regional GCS bucket.
 	Standard = Profile{"standard", Model{30 * ms, 200 * ms, 10 * ms}, Model{26 * ms, 200 * ms, 10 * ms}}
 )
+
+// Measurement holds the measured latencies of one bucket for one object size.
+type Measurement struct {
+	Zone  string `json:"zone"`
+	Bytes int    `json:"object_bytes"`
+	// Objects is the number of samples.
+	Objects int         `json:"objects"`
+	Append  Percentiles `json:"append_ms"`
+	Read    Percentiles `json:"read_ms"`
+}
+
+// Percentiles are latencies in milliseconds.
+type Percentiles struct {
+	P50 float64 `json:"p50"`
+	P99 float64 `json:"p99"`
+}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -22,6 +23,8 @@ type doctorOptions struct {
 	doctor.Options
 	config  configFlags
 	measure bool
+	samples int
+	save    string
 	output  outputFormat
 	timeout time.Duration
 }
@@ -38,14 +41,24 @@ Run doctor as the daemon's user to test its permissions. Run it on every broker 
 zone names in the buckets to detect inconsistent configurations. That check needs the broker's
 identity, from the running daemon or --meta-properties.
 
-With --measure, doctor instead measures append and read latency by bucket and object size. It prints
-the estimated cost first, runs for at most 15 seconds per bucket, and deletes its test objects.
+With --measure, doctor checks only the buckets, including the storage semantics that Walbridge relies
+on, and measures their append (PUT) and read (GET) latency by object size. It prints the approximate
+cost first, takes up to a minute per bucket, and deletes its test objects, also if it is interrupted.
+It is safe next to a running daemon. If all checks pass, --save writes a file for savings --latencies.
 
 Exit codes: 0 no problems (warnings are allowed), 1 problems found, 2 invalid configuration.`,
 		Example: `  runuser -u walbridge -- walbridge doctor
-  walbridge doctor --measure --output json`,
+  walbridge doctor --measure --save latencies.json`,
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			switch changed := cmd.Flags().Changed; {
+			case !o.measure && (changed("samples") || changed("save")):
+				return usageErrorf("--samples and --save require --measure")
+			case o.samples < 1 || o.samples > 1000:
+				return usageErrorf("--samples %d: must be 1 to 1000", o.samples)
+			case o.measure && !changed("timeout"):
+				o.timeout = 10 * time.Minute
+			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), o.timeout)
 			defer cancel()
 			if o.measure {
@@ -55,9 +68,11 @@ Exit codes: 0 no problems (warnings are allowed), 1 problems found, 2 invalid co
 		},
 	}
 	flags := cmd.Flags()
-	flags.BoolVar(&o.measure, "measure", false, "measure bucket latency instead of running the checks")
+	flags.BoolVar(&o.measure, "measure", false, "check the buckets' storage semantics and measure their latency")
+	flags.IntVar(&o.samples, "samples", 100, "with --measure, the number of objects per size and bucket")
+	flags.StringVar(&o.save, "save", "", "with --measure, write the result to this file as JSON")
 	flags.StringVar(&o.AgentJar, "agent", agentJar, "path of the agent jar")
-	flags.DurationVar(&o.timeout, "timeout", time.Minute, "timeout for the whole command")
+	flags.DurationVar(&o.timeout, "timeout", time.Minute, "timeout for the whole command; 10m by default with --measure")
 	o.config.addFlags(cmd)
 	addDaemonFlags(cmd, &o.Daemon, "")
 	flags.Lookup("target").Usage += " (default: listen in --config)"
@@ -77,10 +92,14 @@ func (o *doctorOptions) runChecks(ctx context.Context, w io.Writer) error {
 		return err
 	}
 	findings := doctor.Run(ctx, c, o.Options)
+	return errors.Join(problemsError(findings), o.printFindings(w, findings...))
+}
+
+func problemsError(findings []backends.Finding) error {
 	if n := doctor.CountProblems(findings); n > 0 {
-		err = fmt.Errorf("%d of %d checks failed", n, len(findings))
+		return fmt.Errorf("%d of %d checks failed", n, len(findings))
 	}
-	return errors.Join(err, o.printFindings(w, findings...))
+	return nil
 }
 
 func (o *doctorOptions) printFindings(w io.Writer, findings ...backends.Finding) error {
@@ -110,25 +129,32 @@ func (o *doctorOptions) runMeasure(ctx context.Context, stdout, stderr io.Writer
 	if err != nil {
 		return err
 	}
-	fmt.Fprintln(stderr, doctor.MeasurePlan(len(c.Zones), storage.Prices))
+	fmt.Fprintln(stderr, doctor.MeasurePlan(len(c.Zones), o.samples, storage))
 	var progress atomic.Value
 	progress.Store("")
 	stop := showProgress(stderr, func() string { return progress.Load().(string) })
-	results, err := doctor.Measure(ctx, c, func(line string) { progress.Store(line) })
+	findings, results := doctor.Measure(ctx, c, o.samples, func(line string) { progress.Store(line) })
 	stop()
-	if o.output == "json" {
-		return errors.Join(printJSON(stdout, results), err)
+	err = problemsError(findings)
+	report := struct {
+		savings.Latencies
+		Findings []backends.Finding `json:"findings"`
+	}{savings.Latencies{Class: storage.Class, Passed: err == nil, Measurements: results}, findings}
+	if err == nil && o.save != "" {
+		var b bytes.Buffer
+		err = errors.Join(printJSON(&b, report), os.WriteFile(o.save, b.Bytes(), 0o644))
 	}
-	t := table{header: "ZONE\tOBJECTS\tSIZE\tAPPEND P50\tAPPEND P99\tREAD P50\tREAD P99"}
+	if o.output == "json" {
+		return errors.Join(err, printJSON(stdout, report))
+	}
+	t := table{header: "\nZONE\tOBJECTS\tSIZE\tAPPEND P50\tAPPEND P99\tREAD P50\tREAD P99"}
 	ms := func(v float64) string { return fmt.Sprintf("%.1f ms", v) }
 	for _, r := range results {
 		t.add(r.Zone, r.Objects, config.Bytes(r.Bytes),
 			ms(r.Append.P50), ms(r.Append.P99), ms(r.Read.P50), ms(r.Read.P99))
 	}
-	if len(results) > 0 {
-		p := savings.AssumedLatency(storage.Class)
-		t.footer = fmt.Sprintf("\nFor %s buckets, walbridge savings assumes %v per append and %v per read, "+
-			"plus %v per MB.", storage.Class, p.Put.Base, p.Get.Base, p.Put.PerMB)
+	if err == nil && o.save != "" {
+		t.footer = "\nTo use these latencies, run walbridge savings with --latencies " + o.save
 	}
-	return errors.Join(t.print(stdout), err)
+	return errors.Join(err, o.printFindings(stdout, findings...), t.print(stdout))
 }

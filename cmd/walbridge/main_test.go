@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,6 +18,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/latency"
+	"github.com/walbridge/walbridge/backends/s3/s3test"
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/savings"
 	"github.com/walbridge/walbridge/integration/harness/await"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/frame"
@@ -69,6 +73,8 @@ func TestUsage(t *testing.T) {
 		{"serve --help", exitOK, `(default "` + defaultConfig},
 		{"serve --config /nonexistent.yaml", exitUsage, "/nonexistent.yaml"},
 		{"config reference --output json", exitOK, `"key":"relay.latency_target"`},
+		{"doctor --save x", exitUsage, "require --measure"},
+		{"doctor --measure --samples 0", exitUsage, "must be 1 to 1000"},
 		{"inspect", exitUsage, "accepts 1 arg"},
 		{"inspect zone-a", exitUsage, "file:///"},
 		{"inspect ftp://x/y", exitUsage, "must be azblob, file"},
@@ -126,8 +132,35 @@ func TestConfigCheck(t *testing.T) {
 func TestDoctorWithMissingBucket(t *testing.T) {
 	config := writeFile(t, `{cluster_id: c, broker_id: 1, zones: [{name: a, url: "file:///nonexistent"}]}`)
 	expect(t, exitFailed, "problem  zone a: open", "doctor", "--config", config, "--target", "unix:///none")
-	stdout := expect(t, exitFailed, "303 objects", "doctor", "--measure", "--config", config, "--output", "json")
-	require.JSONEq(t, "[]", stdout)
+	stdout := expect(t, exitFailed, "404 objects", "doctor", "--measure", "--config", config, "--output", "json")
+	require.Contains(t, stdout, `"passed":false,"latencies":[],"findings":[{`)
+}
+
+func TestMeasureS3(t *testing.T) {
+	t.Setenv("AWS_ACCESS_KEY_ID", s3test.AccessKey)
+	t.Setenv("AWS_SECRET_ACCESS_KEY", s3test.SecretKey)
+	profile := latency.Profile{Put: latency.Model{Base: 20 * time.Millisecond}, Get: latency.Express.Get}
+	server, err := s3test.Start(s3test.Options{Profile: profile})
+	require.NoError(t, err)
+	defer server.Close()
+	config := writeFile(t, fmt.Sprintf(`zones: [{name: a, url: "s3://%s/wal?region=%s&endpoint=%s"}]`,
+		server.Bucket(), s3test.Region, server.URL()))
+	file := filepath.Join(t.TempDir(), "latencies.json")
+	args := []string{"doctor", "--measure", "--samples", "2", "--config", config, "--save", file}
+
+	server.Inject(s3test.Fault{Op: s3test.PutObject, Kind: s3test.IgnoreChecks, Times: -1})
+	expect(t, exitFailed, "problem  zone a: checksums", args...)
+	require.NoFileExists(t, file)
+
+	server.Heal()
+	code, stdout, stderr := walbridge(t, args...)
+	require.Equal(t, exitOK, code, stdout)
+	require.Regexp(t, `(?s)ok +zone a: exclusive create.*\na +2 +4MiB`, stdout)
+	require.Regexp(t, "^Writing.*Approximate cost.*\n$", stderr, "a pipe gets no progress")
+	require.Empty(t, server.Keys())
+	var measured savings.Latencies
+	require.NoError(t, measured.Load(file))
+	require.GreaterOrEqual(t, measured.Measurements[0].Append.P50, 20.0)
 }
 
 // putObject writes a new object of broker 1 into the file zones, with one frame for each section.

@@ -21,6 +21,7 @@ type savingsOptions struct {
 	measure       time.Duration
 	cloud, prices string
 	pricesClass   string
+	latencies     string
 	output        string
 }
 
@@ -41,7 +42,9 @@ is certain. The rest needs producers with acks=0 or acks=1, or acks=all and head
 Measure under typical load, because the result is extrapolated to a month. Ctrl-C stops measuring
 early. The cloud is detected from broker.rack. To override its list prices, pass a YAML file with
 entries such as "cross_zone_gb: 0.012"; the report lists all price names. cross_zone_gb applies to both
-storage classes, and the other prices to --prices-class. A class with unknown prices is left out.`,
+storage classes, and the other prices to --prices-class. A class with unknown prices is left out.
+
+Bucket latencies are assumed, unless --latencies names a file from walbridge doctor --measure --save.`,
 		Example: `  walbridge savings --bootstrap-server broker-1:9092
   walbridge savings --bootstrap-server broker-1:9093 --command-config client.properties --for 1h --output json`,
 		Args: exactArgs(0),
@@ -72,12 +75,19 @@ storage classes, and the other prices to --prices-class. A class with unknown pr
 	flags.StringVar(&o.cloud, "cloud", "", "price list: aws-us-east-1, aws, gcp or azure (default: detected)")
 	flags.StringVar(&o.prices, "prices", "", "YAML file with price overrides")
 	flags.StringVar(&o.pricesClass, "prices-class", "zonal", "storage class that --prices describes: zonal or regional")
+	flags.StringVar(&o.latencies, "latencies", "", "file with the measured latencies of one storage class")
 	flags.StringVar(&o.output, "output", "text", "output format: text, json or csv")
 	return cmd
 }
 
 // run returns both a report and an error if the measurement ended early because of a failure.
 func (o *savingsOptions) run(ctx context.Context, terminal io.Writer) (*savings.Report, error) {
+	var measured savings.Latencies
+	if o.latencies != "" {
+		if err := measured.Load(o.latencies); err != nil {
+			return nil, usageErrorf("--latencies: %w", err)
+		}
+	}
 	known := cost.ListPrices()
 	cloud := cost.Cloud{Name: o.prices, Prices: map[cost.Class]cost.Prices{cost.Zonal: {}, cost.Regional: {}}}
 	if o.cloud != "" {
@@ -125,7 +135,7 @@ func (o *savingsOptions) run(ctx context.Context, terminal io.Writer) (*savings.
 	if load.Duration == 0 {
 		return nil, err
 	}
-	report := savings.New(cluster, load, cloud)
+	report := savings.New(cluster, load, cloud, &measured)
 	if err != nil {
 		err = fmt.Errorf("measurement ended after %v: %w", load.Duration.Round(time.Second), err)
 	}

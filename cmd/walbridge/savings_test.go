@@ -12,6 +12,10 @@ import (
 	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
+const validLatencies = `{"storage_class": "zonal", "passed": true, "latencies": [
+	{"object_bytes": 1, "append_ms": {"p50": 5}, "read_ms": {"p50": 4}},
+	{"object_bytes": 9, "append_ms": {"p50": 6}, "read_ms": {"p50": 4}}]}`
+
 func TestSavings(t *testing.T) {
 	all := "cross_zone_gb: 0.02\nwrite_1000: 0.001\nread_1000: 0.0001\nwritten_gb: 0\nread_gb: 0\n" +
 		"bucket_cross_zone_gb: 0\nstored_gb_month: 0\n"
@@ -24,6 +28,8 @@ func TestSavings(t *testing.T) {
 	}{
 		{name: "text", alsoJSON: true, racks: "us-east-1a us-east-1b us-east-1c", want: "Walbridge saves up to $"},
 		{name: "CSV", racks: "us-east-1a us-east-1b us-east-1c", args: "--output csv", want: "\norders,"},
+		{name: "measured", racks: "us-east-1a us-east-1b", args: "--latencies " + writeFile(t, validLatencies),
+			want: "measured         assumed         assumed  bucket latency"},
 		{name: "Azure", alsoJSON: true, racks: "eastus-1 eastus-2 eastus-3",
 			want: "No savings: cross-AZ traffic costs nothing"},
 		{name: "one class is unknown", racks: "us-central1-a us-central1-b us-central1-c",
@@ -111,6 +117,19 @@ func TestSavingsUsage(t *testing.T) {
 		"--bootstrap-server b:1 --cloud aws-mars-1":  `--cloud "aws-mars-1": must be one of aws-us-east-1`,
 	} {
 		expect(t, exitUsage, want, strings.Fields("savings "+args)...)
+	}
+}
+
+func TestSavingsRejectsMalformedLatencies(t *testing.T) {
+	for _, tc := range []struct{ old, new, want string }{
+		{"]}", "", "unexpected end of JSON input; create the file with walbridge doctor"},
+		{"zonal", "cold", `storage_class "cold": must be zonal or regional`},
+		{"true", "false", "the measurement failed"},
+		{"6", "-6", "latencies[1]: "},
+		{"9", "1", "at least two object sizes"},
+	} {
+		file := writeFile(t, strings.Replace(validLatencies, tc.old, tc.new, 1))
+		expect(t, exitUsage, tc.want, "savings", "--bootstrap-server", "b:1", "--latencies", file)
 	}
 }
 

@@ -1,7 +1,6 @@
 package doctor
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -10,8 +9,6 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/oklog/ulid/v2"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/azure"
@@ -114,17 +111,18 @@ func (ck *checker) checkS3(ctx context.Context, z config.Zone) bool {
 // checkRoundTrip writes, reads, lists and deletes a small object, and reports whether all steps succeeded.
 func (ck *checker) checkRoundTrip(ctx context.Context, check string, b backends.Bucket) bool {
 	limit := time.Duration(ck.config.Timeouts.Write)
-	name := testPrefix(ck.config) + "/doctor/" + ulid.Make().String()
+	p := &probe{writer: b, reader: b, dir: testPrefix(ck.config) + "/doctor"}
+	name := p.newName()
 	var times []string
 	slow := false
-	for _, step := range roundTrip(b, name) {
+	for _, step := range p.roundTrip(name) {
 		start := time.Now()
 		stepCtx, cancel := context.WithTimeout(ctx, 5*limit)
 		err := step.run(stepCtx)
 		cancel()
 		elapsed := time.Since(start)
 		if err != nil {
-			_, _ = b.Delete(context.WithoutCancel(ctx), []string{name})
+			_ = runStep(context.WithoutCancel(ctx), p.deleteAll)
 			ck.fail(check, remedyFor(err), "%s %s: %v", step.name, name, err)
 			return false
 		}
@@ -164,12 +162,12 @@ type step struct {
 	run  func(context.Context) error
 }
 
-func roundTrip(b backends.Bucket, name string) []step {
+func (p *probe) roundTrip(name string) []step {
 	content := []byte("walbridge doctor")
 	var w backends.Writer
 	return []step{
 		{"create", func(ctx context.Context) (err error) {
-			w, err = b.Create(ctx, name)
+			w, err = p.writer.Create(ctx, name)
 			return err
 		}},
 		{"append", func(ctx context.Context) error {
@@ -177,38 +175,20 @@ func roundTrip(b backends.Bucket, name string) []step {
 			return errors.Join(err, w.Close(ctx))
 		}},
 		{"read", func(ctx context.Context) error {
-			p := make([]byte, len(content))
-			if err := b.ReadAt(ctx, name, p, 0); err != nil {
-				return err
-			}
-			if !bytes.Equal(p, content) {
-				return fmt.Errorf("read %q, wrote %q: %w", p, content, backends.ErrChecksum)
-			}
-			return nil
-		}},
-		{"list", func(ctx context.Context) error {
-			for o, err := range b.List(ctx, name[:len(name)-ulid.EncodedSize-1]) {
-				if err != nil {
-					return err
-				}
-				if o.Name == name {
-					return nil
-				}
-			}
-			return fmt.Errorf("the new object is not listed: %w", backends.ErrNotFound)
-		}},
-		{"delete", func(ctx context.Context) error {
-			deleted, err := b.Delete(ctx, []string{name})
-			if err == nil && len(deleted) != 1 {
-				err = errors.New("deletion not confirmed")
-			}
+			_, err := p.expectContent(ctx, name, content, 0)
 			return err
 		}},
+		{"list", func(ctx context.Context) error { return p.expectListed(ctx, name, true) }},
+		{"delete", p.deleteAll},
 	}
 }
 
 func remedyFor(err error) string {
 	switch {
+	case errors.Is(err, errViolation):
+		return "do not use this store: it can lose or corrupt data"
+	case errors.Is(err, errInterrupted):
+		return "run the command again; if it timed out, increase --timeout"
 	case errors.Is(err, backends.ErrDenied):
 		return "grant this permission to the daemon's user or role"
 	case errors.Is(err, backends.ErrThrottled):

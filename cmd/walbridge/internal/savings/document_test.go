@@ -78,7 +78,7 @@ func text(t *testing.T, c savings.Cluster, l savings.Load) string {
 	require.True(t, ok, "cloud not detected from racks %v", c.Racks())
 	r := savings.Report{Reason: savings.NoSavingsReason(c, cost.ListPrices(), cloud.Prices[cost.Zonal])}
 	if r.Reason == "" {
-		r = savings.New(c, l, cloud)
+		r = savings.New(c, l, cloud, nil)
 	}
 	var b bytes.Buffer
 	require.NoError(t, r.Text(&b))

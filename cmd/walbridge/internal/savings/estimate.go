@@ -49,6 +49,8 @@ func sumLoad(flows []flow) inlinepolicy.Load {
 type model struct {
 	class  storageClass
 	policy inlinepolicy.Policy
+	// measured replaces the latency of the class, unless it is nil.
+	measured *Latencies
 }
 
 // plan describes how a leader stores a load. It is zero if the records are sent inline.
@@ -69,9 +71,11 @@ func (m model) plan(load inlinepolicy.Load) plan {
 	objectSize := float64(m.policy.ObjectSize(load))
 	// A low rate does not fill an object within the target, which is the longest interval.
 	bytes := int(min(objectSize, load.Rate*m.policy.Target.Seconds()))
-	latency := inlinepolicy.Latency{
-		Write: m.class.latency.Put.Median(bytes), Round: m.class.latency.Get.Median(bytes) + followerTime,
+	write, read := m.class.latency.Put.Median(bytes), m.class.latency.Get.Median(bytes)
+	if m.measured != nil {
+		write, read = m.measured.medians(bytes)
 	}
+	latency := inlinepolicy.Latency{Write: write, Round: read + followerTime}
 	interval := m.policy.Interval(latency, load)
 	objects := max(1, math.Round(load.Rate*interval.Seconds()/objectSize))
 	p := plan{
@@ -112,6 +116,10 @@ func (m model) estimate(leaders map[int32]leader) estimate {
 	e := estimate{
 		Option: Option{Class: m.class.name, Buckets: m.class.buckets, TargetMS: m.policy.Target.Milliseconds()},
 		model:  m, plans: map[int32]plan{},
+	}
+	e.BucketLatency = "assumed"
+	if m.measured != nil {
+		e.BucketLatency = "measured"
 	}
 	var rate, objectRate float64
 	for id, l := range leaders {

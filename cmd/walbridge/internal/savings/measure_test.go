@@ -166,7 +166,7 @@ func TestCoverage(t *testing.T) {
 				require.NoError(t, err)
 				l, err := savings.Measure(t.Context(), client, time.Hour, func(savings.Load) {})
 				require.NoError(t, err)
-				r := savings.New(c, l, aws(t))
+				r := savings.New(c, l, aws(t), nil)
 				require.Equal(t, savings.Coverage{
 					Partial: len(tc.gaps) > 0, Gaps: r.Gaps,
 					BrokerCount: 3, MeasuredBrokers: tc.brokers, TopicCount: 2, MeasuredTopics: tc.topics,

@@ -77,7 +77,8 @@ func (r *Report) Text(w io.Writer) error {
 		}
 		return size(float64(o.ObjectBytes))
 	})
-	optionRow("assumed added latency", "", "", func(o Option) string { return fmt.Sprintf("%.0f ms", o.AddedMS) })
+	optionRow("bucket latency", "", "", func(o Option) string { return o.BucketLatency })
+	optionRow("estimated added latency", "", "", func(o Option) string { return fmt.Sprintf("%.0f ms", o.AddedMS) })
 	if err := t.Flush(); err != nil {
 		return err
 	}

@@ -52,11 +52,6 @@ var classes = []storageClass{
 	},
 }
 
-// AssumedLatency returns the request latency that reports assume for a storage class, which must be valid.
-func AssumedLatency(class cost.Class) latency.Profile {
-	return classes[slices.IndexFunc(classes, func(c storageClass) bool { return c.name == class })].latency
-}
-
 // Report is a cluster's replication cost, extrapolated to a month. JSON fields may be added, but not changed.
 type Report struct {
 	Cluster string  `json:"cluster_id"`
@@ -107,7 +102,9 @@ type Option struct {
 	Buckets     string `json:"buckets"`
 	TargetMS    int64  `json:"latency_target_ms"`
 	ObjectBytes int64  `json:"mean_object_bytes"` // 0 if no leader uses the bucket
-	// AddedMS is the assumed median latency that the slowest leader adds on a relayed topic, for consumers and for
+	// BucketLatency is the origin of the request latencies that the estimate uses: "assumed" or "measured".
+	BucketLatency string `json:"bucket_latency"`
+	// AddedMS is the estimated median latency that the slowest leader adds on a relayed topic, for consumers and for
 	// acks=all producers.
 	AddedMS float64 `json:"added_latency_ms"`
 	// Saved is the monthly saving in USD if no topic stays direct because of its producers' acks. Certain is the saving
@@ -152,7 +149,8 @@ func NoSavingsReason(c Cluster, known cost.List, prices cost.Prices) string {
 }
 
 // New computes the report. It leaves out the storage classes with unknown prices; at least one must be complete.
-func New(c Cluster, l Load, cloud cost.Cloud) Report {
+// measured, which may be nil, replaces the assumed latencies of its class.
+func New(c Cluster, l Load, cloud cost.Cloud, measured *Latencies) Report {
 	r := Report{
 		Cluster: c.ID, Seconds: l.Duration.Seconds(), Scope: strings.ReplaceAll(scope, "\n", " "),
 		Cloud: cloud.Name, Prices: map[cost.Class]cost.Prices{}, Coverage: newCoverage(c, l),
@@ -170,7 +168,11 @@ func New(c Cluster, l Load, cloud cost.Cloud) Report {
 		r.Prices[class.name] = prices
 		for _, target := range class.targets {
 			policy := inlinepolicy.New(cost.Storage{Class: class.name, Prices: prices}, target, retention)
-			e := model{class, policy}.estimate(leaders)
+			m := model{class: class, policy: policy}
+			if measured != nil && measured.Class == class.name {
+				m.measured = measured
+			}
+			e := m.estimate(leaders)
 			estimates, r.Options = append(estimates, e), append(r.Options, e.Option)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/savings"
 	"github.com/walbridge/walbridge/server/relay/cost"
 )
@@ -20,7 +21,7 @@ func aws(t *testing.T) cost.Cloud {
 // 90 MB/s with RF=3 in three AZs is 180 MB/s of cross-AZ traffic, at $0.02 per GB.
 func TestStockCost(t *testing.T) {
 	c, l := example("us-east-1x", 3, map[string]float64{"a": 60e6, "b": 30e6})
-	r := savings.New(c, l, aws(t))
+	r := savings.New(c, l, aws(t), nil)
 	want := 180e6 / (1 << 30) * 730 * 3600 * 0.02
 	require.InDelta(t, want, r.Total.Stock, 0.01)
 	require.EqualValues(t, 180e6*600, r.Total.CrossZone)
@@ -36,7 +37,7 @@ func TestStockCost(t *testing.T) {
 // At 30 MB/s per leader and the default targets. The expected values are calculated by hand from the list prices.
 func TestOptions(t *testing.T) {
 	c, l := example("us-east-1x", 3, map[string]float64{"bulk": 90e6})
-	r := savings.New(c, l, aws(t))
+	r := savings.New(c, l, aws(t), nil)
 	var names []string
 	for _, o := range r.Options {
 		names = append(names, fmt.Sprint(o.Class, " ", o.TargetMS))
@@ -52,10 +53,32 @@ func TestOptions(t *testing.T) {
 	}
 }
 
+// Measurements that equal the assumptions must give the same estimate, both between and beyond the measured sizes.
+func TestMeasuredLatencies(t *testing.T) {
+	c, l := example("us-east-1x", 3, map[string]float64{"bulk": 90e6})
+	assumed := savings.New(c, l, aws(t), nil).Options
+	measured := &savings.Latencies{Class: cost.Regional}
+	add := func(bytes int, write, read float64) {
+		measured.Measurements = append(measured.Measurements, latency.Measurement{
+			Bytes: bytes, Append: latency.Percentiles{P50: write}, Read: latency.Percentiles{P50: read},
+		})
+	}
+	add(4e6, 70, 66)
+	add(4e6, 1, 1) // a faster bucket
+	add(1e6, 40, 36)
+	add(1e3, 1, 1)
+	for i, o := range savings.New(c, l, aws(t), measured).Options {
+		require.Equal(t, o.Class == cost.Regional, o.BucketLatency == "measured")
+		require.InDelta(t, assumed[i].AddedMS, o.AddedMS, 0.01)
+	}
+	add(4e6, 300, 300)
+	require.Greater(t, savings.New(c, l, aws(t), measured).Options[2].AddedMS, 2*assumed[2].AddedMS)
+}
+
 // A leader at 150 MB/s uploads 1.5 MB every 10 ms, as five objects.
 func TestLargeUploadsAreSplit(t *testing.T) {
 	c, l := example("us-east-1x", 3, map[string]float64{"bulk": 450e6})
-	require.EqualValues(t, 300_000, savings.New(c, l, aws(t)).Options[0].ObjectBytes)
+	require.EqualValues(t, 300_000, savings.New(c, l, aws(t), nil).Options[0].ObjectBytes)
 }
 
 // With zonal buckets and the default target, automatic routing needs 2.9 MB/s per leader, and an upload is worth
@@ -78,7 +101,7 @@ func TestCertainSaving(t *testing.T) {
 			report := func(automatic float64) savings.Report {
 				c, l := example("us-east-1x", 3, map[string]float64{"on": 3 * tc.enabled, "unset": 3 * automatic})
 				c.Routing = map[string]savings.Routing{"on": savings.RoutingEnabled}
-				return savings.New(c, l, aws(t))
+				return savings.New(c, l, aws(t), nil)
 			}
 			r := report(tc.automatic)
 			o := r.Options[0]
@@ -106,7 +129,7 @@ func TestOnlyCrossAZReplicasCount(t *testing.T) {
 		{Topic: "t", Leader: 3, Replicas: []int32{3, 0}, Bytes: 1000},
 		{Topic: "local", Leader: 0, Replicas: []int32{0, 1}, Bytes: 1000},
 	}}
-	r := savings.New(c, l, aws(t))
+	r := savings.New(c, l, aws(t), nil)
 	require.EqualValues(t, 1000, r.Total.CrossZone)
 	require.Len(t, r.Topics, 1)
 	require.Equal(t, []string{"excluded brokers without broker.rack: 3"}, r.Notes)
@@ -116,12 +139,12 @@ func TestOnlyCrossAZReplicasCount(t *testing.T) {
 func TestDirectTopicsSaveNothing(t *testing.T) {
 	for _, rate := range []float64{0, 6e6, 60e6} {
 		c, l := example("us-east-1x", 3, map[string]float64{"bulk": rate})
-		want := savings.New(c, l, aws(t))
+		want := savings.New(c, l, aws(t), nil)
 		c, l = example("us-east-1x", 3, map[string]float64{"bulk": rate, "orders": 50e6, "__consumer_offsets": 30e6})
 		c.Routing = map[string]savings.Routing{
 			"orders": savings.RoutingDisabled, "__consumer_offsets": savings.RoutingInternal,
 		}
-		got := savings.New(c, l, aws(t))
+		got := savings.New(c, l, aws(t), nil)
 		require.Equal(t, want.Recommended, got.Recommended, "%g B/s", rate)
 		for i, o := range got.Options {
 			require.InDelta(t, want.Options[i].Saved, o.Saved, 0.01, "%g B/s, %d ms", rate, o.TargetMS)
@@ -175,7 +198,7 @@ func TestNoSavings(t *testing.T) {
 		{"expensive storage", 90e6, expensive, "saves too little at any throughput"},
 	} {
 		c, l := example("us-east-1x", 3, map[string]float64{"t": tc.rate})
-		r := savings.New(c, l, tc.cloud)
+		r := savings.New(c, l, tc.cloud, nil)
 		require.Equal(t, tc.want == "", r.Recommended, tc.name)
 		require.Contains(t, r.Reason, tc.want, tc.name)
 	}

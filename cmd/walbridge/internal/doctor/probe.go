@@ -1,0 +1,174 @@
+package doctor
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+
+	"github.com/walbridge/walbridge/backends"
+)
+
+// errViolation distinguishes a wrong response from a failed request.
+var errViolation = errors.New("unsupported storage semantics")
+
+// The semantic checks write up to checkAppends times checkBytes to an object.
+const checkAppends, checkBytes = 3, 16 << 10
+
+// probe accesses one bucket through two clients, like a leader and a follower, so that no client cache hides a fault.
+type probe struct {
+	writer, reader backends.Bucket
+	// dir is shared by all runs, because a hierarchical namespace retains empty directories.
+	dir     string
+	content []byte
+	// names are the objects that may exist.
+	names []string
+}
+
+func newProbe(writer, reader backends.Bucket, cluster string) *probe {
+	content := make([]byte, slices.Max(measuredSizes))
+	_, _ = rand.Read(content) // It never fails.
+	return &probe{writer: writer, reader: reader, dir: cluster + "/doctor/measure", content: content}
+}
+
+// semantics returns the checks for the parts of the [backends.Bucket] contract that depend on the store. They must run
+// in order. s3.Diagnose checks checksums.
+func (p *probe) semantics() []step {
+	name := p.newName()
+	return []step{
+		{"read after write", func(ctx context.Context) error { return p.checkReadAfterWrite(ctx, name) }},
+		{"ranged reads", func(ctx context.Context) error {
+			_, err := p.expectContent(ctx, name, p.content[1000:2000], 1000)
+			return errors.Join(err, p.expectReadError(ctx, name, checkAppends*checkBytes+1, backends.ErrRange))
+		}},
+		{"exclusive create", p.checkExclusiveCreate},
+		{"list after write", func(ctx context.Context) error { return p.expectListed(ctx, name, true) }},
+		{"delete", func(ctx context.Context) error {
+			if err := p.deleteAll(ctx); err != nil {
+				return err
+			}
+			// An empty read bypasses the read handles of GCS, which outlive their objects.
+			return errors.Join(p.expectReadError(ctx, name, 0, backends.ErrNotFound), p.expectListed(ctx, name, false))
+		}},
+	}
+}
+
+func (p *probe) newName() string {
+	name := p.dir + "/" + ulid.MustNew(ulid.Now(), rand.Reader).String()
+	p.names = append(p.names, name)
+	return name
+}
+
+func (p *probe) deleteAll(ctx context.Context) error {
+	deleted, err := p.writer.Delete(ctx, p.names)
+	p.names = slices.DeleteFunc(slices.Clone(p.names), func(name string) bool { return slices.Contains(deleted, name) })
+	if err == nil && len(p.names) > 0 {
+		return errors.New("deletion not confirmed")
+	}
+	return err
+}
+
+// expectContent reads and verifies an acknowledged range, and returns the latency of the read.
+func (p *probe) expectContent(ctx context.Context, name string, want []byte, off int) (time.Duration, error) {
+	got := make([]byte, len(want))
+	start := time.Now()
+	err := p.reader.ReadAt(ctx, name, got, int64(off))
+	elapsed := time.Since(start)
+	switch {
+	case errors.Is(err, backends.ErrNotFound), errors.Is(err, backends.ErrRange):
+		err = fmt.Errorf("%w: an acknowledged write is not visible: %w", errViolation, err)
+	case err == nil && !bytes.Equal(got, want):
+		err = fmt.Errorf("%w: %s has wrong bytes in the range %d+%d", errViolation, name, off, len(want))
+	}
+	return elapsed, err
+}
+
+// expectReadError checks that a read of n bytes fails with want.
+func (p *probe) expectReadError(ctx context.Context, name string, n int, want error) error {
+	switch err := p.reader.ReadAt(ctx, name, make([]byte, n), 0); {
+	case err == nil:
+		return fmt.Errorf("%w: a read of %s succeeded instead of failing with %q", errViolation, name, want.Error())
+	case !errors.Is(err, want):
+		return err
+	}
+	return nil
+}
+
+func (p *probe) expectListed(ctx context.Context, name string, want bool) error {
+	listed := false
+	for o, err := range p.reader.List(ctx, p.dir) {
+		if err != nil {
+			return err
+		}
+		listed = listed || o.Name == name
+	}
+	if listed != want {
+		return fmt.Errorf("%w: the listing is stale for %s", errViolation, name)
+	}
+	return nil
+}
+
+// checkReadAfterWrite reads before the write, to detect negative caching, and then while the writer is open.
+func (p *probe) checkReadAfterWrite(ctx context.Context, name string) error {
+	if err := p.expectReadError(ctx, name, 1, backends.ErrNotFound); err != nil {
+		return err
+	}
+	w, err := p.writer.Create(ctx, name)
+	if err != nil {
+		return err
+	}
+	for i := 0; i < min(p.writer.Caps().Appends, checkAppends) && err == nil; i++ {
+		chunk := p.content[i*checkBytes:][:checkBytes]
+		if err = w.Append(ctx, chunk, backends.Checksum(chunk)); err == nil {
+			_, err = p.expectContent(ctx, name, chunk, i*checkBytes)
+		}
+	}
+	return errors.Join(err, w.Close(ctx))
+}
+
+func (p *probe) checkExclusiveCreate(ctx context.Context) error {
+	const rounds, writers = 5, 4
+	for range rounds {
+		name, errs := p.newName(), make([]error, writers)
+		var group sync.WaitGroup
+		for i := range errs {
+			group.Go(func() { errs[i] = backends.Write(ctx, p.writer, name, p.content[i:][:checkBytes]) })
+		}
+		group.Wait()
+		winner := slices.Index(errs, nil)
+		if winner < 0 {
+			return errors.Join(errs...)
+		}
+		if slices.Contains(errs[winner+1:], nil) {
+			return fmt.Errorf("%w: several writers created %s", errViolation, name)
+		}
+		if _, err := p.expectContent(ctx, name, p.content[winner:][:checkBytes], 0); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// timeObject times an append and a read. Creation is excluded, because the daemon pre-warms its writers.
+func (p *probe) timeObject(ctx context.Context, size int) (appended, read time.Duration, err error) {
+	name, content := p.newName(), p.content[:size]
+	w, err := p.writer.Create(ctx, name)
+	if err != nil {
+		return 0, 0, err
+	}
+	crc := backends.Checksum(content)
+	start := time.Now()
+	err = w.Append(ctx, content, crc)
+	appended = time.Since(start)
+	if err = errors.Join(err, w.Close(ctx)); err != nil {
+		return 0, 0, err
+	}
+	read, err = p.expectContent(ctx, name, content, 0)
+	return appended, read, err
+}
