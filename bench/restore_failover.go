@@ -47,8 +47,8 @@ func failoverRows(ctx context.Context) ([]Row, error) {
 	bed.Zones[0].Close()
 	failover := func(args ...string) error {
 		args = append([]string{"failover", "--broker=1", "--bootstrap-server", bed.Zones[1].Broker.Address()}, args...)
-		_, err := execute(exec.CommandContext(ctx, binary, args...))
-		return err
+		_, runErr := execute(exec.CommandContext(ctx, binary, args...))
+		return runErr
 	}
 	dryRun := func(context.Context) error { return failover("--dry-run") }
 	if err := await.Until(ctx, time.Minute, "broker 1 is fenced", dryRun); err != nil {

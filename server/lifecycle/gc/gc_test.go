@@ -62,8 +62,8 @@ func (fx *fixture) options(wrap func(backends.Bucket) backends.Bucket) Options {
 	require.NoError(fx.t, err)
 	if opts.Store = zonal; fx.archive != nil {
 		opts.Archive = &backends.Zone{Name: "archive", Bucket: wrap(fx.archive)}
-		regional, err := quorum.New([]backends.Zone{*opts.Archive}, quorum.Relaxed)
-		require.NoError(fx.t, err)
+		regional, archiveErr := quorum.New([]backends.Zone{*opts.Archive}, quorum.Relaxed)
+		require.NoError(fx.t, archiveErr)
 		opts.Store = &archive.TieredBucket{Bucket: zonal, Archive: regional}
 	}
 	opts.Compactor, err = compact.New(opts.Zones, "", opts.Archive)

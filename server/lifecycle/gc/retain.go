@@ -234,7 +234,7 @@ func (c *Collector) deleteObjects(ctx context.Context, plan *Plan, w *catalog.Wi
 	}
 	return c.forEachZone(func(i int, z *zone) error {
 		if len(listed) == 0 || plan.zones[i].err != nil {
-			return nil
+			return nil //nolint:nilerr // The plan reports an unreachable bucket.
 		}
 		return z.deleteWindow(ctx, w.Dir, func(name string) bool { return !listed[name] })
 	})

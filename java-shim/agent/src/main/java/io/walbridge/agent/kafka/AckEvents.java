@@ -1,13 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.kafka;
 
-import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.common.errors.NotLeaderOrFollowerException;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 import java.time.Duration;
-import java.util.Arrays;
 import java.util.List;
 import java.util.concurrent.locks.LockSupport;
 import java.util.regex.Pattern;
@@ -28,7 +24,6 @@ public final class AckEvents {
     /** Bounds the delay of a broker whose partitions are in a failed log directory. */
     private static final Duration ASSIGNMENT_TIMEOUT = Duration.ofSeconds(20);
     private static final Duration ASSIGNMENT_POLL_INTERVAL = Duration.ofMillis(50);
-    private static final Logger LOG = LoggerFactory.getLogger(AckEvents.class);
 
     /** Null if durable acks are disabled. */
     private static volatile DurableAcks acks;
@@ -113,31 +108,13 @@ public final class AckEvents {
         }
     }
 
-    /** Called when the ReplicaManager is created, before the broker leads any partition. */
-    static void created(Object replicaManager, Object[] arguments) {
-        if (!isEnabled(arguments)) {
-            return;
+    /** Enables durable acks. Called when the ReplicaManager is created, before the broker leads any partition. */
+    static void enable(Object replicaManager) throws HookMismatchException {
+        KafkaHooks hooks = new KafkaHooks(replicaManager.getClass().getClassLoader());
+        acks = new DurableAcks(hooks, replicaManager, new BrokerMetadata(hooks, replicaManager));
+        if (broken) { // Resolving the hooks has loaded, and so woven, the last of Kafka's classes.
+            throw new IllegalStateException("cannot instrument Kafka's classes");
         }
-        try {
-            KafkaHooks hooks = new KafkaHooks(replicaManager.getClass().getClassLoader());
-            acks = new DurableAcks(hooks, replicaManager, new BrokerMetadata(hooks, replicaManager));
-            if (broken) { // Resolving the hooks has loaded, and so woven, the last of Kafka's classes.
-                throw new IllegalStateException("cannot instrument Kafka's classes");
-            }
-        } catch (HookMismatchException | RuntimeException | Error e) {
-            // Without the hooks appends cannot be rejected, and would reuse acknowledged offsets.
-            LOG.error("Durable acks are not supported on Kafka {}; halting the broker. Upgrade Walbridge or set "
-                    + "{}=false", KafkaVersion.get(), ENABLE, e);
-            Runtime.getRuntime().halt(1);
-        }
-    }
-
-    /** An invalid value or a wrong prefix counts as true, so that a mistake does not silently disable durable acks. */
-    static boolean isEnabled(Object[] arguments) {
-        return Arrays.stream(arguments).filter(AbstractConfig.class::isInstance)
-                .flatMap(config -> ((AbstractConfig) config).originals().entrySet().stream())
-                .filter(entry -> entry.getKey().endsWith("durable.acks.enable")).map(entry -> entry.getValue())
-                .anyMatch(value -> value != null && !value.toString().trim().equalsIgnoreCase("false"));
     }
 
     /** Returns null if durable acks are disabled. */

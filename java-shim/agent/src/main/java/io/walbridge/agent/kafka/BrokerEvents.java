@@ -1,6 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.kafka;
 
+import org.apache.kafka.common.config.AbstractConfig;
+import org.slf4j.LoggerFactory;
+
+import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
@@ -23,10 +27,27 @@ public final class BrokerEvents {
 
     /** Called after the ReplicaManager's constructor, with its arguments. */
     public static synchronized void created(Object replicaManager, Object[] arguments) {
-        AckEvents.created(replicaManager, arguments);
+        try { // This also catches a failure to link AckEvents itself.
+            if (hasDurableAcks(arguments)) {
+                AckEvents.enable(replicaManager);
+            }
+        } catch (HookMismatchException | RuntimeException | Error e) {
+            // Without the hooks appends cannot be rejected, and would reuse acknowledged offsets.
+            LoggerFactory.getLogger(BrokerEvents.class).error("Durable acks are not supported on Kafka {}; halting the "
+                    + "broker. Upgrade Walbridge or set {}=false", KafkaVersion.get(), AckEvents.ENABLE, e);
+            Runtime.getRuntime().halt(1);
+        }
         if (!disabled) {
             lifecycle.created(replicaManager, arguments);
         }
+    }
+
+    /** An invalid value or a wrong prefix counts as true, so that a mistake does not silently disable durable acks. */
+    static boolean hasDurableAcks(Object[] arguments) {
+        return Arrays.stream(arguments).filter(AbstractConfig.class::isInstance)
+                .flatMap(config -> ((AbstractConfig) config).originals().entrySet().stream())
+                .filter(entry -> entry.getKey().endsWith("durable.acks.enable")).map(entry -> entry.getValue())
+                .anyMatch(value -> value != null && !value.toString().trim().equalsIgnoreCase("false"));
     }
 
     /** Called on the metadata thread after a metadata delta is applied. Must not block. */

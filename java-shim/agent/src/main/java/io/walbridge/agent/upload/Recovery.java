@@ -47,6 +47,12 @@ final class Recovery {
     private static final Duration DATA_LOSS_BACKOFF = Duration.ofMinutes(1);
     /** A request has to fit into one message. */
     private static final int MAX_LOGS = 1_000;
+    /**
+     * A failover elects its partitions in many metadata deltas, and each attempt for an empty log reads all objects of
+     * the previous leader. Such logs therefore wait until no other has arrived for the quiet period.
+     */
+    private static final Duration QUIET_PERIOD = Duration.ofMillis(500);
+    private static final Duration MAX_BATCHING_DELAY = Duration.ofSeconds(5);
 
     private static final Logger LOG = LoggerFactory.getLogger(Recovery.class);
 
@@ -56,6 +62,7 @@ final class Recovery {
     private final Runnable onRecovered;
     private final LogThrottle throttle;
     private Map<LeaderPartition, Task> tasks = Map.of();
+    private long lastEmptyLogNanos;
 
     /** The daemon's ReadTails RPC. */
     interface Store {
@@ -84,7 +91,11 @@ final class Recovery {
         Map<LeaderPartition, Task> next = new LinkedHashMap<>();
         for (Request request : requests) {
             Task task = tasks.get(request.leader());
-            next.put(request.leader(), task == null ? new Task(request) : task);
+            if (task == null) {
+                task = new Task(request);
+                lastEmptyLogNanos = task.isEmptyLog ? task.createdNanos : lastEmptyLogNanos;
+            }
+            next.put(request.leader(), task);
         }
         tasks = next;
     }
@@ -155,11 +166,14 @@ final class Recovery {
     private final class Task {
         private final Request request;
         private final LeaderPartition leader;
+        private final long createdNanos = System.nanoTime();
+        /** Whether the log is empty although the partition has had an earlier leader. */
+        private final boolean isEmptyLog;
         private volatile boolean running;
         private volatile List<OffsetRange> durable;
         private volatile String error = "";
         private volatile boolean dataLoss;
-        private long retryNanos = System.nanoTime();
+        private long retryNanos = createdNanos;
         private int failures;
 
         // The state of the current attempt.
@@ -170,10 +184,14 @@ final class Recovery {
         Task(Request request) {
             this.request = request;
             leader = request.leader();
+            isEmptyLog = leader.leaderEpoch() > 0 && leader.logEndOffset() == 0;
         }
 
         boolean isDue(long nowNanos) {
-            return !running && durable == null && (nowNanos - retryNanos >= 0 || dataLoss && leader.isLossAccepted());
+            boolean isBatching = isEmptyLog && nowNanos - lastEmptyLogNanos < QUIET_PERIOD.toNanos()
+                    && nowNanos - createdNanos < MAX_BATCHING_DELAY.toNanos();
+            return !running && durable == null && !isBatching
+                    && (nowNanos - retryNanos >= 0 || dataLoss && leader.isLossAccepted());
         }
 
         /** Runs a step whose failure must not affect the other logs. */

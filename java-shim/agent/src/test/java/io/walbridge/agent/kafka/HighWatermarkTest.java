@@ -186,10 +186,10 @@ class HighWatermarkTest {
 
     @Test
     void anInvalidValueDoesNotDisableDurableAcks() {
-        assertTrue(AckEvents.isEnabled(new Object[] {config(AckEvents.ENABLE, "yes")}));
-        assertTrue(AckEvents.isEnabled(new Object[] {config("remote.log.wal.durable.acks.enable", "true")}));
-        assertFalse(AckEvents.isEnabled(new Object[] {config(AckEvents.ENABLE, " False ")}));
-        assertFalse(AckEvents.isEnabled(new Object[] {config}));
+        assertTrue(BrokerEvents.hasDurableAcks(new Object[] {config(AckEvents.ENABLE, "yes")}));
+        assertTrue(BrokerEvents.hasDurableAcks(new Object[] {config("remote.log.wal.durable.acks.enable", "true")}));
+        assertFalse(BrokerEvents.hasDurableAcks(new Object[] {config(AckEvents.ENABLE, " False ")}));
+        assertFalse(BrokerEvents.hasDurableAcks(new Object[] {config}));
     }
 
     private void acknowledge() throws Throwable {

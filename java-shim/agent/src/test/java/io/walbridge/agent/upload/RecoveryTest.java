@@ -139,12 +139,26 @@ class RecoveryTest {
         other.lead(3);
         track(partition, other);
         partition.appendFailures = 1;
-        attemptAfter(0);
+        attemptAfter(1);
         assertBlocked("injected");
         assertEquals(DURABLE, recovery.result(other.leader()));
         attemptAfter(5);
         assertEquals(1, requests.get(1).size(), "a recovered log must not be requested again");
         assertRecovered();
+    }
+
+    @Test
+    void recoversTheEmptyLogsOfAFailoverTogether() {
+        FakePartition first = broker.create("u", 0);
+        FakePartition second = broker.create("u", 1);
+        first.lead(2);
+        second.lead(2);
+        long start = System.nanoTime();
+        track(first);
+        recovery.startDue(start + Duration.ofMillis(400).toNanos());
+        track(first, second);
+        attemptAfter(1);
+        assertEquals(List.of(2), requests.stream().map(List::size).toList());
     }
 
     @Test
