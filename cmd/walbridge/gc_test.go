@@ -59,7 +59,7 @@ func TestGC(t *testing.T) {
 	stdout := expect(t, exitOK, "", "gc", "--dry-run", "--target", c.Listen, "--output", "json")
 	var m gcWindow
 	require.NoError(t, json.NewDecoder(strings.NewReader(stdout)).Decode(&m), stdout)
-	require.Equal(t, gcWindow{Window: m.Window, Incarnation: 1, Kind: "unreplicated", Reason: m.Reason}, m)
+	require.Equal(t, gcWindow{Window: m.Window, Broker: 1, Incarnation: 1, Kind: "unreplicated", Reason: m.Reason}, m)
 	require.Contains(t, m.Reason, "within retention")
 	expect(t, exitOK, "0 expired", "gc", "--target", c.Listen)
 	require.FileExists(t, filepath.Join(zones[0], name))

@@ -27,6 +27,9 @@ func TestFailover(t *testing.T) {
 	w := startWorkload(t, kafka.Config{OneController: true}, 1, 1)
 	first, second, third := w.Zones[0], w.Zones[1], w.Zones[2]
 	all := func(z *testbed.Zone) []int { return slices.Repeat([]int{z.Broker.ID}, len(w.partitions)) }
+	for _, topic := range workloadTopics { // This common default takes effect while a partition has two replicas.
+		require.NoError(t, kafka.ConfigureTopic(t.Context(), w.Admin(), topic, kafka.Setting("min.insync.replicas", "2")))
+	}
 	_, err := w.failover(t.Context(), first)
 	require.ErrorContains(t, err, "the broker is in the cluster")
 

@@ -22,12 +22,13 @@ type tail struct {
 	last    *walbridgev1.ReadTailsResponse
 }
 
-// tails recovers logs of consecutive partitions, which start at offset 100.
+// tails recovers logs of consecutive partitions, which start at offset 100 by default.
 func (r *testDaemon) tails(t *testing.T, logs ...*walbridgev1.LocalLog) []tail {
 	t.Helper()
 	for i, l := range logs {
-		l.TopicId, l.Partition, l.BrokerEpoch, l.StartOffset = id16, int32(i), cmp.Or(l.BrokerEpoch, 9), 100
-		if l.EndOffset = max(l.EndOffset, 100); l.EndOffset > 100 {
+		l.TopicId, l.Partition, l.BrokerEpoch = id16, int32(i), cmp.Or(l.BrokerEpoch, 9)
+		l.StartOffset = cmp.Or(l.StartOffset, 100)
+		if l.EndOffset = max(l.EndOffset, l.StartOffset); l.EndOffset > l.StartOffset {
 			l.Lineage = []*framev1.EpochStart{{Epoch: 4, StartOffset: 50}}
 		}
 	}
@@ -78,6 +79,25 @@ func TestReadTails(t *testing.T) {
 	require.Contains(t, got.last.GetError(), "offsets 110 to 119")
 	require.Equal(t, s, recoverLog(&walbridgev1.LocalLog{LeaderEpoch: 10, AcceptLoss: true}).batches)
 	require.True(t, recoverLog(&walbridgev1.LocalLog{LeaderEpoch: 11}).last.GetDone(), "the acceptance is stored")
+}
+
+// An accepted gap in the middle of a log must never be taken for an upload that was in flight, which would end the log.
+func TestReadTailsAfterAcceptedGap(t *testing.T) {
+	r, s := start(t, nil), section(100)
+	recoverLog := func(l *walbridgev1.LocalLog) tail { return r.tails(t, l)[0] }
+	require.True(t, recoverLog(&walbridgev1.LocalLog{LeaderEpoch: 4, EndOffset: 110, HighWatermark: 110}).last.GetDone())
+	h := header(s)
+	h.Entries[0].LogStartOffset, h.Entries[0].BrokerEpoch = 60, 9 // Offsets 60 to 99 are not backfilled yet.
+	_, err := r.copySections(t.Context(), h, 100, s)
+	require.NoError(t, err)
+
+	emptyLog := func(epoch int32, accept bool) tail {
+		return recoverLog(&walbridgev1.LocalLog{LeaderEpoch: epoch, StartOffset: 60, AcceptLoss: accept})
+	}
+	require.Contains(t, emptyLog(7, false).last.GetError(), "offsets 60 to 99")
+	require.Equal(t, s, emptyLog(7, true).batches)
+	require.Equal(t, s, emptyLog(7, true).batches, "the recovery is retried")
+	require.Contains(t, emptyLog(9, false).last.GetError(), "offsets 60 to 99", "the disk is lost again")
 }
 
 // If the only intact replica of a section is unreachable, ReadTails fails only for that log.

@@ -37,7 +37,7 @@ type Claim struct {
 	HighWatermark int64
 }
 
-const claimFormat, acceptedFormat = "%010d-%d-%d-%d", "%010d-accepted"
+const claimFormat, acceptedFormat = "%010d-%d-%d-%d", "%010d-accepted-%d"
 
 func (c Claim) name() string {
 	return fmt.Sprintf(claimFormat, c.LeaderEpoch, c.Broker, c.BrokerEpoch, c.HighWatermark)
@@ -53,6 +53,8 @@ type History struct {
 	Claims []Claim
 	// Accepted is the last leader epoch in which an operator accepted a loss, or -1.
 	Accepted int32
+	// Committed is the high watermark that remained after that loss. It replaces those of all earlier claims.
+	Committed int64
 }
 
 // Check returns an error that wraps ErrStaleLeader if there is a claim after c.
@@ -79,8 +81,9 @@ func (b Broker) history(ctx context.Context, p Partition) (History, error) {
 		n, _ := fmt.Sscanf(name, claimFormat, &c.LeaderEpoch, &c.Broker, &c.BrokerEpoch, &c.HighWatermark)
 		if n == 4 {
 			h.Claims = append(h.Claims, c)
-		} else if name == fmt.Sprintf(acceptedFormat, c.LeaderEpoch) {
-			h.Accepted = max(h.Accepted, c.LeaderEpoch)
+		} else if n, _ = fmt.Sscanf(name, acceptedFormat, &c.LeaderEpoch, &c.HighWatermark); n == 2 &&
+			cmp.Or(cmp.Compare(c.LeaderEpoch, h.Accepted), cmp.Compare(c.HighWatermark, h.Committed)) > 0 {
+			h.Accepted, h.Committed = c.LeaderEpoch, c.HighWatermark
 		}
 	}
 	slices.SortFunc(h.Claims, Claim.compare)
@@ -151,7 +154,9 @@ func (g *Guard) checkHost(ctx context.Context, p Partition, h History, epoch int
 	return nil
 }
 
-// AcceptLoss records that an operator has given up committed records of a partition in this leader epoch.
-func (g *Guard) AcceptLoss(ctx context.Context, p Partition, leaderEpoch int32) error {
-	return mark(ctx, g.Zones, path.Join(g.partitionDir(p), fmt.Sprintf(acceptedFormat, leaderEpoch)), g.owner)
+// AcceptLoss records that an operator has given up committed records of a partition in this leader epoch. The remaining
+// records below committed stay committed, so that no later recovery takes an accepted gap for the end of the log.
+func (g *Guard) AcceptLoss(ctx context.Context, p Partition, leaderEpoch int32, committed int64) error {
+	name := fmt.Sprintf(acceptedFormat, leaderEpoch, committed)
+	return mark(ctx, g.Zones, path.Join(g.partitionDir(p), name), g.owner)
 }

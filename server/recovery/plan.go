@@ -68,9 +68,10 @@ func reconcile(local localLog, stored storedLog) plan {
 	if p.end < stored.committed {
 		p.lost = p.lost.Add(storedlog.Range{First: p.end, Last: stored.committed - 1})
 	}
-	p.addDurable(local.start, min(local.durableEnd, p.from))
+	retained := max(stored.start, stored.released) // GC may have deleted earlier offsets, whatever the checkpoint says.
+	p.addDurable(max(local.start, retained), min(local.durableEnd, p.from))
 	for _, r := range stored.durable {
-		p.addDurable(max(r.First, stored.start, stored.released), min(r.Last+1, common))
+		p.addDurable(max(r.First, retained), min(r.Last+1, common))
 	}
 	return p
 }

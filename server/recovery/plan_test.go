@@ -56,6 +56,10 @@ func TestReconcile(t *testing.T) {
 			localLog{epochs: first, end: 10}, storedLog{epochs: first, start: 60, offsets: holed, committed: 100},
 			plan{from: 60, restart: true, end: 100, tail: offsets(60, 100)},
 		},
+		"another leader raised the log start offset": {
+			localLog{epochs: first, end: 100, durableEnd: 100}, storedLog{epochs: first, start: 60, offsets: holed},
+			plan{from: 100, end: 100, durable: offsets(60, 100)},
+		},
 		"all records expired": {
 			stored: storedLog{start: 500, committed: 500}, want: plan{from: 500, restart: true, end: 500},
 		},

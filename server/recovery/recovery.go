@@ -287,5 +287,9 @@ func (r *Recoverer) lose(ctx context.Context, j *job, gap storedlog.Range, reaso
 	}
 	r.opts.Logger.Error("data loss: recovering an RF=1 partition without committed records, as an operator accepted",
 		"partition", j.partition.String(), "first_offset", gap.First, "last_offset", gap.Last, "err", reason)
-	return r.opts.Guard.AcceptLoss(ctx, j.partition, j.GetLeaderEpoch())
+	end := j.plan.end
+	if gap.Last+1 >= end { // The log ends at the gap.
+		end = min(end, gap.First)
+	}
+	return r.opts.Guard.AcceptLoss(ctx, j.partition, j.GetLeaderEpoch(), min(max(j.committed, gap.Last+1), end))
 }

@@ -66,8 +66,9 @@ func (s *scan) describe(j *job) (stored storedLog) {
 	} else if pin.GetLeaderEpoch() >= lastEpoch(j.local().epochs) { // All records may have expired.
 		stored.start = pin.GetLogStartOffset()
 	}
-	if pin.GetLeaderEpoch() > j.history.Accepted {
-		stored.committed = pin.GetHighWatermark()
+	stored.committed = j.history.Committed
+	if pin.GetLeaderEpoch() >= j.history.Accepted { // A leader reports pins only after its recovery.
+		stored.committed = max(stored.committed, pin.GetHighWatermark())
 	}
 	for _, c := range j.history.Claims {
 		if c.LeaderEpoch > j.history.Accepted {

@@ -296,11 +296,15 @@ func (f *Failover) step(ctx context.Context) (pending int, err error) {
 
 // serving returns the partitions that their leader has recovered. It rejects ListOffsets for the others.
 func (f *Failover) serving(ctx context.Context, leader int32, partitions []partitionState) []partitionState {
-	const latest = -1
+	const latest, earliest = -1, -2
 	byTopic := map[string][]kmsg.ListOffsetsRequestTopicPartition{}
 	for _, p := range partitions {
+		timestamp := int64(latest)
+		if len(p.Replicas) > 1 { // Below min.insync.replicas, the latest offset is unavailable until the move is complete.
+			timestamp = earliest
+		}
 		byTopic[p.Topic] = append(byTopic[p.Topic], kmsg.ListOffsetsRequestTopicPartition{
-			Partition: p.Partition, CurrentLeaderEpoch: p.LeaderEpoch, Timestamp: latest,
+			Partition: p.Partition, CurrentLeaderEpoch: p.LeaderEpoch, Timestamp: timestamp,
 		})
 	}
 	request := kmsg.NewPtrListOffsetsRequest()

@@ -64,6 +64,14 @@ class BrokerMetadata {
         });
     }
 
+    /** Whether the partition's ISR has more than one member. */
+    boolean hasFollowerInSync(TopicPartition name) {
+        return HookCallException.call(() -> {
+            Object state = registration(name.topic(), name.partition());
+            return state != null && ((int[]) (Object) hooks.registeredIsr.invokeExact(state)).length > 1;
+        });
+    }
+
     boolean exists(String topic, int partition) {
         return HookCallException.call(() -> registration(topic, partition) != null);
     }

@@ -171,7 +171,15 @@ final class DurableAcks {
         int epoch = (int) hooks.getLeaderEpoch.invokeExact(partition);
         // The first condition only saves the cost of the others.
         return acks.observe(epoch, acks.isRecoveredIn(epoch) || mayBeRequired(log)
-                || state.marked && metadata.isUnreplicated(state.name));
+                || state.marked && isOnlyCopy(state));
+    }
+
+    /**
+     * A changed reassignment can make an RF=1 partition look replicated before any follower has its records, so a marked
+     * log remains the only copy until one has joined the ISR.
+     */
+    private boolean isOnlyCopy(LogState state) {
+        return metadata.isUnreplicated(state.name) || state.marked && !metadata.hasFollowerInSync(state.name);
     }
 
     /**
@@ -212,8 +220,9 @@ final class DurableAcks {
 
     /** As isRequired, but every topic counts as selected while the selection is unknown. */
     private boolean mayBeRequired(Object log) throws Throwable {
-        TopicPartition name = state(log).name;
-        if (name.topic().startsWith("__") || !metadata.isUnreplicated(name)) {
+        LogState state = state(log);
+        TopicPartition name = state.name;
+        if (name.topic().startsWith("__") || !isOnlyCopy(state)) {
             return false;
         }
         List<Pattern> patterns = topics();
@@ -260,16 +269,27 @@ final class DurableAcks {
 
     /** See {@link LeaderPartition#markDurable}. The caller must not hold any of Kafka's locks. */
     void markDurable(Object partition, Object log, int leaderEpoch, long offset) throws Throwable {
+        mark(log);
+        Object limit = (Object) hooks.offsetMetadata.invokeExact(log, offset);
+        state(log).acks.updateAndGet(acks -> acks.uploaded(leaderEpoch, limit));
+        advanceHighWatermark(partition, log);
+    }
+
+    /** See {@link LeaderPartition#markRecovering}. */
+    void markRecovering(Object log) throws Throwable {
+        if (isRequired(log)) {
+            mark(log);
+        }
+    }
+
+    private void mark(Object log) throws Throwable {
         LogState state = state(log);
         synchronized (state) {
-            if (!state.marked && offset > 0) {
+            if (!state.marked) {
                 DurableMarker.create(directory(log));
                 state.marked = true;
             }
         }
-        Object limit = (Object) hooks.offsetMetadata.invokeExact(log, offset);
-        state.acks.updateAndGet(acks -> acks.uploaded(leaderEpoch, limit));
-        advanceHighWatermark(partition, log);
     }
 
     /** See {@link LeaderPartition#releaseAcks}. */

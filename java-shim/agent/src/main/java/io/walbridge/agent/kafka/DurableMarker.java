@@ -8,8 +8,8 @@ import java.nio.file.Path;
 import java.nio.file.StandardOpenOption;
 
 /**
- * An empty file in a partition's directory. It exists while the WAL may hold acknowledged records that are not flushed
- * to the log, so that the next start recovers the log even if its topic is no longer selected.
+ * An empty file in a partition's directory. It exists while the WAL may hold acknowledged records that the log lacks
+ * or has not flushed, so that the next start recovers the log even if its topic is no longer selected.
  */
 final class DurableMarker {
     private static final String NAME = "walbridge-durable-acks";

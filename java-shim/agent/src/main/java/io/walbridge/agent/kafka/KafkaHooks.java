@@ -86,6 +86,7 @@ final class KafkaHooks extends HookResolver {
     private final Class<?> partitionRegistration = type("org.apache.kafka.metadata.PartitionRegistration");
     final MethodHandle replicas = getter(partitionRegistration, "replicas", int[].class);
     final MethodHandle directories = getter(partitionRegistration, "directories", Uuid[].class);
+    final MethodHandle registeredIsr = getter(partitionRegistration, "isr", int[].class);
     final MethodHandle addingReplicas = getter(partitionRegistration, "addingReplicas", int[].class);
     final MethodHandle removingReplicas = getter(partitionRegistration, "removingReplicas", int[].class);
 

@@ -253,6 +253,15 @@ final class KafkaLeaderPartition implements LeaderPartition {
     }
 
     @Override
+    public void markRecovering() {
+        try {
+            acks.markRecovering(log);
+        } catch (Throwable e) {
+            throw HookCallException.rethrow(e);
+        }
+    }
+
+    @Override
     public void markRecovered() {
         try {
             acks.markRecovered(log, leaderEpoch);

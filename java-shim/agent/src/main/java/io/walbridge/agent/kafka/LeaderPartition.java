@@ -88,6 +88,9 @@ public interface LeaderPartition {
      */
     boolean needsRecovery();
 
+    /** Keeps the log closed until it is recovered, even if its configuration or replicas change. Syncs a file. */
+    void markRecovering();
+
     /** Records that the log was reconciled with the WAL. This holds for this leader epoch. */
     void markRecovered();
 

@@ -207,6 +207,7 @@ final class Recovery {
         /** Begins an attempt, and describes the log. */
         LocalLog begin() {
             finished = false;
+            leader.markRecovering();
             partialBatch = ByteString.EMPTY;
             initialEnd = leader.logEndOffset();
             long start = leader.firstRequiredOffset();

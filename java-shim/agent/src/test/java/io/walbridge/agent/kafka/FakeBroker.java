@@ -419,6 +419,9 @@ public final class FakeBroker implements Broker {
         }
 
         @Override
+        public void markRecovering() {}
+
+        @Override
         public boolean isLossAccepted() {
             return partition.lossAccepted;
         }

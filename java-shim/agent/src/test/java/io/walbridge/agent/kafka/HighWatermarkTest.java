@@ -50,6 +50,7 @@ class HighWatermarkTest {
     private AbstractConfig config = config(AckEvents.TOPICS, "t");
     private boolean started = true;
     private boolean unreplicated = true;
+    private boolean followerInSync;
 
     @BeforeEach
     void lead() throws Exception {
@@ -161,8 +162,31 @@ class HighWatermarkTest {
     void ignoresAReplicatedPartition() throws Throwable {
         acknowledge();
         unreplicated = false;
+        followerInSync = true;
         restart();
         assertAccepts(logEnd);
+    }
+
+    @Test
+    void guardsALogUntilAFollowerJoinsTheIsr() throws Throwable {
+        acknowledge();
+        unreplicated = false;
+        acks.release(partition, log);
+        assertAccepts(stored);
+        followerInSync = true;
+        acks.release(partition, log);
+        assertAccepts(logEnd);
+    }
+
+    @Test
+    void neitherAReassignmentNorDeselectionOpensALogUnderRecovery() throws Throwable {
+        acks.markRecovering(log);
+        unreplicated = false;
+        config = config(AckEvents.TOPICS, "other");
+        acks.release(partition, log);
+        assertBlocked();
+        restart();
+        assertTrue(acks.isRecovering(partition));
     }
 
     @Test
@@ -229,6 +253,11 @@ class HighWatermarkTest {
             @Override
             boolean isUnreplicated(TopicPartition name) {
                 return unreplicated;
+            }
+
+            @Override
+            boolean hasFollowerInSync(TopicPartition name) {
+                return followerInSync;
             }
         });
     }
