@@ -27,18 +27,23 @@ public final class BrokerEvents {
 
     /** Called after the ReplicaManager's constructor, with its arguments. */
     public static synchronized void created(Object replicaManager, Object[] arguments) {
-        try { // This also catches a failure to link AckEvents itself.
-            if (hasDurableAcks(arguments)) {
-                AckEvents.enable(replicaManager);
-            }
+        if (hasDurableAcks(arguments)) {
+            enableDurableAcks(replicaManager);
+        }
+        if (!disabled) {
+            lifecycle.created(replicaManager, arguments);
+        }
+    }
+
+    /** It is not in {@link AckEvents}, so that it also halts the broker if that class cannot be linked. */
+    private static void enableDurableAcks(Object replicaManager) {
+        try {
+            AckEvents.enable(replicaManager);
         } catch (HookMismatchException | RuntimeException | Error e) {
             // Without the hooks appends cannot be rejected, and would reuse acknowledged offsets.
             LoggerFactory.getLogger(BrokerEvents.class).error("Durable acks are not supported on Kafka {}; halting the "
                     + "broker. Upgrade Walbridge or set {}=false", KafkaVersion.get(), AckEvents.ENABLE, e);
             Runtime.getRuntime().halt(1);
-        }
-        if (!disabled) {
-            lifecycle.created(replicaManager, arguments);
         }
     }
 
