@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -143,8 +144,10 @@ func TestStatusMatchesTraffic(t *testing.T) {
 		require.Contains(t, out, "relay: working")
 	})
 	step("crashed broker", func(t *testing.T) {
+		resume := c.drain(t)
 		third.Broker.Kill()
 		third.Daemon.Kill()
+		resume()
 		fixture.Eventually(t, "broker 3 is fenced", func(context.Context) error {
 			h := runStatus(t, first).GetRelay().GetHealth()
 			for _, p := range h.GetProblems() {
@@ -160,8 +163,10 @@ func TestStatusMatchesTraffic(t *testing.T) {
 		restartThird(t, config)
 		require.NoError(t, third.Broker.Start(ctx))
 		awaitProblem(t, third, 1, health.NoRack)
+		resume := c.drain(t) // AwaitInSync elects the preferred leaders.
 		require.NoError(t, c.AwaitInSync(ctx, "bulk"))
 		require.NoError(t, c.AwaitInSync(ctx, "audit"))
+		resume()
 		c.compareTraffic(t)
 		awaitProblem(t, first, 3, health.NoRack)
 	})
@@ -180,6 +185,25 @@ type trafficCounters struct {
 	replicated, reported, received float64
 }
 
+// drain pauses the producers until resume is called, and waits for the followers. It must precede every leader change:
+// Kafka can lose unreplicated acks=1 records then, and the high watermark would never reach the acknowledged count.
+func (c *meteredCluster) drain(t *testing.T) (resume func()) {
+	var releases []func()
+	for _, w := range c.workloads {
+		releases = append(releases, w.Pause())
+	}
+	resume = sync.OnceFunc(func() {
+		for _, release := range releases {
+			release()
+		}
+	})
+	t.Cleanup(resume)
+	for _, w := range c.workloads {
+		w.awaitHighWatermark(t)
+	}
+	return resume
+}
+
 // compareTraffic checks the bytes since the previous call, for each broker whose daemon has been measuring since then.
 func (c *meteredCluster) compareTraffic(t *testing.T) {
 	const tolerance, reportInterval = 0.05, 1100 * time.Millisecond
@@ -187,12 +211,7 @@ func (c *meteredCluster) compareTraffic(t *testing.T) {
 	if bulk := c.workloads[0]; c.previous != nil {
 		require.NoError(t, bulk.AwaitAcks(t.Context(), max(0, c.acked+minRecords-bulk.Acked())))
 	}
-	for _, w := range c.workloads {
-		defer w.Pause()()
-	}
-	for _, w := range c.workloads {
-		w.awaitHighWatermark(t)
-	}
+	defer c.drain(t)()
 	time.Sleep(reportInterval)
 	var sum trafficCounters
 	current := map[*testbed.Zone]trafficCounters{}
