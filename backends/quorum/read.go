@@ -35,10 +35,19 @@ func (b *Bucket) ReadValid(ctx context.Context, name string, length int, off int
 	}
 	r := &read{
 		bucket: b, operation: operation, name: name, n: length, off: off, check: valid,
-		order: b.readOrder(), responses: make(chan response, len(b.zones)),
+		order: b.readOrder(), responses: make(chan response, len(b.zones)), isBulk: ctx.Value(bulkKey{}) != nil,
 	}
 	return r.run(ctx)
 }
+
+// The minimum hedge delay and timeout of the reads of a Bulk context.
+const bulkHedgeDelay, bulkReadTimeout = time.Second, 5 * time.Second
+
+type bulkKey struct{}
+
+// Bulk returns a context for reads that need throughput rather than latency. Concurrent reads that saturate the
+// host are all slow. Hedging them early would triple the load, and their timeouts would open the circuit breakers.
+func Bulk(ctx context.Context) context.Context { return context.WithValue(ctx, bulkKey{}, true) }
 
 // readOrder returns the zones in the order in which to read them.
 func (b *Bucket) readOrder() []*zone {
@@ -61,6 +70,7 @@ type read struct {
 	n         int
 	off       int64
 	check     func([]byte) error
+	isBulk    bool
 
 	order     []*zone // zones not tried yet
 	contacted int
@@ -149,11 +159,21 @@ func (r *read) withTransferTime(d time.Duration) time.Duration {
 	return d + (time.Duration(r.n) * time.Second / minThroughput).Truncate(time.Millisecond)
 }
 
+func (r *read) timeout() time.Duration {
+	if r.isBulk {
+		return r.withTransferTime(max(r.bucket.opts.ReadTimeout, bulkReadTimeout))
+	}
+	return r.withTransferTime(r.bucket.opts.ReadTimeout)
+}
+
 func (r *read) hedgeDelay() time.Duration {
 	if d := r.bucket.opts.HedgeDelay; d > 0 {
+		if r.isBulk {
+			d = max(d, bulkHedgeDelay)
+		}
 		return r.withTransferTime(d)
 	}
-	return r.withTransferTime(r.bucket.opts.ReadTimeout) + r.bucket.opts.Grace // By then the zone has failed.
+	return r.timeout() + r.bucket.opts.Grace // By then the zone has failed.
 }
 
 // next starts a read from the next zone, if there is one. Each zone reads into its own buffer: a slow one must not write into the
@@ -173,7 +193,7 @@ func (r *read) next(ctx context.Context) bool {
 		}
 		r.responses <- response{p: p, err: err}
 	}
-	o, err := z.begin(ctx, opRead, r.operation, int64(r.n), r.withTransferTime(r.bucket.opts.ReadTimeout), report)
+	o, err := z.begin(ctx, opRead, r.operation, int64(r.n), r.timeout(), report)
 	if err != nil {
 		report(err)
 		return true

@@ -134,7 +134,7 @@ var Keys = []Key{
 	{Path: "timeouts.write", Default: "2s", Valid: "1ms or more",
 		Doc: "The timeout for one create or append in one bucket."},
 	{Path: "timeouts.read", Default: "1s", Valid: "1ms or more",
-		Doc: "The timeout for one read from one bucket. One second is added per 32 MiB."},
+		Doc: "The timeout for one read from one bucket. One second is added per 32 MiB. A recovery uses at least 5s."},
 	{Path: "timeouts.copy", Default: "10s", Valid: "more than timeouts.write",
 		Doc: "The timeout for an upload request, even if the client's deadline is later."},
 	{Path: "timeouts.drain", Default: "20s", Valid: "a duration",
