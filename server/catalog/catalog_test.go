@@ -13,6 +13,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
+	"github.com/walbridge/walbridge/backends/mem"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/catalog/catalogtest"
 	"github.com/walbridge/walbridge/server/catalog/storedlog"
@@ -74,6 +75,33 @@ func TestReadOversizedSection(t *testing.T) {
 	offsets, lost := readOffsets(t, f.Quorum(), readLogs(t, f)[0])
 	require.Equal(t, []int64{0, 1}, offsets)
 	require.Empty(t, lost)
+}
+
+func TestIndexIsReadOnce(t *testing.T) {
+	f := catalogtest.New(t)
+	for i := range f.Buckets {
+		f.Buckets[i] = mem.New(mem.Options{Appends: 1})
+	}
+	large := func(offset int64) frame.Section {
+		return f.Section(0, segmenttest.BatchOf(make([]byte, indexScanReadAhead), offset, 1, 0, 5), offset, offset)
+	}
+	f.PutFrame(nil, large(0))
+	counted := &countingStore{Store: f.Quorum()}
+	store := WithIndexCache(counted)
+	read := func() ([]int64, []Chunk) {
+		c := New(catalogtest.Cluster, store, true, func(*framev1.Entry) bool { return true })
+		require.NoError(t, c.Read(t.Context()))
+		return readOffsets(t, store, c.Logs()[0])
+	}
+	read()
+	require.EqualValues(t, 2, counted.reads.Load(), "the index and the section")
+
+	// The cache hides neither new objects nor corrupt records.
+	f.PutFrame(nil, large(1))
+	f.PutFrame(catalogtest.Corrupt(0, 1, 2), large(2))
+	offsets, lost := read()
+	require.Equal(t, []int64{0, 1}, offsets)
+	require.Len(t, lost, 1)
 }
 
 // Unrecoverable corruption must not block a partition forever.

@@ -14,8 +14,8 @@ import (
 const (
 	// maxReadBytes bounds a coalesced read, unless a single section is larger.
 	maxReadBytes = 4 << 20
-	// maxGap is the number of unneeded bytes that are worth reading to save a request.
-	maxGap = 64 << 10
+	// maxGap is the number of unneeded bytes that are worth reading to save a request. They take less time and CPU.
+	maxGap = 256 << 10
 	// Limits on the read-ahead. More would saturate a slow network and trigger hedged reads. A larger section is read
 	// alone.
 	maxReads, maxReadAheadBytes = 64, 32 << 20

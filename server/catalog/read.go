@@ -24,10 +24,15 @@ func Frames(
 	if depth == frame.Whole {
 		r.readAhead = fullScanReadAhead
 	}
+	cache, _ := store.(*indexCache)
+	r.buffers[0].bytes = cache.get(object.Name)
 	// Probing for the end of an object costs a request per bucket. Skip it if objects cannot grow.
 	immutable := store.Caps().IsSingleAppend()
 	return func(yield func(frame.Scanned, error) bool) {
 		for f, err := range frame.Scan(object.Name, r.read, depth) {
+			if err == nil && f.Position == 0 {
+				cache.put(object.Name, r.buffered(0, f.Header.IndexEnd()))
+			}
 			if corrupt, ok := errors.AsType[*frame.CorruptError](err); ok && corrupt.Truncated || !yield(f, err) {
 				return
 			}
@@ -65,6 +70,9 @@ func (r *objectReader) buffered(off, end int64) []byte {
 
 func (r *objectReader) read(p []byte, off int64, valid func([]byte) error) error {
 	end := off + int64(len(p))
+	if valid == nil && end <= r.DurableSize { // The listing shows that the bytes exist.
+		return nil
+	}
 	if n := min(r.readAhead, r.Size-off); r.buffered(off, end) == nil && n > int64(len(p)) {
 		if b, err := r.store.ReadValid(r.ctx, r.Name, int(n), off, nil); err == nil {
 			r.buffers = [2]buffer{{off, b}, r.buffers[0]}

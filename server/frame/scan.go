@@ -11,7 +11,8 @@ import (
 
 // ReadFunc fills p with an object's bytes from off, like backends.Bucket.ReadAt. It fails with backends.ErrRange beyond
 // the end of the object. valid, if not nil, returns an error for corrupt bytes, so that a quorum reader can try another
-// bucket. A single-bucket reader may ignore valid, because Scan verifies the bytes again.
+// bucket. A single-bucket reader may ignore valid, because Scan verifies the bytes again. If valid is nil, Scan only
+// checks that the bytes exist, and ignores p.
 type ReadFunc func(p []byte, off int64, valid func(p []byte) error) error
 
 // Depth is how much of an object Scan reads.

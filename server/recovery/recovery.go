@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/quorum"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/catalog"
 	"github.com/walbridge/walbridge/server/catalog/storedlog"
@@ -47,7 +48,10 @@ type Recoverer struct {
 }
 
 // New returns a Recoverer.
-func New(opts Options) *Recoverer { return &Recoverer{opts, semaphore.NewWeighted(maxScans)} }
+func New(opts Options) *Recoverer {
+	opts.Store = catalog.WithIndexCache(opts.Store)
+	return &Recoverer{opts, semaphore.NewWeighted(maxScans)}
+}
 
 // Send passes a response to the agent.
 type Send func(*walbridgev1.ReadTailsResponse) error
@@ -103,7 +107,7 @@ func (r *Recoverer) Recover(ctx context.Context, logs []*walbridgev1.LocalLog, s
 	}
 	for s := noObjects; s <= allObjects; s++ {
 		batch := slices.DeleteFunc(slices.Clone(jobs), func(j *job) bool { return j.scope != s })
-		if err := r.recoverBatch(ctx, s, batch); err != nil {
+		if err := r.recoverBatch(quorum.Bulk(ctx), s, batch); err != nil {
 			return err
 		}
 	}
