@@ -24,7 +24,8 @@ const (
 	// noTarget is the target of a partition that no broker can recover.
 	noTarget = -1
 
-	pollInterval = 250 * time.Millisecond
+	// pollInterval limits the load on the recovering brokers.
+	pollInterval = time.Second
 	// stepTimeout bounds the requests of one poll, so that a frozen target does not stall the others.
 	stepTimeout = 15 * time.Second
 	// describeAttempts outlasts a broker that forwards requests to a frozen controller, which takes up to a minute.
