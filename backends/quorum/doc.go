@@ -45,7 +45,8 @@ in return, the first write after W zones work again succeeds. A zone that stores
 # Reading
 
 See [Bucket.ReadAt] and [Bucket.ReadValid]. Committed bytes are in W zones, so at least one of any N-W+1 zones has them.
-A read needs one intact replica, and may report that there is none when N-W+1 zones report it missing.
+A read needs one intact replica, and may report that there is none when N-W+1 zones report it missing. That
+assumes that no bucket loses data; [Bucket.Strict] does not.
 
 # Create as mutual exclusion
 

@@ -83,14 +83,25 @@ func (b *Bucket) listTimeout() time.Duration {
 // union runs a listing in all zones and merges the results.
 func (b *Bucket) union(ctx context.Context, operation string,
 	list func(context.Context, backends.Bucket) iter.Seq2[backends.Object, error],
-) (map[string][]int64, error) {
+) (sizes map[string][]int64, err error) {
+	quorumErr := b.withReadQuorum(ctx, operation, func(awaitAll bool) (listed []*zone) {
+		sizes, listed, err = b.listZones(ctx, operation, awaitAll, list)
+		return listed
+	})
+	return sizes, cmp.Or(err, quorumErr)
+}
+
+// listZones is one attempt of union. If it succeeds, it also returns the zones that completed their listings.
+func (b *Bucket) listZones(ctx context.Context, operation string, awaitAll bool,
+	list func(context.Context, backends.Bucket) iter.Seq2[backends.Object, error],
+) (map[string][]int64, []*zone, error) {
 	sweep, cancel := context.WithCancel(ctx)
 	defer cancel()
 	bad, drop := context.WithCancel(sweep)
 	defer drop()
 	u := &union{sizes: make(map[string][]int64)}
-	responses := make(chan error, len(b.zones))
-	for _, z := range b.zones {
+	responses := make(chan reply, len(b.zones))
+	for i, z := range b.zones {
 		wait, until := !z.isUnreachable(), sweep
 		if !wait {
 			until = bad
@@ -102,16 +113,15 @@ func (b *Bucket) union(ctx context.Context, operation string,
 			if ctx.Err() == nil && (wait || err == nil) {
 				z.listed(err)
 			}
-			responses <- err
+			responses <- reply{i, err}
 		}()
 	}
 	f := &failure{operation: operation}
-	needed := len(b.zones) - b.opts.Quorum + 1
-	listed := 0
+	var listed []*zone
 	for range b.zones {
-		if err := <-responses; err != nil {
-			f.zones = append(f.zones, err)
-		} else if listed++; listed == needed {
+		if r := <-responses; r.err != nil {
+			f.zones = append(f.zones, r.err)
+		} else if listed = append(listed, b.zones[r.i]); len(listed) == b.readQuorum() && !awaitAll {
 			drop()
 			defer time.AfterFunc(b.listTimeout(), cancel).Stop()
 		}
@@ -119,12 +129,12 @@ func (b *Bucket) union(ctx context.Context, operation string,
 	sizes, whole := u.take()
 	switch {
 	case !whole:
-		return sizes, fmt.Errorf("quorum: %s: more than %d objects", operation, maxListed)
-	case listed < needed:
+		return sizes, nil, fmt.Errorf("quorum: %s: more than %d objects", operation, maxListed)
+	case len(listed) < b.readQuorum():
 		f.is = bulkSentinels(ctx, f.zones)
-		return sizes, f
+		return sizes, nil, f
 	}
-	return sizes, nil
+	return sizes, listed, nil
 }
 
 // union merges the zones' listings.

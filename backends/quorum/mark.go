@@ -1,10 +1,12 @@
 package quorum
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/walbridge/walbridge/backends"
 )
@@ -42,30 +44,53 @@ func (b *Bucket) Marked(ctx context.Context, name string) (bool, error) {
 	if err := b.check(ctx, name); err != nil {
 		return false, fmt.Errorf("quorum: %s: %w", operation, err)
 	}
-	enough := len(b.zones) - b.opts.Quorum + 1 // Any set of this size intersects every quorum.
+	var found bool
+	var err error
+	quorumErr := b.withReadQuorum(ctx, operation, func(awaitAll bool) (without []*zone) {
+		found, without, err = b.findMarker(ctx, operation, name, awaitAll)
+		return without
+	})
+	return found, cmp.Or(err, quorumErr)
+}
+
+// findMarker is one attempt of Marked. If no quorum has the marker, it returns the zones that reported it missing.
+func (b *Bucket) findMarker(ctx context.Context, operation, name string, awaitAll bool) (bool, []*zone, error) {
 	zones := slices.DeleteFunc(slices.Clone(b.zones), (*zone).isDown)
-	if len(zones) < enough {
+	if len(zones) < b.readQuorum() || awaitAll {
 		zones = b.zones
 	}
 	there := b.dispatch(ctx, opRead, operation, zones, func(ctx context.Context, zone backends.Bucket) error {
 		return zone.ReadAt(ctx, name, make([]byte, 1), 0)
 	})
 	defer there.detach()
-	without := NewTally(len(zones), enough)
-	for without.Verdict() == Possible {
-		i, err := there.next(ctx)
+	wait, stop := context.WithCancel(ctx)
+	defer stop()
+	var without []*zone
+	for tally := NewTally(len(zones), b.readQuorum()); !tally.Complete(); {
+		i, err := there.next(wait)
 		switch {
 		case ctx.Err() != nil:
-			return false, there.failure(ctx.Err())
+			return false, nil, there.failure(ctx.Err())
 		case err == nil || errors.Is(err, backends.ErrRange): // It is empty: its writer was interrupted, or is not done.
-			return true, nil
+			return true, nil, nil
+		case wait.Err() != nil:
+			return false, without, nil
+		case errors.Is(err, backends.ErrNotFound):
+			without = append(without, zones[i])
 		}
-		without.Vote(i, errors.Is(err, backends.ErrNotFound))
+		before := tally.Verdict()
+		tally.Vote(i, errors.Is(err, backends.ErrNotFound))
+		switch {
+		case tally.Verdict() == Lost:
+			return false, nil, there.failure()
+		case tally.Verdict() == before || awaitAll:
+		case b.cluster == "":
+			return false, without, nil
+		default: // If the remaining zones respond soon, a Strict view needs no further reads.
+			defer time.AfterFunc(b.opts.HedgeDelay, stop).Stop()
+		}
 	}
-	if without.Verdict() == Lost {
-		return false, there.failure()
-	}
-	return false, nil
+	return false, without, nil
 }
 
 // poll is one operation running concurrently in several zones.

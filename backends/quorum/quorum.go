@@ -18,6 +18,12 @@ var errClosed = errors.New("quorum: closed")
 
 // Bucket is N zones as one backends.Bucket. See the package's documentation.
 type Bucket struct {
+	*state
+	cluster string // empty unless the Bucket is a Strict view
+}
+
+// state is shared by a Bucket and its views.
+type state struct {
 	opts            Options
 	zones           []*zone // the local one first
 	metrics         *metrics
@@ -60,7 +66,7 @@ func New(zones []backends.Zone, opts Options) (*Bucket, error) {
 	if err != nil {
 		return nil, err
 	}
-	b := &Bucket{opts: opts}
+	b := &Bucket{state: &state{opts: opts}}
 	b.metrics = newMetrics(b)
 	for _, z := range LocalFirst(zones, opts.Local) {
 		b.zones = append(b.zones, newZone(z, &b.opts, b.metrics))

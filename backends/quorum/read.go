@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,11 +34,23 @@ func (b *Bucket) ReadValid(ctx context.Context, name string, length int, off int
 	if valid == nil {
 		valid = func([]byte) error { return nil }
 	}
-	r := &read{
-		bucket: b, operation: operation, name: name, n: length, off: off, check: valid,
-		order: b.readOrder(), responses: make(chan response, len(b.zones)), isBulk: ctx.Value(bulkKey{}) != nil,
-	}
-	return r.run(ctx)
+	var p []byte
+	var err error
+	quorumErr := b.withReadQuorum(ctx, operation, func(awaitAll bool) []*zone {
+		r := &read{
+			bucket: b, operation: operation, name: name, n: length, off: off, check: valid, awaitAll: awaitAll,
+			order: b.readOrder(), responses: make(chan response, len(b.zones)), isBulk: ctx.Value(bulkKey{}) != nil,
+		}
+		if p, err = r.run(ctx); !isMissing(err) {
+			return nil
+		}
+		return r.without
+	})
+	return p, cmp.Or(quorumErr, err)
+}
+
+func isMissing(err error) bool {
+	return errors.Is(err, backends.ErrNotFound) || errors.Is(err, backends.ErrRange)
 }
 
 // The minimum hedge delay and timeout of the reads of a Bulk context.
@@ -71,18 +84,29 @@ type read struct {
 	off       int64
 	check     func([]byte) error
 	isBulk    bool
+	awaitAll  bool // try every zone before reporting the range missing
 
 	order     []*zone // zones not tried yet
 	contacted int
 	ops       []*op
 	responses chan response // one response per zone; never blocks
 	errs      []error
+	without   []*zone // zones that reported the range missing
 }
 
 // response is the result of a read from one zone.
 type response struct {
-	p   []byte
-	err error
+	zone *zone
+	p    []byte
+	err  error
+}
+
+// addFailure records a response without the bytes.
+func (r *read) addFailure(a response) {
+	r.errs = append(r.errs, a.err)
+	if isMissing(a.err) {
+		r.without = append(r.without, a.zone)
+	}
 }
 
 func (r *read) run(ctx context.Context) ([]byte, error) {
@@ -100,7 +124,7 @@ func (r *read) run(ctx context.Context) ([]byte, error) {
 			if a.err == nil {
 				return a.p, nil
 			}
-			r.errs = append(r.errs, a.err)
+			r.addFailure(a)
 			if r.outcome() != nil || !r.next(ctx) {
 				continue
 			}
@@ -123,18 +147,21 @@ func (r *read) run(ctx context.Context) ([]byte, error) {
 // tryRemaining tries the remaining zones although no quorum can have the bytes: one may still have a replica if another zone lost
 // its own and was replaced. That is rare and the zones may be down, so it waits at most for HedgeDelay.
 func (r *read) tryRemaining(ctx context.Context) ([]byte, error) {
-	r.order = slices.DeleteFunc(r.order, func(z *zone) bool { return !z.try() })
+	r.order = slices.DeleteFunc(r.order, func(z *zone) bool { return !r.awaitAll && !z.try() })
 	for r.next(ctx) {
 	}
 	returned := time.NewTimer(r.hedgeDelay())
 	defer returned.Stop()
+	if r.awaitAll {
+		returned.Stop() // Every zone responds or times out.
+	}
 	for len(r.errs) < r.contacted {
 		select {
 		case a := <-r.responses:
 			if a.err == nil {
 				return a.p, nil
 			}
-			r.errs = append(r.errs, a.err)
+			r.addFailure(a)
 		case <-returned.C:
 			return nil, r.failure()
 		case <-ctx.Done():
@@ -191,7 +218,7 @@ func (r *read) next(ctx context.Context) bool {
 		if errors.Is(err, backends.ErrChecksum) {
 			z.opts.Logger.Warn("corrupt data", "zone", z.name, "object", r.name, "op", "read", "err", err)
 		}
-		r.responses <- response{p: p, err: err}
+		r.responses <- response{zone: z, p: p, err: err}
 	}
 	o, err := z.begin(ctx, opRead, r.operation, int64(r.n), r.timeout(), report)
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/walbridge/walbridge/backends"
@@ -21,6 +22,8 @@ type zone struct {
 	tripped chan struct{}
 	// running counts the zone's goroutines, including stuck ones.
 	running group
+	// completeID is the last ID with which the bucket was found to be complete, or nil.
+	completeID atomic.Pointer[string]
 
 	mu      sync.Mutex
 	breaker breaker

@@ -1,0 +1,99 @@
+package quorum
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/walbridge/walbridge/backends"
+)
+
+// IDLength is the length of a bucket ID in bytes.
+const IDLength = 26
+
+// IDName returns the name of the object that holds a bucket's random ID. A bucket that is emptied or replaced loses it.
+func IDName(cluster string) string { return cluster + "/bucket/id" }
+
+// CompleteName returns the name of the marker which certifies that the bucket with this ID has all the data for which it
+// ever counted toward a write quorum. Only its name matters.
+func CompleteName(cluster, id string) string { return cluster + "/bucket/complete-" + id }
+
+var (
+	errIncomplete = errors.New("the bucket is new or was emptied; until it is rebuilt, all buckets must be reachable")
+	errUnverified = errors.New("the bucket was not known to be complete before the read")
+)
+
+// Strict returns a view of b that tolerates the loss of a bucket's contents (ADR 31). A listing, or a report that data
+// is missing, requires responses from all zones or from N-W+1 zones that have their [CompleteName] marker. The markers
+// are read only if a zone does not respond. The view shares all state with b, so close only one of them.
+func (b *Bucket) Strict(cluster string) *Bucket { return &Bucket{state: b.state, cluster: cluster} }
+
+// readQuorum returns the size of the smallest set of zones that intersects every write quorum.
+func (b *Bucket) readQuorum() int { return len(b.zones) - b.opts.Quorum + 1 }
+
+// withReadQuorum calls read until its result is conclusive, at most three times. read returns the zones on whose
+// responses its result depends, or nil if it has failed or found the data. If awaitAll is set, it must contact all zones
+// and wait for them.
+func (b *Bucket) withReadQuorum(ctx context.Context, operation string, read func(awaitAll bool) []*zone) error {
+	if b.cluster == "" {
+		read(false)
+		return nil
+	}
+	for attempt, awaitAll := 1, false; ; attempt++ {
+		known := make(map[*zone]*string, len(b.zones))
+		for _, z := range b.zones {
+			known[z] = z.completeID.Load()
+		}
+		responded := read(awaitAll)
+		if len(responded) == 0 || len(responded) == len(b.zones) {
+			return nil
+		}
+		var group sync.WaitGroup
+		errs := make([]error, len(responded))
+		for i, z := range responded {
+			id := known[z]
+			group.Go(func() { errs[i] = z.checkComplete(ctx, b.cluster, id) })
+		}
+		group.Wait()
+		complete := count(errs, nil)
+		if complete >= b.readQuorum() {
+			return nil
+		}
+		needsAll := complete+count(errs, errUnverified) < b.readQuorum()
+		if ctx.Err() != nil || awaitAll && needsAll || attempt == 3 {
+			return &failure{operation: operation, is: bulkSentinels(ctx, nil), zones: errs}
+		}
+		awaitAll = needsAll
+	}
+}
+
+// checkComplete returns nil if the bucket still has the ID with which it was known to be complete before a read, so
+// that it was complete throughout. It returns errUnverified if the bucket is complete now.
+func (z *zone) checkComplete(ctx context.Context, cluster string, known *string) error {
+	read := func(name string, p []byte) error {
+		err := z.call(ctx, opRead, "read "+name, z.opts.ReadTimeout, func(ctx context.Context) error {
+			return z.bucket.ReadAt(ctx, name, p, 0)
+		})
+		if errors.Is(err, backends.ErrRange) && name != IDName(cluster) {
+			return nil // The marker is empty.
+		}
+		if isObjectError(err) {
+			return fmt.Errorf("zone %s: %w", z.name, errIncomplete)
+		}
+		return err
+	}
+	content := make([]byte, IDLength)
+	if err := read(IDName(cluster), content); err != nil {
+		return err
+	}
+	id := string(content)
+	if known != nil && *known == id {
+		return nil
+	}
+	if err := read(CompleteName(cluster, id), make([]byte, 1)); err != nil {
+		return err
+	}
+	z.completeID.Store(&id)
+	return fmt.Errorf("zone %s: %w", z.name, errUnverified)
+}
