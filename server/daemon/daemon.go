@@ -27,7 +27,6 @@ import (
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/incarnation"
 	"github.com/walbridge/walbridge/server/lifecycle/archive"
-	"github.com/walbridge/walbridge/server/lifecycle/repair"
 	"github.com/walbridge/walbridge/server/recovery"
 	"github.com/walbridge/walbridge/server/relay"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
@@ -111,7 +110,8 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, zones.Close()) }()
-	stored := rpc.Bucket(zones)
+	strict := zones.Strict(c.ClusterID) // Fencing, recovery and GC must not rely on an emptied bucket.
+	stored := rpc.Bucket(strict)
 	if opts.Archive != nil {
 		var archived *quorum.Bucket
 		archived, err = quorum.New([]backends.Zone{{Name: config.ArchiveName, Bucket: opts.Archive}}, quorum.Relaxed)
@@ -119,7 +119,7 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 			return err
 		}
 		defer archived.Close()
-		stored = &archive.TieredBucket{Bucket: zones, Archive: archived}
+		stored = &archive.TieredBucket{Bucket: strict, Archive: archived}
 	}
 	var running components
 	defer running.stop()
@@ -148,6 +148,12 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 		}()
 	}
 
+	repairer, err := newRepairer(opts, service.RetentionPins)
+	if err != nil {
+		return err
+	}
+	repairer.Bootstrap(ctx)
+
 	// Status reports the unreplicated incarnation. It must be the highest one, or doctor detects a second daemon.
 	numbers := map[incarnation.Kind]uint32{}
 	for _, kind := range []incarnation.Kind{incarnation.Relayed, incarnation.Replicated, incarnation.Unreplicated} {
@@ -157,7 +163,7 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 		}
 	}
 	replicated, unreplicated := numbers[incarnation.Replicated], numbers[incarnation.Unreplicated]
-	markers := fence.Broker{Zones: zones, Cluster: c.ClusterID, ID: c.BrokerID}
+	markers := fence.Broker{Zones: strict, Cluster: c.ClusterID, ID: c.BrokerID}
 	guard := fence.NewGuard(markers, incarnation.Self(opts.Version))
 	copier, err := newWriters(opts, clock, zones, replicated, unreplicated, guard, cancel)
 	if err != nil {
@@ -165,13 +171,8 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 	}
 	copier.start(&running)
 	watched.Store(copier)
-	repairer, err := repair.New(repair.Options{
-		Zones: opts.Zones, Quorum: c.Quorum, Logger: opts.Logger, Registerer: opts.Registerer,
-	})
-	if err != nil {
-		return err
-	}
 	running.start(repairer.Run)
+	running.start(repairer.RunRebuilds)
 	collector, err := newCollector(opts, clock, numbers, stored, service.RetentionPins, repairer)
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"slices"
 	"time"
 
 	"github.com/walbridge/walbridge/backends"
@@ -22,6 +23,19 @@ func maxOpenTime(c *config.Config) time.Duration {
 // relayedLifetime returns how long the relay's objects typically exist. GC adds half of a window and of its interval.
 func relayedLifetime(c *config.Config) time.Duration {
 	return gc.RelayedRetention + maxOpenTime(c) + gc.Interval
+}
+
+func newRepairer(opts Options, pins func() *walbridgev1.RetentionPins) (*repair.Repairer, error) {
+	c := opts.Config
+	return repair.New(repair.Options{
+		ClusterID: c.ClusterID, Zones: opts.Zones, Quorum: c.Quorum,
+		WriteTimeout: time.Duration(c.Timeouts.Copy), MaxOpenTime: maxOpenTime(c),
+		IsCoordinator: func() bool {
+			live := pins().GetLiveBrokers()
+			return len(live) == 0 || slices.Min(live) == c.BrokerID
+		},
+		Logger: opts.Logger, Registerer: opts.Registerer,
+	})
 }
 
 func newCollector(opts Options, clock incarnation.Clock, numbers map[incarnation.Kind]uint32, store catalog.Store,

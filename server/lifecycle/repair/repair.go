@@ -1,8 +1,8 @@
 // Package repair re-replicates RF=1 objects that are missing from a bucket, for example after an outage, and
 // the fence markers. It also samples stored frames to detect corruption.
 //
-// Repair derives its work from listings, persists no state, and deletes only its own incomplete copies, so it can be
-// interrupted at any point.
+// Repair derives its work from listings, and deletes only its own incomplete copies, so it can be interrupted at any
+// point. Its only persistent state is each bucket's ID and completeness marker; see [quorum.Bucket.Strict].
 package repair
 
 import (
@@ -36,13 +36,21 @@ const (
 type Options struct {
 	Zones []backends.Zone
 	// Quorum is the write quorum; 0 means a majority.
-	Quorum     int
+	Quorum int
+	// ClusterID and the next three fields are required for Bootstrap and RunRebuilds.
+	ClusterID string
+	// WriteTimeout bounds a write to a quorum, and MaxOpenTime the time from an object's creation to its last append.
+	WriteTimeout, MaxOpenTime time.Duration
+	// IsCoordinator reports whether this daemon runs rebuilds. It is safe if several do.
+	IsCoordinator func() bool
+
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
 }
 
 // Repairer copies missing objects between buckets. It is safe for concurrent use.
 type Repairer struct {
+	opts   Options
 	logger *slog.Logger
 	names  []string
 	// all reads from any bucket; buckets accesses them individually.
@@ -55,6 +63,7 @@ type Repairer struct {
 	lastErr error
 
 	copied, sampled *prometheus.CounterVec
+	incomplete      *prometheus.GaugeVec
 
 	mu sync.Mutex
 	// windows holds the windows of the last plan that have been listed.
@@ -82,7 +91,7 @@ type windowState struct {
 // New returns a Repairer. Run starts it.
 func New(opts Options) (*Repairer, error) {
 	r := &Repairer{
-		logger: opts.Logger, windows: map[string]*windowState{}, damaged: map[string][]damage{},
+		opts: opts, logger: opts.Logger, windows: map[string]*windowState{}, damaged: map[string][]damage{},
 		plans:       make(chan Plan, 1),
 		copyLimiter: rate.NewLimiter(bytesPerSecond, burst), listLimiter: rate.NewLimiter(windowsPerSecond, 1),
 	}
@@ -92,6 +101,7 @@ func New(opts Options) (*Repairer, error) {
 	if r.all, err = quorum.New(opts.Zones, relaxed); err != nil {
 		return nil, err
 	}
+	r.all = r.all.Strict(opts.ClusterID) // Otherwise a copy could end early.
 	relaxed.Quorum = 1
 	for _, z := range opts.Zones {
 		one, err := quorum.New([]backends.Zone{z}, relaxed)
@@ -187,7 +197,7 @@ func (r *Repairer) repairWindow(ctx context.Context, dir string, unreachable, un
 	if err := r.listLimiter.Wait(ctx); err != nil {
 		return err
 	}
-	zones, err := r.listWindow(ctx, dir, unreachable)
+	zones, err := r.listWindow(ctx, dir, unreachable, r.damaged[dir])
 	if err != nil {
 		return err
 	}
@@ -216,6 +226,9 @@ func (r *Repairer) repairWindow(ctx context.Context, dir string, unreachable, un
 		}
 		err = fmt.Errorf("copy %s to zone %s: %w", task.object, r.names[task.zone], err)
 		switch {
+		case errors.Is(err, backends.ErrExists): // A rebuild is copying it.
+			done = false
+			continue
 		case errors.Is(err, errWriteRejected):
 			unwritable[task.zone], done = true, false
 		case !errors.Is(err, backends.ErrChecksum):
@@ -232,7 +245,7 @@ func (r *Repairer) repairWindow(ctx context.Context, dir string, unreachable, un
 }
 
 // listWindow lists a window in each bucket. Unreachable buckets get an empty listing.
-func (r *Repairer) listWindow(ctx context.Context, dir string, unreachable []bool) ([]listing, error) {
+func (r *Repairer) listWindow(ctx context.Context, dir string, unreachable []bool, damaged []damage) ([]listing, error) {
 	zones, lengths := make([]listing, len(r.buckets)), map[string]int64{}
 	differ := map[string]bool{}
 	for i, zone := range r.buckets {
@@ -252,6 +265,15 @@ func (r *Repairer) listWindow(ctx context.Context, dir string, unreachable []boo
 		}
 	}
 	// A listed length may be stale or include a torn frame.
+	for i, zone := range zones {
+		if !unreachable[i] && !r.all.Caps().IsSingleAppend() {
+			for object := range lengths {
+				if _, ok := zone[object]; !ok {
+					differ[object] = true
+				}
+			}
+		}
+	}
 	for object := range differ {
 		for i, zone := range zones {
 			if length, ok := zone[object]; ok {
@@ -263,7 +285,7 @@ func (r *Repairer) listWindow(ctx context.Context, dir string, unreachable []boo
 			}
 		}
 	}
-	for _, d := range r.damaged[dir] {
+	for _, d := range damaged {
 		if length, ok := zones[d.zone][d.object]; ok {
 			zones[d.zone][d.object] = min(length, d.length)
 		}
@@ -286,7 +308,8 @@ func validLength(ctx context.Context, zone *quorum.Bucket, o backends.Object) (l
 }
 
 // copyObject copies an object frame by frame. It deletes a failed copy so that the retry can reuse the name, except
-// that intact frames before a corrupt one are kept under the original name.
+// that intact frames before a corrupt one are kept under the original name. A store without appends has no partial
+// copies, and an object of that name may be another writer's.
 func (r *Repairer) copyObject(ctx context.Context, task copyTask) (err error) {
 	zone := r.buckets[task.zone]
 	w, err := zone.Create(ctx, task.target)
@@ -294,8 +317,9 @@ func (r *Repairer) copyObject(ctx context.Context, task copyTask) (err error) {
 		return fmt.Errorf("%w: %w", errWriteRejected, err)
 	}
 	defer func() {
-		err = errors.Join(err, w.Close(context.WithoutCancel(ctx)))
-		if err == nil || errors.Is(err, backends.ErrChecksum) && task.target == task.object {
+		keep := err == nil || zone.Caps().IsSingleAppend() || errors.Is(err, backends.ErrExists) ||
+			errors.Is(err, backends.ErrChecksum) && task.target == task.object
+		if err = errors.Join(err, w.Close(context.WithoutCancel(ctx))); keep {
 			return
 		}
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second) // Best-effort cleanup.
@@ -341,7 +365,12 @@ func (r *Repairer) registerMetrics(registerer prometheus.Registerer) {
 		Name: "walbridge_repair_sampled_frames_total",
 		Help: "RF=1 frames read back for verification, by result: ok, corrupt or error.",
 	}, []string{"zone", "result"})
+	r.incomplete = auto.NewGaugeVec(prometheus.GaugeOpts{
+		Name: "walbridge_repair_bucket_incomplete",
+		Help: "1 while the bucket awaits a rebuild, as of the last check that reached all buckets.",
+	}, []string{"zone"})
 	for _, name := range r.names {
+		r.incomplete.WithLabelValues(name)
 		auto.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "walbridge_repair_missing_objects", ConstLabels: prometheus.Labels{"zone": name},
 			Help: "RF=1 objects that are missing from the bucket, or may be while it is unreachable.",

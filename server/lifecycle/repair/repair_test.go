@@ -24,7 +24,7 @@ import (
 	"github.com/walbridge/walbridge/server/frame"
 )
 
-const cluster, broker, incarnation = "cluster", 1, 7
+const cluster, broker, number = "cluster", 1, 7
 
 // fixture has three buckets with numbered frames.
 type fixture struct {
@@ -48,7 +48,7 @@ func newFixture(t *testing.T, seed uint64, opts mem.Options) *fixture {
 func (fx *fixture) frame() *frame.Frame {
 	id, content := bytes.Repeat([]byte{1}, 16), fmt.Appendf(nil, "frame %d", fx.frames)
 	fx.frames++
-	f, err := frame.Encode(frame.Identity{ClusterID: cluster, BrokerID: broker, Incarnation: incarnation}, []frame.Section{{
+	f, err := frame.Encode(frame.Identity{ClusterID: cluster, BrokerID: broker, Incarnation: number}, []frame.Section{{
 		Entry: &framev1.Entry{TopicId: id, Topic: "t", SegmentId: id, Length: uint32(len(content)),
 			Crc32C: backends.Checksum(content)},
 		Chunks: [][]byte{content},
@@ -59,12 +59,12 @@ func (fx *fixture) frame() *frame.Frame {
 
 // put stores an object. frameCounts gives the length of each bucket's replica in frames; -1 omits the replica.
 func (fx *fixture) put(minute int, frameCounts ...int) string {
-	id := frame.ObjectID{Broker: broker, Incarnation: incarnation}
+	id := frame.ObjectID{Broker: broker, Incarnation: number}
 	opened := time.Date(2026, 12, 17, 12, minute, 0, 0, time.UTC)
 	id.ULID = ulid.MustNew(ulid.Timestamp(opened), rand.NewChaCha8([32]byte{byte(fx.objects)}))
 	fx.objects++
 	name := id.Name(cluster)
-	if dir := frame.WindowDir(cluster, broker, incarnation, opened); !slices.Contains(fx.dirs, dir) {
+	if dir := frame.WindowDir(cluster, broker, number, opened); !slices.Contains(fx.dirs, dir) {
 		fx.dirs = append(fx.dirs, dir)
 	}
 	var frames []*frame.Frame
@@ -93,6 +93,8 @@ func (fx *fixture) start() *Repairer {
 	}
 	repairer, err := New(Options{
 		Zones: zones, Logger: slog.New(slog.NewTextHandler(&fx.log, nil)), Registerer: prometheus.NewRegistry(),
+		ClusterID: cluster, WriteTimeout: 10 * time.Second, MaxOpenTime: time.Minute,
+		IsCoordinator: func() bool { return true },
 	})
 	require.NoError(fx.t, err)
 	return repairer

@@ -72,8 +72,11 @@ func (j Job) openStore() (catalog.Store, error) {
 	zoneOptions := options
 	zoneOptions.Quorum, zoneOptions.Local = c.Quorum, c.LocalZone
 	zones, err := quorum.New(buckets[:len(c.Zones)], zoneOptions)
-	if err != nil || c.Archive == "" {
-		return zones, err
+	if err != nil {
+		return nil, err
+	}
+	if zones = zones.Strict(c.ClusterID); c.Archive == "" {
+		return zones, nil
 	}
 	archived, err := quorum.New(buckets[len(c.Zones):], options)
 	return &archive.TieredBucket{Bucket: zones, Archive: archived}, err

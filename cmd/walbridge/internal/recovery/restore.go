@@ -135,7 +135,7 @@ func (j Job) fence(ctx context.Context, o RestoreOptions) error {
 	if err != nil {
 		return err
 	}
-	err = fence.Broker{Zones: zones, Cluster: c.ClusterID, ID: o.BrokerID}.Fence(ctx, epoch, o.Owner)
+	err = fence.Broker{Zones: zones.Strict(c.ClusterID), Cluster: c.ClusterID, ID: o.BrokerID}.Fence(ctx, epoch, o.Owner)
 	go func() { _ = zones.Close() }() // Close waits for stragglers, which must not delay the restore.
 	return err
 }

@@ -1,0 +1,82 @@
+package repair
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/faulty"
+	"github.com/walbridge/walbridge/backends/mem"
+	"github.com/walbridge/walbridge/backends/quorum"
+)
+
+func (fx *fixture) isComplete(zone int) bool {
+	objects := fx.read(zone)
+	return objects[quorum.CompleteName(cluster, string(objects[quorum.IDName(cluster)]))] != nil
+}
+
+func (fx *fixture) empty(zone int) {
+	_, err := fx.stores[zone].Delete(fx.t.Context(), slices.Collect(maps.Keys(fx.read(zone))))
+	require.NoError(fx.t, err)
+}
+
+func TestBootstrapRequiresAllBucketsAndNoData(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fx := newFixture(t, 1, mem.Options{})
+		fx.plans[2].Outage(faulty.Faults{Fail: 1})
+		fx.start().Bootstrap(t.Context())
+		require.False(t, fx.isComplete(0), "the unreachable bucket may have data")
+		fx.plans[2].Recover()
+		fx.start().Bootstrap(t.Context())
+		require.True(t, fx.isComplete(0) && fx.isComplete(1) && fx.isComplete(2))
+
+		fx.put(0, 1, -1, 1)
+		fx.empty(0)
+		fx.start().Bootstrap(t.Context())
+		require.False(t, fx.isComplete(0))
+	})
+}
+
+// No plan is submitted, as for a dead broker or an open window.
+func TestEmptiedBucketIsRebuilt(t *testing.T) {
+	for _, appends := range []int{1, 100} {
+		synctest.Test(t, func(t *testing.T) {
+			fx := newFixture(t, 1, mem.Options{Appends: appends})
+			repairer := fx.start()
+			repairer.Bootstrap(t.Context())
+			ctx, stop := context.WithCancel(t.Context())
+			defer stop()
+			go repairer.RunRebuilds(ctx)
+			frames, markers := min(appends, 3), []string{"/partitions/p-0/claim", "/pins/1-0", "/9/epochs/1-notice"}
+			fx.put(0, frames, frames, -1)
+			fx.put(1, frames, -1, frames)
+			for _, name := range markers {
+				require.NoError(t, backends.Write(ctx, fx.stores[1], cluster+name, []byte("x")))
+			}
+
+			fx.empty(0)
+			for _, op := range []faulty.Op{faulty.Read, faulty.List} {
+				fx.plans[1].Set(faulty.Faults{Fail: 1}, op)
+				time.Sleep(10*time.Minute + time.Second)
+				require.False(t, fx.isComplete(0), "a source fails to %s", op)
+				fx.plans[1].Set(faulty.Faults{}, op)
+			}
+
+			fx.empty(0)
+			time.Sleep(checkInterval)
+			fx.put(1, -1, frames, -1) // Zone a confirmed this write before it was emptied.
+			time.Sleep(3 * time.Minute)
+			require.True(t, fx.isComplete(0), fx.log.String())
+			require.Zero(t, fx.missing(0))
+			for _, name := range markers {
+				require.Contains(t, fx.read(0), cluster+name)
+			}
+		})
+	}
+}
