@@ -3,6 +3,7 @@
 package recovery_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/walbridge/walbridge/backends/quorum"
+	"github.com/walbridge/walbridge/backends/s3/s3test"
 	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
@@ -112,7 +115,7 @@ func TestEmptyDiskRecovery(t *testing.T) {
 }
 
 // TestDurabilityChaos injects every fault once in random order, and repeats this for MINUTES in the soak tier. One
-// bucket is unreachable during every other fault. All brokers are controllers too.
+// bucket is unreachable during every other fault, and one loses its contents. All brokers are controllers too.
 func TestDurabilityChaos(t *testing.T) {
 	c := chaos{startWorkload(t, kafka.Config{LogDirs: 2}, 1, 2, 3), rand.New(rand.NewPCG(sim.Seed(t), 0))}
 	faults := []struct {
@@ -121,7 +124,7 @@ func TestDurabilityChaos(t *testing.T) {
 	}{
 		{"power loss and slow start", c.slowRestart},
 		{"power loss of all brokers and controllers", c.restartCluster},
-		{"disk loss", c.loseDisks},
+		{diskLoss, c.loseDisks},
 		{"reassignment", c.reassign},
 		{"failover", c.failOver},
 		{"dynamic configuration", c.reconfigure},
@@ -133,17 +136,25 @@ func TestDurabilityChaos(t *testing.T) {
 	for round := 0; round == 0 || time.Now().Before(end); round++ {
 		for i, n := range c.random.Perm(len(faults)) {
 			bucket := c.Buckets[c.random.IntN(len(c.Buckets))]
-			if i%2 == 1 {
+			fault, emptied := faults[n], c.incompleteBucket()
+			if fault.name == diskLoss && round%2 == 0 && (emptied == nil || round == 0) {
+				c.awaitRebuild(t)
+				fault.name, fault.inject = "disk loss and bucket loss", c.loseBucket
+			} else if i%2 == 1 {
+				bucket = cmp.Or(emptied, bucket) // The outage of another bucket would stop all partitions.
 				t.Logf("bucket %s is unreachable", bucket.Bucket())
 				bucket.Inject(outage)
 			}
-			c.run(t, faults[n].name, func(t *testing.T) { faults[n].inject(t, c.randomLeader(t)) })
+			c.run(t, fault.name, func(t *testing.T) { fault.inject(t, c.randomLeader(t)) })
 			bucket.Heal()
 			require.NoError(t, c.ExitErr())
 		}
 	}
 	c.verify(t)
+	c.awaitRebuild(t)
 }
+
+const diskLoss = "disk loss"
 
 type chaos struct {
 	*workload
@@ -192,6 +203,44 @@ func (c chaos) restartCluster(t *testing.T, _ *testbed.Zone) {
 func (c chaos) loseDisks(t *testing.T, z *testbed.Zone) {
 	dirs := z.Broker.LogDirs
 	restartWithout(t, z, [][]string{dirs, dirs[:1], dirs[1:]}[c.random.IntN(3)]...)
+}
+
+// loseBucket stores records in only two buckets, empties one of them, and restarts the leader with empty disks while the
+// other is unreachable. The recovery must wait for that bucket. The rebuild runs during the faults that follow.
+func (c chaos) loseBucket(t *testing.T, z *testbed.Zone) {
+	order := c.random.Perm(len(c.Buckets))
+	behind, emptied, intact := c.Buckets[order[0]], c.Buckets[order[1]], c.Buckets[order[2]]
+	t.Logf("bucket %s is emptied, and %s is unreachable", emptied.Bucket(), intact.Bucket())
+	behind.Inject(outage)
+	awaitProgress(t, c.producers...)
+	intact.Inject(outage)
+	defer intact.Heal()
+	emptied.Clear()
+	behind.Heal()
+	restartWithout(t, z, z.Broker.LogDirs...)
+	time.Sleep(3 * time.Second) // Time for a recovery that wrongly relies on the emptied bucket.
+}
+
+// incompleteBucket returns a bucket that is not marked as complete, or nil.
+func (c chaos) incompleteBucket() *s3test.Server {
+	cluster := c.Cluster.Cluster.ID
+	for _, bucket := range c.Buckets {
+		id, _, _ := bucket.Object(quorum.IDName(cluster))
+		if _, _, ok := bucket.Object(quorum.CompleteName(cluster, string(id))); !ok {
+			return bucket
+		}
+	}
+	return nil
+}
+
+// awaitRebuild waits until all buckets are complete. In the soak tier, that involves copying an hour of small objects.
+func (c chaos) awaitRebuild(t *testing.T) {
+	require.NoError(t, await.Until(t.Context(), 10*time.Minute, "all buckets are complete", func(context.Context) error {
+		if bucket := c.incompleteBucket(); bucket != nil {
+			return fmt.Errorf("bucket %s is incomplete", bucket.Bucket())
+		}
+		return nil
+	}))
 }
 
 // reassign moves a topic to another broker. The faults that follow hit a log that this broker did not upload.
