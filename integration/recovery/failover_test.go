@@ -129,6 +129,7 @@ func TestDurabilityChaos(t *testing.T) {
 		{"failover", c.failOver},
 		{"dynamic configuration", c.reconfigure},
 	}
+	c.awaitRebuild(t)
 	end := time.Now()
 	if fixture.Soak() {
 		end = end.Add(fixture.SoakDuration(t))
@@ -137,8 +138,7 @@ func TestDurabilityChaos(t *testing.T) {
 		for i, n := range c.random.Perm(len(faults)) {
 			bucket := c.Buckets[c.random.IntN(len(c.Buckets))]
 			fault, emptied := faults[n], c.incompleteBucket()
-			if fault.name == diskLoss && round%2 == 0 && (emptied == nil || round == 0) {
-				c.awaitRebuild(t)
+			if fault.name == diskLoss && round%2 == 0 && emptied == nil {
 				fault.name, fault.inject = "disk loss and bucket loss", c.loseBucket
 			} else if i%2 == 1 {
 				bucket = cmp.Or(emptied, bucket) // The outage of another bucket would stop all partitions.

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/faulty"
 	"github.com/walbridge/walbridge/backends/quorum"
 	"github.com/walbridge/walbridge/server/daemon"
 	"github.com/walbridge/walbridge/server/fence"
@@ -102,4 +103,17 @@ func TestFencedDaemonStops(t *testing.T) {
 	wantError(t, err, codes.FailedPrecondition, "FENCED")
 	require.ErrorContains(t, err, "new-host")
 	require.ErrorIs(t, r.awaitExit(), fence.ErrFenced)
+}
+
+// The emptied bucket and the unreachable one may be the quorum that stored a notice.
+func TestUploadIsNotConfirmedByEmptiedBucket(t *testing.T) {
+	r := start(t, nil)
+	r.plans[1].Set(faulty.Faults{Fail: 1}, faulty.Read, faulty.List)
+	r.upload(t)
+	_, err := r.zones[0].Delete(t.Context(), []string{quorum.IDName(cluster)})
+	require.NoError(t, err)
+	_, err = r.tryUpload(t.Context())
+	require.ErrorContains(t, err, "was emptied")
+	r.plans[1].Set(faulty.Faults{}, faulty.Read, faulty.List)
+	r.upload(t)
 }
