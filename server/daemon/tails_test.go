@@ -18,8 +18,9 @@ import (
 
 // tail is the result of ReadTails for one log.
 type tail struct {
-	batches []byte
-	last    *walbridgev1.ReadTailsResponse
+	batches   []byte
+	last      *walbridgev1.ReadTailsResponse
+	truncated bool
 }
 
 // tails recovers logs of consecutive partitions, which start at offset 100 by default.
@@ -42,7 +43,8 @@ func (r *testDaemon) tails(t *testing.T, logs ...*walbridgev1.LocalLog) []tail {
 			return got
 		}
 		require.NoError(t, err)
-		got[m.GetLog()] = tail{append(got[m.GetLog()].batches, m.GetChunk()...), m}
+		before := got[m.GetLog()]
+		got[m.GetLog()] = tail{append(before.batches, m.GetChunk()...), m, before.truncated || m.StartOffset != nil}
 	}
 }
 
@@ -100,22 +102,63 @@ func TestReadTailsAfterAcceptedGap(t *testing.T) {
 	require.Contains(t, emptyLog(9, false).last.GetError(), "offsets 60 to 99", "the disk is lost again")
 }
 
+// The repair of a gap must not truncate acknowledged local records that the buckets cannot replace.
+func TestReadTailsKeepsIrreplaceableRecords(t *testing.T) {
+	for name, tc := range map[string]struct {
+		end     int64
+		corrupt bool
+		lost    string
+	}{
+		"not stored": {end: 120, lost: "offsets 110 to 119"},
+		"corrupt":    {end: 110, corrupt: true, lost: "offsets 100 to 109"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, s := start(t, nil), section(100)
+			resp, err := r.copySections(t.Context(), header(s), 100, s)
+			require.NoError(t, err)
+			if tc.corrupt {
+				r.corrupt(t, resp.GetExtent(), len(r.zones))
+			}
+			recoverLog := func(epoch int32, accept bool) tail {
+				return r.tails(t, &walbridgev1.LocalLog{
+					LeaderEpoch: epoch, EndOffset: tc.end, AcceptLoss: accept,
+					Gaps: []*walbridgev1.OffsetRange{{First: 100, Last: 104}},
+				})[0]
+			}
+			for _, epoch := range []int32{6, 6, 8} {
+				got := recoverLog(epoch, false)
+				require.False(t, got.truncated, "epoch %d", epoch)
+				require.True(t, got.last.GetDataLoss())
+				require.Contains(t, got.last.GetError(), tc.lost)
+			}
+			got := recoverLog(8, true)
+			require.True(t, got.truncated && got.last.GetDone(), "%v", got.last)
+		})
+	}
+}
+
+// corrupt damages the last section of an object's only frame in the first n zones.
+func (r *testDaemon) corrupt(t *testing.T, encodedExtent []byte, n int) {
+	t.Helper()
+	extent, err := frame.ParseExtent(encodedExtent)
+	require.NoError(t, err)
+	name := extent.Object.Name(cluster)
+	for _, zone := range r.zones[:n] {
+		object := make([]byte, extent.Length)
+		eventually(t, "the zone has the frame", func() bool { return zone.ReadAt(t.Context(), name, object, 0) == nil })
+		_, err = zone.Delete(t.Context(), []string{name})
+		require.NoError(t, err)
+		require.NoError(t, backends.Write(t.Context(), zone, name, flipLastBit(object)))
+	}
+}
+
 // If the only intact replica of a section is unreachable, ReadTails fails only for that log.
 func TestReadTailsIsolatesFailures(t *testing.T) {
 	r := start(t, nil)
 	s := section(100)
 	resp, err := r.copySections(t.Context(), header(s, s), 100, s, s)
 	require.NoError(t, err)
-	extent, err := frame.ParseExtent(resp.GetExtent())
-	require.NoError(t, err)
-	name := extent.Object.Name(cluster)
-	for _, zone := range r.zones[:2] {
-		object := make([]byte, extent.Length)
-		eventually(t, "the zone has the frame", func() bool { return zone.ReadAt(t.Context(), name, object, 0) == nil })
-		_, err = zone.Delete(t.Context(), []string{name})
-		require.NoError(t, err)
-		require.NoError(t, backends.Write(t.Context(), zone, name, flipLastBit(object))) // corrupts the second section
-	}
+	r.corrupt(t, resp.GetExtent(), 2)
 	r.plans[2].Set(faulty.Faults{Fail: 1}, faulty.Read)
 	got := r.tails(t, &walbridgev1.LocalLog{LeaderEpoch: 6}, &walbridgev1.LocalLog{LeaderEpoch: 6})
 	require.Equal(t, s, got[0].batches)

@@ -39,24 +39,26 @@ type plan struct {
 	tail      storedlog.Ranges
 	// lost has the committed offsets that the result lacks, and durable those that need no upload.
 	lost, durable storedlog.Ranges
+	// acked is set if the truncation repairs a gap. The local records below it may have been acknowledged.
+	acked int64
 }
 
 // reconcile is the recovery policy: the history with the highest leader epoch wins, as between Kafka's replicas.
 func reconcile(local localLog, stored storedLog) plan {
+	var p plan
 	// Kafka does not notice a segment that lost its end at a batch boundary. A committed gap that cannot be
 	// repaired is left alone: it comes from compaction or from an accepted loss.
 	for _, gap := range local.gaps {
 		isUncommitted := gap.First >= stored.committed && !local.isFirstClaim
 		if isUncommitted || !slices.Equal(stored.offsets.Gaps(gap), storedlog.Ranges{gap}) {
-			local.end = gap.First
+			p.protectLocal(local, stored, gap.First)
+			local.end, stored.committed = gap.First, max(stored.committed, p.acked)
 			break
 		}
 	}
-	epochs := slices.DeleteFunc(slices.Clone(local.epochs), func(e storedlog.Epoch) bool {
-		return e.Start >= local.end
-	})
+	epochs := local.usedEpochs()
 	common := commonEnd(epochs, local.end, stored.epochs)
-	p := plan{from: local.end, end: local.end}
+	p.from, p.end = local.end, local.end
 	if len(stored.epochs) == 0 || lastEpoch(epochs) <= lastEpoch(stored.epochs) {
 		p.from = common
 		if common < stored.start {
@@ -74,6 +76,28 @@ func reconcile(local localLog, stored storedLog) plan {
 		p.addDurable(max(r.First, retained), min(r.Last+1, common))
 	}
 	return p
+}
+
+// usedEpochs returns the leader epochs that have records.
+func (l localLog) usedEpochs() []storedlog.Epoch {
+	return slices.DeleteFunc(slices.Clone(l.epochs), func(e storedlog.Epoch) bool { return e.Start >= l.end })
+}
+
+// protectLocal accounts for the local records that a truncation to a gap removes. If they may have been acknowledged,
+// the store must replace them, or they are a loss.
+func (p *plan) protectLocal(local localLog, stored storedLog, gapStart int64) {
+	p.acked = local.end
+	if !local.isFirstClaim {
+		p.acked = min(p.acked, max(stored.committed, local.durableEnd))
+	}
+	epochs := local.usedEpochs()
+	common := commonEnd(epochs, local.end, stored.epochs)
+	if lastEpoch(epochs) <= lastEpoch(stored.epochs) {
+		p.acked = max(0, min(p.acked, common)) // A later leader has truncated the rest.
+	} else if first := max(gapStart, common, stored.start); first < p.acked {
+		// Any stored records at these offsets are those of a fenced leader.
+		p.lost = p.lost.Add(storedlog.Range{First: first, Last: p.acked - 1})
+	}
 }
 
 func (p *plan) appendTail(stored storedLog) {

@@ -74,12 +74,40 @@ func TestReconcile(t *testing.T) {
 		"truncated segment": {
 			localLog{epochs: first, end: 90, gaps: offsets(20, 50)},
 			storedLog{epochs: first, offsets: all, committed: 90},
-			plan{from: 20, end: 100, tail: offsets(20, 100)},
+			plan{from: 20, end: 100, tail: offsets(20, 100), acked: 90},
+		},
+		"the store lacks checkpointed records after a gap": {
+			localLog{epochs: first, end: 100, gaps: offsets(20, 30), durableEnd: 80},
+			storedLog{epochs: first, offsets: holed, committed: 10},
+			plan{
+				from: 20, end: 100, tail: offsets(20, 40, 60, 100), lost: offsets(40, 60), durable: offsets(0, 20),
+				acked: 80,
+			},
+		},
+		"the store lacks records from before durable acks after a gap": {
+			localLog{epochs: first, end: 120, gaps: offsets(20, 30), isFirstClaim: true},
+			storedLog{epochs: first, offsets: all, committed: 10},
+			plan{from: 20, end: 100, tail: offsets(20, 100), lost: offsets(100, 120), acked: 120},
+		},
+		"the store has a fenced leader's records after a gap": {
+			localLog{epochs: then(3, 80), end: 95, gaps: offsets(20, 30)},
+			storedLog{epochs: first, offsets: all, committed: 90},
+			plan{from: 20, end: 100, tail: offsets(20, 100), lost: offsets(80, 90), acked: 90},
+		},
+		"a later leader truncated the records after a gap": {
+			localLog{epochs: first, end: 120, gaps: offsets(20, 30), durableEnd: 120},
+			storedLog{epochs: then(3, 70), offsets: all},
+			plan{from: 20, end: 100, tail: offsets(20, 100), durable: offsets(0, 20), acked: 70},
+		},
+		"upload in flight after a gap": {
+			localLog{epochs: first, end: 120, gaps: offsets(20, 30), durableEnd: 40},
+			storedLog{epochs: first, offsets: holed, committed: 10},
+			plan{from: 20, end: 40, tail: offsets(20, 40), durable: offsets(0, 20), acked: 40},
 		},
 		"truncated segment in the uncommitted tail": {
 			localLog{epochs: first, end: 150, gaps: offsets(110, 120)},
 			storedLog{epochs: first, offsets: all, committed: 90},
-			plan{from: 110, end: 110},
+			plan{from: 110, end: 110, acked: 90},
 		},
 		"gap from before durable acks": {
 			local: localLog{epochs: first, end: 100, gaps: offsets(40, 60), isFirstClaim: true},

@@ -30,7 +30,7 @@ const (
 	chunkBytes, maxRanges = 256 << 10, 1000
 )
 
-var errLoss = errors.New("committed records are in neither the log nor the buckets")
+var errLoss = errors.New("committed records cannot be recovered from the buckets")
 
 // Options configures a Recoverer. All fields are required.
 type Options struct {
@@ -159,18 +159,21 @@ func (r *Recoverer) recoverBatch(ctx context.Context, s scope, jobs []*job) erro
 	var reading []*job
 	for _, j := range jobs {
 		stored := found.describe(j)
-		j.plan, j.committed = reconcile(j.local(), stored), stored.committed
+		j.plan = reconcile(j.local(), stored)
+		j.committed = max(stored.committed, j.plan.acked)
 		if s != allObjects && (len(j.plan.lost) > 0 || j.plan.end < j.GetCheckpoint().GetEndOffset()) {
 			j.scope = allObjects
 			continue
+		}
+		if len(j.plan.tail) > 0 {
+			j.unread = catalog.Selection{
+				Log: found.logs[j.partition], Range: storedlog.Range{First: j.plan.tail[0].First, Last: j.plan.end - 1},
+			}
 		}
 		if err := r.begin(ctx, j); err != nil {
 			return err
 		}
 		if !j.finished {
-			j.unread = catalog.Selection{
-				Log: found.logs[j.partition], Range: storedlog.Range{First: j.plan.tail[0].First, Last: j.plan.end - 1},
-			}
 			reading = append(reading, j)
 		}
 	}
@@ -211,6 +214,17 @@ func (r *Recoverer) begin(ctx context.Context, j *job) error {
 			err = r.lose(ctx, j, lost, "not stored")
 		}
 	}
+	if err == nil {
+		err = r.checkReplacement(ctx, j)
+	}
+	if errors.Is(err, errLoss) && j.isFirstClaim() && p.acked > j.claim.HighWatermark {
+		// The next leader epoch's claim is not the first, and must not take these records for unacknowledged.
+		claim := j.claim
+		claim.HighWatermark = p.acked
+		if _, failure := r.opts.Guard.Claim(ctx, map[fence.Partition]fence.Claim{j.partition: claim}); failure != nil {
+			return failure
+		}
+	}
 	if err != nil {
 		return j.finish(err)
 	}
@@ -224,6 +238,29 @@ func (r *Recoverer) begin(ctx context.Context, j *job) error {
 		return j.finish(nil)
 	}
 	return nil
+}
+
+// checkReplacement reads the stored records that replace local ones in the repair of a gap. Only a read detects
+// corruption, and after the truncation the intact copy would be gone.
+func (r *Recoverer) checkReplacement(ctx context.Context, j *job) error {
+	replaced, ok := j.unread.Intersect(storedlog.Range{First: j.plan.from, Last: j.GetEndOffset() - 1})
+	if !ok || len(j.plan.tail) == 0 || len(j.GetGaps()) == 0 || j.GetAcceptLoss() {
+		return nil
+	}
+	ended := false
+	selections := []catalog.Selection{{Log: j.unread.Log, Range: replaced}}
+	return catalog.ReadBatches(ctx, r.opts.Store, selections, func(_ int, c catalog.Chunk) error {
+		if ended = ended || j.wasInFlight(c); ended || c.Lost == nil {
+			return nil
+		}
+		return r.lose(ctx, j, c.Range, c.Lost.Error())
+	})
+}
+
+// wasInFlight reports whether a chunk is lost because its upload never reached a quorum. If so, neither it nor a later
+// record was acknowledged.
+func (j *job) wasInFlight(c catalog.Chunk) bool {
+	return c.Lost != nil && c.First >= j.committed && !c.Durable && !errors.Is(c.Lost, backends.ErrChecksum)
 }
 
 // read sends the unread records of the unfinished jobs, and finishes them unless it returns an error.
@@ -250,8 +287,7 @@ func (r *Recoverer) read(ctx context.Context, jobs ...*job) error {
 func (r *Recoverer) sendChunk(ctx context.Context, j *job, c catalog.Chunk) error {
 	switch {
 	case c.Lost == nil:
-	case c.First >= j.committed && !c.Durable && !errors.Is(c.Lost, backends.ErrChecksum):
-		// The upload never reached a quorum, so neither it nor a later record was acknowledged.
+	case j.wasInFlight(c):
 		return j.finish(nil)
 	default:
 		if err := r.lose(ctx, j, c.Range, c.Lost.Error()); err != nil {
