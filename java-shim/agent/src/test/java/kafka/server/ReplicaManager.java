@@ -5,6 +5,8 @@ import kafka.cluster.Partition;
 
 /** A stub of the instrumented Kafka class. */
 public final class ReplicaManager {
+    public ReplicaManager(Object config) {}
+
     public String serve() {
         return new Partition().appendRecordsToLeader();
     }

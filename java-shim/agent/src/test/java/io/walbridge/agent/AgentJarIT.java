@@ -31,6 +31,8 @@ import java.io.File;
 import java.io.IOException;
 import java.net.URL;
 import java.net.URLClassLoader;
+import java.nio.file.FileSystem;
+import java.nio.file.FileSystems;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -106,7 +108,8 @@ class AgentJarIT {
     /** KAFKA_OPTS also applies to Kafka's tools, where the agent must load no further classes. */
     @Test
     void isInactiveOutsideBrokers() throws Exception {
-        String output = java("-Xlog:class+load:stdout:tags", "-version") + Files.readString(dir.resolve("stderr"));
+        String output = java(0, "-Xlog:class+load:stdout:tags", "-version")
+                + Files.readString(dir.resolve("stderr"));
         assertEquals(List.of("io.walbridge.agent.Agent"), output.lines()
                 .filter(line -> line.contains("io.walbridge"))
                 .map(line -> line.replaceFirst(".*(io\\.walbridge[\\w.$]*).*", "$1")).distinct().toList());
@@ -134,6 +137,17 @@ class AgentJarIT {
             part.write(read(AGENT));
         }
         assertEquals(DISABLED, runBroker());
+    }
+
+    @Test
+    void haltsABrokerWithDurableAcksIfTheirHooksCannotBeLinked() throws Exception {
+        try (FileSystem content = FileSystems.newFileSystem(copy)) {
+            Files.delete(content.getPath("io/walbridge/agent/kafka/AckEvents.class"));
+        }
+        String path = classPath(CommonClientConfigs.class);
+        assertEquals("served", java(0, "-cp", path, "-Dacks=false", "kafka.Kafka").strip());
+        assertEquals("", java(1, "-cp", path, "-Dacks=true", "kafka.Kafka"));
+        assertFalse(Files.readString(dir.resolve("stderr")).contains("Exception in thread"), "a halt, not a crash");
     }
 
     /** gRPC must find its relocated providers, and work without a native library. */
@@ -180,21 +194,30 @@ class AgentJarIT {
 
     /** Runs the stub broker, which must succeed, and returns the agent's lines from stderr. */
     private List<String> runBroker(Path... arguments) throws Exception {
-        List<String> command = new ArrayList<>(List.of("-cp", Path.of(location(kafka.Kafka.class).toURI())
-                + File.pathSeparator + Path.of(location(LoggerFactory.class).toURI()), "kafka.Kafka"));
+        List<String> command = new ArrayList<>(List.of("-cp", classPath(), "kafka.Kafka"));
         Stream.of(arguments).map(Path::toString).forEach(command::add);
-        assertEquals("served", java(command.toArray(String[]::new)).strip());
+        assertEquals("served", java(0, command.toArray(String[]::new)).strip());
         return Files.readAllLines(dir.resolve("stderr")).stream().filter(line -> line.startsWith("Walbridge")).toList();
     }
 
-    /** Runs a JVM with the agent, requires it to succeed, and returns its stdout. */
-    private String java(String... arguments) throws Exception {
+    /** Returns the class path of the stub broker, with the jars of further classes. */
+    private static String classPath(Class<?>... more) throws Exception {
+        List<String> entries = new ArrayList<>();
+        for (Class<?> type : Stream.concat(Stream.of(kafka.Kafka.class, LoggerFactory.class), Stream.of(more))
+                .toList()) {
+            entries.add(Path.of(location(type).toURI()).toString());
+        }
+        return String.join(File.pathSeparator, entries);
+    }
+
+    /** Runs a JVM with the agent, checks its exit code, and returns its stdout. */
+    private String java(int exitCode, String... arguments) throws Exception {
         ProcessBuilder builder = new ProcessBuilder(Path.of(System.getProperty("java.home"), "bin", "java").toString(),
                 "-XX:TieredStopAtLevel=1", "-javaagent:" + copy).redirectError(dir.resolve("stderr").toFile());
         builder.command().addAll(List.of(arguments));
         Process java = builder.start();
         String output = new String(java.getInputStream().readAllBytes());
-        assertEquals(0, java.waitFor(), Files.readString(dir.resolve("stderr")));
+        assertEquals(exitCode, java.waitFor(), Files.readString(dir.resolve("stderr")));
         return output;
     }
 
