@@ -309,10 +309,6 @@ func (v *statusView) addAgent(a *walbridgev1.AgentStatus, connected bool) {
 	blocked := v.addTable("BLOCKED\tLOG END\tREASON", maxListed)
 	for _, p := range r.GetBlockedPartitions() {
 		name, reason := fmt.Sprintf("%s-%d", p.GetTopic(), p.GetPartition()), cmp.Or(p.GetError(), "recovering")
-		if p.GetDataLoss() {
-			reason += fmt.Sprintf("; to give them up, set walbridge.durable.accept.loss=%s:%d",
-				name, p.GetLeaderEpoch())
-		}
 		blocked.add(name, p.GetLogEndOffset(), reason)
 	}
 	t := v.addTable("NOT UPLOADED\tREASON", maxListed)

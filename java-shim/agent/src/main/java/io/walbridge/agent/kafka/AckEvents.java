@@ -15,7 +15,7 @@ public final class AckEvents {
     public static final String ENABLE = "walbridge.durable.acks.enable";
     /** The broker property that selects the topics to upload, and thereby those with durable acks. */
     public static final String TOPICS = "walbridge.upload.topics";
-    /** The broker property that lists the logs, as topic-partition:epoch, whose recovery may lose records. */
+    /** The broker property that lists the recoveries that may lose records; see {@link #lossAcceptance}. */
     public static final String ACCEPT_LOSS = "walbridge.durable.accept.loss";
 
     /** The supported feature in the registration of a broker with durable acks. It is never finalized. */
@@ -30,6 +30,19 @@ public final class AckEvents {
     private static volatile boolean broken;
 
     private AckEvents() {}
+
+    /** Returns the entry of {@link #ACCEPT_LOSS} for a leader. The topic ID excludes a recreated topic. */
+    public static String lossAcceptance(LeaderPartition leader) {
+        return leader.id().topicPartition() + ":" + leader.id().topicId() + ":" + leader.leaderEpoch();
+    }
+
+    /** Called on the metadata thread after it has applied elections, and again after the rest of the update. */
+    public static void metadataApplied() {
+        DurableAcks current = acks;
+        if (current != null) {
+            current.markLeaders();
+        }
+    }
 
     /**
      * Returns the error with which to reject an append, or null. Runs on a request handler thread.

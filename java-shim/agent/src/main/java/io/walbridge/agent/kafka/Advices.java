@@ -41,6 +41,18 @@ final class Advices {
         @Advice.OnMethodExit(suppress = Throwable.class, onThrowable = Throwable.class)
         static void exit() {
             BrokerEvents.deltaApplied();
+            // Not a separate advice: if AckEvents cannot be linked, this class must still be woven to halt the broker.
+            AckEvents.metadataApplied();
+        }
+    }
+
+    /** For BrokerMetadataPublisher.onMetadataUpdate. */
+    static final class MetadataPublished {
+        private MetadataPublished() {}
+
+        @Advice.OnMethodExit(suppress = Throwable.class)
+        static void exit() {
+            AckEvents.metadataApplied();
         }
     }
 

@@ -83,6 +83,23 @@ class BrokerMetadata {
         return found == null ? null : ((Map<?, ?>) (Object) hooks.partitions.invokeExact(found)).get(partition);
     }
 
+    /** The TopicsImage. Kafka replaces it only when a topic or partition changes. */
+    Object topics() {
+        return HookCallException.call(() -> (Object) hooks.topics.invokeExact(image()));
+    }
+
+    /** The Partitions that this broker leads. */
+    List<Object> leaderPartitions() {
+        return HookCallException.call(() -> {
+            List<Object> leaders = new ArrayList<>();
+            Object partitions = (Object) hooks.leaderPartitionsIterator.invokeExact(replicaManager);
+            while ((boolean) hooks.hasNext.invokeExact(partitions)) {
+                leaders.add((Object) hooks.next.invokeExact(partitions));
+            }
+            return leaders;
+        });
+    }
+
     /** See {@link Broker#topicIds}. */
     @SuppressWarnings("unchecked")
     Set<Uuid> topicIds() {

@@ -52,12 +52,17 @@ final class DurableAcks {
     private volatile Backpressure backpressure = Backpressure.NONE;
     private final AtomicLong pauseEnd = new AtomicLong(System.nanoTime());
     private volatile long nextLogNanos = System.nanoTime();
+    /** The inputs of the last {@link #markLeaders}. Used only on the metadata thread. */
+    private Object seenTopics;
+    private List<Pattern> seenPatterns;
 
     private static final class LogState {
         final TopicPartition name;
         final AtomicReference<AckState> acks = new AtomicReference<>(AckState.UNGUARDED);
-        /** Whether the log has a {@link DurableMarker}. Changed under this object's lock. */
+        /** Whether the log has a {@link DurableMarker}, or needs one. Changed under this object's lock. */
         volatile boolean marked;
+        /** Whether the marker survives a power failure. Guarded by this object's lock. */
+        boolean synced;
         /** Whether the high watermark was held back since the last release. */
         volatile boolean heldBack;
 
@@ -269,7 +274,7 @@ final class DurableAcks {
 
     /** See {@link LeaderPartition#markDurable}. The caller must not hold any of Kafka's locks. */
     void markDurable(Object partition, Object log, int leaderEpoch, long offset) throws Throwable {
-        mark(log);
+        syncMarker(log);
         Object limit = (Object) hooks.offsetMetadata.invokeExact(log, offset);
         state(log).acks.updateAndGet(acks -> acks.uploaded(leaderEpoch, limit));
         advanceHighWatermark(partition, log);
@@ -277,17 +282,57 @@ final class DurableAcks {
 
     /** See {@link LeaderPartition#markRecovering}. */
     void markRecovering(Object log) throws Throwable {
-        if (isRequired(log)) {
-            mark(log);
+        LogState state = state(log);
+        boolean required = isRequired(log);
+        synchronized (state) {
+            if (required || state.marked) {
+                syncMarker(log);
+            }
         }
     }
 
-    private void mark(Object log) throws Throwable {
+    /**
+     * Marks the leaders' logs that require durable acks, so that no later change of configuration or replicas opens one
+     * before its recovery. It runs on the metadata thread, which applies those changes, and therefore does not sync.
+     * Until the broker has started, its metadata may be stale and its dynamic configuration missing.
+     */
+    void markLeaders() {
+        Object image = metadata.topics();
+        List<Pattern> patterns = topics();
+        if (!metadata.hasStarted() || image == seenTopics && patterns == seenPatterns) {
+            return;
+        }
+        for (Object partition : metadata.leaderPartitions()) {
+            try {
+                Object log = (Object) hooks.leaderLogIfLocal.invokeExact(partition);
+                if ((boolean) hooks.isDefined.invokeExact(log)) {
+                    markIfRequired((Object) hooks.get.invokeExact(log));
+                }
+            } catch (Throwable e) {
+                LOG.debug("Cannot mark a log", e); // Its recovery retries, and reports the error.
+            }
+        }
+        seenTopics = image;
+        seenPatterns = patterns;
+    }
+
+    private void markIfRequired(Object log) throws Throwable {
+        LogState state = state(log);
+        if (!state.marked && isRequired(log)) {
+            synchronized (state) {
+                state.marked = true;
+                DurableMarker.create(directory(log));
+            }
+        }
+    }
+
+    private void syncMarker(Object log) throws Throwable {
         LogState state = state(log);
         synchronized (state) {
-            if (!state.marked) {
-                DurableMarker.create(directory(log));
+            if (!state.synced) {
                 state.marked = true;
+                DurableMarker.createAndSync(directory(log));
+                state.synced = true;
             }
         }
     }
@@ -301,6 +346,7 @@ final class DurableAcks {
         synchronized (state) {
             if (state.marked) {
                 forAcks.flush.invokeExact(log, false); // Acknowledged records no longer depend on recovery.
+                state.synced = false;
                 DurableMarker.delete(directory(log));
                 state.marked = false;
             }

@@ -21,9 +21,14 @@ final class DurableMarker {
         return !Files.notExists(partitionDirectory.resolve(NAME));
     }
 
+    /** Leaves an existing marker unchanged. */
+    static Path create(Path partitionDirectory) throws IOException {
+        return Files.write(partitionDirectory.resolve(NAME), new byte[0], StandardOpenOption.CREATE);
+    }
+
     /** The marker survives a power failure once this returns. */
-    static void create(Path partitionDirectory) throws IOException {
-        sync(Files.write(partitionDirectory.resolve(NAME), new byte[0]));
+    static void createAndSync(Path partitionDirectory) throws IOException {
+        sync(create(partitionDirectory));
         sync(partitionDirectory);
         sync(partitionDirectory.getParent());
     }

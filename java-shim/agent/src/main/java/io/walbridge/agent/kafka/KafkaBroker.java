@@ -140,9 +140,7 @@ public final class KafkaBroker implements Broker {
     private List<KafkaLeaderPartition> leaders() {
         return HookCallException.call(() -> {
             List<KafkaLeaderPartition> leader = new ArrayList<>();
-            Object partitions = (Object) hooks.leaderPartitionsIterator.invokeExact(replicaManager);
-            while ((boolean) hooks.hasNext.invokeExact(partitions)) {
-                Object partition = (Object) hooks.next.invokeExact(partitions);
+            for (Object partition : metadata.leaderPartitions()) {
                 KafkaLeaderPartition now = wrap(partition);
                 if (now != null) {
                     leader.add(now);

@@ -190,6 +190,9 @@ final class KafkaHooks extends HookResolver {
                 new WovenMethod(
                         "org.apache.kafka.common.message.DescribeConfigsResponseData$DescribeConfigsResourceResult",
                         "setValue", Advices.DescribingConfig.class),
+                // The broker may have been unfenced, or its configuration may have changed.
+                new WovenMethod("kafka.server.metadata.BrokerMetadataPublisher", "onMetadataUpdate",
+                        Advices.MetadataPublished.class),
                 // The log appends them, or its high watermark is about to rise. The class moved in 4.1.
                 new WovenMethod("kafka.log.UnifiedLog", "appendAsLeader", Advices.Modifying.class),
                 new WovenMethod("org.apache.kafka.storage.internals.log.UnifiedLog", "appendAsLeader",
@@ -240,7 +243,7 @@ final class KafkaHooks extends HookResolver {
         /** @throws HookMismatchException naming the first hook that is not as expected */
         ForAcks(ClassLoader loader) throws HookMismatchException {
             super(loader);
-            woven(WOVEN.subList(0, 5));
+            woven(WOVEN.subList(0, 6));
             woven(List.of(new WovenMethod(unifiedLog.getName(), "appendAsLeader", Advices.Modifying.class)));
             restart = method(partition, "truncateFullyAndStartAt", void.class, long.class, boolean.class,
                     unifiedLog.getName().startsWith("kafka.") ? type("scala.Option") : Optional.class);

@@ -277,7 +277,7 @@ final class KafkaLeaderPartition implements LeaderPartition {
     @Override
     public boolean isLossAccepted() {
         String accepted = Objects.toString(acks.metadata().config().originals().get(AckEvents.ACCEPT_LOSS), "");
-        return List.of(accepted.trim().split("\\s*,\\s*")).contains(id.topicPartition() + ":" + leaderEpoch);
+        return List.of(accepted.trim().split("\\s*,\\s*")).contains(AckEvents.lossAcceptance(this));
     }
 
     @Override

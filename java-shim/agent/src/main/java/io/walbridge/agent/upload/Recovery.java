@@ -264,13 +264,12 @@ final class Recovery {
 
         void fail(String reason, boolean isDataLoss) {
             finished = true;
-            error = reason;
+            error = isDataLoss ? reason + "; to give them up, set " + AckEvents.ACCEPT_LOSS + "="
+                    + AckEvents.lossAcceptance(leader) : reason;
             dataLoss = isDataLoss;
             retryNanos = System.nanoTime() + (isDataLoss ? DATA_LOSS_BACKOFF : BACKOFF.delay(++failures)).toNanos();
             if (isDataLoss) {
-                LOG.error("WAL recovery found data loss in {}; rejecting its clients: {}. To give up these records, "
-                        + "set {}={}:{}", leader, reason, AckEvents.ACCEPT_LOSS, leader.id().topicPartition(),
-                        leader.leaderEpoch());
+                LOG.error("WAL recovery found data loss in {}; rejecting its clients: {}", leader, error);
             } else if (leader.isStillLeader() && throttle.allows(Recovery.class)) {
                 LOG.warn("WAL recovery failed for {}; rejecting its clients until it succeeds: {}", leader, reason);
             }

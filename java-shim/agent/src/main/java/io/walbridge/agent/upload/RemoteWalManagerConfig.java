@@ -44,8 +44,7 @@ public final class RemoteWalManagerConfig extends AbstractConfig {
                             + "in a quorum of buckets.")
             .define(AckEvents.ACCEPT_LOSS, Type.LIST, List.of(), Importance.LOW,
                     "The partitions with durable acks that may recover without committed records, as "
-                            + "`topic-partition:epoch`. Each entry applies to one leader epoch; `walbridge status` "
-                            + "prints it.")
+                            + "`<topic>-<partition>:<topic ID>:<leader epoch>`. `walbridge status` prints the entry.")
             .define(CLASS_NAME, Type.STRING, "io.walbridge.shim.GrpcRemoteWalStorageManager",
                     new ConfigDef.NonEmptyString(), Importance.MEDIUM, "The RemoteWalStorageManager implementation. "
                             + "Durable acks require the default, because no other can recover logs.")

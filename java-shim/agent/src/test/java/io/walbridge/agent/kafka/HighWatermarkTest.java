@@ -12,7 +12,9 @@ import net.bytebuddy.asm.Advice;
 import net.bytebuddy.dynamic.scaffold.subclass.ConstructorStrategy;
 import net.bytebuddy.implementation.InvocationHandlerAdapter;
 import net.bytebuddy.matcher.ElementMatchers;
+import org.apache.kafka.common.TopicIdPartition;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.common.config.ConfigDef;
 import org.apache.kafka.common.errors.NotEnoughReplicasException;
@@ -23,6 +25,7 @@ import org.junit.jupiter.api.io.TempDir;
 
 import java.lang.reflect.Field;
 import java.net.URLClassLoader;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -119,6 +122,41 @@ class HighWatermarkTest {
     }
 
     @Test
+    void marksALeaderOnlyOnceTheBrokerHasStarted() {
+        started = false;
+        acks.markLeaders();
+        assertFalse(DurableMarker.exists(directory), "a dynamic value may override the selection");
+        started = true;
+        acks.markLeaders();
+        assertTrue(DurableMarker.exists(directory));
+    }
+
+    @Test
+    void guardsALeaderWhoseMarkerCannotBeCreated() throws Throwable {
+        Files.delete(directory);
+        acks.markLeaders();
+        config = config(AckEvents.TOPICS, "other");
+        assertBlocked();
+        Files.createDirectory(directory);
+        acks.markRecovering(log);
+        assertTrue(DurableMarker.exists(directory));
+    }
+
+    @Test
+    void anAcceptedLossAppliesToOneTopicIdAndLeaderEpoch() {
+        Uuid id = Uuid.randomUuid();
+        config = config(AckEvents.ACCEPT_LOSS, "t-0:1, t-0:" + id + ":1");
+        assertTrue(isLossAccepted(id, 1));
+        assertFalse(isLossAccepted(id, 2));
+        assertFalse(isLossAccepted(Uuid.randomUuid(), 1), "a recreated topic");
+    }
+
+    private boolean isLossAccepted(Uuid id, int epoch) {
+        return new KafkaLeaderPartition(null, partition, log, new TopicIdPartition(id, NAME), epoch, acks)
+                .isLossAccepted();
+    }
+
+    @Test
     void blocksWhileTheUploadIsOff() throws Throwable {
         acknowledge();
         acks.setUploading(false);
@@ -179,8 +217,8 @@ class HighWatermarkTest {
     }
 
     @Test
-    void neitherAReassignmentNorDeselectionOpensALogUnderRecovery() throws Throwable {
-        acks.markRecovering(log);
+    void neitherAReassignmentNorDeselectionOpensALogBeforeItsRecovery() throws Throwable {
+        acks.markLeaders();
         unreplicated = false;
         config = config(AckEvents.TOPICS, "other");
         acks.release(partition, log);
@@ -243,6 +281,16 @@ class HighWatermarkTest {
             @Override
             AbstractConfig config() {
                 return config;
+            }
+
+            @Override
+            Object topics() {
+                return NAME;
+            }
+
+            @Override
+            List<Object> leaderPartitions() {
+                return List.of(partition);
             }
 
             @Override

@@ -47,7 +47,7 @@ class KafkaHooksTest {
                         KafkaHooks.ForPipelining.WOVEN).flatMap(List::stream).toList()) {
                     assertTrue(canBeWoven(loader, method), method.toString());
                 }
-                assertEquals(kafka.version().matches("4\\.[012]\\..*") ? 9 : 10,
+                assertEquals(kafka.version().matches("4\\.[012]\\..*") ? 10 : 11,
                         KafkaHooks.ForAcks.WOVEN.stream().filter(method -> canBeWoven(loader, method)).count(),
                         "all except those of moved classes and, before 4.3, KRaftMetadataCache");
             }

@@ -125,7 +125,8 @@ class RecoveryTest {
         attemptAfter(0);
         store = this::readTails;
         attemptAfter(5);
-        assertBlocked("offsets 5 to 9");
+        assertBlocked("offsets 5 to 9; to give them up, set walbridge.durable.accept.loss=t-0:"
+                + partition.id().topicId() + ":3");
         partition.lossAccepted = true;
         attemptAfter(0);
         assertTrue(requests.get(1).get(0).getAcceptLoss());
