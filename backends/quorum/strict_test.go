@@ -57,13 +57,13 @@ func TestStrictDoesNotCountEmptiedBucket(t *testing.T) {
 				require.NoError(t, err)
 				defer q.Close()
 				want := func(exists bool, when string) {
-					got, err := read(t, q.Strict("k"))
-					require.NoError(t, err, when)
+					got, readErr := read(t, q.Strict("k"))
+					require.NoError(t, readErr, when)
 					require.Equal(t, exists, got, when)
 				}
 				wantFailure := func(when string) {
-					_, err := read(t, q.Strict("k"))
-					require.ErrorContains(t, err, errIncomplete.Error(), when)
+					_, readErr := read(t, q.Strict("k"))
+					require.ErrorContains(t, readErr, errIncomplete.Error(), when)
 				}
 
 				plan.Set(dead)
