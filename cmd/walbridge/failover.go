@@ -21,8 +21,9 @@ func failoverCommand() *cobra.Command {
 		Use:   "failover --broker ID --bootstrap-server HOST:PORT",
 		Short: "Move a dead broker's RF=1 partitions with durable acks to live brokers",
 		Long: `Reassign a dead broker's RF=1 partitions to live brokers and elect them. Each new leader fences the old
-one and recovers the log from the buckets, so no acknowledged record is lost. The command waits until
-all partitions are served, and chooses another target if one fails. If it is interrupted, run it again.
+one and recovers the log from the buckets, so no record with a durable ack is lost. The command waits
+until all partitions are served, and chooses another target if one fails. If it is interrupted, run it
+again.
 
 It refuses to run until the controller has fenced the broker. A target must run the agent with durable
 acks for the topic. Partitions without such a target are listed and stay offline; the exit code is 1.

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -22,6 +23,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
+	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/sim"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 )
@@ -82,6 +84,31 @@ func TestFailover(t *testing.T) {
 			}
 			return nil
 		})
+	})
+
+	w.run(t, "old leader without durable acks", func(t *testing.T) {
+		const topic = "durable-unguarded"
+		ctx := fixture.Deadline(t, 3*time.Minute)
+		createTopic(t, w.Cluster, topic, 1)
+		producer := w.Produce(t, load.SteadyConfig{Topic: topic, Partitions: 1})
+		require.NoError(t, producer.Send(ctx, 100))
+		require.NoError(t, first.Broker.Stop(ctx))
+		awaitSessionExpiry(t, w.Cluster, first.Broker)
+		_, err := w.failover(ctx, first, "--broker=77")
+		require.ErrorContains(t, err, "broker 77 is not registered")
+		_, err = w.failover(ctx, first, "--timeout=5s")
+		require.Error(t, err, "the target must not serve an empty log")
+		fixture.Eventually(t, "status reports the loss", func(ctx context.Context) error {
+			status, err := third.Status(ctx)
+			return errors.Join(err, fixture.ErrorUnless(strings.Contains(status.String(), "may not have had durable acks"), "%v", status))
+		})
+
+		// The documented way back.
+		require.NoError(t, first.Broker.Start(ctx))
+		require.NoError(t, kafka.ConfigureTopic(ctx, w.Admin(), topic, kafka.Setting("unclean.leader.election.enable", "true")))
+		require.NoError(t, w.StartReassignment(ctx, topic, func(int32) []int32 { return nil }))
+		require.NoError(t, producer.Send(ctx, 100))
+		require.NoError(t, producer.Verify(ctx))
 	})
 	w.verify(t)
 }

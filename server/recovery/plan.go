@@ -17,6 +17,8 @@ type localLog struct {
 	durableEnd int64
 	// isFirstClaim is set if durable acks have never applied, so that any record may have been acknowledged.
 	isFirstClaim bool
+	// isTakeover is set if another replica was the leader and is still assigned, as during a failover.
+	isTakeover bool
 }
 
 // storedLog describes the stored records of a partition. The zero value is an empty store.
@@ -39,7 +41,7 @@ type plan struct {
 	tail      storedlog.Ranges
 	// lost has the committed offsets that the result lacks, and durable those that need no upload.
 	lost, durable storedlog.Ranges
-	// acked is set if the truncation repairs a gap. The local records below it may have been acknowledged.
+	// acked is set if records below it may have been acknowledged, although the store does not show that.
 	acked int64
 }
 
@@ -55,6 +57,9 @@ func reconcile(local localLog, stored storedLog) plan {
 			local.end, stored.committed = gap.First, max(stored.committed, p.acked)
 			break
 		}
+	}
+	if local.isTakeover && local.isFirstClaim && local.end == 0 && len(stored.offsets) == 0 {
+		p.acked, stored.committed = 1, max(stored.committed, 1) // Only the other replica knows whether there are records.
 	}
 	epochs := local.usedEpochs()
 	common := commonEnd(epochs, local.end, stored.epochs)

@@ -28,6 +28,10 @@ func TestReconcile(t *testing.T) {
 		want   plan
 	}{
 		"new partition": {},
+		"failover from a leader without durable acks": {
+			local: localLog{isTakeover: true, isFirstClaim: true}, want: plan{lost: offsets(0, 1), acked: 1},
+		},
+		"failover of an empty partition": {local: localLog{isTakeover: true}},
 		"empty disk": {
 			stored: storedLog{epochs: first, offsets: all, durable: offsets(0, 90), committed: 50},
 			want:   plan{end: 100, tail: all, durable: offsets(0, 90)},

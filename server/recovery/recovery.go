@@ -195,7 +195,7 @@ func (r *Recoverer) recoverBatch(ctx context.Context, s scope, jobs []*job) erro
 func (j *job) local() localLog {
 	l := localLog{
 		start: j.GetStartOffset(), end: j.GetEndOffset(), durableEnd: j.GetCheckpoint().GetMatchingEndOffset(),
-		isFirstClaim: j.isFirstClaim(),
+		isFirstClaim: j.isFirstClaim(), isTakeover: j.GetReplicated() && j.GetLeaderEpoch() > 0,
 	}
 	for _, e := range j.GetLineage() {
 		l.epochs = append(l.epochs, storedlog.Epoch{Epoch: e.GetEpoch(), Start: e.GetStartOffset()})
@@ -209,9 +209,13 @@ func (j *job) local() localLog {
 // begin sends the truncation, and finishes the job if the tail is empty.
 func (r *Recoverer) begin(ctx context.Context, j *job) error {
 	p, err := j.plan, j.history.Check(j.claim)
+	reason := "not stored"
+	if p.end == 0 {
+		reason = "and possibly later ones: no record was found, so the previous leader may not have had durable acks"
+	}
 	for _, lost := range p.lost {
 		if err == nil {
-			err = r.lose(ctx, j, lost, "not stored")
+			err = r.lose(ctx, j, lost, reason)
 		}
 	}
 	if err == nil {

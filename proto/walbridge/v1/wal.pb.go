@@ -1645,7 +1645,9 @@ type LocalLog struct {
 	// Limits the objects that are read. If unset, they are all read.
 	Checkpoint *UploadCheckpoint `protobuf:"bytes,54,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
 	// Whether an operator has accepted the loss of committed records in this leader epoch.
-	AcceptLoss    bool `protobuf:"varint,55,opt,name=accept_loss,json=acceptLoss,proto3" json:"accept_loss,omitempty"`
+	AcceptLoss bool `protobuf:"varint,55,opt,name=accept_loss,json=acceptLoss,proto3" json:"accept_loss,omitempty"`
+	// Whether another replica is assigned, as during a failover.
+	Replicated    bool `protobuf:"varint,56,opt,name=replicated,proto3" json:"replicated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1753,6 +1755,13 @@ func (x *LocalLog) GetCheckpoint() *UploadCheckpoint {
 func (x *LocalLog) GetAcceptLoss() bool {
 	if x != nil {
 		return x.AcceptLoss
+	}
+	return false
+}
+
+func (x *LocalLog) GetReplicated() bool {
+	if x != nil {
+		return x.Replicated
 	}
 	return false
 }
@@ -2889,7 +2898,7 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
 	"\tbroker_id\x18\x02 \x01(\x05R\bbrokerId\x12*\n" +
-	"\x04logs\x18\x04 \x03(\v2\x16.walbridge.v1.LocalLogR\x04logsJ\x04\b\x03\x10\x04R\roldest_extent\"\xbc\x03\n" +
+	"\x04logs\x18\x04 \x03(\v2\x16.walbridge.v1.LocalLogR\x04logsJ\x04\b\x03\x10\x04R\roldest_extent\"\xdc\x03\n" +
 	"\bLocalLog\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x128\n" +
@@ -2905,7 +2914,10 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"checkpoint\x186 \x01(\v2\x1e.walbridge.v1.UploadCheckpointR\n" +
 	"checkpoint\x12\x1f\n" +
 	"\vaccept_loss\x187 \x01(\bR\n" +
-	"acceptLoss\"7\n" +
+	"acceptLoss\x12\x1e\n" +
+	"\n" +
+	"replicated\x188 \x01(\bR\n" +
+	"replicated\"7\n" +
 	"\vOffsetRange\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x03R\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\x03R\x04last\"\xbf\x01\n" +

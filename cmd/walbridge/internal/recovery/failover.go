@@ -80,6 +80,9 @@ func (f *Failover) Run(ctx context.Context) (*FailoverReport, error) {
 	if err := f.findTargets(ctx, cluster); err != nil {
 		return nil, err
 	}
+	if err := f.checkRegistered(ctx, cluster); err != nil {
+		return nil, err
+	}
 	moves, err := f.plan(ctx, cluster)
 	if err != nil {
 		return nil, err
@@ -89,7 +92,7 @@ func (f *Failover) Run(ctx context.Context) (*FailoverReport, error) {
 	}
 	if err == nil && slices.ContainsFunc(moves, func(m Move) bool { return m.Target == noTarget }) {
 		err = errors.New("some partitions stay offline, because no live target has durable acks for their topics: " +
-			"restart the broker or use walbridge restore")
+			"restart the broker, or use walbridge restore if it uploaded them")
 	}
 	report := &FailoverReport{OK: err == nil, DryRun: f.DryRun, Partitions: moves}
 	if err != nil {
@@ -110,6 +113,30 @@ func (f *Failover) describe(ctx context.Context) (cluster *clusterState, err err
 		}
 	}
 	return cluster, err
+}
+
+// checkRegistered fails if the cluster does not know the broker, so that a wrong ID is not reported as a success.
+func (f *Failover) checkRegistered(ctx context.Context, cluster *clusterState) error {
+	if slices.ContainsFunc(cluster.partitions, func(p partitionState) bool { return slices.Contains(p.Replicas, f.BrokerID) }) {
+		return nil
+	}
+	request := kmsg.NewPtrDescribeClusterRequest()
+	request.IncludeFencedBrokers = true
+	response, err := request.RequestWith(ctx, f.Kafka)
+	if err == nil {
+		err = kerr.ErrorForCode(response.ErrorCode)
+	}
+	if err != nil {
+		return fmt.Errorf("list the registered brokers: %w", err)
+	}
+	var ids []int32
+	for _, b := range response.Brokers {
+		ids = append(ids, b.NodeID)
+	}
+	if slices.Contains(ids, f.BrokerID) || response.Version < 2 { // Before Kafka 4.0, fenced brokers are omitted.
+		return nil
+	}
+	return fmt.Errorf("broker %d is not registered and has no partitions; the registered brokers are %v", f.BrokerID, ids)
 }
 
 // findTargets sets f.selections. It fails if there is no target, or if one in f.Targets is unsuitable.

@@ -214,7 +214,8 @@ final class Recovery {
             LocalLog.Builder log = LocalLog.newBuilder().setTopicId(ProtoMapping.bytes(leader.id().topicId()))
                     .setPartition(leader.id().partition()).setLeaderEpoch(leader.leaderEpoch())
                     .setBrokerEpoch(broker.epoch()).setStartOffset(start).setEndOffset(initialEnd)
-                    .setHighWatermark(leader.highWatermark()).setAcceptLoss(leader.isLossAccepted());
+                    .setHighWatermark(leader.highWatermark()).setAcceptLoss(leader.isLossAccepted())
+                    .setReplicated(leader.isReplicated());
             leader.epochHistory().forEach(
                     (epoch, offset) -> log.addLineage(EpochStart.newBuilder().setEpoch(epoch).setStartOffset(offset)));
             leader.gaps().forEach((from, to) -> log.addGaps(OffsetRange.newBuilder().setFirst(from).setLast(to - 1)));
