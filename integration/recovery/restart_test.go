@@ -87,8 +87,12 @@ func TestRecoveryAfterRestart(t *testing.T) {
 		n.produce(t, "other", 1)
 		n.checkRejected(t, topics[0])
 		require.Positive(t, countLogged(t, n.broker, "Durable acks are unavailable"))
+		const elected = "durable-elected" // Its recovery cannot begin, so only the election marks it.
+		require.NoError(t, kafka.CreateTopic(ctx, n.client, elected, nil, []int32{1}))
 		n.configure(t, topicsKey, "none")
 		n.checkRejected(t, topics[1])
+		n.checkRejected(t, elected)
+		require.FileExists(t, filepath.Join(n.broker.LogDirs[0], elected+"-0", "walbridge-durable-acks"))
 		n.configure(t, lingerKey, "10")
 		n.checkRecovered(t, topics)
 	})

@@ -195,7 +195,7 @@ func (r *Recoverer) recoverBatch(ctx context.Context, s scope, jobs []*job) erro
 func (j *job) local() localLog {
 	l := localLog{
 		start: j.GetStartOffset(), end: j.GetEndOffset(), durableEnd: j.GetCheckpoint().GetMatchingEndOffset(),
-		isFirstClaim: j.isFirstClaim(), isTakeover: j.GetReplicated() && j.GetLeaderEpoch() > 0,
+		isFirstClaim: j.isFirstClaim(), isTakeover: j.GetHasStaleReplica() && j.GetLeaderEpoch() > 0,
 	}
 	for _, e := range j.GetLineage() {
 		l.epochs = append(l.epochs, storedlog.Epoch{Epoch: e.GetEpoch(), Start: e.GetStartOffset()})

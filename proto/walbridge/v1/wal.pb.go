@@ -1646,10 +1646,10 @@ type LocalLog struct {
 	Checkpoint *UploadCheckpoint `protobuf:"bytes,54,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
 	// Whether an operator has accepted the loss of committed records in this leader epoch.
 	AcceptLoss bool `protobuf:"varint,55,opt,name=accept_loss,json=acceptLoss,proto3" json:"accept_loss,omitempty"`
-	// Whether another replica is assigned, as during a failover.
-	Replicated    bool `protobuf:"varint,56,opt,name=replicated,proto3" json:"replicated,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Whether other replicas are assigned and none of them is in the ISR, as during a failover.
+	HasStaleReplica bool `protobuf:"varint,56,opt,name=has_stale_replica,json=hasStaleReplica,proto3" json:"has_stale_replica,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *LocalLog) Reset() {
@@ -1759,9 +1759,9 @@ func (x *LocalLog) GetAcceptLoss() bool {
 	return false
 }
 
-func (x *LocalLog) GetReplicated() bool {
+func (x *LocalLog) GetHasStaleReplica() bool {
 	if x != nil {
-		return x.Replicated
+		return x.HasStaleReplica
 	}
 	return false
 }
@@ -2898,7 +2898,7 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
 	"\tbroker_id\x18\x02 \x01(\x05R\bbrokerId\x12*\n" +
-	"\x04logs\x18\x04 \x03(\v2\x16.walbridge.v1.LocalLogR\x04logsJ\x04\b\x03\x10\x04R\roldest_extent\"\xdc\x03\n" +
+	"\x04logs\x18\x04 \x03(\v2\x16.walbridge.v1.LocalLogR\x04logsJ\x04\b\x03\x10\x04R\roldest_extent\"\xe8\x03\n" +
 	"\bLocalLog\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x128\n" +
@@ -2914,10 +2914,8 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"checkpoint\x186 \x01(\v2\x1e.walbridge.v1.UploadCheckpointR\n" +
 	"checkpoint\x12\x1f\n" +
 	"\vaccept_loss\x187 \x01(\bR\n" +
-	"acceptLoss\x12\x1e\n" +
-	"\n" +
-	"replicated\x188 \x01(\bR\n" +
-	"replicated\"7\n" +
+	"acceptLoss\x12*\n" +
+	"\x11has_stale_replica\x188 \x01(\bR\x0fhasStaleReplica\"7\n" +
 	"\vOffsetRange\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x03R\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\x03R\x04last\"\xbf\x01\n" +

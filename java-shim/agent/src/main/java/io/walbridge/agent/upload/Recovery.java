@@ -215,7 +215,7 @@ final class Recovery {
                     .setPartition(leader.id().partition()).setLeaderEpoch(leader.leaderEpoch())
                     .setBrokerEpoch(broker.epoch()).setStartOffset(start).setEndOffset(initialEnd)
                     .setHighWatermark(leader.highWatermark()).setAcceptLoss(leader.isLossAccepted())
-                    .setReplicated(leader.isReplicated());
+                    .setHasStaleReplica(leader.isReplicated() && !leader.hasReplicaInSync());
             leader.epochHistory().forEach(
                     (epoch, offset) -> log.addLineage(EpochStart.newBuilder().setEpoch(epoch).setStartOffset(offset)));
             leader.gaps().forEach((from, to) -> log.addGaps(OffsetRange.newBuilder().setFirst(from).setLast(to - 1)));
