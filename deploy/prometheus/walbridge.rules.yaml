@@ -74,6 +74,12 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} has RF=1 logs that are not fully uploaded"}
 
+      - alert: WalbridgeBucketIncomplete
+        expr: max by (zone) (walbridge_repair_bucket_incomplete) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations: {summary: "The bucket of {{ $labels.zone }} has not been rebuilt"}
+
       - alert: WalbridgeGCStalled
         expr: walbridge_gc_halted == 1
         for: 15m
