@@ -27,8 +27,7 @@ tests:
       - {series: 'walbridge_agent_last_report_timestamp_seconds{instance="b"}', values: '0+60x120'}
       - {series: 'walbridge_agent_durable_acks{instance="stopped"}', values: '1x120'}
       - {series: 'walbridge_agent_last_report_timestamp_seconds{instance="stopped"}', values: '60x120'}
-      - {series: 'walbridge_repair_bucket_incomplete{instance="a", zone="b"}', values: '2x120'}
-      - {series: 'walbridge_repair_bucket_incomplete{instance="a", zone="b"}', values: '0x120'}
+      - {series: 'walbridge_repair_bucket_incomplete{instance="a", zone="b"}', values: '1x120'}
       - {series: 'walbridge_agent_brokers_without_durable_acks{instance="a"}', values: '2x120'}
       - {series: 'walbridge_agent_brokers_without_durable_acks{instance="b"}', values: '0x120'}
       - {series: 'walbridge_agent_unrestorable_partitions{instance="a"}', values: '1x120'}
