@@ -202,19 +202,16 @@ func (s *Server) list(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for key := range s.objects {
-		e := entry{sortKey(key), key}
 		if !strings.HasPrefix(key, prefix) {
 			continue
 		}
 		if part, _, deeper := strings.Cut(key[len(prefix):], "/"); deeper && query.Has("delimiter") {
-			dir := prefix + part + "/"
-			if dirs[dir] {
+			if key = key[:len(prefix)+len(part)+1]; dirs[key] {
 				continue
 			}
-			dirs[dir] = true
-			e = entry{sortKey(dir), dir}
+			dirs[key] = true
 		}
-		if e.sortKey > query.Get("continuation-token") {
+		if e := (entry{sortKey(key), key}); e.sortKey > query.Get("continuation-token") {
 			entries = append(entries, e)
 		}
 	}
