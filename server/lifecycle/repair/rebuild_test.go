@@ -72,6 +72,7 @@ func TestEmptiedBucketIsRebuilt(t *testing.T) {
 			time.Sleep(checkInterval)
 			fx.put(1, -1, frames, -1) // Zone a confirmed this write before it was emptied.
 			time.Sleep(3 * time.Minute)
+			synctest.Wait()
 			require.True(t, fx.isComplete(0), fx.log.String())
 			require.Zero(t, fx.missing(0))
 			for _, name := range markers {
