@@ -214,7 +214,8 @@ final class Recovery {
             LocalLog.Builder log = LocalLog.newBuilder().setTopicId(ProtoMapping.bytes(leader.id().topicId()))
                     .setPartition(leader.id().partition()).setLeaderEpoch(leader.leaderEpoch())
                     .setBrokerEpoch(broker.epoch()).setStartOffset(start).setEndOffset(initialEnd)
-                    .setHighWatermark(leader.highWatermark()).setAcceptLoss(leader.isLossAccepted());
+                    .setHighWatermark(leader.highWatermark()).setAcceptLoss(leader.isLossAccepted())
+                    .setHasStaleReplica(leader.isReplicated() && !leader.hasReplicaInSync());
             leader.epochHistory().forEach(
                     (epoch, offset) -> log.addLineage(EpochStart.newBuilder().setEpoch(epoch).setStartOffset(offset)));
             leader.gaps().forEach((from, to) -> log.addGaps(OffsetRange.newBuilder().setFirst(from).setLast(to - 1)));
@@ -264,13 +265,12 @@ final class Recovery {
 
         void fail(String reason, boolean isDataLoss) {
             finished = true;
-            error = reason;
+            error = isDataLoss ? reason + "; to give them up, set " + AckEvents.ACCEPT_LOSS + "="
+                    + AckEvents.lossAcceptance(leader) : reason;
             dataLoss = isDataLoss;
             retryNanos = System.nanoTime() + (isDataLoss ? DATA_LOSS_BACKOFF : BACKOFF.delay(++failures)).toNanos();
             if (isDataLoss) {
-                LOG.error("WAL recovery found data loss in {}; rejecting its clients: {}. To give up these records, "
-                        + "set {}={}:{}", leader, reason, AckEvents.ACCEPT_LOSS, leader.id().topicPartition(),
-                        leader.leaderEpoch());
+                LOG.error("WAL recovery found data loss in {}; rejecting its clients: {}", leader, error);
             } else if (leader.isStillLeader() && throttle.allows(Recovery.class)) {
                 LOG.warn("WAL recovery failed for {}; rejecting its clients until it succeeds: {}", leader, reason);
             }
