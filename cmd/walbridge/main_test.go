@@ -56,6 +56,12 @@ func startDaemon(t *testing.T, target string, serve func(context.Context) error)
 	}))
 }
 
+func TestServeRequiresLinux(t *testing.T) {
+	defer func(name string) { hostOS = name }(hostOS)
+	hostOS = "darwin"
+	expect(t, exitUsage, "the daemon requires Linux, and this is darwin", "serve")
+}
+
 func TestUsage(t *testing.T) {
 	for _, tc := range []struct {
 		args string
