@@ -7,7 +7,8 @@
 
   <groupId>io.walbridge</groupId>
   <artifactId>walbridge-parent</artifactId>
-  <version>0.1.0</version>
+  <!-- tools/package sets the version of a release in the agent's manifest. -->
+  <version>dev</version>
   <packaging>pom</packaging>
   <name>Walbridge</name>
 

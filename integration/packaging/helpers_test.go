@@ -48,10 +48,17 @@ func packages(t *testing.T) string {
 	return sharedDist.dir
 }
 
-// buildRelease runs tools/package or tools/image.
-func buildRelease(t *testing.T, tool, dist string, architectures ...string) {
+// buildRelease runs tools/package or tools/image, with the version that the documentation installs.
+func buildRelease(t *testing.T, tool, dist string, targets ...string) {
 	t.Helper()
-	fixture.Run(t, fixture.RepoPath(t, "tools/"+tool), append([]string{dist}, architectures...)...)
+	fixture.Run(t, "env", append([]string{"VERSION=" + documentedVersion(t), fixture.RepoPath(t, "tools/"+tool), dist}, targets...)...)
+}
+
+func documentedVersion(t *testing.T) string {
+	t.Helper()
+	versions := findInDocs(t, `walbridge(?:-agent)?[-_:](\d+\.\d+\.\d+)`)
+	require.Len(t, versions, 1, "the documentation names several releases")
+	return versions[0]
 }
 
 // findFile returns the only file in dir that matches the pattern.

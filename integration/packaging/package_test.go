@@ -26,7 +26,8 @@ func TestPackage(t *testing.T) {
 	binary, config := root+"/usr/bin/walbridge", root+"/etc/walbridge/walbridge.yaml"
 	t.Run("contents", func(t *testing.T) {
 		findFile(t, packages(t), "*.rpm")
-		findFile(t, packages(t), "*.tar.gz")
+		assert.Regexp(t, `(?m)/walbridge$`, fixture.Run(t, "tar", "-tf", findFile(t, packages(t), "*.tar.gz")))
+		runScript(t, packages(t), "grep -v oci.tar SHA256SUMS | sha256sum --check --strict")
 		for _, file := range []string{
 			"lib/systemd/system/walbridge.service", "lib/systemd/system/walbridge.socket",
 			"lib/sysusers.d/walbridge.conf", "lib/tmpfiles.d/walbridge.conf",
@@ -57,7 +58,7 @@ func TestPackage(t *testing.T) {
 		// The exit code is 1 because the daemon is not running.
 		out, _ := exec.CommandContext(t.Context(), binary, "doctor", "--config", config,
 			"--agent", root+"/usr/share/walbridge/walbridge-agent.jar").CombinedOutput()
-		require.Contains(t, string(out), ", matching the daemon")
+		require.Contains(t, string(out), documentedVersion(t)+", matching the daemon")
 	})
 	t.Run("documented javaagent option", func(t *testing.T) {
 		for _, option := range findInDocs(t, `KAFKA_OPTS=(-javaagent:/usr/[^\s\x60]+)`) {
@@ -109,7 +110,7 @@ func TestExampleConfigErrors(t *testing.T) {
 	}
 }
 
-// The deb creates the daemon's user and directories even if systemd is not running, as in a container build.
+// The maintainer scripts work even if systemd is not running, as in a container build.
 func TestInstallWithoutSystemd(t *testing.T) {
 	t.Parallel()
 	if os.Getuid() != 0 {
@@ -118,10 +119,30 @@ func TestInstallWithoutSystemd(t *testing.T) {
 	fixture.RequireTools(t, "dpkg-deb", "systemd-tmpfiles")
 	root := socketdir.New(t)
 	require.NoError(t, os.MkdirAll(root+"/var/lib/dpkg", 0o755))
-	fixture.Run(t, "dpkg", "--root="+root, "--log="+root+"/dpkg.log", "--force-script-chrootless", "--force-depends",
-		"--install", findFile(t, packages(t), "*.deb"))
+	dpkg := func(action, argument string) string {
+		return fixture.Run(t, "dpkg", "--root="+root, "--log="+root+"/dpkg.log", "--force-script-chrootless", "--force-depends", action, argument)
+	}
+	deb, config := findFile(t, packages(t), "*.deb"), root+"/etc/walbridge/walbridge.yaml"
+	dpkg("--install", deb)
 	user := regexp.MustCompile(`(?m)^walbridge:[^:]*:(\d+:\d+):`).FindStringSubmatch(fixture.ReadFile(t, root+"/etc/passwd"))
 	require.NotNil(t, user, "the user walbridge was not created")
 	require.Equal(t, user[1]+" 755", fixture.Run(t, "stat", "--printf=%u:%g %a", root+"/run/walbridge"))
 	require.Equal(t, user[1]+" 750", fixture.Run(t, "stat", "--printf=%u:%g %a", root+"/srv/walbridge"))
+	fixture.Run(t, "cmp", config, fixture.RepoPath(t, "deploy/walbridge.yaml"))
+	require.NotContains(t, dpkg("--status", "walbridge"), "Conffiles", "an edited conffile stops an unattended upgrade")
+
+	// A masked unit leaves a link, and socket activation leaves the socket.
+	const link = "etc/systemd/system/multi-user.target.wants/walbridge.service"
+	runScript(t, root, `echo edited >etc/walbridge/walbridge.yaml; touch run/walbridge/walbridge.sock srv/walbridge/object
+		mkdir -p $(dirname $LINK); ln -s /usr/lib/systemd/system/walbridge.service $LINK`, "LINK="+link)
+	dpkg("--install", deb)
+	require.FileExists(t, root+"/run/walbridge/walbridge.sock")
+	require.FileExists(t, filepath.Join(root, link))
+	dpkg("--remove", "walbridge")
+	require.Equal(t, "edited\n", fixture.ReadFile(t, config))
+	dpkg("--purge", "walbridge")
+	require.NoFileExists(t, filepath.Join(root, link))
+	require.NoDirExists(t, root+"/run/walbridge")
+	require.NoDirExists(t, root+"/etc/walbridge")
+	require.FileExists(t, root+"/srv/walbridge/object")
 }

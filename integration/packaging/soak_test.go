@@ -14,10 +14,12 @@ import (
 func TestReproducibleRelease(t *testing.T) {
 	first, second := t.TempDir(), t.TempDir()
 	for _, dist := range []string{first, second} {
-		buildRelease(t, "package", dist, "amd64", "arm64")
-		buildRelease(t, "image", dist, "amd64", "arm64")
+		buildRelease(t, "package", dist)
+		buildRelease(t, "image", dist)
 	}
-	fixture.Run(t, "diff", "--recursive", first, second)
+	require.Equal(t, fixture.ReadFile(t, first+"/SHA256SUMS"), fixture.ReadFile(t, second+"/SHA256SUMS"))
+	runScript(t, first, "sha256sum --check --strict SHA256SUMS")
+	findFile(t, first, "*_darwin_arm64.tar.gz")
 	for _, architecture := range []string{"amd64", "arm64"} {
 		findFile(t, first, "*_"+architecture+".deb")
 		binary := unpackImage(t, first, "walbridge", architecture).root + "/usr/bin/walbridge"
