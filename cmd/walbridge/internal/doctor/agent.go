@@ -22,6 +22,14 @@ func (ck *checker) checkBroker(s *walbridgev1.AgentStatus, connected bool) {
 		ck.fail("broker", "correct the daemon's configuration and restart it, or point the broker at its own daemon "+
 			"with rwsm.config.target", "%s", s.GetIdentityMismatch())
 	}
+	for _, f := range s.GetUnsupportedFeatures() {
+		if f.GetEnabled() {
+			ck.fail("broker", "disable it, or use a Kafka version that docs/reference/kafka-versions.md lists for it",
+				"not supported: %s: %s", f.GetName(), f.GetReason())
+		} else {
+			ck.pass("broker", "disabled and not supported: %s: %s", f.GetName(), f.GetReason())
+		}
+	}
 	report := s.GetReport()
 	age := time.Since(s.GetTime().AsTime()).Round(time.Second)
 	if connected && (report == nil || age > maxReportAge) {
@@ -29,7 +37,7 @@ func (ck *checker) checkBroker(s *walbridgev1.AgentStatus, connected bool) {
 		return
 	}
 	if report == nil {
-		if s.GetIdentityMismatch() == "" {
+		if s.GetIdentityMismatch() == "" && len(s.GetUnsupportedFeatures()) == 0 {
 			ck.warn("broker", "start the broker with KAFKA_OPTS=-javaagent:"+ck.AgentJar,
 				"no agent has reported to the daemon")
 		}

@@ -105,6 +105,9 @@ func TestAgentReport(t *testing.T) {
 		{"healthy", report("1.2.0", logs), ""},
 		{"no agent", nil, "warning: no agent has reported"},
 		{"identity mismatch", &walbridgev1.AgentStatus{IdentityMismatch: "broker 2"}, "problem: broker 2"},
+		{"unsupported features", &walbridgev1.AgentStatus{UnsupportedFeatures: []*walbridgev1.UnsupportedFeature{
+			{Name: "relay", Reason: "no hook", Enabled: true}, {Name: "durable acks", Reason: "no hook"},
+		}}, "problem: not supported: relay: no hook"},
 		{"outdated agent", report("1.1.0", logs), "problem: running agent 1.1.0, but " + jar + " is 1.2.0"},
 		{"stale report", stale, "warning: the agent has not reported for 1h"},
 		{"no log directory", report("1.2.0", logs, "/nonexistent"), "/nonexistent: no such file"},
