@@ -54,21 +54,28 @@ func (ck *checker) checkBroker(s *walbridgev1.AgentStatus, connected bool) {
 	}
 }
 
-// checkAgentVersion checks that the installed agent and this binary are from the same release.
-func (ck *checker) checkAgentVersion() {
-	v, err := jarVersion(ck.AgentJar)
+// checkAgentVersion checks that the installed agent and this binary are from the same release. In a sidecar, the jar
+// is in another container, so it checks the running agent instead. status may be nil.
+func (ck *checker) checkAgentVersion(status *walbridgev1.GetStatusResponse) {
+	agent := ck.AgentJar
+	v, err := jarVersion(agent)
+	if report := status.GetAgent().GetReport(); errors.Is(err, fs.ErrNotExist) && report != nil {
+		agent, v, err = "the running agent", report.GetAgentVersion(), nil
+	}
 	switch {
+	case errors.Is(err, fs.ErrNotExist) && status.GetRelay().GetAgentConnected():
+		ck.pass("agent", "connected; its version is reported only while the upload is active")
 	case errors.Is(err, fs.ErrNotExist):
 		ck.warn("agent", "pass the jar's path with --agent", "version not checked: %s does not exist", ck.AgentJar)
 	case err != nil:
 		ck.fail("agent", "install the jar of this release", "%s: %v", ck.AgentJar, err)
 	case strings.HasPrefix(ck.Version, "dev"):
-		ck.pass("agent", "%s is %s; this daemon is a development build, so versions are not compared", ck.AgentJar, v)
+		ck.pass("agent", "%s is %s; this daemon is a development build, so versions are not compared", agent, v)
 	case v != ck.Version:
 		ck.fail("agent", "install the same release of daemon and agent, and restart the broker",
-			"version mismatch: %s is %s, the daemon is %s", ck.AgentJar, v, ck.Version)
+			"version mismatch: %s is %s, the daemon is %s", agent, v, ck.Version)
 	default:
-		ck.pass("agent", "%s is %s, matching the daemon", ck.AgentJar, v)
+		ck.pass("agent", "%s is %s, matching the daemon", agent, v)
 	}
 }
 
