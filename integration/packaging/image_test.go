@@ -34,6 +34,7 @@ func TestImages(t *testing.T) {
 	t.Run("daemon", func(t *testing.T) {
 		image := unpackImage(t, dist, "walbridge", runtime.GOARCH)
 		image.addVolumes(t, "run/walbridge", "srv/a", "srv/b", "srv/c", "etc/walbridge")
+		image.addVolumes(t, "srv/a/.walbridge", "srv/b/.walbridge", "srv/c/.walbridge")
 		const config = "/etc/walbridge/walbridge.yaml"
 		require.NoError(t, os.WriteFile(image.root+config, []byte(`cluster_id: cluster
 relay: {listen: ""}
