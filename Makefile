@@ -46,6 +46,10 @@ $(call validate,SUITE,$(SUITES) smoke)
 $(call validate,ZONES,express s3 gcs azure)
 $(if $(shell grep -xE '[1-9][0-9]*' <<<'$(MINUTES)'),,$(error MINUTES=$(MINUTES): must be a positive integer))
 
+# These tests of the packaging suite install their own platform, and need none of the suite's other servers and tools.
+PLATFORM_TEST := $(filter TestSystemd TestKubernetes TestTerraform,$(firstword $(subst /, ,$(WALBRIDGE_RUN))))
+SUITE ?= $(if $(PLATFORM_TEST),packaging)
+
 # $(call selected,SUITES) is non-empty if one of the suites will run.
 selected = $(filter $(1),$(or $(SUITE),$(SUITES)))
 packages-backends := ./backends/...
@@ -85,13 +89,19 @@ endif
 suite-user:
 	@$(if $(WALBRIDGE_RUN),,$(if $(call selected,relay packaging),tools/need root))
 
-suite-deps: suite-user $(BIN)/gotestsum $(BIN)/testgate build agent
+suite-deps: suite-user $(BIN)/gotestsum $(BIN)/testgate
+ifneq ($(PLATFORM_TEST),)
+	@$(MAKE) -s $(if $(filter TestTerraform,$(PLATFORM_TEST)),build,agent package-tools)
+	@$(if $(filter TestKubernetes,$(PLATFORM_TEST)),$(HARNESS)/kafka/install $(lastword $(KAFKAS)))
+else
+	@$(MAKE) -s build agent
 	@$(HARNESS)/kafka/install
 	@$(if $(call selected,relay),$(HARNESS)/librdkafka/install)
-	@$(if $(call selected,daemon),tools/need prometheus promtool systemd-analyze systemd-socket-activate)
+	@$(if $(call selected,daemon),tools/need prometheus promtool systemd-analyze)
 	@$(if $(call selected,daemon packaging),tools/need curl dpkg-deb && $(MAKE) -s tools)
 	@$(if $(call selected,packaging),$(MAKE) -s package-tools)
 	@$(if $(call selected,backends packaging),echo $(patsubst %,$(HARNESS)/%/install,versitygw s3mock azurite) | xargs -n 1 -P 3 sh)
+endif
 
 test-integration: ## run the suites with real brokers and S3 and Azure servers [SUITE=relay] [RUN=regex] [KAFKA=4.0.2]
 	@tools/stage setup $(MAKE) suite-deps
@@ -102,7 +112,7 @@ endif
 	@tools/stage integration tools/gotest integration -tags integration -p 1 -timeout 40m $(PACKAGES)
 
 test-soak: export WALBRIDGE_TIER := soak
-test-soak: $(BIN)/fake-gcs-server ## run full simulations, chaos, all versions, wall-clock bounds and fuzzing [RUN=regex] [MINUTES=60] [SEED=1]
+test-soak: $(if $(call selected,backends),$(BIN)/fake-gcs-server) ## run full simulations, chaos, all versions, wall-clock bounds and fuzzing [RUN=regex] [MINUTES=60] [SEED=1]
 	@tools/stage setup $(MAKE) suite-deps
 	@tools/stage soak tools/gotest soak -tags integration,soak -p 1 -timeout $$((240 + 3 * $(MINUTES)))m $(if $(SUITE),$(PACKAGES),./...)
 ifeq ($(WALBRIDGE_RUN)$(SUITE),)

@@ -22,8 +22,8 @@ import (
 
 func TestPackage(t *testing.T) {
 	t.Parallel()
-	root := installDeb(t)
-	binary, config := root+"/usr/bin/walbridge", root+"/etc/walbridge/walbridge.yaml"
+	root := unpackDeb(t)
+	binary, config := root+"/usr/bin/walbridge", root+"/usr/share/walbridge/walbridge.yaml"
 	t.Run("contents", func(t *testing.T) {
 		findFile(t, packages(t), "*.rpm")
 		assert.Regexp(t, `(?m)/walbridge$`, fixture.Run(t, "tar", "-tf", findFile(t, packages(t), "*.tar.gz")))
@@ -56,13 +56,14 @@ func TestPackage(t *testing.T) {
 	})
 	t.Run("agent version matches daemon", func(t *testing.T) {
 		// The exit code is 1 because the daemon is not running.
-		out, _ := exec.CommandContext(t.Context(), binary, "doctor", "--config", config,
+		absent := fixture.TempFile(t, `{listen: "unix:///nonexistent", zones: [{name: a, url: "file:///nonexistent"}]}`)
+		out, _ := exec.CommandContext(t.Context(), binary, "doctor", "--config", absent,
 			"--agent", root+"/usr/share/walbridge/walbridge-agent.jar").CombinedOutput()
 		require.Contains(t, string(out), documentedVersion(t)+", matching the daemon")
 	})
 	t.Run("documented javaagent option", func(t *testing.T) {
 		for _, option := range findInDocs(t, `KAFKA_OPTS=(-javaagent:/usr/[^\s\x60]+)`) {
-			runInRoot(t, root, "java "+option+" -version")
+			fixture.Run(t, "java", strings.Replace(option, ":", ":"+root, 1), "-version")
 		}
 	})
 }
@@ -70,8 +71,8 @@ func TestPackage(t *testing.T) {
 // Typical mistakes in editing the packaged example are reported with their line number and the valid values.
 func TestExampleConfigErrors(t *testing.T) {
 	t.Parallel()
-	root := installDeb(t)
-	path := root + "/etc/walbridge/walbridge.yaml"
+	root := unpackDeb(t)
+	path := root + "/usr/share/walbridge/walbridge.yaml"
 	example := fixture.ReadFile(t, path)
 	for _, tc := range []struct {
 		name  string
@@ -86,7 +87,7 @@ func TestExampleConfigErrors(t *testing.T) {
 		{"section commented out", []string{"#   linger: 10ms", "  linger: 5ms"}, []string{"section", "such as combine:"}},
 		{"duplicate bucket", []string{"/zone-b", "/zone-a"}, []string{"zones[1].url", "zone-a", "no other zone"}},
 		{"quorum too large", []string{"# quorum: 2", "quorum: 4"}, []string{"quorum", `"4"`, "at most all"}},
-		{"public TCP without TLS", []string{"\nlisten: ", "\nlisten: tcp://0.0.0.0:9476 # "},
+		{"public TCP without TLS", []string{"\n# listen: ", "\nlisten: tcp://0.0.0.0:9476 # "},
 			[]string{"listen", "0.0.0.0", "loopback", "tls.key"}},
 		{"retention too short", []string{"# retention: 1h", "retention: 30s"}, []string{"retention", `"30s"`, "1m or more"}},
 	} {

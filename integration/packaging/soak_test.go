@@ -29,7 +29,7 @@ func TestReproducibleRelease(t *testing.T) {
 
 // The release binary, which has different linker flags, passes the daemon suite.
 func TestPackagedDaemon(t *testing.T) {
-	t.Setenv("TEST_DAEMON", installDeb(t)+"/usr/bin/walbridge")
+	t.Setenv("TEST_DAEMON", unpackDeb(t)+"/usr/bin/walbridge")
 	t.Setenv("WALBRIDGE_TIER", "integration")
 	fixture.Run(t, "go", "test", "-count=1", "-tags=integration", "../daemon")
 }

@@ -59,7 +59,8 @@ type Sandbox struct {
 }
 
 // Start returns once commands can run, which may be before cfg.Init is ready. When the test ends, all processes in the
-// sandbox are killed, and its cgroups and files are removed.
+// sandbox are killed, and its cgroups and files are removed. If the test binary is killed, the processes end too, but the
+// files and the empty cgroups, named walbridge-*, remain.
 func Start(t testing.TB, cfg Config) *Sandbox {
 	t.Helper()
 	if os.Getuid() != 0 {
