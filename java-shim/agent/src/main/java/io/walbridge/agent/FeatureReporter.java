@@ -58,12 +58,12 @@ final class FeatureReporter {
         ReportAgentRequest identity = ReportAgentRequest.newBuilder()
                 .setClusterId(MetaProperties.clusterId(properties)).setBrokerId(MetaProperties.brokerId(properties))
                 .build();
+        String rack = Objects.toString(properties.get("broker.rack"), "").trim();
         WalClient daemon = new WalClient(new GrpcRemoteWalStorageManagerConfig(Map.of(
                 GrpcRemoteWalStorageManagerConfig.TARGET, Relay.daemonTarget(properties),
                 GrpcRemoteWalStorageManagerConfig.CLUSTER_ID, identity.getClusterId(),
                 GrpcRemoteWalStorageManagerConfig.BROKER_ID, identity.getBrokerId(),
-                GrpcRemoteWalStorageManagerConfig.BROKER_RACK, Objects.toString(properties.get("broker.rack"), ""))),
-                THREAD);
+                GrpcRemoteWalStorageManagerConfig.BROKER_RACK, rack), false), THREAD);
         while (true) {
             try {
                 daemon.report(identity.toBuilder().addAllUnsupportedFeatures(describe(reasons, config.originals()))
