@@ -66,6 +66,9 @@ public final class Agent {
         } catch (IOException | IllegalArgumentException e) {
             return false;
         }
+        if (properties.getProperty("process.roles", "").trim().equals("controller")) {
+            return false; // A controller that shares the brokers' configuration acknowledges no records.
+        }
         for (String key : properties.stringPropertyNames()) {
             if (key.endsWith("durable.acks.enable") && !properties.getProperty(key).trim().equalsIgnoreCase("false")) {
                 return true;

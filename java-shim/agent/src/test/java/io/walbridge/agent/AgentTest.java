@@ -20,6 +20,8 @@ class AgentTest {
         "'#walbridge.durable.acks.enable=true', '', false",
         "node.id=1, ' --override a=b --override walbridge.durable.acks.enable=true', true",
         "walbridge.durable.acks.enable=true, ' --override=walbridge.durable.acks.enable=false', false",
+        "walbridge.durable.acks.enable=true, ' --override process.roles=controller', false",
+        "walbridge.durable.acks.enable=true, ' --override process.roles=broker,controller', true",
     })
     void findsDurableAcksOnTheCommandLine(String line, String overrides, boolean want, @TempDir Path dir)
             throws IOException {
