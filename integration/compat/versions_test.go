@@ -17,13 +17,13 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/upload"
 )
 
-// TestKafkaVersions verifies the upload on the oldest and newest supported Kafka. The soak tier adds the other
+// TestKafkaVersions verifies the upload on Kafka 3.9, 4.0 and the newest version. The soak tier adds the other
 // versions, the newest LTS JDK, and each third-party Java agent in both load orders.
 func TestKafkaVersions(t *testing.T) {
 	versions := kafka.Versions()
 	require.Equal(t, kafka.Newest, versions[len(versions)-1])
 	if !fixture.Soak() {
-		versions = []string{versions[0], kafka.Newest}
+		versions = []string{versions[0], versions[1], kafka.Newest}
 	}
 	for _, version := range versions {
 		t.Run(version, func(t *testing.T) {

@@ -79,8 +79,10 @@ func startPipeliningSuite(t *testing.T, version string) *pipeliningSuite {
 	})
 	s.cluster = startCluster(t, testbed.Config{Zones: 2, Kafka: brokers})
 	s.follower, s.leader = s.Zones[0].Broker, s.Zones[1].Broker // Broker 2 is the controller.
-	if kafka.IsBefore(s.leader.Version, "4.1") {
-		s.produceVersion = 11 // The highest version of Kafka 3.9.
+	if kafka.IsBefore(s.leader.Version, "4.0") {
+		s.produceVersion = 11
+	} else if kafka.IsBefore(s.leader.Version, "4.1") {
+		s.produceVersion = 12
 	}
 	for _, topic := range []string{"relayed", "direct", "probe"} {
 		require.NoError(t, s.CreateTopicOn(t.Context(), topic, nil, []int32{2, 1}, []int32{1, 2}))
