@@ -113,6 +113,7 @@ func testSupervision(t *testing.T, h *host) {
 
 func testSocketActivation(t *testing.T, h *host) {
 	const status = "runuser -u kafka -- walbridge status"
+	h.Run(t, "echo 'listen: unix:///nonexistent/w.sock' >>"+configFile) // The inherited socket takes precedence.
 	h.Run(t, `usermod -aG walbridge kafka; systemctl disable --now walbridge; systemctl enable --now walbridge.socket`)
 	require.Equal(t, "inactive", h.property(t, "ActiveState"))
 	h.await(t, status+" || true", "broker 1 of cluster cluster")
