@@ -2,7 +2,6 @@ name: ci
 on:
   push: {branches: [main]}
   pull_request:
-  workflow_call:
 permissions: {contents: read}
 concurrency:
   group: ci-${{ github.ref }}
@@ -13,7 +12,7 @@ jobs:
     timeout-minutes: 30
     strategy:
       fail-fast: false
-      matrix: {target: [check, check-macos, test]}
+      matrix: {target: [check, test]}
     steps:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/setup

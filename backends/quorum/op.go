@@ -101,8 +101,7 @@ func (o *op) end(err error) {
 	o.zone.mu.Lock()
 	o.ended = true
 	reported := o.reported
-	// If write probes are free, reads do not postpone them.
-	if !o.aborted && (o.kind == opWrite || o.kind != opOpen && !o.zone.bucket.Caps().FreeRequests) {
+	if o.kind != opOpen && !o.aborted {
 		o.zone.lastActivity = time.Now()
 	}
 	o.zone.load.ops--

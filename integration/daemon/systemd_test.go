@@ -17,7 +17,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/walbridge/walbridge/backends/file"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/socketdir"
 )
@@ -71,7 +70,7 @@ func (n notifySocket) discard(t *testing.T) {
 	go func() { _, _ = io.Copy(io.Discard, n.conn.(io.Reader)) }()
 }
 
-func TestNotifySocket(t *testing.T) {
+func TestSystemdNotify(t *testing.T) {
 	t.Parallel()
 	systemd := newNotifySocket(t)
 	d := startDaemon(t, "", systemd.env()...)
@@ -96,7 +95,7 @@ func TestStartWithoutQuorum(t *testing.T) {
 	statusCommand(d.Target()).expect(t, 1, "waiting for", "a quorum of buckets", "no such file or directory")
 	doctorCommand(d).expect(t, 1, "problem  daemon: waiting for a quorum of buckets")
 
-	require.NoError(t, file.Init(d.ZoneDir("zone-b")))
+	require.NoError(t, os.Mkdir(d.ZoneDir("zone-b"), 0o755))
 	awaitLog(t, d, "msg=serving")
 }
 
@@ -172,7 +171,18 @@ func TestWatchdogAbortAllowsRestart(t *testing.T) {
 	require.ErrorContains(t, d.ExitErr(), "signal: aborted")
 }
 
-func TestUnitFiles(t *testing.T) {
+func TestSocketActivation(t *testing.T) {
+	t.Parallel()
+	fixture.RequireTools(t, "systemd-socket-activate")
+	d := newDaemon(t, "")
+	editConfig(t, d, d.Target(), "unix:///nonexistent/w.sock") // The inherited socket takes precedence.
+	require.NoError(t, d.Launch("systemd-socket-activate", "--listen="+d.Socket()))
+	statusCommand(d.Target()).await(t, 0, "broker 1 of cluster cluster")
+	stopDaemon(t, d)
+	require.FileExists(t, d.Socket(), "the daemon removed systemd's socket")
+}
+
+func TestSystemdUnits(t *testing.T) {
 	t.Parallel()
 	fixture.RequireTools(t, "systemd-analyze")
 	dir := t.TempDir()

@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -44,8 +43,7 @@ func (s *Service) GetStatus(
 			r.Relay.Topics = s.broker.Relay.Topics()
 		}
 	}
-	if r.GetAgent().GetIdentityMismatch() != "" || r.GetAgent().GetBlocked() ||
-		slices.ContainsFunc(r.GetAgent().GetUnsupportedFeatures(), (*walbridgev1.UnsupportedFeature).GetEnabled) {
+	if r.GetAgent().GetIdentityMismatch() != "" || r.GetAgent().GetBlocked() {
 		r.Healthy = false
 	}
 	missing := map[string]int{}

@@ -150,9 +150,7 @@ func (c *Cluster) Addresses() []string {
 func (c *Cluster) release() string {
 	oldest := c.Brokers[0].Version
 	for _, b := range c.Brokers {
-		if IsBefore(b.Version, oldest) {
-			oldest = b.Version
-		}
+		oldest = min(oldest, b.Version)
 	}
 	return oldest[:strings.LastIndex(oldest, ".")]
 }

@@ -61,12 +61,7 @@ public final class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
 
     /** @throws ConfigException if a key is unknown or missing, or if values are invalid or contradict each other */
     public GrpcRemoteWalStorageManagerConfig(Map<String, ?> originals) {
-        this(originals, true);
-    }
-
-    /** @param doLog whether to log the values at info level */
-    public GrpcRemoteWalStorageManagerConfig(Map<String, ?> originals, boolean doLog) {
-        super(DEFINITION, originals, doLog);
+        super(DEFINITION, originals);
         TreeSet<String> unknown = new TreeSet<>(originals.keySet());
         unknown.removeAll(DEFINITION.names());
         if (!unknown.isEmpty()) {
