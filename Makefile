@@ -1,7 +1,7 @@
 # Walbridge. Run `make` to list the targets; CONTRIBUTING.md describes the test tiers.
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
-.PHONY: help demo test test-integration test-soak check format bench fuzz build agent package image vuln generate baseline \
+.PHONY: help demo test test-integration test-soak check check-macos format bench fuzz build agent package image vuln generate baseline \
 	tools ci-deps clean
 .NOTPARALLEL:
 MAKEFLAGS += --no-print-directory
@@ -11,10 +11,10 @@ buf                := @bufbuild/buf@1.75.0
 actionlint         := github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 fake-gcs-server    := github.com/fsouza/fake-gcs-server@v1.56.1
 golangci-lint      := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
+goreleaser         := goreleaser=2.11.2
 gotestsum          := gotest.tools/gotestsum@v1.13.0
 govulncheck        := golang.org/x/vuln/cmd/govulncheck@v1.9.0
 grpcurl            := github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.4
-nfpm               := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.44.1
 protoc-gen-go      := google.golang.org/protobuf/cmd/protoc-gen-go@v1.36.12
 protoc-gen-go-grpc := google.golang.org/grpc/cmd/protoc-gen-go-grpc@v1.6.2
 
@@ -45,6 +45,10 @@ $(call validate,KAFKA,$(KAFKAS) mixed)
 $(call validate,SUITE,$(SUITES) smoke)
 $(call validate,ZONES,express s3 gcs azure)
 $(if $(shell grep -xE '[1-9][0-9]*' <<<'$(MINUTES)'),,$(error MINUTES=$(MINUTES): must be a positive integer))
+
+# These tests of the packaging suite install their own platform, and need none of the suite's other servers and tools.
+PLATFORM_TEST := $(filter TestSystemd TestKubernetes TestTerraform,$(firstword $(subst /, ,$(WALBRIDGE_RUN))))
+SUITE ?= $(if $(PLATFORM_TEST),packaging)
 
 # $(call selected,SUITES) is non-empty if one of the suites will run.
 selected = $(filter $(1),$(or $(SUITE),$(SUITES)))
@@ -85,12 +89,19 @@ endif
 suite-user:
 	@$(if $(WALBRIDGE_RUN),,$(if $(call selected,relay packaging),tools/need root))
 
-suite-deps: suite-user $(BIN)/gotestsum $(BIN)/testgate build agent
+suite-deps: suite-user $(BIN)/gotestsum $(BIN)/testgate
+ifneq ($(PLATFORM_TEST),)
+	@$(MAKE) -s $(if $(filter TestTerraform,$(PLATFORM_TEST)),build,agent package-tools)
+	@$(if $(filter TestKubernetes,$(PLATFORM_TEST)),$(HARNESS)/kafka/install $(lastword $(KAFKAS)))
+else
+	@$(MAKE) -s build agent
 	@$(HARNESS)/kafka/install
 	@$(if $(call selected,relay),$(HARNESS)/librdkafka/install)
-	@$(if $(call selected,daemon),tools/need prometheus promtool systemd-analyze systemd-socket-activate)
+	@$(if $(call selected,daemon),tools/need prometheus promtool systemd-analyze)
 	@$(if $(call selected,daemon packaging),tools/need curl dpkg-deb && $(MAKE) -s tools)
+	@$(if $(call selected,packaging),$(MAKE) -s package-tools)
 	@$(if $(call selected,backends packaging),echo $(patsubst %,$(HARNESS)/%/install,versitygw s3mock azurite) | xargs -n 1 -P 3 sh)
+endif
 
 test-integration: ## run the suites with real brokers and S3 and Azure servers [SUITE=relay] [RUN=regex] [KAFKA=4.0.2]
 	@tools/stage setup $(MAKE) suite-deps
@@ -101,7 +112,7 @@ endif
 	@tools/stage integration tools/gotest integration -tags integration -p 1 -timeout 40m $(PACKAGES)
 
 test-soak: export WALBRIDGE_TIER := soak
-test-soak: $(BIN)/fake-gcs-server ## run full simulations, chaos, all versions, wall-clock bounds and fuzzing [RUN=regex] [MINUTES=60] [SEED=1]
+test-soak: $(if $(call selected,backends),$(BIN)/fake-gcs-server) ## run full simulations, chaos, all versions, wall-clock bounds and fuzzing [RUN=regex] [MINUTES=60] [SEED=1]
 	@tools/stage setup $(MAKE) suite-deps
 	@tools/stage soak tools/gotest soak -tags integration,soak -p 1 -timeout $$((240 + 3 * $(MINUTES)))m $(if $(SUITE),$(PACKAGES),./...)
 ifeq ($(WALBRIDGE_RUN)$(SUITE),)
@@ -119,6 +130,10 @@ check: ## check formatting, lint, generated code and protobuf compatibility
 	@tools/stage actionlint actionlint
 	@tools/stage buf bash -c 'buf lint && buf format -d --exit-code && buf breaking --against proto/baseline.json'
 	@tools/stage generated tools/generated-fresh
+
+check-macos: ## check that the CLI and its tests compile for macOS; takes minutes the first time
+	@tools/need go
+	@GOOS=darwin GOARCH=arm64 go vet ./cmd/...
 
 format: generators ## format the Go, Java and protobuf sources
 	@gofmt -w $$(git ls-files '*.go')
@@ -148,11 +163,14 @@ $(JARS) &: $(filter-out %.go,$(SOURCES))
 	@tools/mvn -q package -DskipTests
 	@touch $(JARS)
 
-package: $(BIN)/nfpm agent ## build deb, rpm and tar packages for amd64 and arm64 into dist/
-	@tools/package dist amd64 arm64
+package: package-tools agent ## build all release files into dist/: deb, rpm, archives, images and checksums [VERSION=1.2.3]
+	@rm -rf dist
+	@tools/package dist
+	@tools/image dist
 
-image: $(BIN)/ociarchive agent ## build container images for amd64 and arm64 into dist/, without Docker
-	@tools/image dist amd64 arm64
+image: package-tools agent ## build only the container images into dist/, without Docker [VERSION=1.2.3]
+	@rm -rf dist
+	@tools/image dist
 
 vuln: $(BIN)/govulncheck ## scan the Go dependencies for known vulnerabilities; needs access to vuln.go.dev
 	@govulncheck ./...
@@ -163,7 +181,7 @@ generate: generators ## generate Go code from the .proto files
 baseline: generators ## accept the .proto files as the compatibility baseline; requires an ADR
 	@buf build --exclude-source-info -o proto/baseline.json
 
-tools: $(BIN)/grpcurl $(BIN)/nfpm $(BIN)/ociarchive ## build grpcurl and the packaging tools into .cache/bin
+tools: $(BIN)/grpcurl ## build grpcurl into .cache/bin
 
 ci-deps: ## install the Debian packages that all tiers need; requires root
 	@.ci/install
@@ -171,7 +189,8 @@ ci-deps: ## install the Debian packages that all tiers need; requires root
 clean: ## remove build output, but not .cache/
 	@rm -rf bin dist java-shim/*/target
 
-.PHONY: generators
+.PHONY: generators package-tools
+package-tools: $(BIN)/goreleaser $(BIN)/ociarchive
 generators: $(BIN)/protoc-gen-go $(BIN)/protoc-gen-go-grpc $(CACHE)/npm/node_modules/.bin/buf
 
 # A tool is either pinned above or a directory of the tools module. Disabling optimization saves a third of the build time.
@@ -184,3 +203,8 @@ $(CACHE)/npm/node_modules/.bin/buf: Makefile
 	@tools/need npm
 	@npm install --silent --no-save --no-package-lock --prefix $(CACHE)/npm $(buf)
 	@touch $@
+
+$(BIN)/goreleaser: Makefile
+	@tools/need micromamba
+	@micromamba create --quiet --yes --override-channels --channel conda-forge --prefix $(CACHE)/goreleaser $(goreleaser)
+	@install -D $(CACHE)/goreleaser/bin/goreleaser $@

@@ -86,6 +86,8 @@ type Caps struct {
 	MaxAppend int64
 	// Provisional means that the bucket is not open yet, and its actual limits may be higher.
 	Provisional bool
+	// FreeRequests means that requests are not billed individually.
+	FreeRequests bool
 }
 
 // IsSingleAppend reports whether every object is a single append.

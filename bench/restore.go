@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/file"
 	"github.com/walbridge/walbridge/integration/harness/artifact"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/frame"
@@ -73,6 +74,9 @@ func (l lostBroker) store() error {
 	config := fmt.Sprintf("cluster_id: %s\nbroker_id: %d\nzones:\n", clusterID, brokerID)
 	for _, zone := range []string{"a", "b", "c"} {
 		config += fmt.Sprintf("  - {name: %s, url: \"file://%s\"}\n", zone, filepath.Join(l.dir, zone))
+		if err := file.Init(filepath.Join(l.dir, zone)); err != nil {
+			return err
+		}
 	}
 	if err := os.WriteFile(l.config(), []byte(config), 0o600); err != nil {
 		return err

@@ -2,6 +2,7 @@
 # Only zones is required. Commented keys show the defaults. docs/reference/daemon-config.md explains every key.
 
 # One bucket per availability zone. Name each zone after its brokers' broker.rack.
+# A file:// bucket must contain a directory named .walbridge, which shows that its file system is mounted.
 zones:
   - {name: zone-a, url: "file:///srv/walbridge/zone-a"}
   - {name: zone-b, url: "file:///srv/walbridge/zone-b"}

@@ -7,7 +7,8 @@
 
   <groupId>io.walbridge</groupId>
   <artifactId>walbridge-parent</artifactId>
-  <version>0.1.0</version>
+  <!-- tools/package sets the version of a release in the agent's manifest. -->
+  <version>dev</version>
   <packaging>pom</packaging>
   <name>Walbridge</name>
 
@@ -24,7 +25,7 @@
     <!-- For reproducible builds. -->
     <project.build.outputTimestamp>2026-11-30T00:00:00Z</project.build.outputTimestamp>
 
-    <!-- Code is compiled against the oldest supported Kafka. -Pintegration also tests the shim on the newest. -->
+    <!-- LinkageTest checks the code against every supported Kafka. -Pintegration also tests the shim on the newest. -->
     <kafka.version>4.0.2</kafka.version>
     <kafka.newest.version>4.4.0</kafka.newest.version>
     <grpc.version>1.85.0</grpc.version>

@@ -2,6 +2,7 @@ name: ci
 on:
   push: {branches: [main]}
   pull_request:
+  workflow_call:
 permissions: {contents: read}
 concurrency:
   group: ci-${{ github.ref }}
@@ -12,7 +13,7 @@ jobs:
     timeout-minutes: 30
     strategy:
       fail-fast: false
-      matrix: {target: [check, test]}
+      matrix: {target: [check, check-macos, test]}
     steps:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/setup

@@ -9,7 +9,8 @@ jobs:
     timeout-minutes: 360
     strategy:
       fail-fast: false
-      matrix: {arguments: [vuln, test-soak, test-integration KAFKA=4.0.2, test-integration SUITE=relay KAFKA=mixed]}
+      matrix: {arguments: [vuln, test-soak, test-integration KAFKA=4.0.2, test-integration SUITE=relay KAFKA=3.9.2,
+        test-integration SUITE=relay KAFKA=mixed]}
     steps:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/setup

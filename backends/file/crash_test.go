@@ -65,6 +65,7 @@ func bytesOf(name string, n int) []byte {
 // part of that Append.
 func TestKilled(t *testing.T) {
 	dir := t.TempDir()
+	require.NoError(t, Init(dir))
 	exe, err := os.Executable()
 	require.NoError(t, err)
 	cmd := exec.CommandContext(t.Context(), exe)

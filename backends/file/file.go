@@ -65,9 +65,9 @@ type Bucket struct {
 	sync, datasync func(*os.File) error
 }
 
-// Open opens the directory dir. It must exist: if a file system is not mounted, creating the directory would put its
-// objects on another disk. If the directory is later replaced by another one on the same file system, the Bucket uses
-// that one, and the objects in the old one are no longer accessible.
+// Open opens the directory dir, which must contain the marker that [Init] creates. Otherwise a missing mount would put
+// objects on the disk under the mount point. If dir is later unmounted or replaced, operations fail until the path
+// leads to a directory with a marker again.
 func Open(ctx context.Context, dir string) (*Bucket, error) {
 	// Allow one call per path, because each call into a hung file system blocks a thread.
 	alone, _ := opening.LoadOrStore(dir, semaphore.NewWeighted(1))
@@ -166,7 +166,7 @@ func (b *Bucket) syncDir(root *os.Root, dir string) error {
 
 // Caps implements backends.Bucket.
 func (b *Bucket) Caps() backends.Caps {
-	return backends.Caps{Appends: math.MaxInt, MaxAppend: maxAppend}
+	return backends.Caps{Appends: math.MaxInt, MaxAppend: maxAppend, FreeRequests: true}
 }
 
 // Close implements backends.Bucket. It does not wait for system calls that outlived their ctx.

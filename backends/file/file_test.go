@@ -19,6 +19,7 @@ import (
 
 func open(t testing.TB, dir string) *Bucket {
 	t.Helper()
+	require.NoError(t, Init(dir))
 	b, err := Open(t.Context(), dir)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, b.Close()) })
@@ -135,7 +136,7 @@ func TestPrune(t *testing.T) {
 	} {
 		_, err := b.Delete(t.Context(), []string{step.del})
 		require.NoError(t, err)
-		require.Equal(t, step.want, dirs(t, dir), "after the Delete of %s", step.del)
+		require.Equal(t, append([]string{marker}, step.want...), dirs(t, dir), "after the Delete of %s", step.del)
 	}
 }
 

@@ -5,17 +5,24 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"sync"
-	"syscall"
 )
 
-// errFileSystemChanged means that the bucket's file system was unmounted or replaced. Objects must not be written to
-// the disk underneath the mount point.
-var errFileSystemChanged = errors.New("a different file system than at startup: remount the original, or restart the " +
-	"daemon if the change is intended")
+// marker identifies a bucket's directory. The mount point under a missing file system is a directory too, but has no
+// marker. The marker is a directory, so that one mkdir -p creates a local bucket.
+const marker = ".walbridge"
 
-// rootDir tracks the directory at a path. It follows a replacement on the same file system (rm -r, then mkdir), but not
-// a change of file system.
+// Init makes dir a bucket, and creates it if necessary. The daemon must never call it: only an operator knows whether
+// the right file system is mounted.
+func Init(dir string) error {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	return os.MkdirAll(filepath.Join(dir, marker), dirMode)
+}
+
+// rootDir tracks the bucket's directory at a path, through mounts and replacements.
 type rootDir struct {
 	path string
 
@@ -30,6 +37,12 @@ func openRootDir(path string) (*rootDir, error) {
 		return nil, err
 	}
 	info, err := root.Stat(".")
+	if err == nil {
+		if _, err = root.Lstat(marker); errors.Is(err, fs.ErrNotExist) { // Must not match ErrNotFound.
+			err = fmt.Errorf("%s is not mounted, or is not a bucket: mount its file system or, for a new bucket, run mkdir %s",
+				path, filepath.Join(path, marker))
+		}
+	}
 	if err != nil {
 		return nil, errors.Join(err, root.Close())
 	}
@@ -46,9 +59,6 @@ func (d *rootDir) current() (*os.Root, error) {
 	defer d.mu.Unlock()
 	if os.SameFile(info, d.info) {
 		return d.root, nil
-	}
-	if info.Sys().(*syscall.Stat_t).Dev != d.info.Sys().(*syscall.Stat_t).Dev {
-		return nil, fmt.Errorf("the bucket's directory is on %w", errFileSystemChanged)
 	}
 	next, err := openRootDir(d.path)
 	if err != nil {

@@ -1,6 +1,7 @@
 package file
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -20,7 +21,6 @@ func TestReplacedDirectory(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := filepath.Join(t.TempDir(), "zone")
-			require.NoError(t, os.Mkdir(dir, 0o700))
 			b := open(t, dir)
 			backendtest.Put(t, b, "a/old", "content")
 			w := mustCreate(t, b, "a/open")
@@ -33,11 +33,38 @@ func TestReplacedDirectory(t *testing.T) {
 				require.ErrorContains(t, err, "does not exist")
 				require.NotErrorIs(t, err, backends.ErrNotFound)
 			}
-			require.NoError(t, os.Mkdir(dir, 0o700))
+			require.NoError(t, Init(dir))
 			require.ErrorIs(t, backendtest.Append(t.Context(), w, "x"), backends.ErrNotFound, "in the old directory")
 			backendtest.Put(t, b, "a/new", "content")
 			require.FileExists(t, filepath.Join(dir, "a", "new"))
 			require.ErrorIs(t, b.ReadAt(t.Context(), "a/old", make([]byte, 7), 0), backends.ErrNotFound)
 		})
 	}
+}
+
+// A bare mount point is not a bucket, even if it is writable. The symbolic link stands for the mount; TestSystemd uses
+// real ones.
+func TestMissingMount(t *testing.T) {
+	bare, mounted, dir := t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "zone")
+	show := func(target string) { require.NoError(t, errors.Join(os.RemoveAll(dir), os.Symlink(target, dir))) }
+	show(bare)
+	_, openErr := Open(t.Context(), dir)
+
+	show(mounted)
+	b := open(t, dir)
+	backendtest.Put(t, b, "a/old", "content")
+	w := mustCreate(t, b, "a/open")
+	show(bare)
+	_, listErr := backendtest.Names(t.Context(), b, "")
+	for _, err := range []error{
+		openErr, listErr, backendtest.Append(t.Context(), w, "x"), b.ReadAt(t.Context(), "a/old", make([]byte, 7), 0),
+		backends.Write(t.Context(), b, "a/new", []byte("content")),
+	} {
+		require.ErrorContains(t, err, "is not mounted")
+		require.NotErrorIs(t, err, backends.ErrNotFound)
+	}
+	require.NoError(t, os.Remove(bare), "the mount point must be empty")
+
+	show(mounted)
+	require.NoError(t, b.ReadAt(t.Context(), "a/old", make([]byte, 7), 0))
 }

@@ -35,8 +35,8 @@ A zone is down (its breaker is open) after BreakerFailures consecutive failed cr
 and Status reports it. Only a successful append proves a zone healthy. Deletes and listings do not count, and neither do
 reads that the zone throttles: GC and catch-up reads must not make a zone unavailable for writes. [Bucket.Run] probes
 zones that are down every ProbeInterval by writing and deleting a small object, so they recover automatically. It also
-checks idle zones every 15 s with one small read. If that fails, it continues as with a zone that is down until
-the zone is healthy or down.
+checks idle zones every 15 s with one small read, or with a write if requests are free. If that fails, it continues as
+with a zone that is down until the zone is healthy or down.
 
 Zones that are down, or too far behind, are held in reserve and are tried as soon as the others cannot form a quorum. So if
 more than N-W zones are down, every write tries them. Such a write would fail anyway, and may now take up to ZoneTimeout;

@@ -101,7 +101,8 @@ func (o *op) end(err error) {
 	o.zone.mu.Lock()
 	o.ended = true
 	reported := o.reported
-	if o.kind != opOpen && !o.aborted {
+	// If write probes are free, reads do not postpone them.
+	if !o.aborted && (o.kind == opWrite || o.kind != opOpen && !o.zone.bucket.Caps().FreeRequests) {
 		o.zone.lastActivity = time.Now()
 	}
 	o.zone.load.ops--

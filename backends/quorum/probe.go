@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// idleInterval is how long a zone may be idle before it is checked with one small read.
+	// idleInterval is how long a zone may be idle before it is probed.
 	idleInterval = 15 * time.Second
 	// probeDir is the directory of the objects that probes write and delete.
 	probeDir = "probe"
@@ -70,7 +70,11 @@ func (z *zone) nextProbe() (time.Duration, probeKind) {
 	case z.breaker.failures > 0:
 		return z.lastActivity.Add(z.opts.ProbeInterval).Sub(now), writeProbe
 	}
-	return z.lastActivity.Add(idleInterval).Sub(now), readProbe
+	kind := readProbe
+	if z.bucket.Caps().FreeRequests { // A read does not detect a full or read-only file system.
+		kind = writeProbe
+	}
+	return z.lastActivity.Add(idleInterval).Sub(now), kind
 }
 
 // prober probes a zone.

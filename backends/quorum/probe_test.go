@@ -3,11 +3,14 @@ package quorum
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
+	"github.com/walbridge/walbridge/backends/mem"
 )
 
 // An idle zone that fails is reported down within 30 s, with the error and its time, and later recovers.
@@ -64,5 +67,29 @@ func TestIdleZoneCosts(t *testing.T) {
 			time.Sleep(10 * time.Second)
 		}
 		require.LessOrEqual(t, z.plans[b].Count(faulty.Read)-before, 1, "reads of a zone that is written to")
+	})
+}
+
+type freeBucket struct{ backends.Bucket }
+
+func (b freeBucket) Caps() backends.Caps {
+	caps := b.Bucket.Caps()
+	caps.FreeRequests = true
+	return caps
+}
+
+// If requests are free, a read-only zone is reported down although no caller writes to it.
+func TestIdleZoneIsReadOnly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		plan := faulty.NewPlan(0)
+		plan.Set(dead, faulty.Create)
+		z := &cluster{t: t, Bucket: newTest(t, Options{}, freeBucket{faulty.Wrap(mem.New(mem.Options{}), plan)})}
+		z.running(t)
+		for range 30 {
+			_ = z.ReadAt(t.Context(), "x", make([]byte, 1), 0)
+			time.Sleep(time.Second)
+		}
+		z.wantDown(a, true)
+		require.NoError(t, z.Close())
 	})
 }

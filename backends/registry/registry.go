@@ -88,7 +88,7 @@ func parseFile(bucketURL string) (Location, error) {
 		return Location{}, fmt.Errorf("bucket %q: must be file:///absolute/path", bucketURL)
 	}
 	open := func(ctx context.Context, _ *slog.Logger) (backends.Bucket, error) { return file.Open(ctx, u.Path) }
-	return Location{Caps: backends.Caps{Appends: math.MaxInt, MaxAppend: maxAppend}, open: open}, nil
+	return Location{Caps: backends.Caps{Appends: math.MaxInt, MaxAppend: maxAppend, FreeRequests: true}, open: open}, nil
 }
 
 func parseS3(bucketURL string) (Location, error) {

@@ -3,7 +3,6 @@ package registry
 import (
 	"bytes"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -15,6 +14,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/backendtest"
 	"github.com/walbridge/walbridge/backends/file"
+	"github.com/walbridge/walbridge/backends/file/filetest"
 )
 
 func TestOpenLazyRecovers(t *testing.T) {
@@ -23,7 +23,7 @@ func TestOpenLazyRecovers(t *testing.T) {
 		l := OpenLazy("file://"+dir, time.Minute, slog.New(slog.DiscardHandler))
 		_, err := l.Create(t.Context(), "a")
 		require.Error(t, err, "Create in a missing directory")
-		require.NoError(t, os.Mkdir(dir, 0o700))
+		require.NoError(t, file.Init(dir))
 		return l
 	})
 }
@@ -45,7 +45,7 @@ func TestCapsBeforeOpen(t *testing.T) {
 		require.Equal(t, appends, caps.Appends > 1, bucketURL)
 		require.Positive(t, caps.MaxAppend, bucketURL)
 	}
-	b, err := file.Open(t.Context(), t.TempDir())
+	b, err := file.Open(t.Context(), filetest.Dir(t))
 	require.NoError(t, err)
 	defer b.Close()
 	require.Equal(t, b.Caps(), capsOf(t, "file:///srv/a"))

@@ -18,6 +18,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/file"
+	"github.com/walbridge/walbridge/backends/file/filetest"
 	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/backends/s3/s3test"
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/savings"
@@ -54,6 +56,12 @@ func startDaemon(t *testing.T, target string, serve func(context.Context) error)
 		}
 		return nil
 	}))
+}
+
+func TestServeRequiresLinux(t *testing.T) {
+	defer func(name string) { hostOS = name }(hostOS)
+	hostOS = "darwin"
+	expect(t, exitUsage, "the daemon requires Linux, and this is darwin", "serve")
 }
 
 func TestUsage(t *testing.T) {
@@ -185,7 +193,7 @@ func putObject(t *testing.T, zones []string, entry *framev1.Entry, sections ...[
 // zoneWithObject creates a file zone with one object of two frames.
 func zoneWithObject(t *testing.T) (dir, name string) {
 	t.Helper()
-	dir, id16, section := t.TempDir(), bytes.Repeat([]byte{1}, 16), []byte("record batches")
+	dir, id16, section := filetest.Dir(t), bytes.Repeat([]byte{1}, 16), []byte("record batches")
 	entry := &framev1.Entry{Topic: "orders", TopicId: id16, SegmentId: id16}
 	return dir, putObject(t, []string{dir}, entry, section, section)
 }
@@ -206,6 +214,8 @@ func TestInspect(t *testing.T) {
 		require.Equal(t, 2, frames, stdout)
 	}
 	expect(t, exitOK, "orders-0", "inspect", "file://"+dir)
+	expect(t, exitFailed, "is not mounted, or is not a bucket", "inspect", "file://"+filepath.Dir(dir))
+	require.NoError(t, file.Init(filepath.Dir(dir)))
 	expect(t, exitOK, "check the URL's prefix", "inspect", "file://"+filepath.Dir(dir))
 }
 

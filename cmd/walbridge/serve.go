@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"runtime"
 	"runtime/debug"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -15,6 +16,9 @@ import (
 	"github.com/walbridge/walbridge/server/daemon"
 	"github.com/walbridge/walbridge/server/fence"
 )
+
+// hostOS is replaced in tests. The daemon authenticates its clients with SO_PEERCRED, which is specific to Linux.
+var hostOS = runtime.GOOS
 
 func serveCommand() *cobra.Command {
 	var path string
@@ -33,6 +37,9 @@ Exit codes: 0 graceful shutdown, 1 failure or a new broker.rack (restart it), 2 
 		Example: "  walbridge serve --config /etc/walbridge/walbridge.yaml",
 		Args:    exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if hostOS != "linux" {
+				return usageErrorf("the daemon requires Linux, and this is %s; run it on the broker's host", hostOS)
+			}
 			c, err := loadConfig(path)
 			if err != nil {
 				return err

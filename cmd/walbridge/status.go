@@ -152,6 +152,11 @@ func verdict(s *walbridgev1.GetStatusResponse) string {
 	if s.GetAgent().GetIdentityMismatch() != "" {
 		faults = append(faults, "the daemon's configuration does not match the broker")
 	}
+	for _, f := range s.GetAgent().GetUnsupportedFeatures() {
+		if f.GetEnabled() {
+			faults = append(faults, "enabled but not supported on this broker: "+f.GetName())
+		}
+	}
 	if n := len(s.GetAgent().GetReport().GetBlockedPartitions()); n > 0 {
 		faults = append(faults, fmt.Sprintf("%d partitions with durable acks are blocked", n))
 	} else if s.GetAgent().GetBlocked() {
@@ -291,8 +296,13 @@ func (v *statusView) addAgent(a *walbridgev1.AgentStatus, connected bool) {
 			r.GetKafkaVersion(), a.GetTime().AsTime().Format(time.RFC3339), r.GetPartitions(), r.GetLagRecords())
 	case connected:
 		v.add("agent", "connected for the relay; upload inactive")
+	case len(a.GetUnsupportedFeatures()) > 0:
+		v.add("agent", "loaded; relay and upload inactive")
 	default:
 		v.add("agent", "has not reported")
+	}
+	for _, f := range a.GetUnsupportedFeatures() {
+		v.add("unsupported", "%s: %s", f.GetName(), f.GetReason())
 	}
 	warn := func(label string, names []string) {
 		if len(names) > maxListed {

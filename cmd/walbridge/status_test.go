@@ -33,6 +33,11 @@ func TestPrintStatus(t *testing.T) {
 			"1.2 on Kafka 4.0.2", "12 partitions, lag 34 records", "risk of data loss", "completes: clicks-1, clicks-2",
 			"NOT UPLOADED REASON orders-0 compacted", "and 5 more", "conflict: excluded topics", "durable acks: orders",
 		}},
+		{"unsupported features", `agent {unsupported_features {name: "relay" reason: "no hook" enabled: true}
+			unsupported_features {name: "durable acks" reason: "too old"}}`, []string{
+			"verdict DEGRADED: enabled but not supported on this broker: relay daemon",
+			"agent loaded; relay and upload inactive unsupported relay: no hook unsupported durable acks: too old",
+		}},
 		{"not ready", `waiting_for: "a quorum of buckets" zones {name: "a"}`,
 			[]string{"verdict DEGRADED: the daemon is not ready", "a unknown"}},
 		{"bucket refuses writes", `zones {name: "a" proxy: "squid:3128"} relay {zones {name: "a" error: "denied"}}`,

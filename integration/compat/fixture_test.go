@@ -94,8 +94,10 @@ func (n node) verifyUpload(t *testing.T) {
 	}
 }
 
+var agentLine = regexp.MustCompile(`.*(io\.walbridge\.|Walbridge).*`)
+
 // agentLog returns the agent's lines in the broker's output.
 func (n node) agentLog(t *testing.T) []string {
 	log := fixture.ReadFile(t, n.zone.Broker.LogFile())
-	return regexp.MustCompile(`.*(io\.walbridge\.|Walbridge).*`).FindAllString(log, -1)
+	return agentLine.FindAllString(log, -1)
 }

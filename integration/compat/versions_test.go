@@ -3,6 +3,8 @@
 package compat_test
 
 import (
+	"context"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -15,14 +17,13 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/upload"
 )
 
-// TestKafkaVersions verifies the upload on the oldest and newest supported Kafka. The soak tier adds the other
+// TestKafkaVersions verifies the upload on Kafka 3.9, 4.0 and the newest version. The soak tier adds the other
 // versions, the newest LTS JDK, and each third-party Java agent in both load orders.
 func TestKafkaVersions(t *testing.T) {
 	versions := kafka.Versions()
 	require.Equal(t, kafka.Newest, versions[len(versions)-1])
-	oldest := versions[0]
 	if !fixture.Soak() {
-		versions = []string{oldest, kafka.Newest}
+		versions = []string{versions[0], versions[1], kafka.Newest}
 	}
 	for _, version := range versions {
 		t.Run(version, func(t *testing.T) {
@@ -43,11 +44,12 @@ func TestKafkaVersions(t *testing.T) {
 	t.Run("opentelemetry_last", func(t *testing.T) { openTelemetry.test(t, kafka.Config{}, loadLast) })
 	t.Run("jdk25_jmx_exporter_first", func(t *testing.T) { jmxExporter.test(t, jdk25(t, kafka.Newest), loadFirst) })
 	t.Run("jdk25_jmx_exporter_last", func(t *testing.T) { jmxExporter.test(t, jdk25(t, kafka.Newest), loadLast) })
-	t.Run("jdk25_oldest_jmx_exporter_first", func(t *testing.T) { jmxExporter.test(t, jdk25(t, oldest), loadFirst) })
+	// Kafka 3.9 does not support JDK 25.
+	t.Run("jdk25_4.0_jmx_exporter_first", func(t *testing.T) { jmxExporter.test(t, jdk25(t, versions[1]), loadFirst) })
 }
 
 // TestUnsupportedKafka simulates a future Kafka by renaming one of the agent's hooks. The agent must disable itself,
-// log one line, and leave the broker unaffected.
+// log one line, report to the daemon, and leave the broker unaffected.
 func TestUnsupportedKafka(t *testing.T) {
 	cases := []struct {
 		name, hook string
@@ -67,6 +69,9 @@ func TestUnsupportedKafka(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			cfg := kafka.Config{Version: kafka.Newest, Libs: tc.rename.kafkaLibs(t, kafka.Newest)}
 			n := startWithRecords(t, cfg, agentOption(t))
+			if tc.name != "class" { // Without that class, no code of the agent runs in the broker.
+				n.awaitUnsupported(t, "relay", "produce pipelining", "WAL upload (enabled)", "durable acks")
+			}
 			n.stopCleanly(t)
 			stored, err := upload.Stored(t.Context(), n.zone.Daemon)
 			require.NoError(t, err)
@@ -76,6 +81,18 @@ func TestUnsupportedKafka(t *testing.T) {
 			require.Contains(t, lines[0], "Walbridge is disabled: Kafka "+kafka.Newest+" lacks the hook "+tc.hook)
 		})
 	}
+}
+
+// awaitUnsupported waits until the daemon's status lists exactly these unsupported features.
+func (n node) awaitUnsupported(t *testing.T, want ...string) {
+	fixture.Eventually(t, "the status lists the unsupported features", func(ctx context.Context) error {
+		status, err := n.zone.Status(ctx)
+		var got []string
+		for _, f := range status.GetAgent().GetUnsupportedFeatures() {
+			got = append(got, f.GetName()+map[bool]string{true: " (enabled)"}[f.GetEnabled()])
+		}
+		return errors.Join(err, fixture.ErrorUnless(slices.Equal(got, want), "got %q, want %q", got, want))
+	})
 }
 
 // TestBrokenAgentJar removes a lazily loaded class, as if the jar had been overwritten under a running JVM. The agent

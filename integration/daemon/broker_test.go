@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 	tracev1 "go.opentelemetry.io/proto/otlp/trace/v1"
 
+	"github.com/walbridge/walbridge/backends/file/filetest"
 	"github.com/walbridge/walbridge/integration/harness/artifact"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
@@ -73,7 +74,7 @@ func TestAgentSupervisesDaemon(t *testing.T) {
 	config := writeFile(t, filepath.Join(dir, "walbridge.yaml"), fmt.Sprintf(`listen: unix://%s
 relay: {listen: "tcp://%s"}
 zones: [{name: zone-a, url: "file://%s"}, {name: zone-b, url: "file://%s"}]
-`, socket, freeAddress(t), t.TempDir(), t.TempDir()))
+`, socket, freeAddress(t), filetest.Dir(t), filetest.Dir(t)))
 	agent, err := upload.AgentOption()
 	require.NoError(t, err)
 	brokers := fixture.Security{CA: testca.New(t), InlinePEM: true}.Kafka(t)

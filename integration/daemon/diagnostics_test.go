@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/walbridge/walbridge/backends/file"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/segment/segmenttest"
 )
@@ -34,7 +35,7 @@ func TestStatus(t *testing.T) {
 		startUploads(t, d)
 		loseBucket(t, d, "zone-c")
 		status.await(t, 1, "zone-c", "down", "directory does not exist")
-		require.NoError(t, os.Mkdir(d.ZoneDir("zone-c"), 0o755))
+		require.NoError(t, file.Init(d.ZoneDir("zone-c")))
 		status.await(t, 0, "zone-c")
 	})
 }

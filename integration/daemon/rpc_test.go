@@ -9,7 +9,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"testing"
 
@@ -19,6 +18,7 @@ import (
 	reflectionv1 "google.golang.org/grpc/reflection/grpc_reflection_v1"
 	"google.golang.org/grpc/status"
 
+	"github.com/walbridge/walbridge/backends/file"
 	"github.com/walbridge/walbridge/integration/harness/daemon"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/sim"
@@ -37,7 +37,7 @@ func TestUploadSurvivesCrashAndBucketLoss(t *testing.T) {
 
 	d.Kill()
 	loseBucket(t, d, "zone-a")
-	require.NoError(t, os.Mkdir(d.ZoneDir("zone-a"), 0o755))
+	require.NoError(t, file.Init(d.ZoneDir("zone-a")))
 	require.NoError(t, d.Start(t.Context()))
 	requireStored(t, d, request, response, sections)
 }

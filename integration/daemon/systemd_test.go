@@ -17,6 +17,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/walbridge/walbridge/backends/file"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/socketdir"
 )
@@ -70,7 +71,7 @@ func (n notifySocket) discard(t *testing.T) {
 	go func() { _, _ = io.Copy(io.Discard, n.conn.(io.Reader)) }()
 }
 
-func TestSystemdNotify(t *testing.T) {
+func TestNotifySocket(t *testing.T) {
 	t.Parallel()
 	systemd := newNotifySocket(t)
 	d := startDaemon(t, "", systemd.env()...)
@@ -95,7 +96,7 @@ func TestStartWithoutQuorum(t *testing.T) {
 	statusCommand(d.Target()).expect(t, 1, "waiting for", "a quorum of buckets", "no such file or directory")
 	doctorCommand(d).expect(t, 1, "problem  daemon: waiting for a quorum of buckets")
 
-	require.NoError(t, os.Mkdir(d.ZoneDir("zone-b"), 0o755))
+	require.NoError(t, file.Init(d.ZoneDir("zone-b")))
 	awaitLog(t, d, "msg=serving")
 }
 
@@ -171,18 +172,7 @@ func TestWatchdogAbortAllowsRestart(t *testing.T) {
 	require.ErrorContains(t, d.ExitErr(), "signal: aborted")
 }
 
-func TestSocketActivation(t *testing.T) {
-	t.Parallel()
-	fixture.RequireTools(t, "systemd-socket-activate")
-	d := newDaemon(t, "")
-	editConfig(t, d, d.Target(), "unix:///nonexistent/w.sock") // The inherited socket takes precedence.
-	require.NoError(t, d.Launch("systemd-socket-activate", "--listen="+d.Socket()))
-	statusCommand(d.Target()).await(t, 0, "broker 1 of cluster cluster")
-	stopDaemon(t, d)
-	require.FileExists(t, d.Socket(), "the daemon removed systemd's socket")
-}
-
-func TestSystemdUnits(t *testing.T) {
+func TestUnitFiles(t *testing.T) {
 	t.Parallel()
 	fixture.RequireTools(t, "systemd-analyze")
 	dir := t.TempDir()

@@ -3,7 +3,6 @@
 package packaging_test
 
 import (
-	"cmp"
 	"maps"
 	"regexp"
 	"slices"
@@ -29,39 +28,25 @@ var (
 //	sh by-ci      contains only make targets that CI already covers
 //	sh build      runs in a built checkout
 //	sh demo       runs in a built checkout after the demo; see TestDemo
-//	sh installed  runs on a host with the deb installed
+//	sh installed  runs on a host with the deb installed; see TestSystemd
 //
 // A page's blocks of the same kind run in order, as one script. Use a text block for commands that cannot be tested.
 func TestDocumentedCommands(t *testing.T) {
 	t.Parallel()
-	var install string
 	pages := readDocs(t)
 	for _, path := range slices.Sorted(maps.Keys(pages)) {
 		for _, block := range shellBlock.FindAllStringSubmatch(pages[path], -1) {
 			kind, script := block[1], block[2]
 			assert.Contains(t, []string{"sh by-ci", "sh build", "sh demo", "sh installed"}, kind, path)
 			assert.NotRegexp(t, placeholder, script, "%s: placeholder in a command", path)
-			if strings.Contains(script, "apt install ./") && strings.Contains(script, "systemctl enable") {
-				install = cmp.Or(install, script)
-			}
 		}
 	}
-	require.NotEmpty(t, install, "no page documents the installation")
 	forEachScript(t, "by-ci", func(t *testing.T, script string) {
 		for line := range strings.Lines(script) {
 			assert.Regexp(t, ciCommand, line)
 		}
 	})
 	forEachScript(t, "build", func(t *testing.T, script string) { runInCheckout(t, newCheckout(t), script) })
-	forEachScript(t, "installed", func(t *testing.T, script string) {
-		if !strings.Contains(script, "apt install ./") {
-			// These pages assume a running broker, whose identity the variables replace.
-			script = "export WALBRIDGE_CLUSTER_ID=cluster WALBRIDGE_BROKER_ID=1\n" + install + script
-		} else if script != install { // The AWS guide runs with the default file:// buckets instead of S3.
-			script = "mkdir -p /srv/walbridge/zone-{a,b,c}\n" + script
-		}
-		runInRoot(t, socketdir.New(t), script)
-	})
 }
 
 // forEachScript runs a subtest for each page that has shell blocks of the kind.

@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"runtime"
 	"sync"
 	"syscall"
@@ -48,10 +47,17 @@ func packages(t *testing.T) string {
 	return sharedDist.dir
 }
 
-// buildRelease runs tools/package or tools/image.
-func buildRelease(t *testing.T, tool, dist string, architectures ...string) {
+// buildRelease runs tools/package or tools/image, with the version that the documentation installs.
+func buildRelease(t *testing.T, tool, dist string, targets ...string) {
 	t.Helper()
-	fixture.Run(t, fixture.RepoPath(t, "tools/"+tool), append([]string{dist}, architectures...)...)
+	fixture.Run(t, "env", append([]string{"VERSION=" + documentedVersion(t), fixture.RepoPath(t, "tools/"+tool), dist}, targets...)...)
+}
+
+func documentedVersion(t *testing.T) string {
+	t.Helper()
+	versions := findInDocs(t, `walbridge(?:-agent)?[-_:](\d+\.\d+\.\d+)`)
+	require.Len(t, versions, 1, "the documentation names several releases")
+	return versions[0]
 }
 
 // findFile returns the only file in dir that matches the pattern.
@@ -63,24 +69,13 @@ func findFile(t *testing.T, dir, pattern string) string {
 	return matches[0]
 }
 
-// installDeb unpacks the deb into a new root directory and returns that directory.
-func installDeb(t *testing.T) string {
+// unpackDeb extracts the deb into a new root directory and returns that directory.
+func unpackDeb(t *testing.T) string {
 	t.Helper()
+	fixture.RequireTools(t, "dpkg-deb")
 	root := socketdir.New(t)
-	runInRoot(t, root, "apt install ./"+filepath.Base(findFile(t, packages(t), "*.deb")))
+	fixture.Run(t, "dpkg-deb", "--extract", findFile(t, packages(t), "*.deb"), root)
 	return root
-}
-
-var installedPath = regexp.MustCompile(`/(etc|run|srv|usr/share)/walbridge`)
-
-// runInRoot runs a script with Walbridge's absolute paths redirected into root. The stubs in testdata/bin replace the
-// commands that would modify the host.
-func runInRoot(t *testing.T, root, script string) {
-	t.Helper()
-	fixture.RequireTools(t, "dpkg-deb", "curl", "java")
-	stubs := fixture.RepoPath(t, "integration/packaging/testdata/bin")
-	runScript(t, root, installedPath.ReplaceAllString(script, root+"$0"),
-		"ROOT="+root, "DIST="+packages(t), "PATH="+stubs+":"+root+"/usr/bin:"+os.Getenv("PATH"))
 }
 
 // runScript runs a script with `bash -e` and then kills its background processes.

@@ -19,7 +19,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/walbridge/walbridge/integration/harness/artifact"
 	"github.com/walbridge/walbridge/integration/harness/daemon"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/process"
@@ -30,11 +29,12 @@ import (
 // The images run in a chroot that contains only their own files, as their non-root user.
 func TestImages(t *testing.T) {
 	t.Parallel()
-	dist := t.TempDir()
+	dist := packages(t)
 	buildRelease(t, "image", dist, runtime.GOARCH)
 	t.Run("daemon", func(t *testing.T) {
 		image := unpackImage(t, dist, "walbridge", runtime.GOARCH)
 		image.addVolumes(t, "run/walbridge", "srv/a", "srv/b", "srv/c", "etc/walbridge")
+		image.addVolumes(t, "srv/a/.walbridge", "srv/b/.walbridge", "srv/c/.walbridge")
 		const config = "/etc/walbridge/walbridge.yaml"
 		require.NoError(t, os.WriteFile(image.root+config, []byte(`cluster_id: cluster
 relay: {listen: ""}
@@ -68,9 +68,7 @@ zones: [{name: a, url: "file:///srv/a"}, {name: b, url: "file:///srv/b"}, {name:
 		image := unpackImage(t, dist, "walbridge-agent", runtime.GOARCH)
 		image.addVolumes(t, "agent")
 		fixture.Run(t, "chroot", image.chrootArgs("copy-agent", "/agent")...)
-		jar, err := artifact.AgentJar()
-		require.NoError(t, err)
-		fixture.Run(t, "cmp", jar, image.root+"/agent/walbridge-agent.jar")
+		fixture.Run(t, "cmp", dist+"/walbridge-agent.jar", image.root+"/agent/walbridge-agent.jar")
 	})
 }
 

@@ -22,11 +22,12 @@ import (
 
 func TestPackage(t *testing.T) {
 	t.Parallel()
-	root := installDeb(t)
-	binary, config := root+"/usr/bin/walbridge", root+"/etc/walbridge/walbridge.yaml"
+	root := unpackDeb(t)
+	binary, config := root+"/usr/bin/walbridge", root+"/usr/share/walbridge/walbridge.yaml"
 	t.Run("contents", func(t *testing.T) {
 		findFile(t, packages(t), "*.rpm")
-		findFile(t, packages(t), "*.tar.gz")
+		assert.Regexp(t, `(?m)/walbridge$`, fixture.Run(t, "tar", "-tf", findFile(t, packages(t), "*.tar.gz")))
+		runScript(t, packages(t), "grep -v oci.tar SHA256SUMS | sha256sum --check --strict")
 		for _, file := range []string{
 			"lib/systemd/system/walbridge.service", "lib/systemd/system/walbridge.socket",
 			"lib/sysusers.d/walbridge.conf", "lib/tmpfiles.d/walbridge.conf",
@@ -55,13 +56,14 @@ func TestPackage(t *testing.T) {
 	})
 	t.Run("agent version matches daemon", func(t *testing.T) {
 		// The exit code is 1 because the daemon is not running.
-		out, _ := exec.CommandContext(t.Context(), binary, "doctor", "--config", config,
+		absent := fixture.TempFile(t, `{listen: "unix:///nonexistent", zones: [{name: a, url: "file:///nonexistent"}]}`)
+		out, _ := exec.CommandContext(t.Context(), binary, "doctor", "--config", absent,
 			"--agent", root+"/usr/share/walbridge/walbridge-agent.jar").CombinedOutput()
-		require.Contains(t, string(out), ", matching the daemon")
+		require.Contains(t, string(out), documentedVersion(t)+", matching the daemon")
 	})
 	t.Run("documented javaagent option", func(t *testing.T) {
 		for _, option := range findInDocs(t, `KAFKA_OPTS=(-javaagent:/usr/[^\s\x60]+)`) {
-			runInRoot(t, root, "java "+option+" -version")
+			fixture.Run(t, "java", strings.Replace(option, ":", ":"+root, 1), "-version")
 		}
 	})
 }
@@ -69,8 +71,8 @@ func TestPackage(t *testing.T) {
 // Typical mistakes in editing the packaged example are reported with their line number and the valid values.
 func TestExampleConfigErrors(t *testing.T) {
 	t.Parallel()
-	root := installDeb(t)
-	path := root + "/etc/walbridge/walbridge.yaml"
+	root := unpackDeb(t)
+	path := root + "/usr/share/walbridge/walbridge.yaml"
 	example := fixture.ReadFile(t, path)
 	for _, tc := range []struct {
 		name  string
@@ -85,7 +87,7 @@ func TestExampleConfigErrors(t *testing.T) {
 		{"section commented out", []string{"#   linger: 10ms", "  linger: 5ms"}, []string{"section", "such as combine:"}},
 		{"duplicate bucket", []string{"/zone-b", "/zone-a"}, []string{"zones[1].url", "zone-a", "no other zone"}},
 		{"quorum too large", []string{"# quorum: 2", "quorum: 4"}, []string{"quorum", `"4"`, "at most all"}},
-		{"public TCP without TLS", []string{"\nlisten: ", "\nlisten: tcp://0.0.0.0:9476 # "},
+		{"public TCP without TLS", []string{"\n# listen: ", "\nlisten: tcp://0.0.0.0:9476 # "},
 			[]string{"listen", "0.0.0.0", "loopback", "tls.key"}},
 		{"retention too short", []string{"# retention: 1h", "retention: 30s"}, []string{"retention", `"30s"`, "1m or more"}},
 	} {
@@ -109,7 +111,7 @@ func TestExampleConfigErrors(t *testing.T) {
 	}
 }
 
-// The deb creates the daemon's user and directories even if systemd is not running, as in a container build.
+// The maintainer scripts work even if systemd is not running, as in a container build.
 func TestInstallWithoutSystemd(t *testing.T) {
 	t.Parallel()
 	if os.Getuid() != 0 {
@@ -118,10 +120,30 @@ func TestInstallWithoutSystemd(t *testing.T) {
 	fixture.RequireTools(t, "dpkg-deb", "systemd-tmpfiles")
 	root := socketdir.New(t)
 	require.NoError(t, os.MkdirAll(root+"/var/lib/dpkg", 0o755))
-	fixture.Run(t, "dpkg", "--root="+root, "--log="+root+"/dpkg.log", "--force-script-chrootless", "--force-depends",
-		"--install", findFile(t, packages(t), "*.deb"))
+	dpkg := func(action, argument string) string {
+		return fixture.Run(t, "dpkg", "--root="+root, "--log="+root+"/dpkg.log", "--force-script-chrootless", "--force-depends", action, argument)
+	}
+	deb, config := findFile(t, packages(t), "*.deb"), root+"/etc/walbridge/walbridge.yaml"
+	dpkg("--install", deb)
 	user := regexp.MustCompile(`(?m)^walbridge:[^:]*:(\d+:\d+):`).FindStringSubmatch(fixture.ReadFile(t, root+"/etc/passwd"))
 	require.NotNil(t, user, "the user walbridge was not created")
 	require.Equal(t, user[1]+" 755", fixture.Run(t, "stat", "--printf=%u:%g %a", root+"/run/walbridge"))
 	require.Equal(t, user[1]+" 750", fixture.Run(t, "stat", "--printf=%u:%g %a", root+"/srv/walbridge"))
+	fixture.Run(t, "cmp", config, fixture.RepoPath(t, "deploy/walbridge.yaml"))
+	require.NotContains(t, dpkg("--status", "walbridge"), "Conffiles", "an edited conffile stops an unattended upgrade")
+
+	// A masked unit leaves a link, and socket activation leaves the socket.
+	const link = "etc/systemd/system/multi-user.target.wants/walbridge.service"
+	runScript(t, root, `echo edited >etc/walbridge/walbridge.yaml; touch run/walbridge/walbridge.sock srv/walbridge/object
+		mkdir -p $(dirname $LINK); ln -s /usr/lib/systemd/system/walbridge.service $LINK`, "LINK="+link)
+	dpkg("--install", deb)
+	require.FileExists(t, root+"/run/walbridge/walbridge.sock")
+	require.FileExists(t, filepath.Join(root, link))
+	dpkg("--remove", "walbridge")
+	require.Equal(t, "edited\n", fixture.ReadFile(t, config))
+	dpkg("--purge", "walbridge")
+	require.NoFileExists(t, filepath.Join(root, link))
+	require.NoDirExists(t, root+"/run/walbridge")
+	require.NoDirExists(t, root+"/etc/walbridge")
+	require.FileExists(t, root+"/srv/walbridge/object")
 }

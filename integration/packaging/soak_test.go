@@ -14,10 +14,12 @@ import (
 func TestReproducibleRelease(t *testing.T) {
 	first, second := t.TempDir(), t.TempDir()
 	for _, dist := range []string{first, second} {
-		buildRelease(t, "package", dist, "amd64", "arm64")
-		buildRelease(t, "image", dist, "amd64", "arm64")
+		buildRelease(t, "package", dist)
+		buildRelease(t, "image", dist)
 	}
-	fixture.Run(t, "diff", "--recursive", first, second)
+	require.Equal(t, fixture.ReadFile(t, first+"/SHA256SUMS"), fixture.ReadFile(t, second+"/SHA256SUMS"))
+	runScript(t, first, "sha256sum --check --strict SHA256SUMS")
+	findFile(t, first, "*_darwin_arm64.tar.gz")
 	for _, architecture := range []string{"amd64", "arm64"} {
 		findFile(t, first, "*_"+architecture+".deb")
 		binary := unpackImage(t, first, "walbridge", architecture).root + "/usr/bin/walbridge"
@@ -27,7 +29,7 @@ func TestReproducibleRelease(t *testing.T) {
 
 // The release binary, which has different linker flags, passes the daemon suite.
 func TestPackagedDaemon(t *testing.T) {
-	t.Setenv("TEST_DAEMON", installDeb(t)+"/usr/bin/walbridge")
+	t.Setenv("TEST_DAEMON", unpackDeb(t)+"/usr/bin/walbridge")
 	t.Setenv("WALBRIDGE_TIER", "integration")
 	fixture.Run(t, "go", "test", "-count=1", "-tags=integration", "../daemon")
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/walbridge/walbridge/backends/file"
 	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
@@ -52,7 +53,7 @@ func TestRestore(t *testing.T) {
 	}
 	archive, rounds := filepath.Join(cfg.Dir, "archive"), 1
 	if fixture.Soak() {
-		require.NoError(t, os.Mkdir(archive, 0o755))
+		require.NoError(t, file.Init(archive))
 		cfg.DaemonYAML, rounds = fmt.Sprintf(archiveConfig, archive), 3
 	}
 	c, random := fixture.Start(t, cfg), rand.New(rand.NewPCG(sim.Seed(t), 0))

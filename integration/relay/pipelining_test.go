@@ -79,7 +79,9 @@ func startPipeliningSuite(t *testing.T, version string) *pipeliningSuite {
 	})
 	s.cluster = startCluster(t, testbed.Config{Zones: 2, Kafka: brokers})
 	s.follower, s.leader = s.Zones[0].Broker, s.Zones[1].Broker // Broker 2 is the controller.
-	if strings.HasPrefix(s.leader.Version, "4.0.") {
+	if kafka.IsBefore(s.leader.Version, "4.0") {
+		s.produceVersion = 11
+	} else if kafka.IsBefore(s.leader.Version, "4.1") {
 		s.produceVersion = 12
 	}
 	for _, topic := range []string{"relayed", "direct", "probe"} {

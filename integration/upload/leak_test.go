@@ -77,7 +77,9 @@ func (s *noHarmSuite) churn(t *testing.T, round int) {
 func (s *noHarmSuite) awaitUploadReleased(t *testing.T) {
 	t.Helper()
 	fixture.Eventually(t, "only the relay's threads remain", func(context.Context) error {
-		names := slices.DeleteFunc(s.threads(t, "walbridge"), func(name string) bool { return name == "walbridge-relay" })
+		names := slices.DeleteFunc(s.threads(t, "walbridge"), func(name string) bool {
+			return name == "walbridge-relay" || name == "walbridge-unsup" // Kafka 3.9 has an unsupported feature.
+		})
 		return fixture.ErrorUnless(len(names) == 0, "threads: %q", names)
 	})
 	fixture.Eventually(t, "the upload is garbage collected", func(context.Context) (err error) {

@@ -8,7 +8,7 @@
   <parent>
     <groupId>io.walbridge</groupId>
     <artifactId>walbridge-parent</artifactId>
-    <version>0.1.0</version>
+    <version>dev</version>
   </parent>
   <artifactId>walbridge-verify</artifactId>
   <name>Walbridge test tools: WAL verifier and JMX client</name>

@@ -47,7 +47,7 @@ var Keys = []Key{
 		Doc: "The zone's name, normally its brokers' `broker.rack`. It must be the same on all brokers."},
 	{Path: "zones[].url", Valid: bucketURL, Env: "WALBRIDGE_ZONE_<NAME>_URL", Secret: true,
 		Doc: "The zone's bucket. Zones must not share a bucket, even under different prefixes. `<NAME>` is the " +
-			"zone's name in upper case, with _ for dots and hyphens."},
+			"zone's name in upper case, with _ for dots and hyphens. A file:// bucket must contain a directory `.walbridge`."},
 	{Path: "local_zone", Env: envLocalZone, Valid: "the name of one of the zones",
 		Doc: "The zone whose bucket this host tries first. Default: the zone whose name or S3 AZ ID equals " +
 			"`broker.rack`, or else the first zone. It is an error if `broker.rack` matches a different zone."},
@@ -64,9 +64,9 @@ var Keys = []Key{
 			"differ from the zones' buckets."},
 
 	{Path: "socket.mode", Default: "\"0660\"", Valid: "an octal file mode without access for others, such as \"0660\"",
-		Doc: "The file mode of the `listen` socket."},
+		Doc: "The file mode of the `listen` socket. With socket activation, it must equal the unit's `SocketMode=`."},
 	{Path: "socket.group", Valid: "a group's name or number, or empty for the daemon's own",
-		Doc: "The socket's group. The broker's user must be a member."},
+		Doc: "The socket's group. The broker's user must be a member. With socket activation, also set the unit's `SocketGroup=`."},
 	{Path: "socket.allow_users", Default: "[]", Valid: "a list of user names or numbers", Reload: true,
 		Doc: "Users that may connect. If both lists are empty, only the file mode restricts access."},
 	{Path: "socket.allow_groups", Default: "[]", Valid: "a list of group names or numbers", Reload: true,

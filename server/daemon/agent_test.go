@@ -50,6 +50,21 @@ func TestAgentReports(t *testing.T) {
 	wantError(t, err, codes.InvalidArgument, "INVALID")
 }
 
+// An unsupported feature makes the daemon unhealthy only if the broker enables it.
+func TestUnsupportedFeatures(t *testing.T) {
+	r := start(t, func(*daemon.Options) {})
+	for _, enabled := range []bool{true, false} {
+		features := []*walbridgev1.UnsupportedFeature{{Name: "relay", Reason: "no hook", Enabled: enabled}}
+		_, err := r.client.ReportAgent(t.Context(), &walbridgev1.ReportAgentRequest{
+			ClusterId: cluster, BrokerId: broker, UnsupportedFeatures: features,
+		})
+		require.NoError(t, err)
+		st := r.status(t)
+		require.EqualExportedValues(t, features, st.GetAgent().GetUnsupportedFeatures())
+		require.Equal(t, !enabled, st.GetHealthy())
+	}
+}
+
 // Requests from another broker are rejected and make the daemon unhealthy. Each distinct mismatch is logged once.
 func TestIdentityMismatch(t *testing.T) {
 	s := section(100)

@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"os"
 	"os/user"
+	"path/filepath"
 	"strconv"
 	"syscall"
 	"time"
@@ -21,12 +22,23 @@ import (
 
 // openListener returns the socket from systemd, or opens the configured one.
 func openListener(c *config.Config) (net.Listener, error) {
+	gid := -1
+	if c.Socket.Group != "" {
+		id, err := LookupGroupID(c.Socket.Group)
+		if err != nil {
+			return nil, fmt.Errorf("%w: socket.group: %w", ErrConfig, err)
+		}
+		gid = int(id)
+	}
 	passed, err := activation.Listeners()
 	if err != nil {
 		return nil, fmt.Errorf("socket activation: %w", err)
 	}
 	switch {
 	case len(passed) == 1 && passed[0] != nil:
+		if err := checkInheritedSocket(passed[0].Addr(), c.Socket, gid); err != nil {
+			return nil, errors.Join(err, passed[0].Close())
+		}
 		return passed[0], nil
 	case len(passed) > 0:
 		for _, l := range passed {
@@ -47,15 +59,27 @@ func openListener(c *config.Config) (net.Listener, error) {
 		}
 		return l, nil
 	}
-	gid := -1
-	if c.Socket.Group != "" {
-		id, err := LookupGroupID(c.Socket.Group)
-		if err != nil {
-			return nil, fmt.Errorf("socket.group: %w", err)
-		}
-		gid = int(id)
-	}
 	return listenUnix(u.Path, uint32(c.Socket.Mode), gid)
+}
+
+// checkInheritedSocket rejects a socket file that contradicts the configured group (-1: any) or mode. Changing the file
+// instead would be too late: clients connect before the daemon starts.
+func checkInheritedSocket(addr net.Addr, want config.Socket, gid int) error {
+	if addr.Network() != "unix" || !filepath.IsAbs(addr.String()) {
+		return nil
+	}
+	var got unix.Stat_t
+	switch err := unix.Stat(addr.String(), &got); {
+	case err != nil:
+		return fmt.Errorf("socket activation: %s: %w", addr, err)
+	case gid >= 0 && int(got.Gid) != gid:
+		return fmt.Errorf("%w: socket.group is %s, but systemd created %s with group %d: set SocketGroup=%[2]s in walbridge.socket",
+			ErrConfig, want.Group, addr, got.Gid)
+	case uint32(got.Mode)&0o777 != uint32(want.Mode):
+		return fmt.Errorf("%w: socket.mode is %04o, but systemd created %s with mode %04o: set SocketMode=%04[2]o in walbridge.socket",
+			ErrConfig, uint32(want.Mode), addr, got.Mode&0o777)
+	}
+	return nil
 }
 
 // listenUnix sets the socket's mode and group (-1: unchanged) between bind and listen, before clients can connect.

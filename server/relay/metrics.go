@@ -6,12 +6,15 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/walbridge/walbridge/server/relay/batchstore"
+	"github.com/walbridge/walbridge/server/relay/health"
 )
 
 var (
 	recordBytesDesc = prometheus.NewDesc("walbridge_relay_record_bytes_total",
 		"Record bytes sent to followers, by path (store or inline) and, if inline, by reason.",
-		[]string{"follower", "path", "reason"}, nil)
+		[]string{"path", "reason"}, nil)
 	wireBytesDesc = prometheus.NewDesc("walbridge_relay_wire_bytes_total",
 		"Cross-AZ bytes sent to and received from a follower's daemon.", []string{"follower"}, nil)
 	latencyDesc = prometheus.NewDesc("walbridge_relay_store_seconds",
@@ -33,8 +36,8 @@ var (
 		"Bytes that crossed AZs for those fetches: direct records, and the traffic between the daemons.",
 		[]string{"leader"}, nil)
 	directDesc = prometheus.NewDesc("walbridge_relay_direct_bytes_total",
-		"Record bytes that this broker fetched directly from a leader in another rack, by reason.",
-		[]string{"leader", "reason"}, nil)
+		"Record bytes that this broker fetched directly from leaders in other racks, by reason.",
+		[]string{"reason"}, nil)
 )
 
 // Describe implements prometheus.Collector.
@@ -45,31 +48,31 @@ func (s *stats) Describe(ch chan<- *prometheus.Desc) {
 	ch <- unauthenticReadsDesc
 }
 
-// Collect implements prometheus.Collector. A series appears with its first event.
+// Collect implements prometheus.Collector. Counters start at zero, because rate() ignores the first value of a series.
+// That is why those with a reason have no label for the peer, which is unknown until its first bytes.
 func (s *stats) Collect(ch chan<- prometheus.Metric) {
 	counter := func(desc *prometheus.Desc, n uint64, labels ...string) {
-		if n > 0 {
-			ch <- prometheus.MustNewConstMetric(desc, prometheus.CounterValue, float64(n), labels...)
-		}
+		ch <- prometheus.MustNewConstMetric(desc, prometheus.CounterValue, float64(n), labels...)
 	}
-	var total peerStats
+	total := peerStats{inlineBytes: map[string]uint64{}}
 	for id, p := range s.snapshot() {
-		follower := strconv.Itoa(int(id))
-		counter(wireBytesDesc, uint64(p.wireBytes), follower)
-		counter(recordBytesDesc, uint64(max(p.storedBytes, p.storedPeak)), follower, "store", "")
+		counter(wireBytesDesc, uint64(p.wireBytes), strconv.Itoa(int(id)))
+		total.storedBytes += max(p.storedBytes, p.storedPeak)
 		for reason, n := range p.inlineBytes {
-			counter(recordBytesDesc, n, follower, "inline", reason)
+			total.inlineBytes[reason] += n
 		}
 		total.reads.requests += p.reads.requests
 		total.readFailures += p.readFailures
 		total.writeLatency.merge(p.writeLatency)
 		total.readLatency.merge(p.readLatency)
 	}
+	counter(recordBytesDesc, uint64(total.storedBytes), "store", "")
+	for _, reason := range batchstore.Reasons {
+		counter(recordBytesDesc, total.inlineBytes[string(reason)], "inline", string(reason))
+	}
 	counter(readsDesc, total.reads.requests, "ok")
 	counter(readsDesc, total.readFailures, "failed")
-	// Exported from the start, so that increase() sees the first failure.
-	unauthentic := float64(s.unauthenticReads.Load())
-	ch <- prometheus.MustNewConstMetric(unauthenticReadsDesc, prometheus.CounterValue, unauthentic)
+	counter(unauthenticReadsDesc, s.unauthenticReads.Load())
 	total.writeLatency.collect(ch, "write")
 	total.readLatency.collect(ch, "read")
 }
@@ -95,9 +98,13 @@ func (c trafficCollector) Collect(ch chan<- prometheus.Metric) {
 		leader := strconv.Itoa(int(id))
 		ch <- prometheus.MustNewConstMetric(replicatedDesc, prometheus.CounterValue, float64(f.Replicated), leader)
 		ch <- prometheus.MustNewConstMetric(crossAZDesc, prometheus.CounterValue, float64(f.CrossAZ), leader)
-		for reason, n := range f.directBytes {
-			ch <- prometheus.MustNewConstMetric(directDesc, prometheus.CounterValue, float64(n), leader, string(reason))
+	}
+	for reason := range health.Reasons() {
+		var n uint64
+		for _, f := range c.traffic.inbound {
+			n += f.directBytes[reason]
 		}
+		ch <- prometheus.MustNewConstMetric(directDesc, prometheus.CounterValue, float64(n), string(reason))
 	}
 }
 

@@ -61,6 +61,9 @@ func TestFollowersShareBatches(t *testing.T) {
 func TestStatusAndMetrics(t *testing.T) {
 	withCluster(t, func(t *testing.T, f *fixture) {
 		const rounds, total, latency = 50, 50 * fetchBytes, 4 * time.Millisecond
+		require.Subset(t, scrape(f.leader), []string{ // rate() needs a value before the first burst.
+			`record_bytes_total{path="inline",reason="catch_up"} 0`, `direct_bytes_total{reason="catch_up"} 0`,
+		})
 		f.faults.Set(faulty.Faults{Latency: faulty.Constant(latency)}, faulty.Append, faulty.Read)
 		for range rounds {
 			f.fetchNext()
@@ -85,8 +88,8 @@ func TestStatusAndMetrics(t *testing.T) {
 		require.Equal(t, latency, peer(f.follower).MeanRead.AsDuration())
 
 		require.Subset(t, scrape(f.leader), []string{
-			`record_bytes_total{follower="2",path="store",reason=""} 700000`,
-			`record_bytes_total{follower="2",path="inline",reason="catch_up"} 14000`,
+			`record_bytes_total{path="store",reason=""} 700000`,
+			`record_bytes_total{path="inline",reason="catch_up"} 14000`,
 			fmt.Sprint(`wire_bytes_total{follower="2"} `, peer(f.leader).WireBytes),
 			`store_seconds_sum{op="write"} 0.2`,
 		})

@@ -19,6 +19,8 @@ const (
 	maxReportAge = time.Minute
 	// mismatchTTL is how long the status shows an identity mismatch. Agents report every 10 seconds.
 	mismatchTTL = time.Minute
+	// unsupportedTTL is how long the status shows unsupported features. An agent that has none does not report that.
+	unsupportedTTL = 30 * time.Second
 )
 
 // agentState holds the latest report of the broker's agent.
@@ -28,6 +30,9 @@ type agentState struct {
 	reported   time.Time
 	ineligible int
 	pins       *walbridgev1.RetentionPins
+	// unsupported was reported at unsupportedAt.
+	unsupported   []*walbridgev1.UnsupportedFeature
+	unsupportedAt time.Time
 	// mismatch describes the last rejection of another broker.
 	mismatch string
 	// rejectedAt has the time of the last rejection by kind.
@@ -36,17 +41,21 @@ type agentState struct {
 
 type mismatchKind struct{ cluster, broker bool }
 
-// ReportAgent records the report for GetStatus and metrics, and its retention pins for GC.
+// ReportAgent records the unsupported features or the report for GetStatus and metrics, and retention pins for GC.
 func (s *Service) ReportAgent(
 	_ context.Context, r *walbridgev1.ReportAgentRequest,
 ) (*walbridgev1.ReportAgentResponse, error) {
 	if err := s.checkIdentity("report", r.GetClusterId(), r.GetBrokerId()); err != nil {
 		return nil, toStatus(err)
 	}
-	if r.GetReport() == nil {
+	switch {
+	case r.GetReport() != nil:
+		s.agent.recordReport(r.GetReport())
+	case len(r.GetUnsupportedFeatures()) > 0:
+		s.agent.recordUnsupported(r.GetUnsupportedFeatures())
+	default:
 		return nil, toStatus(fmt.Errorf("%w: no report", errInvalid))
 	}
-	s.agent.recordReport(r.GetReport())
 	return &walbridgev1.ReportAgentResponse{}, nil
 }
 
@@ -65,6 +74,12 @@ func (a *agentState) recordReport(r *walbridgev1.AgentReport) {
 	}
 	a.report, a.reported, a.ineligible = r, time.Now(), len(r.GetIneligiblePartitions())
 	r.IneligiblePartitions = r.IneligiblePartitions[:min(len(r.IneligiblePartitions), maxIneligible)]
+}
+
+func (a *agentState) recordUnsupported(features []*walbridgev1.UnsupportedFeature) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.unsupported, a.unsupportedAt = features, time.Now()
 }
 
 // recordMismatch reports whether this is the first mismatch of its kind within mismatchTTL.
@@ -89,11 +104,14 @@ func (a *agentState) status() *walbridgev1.AgentStatus {
 			st.IdentityMismatch = a.mismatch
 		}
 	}
+	if time.Since(a.unsupportedAt) <= unsupportedTTL {
+		st.UnsupportedFeatures = a.unsupported
+	}
 	if a.report != nil {
 		st.Time = timestamppb.New(a.reported)
 		st.Blocked = len(a.report.GetBlockedPartitions()) > 0 ||
 			a.report.GetDurableAcks() && time.Since(a.reported) > maxReportAge
-	} else if st.IdentityMismatch == "" {
+	} else if st.IdentityMismatch == "" && len(st.UnsupportedFeatures) == 0 {
 		return nil
 	}
 	return st

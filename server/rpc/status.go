@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -43,7 +44,8 @@ func (s *Service) GetStatus(
 			r.Relay.Topics = s.broker.Relay.Topics()
 		}
 	}
-	if r.GetAgent().GetIdentityMismatch() != "" || r.GetAgent().GetBlocked() {
+	if r.GetAgent().GetIdentityMismatch() != "" || r.GetAgent().GetBlocked() ||
+		slices.ContainsFunc(r.GetAgent().GetUnsupportedFeatures(), (*walbridgev1.UnsupportedFeature).GetEnabled) {
 		r.Healthy = false
 	}
 	missing := map[string]int{}

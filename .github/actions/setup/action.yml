@@ -1,5 +1,5 @@
 name: setup
-description: Install Go, the JDKs and the Debian packages that the tests need
+description: Install Go, the JDKs, micromamba and the Debian packages that the tests need
 runs:
   using: composite
   steps:
@@ -13,5 +13,7 @@ runs:
         java-version: |
           25
           17
+    - uses: mamba-org/setup-micromamba@v2
+      with: {init-shell: none}
     - run: sudo env "PATH=$PATH" make ci-deps
       shell: bash

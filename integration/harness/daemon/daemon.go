@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/health/grpc_health_v1"
 
+	"github.com/walbridge/walbridge/backends/file"
 	"github.com/walbridge/walbridge/integration/harness/artifact"
 	"github.com/walbridge/walbridge/integration/harness/process"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
@@ -68,7 +69,7 @@ func New(ctx context.Context, cfg Config) (*Daemon, error) {
 	}
 	d := &Daemon{cfg: cfg, binary: binary}
 	for _, zone := range cfg.Zones {
-		if err := os.MkdirAll(d.ZoneDir(zone), 0o755); err != nil {
+		if err := file.Init(d.ZoneDir(zone)); err != nil {
 			return nil, fmt.Errorf("zone %s: %w", zone, err)
 		}
 	}

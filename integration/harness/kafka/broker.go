@@ -73,7 +73,7 @@ func (b *Broker) Replacement(network Network) (*Broker, error) {
 			return nil, err
 		}
 	}
-	return r, writeFile(r.log4j(), log4jConfig)
+	return r, nil
 }
 
 // Address returns the broker's address for clients.
@@ -125,7 +125,8 @@ func (b *Broker) Format(ctx context.Context) error {
 	if err := b.writeProperties(); err != nil {
 		return err
 	}
-	if err := writeFile(b.log4j(), log4jConfig); err != nil {
+	logging, err := b.configureLogging()
+	if err != nil {
 		return err
 	}
 	classPath, err := b.classPath()
@@ -136,7 +137,7 @@ func (b *Broker) Format(ctx context.Context) error {
 		Name: fmt.Sprintf("format of broker %d", b.ID),
 		Path: b.cluster.cfg.Java,
 		// This JVM runs for a second, so the optimizing compiler is not worth it.
-		Args: []string{"-Xmx128m", "-XX:TieredStopAtLevel=1", "-Dlog4j2.configurationFile=" + b.log4j(),
+		Args: []string{"-Xmx128m", "-XX:TieredStopAtLevel=1", logging,
 			"-cp", classPath, "kafka.tools.StorageTool", "format", "--cluster-id", b.cluster.ID,
 			"--release-version", b.cluster.release(), "--config", b.propertiesFile(), "--ignore-formatted"},
 		Log: b.LogFile(),
@@ -156,8 +157,12 @@ func (b *Broker) Launch() error {
 	if err != nil {
 		return err
 	}
+	logging, err := b.configureLogging()
+	if err != nil {
+		return err
+	}
 	args := []string{"-Xmx" + b.cluster.cfg.Heap, "-Xms" + b.cluster.cfg.Heap, "-XX:+ExitOnOutOfMemoryError",
-		"-Djava.awt.headless=true", "-Dlog4j2.configurationFile=" + b.log4j()}
+		"-Djava.awt.headless=true", logging}
 	args = slices.Concat(args, b.classArchiveOptions(), b.cluster.cfg.Options, b.Options)
 	args = append(args, "-cp", classPath, "kafka.Kafka", b.propertiesFile())
 	p, err := process.Start(process.Spec{

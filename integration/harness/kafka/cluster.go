@@ -150,7 +150,9 @@ func (c *Cluster) Addresses() []string {
 func (c *Cluster) release() string {
 	oldest := c.Brokers[0].Version
 	for _, b := range c.Brokers {
-		oldest = min(oldest, b.Version)
+		if IsBefore(b.Version, oldest) {
+			oldest = b.Version
+		}
 	}
 	return oldest[:strings.LastIndex(oldest, ".")]
 }

@@ -12,11 +12,24 @@ import (
 	"strings"
 )
 
-//go:embed log4j2.xml
-var log4jConfig string
+var (
+	//go:embed log4j.properties
+	log4j1Config string
+	//go:embed log4j2.xml
+	log4j2Config string
+)
 
-func (b *Broker) log4j() string          { return filepath.Join(b.dir, "log4j2.xml") }
 func (b *Broker) propertiesFile() string { return filepath.Join(b.dir, "server.properties") }
+
+// configureLogging writes the logging configuration, and returns the JVM option that selects it. Kafka 3 uses Log4j 1.
+func (b *Broker) configureLogging() (option string, err error) {
+	property, name, content := "log4j2.configurationFile=", "log4j2.xml", log4j2Config
+	if IsBefore(b.Version, "4.0") {
+		property, name, content = "log4j.configuration=file:", "log4j.properties", log4j1Config
+	}
+	path := filepath.Join(b.dir, name)
+	return "-D" + property + path, writeFile(path, content)
+}
 
 // escapes quotes values for a Java properties file.
 var escapes = strings.NewReplacer(`\`, `\\`, "\n", `\n`)

@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"embed"
+	"go/version"
 	"slices"
 )
 
@@ -31,6 +32,12 @@ func Versions() []string {
 	for _, entry := range found {
 		versions = append(versions, entry.Name())
 	}
-	slices.Sort(versions)
+	slices.SortFunc(versions, compare)
 	return versions
 }
+
+// IsBefore reports whether version a precedes b, which may be a release such as 4.1.
+func IsBefore(a, b string) bool { return compare(a, b) < 0 }
+
+// compare compares versions numerically. Kafka's have the same format as Go's.
+func compare(a, b string) int { return version.Compare("go"+a, "go"+b) }

@@ -64,6 +64,12 @@ func (n *Network) Add(zone string) (*Host, error) {
 	return nil, fmt.Errorf("no address left in zone %q of the network", zone)
 }
 
+// Open returns a host for an existing network namespace, such as /proc/PID/ns/net, that has the address.
+func Open(path, address string) (*Host, error) {
+	namespace, err := os.Open(path)
+	return &Host{Address: address, namespace: namespace}, err
+}
+
 // Subnet returns the CIDR block of the host's zone, such as 10.0.0.32/27.
 func (h *Host) Subnet() string {
 	return netip.PrefixFrom(netip.MustParseAddr(h.Address), zoneBits).Masked().String()

@@ -23,6 +23,9 @@ func Supported() bool { return false }
 // EnterPrivateRun fails.
 func EnterPrivateRun(string) error { return ErrUnsupported }
 
+// Open fails.
+func Open(string, string) (*Host, error) { return nil, ErrUnsupported }
+
 // Add fails.
 func (n *Network) Add(string) (*Host, error) { return nil, ErrUnsupported }
 

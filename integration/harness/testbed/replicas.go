@@ -17,7 +17,7 @@ func (t *Testbed) CompareReplicas(ctx context.Context, topic string) (size int64
 	}
 	// A follower in the ISR can still lag briefly.
 	err = await.Until(ctx, convergenceTimeout, "the replicas of "+topic+" are the same", func(ctx context.Context) error {
-		partitions, describeErr := t.describeTopic(ctx, topic)
+		partitions, describeErr := describeTopic(ctx, t.Admin(), topic)
 		if describeErr != nil {
 			return describeErr
 		}

@@ -49,8 +49,13 @@ func (t *Testbed) CreateTopicOn(ctx context.Context, name string, configs map[st
 
 // AwaitInSync waits until every partition has a full ISR and its preferred leader. It triggers elections as needed.
 func (t *Testbed) AwaitInSync(ctx context.Context, topic string) error {
+	return AwaitInSync(ctx, t.Admin(), topic)
+}
+
+// AwaitInSync is [Testbed.AwaitInSync] for any cluster.
+func AwaitInSync(ctx context.Context, admin *kadm.Client, topic string) error {
 	return await.Until(ctx, convergenceTimeout, "the replicas of "+topic+" are in sync", func(ctx context.Context) error {
-		partitions, err := t.describeTopic(ctx, topic)
+		partitions, err := describeTopic(ctx, admin, topic)
 		if err != nil {
 			return err
 		}
@@ -66,7 +71,7 @@ func (t *Testbed) AwaitInSync(ctx context.Context, topic string) error {
 		if len(elect) == 0 {
 			return nil
 		}
-		if _, err := t.Admin().ElectLeaders(ctx, kadm.ElectPreferredReplica, elect); err != nil {
+		if _, err := admin.ElectLeaders(ctx, kadm.ElectPreferredReplica, elect); err != nil {
 			return err
 		}
 		return fmt.Errorf("%s has non-preferred leaders", topic)
@@ -96,7 +101,7 @@ func (t *Testbed) Reassign(ctx context.Context, topic string, replicas ...int32)
 		return err
 	}
 	err := await.Until(ctx, convergenceTimeout, "the replicas of "+topic+" have moved", func(ctx context.Context) error {
-		partitions, err := t.describeTopic(ctx, topic)
+		partitions, err := describeTopic(ctx, t.Admin(), topic)
 		for _, p := range partitions {
 			if !slices.Equal(p.Replicas, replicas) {
 				return fmt.Errorf("%s-%d has replicas %v", topic, p.Partition, p.Replicas)
@@ -114,7 +119,7 @@ func (t *Testbed) Reassign(ctx context.Context, topic string, replicas ...int32)
 func (t *Testbed) ElectUnclean(ctx context.Context, topic string, leader int32) error {
 	condition := fmt.Sprintf("broker %d leads %s", leader, topic)
 	return await.Until(ctx, convergenceTimeout, condition, func(ctx context.Context) error {
-		partitions, err := t.describeTopic(ctx, topic)
+		partitions, err := describeTopic(ctx, t.Admin(), topic)
 		if err != nil {
 			return err
 		}
@@ -180,15 +185,15 @@ func (t *Testbed) SwapLogDirs(ctx context.Context, z *Zone, topic string) error 
 // partitions is like describeTopic, but waits for a new topic's metadata to propagate.
 func (t *Testbed) partitions(ctx context.Context, topic string) (partitions []kadm.PartitionDetail, err error) {
 	err = await.Until(ctx, convergenceTimeout, "the metadata includes "+topic, func(ctx context.Context) (err error) {
-		partitions, err = t.describeTopic(ctx, topic)
+		partitions, err = describeTopic(ctx, t.Admin(), topic)
 		return err
 	})
 	return partitions, err
 }
 
 // describeTopic returns the topic's partitions from any broker's metadata.
-func (t *Testbed) describeTopic(ctx context.Context, topic string) ([]kadm.PartitionDetail, error) {
-	topics, err := t.Admin().ListTopics(ctx, topic)
+func describeTopic(ctx context.Context, admin *kadm.Client, topic string) ([]kadm.PartitionDetail, error) {
+	topics, err := admin.ListTopics(ctx, topic)
 	if err == nil {
 		err = topics[topic].Err
 	}

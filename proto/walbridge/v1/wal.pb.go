@@ -906,11 +906,13 @@ func (x *ListCombinedSegmentsResponse) GetError() string {
 type ReportAgentRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Both must match the daemon's identity; otherwise FAILED_PRECONDITION, and status shows the mismatch.
-	ClusterId     string       `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	BrokerId      int32        `protobuf:"varint,2,opt,name=broker_id,json=brokerId,proto3" json:"broker_id,omitempty"`
-	Report        *AgentReport `protobuf:"bytes,3,opt,name=report,proto3" json:"report,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ClusterId string       `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	BrokerId  int32        `protobuf:"varint,2,opt,name=broker_id,json=brokerId,proto3" json:"broker_id,omitempty"`
+	Report    *AgentReport `protobuf:"bytes,3,opt,name=report,proto3" json:"report,omitempty"`
+	// Sent instead of a report every 10 seconds, if there are any.
+	UnsupportedFeatures []*UnsupportedFeature `protobuf:"bytes,4,rep,name=unsupported_features,json=unsupportedFeatures,proto3" json:"unsupported_features,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *ReportAgentRequest) Reset() {
@@ -964,6 +966,77 @@ func (x *ReportAgentRequest) GetReport() *AgentReport {
 	return nil
 }
 
+func (x *ReportAgentRequest) GetUnsupportedFeatures() []*UnsupportedFeature {
+	if x != nil {
+		return x.UnsupportedFeatures
+	}
+	return nil
+}
+
+// UnsupportedFeature is a feature that the agent cannot provide on this broker.
+type UnsupportedFeature struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// "relay", "produce pipelining", "WAL upload" or "durable acks".
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Usually the Kafka version and the first hook that does not match it.
+	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Whether the broker's configuration enables the feature. The daemon is then not healthy.
+	Enabled       bool `protobuf:"varint,3,opt,name=enabled,proto3" json:"enabled,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UnsupportedFeature) Reset() {
+	*x = UnsupportedFeature{}
+	mi := &file_walbridge_v1_wal_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UnsupportedFeature) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UnsupportedFeature) ProtoMessage() {}
+
+func (x *UnsupportedFeature) ProtoReflect() protoreflect.Message {
+	mi := &file_walbridge_v1_wal_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UnsupportedFeature.ProtoReflect.Descriptor instead.
+func (*UnsupportedFeature) Descriptor() ([]byte, []int) {
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *UnsupportedFeature) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *UnsupportedFeature) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *UnsupportedFeature) GetEnabled() bool {
+	if x != nil {
+		return x.Enabled
+	}
+	return false
+}
+
 type ReportAgentResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -972,7 +1045,7 @@ type ReportAgentResponse struct {
 
 func (x *ReportAgentResponse) Reset() {
 	*x = ReportAgentResponse{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[13]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -984,7 +1057,7 @@ func (x *ReportAgentResponse) String() string {
 func (*ReportAgentResponse) ProtoMessage() {}
 
 func (x *ReportAgentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[13]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -997,7 +1070,7 @@ func (x *ReportAgentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportAgentResponse.ProtoReflect.Descriptor instead.
 func (*ReportAgentResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{13}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{14}
 }
 
 // AgentReport is the state of an agent and its broker.
@@ -1032,7 +1105,7 @@ type AgentReport struct {
 
 func (x *AgentReport) Reset() {
 	*x = AgentReport{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[14]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1044,7 +1117,7 @@ func (x *AgentReport) String() string {
 func (*AgentReport) ProtoMessage() {}
 
 func (x *AgentReport) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[14]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1057,7 +1130,7 @@ func (x *AgentReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentReport.ProtoReflect.Descriptor instead.
 func (*AgentReport) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{14}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *AgentReport) GetAgentVersion() string {
@@ -1162,7 +1235,7 @@ type BlockedPartition struct {
 
 func (x *BlockedPartition) Reset() {
 	*x = BlockedPartition{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[15]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1174,7 +1247,7 @@ func (x *BlockedPartition) String() string {
 func (*BlockedPartition) ProtoMessage() {}
 
 func (x *BlockedPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[15]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1187,7 +1260,7 @@ func (x *BlockedPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockedPartition.ProtoReflect.Descriptor instead.
 func (*BlockedPartition) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{15}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *BlockedPartition) GetTopic() string {
@@ -1247,7 +1320,7 @@ type RetentionPins struct {
 
 func (x *RetentionPins) Reset() {
 	*x = RetentionPins{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[16]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1259,7 +1332,7 @@ func (x *RetentionPins) String() string {
 func (*RetentionPins) ProtoMessage() {}
 
 func (x *RetentionPins) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[16]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1272,7 +1345,7 @@ func (x *RetentionPins) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetentionPins.ProtoReflect.Descriptor instead.
 func (*RetentionPins) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{16}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RetentionPins) GetPartitions() []*v1.Pin {
@@ -1308,7 +1381,7 @@ type IneligiblePartition struct {
 
 func (x *IneligiblePartition) Reset() {
 	*x = IneligiblePartition{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[17]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1320,7 +1393,7 @@ func (x *IneligiblePartition) String() string {
 func (*IneligiblePartition) ProtoMessage() {}
 
 func (x *IneligiblePartition) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[17]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1333,7 +1406,7 @@ func (x *IneligiblePartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IneligiblePartition.ProtoReflect.Descriptor instead.
 func (*IneligiblePartition) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{17}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *IneligiblePartition) GetTopic() string {
@@ -1367,14 +1440,16 @@ type AgentStatus struct {
 	IdentityMismatch string `protobuf:"bytes,3,opt,name=identity_mismatch,json=identityMismatch,proto3" json:"identity_mismatch,omitempty"`
 	// Whether partitions with durable acks reject records: the report lists some, or the agent has stopped reporting,
 	// as it does when its upload is disabled.
-	Blocked       bool `protobuf:"varint,50,opt,name=blocked,proto3" json:"blocked,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Blocked bool `protobuf:"varint,50,opt,name=blocked,proto3" json:"blocked,omitempty"`
+	// As reported in the last 30 seconds.
+	UnsupportedFeatures []*UnsupportedFeature `protobuf:"bytes,70,rep,name=unsupported_features,json=unsupportedFeatures,proto3" json:"unsupported_features,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *AgentStatus) Reset() {
 	*x = AgentStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[18]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1386,7 +1461,7 @@ func (x *AgentStatus) String() string {
 func (*AgentStatus) ProtoMessage() {}
 
 func (x *AgentStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[18]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1399,7 +1474,7 @@ func (x *AgentStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentStatus.ProtoReflect.Descriptor instead.
 func (*AgentStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{18}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *AgentStatus) GetReport() *AgentReport {
@@ -1430,6 +1505,13 @@ func (x *AgentStatus) GetBlocked() bool {
 	return false
 }
 
+func (x *AgentStatus) GetUnsupportedFeatures() []*UnsupportedFeature {
+	if x != nil {
+		return x.UnsupportedFeatures
+	}
+	return nil
+}
+
 type RunGCRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Report the decisions without deleting.
@@ -1440,7 +1522,7 @@ type RunGCRequest struct {
 
 func (x *RunGCRequest) Reset() {
 	*x = RunGCRequest{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[19]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1452,7 +1534,7 @@ func (x *RunGCRequest) String() string {
 func (*RunGCRequest) ProtoMessage() {}
 
 func (x *RunGCRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[19]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1465,7 +1547,7 @@ func (x *RunGCRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunGCRequest.ProtoReflect.Descriptor instead.
 func (*RunGCRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{19}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RunGCRequest) GetDryRun() bool {
@@ -1493,7 +1575,7 @@ type RunGCResponse struct {
 
 func (x *RunGCResponse) Reset() {
 	*x = RunGCResponse{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[20]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1505,7 +1587,7 @@ func (x *RunGCResponse) String() string {
 func (*RunGCResponse) ProtoMessage() {}
 
 func (x *RunGCResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[20]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1518,7 +1600,7 @@ func (x *RunGCResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunGCResponse.ProtoReflect.Descriptor instead.
 func (*RunGCResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{20}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RunGCResponse) GetIncarnation() uint32 {
@@ -1575,7 +1657,7 @@ type ReadTailsRequest struct {
 
 func (x *ReadTailsRequest) Reset() {
 	*x = ReadTailsRequest{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[21]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1587,7 +1669,7 @@ func (x *ReadTailsRequest) String() string {
 func (*ReadTailsRequest) ProtoMessage() {}
 
 func (x *ReadTailsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[21]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1600,7 +1682,7 @@ func (x *ReadTailsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTailsRequest.ProtoReflect.Descriptor instead.
 func (*ReadTailsRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{21}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ReadTailsRequest) GetClusterId() string {
@@ -1654,7 +1736,7 @@ type LocalLog struct {
 
 func (x *LocalLog) Reset() {
 	*x = LocalLog{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[22]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1666,7 +1748,7 @@ func (x *LocalLog) String() string {
 func (*LocalLog) ProtoMessage() {}
 
 func (x *LocalLog) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[22]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1679,7 +1761,7 @@ func (x *LocalLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalLog.ProtoReflect.Descriptor instead.
 func (*LocalLog) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{22}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *LocalLog) GetTopicId() []byte {
@@ -1777,7 +1859,7 @@ type OffsetRange struct {
 
 func (x *OffsetRange) Reset() {
 	*x = OffsetRange{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[23]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1789,7 +1871,7 @@ func (x *OffsetRange) String() string {
 func (*OffsetRange) ProtoMessage() {}
 
 func (x *OffsetRange) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[23]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1802,7 +1884,7 @@ func (x *OffsetRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsetRange.ProtoReflect.Descriptor instead.
 func (*OffsetRange) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{23}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *OffsetRange) GetFirst() int64 {
@@ -1837,7 +1919,7 @@ type UploadCheckpoint struct {
 
 func (x *UploadCheckpoint) Reset() {
 	*x = UploadCheckpoint{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[24]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1849,7 +1931,7 @@ func (x *UploadCheckpoint) String() string {
 func (*UploadCheckpoint) ProtoMessage() {}
 
 func (x *UploadCheckpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[24]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1862,7 +1944,7 @@ func (x *UploadCheckpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadCheckpoint.ProtoReflect.Descriptor instead.
 func (*UploadCheckpoint) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{24}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *UploadCheckpoint) GetLeaderEpoch() int32 {
@@ -1928,7 +2010,7 @@ type ReadTailsResponse struct {
 
 func (x *ReadTailsResponse) Reset() {
 	*x = ReadTailsResponse{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[25]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1940,7 +2022,7 @@ func (x *ReadTailsResponse) String() string {
 func (*ReadTailsResponse) ProtoMessage() {}
 
 func (x *ReadTailsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[25]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1953,7 +2035,7 @@ func (x *ReadTailsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTailsResponse.ProtoReflect.Descriptor instead.
 func (*ReadTailsResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{25}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ReadTailsResponse) GetLog() uint32 {
@@ -2037,7 +2119,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[26]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2049,7 +2131,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[26]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2062,7 +2144,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{26}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GetStatusRequest) GetTopics() bool {
@@ -2124,7 +2206,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[27]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2136,7 +2218,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[27]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2149,7 +2231,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{27}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GetStatusResponse) GetVersion() string {
@@ -2328,7 +2410,7 @@ type GCStatus struct {
 
 func (x *GCStatus) Reset() {
 	*x = GCStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[28]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2340,7 +2422,7 @@ func (x *GCStatus) String() string {
 func (*GCStatus) ProtoMessage() {}
 
 func (x *GCStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[28]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2353,7 +2435,7 @@ func (x *GCStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GCStatus.ProtoReflect.Descriptor instead.
 func (*GCStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{28}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GCStatus) GetRetention() *durationpb.Duration {
@@ -2397,7 +2479,7 @@ type ArchiveStatus struct {
 
 func (x *ArchiveStatus) Reset() {
 	*x = ArchiveStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[29]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2409,7 +2491,7 @@ func (x *ArchiveStatus) String() string {
 func (*ArchiveStatus) ProtoMessage() {}
 
 func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[29]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2422,7 +2504,7 @@ func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveStatus.ProtoReflect.Descriptor instead.
 func (*ArchiveStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{29}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ArchiveStatus) GetPendingWindows() uint32 {
@@ -2454,7 +2536,7 @@ type GCZoneStatus struct {
 
 func (x *GCZoneStatus) Reset() {
 	*x = GCZoneStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[30]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2466,7 +2548,7 @@ func (x *GCZoneStatus) String() string {
 func (*GCZoneStatus) ProtoMessage() {}
 
 func (x *GCZoneStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[30]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2479,7 +2561,7 @@ func (x *GCZoneStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GCZoneStatus.ProtoReflect.Descriptor instead.
 func (*GCZoneStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{30}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *GCZoneStatus) GetName() string {
@@ -2529,7 +2611,7 @@ type PoolStatus struct {
 
 func (x *PoolStatus) Reset() {
 	*x = PoolStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[31]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2541,7 +2623,7 @@ func (x *PoolStatus) String() string {
 func (*PoolStatus) ProtoMessage() {}
 
 func (x *PoolStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[31]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2554,7 +2636,7 @@ func (x *PoolStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PoolStatus.ProtoReflect.Descriptor instead.
 func (*PoolStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{31}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PoolStatus) GetReady() uint32 {
@@ -2619,7 +2701,7 @@ type WriterStatus struct {
 
 func (x *WriterStatus) Reset() {
 	*x = WriterStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[32]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2631,7 +2713,7 @@ func (x *WriterStatus) String() string {
 func (*WriterStatus) ProtoMessage() {}
 
 func (x *WriterStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[32]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2644,7 +2726,7 @@ func (x *WriterStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriterStatus.ProtoReflect.Descriptor instead.
 func (*WriterStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{32}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *WriterStatus) GetWriters() uint32 {
@@ -2689,7 +2771,7 @@ type ZoneStatus struct {
 
 func (x *ZoneStatus) Reset() {
 	*x = ZoneStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[33]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2701,7 +2783,7 @@ func (x *ZoneStatus) String() string {
 func (*ZoneStatus) ProtoMessage() {}
 
 func (x *ZoneStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[33]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2714,7 +2796,7 @@ func (x *ZoneStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ZoneStatus.ProtoReflect.Descriptor instead.
 func (*ZoneStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{33}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ZoneStatus) GetName() string {
@@ -2838,12 +2920,17 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\x06object\x18\x01 \x01(\tR\x06object\x12\x16\n" +
 	"\x06extent\x18\x02 \x01(\fR\x06extent\x124\n" +
 	"\x05index\x18\x03 \x01(\v2\x1e.walbridge.frame.v1.FrameIndexR\x05index\x12\x14\n" +
-	"\x05error\x18\x04 \x01(\tR\x05error\"\x83\x01\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\"\xd8\x01\n" +
 	"\x12ReportAgentRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
 	"\tbroker_id\x18\x02 \x01(\x05R\bbrokerId\x121\n" +
-	"\x06report\x18\x03 \x01(\v2\x19.walbridge.v1.AgentReportR\x06report\"\x15\n" +
+	"\x06report\x18\x03 \x01(\v2\x19.walbridge.v1.AgentReportR\x06report\x12S\n" +
+	"\x14unsupported_features\x18\x04 \x03(\v2 .walbridge.v1.UnsupportedFeatureR\x13unsupportedFeatures\"Z\n" +
+	"\x12UnsupportedFeature\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
+	"\aenabled\x18\x03 \x01(\bR\aenabled\"\x15\n" +
 	"\x13ReportAgentResponse\"\xd5\x04\n" +
 	"\vAgentReport\x12#\n" +
 	"\ragent_version\x18\x01 \x01(\tR\fagentVersion\x12#\n" +
@@ -2879,12 +2966,13 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\tpartition\x18\x02 \x01(\x05H\x00R\tpartition\x88\x01\x01\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reasonB\f\n" +
 	"\n" +
-	"_partition\"\xb7\x01\n" +
+	"_partition\"\x8c\x02\n" +
 	"\vAgentStatus\x121\n" +
 	"\x06report\x18\x01 \x01(\v2\x19.walbridge.v1.AgentReportR\x06report\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12+\n" +
 	"\x11identity_mismatch\x18\x03 \x01(\tR\x10identityMismatch\x12\x18\n" +
-	"\ablocked\x182 \x01(\bR\ablocked\"'\n" +
+	"\ablocked\x182 \x01(\bR\ablocked\x12S\n" +
+	"\x14unsupported_features\x18F \x03(\v2 .walbridge.v1.UnsupportedFeatureR\x13unsupportedFeatures\"'\n" +
 	"\fRunGCRequest\x12\x17\n" +
 	"\adry_run\x18\x01 \x01(\bR\x06dryRun\"\xc8\x01\n" +
 	"\rRunGCResponse\x12 \n" +
@@ -3038,7 +3126,7 @@ func file_walbridge_v1_wal_proto_rawDescGZIP() []byte {
 }
 
 var file_walbridge_v1_wal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_walbridge_v1_wal_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_walbridge_v1_wal_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_walbridge_v1_wal_proto_goTypes = []any{
 	(ZoneState)(0),                       // 0: walbridge.v1.ZoneState
 	(*BrokerIdentity)(nil),               // 1: walbridge.v1.BrokerIdentity
@@ -3054,93 +3142,96 @@ var file_walbridge_v1_wal_proto_goTypes = []any{
 	(*ListCombinedSegmentsRequest)(nil),  // 11: walbridge.v1.ListCombinedSegmentsRequest
 	(*ListCombinedSegmentsResponse)(nil), // 12: walbridge.v1.ListCombinedSegmentsResponse
 	(*ReportAgentRequest)(nil),           // 13: walbridge.v1.ReportAgentRequest
-	(*ReportAgentResponse)(nil),          // 14: walbridge.v1.ReportAgentResponse
-	(*AgentReport)(nil),                  // 15: walbridge.v1.AgentReport
-	(*BlockedPartition)(nil),             // 16: walbridge.v1.BlockedPartition
-	(*RetentionPins)(nil),                // 17: walbridge.v1.RetentionPins
-	(*IneligiblePartition)(nil),          // 18: walbridge.v1.IneligiblePartition
-	(*AgentStatus)(nil),                  // 19: walbridge.v1.AgentStatus
-	(*RunGCRequest)(nil),                 // 20: walbridge.v1.RunGCRequest
-	(*RunGCResponse)(nil),                // 21: walbridge.v1.RunGCResponse
-	(*ReadTailsRequest)(nil),             // 22: walbridge.v1.ReadTailsRequest
-	(*LocalLog)(nil),                     // 23: walbridge.v1.LocalLog
-	(*OffsetRange)(nil),                  // 24: walbridge.v1.OffsetRange
-	(*UploadCheckpoint)(nil),             // 25: walbridge.v1.UploadCheckpoint
-	(*ReadTailsResponse)(nil),            // 26: walbridge.v1.ReadTailsResponse
-	(*GetStatusRequest)(nil),             // 27: walbridge.v1.GetStatusRequest
-	(*GetStatusResponse)(nil),            // 28: walbridge.v1.GetStatusResponse
-	(*GCStatus)(nil),                     // 29: walbridge.v1.GCStatus
-	(*ArchiveStatus)(nil),                // 30: walbridge.v1.ArchiveStatus
-	(*GCZoneStatus)(nil),                 // 31: walbridge.v1.GCZoneStatus
-	(*PoolStatus)(nil),                   // 32: walbridge.v1.PoolStatus
-	(*WriterStatus)(nil),                 // 33: walbridge.v1.WriterStatus
-	(*ZoneStatus)(nil),                   // 34: walbridge.v1.ZoneStatus
-	(*v1.Entry)(nil),                     // 35: walbridge.frame.v1.Entry
-	(*v1.FrameIndex)(nil),                // 36: walbridge.frame.v1.FrameIndex
-	(*v1.Pin)(nil),                       // 37: walbridge.frame.v1.Pin
-	(*timestamppb.Timestamp)(nil),        // 38: google.protobuf.Timestamp
-	(*v1.EpochStart)(nil),                // 39: walbridge.frame.v1.EpochStart
-	(RelayScope)(0),                      // 40: walbridge.v1.RelayScope
-	(*durationpb.Duration)(nil),          // 41: google.protobuf.Duration
-	(*RelayStatus)(nil),                  // 42: walbridge.v1.RelayStatus
+	(*UnsupportedFeature)(nil),           // 14: walbridge.v1.UnsupportedFeature
+	(*ReportAgentResponse)(nil),          // 15: walbridge.v1.ReportAgentResponse
+	(*AgentReport)(nil),                  // 16: walbridge.v1.AgentReport
+	(*BlockedPartition)(nil),             // 17: walbridge.v1.BlockedPartition
+	(*RetentionPins)(nil),                // 18: walbridge.v1.RetentionPins
+	(*IneligiblePartition)(nil),          // 19: walbridge.v1.IneligiblePartition
+	(*AgentStatus)(nil),                  // 20: walbridge.v1.AgentStatus
+	(*RunGCRequest)(nil),                 // 21: walbridge.v1.RunGCRequest
+	(*RunGCResponse)(nil),                // 22: walbridge.v1.RunGCResponse
+	(*ReadTailsRequest)(nil),             // 23: walbridge.v1.ReadTailsRequest
+	(*LocalLog)(nil),                     // 24: walbridge.v1.LocalLog
+	(*OffsetRange)(nil),                  // 25: walbridge.v1.OffsetRange
+	(*UploadCheckpoint)(nil),             // 26: walbridge.v1.UploadCheckpoint
+	(*ReadTailsResponse)(nil),            // 27: walbridge.v1.ReadTailsResponse
+	(*GetStatusRequest)(nil),             // 28: walbridge.v1.GetStatusRequest
+	(*GetStatusResponse)(nil),            // 29: walbridge.v1.GetStatusResponse
+	(*GCStatus)(nil),                     // 30: walbridge.v1.GCStatus
+	(*ArchiveStatus)(nil),                // 31: walbridge.v1.ArchiveStatus
+	(*GCZoneStatus)(nil),                 // 32: walbridge.v1.GCZoneStatus
+	(*PoolStatus)(nil),                   // 33: walbridge.v1.PoolStatus
+	(*WriterStatus)(nil),                 // 34: walbridge.v1.WriterStatus
+	(*ZoneStatus)(nil),                   // 35: walbridge.v1.ZoneStatus
+	(*v1.Entry)(nil),                     // 36: walbridge.frame.v1.Entry
+	(*v1.FrameIndex)(nil),                // 37: walbridge.frame.v1.FrameIndex
+	(*v1.Pin)(nil),                       // 38: walbridge.frame.v1.Pin
+	(*timestamppb.Timestamp)(nil),        // 39: google.protobuf.Timestamp
+	(*v1.EpochStart)(nil),                // 40: walbridge.frame.v1.EpochStart
+	(RelayScope)(0),                      // 41: walbridge.v1.RelayScope
+	(*durationpb.Duration)(nil),          // 42: google.protobuf.Duration
+	(*RelayStatus)(nil),                  // 43: walbridge.v1.RelayStatus
 }
 var file_walbridge_v1_wal_proto_depIdxs = []int32{
 	3,  // 0: walbridge.v1.CopyLogSegmentDataRequest.header:type_name -> walbridge.v1.CopyHeader
 	5,  // 1: walbridge.v1.CopyLogSegmentDataRequest.trailer:type_name -> walbridge.v1.CopyTrailer
-	35, // 2: walbridge.v1.CopyHeader.entries:type_name -> walbridge.frame.v1.Entry
+	36, // 2: walbridge.v1.CopyHeader.entries:type_name -> walbridge.frame.v1.Entry
 	4,  // 3: walbridge.v1.CopyHeader.sources:type_name -> walbridge.v1.Source
 	7,  // 4: walbridge.v1.CopyLogSegmentDataResponse.entries:type_name -> walbridge.v1.EntryLocation
 	7,  // 5: walbridge.v1.EntryRange.entry:type_name -> walbridge.v1.EntryLocation
 	8,  // 6: walbridge.v1.FetchLogSegmentRequest.range:type_name -> walbridge.v1.EntryRange
-	36, // 7: walbridge.v1.ListCombinedSegmentsResponse.index:type_name -> walbridge.frame.v1.FrameIndex
-	15, // 8: walbridge.v1.ReportAgentRequest.report:type_name -> walbridge.v1.AgentReport
-	18, // 9: walbridge.v1.AgentReport.ineligible_partitions:type_name -> walbridge.v1.IneligiblePartition
-	17, // 10: walbridge.v1.AgentReport.retention_pins:type_name -> walbridge.v1.RetentionPins
-	16, // 11: walbridge.v1.AgentReport.blocked_partitions:type_name -> walbridge.v1.BlockedPartition
-	37, // 12: walbridge.v1.RetentionPins.partitions:type_name -> walbridge.frame.v1.Pin
-	15, // 13: walbridge.v1.AgentStatus.report:type_name -> walbridge.v1.AgentReport
-	38, // 14: walbridge.v1.AgentStatus.time:type_name -> google.protobuf.Timestamp
-	38, // 15: walbridge.v1.RunGCResponse.window:type_name -> google.protobuf.Timestamp
-	23, // 16: walbridge.v1.ReadTailsRequest.logs:type_name -> walbridge.v1.LocalLog
-	39, // 17: walbridge.v1.LocalLog.lineage:type_name -> walbridge.frame.v1.EpochStart
-	24, // 18: walbridge.v1.LocalLog.gaps:type_name -> walbridge.v1.OffsetRange
-	25, // 19: walbridge.v1.LocalLog.checkpoint:type_name -> walbridge.v1.UploadCheckpoint
-	24, // 20: walbridge.v1.ReadTailsResponse.durable:type_name -> walbridge.v1.OffsetRange
-	40, // 21: walbridge.v1.GetStatusRequest.scope:type_name -> walbridge.v1.RelayScope
-	38, // 22: walbridge.v1.GetStatusResponse.started:type_name -> google.protobuf.Timestamp
-	41, // 23: walbridge.v1.GetStatusResponse.uptime:type_name -> google.protobuf.Duration
-	34, // 24: walbridge.v1.GetStatusResponse.zones:type_name -> walbridge.v1.ZoneStatus
-	32, // 25: walbridge.v1.GetStatusResponse.pool:type_name -> walbridge.v1.PoolStatus
-	33, // 26: walbridge.v1.GetStatusResponse.writers:type_name -> walbridge.v1.WriterStatus
-	19, // 27: walbridge.v1.GetStatusResponse.agent:type_name -> walbridge.v1.AgentStatus
-	42, // 28: walbridge.v1.GetStatusResponse.relay:type_name -> walbridge.v1.RelayStatus
-	29, // 29: walbridge.v1.GetStatusResponse.gc:type_name -> walbridge.v1.GCStatus
-	41, // 30: walbridge.v1.GCStatus.retention:type_name -> google.protobuf.Duration
-	31, // 31: walbridge.v1.GCStatus.zones:type_name -> walbridge.v1.GCZoneStatus
-	30, // 32: walbridge.v1.GCStatus.archive:type_name -> walbridge.v1.ArchiveStatus
-	38, // 33: walbridge.v1.GCZoneStatus.last_success:type_name -> google.protobuf.Timestamp
-	0,  // 34: walbridge.v1.ZoneStatus.state:type_name -> walbridge.v1.ZoneState
-	38, // 35: walbridge.v1.ZoneStatus.last_error_time:type_name -> google.protobuf.Timestamp
-	38, // 36: walbridge.v1.ZoneStatus.down_since:type_name -> google.protobuf.Timestamp
-	2,  // 37: walbridge.v1.WalService.CopyLogSegmentData:input_type -> walbridge.v1.CopyLogSegmentDataRequest
-	9,  // 38: walbridge.v1.WalService.FetchLogSegment:input_type -> walbridge.v1.FetchLogSegmentRequest
-	11, // 39: walbridge.v1.WalService.ListCombinedSegments:input_type -> walbridge.v1.ListCombinedSegmentsRequest
-	27, // 40: walbridge.v1.WalService.GetStatus:input_type -> walbridge.v1.GetStatusRequest
-	13, // 41: walbridge.v1.WalService.ReportAgent:input_type -> walbridge.v1.ReportAgentRequest
-	22, // 42: walbridge.v1.WalService.ReadTails:input_type -> walbridge.v1.ReadTailsRequest
-	20, // 43: walbridge.v1.WalService.RunGC:input_type -> walbridge.v1.RunGCRequest
-	6,  // 44: walbridge.v1.WalService.CopyLogSegmentData:output_type -> walbridge.v1.CopyLogSegmentDataResponse
-	10, // 45: walbridge.v1.WalService.FetchLogSegment:output_type -> walbridge.v1.FetchLogSegmentResponse
-	12, // 46: walbridge.v1.WalService.ListCombinedSegments:output_type -> walbridge.v1.ListCombinedSegmentsResponse
-	28, // 47: walbridge.v1.WalService.GetStatus:output_type -> walbridge.v1.GetStatusResponse
-	14, // 48: walbridge.v1.WalService.ReportAgent:output_type -> walbridge.v1.ReportAgentResponse
-	26, // 49: walbridge.v1.WalService.ReadTails:output_type -> walbridge.v1.ReadTailsResponse
-	21, // 50: walbridge.v1.WalService.RunGC:output_type -> walbridge.v1.RunGCResponse
-	44, // [44:51] is the sub-list for method output_type
-	37, // [37:44] is the sub-list for method input_type
-	37, // [37:37] is the sub-list for extension type_name
-	37, // [37:37] is the sub-list for extension extendee
-	0,  // [0:37] is the sub-list for field type_name
+	37, // 7: walbridge.v1.ListCombinedSegmentsResponse.index:type_name -> walbridge.frame.v1.FrameIndex
+	16, // 8: walbridge.v1.ReportAgentRequest.report:type_name -> walbridge.v1.AgentReport
+	14, // 9: walbridge.v1.ReportAgentRequest.unsupported_features:type_name -> walbridge.v1.UnsupportedFeature
+	19, // 10: walbridge.v1.AgentReport.ineligible_partitions:type_name -> walbridge.v1.IneligiblePartition
+	18, // 11: walbridge.v1.AgentReport.retention_pins:type_name -> walbridge.v1.RetentionPins
+	17, // 12: walbridge.v1.AgentReport.blocked_partitions:type_name -> walbridge.v1.BlockedPartition
+	38, // 13: walbridge.v1.RetentionPins.partitions:type_name -> walbridge.frame.v1.Pin
+	16, // 14: walbridge.v1.AgentStatus.report:type_name -> walbridge.v1.AgentReport
+	39, // 15: walbridge.v1.AgentStatus.time:type_name -> google.protobuf.Timestamp
+	14, // 16: walbridge.v1.AgentStatus.unsupported_features:type_name -> walbridge.v1.UnsupportedFeature
+	39, // 17: walbridge.v1.RunGCResponse.window:type_name -> google.protobuf.Timestamp
+	24, // 18: walbridge.v1.ReadTailsRequest.logs:type_name -> walbridge.v1.LocalLog
+	40, // 19: walbridge.v1.LocalLog.lineage:type_name -> walbridge.frame.v1.EpochStart
+	25, // 20: walbridge.v1.LocalLog.gaps:type_name -> walbridge.v1.OffsetRange
+	26, // 21: walbridge.v1.LocalLog.checkpoint:type_name -> walbridge.v1.UploadCheckpoint
+	25, // 22: walbridge.v1.ReadTailsResponse.durable:type_name -> walbridge.v1.OffsetRange
+	41, // 23: walbridge.v1.GetStatusRequest.scope:type_name -> walbridge.v1.RelayScope
+	39, // 24: walbridge.v1.GetStatusResponse.started:type_name -> google.protobuf.Timestamp
+	42, // 25: walbridge.v1.GetStatusResponse.uptime:type_name -> google.protobuf.Duration
+	35, // 26: walbridge.v1.GetStatusResponse.zones:type_name -> walbridge.v1.ZoneStatus
+	33, // 27: walbridge.v1.GetStatusResponse.pool:type_name -> walbridge.v1.PoolStatus
+	34, // 28: walbridge.v1.GetStatusResponse.writers:type_name -> walbridge.v1.WriterStatus
+	20, // 29: walbridge.v1.GetStatusResponse.agent:type_name -> walbridge.v1.AgentStatus
+	43, // 30: walbridge.v1.GetStatusResponse.relay:type_name -> walbridge.v1.RelayStatus
+	30, // 31: walbridge.v1.GetStatusResponse.gc:type_name -> walbridge.v1.GCStatus
+	42, // 32: walbridge.v1.GCStatus.retention:type_name -> google.protobuf.Duration
+	32, // 33: walbridge.v1.GCStatus.zones:type_name -> walbridge.v1.GCZoneStatus
+	31, // 34: walbridge.v1.GCStatus.archive:type_name -> walbridge.v1.ArchiveStatus
+	39, // 35: walbridge.v1.GCZoneStatus.last_success:type_name -> google.protobuf.Timestamp
+	0,  // 36: walbridge.v1.ZoneStatus.state:type_name -> walbridge.v1.ZoneState
+	39, // 37: walbridge.v1.ZoneStatus.last_error_time:type_name -> google.protobuf.Timestamp
+	39, // 38: walbridge.v1.ZoneStatus.down_since:type_name -> google.protobuf.Timestamp
+	2,  // 39: walbridge.v1.WalService.CopyLogSegmentData:input_type -> walbridge.v1.CopyLogSegmentDataRequest
+	9,  // 40: walbridge.v1.WalService.FetchLogSegment:input_type -> walbridge.v1.FetchLogSegmentRequest
+	11, // 41: walbridge.v1.WalService.ListCombinedSegments:input_type -> walbridge.v1.ListCombinedSegmentsRequest
+	28, // 42: walbridge.v1.WalService.GetStatus:input_type -> walbridge.v1.GetStatusRequest
+	13, // 43: walbridge.v1.WalService.ReportAgent:input_type -> walbridge.v1.ReportAgentRequest
+	23, // 44: walbridge.v1.WalService.ReadTails:input_type -> walbridge.v1.ReadTailsRequest
+	21, // 45: walbridge.v1.WalService.RunGC:input_type -> walbridge.v1.RunGCRequest
+	6,  // 46: walbridge.v1.WalService.CopyLogSegmentData:output_type -> walbridge.v1.CopyLogSegmentDataResponse
+	10, // 47: walbridge.v1.WalService.FetchLogSegment:output_type -> walbridge.v1.FetchLogSegmentResponse
+	12, // 48: walbridge.v1.WalService.ListCombinedSegments:output_type -> walbridge.v1.ListCombinedSegmentsResponse
+	29, // 49: walbridge.v1.WalService.GetStatus:output_type -> walbridge.v1.GetStatusResponse
+	15, // 50: walbridge.v1.WalService.ReportAgent:output_type -> walbridge.v1.ReportAgentResponse
+	27, // 51: walbridge.v1.WalService.ReadTails:output_type -> walbridge.v1.ReadTailsResponse
+	22, // 52: walbridge.v1.WalService.RunGC:output_type -> walbridge.v1.RunGCResponse
+	46, // [46:53] is the sub-list for method output_type
+	39, // [39:46] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_walbridge_v1_wal_proto_init() }
@@ -3156,15 +3247,15 @@ func file_walbridge_v1_wal_proto_init() {
 		(*CopyLogSegmentDataRequest_Trailer)(nil),
 	}
 	file_walbridge_v1_wal_proto_msgTypes[10].OneofWrappers = []any{}
-	file_walbridge_v1_wal_proto_msgTypes[17].OneofWrappers = []any{}
-	file_walbridge_v1_wal_proto_msgTypes[25].OneofWrappers = []any{}
+	file_walbridge_v1_wal_proto_msgTypes[18].OneofWrappers = []any{}
+	file_walbridge_v1_wal_proto_msgTypes[26].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_walbridge_v1_wal_proto_rawDesc), len(file_walbridge_v1_wal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   34,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -38,6 +38,9 @@ const (
 	ParseError       Reason = "parse_error"       // the Fetch response or a batch header could not be parsed
 )
 
+// Reasons lists every Reason, for the metrics.
+var Reasons = []Reason{BelowMinSize, StoreTimeout, StoreUnavailable, UploadTimeout, CatchUp, Excluded, BufferFull, ReadFailed, ParseError}
+
 // WALZone is the zone name in pointers to objects of the WAL upload, which are in a quorum of the buckets.
 const WALZone = ""
 

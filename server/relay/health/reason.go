@@ -3,6 +3,8 @@ package health
 import (
 	"errors"
 	"fmt"
+	"iter"
+	"maps"
 )
 
 // Reason classifies why record bytes cross AZs. The values appear in the status and in metric labels.
@@ -91,6 +93,9 @@ var reasons = map[Reason]explanation{
 	"buffer_full": {true, "sent inline: a daemon has reached its memory limit", "raise relay.buffer_size on both"},
 	"parse_error": {true, "sent inline: the Fetch responses cannot be parsed", "upgrade Walbridge"},
 }
+
+// Reasons returns all reasons, in no particular order.
+func Reasons() iter.Seq[Reason] { return maps.Keys(reasons) }
 
 // IsFault reports whether the relay should have avoided the traffic.
 func (r Reason) IsFault() bool { return reasons[r].isFault }

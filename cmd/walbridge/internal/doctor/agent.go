@@ -22,6 +22,14 @@ func (ck *checker) checkBroker(s *walbridgev1.AgentStatus, connected bool) {
 		ck.fail("broker", "correct the daemon's configuration and restart it, or point the broker at its own daemon "+
 			"with rwsm.config.target", "%s", s.GetIdentityMismatch())
 	}
+	for _, f := range s.GetUnsupportedFeatures() {
+		if f.GetEnabled() {
+			ck.fail("broker", "disable it, or use a Kafka version that docs/reference/kafka-versions.md lists for it",
+				"not supported: %s: %s", f.GetName(), f.GetReason())
+		} else {
+			ck.pass("broker", "disabled and not supported: %s: %s", f.GetName(), f.GetReason())
+		}
+	}
 	report := s.GetReport()
 	age := time.Since(s.GetTime().AsTime()).Round(time.Second)
 	if connected && (report == nil || age > maxReportAge) {
@@ -29,7 +37,7 @@ func (ck *checker) checkBroker(s *walbridgev1.AgentStatus, connected bool) {
 		return
 	}
 	if report == nil {
-		if s.GetIdentityMismatch() == "" {
+		if s.GetIdentityMismatch() == "" && len(s.GetUnsupportedFeatures()) == 0 {
 			ck.warn("broker", "start the broker with KAFKA_OPTS=-javaagent:"+ck.AgentJar,
 				"no agent has reported to the daemon")
 		}
@@ -54,21 +62,28 @@ func (ck *checker) checkBroker(s *walbridgev1.AgentStatus, connected bool) {
 	}
 }
 
-// checkAgentVersion checks that the installed agent and this binary are from the same release.
-func (ck *checker) checkAgentVersion() {
-	v, err := jarVersion(ck.AgentJar)
+// checkAgentVersion checks that the installed agent and this binary are from the same release. In a sidecar, the jar
+// is in another container, so it checks the running agent instead. status may be nil.
+func (ck *checker) checkAgentVersion(status *walbridgev1.GetStatusResponse) {
+	agent := ck.AgentJar
+	v, err := jarVersion(agent)
+	if report := status.GetAgent().GetReport(); errors.Is(err, fs.ErrNotExist) && report != nil {
+		agent, v, err = "the running agent", report.GetAgentVersion(), nil
+	}
 	switch {
+	case errors.Is(err, fs.ErrNotExist) && status.GetRelay().GetAgentConnected():
+		ck.pass("agent", "connected; its version is reported only while the upload is active")
 	case errors.Is(err, fs.ErrNotExist):
 		ck.warn("agent", "pass the jar's path with --agent", "version not checked: %s does not exist", ck.AgentJar)
 	case err != nil:
 		ck.fail("agent", "install the jar of this release", "%s: %v", ck.AgentJar, err)
 	case strings.HasPrefix(ck.Version, "dev"):
-		ck.pass("agent", "%s is %s; this daemon is a development build, so versions are not compared", ck.AgentJar, v)
+		ck.pass("agent", "%s is %s; this daemon is a development build, so versions are not compared", agent, v)
 	case v != ck.Version:
 		ck.fail("agent", "install the same release of daemon and agent, and restart the broker",
-			"version mismatch: %s is %s, the daemon is %s", ck.AgentJar, v, ck.Version)
+			"version mismatch: %s is %s, the daemon is %s", agent, v, ck.Version)
 	default:
-		ck.pass("agent", "%s is %s, matching the daemon", ck.AgentJar, v)
+		ck.pass("agent", "%s is %s, matching the daemon", agent, v)
 	}
 }
 

@@ -33,7 +33,7 @@ func Run(ctx context.Context, c *config.Config, opts Options) []backends.Finding
 	ck.checkHost()
 	ck.checkAccess()
 	status := ck.checkDaemon(ctx)
-	ck.checkAgentVersion()
+	ck.checkAgentVersion(status)
 	ck.checkBuckets(ctx, status)
 	return ck.findings
 }

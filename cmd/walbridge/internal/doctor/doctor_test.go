@@ -14,6 +14,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/azure"
+	"github.com/walbridge/walbridge/backends/file/filetest"
 	"github.com/walbridge/walbridge/backends/gcs"
 	"github.com/walbridge/walbridge/backends/registry"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
@@ -42,7 +43,7 @@ func fileConfig(t *testing.T, broker int, dirs ...string) *config.Config {
 }
 
 func TestSwappedZones(t *testing.T) {
-	a, b, c := t.TempDir(), t.TempDir(), t.TempDir()
+	a, b, c := filetest.Dir(t), filetest.Dir(t), filetest.Dir(t)
 	const swapped = "call this bucket"
 	require.NotContains(t, runWithZones(t, 1, a, b, c), swapped)
 	runWithZones(t, 3, a, b, c)
@@ -65,7 +66,7 @@ func TestIsOneRegionalBucket(t *testing.T) {
 }
 
 func TestRestoreOnAnotherHost(t *testing.T) {
-	dir := t.TempDir()
+	dir := filetest.Dir(t)
 	markers := filepath.Join(dir, "c", "1", "epochs")
 	require.NoError(t, os.MkdirAll(markers, 0o700))
 	localHost, err := os.Hostname()
@@ -105,6 +106,9 @@ func TestAgentReport(t *testing.T) {
 		{"healthy", report("1.2.0", logs), ""},
 		{"no agent", nil, "warning: no agent has reported"},
 		{"identity mismatch", &walbridgev1.AgentStatus{IdentityMismatch: "broker 2"}, "problem: broker 2"},
+		{"unsupported features", &walbridgev1.AgentStatus{UnsupportedFeatures: []*walbridgev1.UnsupportedFeature{
+			{Name: "relay", Reason: "no hook", Enabled: true}, {Name: "durable acks", Reason: "no hook"},
+		}}, "problem: not supported: relay: no hook"},
 		{"outdated agent", report("1.1.0", logs), "problem: running agent 1.1.0, but " + jar + " is 1.2.0"},
 		{"stale report", stale, "warning: the agent has not reported for 1h"},
 		{"no log directory", report("1.2.0", logs, "/nonexistent"), "/nonexistent: no such file"},
@@ -199,5 +203,22 @@ func TestAuthentication(t *testing.T) {
 		var ck checker
 		ck.checkAuthentication(status)
 		require.Equal(t, want, ck.findings[0].Verdict, "%v", status)
+	}
+}
+
+// A sidecar's image does not contain the jar.
+func TestAgentVersionWithoutJar(t *testing.T) {
+	reporting := func(version string) *walbridgev1.GetStatusResponse {
+		return &walbridgev1.GetStatusResponse{Agent: &walbridgev1.AgentStatus{Report: &walbridgev1.AgentReport{AgentVersion: version}}}
+	}
+	for status, want := range map[*walbridgev1.GetStatusResponse]backends.Verdict{
+		nil:                backends.Warning,
+		reporting("1.2.0"): backends.OK,
+		reporting("1.1.0"): backends.Problem,
+		{Relay: &walbridgev1.RelayStatus{AgentConnected: true}}: backends.OK,
+	} {
+		ck := &checker{Options: Options{Version: "1.2.0", AgentJar: "/nonexistent"}}
+		ck.checkAgentVersion(status)
+		require.Equal(t, want, ck.findings[0].Verdict, ck.findings)
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
+	"github.com/walbridge/walbridge/backends/file/filetest"
 	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/backends/mem"
 	"github.com/walbridge/walbridge/server/relay/cost"
@@ -110,7 +111,7 @@ func TestMeasureBucket(t *testing.T) {
 }
 
 func TestMeasureSkipsFailedBucketAndCleansUp(t *testing.T) {
-	zone := t.TempDir()
+	zone := filetest.Dir(t)
 	findings, results := Measure(t.Context(), fileConfig(t, 1, "/nonexistent", zone), 1, func(string) {})
 	require.Contains(t, fmt.Sprint(findings), "problem zone a open")
 	require.Len(t, results, len(measuredSizes), findings)

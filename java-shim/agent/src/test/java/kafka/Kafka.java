@@ -16,7 +16,7 @@ public final class Kafka {
 
     /** @param arguments optionally, the jar and the file to overwrite it with */
     public static void main(String[] arguments) throws IOException {
-        if (arguments.length > 0) {
+        if (arguments.length > 1) {
             Files.write(Path.of(arguments[0]), Files.readAllBytes(Path.of(arguments[1])));
         }
         String acks = System.getProperty("acks"); // Requires kafka-clients on the class path.

@@ -86,4 +86,9 @@ final class AgentLifecycle implements BrokerLifecycle {
     public void failed(Throwable reason) {
         Agent.reportDisabled(reason);
     }
+
+    @Override
+    public void unsupported() {
+        Agent.haltIfDurableAcks();
+    }
 }

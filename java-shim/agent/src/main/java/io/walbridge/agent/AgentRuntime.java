@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent;
 
+import io.walbridge.agent.kafka.BrokerEvents;
+import io.walbridge.agent.kafka.Feature;
 import io.walbridge.agent.kafka.HookMismatchException;
 import io.walbridge.agent.kafka.KafkaBroker;
 import io.walbridge.agent.kafka.KafkaVersion;
@@ -9,6 +11,7 @@ import io.walbridge.agent.upload.RelayUpload;
 import io.walbridge.agent.upload.UploadController;
 import io.walbridge.proto.v1.BrokerIdentity;
 import org.apache.kafka.common.Reconfigurable;
+import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.common.config.ConfigException;
 import org.apache.kafka.common.metrics.Metrics;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageManager;
@@ -44,11 +47,13 @@ final class AgentRuntime {
         void run() throws JMException;
     }
 
-    private AgentRuntime(KafkaBroker broker, Metrics metrics) throws JMException {
+    private AgentRuntime(KafkaBroker broker, Metrics metrics, boolean canUpload) throws JMException {
         this.broker = broker;
         upload = new UploadController(broker);
         try {
-            register(upload, MBEAN);
+            if (canUpload) {
+                register(upload, MBEAN);
+            }
             BrokerMetrics brokerMetrics = new BrokerMetrics(metrics, upload);
             cleanups.push(brokerMetrics::close);
         } catch (JMException | RuntimeException | Error e) {
@@ -58,29 +63,50 @@ final class AgentRuntime {
     }
 
     /**
-     * Starts the agent. If this Kafka version is unsupported, logs an error and returns empty.
+     * Starts the features that this broker supports, and logs and reports the others. Returns empty if there are none.
      *
-     * @param arguments the ReplicaManager's constructor arguments, which include the broker's metrics registry
+     * @param arguments the ReplicaManager's constructor arguments, which include the configuration and the metrics
      */
     static Optional<AgentRuntime> start(Object replicaManager, Object[] arguments) throws Exception {
-        try {
-            if (shippedByKafka()) {
-                LOG.error("Walbridge is disabled: Kafka {} ships its own KIP-1176 classes", KafkaVersion.get());
-                return Optional.empty();
-            }
-            Metrics metrics = Arrays.stream(arguments).filter(Metrics.class::isInstance).map(Metrics.class::cast)
-                    .findFirst().orElseThrow();
-            AgentRuntime runtime = new AgentRuntime(KafkaBroker.of(replicaManager), metrics);
-            runtime.startDaemon();
-            // Read the configuration after registering for changes, so that none is missed.
-            runtime.upload.configureInitial(runtime.broker.config());
-            runtime.startRelay();
-            return Optional.of(runtime);
-        } catch (HookMismatchException e) {
-            LOG.error("Walbridge is disabled: Kafka {} lacks the hook {} ({})", KafkaVersion.get(), e.getMessage(),
-                    e.getCause().toString());
+        Map<Feature, String> unsupported = unsupportedFeatures(replicaManager, arguments);
+        if (!unsupported.isEmpty()) {
+            FeatureReporter.start(unsupported, find(arguments, AbstractConfig.class));
+        }
+        String noRelay = unsupported.get(Feature.RELAY);
+        String noUpload = unsupported.get(Feature.WAL_UPLOAD);
+        if (noRelay != null && noUpload != null) {
+            LOG.error("Walbridge is disabled: {}", noRelay);
             return Optional.empty();
         }
+        AgentRuntime runtime =
+                new AgentRuntime(KafkaBroker.of(replicaManager), find(arguments, Metrics.class), noUpload == null);
+        runtime.startDaemon();
+        if (noUpload == null) {
+            // Read the configuration after registering for changes, so that none is missed.
+            runtime.upload.configureInitial(runtime.broker.config());
+        } else {
+            LOG.error("The WAL upload is not supported: {}", noUpload);
+        }
+        if (noRelay == null) {
+            runtime.startRelay();
+        } else {
+            LOG.error("The relay is disabled: {}", noRelay);
+        }
+        return Optional.of(runtime);
+    }
+
+    private static Map<Feature, String> unsupportedFeatures(Object replicaManager, Object[] arguments) {
+        if (BrokerEvents.usesZooKeeper(arguments)) {
+            return Feature.all(BrokerEvents.ZOOKEEPER);
+        }
+        if (shippedByKafka()) {
+            return Feature.all("Kafka " + KafkaVersion.get() + " ships its own KIP-1176 classes");
+        }
+        return Feature.unsupported(replicaManager.getClass().getClassLoader());
+    }
+
+    private static <T> T find(Object[] arguments, Class<T> type) {
+        return Arrays.stream(arguments).filter(type::isInstance).map(type::cast).findFirst().orElseThrow();
     }
 
     /** Starts the daemon as a child process, if configured. */
@@ -106,12 +132,9 @@ final class AgentRuntime {
             cleanups.push(relay::close);
             register(relay, RELAY_MBEAN);
             relay.configureInitial(broker.config());
-        } catch (HookMismatchException e) {
-            LOG.error("The relay is disabled: Kafka {} lacks the hook {} ({})", KafkaVersion.get(), e.getMessage(),
-                    e.getCause().toString());
         } catch (ConfigException e) {
             LOG.error("The relay is disabled: {}", e.getMessage());
-        } catch (JMException | RuntimeException | Error e) {
+        } catch (HookMismatchException | JMException | RuntimeException | Error e) {
             LOG.error("The relay is disabled: it failed to start", e);
         }
     }

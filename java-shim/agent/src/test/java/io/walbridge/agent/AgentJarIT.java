@@ -150,6 +150,17 @@ class AgentJarIT {
         assertFalse(Files.readString(dir.resolve("stderr")).contains("Exception in thread"), "a halt, not a crash");
     }
 
+    /** The ReplicaManager's advice, which otherwise halts the broker, never runs. */
+    @Test
+    void haltsABrokerWithDurableAcksIfTheAgentIsDisabled() throws Exception {
+        try (FileSystem content = FileSystems.newFileSystem(copy)) {
+            Files.delete(content.getPath("io/walbridge/agent/kafka/BrokerEvents.class"));
+        }
+        Path properties = Files.writeString(dir.resolve("server.properties"), "walbridge.durable.acks.enable=true");
+        assertEquals("", java(1, "-cp", classPath(), "kafka.Kafka", properties.toString()));
+        assertTrue(Files.readString(dir.resolve("stderr")).contains("Durable acks are not supported; halting"));
+    }
+
     /** gRPC must find its relocated providers, and work without a native library. */
     @Test
     void callsADaemonOverAUnixSocket() throws Exception {

@@ -61,7 +61,12 @@ public final class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
 
     /** @throws ConfigException if a key is unknown or missing, or if values are invalid or contradict each other */
     public GrpcRemoteWalStorageManagerConfig(Map<String, ?> originals) {
-        super(DEFINITION, originals);
+        this(originals, true);
+    }
+
+    /** @param doLog whether to log the values at info level */
+    public GrpcRemoteWalStorageManagerConfig(Map<String, ?> originals, boolean doLog) {
+        super(DEFINITION, originals, doLog);
         TreeSet<String> unknown = new TreeSet<>(originals.keySet());
         unknown.removeAll(DEFINITION.names());
         if (!unknown.isEmpty()) {

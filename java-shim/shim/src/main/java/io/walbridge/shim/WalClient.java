@@ -60,9 +60,13 @@ public final class WalClient implements AutoCloseable {
 
     /** Connects lazily. Every call identifies the broker in {@code config} to the daemon. */
     public WalClient(GrpcRemoteWalStorageManagerConfig config) {
+        this(config, "walbridge-io");
+    }
+
+    /** @param threadName the name of the connection's event loop thread */
+    public WalClient(GrpcRemoteWalStorageManagerConfig config, String threadName) {
         daemon = "daemon at " + config.target();
-        channel = new WalChannel(config.target(), config.broker(), user -> true, config.maxMessageBytes(),
-                "walbridge-io");
+        channel = new WalChannel(config.target(), config.broker(), user -> true, config.maxMessageBytes(), threadName);
         this.config = config;
         local = config.target().isUnix();
     }

@@ -123,11 +123,10 @@ public final class AckEvents {
 
     /** Enables durable acks. Called when the ReplicaManager is created, before the broker leads any partition. */
     static void enable(Object replicaManager) throws HookMismatchException {
-        KafkaHooks hooks = new KafkaHooks(replicaManager.getClass().getClassLoader());
+        ClassLoader loader = replicaManager.getClass().getClassLoader();
+        KafkaHooks hooks = new KafkaHooks(loader);
+        Feature.DURABLE_ACKS.check(hooks, loader);
         acks = new DurableAcks(hooks, replicaManager, new BrokerMetadata(hooks, replicaManager));
-        if (broken) { // Resolving the hooks has loaded, and so woven, the last of Kafka's classes.
-            throw new IllegalStateException("cannot instrument Kafka's classes");
-        }
     }
 
     /** Returns null if durable acks are disabled. */

@@ -14,6 +14,9 @@ import java.util.stream.Stream;
 
 /** Entry points for the lifecycle and append advice. Public because it is inlined into Kafka's classes. */
 public final class BrokerEvents {
+    /** Why no feature is supported if {@link #usesZooKeeper}. */
+    public static final String ZOOKEEPER = "the broker runs in ZooKeeper mode; migrate the cluster to KRaft";
+
     private static final AtomicLong DELTAS_APPLIED = new AtomicLong();
     private static final AtomicReference<Runnable> DELTA_LISTENER = new AtomicReference<>();
     /** Keyed by kafka.cluster.Partition, whose equals compares topic and partition number. */
@@ -28,7 +31,7 @@ public final class BrokerEvents {
     /** Called after the ReplicaManager's constructor, with its arguments. */
     public static synchronized void created(Object replicaManager, Object[] arguments) {
         if (hasDurableAcks(arguments)) {
-            enableDurableAcks(replicaManager);
+            enableDurableAcks(replicaManager, arguments);
         }
         if (!disabled) {
             lifecycle.created(replicaManager, arguments);
@@ -36,15 +39,31 @@ public final class BrokerEvents {
     }
 
     /** It is not in {@link AckEvents}, so that it also halts the broker if that class cannot be linked. */
-    private static void enableDurableAcks(Object replicaManager) {
+    private static void enableDurableAcks(Object replicaManager, Object[] arguments) {
+        String reason = ZOOKEEPER;
         try {
-            AckEvents.enable(replicaManager);
-        } catch (HookMismatchException | RuntimeException | Error e) {
-            // Without the hooks appends cannot be rejected, and would reuse acknowledged offsets.
-            LoggerFactory.getLogger(BrokerEvents.class).error("Durable acks are not supported on Kafka {}; halting the "
-                    + "broker. Upgrade Walbridge or set {}=false", KafkaVersion.get(), AckEvents.ENABLE, e);
+            if (!usesZooKeeper(arguments)) {
+                AckEvents.enable(replicaManager);
+                return;
+            }
+        } catch (HookMismatchException e) {
+            reason = e.describe();
+        } catch (RuntimeException | Error e) {
+            reason = "the agent failed with " + e;
+        }
+        // Without the hooks appends cannot be rejected, and would reuse acknowledged offsets.
+        try {
+            LoggerFactory.getLogger(BrokerEvents.class).error("Durable acks are not supported; halting the broker. Use "
+                    + "a Kafka version that supports them, or set {}=false. Cause: {}", AckEvents.ENABLE, reason);
+        } finally {
             Runtime.getRuntime().halt(1);
         }
+    }
+
+    /** Whether the ReplicaManager's constructor arguments are those of a Kafka 3 broker in ZooKeeper mode. */
+    public static boolean usesZooKeeper(Object[] arguments) {
+        return Arrays.stream(arguments).filter(AbstractConfig.class::isInstance).anyMatch(config ->
+                ((AbstractConfig) config).values().get("process.roles") instanceof List<?> roles && roles.isEmpty());
     }
 
     /** An invalid value or a wrong prefix counts as true, so that a mistake does not silently disable durable acks. */

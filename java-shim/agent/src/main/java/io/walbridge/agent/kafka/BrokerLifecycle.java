@@ -14,4 +14,7 @@ public interface BrokerLifecycle {
 
     /** Called if a broker class cannot be instrumented. Loading further agent classes may fail too. */
     void failed(Throwable reason);
+
+    /** Called before the broker starts if Kafka lacks the ReplicaManager class, so that no other event follows. */
+    void unsupported();
 }

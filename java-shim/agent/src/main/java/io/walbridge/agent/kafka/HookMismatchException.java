@@ -8,4 +8,9 @@ public final class HookMismatchException extends Exception {
     HookMismatchException(String hook, Throwable cause) {
         super(hook, cause);
     }
+
+    /** Returns one line with the Kafka version, the hook and the cause. */
+    public String describe() {
+        return "Kafka " + KafkaVersion.get() + " lacks the hook " + getMessage() + " (" + getCause() + ")";
+    }
 }

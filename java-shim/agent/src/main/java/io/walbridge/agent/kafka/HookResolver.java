@@ -19,9 +19,41 @@ class HookResolver {
     private static final MethodHandles.Lookup LOOKUP = MethodHandles.lookup();
 
     private final ClassLoader loader;
+    private final boolean deferring;
+    private HookMismatchException firstMismatch;
 
     HookResolver(ClassLoader loader) {
+        this(loader, false);
+    }
+
+    private HookResolver(ClassLoader loader, boolean deferring) {
         this.loader = loader;
+        this.deferring = deferring;
+    }
+
+    /**
+     * Returns a resolver for members that only some features need. It returns null for a missing class, and for every
+     * member from the first mismatch on. {@link #check} throws that mismatch.
+     */
+    final HookResolver deferring() {
+        return new HookResolver(loader, true);
+    }
+
+    /** Throws the first mismatch of a {@link #deferring} resolver. */
+    final void check() throws HookMismatchException {
+        if (firstMismatch != null) {
+            throw firstMismatch;
+        }
+    }
+
+    private <T> T mismatch(String hook, Throwable cause) throws HookMismatchException {
+        if (firstMismatch == null) {
+            firstMismatch = new HookMismatchException(hook, cause);
+        }
+        if (!deferring) {
+            check();
+        }
+        return null;
     }
 
     /** Returns the first class that exists. Kafka moves classes between versions. */
@@ -34,12 +66,15 @@ class HookResolver {
                 missing = e;
             }
         }
-        throw new HookMismatchException("class " + String.join(" or ", names), missing);
+        return mismatch("class " + String.join(" or ", names), missing);
     }
 
     /** Finds a declared or public inherited method whose return type is assignable to {@code result}. */
     final MethodHandle method(Class<?> owner, String name, Class<?> result, Class<?>... parameters)
             throws HookMismatchException {
+        if (firstMismatch != null) {
+            return null;
+        }
         String hook = owner.getName() + "." + name + "(" + signature(parameters) + "): " + result.getTypeName();
         try {
             Method method = find(owner, name, parameters);
@@ -48,7 +83,7 @@ class HookResolver {
             }
             return erased(LOOKUP.unreflect(accessible(method)));
         } catch (ReflectiveOperationException | RuntimeException | LinkageError e) {
-            throw new HookMismatchException(hook, e);
+            return mismatch(hook, e);
         }
     }
 
@@ -85,6 +120,9 @@ class HookResolver {
 
     /** Finds a field whose type is assignable to {@code type}. */
     final MethodHandle getter(Class<?> owner, String name, Class<?> type) throws HookMismatchException {
+        if (firstMismatch != null) {
+            return null;
+        }
         String hook = owner.getName() + "." + name + ": " + type.getTypeName();
         try {
             Field field = owner.getDeclaredField(name);
@@ -93,7 +131,7 @@ class HookResolver {
             }
             return erased(LOOKUP.unreflectGetter(accessible(field)));
         } catch (ReflectiveOperationException | RuntimeException | LinkageError e) {
-            throw new HookMismatchException(hook, e);
+            return mismatch(hook, e);
         }
     }
 

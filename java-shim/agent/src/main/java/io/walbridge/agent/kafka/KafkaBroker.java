@@ -73,7 +73,7 @@ public final class KafkaBroker implements Broker {
                 hooks.removeReconfigurable.invoke(hooks.config.invoke(replicaManager), reconfigurable));
     }
 
-    /** @throws HookMismatchException if one of the relay's hooks is missing */
+    /** Requires {@link Feature#RELAY}. */
     public ClusterView clusterView() throws HookMismatchException {
         KafkaHooks.ForRelay relay = new KafkaHooks.ForRelay(replicaManager.getClass().getClassLoader());
         return new ClusterView(hooks, relay, replicaManager, clusterId, id);

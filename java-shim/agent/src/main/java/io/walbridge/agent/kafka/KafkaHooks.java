@@ -10,6 +10,7 @@ import org.apache.kafka.common.metrics.Metrics;
 import java.io.File;
 import java.lang.invoke.MethodHandle;
 import java.nio.ByteBuffer;
+import java.util.Arrays;
 import java.util.Collection;
 import java.util.List;
 import java.util.Map;
@@ -22,10 +23,10 @@ import java.util.concurrent.locks.ReentrantReadWriteLock;
 
 /**
  * Lists every Kafka internal that the agent uses: first the instrumented methods, then the members that it calls. They
- * are identical in Kafka 4.0 to 4.4 unless noted.
+ * are identical in Kafka 3.9 to 4.4 unless noted.
  *
- * <p>All hooks are resolved at startup, and a mismatch disables the agent. A mismatch in {@link ForRelay} disables only
- * the relay. A mismatch in {@link ForAcks} halts a broker that has durable acks enabled.
+ * <p>All hooks are resolved at startup. A mismatch in a nested class, or in a hook of one of the deferring resolvers,
+ * disables only the {@link Feature} that needs it. Both the relay and the WAL upload need all other hooks.
  */
 final class KafkaHooks extends HookResolver {
     static final String REPLICA_MANAGER = "kafka.server.ReplicaManager";
@@ -41,6 +42,11 @@ final class KafkaHooks extends HookResolver {
             // A leader has appended records.
             new WovenMethod("kafka.cluster.Partition", "appendRecordsToLeader", Advices.Appended.class));
 
+    // Their hooks are null unless the feature is supported.
+    final HookResolver relayOnly = deferring();
+    final HookResolver uploadOnly = deferring();
+    final HookResolver acksOnly = deferring();
+
     // Scala's collections.
     private final Class<?> iterator = type("scala.collection.Iterator");
     private final Class<?> iterable = type("scala.collection.Iterable");
@@ -49,7 +55,7 @@ final class KafkaHooks extends HookResolver {
     final MethodHandle hasNext = method(iterator, "hasNext", boolean.class);
     final MethodHandle next = method(iterator, "next", Object.class);
     final MethodHandle isEmpty = method(iterable, "isEmpty", boolean.class);
-    final MethodHandle size = method(iterable, "size", int.class);
+    final MethodHandle size = uploadOnly.method(iterable, "size", int.class);
     final MethodHandle isDefined = method(option, "isDefined", boolean.class);
     final MethodHandle get = method(option, "get", Object.class);
     final MethodHandle apply = method(function, "apply", Object.class);
@@ -79,16 +85,16 @@ final class KafkaHooks extends HookResolver {
     final MethodHandle metadataCache = method(replicaManager, "metadataCache", Object.class);
     final MethodHandle image = method(cache, "getImage", metadataImage);
     final MethodHandle topics = method(metadataImage, "topics", topicsImage);
-    final MethodHandle topicById = method(topicsImage, "getTopic", topicImage, Uuid.class);
-    final MethodHandle topicsById = method(topicsImage, "topicsById", Map.class);
+    final MethodHandle topicById = relayOnly.method(topicsImage, "getTopic", topicImage, Uuid.class);
+    final MethodHandle topicsById = uploadOnly.method(topicsImage, "topicsById", Map.class);
     final MethodHandle topicByName = method(topicsImage, "getTopic", topicImage, String.class);
-    final MethodHandle partitions = method(topicImage, "partitions", Map.class);
-    private final Class<?> partitionRegistration = type("org.apache.kafka.metadata.PartitionRegistration");
-    final MethodHandle replicas = getter(partitionRegistration, "replicas", int[].class);
-    final MethodHandle directories = getter(partitionRegistration, "directories", Uuid[].class);
-    final MethodHandle registeredIsr = getter(partitionRegistration, "isr", int[].class);
-    final MethodHandle addingReplicas = getter(partitionRegistration, "addingReplicas", int[].class);
-    final MethodHandle removingReplicas = getter(partitionRegistration, "removingReplicas", int[].class);
+    final MethodHandle partitions = acksOnly.method(topicImage, "partitions", Map.class);
+    private final Class<?> partitionRegistration = acksOnly.type("org.apache.kafka.metadata.PartitionRegistration");
+    final MethodHandle replicas = acksOnly.getter(partitionRegistration, "replicas", int[].class);
+    final MethodHandle directories = acksOnly.getter(partitionRegistration, "directories", Uuid[].class);
+    final MethodHandle registeredIsr = acksOnly.getter(partitionRegistration, "isr", int[].class);
+    final MethodHandle addingReplicas = acksOnly.getter(partitionRegistration, "addingReplicas", int[].class);
+    final MethodHandle removingReplicas = acksOnly.getter(partitionRegistration, "removingReplicas", int[].class);
 
     // Topic configurations.
     private final Class<?> configsImage = type("org.apache.kafka.image.ConfigurationsImage");
@@ -101,12 +107,12 @@ final class KafkaHooks extends HookResolver {
     private final Class<?> clusterImage = type("org.apache.kafka.image.ClusterImage");
     private final Class<?> brokerRegistration = type("org.apache.kafka.metadata.BrokerRegistration");
     final MethodHandle cluster = method(metadataImage, "cluster", clusterImage);
-    final MethodHandle registrations = method(clusterImage, "brokers", Map.class);
-    final MethodHandle registration = method(clusterImage, "broker", brokerRegistration, int.class);
-    final MethodHandle registrationEpoch = method(brokerRegistration, "epoch", long.class);
+    final MethodHandle registrations = uploadOnly.method(clusterImage, "brokers", Map.class);
+    final MethodHandle registration = uploadOnly.method(clusterImage, "broker", brokerRegistration, int.class);
+    final MethodHandle registrationEpoch = uploadOnly.method(brokerRegistration, "epoch", long.class);
     final MethodHandle isFenced = method(brokerRegistration, "fenced", boolean.class);
-    final MethodHandle supportedFeatures = method(brokerRegistration, "supportedFeatures", Map.class);
-    final MethodHandle hasOnlineDir = method(brokerRegistration, "hasOnlineDir", boolean.class, Uuid.class);
+    final MethodHandle supportedFeatures = uploadOnly.method(brokerRegistration, "supportedFeatures", Map.class);
+    final MethodHandle hasOnlineDir = acksOnly.method(brokerRegistration, "hasOnlineDir", boolean.class, Uuid.class);
 
     // A partition and its replicas.
     private final Class<?> partition = type("kafka.cluster.Partition");
@@ -117,26 +123,32 @@ final class KafkaHooks extends HookResolver {
     final MethodHandle leaderLogIfLocal = method(partition, "leaderLogIfLocal", option);
     final MethodHandle logDirectoryId = method(partition, "logDirectoryId", option);
     final MethodHandle remoteReplicas = method(partition, "remoteReplicas", iterable);
-    final MethodHandle inSyncReplicaIds = method(partition, "inSyncReplicaIds", iterable);
+    final MethodHandle inSyncReplicaIds = uploadOnly.method(partition, "inSyncReplicaIds", iterable);
 
     // The log. The order matters: Kafka 4.0 already has the new class, but with only static methods.
     private final Class<?> unifiedLog = type(
             "kafka.log.UnifiedLog", "org.apache.kafka.storage.internals.log.UnifiedLog");
-    private final Class<?> epochCache = type("org.apache.kafka.storage.internals.epoch.LeaderEpochFileCache");
+    private final Class<?> epochCache =
+            uploadOnly.type("org.apache.kafka.storage.internals.epoch.LeaderEpochFileCache");
     final MethodHandle logConfig = method(unifiedLog, "config", AbstractConfig.class);
     final MethodHandle logStartOffset = method(unifiedLog, "logStartOffset", long.class);
     final MethodHandle logEndOffset = method(unifiedLog, "logEndOffset", long.class);
-    final MethodHandle highWatermark = method(unifiedLog, "highWatermark", long.class);
+    final MethodHandle highWatermark = uploadOnly.method(unifiedLog, "highWatermark", long.class);
     final MethodHandle remoteLogEnabled = method(unifiedLog, "remoteLogEnabled", boolean.class);
     final MethodHandle localLogStartOffset = method(unifiedLog, "localLogStartOffset", long.class);
     final MethodHandle highestOffsetInRemoteStorage = method(unifiedLog, "highestOffsetInRemoteStorage", long.class);
-    final MethodHandle leaderEpochCache = method(unifiedLog, "leaderEpochCache", epochCache);
-    final MethodHandle epochWithOffsets = method(epochCache, "epochWithOffsets", NavigableMap.class);
+    /** Whether leaderEpochCache returns a scala.Option, as in Kafka 3.9. */
+    final boolean isEpochCacheOptional = Arrays.stream(unifiedLog.getMethods())
+            .anyMatch(m -> m.getName().equals("leaderEpochCache") && m.getReturnType() == option);
+    final MethodHandle leaderEpochCache =
+            uploadOnly.method(unifiedLog, "leaderEpochCache", isEpochCacheOptional ? option : epochCache);
+    final MethodHandle epochWithOffsets = uploadOnly.method(epochCache, "epochWithOffsets", NavigableMap.class);
 
     // The file position of an offset.
     private final Class<?> logOffset = type("org.apache.kafka.storage.internals.log.LogOffsetMetadata");
     final MethodHandle logEndOffsetMetadata = method(unifiedLog, "logEndOffsetMetadata", logOffset);
-    final MethodHandle offsetMetadata = method(unifiedLog, "maybeConvertToOffsetMetadata", logOffset, long.class);
+    final MethodHandle offsetMetadata =
+            uploadOnly.method(unifiedLog, "maybeConvertToOffsetMetadata", logOffset, long.class);
     final MethodHandle messageOffset = getter(logOffset, "messageOffset", long.class);
     final MethodHandle segmentBaseOffset = getter(logOffset, "segmentBaseOffset", long.class);
     final MethodHandle positionInSegment = getter(logOffset, "relativePositionInSegment", int.class);
@@ -146,10 +158,10 @@ final class KafkaHooks extends HookResolver {
     private final Class<?> records = recordType("Records");
     private final Class<?> memoryRecords = recordType("MemoryRecords");
     final Class<?> fileRecords = recordType("FileRecords");
-    final MethodHandle logSegments = method(unifiedLog, "logSegments", Collection.class);
+    final MethodHandle logSegments = uploadOnly.method(unifiedLog, "logSegments", Collection.class);
     final MethodHandle activeSegment = method(unifiedLog, "activeSegment", logSegment);
     final MethodHandle baseOffset = method(logSegment, "baseOffset", long.class);
-    final MethodHandle segmentSize = method(logSegment, "size", int.class);
+    final MethodHandle segmentSize = uploadOnly.method(logSegment, "size", int.class);
     final MethodHandle largestTimestamp = method(logSegment, "largestTimestamp", long.class);
     final MethodHandle segmentLog = method(logSegment, "log", fileRecords);
     final MethodHandle slice = method(fileRecords, "slice", fileRecords, int.class, int.class);
@@ -159,7 +171,8 @@ final class KafkaHooks extends HookResolver {
 
     // Reading the log as a consumer does.
     private final Class<?> fetchDataInfo = type("org.apache.kafka.storage.internals.log.FetchDataInfo");
-    private final Class<?> fetchIsolation = type("org.apache.kafka.server.storage.log.FetchIsolation");
+    private final Class<?> fetchIsolation = type("org.apache.kafka.server.storage.log.FetchIsolation",
+            "org.apache.kafka.storage.internals.log.FetchIsolation"); // The latter in Kafka 3.9.
     final MethodHandle read =
             method(unifiedLog, "read", fetchDataInfo, long.class, int.class, fetchIsolation, boolean.class);
     final MethodHandle readToLogEnd = getter(fetchIsolation, "LOG_END", fetchIsolation);
@@ -248,6 +261,16 @@ final class KafkaHooks extends HookResolver {
             restart = method(partition, "truncateFullyAndStartAt", void.class, long.class, boolean.class,
                     unifiedLog.getName().startsWith("kafka.") ? type("scala.Option") : Optional.class);
             method(unifiedLog, HIGH_WATERMARK, Object.class, logOffset);
+            // The remaining instrumented methods, in the classes that this version has.
+            woven(wovenIn(type("org.apache.kafka.common.requests.BrokerRegistrationRequest$Builder")));
+            woven(wovenIn(
+                    type("org.apache.kafka.server.BrokerLifecycleManager", "kafka.server.BrokerLifecycleManager")));
+            woven(wovenIn(
+                    type("org.apache.kafka.metadata.KRaftMetadataCache", "kafka.server.metadata.KRaftMetadataCache")));
+        }
+
+        private static List<WovenMethod> wovenIn(Class<?> owner) {
+            return WOVEN.stream().filter(method -> method.type().equals(owner.getName())).toList();
         }
     }
 
@@ -320,7 +343,8 @@ final class KafkaHooks extends HookResolver {
         private final Class<?> manager = type("kafka.server.AbstractFetcherManager");
         private final Class<?> key = type("kafka.server.BrokerIdAndFetcherId");
         private final Class<?> fetcher = type("kafka.server.AbstractFetcherThread");
-        private final Class<?> endpoint = type("org.apache.kafka.server.network.BrokerEndPoint");
+        private final Class<?> endpoint =
+                type("org.apache.kafka.server.network.BrokerEndPoint", "kafka.cluster.BrokerEndPoint");
         final MethodHandle fetcherManager = method(type(REPLICA_MANAGER), "replicaFetcherManager", manager);
         final MethodHandle managerLock = getter(manager, "lock", Object.class);
         final MethodHandle fetcherThreads = method(manager, "fetcherThreadMap", scalaMap);
@@ -350,7 +374,7 @@ final class KafkaHooks extends HookResolver {
         }
     }
 
-    /** The hooks for {@link ProducePipelining}. A mismatch disables only that feature. */
+    /** The hooks for {@link ProducePipelining}. */
     static final class ForPipelining extends HookResolver {
         private static final String PROCESSOR = "kafka.network.Processor";
 
@@ -380,7 +404,7 @@ final class KafkaHooks extends HookResolver {
                 method(type("org.apache.kafka.common.message.ProduceRequestData$PartitionProduceData"), "records",
                         recordType("BaseRecords"));
         final MethodHandle recordsSize = method(recordType("BaseRecords"), "sizeInBytes", int.class);
-        /** Null in Kafka 4.0. */
+        /** Null before Kafka 4.1. */
         final MethodHandle topicId;
 
         /** @throws HookMismatchException naming the first hook that is not as expected */

@@ -341,6 +341,9 @@ final class KafkaLeaderPartition implements LeaderPartition {
     public NavigableMap<Integer, Long> epochHistory() {
         return HookCallException.call(() -> {
             Object cache = (Object) hooks.leaderEpochCache.invokeExact(log);
+            if (hooks.isEpochCacheOptional) {
+                cache = (Object) hooks.get.invokeExact(cache); // Throws if the log is being deleted.
+            }
             return (NavigableMap<Integer, Long>) (Object) hooks.epochWithOffsets.invokeExact(cache);
         });
     }

@@ -103,11 +103,12 @@ public final class KafkaTransformer implements ClassFileTransformer {
     }
 
     /** Without this class no advice would ever run, and the agent would be silently inactive. */
-    private static void checkReplicaManager(ClassLoader loader) {
+    private void checkReplicaManager(ClassLoader loader) {
         if (loader.getResource(KafkaHooks.REPLICA_MANAGER.replace('.', '/').concat(".class")) == null) {
             LoggerFactory.getLogger(KafkaTransformer.class)
                     .error("Walbridge is disabled: Kafka {} lacks the hook class {}",
                     KafkaVersion.get(), KafkaHooks.REPLICA_MANAGER);
+            lifecycle.unsupported();
         }
     }
 

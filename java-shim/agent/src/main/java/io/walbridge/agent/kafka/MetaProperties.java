@@ -17,18 +17,18 @@ import java.util.Properties;
 import java.util.stream.Stream;
 
 /** Reads the broker's identity from its configuration and its meta.properties files. */
-final class MetaProperties {
+public final class MetaProperties {
     private static final Logger LOG = LoggerFactory.getLogger(MetaProperties.class);
 
     private MetaProperties() {}
 
-    static int brokerId(Map<String, ?> broker) {
+    public static int brokerId(Map<String, ?> broker) {
         Object id = Objects.requireNonNullElse(broker.get("node.id"), broker.get("broker.id"));
         return Integer.parseInt(id.toString().trim());
     }
 
     /** Returns the cluster id from the first readable log directory. */
-    static String clusterId(Map<String, ?> broker) throws IOException {
+    public static String clusterId(Map<String, ?> broker) throws IOException {
         List<Path> directories = Stream.concat(logDirs(broker), metadataLogDir(broker)).toList();
         IOException failure = null;
         for (Path directory : directories) {

@@ -19,9 +19,9 @@ import java.util.Map;
  * property cannot prevent disabling the relay. The accessors throw ConfigException if a value is invalid.
  */
 public final class RelayConfig {
-    static final String ENABLE = "walbridge.relay.enable";
+    public static final String ENABLE = "walbridge.relay.enable";
     static final String AUTO_ROUTING = "walbridge.relay.auto.routing.enable";
-    static final String PIPELINING = "walbridge.relay.produce.pipelining.enable";
+    public static final String PIPELINING = "walbridge.relay.produce.pipelining.enable";
     static final String SECRET = "walbridge.relay.secret";
     static final String COOLDOWN_MS = "walbridge.relay.cooldown.ms";
     static final String COOLDOWN_MAX_MS = "walbridge.relay.cooldown.max.ms";

@@ -15,7 +15,7 @@ import java.util.Map;
 
 /** The upload's broker properties: those of KIP-1176, and Walbridge's own. */
 public final class RemoteWalManagerConfig extends AbstractConfig {
-    static final String ENABLE = "remote.log.wal.storage.system.enable";
+    public static final String ENABLE = "remote.log.wal.storage.system.enable";
     static final String CLASS_NAME = "remote.log.wal.storage.manager.class.name";
     static final String CLASS_PATH = "remote.log.wal.storage.manager.class.path";
     static final String IMPL_PREFIX = "remote.log.wal.storage.manager.impl.prefix";

@@ -1,40 +1,61 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.kafka;
 
+import static java.nio.charset.StandardCharsets.ISO_8859_1;
 import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
-import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import java.io.IOException;
-import java.io.UncheckedIOException;
+import java.io.File;
+import java.lang.module.ModuleDescriptor;
 import java.net.URL;
 import java.net.URLClassLoader;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.Comparator;
 import java.util.List;
+import java.util.Locale;
 import java.util.stream.Stream;
 
 /** A Kafka distribution installed by integration/harness/kafka. */
 public record StockKafka(String version, Path libs) {
     private static final Path CACHE = Path.of("..", "..", ".cache", "kafka");
+    private static final Path POMS = Path.of("..", "..", "integration", "harness", "kafka");
 
-    /** Returns the installed versions, newest first. Fails if there are none. */
+    /** Returns the supported versions, newest first. Fails if one is not installed. */
     public static List<StockKafka> cached() {
-        try (Stream<Path> versions = Files.list(CACHE)) {
-            List<StockKafka> cached = versions.filter(version -> Files.isDirectory(version.resolve("libs")))
-                    .map(version -> new StockKafka(version.getFileName().toString(), version.resolve("libs")))
-                    .sorted((a, b) -> b.version().compareTo(a.version())).toList();
-            assertFalse(cached.isEmpty(), "Kafka is not installed; run integration/harness/kafka/install");
-            return cached;
-        } catch (IOException e) {
-            throw new UncheckedIOException("Kafka is not installed; run integration/harness/kafka/install", e);
-        }
+        List<StockKafka> all = Stream.of(POMS.toFile().listFiles(File::isDirectory)).map(File::getName)
+                .sorted(Comparator.comparing(ModuleDescriptor.Version::parse).reversed())
+                .map(version -> new StockKafka(version, CACHE.resolve(version).resolve("libs"))).toList();
+        all.forEach(kafka -> assertTrue(Files.isDirectory(kafka.libs),
+                "Kafka " + kafka.version + " is not installed; run integration/harness/kafka/install"));
+        return all;
     }
 
     /** Returns an isolated loader that shares only the classes passed between the agent and the broker. */
     public URLClassLoader loader() {
-        URL[] jars = Stream.of(libs.toFile().listFiles((directory, name) -> name.endsWith(".jar")))
+        return new URLClassLoader(jars(), new Shared());
+    }
+
+    /** Like {@link #loader}, but one class lacks a member: its name is in upper case. */
+    URLClassLoader loaderWithout(String type, String member) {
+        return new URLClassLoader(jars(), new Shared()) {
+            @Override
+            protected Class<?> findClass(String name) throws ClassNotFoundException {
+                if (!name.equals(type)) {
+                    return super.findClass(name);
+                }
+                byte[] stock = assertDoesNotThrow(
+                        () -> getResourceAsStream(name.replace('.', '/') + ".class").readAllBytes());
+                byte[] renamed = new String(stock, ISO_8859_1).replace(member, member.toUpperCase(Locale.ROOT))
+                        .getBytes(ISO_8859_1);
+                return defineClass(name, renamed, 0, renamed.length);
+            }
+        };
+    }
+
+    private URL[] jars() {
+        return Stream.of(libs.toFile().listFiles((directory, name) -> name.endsWith(".jar")))
                 .map(jar -> assertDoesNotThrow(() -> jar.toURI().toURL())).toArray(URL[]::new);
-        return new URLClassLoader(jars, new Shared());
     }
 
     private static final class Shared extends ClassLoader {

@@ -1,0 +1,33 @@
+# Builds a version tag into a draft release. See RELEASING.md.
+name: release
+on:
+  push: {tags: ["v[0-9]*"]}
+permissions: {contents: read}
+jobs:
+  ci:
+    uses: ./.github/workflows/ci.yml
+  release:
+    needs: ci
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    permissions: {contents: write}
+    steps:
+      - uses: actions/checkout@v5
+        with: {persist-credentials: false}
+      - uses: ./.github/actions/setup
+      - name: Extract the release notes from the changelog
+        run: |
+          version=${GITHUB_REF_NAME#v}
+          awk -v version="${version%%-*}" '/^## /{found = $2 == version; next} found' CHANGELOG.md |
+            sed -E "s#\]\(([^):]+)\)#]($GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/\1)#g" >"$RUNNER_TEMP/notes.md"
+          test -s "$RUNNER_TEMP/notes.md"
+      - run: make package
+      - name: Upload the files
+        env: {GH_TOKEN: "${{ github.token }}"}
+        working-directory: dist
+        run: |
+          test -f "walbridge_${GITHUB_REF_NAME#v}_amd64.deb" # and not a snapshot
+          mapfile -t files < <(awk '{print $2}' SHA256SUMS)
+          [[ $GITHUB_REF_NAME == *-* ]] && prerelease=true || prerelease=false
+          gh release create "$GITHUB_REF_NAME" --draft --verify-tag --prerelease="$prerelease" \
+            --title "$GITHUB_REF_NAME" --notes-file "$RUNNER_TEMP/notes.md" SHA256SUMS "${files[@]}"

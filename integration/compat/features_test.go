@@ -1,0 +1,78 @@
+//go:build integration && soak
+
+package compat_test
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/walbridge/walbridge/integration/harness/artifact"
+	"github.com/walbridge/walbridge/integration/harness/fixture"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
+	"github.com/walbridge/walbridge/integration/harness/process"
+	"github.com/walbridge/walbridge/integration/harness/upload"
+)
+
+// TestUploadWithoutRelayHooks renames a hook that only the relay needs.
+func TestUploadWithoutRelayHooks(t *testing.T) {
+	libs := renameMember("partitionMapCond", "partitionsChanged").kafkaLibs(t, kafka.Newest)
+	n := startWithRecords(t, kafka.Config{Version: kafka.Newest, Libs: libs}, agentOption(t))
+	n.awaitUnsupported(t, "relay", "produce pipelining")
+	require.NoError(t, upload.AwaitEnd(t.Context(), n.zone.Daemon, n.Admin(), allPartitions))
+	require.Contains(t, strings.Join(n.agentLog(t), "\n"), "The relay is disabled: Kafka "+kafka.Newest+" lacks the hook")
+}
+
+// TestDurableAcksWithoutHooks checks that a broker does not start if it cannot provide its durable acks.
+func TestDurableAcksWithoutHooks(t *testing.T) {
+	renamed := renameClass("kafka/server/ReplicaManager", "kafka/server/LocalReplicaManager")
+	for cause, cfg := range map[string]kafka.Config{
+		"Kafka " + kafka.Versions()[0] + " lacks the hook": {Version: kafka.Versions()[0]},
+		"Walbridge is disabled":                            {Libs: renamed.kafkaLibs(t, kafka.Newest)},
+	} {
+		cfg.Dir, cfg.Options = t.TempDir(), []string{agentOption(t)}
+		cfg.Properties = map[string]string{"walbridge.durable.acks.enable": "true"}
+		c, err := kafka.New(t.Context(), cfg)
+		require.NoError(t, err)
+		t.Cleanup(c.Close)
+		require.ErrorContains(t, c.Start(t.Context()), "exit status 1")
+		require.Regexp(t, "Durable acks are not supported; halting the broker.* Cause: "+cause,
+			fixture.ReadFile(t, c.Brokers[0].LogFile()))
+	}
+}
+
+// TestZooKeeperMode checks that the agent logs one line, and that the broker starts.
+func TestZooKeeperMode(t *testing.T) {
+	libs, err := artifact.KafkaLibs(kafka.Versions()[0])
+	require.NoError(t, err)
+	ports, err := process.FreePorts(2)
+	require.NoError(t, err)
+	dir := t.TempDir()
+	logging, err := filepath.Abs("../harness/kafka/log4j.properties")
+	require.NoError(t, err)
+	start := func(name string, args ...string) (log string) {
+		log = filepath.Join(dir, name+".log")
+		p, err := process.Start(process.Spec{Name: name, Path: "java", Log: log, Args: append([]string{"-Xmx256m",
+			"-XX:TieredStopAtLevel=1", "-Dlog4j.configuration=file:" + logging, "-cp", filepath.Join(libs, "*")}, args...)})
+		require.NoError(t, err)
+		t.Cleanup(p.Kill)
+		return log
+	}
+	start("zookeeper", "-Dzookeeper.admin.enableServer=false", "org.apache.zookeeper.server.ZooKeeperServerMain",
+		fixture.TempFile(t, fmt.Sprintf("dataDir=%s/zookeeper\nclientPortAddress=127.0.0.1\nclientPort=%d", dir, ports[0])))
+	log := start("broker", agentOption(t), "kafka.Kafka", fixture.TempFile(t, fmt.Sprintf(
+		"broker.id=1\nlog.dirs=%s/logs\nzookeeper.connect=127.0.0.1:%d\nlisteners=PLAINTEXT://127.0.0.1:%d\n"+
+			"log.cleaner.enable=false\nwalbridge.relay.enable=true", dir, ports[0], ports[1])))
+	fixture.Eventually(t, "the broker has started", func(context.Context) error {
+		output := fixture.ReadFile(t, log)
+		isStarted := strings.Contains(output, "[KafkaServer id=1] started") && agentLine.MatchString(output)
+		return fixture.ErrorUnless(isStarted, "log:\n%s", output)
+	})
+	lines := agentLine.FindAllString(fixture.ReadFile(t, log), -1)
+	require.Len(t, lines, 1)
+	require.Contains(t, lines[0], "Walbridge is disabled: the broker runs in ZooKeeper mode")
+}

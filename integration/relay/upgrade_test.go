@@ -1,0 +1,94 @@
+//go:build integration && soak
+
+package relay_test
+
+import (
+	"cmp"
+	"context"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/walbridge/walbridge/integration/harness/fixture"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
+	"github.com/walbridge/walbridge/integration/harness/load"
+	"github.com/walbridge/walbridge/integration/harness/testbed"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+)
+
+// TestKafkaUpgrade upgrades a cluster under a relayed acks=all load from the oldest supported Kafka to the newest: one
+// broker at a time, and then metadata.version, which changes the Fetch version of open connections. After each step,
+// every follower must read from the buckets. No produce request may fail, and no record may be lost or duplicated.
+func TestKafkaUpgrade(t *testing.T) {
+	const topic, partitions, rate = "events", 6, 200
+	c := startCluster(t, testbed.Config{RelayAll: true, FreeRequests: true, Kafka: kafka.Config{
+		Version: kafka.Versions()[0], Properties: map[string]string{relayKey: "true", "min.insync.replicas": "2"},
+	}})
+	require.NoError(t, c.CreateTopic(t.Context(), topic, partitions, nil))
+	w := c.produce(t, load.SteadyConfig{
+		Topic: topic, Partitions: partitions, Producers: 2, Rate: rate, Bytes: 4000, Pipelined: true,
+	})
+	awaitRelayed := func(step string) {
+		require.NoError(t, c.AwaitInSync(t.Context(), topic), step)
+		for _, z := range c.Zones {
+			before := map[int32]uint64{}
+			for _, p := range relayStatus(t, z).GetPeers() {
+				before[p.GetBrokerId()] = p.GetStoredBytes()
+			}
+			c.awaitPeers(t, z, "followers read from the buckets "+step, func(p *walbridgev1.RelayPeer) bool {
+				return p.GetStoredBytes() > before[p.GetBrokerId()]+256<<10
+			})
+		}
+		w.awaitAcks(t, rate)
+		t.Logf("relayed %s; %d records acknowledged", step, w.Acked())
+	}
+	awaitRelayed("before the upgrade")
+	for _, z := range c.Zones {
+		require.NoError(t, z.Broker.Stop(t.Context()))
+		z.Broker.Version = kafka.Newest
+		require.NoError(t, z.Broker.Start(t.Context()))
+		awaitRelayed("after the upgrade of " + z.Name)
+	}
+	c.upgradeMetadataVersion(t)
+	awaitRelayed("after the upgrade of metadata.version")
+
+	w.verify(t)
+	require.NoError(t, w.Err())
+	require.Empty(t, c.brokerLogLines(t, "Offset mismatch", "Unexpected error occurred", "ERROR io.walbridge"))
+}
+
+// upgradeMetadataVersion finalizes the highest metadata.version, and waits until all brokers have applied it.
+func (c cluster) upgradeMetadataVersion(t *testing.T) {
+	const feature, upgrade = "metadata.version", 1
+	// levels returns the highest level that the brokers support, and the lowest that one of them has applied.
+	levels := func(ctx context.Context) (supported, applied int16, err error) {
+		brokers, err := c.Admin().ApiVersions(ctx)
+		for _, b := range brokers {
+			if b.Err != nil {
+				return 0, 0, b.Err
+			}
+			for _, f := range b.Raw().SupportedFeatures {
+				if f.Name == feature {
+					supported = f.MaxVersion
+				}
+			}
+			for _, f := range b.Raw().FinalizedFeatures {
+				if f.Name == feature {
+					applied = min(cmp.Or(applied, f.MaxVersionLevel), f.MaxVersionLevel)
+				}
+			}
+		}
+		return supported, applied, err
+	}
+	newest, old, err := levels(t.Context())
+	require.NoError(t, err)
+	require.Less(t, old, newest)
+	results, err := c.Admin().UpdateFeatures(t.Context(), false,
+		kadm.FeatureUpdate{Feature: feature, MaxVersionLevel: newest, UpgradeType: upgrade})
+	require.NoError(t, cmp.Or(err, results.Error()))
+	fixture.Eventually(t, "all brokers apply "+feature, func(ctx context.Context) error {
+		_, applied, err := levels(ctx)
+		return cmp.Or(err, fixture.ErrorUnless(applied == newest, "level %d, want %d", applied, newest))
+	})
+}
