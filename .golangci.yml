@@ -54,7 +54,7 @@ linters:
             - {pkg: os, desc: the storage format does no I/O}
         backends:
           list-mode: lax
-          files: ["${base-path}/backends/**", "!**/backends/registry/**", "!$test"]
+          files: ["${base-path}/backends/**", "!**/backends/{registry,file/filetest}/**", "!$test"]
           allow:
             - github.com/walbridge/walbridge/backends$
             - github.com/walbridge/walbridge/backends/internal
