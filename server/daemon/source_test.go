@@ -130,6 +130,9 @@ func TestCopyRejectsInvalidSources(t *testing.T) {
 		})
 	}
 	require.Empty(t, r.list(t, &walbridgev1.ListCombinedSegmentsRequest{}))
+	status, err := r.client.GetStatus(ctx, &walbridgev1.GetStatusRequest{})
+	require.NoError(t, err)
+	require.EqualValues(t, 2, status.GetUploadsFailed(), "an unreadable file must not trigger WalbridgeUploadFailures")
 }
 
 // A client on another host would refer to that host's files.

@@ -33,7 +33,9 @@ func (s *Service) CopyLogSegmentData(stream copyStream) error {
 	defer evict(nil)
 	response, err := s.handleUpload(ctx, stream, evict)
 	if err != nil {
-		s.uploadsFailed.Add(1)
+		if !errors.Is(err, segment.ErrSource) { // The client then sends the bytes, as it does whenever log.dirs is not shared.
+			s.uploadsFailed.Add(1)
+		}
 		return toStatus(err)
 	}
 	return stream.SendAndClose(response)
