@@ -14,10 +14,10 @@ import java.util.Map;
 public final class Kafka {
     private Kafka() {}
 
-    /** @param arguments optionally, the jar and the file to overwrite it with */
     public static void main(String[] arguments) throws IOException {
-        if (arguments.length > 1) {
-            Files.write(Path.of(arguments[0]), Files.readAllBytes(Path.of(arguments[1])));
+        String replacement = System.getProperty("replacement");
+        if (replacement != null) {
+            Files.write(Path.of(System.getProperty("jar")), Files.readAllBytes(Path.of(replacement)));
         }
         String acks = System.getProperty("acks"); // Requires kafka-clients on the class path.
         Object config = acks == null ? null

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent;
 
+import java.io.File;
 import java.io.FileInputStream;
 import java.io.IOException;
 import java.io.InputStream;
-import java.io.StringReader;
 import java.lang.instrument.Instrumentation;
 import java.util.Properties;
 import java.util.concurrent.atomic.AtomicBoolean;
@@ -15,6 +15,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
  */
 public final class Agent {
     private static final String COMMAND = "sun.java.command";
+    private static final String DURABLE_ACKS = "walbridge.durable.acks.enable";
     private static final AtomicBoolean INSTALLED = new AtomicBoolean();
 
     private Agent() {}
@@ -41,30 +42,31 @@ public final class Agent {
         haltIfDurableAcks();
     }
 
-    /** Halts a broker that would otherwise serve without the durable acks that its configuration enables. */
+    /** Halts a broker that might otherwise serve without the durable acks that its configuration enables. */
     static void haltIfDurableAcks() {
-        if (hasDurableAcks(System.getProperty(COMMAND, ""))) {
-            System.err.println("Durable acks are not supported; halting the broker. Use a Kafka version that supports "
-                    + "them, or set walbridge.durable.acks.enable=false. Cause: Walbridge is disabled");
+        if (mayHaveDurableAcks(System.getProperty(COMMAND, ""))) {
+            System.err.println("Durable acks are not supported; halting the broker. Fix the previous error. If the "
+                    + "broker does not use durable acks, start it with --override " + DURABLE_ACKS + "=false. "
+                    + "Cause: Walbridge is disabled, and cannot verify that durable acks are off");
             Runtime.getRuntime().halt(1);
         }
     }
 
     /**
-     * Like BrokerEvents.hasDurableAcks, for when that hook does not run. False if the file is unreadable.
+     * Like BrokerEvents.hasDurableAcks, for when that hook does not run. An unknown value counts as true: that of a
+     * config provider, or of a file that cannot be read again.
      *
      * @param command {@code kafka.Kafka server.properties [--override property=value]...}
      */
-    static boolean hasDurableAcks(String command) {
+    static boolean mayHaveDurableAcks(String command) {
         String[] parts = command.substring(command.indexOf(' ') + 1).split(" --override[ =]");
         Properties properties = new Properties();
-        try (InputStream file = new FileInputStream(parts[0])) {
-            properties.load(file);
-            for (int i = 1; i < parts.length; i++) {
-                properties.load(new StringReader(parts[i]));
-            }
-        } catch (IOException | IllegalArgumentException e) {
-            return false;
+        if (!tryLoad(new File(parts[0]), properties)) {
+            properties.setProperty(DURABLE_ACKS, "unknown");
+        }
+        for (int i = 1; i < parts.length; i++) {
+            String[] override = parts[i].split("=", 2);
+            properties.setProperty(override[0], override.length > 1 ? override[1] : "");
         }
         if (properties.getProperty("process.roles", "").trim().equals("controller")) {
             return false; // A controller that shares the brokers' configuration acknowledges no records.
@@ -75,6 +77,19 @@ public final class Agent {
             }
         }
         return false;
+    }
+
+    /** Reads only a regular file. Reading a pipe would block, or consume the configuration before Kafka reads it. */
+    private static boolean tryLoad(File file, Properties properties) {
+        if (!file.isFile()) {
+            return false;
+        }
+        try (InputStream content = new FileInputStream(file)) {
+            properties.load(content);
+            return true;
+        } catch (IOException | IllegalArgumentException e) {
+            return false;
+        }
     }
 
     /** @param command the main class and its arguments */

@@ -122,12 +122,12 @@ class AgentJarIT {
 
     @Test
     void reportsATruncatedJar() throws Exception {
-        assertEquals(DISABLED, runBroker(copy, Files.createFile(dir.resolve("empty"))));
+        assertEquals(DISABLED, runBroker("-Dreplacement=" + Files.createFile(dir.resolve("empty"))));
     }
 
     @Test
     void reportsAnOverwrittenJar() throws Exception {
-        assertEquals(DISABLED, runBroker(copy, PLAIN_JAR));
+        assertEquals(DISABLED, runBroker("-Dreplacement=" + PLAIN_JAR));
     }
 
     @Test
@@ -204,9 +204,10 @@ class AgentJarIT {
     }
 
     /** Runs the stub broker, which must succeed, and returns the agent's lines from stderr. */
-    private List<String> runBroker(Path... arguments) throws Exception {
-        List<String> command = new ArrayList<>(List.of("-cp", classPath(), "kafka.Kafka"));
-        Stream.of(arguments).map(Path::toString).forEach(command::add);
+    private List<String> runBroker(String... options) throws Exception {
+        Path properties = Files.writeString(dir.resolve("server.properties"), "walbridge.relay.enable=true");
+        List<String> command = new ArrayList<>(List.of(options));
+        command.addAll(List.of("-Djar=" + copy, "-cp", classPath(), "kafka.Kafka", properties.toString()));
         assertEquals("served", java(0, command.toArray(String[]::new)).strip());
         return Files.readAllLines(dir.resolve("stderr")).stream().filter(line -> line.startsWith("Walbridge")).toList();
     }

@@ -2,10 +2,13 @@
 package io.walbridge.agent;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
+import org.junit.jupiter.params.provider.ValueSource;
 
 import java.io.IOException;
 import java.nio.file.Files;
@@ -16,6 +19,9 @@ class AgentTest {
     @CsvSource({
         "walbridge.durable.acks.enable=true, '', true",
         "walbridge.durable.acks.enable=yes, '', true",
+        "walbridge.durable.acks.enable=${env:ACKS}, '', true",
+        "walbridge.relay.secret=${env:SECRET}, '', false",
+        "walbridge.durable.acks.enable=true, ' --override a=\\user', true",
         "walbridge.durable.acks.enable = False, '', false",
         "'#walbridge.durable.acks.enable=true', '', false",
         "node.id=1, ' --override a=b --override walbridge.durable.acks.enable=true', true",
@@ -26,6 +32,16 @@ class AgentTest {
     void findsDurableAcksOnTheCommandLine(String line, String overrides, boolean want, @TempDir Path dir)
             throws IOException {
         Path file = Files.writeString(dir.resolve("my server.properties"), line);
-        assertEquals(want, Agent.hasDurableAcks("kafka.Kafka " + file + overrides));
+        assertEquals(want, Agent.mayHaveDurableAcks("kafka.Kafka " + file + overrides));
+    }
+
+    /** Like a pipe that Kafka has read, /dev/null is empty and not a regular file. */
+    @ParameterizedTest
+    @ValueSource(strings = {"/dev/null", "/missing/server.properties"})
+    void onlyAnOverrideRulesOutDurableAcksIfTheFileCannotBeRead(String file) {
+        String command = "kafka.Kafka " + file;
+        assertTrue(Agent.mayHaveDurableAcks(command));
+        assertFalse(Agent.mayHaveDurableAcks(command + " --override walbridge.durable.acks.enable=false"));
+        assertFalse(Agent.mayHaveDurableAcks(command + " --override process.roles=controller"));
     }
 }
