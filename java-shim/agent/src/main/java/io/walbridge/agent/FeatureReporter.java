@@ -22,6 +22,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.concurrent.locks.LockSupport;
+import java.util.stream.Stream;
 
 /**
  * Reports the unsupported features to the daemon, for {@code walbridge status}. It uses no hook and has its own
@@ -31,48 +32,61 @@ import java.util.concurrent.locks.LockSupport;
 final class FeatureReporter {
     private static final String THREAD = "walbridge-unsupported-features";
     private static final Duration PERIOD = Duration.ofSeconds(10);
+    private static final Duration CONFIG_CHECK_INTERVAL = Duration.ofSeconds(1);
 
     private static final Logger LOG = LoggerFactory.getLogger(FeatureReporter.class);
 
     private FeatureReporter() {}
 
     /**
-     * Reports until the JVM exits.
+     * Starts a thread that reports whenever a feature is enabled. Until then it only checks the configuration.
      *
      * @param config the KafkaConfig, whose originals follow dynamic changes
      */
     static void start(Map<Feature, String> reasons, AbstractConfig config) {
         Thread thread = new Thread(() -> {
-            try {
-                run(reasons, config);
-            } catch (IOException | RuntimeException | LinkageError e) {
-                LOG.debug("Cannot report the unsupported features", e);
+            while (true) {
+                try {
+                    reportWhileEnabled(reasons, config);
+                } catch (IOException | RuntimeException | LinkageError e) {
+                    LOG.debug("Cannot report the unsupported features", e);
+                }
+                LockSupport.parkNanos(CONFIG_CHECK_INTERVAL.toNanos());
             }
         }, THREAD);
         thread.setDaemon(true);
         thread.start();
     }
 
-    private static void run(Map<Feature, String> reasons, AbstractConfig config) throws IOException {
+    /** Returns, and closes its connection, once all features are disabled. */
+    static void reportWhileEnabled(Map<Feature, String> reasons, AbstractConfig config) throws IOException {
         Map<String, Object> properties = config.originals();
+        if (!isAnyEnabled(properties)) {
+            return;
+        }
         ReportAgentRequest identity = ReportAgentRequest.newBuilder()
                 .setClusterId(MetaProperties.clusterId(properties)).setBrokerId(MetaProperties.brokerId(properties))
                 .build();
         String rack = Objects.toString(properties.get("broker.rack"), "").trim();
-        WalClient daemon = new WalClient(new GrpcRemoteWalStorageManagerConfig(Map.of(
+        try (WalClient daemon = new WalClient(new GrpcRemoteWalStorageManagerConfig(Map.of(
                 GrpcRemoteWalStorageManagerConfig.TARGET, Relay.daemonTarget(properties),
                 GrpcRemoteWalStorageManagerConfig.CLUSTER_ID, identity.getClusterId(),
                 GrpcRemoteWalStorageManagerConfig.BROKER_ID, identity.getBrokerId(),
-                GrpcRemoteWalStorageManagerConfig.BROKER_RACK, rack), false), THREAD);
-        while (true) {
-            try {
-                daemon.report(identity.toBuilder().addAllUnsupportedFeatures(describe(reasons, config.originals()))
-                        .build(), PERIOD);
-            } catch (RemoteStorageException e) {
-                LOG.debug("Cannot send the unsupported features to the daemon", e);
+                GrpcRemoteWalStorageManagerConfig.BROKER_RACK, rack), false), THREAD)) {
+            for (; isAnyEnabled(properties); properties = config.originals()) {
+                try {
+                    daemon.report(identity.toBuilder().addAllUnsupportedFeatures(describe(reasons, properties))
+                            .build(), PERIOD);
+                } catch (RemoteStorageException e) {
+                    LOG.debug("Cannot send the unsupported features to the daemon", e);
+                }
+                LockSupport.parkNanos(PERIOD.toNanos());
             }
-            LockSupport.parkNanos(PERIOD.toNanos());
         }
+    }
+
+    private static boolean isAnyEnabled(Map<String, ?> properties) {
+        return Stream.of(Feature.values()).anyMatch(feature -> isEnabled(feature, properties));
     }
 
     private static List<UnsupportedFeature> describe(Map<Feature, String> reasons, Map<String, ?> properties) {
