@@ -342,7 +342,10 @@ final class KafkaLeaderPartition implements LeaderPartition {
         return HookCallException.call(() -> {
             Object cache = (Object) hooks.leaderEpochCache.invokeExact(log);
             if (hooks.isEpochCacheOptional) {
-                cache = (Object) hooks.get.invokeExact(cache); // Throws if the log is being deleted.
+                if (!(boolean) hooks.isDefined.invokeExact(cache)) {
+                    return new TreeMap<>();
+                }
+                cache = (Object) hooks.get.invokeExact(cache);
             }
             return (NavigableMap<Integer, Long>) (Object) hooks.epochWithOffsets.invokeExact(cache);
         });

@@ -117,7 +117,7 @@ public interface LeaderPartition {
 
     void removeOnAppend(Runnable listener);
 
-    /** The start offset of every leader epoch of the log. */
+    /** The start offset of every leader epoch of the log. May be empty once {@link #isStillLeader} is false. */
     NavigableMap<Integer, Long> epochHistory();
 
     /** The id of the log directory that holds the log. */

@@ -329,7 +329,7 @@ class HighWatermarkTest {
         return allocate(subclass);
     }
 
-    private static Object allocate(Class<?> subclass) throws ReflectiveOperationException {
+    static Object allocate(Class<?> subclass) throws ReflectiveOperationException {
         Class<?> unsafe = Class.forName("sun.misc.Unsafe");
         Field instance = unsafe.getDeclaredField("theUnsafe");
         instance.setAccessible(true);

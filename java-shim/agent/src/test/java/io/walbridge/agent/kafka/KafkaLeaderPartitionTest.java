@@ -1,0 +1,24 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.kafka;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+
+import org.junit.jupiter.api.Test;
+
+import java.util.List;
+import java.util.Map;
+
+class KafkaLeaderPartitionTest {
+    /** Kafka 3.9 drops the epoch cache when it renames a log for deletion. */
+    @Test
+    void aDeletedLogHasNoEpochHistory() throws Exception {
+        List<StockKafka> cached = StockKafka.cached();
+        try (var loader = cached.get(cached.size() - 1).loader()) {
+            Object log = HighWatermarkTest.allocate(loader.loadClass("kafka.log.UnifiedLog"));
+            log.getClass().getMethod("leaderEpochCache_$eq", loader.loadClass("scala.Option"))
+                    .invoke(log, loader.loadClass("scala.None$").getField("MODULE$").get(null));
+            var leader = new KafkaLeaderPartition(new KafkaHooks(loader), null, log, null, 1, null);
+            assertEquals(Map.of(), leader.epochHistory());
+        }
+    }
+}
