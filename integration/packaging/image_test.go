@@ -33,6 +33,7 @@ func TestImages(t *testing.T) {
 	buildRelease(t, "image", dist, runtime.GOARCH)
 	t.Run("daemon", func(t *testing.T) {
 		image := unpackImage(t, dist, "walbridge", runtime.GOARCH)
+		checkLicenses(t, image.root)
 		image.addVolumes(t, "run/walbridge", "srv/a", "srv/b", "srv/c", "etc/walbridge")
 		image.addVolumes(t, "srv/a/.walbridge", "srv/b/.walbridge", "srv/c/.walbridge")
 		const config = "/etc/walbridge/walbridge.yaml"

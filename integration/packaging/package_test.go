@@ -3,6 +3,7 @@
 package packaging_test
 
 import (
+	"debug/buildinfo"
 	"fmt"
 	"os"
 	"os/exec"
@@ -26,7 +27,9 @@ func TestPackage(t *testing.T) {
 	binary, config := root+"/usr/bin/walbridge", root+"/usr/share/walbridge/walbridge.yaml"
 	t.Run("contents", func(t *testing.T) {
 		findFile(t, packages(t), "*.rpm")
-		assert.Regexp(t, `(?m)/walbridge$`, fixture.Run(t, "tar", "-tf", findFile(t, packages(t), "*.tar.gz")))
+		archive := fixture.Run(t, "tar", "-tf", findFile(t, packages(t), "*.tar.gz"))
+		assert.Regexp(t, `(?m)/walbridge$`, archive)
+		assert.Contains(t, archive, "/THIRD-PARTY-NOTICES.txt")
 		runScript(t, packages(t), "grep -v oci.tar SHA256SUMS | sha256sum --check --strict")
 		for _, file := range []string{
 			"lib/systemd/system/walbridge.service", "lib/systemd/system/walbridge.socket",
@@ -37,6 +40,7 @@ func TestPackage(t *testing.T) {
 		} {
 			assert.FileExists(t, filepath.Join(root, "usr", file))
 		}
+		checkLicenses(t, root)
 	})
 	t.Run("documentation", func(t *testing.T) {
 		dir := root + "/usr/share/doc/walbridge"
@@ -66,6 +70,20 @@ func TestPackage(t *testing.T) {
 			fixture.Run(t, "java", strings.Replace(option, ":", ":"+root, 1), "-version")
 		}
 	})
+}
+
+// checkLicenses checks that an unpacked package or image has a license for every module in its binary, and for the jar.
+func checkLicenses(t *testing.T, root string) {
+	t.Helper()
+	assert.FileExists(t, root+"/usr/share/doc/walbridge/LICENSE")
+	notices := fixture.ReadFile(t, root+"/usr/share/doc/walbridge/THIRD-PARTY-NOTICES.txt")
+	info, err := buildinfo.ReadFile(root + "/usr/bin/walbridge")
+	require.NoError(t, err)
+	wanted := []string{"Go standard library: LICENSE", "The Netty Project", "licenses/ASM", "Protocol Buffers - Google's"}
+	for _, module := range info.Deps {
+		wanted = append(wanted, module.Path+"@"+module.Version+": ")
+	}
+	assert.Empty(t, slices.DeleteFunc(wanted, func(text string) bool { return strings.Contains(notices, text) }), "missing notices")
 }
 
 // Typical mistakes in editing the packaged example are reported with their line number and the valid values.
