@@ -99,3 +99,7 @@ func TestWatch(t *testing.T) {
 	expect(t, exitUsage, "must be unix", "status", "--watch", "--target", "/run/w.sock")
 	require.Equal(t, "\x1b[Ha\x1b[K\nwrapped\x1b[K\n\x1b[J", redraw("a\nwrapped\nhidden\n", 5, 4))
 }
+
+func TestDollarsHasNoNegativeZero(t *testing.T) {
+	require.Equal(t, "$0.00", dollars(-0.004))
+}

@@ -66,6 +66,7 @@ func TestStrimziPoolIsSelfContained(t *testing.T) {
 		for i, volume := range template.Pod.Volumes {
 			require.Equal(t, volume.Name, template.KafkaContainer.VolumeMounts[i].Name)
 		}
+		require.NotEmpty(t, template.Pod.TopologySpreadConstraints)
 		require.Contains(t, resource.MustYaml(), "reference: registry.example.com/walbridge-agent:")
 		require.Regexp(t, `configMap:\s+name: walbridge-\w{10}`, resource.MustYaml(), "the generated ConfigMap")
 	}

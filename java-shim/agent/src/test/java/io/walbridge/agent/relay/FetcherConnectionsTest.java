@@ -134,6 +134,14 @@ class FetcherConnectionsTest {
     }
 
     @Test
+    void reportsAConnectCallThatTimesOut() throws IOException {
+        daemon.timesOut = true;
+        assertFalse(fetchers.connect(channel, address(leader)));
+        assertEquals(Map.of(2, "fallback for 1 s: cannot open a relayed connection: the daemon timed out"),
+                routing.fallbacks());
+    }
+
+    @Test
     void staysDirectWhileTheDaemonIsHung() throws Exception {
         session.runOnce();
         now += Duration.ofHours(1).toNanos();
@@ -204,6 +212,7 @@ class FetcherConnectionsTest {
         private final List<StreamObserver<SessionResponse>> streams = new ArrayList<>();
         private volatile SocketChannel accepted;
         private boolean authentic = true;
+        private boolean timesOut;
 
         private Daemon() throws IOException {
             super("unix:///none", BrokerIdentity.getDefaultInstance(), "");
@@ -243,6 +252,9 @@ class FetcherConnectionsTest {
 
         @Override
         public ConnectResponse connect(int leader, Duration timeout) {
+            if (timesOut) {
+                throw Status.DEADLINE_EXCEEDED.asRuntimeException();
+            }
             ByteString ticket = ByteString.copyFromUtf8("ticket");
             ByteString proof = ByteString.copyFromUtf8("proof");
             new Thread(() -> {
