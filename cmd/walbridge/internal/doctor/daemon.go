@@ -22,23 +22,19 @@ func (ck *checker) checkDaemon(ctx context.Context) *walbridgev1.GetStatusRespon
 			"not checked: %s requires a client certificate", ck.config.Listen)
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-	defer cancel()
 	conn, err := c.Dial()
 	if err != nil {
 		ck.fail("daemon", "correct --target, --cacert, --cert or --key", "%v", err)
 		return nil
 	}
 	defer conn.Close()
-	start := time.Now()
-	request := &walbridgev1.GetStatusRequest{Scope: walbridgev1.RelayScope_RELAY_SCOPE_BROKER}
-	s, err := walbridgev1.NewWalServiceClient(conn).GetStatus(ctx, request)
+	s, latency, err := statusAfterStartup(ctx, walbridgev1.NewWalServiceClient(conn))
 	if err != nil {
 		ck.fail("daemon", "see systemctl status walbridge and journalctl -u walbridge", "%v", c.Explain(err))
 		return nil
 	}
 	ck.pass("daemon", "%s responded in %v, incarnation %d, up %v",
-		s.GetVersion(), time.Since(start).Round(100*time.Microsecond),
+		s.GetVersion(), latency.Round(100*time.Microsecond),
 		s.GetIncarnation(), s.GetUptime().AsDuration().Round(time.Second))
 	if s.GetVersion() != ck.Version {
 		ck.warn("daemon", "restart the daemon after an upgrade",
@@ -61,6 +57,23 @@ func (ck *checker) checkDaemon(ctx context.Context) *walbridgev1.GetStatusRespon
 	ck.checkBroker(s.GetAgent(), s.GetRelay().GetAgentConnected())
 	ck.checkRelay(s.GetRelay())
 	return s
+}
+
+// statusAfterStartup returns the daemon's status and the latency of that call. systemd reports a daemon as started before
+// it has opened its buckets, so the call is repeated while a new daemon waits for them.
+func statusAfterStartup(
+	ctx context.Context, client walbridgev1.WalServiceClient,
+) (s *walbridgev1.GetStatusResponse, latency time.Duration, err error) {
+	const startupTime, callTimeout = 5 * time.Second, 5 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, startupTime+callTimeout)
+	defer cancel()
+	for ; ; time.Sleep(100 * time.Millisecond) {
+		start := time.Now()
+		s, err = client.GetStatus(ctx, &walbridgev1.GetStatusRequest{Scope: walbridgev1.RelayScope_RELAY_SCOPE_BROKER})
+		if s.GetWaitingFor() == "" || s.GetBrokerId() < 0 || s.GetUptime().AsDuration() >= startupTime {
+			return s, time.Since(start), err
+		}
+	}
 }
 
 // localTarget returns the address of a listener for clients on the same host.
