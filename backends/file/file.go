@@ -32,6 +32,7 @@ import (
 	"os"
 	"path"
 	"sync"
+	"syscall"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
@@ -111,6 +112,7 @@ func (b *Bucket) create(name string) (*writer, error) {
 	if err != nil {
 		return nil, err
 	}
+	inheritOwner(root, name)
 	w := &writer{bucket: b, root: root, name: name, file: f}
 	if w.info, err = f.Stat(); err == nil {
 		err = b.syncNew(root, f, name)
@@ -140,6 +142,23 @@ func createFile(root *os.Root, name string) (*os.File, error) {
 	}
 	// Not ErrNotFound: the name never existed.
 	return nil, fmt.Errorf("its directory was deleted %d times, last error: %v", createAttempts, err) //nolint:errorlint // Must not match ErrNotFound.
+}
+
+// inheritOwner gives a file that root has created, and its directories, to the bucket's owner. Otherwise a command that
+// is run with sudo would leave files that the daemon cannot access. It is best effort: root may lack CAP_CHOWN.
+func inheritOwner(root *os.Root, name string) {
+	if os.Geteuid() != 0 {
+		return
+	}
+	info, err := root.Stat(".")
+	if err != nil {
+		return
+	}
+	if owner, ok := info.Sys().(*syscall.Stat_t); ok && owner.Uid != 0 {
+		for ; name != "."; name = path.Dir(name) {
+			_ = root.Lchown(name, int(owner.Uid), int(owner.Gid))
+		}
+	}
 }
 
 // syncNew makes a new file and all its parent directories durable. It syncs directories that already existed, too,

@@ -1,9 +1,11 @@
 package file
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -67,4 +69,16 @@ func TestMissingMount(t *testing.T) {
 
 	show(mounted)
 	require.NoError(t, b.ReadAt(t.Context(), "a/old", make([]byte, 7), 0))
+}
+
+// The daemon must be able to use the files of a command that was run with sudo.
+func TestNewFilesBelongToTheBucketsOwner(t *testing.T) {
+	dir, owner := t.TempDir(), cmp.Or(os.Geteuid(), 12345)
+	require.NoError(t, os.Chown(dir, owner, -1))
+	backendtest.Put(t, open(t, dir), "a/b/c", "content")
+	for _, name := range []string{"a", "a/b", "a/b/c"} {
+		info, err := os.Stat(filepath.Join(dir, name))
+		require.NoError(t, err)
+		require.EqualValues(t, owner, info.Sys().(*syscall.Stat_t).Uid, name)
+	}
 }
