@@ -7,11 +7,15 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/signal"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/doctor"
@@ -56,11 +60,18 @@ Exit codes: 0 no problems (warnings are allowed), 1 problems found, 2 invalid co
 				return usageErrorf("--samples and --save require --measure")
 			case o.samples < 1 || o.samples > 1000:
 				return usageErrorf("--samples %d: must be 1 to 1000", o.samples)
+			case o.save != "" && !isWritable(o.save):
+				return usageErrorf("--save %s: must be a writable file, or a new file in a writable directory", o.save)
 			case o.measure && !changed("timeout"):
 				o.timeout = 10 * time.Minute
 			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), o.timeout)
 			defer cancel()
+			if !signal.Ignored(syscall.SIGHUP) { // Delete the test objects if the terminal disconnects, but respect nohup.
+				var stop func()
+				ctx, stop = signal.NotifyContext(ctx, syscall.SIGHUP)
+				defer stop()
+			}
 			if o.measure {
 				return o.runMeasure(ctx, cmd.OutOrStdout(), cmd.ErrOrStderr())
 			}
@@ -78,6 +89,14 @@ Exit codes: 0 no problems (warnings are allowed), 1 problems found, 2 invalid co
 	flags.Lookup("target").Usage += " (default: listen in --config)"
 	o.output.addFlag(cmd)
 	return cmd
+}
+
+// isWritable reports whether the file can be created or overwritten.
+func isWritable(path string) bool {
+	if info, err := os.Stat(path); err == nil {
+		return !info.IsDir() && unix.Access(path, unix.W_OK) == nil
+	}
+	return unix.Access(filepath.Dir(path)+"/", unix.W_OK) == nil
 }
 
 func (o *doctorOptions) runChecks(ctx context.Context, w io.Writer) error {

@@ -83,6 +83,8 @@ func TestUsage(t *testing.T) {
 		{"config reference --output json", exitOK, `"key":"relay.latency_target"`},
 		{"doctor --save x", exitUsage, "require --measure"},
 		{"doctor --measure --samples 0", exitUsage, "must be 1 to 1000"},
+		{"doctor --measure --save /nonexistent/x", exitUsage, "must be a writable file"},
+		{"doctor --measure --save .", exitUsage, "must be a writable file"},
 		{"inspect", exitUsage, "accepts 1 arg"},
 		{"inspect zone-a", exitUsage, "file:///"},
 		{"inspect ftp://x/y", exitUsage, "must be azblob, file"},
