@@ -2,6 +2,7 @@
 package io.walbridge.agent.upload;
 
 import io.walbridge.agent.checkpoint.UploadPositions;
+import io.walbridge.agent.kafka.AckEvents;
 import io.walbridge.agent.kafka.Broker;
 import org.apache.kafka.common.Reconfigurable;
 import org.apache.kafka.common.TopicIdPartition;
@@ -124,6 +125,10 @@ public final class UploadController implements RemoteWalManagerMXBean, Reconfigu
         RemoteWalManagerConfig before = config;
         try {
             config = new RemoteWalManagerConfig(properties);
+            if (config.getBoolean(AckEvents.ENABLE) != broker.hasDurableAcks()) {
+                LOG.error("Ignoring the dynamic value of {}, which remains {}. Set it in server.properties, and restart "
+                        + "the broker", AckEvents.ENABLE, broker.hasDurableAcks());
+            }
             if (before == null || before.enabled() != config.enabled()) {
                 applyEnabled(config.enabled());
             } else if (!before.topicPatterns().equals(config.topicPatterns())

@@ -8,6 +8,7 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.agent.Simulation;
+import io.walbridge.agent.kafka.AckEvents;
 import io.walbridge.agent.kafka.FakeBroker;
 import io.walbridge.agent.kafka.FakeBroker.FakePartition;
 import io.walbridge.agent.kafka.TopicRules;
@@ -17,6 +18,8 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.parallel.Isolated;
 
+import java.io.ByteArrayOutputStream;
+import java.io.PrintStream;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -49,6 +52,23 @@ class UploadControllerTest {
         upload.close();
         await(() -> threads().isEmpty());
         assertEquals(CountingStorage.CREATED.get(), CountingStorage.CLOSED.get(), "storage managers closed");
+    }
+
+    @Test
+    void reportsThatDurableAcksAreNotDynamic() {
+        PrintStream stderr = System.err;
+        var log = new ByteArrayOutputStream();
+        System.setErr(new PrintStream(log, true));
+        try {
+            upload.configureInitial(Map.copyOf(config));
+            await(this::caughtUp);
+            assertFalse(log.toString().contains("Ignoring"));
+            config.put(AckEvents.ENABLE, "true");
+            upload.reconfigure(config);
+            await(() -> log.toString().contains("dynamic value of " + AckEvents.ENABLE + ", which remains false"));
+        } finally {
+            System.setErr(stderr);
+        }
     }
 
     @Test
