@@ -2,12 +2,14 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
+	"math"
 	"os"
 	"os/signal"
 	"runtime/pprof"
@@ -15,6 +17,8 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
+
+	"github.com/prometheus/procfs"
 
 	"github.com/walbridge/walbridge/server/daemon"
 )
@@ -27,9 +31,14 @@ type Row struct {
 	Baseline *float64 `json:"baseline"`
 	Ratio    *float64 `json:"ratio"`
 
-	// Want describes the target, and OK reports whether it was met. They are printed but not stored.
-	Want string `json:"-"`
-	OK   bool   `json:"-"`
+	// Want describes the target and its preconditions, and OK reports whether they were met.
+	Want string `json:"target"`
+	OK   bool   `json:"ok"`
+
+	// Date is the day of the measurement, in UTC.
+	Date string `json:"date"`
+	// Steal is the fraction of the machine's CPU time that the hypervisor withheld while the row's group ran.
+	Steal float64 `json:"steal"`
 }
 
 func (r Row) String() string {
@@ -165,31 +174,61 @@ func runBenchmarks(ctx context.Context, benchmarks ...benchmark) ([]Row, error) 
 	return rows, errors.Join(append(errs, ctx.Err())...)
 }
 
+// run runs the selected groups, and continues after one has failed.
 func run(ctx context.Context, only string) error {
 	var rows []Row
+	var errs []error
 	for _, g := range groups {
-		if only != "" && only != g.name {
+		if only != "" && only != g.name || ctx.Err() != nil {
 			continue
 		}
 		if group, _, ok := strings.Cut(rowFilter, "."); ok && group != g.name {
 			continue
 		}
-		start := time.Now()
-		got, err := g.run(ctx)
-		if err != nil {
-			return errors.Join(fmt.Errorf("%s: %w", g.name, err), finish(append(rows, got...)))
+		got, err := runGroup(ctx, g.name, g.run)
+		if rows = append(rows, got...); err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", g.name, err))
 		}
-		fmt.Fprintf(os.Stderr, "bench: %s took %v\n", g.name, time.Since(start).Round(time.Second))
-		rows = append(rows, got...)
 	}
-	if len(rows) == 0 {
+	if len(rows) == 0 && len(errs) == 0 {
 		var names []string
 		for _, g := range groups {
 			names = append(names, g.name)
 		}
 		return fmt.Errorf("no benchmark matches -only %q -row %q; groups: %s", only, rowFilter, strings.Join(names, ", "))
 	}
-	return finish(rows)
+	return errors.Join(append(errs, finish(rows))...)
+}
+
+// runGroup runs a group, and adds the date and the CPU steal to its rows.
+func runGroup(ctx context.Context, name string, run func(context.Context) ([]Row, error)) ([]Row, error) {
+	start := time.Now()
+	before, err := stolenSeconds()
+	if err != nil {
+		return nil, err
+	}
+	rows, runErr := run(ctx)
+	after, err := stolenSeconds()
+	if err != nil {
+		return nil, errors.Join(runErr, err)
+	}
+	elapsed := time.Since(start)
+	steal := (after - before) / elapsed.Seconds()
+	fmt.Fprintf(os.Stderr, "bench: %s took %v, with %.1f %% CPU steal\n", name, elapsed.Round(time.Second), 100*steal)
+	for i := range rows {
+		rows[i].Date, rows[i].Steal = start.UTC().Format(time.DateOnly), math.Round(1000*steal)/1000
+	}
+	return rows, runErr
+}
+
+// stolenSeconds returns the mean steal time per CPU since boot.
+func stolenSeconds() (float64, error) {
+	proc, err := procfs.NewDefaultFS()
+	if err != nil {
+		return 0, err
+	}
+	stat, err := proc.Stat()
+	return stat.CPUTotal.Steal / float64(len(stat.CPU)), err
 }
 
 // finish prints the rows, and stores them unless -pairs is set.
@@ -217,11 +256,14 @@ func merge(rows []Row) error {
 	}
 	all = append(all, rows...)
 	slices.SortFunc(all, func(a, b Row) int { return cmp.Compare(a.Name, b.Name) })
-	b, err = json.MarshalIndent(all, "", "  ")
-	if err != nil {
+	var out bytes.Buffer
+	encoder := json.NewEncoder(&out)
+	encoder.SetEscapeHTML(false) // Targets contain < and >.
+	encoder.SetIndent("", "  ")
+	if err := encoder.Encode(all); err != nil {
 		return err
 	}
-	return os.WriteFile(resultsFile, append(b, '\n'), 0o644)
+	return os.WriteFile(resultsFile, out.Bytes(), 0o644)
 }
 
 func printTable(rows []Row) error {

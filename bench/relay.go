@@ -90,6 +90,9 @@ func (s *relaySuite) benchmark(name string, p latency.Profile, rowsOf rowsFunc, 
 		if slowErr == nil && allSlow != nil {
 			for _, r := range rowsOf(name, allSlow) {
 				r.Name, r.Want, r.OK = r.Name+"/"+latency.ExpressSlow.Name, "reported", true
+				if r.Unit != "share" && r.Unit != "$/GB" { // These two show a fallback by themselves.
+					r = r.provided(viaStore(allSlow))
+				}
 				rows = append(rows, r)
 			}
 		}
@@ -126,7 +129,8 @@ func addedLatency(limit float64, boundsPuts bool) rowsFunc {
 		if boundsPuts {
 			p50 = p50.provided(atMost("PUTs/s", "", r.Worst(clients.PutRate).Result(), 100))
 		}
-		return []Row{p50, report(name[:len(name)-len("50")]+"99", "ms", r.Worst(clients.P99).Result())}
+		p99 := report(name[:len(name)-len("50")]+"99", "ms", r.Worst(clients.P99).Result()).provided(viaStore(r))
+		return []Row{p50, p99}
 	}
 }
 
