@@ -190,6 +190,9 @@ func run(ctx context.Context, only string) error {
 			errs = append(errs, fmt.Errorf("%s: %w", g.name, err))
 		}
 	}
+	if len(errs) == 0 && ctx.Err() != nil { // Interrupted between two groups.
+		errs = append(errs, ctx.Err())
+	}
 	if len(rows) == 0 && len(errs) == 0 {
 		var names []string
 		for _, g := range groups {
