@@ -3,7 +3,6 @@
 package daemon_test
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -57,21 +56,29 @@ func TestDashboard(t *testing.T) {
 			queries = append(queries, target.Expr)
 		}
 	}
-	leaderBucket, addresses := startRelayTraffic(t)
+	buckets, addresses := startRelayTraffic(t)
 	server := startPrometheus(t, addresses)
-	// Periodic bucket outages generate the error and fallback metrics.
-	fixture.Eventually(t, "every query returns data", func(context.Context) error {
-		time.Sleep(phase)
-		leaderBucket.Inject(s3test.Fault{Kind: s3test.Hang, Times: -1})
-		time.Sleep(phase)
-		leaderBucket.Heal()
-		time.Sleep(phase)
-		for _, query := range queries {
-			if len(server.queryRange(t, query)) == 0 {
-				return fmt.Errorf("no data for %s", query)
-			}
+	// rate() misses whatever precedes the first scrape.
+	fixture.Eventually(t, "Prometheus has scraped relayed traffic", func(context.Context) error {
+		return server.checkData(t, `rate(walbridge_relay_record_bytes_total{path="store"}[5s]) > 0`)
+	})
+	time.Sleep(phase)
+	// Writes fail over while one bucket hangs. Only an outage of all buckets is certain to send records inline.
+	for _, hanging := range [][]*s3test.Server{buckets[:1], buckets[1:]} {
+		for _, bucket := range hanging {
+			bucket.Inject(s3test.Fault{Kind: s3test.Hang, Times: -1})
 		}
-		return nil
+		time.Sleep(phase / 2)
+	}
+	fixture.Eventually(t, "records are sent inline", func(context.Context) error {
+		return server.checkData(t, `rate(walbridge_relay_record_bytes_total{reason="store_unavailable"}[5s]) > 0`)
+	})
+	for _, bucket := range buckets {
+		bucket.Heal()
+	}
+	time.Sleep(phase)
+	fixture.Eventually(t, "every query returns data", func(context.Context) error {
+		return server.checkData(t, queries...)
 	})
 	if redraw {
 		writeFile(t, fixture.RepoPath(t, "docs/dashboard.svg"), drawDashboard(t, server, panels))
@@ -80,7 +87,7 @@ func TestDashboard(t *testing.T) {
 
 // startRelayTraffic relays 4 MB/s from a fake leader to two fake followers through three real daemons. Another
 // 0.2 MB/s are direct.
-func startRelayTraffic(t *testing.T) (leaderBucket *s3test.Server, metricsAddresses []string) {
+func startRelayTraffic(t *testing.T) (buckets []*s3test.Server, metricsAddresses []string) {
 	t.Helper()
 	zones, urls := []string{"zone-a", "zone-b", "zone-c"}, map[string]string{}
 	for i, zone := range zones {
@@ -89,7 +96,7 @@ func startRelayTraffic(t *testing.T) (leaderBucket *s3test.Server, metricsAddres
 		})
 		require.NoError(t, err)
 		t.Cleanup(bucket.Close)
-		leaderBucket = cmp.Or(leaderBucket, bucket)
+		buckets = append(buckets, bucket)
 		urls[zone] = fmt.Sprintf("s3://%s?region=%s&endpoint=%s", bucket.Bucket(), s3test.Region, bucket.URL())
 		metricsAddresses = append(metricsAddresses, freeAddress(t))
 	}
@@ -134,7 +141,7 @@ func startRelayTraffic(t *testing.T) (leaderBucket *s3test.Server, metricsAddres
 			}
 		})
 	}
-	return leaderBucket, metricsAddresses
+	return buckets, metricsAddresses
 }
 
 // panelTarget is one query of a Grafana panel.
@@ -183,6 +190,17 @@ scrape_configs: [{job_name: walbridge, static_configs: [{targets: [%s]}]}]
 	require.NoError(t, err)
 	t.Cleanup(p.Kill)
 	return server
+}
+
+// checkData returns an error that names the first query without data.
+func (p prometheus) checkData(t *testing.T, queries ...string) error {
+	t.Helper()
+	for _, query := range queries {
+		if len(p.queryRange(t, query)) == 0 {
+			return fmt.Errorf("no data for %s", query)
+		}
+	}
+	return nil
 }
 
 type series struct {
@@ -246,7 +264,7 @@ func drawDashboard(t *testing.T, server prometheus, panels map[string][]panelTar
 		}
 	}
 	c := chart.New(margin+len(plots)*(height+gap)-10, end-begin, "The dashboard during a bucket outage",
-		"Two followers replicate 4 MB/s each. The bucket in zone-a hangs for 20 s, and writes fail over to zone-b.")
+		"Two followers replicate 4 MB/s each. The bucket in zone-a hangs, and writes fail over. After 10 s all buckets hang.")
 	for i, plot := range plots {
 		require.Contains(t, panels, plot.panel)
 		var names []string
