@@ -88,7 +88,10 @@ func TestCostSimulation(t *testing.T) {
 		name := fmt.Sprintf("%s,%gMBps,%s,RF=%d,%d_brokers", s.profile.Name, s.rate/1e6, s.shape, s.rf, s.brokers)
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				size := workload{s.brokers, int(min(max(s.rate/500, 2000), 64_000)), int(min(max(budget/s.rate, 2), 90))}
+				size := workload{
+					topics: s.brokers, batchBytes: int(min(max(s.rate/500, 2000), 64_000)),
+					seconds: int(min(max(budget/s.rate, 2), 90)),
+				}
 				_, ratio := simulate(t, s, size, seed)
 				if s.rate == 30e6 && s.shape == "steady" && s.rf == 3 {
 					assert.LessOrEqual(t, ratio, 0.4, "cost relative to stock Kafka")
@@ -117,8 +120,21 @@ func TestManyBrokers(t *testing.T) {
 	}
 }
 
+// The agent's lag limit does not depend on the latency target, so the highest target must stay well below it.
+func TestLagAtHighestTarget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sc := scenario{latency.Standard, 30e6, "steady", 3, 3}
+		s, _ := simulate(t, sc, workload{topics: 3, batchBytes: 60_000, seconds: 5, target: 500 * ms}, 1)
+		assert.Less(t, s.maxLag, 1500*ms)
+	})
+}
+
 // workload is the size of a simulation. Each topic has 60 partitions.
-type workload struct{ topics, batchBytes, seconds int }
+type workload struct {
+	topics, batchBytes, seconds int
+	// target is the latency target with the standard profile. Zero is the default.
+	target time.Duration
+}
 
 // hedgedReads is the highest number of requests per read that the hedge budget allows.
 const hedgedReads = 1.1
@@ -148,7 +164,7 @@ func simulate(t *testing.T, sc scenario, size workload, seed uint64) (*simulatio
 	seconds := size.seconds
 	s := &simulation{scenario: sc, t: t, policy: express, start: time.Now()}
 	if sc.profile == latency.Standard {
-		s.policy = inlinepolicy.New(cost.Storage{Class: cost.Regional}, 0, time.Hour)
+		s.policy = inlinepolicy.New(cost.Storage{Class: cost.Regional}, size.target, time.Hour)
 	}
 	s.template = relaytest.Batch(0, size.batchBytes)
 	plan := faulty.NewPlan(seed)
