@@ -70,8 +70,9 @@ func TestDashboard(t *testing.T) {
 		}
 		time.Sleep(phase / 2)
 	}
-	fixture.Eventually(t, "records are sent inline", func(context.Context) error {
-		return server.checkData(t, `rate(walbridge_relay_record_bytes_total{reason="store_unavailable"}[5s]) > 0`)
+	fixture.Eventually(t, "writes fail and records are sent inline", func(context.Context) error {
+		return server.checkData(t, `rate(walbridge_relay_record_bytes_total{reason="store_unavailable"}[5s]) > 0`,
+			`walbridge_backends_operation_seconds_count{result!~"ok|not_found|canceled"}`)
 	})
 	for _, bucket := range buckets {
 		bucket.Heal()

@@ -101,7 +101,7 @@ func (c *Chart) Axis(title string, from, to int, top float64) {
 		y := float64(to) - float64(i)*float64(to-from)/steps
 		fmt.Fprintf(&c.out, `<path class="grid" d="M%d %.1fH%d"/>`+"\n", Left, y, Right)
 		if i < steps {
-			c.Text("", Left-8, y+4, "end", fmt.Sprintf("%.3g", top*float64(i)/steps))
+			c.Text("", Left-8, y+4, "end", fmt.Sprintf("%.6g", top*float64(i)/steps))
 		}
 	}
 }

@@ -126,6 +126,7 @@ func TestLagAtHighestTarget(t *testing.T) {
 		sc := scenario{latency.Standard, 30e6, "steady", 3, 3}
 		s, _ := simulate(t, sc, workload{topics: 3, batchBytes: 60_000, seconds: 5, target: 500 * ms}, 1)
 		assert.Less(t, s.maxLag, 1500*ms)
+		assert.Greater(t, s.pointed, 0.9*2*5*sc.rate, "bytes that the two followers read from the store")
 	})
 }
 
