@@ -23,10 +23,12 @@ const (
 	// leaderID leads all partitions, so that even on a small machine it reaches the automatic routing threshold.
 	leaderID = 1
 
+	// Each record is one produce request and wakes three fetches. Large records keep the request rate low enough for
+	// three brokers on two cores.
 	bulkTopic       = "clicks"
 	bulkPartitions  = 12
-	bulkRecordBytes = 60_000
-	bulkRate        = 200                              // records per second
+	bulkRecordBytes = 200_000
+	bulkRate        = 60                               // records per second
 	bulkMegabytes   = bulkRate * bulkRecordBytes / 1e6 // per second
 
 	ordersTopic       = "orders"

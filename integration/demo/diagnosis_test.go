@@ -30,6 +30,6 @@ func TestExplainLowSaving(t *testing.T) {
 		"clicks: relayed (automatic) for 4.0 of 10.0 s",
 		"the leader's daemon sent 4.0 MB inline (reason: store_timeout)",
 	}
-	require.Equal(t, want, d.explain(sample{duration: 10 * time.Second, bulk: make(latencies, 1000)}))
+	require.Equal(t, want, d.explain(sample{duration: 10 * time.Second, bulk: make(latencies, 10*bulkRate/2)}))
 	require.EqualValues(t, 10_000_000, d.storedBytes())
 }
