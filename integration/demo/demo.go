@@ -23,18 +23,18 @@ const (
 	// leaderID leads all partitions, so that even on a small machine it reaches the automatic routing threshold.
 	leaderID = 1
 
-	// Each record is one produce request and wakes three fetches. Large records keep the request rate low enough for
-	// three brokers on two cores.
+	// The bulk rate is twice the automatic routing threshold. Each record is one produce request and wakes three fetches,
+	// so large records keep the request rate low enough for three brokers on two cores.
 	bulkTopic       = "clicks"
 	bulkPartitions  = 12
 	bulkRecordBytes = 200_000
-	bulkRate        = 60                               // records per second
+	bulkRate        = 30                               // records per second
 	bulkMegabytes   = bulkRate * bulkRecordBytes / 1e6 // per second
 
 	ordersTopic       = "orders"
 	ordersPartitions  = 3
 	ordersRecordBytes = 1000
-	ordersRate        = 50 // records per second
+	ordersRate        = 20 // records per second
 
 	// warmUp is how long the load runs before anything is measured.
 	warmUp = 8 * time.Second

@@ -24,7 +24,7 @@ func TestExplainLowSaving(t *testing.T) {
 		Peers:  []*walbridgev1.RelayPeer{follower, follower},
 	}, 4*time.Second)
 	want := []string{
-		"the bulk producers achieved 6.0 of 12 MB/s; the machine is probably overloaded",
+		"the bulk producers achieved 3.0 of 6 MB/s; the machine is probably overloaded",
 		"broker 2 fetched directly (overdue) for 1.0 of 10.0 s",
 		"clicks: direct (low volume) for 6.0 of 10.0 s",
 		"clicks: relayed (automatic) for 4.0 of 10.0 s",
