@@ -18,7 +18,7 @@ const (
 
 // writeChart writes the SVG chart to each non-empty path.
 func (c *cluster) writeChart(paths ...string) error {
-	text := drawChart(c.store.name, c.meter.phases)
+	text := drawChart(c.store, c.meter.phases)
 	for _, path := range paths {
 		if path == "" {
 			continue
@@ -31,11 +31,11 @@ func (c *cluster) writeChart(paths ...string) error {
 }
 
 // drawChart plots cross-AZ traffic and latency over time.
-func drawChart(store string, phases []phase) string {
+func drawChart(store *store, phases []phase) string {
 	all := samples(phases)
 	c := chart.New(chartHeight, sum(all).end.Seconds(), "Enabling Walbridge under load on three brokers in three zones",
 		fmt.Sprintf("%s: %g MB/s with acks=1. %s: %d records/s with acks=all. Buckets: %s.",
-			bulkTopic, bulkMegabytes, ordersTopic, ordersRate, store))
+			bulkTopic, store.bulkMBps, ordersTopic, ordersRate, store.name))
 
 	traffic := points(all, func(s sample) float64 { return s.crossAZRate() })
 	top := chart.Scale(traffic)

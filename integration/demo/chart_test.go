@@ -25,7 +25,7 @@ func TestChart(t *testing.T) {
 		}
 		phases = append(phases, next)
 	}
-	svg := drawChart("a store", phases)
+	svg := drawChart(&store{name: "a store"}, phases)
 	require.NoError(t, xml.Unmarshal([]byte(svg), new(struct{})))
 	require.NotContains(t, svg, "NaN", "the chart plots samples without records")
 	for _, want := range []string{"−91 %", "a &lt;bucket&gt; lost", "a store", "MB/s", "default Java producer", "end to end"} {

@@ -23,13 +23,13 @@ const (
 	// leaderID leads all partitions, so that even on a small machine it reaches the automatic routing threshold.
 	leaderID = 1
 
-	// The bulk rate is twice the automatic routing threshold. Each record is one produce request and wakes three fetches,
-	// so large records keep the request rate low enough for three brokers on two cores.
+	// Each record is one produce request and wakes three fetches. Large records keep the request rate low enough for
+	// three brokers on two cores.
 	bulkTopic       = "clicks"
 	bulkPartitions  = 12
 	bulkRecordBytes = 200_000
-	bulkRate        = 30                               // records per second
-	bulkMegabytes   = bulkRate * bulkRecordBytes / 1e6 // per second
+	// defaultBulkMBps is twice the automatic routing threshold of S3 Express.
+	defaultBulkMBps = 6
 
 	ordersTopic       = "orders"
 	ordersPartitions  = 3
@@ -91,7 +91,7 @@ func runDemo(ctx context.Context, opts options, out *progress) (summary string, 
 	if savedFraction(before, after) < lowSaving {
 		verdict = "low saving (see above)"
 		out.logf("Walbridge saved less than %g %% of the cross-AZ traffic:", 100*lowSaving)
-		for _, line := range c.diagnosis.explain(after) {
+		for _, line := range c.diagnosis.explain(after, c.store.bulkMBps) {
 			out.logf("  %s", line)
 		}
 	}
@@ -119,6 +119,7 @@ func start(ctx context.Context, dir string, opts options, out *progress) (_ *clu
 	if c.store, err = stores[opts.zones](ctx, dir); err != nil {
 		return nil, err
 	}
+	c.store.bulkMBps = cmp.Or(c.store.bulkMBps, defaultBulkMBps)
 	cfg := testbed.Config{
 		Dir: filepath.Join(dir, "run"), Latency: latency.Express,
 		Buckets: c.store.urls, Env: c.store.env, Relay: c.store.relay,
@@ -145,14 +146,15 @@ func start(ctx context.Context, dir string, opts options, out *progress) (_ *clu
 	}
 	c.load, err = load.StartSteady(load.SteadyConfig{
 		Client: c.bed.Client(), Topic: bulkTopic, Partitions: bulkPartitions,
-		Producers: bulkPartitions, Rate: bulkRate, Bytes: bulkRecordBytes, Acks: kgo.LeaderAck(),
+		Producers: bulkPartitions, Bytes: bulkRecordBytes, Acks: kgo.LeaderAck(),
+		Rate: c.store.bulkMBps * 1e6 / bulkRecordBytes,
 	})
 	if err != nil {
 		return nil, err
 	}
 	c.meter = &meter{bed: c.bed, load: c.load, consumer: &c.consumer.recorder, orders: &c.orders.recorder}
 	out.logf("%s: %g MB/s with acks=1; %s: %d records/s from a default Java producer (acks=all)",
-		bulkTopic, bulkMegabytes, ordersTopic, ordersRate)
+		bulkTopic, c.store.bulkMBps, ordersTopic, ordersRate)
 	return c, nil
 }
 

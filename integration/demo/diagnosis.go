@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -17,10 +18,17 @@ const lowSaving = 0.7
 
 // diagnosis accumulates the daemons' status during the run, so that it includes transient fallbacks.
 type diagnosis struct {
-	// durations has the time for which each route and each fallback was reported.
-	durations map[string]time.Duration
-	leader    *walbridgev1.RelayStatus
+	// states has each reported route and fallback. Descriptions that differ only in their numbers share a key.
+	states map[string]state
+	leader *walbridgev1.RelayStatus
 }
+
+type state struct {
+	description string // the most recent one
+	duration    time.Duration
+}
+
+var number = regexp.MustCompile(`\d[\d.]*`)
 
 // pollStatus attributes the elapsed time to the current status of each daemon. An unresponsive daemon is reported but
 // does not fail the demo, because followers fall back to direct replication.
@@ -36,18 +44,22 @@ func (c *cluster) pollStatus(ctx context.Context, elapsed time.Duration) {
 }
 
 func (d *diagnosis) observe(broker int, status *walbridgev1.RelayStatus, elapsed time.Duration) {
-	if d.durations == nil {
-		d.durations = map[string]time.Duration{}
+	if d.states == nil {
+		d.states = map[string]state{}
+	}
+	add := func(description string) {
+		key := fmt.Sprint(broker, number.ReplaceAllString(description, ""))
+		d.states[key] = state{description, d.states[key].duration + elapsed}
 	}
 	for _, p := range status.GetPeers() {
 		if reason := cmp.Or(p.GetCooldownReason(), p.GetFallbackReason()); reason != "" && p.GetBrokerId() == leaderID {
 			reason, _, _ = strings.Cut(reason, "; peer error") // This suffix changes every second.
-			d.durations[fmt.Sprintf("broker %d fetched directly (%s)", broker, reason)] += elapsed
+			add(fmt.Sprintf("broker %d fetched directly (%s)", broker, reason))
 		}
 	}
 	if broker == leaderID {
 		d.leader = status
-		d.durations[d.route(bulkTopic)] += elapsed
+		add(d.route(bulkTopic))
 	}
 }
 
@@ -73,16 +85,17 @@ func (d *diagnosis) storedBytes() (total uint64) {
 	return total
 }
 
-// explain returns the evidence for a low saving, given the sum of the samples with Walbridge enabled.
-func (d *diagnosis) explain(after sample) []string {
+// explain returns the evidence for a low saving, given the sum of the samples with Walbridge enabled and the
+// intended bulk rate.
+func (d *diagnosis) explain(after sample, bulkMBps float64) []string {
 	rate := float64(len(after.bulk)) * bulkRecordBytes / 1e6 / after.duration.Seconds()
-	lines := []string{fmt.Sprintf("the bulk producers achieved %.1f of %g MB/s", rate, bulkMegabytes)}
-	if rate < 0.9*bulkMegabytes {
+	lines := []string{fmt.Sprintf("the bulk producers achieved %.1f of %g MB/s", rate, bulkMBps)}
+	if rate < 0.9*bulkMBps {
 		lines[0] += "; the machine is probably overloaded"
 	}
-	for _, state := range slices.Sorted(maps.Keys(d.durations)) {
-		lines = append(lines,
-			fmt.Sprintf("%s for %.1f of %.1f s", state, d.durations[state].Seconds(), after.duration.Seconds()))
+	for _, key := range slices.Sorted(maps.Keys(d.states)) {
+		s := d.states[key]
+		lines = append(lines, fmt.Sprintf("%s for %.1f of %.1f s", s.description, s.duration.Seconds(), after.duration.Seconds()))
 	}
 	inline := map[string]uint64{}
 	for _, p := range d.leader.GetPeers() {

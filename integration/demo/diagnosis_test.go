@@ -9,12 +9,14 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
-// The explanation includes routes and fallbacks that ended before the demo did.
+// The explanation includes routes and fallbacks that ended before the demo did, each on one line.
 func TestExplainLowSaving(t *testing.T) {
 	var d diagnosis
-	d.observe(leaderID, &walbridgev1.RelayStatus{
-		Routes: []*walbridgev1.TopicRoute{{Topic: bulkTopic, Reason: "low volume"}},
-	}, 6*time.Second)
+	for _, reason := range []string{"low volume: 1.38 MB/s", "low volume: 2.5 MB/s"} {
+		d.observe(leaderID, &walbridgev1.RelayStatus{
+			Routes: []*walbridgev1.TopicRoute{{Topic: bulkTopic, Reason: reason}},
+		}, 3*time.Second)
+	}
 	d.observe(2, &walbridgev1.RelayStatus{
 		Peers: []*walbridgev1.RelayPeer{{BrokerId: leaderID, CooldownReason: "overdue"}},
 	}, time.Second)
@@ -25,11 +27,11 @@ func TestExplainLowSaving(t *testing.T) {
 	}, 4*time.Second)
 	want := []string{
 		"the bulk producers achieved 3.0 of 6 MB/s; the machine is probably overloaded",
-		"broker 2 fetched directly (overdue) for 1.0 of 10.0 s",
-		"clicks: direct (low volume) for 6.0 of 10.0 s",
+		"clicks: direct (low volume: 2.5 MB/s) for 6.0 of 10.0 s",
 		"clicks: relayed (automatic) for 4.0 of 10.0 s",
+		"broker 2 fetched directly (overdue) for 1.0 of 10.0 s",
 		"the leader's daemon sent 4.0 MB inline (reason: store_timeout)",
 	}
-	require.Equal(t, want, d.explain(sample{duration: 10 * time.Second, bulk: make(latencies, 10*bulkRate/2)}))
+	require.Equal(t, want, d.explain(sample{duration: 10 * time.Second, bulk: make(latencies, 30e6/bulkRecordBytes)}, 6))
 	require.EqualValues(t, 10_000_000, d.storedBytes())
 }

@@ -31,6 +31,8 @@ type store struct {
 	env  []string
 	// relay overrides keys in the daemons' relay section.
 	relay map[string]string
+	// bulkMBps is the bulk topic's rate, which must exceed the store's automatic routing threshold. Default: defaultBulkMBps.
+	bulkMBps float64
 	// lose makes a zone's bucket unavailable; heal restores it with its data.
 	lose, heal func(*testbed.Zone) error
 	close      func()
@@ -104,6 +106,7 @@ func startGCS(context.Context, string) (*store, error) {
 		lose:       func(z *testbed.Zone) error { server.Lose(z.Name); return nil },
 		heal:       func(z *testbed.Zone) error { server.Restore(z.Name); return nil },
 		close:      server.Stop,
+		bulkMBps:   12, // Cross-AZ traffic costs half as much as on AWS, so the threshold is 7.5 MB/s.
 	}, nil
 }
 
