@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/server/relay/cost"
 )
@@ -85,6 +86,11 @@ func TestMinRate(t *testing.T) {
 	assert.InDelta(t, 6.9e6, express.MinRate(Load{Followers: 1}), 0.05e6)
 	assert.InDelta(t, 1.1e6, standard.MinRate(Load{Followers: 2}), 0.05e6)
 	assert.InDelta(t, 2.1e6, standard.MinRate(Load{Followers: 1}), 0.05e6)
+	gcp, err := cost.ListPrices().Cloud("gcp")
+	require.NoError(t, err)
+	rapid := New(cost.Storage{Class: cost.Zonal, Prices: gcp.Prices[cost.Zonal]}, 0, 5*time.Minute)
+	assert.InDelta(t, 7.5e6, rapid.MinRate(Load{Followers: 2}), 0.05e6)
+	assert.InDelta(t, 28e6, rapid.MinRate(Load{Followers: 1}), 0.5e6)
 	assert.True(t, math.IsInf(azure.MinRate(Load{Followers: 2}), 1))
 }
 
