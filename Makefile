@@ -27,7 +27,6 @@ export PATH := $(BIN):$(CACHE)/npm/node_modules/.bin:$(PATH)
 # Everything except the race detector uses the release's flags (static, reproducible), and so shares one build cache.
 export CGO_ENABLED := 0
 export GOFLAGS += -trimpath -buildvcs=false
-RACE := env CGO_ENABLED=1 GORACE=atexit_sleep_ms=0
 
 KAFKAS  := $(sort $(patsubst $(HARNESS)/kafka/%/pom.xml,%,$(wildcard $(HARNESS)/kafka/*/pom.xml)))
 MINUTES := 60
@@ -75,7 +74,7 @@ demo: ## enable Walbridge on three stock brokers and measure cross-AZ traffic [Z
 test: ## run the Go and Java unit tests, and a smoke test on three brokers [RUN=regex: only these Go unit tests]
 	@tools/need go gcc java javac mvn
 	@$(MAKE) -s $(BIN)/gotestsum $(BIN)/testgate
-	@tools/stage unit $(RACE) tools/gotest unit -short -race -p 4 ./...
+	@tools/stage unit tools/race tools/gotest unit -short -race -p 4 ./...
 ifeq ($(WALBRIDGE_RUN),)
 	@# The agent's hook tests load the jars of every supported version.
 	@tools/stage kafka $(HARNESS)/kafka/install
@@ -116,7 +115,7 @@ test-soak: $(if $(call selected,backends),$(BIN)/fake-gcs-server) ## run full si
 	@tools/stage setup $(MAKE) suite-deps
 	@tools/stage soak tools/gotest soak -tags integration,soak -p 1 -timeout $$((240 + 3 * $(MINUTES)))m $(if $(SUITE),$(PACKAGES),./...)
 ifeq ($(WALBRIDGE_RUN)$(SUITE),)
-	@tools/stage race $(RACE) tools/gotest race -race -timeout 2h ./...
+	@tools/stage race tools/race tools/gotest race -race -timeout 2h ./...
 	@tools/stage java tools/mvn -ntp -Pintegration verify
 	@tools/stage fuzz $(MAKE) fuzz
 endif
