@@ -112,7 +112,7 @@ func (r *Relay) serveHeartbeats(w *wire.Conn, h *relayv1.Handshake) {
 			return
 		}
 		response = newAck(h, check())
-		routes := r.router.heartbeat(time.Now(), h.GetFollower(), heartbeat.GetFallback())
+		routes := r.router.heartbeat(time.Now(), h.GetFollower(), &heartbeat)
 		if !proto.Equal(routes, sent) {
 			response.Routes = routes
 		}

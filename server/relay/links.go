@@ -190,7 +190,10 @@ func (s *linkSet) sendHeartbeats(ctx context.Context, l *link) error {
 	s.mu.Unlock()
 	for timer := (heartbeatTimer{activity: &s.relay.activity}); ; {
 		_ = c.SetDeadline(time.Now().Add(heartbeatTimeout))
-		heartbeat := &relayv1.Heartbeat{Fallback: wire.Truncate(s.relay.metadata.Load().fallback(l.leader))}
+		heartbeat := &relayv1.Heartbeat{
+			Fallback:      wire.Truncate(s.relay.metadata.Load().fallback(l.leader)),
+			CpuContention: s.relay.router.current(time.Now()).state.Contention != "",
+		}
 		if err := c.Send(wire.KindHeartbeat, heartbeat); err != nil {
 			return err
 		}

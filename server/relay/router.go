@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	relayv1 "github.com/walbridge/walbridge/proto/walbridge/relay/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/relay/routing"
 )
@@ -55,18 +56,19 @@ type routingTable struct {
 	delaysProducers bool
 }
 
-// storeState describes the buckets at the time of a report.
+// storeState describes the buckets and the host at the time of a report.
 type storeState struct {
 	// hasBucket reports whether any bucket accepts writes in time.
 	hasBucket bool
-	// latency and minRate are the fields of [routing.Policy].
-	latency time.Duration
-	minRate func(followers float64) float64
+	// These are the fields of [routing.Policy].
+	latency     time.Duration
+	cpuPressure float64
+	minRate     func(followers float64) float64
 }
 
 type followerState struct {
 	lastHeartbeat time.Time
-	fallback      string
+	heartbeat     *relayv1.Heartbeat
 }
 
 func newRouter(opts Options, isRelaying func(follower int32) bool) *router {
@@ -96,6 +98,7 @@ func (r *router) update(now time.Time, md *clusterMetadata, report *walbridgev1.
 		samples[routing.TopicID(t.GetTopicId())] = routing.Sample{
 			Rule: t.GetRule(), Bytes: t.GetBytes(), AcksAll: t.GetAcksAll(),
 			UnmeasuredProducers: t.GetUnmeasuredProducers(), Followers: crossAZFollowers(md, t),
+			ContendedFollowers: r.contendedFollowers(now, t),
 		}
 	}
 	producers := make([]routing.Producer, len(report.GetProducers()))
@@ -112,7 +115,7 @@ func (r *router) update(now time.Time, md *clusterMetadata, report *walbridgev1.
 	interval := time.Duration(max(1, report.GetIntervalMillis())) * time.Millisecond
 	policy := routing.Policy{
 		Auto: report.GetAutoRouting(), Pipelining: report.GetPipelining(),
-		MinRate: store.minRate, Latency: store.latency,
+		MinRate: store.minRate, Latency: store.latency, CPUPressure: store.cpuPressure,
 	}
 	state := policy.Decide(previous.state, samples, producers, interval)
 	next := &routingTable{
@@ -169,10 +172,10 @@ func (t *routingTable) routesOf(follower int32) *walbridgev1.Routes {
 }
 
 // heartbeat records a follower's heartbeat and returns its routes.
-func (r *router) heartbeat(now time.Time, follower int32, fallback string) *walbridgev1.Routes {
+func (r *router) heartbeat(now time.Time, follower int32, h *relayv1.Heartbeat) *walbridgev1.Routes {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.followers[follower] = followerState{now, fallback}
+	r.followers[follower] = followerState{now, h}
 	return r.current(now).routesOf(follower)
 }
 
@@ -188,14 +191,24 @@ func (r *router) hasFollowers(now time.Time) bool {
 	return false
 }
 
-// followerFallback returns the cause of a connected follower's cooldown, or "".
-func (r *router) followerFallback(now time.Time, follower int32) string {
+// lastHeartbeat returns a follower's last heartbeat, or nil if it is not connected.
+func (r *router) lastHeartbeat(now time.Time, follower int32) *relayv1.Heartbeat {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if f := r.followers[follower]; now.Sub(f.lastHeartbeat) < followerTTL {
-		return f.fallback
+		return f.heartbeat
 	}
-	return ""
+	return nil
+}
+
+// contendedFollowers returns the followers of a topic that report CPU contention.
+func (r *router) contendedFollowers(now time.Time, t *walbridgev1.TopicTraffic) (ids []int32) {
+	for _, f := range t.GetFollowers() {
+		if r.lastHeartbeat(now, f.GetBrokerId()).GetCpuContention() {
+			ids = append(ids, f.GetBrokerId())
+		}
+	}
+	return ids
 }
 
 // status returns the routes of the busiest topics, in descending order of rate.

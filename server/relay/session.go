@@ -111,7 +111,7 @@ func (r *Relay) applyCPUPressure() {
 	}
 }
 
-// storeState returns the inputs of the routing policy that depend on the buckets.
+// storeState returns the inputs of the routing policy that depend on the buckets and the host.
 func (r *Relay) storeState(md *clusterMetadata, report *walbridgev1.TrafficReport) storeState {
 	readers := map[int32]bool{}
 	for _, t := range report.GetTopics() {
@@ -125,6 +125,7 @@ func (r *Relay) storeState(md *clusterMetadata, report *walbridgev1.TrafficRepor
 	measured, load := r.measurements()
 	return storeState{
 		hasBucket: r.hasBucket(), latency: max(policy.Target, measured.Added(policy.Interval(measured, load))),
+		cpuPressure: load.CPUPressure,
 		minRate: func(followers float64) float64 {
 			return policy.MinRate(inlinepolicy.Load{Followers: followers, Reads: float64(len(readers))})
 		},

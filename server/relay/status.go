@@ -42,7 +42,7 @@ func (r *Relay) Status() *walbridgev1.RelayStatus {
 			peer.Rack = md.brokers[id].GetRack()
 		}
 		peer.CooldownReason = r.links.fallback(id)
-		peer.FollowerCooldownReason = r.router.followerFallback(time.Now(), id)
+		peer.FollowerCooldownReason = r.router.lastHeartbeat(time.Now(), id).GetFallback()
 		peer.FallbackReason = peer.CooldownReason
 		if err := r.links.check(id); err != nil {
 			peer.FallbackReason = err.Error()

@@ -59,6 +59,8 @@ type producerState struct {
 	probation int
 	// overloaded and slowed count consecutive samples above the load limit and below the baseline.
 	overloaded, slowed int
+	// saturating counts consecutive samples in which it sent as fast as the direct route allows.
+	saturating int
 	// waiting counts consecutive samples in which it waited for its acknowledgements, and roundTrips their busy periods.
 	waiting, roundTrips int
 }
@@ -111,6 +113,7 @@ func (p Policy) observeProducer(
 ) (next producerState, problem string) {
 	s.age += interval
 	rate := float64(t.GetBytes()) / interval.Seconds()
+	s.saturating = countIf(s.saturating, !relayed && isSaturating(t, interval))
 	if !relayed {
 		s.directRates = append(slices.Clone(s.directRates[max(0, len(s.directRates)+1-baselineSamples):]), rate)
 		s.probation, s.slowed = probationSamples, 0
@@ -119,7 +122,7 @@ func (p Policy) observeProducer(
 		s.overloaded, s.waiting = 0, 0
 		return s, ""
 	}
-	latency := time.Duration(t.GetRequestMicros()/uint64(t.GetRequests())) * time.Microsecond
+	latency := meanLatency(t)
 	var baseline float64
 	if len(s.directRates) > 0 {
 		baseline = slices.Sorted(slices.Values(s.directRates))[len(s.directRates)/4]
@@ -151,23 +154,32 @@ func (p Policy) observeProducer(
 	}
 
 	window := float64(max(1, t.GetMaxInFlight()))
-	combines := t.GetMultiPartition()
-	load, remedy := producerLoad(t, window, combines, latency, interval)
+	load, remedy := producerLoad(t, window, t.GetMultiPartition(), latency, interval)
 	overloaded := load >= maxRelayedLoad
 	if !relayed {
 		if window > 1 {
 			window = max(window, defaultWindow)
 		}
-		direct, _ := producerLoad(t, 1, combines, latency, interval) // The broker handles one request at a time.
 		// Java's sticky partitioner combines partitions only once its window is full, so assume that any client can.
 		load, remedy = producerLoad(t, window, true, latency+p.Latency, interval)
-		overloaded = load >= maxPredictedLoad || direct >= maxDirectLoad
+		overloaded = load >= maxPredictedLoad || directLoad(t, interval) >= maxDirectLoad
 	}
 	if s.overloaded = countIf(s.overloaded, overloaded); s.overloaded >= asyncSamples ||
 		window == 1 && s.overloaded >= syncSamples {
 		return s, "is latency-bound; " + remedy
 	}
 	return s, ""
+}
+
+func meanLatency(t *walbridgev1.ProducerTraffic) time.Duration {
+	return time.Duration(t.GetRequestMicros()/uint64(max(1, t.GetRequests()))) * time.Microsecond
+}
+
+// directLoad returns the fraction of its capacity that a connection uses on the direct route, where the broker handles
+// one request at a time.
+func directLoad(t *walbridgev1.ProducerTraffic, interval time.Duration) float64 {
+	load, _ := producerLoad(t, 1, t.GetMultiPartition(), meanLatency(t), interval)
+	return load
 }
 
 // producerLoad returns the fraction of its capacity that a connection needs with a window of requests in flight at a

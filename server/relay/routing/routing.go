@@ -41,6 +41,8 @@ type Policy struct {
 	MinRate func(followers float64) float64
 	// Latency is the latency that the relay currently adds.
 	Latency time.Duration
+	// CPUPressure is the fraction of the time in which a task on the host waits for a CPU.
+	CPUPressure float64
 }
 
 // TopicID is a Kafka topic id.
@@ -56,6 +58,8 @@ type Sample struct {
 	UnmeasuredProducers bool
 	// Followers is the mean number of followers in other racks per partition.
 	Followers float64
+	// ContendedFollowers are the broker ids of the followers that report [State.Contention].
+	ContendedFollowers []int32
 }
 
 func (s Sample) isOptedOut() bool {
@@ -65,7 +69,10 @@ func (s Sample) isOptedOut() bool {
 
 // State holds the decisions after an interval, and the history for the next one. The zero value has no history.
 type State struct {
-	Routes    map[TopicID]Route
+	Routes map[TopicID]Route
+	// Contention names a producer of direct topics that competes with the relay for this host's CPUs, or is empty.
+	Contention string
+
 	producers map[uint64]producerState
 }
 
@@ -100,11 +107,12 @@ func (s State) DelaysProducers() bool {
 // arguments.
 func (p Policy) Decide(previous State, samples map[TopicID]Sample, producers []Producer, interval time.Duration) State {
 	states, byTopic := p.assessProducers(previous, samples, producers, interval)
+	contention := p.findContention(states, producers)
 	routes := make(map[TopicID]Route, len(samples))
 	var candidates []TopicID
 	var total float64 // of the topics that would share objects, each as a fraction of its MinRate
 	for id, s := range samples {
-		r, objection := p.observe(previous.Routes[id], s, byTopic[id], interval)
+		r, objection := p.observe(previous.Routes[id], s, byTopic[id], contention, interval)
 		relayed, reason := p.fixedRoute(s)
 		if reason = cmp.Or(reason, objection); reason != "" {
 			r.Relayed, r.Reason, r.pending = relayed, reason, 0
@@ -119,12 +127,12 @@ func (p Policy) Decide(previous State, samples map[TopicID]Sample, producers []P
 	for _, id := range candidates {
 		routes[id] = p.routeByVolume(routes[id], samples[id], byTopic[id].count > 0, total, interval)
 	}
-	return State{routes, states}
+	return State{routes, contention, states}
 }
 
-// observe updates the rate and the hold. If the topic's producers require the direct route, objection explains why.
+// observe updates the rate and the hold. If a producer requires the direct route, objection explains why.
 func (p Policy) observe(
-	r Route, s Sample, producers topicProducers, interval time.Duration,
+	r Route, s Sample, producers topicProducers, contention string, interval time.Duration,
 ) (_ Route, objection string) {
 	weight := 1 - math.Exp(-interval.Seconds()/rateWindow.Seconds())
 	r.Rate += weight * (float64(s.Bytes)/interval.Seconds() - r.Rate)
@@ -144,6 +152,7 @@ func (p Policy) observe(
 	case r.shortLived >= maxShortLived:
 		objection = "acks=all producers with short-lived connections; reuse producer instances"
 	}
+	objection = cmp.Or(objection, contentionObjection(contention, s.ContendedFollowers))
 	evicted := r.Relayed && s.Rule == walbridgev1.TopicRule_TOPIC_RULE_NONE
 	if !p.Pipelining && s.AcksAll || evicted && objection != "" {
 		if evicted {
@@ -152,7 +161,7 @@ func (p Policy) observe(
 		r.hold = min(max(r.hold, minHold), maxHold)
 		r.holdLeft = r.hold
 		r.holdReason = fmt.Sprintf("acks=all producer within the last %v, without produce pipelining", r.hold)
-		if p.Pipelining {
+		if objection != "" {
 			r.holdReason = fmt.Sprintf("within the last %v: %s", r.hold, objection)
 		}
 	}

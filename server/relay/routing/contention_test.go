@@ -1,0 +1,69 @@
+package routing_test
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/walbridge/walbridge/server/relay/routing"
+)
+
+// runNextTo runs the bulk topic next to a client of a direct topic, whose requests take 4 ms.
+func (l *leader) runNextTo(d time.Duration, bulk routing.Sample, c client) routing.Route {
+	traffic := c.step(rand.New(rand.NewPCG(1, 2)), false, 0.004, 1)
+	l.producers = []routing.Producer{{Traffic: traffic, Topics: []routing.TopicID{{1}}}}
+	return l.run(d, bulk, with("TOPIC_DISABLED", acksAll(1)))
+}
+
+func saturating() client {
+	return client{rate: 50e6, window: 5, batch: 16e3, linger: 0.001, partitions: 1}
+}
+
+func TestContention(t *testing.T) {
+	for name, test := range map[string]struct {
+		pressure float64
+		bulk     routing.Sample
+		client   client
+		relayed  bool
+	}{
+		"saturating producer on a busy host":  {0.4, acks1(20), saturating(), false},
+		"saturating producer with spare CPUs": {0.39, acks1(20), saturating(), true},
+		"producer with headroom":              {0.9, acks1(20), franzGo(5e6, 12), true},
+		"small closed-loop producer":          {0.9, acks1(20), blocking(1, 0.0001), true},
+		"explicitly selected topic":           {0.9, with("INCLUDED", acks1(20)), saturating(), true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newLeader()
+			l.policy.Pipelining, l.policy.CPUPressure = true, test.pressure
+			require.True(t, l.run(10*time.Second, test.bulk).Relayed)
+			require.True(t, l.runNextTo(interval, test.bulk, test.client).Relayed, "after one sample")
+			require.Equal(t, test.relayed, l.runNextTo(interval, test.bulk, test.client).Relayed, "after two samples")
+			require.Equal(t, test.relayed, l.runNextTo(time.Hour, test.bulk, test.client).Relayed, "after an hour")
+			require.LessOrEqual(t, l.changes, 2)
+		})
+	}
+}
+
+// If the pressure is the relay's own, it ends whenever the topic is direct.
+func TestContentionDoesNotFlap(t *testing.T) {
+	l := newLeader()
+	var relayedFor time.Duration
+	for range time.Hour / interval {
+		if l.policy.CPUPressure = 0; l.route().Relayed {
+			l.policy.CPUPressure, relayedFor = 0.5, relayedFor+interval
+		}
+		l.runNextTo(interval, acks1(20), saturating())
+	}
+	expect(t, l.route(), false, "within the last 32m0s: CPU contention")
+	require.LessOrEqual(t, relayedFor, 5*time.Second)
+}
+
+func TestFleetOnABusyHostStaysRelayed(t *testing.T) {
+	m := newModel(slices.Repeat([]client{java(1e6, 12)}, 20)...)
+	m.policy.CPUPressure = 0.9
+	expect(t, m.runFor(10*time.Minute), true, "headroom")
+	require.Equal(t, 1, m.changes, "route changes")
+}
