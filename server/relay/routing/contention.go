@@ -11,14 +11,16 @@ import (
 const (
 	// contendedPressure is the CPU pressure from which the relay's CPU time counts as taken from the broker.
 	contendedPressure = 0.4
-	// minSaturatingRate, in bytes per second, excludes health checks and other small closed-loop producers.
-	minSaturatingRate = 1e6
-	saturatingSamples = 2
+	// minSynchronousRate, in bytes per second, excludes health checks and other small closed-loop producers. An
+	// asynchronous producer needs no minimum: its load counts full batches, and a starved one has a low rate.
+	minSynchronousRate = 1e6
+	saturatingSamples  = 2
 )
 
 // isSaturating reports whether the broker's speed limits the throughput of a connection on the direct route.
 func isSaturating(t *walbridgev1.ProducerTraffic, interval time.Duration) bool {
-	return float64(t.GetBytes()) >= minSaturatingRate*interval.Seconds() && directLoad(t, interval) >= maxDirectLoad
+	isSmall := t.GetMaxInFlight() <= 1 && float64(t.GetBytes()) < minSynchronousRate*interval.Seconds()
+	return !isSmall && directLoad(t, interval) >= maxDirectLoad
 }
 
 // findContention returns [State.Contention].
@@ -39,7 +41,7 @@ func contentionObjection(local string, followers []int32) string {
 	const remedy = "add CPU capacity, or add the topic to walbridge.topics.include"
 	switch {
 	case local != "":
-		return fmt.Sprintf("CPU contention on this broker limits %s; %s", local, remedy)
+		return fmt.Sprintf("CPU contention on the leader limits %s; %s", local, remedy)
 	case len(followers) > 0:
 		return fmt.Sprintf("CPU contention on broker %d limits its producers; %s", followers[0], remedy)
 	}

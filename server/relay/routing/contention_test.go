@@ -47,6 +47,14 @@ func TestContention(t *testing.T) {
 	}
 }
 
+func TestStarvedProducerHasContention(t *testing.T) {
+	l, c := newLeader(), java(1.5e6, 1)
+	l.policy.CPUPressure = 0.9
+	traffic := c.step(rand.New(rand.NewPCG(1, 2)), false, 0.04, 1) // 0.4 MB/s
+	l.producers = []routing.Producer{{Traffic: traffic, Topics: []routing.TopicID{{1}}}}
+	expect(t, l.run(10*time.Second, acks1(20), acksAll(0.4)), false, "CPU contention")
+}
+
 // If the pressure is the relay's own, it ends whenever the topic is direct.
 func TestContentionDoesNotFlap(t *testing.T) {
 	l := newLeader()
