@@ -78,12 +78,10 @@ func (r *Relay) WarmUp(ctx context.Context, limit time.Duration) error {
 	const idleCores = 0.15
 	s := withClients(workload{"java", throughput, 12, 15_000, 0}, workload{"java", endToEnd, 1, 40, 0},
 		workload{"java", produce, 12, 500, 500}, workload{"librdkafka", produce, 12, 200, 200})
-	runClients := s.measure
-	// The probe's first requests cause deoptimization, which would otherwise take most of a core in its first rounds.
-	cycle := func(r *Relay, ctx context.Context) error { return errors.Join(r.measureProbe(ctx), runClients(r, ctx)) }
 	if r.profile == latency.Standard { // Its only row measures bulk traffic.
-		s, cycle = Bulk30, Bulk30.measure
+		s = Bulk30
 	}
+	cycle := s.measure
 	s.measure = func(r *Relay, ctx context.Context) error {
 		for end := time.Now().Add(limit / 2); ; {
 			start := time.Now()
