@@ -91,6 +91,7 @@ func (r *router) current(now time.Time) *routingTable {
 // update replaces the routing table. It returns an error if the report is malformed.
 func (r *router) update(now time.Time, md *clusterMetadata, report *walbridgev1.TrafficReport, store storeState) error {
 	samples := make(map[routing.TopicID]routing.Sample, len(report.GetTopics()))
+	contended := r.contendedFollowers(now)
 	for _, t := range report.GetTopics() {
 		if n := len(t.GetTopicId()); n != len(routing.TopicID{}) {
 			return fmt.Errorf("topic %s: id of %d bytes, want 16", t.GetName(), n)
@@ -98,7 +99,7 @@ func (r *router) update(now time.Time, md *clusterMetadata, report *walbridgev1.
 		samples[routing.TopicID(t.GetTopicId())] = routing.Sample{
 			Rule: t.GetRule(), Bytes: t.GetBytes(), AcksAll: t.GetAcksAll(),
 			UnmeasuredProducers: t.GetUnmeasuredProducers(), Followers: crossAZFollowers(md, t),
-			ContendedFollowers: r.contendedFollowers(now, t),
+			ContendedFollower: findFollower(t, contended),
 		}
 	}
 	producers := make([]routing.Producer, len(report.GetProducers()))
@@ -201,14 +202,26 @@ func (r *router) lastHeartbeat(now time.Time, follower int32) *relayv1.Heartbeat
 	return nil
 }
 
-// contendedFollowers returns the followers of a topic that report CPU contention.
-func (r *router) contendedFollowers(now time.Time, t *walbridgev1.TopicTraffic) (ids []int32) {
-	for _, f := range t.GetFollowers() {
-		if r.lastHeartbeat(now, f.GetBrokerId()).GetCpuContention() {
-			ids = append(ids, f.GetBrokerId())
+// contendedFollowers returns the broker ids of the connected followers that report CPU contention.
+func (r *router) contendedFollowers(now time.Time) (ids []int32) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for id, f := range r.followers {
+		if now.Sub(f.lastHeartbeat) < followerTTL && f.heartbeat.GetCpuContention() {
+			ids = append(ids, id)
 		}
 	}
 	return ids
+}
+
+// findFollower returns the first of a topic's followers that is in ids, or nil.
+func findFollower(t *walbridgev1.TopicTraffic, ids []int32) *int32 {
+	for _, f := range t.GetFollowers() {
+		if slices.Contains(ids, f.GetBrokerId()) {
+			return new(f.GetBrokerId())
+		}
+	}
+	return nil
 }
 
 // status returns the routes of the busiest topics, in descending order of rate.

@@ -29,6 +29,9 @@ const (
 	month    = 730 * time.Hour
 )
 
+// SaturatedPressure is the CPU pressure at which longer upload intervals can save no more CPU time.
+const SaturatedPressure = 0.4
+
 // Policy holds the inputs that do not change at run time.
 type Policy struct {
 	// Target is the median latency that the relay may add to replication.
@@ -95,11 +98,11 @@ func (p Policy) Interval(l Latency, load Load) time.Duration {
 }
 
 // BulkInterval returns the shortest time between uploads while no acks=all producer waits for the relay. Only consumers
-// notice it, so on a busy host it may exceed the target. It reaches twice the target, and at most 50 ms, at a CPU
-// pressure of 40 %.
+// notice it, so on a busy host it may exceed the target. It reaches twice the target, and at most 50 ms, at
+// [SaturatedPressure].
 func (p Policy) BulkInterval(cpuPressure float64) time.Duration {
-	const saturated, limit = 0.4, 50 * time.Millisecond
-	return seconds(min(2*p.Target, limit).Seconds() * min(cpuPressure/saturated, 1))
+	const limit = 50 * time.Millisecond
+	return seconds(min(2*p.Target, limit).Seconds() * min(cpuPressure/SaturatedPressure, 1))
 }
 
 // ObjectSize returns the preferred object size in bytes. Larger uploads are written as several objects in parallel. An

@@ -5,31 +5,38 @@ import (
 	"time"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 )
 
 // Direct topics bypass the daemon, but share its CPUs. See docs/design/adr/0034-cpu-contention.md.
 const (
-	// contendedPressure is the CPU pressure from which the relay's CPU time counts as taken from the broker.
-	contendedPressure = 0.4
+	// contentionDelay is how much the relay's CPU use can delay a direct request on a saturated host.
+	contentionDelay = 10 * time.Millisecond
 	// minSynchronousRate, in bytes per second, excludes health checks and other small closed-loop producers. An
 	// asynchronous producer needs no minimum: its load counts full batches, and a starved one has a low rate.
 	minSynchronousRate = 1e6
-	saturatingSamples  = 2
+	sensitiveSamples   = 2
 )
 
-// isSaturating reports whether the broker's speed limits the throughput of a connection on the direct route.
-func isSaturating(t *walbridgev1.ProducerTraffic, interval time.Duration) bool {
-	isSmall := t.GetMaxInFlight() <= 1 && float64(t.GetBytes()) < minSynchronousRate*interval.Seconds()
-	return !isSmall && directLoad(t, interval) >= maxDirectLoad
+// isDelaySensitive reports whether a connection on the direct route is at its capacity, or would be after
+// contentionDelay. The measured latency alone misses fast producers, because it excludes the time that a request waits
+// to be read.
+func isDelaySensitive(t *walbridgev1.ProducerTraffic, interval time.Duration) bool {
+	if directLoad(t, interval) >= maxDirectLoad {
+		return t.GetMaxInFlight() > 1 || float64(t.GetBytes()) >= minSynchronousRate*interval.Seconds()
+	}
+	// A delayed client may overlap requests and combine partitions, even if it has not needed to so far.
+	delayed, _ := producerLoad(t, 1, true, meanLatency(t)+contentionDelay, interval)
+	return t.GetMaxInFlight() > 1 && delayed >= maxDirectLoad
 }
 
 // findContention returns [State.Contention].
 func (p Policy) findContention(states map[uint64]producerState, producers []Producer) string {
-	if p.CPUPressure < contendedPressure {
+	if p.CPUPressure < inlinepolicy.SaturatedPressure {
 		return ""
 	}
 	for _, producer := range producers {
-		if states[producer.Traffic.GetId()].saturating >= saturatingSamples {
+		if states[producer.Traffic.GetId()].sensitive >= sensitiveSamples {
 			return fmt.Sprintf("acks=all producer %.64q", producer.Traffic.GetClientId())
 		}
 	}
@@ -37,13 +44,13 @@ func (p Policy) findContention(states map[uint64]producerState, producers []Prod
 }
 
 // contentionObjection explains why a topic must be direct, or returns "" if none of its brokers has contention.
-func contentionObjection(local string, followers []int32) string {
+func contentionObjection(local string, follower *int32) string {
 	const remedy = "add CPU capacity, or add the topic to walbridge.topics.include"
 	switch {
 	case local != "":
 		return fmt.Sprintf("CPU contention on the leader limits %s; %s", local, remedy)
-	case len(followers) > 0:
-		return fmt.Sprintf("CPU contention on broker %d limits its producers; %s", followers[0], remedy)
+	case follower != nil:
+		return fmt.Sprintf("CPU contention on broker %d limits its producers; %s", *follower, remedy)
 	}
 	return ""
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/relay/routing"
 )
 
@@ -45,6 +46,18 @@ func TestContention(t *testing.T) {
 			require.LessOrEqual(t, l.changes, 2)
 		})
 	}
+}
+
+// The time between a response and the next read is not measured, so a saturating producer can seem to have headroom.
+func TestFastProducerHasContention(t *testing.T) {
+	l := newLeader()
+	l.policy.CPUPressure = 0.9
+	require.True(t, l.run(10*time.Second, acks1(20)).Relayed)
+	l.producers = []routing.Producer{{Topics: []routing.TopicID{{1}}, Traffic: &walbridgev1.ProducerTraffic{
+		Requests: 500, Bytes: 8e6, MaxPartitionBytes: 8e6, BusyMicros: 300_000, RequestMicros: 300_000,
+		MaxInFlight: 2, MaxBatchBytes: 16e3,
+	}}}
+	expect(t, l.run(2*interval, acks1(20), acksAll(16)), false, "CPU contention")
 }
 
 func TestStarvedProducerHasContention(t *testing.T) {

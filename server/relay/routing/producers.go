@@ -59,8 +59,8 @@ type producerState struct {
 	probation int
 	// overloaded and slowed count consecutive samples above the load limit and below the baseline.
 	overloaded, slowed int
-	// saturating counts consecutive samples in which it sent as fast as the direct route allows.
-	saturating int
+	// sensitive counts consecutive direct samples in which CPU contention would limit its throughput.
+	sensitive int
 	// waiting counts consecutive samples in which it waited for its acknowledgements, and roundTrips their busy periods.
 	waiting, roundTrips int
 }
@@ -113,7 +113,7 @@ func (p Policy) observeProducer(
 ) (next producerState, problem string) {
 	s.age += interval
 	rate := float64(t.GetBytes()) / interval.Seconds()
-	s.saturating = countIf(s.saturating, !relayed && isSaturating(t, interval))
+	s.sensitive = countIf(s.sensitive, !relayed && isDelaySensitive(t, interval))
 	if !relayed {
 		s.directRates = append(slices.Clone(s.directRates[max(0, len(s.directRates)+1-baselineSamples):]), rate)
 		s.probation, s.slowed = probationSamples, 0

@@ -58,8 +58,8 @@ type Sample struct {
 	UnmeasuredProducers bool
 	// Followers is the mean number of followers in other racks per partition.
 	Followers float64
-	// ContendedFollowers are the broker ids of the followers that report [State.Contention].
-	ContendedFollowers []int32
+	// ContendedFollower is the broker id of a follower that reports [State.Contention], or nil if none does.
+	ContendedFollower *int32
 }
 
 func (s Sample) isOptedOut() bool {
@@ -152,7 +152,7 @@ func (p Policy) observe(
 	case r.shortLived >= maxShortLived:
 		objection = "acks=all producers with short-lived connections; reuse producer instances"
 	}
-	objection = cmp.Or(objection, contentionObjection(contention, s.ContendedFollowers))
+	objection = cmp.Or(objection, contentionObjection(contention, s.ContendedFollower))
 	evicted := r.Relayed && s.Rule == walbridgev1.TopicRule_TOPIC_RULE_NONE
 	if !p.Pipelining && s.AcksAll || evicted && objection != "" {
 		if evicted {
