@@ -268,7 +268,7 @@ func TestRoutesReachTheFollower(t *testing.T) {
 }
 
 func TestCPUContentionMakesTopicsDirect(t *testing.T) {
-	reasons := []string{`CPU contention on the leader limits acks=all producer "loader"`, "CPU contention on broker 2"}
+	reasons := []string{`CPU contention on the leader slows acks=all producer "loader"`, "CPU contention on broker 2"}
 	for i, reason := range reasons {
 		runCluster(t, reason, func(t *testing.T, f *fixture) {
 			route := func() *walbridgev1.TopicRoute { return f.leader.Relay.Status().Routes[0] }

@@ -15,19 +15,24 @@ const (
 	// minSynchronousRate, in bytes per second, excludes health checks and other small closed-loop producers. An
 	// asynchronous producer needs no minimum: its load counts full batches, and a starved one has a low rate.
 	minSynchronousRate = 1e6
-	sensitiveSamples   = 2
+	// minQueueingRate, in requests per second, excludes producers that are busy only because a few requests are slow.
+	minQueueingRate  = 50
+	sensitiveSamples = 2
 )
 
 // isDelaySensitive reports whether a connection on the direct route is at its capacity, or would be after
-// contentionDelay. The measured latency alone misses fast producers, because it excludes the time that a request waits
-// to be read.
+// contentionDelay.
 func isDelaySensitive(t *walbridgev1.ProducerTraffic, interval time.Duration) bool {
-	if directLoad(t, interval) >= maxDirectLoad {
-		return t.GetMaxInFlight() > 1 || float64(t.GetBytes()) >= minSynchronousRate*interval.Seconds()
+	isFull := directLoad(t, interval) >= maxDirectLoad
+	if t.GetMaxInFlight() <= 1 {
+		return isFull && float64(t.GetBytes()) >= minSynchronousRate*interval.Seconds()
 	}
-	// A delayed client may overlap requests and combine partitions, even if it has not needed to so far.
+	// A client that sends one partition per request, like librdkafka, queues small requests instead of filling batches.
+	isQueueing := !t.GetMultiPartition() && t.GetBytes() > t.GetMaxPartitionBytes() &&
+		busyFraction(t, interval) >= maxDirectLoad && float64(t.GetRequests()) >= minQueueingRate*interval.Seconds()
+	// directLoad misses fast producers, because their latency excludes the time that a request waits to be read.
 	delayed, _ := producerLoad(t, 1, true, meanLatency(t)+contentionDelay, interval)
-	return t.GetMaxInFlight() > 1 && delayed >= maxDirectLoad
+	return isFull || isQueueing || delayed >= maxDirectLoad
 }
 
 // findContention returns [State.Contention].
@@ -48,9 +53,9 @@ func contentionObjection(local string, follower *int32) string {
 	const remedy = "add CPU capacity, or add the topic to walbridge.topics.include"
 	switch {
 	case local != "":
-		return fmt.Sprintf("CPU contention on the leader limits %s; %s", local, remedy)
+		return fmt.Sprintf("CPU contention on the leader slows %s; %s", local, remedy)
 	case follower != nil:
-		return fmt.Sprintf("CPU contention on broker %d limits its producers; %s", *follower, remedy)
+		return fmt.Sprintf("CPU contention on broker %d slows its producers; %s", *follower, remedy)
 	}
 	return ""
 }

@@ -23,6 +23,13 @@ func saturating() client {
 	return client{rate: 50e6, window: 5, batch: 16e3, linger: 0.001, partitions: 1}
 }
 
+// keyed keeps a client's connection busy with small requests, as keyed records for many partitions do.
+func keyed(c client) client {
+	c.linger, c.multiPartition = 0.001, !c.singlePartition
+	c.batch = 16e3 // The model changes partitions after each batch.
+	return c
+}
+
 func TestContention(t *testing.T) {
 	for name, test := range map[string]struct {
 		pressure float64
@@ -33,6 +40,9 @@ func TestContention(t *testing.T) {
 		"saturating producer on a busy host":  {0.4, acks1(20), saturating(), false},
 		"saturating producer with spare CPUs": {0.39, acks1(20), saturating(), true},
 		"producer with headroom":              {0.9, acks1(20), franzGo(5e6, 12), true},
+		"busy librdkafka producer":            {0.9, acks1(20), keyed(librdkafka(0.3e6, 12)), false},
+		"busy Java producer":                  {0.9, acks1(20), keyed(java(0.3e6, 12)), true},
+		"librdkafka producer with headroom":   {0.9, acks1(20), librdkafka(0.1e6, 12), true},
 		"small closed-loop producer":          {0.9, acks1(20), blocking(1, 0.0001), true},
 		"explicitly selected topic":           {0.9, with("INCLUDED", acks1(20)), saturating(), true},
 	} {
@@ -60,6 +70,16 @@ func TestFastProducerHasContention(t *testing.T) {
 	expect(t, l.run(2*interval, acks1(20), acksAll(16)), false, "CPU contention")
 }
 
+func TestSlowRequestsAreNotContention(t *testing.T) {
+	l := newLeader()
+	l.policy.CPUPressure = 0.9
+	l.producers = []routing.Producer{{Topics: []routing.TopicID{{1}}, Traffic: &walbridgev1.ProducerTraffic{
+		Requests: 10, Bytes: 10e3, MaxPartitionBytes: 4e3, BusyMicros: 500_000, RequestMicros: 500_000,
+		MaxInFlight: 2, MaxBatchBytes: 1e3,
+	}}}
+	expect(t, l.run(time.Minute, acks1(20), acksAll(0.02)), true, "high volume")
+}
+
 func TestStarvedProducerHasContention(t *testing.T) {
 	l, c := newLeader(), java(1.5e6, 1)
 	l.policy.CPUPressure = 0.9
@@ -80,6 +100,20 @@ func TestContentionDoesNotFlap(t *testing.T) {
 	}
 	expect(t, l.route(), false, "within the last 32m0s: CPU contention")
 	require.LessOrEqual(t, relayedFor, 5*time.Second)
+}
+
+func TestHoldResets(t *testing.T) {
+	for quiet, want := range map[time.Duration]string{50 * time.Minute: "2m0s", 70 * time.Minute: "30s"} {
+		l := newLeader()
+		l.policy.CPUPressure = 0.5
+		for range 3 {
+			l.producers = nil
+			require.True(t, l.run(quiet, acks1(20)).Relayed)
+			l.runNextTo(5*time.Second, acks1(20), saturating())
+		}
+		l.producers = nil
+		expect(t, l.run(interval, acks1(20)), false, "within the last "+want)
+	}
 }
 
 func TestFleetOnABusyHostStaysRelayed(t *testing.T) {

@@ -133,8 +133,7 @@ func (p Policy) observeProducer(
 	if relayed && s.probation > 0 && latency >= p.Latency/2 && latency <= p.Latency+stallLatency {
 		s.probation--
 		// Waiting explains a lower rate only if the connection is busy for at least the lost fraction of the time.
-		busy := float64(t.GetBusyMicros()) / 1e6 / interval.Seconds()
-		s.slowed = countIf(s.slowed, rate < minRateRatio*baseline && busy >= 1-minRateRatio)
+		s.slowed = countIf(s.slowed, rate < minRateRatio*baseline && busyFraction(t, interval) >= 1-minRateRatio)
 		if s.slowed >= asyncSamples {
 			return s, fmt.Sprintf("slowed from %.2g to %.2g MB/s when relayed; use asynchronous sends, or raise "+
 				"batch.size and buffer.memory", baseline/1e6, rate/1e6)
@@ -173,6 +172,11 @@ func (p Policy) observeProducer(
 
 func meanLatency(t *walbridgev1.ProducerTraffic) time.Duration {
 	return time.Duration(t.GetRequestMicros()/uint64(max(1, t.GetRequests()))) * time.Microsecond
+}
+
+// busyFraction returns the fraction of the interval in which a connection had a request in flight.
+func busyFraction(t *walbridgev1.ProducerTraffic, interval time.Duration) float64 {
+	return float64(t.GetBusyMicros()) / 1e6 / interval.Seconds()
 }
 
 // directLoad returns the fraction of its capacity that a connection uses on the direct route, where the broker handles

@@ -21,7 +21,8 @@ const (
 	// consumers: $10 a month with RF=3 on AWS.
 	minTopicRate = 0.1e6
 	// A topic stays direct for a hold time after a producer has forced it off the relay and, without pipelining, after
-	// each acks=all request. The hold doubles whenever the topic was relayed, so that the route does not flap.
+	// each acks=all request. The hold doubles whenever the topic was relayed, so that the route does not flap, and
+	// resets once the topic has been relayed for maxHold.
 	minHold = 30 * time.Second
 	maxHold = time.Hour
 	// A topic is direct while it has maxShortLived recent short-lived connections. Their count decays with the time
@@ -86,6 +87,7 @@ type Route struct {
 
 	hold, holdLeft time.Duration
 	holdReason     string
+	relayedFor     time.Duration
 	shortLived     float64
 	// acksAllLeft is positive for minHold after an acks=all request.
 	acksAllLeft time.Duration
@@ -140,6 +142,11 @@ func (p Policy) observe(
 	r.holdLeft, r.acksAllLeft = max(0, r.holdLeft-interval), max(0, r.acksAllLeft-interval)
 	if s.AcksAll {
 		r.acksAllLeft = minHold
+	}
+	if !r.Relayed {
+		r.relayedFor = 0
+	} else if r.relayedFor += interval; r.relayedFor >= maxHold {
+		r.hold = 0
 	}
 	switch {
 	case !p.Pipelining:
