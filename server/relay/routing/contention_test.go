@@ -77,7 +77,20 @@ func TestSlowRequestsAreNotContention(t *testing.T) {
 		Requests: 10, Bytes: 10e3, MaxPartitionBytes: 4e3, BusyMicros: 500_000, RequestMicros: 500_000,
 		MaxInFlight: 2, MaxBatchBytes: 1e3,
 	}}}
-	expect(t, l.run(time.Minute, acks1(20), acksAll(0.02)), true, "high volume")
+	expect(t, l.run(time.Minute, acks1(20), with("TOPIC_DISABLED", acksAll(0.02))), true, "high volume")
+}
+
+// Pipelining gives these producers more capacity than they have on the direct route.
+func TestRelayableProducerIsNotContention(t *testing.T) {
+	for name, c := range map[string]client{"librdkafka": keyed(librdkafka(0.3e6, 12)), "Java": java(1e6, 1)} {
+		t.Run(name, func(t *testing.T) {
+			l := newLeader()
+			l.policy.Pipelining, l.policy.CPUPressure = true, 0.9
+			traffic := c.step(rand.New(rand.NewPCG(1, 2)), false, 0.005, 1)
+			l.producers = []routing.Producer{{Traffic: traffic, Topics: []routing.TopicID{{}}}}
+			expect(t, l.run(5*time.Second, acksAll(20)), true, "headroom")
+		})
+	}
 }
 
 func TestStarvedProducerHasContention(t *testing.T) {

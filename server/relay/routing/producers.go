@@ -83,7 +83,6 @@ func (p Policy) assessProducers(
 		// Responses are in order, so one relayed topic delays all topics of the connection.
 		relayed := slices.ContainsFunc(producer.Topics, func(id TopicID) bool { return previous.Routes[id].Relayed })
 		state, problem := p.observeProducer(previous.producers[t.GetId()], t, relayed, interval)
-		states[t.GetId()] = state
 		switch {
 		case t.GetTransactional():
 			problem = "is transactional"
@@ -92,6 +91,10 @@ func (p Policy) assessProducers(
 		case slices.ContainsFunc(producer.Topics, func(id TopicID) bool { return samples[id].isOptedOut() }):
 			problem = "also writes to a topic that must stay direct; use a separate producer for that topic"
 		}
+		// A producer that can be relayed gains capacity from pipelining, so it must not keep its own topics direct.
+		needsDirect := !relayed && (problem != "" || state.overloaded > 0)
+		state.sensitive = countIf(state.sensitive, needsDirect && isDelaySensitive(t, interval))
+		states[t.GetId()] = state
 		for _, id := range producer.Topics {
 			topic := topics[id]
 			topic.count++
@@ -113,7 +116,6 @@ func (p Policy) observeProducer(
 ) (next producerState, problem string) {
 	s.age += interval
 	rate := float64(t.GetBytes()) / interval.Seconds()
-	s.sensitive = countIf(s.sensitive, !relayed && isDelaySensitive(t, interval))
 	if !relayed {
 		s.directRates = append(slices.Clone(s.directRates[max(0, len(s.directRates)+1-baselineSamples):]), rate)
 		s.probation, s.slowed = probationSamples, 0

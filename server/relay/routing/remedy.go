@@ -22,7 +22,7 @@ func (r Route) Remedy(rule walbridgev1.TopicRule) string {
 		return "remove the topic from walbridge.topics.exclude"
 	case advice != "":
 		return advice
-	case strings.HasPrefix(r.Reason, "low volume"):
+	case strings.HasPrefix(r.Reason, "low volume: this broker"):
 		return "raise relay.latency_target, which lowers a broker's minimum rate, or " + selectTopic
 	case strings.HasPrefix(r.Reason, "object storage costs more"):
 		return "check relay.prices, or use a cheaper bucket"
