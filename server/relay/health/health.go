@@ -22,6 +22,8 @@ const (
 	// through the relay. A route change, a single cooldown or a broker's crash does not last that long.
 	minFaultySamples = 3
 	minFaultRatio    = 0.1
+	// A healthy flow has occasional timeouts. Below this fraction of its relayed bytes, a fault needs no remedy.
+	minorFaultRatio = 0.05
 	// minAvoidedRatio exceeds the measurement error of a relay that sends everything inline.
 	minAvoidedRatio = 0.01
 	maxTopics       = 100
@@ -110,8 +112,9 @@ func (f Flow) causes() map[Reason]portion {
 
 func (f Flow) assess() *walbridgev1.RelayFlow {
 	traffic := &walbridgev1.RelayTraffic{ReplicatedBytes: f.Replicated, CrossAzBytes: f.CrossAZ}
-	faulty := 0
+	faulty, relayed := 0, 0.0
 	for _, s := range f.Samples {
+		relayed += f.rate(s.Relayed)
 		add(traffic, &walbridgev1.RelayTraffic{
 			ReplicatedBytesPerSecond: f.rate(s.Replicated), CrossAzBytesPerSecond: f.rate(s.CrossAZ),
 		})
@@ -129,6 +132,9 @@ func (f Flow) assess() *walbridgev1.RelayFlow {
 		if isCandidate && (flow.Cause == nil || f.rate(p.bytes) > flow.Cause.BytesPerSecond) {
 			flow.Cause = Cause{reason, p.detail}.proto(f.rate(p.bytes))
 		}
+	}
+	if c := flow.Cause; !flow.Failing && Reason(c.GetReason()).IsFault() && c.BytesPerSecond < minorFaultRatio*relayed {
+		c.Detail, c.Remedy = c.Detail+" (rare)", ""
 	}
 	return flow
 }

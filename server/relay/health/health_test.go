@@ -70,6 +70,18 @@ func TestVerdict(t *testing.T) {
 	require.Equal(t, "FAILING 0 invalid_routing[2] []", summarize(Assess(disabled)))
 }
 
+func TestRareFaultsHaveNoRemedy(t *testing.T) {
+	cause := func(samples ...[]Sample) *walbridgev1.RelayCause {
+		return Flow{Samples: slices.Concat(samples...)}.assess().Cause
+	}
+	rare := cause(seconds(10, 99, 1, "store_timeout"))
+	require.Equal(t, "sent inline: bucket writes fail or time out (rare)", rare.Detail)
+	require.Empty(t, rare.Remedy)
+	require.NotEmpty(t, cause(seconds(10, 91, 9, "store_timeout")).Remedy)
+	require.NotEmpty(t, cause(seconds(7, 100, 0, ""), seconds(3, 0, 0, PeerUnreachable)).Remedy, "the flow is failing")
+	require.Nil(t, cause(seconds(10, 100, 0, "")))
+}
+
 func TestMerge(t *testing.T) {
 	report := func(flows ...Flow) Report {
 		h := Assess(Observation{AgentConnected: true, Flows: flows})

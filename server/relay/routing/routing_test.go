@@ -67,6 +67,16 @@ func with(rule string, s routing.Sample) routing.Sample {
 	return s
 }
 
+func TestLowVolumeRemedy(t *testing.T) {
+	remedy := func(s routing.Sample) string { return newLeader().run(time.Minute, s).Remedy(s.Rule) }
+	if got := remedy(acks1(1)); !strings.Contains(got, "relay.latency_target") {
+		t.Errorf("below the broker's minimum rate: got %q", got)
+	}
+	if got := remedy(acks1(0.05)); strings.Contains(got, "relay.latency_target") {
+		t.Errorf("below the topic's minimum rate, which is fixed: got %q", got)
+	}
+}
+
 func expect(t *testing.T, got routing.Route, relayed bool, reason string) {
 	t.Helper()
 	if got.Relayed != relayed || !strings.Contains(got.Reason, reason) {
