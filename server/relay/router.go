@@ -71,6 +71,8 @@ type followerState struct {
 	heartbeat     *relayv1.Heartbeat
 }
 
+func (f followerState) isConnected(now time.Time) bool { return now.Sub(f.lastHeartbeat) < followerTTL }
+
 func newRouter(opts Options, isRelaying func(follower int32) bool) *router {
 	r := &router{
 		expectedLag: opts.Policy.MaxLag(), isRelaying: isRelaying, logger: opts.Logger,
@@ -185,7 +187,7 @@ func (r *router) hasFollowers(now time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, f := range r.followers {
-		if now.Sub(f.lastHeartbeat) < followerTTL {
+		if f.isConnected(now) {
 			return true
 		}
 	}
@@ -196,7 +198,7 @@ func (r *router) hasFollowers(now time.Time) bool {
 func (r *router) lastHeartbeat(now time.Time, follower int32) *relayv1.Heartbeat {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if f := r.followers[follower]; now.Sub(f.lastHeartbeat) < followerTTL {
+	if f := r.followers[follower]; f.isConnected(now) {
 		return f.heartbeat
 	}
 	return nil
@@ -207,7 +209,7 @@ func (r *router) contendedFollowers(now time.Time) (ids []int32) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for id, f := range r.followers {
-		if now.Sub(f.lastHeartbeat) < followerTTL && f.heartbeat.GetCpuContention() {
+		if f.isConnected(now) && f.heartbeat.GetCpuContention() {
 			ids = append(ids, id)
 		}
 	}

@@ -12,8 +12,8 @@ import (
 const (
 	// contentionDelay is how much the relay's CPU use can delay a direct request on a saturated host.
 	contentionDelay = 10 * time.Millisecond
-	// minSynchronousRate, in bytes per second, excludes health checks and other small closed-loop producers. An
-	// asynchronous producer needs no minimum: its load counts full batches, and a starved one has a low rate.
+	// minSynchronousRate, in bytes per second, excludes health checks and other small closed-loop producers. It
+	// does not apply to asynchronous producers, because a starved one has a low rate.
 	minSynchronousRate = 1e6
 	// minQueueingRate, in requests per second, excludes producers that are busy only because a few requests are slow.
 	minQueueingRate  = 50
