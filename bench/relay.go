@@ -16,9 +16,9 @@ import (
 // relayGroup measures the relay's latency, capacity and cost. clients/README.md defines the rows.
 func relayGroup(ctx context.Context) ([]Row, error) {
 	const defaultPairs = 3
-	s := &relaySuite{pairs: cmp.Or(int(*pairsFlag), defaultPairs), warmUp: 4 * time.Minute}
+	s := &relaySuite{pairs: cmp.Or(int(*pairsFlag), defaultPairs), warmUp: 2 * time.Minute}
 	if s.pairs < defaultPairs {
-		s.warmUp = 10 * time.Second
+		s.warmUp = 5 * time.Second
 	}
 	defer s.close()
 	express := latency.Express
@@ -27,7 +27,7 @@ func relayGroup(ctx context.Context) ([]Row, error) {
 		s.benchmark("relay.end_to_end_added_p50", express, addedLatency(28, true), clients.EndToEnd),
 		s.benchmark("relay.default_clients_added_p50", express, addedLatency(40, false), clients.DefaultClients),
 		s.benchmark("relay.java_throughput", express, javaThroughput, clients.JavaThroughput),
-		s.benchmark("relay.fleet_via_store", express, shareViaStore, clients.Fleet),
+		s.fleet(),
 		s.benchmark("relay.dollars_per_gb", express, dollarsPerGB(0.27), clients.Bulk30),
 		s.benchmark("relay.encryption_cpu", express, encryptionCPU, clients.Encryption),
 		s.benchmark("relay.cpu", express, relayCPU, clients.Bulk100),
@@ -40,7 +40,7 @@ func relayGroup(ctx context.Context) ([]Row, error) {
 // relaySuite runs one cluster at a time, which it starts on first use and after a crash.
 type relaySuite struct {
 	pairs   int
-	warmUp  time.Duration
+	warmUp  time.Duration // for each side of a scenario
 	profile latency.Profile
 	cluster *clients.Relay
 }
@@ -61,12 +61,39 @@ func (s *relaySuite) start(ctx context.Context, profile latency.Profile) (err er
 	if s.cluster, err = clients.StartRelay(ctx, profile); err != nil {
 		return err
 	}
-	fmt.Fprintf(os.Stderr, "bench: warming up for at most %v\n", s.warmUp)
-	if err := s.cluster.WarmUp(ctx, s.warmUp); err != nil {
+	if profile == latency.Standard { // Its only row measures bulk traffic.
+		s.warmUpWith(ctx, clients.Bulk30)
+	} else {
+		s.warmUpWith(ctx, clients.SingleClients)
+	}
+	return nil
+}
+
+func (s *relaySuite) warmUpWith(ctx context.Context, scenario clients.Scenario) {
+	fmt.Fprintf(os.Stderr, "bench: warming up for at most %v per side\n", s.warmUp)
+	if err := s.cluster.WarmUp(ctx, scenario, s.warmUp); err != nil {
 		fmt.Fprintln(os.Stderr, "bench: the warm-up failed; continuing:", err)
 	}
 	fmt.Fprintln(os.Stderr, "bench: warm-up done")
-	return nil
+}
+
+// fleet measures the fleet before and after a warm-up of its own. No other scenario has many producers, so the brokers
+// compile code during its first minute, and that takes a quarter of a two-core machine.
+func (s *relaySuite) fleet() benchmark {
+	const name = "relay.fleet_via_store"
+	warm := s.benchmark(name, latency.Express, shareViaStore, clients.Fleet)
+	return benchmark{warm.rows, func(ctx context.Context) ([]Row, error) {
+		if err := s.start(ctx, latency.Express); err != nil {
+			return nil, err
+		}
+		cold, _, err := s.cluster.Measure(ctx, clients.Fleet, s.pairs, false)
+		if err != nil {
+			return nil, err
+		}
+		s.warmUpWith(ctx, clients.Fleet)
+		rows, err := warm.run(ctx)
+		return append(rows, report(name+"/cold", "share", cold.Worst(clients.Share).Result())), err
+	}}
 }
 
 // rowsFunc returns the named row, and those reported alongside.

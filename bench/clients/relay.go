@@ -44,6 +44,9 @@ var (
 	Bulk100        = Scenario{bulkLoad{100e6, 256, bulkPartitions}, true, false, (*Relay).measureBulk}
 	BusyOne        = Scenario{bulkLoad{60e6, 64, 1}, false, false, (*Relay).measureBulk}
 	BusyMany       = Scenario{bulkLoad{60e6, 64, 1000}, false, false, (*Relay).measureBulk}
+	// SingleClients is a short run of the workloads with one client, for warming up.
+	SingleClients = withClients(workload{"java", throughput, 12, 15_000, 0}, workload{"java", endToEnd, 1, 40, 0},
+		workload{"java", produce, 12, 500, 500}, workload{"librdkafka", produce, 12, 200, 200})
 )
 
 // Relay is a cluster that measures scenarios, one at a time. The caller must call Close.
@@ -72,18 +75,12 @@ func StartRelay(ctx context.Context, profile latency.Profile) (*Relay, error) {
 // ExitErr returns an error if a broker or daemon has exited.
 func (r *Relay) ExitErr() error { return r.bed.ExitErr() }
 
-// WarmUp runs the clients with and without the relay, each until the brokers' JIT compilers are nearly idle, but for at
-// most half of limit.
-func (r *Relay) WarmUp(ctx context.Context, limit time.Duration) error {
+// WarmUp repeats each side of a scenario until the brokers' JIT compilers are nearly idle, or until limit has passed.
+func (r *Relay) WarmUp(ctx context.Context, s Scenario, limit time.Duration) error {
 	const idleCores = 0.15
-	s := withClients(workload{"java", throughput, 12, 15_000, 0}, workload{"java", endToEnd, 1, 40, 0},
-		workload{"java", produce, 12, 500, 500}, workload{"librdkafka", produce, 12, 200, 200})
-	if r.profile == latency.Standard { // Its only row measures bulk traffic.
-		s = Bulk30
-	}
 	cycle := s.measure
 	s.measure = func(r *Relay, ctx context.Context) error {
-		for end := time.Now().Add(limit / 2); ; {
+		for end := time.Now().Add(limit); ; {
 			start := time.Now()
 			before, beforeErr := r.cpuTimes()
 			cycleErr := cycle(r, ctx)
