@@ -103,14 +103,15 @@ type benchmark struct {
 	results             Results
 }
 
-// startCluster starts a cluster with the relay disabled. The caller must call Close.
-func startCluster(ctx context.Context, buckets latency.Profile) (*benchmark, error) {
+// startCluster starts a cluster with the relay disabled. The caller must call Close. Counting cross-AZ traffic adds a
+// user-space proxy to every fetch.
+func startCluster(ctx context.Context, buckets latency.Profile, countCrossAZ bool) (*benchmark, error) {
 	dir, err := os.MkdirTemp(testbed.TmpfsDir(), "walbridge-bench-")
 	if err != nil {
 		return nil, err
 	}
 	bed, err := testbed.Start(ctx, testbed.Config{
-		Dir: dir, Latency: buckets, Benchmark: true,
+		Dir: dir, Latency: buckets, Benchmark: true, NoProxies: !countCrossAZ,
 		Kafka: kafka.Config{Heap: "1g", Properties: map[string]string{
 			"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1",
 			// Retention bounds the memory that the logs use.
@@ -163,7 +164,7 @@ func isRelayRound(i int) bool { return i%4 == 1 || i%4 == 2 }
 
 // Run measures the given number of pairs after a warm-up.
 func Run(ctx context.Context, pairs int) (Results, error) {
-	b, err := startCluster(ctx, latency.Express)
+	b, err := startCluster(ctx, latency.Express, false)
 	if err != nil {
 		return nil, err
 	}

@@ -65,7 +65,7 @@ type Relay struct {
 
 // StartRelay starts a cluster whose buckets have the given latency.
 func StartRelay(ctx context.Context, profile latency.Profile) (*Relay, error) {
-	b, err := startCluster(ctx, profile)
+	b, err := startCluster(ctx, profile, true)
 	if err != nil {
 		return nil, err
 	}

@@ -41,6 +41,8 @@ type Config struct {
 	// Namespaces puts each zone into its own network namespace, which requires root. Otherwise the zones use loopback
 	// addresses, and proxies count the traffic between brokers and between daemons.
 	Namespaces bool
+	// NoProxies connects loopback zones directly. Their traffic can then be neither counted nor cut.
+	NoProxies bool
 	// SourceNAT makes the proxies connect from an address that no broker advertises. It has no effect with Namespaces.
 	SourceNAT bool
 	// Delay is the one-way cross-AZ latency. It requires Namespaces.
@@ -183,6 +185,9 @@ func (t *Testbed) createZones() error {
 		t.Zones = append(t.Zones, z)
 		if !t.cfg.Namespaces {
 			z.network = kafka.Network{Host: fmt.Sprintf("127.0.%d.1", i+1), ProxyHost: fmt.Sprintf("127.0.%d.2", i+1)}
+			if t.cfg.NoProxies {
+				z.network.ProxyHost = z.network.Host
+			}
 			continue
 		}
 		host, err := t.network.Add(z.Name)
@@ -241,7 +246,7 @@ func (t *Testbed) dial(ctx context.Context, network, address string) (net.Conn, 
 
 // startProxies starts the proxies that count cross-AZ traffic on loopback.
 func (t *Testbed) startProxies() error {
-	if t.cfg.Namespaces {
+	if t.cfg.Namespaces || t.cfg.NoProxies {
 		return nil
 	}
 	for _, z := range t.Zones {
