@@ -63,7 +63,8 @@ func awaitRoute(t *testing.T, leader *testbed.Zone, topic string, relayed bool, 
 	fixture.Eventually(t, fmt.Sprintf("%s has relayed=%t (%s)", topic, relayed, reason), func(context.Context) error {
 		status := relayStatus(t, leader)
 		decided := slices.ContainsFunc(status.GetRoutes(), func(r *walbridgev1.TopicRoute) bool {
-			return r.GetTopic() == topic && r.GetRelayed() == relayed && strings.Contains(r.GetReason(), reason)
+			return r.GetTopic() == topic && r.GetRelayed() == relayed &&
+				strings.Contains(r.GetReason()+"; "+r.GetRemedy(), reason)
 		})
 		pending := slices.ContainsFunc(status.GetPeers(), func(p *walbridgev1.RelayPeer) bool {
 			return (p.GetFetchers() > 0) != relayed || p.GetFollowerCooldownReason() != ""

@@ -130,7 +130,8 @@ func (r *router) update(now time.Time, md *clusterMetadata, report *walbridgev1.
 		id := routing.TopicID(t.GetTopicId())
 		route := next.topics[id]
 		if route.Relayed != previous.topics[id].Relayed {
-			r.logger.Info("topic route changed", "topic", t.GetName(), "relayed", route.Relayed, "reason", route.Reason)
+			r.logger.Info("topic route changed", "topic", t.GetName(), "relayed", route.Relayed, "reason", route.Reason,
+				"remedy", route.Remedy)
 		}
 		if !route.Relayed {
 			continue
@@ -233,7 +234,7 @@ func (r *router) status(now time.Time) []*walbridgev1.TopicRoute {
 	for _, t := range table.report.GetTopics() {
 		route := table.topics[routing.TopicID(t.GetTopicId())]
 		routes = append(routes, &walbridgev1.TopicRoute{
-			Topic: t.GetName(), Relayed: route.Relayed, Reason: route.Reason, Remedy: route.Remedy(t.GetRule()),
+			Topic: t.GetName(), Relayed: route.Relayed, Reason: route.Reason, Remedy: route.Remedy,
 			BytesPerSecond: float64(int64(route.Rate)),
 		})
 	}

@@ -1629,7 +1629,7 @@ type TopicRoute struct {
 	Reason  string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The produce rate on this broker, averaged over a few seconds.
 	BytesPerSecond float64 `protobuf:"fixed64,4,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
-	// How to have a direct topic relayed. It may repeat the end of `reason`.
+	// How to have a direct topic relayed. Empty if no action is needed.
 	Remedy        string `protobuf:"bytes,40,opt,name=remedy,proto3" json:"remedy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -335,7 +334,7 @@ func mergeTopics(a, b *walbridgev1.DirectTopic) *walbridgev1.DirectTopic {
 func explainPolicy(t *walbridgev1.DirectTopic, routes []*walbridgev1.TopicRoute) {
 	for _, r := range routes {
 		if r.GetTopic() == t.Topic && !r.GetRelayed() && t.GetCause().GetReason() == string(Policy) {
-			t.Cause.Detail, t.Cause.Remedy = strings.TrimSuffix(r.GetReason(), "; "+r.GetRemedy()), r.GetRemedy()
+			t.Cause.Detail, t.Cause.Remedy = r.GetReason(), r.GetRemedy()
 		}
 	}
 }

@@ -98,7 +98,7 @@ func TestMerge(t *testing.T) {
 		2: report(from(1, 2, seconds(10, 75, 25, Policy))),
 		3: report(from(1, 3, seconds(10, 75, 25, Policy)), from(2, 3, seconds(10, 0, 100, Slow))),
 	}
-	reports[1].Status.Routes = []*walbridgev1.TopicRoute{{Topic: "orders", Reason: "is slow; batch", Remedy: "batch"}}
+	reports[1].Status.Routes = []*walbridgev1.TopicRoute{{Topic: "orders", Reason: "is slow", Remedy: "batch"}}
 	h := Merge(1, reports, false)
 	require.Equal(t, "WORKING 75", summarize(h))
 	require.Equal(t, 3.0, h.GetDollarsPerHour())

@@ -48,14 +48,14 @@ func (p Policy) findContention(states map[uint64]producerState, producers []Prod
 	return ""
 }
 
-// contentionObjection explains why a topic must be direct, or returns "" if none of its brokers has contention.
-func contentionObjection(local string, follower *int32) string {
-	const remedy = "add CPU capacity, or add the topic to walbridge.topics.include"
+// contentionObjection explains why a topic must be direct, if one of its brokers has contention.
+func contentionObjection(local string, follower *int32) Explanation {
+	const remedy = "add CPU capacity, or " + includeTopic
 	switch {
 	case local != "":
-		return fmt.Sprintf("CPU contention on the leader slows %s; %s", local, remedy)
+		return Explanation{"CPU contention on the leader slows " + local, remedy}
 	case follower != nil:
-		return fmt.Sprintf("CPU contention on broker %d slows its producers; %s", *follower, remedy)
+		return Explanation{fmt.Sprintf("CPU contention on broker %d slows its producers", *follower), remedy}
 	}
-	return ""
+	return Explanation{}
 }

@@ -68,8 +68,8 @@ type producerState struct {
 // topicProducers summarizes the producers of one topic.
 type topicProducers struct {
 	count, shortLived int
-	// objection explains why the topic must be direct. It is empty if all producers have headroom.
-	objection string
+	// objection explains why the topic must be direct. It is not set if all producers have headroom.
+	objection Explanation
 }
 
 // assessProducers returns the next state of each producer, and the verdict for each topic that has one.
@@ -85,14 +85,14 @@ func (p Policy) assessProducers(
 		state, problem := p.observeProducer(previous.producers[t.GetId()], t, relayed, interval)
 		switch {
 		case t.GetTransactional():
-			problem = "is transactional"
+			problem = Explanation{"is transactional", acceptsLatency}
 		case t.GetThrottled():
-			problem = "is throttled, which suspends pipelining; raise its quota"
+			problem = Explanation{"is throttled, which suspends pipelining", "raise its quota"}
 		case slices.ContainsFunc(producer.Topics, func(id TopicID) bool { return samples[id].isOptedOut() }):
-			problem = "also writes to a topic that must stay direct; use a separate producer for that topic"
+			problem = Explanation{"also writes to a topic that must stay direct", "use a separate producer for that topic"}
 		}
 		// A producer that can be relayed gains capacity from pipelining, so it must not keep its own topics direct.
-		needsDirect := !relayed && (problem != "" || state.overloaded > 0)
+		needsDirect := !relayed && (problem.isSet() || state.overloaded > 0)
 		state.sensitive = countIf(state.sensitive, needsDirect && isDelaySensitive(t, interval))
 		states[t.GetId()] = state
 		for _, id := range producer.Topics {
@@ -101,8 +101,8 @@ func (p Policy) assessProducers(
 			if t.GetClosed() && state.age <= shortLife {
 				topic.shortLived++
 			}
-			if problem != "" && topic.objection == "" {
-				topic.objection = fmt.Sprintf("acks=all producer %.64q %s", t.GetClientId(), problem)
+			if problem.isSet() && !topic.objection.isSet() {
+				topic.objection = Explanation{fmt.Sprintf("acks=all producer %.64q %s", t.GetClientId(), problem.Reason), problem.Remedy}
 			}
 			topics[id] = topic
 		}
@@ -110,10 +110,10 @@ func (p Policy) assessProducers(
 	return states, topics
 }
 
-// observeProducer returns the state after an interval. If the producer is latency-bound, problem names the remedy.
+// observeProducer returns the state after an interval. problem is set if the producer is latency-bound.
 func (p Policy) observeProducer(
 	s producerState, t *walbridgev1.ProducerTraffic, relayed bool, interval time.Duration,
-) (next producerState, problem string) {
+) (next producerState, problem Explanation) {
 	s.age += interval
 	rate := float64(t.GetBytes()) / interval.Seconds()
 	if !relayed {
@@ -122,7 +122,7 @@ func (p Policy) observeProducer(
 	}
 	if t.GetRequests() == 0 {
 		s.overloaded, s.waiting = 0, 0
-		return s, ""
+		return s, Explanation{}
 	}
 	latency := meanLatency(t)
 	var baseline float64
@@ -137,8 +137,10 @@ func (p Policy) observeProducer(
 		// Waiting explains a lower rate only if the connection is busy for at least the lost fraction of the time.
 		s.slowed = countIf(s.slowed, rate < minRateRatio*baseline && busyFraction(t, interval) >= 1-minRateRatio)
 		if s.slowed >= asyncSamples {
-			return s, fmt.Sprintf("slowed from %.2g to %.2g MB/s when relayed; use asynchronous sends, or raise "+
-				"batch.size and buffer.memory", baseline/1e6, rate/1e6)
+			return s, Explanation{
+				fmt.Sprintf("slowed from %.2g to %.2g MB/s when relayed", baseline/1e6, rate/1e6),
+				"use asynchronous sends, or raise batch.size and buffer.memory",
+			}
 		}
 	}
 
@@ -151,7 +153,7 @@ func (p Policy) observeProducer(
 	}
 	if s.roundTrips += int(t.GetBusyPeriods()); s.waiting >= asyncSamples && s.roundTrips >= minRoundTrips &&
 		t.GetMaxInFlight() > 1 {
-		return s, "is latency-bound; use asynchronous sends, and flush less often"
+		return s, Explanation{"is latency-bound", "use asynchronous sends, and flush less often"}
 	}
 
 	window := float64(max(1, t.GetMaxInFlight()))
@@ -167,9 +169,9 @@ func (p Policy) observeProducer(
 	}
 	if s.overloaded = countIf(s.overloaded, overloaded); s.overloaded >= asyncSamples ||
 		window == 1 && s.overloaded >= syncSamples {
-		return s, "is latency-bound; " + remedy
+		return s, Explanation{"is latency-bound", remedy}
 	}
-	return s, ""
+	return s, Explanation{}
 }
 
 func meanLatency(t *walbridgev1.ProducerTraffic) time.Duration {

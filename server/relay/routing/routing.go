@@ -77,16 +77,29 @@ type State struct {
 	producers map[uint64]producerState
 }
 
+// Explanation describes a decision to an operator.
+type Explanation struct {
+	Reason string
+	// Remedy is how to have a direct topic relayed. It is empty for a relayed topic, or if no action is needed.
+	Remedy string
+}
+
+func (e Explanation) isSet() bool { return e.Reason != "" }
+
+const (
+	includeTopic   = "add the topic to walbridge.topics.include"
+	acceptsLatency = "if its clients tolerate the added latency, " + includeTopic
+)
+
 // Route is the decision for a topic. The zero value is direct.
 type Route struct {
 	Relayed bool
-	// Reason explains the decision to an operator.
-	Reason string
+	Explanation
 	// Rate is the moving average of the produce rate, in bytes per second.
 	Rate float64
 
 	hold, holdLeft time.Duration
-	holdReason     string
+	holdReason     Explanation
 	relayedFor     time.Duration
 	shortLived     float64
 	// acksAllLeft is positive for minHold after an acks=all request.
@@ -116,12 +129,12 @@ func (p Policy) Decide(previous State, samples map[TopicID]Sample, producers []P
 	for id, s := range samples {
 		r, objection := p.observe(previous.Routes[id], s, byTopic[id], contention, interval)
 		relayed, reason := p.fixedRoute(s)
-		if reason = cmp.Or(reason, objection); reason != "" {
-			r.Relayed, r.Reason, r.pending = relayed, reason, 0
+		if reason = cmp.Or(reason, objection); reason.isSet() {
+			r.Relayed, r.Explanation, r.pending = relayed, reason, 0
 		} else {
 			candidates = append(candidates, id)
 		}
-		if relayed && r.Rate > 0 || reason == "" && r.Rate >= r.threshold()*minTopicRate {
+		if relayed && r.Rate > 0 || !reason.isSet() && r.Rate >= r.threshold()*minTopicRate {
 			total += r.Rate / p.MinRate(s.Followers)
 		}
 		routes[id] = r
@@ -135,7 +148,7 @@ func (p Policy) Decide(previous State, samples map[TopicID]Sample, producers []P
 // observe updates the rate and the hold. If a producer requires the direct route, objection explains why.
 func (p Policy) observe(
 	r Route, s Sample, producers topicProducers, contention string, interval time.Duration,
-) (_ Route, objection string) {
+) (_ Route, objection Explanation) {
 	weight := 1 - math.Exp(-interval.Seconds()/rateWindow.Seconds())
 	r.Rate += weight * (float64(s.Bytes)/interval.Seconds() - r.Rate)
 	r.shortLived = r.shortLived*math.Exp(-interval.Seconds()/shortLivedWindow.Seconds()) + float64(producers.shortLived)
@@ -150,57 +163,63 @@ func (p Policy) observe(
 	}
 	switch {
 	case !p.Pipelining:
-	case producers.objection != "":
+	case producers.objection.isSet():
 		objection = producers.objection
 	case s.UnmeasuredProducers:
-		objection = "acks=all producers that are not measured; too many connections, or topics per connection"
+		objection = Explanation{
+			"acks=all producers that are not measured: too many connections, or topics per connection", acceptsLatency,
+		}
 	case s.AcksAll && producers.count == 0:
-		objection = "acks=all producers that are not measured yet"
+		objection = Explanation{Reason: "acks=all producers that are not measured yet"}
 	case r.shortLived >= maxShortLived:
-		objection = "acks=all producers with short-lived connections; reuse producer instances"
+		objection = Explanation{"acks=all producers with short-lived connections", "reuse producer instances"}
 	}
 	objection = cmp.Or(objection, contentionObjection(contention, s.ContendedFollower))
 	evicted := r.Relayed && s.Rule == walbridgev1.TopicRule_TOPIC_RULE_NONE
-	if !p.Pipelining && s.AcksAll || evicted && objection != "" {
+	if !p.Pipelining && s.AcksAll || evicted && objection.isSet() {
 		if evicted {
 			r.hold *= 2
 		}
 		r.hold = min(max(r.hold, minHold), maxHold)
 		r.holdLeft = r.hold
-		r.holdReason = fmt.Sprintf("acks=all producer within the last %v, without produce pipelining", r.hold)
-		if objection != "" {
-			r.holdReason = fmt.Sprintf("within the last %v: %s", r.hold, objection)
+		r.holdReason = Explanation{
+			fmt.Sprintf("acks=all producer within the last %v, without produce pipelining", r.hold), acceptsLatency,
+		}
+		if objection.isSet() {
+			r.holdReason = Explanation{fmt.Sprintf("within the last %v: %s", r.hold, objection.Reason), objection.Remedy}
 		}
 	}
-	if objection == "" && r.holdLeft > 0 {
+	if !objection.isSet() && r.holdLeft > 0 {
 		objection = r.holdReason
 	}
 	return r, objection
 }
 
-// fixedRoute returns the route of a topic whose traffic does not matter. Otherwise reason is empty.
-func (p Policy) fixedRoute(s Sample) (relayed bool, reason string) {
+// fixedRoute returns the route of a topic whose traffic does not matter. Otherwise reason is not set.
+func (p Policy) fixedRoute(s Sample) (relayed bool, reason Explanation) {
 	switch {
 	case s.Rule == walbridgev1.TopicRule_TOPIC_RULE_INTERNAL:
-		return false, "internal topic"
+		return false, Explanation{"internal topic", "none: internal topics are always direct"}
 	case s.Rule == walbridgev1.TopicRule_TOPIC_RULE_TOPIC_DISABLED:
-		return false, "remote.wal.storage.enable=false"
+		return false, Explanation{"remote.wal.storage.enable=false", "delete the topic configuration remote.wal.storage.enable"}
 	case s.Rule == walbridgev1.TopicRule_TOPIC_RULE_EXCLUDED:
-		return false, "matches walbridge.topics.exclude"
+		return false, Explanation{"matches walbridge.topics.exclude", "remove the topic from walbridge.topics.exclude"}
 	case s.Followers == 0:
-		return false, "no follower in another rack"
+		return false, Explanation{"no follower in another rack", "if its replicas are in several zones, check broker.rack"}
 	case s.Rule == walbridgev1.TopicRule_TOPIC_RULE_TOPIC_ENABLED:
-		return true, "remote.wal.storage.enable=true"
+		return true, Explanation{Reason: "remote.wal.storage.enable=true"}
 	case s.Rule == walbridgev1.TopicRule_TOPIC_RULE_INCLUDED:
-		return true, "matches walbridge.topics.include"
+		return true, Explanation{Reason: "matches walbridge.topics.include"}
 	case s.Rule != walbridgev1.TopicRule_TOPIC_RULE_NONE:
-		return false, "invalid routing configuration; see the broker's log"
+		return false, Explanation{"invalid routing configuration", "see the broker's log"}
 	case !p.Auto:
-		return false, "walbridge.relay.auto.routing.enable=false"
+		return false, Explanation{"walbridge.relay.auto.routing.enable=false", acceptsLatency}
 	case math.IsInf(p.MinRate(s.Followers), 1):
-		return false, "object storage costs more than this topic's cross-AZ traffic"
+		return false, Explanation{
+			"object storage costs more than this topic's cross-AZ traffic", "check relay.prices, or use a cheaper bucket",
+		}
 	}
-	return false, ""
+	return false, Explanation{}
 }
 
 // threshold returns the fraction of the minimum rates that a topic needs to become, or to remain, relayed.
@@ -215,13 +234,14 @@ func (p Policy) routeByVolume(r Route, s Sample, acksAll bool, total float64, in
 	worthwhile, delay := false, leaveDelay
 	switch need, minRate := r.threshold(), p.MinRate(s.Followers); {
 	case r.Rate < need*minTopicRate:
-		r.Reason = fmt.Sprintf("low volume: below %.2g MB/s", need*minTopicRate/1e6)
+		r.Explanation = Explanation{fmt.Sprintf("low volume: below %.2g MB/s", need*minTopicRate/1e6), acceptsLatency}
 	case total < need:
 		r.Reason = fmt.Sprintf("low volume: this broker's eligible topics total %.2f MB/s, below %.2f MB/s",
 			total*minRate/1e6, need*minRate/1e6)
+		r.Remedy = "raise relay.latency_target, which lowers a broker's minimum rate, or " + includeTopic
 	default:
 		worthwhile, delay = true, enterDelay
-		if r.Reason = "high volume"; acksAll {
+		if r.Explanation = (Explanation{Reason: "high volume"}); acksAll {
 			r.Reason += ", and all acks=all producers have headroom"
 		} else if s.Bytes > 0 {
 			r.Reason += " with acks=0 or acks=1"
@@ -234,6 +254,7 @@ func (p Policy) routeByVolume(r Route, s Sample, acksAll bool, total float64, in
 		r.Relayed, r.pending = worthwhile, 0
 	} else {
 		r.Reason += fmt.Sprintf("; the route changes if this lasts %v", delay)
+		r.Remedy = ""
 	}
 	return r
 }

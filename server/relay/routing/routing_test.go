@@ -67,19 +67,20 @@ func with(rule string, s routing.Sample) routing.Sample {
 	return s
 }
 
-func TestLowVolumeRemedy(t *testing.T) {
-	remedy := func(s routing.Sample) string { return newLeader().run(time.Minute, s).Remedy(s.Rule) }
-	if got := remedy(acks1(1)); !strings.Contains(got, "relay.latency_target") {
-		t.Errorf("below the broker's minimum rate: got %q", got)
-	}
-	if got := remedy(acks1(0.05)); strings.Contains(got, "relay.latency_target") {
-		t.Errorf("below the topic's minimum rate, which is fixed: got %q", got)
-	}
+func TestRemedy(t *testing.T) {
+	remedy := func(s routing.Sample) string { return newLeader().run(time.Minute, s).Remedy }
+	require.Contains(t, remedy(acks1(1)), "relay.latency_target", "below the broker's minimum rate")
+	require.NotContains(t, remedy(acks1(0.05)), "relay.latency_target", "below the topic's minimum rate, which is fixed")
+	require.NotContains(t, remedy(with("INCLUDED", routing.Sample{})), "include", "no follower in another rack")
+	require.NotContains(t, remedy(with("UNSPECIFIED", acks1(20))), "include", "invalid configuration")
 }
 
 func expect(t *testing.T, got routing.Route, relayed bool, reason string) {
 	t.Helper()
-	if got.Relayed != relayed || !strings.Contains(got.Reason, reason) {
+	if got.Relayed && got.Remedy != "" {
+		t.Errorf("got %+v, want no remedy for a relayed topic", got)
+	}
+	if got.Relayed != relayed || !strings.Contains(got.Reason+"; "+got.Remedy, reason) {
 		t.Errorf("got %+v, want relayed=%t because %q", got, relayed, reason)
 	}
 }
