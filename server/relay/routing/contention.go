@@ -27,10 +27,9 @@ func isDelaySensitive(t *walbridgev1.ProducerTraffic, interval time.Duration) bo
 	if t.GetMaxInFlight() <= 1 {
 		return isFull && float64(t.GetBytes()) >= minSynchronousRate*interval.Seconds()
 	}
-	// The broker handles one request at a time, so any delay is multiplied by the requests that queue behind it: up to
-	// five for the Java client, and without a limit for librdkafka.
-	isQueueing := busyFraction(t, interval) >= maxDirectLoad &&
-		float64(t.GetRequests()) >= minQueueingRate*interval.Seconds()
+	// A client that sends one partition per request, like librdkafka, queues small requests instead of filling batches.
+	isQueueing := !t.GetMultiPartition() && t.GetBytes() > t.GetMaxPartitionBytes() &&
+		busyFraction(t, interval) >= maxDirectLoad && float64(t.GetRequests()) >= minQueueingRate*interval.Seconds()
 	// directLoad misses fast producers, because their latency excludes the time that a request waits to be read.
 	delayed, _ := producerLoad(t, 1, true, meanLatency(t)+contentionDelay, interval)
 	return isFull || isQueueing || delayed >= maxDirectLoad

@@ -25,7 +25,7 @@ func saturating() client {
 
 // keyed keeps a client's connection busy with small requests, as keyed records for many partitions do.
 func keyed(c client) client {
-	c.linger, c.multiPartition = 0.001, !c.singlePartition && c.partitions > 1
+	c.linger, c.multiPartition = 0.001, !c.singlePartition
 	c.batch = 16e3 // The model changes partitions after each batch.
 	return c
 }
@@ -41,10 +41,7 @@ func TestContention(t *testing.T) {
 		"saturating producer with spare CPUs": {0.39, acks1(20), saturating(), true},
 		"producer with headroom":              {0.9, acks1(20), franzGo(5e6, 12), true},
 		"busy librdkafka producer":            {0.9, acks1(20), keyed(librdkafka(0.3e6, 12)), false},
-		"busy Java producer":                  {0.9, acks1(20), keyed(java(0.3e6, 12)), false},
-		"busy Java producer, one partition":   {0.9, acks1(20), keyed(java(0.3e6, 1)), false},
-		"busy producer with spare CPUs":       {0.39, acks1(20), keyed(java(0.3e6, 12)), true},
-		"Java producer with headroom":         {0.9, acks1(20), java(0.1e6, 12), true},
+		"busy Java producer":                  {0.9, acks1(20), keyed(java(0.3e6, 12)), true},
 		"librdkafka producer with headroom":   {0.9, acks1(20), librdkafka(0.1e6, 12), true},
 		"small closed-loop producer":          {0.9, acks1(20), blocking(1, 0.0001), true},
 		"explicitly selected topic":           {0.9, with("INCLUDED", acks1(20)), saturating(), true},

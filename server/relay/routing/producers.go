@@ -59,7 +59,7 @@ type producerState struct {
 	probation int
 	// overloaded and slowed count consecutive samples above the load limit and below the baseline.
 	overloaded, slowed int
-	// sensitive counts consecutive direct samples in which CPU contention would slow it.
+	// sensitive counts consecutive direct samples in which CPU contention would limit its throughput.
 	sensitive int
 	// waiting counts consecutive samples in which it waited for its acknowledgements, and roundTrips their busy periods.
 	waiting, roundTrips int
