@@ -200,7 +200,7 @@ func TestFallbackOnPanic(t *testing.T) {
 
 func TestBothDaemonsReportCooldown(t *testing.T) {
 	withCluster(t, func(t *testing.T, f *fixture) {
-		const cause = "fallback for 1 s: a fetch is overdue"
+		const cause = "fallback with a 1 s cooldown: a fetch is overdue"
 		f.follower.Metadata.Fallbacks = map[int32]string{1: cause}
 		f.report(f.follower)
 		advanceToHeartbeat()

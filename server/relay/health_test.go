@@ -38,7 +38,9 @@ func (f *fixture) requireProblem(reason health.Reason) {
 func TestCausesOfDirectFetches(t *testing.T) {
 	topic := func(f *fixture) *walbridgev1.TopicTraffic { return f.leader.Metadata.Traffic.Topics[0] }
 	cooldown := func(cause string) func(*fixture) {
-		return func(f *fixture) { f.follower.Metadata.Fallbacks = map[int32]string{1: "fallback for 60 s: " + cause} }
+		return func(f *fixture) {
+			f.follower.Metadata.Fallbacks = map[int32]string{1: "fallback with a 60 s cooldown: " + cause}
+		}
 	}
 	for reason, cause := range map[health.Reason]func(*fixture){
 		health.Disabled: func(f *fixture) { f.follower.Metadata.Enabled = false },

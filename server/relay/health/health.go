@@ -330,10 +330,15 @@ func mergeTopics(a, b *walbridgev1.DirectTopic) *walbridgev1.DirectTopic {
 	return merged
 }
 
-// explainPolicy replaces the follower's generic cause with the leader's decision.
+// explainPolicy replaces the follower's generic cause with the leader's decision. A topic that has just become relayed
+// still has direct traffic in the window.
 func explainPolicy(t *walbridgev1.DirectTopic, routes []*walbridgev1.TopicRoute) {
 	for _, r := range routes {
-		if r.GetTopic() == t.Topic && !r.GetRelayed() && t.GetCause().GetReason() == string(Policy) {
+		switch {
+		case r.GetTopic() != t.Topic || t.GetCause().GetReason() != string(Policy):
+		case r.GetRelayed():
+			t.Cause.Detail, t.Cause.Remedy = "was direct until recently; now relayed", ""
+		default:
 			t.Cause.Detail, t.Cause.Remedy = r.GetReason(), r.GetRemedy()
 		}
 	}

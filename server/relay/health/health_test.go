@@ -108,6 +108,11 @@ func TestMerge(t *testing.T) {
 		[]any{topic.BytesPerSecond, topic.Cause.Detail, topic.Cause.Remedy})
 	require.Equal(t, "FAILING 50 slow[2] [3]", summarize(Merge(1, reports, true)))
 
+	reports[1].Status.Routes[0].Relayed = true
+	topic = Merge(1, reports, false).DirectTopics[0]
+	require.Equal(t, "was direct until recently; now relayed", topic.Cause.Detail)
+	require.Empty(t, topic.Cause.Remedy)
+
 	var inline Sample // Only the leader observes it.
 	inline.Add(Cause{Reason: "read_failed"}, "", 10)
 	reports[1] = report(from(1, 2, slices.Repeat([]Sample{inline}, 3)))

@@ -33,7 +33,7 @@ record Cooldown(String cause, int failures, Duration length, long endsAt) {
     }
 
     String describe() {
-        return "fallback for " + seconds() + " s: " + cause;
+        return "fallback with a " + seconds() + " s cooldown: " + cause;
     }
 
     /** Formats the length in seconds, such as "60" or "0.25". */

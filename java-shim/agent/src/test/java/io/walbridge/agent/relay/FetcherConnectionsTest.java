@@ -121,7 +121,7 @@ class FetcherConnectionsTest {
         long lastHeartbeat = now;
         session.runOnce();
         assertEquals(Duration.ofMillis(300), Duration.ofNanos(now - lastHeartbeat));
-        assertEquals(Map.of(2, "fallback for 1 s: the daemon missed its heartbeat"), routing.fallbacks());
+        assertEquals(Map.of(2, "fallback with a 1 s cooldown: the daemon missed its heartbeat"), routing.fallbacks());
         assertEquals(-1, channel.read(ByteBuffer.allocate(1)));
         assertFalse(fetchers.anyRelayed());
         daemon.sendHeartbeat();
@@ -137,7 +137,7 @@ class FetcherConnectionsTest {
     void reportsAConnectCallThatTimesOut() throws IOException {
         daemon.timesOut = true;
         assertFalse(fetchers.connect(channel, address(leader)));
-        assertEquals(Map.of(2, "fallback for 1 s: cannot open a relayed connection: the daemon timed out"),
+        assertEquals(Map.of(2, "fallback with a 1 s cooldown: cannot open a relayed connection: the daemon timed out"),
                 routing.fallbacks());
     }
 
@@ -181,7 +181,7 @@ class FetcherConnectionsTest {
         session.check(now);
         assertTrue(routing.isOpen(2));
         session.check(++now);
-        assertEquals(Map.of(2, "fallback for 1 s: a fetch is overdue"), routing.fallbacks());
+        assertEquals(Map.of(2, "fallback with a 1 s cooldown: a fetch is overdue"), routing.fallbacks());
         assertEquals(-1, channel.read(ByteBuffer.allocate(1)));
     }
 

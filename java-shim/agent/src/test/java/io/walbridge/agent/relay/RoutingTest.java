@@ -50,7 +50,7 @@ class RoutingTest {
     @Test
     void aLaggingRelayedPartitionMakesItsLeaderDirect() {
         assertTrue(moves(RELAYED, "bulk", 1, true));
-        assertEquals(Map.of(2, "fallback for 1 s: partition bulk-1 is lagging"), routing.fallbacks());
+        assertEquals(Map.of(2, "fallback with a 1 s cooldown: partition bulk-1 is lagging"), routing.fallbacks());
         assertTrue(moves(RELAYED, "bulk", 0, true));
     }
 
@@ -82,7 +82,7 @@ class RoutingTest {
     void cooldownIsConfigurable() {
         Backoff backoff =
                 RelayConfig.cooldown(Map.of(RelayConfig.COOLDOWN_MS, "250", RelayConfig.COOLDOWN_MAX_MS, "600"));
-        assertEquals("fallback for 0.25 s: test", Cooldown.after(null, backoff, "test", 0).describe());
+        assertEquals("fallback with a 0.25 s cooldown: test", Cooldown.after(null, backoff, "test", 0).describe());
         assertEquals(500, backoff.delay(2).toMillis());
         assertEquals(600, backoff.delay(Integer.MAX_VALUE).toMillis());
     }
