@@ -29,8 +29,16 @@ const (
 	month    = 730 * time.Hour
 )
 
-// SaturatedPressure is the CPU pressure at which longer upload intervals can save no more CPU time.
-const SaturatedPressure = 0.4
+// Thresholds of [Load.CPUPressure].
+const (
+	// objectPressure is where the object size starts to grow.
+	objectPressure = 0.1
+	// intervalPressure is where the upload interval of acks=all traffic starts to grow. It is higher, because that adds
+	// latency, and thread wakeups alone cause 30 % on a half-idle host with two cores.
+	intervalPressure = 0.25
+	// SaturatedPressure is where [Policy.BulkInterval] reaches its maximum.
+	SaturatedPressure = 0.4
+)
 
 // Policy holds the inputs that do not change at run time.
 type Policy struct {
@@ -78,10 +86,10 @@ type Load struct {
 	CPUPressure float64
 }
 
-// scale returns the factor by which the shortest upload interval and the object size grow under CPU pressure. Most of
+// scale returns the factor by which an upload interval or object size grows above a threshold of CPU pressure. Much of
 // the relay's CPU time is per request, and on a busy host it delays the clients of direct topics.
-func (l Load) scale() float64 {
-	const threshold, maxScale = 0.1, 2.5
+func (l Load) scale(threshold float64) float64 {
+	const maxScale = 2.5
 	return min(max(l.CPUPressure/threshold, 1), maxScale)
 }
 
@@ -90,8 +98,9 @@ func (l Load) scale() float64 {
 // are busy, it grows up to the target itself.
 func (p Policy) Interval(l Latency, load Load) time.Duration {
 	const minFill = 0.010 // seconds. Beyond 100 uploads per second, parallel objects cost less CPU.
-	allowed := max(2*(p.Target-l.Added(0)), seconds(p.Target.Seconds()*2/5*load.scale()))
-	fill := seconds(max(float64(p.ObjectSize(load))/load.Rate, minFill*load.scale()))
+	scale := load.scale(intervalPressure)
+	allowed := max(2*(p.Target-l.Added(0)), seconds(p.Target.Seconds()*2/5*scale))
+	fill := seconds(max(float64(p.ObjectSize(load))/load.Rate, minFill*scale))
 	inline := p.Prices.Dollars(cost.Usage{cost.CrossZone: load.Rate * load.Followers})
 	affordable := seconds(p.requestCost(load) / (maxRequestShare * inline))
 	return min(max(min(allowed, fill), affordable), p.Target)
@@ -114,7 +123,7 @@ func (p Policy) ObjectSize(load Load) int {
 	if math.IsNaN(affordable) {
 		affordable = 0
 	}
-	return int(min(max((p.Target/8).Seconds()*transferRate*load.scale(), affordable, minSize), maxSize))
+	return int(min(max((p.Target/8).Seconds()*transferRate*load.scale(objectPressure), affordable, minSize), maxSize))
 }
 
 // Coalescing returns the limits for combining reads: a gap must cost less than a request, and transfer quickly. Gaps also
