@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -45,6 +46,31 @@ func TestFallbackFromCrashedDaemon(t *testing.T) {
 		f.fetchNext()
 		f.leader.Stop()
 		f.requireFallbackAfter(0)
+	})
+}
+
+func TestWritesStopWhenTheLastFetcherDisconnects(t *testing.T) {
+	withCluster(t, func(t *testing.T, f *fixture) {
+		isWritten := func() bool {
+			synctest.Wait()
+			before := f.leader.Relay.Status().Zones[0].Frames
+			f.offset += 10
+			f.leader.Relay.Upload(relaytest.Sections(relaytest.Response(0, relaytest.Batch(f.offset, 5000))))
+			advance(10 * time.Millisecond)
+			return f.leader.Relay.Status().Zones[0].Frames > before
+		}
+		first, second := f.connect(f.follower), f.connect(f.follower)
+		f.fetchNext()
+		advance(2 * time.Second) // Until then, a new partition is stored even without followers.
+		f.fetchNext()
+
+		require.NoError(t, first.Close())
+		require.True(t, isWritten(), "with one of two fetchers")
+		require.NoError(t, second.Close())
+		require.False(t, isWritten(), "without fetchers")
+		f.connect(f.follower)
+		f.fetchNext()
+		require.True(t, isWritten(), "after reconnecting")
 	})
 }
 

@@ -68,7 +68,7 @@ func (r *Relay) serveLeader(ctx context.Context, c *connlimit.Conn) {
 		Relay: r, follower: handshake.GetFollower(), peer: w, broker: broker,
 		in: bufio.NewReaderSize(broker, 64<<10),
 	}
-	defer r.stats.addFetcher(l.follower)()
+	defer r.addFetcher(l.follower)()
 	defer l.free()
 	err = l.run(ctx)
 	if rejected := (*brokerRejectedError)(nil); errors.As(err, &rejected) && ctx.Err() == nil {
@@ -76,6 +76,18 @@ func (r *Relay) serveLeader(ctx context.Context, c *connlimit.Conn) {
 	}
 	if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) && ctx.Err() == nil {
 		r.opts.Logger.Warn("relay: follower connection failed", "follower", l.follower, "err", err)
+	}
+}
+
+// addFetcher registers a follower's fetcher. A follower without one replicates directly, so storing batches for it would
+// add the bucket's cost to the cross-AZ cost.
+func (r *Relay) addFetcher(follower int32) (remove func()) {
+	removeFromStats := r.stats.addFetcher(follower)
+	return func() {
+		removeFromStats()
+		if s := r.store.Load(); s != nil && !r.stats.hasFetchers(follower) {
+			s.RemoveFollower(follower)
+		}
 	}
 }
 

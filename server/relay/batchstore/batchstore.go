@@ -11,6 +11,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -155,6 +156,15 @@ func (s *Store) ObserveRound(d time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.round = s.round.Observe(d)
+}
+
+// RemoveFollower stops storing batches for a follower until it fetches them again.
+func (s *Store) RemoveFollower(id int32) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, p := range s.index.partitions {
+		p.followers = slices.DeleteFunc(p.followers, func(f follower) bool { return f.id == id })
+	}
 }
 
 // SetCPUPressure sets [inlinepolicy.Load.CPUPressure].
