@@ -176,6 +176,9 @@ func Run(ctx context.Context, pairs int) (Results, error) {
 	warmUpPairs := min(pairs, 2)
 	for i := range 2 * (warmUpPairs + pairs) {
 		r := &round{benchmark: b, relay: isRelayRound(i), warmUp: i/2 < warmUpPairs, bulkTopic: topicName("bulk", i)}
+		if r.warmUp && i/2 == 1 { // The first pair has run every workload by now.
+			r.jitLimit = 3 * time.Minute
+		}
 		name, start := fmt.Sprintf("pair %d of %d (warm-up=%t, relay=%t)", i/2+1, warmUpPairs+pairs, r.warmUp, r.relay), time.Now()
 		if err := errors.Join(r.run(ctx), b.bed.ExitErr()); err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)

@@ -26,6 +26,21 @@ func (b *benchmark) cpuTimes() (t cpuTimes, err error) {
 	return t, err
 }
 
+// repeatUntilCompiled repeats action until the brokers' JIT compilers use less than idleCores during it, or until limit
+// has passed.
+func (b *benchmark) repeatUntilCompiled(idleCores float64, limit time.Duration, action func() error) error {
+	for end := time.Now().Add(limit); ; {
+		start := time.Now()
+		before, beforeErr := b.cpuTimes()
+		actionErr := action()
+		after, err := b.cpuTimes()
+		isIdle := (after.compilers - before.compilers).Seconds() < idleCores*time.Since(start).Seconds()
+		if err = errors.Join(beforeErr, actionErr, err); err != nil || isIdle || time.Now().After(end) {
+			return err
+		}
+	}
+}
+
 // measureCPU records the CPU time per GB of bulk traffic while action runs.
 func (r *round) measureCPU(action func() error) error {
 	acked := r.bulk.Acked()

@@ -80,16 +80,7 @@ func (r *Relay) WarmUp(ctx context.Context, s Scenario, limit time.Duration) err
 	const idleCores = 0.15
 	cycle := s.measure
 	s.measure = func(r *Relay, ctx context.Context) error {
-		for end := time.Now().Add(limit); ; {
-			start := time.Now()
-			before, beforeErr := r.cpuTimes()
-			cycleErr := cycle(r, ctx)
-			after, err := r.cpuTimes()
-			isIdle := (after.compilers - before.compilers).Seconds() < idleCores*time.Since(start).Seconds()
-			if err = errors.Join(beforeErr, cycleErr, err); err != nil || isIdle || time.Now().After(end) {
-				return err
-			}
-		}
+		return r.repeatUntilCompiled(idleCores, limit, func() error { return cycle(r, ctx) })
 	}
 	_, _, err := r.Measure(ctx, s, 1, false)
 	return err

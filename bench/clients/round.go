@@ -25,8 +25,10 @@ const (
 type round struct {
 	*benchmark
 	relay, warmUp bool
-	bulkTopic     string
-	bulk          *load.Steady
+	// jitLimit is how long a warm-up round may repeat the latency steps while the brokers compile code.
+	jitLimit  time.Duration
+	bulkTopic string
+	bulk      *load.Steady
 }
 
 func (r *round) record(m Metric, name string, value float64) {
@@ -64,7 +66,9 @@ func (r *round) measure(ctx context.Context) error {
 	if err := r.measureBulkLatency(ctx); err != nil {
 		return err
 	}
-	if err := r.measureCPU(func() error { return r.runSteps(ctx, r.latency) }); err != nil {
+	const idleCores = 0.05
+	latencySteps := func() error { return r.runSteps(ctx, r.latency) }
+	if err := r.measureCPU(func() error { return r.repeatUntilCompiled(idleCores, r.jitLimit, latencySteps) }); err != nil {
 		return err
 	}
 	if r.relay {
