@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// ErrInjected is the error of a fault with no other Err.
+// ErrInjected is the default error of an injected fault; see [Faults.Err].
 var ErrInjected = errors.New("injected fault")
 
 // Op is a kind of operation.
@@ -34,14 +34,14 @@ func (o Op) String() string {
 // The fields between Latency and Err are probabilities from 0 (never) to 1 (always). An operation has at most one
 // fault; if the probabilities add up to more than 1, the first fields win.
 type Faults struct {
-	// Latency is the delay before anything else; nil means none. If ctx is done first, the operation fails with ctx's
+	// Latency is the delay before the operation; nil means none. If ctx is done first, the operation fails with ctx's
 	// error and has no effect.
 	Latency Latency
 
 	// Fail fails without doing anything. (A CloseWriter always releases the Writer.)
 	Fail float64
 	// Torn fails partway: an Append stores the first bytes, a List yields some objects, a Delete deletes and
-	// confirms some names. Other operations have no parts, and fail like Fail.
+	// confirms some names. For other operations, it is equivalent to Fail.
 	Torn float64
 	// LostAck executes the operation and then fails, as if the response was lost. A Delete confirms nothing.
 	LostAck float64
@@ -59,15 +59,15 @@ type Faults struct {
 	Err error
 	// StuckFor is the duration of Stuck.
 	StuckFor time.Duration
-	// Timeout is the store's own limit for an operation, which also ends Hang and DropResponse; 0 means none.
+	// Timeout is the simulated per-operation timeout, which also ends Hang and DropResponse; 0 means none.
 	Timeout time.Duration
 }
 
 // Plan holds the faults of the Buckets wrapped with it. It can be changed at any time, which affects later operations,
 // and is safe for concurrent use.
 //
-// A Plan is deterministic: with the same seed, the n-th operation of a kind always has the same draws, regardless of
-// which other operations run in between. The test decides which goroutine's operation is the n-th.
+// A Plan is deterministic: with the same seed, the n-th operation of a kind gets the same random values, regardless of
+// which other operations run in between. The test must order concurrent operations of the same kind.
 type Plan struct {
 	mu     sync.Mutex
 	kinds  [numOps]kind
@@ -92,7 +92,7 @@ func NewPlan(seed uint64) *Plan {
 	return p
 }
 
-// Set sets the faults of these operations; without ops, of all operations.
+// Set sets the faults of the given operations, or of all operations if ops is empty.
 func (p *Plan) Set(f Faults, ops ...Op) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

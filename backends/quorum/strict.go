@@ -15,17 +15,17 @@ const IDLength = 26
 // IDName returns the name of the object that holds a bucket's random ID. A bucket that is emptied or replaced loses it.
 func IDName(cluster string) string { return cluster + "/bucket/id" }
 
-// CompleteName returns the name of the marker which certifies that the bucket with this ID has all the data for which it
-// ever counted toward a write quorum. Only its name matters.
-func CompleteName(cluster, id string) string { return cluster + "/bucket/complete-" + id }
+// CompleteMarker returns the name of the marker object which certifies that the bucket with this ID is complete: it has
+// lost no data that it acknowledged as part of a write quorum. The marker's content is ignored.
+func CompleteMarker(cluster, id string) string { return cluster + "/bucket/complete-" + id }
 
 var (
 	errIncomplete = errors.New("the bucket is new or was emptied; until it is rebuilt, all buckets must be reachable")
-	errUnverified = errors.New("the bucket was not known to be complete before the read")
+	errUnverified = errors.New("the bucket's completeness was not verified before the read")
 )
 
-// Strict returns a view of b that tolerates the loss of a bucket's contents (ADR 31). A listing, or a report that data
-// is missing, requires responses from all zones or from N-W+1 zones that have their [CompleteName] marker. The markers
+// Strict returns a view of b that tolerates the loss of a bucket's contents (ADR 31). A listing or a not-found
+// result requires responses from all zones or from N-W+1 zones that have their [CompleteMarker] marker. The markers
 // are read only if a zone does not respond. The view shares all state with b, so close only one of them.
 func (b *Bucket) Strict(cluster string) *Bucket { return &Bucket{state: b.state, cluster: cluster} }
 
@@ -68,8 +68,8 @@ func (b *Bucket) withReadQuorum(ctx context.Context, operation string, read func
 	}
 }
 
-// checkComplete returns nil if the bucket still has the ID with which it was known to be complete before a read, so
-// that it was complete throughout. It returns errUnverified if the bucket is complete now.
+// checkComplete returns nil if the bucket was complete throughout a read: its ID still equals known, the ID that was
+// verified before the read. It returns errUnverified if the bucket is complete now but was not verified before.
 func (z *zone) checkComplete(ctx context.Context, cluster string, known *string) error {
 	read := func(name string, p []byte) error {
 		err := z.call(ctx, opRead, "read "+name, z.opts.ReadTimeout, func(ctx context.Context) error {
@@ -91,7 +91,7 @@ func (z *zone) checkComplete(ctx context.Context, cluster string, known *string)
 	if known != nil && *known == id {
 		return nil
 	}
-	if err := read(CompleteName(cluster, id), make([]byte, 1)); err != nil {
+	if err := read(CompleteMarker(cluster, id), make([]byte, 1)); err != nil {
 		return err
 	}
 	z.completeID.Store(&id)

@@ -50,7 +50,7 @@ func TestStrictDoesNotCountEmptiedBucket(t *testing.T) {
 					stores = append(stores, mem.New(mem.Options{}))
 					zones = append(zones, backends.Zone{Name: name, Bucket: stores[i]})
 					put(i, IDName("k"), oldID)
-					put(i, CompleteName("k", oldID), "\n")
+					put(i, CompleteMarker("k", oldID), "\n")
 				}
 				zones[b].Bucket = faulty.Wrap(stores[b], plan)
 				q, err := New(zones, Options{ZoneTimeout: time.Minute, ReadTimeout: time.Minute})
@@ -70,11 +70,11 @@ func TestStrictDoesNotCountEmptiedBucket(t *testing.T) {
 				want(false, "two complete buckets are a read quorum")
 
 				put(b, "d/e/x", "x")
-				_, err = stores[a].Delete(t.Context(), []string{IDName("k"), CompleteName("k", oldID)})
+				_, err = stores[a].Delete(t.Context(), []string{IDName("k"), CompleteMarker("k", oldID)})
 				require.NoError(t, err)
 				wantFailure("a was emptied")
 				put(a, IDName("k"), newID)
-				put(a, CompleteName("k", oldID), "\n")
+				put(a, CompleteMarker("k", oldID), "\n")
 				wantFailure("a has the marker of a rebuild that began before it was emptied")
 
 				plan.Set(takes(10 * time.Second))
@@ -85,7 +85,7 @@ func TestStrictDoesNotCountEmptiedBucket(t *testing.T) {
 
 				plan.Set(dead)
 				put(a, "d/e/x", "x")
-				put(a, CompleteName("k", newID), "\n")
+				put(a, CompleteMarker("k", newID), "\n")
 				want(true, "a was rebuilt")
 			})
 		})

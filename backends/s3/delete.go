@@ -18,8 +18,7 @@ import (
 // deleteBatch is the maximum number of keys per request.
 const deleteBatch = 1000
 
-// Delete implements backends.Bucket. It does not send confirmed keys again, so a store that throttles gets fewer keys
-// each time.
+// Delete implements backends.Bucket. Retries omit the keys that are already deleted.
 func (b *Bucket) Delete(ctx context.Context, names []string) (deleted []string, err error) {
 	for _, name := range names {
 		if err := backends.CheckName(name); err != nil {
@@ -27,39 +26,39 @@ func (b *Bucket) Delete(ctx context.Context, names []string) (deleted []string, 
 		}
 	}
 	if err := ctx.Err(); err != nil {
-		return nil, b.wrapError(fmt.Sprintf("delete %d objects of", len(names)), "", err)
+		return nil, b.wrapError(fmt.Sprintf("delete %d objects from", len(names)), "", err)
 	}
 	var failed []error
 	for batch := range slices.Chunk(names, deleteBatch) {
-		d := &deletion{bucket: b, left: make(map[string]string, len(batch))}
+		d := &deletion{bucket: b, pending: make(map[string]string, len(batch))}
 		for _, name := range batch {
-			d.left[b.key(name)] = name
+			d.pending[b.key(name)] = name
 		}
 		err := b.do(ctx, d.attempt)
 		deleted = append(deleted, d.deleted...)
 		failed = append(failed, d.permanentErrs...)
 		if err != nil {
-			failed = append(failed, fmt.Errorf("%d objects are left: %w", len(d.left), err))
+			failed = append(failed, fmt.Errorf("%d objects are left: %w", len(d.pending), err))
 			break
 		}
 	}
 	if err := errors.Join(failed...); err != nil {
-		return deleted, b.wrapError(fmt.Sprintf("delete %d objects of", len(names)), "", err)
+		return deleted, b.wrapError(fmt.Sprintf("delete %d objects from", len(names)), "", err)
 	}
 	return deleted, nil
 }
 
-// deletion is the deletion of one batch.
+// deletion tracks one batch of keys across retries.
 type deletion struct {
 	bucket        *Bucket
-	left          map[string]string // key to name
+	pending       map[string]string // key to name
 	deleted       []string
-	permanentErrs []error // errors of keys that another attempt would not delete
+	permanentErrs []error // non-retriable per-key errors
 }
 
-// attempt requests the deletion of the remaining keys. It fails while another attempt may delete more.
+// attempt requests the deletion of the remaining keys. It returns an error if any keys remain to be retried.
 func (d *deletion) attempt(ctx context.Context) error {
-	if len(d.left) == 0 {
+	if len(d.pending) == 0 {
 		return nil
 	}
 	out, err := d.bucket.client.DeleteObjects(ctx, &s3.DeleteObjectsInput{
@@ -72,38 +71,38 @@ func (d *deletion) attempt(ctx context.Context) error {
 	for _, o := range out.Deleted {
 		d.confirm(aws.ToString(o.Key))
 	}
-	var worst error
+	var retryErr error
 	for _, e := range out.Errors {
-		if err := d.failed(e); err != nil && (worst == nil || retryClass(err, d.bucket.express) == retry.Throttled) {
-			worst = err
+		if err := d.recordKeyError(e); err != nil && (retryErr == nil || retryClass(err, d.bucket.express) == retry.Throttled) {
+			retryErr = err
 		}
 	}
-	if worst == nil && len(d.left) > 0 {
-		worst = errUnconfirmed
+	if retryErr == nil && len(d.pending) > 0 {
+		retryErr = errUnconfirmed
 	}
-	return worst
+	return retryErr
 }
 
-// errUnconfirmed means that the response does not mention some keys.
+// errUnconfirmed means that the response omits some of the requested keys.
 var errUnconfirmed = fmt.Errorf("the store confirmed only some of the objects: %w", errShort)
 
 func (d *deletion) identifiers() []types.ObjectIdentifier {
-	ids := make([]types.ObjectIdentifier, 0, len(d.left))
-	for key := range d.left {
+	ids := make([]types.ObjectIdentifier, 0, len(d.pending))
+	for key := range d.pending {
 		ids = append(ids, types.ObjectIdentifier{Key: &key})
 	}
 	return ids
 }
 
 func (d *deletion) confirm(key string) {
-	if name, ok := d.left[key]; ok {
+	if name, ok := d.pending[key]; ok {
 		d.deleted = append(d.deleted, name)
-		delete(d.left, key)
+		delete(d.pending, key)
 	}
 }
 
-// failed records the error of one key, and returns it if another attempt is worthwhile.
-func (d *deletion) failed(e types.Error) error {
+// recordKeyError records the error of one key, and returns it if it is retriable.
+func (d *deletion) recordKeyError(e types.Error) error {
 	if e.Key == nil || e.Code == nil {
 		return nil
 	}
@@ -115,9 +114,9 @@ func (d *deletion) failed(e types.Error) error {
 	if retryClass(err, d.bucket.express) != retry.Permanent {
 		return err
 	}
-	if name, ok := d.left[*e.Key]; ok {
+	if name, ok := d.pending[*e.Key]; ok {
 		d.permanentErrs = append(d.permanentErrs, fmt.Errorf("%s: %w", name, classify(err)))
-		delete(d.left, *e.Key)
+		delete(d.pending, *e.Key)
 	}
 	return nil
 }

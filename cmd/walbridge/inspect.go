@@ -30,7 +30,7 @@ No daemon or broker is needed. The argument is a bucket URL as in the configurat
 followed by an object name. JSON output has one line per object. The relay's encrypted sections are
 checked without their keys, which are never stored.
 
-Empty objects are unused pre-warmed writers and are not an error. Exit code 3 means that an object is
+Empty objects were pre-created but never written, which is normal. Exit code 3 means that an object is
 corrupt or truncated.`,
 		Example: `  walbridge inspect file:///srv/walbridge/zone-a
   walbridge inspect --output json file:///srv/walbridge/zone-a | jq .frames[].entries[].topic`,

@@ -253,7 +253,7 @@ func (c chaos) incompleteBucket() *s3test.Server {
 	cluster := c.Cluster.Cluster.ID
 	for _, bucket := range c.Buckets {
 		id, _, _ := bucket.Object(quorum.IDName(cluster))
-		if _, _, ok := bucket.Object(quorum.CompleteName(cluster, string(id))); !ok {
+		if _, _, ok := bucket.Object(quorum.CompleteMarker(cluster, string(id))); !ok {
 			return bucket
 		}
 	}

@@ -34,7 +34,7 @@ func TestCrossAZTraffic(t *testing.T) {
 		t.Setenv("TMPDIR", testbed.TmpfsDir()) // Keeps disk write-back out of the latencies.
 	}
 	c := startCluster(t, cfg)
-	workloads := map[workload]int{} // to record size
+	workloads := map[workload]int{} // values are record sizes in bytes
 	for _, l := range []load.SteadyConfig{
 		{Topic: "acks-1", Acks: kgo.LeaderAck(), Bytes: 16 << 10},
 		{Topic: "acks-all", Acks: kgo.AllISRAcks(), Bytes: 4 << 10},
@@ -67,10 +67,10 @@ func TestCrossAZTraffic(t *testing.T) {
 		return time.Now(), c.CrossAZBytes()
 	}
 	for range rounds {
-		slices.Reverse(order) // Drift affects both modes equally.
+		slices.Reverse(order) // Alternate the order so that drift affects both modes equally.
 		for _, m := range order {
 			require.NoError(t, c.Relay(t.Context(), m.isRelayed))
-			time.Sleep(2 * time.Second) // The new fetch sessions are established.
+			time.Sleep(2 * time.Second) // Wait for the new fetch sessions.
 			start, before := snapshot()
 			time.Sleep(interval)
 			end, after := snapshot()

@@ -183,7 +183,7 @@ func (c *Combiner) closeAsync(o Object) {
 		defer cancel()
 		if err := o.Writer.Close(ctx); err != nil {
 			// Harmless: the appended bytes are already durable.
-			c.opts.Logger.Debug("close failed", "op", "close", "object", o.ID.Name(c.opts.Identity.ClusterID), "err", err)
+			c.opts.Logger.Debug("cannot close object", "op", "close", "object", o.ID.Name(c.opts.Identity.ClusterID), "err", err)
 		}
 	})
 }

@@ -19,9 +19,9 @@ type Object struct {
 	Writer backends.Writer
 }
 
-// Source supplies objects: a *pool.LoadingQueue[Object] that loads them with an Opener.
+// Source supplies open objects. It is implemented by a *pool.LoadingQueue[Object] that uses an [Opener].
 type Source interface {
-	// Get returns an object, which the caller must close, or fails at the latest when ctx is done.
+	// Get returns an object, which the caller must close. It does not block after ctx is done.
 	Get(ctx context.Context) (Object, error)
 }
 
@@ -35,12 +35,12 @@ type Opener struct {
 	Logger *slog.Logger
 }
 
-// Open opens an object under a new name. It is a pool's Load.
+// Open opens an object under a new name. It is the pool's Load callback.
 func (o *Opener) Open(ctx context.Context) (Object, error) {
 	// Avoid ulid.Make: its monotonic entropy is predictable and could collide between cloned daemons.
 	u, err := ulid.New(ulid.Timestamp(o.Clock.Now()), rand.Reader)
 	if err != nil {
-		return Object{}, fmt.Errorf("open object: name: %w", err)
+		return Object{}, fmt.Errorf("generate object name: %w", err)
 	}
 	id := frame.ObjectID{Broker: o.Identity.BrokerID, Incarnation: o.Identity.Incarnation, ULID: u}
 	w, err := o.Bucket.Create(ctx, id.Name(o.Identity.ClusterID))
@@ -50,14 +50,14 @@ func (o *Opener) Open(ctx context.Context) (Object, error) {
 	return Object{ID: id, Writer: w}, nil
 }
 
-// Discard closes and deletes an unused object. It is a pool's Discard. If the delete fails, GC removes the object
-// later.
+// Discard closes and deletes an unused object. It is the pool's Discard callback. If the delete fails, GC removes the
+// object later.
 func (o *Opener) Discard(ctx context.Context, object Object) {
 	name := object.ID.Name(o.Identity.ClusterID)
 	if err := object.Writer.Close(ctx); err != nil {
-		o.Logger.Debug("close failed", "op", "close", "object", name, "err", err)
+		o.Logger.Debug("cannot close unused object", "op", "close", "object", name, "err", err)
 	}
 	if _, err := o.Bucket.Delete(ctx, []string{name}); err != nil {
-		o.Logger.Debug("delete failed", "op", "delete", "object", name, "err", err)
+		o.Logger.Debug("cannot delete unused object", "op", "delete", "object", name, "err", err)
 	}
 }

@@ -18,7 +18,7 @@ func Load(path string, checkZone func(zoneURL string) error) (*Config, error) {
 	return Parse(path, b, os.Environ(), checkZone)
 }
 
-// Parse is Load for a file's content and an environment.
+// Parse is like [Load], but takes the file's content and the environment as arguments.
 func Parse(path string, b []byte, environ []string, checkZone func(zoneURL string) error) (*Config, error) {
 	file, err := parser.ParseBytes(b, 0)
 	if err != nil {

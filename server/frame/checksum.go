@@ -5,9 +5,8 @@ import "sync"
 // castagnoli is the polynomial of CRC-32C with reversed bits: bit 31 is x^0.
 const castagnoli = 0x82f63b78
 
-// shiftTables[k] shifts a checksum by 2^k bytes: it has the product with x^(8*2^k) modulo the polynomial for each value
-// of each byte of the checksum. x^(2^31) is x (the polynomial is x+1 times a primitive one of degree 31), so the powers
-// repeat after 31.
+// shiftTables[k] shifts a checksum by 2^k bytes. Entry [k][i][b] is b<<(8*i) times x^(8*2^k), modulo the polynomial.
+// The polynomial is x+1 times a primitive polynomial of degree 31, so x^(2^31) = x and the tables have period 31.
 type shiftTables [31][4][256]uint32
 
 // Building the tables takes 0.1 ms and 124 KiB. Sections of a frame use only the first 12 KiB or so.
@@ -18,7 +17,7 @@ var tables = sync.OnceValue(func() *shiftTables {
 		for i := range 4 {
 			for bit := range 8 {
 				product := multiply(power, 1<<(8*i+bit))
-				for b := range 1 << bit { // smaller values are done: the product is linear
+				for b := range 1 << bit { // by linearity, from the entries already computed
 					t[k][i][1<<bit|b] = product ^ t[k][i][b]
 				}
 			}
@@ -40,7 +39,7 @@ func multiply(a, b uint32) uint32 {
 	return product
 }
 
-// CombineChecksums returns the CRC-32C of two runs of bytes, one after the other, given the CRC-32C of each and the
+// CombineChecksums returns the CRC-32C of the concatenation of two byte sequences, given the CRC-32C of each and the
 // length of the second. It takes nanoseconds, so the sections need not be read again for the frame's checksum.
 func CombineChecksums(crc1, crc2 uint32, len2 int64) uint32 {
 	t := tables()

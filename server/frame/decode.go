@@ -10,7 +10,7 @@ import (
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 )
 
-// Decode decodes b, which must be exactly one whole frame, and verifies every byte. The Frame refers to b. It fails
+// Decode decodes b, which must be exactly one whole frame, and verifies every byte. The Frame aliases b. It fails
 // with a *CorruptError, or with ErrVersion if the frame needs a newer reader. It never allocates more than a small
 // multiple of b's length.
 func Decode(b []byte) (*Frame, error) {
@@ -20,7 +20,7 @@ func Decode(b []byte) (*Frame, error) {
 	}
 	switch size := f.Size(); {
 	case int64(len(b)) < size:
-		return nil, truncated(int64(len(b)), "%d bytes of a frame of %d", len(b), size)
+		return nil, truncated(int64(len(b)), "got %d bytes, the frame size is %d", len(b), size)
 	case int64(len(b)) > size:
 		return nil, corrupt(size, "%d trailing bytes after the frame", int64(len(b))-size)
 	}
@@ -40,8 +40,8 @@ func Decode(b []byte) (*Frame, error) {
 	return f, nil
 }
 
-// DecodeIndex decodes and verifies the header and the index at the start of b, and ignores what follows. The Frame has
-// no Bytes. Errors are those of Decode.
+// DecodeIndex decodes and verifies the header and the index at the start of b, and ignores what follows. Frame.Bytes
+// is nil. It returns the same errors as [Decode].
 func DecodeIndex(b []byte) (*Frame, error) {
 	h, err := DecodeHeader(b)
 	if err != nil {
@@ -61,7 +61,7 @@ func DecodeIndex(b []byte) (*Frame, error) {
 	return &Frame{Header: h, Index: index, CRC32C: checksum(backends.Checksum(b), index)}, nil
 }
 
-// verifyIndex returns an error if these are not the bytes of the frame's index.
+// verifyIndex checks index against the CRC-32C in the header.
 func (h Header) verifyIndex(index []byte) error {
 	if got := backends.Checksum(index); got != h.IndexCRC32C {
 		return corrupt(HeaderSize, "index crc32c %08x, computed %08x", h.IndexCRC32C, got)
@@ -69,7 +69,7 @@ func (h Header) verifyIndex(index []byte) error {
 	return nil
 }
 
-// unmarshalIndex also checks the rules that Encode guarantees.
+// unmarshalIndex decodes b into index and checks the invariants that Encode guarantees.
 func unmarshalIndex(h Header, b []byte, index *framev1.FrameIndex) error {
 	if err := checkShape(b); err != nil {
 		return err
@@ -90,14 +90,14 @@ func unmarshalIndex(h Header, b []byte, index *framev1.FrameIndex) error {
 			return fmt.Errorf("entry %d: %w", i, err)
 		}
 		if int64(e.Position) != position {
-			return fmt.Errorf("entry %d: position %d, but the one before ends at %d", i, e.Position, position)
+			return fmt.Errorf("entry %d: position %d, expected %d", i, e.Position, position)
 		}
 		if position += int64(e.Length); position > h.Size() {
-			return fmt.Errorf("entry %d: ends at %d, but the frame at %d", i, position, h.Size())
+			return fmt.Errorf("entry %d: ends at %d, but the frame ends at %d", i, position, h.Size())
 		}
 	}
 	if position != h.Size() {
-		return fmt.Errorf("entries end at %d, but the frame at %d", position, h.Size())
+		return fmt.Errorf("entries end at %d, but the frame ends at %d", position, h.Size())
 	}
 	return nil
 }

@@ -30,7 +30,7 @@ func advanceToHeartbeat() {
 	advance(time.Until(time.Now().Truncate(interval).Add(interval)))
 }
 
-// requireFallbackAfter checks when a fetch is interrupted and the agent is notified.
+// requireFallbackAfter asserts that a fetch fails, and the agent is notified, after exactly the given duration.
 func (f *fixture) requireFallbackAfter(want time.Duration) {
 	f.t.Helper()
 	start := time.Now()
@@ -61,7 +61,7 @@ func TestWritesStopWhenTheLastFetcherDisconnects(t *testing.T) {
 		}
 		first, second := f.connect(f.follower), f.connect(f.follower)
 		f.fetchNext()
-		advance(2 * time.Second) // Until then, a new partition is stored even without followers.
+		advance(2 * time.Second) // Skip the period in which a new partition is stored even without followers.
 		f.fetchNext()
 
 		require.NoError(t, first.Close())

@@ -174,7 +174,7 @@ func (f *followerSide) forwardPointers(ctx context.Context, kind wire.Kind, n in
 	}
 	f.stats.addReadFailure(f.leader)
 	if errors.Is(err, frame.ErrAuthentication) {
-		f.stats.unauthenticReads.Add(1)
+		f.stats.readAuthFailures.Add(1)
 		f.opts.Logger.Warn("relay: stored records failed authentication; requesting them inline",
 			"leader", f.leader, "zone", zone, "err", err)
 	} else {

@@ -22,18 +22,18 @@ var (
 	readsDesc = prometheus.NewDesc("walbridge_relay_reads_total",
 		"Successful bucket reads of other leaders' batches (ok), and responses with a failed read (failed).",
 		[]string{"result"}, nil)
-	unauthenticReadsDesc = prometheus.NewDesc("walbridge_relay_read_authentication_failures_total",
+	readAuthFailuresDesc = prometheus.NewDesc("walbridge_relay_read_authentication_failures_total",
 		"Responses that were resent inline because a bucket returned corrupt, modified or replaced records.", nil, nil)
 
 	failingDesc = prometheus.NewDesc("walbridge_relay_failing",
-		"1 if faults have made records cross AZs in three of the last ten seconds, or a routing property is invalid.",
+		"1 if failures caused cross-AZ replication in three of the last ten seconds, or a routing property is invalid.",
 		nil, nil)
 	agentDesc = prometheus.NewDesc("walbridge_relay_agent_connected",
 		"1 if the broker's agent is connected. Without it, the broker's fetches are direct and not counted.", nil, nil)
 	replicatedDesc = prometheus.NewDesc("walbridge_relay_replicated_bytes_total",
 		"Record bytes that this broker fetched from a leader in another rack, on any route.", []string{"leader"}, nil)
 	crossAZDesc = prometheus.NewDesc("walbridge_relay_cross_az_bytes_total",
-		"Bytes that crossed AZs for those fetches: direct records, and the traffic between the daemons.",
+		"Bytes that crossed AZs for this broker's replica fetches: direct records, and the traffic between the daemons.",
 		[]string{"leader"}, nil)
 	directDesc = prometheus.NewDesc("walbridge_relay_direct_bytes_total",
 		"Record bytes that this broker fetched directly from leaders in other racks, by reason.",
@@ -45,11 +45,11 @@ func (s *stats) Describe(ch chan<- *prometheus.Desc) {
 	for _, desc := range []*prometheus.Desc{recordBytesDesc, wireBytesDesc, latencyDesc, readsDesc} {
 		ch <- desc
 	}
-	ch <- unauthenticReadsDesc
+	ch <- readAuthFailuresDesc
 }
 
 // Collect implements prometheus.Collector. Counters start at zero, because rate() ignores the first value of a series.
-// That is why those with a reason have no label for the peer, which is unknown until its first bytes.
+// Counters with a reason label therefore have no peer label: peers are not known in advance.
 func (s *stats) Collect(ch chan<- prometheus.Metric) {
 	counter := func(desc *prometheus.Desc, n uint64, labels ...string) {
 		ch <- prometheus.MustNewConstMetric(desc, prometheus.CounterValue, float64(n), labels...)
@@ -72,12 +72,12 @@ func (s *stats) Collect(ch chan<- prometheus.Metric) {
 	}
 	counter(readsDesc, total.reads.requests, "ok")
 	counter(readsDesc, total.readFailures, "failed")
-	counter(unauthenticReadsDesc, s.unauthenticReads.Load())
+	counter(readAuthFailuresDesc, s.readAuthFailures.Load())
 	total.writeLatency.collect(ch, "write")
 	total.readLatency.collect(ch, "read")
 }
 
-// trafficCollector exports the figures and the verdict of the status.
+// trafficCollector exports the traffic counters and the health that `walbridge status` reports.
 type trafficCollector struct{ *Relay }
 
 // Describe implements prometheus.Collector.
@@ -113,7 +113,8 @@ const latencyBuckets = 20
 // latencyBounds holds the histogram's upper bounds in seconds.
 var latencyBounds = prometheus.ExponentialBucketsRange(0.0005, 1, latencyBuckets)
 
-// histogram is a mergeable latency histogram. The status reports its mean by peer, and Prometheus the sum of all peers.
+// histogram is a mergeable latency histogram. The status reports the mean for each peer; the Prometheus metric
+// merges the histograms of all peers.
 type histogram struct {
 	count   uint64
 	sum     time.Duration

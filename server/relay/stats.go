@@ -38,8 +38,8 @@ func (r readStats) plus(bytes int) readStats {
 // for concurrent use.
 type stats struct {
 	topics topicStats
-	// unauthenticReads counts the responses whose stored batches failed authentication.
-	unauthenticReads atomic.Uint64
+	// readAuthFailures counts the responses whose stored batches failed authentication.
+	readAuthFailures atomic.Uint64
 
 	mu    sync.Mutex
 	peers map[int32]*peerStats

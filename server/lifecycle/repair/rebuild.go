@@ -118,7 +118,7 @@ func (r *Repairer) findIncomplete(ctx context.Context) (map[int]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		err = bucket.ReadAt(ctx, quorum.CompleteName(r.opts.ClusterID, string(id)), make([]byte, 1), 0)
+		err = bucket.ReadAt(ctx, quorum.CompleteMarker(r.opts.ClusterID, string(id)), make([]byte, 1), 0)
 		if errors.Is(err, backends.ErrNotFound) {
 			ids[i] = string(id)
 		} else if err != nil && !errors.Is(err, backends.ErrRange) { // An empty marker counts.
@@ -131,7 +131,7 @@ func (r *Repairer) findIncomplete(ctx context.Context) (map[int]string, error) {
 // markComplete writes the markers. If a bucket was emptied again meanwhile, its marker matches no ID and has no effect.
 func (r *Repairer) markComplete(ctx context.Context, ids map[int]string) error {
 	for i, id := range ids {
-		err := backends.Write(ctx, r.buckets[i], quorum.CompleteName(r.opts.ClusterID, id), []byte("complete\n"))
+		err := backends.Write(ctx, r.buckets[i], quorum.CompleteMarker(r.opts.ClusterID, id), []byte("complete\n"))
 		if err != nil && !errors.Is(err, backends.ErrExists) {
 			return err
 		}

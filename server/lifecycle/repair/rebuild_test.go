@@ -18,7 +18,7 @@ import (
 
 func (fx *fixture) isComplete(zone int) bool {
 	objects := fx.read(zone)
-	return objects[quorum.CompleteName(cluster, string(objects[quorum.IDName(cluster)]))] != nil
+	return objects[quorum.CompleteMarker(cluster, string(objects[quorum.IDName(cluster)]))] != nil
 }
 
 func (fx *fixture) empty(zone int) {

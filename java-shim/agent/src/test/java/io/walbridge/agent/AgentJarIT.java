@@ -82,7 +82,7 @@ class AgentJarIT {
         }
     }
 
-    /** In particular, it has no native library, which could not be loaded from a noexec temporary directory. */
+    /** The jar must contain no native libraries: they cannot be loaded from a noexec temporary directory. */
     @Test
     void containsOnlyOwnAndRelocatedClasses() {
         assertEquals(List.of(), files(jar)
@@ -150,7 +150,7 @@ class AgentJarIT {
         assertFalse(Files.readString(dir.resolve("stderr")).contains("Exception in thread"), "a halt, not a crash");
     }
 
-    /** The ReplicaManager's advice, which otherwise halts the broker, never runs. */
+    /** The broker must halt even though the ReplicaManager advice, which normally halts it, never runs. */
     @Test
     void haltsABrokerWithDurableAcksIfTheAgentIsDisabled() throws Exception {
         try (FileSystem content = FileSystems.newFileSystem(copy)) {
@@ -212,7 +212,7 @@ class AgentJarIT {
         return Files.readAllLines(dir.resolve("stderr")).stream().filter(line -> line.startsWith("Walbridge")).toList();
     }
 
-    /** Returns the class path of the stub broker, with the jars of further classes. */
+    /** Returns the class path of the stub broker, plus the jars that contain the given classes. */
     private static String classPath(Class<?>... more) throws Exception {
         List<String> entries = new ArrayList<>();
         for (Class<?> type : Stream.concat(Stream.of(kafka.Kafka.class, LoggerFactory.class), Stream.of(more))

@@ -10,7 +10,7 @@ import java.nio.ByteBuffer;
 import java.nio.file.Path;
 import java.util.List;
 
-/** The running Kafka's records, made without naming their package, which Kafka 4.3 changed. */
+/** Creates MemoryRecords and FileRecords by reflection, because Kafka 4.3 moved them to another package. */
 final class TestRecords {
 
     private TestRecords() {
@@ -29,7 +29,7 @@ final class TestRecords {
         return fileRecords.getClass().getMethod("slice", int.class, int.class).invoke(fileRecords, position, size);
     }
 
-    /** FileRecords of zeros that take no space. */
+    /** Returns FileRecords backed by a sparse file. */
     static Object sparse(Path file, long size) throws IOException, ReflectiveOperationException {
         try (RandomAccessFile f = new RandomAccessFile(file.toFile(), "rw")) {
             f.setLength(size);

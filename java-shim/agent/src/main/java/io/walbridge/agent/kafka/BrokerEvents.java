@@ -12,9 +12,9 @@ import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.stream.Stream;
 
-/** Entry points for the lifecycle and append advice. Public because it is inlined into Kafka's classes. */
+/** Entry points for the lifecycle and append advice. Public because the advice is inlined into Kafka's classes. */
 public final class BrokerEvents {
-    /** Why no feature is supported if {@link #usesZooKeeper}. */
+    /** The reason reported for all unsupported features when the broker runs in ZooKeeper mode. */
     public static final String ZOOKEEPER = "the broker runs in ZooKeeper mode; migrate the cluster to KRaft";
 
     private static final AtomicLong DELTAS_APPLIED = new AtomicLong();
@@ -38,7 +38,7 @@ public final class BrokerEvents {
         }
     }
 
-    /** It is not in {@link AckEvents}, so that it also halts the broker if that class cannot be linked. */
+    /** Enables durable acks or halts the broker. Kept outside {@link AckEvents}, which may fail to link. */
     private static void enableDurableAcks(Object replicaManager, Object[] arguments) {
         String reason = ZOOKEEPER;
         try {
@@ -88,7 +88,7 @@ public final class BrokerEvents {
         APPEND_LISTENERS.getOrDefault(partition, List.of()).forEach(Runnable::run);
     }
 
-    /** Called before a controlled shutdown gives up leadership. Kafka's overloads of shutdown call each other. */
+    /** Called before a controlled shutdown gives up leadership. Idempotent: shutdown overloads call each other. */
     public static synchronized void shutdownRequested() {
         if (!shutdownRequested) {
             shutdownRequested = true;
@@ -101,7 +101,7 @@ public final class BrokerEvents {
         lifecycle.shuttingDown();
     }
 
-    /** Also loads this class early. Inside the advice, a failure to load it would be suppressed. */
+    /** Sets the listener. The call also loads this class early, because the advice would suppress a load failure. */
     static void setLifecycle(BrokerLifecycle listener) {
         lifecycle = listener;
     }
