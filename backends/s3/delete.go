@@ -38,7 +38,7 @@ func (b *Bucket) Delete(ctx context.Context, names []string) (deleted []string, 
 		deleted = append(deleted, d.deleted...)
 		failed = append(failed, d.permanentErrs...)
 		if err != nil {
-			failed = append(failed, fmt.Errorf("%d objects are left: %w", len(d.pending), err))
+			failed = append(failed, fmt.Errorf("%d objects were not deleted: %w", len(names)-len(deleted), err))
 			break
 		}
 	}
