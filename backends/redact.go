@@ -2,36 +2,46 @@ package backends
 
 import (
 	"net/url"
+	"regexp"
 	"strings"
 )
 
-// RedactURL returns a bucket URL with its password and AWS external ID masked.
+const mask = "xxxxx"
+
+// secretPattern captures a URL's password in group 1, or an AWS external ID or Azure SAS signature in group 2. It
+// operates on text, because errors quote a URL with its original escaping, even if its query is invalid.
+var secretPattern = regexp.MustCompile(`//[^:/?#]*:([^/?#]+)@|[?&;](?:external_id|sig)=([^&]+)`)
+
+// RedactURL returns a bucket URL with its password, AWS external ID and Azure SAS signature masked.
 func RedactURL(bucketURL string) string {
-	u, err := url.Parse(bucketURL)
-	if err != nil {
+	if _, err := url.Parse(bucketURL); err != nil {
 		return "(not a URL)"
 	}
-	if q := u.Query(); q.Has("external_id") {
-		q.Set("external_id", "xxxxx")
-		u.RawQuery = q.Encode()
-	}
-	return u.Redacted()
+	return secretPattern.ReplaceAllStringFunc(bucketURL, func(match string) string {
+		if strings.HasPrefix(match, "//") {
+			return match[:strings.Index(match, ":")+1] + mask + "@"
+		}
+		return match[:strings.Index(match, "=")+1] + mask
+	})
 }
 
 // RedactError wraps err so that its message omits the secrets in a bucket URL. It returns nil if err is nil.
 func RedactError(err error, bucketURL string) error {
-	u, parseErr := url.Parse(bucketURL)
-	if err == nil || parseErr != nil {
-		return err
+	if err == nil {
+		return nil
 	}
-	password, _ := u.User.Password()
-	hidden := &redactedError{err: err, text: err.Error()}
-	for _, secret := range []string{password, u.Query().Get("external_id")} {
-		if secret != "" {
-			hidden.text = strings.ReplaceAll(hidden.text, secret, "xxxxx")
+	if _, parseErr := url.Parse(bucketURL); parseErr != nil { // The parser's message can quote any part of a secret.
+		return &redactedError{err, "invalid bucket URL: must be scheme://bucket/prefix, with special characters percent-encoded"}
+	}
+	text := err.Error()
+	for _, groups := range secretPattern.FindAllStringSubmatch(bucketURL, -1) {
+		secret := groups[1] + groups[2]
+		text = strings.ReplaceAll(text, secret, mask)
+		if decoded, decodeErr := url.QueryUnescape(secret); decodeErr == nil {
+			text = strings.ReplaceAll(text, decoded, mask)
 		}
 	}
-	return hidden
+	return &redactedError{err, text}
 }
 
 // redactedError wraps an error and replaces its text.

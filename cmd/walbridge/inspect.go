@@ -91,7 +91,7 @@ func inspect(ctx context.Context, w io.Writer, target string, output outputForma
 		err = registry.Validate(bucketURL)
 	}
 	if err != nil {
-		return exitError{exitUsage, err}
+		return exitError{exitUsage, backends.RedactError(err, target)}
 	}
 	bucket, err := registry.Open(ctx, bucketURL, slog.New(slog.DiscardHandler))
 	if err != nil {
@@ -120,7 +120,7 @@ func inspect(ctx context.Context, w io.Writer, target string, output outputForma
 	}
 	for object, err := range bucket.List(ctx, "") {
 		if err != nil {
-			return fmt.Errorf("list %s: %w", bucketURL, err)
+			return fmt.Errorf("list %s: %w", backends.RedactURL(bucketURL), err)
 		}
 		if _, _, err = frame.ParseName(object.Name); err != nil {
 			skipped++ // Metadata or an unrelated object.

@@ -221,6 +221,18 @@ func TestInspect(t *testing.T) {
 	expect(t, exitOK, "check the URL's prefix", "inspect", "file://"+filepath.Dir(dir))
 }
 
+func TestInspectRedactsSecrets(t *testing.T) {
+	for _, target := range []string{
+		"s3://wal?external_id=hush&typo=1", "s3://wal?external_id=hush%2B1&typo=1", "s3://wal?external_id=hush%zz",
+		"s3://key:hush/1@wal", "ftp://key:hush%2F1@wal", "wal?external_id=hush", "azblob://account/wal?sv=1&sig=hush%3D",
+	} {
+		err := inspect(t.Context(), t.Output(), target, "text", frame.Whole)
+		require.Error(t, err, target)
+		require.NotContains(t, err.Error(), "hush")
+		require.NotContains(t, backends.RedactURL(target), "hush")
+	}
+}
+
 func TestInspectCorrupt(t *testing.T) {
 	dir, name := zoneWithObject(t)
 	flipLastBit(t, filepath.Join(dir, name))
