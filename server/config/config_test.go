@@ -83,6 +83,13 @@ func TestEnvironmentOverrides(t *testing.T) {
 	require.ErrorContains(t, err, `WALBRIDGE_BROKER_ID: "kafka-1": must be the broker's node.id`)
 }
 
+func TestDocumentMarkers(t *testing.T) {
+	for _, text := range []string{"---\n" + valid, "# comment\n---\n" + valid, valid + "\n---\n# comment\n"} {
+		_, err := parse(text)
+		require.NoError(t, err, text)
+	}
+}
+
 // Every error is reported with file, line, key, value and valid values.
 func TestParseErrors(t *testing.T) {
 	extraErrors := map[string]int{ // number of additional errors
@@ -172,6 +179,7 @@ func TestParseErrors(t *testing.T) {
 		{"trace endpoint", add("tracing: {endpoint: collector}"),
 			[]string{"w.yaml:3:21", "tracing.endpoint", "http://host:port"}},
 		{"log level", add("log: {level: loud}"), []string{"w.yaml:3:14", "log.level", "debug, info"}},
+		{"second document", add("---"), []string{"w.yaml:4", "one YAML document"}},
 		{"not yaml", replace("zones:", "zones: ["), []string{"w.yaml"}},
 		{"limits contradict", replace("copy_bytes: 8MiB", "copy_bytes: 512MiB"),
 			[]string{"limits.inflight_bytes", "limits.copy_bytes"}},

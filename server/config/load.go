@@ -24,6 +24,12 @@ func Parse(path string, b []byte, environ []string, checkZone func(zoneURL strin
 	if err != nil {
 		return nil, explain(path, nil, err).error
 	}
+	for i, doc := range file.Docs {
+		if i > 0 && doc.Body != nil {
+			return nil, fmt.Errorf("%s:%d: the file must have one YAML document; remove the preceding ---",
+				path, doc.Body.GetToken().Position.Line)
+		}
+	}
 	v := validator{path: path, file: file, zone: checkZone}
 	c, err := v.decode()
 	if err != nil {
