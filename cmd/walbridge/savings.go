@@ -41,7 +41,7 @@ is certain. The rest needs producers with acks=0 or acks=1, or acks=all and head
 
 Measure under typical load, because the result is extrapolated to a month. Ctrl-C stops measuring
 early. The cloud is detected from broker.rack. To override its list prices, pass a YAML file with
-entries such as "cross_zone_gb: 0.012"; the report lists all price names. cross_zone_gb applies to both
+entries such as "cross_az_gb: 0.012"; the report lists all price names. cross_az_gb applies to both
 storage classes, and the other prices to --prices-class. A class with unknown prices is left out.
 
 Bucket latencies are assumed, unless --latencies names a file from walbridge doctor --measure --save.`,

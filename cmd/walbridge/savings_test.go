@@ -17,8 +17,8 @@ const validLatencies = `{"storage_class": "zonal", "passed": true, "latencies": 
 	{"object_bytes": 9, "append_ms": {"p50": 6}, "read_ms": {"p50": 4}}]}`
 
 func TestSavings(t *testing.T) {
-	all := "cross_zone_gb: 0.02\nwrite_1000: 0.001\nread_1000: 0.0001\nwritten_gb: 0\nread_gb: 0\n" +
-		"bucket_cross_zone_gb: 0\nstored_gb_month: 0\n"
+	all := "cross_az_gb: 0.02\nwrite_1000: 0.001\nread_1000: 0.0001\nwritten_gb: 0\nread_gb: 0\n" +
+		"bucket_cross_az_gb: 0\nstored_gb_month: 0\n"
 	for _, tc := range []struct {
 		name, racks, args string
 		prices            string // the file's content
@@ -39,8 +39,8 @@ func TestSavings(t *testing.T) {
 		{name: "unknown cloud", racks: "a b c", code: exitUsage,
 			want: "cannot detect the cloud from the racks a, b, c"},
 		{name: "explicit cloud", racks: "a b c", args: "--cloud aws-us-east-1", want: "Prices for aws-us-east-1"},
-		{name: "custom prices", racks: "a b c", prices: all, want: "write_1000            $0.001"},
-		{name: "incomplete prices", racks: "a b c", prices: "cross_zone_gb: 1", code: exitUsage, want: "\nread_gb:  #"},
+		{name: "custom prices", racks: "a b c", prices: all, want: "write_1000          $0.001"},
+		{name: "incomplete prices", racks: "a b c", prices: "cross_az_gb: 1", code: exitUsage, want: "\nread_gb:  #"},
 		{name: "invalid price", racks: "a b c", prices: "beer: 1", code: exitUsage, want: `"beer": must be one of`},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -136,7 +136,7 @@ func TestSavingsRejectsMalformedLatencies(t *testing.T) {
 func TestOverridePrices(t *testing.T) {
 	cloud, err := cost.ListPrices().Cloud("aws-us-east-1")
 	require.NoError(t, err)
-	o := savingsOptions{prices: writeFile(t, "cross_zone_gb: 1\nwrite_1000: 2"), pricesClass: "regional"}
+	o := savingsOptions{prices: writeFile(t, "cross_az_gb: 1\nwrite_1000: 2"), pricesClass: "regional"}
 	require.NoError(t, o.overridePrices(cloud))
 	for class, write := range map[cost.Class]float64{cost.Zonal: 0.00113, cost.Regional: 2} {
 		require.Equal(t, 1.0, cloud.Prices[class][cost.CrossZone].USD, class)

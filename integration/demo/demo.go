@@ -95,7 +95,7 @@ func runDemo(ctx context.Context, opts options, out *progress) (summary string, 
 			out.logf("  %s", line)
 		}
 	}
-	return fmt.Sprintf("%s records=%d cross_zone_before=%.2fMB/s cross_zone_after=%.2fMB/s saved=%.1f%% lost=0",
+	return fmt.Sprintf("%s records=%d cross_az_before=%.2fMB/s cross_az_after=%.2fMB/s saved=%.1f%% lost=0",
 		verdict, c.ackedRecords(), before.crossAZRate(), after.crossAZRate(), 100*savedFraction(before, after)), nil
 }
 

@@ -113,7 +113,7 @@ func startGCS(context.Context, string) (*store, error) {
 // startAzure starts Azurite, Microsoft's Azure Storage emulator.
 func startAzure(ctx context.Context, dir string) (*store, error) {
 	prices := filepath.Join(dir, "prices.yaml")
-	if err := os.WriteFile(prices, []byte("cross_zone_gb: 0.02\n"), 0o644); err != nil {
+	if err := os.WriteFile(prices, []byte("cross_az_gb: 0.02\n"), 0o644); err != nil {
 		return nil, err
 	}
 	account := func(zone string) string { return strings.ReplaceAll(zone, "-", "") }

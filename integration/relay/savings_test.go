@@ -24,8 +24,8 @@ import (
 const savingsTolerance = 0.05
 
 // unitPrices charge one dollar per cross-AZ GB and nothing else, so every upload is worth storing at any load.
-const unitPrices = `{cross_zone_gb: 1, write_1000: 0, read_1000: 0, written_gb: 0, read_gb: 0,
-  bucket_cross_zone_gb: 0, stored_gb_month: 0}`
+const unitPrices = `{cross_az_gb: 1, write_1000: 0, read_1000: 0, written_gb: 0, read_gb: 0,
+  bucket_cross_az_gb: 0, stored_gb_month: 0}`
 
 // TestSavingsEstimate compares the output of `walbridge savings` and `walbridge status` with the link counters.
 func TestSavingsEstimate(t *testing.T) {
@@ -44,7 +44,7 @@ func TestSavingsEstimate(t *testing.T) {
 		var report struct {
 			Seconds float64 `json:"measured_seconds"`
 			Total   struct {
-				CrossAZBytes float64 `json:"cross_zone_bytes"`
+				CrossAZBytes float64 `json:"cross_az_bytes"`
 				Dollars      float64 `json:"month_usd"`
 			}
 			Options []struct {

@@ -37,12 +37,12 @@ var units = [items]struct {
 	quantity float64
 	doc      string
 }{
-	CrossZone:       {"cross_zone_gb", gigabyte, "1 GB of cross-AZ traffic, egress plus ingress"},
+	CrossZone:       {"cross_az_gb", gigabyte, "1 GB of cross-AZ traffic, egress plus ingress"},
 	Writes:          {"write_1000", 1000, "1,000 write requests"},
 	Reads:           {"read_1000", 1000, "1,000 read requests"},
 	Written:         {"written_gb", gigabyte, "1 GB written, excluding request charges"},
 	Read:            {"read_gb", gigabyte, "1 GB read, excluding request charges"},
-	BucketCrossZone: {"bucket_cross_zone_gb", gigabyte, "the surcharge for 1 GB read from another AZ"},
+	BucketCrossZone: {"bucket_cross_az_gb", gigabyte, "the surcharge for 1 GB read from another AZ"},
 	StoredMonth:     {"stored_gb_month", gigabyte, "1 GB stored for a month"},
 }
 
@@ -100,7 +100,7 @@ func (p Prices) Unknown() (unknown []Item) {
 	return unknown
 }
 
-// Replace overrides prices from a YAML file with lines like "cross_zone_gb: 0.015". On error, p may be partly updated.
+// Replace overrides prices from a YAML file with lines like "cross_az_gb: 0.015". On error, p may be partly updated.
 func (p Prices) Replace(file string) error {
 	b, err := os.ReadFile(file)
 	if err != nil {

@@ -87,10 +87,10 @@ func TestDetect(t *testing.T) {
 
 func TestReplace(t *testing.T) {
 	for _, tc := range []struct{ file, want string }{
-		{"# with our discount\ncross_zone_gb: 0.012\nwrite_1000: 0.0005\n", ""},
-		{"cross_zone: 0.012", `"cross_zone": must be one of cross_zone_gb, write_1000`},
-		{"cross_zone_gb: cheap", "cheap"},
-		{"cross_zone_gb: -1", "0 or more"},
+		{"# with our discount\ncross_az_gb: 0.012\nwrite_1000: 0.0005\n", ""},
+		{"cross_zone: 0.012", `"cross_zone": must be one of cross_az_gb, write_1000`},
+		{"cross_az_gb: cheap", "cheap"},
+		{"cross_az_gb: -1", "0 or more"},
 		{"write_1000:  # not filled in", "write_1000: must be a number"},
 	} {
 		path := filepath.Join(t.TempDir(), "prices.yaml")

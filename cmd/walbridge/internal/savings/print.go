@@ -122,7 +122,7 @@ func size(bytes float64) string {
 // CSV writes one row per topic, followed by the total.
 func (r *Report) CSV(w io.Writer) error {
 	c := csv.NewWriter(w)
-	head := []string{"topic", "cross_zone_bytes", "month_gb", "month_usd"}
+	head := []string{"topic", "cross_az_bytes", "month_gb", "month_usd"}
 	for _, o := range r.Options {
 		head = append(head, fmt.Sprintf("month_usd_%s_%d_ms", o.Class, o.TargetMS))
 	}

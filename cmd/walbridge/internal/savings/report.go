@@ -80,7 +80,7 @@ type Topic struct {
 	// Routing is empty for a sum of topics.
 	Routing Routing `json:"routing,omitempty"`
 	// CrossZone is the number of bytes replicated across AZs during the measurement.
-	CrossZone int64 `json:"cross_zone_bytes"`
+	CrossZone int64 `json:"cross_az_bytes"`
 	// MonthGB is the monthly cross-AZ traffic in billed GB (2^30 bytes). Stock is its cost in USD without Walbridge.
 	MonthGB float64 `json:"month_gb"`
 	Stock   float64 `json:"month_usd"`
