@@ -8,21 +8,33 @@ import (
 
 const mask = "xxxxx"
 
-// secretPattern captures a URL's password in group 1, or an AWS external ID or Azure SAS signature in group 2. It
-// operates on text, because errors quote a URL with its original escaping, even if its query is invalid.
-var secretPattern = regexp.MustCompile(`//[^:/?#]*:([^/?#]+)@|[?&;](?:external_id|sig)=([^&]+)`)
+// secretPattern captures a secret in one of its groups. It operates on text, because errors quote invalid URLs too.
+var secretPattern = regexp.MustCompile(`(?i)` + strings.Join([]string{
+	`(?:kms_key|role_arn|meta\.[\w-]+)=[^&#]*`, // not secret
+	`(?:secret|key|sig|signature|token|password|credential|external_id)(?:=|: )([^&]+)`,
+	`:(/?[^/?#][^?#]*)@`, // a password; an AWS secret key can contain slashes
+	`#(.+)`,
+}, "|"))
 
-// RedactURL returns a bucket URL with its password, AWS external ID and Azure SAS signature masked.
+// Redact masks the passwords, secret parameters and fragment in a URL, a connection string or a setting. It is a
+// heuristic, and may mask more than necessary.
+func Redact(text string) string {
+	return secretPattern.ReplaceAllStringFunc(text, func(match string) string {
+		secret := strings.Join(secretPattern.FindStringSubmatch(match)[1:], "")
+		if secret == "" {
+			return match
+		}
+		at := strings.LastIndex(match, secret)
+		return match[:at] + mask + match[at+len(secret):]
+	})
+}
+
+// RedactURL is like [Redact], but hides all of a URL that cannot be parsed.
 func RedactURL(bucketURL string) string {
 	if _, err := url.Parse(bucketURL); err != nil {
 		return "(not a URL)"
 	}
-	return secretPattern.ReplaceAllStringFunc(bucketURL, func(match string) string {
-		if strings.HasPrefix(match, "//") {
-			return match[:strings.Index(match, ":")+1] + mask + "@"
-		}
-		return match[:strings.Index(match, "=")+1] + mask
-	})
+	return Redact(bucketURL)
 }
 
 // RedactError wraps err so that its message omits the secrets in a bucket URL. It returns nil if err is nil.
@@ -35,7 +47,10 @@ func RedactError(err error, bucketURL string) error {
 	}
 	text := err.Error()
 	for _, groups := range secretPattern.FindAllStringSubmatch(bucketURL, -1) {
-		secret := groups[1] + groups[2]
+		secret := strings.Join(groups[1:], "")
+		if secret == "" {
+			continue
+		}
 		text = strings.ReplaceAll(text, secret, mask)
 		if decoded, decodeErr := url.QueryUnescape(secret); decodeErr == nil {
 			text = strings.ReplaceAll(text, decoded, mask)

@@ -225,6 +225,8 @@ func TestInspectRedactsSecrets(t *testing.T) {
 	for _, target := range []string{
 		"s3://wal?external_id=hush&typo=1", "s3://wal?external_id=hush%2B1&typo=1", "s3://wal?external_id=hush%zz",
 		"s3://key:hush/1@wal", "ftp://key:hush%2F1@wal", "wal?external_id=hush", "azblob://account/wal?sv=1&sig=hush%3D",
+		"s3://wal?secret_key=hush", "s3://wal?X-Amz-Signature=hush", "AccountName=a;AccountKey=hush==", "id:hush@wal",
+		"s3://id:12/hush@wal/p", "s3://id:/hush@wal?typo=1", "gs://wal#hush",
 	} {
 		err := inspect(t.Context(), t.Output(), target, "text", frame.Whole)
 		require.Error(t, err, target)

@@ -83,6 +83,17 @@ func TestEnvironmentOverrides(t *testing.T) {
 	require.ErrorContains(t, err, `WALBRIDGE_BROKER_ID: "kafka-1": must be the broker's node.id`)
 }
 
+func TestErrorsOmitMisplacedSecrets(t *testing.T) {
+	for _, text := range []string{
+		"relay: {secret: hush}", "rely: {secret: hush}", `zones: ["s3://a:hush@b"]`, "zones: s3://a:hush@b",
+		`tracing: {endpoint: "https://a:hush@b"}`,
+	} {
+		_, err := parse(text)
+		require.Error(t, err, text)
+		require.NotContains(t, err.Error(), "hush")
+	}
+}
+
 func TestDocumentMarkers(t *testing.T) {
 	for _, text := range []string{"---\n" + valid, "# comment\n---\n" + valid, valid + "\n---\n# comment\n"} {
 		_, err := parse(text)
@@ -180,6 +191,7 @@ func TestParseErrors(t *testing.T) {
 			[]string{"w.yaml:3:21", "tracing.endpoint", "http://host:port"}},
 		{"log level", add("log: {level: loud}"), []string{"w.yaml:3:14", "log.level", "debug, info"}},
 		{"second document", add("---"), []string{"w.yaml:4", "one YAML document"}},
+		{"empty document", add("---\n# c\n---"), []string{"w.yaml:6", "one YAML document"}},
 		{"not yaml", replace("zones:", "zones: ["), []string{"w.yaml"}},
 		{"limits contradict", replace("copy_bytes: 8MiB", "copy_bytes: 512MiB"),
 			[]string{"limits.inflight_bytes", "limits.copy_bytes"}},

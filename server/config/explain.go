@@ -9,6 +9,8 @@ import (
 	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/token"
+
+	"github.com/walbridge/walbridge/backends"
 )
 
 // explain adds position, key and valid values to an error of the YAML library. It omits source lines, because
@@ -50,13 +52,14 @@ func describeError(at *ast.MappingValueNode, found yaml.Error) string {
 	return fmt.Sprintf("%s: %q: must be %s", name, displayValue(at), k.Valid)
 }
 
-// displayValue returns a key's value, unless it is secret.
+// displayValue returns a key's value, with secrets masked. The name of an unknown key can mark it as a secret.
 func displayValue(at *ast.MappingValueNode) string {
 	if k, ok := key(at.GetPath()); ok && k.Secret {
 		return "(secret)"
 	}
 	value, _, _ := strings.Cut(at.Value.String(), "\n")
-	return strings.Trim(value, `"'`)
+	_, value, _ = strings.Cut(backends.Redact(at.Key.String()+"="+strings.Trim(value, `"'`)), "=")
+	return value
 }
 
 // keysIn returns the names of the keys below a prefix such as "combine."; the empty prefix is the top level.

@@ -5,7 +5,9 @@ import (
 	"os"
 
 	"github.com/goccy/go-yaml"
+	"github.com/goccy/go-yaml/lexer"
 	"github.com/goccy/go-yaml/parser"
+	"github.com/goccy/go-yaml/token"
 )
 
 // Load reads and validates a file, with overrides from the environment. The error has one line per invalid key, with
@@ -24,11 +26,8 @@ func Parse(path string, b []byte, environ []string, checkZone func(zoneURL strin
 	if err != nil {
 		return nil, explain(path, nil, err).error
 	}
-	for i, doc := range file.Docs {
-		if i > 0 && doc.Body != nil {
-			return nil, fmt.Errorf("%s:%d: the file must have one YAML document; remove the preceding ---",
-				path, doc.Body.GetToken().Position.Line)
-		}
+	if line := extraDocumentLine(b); line > 0 {
+		return nil, fmt.Errorf("%s:%d: the file must have one YAML document; remove the preceding ---", path, line)
 	}
 	v := validator{path: path, file: file, zone: checkZone}
 	c, err := v.decode()
@@ -49,6 +48,24 @@ func Parse(path string, b []byte, environ []string, checkZone func(zoneURL strin
 		return nil, err
 	}
 	return c, nil
+}
+
+// extraDocumentLine returns the first line with content after the first YAML document, or 0. It uses the lexer, because
+// the parser drops everything after an empty document.
+func extraDocumentLine(b []byte) int {
+	started, ended := false, false
+	for _, t := range lexer.Tokenize(string(b)) {
+		switch {
+		case t.Type == token.CommentType:
+			continue
+		case t.Type == token.DocumentHeaderType || t.Type == token.DocumentEndType:
+			ended = started
+		case ended:
+			return t.Position.Line
+		}
+		started = true
+	}
+	return 0
 }
 
 // Default returns the default values in [Keys]. Zones, Quorum and the identity are unset.

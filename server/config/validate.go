@@ -255,11 +255,12 @@ func (v *validator) require(ok bool, at string, value any, valid ...string) {
 	}
 	name := strings.TrimPrefix(at, "$.")
 	line, col, found := v.position(at)
-	text := fmt.Sprintf("%s: %q: must be %s", name, fmt.Sprint(value), must)
+	shown := backends.Redact(fmt.Sprint(value))
+	text := fmt.Sprintf("%s: %q: must be %s", name, shown, must)
 	if !found {
 		line, col = v.parent(at)
-		if s := fmt.Sprint(value); s != "" && s != "-1" {
-			text = fmt.Sprintf("%s: %q (not in the file): must be %s", name, s, must)
+		if shown != "" && shown != "-1" {
+			text = fmt.Sprintf("%s: %q (not in the file): must be %s", name, shown, must)
 		} else {
 			text = fmt.Sprintf("%s is missing: must be %s", name, must)
 		}
