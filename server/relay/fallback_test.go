@@ -130,6 +130,33 @@ func TestDisable(t *testing.T) {
 	})
 }
 
+// The leader's agent stops uploading and pipelining when the last follower has left, not when the routes expire.
+func TestLocalRoutesRequireFollower(t *testing.T) {
+	withCluster(t, func(t *testing.T, f *fixture) {
+		awaitTopics := func(n int) time.Duration {
+			start := time.Now()
+			require.NoError(t, f.leader.Await(func(m *walbridgev1.SessionResponse) bool {
+				return m.LocalRoutes != nil && len(m.LocalRoutes.Topics) == n
+			}))
+			return time.Since(start)
+		}
+		f.fetchNext()
+		awaitTopics(1)
+
+		f.follower.Metadata.Enabled = false
+		f.report(f.follower)
+		const fetcherLifetime = time.Second
+		time.AfterFunc(fetcherLifetime, func() { _ = f.fetcher.Close() })
+		stopped := awaitTopics(0)
+		require.GreaterOrEqual(t, stopped, fetcherLifetime, "a connected fetcher still needs uploads")
+		require.LessOrEqual(t, stopped, fetcherLifetime+200*time.Millisecond)
+
+		f.follower.Metadata.Enabled = true
+		f.report(f.follower)
+		require.Zero(t, awaitTopics(1))
+	})
+}
+
 // A graceful shutdown notifies active followers within 0.1 s, and serves their fetchers until they disconnect.
 func TestDrain(t *testing.T) {
 	for host, want := range []time.Duration{100 * time.Millisecond, 0} {

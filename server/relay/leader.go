@@ -115,6 +115,10 @@ func newAck(h *relayv1.Handshake, rejection error) *relayv1.Ack {
 // serveHeartbeats acknowledges heartbeats until the connection fails. Failure detection is the follower's job, so the
 // long requestTimeout applies: a follower that stalls briefly must not lose its link.
 func (r *Relay) serveHeartbeats(w *wire.Conn, h *relayv1.Handshake) {
+	if r.router.openLinks.Add(1) == 1 {
+		r.links.notify() // Resume the upload before the first fetch arrives.
+	}
+	defer r.router.openLinks.Add(-1)
 	var sent *walbridgev1.Routes
 	check := func() error { return cmp.Or(r.checkBrokerLimits(w.LocalAddr()), r.checkFollower(h)) }
 	for response := newAck(h, check()); ; {

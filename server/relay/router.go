@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -35,6 +36,8 @@ type router struct {
 	isRelaying func(follower int32) bool
 	logger     *slog.Logger
 	table      atomic.Pointer[routingTable]
+	// openLinks counts the followers' open heartbeat connections.
+	openLinks atomic.Int32
 
 	mu        sync.Mutex
 	followers map[int32]followerState
@@ -173,6 +176,16 @@ func crossAZFollowers(md *clusterMetadata, t *walbridgev1.TopicTraffic) float64 
 
 func (t *routingTable) routesOf(follower int32) *walbridgev1.Routes {
 	return cmp.Or(t.byFollower[follower], &walbridgev1.Routes{})
+}
+
+// localRoutes returns the topics that the leader's agent uploads and pipelines. There are none while no follower is
+// connected. The routing table outlives the connections, so that a reconnect does not reset the holds.
+func (r *router) localRoutes(now time.Time) *walbridgev1.Routes {
+	table := r.current(now)
+	if r.openLinks.Load() == 0 && !slices.ContainsFunc(slices.Collect(maps.Keys(table.byFollower)), r.isRelaying) {
+		return &walbridgev1.Routes{}
+	}
+	return &walbridgev1.Routes{Topics: table.relayed}
 }
 
 // heartbeat records a follower's heartbeat and returns its routes.

@@ -42,7 +42,7 @@ func (r *Relay) Session(stream walbridgev1.RelayService_SessionServer) error {
 			return sent[leader] == routes
 		})
 		sent = leaders
-		if local := (&walbridgev1.Routes{Topics: r.router.current(time.Now()).relayed}); !proto.Equal(local, sentLocal) {
+		if local := r.router.localRoutes(time.Now()); !proto.Equal(local, sentLocal) {
 			response.LocalRoutes, sentLocal = local, local
 		}
 		if err := stream.Send(response); err != nil {
