@@ -22,9 +22,12 @@ import (
 const (
 	recordBytes   = 1000
 	routingConfig = "remote.wal.storage.enable"
-	// window is the target duration of a throughput or bulk latency measurement.
-	window       = 2 * time.Second
-	roundTimeout = 10 * time.Minute
+	// window is the duration of a bulk latency measurement, and of a throughput workload during the warm-up.
+	window = 2 * time.Second
+	// throughputWindow is the target duration of a throughput workload. It exceeds the 3 s after which automatic routing
+	// could relay the workload's own topic.
+	throughputWindow = 8 * time.Second
+	roundTimeout     = 10 * time.Minute
 )
 
 var partitionCounts = []int{1, 3, 12}
@@ -77,7 +80,7 @@ func (s step) String() string {
 	return fmt.Sprintf("%s %dp", s[0].kind, s[0].partitions)
 }
 
-// plan returns the steps of a round. Only commits run concurrently: the fixed-rate producers together saturate two cores, and
+// plan returns the steps of a pair. Only commits run concurrently: the fixed-rate producers together saturate two cores, and
 // the consumer of EndToEndLatency polls in a busy loop.
 func plan() (paced, saturating []step) {
 	for _, n := range partitionCounts {
@@ -95,12 +98,11 @@ func plan() (paced, saturating []step) {
 
 // benchmark is the state that all rounds share.
 type benchmark struct {
-	dir                 string
-	bed                 *testbed.Testbed
-	drivers             map[string]driver
-	latency, saturating []step
-	topicIDs            map[string]kadm.TopicID
-	results             Results
+	dir      string
+	bed      *testbed.Testbed
+	drivers  map[string]driver
+	topicIDs map[string]kadm.TopicID
+	results  Results
 }
 
 // startCluster starts a cluster with the relay disabled. The caller must call Close. Counting cross-AZ traffic adds a
@@ -169,18 +171,19 @@ func Run(ctx context.Context, pairs int) (Results, error) {
 		return nil, err
 	}
 	defer b.Close()
-	b.latency, b.saturating = plan()
 	if err := errors.Join(b.createTopics(ctx), b.startDrivers(ctx)); err != nil {
 		return nil, err
 	}
-	warmUpPairs := min(pairs, 2)
-	for i := range 2 * (warmUpPairs + pairs) {
-		r := &round{benchmark: b, relay: isRelayRound(i), warmUp: i/2 < warmUpPairs, bulkTopic: topicName("bulk", i)}
-		if r.warmUp && i/2 == 1 { // The first pair has run every workload by now.
-			r.jitLimit = 3 * time.Minute
+	c := &comparison{benchmark: b}
+	c.paced, c.saturating = plan()
+	for i := range pairs + 1 {
+		name, start := fmt.Sprintf("pair %d of %d", i, pairs), time.Now()
+		if i == 0 {
+			name, err = "warm-up", c.warmUp(ctx, time.Duration(min(pairs-1, 3))*time.Minute)
+		} else {
+			err = c.measurePair(ctx, i)
 		}
-		name, start := fmt.Sprintf("pair %d of %d (warm-up=%t, relay=%t)", i/2+1, warmUpPairs+pairs, r.warmUp, r.relay), time.Now()
-		if err := errors.Join(r.run(ctx), b.bed.ExitErr()); err != nil {
+		if err = errors.Join(err, b.bed.ExitErr()); err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
 		fmt.Fprintf(os.Stderr, "bench: clients: %s took %v\n", name, time.Since(start).Round(time.Second))

@@ -42,16 +42,16 @@ func (b *benchmark) repeatUntilCompiled(idleCores float64, limit time.Duration, 
 }
 
 // measureCPU records the CPU time per GB of bulk traffic while action runs.
-func (r *round) measureCPU(action func() error) error {
-	acked := r.bulk.Acked()
-	before, err := r.cpuTimes()
+func (c *comparison) measureCPU(action func() error) error {
+	acked := c.bulk.Acked()
+	before, err := c.cpuTimes()
 	if err = errors.Join(err, action()); err != nil {
 		return err
 	}
-	after, err := r.cpuTimes()
-	gigabytes := float64(r.bulk.Acked()-acked) * bulkRecordBytes / 1e9
+	after, err := c.cpuTimes()
+	gigabytes := float64(c.bulk.Acked()-acked) * bulkRecordBytes / 1e9
 	record := func(name string, used time.Duration) {
-		r.record(reference, "CPU-s/GB: "+name, used.Seconds()/gigabytes)
+		c.record(reference, "CPU-s/GB: "+name, used.Seconds()/gigabytes)
 	}
 	record("brokers", after.brokers-before.brokers)
 	record("brokers' JIT compilers", after.compilers-before.compilers)

@@ -5,7 +5,10 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"os"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -23,46 +26,84 @@ const (
 	routeSettleTime = 600 * time.Millisecond
 )
 
-// enterRoute enables the relay in a Walbridge round, and measures the bulk topic's automatic change to the relayed route.
-func (r *round) enterRoute(ctx context.Context) error {
-	if err := r.awaitRoute(ctx, r.bulkTopic, false); err != nil || !r.relay {
+// setRelay enables or disables the relay, and waits until the bulk topic is on the corresponding route.
+func (c *comparison) setRelay(ctx context.Context, on bool) error {
+	c.relay = on
+	if err := c.bed.SetRelay(ctx, on); err != nil {
 		return err
 	}
-	_, gap, err := r.consumeBulk(ctx, func() error {
-		if err := r.bed.SetRelay(ctx, true); err != nil {
+	if err := c.replaceHeldTopic(ctx); err != nil {
+		return err
+	}
+	return c.awaitRoute(ctx, c.bulkTopic, on)
+}
+
+// replaceHeldTopic moves the bulk traffic to a new topic if the relay is enabled but holds the current one direct, so that
+// a sample does not benefit from contention that an earlier workload caused.
+func (c *comparison) replaceHeldTopic(ctx context.Context) error {
+	status, err := c.bed.Zones[0].Status(ctx)
+	isHeld := slices.ContainsFunc(status.GetRelay().GetRoutes(), func(route *walbridgev1.TopicRoute) bool {
+		return route.GetTopic() == c.bulkTopic && strings.Contains(route.GetReason(), "CPU contention")
+	})
+	if err != nil || !isHeld || !c.relay {
+		return err
+	}
+	fmt.Fprintf(os.Stderr, "bench:   replacing %s, which is direct because of CPU contention\n", c.bulkTopic)
+	if err := c.stopBulk(ctx); err != nil {
+		return err
+	}
+	if err := c.startBulk(ctx); err != nil {
+		return err
+	}
+	return c.awaitRoute(ctx, c.bulkTopic, true)
+}
+
+// measureRouteChanges measures the stall of each kind of route change.
+func (c *comparison) measureRouteChanges(ctx context.Context) error {
+	if err := c.setRelay(ctx, false); err != nil {
+		return err
+	}
+	_, gap, err := c.consumeBulk(ctx, func() error {
+		c.relay = true
+		return errors.Join(c.bed.SetRelay(ctx, true), c.awaitRoute(ctx, c.bulkTopic, true))
+	})
+	if err != nil {
+		return err
+	}
+	c.record(RouteStall, "bulk consumer, automatic to relayed", millis(gap))
+	for _, n := range partitionCounts {
+		if err := c.measureConfiguredChanges(ctx, n); err != nil {
 			return err
 		}
-		return r.awaitRoute(ctx, r.bulkTopic, true)
-	})
-	r.record(RouteStall, "bulk consumer, automatic to relayed", millis(gap))
-	return err
+	}
+	return c.leaveRoute(ctx)
 }
 
 // leaveRoute measures the bulk topic's automatic change to the direct route when an acks=all producer appears.
-func (r *round) leaveRoute(ctx context.Context) error {
-	if err := r.awaitRoute(ctx, r.bulkTopic, true); err != nil {
+func (c *comparison) leaveRoute(ctx context.Context) error {
+	if err := c.awaitRoute(ctx, c.bulkTopic, true); err != nil {
 		return err
 	}
 	var longest time.Duration
-	_, gap, err := r.consumeBulk(ctx, func() error {
-		probe, err := r.startProbe(ctx, r.bulkTopic, bulkPartitions, 100)
+	_, gap, err := c.consumeBulk(ctx, func() error {
+		probe, err := c.startProbe(ctx, c.bulkTopic, bulkPartitions, 100)
 		if err != nil {
 			return err
 		}
 		defer probe.Close()
-		err = r.awaitRoute(ctx, r.bulkTopic, false)
+		err = c.awaitRoute(ctx, c.bulkTopic, false)
 		longest = probe.MaxLatency(probe.Acks(time.Time{})[0].At) // The first record includes connecting.
 		return err
 	})
-	r.record(RouteStall, "bulk consumer, automatic to direct", millis(gap))
-	r.record(RouteStall, "acks=all producer, automatic to direct", millis(longest))
+	c.record(RouteStall, "bulk consumer, automatic to direct", millis(gap))
+	c.record(RouteStall, "acks=all producer, automatic to direct", millis(longest))
 	return err
 }
 
 // measureConfiguredChanges sets a topic's routing to true and back to false while an acks=all producer writes to it.
-func (r *round) measureConfiguredChanges(ctx context.Context, partitions int) error {
+func (c *comparison) measureConfiguredChanges(ctx context.Context, partitions int) error {
 	topic := topicName("reroute", partitions)
-	probe, err := r.startProbe(ctx, topic, partitions, 100)
+	probe, err := c.startProbe(ctx, topic, partitions, 100)
 	if err != nil {
 		return err
 	}
@@ -70,14 +111,14 @@ func (r *round) measureConfiguredChanges(ctx context.Context, partitions int) er
 	for _, route := range []string{"relayed", "direct"} {
 		relayed, start := route == "relayed", time.Now()
 		change := kadm.AlterConfig{Name: routingConfig, Value: new(strconv.FormatBool(relayed))}
-		if err := kafka.ConfigureTopic(ctx, r.bed.Admin(), topic, change); err != nil {
+		if err := kafka.ConfigureTopic(ctx, c.bed.Admin(), topic, change); err != nil {
 			return err
 		}
-		if err := r.awaitRoute(ctx, topic, relayed); err != nil {
+		if err := c.awaitRoute(ctx, topic, relayed); err != nil {
 			return err
 		}
 		probe.Pause()() // Wait for the record in flight.
-		r.record(RouteStall, fmt.Sprintf("acks=all producer, configured to %s %dp", route, partitions), millis(probe.MaxLatency(start)))
+		c.record(RouteStall, fmt.Sprintf("acks=all producer, configured to %s %dp", route, partitions), millis(probe.MaxLatency(start)))
 	}
 	return nil
 }
