@@ -95,7 +95,9 @@ func TestErrorsOmitMisplacedSecrets(t *testing.T) {
 }
 
 func TestDocumentMarkers(t *testing.T) {
-	for _, text := range []string{"---\n" + valid, "# comment\n---\n" + valid, valid + "\n---\n# comment\n"} {
+	for _, text := range []string{
+		"---\n" + valid, "# comment\n---\n" + valid, valid + "\n---\n# comment\n", "%YAML 1.2\n---\n" + valid,
+	} {
 		_, err := parse(text)
 		require.NoError(t, err, text)
 	}

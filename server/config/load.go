@@ -3,8 +3,10 @@ package config
 import (
 	"fmt"
 	"os"
+	"slices"
 
 	"github.com/goccy/go-yaml"
+	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/lexer"
 	"github.com/goccy/go-yaml/parser"
 	"github.com/goccy/go-yaml/token"
@@ -29,6 +31,10 @@ func Parse(path string, b []byte, environ []string, checkZone func(zoneURL strin
 	if line := extraDocumentLine(b); line > 0 {
 		return nil, fmt.Errorf("%s:%d: the file must have one YAML document; remove the preceding ---", path, line)
 	}
+	// The parser returns a directive, such as %YAML 1.2, as a document of its own.
+	file.Docs = slices.DeleteFunc(file.Docs, func(d *ast.DocumentNode) bool {
+		return d.Body != nil && d.Body.Type() == ast.DirectiveType
+	})
 	v := validator{path: path, file: file, zone: checkZone}
 	c, err := v.decode()
 	if err != nil {
@@ -53,10 +59,13 @@ func Parse(path string, b []byte, environ []string, checkZone func(zoneURL strin
 // extraDocumentLine returns the first line with content after the first YAML document, or 0. It uses the lexer, because
 // the parser drops everything after an empty document.
 func extraDocumentLine(b []byte) int {
-	started, ended := false, false
+	started, ended, directiveLine := false, false, 0
 	for _, t := range lexer.Tokenize(string(b)) {
 		switch {
-		case t.Type == token.CommentType:
+		case t.Type == token.DirectiveType:
+			directiveLine = t.Position.Line
+			continue
+		case t.Type == token.CommentType || t.Position.Line == directiveLine:
 			continue
 		case t.Type == token.DocumentHeaderType || t.Type == token.DocumentEndType:
 			ended = started
