@@ -37,6 +37,7 @@ func TestRouting(t *testing.T) {
 		})
 		t.Run("automatic", c.testAutomaticRouting)
 		t.Run("acks_all", c.testAcksAllRouting)
+		t.Run("several_leaders", c.testSeveralLeaders)
 		t.Run("configured", c.testConfiguredRouting)
 		t.Run("backed_up", c.testBackedUpTopic)
 		t.Run("route_changes", c.testRouteChanges)
@@ -129,6 +130,27 @@ func (c cluster) testAcksAllRouting(t *testing.T) {
 	awaitRoute(t, leader, topic, false, `"checkout" is latency-bound; use asynchronous sends`)
 	fixture.WallClockBound(t, "switch to direct fetches for a synchronous producer", time.Since(start), 2*time.Second)
 	require.NoError(t, w.Err())
+}
+
+// testSeveralLeaders checks that every leader detects a synchronous producer, although each sees a third of its requests.
+func (c cluster) testSeveralLeaders(t *testing.T) {
+	const topic = "payments"
+	c.configureBrokers(t, setting(pipeliningKey, "true"))
+	defer c.configureBrokers(t, setting(pipeliningKey, "false"))
+	require.NoError(t, c.CreateTopic(t.Context(), topic, 3, nil))
+	c.deleteOnCleanup(t, topic)
+	c.produce(t, load.SteadyConfig{
+		Topic: topic, Partitions: 3, Producers: 3, Rate: 100, Bytes: 150_000, Acks: kgo.LeaderAck(),
+	})
+	for _, leader := range c.Zones {
+		awaitRoute(t, leader, topic, true, "high volume")
+	}
+	c.produce(t, load.SteadyConfig{
+		Topic: topic, Partitions: 3, Rate: 1000, Client: append(c.Client(), kgo.ClientID("checkout")),
+	})
+	for _, leader := range c.Zones {
+		awaitRoute(t, leader, topic, false, `"checkout" is latency-bound; use asynchronous sends`)
+	}
 }
 
 func (c cluster) testConfiguredRouting(t *testing.T) {

@@ -104,7 +104,7 @@ func (r *router) update(now time.Time, md *clusterMetadata, report *walbridgev1.
 		samples[routing.TopicID(t.GetTopicId())] = routing.Sample{
 			Rule: t.GetRule(), Bytes: t.GetBytes(), AcksAll: t.GetAcksAll(),
 			UnmeasuredProducers: t.GetUnmeasuredProducers(), Followers: crossAZFollowers(md, t),
-			ContendedFollower: findFollower(t, contended),
+			ContendedFollower: findFollower(t, contended), LeaderShare: leaderShare(t),
 		}
 	}
 	producers := make([]routing.Producer, len(report.GetProducers()))
@@ -172,6 +172,14 @@ func crossAZFollowers(md *clusterMetadata, t *walbridgev1.TopicTraffic) float64 
 		}
 	}
 	return replicas / float64(max(1, t.GetPartitions()))
+}
+
+// leaderShare returns [routing.Sample.LeaderShare].
+func leaderShare(t *walbridgev1.TopicTraffic) float64 {
+	if t.GetTotalPartitions() == 0 {
+		return 0
+	}
+	return float64(t.GetPartitions()) / float64(t.GetTotalPartitions())
 }
 
 func (t *routingTable) routesOf(follower int32) *walbridgev1.Routes {

@@ -853,9 +853,11 @@ type TopicTraffic struct {
 	// Whether `producers` omits one of this topic's, because the agent has reached a limit.
 	UnmeasuredProducers bool `protobuf:"varint,7,opt,name=unmeasured_producers,json=unmeasuredProducers,proto3" json:"unmeasured_producers,omitempty"`
 	// The number of replicated partitions that this broker leads.
-	Partitions    uint32 `protobuf:"varint,8,opt,name=partitions,proto3" json:"partitions,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Partitions uint32 `protobuf:"varint,8,opt,name=partitions,proto3" json:"partitions,omitempty"`
+	// The number of the topic's partitions on all brokers, or 0 if the agent does not report it.
+	TotalPartitions uint32 `protobuf:"varint,9,opt,name=total_partitions,json=totalPartitions,proto3" json:"total_partitions,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *TopicTraffic) Reset() {
@@ -940,6 +942,13 @@ func (x *TopicTraffic) GetUnmeasuredProducers() bool {
 func (x *TopicTraffic) GetPartitions() uint32 {
 	if x != nil {
 		return x.Partitions
+	}
+	return 0
+}
+
+func (x *TopicTraffic) GetTotalPartitions() uint32 {
+	if x != nil {
+		return x.TotalPartitions
 	}
 	return 0
 }
@@ -2178,7 +2187,7 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\x0fmulti_partition\x18\v \x01(\bR\x0emultiPartition\x12$\n" +
 	"\rtransactional\x18\f \x01(\bR\rtransactional\x12\x1c\n" +
 	"\tthrottled\x18\r \x01(\bR\tthrottled\x12\x16\n" +
-	"\x06closed\x18\x0e \x01(\bR\x06closed\"\xa9\x02\n" +
+	"\x06closed\x18\x0e \x01(\bR\x06closed\"\xd4\x02\n" +
 	"\fTopicTraffic\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12+\n" +
@@ -2189,7 +2198,8 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\x14unmeasured_producers\x18\a \x01(\bR\x13unmeasuredProducers\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\b \x01(\rR\n" +
-	"partitions\"\x9a\x01\n" +
+	"partitions\x12)\n" +
+	"\x10total_partitions\x18\t \x01(\rR\x0ftotalPartitions\"\x9a\x01\n" +
 	"\rTopicFollower\x12\x1b\n" +
 	"\tbroker_id\x18\x01 \x01(\x05R\bbrokerId\x12-\n" +
 	"\x12lagging_partitions\x18\x02 \x03(\x05R\x11laggingPartitions\x12\x1d\n" +

@@ -74,7 +74,7 @@ var reasons = map[Reason]explanation{
 	ConnectionLimit: {true, "the leader has reached a connection limit",
 		"change the setting that the message names"},
 	PeerUnreachable: {true, "the peer's daemon is unreachable",
-		"start that daemon, and allow connections to its relay.listen port from all brokers"},
+		"start each unreachable daemon, and allow connections to its relay.listen port from all brokers"},
 	PeerRejected: {true, "the peer's daemon rejects the connection", "run walbridge doctor on the peer's host"},
 	Slow: {true, "the relay is too slow",
 		"check the CPU limits and the logs of both daemons, and run walbridge doctor --measure"},

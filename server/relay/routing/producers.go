@@ -43,6 +43,9 @@ const (
 	shortLife = 3 * time.Second
 )
 
+const synchronousRemedy = "use asynchronous sends; if they already are, raise linger.ms or " +
+	"max.in.flight.requests.per.connection"
+
 // Producer is the traffic of one connection with acks=all requests during one interval.
 type Producer struct {
 	Traffic *walbridgev1.ProducerTraffic
@@ -55,6 +58,9 @@ type producerState struct {
 	age time.Duration
 	// directRates holds the last rates on the direct route, in bytes per second. It is immutable.
 	directRates []float64
+	// peakDirectRate is the highest mean of directRates so far. The latest one can be low because of another leader's relay.
+	peakDirectRate float64
+	serial         serialRun
 	// probation is the number of relayed samples that are still compared with directRates.
 	probation int
 	// overloaded and slowed count consecutive samples above the load limit and below the baseline.
@@ -83,6 +89,7 @@ func (p Policy) assessProducers(
 		// Responses are in order, so one relayed topic delays all topics of the connection.
 		relayed := slices.ContainsFunc(producer.Topics, func(id TopicID) bool { return previous.Routes[id].Relayed })
 		state, problem := p.observeProducer(previous.producers[t.GetId()], t, relayed, interval)
+		state.serial = state.serial.extend(t, relayed, leaderShare(producer.Topics, samples), interval)
 		switch {
 		case t.GetTransactional():
 			problem = Explanation{"is transactional", acceptsLatency}
@@ -90,6 +97,8 @@ func (p Policy) assessProducers(
 			problem = Explanation{"is throttled, which suspends pipelining", "raise its quota"}
 		case slices.ContainsFunc(producer.Topics, func(id TopicID) bool { return samples[id].isOptedOut() }):
 			problem = Explanation{"also writes to a topic that must stay direct", "use a separate producer for that topic"}
+		case state.waitsForSeveralLeaders():
+			problem = Explanation{"is latency-bound", synchronousRemedy}
 		}
 		// A producer that can be relayed gains capacity from pipelining, so it must not keep its own topics direct.
 		needsDirect := !relayed && (problem.isSet() || state.overloaded > 0)
@@ -119,6 +128,11 @@ func (p Policy) observeProducer(
 	if !relayed {
 		s.directRates = append(slices.Clone(s.directRates[max(0, len(s.directRates)+1-baselineSamples):]), rate)
 		s.probation, s.slowed = probationSamples, 0
+		var sum float64
+		for _, r := range s.directRates {
+			sum += r
+		}
+		s.peakDirectRate = max(s.peakDirectRate, sum/baselineSamples)
 	}
 	if t.GetRequests() == 0 {
 		s.overloaded, s.waiting = 0, 0
@@ -199,7 +213,7 @@ func producerLoad(
 	inFlight := func(count uint64) float64 { return float64(count) * latency.Seconds() / interval.Seconds() }
 	requests := inFlight(uint64(t.GetRequests()))
 	if t.GetMaxInFlight() <= 1 { // Its requests may not grow with the latency.
-		return requests, "use asynchronous sends; if it does, raise linger.ms or max.in.flight.requests.per.connection"
+		return requests, synchronousRemedy
 	}
 	// A full window makes requests grow, until each carries a full batch for the busiest partition.
 	bytes := t.GetMaxPartitionBytes()

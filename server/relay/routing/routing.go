@@ -59,6 +59,8 @@ type Sample struct {
 	UnmeasuredProducers bool
 	// Followers is the mean number of followers in other racks per partition.
 	Followers float64
+	// LeaderShare is the fraction of the topic's partitions that this broker leads, or 0 if that is unknown.
+	LeaderShare float64
 	// ContendedFollower is the broker id of a follower that reports [State.Contention], or nil if none does.
 	ContendedFollower *int32
 }

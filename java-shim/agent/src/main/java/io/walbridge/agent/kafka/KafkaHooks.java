@@ -309,6 +309,7 @@ final class KafkaHooks extends HookResolver {
         final MethodHandle node = method(registration, "node", Optional.class, String.class);
         final MethodHandle topicId = method(topicImage, "id", Uuid.class);
         final MethodHandle topicName = method(topicImage, "name", String.class);
+        final MethodHandle topicPartitions = method(topicImage, "partitions", Map.class);
 
         // The keystore and truststore of a listener.
         final MethodHandle reconfigurables =

@@ -91,6 +91,7 @@ public final class LeaderTraffic {
                     Object resource = new ConfigResource(ConfigResource.Type.TOPIC, name);
                     Map<?, ?> settings = (Map<?, ?>) (Object) hooks.resourceConfig.invokeExact(configs, resource);
                     entry.getValue().traffic.setName(name)
+                            .setTotalPartitions(((Map<?, ?>) (Object) relay.topicPartitions.invokeExact(topic)).size())
                             .setRule(rules.apply(name, settings.get(TopicRules.TOPIC_KEY)))
                             .setTopicId(ProtoMapping.bytes((Uuid) (Object) relay.topicId.invokeExact(topic)));
                 }
