@@ -61,6 +61,7 @@ type producerState struct {
 	// peakDirectRate is the highest mean of directRates so far. The latest one can be low because of another leader's relay.
 	peakDirectRate float64
 	serial         serialRun
+	verdict        provisionalVerdict
 	// probation is the number of relayed samples that are still compared with directRates.
 	probation int
 	// overloaded and slowed count consecutive samples above the load limit and below the baseline.
@@ -76,6 +77,8 @@ type topicProducers struct {
 	count, shortLived int
 	// objection explains why the topic must be direct. It is not set if all producers have headroom.
 	objection Explanation
+	// objecting lists the ids of the connections without headroom.
+	objecting []uint64
 }
 
 // assessProducers returns the next state of each producer, and the verdict for each topic that has one.
@@ -103,12 +106,16 @@ func (p Policy) assessProducers(
 		// A producer that can be relayed gains capacity from pipelining, so it must not keep its own topics direct.
 		needsDirect := !relayed && (problem.isSet() || state.overloaded > 0)
 		state.sensitive = countIf(state.sensitive, needsDirect && isDelaySensitive(t, interval))
+		state.verdict = state.nextVerdict(relayed, problem.isSet(), float64(t.GetBytes())/interval.Seconds(), interval)
 		states[t.GetId()] = state
 		for _, id := range producer.Topics {
 			topic := topics[id]
 			topic.count++
 			if t.GetClosed() && state.age <= shortLife {
 				topic.shortLived++
+			}
+			if problem.isSet() {
+				topic.objecting = append(topic.objecting, t.GetId())
 			}
 			if problem.isSet() && !topic.objection.isSet() {
 				topic.objection = Explanation{fmt.Sprintf("acks=all producer %.64q %s", t.GetClientId(), problem.Reason), problem.Remedy}

@@ -102,8 +102,10 @@ type Route struct {
 
 	hold, holdLeft time.Duration
 	holdReason     Explanation
-	relayedFor     time.Duration
-	shortLived     float64
+	// holdCauses lists the ids of the connections that caused the hold. It is immutable.
+	holdCauses []uint64
+	relayedFor time.Duration
+	shortLived float64
 	// acksAllLeft is positive for minHold after an acks=all request.
 	acksAllLeft time.Duration
 	// pending is how long the volume has favored the other route.
@@ -129,7 +131,7 @@ func (p Policy) Decide(previous State, samples map[TopicID]Sample, producers []P
 	var candidates []TopicID
 	var total float64 // of the topics that would share objects, each as a fraction of its MinRate
 	for id, s := range samples {
-		r, objection := p.observe(previous.Routes[id], s, byTopic[id], contention, interval)
+		r, objection := p.observe(previous.Routes[id].withdrawHold(states), s, byTopic[id], contention, interval)
 		relayed, reason := p.fixedRoute(s)
 		if reason = cmp.Or(reason, objection); reason.isSet() {
 			r.Relayed, r.Explanation, r.pending = relayed, reason, 0
@@ -183,7 +185,7 @@ func (p Policy) observe(
 			r.hold *= 2
 		}
 		r.hold = min(max(r.hold, minHold), maxHold)
-		r.holdLeft = r.hold
+		r.holdLeft, r.holdCauses = r.hold, producers.objecting
 		r.holdReason = Explanation{
 			fmt.Sprintf("acks=all producer within the last %v, without produce pipelining", r.hold), acceptsLatency,
 		}

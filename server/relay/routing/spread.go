@@ -37,6 +37,9 @@ func (r serialRun) extend(t *walbridgev1.ProducerTraffic, relayed bool, share fl
 	return r
 }
 
+// rate returns the bytes per second in the samples with a request.
+func (r serialRun) rate() float64 { return r.bytes / r.activeSeconds }
+
 // waitsForSeveralLeaders reports whether the connection's serialRun shows a latency-bound producer. A timer also avoids
 // overlaps, but keeps its direct rate.
 func (s producerState) waitsForSeveralLeaders() bool {
@@ -46,7 +49,7 @@ func (s producerState) waitsForSeveralLeaders() bool {
 	if r.samples < asyncSamples || !isConclusive {
 		return false
 	}
-	return len(s.directRates) == 0 || r.bytes/r.activeSeconds < minRateRatio*s.peakDirectRate
+	return len(s.directRates) == 0 || r.rate() < minRateRatio*s.peakDirectRate
 }
 
 // leaderShare returns the highest [Sample.LeaderShare] of the topics.

@@ -12,26 +12,35 @@ import (
 	"github.com/walbridge/walbridge/server/relay/routing"
 )
 
-// spreadTopic simulates the requests of one producer to a topic with several leaders, all of which relay it at first.
+// spreadTopic simulates the requests to a topic with several leaders, all of which relay it at first.
 type spreadTopic struct {
-	leaders []*leader
-	random  *rand.Rand
-	// gap returns the time from a request with the given latency to the next one.
+	leaders   []*leader
+	producers []*spreadProducer
+	random    *rand.Rand
+	// gap returns the time from a producer's request with the given latency to its next one.
 	gap func(latency time.Duration) time.Duration
 	// sticky is the number of consecutive requests to one randomly chosen leader.
 	sticky int
 
-	now, next     time.Duration
-	sent, current int
-	busyUntil     []time.Duration
-	maxInFlight   []uint32
+	// relayedFor is the mean time for which a leader has relayed the topic.
+	now, relayedFor time.Duration
 }
 
+// spreadProducer has one connection to each leader.
+type spreadProducer struct {
+	id            uint64
+	next          time.Duration
+	sent, current int
+	// pending holds the times at which each connection's requests in flight complete.
+	pending     [][]time.Duration
+	maxInFlight []uint32
+}
+
+// newSpreadTopic returns a topic with one synchronous producer.
 func newSpreadTopic(leaders int, seed uint64) *spreadTopic {
 	s := &spreadTopic{
 		random: rand.New(rand.NewPCG(seed, 0)), sticky: 1,
-		gap:       func(latency time.Duration) time.Duration { return latency + 5*time.Millisecond },
-		busyUntil: make([]time.Duration, leaders), maxInFlight: slices.Repeat([]uint32{1}, leaders),
+		gap: func(latency time.Duration) time.Duration { return latency + 5*time.Millisecond },
 	}
 	for range leaders {
 		m := newModel()
@@ -39,41 +48,79 @@ func newSpreadTopic(leaders int, seed uint64) *spreadTopic {
 		m.changes = 0
 		s.leaders = append(s.leaders, m.leader)
 	}
+	s.addProducer()
 	return s
 }
 
+func (s *spreadTopic) addProducer() {
+	p := &spreadProducer{
+		next: s.now, pending: make([][]time.Duration, len(s.leaders)), maxInFlight: make([]uint32, len(s.leaders)),
+	}
+	if n := len(s.producers); n > 0 {
+		p.id = s.producers[n-1].id + 1
+	}
+	s.producers = append(s.producers, p)
+}
+
+// sendAtRandom makes all producers asynchronous, with exponentially distributed gaps.
+func (s *spreadTopic) sendAtRandom(meanGap time.Duration) {
+	s.gap = func(time.Duration) time.Duration { return time.Duration(s.random.ExpFloat64() * float64(meanGap)) }
+}
+
 func (s *spreadTopic) runFor(d time.Duration) {
+	sample := acksAll(20)
+	sample.LeaderShare = 1 / float64(len(s.leaders))
 	for range d / interval {
-		traffic := make([]walbridgev1.ProducerTraffic, len(s.leaders))
-		for s.now += interval; s.next < s.now; s.sent++ {
-			if s.sent%s.sticky == 0 {
-				s.current = s.random.IntN(len(s.leaders))
-			}
-			s.next += s.gap(s.send(&traffic[s.current]))
+		s.now += interval
+		for _, l := range s.leaders {
+			l.producers = nil
 		}
-		sample := acksAll(20)
-		sample.LeaderShare = 1 / float64(len(s.leaders))
-		for i, l := range s.leaders {
-			traffic[i].ClientId, traffic[i].MaxInFlight = "app", s.maxInFlight[i]
-			l.producers = []routing.Producer{{Traffic: &traffic[i], Topics: []routing.TopicID{{}}}}
-			l.run(interval, sample)
+		for _, p := range s.producers {
+			s.runProducer(p)
+		}
+		for _, l := range s.leaders {
+			if l.run(interval, sample).Relayed {
+				s.relayedFor += interval / time.Duration(len(s.leaders))
+			}
 		}
 	}
 }
 
-func (s *spreadTopic) send(t *walbridgev1.ProducerTraffic) (latency time.Duration) {
-	if latency = 3 * time.Millisecond; s.leaders[s.current].route().Relayed {
-		latency = 40 * time.Millisecond
+// runProducer sends the requests of one interval, and reports them to the leaders.
+func (s *spreadTopic) runProducer(p *spreadProducer) {
+	traffic := make([]walbridgev1.ProducerTraffic, len(s.leaders))
+	for ; p.next < s.now; p.sent++ {
+		if p.sent%s.sticky == 0 {
+			p.current = s.random.IntN(len(s.leaders))
+		}
+		latency := 3 * time.Millisecond
+		if s.leaders[p.current].route().Relayed {
+			latency = 40 * time.Millisecond
+		}
+		p.send(&traffic[p.current], latency)
+		p.next += s.gap(latency)
 	}
-	if s.next < s.busyUntil[s.current] {
-		s.maxInFlight[s.current] = 2
+	for i, l := range s.leaders {
+		t := &traffic[i]
+		t.Id, t.ClientId, t.MaxInFlight = p.id, "app", p.maxInFlight[i]
+		l.producers = append(l.producers, routing.Producer{Traffic: t, Topics: []routing.TopicID{{}}})
 	}
-	s.busyUntil[s.current] = s.next + latency
+}
+
+func (p *spreadProducer) send(t *walbridgev1.ProducerTraffic, latency time.Duration) {
+	pending := slices.DeleteFunc(p.pending[p.current], func(end time.Duration) bool { return end <= p.next })
+	busy := latency
+	if len(pending) > 0 {
+		busy = max(0, p.next+latency-slices.Max(pending))
+	} else {
+		t.BusyPeriods++
+	}
+	p.pending[p.current] = append(pending, p.next+latency)
+	p.maxInFlight[p.current] = max(p.maxInFlight[p.current], uint32(len(pending)+1))
 	t.Requests++
 	t.Bytes += record
 	t.RequestMicros += uint64(latency.Microseconds())
-	t.BusyMicros = t.RequestMicros
-	return latency
+	t.BusyMicros += uint64(busy.Microseconds())
 }
 
 func TestSynchronousProducerWithSeveralLeaders(t *testing.T) {
@@ -90,7 +137,7 @@ func TestSynchronousProducerWithSeveralLeaders(t *testing.T) {
 
 			s.runFor(10 * time.Minute)
 			const directRate = 125
-			require.Greater(t, float64(s.sent)/s.now.Seconds(), 0.8*directRate, "%d leaders, seed %d", leaders, seed)
+			require.Greater(t, float64(s.producers[0].sent)/s.now.Seconds(), 0.8*directRate, "%d leaders, seed %d", leaders, seed)
 		}
 		slices.Sort(delays)
 		t.Logf("%d leaders: all direct after %v", leaders, delays)
@@ -115,11 +162,9 @@ func TestHeadroomWithSeveralLeaders(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			for seed := range uint64(10) {
 				s := newSpreadTopic(3, seed)
-				s.sticky, s.gap = c.sticky, func(time.Duration) time.Duration {
-					if c.isRandom {
-						return time.Duration(s.random.ExpFloat64() * float64(c.gap))
-					}
-					return c.gap
+				s.sticky, s.gap = c.sticky, func(time.Duration) time.Duration { return c.gap }
+				if c.isRandom {
+					s.sendAtRandom(c.gap)
 				}
 				s.runFor(10 * time.Minute)
 				for _, l := range s.leaders {
