@@ -32,20 +32,22 @@ func (c *comparison) setRelay(ctx context.Context, on bool) error {
 	if err := c.bed.SetRelay(ctx, on); err != nil {
 		return err
 	}
-	if err := c.replaceHeldTopic(ctx); err != nil {
-		return err
+	if on {
+		if err := c.replaceHeldTopic(ctx); err != nil {
+			return err
+		}
 	}
 	return c.awaitRoute(ctx, c.bulkTopic, on)
 }
 
-// replaceHeldTopic moves the bulk traffic to a new topic if the relay is enabled but holds the current one direct, so that
-// a sample does not benefit from contention that an earlier workload caused.
+// replaceHeldTopic moves the bulk traffic to a new topic if the relay holds the current one direct, so that a sample
+// does not benefit from contention that an earlier workload caused.
 func (c *comparison) replaceHeldTopic(ctx context.Context) error {
 	status, err := c.bed.Zones[0].Status(ctx)
 	isHeld := slices.ContainsFunc(status.GetRelay().GetRoutes(), func(route *walbridgev1.TopicRoute) bool {
 		return route.GetTopic() == c.bulkTopic && strings.Contains(route.GetReason(), "CPU contention")
 	})
-	if err != nil || !isHeld || !c.relay {
+	if err != nil || !isHeld {
 		return err
 	}
 	fmt.Fprintf(os.Stderr, "bench:   replacing %s, which is direct because of CPU contention\n", c.bulkTopic)
