@@ -38,8 +38,12 @@ func (v *statusView) addHealth(r *walbridgev1.RelayStatus, wholeCluster bool) {
 	if wholeCluster {
 		scope = "in the cluster"
 	}
-	v.add("avoided", "%s of %s of cross-AZ replication %s, over the last 10 s",
-		percent(h.GetTraffic().GetAvoidedRatio()), rate(h.GetTraffic().GetReplicatedBytesPerSecond()), scope)
+	if t := h.GetTraffic(); t.GetReplicatedBytesPerSecond() == 0 && len(h.GetMissing()) > 0 {
+		v.add("avoided", "unknown: the daemons that responded measured no cross-AZ replication")
+	} else {
+		v.add("avoided", "%s of %s of cross-AZ replication %s, over the last 10 s",
+			percent(t.GetAvoidedRatio()), rate(t.GetReplicatedBytesPerSecond()), scope)
+	}
 	v.addSavings(h, r.GetSavings())
 	for _, p := range h.GetProblems() {
 		v.add("problem", "%s", health.DescribeProblem(p))

@@ -56,6 +56,8 @@ func TestPrintStatus(t *testing.T) {
 			"2 1 0.00 MB/s 0.00 MB/s 0% FAILING refused 1 3 4.00 MB/s 0.00 MB/s 99% ok -",
 			"orders 4.00 MB/s slow -> batch daemon",
 		}},
+		{"no follower reports", `relay {agent_connected: true health {missing {key: 2 value: "refused"}}}`,
+			[]string{"avoided unknown"}},
 		{"counters", `relay {routing_config {exclude: "*-pii"} savings {avoided_bytes: 52428800}
 			routes {topic: "clicks" relayed: true reason: "high volume" bytes_per_second: 20e6}
 			zones {name: "a" frames: 3 bytes: 307200 reads: 7 read_bytes: 20971520}

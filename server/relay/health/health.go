@@ -21,8 +21,9 @@ const (
 	// through the relay. A route change, a single cooldown or a broker's crash does not last that long.
 	minFaultySamples = 3
 	minFaultRatio    = 0.1
-	// A healthy flow has occasional timeouts. Below this fraction of its relayed bytes, a fault needs no remedy.
-	minorFaultRatio = 0.05
+	// A healthy flow has occasional timeouts and small uploads. Below this fraction of its relayed bytes, a cause needs
+	// no remedy.
+	minorCauseRatio = 0.05
 	// minAvoidedRatio exceeds the measurement error of a relay that sends everything inline.
 	minAvoidedRatio = 0.01
 	maxTopics       = 100
@@ -109,6 +110,15 @@ func (f Flow) causes() map[Reason]portion {
 	return causes
 }
 
+func (f Flow) samplesWith(reason Reason) (count int) {
+	for _, s := range f.Samples {
+		if _, found := s.causes[reason]; found {
+			count++
+		}
+	}
+	return count
+}
+
 func (f Flow) assess() *walbridgev1.RelayFlow {
 	traffic := &walbridgev1.RelayTraffic{ReplicatedBytes: f.Replicated, CrossAzBytes: f.CrossAZ}
 	faulty, relayed := 0, 0.0
@@ -132,7 +142,11 @@ func (f Flow) assess() *walbridgev1.RelayFlow {
 			flow.Cause = Cause{reason, p.detail}.proto(f.rate(p.bytes))
 		}
 	}
-	if c := flow.Cause; !flow.Failing && Reason(c.GetReason()).IsFault() && c.BytesPerSecond < minorFaultRatio*relayed {
+	switch c := flow.Cause; {
+	case flow.Failing || c.GetRemedy() == "":
+	case c.Reason == string(NotMoved) && f.samplesWith(NotMoved) < minFaultySamples:
+		c.Detail, c.Remedy = "a topic has just become relayed", ""
+	case c.BytesPerSecond < minorCauseRatio*relayed:
 		c.Detail, c.Remedy = c.Detail+" (rare)", ""
 	}
 	return flow

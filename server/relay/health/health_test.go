@@ -70,15 +70,18 @@ func TestVerdict(t *testing.T) {
 	require.Equal(t, "FAILING 0 invalid_routing[2] []", summarize(Assess(disabled)))
 }
 
-func TestRareFaultsHaveNoRemedy(t *testing.T) {
+func TestRareCausesHaveNoRemedy(t *testing.T) {
 	cause := func(samples ...[]Sample) *walbridgev1.RelayCause {
 		return Flow{Samples: slices.Concat(samples...)}.assess().Cause
 	}
 	rare := cause(seconds(10, 99, 1, "store_timeout"))
 	require.Equal(t, "sent inline: bucket writes fail or time out (rare)", rare.Detail)
 	require.Empty(t, rare.Remedy)
+	require.Empty(t, cause(seconds(10, 98, 2, "below_min_size")).Remedy)
 	require.NotEmpty(t, cause(seconds(10, 91, 9, "store_timeout")).Remedy)
 	require.NotEmpty(t, cause(seconds(7, 100, 0, ""), seconds(3, 0, 0, PeerUnreachable)).Remedy, "the flow is failing")
+	require.Empty(t, cause(seconds(1, 0, 100, NotMoved), seconds(9, 100, 0, "")).Remedy, "a route change")
+	require.NotEmpty(t, cause(seconds(10, 91, 9, NotMoved)).Remedy)
 	require.Nil(t, cause(seconds(10, 100, 0, "")))
 }
 
