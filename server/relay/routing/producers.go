@@ -56,8 +56,9 @@ type Producer struct {
 // producerState is the history of one connection.
 type producerState struct {
 	age time.Duration
-	// directRates holds the last rates on the direct route, in bytes per second. It is immutable.
-	directRates []float64
+	// directRates holds the last rates on the direct route, in bytes per second, and activeRates the last nonzero ones.
+	// Both are immutable.
+	directRates, activeRates []float64
 	// peakDirectRate is the highest mean of directRates so far. The latest one can be low because of another leader's relay.
 	peakDirectRate float64
 	serial         serialRun
@@ -101,7 +102,7 @@ func (p Policy) assessProducers(
 		case slices.ContainsFunc(producer.Topics, func(id TopicID) bool { return samples[id].isOptedOut() }):
 			problem = Explanation{"also writes to a topic that must stay direct", "use a separate producer for that topic"}
 		case state.waitsForSeveralLeaders():
-			problem = Explanation{"is latency-bound", synchronousRemedy}
+			problem = Explanation{"is latency-bound", synchronousRemedy + "; if it keeps its rate, " + includeTopic}
 		}
 		// A producer that can be relayed gains capacity from pipelining, so it must not keep its own topics direct.
 		needsDirect := !relayed && (problem.isSet() || state.overloaded > 0)
@@ -133,7 +134,10 @@ func (p Policy) observeProducer(
 	s.age += interval
 	rate := float64(t.GetBytes()) / interval.Seconds()
 	if !relayed {
-		s.directRates = append(slices.Clone(s.directRates[max(0, len(s.directRates)+1-baselineSamples):]), rate)
+		s.directRates = appendRate(s.directRates, rate)
+		if rate > 0 {
+			s.activeRates = appendRate(s.activeRates, rate)
+		}
 		s.probation, s.slowed = probationSamples, 0
 		var sum float64
 		for _, r := range s.directRates {
@@ -193,6 +197,11 @@ func (p Policy) observeProducer(
 		return s, Explanation{"is latency-bound", remedy}
 	}
 	return s, Explanation{}
+}
+
+// appendRate returns a copy of rates with one more, limited to the last baselineSamples.
+func appendRate(rates []float64, rate float64) []float64 {
+	return append(slices.Clone(rates[max(0, len(rates)+1-baselineSamples):]), rate)
 }
 
 func meanLatency(t *walbridgev1.ProducerTraffic) time.Duration {

@@ -1,6 +1,7 @@
 package routing
 
 import (
+	"slices"
 	"time"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
@@ -9,6 +10,14 @@ import (
 // minExpectedOverlaps is the evidence that a producer is synchronous: at the same load, this many requests with random
 // arrival times would have overlapped another. None does in 5 % of such series.
 const minExpectedOverlaps = 3
+
+// A producer has resumed if it exceeds minResumedRatio times its median direct rate for minResumedSeconds and
+// minResumedRequests. Shorter bursts also come from a sticky partitioner.
+const (
+	minResumedRatio    = 2
+	minResumedSeconds  = 5
+	minResumedRequests = 50
+)
 
 // serialRun is a series of relayed samples in which a connection had at most one request in flight, and was busy for most
 // of this leader's share of the time. That is how one leader sees a synchronous producer that waits for several leaders in
@@ -49,7 +58,18 @@ func (s producerState) waitsForSeveralLeaders() bool {
 	if r.samples < asyncSamples || !isConclusive {
 		return false
 	}
-	return len(s.directRates) == 0 || r.rate() < minRateRatio*s.peakDirectRate
+	return len(s.directRates) == 0 || r.rate() < minRateRatio*s.peakDirectRate || s.hasResumed()
+}
+
+// hasResumed reports whether the serialRun is a workload that has not run on the direct route, like that of a job that
+// paused during the hold. The direct rates then do not show that it has headroom.
+func (s producerState) hasResumed() bool {
+	r := s.serial
+	if r.activeSeconds < max(minResumedSeconds, r.seconds/2) || r.requests < minResumedRequests {
+		return false
+	}
+	return len(s.activeRates) < baselineSamples ||
+		r.rate() > minResumedRatio*slices.Sorted(slices.Values(s.activeRates))[baselineSamples/2]
 }
 
 // leaderShare returns the highest [Sample.LeaderShare] of the topics.

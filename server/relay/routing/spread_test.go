@@ -174,3 +174,23 @@ func TestHeadroomWithSeveralLeaders(t *testing.T) {
 		})
 	}
 }
+
+// A pause on the direct route is no evidence that a producer keeps its rate through the relay.
+func TestSynchronousProducerPausesDuringHold(t *testing.T) {
+	for _, burst := range []time.Duration{0, 3 * time.Second, 4 * time.Second, 6 * time.Second, 15 * time.Second} {
+		for _, pauseGap := range []time.Duration{300 * time.Millisecond, 50 * time.Second} {
+			for seed := range uint64(10) {
+				s := newSpreadTopic(3, seed)
+				synchronous := s.gap
+				s.runFor(burst)
+				s.gap = func(time.Duration) time.Duration { return pauseGap }
+				s.runFor(50 * time.Second)
+				s.gap = synchronous
+				s.runFor(10 * time.Second)
+				for _, l := range s.leaders {
+					require.False(t, l.route().Relayed, "burst %v, gap %v, seed %d", burst, pauseGap, seed)
+				}
+			}
+		}
+	}
+}

@@ -2,8 +2,8 @@ package routing
 
 import "time"
 
-// provisionalVerdict classifies a connection without a direct rate as blocking. An asynchronous producer on a timer looks
-// the same, but does not become faster on the direct route. The zero value is no verdict.
+// provisionalVerdict classifies a connection with few direct samples as blocking. An asynchronous producer on a timer
+// looks the same, but does not become faster on the direct route. The zero value is no verdict.
 type provisionalVerdict struct {
 	// relayedRate is in bytes per second.
 	relayedRate float64
@@ -16,7 +16,7 @@ func (v provisionalVerdict) isDisproved() bool { return v.directFor >= minHold }
 // nextVerdict returns the connection's provisional verdict after a sample with the given rate. An objection or a higher
 // rate on the direct route confirms the verdict, which is then no longer tracked.
 func (s producerState) nextVerdict(relayed, hasObjection bool, rate float64, interval time.Duration) provisionalVerdict {
-	isProvisional := hasObjection && len(s.directRates) == 0
+	isProvisional := hasObjection && len(s.activeRates) < baselineSamples
 	switch v := s.verdict; {
 	case isProvisional && s.waitsForSeveralLeaders():
 		return provisionalVerdict{relayedRate: s.serial.rate()}
