@@ -32,17 +32,18 @@ func (c *comparison) setRelay(ctx context.Context, on bool) error {
 	if err := c.bed.SetRelay(ctx, on); err != nil {
 		return err
 	}
-	if on {
-		if err := c.replaceHeldTopic(ctx); err != nil {
-			return err
-		}
+	if err := c.replaceHeldTopic(ctx); err != nil {
+		return err
 	}
 	return c.awaitRoute(ctx, c.bulkTopic, on)
 }
 
-// replaceHeldTopic moves the bulk traffic to a new topic if the relay holds the current one direct, so that a sample
-// does not benefit from contention that an earlier workload caused.
+// replaceHeldTopic moves the bulk traffic to a new topic if the relay is enabled but holds the current one direct, so that
+// a sample does not benefit from contention that an earlier workload caused.
 func (c *comparison) replaceHeldTopic(ctx context.Context) error {
+	if !c.relay {
+		return nil
+	}
 	status, err := c.bed.Zones[0].Status(ctx)
 	isHeld := slices.ContainsFunc(status.GetRelay().GetRoutes(), func(route *walbridgev1.TopicRoute) bool {
 		return route.GetTopic() == c.bulkTopic && strings.Contains(route.GetReason(), "CPU contention")
