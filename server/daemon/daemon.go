@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -230,18 +231,26 @@ func newService(opts Options) *rpc.Service {
 // next request, which an idle fetcher sends within 500 ms.
 const relayDrainTimeout = time.Second
 
+// timeScale is the factor of [inlinepolicy.Policy.Scaled]. It is not a setting: `make bench` links a second binary with
+// another value.
+var timeScale = "1"
+
 // newRelay returns nil if the relay is disabled.
 func newRelay(opts Options, clock incarnation.Clock, wal backends.Bucket) (*relay.Relay, error) {
 	c := opts.Config
 	if c.Relay.Listen == "" {
 		return nil, nil
 	}
+	factor, err := strconv.Atoi(timeScale)
+	if err != nil {
+		return nil, fmt.Errorf("time scale: %w", err)
+	}
 	return relay.New(relay.Options{
 		ClusterID: c.ClusterID, BrokerID: c.BrokerID, Zones: quorum.LocalFirst(opts.Zones, c.LocalZone),
 		Listen: strings.TrimPrefix(c.Relay.Listen, "tcp://"), WAL: wal, WALLinger: time.Duration(c.Combine.Linger),
-		BufferSize: int64(c.Relay.BufferSize), CPUPressure: cpuPressure,
+		BufferSize:  int64(c.Relay.BufferSize),
 		IsEncrypted: opts.RelayEncryption,
-		Policy:      inlinepolicy.New(opts.Storage, time.Duration(c.Relay.LatencyTarget), relayedLifetime(c)),
+		Policy:      inlinepolicy.New(opts.Storage, time.Duration(c.Relay.LatencyTarget), relayedLifetime(c)).Scaled(factor),
 		Objects: batchstore.Objects{
 			Clock: clock, MaxItemAge: time.Duration(c.Pool.MaxItemAge), Age: time.Duration(c.Combine.ObjectAge),
 		},

@@ -190,10 +190,7 @@ func (s *linkSet) sendHeartbeats(ctx context.Context, l *link) error {
 	s.mu.Unlock()
 	for timer := (heartbeatTimer{activity: &s.relay.activity}); ; {
 		_ = c.SetDeadline(time.Now().Add(heartbeatTimeout))
-		heartbeat := &relayv1.Heartbeat{
-			Fallback:      wire.Truncate(s.relay.metadata.Load().fallback(l.leader)),
-			CpuContention: s.relay.router.current(time.Now()).state.Contention != "",
-		}
+		heartbeat := &relayv1.Heartbeat{Fallback: wire.Truncate(s.relay.metadata.Load().fallback(l.leader))}
 		if err := c.Send(wire.KindHeartbeat, heartbeat); err != nil {
 			return err
 		}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -27,7 +26,7 @@ type reader struct {
 	stats   *stats
 	memory  *buffer.Budget // for hedged reads
 	// partSize is the size of the requests into which a large read is split, in bytes.
-	partSize atomic.Int64
+	partSize int
 
 	mu      sync.Mutex
 	latency inlinepolicy.Median
@@ -37,9 +36,8 @@ type reader struct {
 func newReader(opts Options, stats *stats, memory *buffer.Budget) *reader {
 	r := &reader{
 		cluster: opts.ClusterID, buckets: map[string]backends.Bucket{}, policy: opts.Policy,
-		stats: stats, memory: memory,
+		stats: stats, memory: memory, partSize: opts.Policy.ObjectSize(inlinepolicy.Load{Followers: 2}),
 	}
-	r.setCPUPressure(0)
 	for _, z := range opts.Zones {
 		r.buckets[z.Name] = z.Bucket
 	}
@@ -47,10 +45,6 @@ func newReader(opts Options, stats *stats, memory *buffer.Budget) *reader {
 		r.buckets[batchstore.WALZone] = opts.WAL
 	}
 	return r
-}
-
-func (r *reader) setCPUPressure(pressure float64) {
-	r.partSize.Store(int64(r.policy.ObjectSize(inlinepolicy.Load{Followers: 2, CPUPressure: pressure})))
 }
 
 // readError is a failed read from a zone's bucket.
@@ -112,7 +106,7 @@ func (r *reader) readAll(ctx context.Context, reads []wire.RangedRead, targets [
 	group.SetLimit(maxParallelReads)
 	for i, read := range reads {
 		p := targets[i]
-		parts := max(1, len(p)/int(r.partSize.Load()))
+		parts := max(1, len(p)/r.partSize)
 		for part := range parts {
 			from, to := len(p)*part/parts, len(p)*(part+1)/parts
 			request := func() error {

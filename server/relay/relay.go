@@ -66,8 +66,6 @@ type Options struct {
 	Policy    inlinepolicy.Policy
 	// IsEncrypted is called for each frame, and reports whether to encrypt it. Default: always.
 	IsEncrypted func() bool
-	// CPUPressure returns [inlinepolicy.Load.CPUPressure]. It is called twice per second. Default: no pressure.
-	CPUPressure func() float64
 	// Network opens all sockets. Default: TCP.
 	Network Network
 	// Prices is used to estimate savings. There is no estimate if a price is missing.

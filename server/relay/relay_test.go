@@ -266,33 +266,3 @@ func TestRoutesReachTheFollower(t *testing.T) {
 		expect()
 	})
 }
-
-func TestCPUContentionMakesTopicsDirect(t *testing.T) {
-	reasons := []string{`CPU contention on the leader slows acks=all producer "loader"`, "CPU contention on broker 2"}
-	for i, reason := range reasons {
-		runCluster(t, reason, func(t *testing.T, f *fixture) {
-			route := func() *walbridgev1.TopicRoute { return f.leader.Relay.Status().Routes[0] }
-			bulk := f.leader.Metadata.Traffic
-			bulk.AutoRouting, bulk.Topics[0].Rule, bulk.Topics[0].Bytes = true, walbridgev1.TopicRule_TOPIC_RULE_NONE, 10e6
-			f.report(f.leader)
-			advance(5 * time.Second)
-			require.True(t, route().Relayed, route().Reason)
-
-			busy := f.Hosts[i].Metadata.Traffic
-			busy.Topics = append(busy.Topics, &walbridgev1.TopicTraffic{TopicId: make([]byte, 16), Name: "direct", Bytes: 4e6})
-			busy.Producers = []*walbridgev1.ProducerTraffic{{
-				ClientId: "loader", Topics: []uint32{1}, Requests: 250, Bytes: 4e6, RequestMicros: 480e3, MaxInFlight: 2,
-			}}
-			f.report(f.Hosts[i])
-			advance(2 * time.Second)
-			require.False(t, route().Relayed)
-			require.Contains(t, route().Reason, reason)
-			require.Contains(t, route().Remedy, "add CPU capacity")
-
-			busy.Producers = nil
-			f.report(f.Hosts[i])
-			advance(35 * time.Second)
-			require.True(t, route().Relayed, route().Reason)
-		}, func(o *relaytest.Options) { o.CPUPressure = func() float64 { return 0.6 } })
-	}
-}

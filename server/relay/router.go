@@ -55,18 +55,15 @@ type routingTable struct {
 	slowness   map[int32]routing.Slowness
 	// relayed lists the relayed topics in the order of the report.
 	relayed []*walbridgev1.RelayedTopic
-	// delaysProducers is state.DelaysProducers.
-	delaysProducers bool
 }
 
-// storeState describes the buckets and the host at the time of a report.
+// storeState describes the buckets at the time of a report.
 type storeState struct {
 	// hasBucket reports whether any bucket accepts writes in time.
 	hasBucket bool
 	// These are the fields of [routing.Policy].
-	latency     time.Duration
-	cpuPressure float64
-	minRate     func(followers float64) float64
+	latency time.Duration
+	minRate func(followers float64) float64
 }
 
 type followerState struct {
@@ -96,7 +93,6 @@ func (r *router) current(now time.Time) *routingTable {
 // update replaces the routing table. It returns an error if the report is malformed.
 func (r *router) update(now time.Time, md *clusterMetadata, report *walbridgev1.TrafficReport, store storeState) error {
 	samples := make(map[routing.TopicID]routing.Sample, len(report.GetTopics()))
-	contended := r.contendedFollowers(now)
 	for _, t := range report.GetTopics() {
 		if n := len(t.GetTopicId()); n != len(routing.TopicID{}) {
 			return fmt.Errorf("topic %s: id of %d bytes, want 16", t.GetName(), n)
@@ -104,7 +100,7 @@ func (r *router) update(now time.Time, md *clusterMetadata, report *walbridgev1.
 		samples[routing.TopicID(t.GetTopicId())] = routing.Sample{
 			Rule: t.GetRule(), Bytes: t.GetBytes(), AcksAll: t.GetAcksAll(),
 			UnmeasuredProducers: t.GetUnmeasuredProducers(), Followers: crossAZFollowers(md, t),
-			ContendedFollower: findFollower(t, contended), LeaderShare: leaderShare(t),
+			LeaderShare: leaderShare(t),
 		}
 	}
 	producers := make([]routing.Producer, len(report.GetProducers()))
@@ -121,11 +117,11 @@ func (r *router) update(now time.Time, md *clusterMetadata, report *walbridgev1.
 	interval := time.Duration(max(1, report.GetIntervalMillis())) * time.Millisecond
 	policy := routing.Policy{
 		Auto: report.GetAutoRouting(), Pipelining: report.GetPipelining(),
-		MinRate: store.minRate, Latency: store.latency, CPUPressure: store.cpuPressure,
+		MinRate: store.minRate, Latency: store.latency,
 	}
 	state := policy.Decide(previous.state, samples, producers, interval)
 	next := &routingTable{
-		updated: now, report: report, topics: state.Routes, state: state, delaysProducers: state.DelaysProducers(),
+		updated: now, report: report, topics: state.Routes, state: state,
 		byFollower: map[int32]*walbridgev1.Routes{}, slowness: map[int32]routing.Slowness{},
 	}
 	lags := map[int32]time.Duration{}
@@ -222,28 +218,6 @@ func (r *router) lastHeartbeat(now time.Time, follower int32) *relayv1.Heartbeat
 	defer r.mu.Unlock()
 	if f := r.followers[follower]; f.isConnected(now) {
 		return f.heartbeat
-	}
-	return nil
-}
-
-// contendedFollowers returns the broker ids of the connected followers that report CPU contention.
-func (r *router) contendedFollowers(now time.Time) (ids []int32) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for id, f := range r.followers {
-		if f.isConnected(now) && f.heartbeat.GetCpuContention() {
-			ids = append(ids, id)
-		}
-	}
-	return ids
-}
-
-// findFollower returns the first of a topic's followers that is in ids, or nil.
-func findFollower(t *walbridgev1.TopicTraffic, ids []int32) *int32 {
-	for _, f := range t.GetFollowers() {
-		if slices.Contains(ids, f.GetBrokerId()) {
-			return new(f.GetBrokerId())
-		}
 	}
 	return nil
 }

@@ -35,7 +35,7 @@ func (r *Relay) Session(stream walbridgev1.RelayService_SessionServer) error {
 			HeartbeatTimeoutMillis: uint32((next + agentGracePeriod).Milliseconds()),
 			Routes:                 maps.Clone(leaders),
 			ReportTraffic:          r.router.hasFollowers(time.Now()),
-			UploadIntervalMicros:   uint32(r.uploadInterval().Microseconds()),
+			UploadIntervalMicros:   uint32(r.opts.Policy.Interval(r.measurements()).Microseconds()),
 			MaxWalLingerMillis:     uint32(r.maxWALLinger().Milliseconds()),
 		}
 		maps.DeleteFunc(response.Routes, func(leader int32, routes *walbridgev1.Routes) bool {
@@ -85,7 +85,6 @@ func (r *Relay) receiveMetadata(stream walbridgev1.RelayService_SessionServer) e
 		r.metadata.Store(last)
 		r.recordFetched(time.Now(), last, m.GetFetched())
 		if m.GetTraffic() != nil {
-			r.applyCPUPressure()
 			if err := r.router.update(time.Now(), last, m.GetTraffic(), r.storeState(last, m.GetTraffic())); err != nil {
 				return status.Error(codes.InvalidArgument, err.Error())
 			}
@@ -94,24 +93,7 @@ func (r *Relay) receiveMetadata(stream walbridgev1.RelayService_SessionServer) e
 	}
 }
 
-func (r *Relay) uploadInterval() time.Duration {
-	latency, load := r.measurements()
-	interval := r.opts.Policy.Interval(latency, load)
-	if r.router.current(time.Now()).delaysProducers {
-		return interval
-	}
-	return max(interval, r.opts.Policy.BulkInterval(load.CPUPressure))
-}
-
-func (r *Relay) applyCPUPressure() {
-	if s := r.store.Load(); s != nil && r.opts.CPUPressure != nil {
-		pressure := r.opts.CPUPressure()
-		s.SetCPUPressure(pressure)
-		r.reader.setCPUPressure(pressure)
-	}
-}
-
-// storeState returns the inputs of the routing policy that depend on the buckets and the host.
+// storeState returns the inputs of the routing policy that depend on the buckets.
 func (r *Relay) storeState(md *clusterMetadata, report *walbridgev1.TrafficReport) storeState {
 	readers := map[int32]bool{}
 	for _, t := range report.GetTopics() {
@@ -124,8 +106,7 @@ func (r *Relay) storeState(md *clusterMetadata, report *walbridgev1.TrafficRepor
 	policy := r.opts.Policy
 	measured, load := r.measurements()
 	return storeState{
-		hasBucket: r.hasBucket(), latency: max(policy.Target, measured.Added(policy.Interval(measured, load))),
-		cpuPressure: load.CPUPressure,
+		hasBucket: r.hasBucket(), latency: max(policy.Target, policy.Added(measured, policy.Interval(measured, load))),
 		minRate: func(followers float64) float64 {
 			return policy.MinRate(inlinepolicy.Load{Followers: followers, Reads: float64(len(readers))})
 		},

@@ -85,10 +85,9 @@ type Store struct {
 	walHealth      breaker.State
 	walRetryAt     time.Time
 	// writtenFor counts, by follower, the bytes that were written for it.
-	writtenFor  map[int32]int
-	writing     int // writes in progress
-	hedges      inlinepolicy.HedgeBudget
-	cpuPressure float64
+	writtenFor map[int32]int
+	writing    int // writes in progress
+	hedges     inlinepolicy.HedgeBudget
 
 	writeLatency, round inlinepolicy.Median
 	// uploaded counts each byte once, and demanded once per follower.
@@ -147,7 +146,7 @@ func (s *Store) load(now time.Time) inlinepolicy.Load {
 	return inlinepolicy.Load{
 		Rate: rate, Followers: s.demanded.Rate(now) / max(rate, 1),
 		// The constant makes an old ratio decay, so that it cannot prevent writes indefinitely.
-		Reads: s.reads.Rate(now) / (s.objects.Rate(now) + 0.1), CPUPressure: s.cpuPressure,
+		Reads: s.reads.Rate(now) / (s.objects.Rate(now) + 0.1),
 	}
 }
 
@@ -165,13 +164,6 @@ func (s *Store) RemoveFollower(id int32) {
 	for _, p := range s.index.partitions {
 		p.followers = slices.DeleteFunc(p.followers, func(f follower) bool { return f.id == id })
 	}
-}
-
-// SetCPUPressure sets [inlinepolicy.Load.CPUPressure].
-func (s *Store) SetCPUPressure(pressure float64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.cpuPressure = pressure
 }
 
 // notify wakes the waiting responses. The caller holds mu.

@@ -92,7 +92,7 @@ func (l *lookup) wait(ctx context.Context, r Response) error {
 			l.cursors[i].state, l.cursors[i].uploadEnd = state, state.end
 		}
 	}
-	uploadDeadline, writtenBefore := start.Add(l.opts.Policy.UploadTimeout(l.cpuPressure)), l.writtenFor[r.Follower]
+	uploadDeadline, writtenBefore := start.Add(l.opts.Policy.UploadTimeout()), l.writtenFor[r.Follower]
 	var sendBy time.Time // set once some batches are available
 	for now := start; ; now = time.Now() {
 		ready, blocked := l.advance(now, !now.Before(uploadDeadline))

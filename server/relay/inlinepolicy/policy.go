@@ -29,18 +29,7 @@ const (
 	month    = 730 * time.Hour
 )
 
-// Thresholds of [Load.CPUPressure].
-const (
-	// objectPressure is where the object size starts to grow.
-	objectPressure = 0.1
-	// intervalPressure is where the upload interval of acks=all traffic starts to grow. It is higher, because that adds
-	// latency, and thread wakeups alone cause 30 % on a half-idle host with two cores.
-	intervalPressure = 0.25
-	// SaturatedPressure is where [Policy.BulkInterval] reaches its maximum.
-	SaturatedPressure = 0.4
-)
-
-// Policy holds the inputs that do not change at run time.
+// Policy holds the inputs that do not change at run time. Create it with [New].
 type Policy struct {
 	// Target is the median latency that the relay may add to replication.
 	Target time.Duration
@@ -48,6 +37,9 @@ type Policy struct {
 	Prices cost.Prices
 	// Retention is how long objects are stored.
 	Retention time.Duration
+
+	// timeScale is the product of the factors of [Policy.Scaled].
+	timeScale time.Duration
 }
 
 // New returns the policy for a daemon's buckets. A target of zero selects 25 ms for zonal buckets and 250 ms for
@@ -57,7 +49,16 @@ func New(storage cost.Storage, target, retention time.Duration) Policy {
 	if storage.Class == cost.Regional {
 		defaultTarget = 250 * time.Millisecond
 	}
-	return Policy{Target: cmp.Or(target, defaultTarget), Prices: storage.AssumedPrices(), Retention: retention}
+	return Policy{Target: cmp.Or(target, defaultTarget), Prices: storage.AssumedPrices(), Retention: retention, timeScale: 1}
+}
+
+// Scaled returns the policy for a time-scaled benchmark, in which buckets and producers are slower by a factor. Its
+// intervals and timeouts are longer by that factor, and its sizes are unchanged. A higher Target would also change the
+// sizes.
+func (p Policy) Scaled(factor int) Policy {
+	p.Target *= time.Duration(factor)
+	p.timeScale *= time.Duration(factor)
+	return p
 }
 
 // Latency holds measured medians.
@@ -70,8 +71,8 @@ type Latency struct {
 
 // Added returns the median latency that the relay adds at an upload interval. A record waits for the next upload, the
 // write, the follower's current round, and its own round.
-func (l Latency) Added(interval time.Duration) time.Duration {
-	return interval/2 + overhead + l.Write + l.Round/3 + l.Round
+func (p Policy) Added(l Latency, interval time.Duration) time.Duration {
+	return interval/2 + overhead*p.timeScale + l.Write + l.Round/3 + l.Round
 }
 
 // Load is the relayed traffic of one leader.
@@ -82,40 +83,22 @@ type Load struct {
 	Followers float64
 	// Reads is the number of read requests that an object causes, over all followers.
 	Reads float64
-	// CPUPressure is the fraction of the time in which a task on the host waits for a CPU.
-	CPUPressure float64
-}
-
-// scale returns the factor by which an upload interval or object size grows above a threshold of CPU pressure. Much of
-// the relay's CPU time is per request, and on a busy host it delays the clients of direct topics.
-func (l Load) scale(threshold float64) float64 {
-	const maxScale = 2.5
-	return min(max(l.CPUPressure/threshold, 1), maxScale)
 }
 
 // Interval returns the time between uploads: the longest that meets the target, unless an object fills sooner. If the
-// storage is too slow for the target, it is two fifths of the target. If requests would be too expensive, or the CPUs
-// are busy, it grows up to the target itself.
+// storage is too slow for the target, it is two fifths of the target. If requests would be too expensive, it grows up
+// to the target itself.
 func (p Policy) Interval(l Latency, load Load) time.Duration {
-	const minFill = 0.010 // seconds. Beyond 100 uploads per second, parallel objects cost less CPU.
-	scale := load.scale(intervalPressure)
-	allowed := max(2*(p.Target-l.Added(0)), seconds(p.Target.Seconds()*2/5*scale))
-	fill := seconds(max(float64(p.ObjectSize(load))/load.Rate, minFill*scale))
+	const minFill = 10 * time.Millisecond // Beyond 100 uploads per second, parallel objects cost less CPU.
+	allowed := max(2*(p.Target-p.Added(l, 0)), p.Target*2/5)
+	fill := max(seconds(float64(p.ObjectSize(load))/load.Rate), minFill*p.timeScale)
 	inline := p.Prices.Dollars(cost.Usage{cost.CrossZone: load.Rate * load.Followers})
 	affordable := seconds(p.requestCost(load) / (maxRequestShare * inline))
 	return min(max(min(allowed, fill), affordable), p.Target)
 }
 
-// BulkInterval returns the shortest time between uploads while no acks=all producer waits for the relay. Only consumers
-// notice it, so on a busy host it may exceed the target. It reaches twice the target, and at most 50 ms, at
-// [SaturatedPressure].
-func (p Policy) BulkInterval(cpuPressure float64) time.Duration {
-	const limit = 50 * time.Millisecond
-	return seconds(min(2*p.Target, limit).Seconds() * min(cpuPressure/SaturatedPressure, 1))
-}
-
 // ObjectSize returns the preferred object size in bytes. Larger uploads are written as several objects in parallel. An
-// object transfers in an eighth of the target, unless its requests would then be too expensive or the CPUs are busy.
+// object transfers in an eighth of the target, unless its requests would then be too expensive.
 func (p Policy) ObjectSize(load Load) int {
 	perByte := p.Prices.Dollars(cost.Usage{cost.CrossZone: max(load.Followers, 1)})
 	affordable := p.requestCost(load) / (maxRequestShare * perByte)
@@ -123,13 +106,13 @@ func (p Policy) ObjectSize(load Load) int {
 	if math.IsNaN(affordable) {
 		affordable = 0
 	}
-	return int(min(max((p.Target/8).Seconds()*transferRate*load.scale(objectPressure), affordable, minSize), maxSize))
+	return int(min(max(p.transferBytes(p.Target/8), affordable, minSize), maxSize))
 }
 
 // Coalescing returns the limits for combining reads: a gap must cost less than a request, and transfer quickly. Gaps also
 // cost bandwidth and CPU, so only where bytes are free may they make up most of a read.
 func (p Policy) Coalescing() wire.Coalescing {
-	quick := (p.Target / 32).Seconds() * transferRate
+	quick := p.transferBytes(p.Target / 32)
 	perByte := p.Prices.Dollars(cost.Usage{cost.Read: 1, cost.BucketCrossZone: 1})
 	if perByte == 0 {
 		return wire.Coalescing{MaxGap: int(quick), MaxWaste: 0.75}
@@ -141,26 +124,28 @@ func (p Policy) Coalescing() wire.Coalescing {
 
 // Timeout returns the deadline of a bucket write or read, including its hedged request. After it, records are sent
 // inline.
-func (p Policy) Timeout(bytes int) time.Duration { return 3*p.Target + 3*transferTime(bytes) }
+func (p Policy) Timeout(bytes int) time.Duration { return 3*p.Target + 3*p.transferTime(bytes) }
 
 // HedgeDelay returns how long a request with the given median latency may take before a second one starts. A median of
 // zero means unknown.
 func (p Policy) HedgeDelay(median time.Duration, bytes int) time.Duration {
-	return min(max(2*cmp.Or(median, p.Target), p.Target/2)+transferTime(bytes), p.Timeout(bytes)/2)
+	return min(max(2*cmp.Or(median, p.Target), p.Target/2)+p.transferTime(bytes), p.Timeout(bytes)/2)
 }
 
 // UploadTimeout returns how long a Fetch response waits for the agent to upload its batches.
-func (p Policy) UploadTimeout(cpuPressure float64) time.Duration {
-	return 2*p.Target + max(p.Target, p.BulkInterval(cpuPressure))
-}
+func (p Policy) UploadTimeout() time.Duration { return 3 * p.Target }
 
 // FetchBytes returns the minimum size limit of a relayed fetch and of each of its partitions. A follower has one fetch
 // in flight, so Kafka's default of 1 MiB would limit a partition to about 45 MB/s on S3 Express.
-func (p Policy) FetchBytes() int32 { return int32(min(max(p.Target.Seconds()*128e6, 8<<20), 32<<20)) }
+func (p Policy) FetchBytes() int32 {
+	return int32(min(max((p.Target/p.timeScale).Seconds()*128e6, 8<<20), 32<<20))
+}
 
 // WholeInterval returns the longest time between two untrimmed responses to a fetcher. Kafka counts a follower as
 // caught up only once it has received a whole response.
-func (p Policy) WholeInterval() time.Duration { return min(8*p.Target, 500*time.Millisecond) }
+func (p Policy) WholeInterval() time.Duration {
+	return min(8*p.Target, 500*time.Millisecond*p.timeScale)
+}
 
 // MaxLag returns the highest follower lag, as Kafka measures it, that a healthy relay causes.
 func (p Policy) MaxLag() time.Duration { return p.WholeInterval() + p.Target + 2*p.Timeout(0) }
@@ -227,7 +212,14 @@ func (p Policy) requestCost(load Load) float64 {
 	return p.Prices.Dollars(cost.Usage{cost.Writes: 1, cost.Reads: max(load.Reads, load.Followers)})
 }
 
-func transferTime(bytes int) time.Duration { return seconds(float64(bytes) / transferRate) }
+// transferTime returns how long one request takes to transfer the bytes, and transferBytes is its inverse.
+func (p Policy) transferTime(bytes int) time.Duration {
+	return seconds(float64(bytes)/transferRate) * p.timeScale
+}
+
+func (p Policy) transferBytes(d time.Duration) float64 {
+	return (d / p.timeScale).Seconds() * transferRate
+}
 
 // seconds converts to a duration. It maps +Inf to a long duration, and NaN, from 0/0, to zero.
 func seconds(s float64) time.Duration {

@@ -29,29 +29,36 @@ func TestInterval(t *testing.T) {
 		want    time.Duration
 	}{
 		{"idle", express, Latency{}, Load{}, 25 * ms},
-		{"lower bound", express, typical, Load{20e6, 2, 2, 0}, 10 * ms},
-		{"fast storage uses the rest of the target", express, Latency{5 * ms, 9 * ms}, Load{20e6, 2, 2, 0}, 12 * ms},
-		{"slow storage", express, Latency{14 * ms, 15 * ms}, Load{20e6, 2, 2, 0}, 10 * ms},
-		{"light CPU pressure", express, typical, Load{20e6, 2, 2, 0.25}, 10 * ms},
-		{"CPU pressure", express, typical, Load{20e6, 2, 2, 0.375}, 15 * ms},
-		{"CPU pressure at a high rate", express, typical, Load{100e6, 2, 2, 0.9}, 25 * ms},
-		{"expensive at a low rate", express, typical, Load{8e6, 2, 2, 0}, 24 * ms},
-		{"expensive with RF=2", express, typical, Load{20e6, 1, 1, 0}, 18700 * time.Microsecond},
-		{"expensive with many readers", express, typical, Load{30e6, 2, 60, 0}, 15700 * time.Microsecond},
-		{"an object fills first", standard, Latency{60 * ms, 60 * ms}, Load{30e6, 2, 2, 0}, 104200 * time.Microsecond},
-		{"cross-AZ traffic is free", azure, typical, Load{20e6, 2, 2, 0}, 25 * ms},
+		{"lower bound", express, typical, Load{20e6, 2, 2}, 10 * ms},
+		{"fast storage uses the rest of the target", express, Latency{5 * ms, 9 * ms}, Load{20e6, 2, 2}, 12 * ms},
+		{"slow storage", express, Latency{14 * ms, 15 * ms}, Load{20e6, 2, 2}, 10 * ms},
+		{"expensive at a low rate", express, typical, Load{8e6, 2, 2}, 24 * ms},
+		{"expensive with RF=2", express, typical, Load{20e6, 1, 1}, 18700 * time.Microsecond},
+		{"expensive with many readers", express, typical, Load{30e6, 2, 60}, 15700 * time.Microsecond},
+		{"an object fills first", standard, Latency{60 * ms, 60 * ms}, Load{30e6, 2, 2}, 104200 * time.Microsecond},
+		{"cross-AZ traffic is free", azure, typical, Load{20e6, 2, 2}, 25 * ms},
 	} {
 		assert.InDelta(t, c.want, c.policy.Interval(c.latency, c.load), float64(ms/10), c.name)
 	}
 }
 
-func TestBulkInterval(t *testing.T) {
-	for pressure, want := range map[float64]time.Duration{0: 0, 0.2: 25 * ms, 0.4: 50 * ms, 1: 50 * ms} {
-		assert.Equal(t, want, express.BulkInterval(pressure), "pressure %v", pressure)
-		assert.GreaterOrEqual(t, express.UploadTimeout(pressure)-want, 2*express.Target, "pressure %v", pressure)
+func TestScaledPolicyKeepsSizes(t *testing.T) {
+	const factor = 5
+	for _, p := range []Policy{express, standard} {
+		scaled := p.Scaled(factor)
+		for _, rate := range []float64{3e6, 10e6, 30e6, 200e6} {
+			load, scaledLoad := Load{rate, 2, 2}, Load{rate / factor, 2, 2}
+			assert.Equal(t, p.ObjectSize(load), scaled.ObjectSize(scaledLoad))
+			assert.InEpsilon(t, factor*p.Interval(Latency{5 * ms, 6 * ms}, load),
+				scaled.Interval(Latency{factor * 5 * ms, factor * 6 * ms}, scaledLoad), 1e-6)
+		}
+		assert.Equal(t, p.Coalescing(), scaled.Coalescing())
+		assert.Equal(t, p.FetchBytes(), scaled.FetchBytes())
+		assert.Equal(t, factor*p.Timeout(1e6), scaled.Timeout(1e6))
+		assert.Equal(t, factor*p.HedgeDelay(7*ms, 1e6), scaled.HedgeDelay(factor*7*ms, 1e6))
+		assert.Equal(t, factor*p.UploadTimeout(), scaled.UploadTimeout())
+		assert.Equal(t, factor*p.MaxLag(), scaled.MaxLag())
 	}
-	assert.Equal(t, 50*ms, standard.BulkInterval(1))
-	assert.Equal(t, 20*ms, New(cost.Storage{}, 10*ms, time.Hour).BulkInterval(1))
 }
 
 func TestIsWorthStoring(t *testing.T) {
@@ -75,8 +82,8 @@ func TestIsWorthStoring(t *testing.T) {
 
 func TestCanAffordHedge(t *testing.T) {
 	marginal, large := Upload{52e3, 104e3, 1, 2, 1}, Upload{100e3, 200e3, 1, 2, 1}
-	assert.False(t, express.CanAffordHedge(marginal, Load{1.5e6, 2, 2, 0}))
-	assert.True(t, express.CanAffordHedge(marginal, Load{express.MinRate(Load{Followers: 2}), 2, 2, 0}))
+	assert.False(t, express.CanAffordHedge(marginal, Load{1.5e6, 2, 2}))
+	assert.True(t, express.CanAffordHedge(marginal, Load{express.MinRate(Load{Followers: 2}), 2, 2}))
 	assert.True(t, express.CanAffordHedge(large, Load{}))
 }
 

@@ -57,8 +57,6 @@ type Options struct {
 	Logger *slog.Logger
 	// IsEncrypted defaults to always.
 	IsEncrypted func() bool
-	// CPUPressure is the same on all hosts.
-	CPUPressure func() float64
 	// BufferSize defaults to 256 MiB.
 	BufferSize int64
 	// Network defaults to TCP. Use a MemNetwork under synctest.
@@ -193,7 +191,7 @@ func (h *Host) start(opts Options, port string) (err error) {
 	h.Relay, err = relay.New(relay.Options{
 		ClusterID: ClusterID, BrokerID: h.ID, Listen: net.JoinHostPort(h.ip, port), Zones: opts.Zones,
 		Policy: opts.Policy, BufferSize: cmp.Or(opts.BufferSize, 256<<20), Logger: opts.Logger,
-		IsEncrypted: opts.IsEncrypted, CPUPressure: opts.CPUPressure, Network: h.network, Registerer: h.Metrics,
+		IsEncrypted: opts.IsEncrypted, Network: h.network, Registerer: h.Metrics,
 	})
 	if err != nil {
 		return err

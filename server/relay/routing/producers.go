@@ -67,8 +67,6 @@ type producerState struct {
 	probation int
 	// overloaded and slowed count consecutive samples above the load limit and below the baseline.
 	overloaded, slowed int
-	// sensitive counts consecutive direct samples in which CPU contention would limit its throughput.
-	sensitive int
 	// waiting counts consecutive samples in which it waited for its acknowledgements, and roundTrips their busy periods.
 	waiting, roundTrips int
 }
@@ -104,9 +102,6 @@ func (p Policy) assessProducers(
 		case state.waitsForSeveralLeaders():
 			problem = Explanation{"is latency-bound", synchronousRemedy + "; if it keeps its rate, " + includeTopic}
 		}
-		// A producer that can be relayed gains capacity from pipelining, so it must not keep its own topics direct.
-		needsDirect := !relayed && (problem.isSet() || state.overloaded > 0)
-		state.sensitive = countIf(state.sensitive, needsDirect && isDelaySensitive(t, interval))
 		state.verdict = state.nextVerdict(relayed, problem.isSet(), float64(t.GetBytes())/interval.Seconds(), interval)
 		states[t.GetId()] = state
 		for _, id := range producer.Topics {

@@ -42,8 +42,6 @@ type Policy struct {
 	MinRate func(followers float64) float64
 	// Latency is the latency that the relay currently adds.
 	Latency time.Duration
-	// CPUPressure is the fraction of the time in which a task on the host waits for a CPU.
-	CPUPressure float64
 }
 
 // TopicID is a Kafka topic id.
@@ -61,8 +59,6 @@ type Sample struct {
 	Followers float64
 	// LeaderShare is the fraction of the topic's partitions that this broker leads, or 0 if that is unknown.
 	LeaderShare float64
-	// ContendedFollower is the broker id of a follower that reports [State.Contention], or nil if none does.
-	ContendedFollower *int32
 }
 
 func (s Sample) isOptedOut() bool {
@@ -73,8 +69,6 @@ func (s Sample) isOptedOut() bool {
 // State holds the decisions after an interval, and the history for the next one. The zero value has no history.
 type State struct {
 	Routes map[TopicID]Route
-	// Contention names a producer of direct topics that competes with the relay for this host's CPUs, or is empty.
-	Contention string
 
 	producers map[uint64]producerState
 }
@@ -106,32 +100,19 @@ type Route struct {
 	holdCauses []uint64
 	relayedFor time.Duration
 	shortLived float64
-	// acksAllLeft is positive for minHold after an acks=all request.
-	acksAllLeft time.Duration
 	// pending is how long the volume has favored the other route.
 	pending time.Duration
-}
-
-// DelaysProducers reports whether an acks=all producer has recently written to a relayed topic.
-func (s State) DelaysProducers() bool {
-	for _, r := range s.Routes {
-		if r.Relayed && r.acksAllLeft > 0 {
-			return true
-		}
-	}
-	return false
 }
 
 // Decide returns the route of every sampled topic after an interval, which must be positive. It does not modify its
 // arguments.
 func (p Policy) Decide(previous State, samples map[TopicID]Sample, producers []Producer, interval time.Duration) State {
 	states, byTopic := p.assessProducers(previous, samples, producers, interval)
-	contention := p.findContention(states, producers)
 	routes := make(map[TopicID]Route, len(samples))
 	var candidates []TopicID
 	var total float64 // of the topics that would share objects, each as a fraction of its MinRate
 	for id, s := range samples {
-		r, objection := p.observe(previous.Routes[id].withdrawHold(states), s, byTopic[id], contention, interval)
+		r, objection := p.observe(previous.Routes[id].withdrawHold(states), s, byTopic[id], interval)
 		relayed, reason := p.fixedRoute(s)
 		if reason = cmp.Or(reason, objection); reason.isSet() {
 			r.Relayed, r.Explanation, r.pending = relayed, reason, 0
@@ -146,20 +127,15 @@ func (p Policy) Decide(previous State, samples map[TopicID]Sample, producers []P
 	for _, id := range candidates {
 		routes[id] = p.routeByVolume(routes[id], samples[id], byTopic[id].count > 0, total, interval)
 	}
-	return State{routes, contention, states}
+	return State{routes, states}
 }
 
 // observe updates the rate and the hold. If a producer requires the direct route, objection explains why.
-func (p Policy) observe(
-	r Route, s Sample, producers topicProducers, contention string, interval time.Duration,
-) (_ Route, objection Explanation) {
+func (p Policy) observe(r Route, s Sample, producers topicProducers, interval time.Duration) (_ Route, objection Explanation) {
 	weight := 1 - math.Exp(-interval.Seconds()/rateWindow.Seconds())
 	r.Rate += weight * (float64(s.Bytes)/interval.Seconds() - r.Rate)
 	r.shortLived = r.shortLived*math.Exp(-interval.Seconds()/shortLivedWindow.Seconds()) + float64(producers.shortLived)
-	r.holdLeft, r.acksAllLeft = max(0, r.holdLeft-interval), max(0, r.acksAllLeft-interval)
-	if s.AcksAll {
-		r.acksAllLeft = minHold
-	}
+	r.holdLeft = max(0, r.holdLeft-interval)
 	if !r.Relayed {
 		r.relayedFor = 0
 	} else if r.relayedFor += interval; r.relayedFor >= maxHold {
@@ -178,7 +154,6 @@ func (p Policy) observe(
 	case r.shortLived >= maxShortLived:
 		objection = Explanation{"acks=all producers with short-lived connections", "reuse producer instances"}
 	}
-	objection = cmp.Or(objection, contentionObjection(contention, s.ContendedFollower))
 	evicted := r.Relayed && s.Rule == walbridgev1.TopicRule_TOPIC_RULE_NONE
 	if !p.Pipelining && s.AcksAll || evicted && objection.isSet() {
 		if evicted {

@@ -178,23 +178,13 @@ func TestSlowness(t *testing.T) {
 	}
 }
 
-func TestDelaysProducers(t *testing.T) {
-	policy := routing.Policy{MinRate: func(float64) float64 { return 1 }}
-	var state routing.State
-	for i, step := range []struct {
-		relayed, direct bool // whether each topic receives an acks=all request
-		interval        time.Duration
-		want            bool
-	}{
-		{false, true, time.Second, false},
-		{true, false, time.Second, true},
-		{false, false, 29 * time.Second, true},
-		{false, false, time.Second, false},
-	} {
-		state = policy.Decide(state, map[routing.TopicID]routing.Sample{
-			{1}: {Rule: walbridgev1.TopicRule_TOPIC_RULE_TOPIC_ENABLED, Followers: 2, AcksAll: step.relayed},
-			{2}: {Rule: walbridgev1.TopicRule_TOPIC_RULE_TOPIC_DISABLED, Followers: 2, AcksAll: step.direct},
-		}, nil, step.interval)
-		require.Equal(t, step.want, state.DelaysProducers(), "step %d", i)
+func TestHoldResets(t *testing.T) {
+	for quiet, want := range map[time.Duration]string{50 * time.Minute: "4m0s", 70 * time.Minute: "30s"} {
+		l := newLeader()
+		for range 4 {
+			require.True(t, l.run(quiet, acks1(20)).Relayed)
+			l.run(interval, acksAll(20))
+		}
+		expect(t, l.run(interval, acks1(20)), false, "within the last "+want)
 	}
 }

@@ -79,7 +79,7 @@ func (m model) plan(load inlinepolicy.Load) plan {
 	interval := m.policy.Interval(latency, load)
 	objects := max(1, math.Round(load.Rate*interval.Seconds()/objectSize))
 	p := plan{
-		rate: load.Rate, objectRate: objects / interval.Seconds(), readers: load.Reads, added: latency.Added(interval),
+		rate: load.Rate, objectRate: objects / interval.Seconds(), readers: load.Reads, added: m.policy.Added(latency, interval),
 	}
 	if !m.policy.IsWorthStoring(m.upload(p, load.Rate*interval.Seconds(), load.Followers)) {
 		return plan{}

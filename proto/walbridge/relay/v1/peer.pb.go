@@ -220,9 +220,7 @@ func (x *Ack) GetStatus() *v1.RelayStatus {
 type Heartbeat struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The cause, while the follower fetches directly from this leader during a cooldown.
-	Fallback string `protobuf:"bytes,1,opt,name=fallback,proto3" json:"fallback,omitempty"`
-	// Whether the follower's own producers compete with the relay for its CPUs.
-	CpuContention bool `protobuf:"varint,2,opt,name=cpu_contention,json=cpuContention,proto3" json:"cpu_contention,omitempty"`
+	Fallback      string `protobuf:"bytes,1,opt,name=fallback,proto3" json:"fallback,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -262,13 +260,6 @@ func (x *Heartbeat) GetFallback() string {
 		return x.Fallback
 	}
 	return ""
-}
-
-func (x *Heartbeat) GetCpuContention() bool {
-	if x != nil {
-		return x.CpuContention
-	}
-	return false
 }
 
 // Response is a Kafka response in which pointers replace the stored record batches.
@@ -535,10 +526,9 @@ const file_walbridge_relay_v1_peer_proto_rawDesc = "" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x12,\n" +
 	"\x06routes\x18\x03 \x01(\v2\x14.walbridge.v1.RoutesR\x06routes\x12\x16\n" +
 	"\x06reason\x18( \x01(\tR\x06reason\x121\n" +
-	"\x06status\x18) \x01(\v2\x19.walbridge.v1.RelayStatusR\x06status\"N\n" +
+	"\x06status\x18) \x01(\v2\x19.walbridge.v1.RelayStatusR\x06status\"=\n" +
 	"\tHeartbeat\x12\x1a\n" +
-	"\bfallback\x18\x01 \x01(\tR\bfallback\x12%\n" +
-	"\x0ecpu_contention\x18\x02 \x01(\bR\rcpuContention\"\xf1\x01\n" +
+	"\bfallback\x18\x01 \x01(\tR\bfallbackJ\x04\b\x02\x10\x03R\x0ecpu_contention\"\xf1\x01\n" +
 	"\bResponse\x12\x16\n" +
 	"\x06length\x18\x01 \x01(\rR\x06length\x12\x16\n" +
 	"\x06inline\x18\x03 \x01(\fR\x06inline\x12:\n" +
