@@ -138,8 +138,8 @@ func sampleSavings(t *testing.T, w workload) (s savingsSample) {
 	return s
 }
 
-// requireHealthy requires a healthy status without a cooldown. Outside the soak tier, it tolerates two effects of a
-// busy host: a fallback that a broker has logged, and a failing verdict due only to timeouts or a slow route change.
+// requireHealthy requires a healthy status without a cooldown. Outside the soak tier, it tolerates one effect of a
+// busy host: a failing verdict due only to timeouts or a slow route change.
 func (c cluster) requireHealthy(t *testing.T, status *walbridgev1.GetStatusResponse) {
 	t.Helper()
 	hasCooldown := slices.ContainsFunc(status.GetRelay().GetPeers(), hasFallback)
@@ -147,10 +147,7 @@ func (c cluster) requireHealthy(t *testing.T, status *walbridgev1.GetStatusRespo
 		return
 	}
 	require.False(t, fixture.Soak(), "%v", status)
-	if len(c.brokerLogLines(t, fallbackMessage)) > 0 {
-		return
-	}
-	require.False(t, hasCooldown, "no broker has logged a fallback: %v", status)
+	require.False(t, hasCooldown, "a follower has fallen back: %v", status)
 	problems := status.GetRelay().GetHealth().GetProblems()
 	require.NotEmpty(t, problems, "%v", status)
 	delays := []health.Reason{"store_timeout", "upload_timeout", "read_failed", health.StoreUnavailable, health.NotMoved}
