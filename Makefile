@@ -1,7 +1,7 @@
 # Walbridge. Run `make` to list the targets; CONTRIBUTING.md describes the test tiers.
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
-.PHONY: help demo test test-integration test-soak check check-macos format bench fuzz build agent package image vuln generate baseline \
+.PHONY: help demo test test-integration test-soak check check-macos format bench benchstat fuzz build agent package image vuln generate baseline \
 	tools ci-deps clean
 .NOTPARALLEL:
 MAKEFLAGS += --no-print-directory
@@ -9,6 +9,7 @@ MAKEFLAGS += --no-print-directory
 # Pinned tools. Each is installed into .cache/ by the first target that needs it.
 buf                := @bufbuild/buf@1.75.0
 actionlint         := github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
+benchstat          := golang.org/x/perf/cmd/benchstat@v0.0.0-20260908200009-22c9c6c9d4da
 fake-gcs-server    := github.com/fsouza/fake-gcs-server@v1.56.1
 golangci-lint      := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 goreleaser         := goreleaser=2.11.2
@@ -139,11 +140,19 @@ format: generators ## format the Go, Java and protobuf sources
 	@tools/mvn -q spotless:apply
 	@buf format -w
 
-bench: build ## measure against a baseline [ONLY=core|s3|gcs|broker|relay|clients|lifecycle|restore|rf1] [PAIRS=1]
-	@$(if $(filter-out broker relay clients restore rf1,$(ONLY)),,$(MAKE) agent && $(HARNESS)/kafka/install $(lastword $(KAFKAS)))
-	@$(if $(filter-out relay clients,$(ONLY)),,bench/clients/install $(lastword $(KAFKAS)))
+bench: build ## measure against a baseline [ONLY=relay|clients|gcs|core|restore] [QUICK=1] [OUTPUT=json]
+	@$(if $(filter-out relay clients restore,$(ONLY)),,$(MAKE) -s agent >&2 && $(HARNESS)/kafka/install $(lastword $(KAFKAS)) >&2)
+	@$(if $(filter-out relay,$(ONLY)),,$(MAKE) -s bin/walbridge-x5)
+	@$(if $(filter-out clients,$(ONLY)),,bench/clients/install $(lastword $(KAFKAS)) >&2)
 	@go build -o bin/bench ./bench
-	@bin/bench $(if $(ONLY),-only $(ONLY)) $(if $(PAIRS),-pairs $(PAIRS))
+	@bin/bench $(if $(ONLY),-only $(ONLY)) $(if $(QUICK),-quick) $(if $(OUTPUT),-output $(OUTPUT))
+
+# The daemon for time-scaled runs.
+bin/walbridge-x%: build
+	@go build -ldflags '-X github.com/walbridge/walbridge/server/daemon.timeScale=$*' -o $@ ./cmd/walbridge
+
+benchstat: $(BIN)/benchstat ## compare the Go benchmarks of the working tree with those of a commit [BASE=HEAD] [RUN=regex]
+	@tools/benchstat-diff '$(or $(BASE),HEAD)' "$${WALBRIDGE_RUN:-.}"
 
 fuzz: ## fuzz every parser [ONLY=FuzzScan] [FUZZTIME=30s]
 	@tools/need go

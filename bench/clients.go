@@ -3,27 +3,155 @@ package main
 import (
 	"cmp"
 	"context"
-	"flag"
+	"fmt"
 	"os"
+	"slices"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/walbridge/walbridge/bench/clients"
 )
 
-var pairsFlag = flag.Uint("pairs", 0, "interleaved pairs of the clients and relay groups; if set, nothing is stored")
+const (
+	// neighborRate is the bulk traffic next to the clients, in bytes per second.
+	neighborRate = 5e6
+	// throughputWindow is the duration of a throughput workload on stock Kafka. It exceeds the 3 s after which automatic
+	// routing could relay the workload's own topic.
+	throughputWindow = 5 * time.Second
+	stepTimeout      = 2 * time.Minute
+)
 
-// clientsGroup measures the effect on clients with default settings. clients/README.md defines the rows.
-func clientsGroup(ctx context.Context) ([]Row, error) {
-	results, err := clients.Run(ctx, cmp.Or(int(*pairsFlag), 5))
-	if err != nil {
-		return nil, err
+var partitionCounts = []int{1, 12}
+
+// step is a set of workloads that run concurrently.
+type step []clients.Workload
+
+// clientCluster is a cluster with a driver for each client library.
+type clientCluster struct {
+	*cluster
+	drivers *clients.Drivers
+}
+
+// stepResult holds the result of each workload of a step.
+type stepResult struct {
+	window
+	values []float64
+}
+
+// clientsGroup measures how relayed traffic affects clients with default settings on other topics.
+func clientsGroup(t *trial) []Row {
+	m := &machine{}
+	paced, saturating := planSteps()
+	start := func(c *cluster) clientCluster {
+		// The coordinators run on the leader of these topics.
+		c.createTopic(t, "__consumer_offsets", 1, map[string]string{"cleanup.policy": "compact"})
+		c.createTopic(t, "__transaction_state", 1, map[string]string{"cleanup.policy": "compact"})
+		for _, n := range partitionCounts {
+			c.createTopic(t, latencyTopic(n), n, nil)
+			c.createTopic(t, throughputTopic(n), n, nil)
+		}
+		drivers, err := clients.Start(t.tempDir(""), c.Cluster.Addresses())
+		require.NoError(t, err)
+		t.stopWith(drivers.Close)
+		cc := clientCluster{c, drivers}
+		m.warmUp(t, append(c.brokerPIDs(), drivers.JVM()), time.Minute, func() {
+			t.scope(func(t *trial) {
+				c.startBulk(t, neighborRate)
+				for _, s := range slices.Concat(saturating, paced) {
+					cc.runStep(t, s)
+				}
+			})
+		})
+		return cc
 	}
-	worst := func(m clients.Metric) float64 { return results.Worst(m).Result() }
-	stock := results.Worst(clients.Throughput).Stock.Median()
-	return []Row{
-		compare("clients.max_throughput", "MB/s", stock*worst(clients.Throughput), stock, ">=", 0.9),
-		atMost("clients.direct_added_p50", "ms", worst(clients.DirectLatency), 2.5),
-		atLeast("clients.bulk_via_store", "share", worst(clients.BulkShare), 0.95),
-		atMost("clients.route_change_stall", "ms", worst(clients.RouteStall), 100),
-		report("clients.relayed_end_to_end_added_p50", "ms", worst(clients.BulkLatency)),
-	}, results.Print(os.Stdout)
+	relay, stock := start(startWalbridge(t, m, false)), start(startStock(t, m))
+	relay.enableRelay(t) // A cold broker may have caused a fallback.
+
+	added := compareSteps(t, relay, stock, paced, "ms")
+	slowest := slices.MaxFunc(added, func(a, b Row) int { return cmp.Compare(a.Value-a.Baseline, b.Value-b.Baseline) })
+	slowest.Note = fmt.Sprintf("%s, stock p50 %.1f ms; %s", slowest.Name, slowest.Baseline, slowest.Note)
+	slowest.Name, slowest.Value, slowest.Baseline = "clients.direct_added_p50", slowest.Value-slowest.Baseline, 0
+
+	for _, s := range saturating {
+		megabytes := stock.runStep(t, s)[0] * throughputWindow.Seconds()
+		s[0].Count = int(megabytes * 1e6 / clients.RecordBytes)
+	}
+	rates := compareSteps(t, relay, stock, saturating, "MB/s")
+	lowest := slices.MinFunc(rates, func(a, b Row) int { return cmp.Compare(a.Value/a.Baseline, b.Value/b.Baseline) })
+	lowest.Name, lowest.Note = "clients.max_throughput", lowest.Name+"; "+lowest.Note
+	return []Row{lowest, slowest}
+}
+
+func latencyTopic(partitions int) string    { return fmt.Sprintf("latency-%d", partitions) }
+func throughputTopic(partitions int) string { return fmt.Sprintf("throughput-%d", partitions) }
+
+// planSteps returns the latency steps, which take 2 s each, and the throughput steps.
+func planSteps() (paced, saturating []step) {
+	for _, n := range partitionCounts {
+		var offsets, transactions step
+		for _, library := range clients.Libraries {
+			workload := func(kind clients.Kind, topic string, count, rate int) clients.Workload {
+				return clients.Workload{Library: library, Kind: kind, Topic: topic, Partitions: n, Count: count, Rate: rate}
+			}
+			// 50 KB/s is half of the rate from which automatic routing relays a topic.
+			paced = append(paced, step{workload(clients.Produce, latencyTopic(n), 100, 50)})
+			offsets = append(offsets, workload(clients.OffsetCommit, latencyTopic(n), 20, 10))
+			transactions = append(transactions, workload(clients.TransactionCommit, latencyTopic(n), 8, 4))
+			saturating = append(saturating, step{workload(clients.Throughput, throughputTopic(n), 20_000, 0)})
+		}
+		paced = append(paced, offsets, transactions)
+	}
+	return paced, saturating
+}
+
+// compareSteps returns a row for each workload, and prints them. The two sides of a step are adjacent, because the speed
+// of a shared host drifts within a minute.
+func compareSteps(t *trial, relay, stock clientCluster, steps []step, unit string) (rows []Row) {
+	for _, s := range steps {
+		ours, theirs := interleave(3, relay, stock, func(c clientCluster) stepResult { return c.measureStep(t, s) })
+		share := meanOf(ours, func(r stepResult) float64 { return viaStore(bulkTopic)(r.window) })
+		for i, w := range s {
+			value := func(r stepResult) float64 { return r.values[i] }
+			rows = append(rows, Row{
+				Name: w.String(), Unit: unit, Value: medianOf(ours, value), Baseline: medianOf(theirs, value),
+				Busy: meanOf(ours, stepResult.busyShare), Note: fmt.Sprintf("bulk %.3f via store", share),
+			})
+		}
+		logf("measured %v", s)
+	}
+	require.NoError(t, writeTable(os.Stderr, rows))
+	return rows
+}
+
+// measureStep runs a step next to bulk traffic. On the Walbridge cluster, that traffic starts on the relay, also if the
+// previous step has caused a fallback.
+func (c clientCluster) measureStep(t *trial, s step) (r stepResult) {
+	if !c.isStock {
+		c.enableRelay(t)
+	}
+	t.scope(func(t *trial) {
+		bulk := c.startBulk(t, neighborRate)
+		t.sleep(time.Second / 2)
+		r.window = c.observe(t, []*producer{bulk}, func() { r.values = c.runStep(t, s) })
+	})
+	assert.Positive(t, r.rate(), "%v: the bulk rate", s)
+	return r
+}
+
+func (c clientCluster) runStep(t *trial, s step) []float64 {
+	ctx, cancel := context.WithTimeout(t.ctx, stepTimeout)
+	defer cancel()
+	values := make([]float64, len(s))
+	var group errgroup.Group
+	for i, w := range s {
+		group.Go(func() (err error) {
+			values[i], err = c.drivers.Run(ctx, w)
+			return err
+		})
+	}
+	require.NoError(t, group.Wait(), "%v cluster", c)
+	return values
 }

@@ -1,169 +1,174 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"fmt"
-	"os"
+	"crypto/rand"
+	"errors"
+	"io"
+	"iter"
+	"log/slog"
+	"math"
+	"net"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/walbridge/walbridge/integration/harness/await"
-	"github.com/walbridge/walbridge/integration/harness/process"
-	"github.com/walbridge/walbridge/pool"
+	"github.com/walbridge/walbridge/backends"
+	harness "github.com/walbridge/walbridge/integration/harness/daemon"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/config"
+	"github.com/walbridge/walbridge/server/daemon"
+	"github.com/walbridge/walbridge/server/segment/segmenttest"
 )
 
-// coreGroup measures the daemon's write path with discarding buckets.
-func coreGroup(ctx context.Context) ([]Row, error) {
-	return runBenchmarks(ctx,
-		trialOf(coreThroughput, "core.copy_throughput"),
-		trialOf(coreAddedLatency, "core.copy_added_p50", "core.copy_added_p99"),
-		trialOf(corePool, "core.pool_wait_p99", "core.pool_churn"),
-		trialOf(coreSlowZone, "core.slow_zone"),
-		trialOf(coreRequests, "core.requests"),
-		trialOf(coreRSS, "core.rss"),
-	)
-}
+const (
+	clusterID = "bench"
+	brokerID  = 1
+)
 
-func newDiscardBuckets(create, appendLatency time.Duration) []*discardBucket {
-	zones := make([]*discardBucket, 3)
-	for i := range zones {
-		zones[i] = &discardBucket{createLatency: create, appendLatency: appendLatency}
+// coreGroup measures the daemon's upload throughput with three buckets that discard the data. The baseline is a gRPC
+// server that drops each request. Both run in this process.
+func coreGroup(t *trial) []Row {
+	daemon.TuneGC() // As in `walbridge serve`.
+	const sections, sectionBytes = 30, 10 << 10
+	request := newUpload(sections, sectionBytes)
+	throughput := func(client walbridgev1.WalServiceClient) float64 {
+		return sections * sectionBytes / 1e6 * uploadRate(t, client, request)
 	}
-	return zones
+	product, baseline := dial(t, startDaemon(t)), dial(t, startDropServer(t))
+	interleave(1, product, baseline, throughput) // Warm up.
+	busy := new(machine).measureBusy(t)
+	ours, theirs := interleave(9, product, baseline, throughput)
+	return []Row{{Name: "core.copy_throughput", Unit: "MB/s", Value: median(ours), Baseline: median(theirs), Busy: busy()}}
 }
 
-// coreThroughput keeps 32 upload requests of 300 KiB in flight. The baseline is a gRPC server that drops them.
-func coreThroughput(t *trial) []Row {
-	product := walbridgev1.NewWalServiceClient(dial(t, startDaemon(t, clusterID, newDiscardBuckets(0, 0), 0)))
-	baseline := walbridgev1.NewWalServiceClient(dial(t, startDropServer(t)))
-	p := newPayload(t, 30)
-	throughput := func(client walbridgev1.WalServiceClient, d time.Duration) float64 {
-		return requestBytes / 1e6 * closedLoop(t, 32, d, func(int, int64) error {
-			_, err := p.messages.Do(t.ctx, client)
-			return err
+// newUpload returns a request with random records, in chunks of the shim's size.
+func newUpload(partitions, sectionBytes int) harness.UploadRequest {
+	var sections [][]byte
+	for range partitions {
+		records := make([]byte, sectionBytes-segmenttest.Overhead)
+		_, _ = rand.Read(records) // It never fails.
+		sections = append(sections, harness.NewBatch(records))
+	}
+	whole := harness.NewUpload(clusterID, brokerID, sections...).Restorable()
+	request := harness.UploadRequest{whole[0]}
+	for chunk := range slices.Chunk(slices.Concat(sections...), 256<<10) {
+		request = append(request, &walbridgev1.CopyLogSegmentDataRequest{
+			Payload: &walbridgev1.CopyLogSegmentDataRequest_Chunk{Chunk: chunk},
 		})
 	}
-	throughput(product, time.Second/2) // Warm up.
-	throughput(baseline, time.Second/2)
-	mbps, bare, err := interleave(product, baseline, func(client walbridgev1.WalServiceClient) (float64, error) {
-		return throughput(client, time.Second), nil
-	})
-	require.NoError(t, err)
-	return []Row{compare("core.copy_throughput", "MB/s", mbps, bare, ">=", 0.8)}
+	return append(request, whole[len(whole)-1])
 }
 
-// pacedUploads sends 100 requests per second in an open loop, and returns each latency in ms.
-func pacedUploads(t *trial, conn *grpc.ClientConn, p payload, d time.Duration) []float64 {
-	times, err := serviceTimes(10*time.Millisecond, d, func(int) error {
-		_, err := p.uploadEncoded(t.ctx, conn)
-		return err
-	})
-	require.NoError(t, err)
-	return times
-}
-
-// coreAddedLatency measures the latency that the daemon adds to a 5 ms append.
-func coreAddedLatency(t *trial) []Row {
-	const appendLatency = 5 * time.Millisecond
-	zones := newDiscardBuckets(appendLatency, appendLatency)
-	z := newAppendTimes(zones)
-	conn, p := dial(t, startDaemon(t, clusterID, zones, 0)), newPayload(t, 30)
-	pacedUploads(t, conn, p, 2*time.Second) // Warm up.
-	var p50, p99, zone []float64
-	for range blocksPerSide {
-		const requests, interval = 400, 10 * time.Millisecond
-		extents := make([][]byte, requests)
-		added, err := serviceTimes(interval, requests*interval, func(i int) (err error) {
-			extents[i], err = p.uploadEncoded(t.ctx, conn)
-			return err
-		})
-		require.NoError(t, err)
-		appends := make([]float64, requests)
-		for i, extent := range extents {
-			appends[i] = z.quorumMillis(t, extent)
-			added[i] -= appends[i]
-		}
-		p50, p99, zone = append(p50, quantile(added, 0.5)), append(p99, quantile(added, 0.99)), append(zone, median(appends))
-	}
-	fmt.Fprintf(os.Stderr, "bench: core.copy_added: the appends took %.2f ms\n", median(zone))
-	return []Row{
-		atMost("core.copy_added_p50", "ms", median(p50), 1),
-		atMost("core.copy_added_p99", "ms", median(p99), 3),
-	}
-}
-
-// corePool drains a pool of objects that take 80 ms to open, 100 times a second.
-func corePool(t *trial) []Row {
-	const interval, openLatency = 10 * time.Millisecond, 80 * time.Millisecond
-	q := pool.New(pool.Options[int]{Load: func(ctx context.Context) (int, error) {
-		return 0, await.Sleep(ctx, openLatency)
-	}})
-	t.background(func(ctx context.Context) error { q.Run(ctx); return nil })
-	drain := func(d time.Duration) []float64 {
-		waits, err := serviceTimes(interval, d, func(int) error {
-			_, err := q.Get(t.ctx)
-			return err
-		})
-		require.NoError(t, err)
-		return waits
-	}
-	drain(3 * time.Second) // Warm up.
-	waits := drain(20 * time.Second)
-	stats := q.Stats()
-	return []Row{
-		atMost("core.pool_wait_p99", "ms", quantile(waits, 0.99), 1),
-		atMost("core.pool_churn", "created/used", float64(stats.Loaded)/float64(stats.Acquired), 1.2),
-	}
-}
-
-// coreSlowZone compares the p99 latency while one of three buckets hangs with that of three healthy buckets.
-func coreSlowZone(t *trial) []Row {
-	const appendLatency = 5 * time.Millisecond
-	zones := newDiscardBuckets(appendLatency, appendLatency)
-	conn, p := dial(t, startDaemon(t, clusterID, zones, 0)), newPayload(t, 30)
-	pacedUploads(t, conn, p, 2*time.Second) // Warm up.
-	degraded, healthy, err := interleave(true, false, func(hanging bool) (float64, error) {
-		zones[2].hang.Store(hanging)
-		if !hanging {
-			time.Sleep(2500 * time.Millisecond) // Until the health probe has closed the circuit breaker.
-		}
-		return quantile(pacedUploads(t, conn, p, 4*time.Second), 0.99), nil
-	})
-	require.NoError(t, err)
-	return []Row{compare("core.slow_zone", "ms", degraded, healthy, "<=", 1.5)}
-}
-
-// coreRequests compares the append rates for 10,000 and 10 partitions at the same throughput.
-func coreRequests(t *trial) []Row {
-	many, few, err := interleave(10000, 10, func(partitions int) (float64, error) {
-		return runTrial(t.ctx, func(t *trial) float64 {
-			const seconds = 3
-			zones := newDiscardBuckets(time.Millisecond, 2*time.Millisecond)
-			// With 10,000 partitions, only some have new records for each request.
-			p := newPayload(t, min(partitions, 1000))
-			pacedUploads(t, dial(t, startDaemon(t, clusterID, zones, 10*time.Millisecond)), p, seconds*time.Second)
-			var total int64
-			for _, z := range zones {
-				total += z.appends.Load()
+// uploadRate keeps 32 requests in flight for a second, and returns the requests per second.
+func uploadRate(t *trial, client walbridgev1.WalServiceClient, request harness.UploadRequest) float64 {
+	var calls atomic.Int64
+	var group sync.WaitGroup
+	errs, start := make([]error, 32), time.Now()
+	for i := range errs {
+		group.Go(func() {
+			for ; time.Since(start) < time.Second && errs[i] == nil; calls.Add(1) {
+				_, errs[i] = request.Do(t.ctx, client)
 			}
-			return float64(total) / seconds
 		})
-	})
-	require.NoError(t, err)
-	return []Row{compare("core.requests", "1/s", many, few, "<=", 1.05)}
+	}
+	group.Wait()
+	require.NoError(t, cmp.Or(errs...))
+	return float64(calls.Load()) / time.Since(start).Seconds()
 }
 
-// coreRSS measures the daemon's peak RSS over 60 s at 30 MB/s.
-func coreRSS(t *trial) []Row {
-	d := startDaemonProcess(t, daemonSettings{
-		Cluster: clusterID, Create: time.Millisecond, Append: 2 * time.Millisecond, Linger: 10 * time.Millisecond,
-	})
-	times := pacedUploads(t, dial(t, d.address), newPayload(t, 1000), time.Minute)
-	peak, err := process.PeakMemory(d.pid)
+// listen returns a listener on a new Unix socket.
+func listen(t *trial) net.Listener {
+	l, err := net.Listen("unix", filepath.Join(t.tempDir(""), "sock"))
 	require.NoError(t, err)
-	fmt.Fprintf(os.Stderr, "bench: core.rss: %d requests, p99 %.1f ms\n", len(times), quantile(times, 0.99))
-	return []Row{atMost("core.rss", "MiB", float64(peak)/(1<<20), 256)}
+	return l
 }
+
+func dial(t *trial, socket net.Addr) walbridgev1.WalServiceClient {
+	conn, err := grpc.NewClient("unix://"+socket.String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	require.NoError(t, err)
+	t.cleanup(conn.Close)
+	return walbridgev1.NewWalServiceClient(conn)
+}
+
+func startDaemon(t *trial) net.Addr {
+	c := config.Default()
+	c.ClusterID, c.BrokerID, c.Quorum, c.Relay.Listen = clusterID, brokerID, 2, ""
+	c.Combine.Linger, c.Combine.MaxFramesPerObject = 0, 1
+	l, isReady := listen(t), make(chan bool, 1)
+	o := daemon.Options{
+		Config: c, Version: "bench", Logger: slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry(),
+		OnReady: func() { isReady <- true },
+	}
+	for _, name := range []string{"a", "b", "c"} {
+		o.Zones = append(o.Zones, backends.Zone{Name: name, Bucket: discardBucket{}})
+	}
+	t.background(func(ctx context.Context) error {
+		defer close(isReady)
+		return daemon.Run(ctx, l, o)
+	})
+	require.True(t, <-isReady, "the daemon did not start")
+	return l.Addr()
+}
+
+// dropServer receives each request and drops it.
+type dropServer struct {
+	walbridgev1.UnimplementedWalServiceServer
+}
+
+func (dropServer) CopyLogSegmentData(stream walbridgev1.WalService_CopyLogSegmentDataServer) error {
+	for {
+		if _, err := stream.Recv(); errors.Is(err, io.EOF) {
+			return stream.SendAndClose(&walbridgev1.CopyLogSegmentDataResponse{})
+		} else if err != nil {
+			return err
+		}
+	}
+}
+
+func startDropServer(t *trial) net.Addr {
+	l, g := listen(t), grpc.NewServer()
+	walbridgev1.RegisterWalServiceServer(g, dropServer{})
+	t.background(func(context.Context) error { return g.Serve(l) })
+	t.stopWith(g.Stop)
+	return l.Addr()
+}
+
+// discardBucket verifies checksums and drops the data.
+type discardBucket struct{}
+
+func (discardBucket) Create(context.Context, string) (backends.Writer, error) {
+	return discardWriter{}, nil
+}
+
+func (discardBucket) ReadAt(context.Context, string, []byte, int64) error {
+	return backends.ErrNotFound
+}
+
+func (discardBucket) List(context.Context, string) iter.Seq2[backends.Object, error] {
+	return func(func(backends.Object, error) bool) {}
+}
+
+func (discardBucket) Dirs(context.Context, string) ([]string, error)             { return nil, nil }
+func (discardBucket) Delete(_ context.Context, names []string) ([]string, error) { return names, nil }
+func (discardBucket) Caps() backends.Caps                                        { return backends.Caps{Appends: 1, MaxAppend: math.MaxInt32} }
+func (discardBucket) Close() error                                               { return nil }
+
+type discardWriter struct{}
+
+func (discardWriter) Append(_ context.Context, p []byte, crc uint32) error {
+	if backends.Checksum(p) != crc {
+		return backends.ErrChecksum
+	}
+	return nil
+}
+
+func (discardWriter) Close(context.Context) error { return nil }

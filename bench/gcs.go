@@ -1,50 +1,59 @@
 package main
 
 import (
-	"context"
+	"bufio"
 	"errors"
 	"fmt"
+	"io"
 	"os"
-	"runtime"
+	"os/exec"
 	"strings"
-	"sync"
 	"text/tabwriter"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/gcs/gcstest"
 	"github.com/walbridge/walbridge/backends/latency"
+	"github.com/walbridge/walbridge/server/daemon"
 )
-
-// defaultFramesPerObject is the default of combine.max_frames_per_object.
-const defaultFramesPerObject = 32
-
-// gcsGroup compares Walbridge with each optimization step of the Rapid Storage article, on a fake zonal bucket.
-func gcsGroup(ctx context.Context) ([]Row, error) {
-	return runBenchmarks(ctx,
-		trialOf(gcsSteps, "gcs.p50_vs_naive", "gcs.p50_vs_pooled", "gcs.p99_vs_pooled"),
-		trialOf(gcsRotation, "gcs.objects_per_gib"),
-		trialOf(gcsWriterMemory, "gcs.writer_memory"),
-		trialOf(gcsManyStreams, "gcs.read_p99_many_streams"),
-	)
-}
 
 // gcsBucket is the fake's zonal bucket.
 const gcsBucket = "bench"
 
-func startGCS(t *trial) (address string) { return startChild(t, "gcs-server", "").address }
+// gcsServerCommand is the argument with which this binary runs serveGCS.
+const gcsServerCommand = "gcs-server"
 
-// serveGCS starts a fake with the latencies reported in the article. It discards all data.
-func serveGCS(t *trial, _ string) (address string) {
+// startGCS runs the fake in a child process, so that it shares neither memory nor the Go scheduler with its clients.
+func startGCS(t *trial) (address string) {
+	self, err := os.Executable()
+	require.NoError(t, err)
+	cmd := exec.CommandContext(t.ctx, self, gcsServerCommand)
+	cmd.Stderr = os.Stderr
+	stdin, err := cmd.StdinPipe()
+	require.NoError(t, err)
+	stdout, err := cmd.StdoutPipe()
+	require.NoError(t, err)
+	require.NoError(t, cmd.Start())
+	t.cleanup(func() error { return errors.Join(stdin.Close(), cmd.Wait()) })
+	lines := bufio.NewScanner(stdout)
+	require.True(t, lines.Scan(), "the fake of GCS did not start")
+	return lines.Text()
+}
+
+// serveGCS runs a fake with the latencies reported in the article, which discards all data. It prints its address, and
+// returns when standard input is closed.
+func serveGCS(t *trial) struct{} {
 	server, err := gcstest.Start(gcstest.Options{Zonal: []string{gcsBucket}, Discard: true, Latency: gcstest.Latency{
 		Create: 40 * time.Millisecond, Finalize: 40 * time.Millisecond, Close: 5 * time.Millisecond,
 		Append: latency.Model{Base: time.Millisecond},
 	}})
 	require.NoError(t, err)
 	t.stopWith(server.Stop)
-	return server.Address()
+	fmt.Println(server.Address())
+	_, err = io.Copy(io.Discard, os.Stdin)
+	require.NoError(t, err)
+	return struct{}{}
 }
 
 // gcsStep is one write strategy. run makes p durable n times and returns each latency in ms.
@@ -60,10 +69,12 @@ var gcsSizes = []struct {
 	n     int // writes per block
 }{{"10B", 10, 100}, {"256KiB", 256 << 10, 100}, {"1MiB", 1 << 20, 60}, {"4MiB", 4 << 20, 40}}
 
-// gcsSteps compares Walbridge with the bare SDK, and writes bench/gcs.svg.
-func gcsSteps(t *trial) (rows []Row) {
+// gcsGroup compares Walbridge with each optimization step of the Rapid Storage article, on a fake zonal bucket. It
+// writes bench/gcs.svg.
+func gcsGroup(t *trial) (rows []Row) {
+	daemon.TuneGC() // As in `walbridge serve`.
 	address := startGCS(t)
-	bare, product := newGCSBare(t, address), startGCSWritePath(t, address, defaultFramesPerObject)
+	bare, product := newGCSBare(t, address), startGCSWritePath(t, address)
 	steps := []gcsStep{
 		{"naive", bare.naive, true},
 		{"not finalized", bare.unfinalized, true},
@@ -76,28 +87,27 @@ func gcsSteps(t *trial) (rows []Row) {
 		plot.steps = append(plot.steps, s.name)
 	}
 	for _, size := range gcsSizes {
+		busy := new(machine).measureBusy(t)
 		p50, p99 := gcsInterleave(t, steps, make([]byte, size.bytes), size.n)
 		plot.sizes, plot.p50, plot.p99 = append(plot.sizes, size.name), append(plot.p50, p50), append(plot.p99, p99)
 		const naive, pooled, ours = 0, 3, 4
-		switch size.name {
-		case "10B":
-			rows = append(rows, compare("gcs.p50_vs_naive/10B", "ms", p50[ours], p50[naive], "<=", 1./30))
-		case "1MiB":
-			rows = append(rows, compare("gcs.p50_vs_naive/1MiB", "ms", p50[ours], p50[naive], "<=", 1./8))
+		row := func(name string, baseline int) Row {
+			return Row{Name: name + "/" + size.name, Unit: "ms", Value: p50[ours], Baseline: p50[baseline], Busy: busy()}
 		}
-		rows = append(rows,
-			compare("gcs.p50_vs_pooled/"+size.name, "ms", p50[ours], p50[pooled], "<=", 1.25),
-			compare("gcs.p99_vs_pooled/"+size.name, "ms", p99[ours], p99[pooled], "<=", 1.5))
+		rows = append(rows, row("gcs.p50_vs_naive", naive), row("gcs.p50_vs_pooled", pooled))
 	}
 	plot.print(os.Stderr)
-	require.NoError(t, plot.write("bench/gcs.svg"))
+	if !quick {
+		require.NoError(t, plot.write("bench/gcs.svg"))
+	}
 	return rows
 }
 
 // gcsInterleave runs the steps in alternating order, and returns each step's median p50 and p99 over all blocks.
 func gcsInterleave(t *trial, steps []gcsStep, p []byte, n int) (p50, p99 []float64) {
 	blocks50, blocks99 := make([][]float64, len(steps)), make([][]float64, len(steps))
-	for block := range blocksPerSide + 1 {
+	const blocks = 7
+	for block := range blocks + 1 {
 		for i := range steps {
 			if block%2 == 1 {
 				i = len(steps) - 1 - i
@@ -119,95 +129,15 @@ func gcsInterleave(t *trial, steps []gcsStep, p []byte, n int) (p50, p99 []float
 	return p50, p99
 }
 
-// gcsRotation compares many frames per object with one, at 100 frames of 256 KiB per second.
-func gcsRotation(t *trial) []Row {
-	const rate, seconds, size = 100, 3, 256 << 10
-	address := startGCS(t)
-	lister := openGCS(t, address)
-	many, one, err := interleaveMany(defaultFramesPerObject, 1, func(framesPerObject int) ([]float64, error) {
-		// The objects are counted after this trial, which deletes the unused ones.
-		times, err := runTrial(t.ctx, func(t *trial) []float64 {
-			write := startGCSWritePath(t, address, framesPerObject).writeFunc(t.ctx, make([]byte, size))
-			responseTimes(t, rate, time.Second, write) // Warm up.
-			return responseTimes(t, rate, seconds*time.Second, write)
-		})
-		gib := float64(rate*(seconds+1)*size) / (1 << 30)
-		return []float64{float64(countLastObjects(t, lister)) / gib, quantile(times, 0.99)}, err
-	})
-	require.NoError(t, err)
-	r := compare("gcs.objects_per_gib", "objects", many[0], one[0], "<=", 1./16)
-	r.Want += fmt.Sprintf(", p99 %.1f ms against %.1f ms", many[1], one[1])
-	r.OK = r.OK && many[1]/one[1] <= 1.25
-	return []Row{r}
-}
-
-// gcsWriterMemory measures the heap and stack memory of 64 idle writers.
-func gcsWriterMemory(t *trial) []Row {
-	b := openGCS(t, startGCS(t))
-	gcsWriters(t, b, "memory/first", 32) // Open all connections first, to exclude their memory.
-	before := memoryInUse()
-	gcsWriters(t, b, "memory/more", 64)
-	return []Row{atMost("gcs.writer_memory", "MiB", float64(memoryInUse()-before)/(1<<20), 8)}
-}
-
-// gcsWriters opens n writers, and closes them when the trial ends.
-func gcsWriters(t *trial, b backends.Bucket, dir string, n int) []backends.Writer {
-	writers, errs := make([]backends.Writer, n), make([]error, n)
-	var group sync.WaitGroup
+// timeSequential makes n sequential calls and returns each latency in ms.
+func timeSequential(t *trial, n int, call func(i int) error) []float64 {
+	times := make([]float64, n)
 	for i := range n {
-		name := fmt.Sprintf("%s/%d-%d", dir, time.Now().UnixNano(), i)
-		group.Go(func() { writers[i], errs[i] = b.Create(t.ctx, name) })
+		start := time.Now()
+		require.NoError(t, call(i))
+		times[i] = millis(time.Since(start))
 	}
-	group.Wait()
-	require.NoError(t, errors.Join(errs...))
-	for _, w := range writers {
-		t.cleanup(func() error { return w.Close(t.ctx) })
-	}
-	return writers
-}
-
-func memoryInUse() int64 {
-	runtime.GC()
-	runtime.GC() // sync.Pool releases its items after two cycles.
-	var m runtime.MemStats
-	runtime.ReadMemStats(&m)
-	return int64(m.HeapInuse + m.StackInuse)
-}
-
-// gcsManyStreams compares the p99 latency of 100 readers with 300 and with 10 open writers, at the same append rate.
-func gcsManyStreams(t *trial) []Row {
-	const object = "read/object"
-	b := openGCS(t, startGCS(t))
-	require.NoError(t, backends.Write(t.ctx, b, object, make([]byte, 64<<10)))
-	many, few, err := interleave(300, 10, func(writers int) (float64, error) {
-		return runTrial(t.ctx, func(t *trial) float64 {
-			return quantile(gcsReadDuringAppends(t, b, object, gcsWriters(t, b, "streams", writers)), 0.99)
-		})
-	})
-	require.NoError(t, err)
-	return []Row{compare("gcs.read_p99_many_streams", "ms", many, few, "<=", 2)}
-}
-
-// gcsReadDuringAppends reads for two seconds while the writers append round-robin, and returns the read latencies in ms.
-func gcsReadDuringAppends(t *trial, b backends.Bucket, object string, writers []backends.Writer) []float64 {
-	const readers, readRate, appendRate = 100, 200, 50
-	t.background(func(running context.Context) (err error) {
-		p, tick := make([]byte, 1000), time.Tick(time.Second/appendRate)
-		for i := 0; err == nil && running.Err() == nil; i++ {
-			<-tick
-			err = writers[i%len(writers)].Append(t.ctx, p, backends.Checksum(p))
-		}
-		return err
-	})
-	slots := make(chan []byte, readers)
-	for range readers {
-		slots <- make([]byte, 16<<10)
-	}
-	return responseTimes(t, readRate, 2*time.Second, func(int) error {
-		p := <-slots
-		defer func() { slots <- p }()
-		return b.ReadAt(t.ctx, object, p, 1000)
-	})
+	return times
 }
 
 // print writes the table that the plot shows.

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"log/slog"
-	"sync/atomic"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -20,13 +19,10 @@ import (
 // gcsWritePath is Walbridge's combiner and writer pool, in this process, with one bucket and no linger.
 type gcsWritePath struct{ *combine.Combiner }
 
-// gcsIncarnation numbers the write paths.
-var gcsIncarnation atomic.Uint32
-
-// startGCSWritePath rotates each object after the given number of appends.
-func startGCSWritePath(t *trial, address string, appends int) gcsWritePath {
+func startGCSWritePath(t *trial, address string) gcsWritePath {
+	const appends = 32 // The default of combine.max_frames_per_object.
 	b := openGCS(t, address)
-	identity := frame.Identity{ClusterID: clusterID, BrokerID: brokerID, Incarnation: gcsIncarnation.Add(1)}
+	identity := frame.Identity{ClusterID: clusterID, BrokerID: brokerID, Incarnation: 1}
 	opener := &combine.Opener{Bucket: b, Identity: identity, Logger: slog.New(slog.DiscardHandler)}
 	queue := pool.New(pool.Options[combine.Object]{Load: opener.Open, Discard: opener.Discard, MinDepth: 16})
 	c, err := combine.New(combine.Options{
@@ -49,25 +45,11 @@ func openGCS(t *trial, address string) *gcs.Bucket {
 }
 
 func (g gcsWritePath) writeSequentially(t *trial, p []byte, n int) []float64 {
-	return timeSequential(t, n, g.writeFunc(t.ctx, p))
-}
-
-// writeFunc returns a function that makes p durable.
-func (g gcsWritePath) writeFunc(ctx context.Context, p []byte) func(int) error {
 	sections := gcsSections(p)
-	return func(int) error {
-		_, err := g.Copy(ctx, sections, 0)
+	return timeSequential(t, n, func(int) error {
+		_, err := g.Copy(t.ctx, sections, 0)
 		return err
-	}
-}
-
-// countLastObjects returns the number of objects of the most recent write path.
-func countLastObjects(t *trial, b backends.Bucket) (n int) {
-	for _, err := range b.List(t.ctx, frame.IncarnationDir(clusterID, brokerID, gcsIncarnation.Load())) {
-		require.NoError(t, err)
-		n++
-	}
-	return n
+	})
 }
 
 func gcsSections(p []byte) []frame.Section {

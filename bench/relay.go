@@ -1,190 +1,156 @@
 package main
 
 import (
-	"cmp"
-	"context"
-	"errors"
 	"fmt"
-	"os"
-	"slices"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/walbridge/walbridge/backends/latency"
-	"github.com/walbridge/walbridge/bench/clients"
+	"github.com/walbridge/walbridge/integration/harness/artifact"
+	"github.com/walbridge/walbridge/server/relay/cost"
 )
 
-// relayGroup measures the relay's latency, capacity and cost. clients/README.md defines the rows.
-func relayGroup(ctx context.Context) ([]Row, error) {
-	const defaultPairs = 3
-	s := &relaySuite{pairs: cmp.Or(int(*pairsFlag), defaultPairs), warmUp: 2 * time.Minute}
-	if s.pairs < defaultPairs {
-		s.warmUp = 5 * time.Second
-	}
-	defer s.close()
-	express := latency.Express
-	return runBenchmarks(ctx,
-		s.benchmark("relay.acks_all_added_p50", express, addedLatency(28, true), clients.AcksAll),
-		s.benchmark("relay.end_to_end_added_p50", express, addedLatency(28, true), clients.EndToEnd),
-		s.benchmark("relay.default_clients_added_p50", express, addedLatency(40, false), clients.DefaultClients),
-		s.benchmark("relay.java_throughput", express, javaThroughput, clients.JavaThroughput),
-		s.fleet(),
-		s.benchmark("relay.dollars_per_gb", express, dollarsPerGB(0.27), clients.Bulk30),
-		s.benchmark("relay.encryption_cpu", express, encryptionCPU, clients.Encryption),
-		s.benchmark("relay.cpu", express, relayCPU, clients.Bulk100),
-		// Last on this cluster, because deleting 1,000 partitions would disturb the next row.
-		s.benchmark("relay.busy_via_store", express, shareViaStore, clients.BusyOne, clients.BusyMany),
-		s.benchmark("relay.dollars_per_gb_standard", latency.Standard, dollarsPerGB(0.10), clients.Bulk30),
-	)
-}
+const (
+	// relayRate, in bytes per second, leaves two cores some headroom.
+	relayRate = 10e6
+	// probeInterval is no multiple of an upload interval, so that records arrive in every phase.
+	probeInterval = time.Second / 23
+	// timeScale is the factor by which a time-scaled run is slower. The Makefile builds the daemon for it.
+	timeScale = 5
+	// minViaStore is the share of a topic's bytes that must use the store for a window to count as relayed.
+	minViaStore = 0.95
+	// maxPutRate, in requests per second, keeps more frequent uploads from improving the latency rows.
+	maxPutRate = 100
+)
 
-// relaySuite runs one cluster at a time, which it starts on first use and after a crash.
-type relaySuite struct {
-	pairs   int
-	warmUp  time.Duration // for each side of a scenario
-	profile latency.Profile
-	cluster *clients.Relay
-}
+// relayGroup measures the latency, CPU use, cost and capacity of the relay.
+func relayGroup(t *trial) (rows []Row) {
+	m := &machine{}
+	relay := startWalbridge(t, m, true)
+	relay.warmUp(t)
+	t.scope(func(t *trial) {
+		stock := startStock(t, m)
+		stock.warmUp(t)
+		relay.enableRelay(t) // A cold broker may have caused a fallback.
+		ours, theirs := interleave(3, relay, stock, func(c *cluster) window { return c.runLoad(t, relayRate, 1, 10*time.Second) })
+		rows = append(rows, addedLatency(t, "relay.acks_all_added_p50", ours, theirs, 1), cpuPerGB(ours, theirs),
+			dollarsPerGB("relay.dollars_per_gb", cost.Zonal, ours), idleCPU(t, relay, stock))
 
-func (s *relaySuite) close() {
-	if s.cluster != nil {
-		s.cluster.Close()
-		s.cluster = nil
-	}
-}
-
-func (s *relaySuite) start(ctx context.Context, profile latency.Profile) (err error) {
-	if s.cluster != nil && s.profile == profile && s.cluster.ExitErr() == nil {
-		return nil
-	}
-	s.close()
-	s.profile = profile
-	if s.cluster, err = clients.StartRelay(ctx, profile); err != nil {
-		return err
-	}
-	if profile == latency.Standard { // Its only row measures bulk traffic.
-		s.warmUpWith(ctx, clients.Bulk30)
-	} else {
-		s.warmUpWith(ctx, clients.SingleClients)
-	}
-	return nil
-}
-
-func (s *relaySuite) warmUpWith(ctx context.Context, scenario clients.Scenario) {
-	fmt.Fprintf(os.Stderr, "bench: warming up for at most %v per side\n", s.warmUp)
-	if err := s.cluster.WarmUp(ctx, scenario, s.warmUp); err != nil {
-		fmt.Fprintln(os.Stderr, "bench: the warm-up failed; continuing:", err)
-	}
-	fmt.Fprintln(os.Stderr, "bench: warm-up done")
-}
-
-// fleet measures the fleet before and after a warm-up of its own. No other scenario has many producers, so the brokers
-// compile code during its first minute, and that takes a quarter of a two-core machine.
-func (s *relaySuite) fleet() benchmark {
-	const name = "relay.fleet_via_store"
-	warm := s.benchmark(name, latency.Express, shareViaStore, clients.Fleet)
-	return benchmark{warm.rows, func(ctx context.Context) ([]Row, error) {
-		if err := s.start(ctx, latency.Express); err != nil {
-			return nil, err
-		}
-		cold, _, err := s.cluster.Measure(ctx, clients.Fleet, s.pairs, false)
-		if err != nil {
-			return nil, err
-		}
-		s.warmUpWith(ctx, clients.Fleet)
-		rows, err := warm.run(ctx)
-		return append(rows, report(name+"/cold", "share", cold.Worst(clients.Share).Result())), err
-	}}
-}
-
-// rowsFunc returns the named row, and those reported alongside.
-type rowsFunc func(name string, r clients.Results) []Row
-
-func (s *relaySuite) benchmark(name string, p latency.Profile, rowsOf rowsFunc, cases ...clients.Scenario) benchmark {
-	return benchmark{[]string{name}, func(ctx context.Context) ([]Row, error) {
-		if err := s.start(ctx, p); err != nil {
-			return nil, err
-		}
-		var all, allSlow clients.Results
-		var slowErr error
-		for _, scenario := range cases {
-			results, slow, err := s.cluster.Measure(ctx, scenario, s.pairs, p == latency.Express)
-			if results == nil {
-				return nil, errors.Join(err, all.Print(os.Stderr))
+		binary, err := artifact.ScaledDaemon(timeScale)
+		require.NoError(t, err)
+		relay.replaceStorage(t, latency.Express.Scaled(timeScale), binary)
+		relay.runLoad(t, relayRate, timeScale, 5*time.Second) // The daemons learn the latencies.
+		ours, theirs = interleave(3, relay, stock, func(c *cluster) window {
+			if c.isStock { // Its latency varies much less.
+				return c.runLoad(t, relayRate, timeScale, 5*time.Second)
 			}
-			all, allSlow, slowErr = append(all, results...), append(allSlow, slow...), errors.Join(slowErr, err)
-		}
-		rows := rowsOf(name, all)
-		if slowErr == nil && allSlow != nil {
-			for _, r := range rowsOf(name, allSlow) {
-				r.Name, r.Want, r.OK = r.Name+"/"+latency.ExpressSlow.Name, "reported", true
-				if r.Unit != "share" && r.Unit != "$/GB" { // These two show a fallback by themselves.
-					r = r.provided(viaStore(allSlow))
-				}
-				rows = append(rows, r)
-			}
-		}
-		return rows, errors.Join(slowErr, all.Print(os.Stderr))
-	}}
+			return c.runLoad(t, relayRate, timeScale, 20*time.Second)
+		})
+		rows = append(rows, addedLatency(t, "relay.acks_all_added_p50/scaled", ours, theirs, timeScale))
+		m.jvms = relay.brokerPIDs()
+	})
+
+	relay.replaceStorage(t, latency.Standard, "")
+	relay.runLoad(t, relayRate, 1, 3*time.Second)
+	standard := relay.runLoad(t, relayRate, 1, 25*time.Second)
+	rows = append(rows, dollarsPerGB("relay.dollars_per_gb_standard", cost.Regional, []window{standard}))
+
+	relay.replaceStorage(t, latency.Express, "")
+	relay.runLoad(t, relayRate, 1, 3*time.Second)
+	return append(rows, maxViaStore(t, relay))
 }
 
-// provided adds a condition to the row's target, and shows the condition's value.
-func (r Row) provided(condition Row) Row {
-	r.Want += fmt.Sprintf("; %s (%.3g)%s", condition.Name, condition.Value, condition.Want[len("value"):])
-	r.OK = r.OK && condition.OK
-	return r
+func (c *cluster) warmUp(t *trial) {
+	c.machine.warmUp(t, c.brokerPIDs(), 2*time.Minute, func() { c.runLoad(t, relayRate, 1, 14*time.Second) })
 }
 
-// viaStore keeps a fallback to direct replication from meeting a target.
-func viaStore(r clients.Results) Row {
-	return atLeast("share", "", r.Worst(clients.Share).Result(), 0.9)
+// runLoad runs bulk traffic and the probe, both slower by the factor scale, and measures a window of duration d.
+func (c *cluster) runLoad(t *trial, rate float64, scale int, d time.Duration) (w window) {
+	t.scope(func(t *trial) {
+		producers := []*producer{c.startBulk(t, rate/float64(scale)), c.startProbe(t, probeInterval*time.Duration(scale))}
+		t.sleep(2 * time.Second) // The daemon's moving average of the rate has this time constant.
+		w = c.observe(t, producers, func() { t.sleep(d) })
+	})
+	logf("%-9v %5.1f MB/s, probe p50 %5.1f ms; via store: bulk %.3f, probe %.3f; %3.0f PUT/s, %3.0f GET/s; "+
+		"cores: brokers %.2f, daemons %.2f; %.0f%% busy", c, w.rate()/1e6, median(w.acks[probeTopic].latencies),
+		viaStore(bulkTopic)(w), viaStore(probeTopic)(w), w.putRate(), w.usage[cost.Reads]/w.seconds,
+		w.brokerCPU.Seconds()/w.seconds, w.daemonCPU.Seconds()/w.seconds, 100*w.busy)
+	return w
 }
 
-// atFullRate requires the producers to keep their rate in every round.
-func atFullRate(r clients.Results) Row {
-	lowest := r.Worst(clients.RateKept).Result()
-	for _, c := range r {
-		if c.Metric == clients.RateKept {
-			lowest = min(lowest, slices.Min(c.Walbridge))
-		}
-	}
-	return atLeast("rate kept", "", lowest, 0.97)
-}
+func (w window) putRate() float64 { return w.usage[cost.Writes] / w.seconds }
 
-func addedLatency(limit float64, boundsPuts bool) rowsFunc {
-	return func(name string, r clients.Results) []Row {
-		p50 := atMost(name, "ms", r.Worst(clients.P50).Result(), limit).provided(viaStore(r))
-		if boundsPuts {
-			p50 = p50.provided(atMost("PUTs/s", "", r.Worst(clients.PutRate).Result(), 100))
-		}
-		p99 := report(name[:len(name)-len("50")]+"99", "ms", r.Worst(clients.P99).Result()).provided(viaStore(r))
-		return []Row{p50, p99}
+// relayedRow returns a row with the conditions of the windows.
+func relayedRow(name, unit string, value, baseline float64, ours []window) Row {
+	return Row{
+		Name: name, Unit: unit, Value: value, Baseline: baseline, Busy: meanOf(ours, window.busyShare),
+		Note: fmt.Sprintf("%.1f MB/s, %.3f via store", meanOf(ours, window.rate)/1e6, meanOf(ours, viaStore(bulkTopic))),
 	}
 }
 
-func javaThroughput(name string, r clients.Results) []Row {
-	c := r.Worst(clients.Throughput)
-	return []Row{atLeast(name, "MB/s", c.Walbridge.Median(), 14).withBaseline(c.Stock.Median()).provided(viaStore(r))}
+// addedLatency compares the probes' median latencies. The trial fails if the probe's own records did not use the store,
+// because inline records are faster.
+func addedLatency(t *trial, name string, ours, theirs []window, scale float64) Row {
+	p50 := func(windows []window) float64 {
+		var all []float64
+		for _, w := range windows {
+			all = append(all, w.acks[probeTopic].latencies...)
+		}
+		return median(all) / scale
+	}
+	share, puts := meanOf(ours, viaStore(probeTopic)), meanOf(ours, window.putRate)*scale
+	assert.GreaterOrEqual(t, share, minViaStore, "%s: the share of the probe's bytes that used the store", name)
+	assert.LessOrEqual(t, puts, float64(maxPutRate), "%s: PUTs per second", name)
+	return Row{
+		Name: name, Unit: "ms", Value: p50(ours) - p50(theirs), Busy: meanOf(ours, window.busyShare),
+		Note: fmt.Sprintf("%.1f MB/s, %.0f PUT/s, probe %.3f via store; stock p50 %.1f ms",
+			meanOf(ours, window.rate)*scale/1e6, puts, share, p50(theirs)),
+	}
 }
 
-func shareViaStore(name string, r clients.Results) []Row {
-	return []Row{atLeast(name, "share", r.Worst(clients.Share).Result(), 0.9).provided(atFullRate(r))}
+func cpuPerGB(ours, theirs []window) Row {
+	perGB := func(w window) float64 { return w.cores() / w.rate() * 1e9 }
+	return relayedRow("relay.cpu", "CPU-s/GB", medianOf(ours, perGB), medianOf(theirs, perGB), ours)
 }
 
-func relayCPU(name string, r clients.Results) []Row {
-	c := r.Worst(clients.CPU)
-	row := compare(name, "CPU-s/GB", c.Walbridge.Median(), c.Stock.Median(), "<=", 1.3)
-	return []Row{row.provided(viaStore(r)).provided(atFullRate(r))}
+// dollarsPerGB prices the counted requests and bytes. The baseline is the price of only the followers' record bytes,
+// because a proxy to count the stock cluster's traffic would add to its latency.
+func dollarsPerGB(name string, class cost.Class, ours []window) Row {
+	const gb = 1 << 30 // As on the price lists.
+	prices := cost.Storage{Class: class}.AssumedPrices()
+	dollars := meanOf(ours, func(w window) float64 { return prices.Dollars(w.usage) / (w.rate() * w.seconds) * gb })
+	return relayedRow(name, "$/GB", dollars, prices.Dollars(cost.Usage{cost.CrossZone: crossAZFollowers * gb}), ours)
 }
 
-func encryptionCPU(name string, r clients.Results) []Row {
-	c := r.Worst(clients.EncryptionCPU)
-	row := compare(name, "CPU-s/GB", c.Walbridge.Median(), c.Stock.Median(), "<=", 1.1)
-	return []Row{row.provided(viaStore(r))}
+// idleCPU measures both clusters without traffic. They do not compete for the CPUs, so they share the windows.
+func idleCPU(t *trial, relay, stock *cluster) Row {
+	t.sleep(2 * time.Second)
+	ours, theirs := make([]window, 3), make([]window, 3)
+	for i := range ours {
+		ours[i] = relay.observe(t, nil, func() {
+			theirs[i] = stock.observe(t, nil, func() { t.sleep(5 * time.Second) })
+		})
+	}
+	return Row{
+		Name: "relay.idle_cpu", Unit: "cores", Value: medianOf(ours, window.cores), Baseline: medianOf(theirs, window.cores),
+		Busy: meanOf(ours, window.busyShare), Note: fmt.Sprintf("of which daemons %.3f",
+			medianOf(ours, func(w window) float64 { return w.daemonCPU.Seconds() / w.seconds })),
+	}
 }
 
-func dollarsPerGB(limit float64) rowsFunc {
-	return func(name string, r clients.Results) []Row {
-		c := r.Worst(clients.Cost)
-		return []Row{compare(name, "$/GB", c.Walbridge.Median()/100, c.Stock.Median()/100, "<=", limit)}
+// maxViaStore raises the rate in steps of 10 %, and returns the last at which minViaStore of the offered bytes used the
+// store. It is zero if relayRate is too high.
+func maxViaStore(t *trial, c *cluster) Row {
+	row := Row{Name: "relay.max_via_store", Unit: "MB/s"}
+	for rate := relayRate; ; rate *= 1.1 {
+		w := c.runLoad(t, rate, 1, 5*time.Second) // A lagging follower falls back after 3 s.
+		share := w.stored[bulkTopic] / (rate * w.seconds * crossAZFollowers)
+		if share < minViaStore || quick && row.Value > 0 {
+			row.Note = fmt.Sprintf("%.3f via store at %.1f MB/s", share, rate/1e6)
+			return row
+		}
+		row.Value, row.Busy = rate/1e6, w.busy
 	}
 }

@@ -7,8 +7,11 @@ import (
 	"os"
 	"runtime"
 	"slices"
+	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/walbridge/walbridge/integration/harness/await"
 )
 
 // trial is the scope of a measurement. As in a test, require aborts it, and its resources are released when it ends.
@@ -33,10 +36,19 @@ func runTrial[R any](ctx context.Context, f func(*trial) R) (result R, err error
 	return result, t.err
 }
 
-// trialOf returns a benchmark that measures the rows in a trial.
-func trialOf(f func(*trial) []Row, rows ...string) benchmark {
-	return benchmark{rows, func(ctx context.Context) ([]Row, error) { return runTrial(ctx, f) }}
+// scope runs f in a nested trial, whose resources are released when f returns. If f aborts, so does t.
+func (t *trial) scope(f func(*trial)) {
+	returned, err := runTrial(t.ctx, func(nested *trial) bool {
+		f(nested)
+		return true
+	})
+	if t.err = errors.Join(t.err, err); !returned {
+		t.FailNow()
+	}
 }
+
+// sleep aborts the trial if it is interrupted.
+func (t *trial) sleep(d time.Duration) { require.NoError(t, await.Sleep(t.ctx, d)) }
 
 // Errorf implements [require.TestingT].
 func (t *trial) Errorf(format string, args ...any) {

@@ -44,6 +44,13 @@ type Profile struct {
 	Put, Get Model
 }
 
+// Scaled returns the profile with all latencies multiplied by a factor, for a time-scaled benchmark.
+func (p Profile) Scaled(factor int) Profile {
+	n := time.Duration(factor)
+	scale := func(m Model) Model { return Model{n * m.Base, n * m.P99, n * m.PerMB} }
+	return Profile{p.Name, scale(p.Put), scale(p.Get)}
+}
+
 const ms = time.Millisecond
 
 var (

@@ -74,7 +74,7 @@ func runVirtual(t *testing.T, name string, test func(*testing.T)) {
 }
 
 // environment hides the machine's own configuration.
-func environment(t *testing.T, accessKey, secretKey string) {
+func environment(t testing.TB, accessKey, secretKey string) {
 	for key, value := range map[string]string{
 		"AWS_ACCESS_KEY_ID": accessKey, "AWS_SECRET_ACCESS_KEY": secretKey, "AWS_SESSION_TOKEN": "",
 		"AWS_REGION": "", "AWS_DEFAULT_REGION": "", "AWS_PROFILE": "", "AWS_ENDPOINT_URL": "",
@@ -91,7 +91,7 @@ func options(s fake) s3.Options {
 	return o
 }
 
-func open(t *testing.T, o s3.Options) *s3.Bucket {
+func open(t testing.TB, o s3.Options) *s3.Bucket {
 	t.Helper()
 	b, err := s3.Open(t.Context(), o)
 	require.NoError(t, err)

@@ -43,7 +43,7 @@ def throughput(topic, _partitions, count, _rate):
         except BufferError:  # Backpressure: the local queue is full.
             producer.poll(1)
     producer.flush()
-    return [count * len(value) / 1e6 / (time.monotonic() - start)]
+    return count * len(value) / 1e6 / (time.monotonic() - start)
 
 
 def produce(topic, _partitions, count, rate):
@@ -60,13 +60,13 @@ def produce(topic, _partitions, count, rate):
             producer.poll(max(remaining, 0.001))
         producer.produce(topic, value, str(i), on_delivery=delivered)
     producer.flush()
-    return [median_high(latencies), sorted(latencies)[count * 99 // 100]]
+    return median_high(latencies)
 
 
 def commit_offsets(topic, partitions, count, rate):
     offsets = [TopicPartition(topic, p, 1) for p in range(partitions)]
     latencies = [millis(lambda: consumer.commit(offsets=offsets, asynchronous=False)) for _ in paced(count, rate)]
-    return [median_high(latencies)]
+    return median_high(latencies)
 
 
 def commit_transactions(topic, partitions, count, rate):
@@ -77,7 +77,7 @@ def commit_transactions(topic, partitions, count, rate):
             transactional.produce(topic, value, partition=p, on_delivery=check)
         transactional.flush()
         latencies.append(millis(transactional.commit_transaction))
-    return [median_high(latencies)]
+    return median_high(latencies)
 
 
 WORKLOADS = {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -16,8 +17,7 @@ import (
 )
 
 // subprocess is a driver in another language. Its arguments are the brokers and the record size. For each input line
-// "kind topic partitions count rate" it runs that workload and prints its results as a JSON array. It exits on any
-// error.
+// "kind topic partitions count rate" it runs that workload and prints its result. It exits on any error.
 type subprocess struct {
 	process       *process.Process
 	stdin, stdout *os.File
@@ -30,7 +30,8 @@ func startJava(dir string, brokers []string) (driver, error) {
 	if err := errors.Join(javaErr, libsErr, toolsErr); err != nil {
 		return nil, err
 	}
-	return startSubprocess(dir, brokers, "Driver.java", java, "-Xms512m", "-Xmx512m", "-cp", tools+":"+filepath.Join(libs, "*"))
+	options := slices.Concat(kafka.BenchmarkOptions, []string{"-Xms512m", "-Xmx512m", "-cp", tools + ":" + filepath.Join(libs, "*")})
+	return startSubprocess(dir, brokers, "Driver.java", java, options...)
 }
 
 func startLibrdkafka(dir string, brokers []string) (driver, error) {
@@ -58,7 +59,7 @@ func startSubprocess(dir string, brokers []string, source, interpreter string, o
 	defer childOut.Close()
 	p, err := process.Start(process.Spec{
 		Name: source, Path: interpreter, Log: filepath.Join(dir, source+".log"), Stdin: childIn, Stdout: childOut,
-		Args: append(options, filepath.Join(root, "bench", "clients", source), strings.Join(brokers, ","), strconv.Itoa(recordBytes)),
+		Args: append(options, filepath.Join(root, "bench", "clients", source), strings.Join(brokers, ","), strconv.Itoa(RecordBytes)),
 	})
 	if err != nil {
 		return nil, errors.Join(err, stdin.Close(), stdout.Close())
@@ -66,25 +67,16 @@ func startSubprocess(dir string, brokers []string, source, interpreter string, o
 	return &subprocess{p, stdin, stdout}, nil
 }
 
-func (s *subprocess) run(ctx context.Context, w workload) (float64, error) {
-	results, err := s.runOn(ctx, w, w.topic())
-	if err != nil {
-		return 0, err
-	}
-	return results[0], nil
-}
-
-// runOn runs the workload on the given topic, and returns all its results.
-func (s *subprocess) runOn(ctx context.Context, w workload, topic string) (results Samples, err error) {
+func (s *subprocess) run(ctx context.Context, w Workload) (result float64, err error) {
 	defer context.AfterFunc(ctx, s.process.Kill)()
-	if _, err = fmt.Fprintln(s.stdin, w.kind, topic, w.partitions, w.count, w.rate); err == nil {
-		err = json.NewDecoder(s.stdout).Decode(&results)
+	if _, err = fmt.Fprintln(s.stdin, w.Kind, w.Topic, w.Partitions, w.Count, w.Rate); err == nil {
+		err = json.NewDecoder(s.stdout).Decode(&result)
 	}
 	if err != nil {
 		s.process.Kill()
-		return nil, errors.Join(ctx.Err(), err, s.process.ExitErr())
+		return 0, errors.Join(ctx.Err(), err, s.process.ExitErr())
 	}
-	return results, nil
+	return result, nil
 }
 
 func (s *subprocess) close() {

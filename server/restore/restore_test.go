@@ -34,14 +34,14 @@ var batch = catalogtest.Batch
 // fixture is a set of buckets, and broker 1 with one empty log directory.
 type fixture struct {
 	*catalogtest.Fixture
-	t      *testing.T
+	t      testing.TB
 	broker Broker
 	dir    string
 	// corrupt is the number of corrupt objects that the catalog must report.
 	corrupt int
 }
 
-func newFixture(t *testing.T) *fixture {
+func newFixture(t testing.TB) *fixture {
 	dir := t.TempDir()
 	return &fixture{Fixture: catalogtest.New(t), t: t, dir: dir, broker: Broker{catalogtest.Cluster, 1, []string{dir}}}
 }

@@ -10,8 +10,11 @@ package s3test
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"fmt"
 	"hash/fnv"
+	"io"
+	"log"
 	"maps"
 	"net"
 	"net/http"
@@ -54,6 +57,8 @@ const (
 type Options struct {
 	// Listener accepts the server's connections. Default: a free port on loopback.
 	Listener net.Listener
+	// Certificate, if set, makes the server use HTTPS.
+	Certificate *tls.Certificate
 	// Bucket is the bucket's name. Default walbridge--use1-az4--x-s3.
 	Bucket string
 	// SessionLife is the lifetime of a session. Default 5 minutes.
@@ -124,14 +129,19 @@ func Start(o Options) (*Server, error) {
 			return nil, fmt.Errorf("s3test: %w", err)
 		}
 	}
+	scheme := "http://"
+	if o.Certificate != nil {
+		scheme, l = "https://", tls.NewListener(l, &tls.Config{Certificates: []tls.Certificate{*o.Certificate}})
+	}
 	s := &Server{
-		options: o, url: "http://" + l.Addr().String(),
+		options: o, url: scheme + l.Addr().String(),
 		objects: make(map[string]object), sessions: make(map[string]session), calls: make(map[string]int),
 		bytes: make(map[string]int64), accessKeys: []string{AccessKey},
 	}
 	s.closing, s.close = context.WithCancel(context.Background())
 	s.http = &http.Server{Handler: s, ReadHeaderTimeout: time.Minute, ConnState: s.connected}
-	go func() { _ = s.http.Serve(l) }() // returns after Close
+	s.http.ErrorLog = log.New(io.Discard, "", 0) // A canceled request can abort its TLS handshake.
+	go func() { _ = s.http.Serve(l) }()          // returns after Close
 	return s, nil
 }
 
@@ -164,13 +174,6 @@ func (s *Server) Bytes(op string) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.bytes[op]
-}
-
-// SetLatency replaces Options.Profile.
-func (s *Server) SetLatency(p latency.Profile) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.options.Profile = p
 }
 
 // Connections returns the total number of connections so far.

@@ -70,6 +70,12 @@ func Daemon() (string, error) {
 	return built("the daemon", "bin/walbridge", "make build")
 }
 
+// ScaledDaemon returns the path of a walbridge binary whose relay intervals and timeouts are longer by a factor.
+func ScaledDaemon(factor int) (string, error) {
+	path := fmt.Sprintf("bin/walbridge-x%d", factor)
+	return built("the time-scaled daemon", path, "make "+path)
+}
+
 // AgentJar returns the path of the Java agent.
 func AgentJar() (string, error) {
 	return built("the agent", "java-shim/agent/target/walbridge-agent.jar", "make agent")

@@ -36,6 +36,8 @@ type Config struct {
 	ZonesDir string
 	// URLs maps names of zones that are not directories to their URLs.
 	URLs map[string]string
+	// Binary is the path of the executable. Default: [artifact.Daemon].
+	Binary string
 	// Env is added to the environment.
 	Env []string
 	// Enter moves the calling thread into the daemon's network namespace. Default: our own.
@@ -67,7 +69,7 @@ func New(ctx context.Context, cfg Config) (*Daemon, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &Daemon{cfg: cfg, binary: binary}
+	d := &Daemon{cfg: cfg, binary: cmp.Or(cfg.Binary, binary)}
 	for _, zone := range cfg.Zones {
 		if err := file.Init(d.ZoneDir(zone)); err != nil {
 			return nil, fmt.Errorf("zone %s: %w", zone, err)

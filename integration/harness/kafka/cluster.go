@@ -73,10 +73,10 @@ type Network struct {
 }
 
 // BenchmarkOptions are JVM options that reach steady-state performance within minutes: those of kafka-server-start.sh, and a
-// tenth of the optimizing compiler's default thresholds.
+// tenth of the optimizing compiler's default thresholds. Compiler threads never exit, so that their CPU time can be measured.
 var BenchmarkOptions = []string{"-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35",
 	"-XX:+ExplicitGCInvokesConcurrent", "-XX:Tier4InvocationThreshold=500", "-XX:Tier4MinInvocationThreshold=60",
-	"-XX:Tier4CompileThreshold=1500"}
+	"-XX:Tier4CompileThreshold=1500", "-XX:-UseDynamicNumberOfCompilerThreads"}
 
 // Cluster is a set of brokers. It is not safe for concurrent use.
 type Cluster struct {

@@ -25,6 +25,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/netns"
 	"github.com/walbridge/walbridge/integration/harness/process"
+	"github.com/walbridge/walbridge/integration/harness/testca"
 	"github.com/walbridge/walbridge/integration/harness/upload"
 )
 
@@ -57,8 +58,8 @@ type Config struct {
 	// Buckets, if set, maps zone names to the URLs of external buckets. Env holds their credentials.
 	Buckets map[string]string
 	Env     []string
-	// Observe, if set, receives the actual latency of each bucket request, including timer jitter.
-	Observe func(op string, took time.Duration)
+	// HTTPS, if set, is the fake buckets' certificate. It must be valid for their addresses. Default: plain HTTP.
+	HTTPS *testca.Certificate
 	// Relay holds additional keys for the daemons' relay section.
 	Relay map[string]string
 	// FreeRequests sets the price of bucket requests to zero, so that the relay stores records at any volume.
@@ -147,7 +148,7 @@ func Start(ctx context.Context, cfg Config) (_ *Testbed, err error) {
 		for _, z := range t.Zones {
 			z.Broker.Options = []string{agent}
 		}
-		if err := t.startDaemons(ctx); err != nil {
+		if err := t.startDaemons(ctx, ""); err != nil {
 			return nil, err
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/backends/s3/s3test"
@@ -61,8 +60,8 @@ func (t *Testbed) startBucket(index int) (*s3test.Server, error) {
 		options.Bucket = "walbridge"
 		options.Keep *= t.cfg.Zones
 	}
-	if observe := t.cfg.Observe; observe != nil {
-		options.Observe = func(op string, start, end time.Time) { observe(op, end.Sub(start)) }
+	if t.cfg.HTTPS != nil {
+		options.Certificate = &t.cfg.HTTPS.TLS
 	}
 	if t.network != nil {
 		host, err := t.network.Add("") // Outside all zones, so bucket traffic is not counted as cross-AZ.
@@ -76,9 +75,22 @@ func (t *Testbed) startBucket(index int) (*s3test.Server, error) {
 	return s3test.Start(options)
 }
 
+// ReplaceStorage replaces the daemons and the fake buckets, while the brokers keep running. binary is
+// [daemon.Config.Binary].
+func (t *Testbed) ReplaceStorage(ctx context.Context, profile latency.Profile, binary string) error {
+	for _, z := range t.Zones {
+		z.Daemon.Close()
+	}
+	for _, bucket := range t.Buckets {
+		bucket.Close()
+	}
+	t.Buckets, t.cfg.Latency = nil, profile
+	return t.startDaemons(ctx, binary)
+}
+
 // startDaemons starts the buckets and the daemons.
-func (t *Testbed) startDaemons(ctx context.Context) error {
-	cfg := daemon.Config{ClusterID: t.Cluster.ID, ZonesDir: t.cfg.ZonesDir, URLs: t.cfg.Buckets, Env: t.cfg.Env}
+func (t *Testbed) startDaemons(ctx context.Context, binary string) error {
+	cfg := daemon.Config{Binary: binary, ClusterID: t.Cluster.ID, ZonesDir: t.cfg.ZonesDir, URLs: t.cfg.Buckets, Env: t.cfg.Env}
 	for i := range t.cfg.Zones + t.cfg.BucketOnlyZones {
 		cfg.Zones = append(cfg.Zones, zoneName(i))
 	}
@@ -99,6 +111,13 @@ func (t *Testbed) startDaemons(ctx context.Context) error {
 		for i, z := range t.Zones {
 			z.Bucket = t.Buckets[i%len(t.Buckets)]
 		}
+	}
+	if t.cfg.HTTPS != nil {
+		bundle := filepath.Join(t.cfg.Dir, "buckets.pem")
+		if err := os.WriteFile(bundle, t.cfg.HTTPS.CertPEM, 0o644); err != nil {
+			return err
+		}
+		cfg.Env = append(cfg.Env, "AWS_CA_BUNDLE="+bundle)
 	}
 	if t.cfg.FreeRequests {
 		if err := os.WriteFile(t.pricesFile(), []byte("write_1000: 0\nread_1000: 0\n"), 0o644); err != nil {

@@ -10,7 +10,6 @@ import (
 	"crypto/x509/pkix"
 	"encoding/pem"
 	"net"
-	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -27,14 +26,12 @@ type Certificate struct {
 type CA struct{ Certificate }
 
 // New creates a CA.
-func New(t testing.TB) *CA {
-	t.Helper()
+func New(t require.TestingT) *CA {
 	return NewNamed(t, "Walbridge test CA")
 }
 
 // NewNamed creates a CA with a common name. TLS clients select their certificate by the name of its CA.
-func NewNamed(t testing.TB, commonName string) *CA {
-	t.Helper()
+func NewNamed(t require.TestingT, commonName string) *CA {
 	return &CA{sign(t, nil, &x509.Certificate{
 		Subject: pkix.Name{CommonName: commonName},
 		IsCA:    true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
@@ -49,19 +46,16 @@ func (ca *CA) Pool() *x509.CertPool {
 }
 
 // Issue returns a certificate for server and client authentication. Each host is a DNS name or an IP address.
-func (ca *CA) Issue(t testing.TB, commonName string, hosts ...string) Certificate {
-	t.Helper()
+func (ca *CA) Issue(t require.TestingT, commonName string, hosts ...string) Certificate {
 	return ca.issue(t, commonName, hosts, x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth)
 }
 
 // IssueServerOnly is like Issue, but the certificate does not allow client authentication.
-func (ca *CA) IssueServerOnly(t testing.TB, commonName string, hosts ...string) Certificate {
-	t.Helper()
+func (ca *CA) IssueServerOnly(t require.TestingT, commonName string, hosts ...string) Certificate {
 	return ca.issue(t, commonName, hosts, x509.ExtKeyUsageServerAuth)
 }
 
-func (ca *CA) issue(t testing.TB, commonName string, hosts []string, usages ...x509.ExtKeyUsage) Certificate {
-	t.Helper()
+func (ca *CA) issue(t require.TestingT, commonName string, hosts []string, usages ...x509.ExtKeyUsage) Certificate {
 	template := &x509.Certificate{
 		Subject: pkix.Name{CommonName: commonName}, KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: usages,
 	}
@@ -76,8 +70,7 @@ func (ca *CA) issue(t testing.TB, commonName string, hosts []string, usages ...x
 }
 
 // sign generates a key and signs template with the issuer's key, or with the new key if issuer is nil.
-func sign(t testing.TB, issuer *CA, template *x509.Certificate) Certificate {
-	t.Helper()
+func sign(t require.TestingT, issuer *CA, template *x509.Certificate) Certificate {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	require.NoError(t, err)
 	template.NotBefore, template.NotAfter = time.Now().Add(-time.Hour), time.Now().Add(7*24*time.Hour)

@@ -45,12 +45,12 @@ type Fixture struct {
 	Incarnation uint32
 	Opened      time.Time
 
-	t       *testing.T
+	t       testing.TB
 	objects uint64
 }
 
 // New returns a Fixture with empty buckets.
-func New(t *testing.T) *Fixture {
+func New(t testing.TB) *Fixture {
 	f := &Fixture{t: t, Epochs: []*framev1.EpochStart{{}}, Broker: Broker, Incarnation: Incarnation, Opened: Window}
 	for i := range f.Buckets {
 		f.Buckets[i] = mem.New(mem.Options{})

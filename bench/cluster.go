@@ -1,0 +1,212 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/walbridge/walbridge/backends/latency"
+	"github.com/walbridge/walbridge/backends/s3/s3test"
+	"github.com/walbridge/walbridge/integration/harness/await"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
+	"github.com/walbridge/walbridge/integration/harness/process"
+	"github.com/walbridge/walbridge/integration/harness/testbed"
+	"github.com/walbridge/walbridge/integration/harness/testca"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/relay/cost"
+)
+
+// All topics have RF=3, and broker 1 leads every partition. Only these two are selected for the relay.
+const (
+	bulkTopic, bulkPartitions = "bulk", 12
+	probeTopic                = "probe"
+	crossAZFollowers          = 2
+)
+
+// cluster is three brokers in three zones, with logs in memory.
+type cluster struct {
+	*testbed.Testbed
+	machine *machine
+	// isStock reports whether the brokers run without the agent and daemons.
+	isStock  bool
+	topicIDs map[string]kadm.TopicID
+}
+
+// startStock starts a cluster without Walbridge.
+func startStock(t *trial, m *machine) *cluster {
+	return startCluster(t, m, testbed.Config{Stock: true, NoProxies: true})
+}
+
+// startWalbridge starts a cluster with the relay enabled, and fake S3 Express buckets over HTTPS. Counting cross-AZ bytes
+// adds a user-space proxy to every fetch.
+func startWalbridge(t *trial, m *machine, countsCrossAZ bool) *cluster {
+	certificate := testca.New(t).Issue(t, "buckets", "127.0.0.1")
+	return startCluster(t, m, testbed.Config{Latency: latency.Express, HTTPS: &certificate, NoProxies: !countsCrossAZ})
+}
+
+func startCluster(t *trial, m *machine, cfg testbed.Config) *cluster {
+	cfg.Dir, cfg.Benchmark = t.tempDir(testbed.TmpfsDir()), true
+	cfg.Kafka = kafka.Config{Heap: "1g", Properties: map[string]string{
+		"walbridge.topics.include":     bulkTopic + "," + probeTopic,
+		"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1",
+		// Retention bounds the memory that the logs use.
+		"log.segment.bytes": "16777216", "log.retention.bytes": "16777216", "log.segment.delete.delay.ms": "1000",
+		"log.retention.check.interval.ms": "5000", "log.initial.task.delay.ms": "1000",
+	}}
+	bed, err := testbed.Start(t.ctx, cfg)
+	require.NoError(t, err)
+	t.stopWith(bed.Close)
+	t.cleanup(bed.ExitErr)
+	c := &cluster{Testbed: bed, machine: m, isStock: cfg.Stock, topicIDs: map[string]kadm.TopicID{}}
+	c.createTopic(t, bulkTopic, bulkPartitions, nil)
+	c.createTopic(t, probeTopic, 1, nil)
+	if !c.isStock {
+		c.enableRelay(t)
+	}
+	return c
+}
+
+func (c *cluster) String() string {
+	if c.isStock {
+		return "stock"
+	}
+	return "Walbridge"
+}
+
+func (c *cluster) createTopic(t *trial, name string, partitions int, configs map[string]string) {
+	replicas := make([][]int32, partitions)
+	for i := range replicas {
+		replicas[i] = []int32{1, 2, 3}
+	}
+	require.NoError(t, c.CreateTopicOn(t.ctx, name, configs, replicas...))
+	require.NoError(t, await.Until(t.ctx, time.Minute, "the metadata of "+name+" has propagated", func(ctx context.Context) error {
+		topics, err := c.Admin().ListTopicsWithInternal(ctx, name)
+		c.topicIDs[name] = topics[name].ID
+		return errors.Join(err, topics[name].Err)
+	}))
+}
+
+// enableRelay returns when both followers fetch through the relay.
+func (c *cluster) enableRelay(t *trial) {
+	require.NoError(t, c.SetRelay(t.ctx, true))
+	const timeout = 90 * time.Second // It exceeds the longest cooldown.
+	require.NoError(t, await.Until(t.ctx, timeout, "both followers use the relay", func(ctx context.Context) error {
+		status, err := c.Zones[0].Status(ctx)
+		relaying := 0
+		for _, p := range status.GetRelay().GetPeers() {
+			relaying += min(1, int(p.GetFetchers()))
+		}
+		if err == nil && relaying < crossAZFollowers {
+			err = fmt.Errorf("peers: %v", status.GetRelay().GetPeers())
+		}
+		return err
+	}))
+}
+
+// replaceStorage is [testbed.Testbed.ReplaceStorage] without a fallback. The brokers stay warm.
+func (c *cluster) replaceStorage(t *trial, profile latency.Profile, binary string) {
+	require.NoError(t, c.Relay(t.ctx, false))
+	require.NoError(t, c.ReplaceStorage(t.ctx, profile, binary))
+	c.enableRelay(t)
+}
+
+// brokerPIDs returns the process ids of the brokers.
+func (c *cluster) brokerPIDs() (pids []int) {
+	for _, z := range c.Zones {
+		pids = append(pids, z.Broker.PID())
+	}
+	return pids
+}
+
+// counters holds a cluster's cumulative counters, or their change over a window.
+type counters struct {
+	// brokerCPU excludes JIT compilation.
+	brokerCPU, daemonCPU time.Duration
+	usage                cost.Usage
+	// stored holds the bytes that followers have received through the store, by topic.
+	stored map[string]float64
+}
+
+func (c *cluster) readCounters(t *trial) counters {
+	n := counters{
+		brokerCPU: -compilerTime(t, c.brokerPIDs()...), usage: cost.Usage{cost.CrossZone: float64(c.CrossAZBytes())},
+		stored: map[string]float64{},
+	}
+	cpuTime := func(pid int) time.Duration {
+		used, err := process.CPUTime(pid)
+		require.NoError(t, err)
+		return used
+	}
+	for _, z := range c.Zones {
+		if n.brokerCPU += cpuTime(z.Broker.PID()); !c.isStock {
+			n.daemonCPU += cpuTime(z.Daemon.PID())
+		}
+	}
+	if c.isStock {
+		return n
+	}
+	for _, b := range c.Buckets {
+		n.usage[cost.Writes] += float64(b.Calls(s3test.PutObject))
+		n.usage[cost.Reads] += float64(b.Calls(s3test.GetObject) + b.Calls(s3test.HeadObject))
+		n.usage[cost.Written] += float64(b.Bytes(s3test.PutObject))
+		n.usage[cost.Read] += float64(b.Bytes(s3test.GetObject))
+	}
+	status, err := c.Zones[0].Daemon.Client().GetStatus(t.ctx, &walbridgev1.GetStatusRequest{Topics: true})
+	require.NoError(t, err, "status of the leader's daemon")
+	for _, topic := range status.GetRelay().GetTopics() {
+		n.stored[topic.GetName()] = float64(topic.GetStoredBytes())
+	}
+	return n
+}
+
+// window is one measurement of a cluster.
+type window struct {
+	counters
+	seconds, busy float64
+	// acks holds the acknowledged traffic of the producers, by topic.
+	acks map[string]acks
+}
+
+// observe measures the cluster and its producers while action runs.
+func (c *cluster) observe(t *trial, producers []*producer, action func()) window {
+	busy, before, start := c.machine.measureBusy(t), c.readCounters(t), time.Now()
+	for _, p := range producers {
+		p.take()
+	}
+	action()
+	w := window{acks: map[string]acks{}, seconds: time.Since(start).Seconds()}
+	for _, p := range producers {
+		w.acks[p.topic] = p.take()
+	}
+	w.counters = c.readCounters(t)
+	w.busy, w.brokerCPU, w.daemonCPU = busy(), w.brokerCPU-before.brokerCPU, w.daemonCPU-before.daemonCPU
+	for i := range w.usage {
+		w.usage[i] -= before.usage[i]
+	}
+	for topic := range w.stored {
+		w.stored[topic] -= before.stored[topic]
+	}
+	return w
+}
+
+func (w window) busyShare() float64 { return w.busy }
+
+// cores returns the CPU use of the brokers and daemons.
+func (w window) cores() float64 { return (w.brokerCPU + w.daemonCPU).Seconds() / w.seconds }
+
+// rate returns the acknowledged bytes per second.
+func (w window) rate() (rate float64) {
+	for _, a := range w.acks {
+		rate += a.bytes / w.seconds
+	}
+	return rate
+}
+
+// viaStore returns a function for the share of a topic's replicated bytes that used the store.
+func viaStore(topic string) func(window) float64 {
+	return func(w window) float64 { return w.stored[topic] / max(1, w.acks[topic].bytes*crossAZFollowers) }
+}

@@ -1,0 +1,75 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/prometheus/procfs"
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+)
+
+// machine measures this host's CPU use. It excludes JIT compilation, which is negligible in a long-running JVM.
+type machine struct {
+	// jvms holds the process ids of the JVMs whose compilers are excluded.
+	jvms []int
+}
+
+// measureBusy returns a function that reports the fraction of all CPUs' time since this call that was neither idle nor
+// used by the JIT compilers. Time that the hypervisor withheld counts as busy.
+func (m *machine) measureBusy(t *trial) func() float64 {
+	spareSecondsPerCPU := func() float64 {
+		proc, err := procfs.NewDefaultFS()
+		require.NoError(t, err)
+		stat, err := proc.Stat()
+		require.NoError(t, err)
+		return (stat.CPUTotal.Idle + stat.CPUTotal.Iowait + compilerTime(t, m.jvms...).Seconds()) / float64(len(stat.CPU))
+	}
+	start, before := time.Now(), spareSecondsPerCPU()
+	return func() float64 { return 1 - (spareSecondsPerCPU()-before)/time.Since(start).Seconds() }
+}
+
+// warmUp repeats round until the compilers of the JVMs are nearly idle, or until the limit. From then on, those run only
+// on otherwise idle CPUs.
+func (m *machine) warmUp(t *trial, jvms []int, limit time.Duration, round func()) {
+	const idleCores = 0.1
+	for end := time.Now().Add(limit); ; {
+		start, before := time.Now(), compilerTime(t, jvms...)
+		round()
+		cores := (compilerTime(t, jvms...) - before).Seconds() / time.Since(start).Seconds()
+		logf("warm-up: the JIT compilers use %.2f cores", cores)
+		if cores < idleCores || quick || time.Now().After(end) {
+			break
+		}
+	}
+	for _, thread := range compilerThreads(t, jvms) {
+		require.NoError(t, unix.SchedSetAttr(thread.PID, &unix.SchedAttr{Policy: unix.SCHED_IDLE}, 0))
+	}
+	m.jvms = append(m.jvms, jvms...)
+}
+
+// compilerTime returns the CPU time that the compiler threads of the JVMs have used. Those threads must never exit, as
+// with kafka.BenchmarkOptions.
+func compilerTime(t *trial, jvms ...int) (total time.Duration) {
+	for _, thread := range compilerThreads(t, jvms) {
+		stat, err := thread.Schedstat()
+		require.NoError(t, err)
+		total += time.Duration(stat.RunningNanoseconds)
+	}
+	return total
+}
+
+func compilerThreads(t *trial, jvms []int) (compilers []procfs.Proc) {
+	for _, pid := range jvms {
+		threads, err := procfs.AllThreads(pid)
+		require.NoError(t, err, fmt.Sprintf("the JVM with PID %d has exited", pid))
+		for _, thread := range threads {
+			// Other threads may have exited.
+			if name, err := thread.Comm(); err == nil && strings.Contains(name, " Compiler") {
+				compilers = append(compilers, thread)
+			}
+		}
+	}
+	return compilers
+}
