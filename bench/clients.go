@@ -57,7 +57,7 @@ func clientsGroup(t *trial) []Row {
 		require.NoError(t, err)
 		t.stopWith(drivers.Close)
 		cc := clientCluster{c, drivers}
-		m.warmUp(t, append(c.brokerPIDs(), drivers.JVM()), time.Minute, func() {
+		m.warmUp(t, append(c.brokerPIDs(), drivers.JVM()), 2*time.Minute, func() {
 			t.scope(func(t *trial) {
 				c.startBulk(t, neighborRate)
 				for _, s := range slices.Concat(saturating, paced) {
@@ -68,12 +68,6 @@ func clientsGroup(t *trial) []Row {
 		return cc
 	}
 	relay, stock := start(startWalbridge(t, m, false)), start(startStock(t, m))
-	relay.enableRelay(t) // A cold broker may have caused a fallback.
-
-	added := compareSteps(t, relay, stock, paced, "ms")
-	slowest := slices.MaxFunc(added, func(a, b Row) int { return cmp.Compare(a.Value-a.Baseline, b.Value-b.Baseline) })
-	slowest.Note = fmt.Sprintf("%s, stock p50 %.1f ms; %s", slowest.Name, slowest.Baseline, slowest.Note)
-	slowest.Name, slowest.Value, slowest.Baseline = "clients.direct_added_p50", slowest.Value-slowest.Baseline, 0
 
 	for _, s := range saturating {
 		megabytes := stock.runStep(t, s)[0] * throughputWindow.Seconds()
@@ -82,6 +76,12 @@ func clientsGroup(t *trial) []Row {
 	rates := compareSteps(t, relay, stock, saturating, "MB/s")
 	lowest := slices.MinFunc(rates, func(a, b Row) int { return cmp.Compare(a.Value/a.Baseline, b.Value/b.Baseline) })
 	lowest.Name, lowest.Note = "clients.max_throughput", lowest.Name+"; "+lowest.Note
+
+	m.deprioritizeCompilers(t)
+	added := compareSteps(t, relay, stock, paced, "ms")
+	slowest := slices.MaxFunc(added, func(a, b Row) int { return cmp.Compare(a.Value-a.Baseline, b.Value-b.Baseline) })
+	slowest.Note = fmt.Sprintf("%s, stock p50 %.1f ms; %s", slowest.Name, slowest.Baseline, slowest.Note)
+	slowest.Name, slowest.Value, slowest.Baseline = "clients.direct_added_p50", slowest.Value-slowest.Baseline, 0
 	return []Row{lowest, slowest}
 }
 

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"strings"
 	"time"
 
@@ -30,8 +29,8 @@ func (m *machine) measureBusy(t *trial) func() float64 {
 	return func() float64 { return 1 - (spareSecondsPerCPU()-before)/time.Since(start).Seconds() }
 }
 
-// warmUp repeats round until the compilers of the JVMs are nearly idle, or until the limit. From then on, those run only
-// on otherwise idle CPUs.
+// warmUp repeats round until the compilers of the JVMs are nearly idle, or until the limit. From then on, their CPU time
+// does not count as busy.
 func (m *machine) warmUp(t *trial, jvms []int, limit time.Duration, round func()) {
 	const idleCores = 0.1
 	for end := time.Now().Add(limit); ; {
@@ -43,10 +42,15 @@ func (m *machine) warmUp(t *trial, jvms []int, limit time.Duration, round func()
 			break
 		}
 	}
-	for _, thread := range compilerThreads(t, jvms) {
+	m.jvms = append(m.jvms, jvms...)
+}
+
+// deprioritizeCompilers lets the compilers of all warmed-up JVMs run only on otherwise idle CPUs. The machine must keep
+// some idle time afterwards: a starved compiler thread can delay a safepoint, and so pause its JVM for seconds.
+func (m *machine) deprioritizeCompilers(t *trial) {
+	for _, thread := range compilerThreads(t, m.jvms) {
 		require.NoError(t, unix.SchedSetAttr(thread.PID, &unix.SchedAttr{Policy: unix.SCHED_IDLE}, 0))
 	}
-	m.jvms = append(m.jvms, jvms...)
 }
 
 // compilerTime returns the CPU time that the compiler threads of the JVMs have used. Those threads must never exit, as
@@ -63,7 +67,7 @@ func compilerTime(t *trial, jvms ...int) (total time.Duration) {
 func compilerThreads(t *trial, jvms []int) (compilers []procfs.Proc) {
 	for _, pid := range jvms {
 		threads, err := procfs.AllThreads(pid)
-		require.NoError(t, err, fmt.Sprintf("the JVM with PID %d has exited", pid))
+		require.NoError(t, err, "the JVM with PID %d has exited", pid)
 		for _, thread := range threads {
 			// Other threads may have exited.
 			if name, err := thread.Comm(); err == nil && strings.Contains(name, " Compiler") {

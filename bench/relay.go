@@ -33,6 +33,7 @@ func relayGroup(t *trial) (rows []Row) {
 	t.scope(func(t *trial) {
 		stock := startStock(t, m)
 		stock.warmUp(t)
+		m.deprioritizeCompilers(t)
 		relay.enableRelay(t) // A cold broker may have caused a fallback.
 		ours, theirs := interleave(3, relay, stock, func(c *cluster) window { return c.runLoad(t, relayRate, 1, 10*time.Second) })
 		rows = append(rows, addedLatency(t, "relay.acks_all_added_p50", ours, theirs, 1), cpuPerGB(ours, theirs),

@@ -72,10 +72,15 @@ func (t *trial) background(run func(context.Context) error) {
 	t.cleanup(func() error { cancel(); return <-done })
 }
 
-// tempDir is like [os.MkdirTemp], and removes the directory when the trial ends.
+// tempDir is like [os.MkdirTemp], and removes the directory when the trial ends, unless it has failed.
 func (t *trial) tempDir(parent string) string {
 	dir, err := os.MkdirTemp(parent, "walbridge-bench-")
 	require.NoError(t, err)
-	t.cleanup(func() error { return os.RemoveAll(dir) })
+	t.cleanup(func() error {
+		if t.err != nil && t.ctx.Err() == nil {
+			return fmt.Errorf("logs and data are kept in %s", dir)
+		}
+		return os.RemoveAll(dir)
+	})
 	return dir
 }
