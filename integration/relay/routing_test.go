@@ -23,6 +23,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
+	"github.com/walbridge/walbridge/integration/harness/upload"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
@@ -178,29 +179,19 @@ func (c cluster) testConfiguredRouting(t *testing.T) {
 	assert.ErrorIs(t, kafka.ConfigureTopic(t.Context(), c.Admin(), topic, setting(topicKey, "no")), kerr.InvalidConfig)
 }
 
-// testBackedUpTopic checks that followers read the objects of the WAL upload, so that the relay writes none.
+// testBackedUpTopic checks that the relay and the WAL upload each store a topic that uses both.
 func (c cluster) testBackedUpTopic(t *testing.T) {
 	c.createTopic(t, "backed-up", 1, map[string]string{topicKey: "true"})
 	w := c.produceBulk(t, "backed-up", 5)
-	counters := func() (stored, written uint64) {
-		status := relayStatus(t, c.Zones[0])
-		for _, p := range status.GetPeers() {
-			stored += p.GetStoredBytes()
-		}
-		for _, z := range status.GetZones() {
-			written += z.GetBytes()
-		}
-		return stored, written
-	}
-	fixture.Eventually(t, "the topic is written once", func(context.Context) error {
-		storedBefore, writtenBefore := counters()
+	stored := c.countStoredBytes(t, "backed-up")
+	fixture.Eventually(t, "followers read the topic from the buckets", func(context.Context) error {
+		before := stored()
 		w.awaitAcks(t, 100)
-		if stored, written := counters(); stored < storedBefore+8e6 || written > writtenBefore {
-			return fmt.Errorf("followers read %d bytes, the relay wrote %d", stored-storedBefore, written-writtenBefore)
-		}
-		return nil
+		read := stored() - before
+		return fixture.ErrorUnless(read >= 8e6, "followers read %d bytes", read)
 	})
 	w.verify(t)
+	require.NoError(t, upload.AwaitEnd(t.Context(), c.Zones[0].Daemon, c.Admin(), load.Partitions(1, "backed-up")))
 }
 
 // testRouteChanges toggles the route of many partitions during leader changes, reassignments and fetcher pool resizes.

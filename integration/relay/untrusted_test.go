@@ -32,19 +32,18 @@ func marker(topic string) []byte { return []byte("marker of " + topic + ";") }
 // and that of the other one.
 type attack func(content []byte, earlier [2][]byte) []byte
 
-// bucketAttacker reads every object that is written to any bucket, and replaces those of one topic.
+// bucketAttacker reads every object that is written to any bucket, and replaces those of the relay.
 type bucketAttacker struct {
 	mu sync.Mutex
 	// readable holds the topics whose marker has appeared in an object.
 	readable map[string]bool
-	victim   string
 	attack   attack
 }
 
-func (a *bucketAttacker) set(victim string, attack attack) {
+func (a *bucketAttacker) set(attack attack) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.victim, a.attack = victim, attack
+	a.attack = attack
 }
 
 func (a *bucketAttacker) canRead(topic string) bool {
@@ -67,7 +66,7 @@ func (a *bucketAttacker) interceptor() func([]byte) []byte {
 			return content
 		}
 		e := f.Index.GetEntries()[0]
-		if a.attack == nil || e.GetRelayed() != (a.victim == relayOnlyTopic) {
+		if a.attack == nil || !e.GetRelayed() {
 			return content
 		}
 		earlier := [2][]byte{last[e.GetPartition()], last[1-e.GetPartition()]}
@@ -79,11 +78,7 @@ func (a *bucketAttacker) interceptor() func([]byte) []byte {
 }
 
 func TestBucketIsUntrusted(t *testing.T) {
-	c := startCluster(t, testbed.Config{
-		Upload: backedUpTopic, RelayAll: true, FreeRequests: true,
-		// On a busy machine, the default would make followers stop reading the WAL upload's objects for a minute.
-		Relay: map[string]string{"latency_target": "100ms"},
-	})
+	c := startCluster(t, testbed.Config{Upload: backedUpTopic, RelayAll: true, FreeRequests: true})
 	attacker := &bucketAttacker{readable: map[string]bool{}}
 	for _, b := range c.Buckets {
 		b.Intercept(attacker.interceptor())
@@ -133,7 +128,8 @@ func TestBucketIsUntrusted(t *testing.T) {
 	require.NoError(t, err, "%s", report)
 	requireRelayedKind(t, c.Buckets[0])
 
-	for _, topic := range topics {
+	// runAttacks requires both followers to reject each kind of forged object.
+	runAttacks := func(t *testing.T) {
 		for name, attack := range map[string]attack{
 			"modified": func(content []byte, _ [2][]byte) []byte {
 				content = bytes.Clone(content)
@@ -143,12 +139,12 @@ func TestBucketIsUntrusted(t *testing.T) {
 			"replayed": func(_ []byte, earlier [2][]byte) []byte { return earlier[0] },
 			"swapped":  func(_ []byte, earlier [2][]byte) []byte { return earlier[1] },
 		} {
-			t.Run(topic+"/"+name, func(t *testing.T) {
+			t.Run(name, func(t *testing.T) {
 				before := []float64{failures(t, followers[0]), failures(t, followers[1])}
-				attacker.set(topic, attack)
-				defer attacker.set("", nil)
+				attacker.set(attack)
+				defer attacker.set(nil)
 				fixture.Eventually(t, "both followers reject an object", func(context.Context) error {
-					produce(t, topic)
+					produce(t, relayOnlyTopic)
 					for i, z := range followers {
 						if failures(t, z) == before[i] {
 							return fmt.Errorf("%s has rejected none", z.Name)
@@ -159,6 +155,7 @@ func TestBucketIsUntrusted(t *testing.T) {
 			})
 		}
 	}
+	t.Run("encrypted", runAttacks)
 
 	awaitStored(t)
 	require.True(t, attacker.canRead(backedUpTopic), "the marker of the backed-up topic must be found")
@@ -169,6 +166,7 @@ func TestBucketIsUntrusted(t *testing.T) {
 		produce(t, relayOnlyTopic)
 		return fixture.ErrorUnless(attacker.canRead(relayOnlyTopic), "no object contains it")
 	})
+	t.Run("unencrypted", runAttacks)
 	for _, topic := range topics {
 		c.compareReplicas(t, topic)
 	}

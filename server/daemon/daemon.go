@@ -127,7 +127,7 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 	running.start(func(ctx context.Context) { _ = zones.Run(ctx) })
 
 	clock := incarnation.NewClock(time.Now())
-	fetchRelay, err := newRelay(opts, clock, zones)
+	fetchRelay, err := newRelay(opts, clock)
 	if err != nil {
 		return err
 	}
@@ -236,7 +236,7 @@ const relayDrainTimeout = time.Second
 var timeScale = "1"
 
 // newRelay returns nil if the relay is disabled.
-func newRelay(opts Options, clock incarnation.Clock, wal backends.Bucket) (*relay.Relay, error) {
+func newRelay(opts Options, clock incarnation.Clock) (*relay.Relay, error) {
 	c := opts.Config
 	if c.Relay.Listen == "" {
 		return nil, nil
@@ -247,7 +247,7 @@ func newRelay(opts Options, clock incarnation.Clock, wal backends.Bucket) (*rela
 	}
 	return relay.New(relay.Options{
 		ClusterID: c.ClusterID, BrokerID: c.BrokerID, Zones: quorum.LocalFirst(opts.Zones, c.LocalZone),
-		Listen: strings.TrimPrefix(c.Relay.Listen, "tcp://"), WAL: wal, WALLinger: time.Duration(c.Combine.Linger),
+		Listen:      strings.TrimPrefix(c.Relay.Listen, "tcp://"),
 		BufferSize:  int64(c.Relay.BufferSize),
 		IsEncrypted: opts.RelayEncryption,
 		Policy:      inlinepolicy.New(opts.Storage, time.Duration(c.Relay.LatencyTarget), relayedLifetime(c)).Scaled(factor),

@@ -9,7 +9,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/walbridge/walbridge/backends"
-	"github.com/walbridge/walbridge/server/relay/batchstore"
 	"github.com/walbridge/walbridge/server/relay/buffer"
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 	"github.com/walbridge/walbridge/server/relay/wire"
@@ -40,9 +39,6 @@ func newReader(opts Options, stats *stats, memory *buffer.Budget) *reader {
 	}
 	for _, z := range opts.Zones {
 		r.buckets[z.Name] = z.Bucket
-	}
-	if opts.WAL != nil {
-		r.buckets[batchstore.WALZone] = opts.WAL
 	}
 	return r
 }

@@ -26,7 +26,6 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/combine"
 	"github.com/walbridge/walbridge/server/connlimit"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
@@ -59,11 +58,7 @@ type Options struct {
 	// Zones lists the buckets in order of preference, the local one first.
 	Zones   []backends.Zone
 	Objects batchstore.Objects
-	// WAL reads from a quorum of the buckets, where the WAL upload stores its objects. WALLinger is that upload's linger
-	// time. Default: followers do not read those objects.
-	WAL       backends.Bucket
-	WALLinger time.Duration
-	Policy    inlinepolicy.Policy
+	Policy  inlinepolicy.Policy
 	// IsEncrypted is called for each frame, and reports whether to encrypt it. Default: always.
 	IsEncrypted func() bool
 	// Network opens all sockets. Default: TCP.
@@ -162,23 +157,6 @@ func (r *Relay) Upload(sections []frame.Section) {
 	if s := r.store.Load(); s != nil {
 		s.Upload(sections)
 	}
-}
-
-// TrackWAL lets followers read a WAL upload's sections of relayed partitions. The caller stores them durably and then
-// calls done.
-func (r *Relay) TrackWAL(sections []frame.Section) (done func(combine.Result, error)) {
-	if s := r.store.Load(); s != nil && r.opts.WAL != nil && r.opts.Policy.MaxWALLinger(r.opts.WALLinger) > 0 {
-		return s.TrackWAL(sections)
-	}
-	return func(combine.Result, error) {}
-}
-
-// maxWALLinger returns SessionResponse.max_wal_linger_millis.
-func (r *Relay) maxWALLinger() time.Duration {
-	if s := r.store.Load(); s == nil || r.opts.WAL == nil || !s.SharesWAL() {
-		return 0
-	}
-	return r.opts.Policy.MaxWALLinger(r.opts.WALLinger)
 }
 
 // measurements returns the inputs of the policy, which are zero while the store is not running.

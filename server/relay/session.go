@@ -36,7 +36,6 @@ func (r *Relay) Session(stream walbridgev1.RelayService_SessionServer) error {
 			Routes:                 maps.Clone(leaders),
 			ReportTraffic:          r.router.hasFollowers(time.Now()),
 			UploadIntervalMicros:   uint32(r.opts.Policy.Interval(r.measurements()).Microseconds()),
-			MaxWalLingerMillis:     uint32(r.maxWALLinger().Milliseconds()),
 		}
 		maps.DeleteFunc(response.Routes, func(leader int32, routes *walbridgev1.Routes) bool {
 			return sent[leader] == routes

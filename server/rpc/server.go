@@ -53,7 +53,6 @@ type Relay interface {
 	StatusOf(ctx context.Context, scope walbridgev1.RelayScope) *walbridgev1.RelayStatus
 	Topics() []*walbridgev1.RelayTopic
 	Upload(sections []frame.Section)
-	TrackWAL(sections []frame.Section) (done func(combine.Result, error))
 }
 
 // Options configures a Service. Fields without a default are required.

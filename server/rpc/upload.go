@@ -16,7 +16,6 @@ import (
 	"google.golang.org/grpc/peer"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/combine"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/relay/buffer"
 	"github.com/walbridge/walbridge/server/segment"
@@ -76,7 +75,7 @@ func (s *Service) handleUpload(
 		r.free()
 		return &walbridgev1.CopyLogSegmentDataResponse{CombinedSegmentId: r.id}, nil
 	}
-	result, err := s.copyDurably(ctx, r)
+	result, err := r.store.Copier.Copy(ctx, r.sections, r.waited)
 	if err != nil {
 		return nil, err
 	}
@@ -93,14 +92,6 @@ func (s *Service) handleUpload(
 		response.Entries = append(response.Entries, &walbridgev1.EntryLocation{Position: l.Position, Length: l.Length})
 	}
 	return response, nil
-}
-
-func (s *Service) copyDurably(ctx context.Context, u upload) (result combine.Result, err error) {
-	if s.broker.Relay != nil {
-		done := s.broker.Relay.TrackWAL(u.sections)
-		defer func() { done(result, err) }()
-	}
-	return u.store.Copier.Copy(ctx, u.sections, u.waited)
 }
 
 // trace adds the upload's object and position to its span and to its line of the debug log.

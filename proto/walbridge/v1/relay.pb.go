@@ -1232,11 +1232,8 @@ type SessionResponse struct {
 	LocalRoutes *Routes `protobuf:"bytes,5,opt,name=local_routes,json=localRoutes,proto3" json:"local_routes,omitempty"`
 	// The minimum time between the agent's uploads of those topics' new batches; see CopyHeader.relay_only.
 	UploadIntervalMicros uint32 `protobuf:"varint,6,opt,name=upload_interval_micros,json=uploadIntervalMicros,proto3" json:"upload_interval_micros,omitempty"`
-	// The agent skips partitions whose WAL upload is up to date and lingers at most this long: their followers read the
-	// WAL's objects. Zero means that it skips none.
-	MaxWalLingerMillis uint32 `protobuf:"varint,7,opt,name=max_wal_linger_millis,json=maxWalLingerMillis,proto3" json:"max_wal_linger_millis,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *SessionResponse) Reset() {
@@ -1307,13 +1304,6 @@ func (x *SessionResponse) GetLocalRoutes() *Routes {
 func (x *SessionResponse) GetUploadIntervalMicros() uint32 {
 	if x != nil {
 		return x.UploadIntervalMicros
-	}
-	return 0
-}
-
-func (x *SessionResponse) GetMaxWalLingerMillis() uint32 {
-	if x != nil {
-		return x.MaxWalLingerMillis
 	}
 	return 0
 }
@@ -2220,18 +2210,17 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x12\n" +
 	"\x04port\x18\x03 \x01(\x05R\x04port\x12\x12\n" +
 	"\x04rack\x18\x04 \x01(\tR\x04rack\x12\x16\n" +
-	"\x06fenced\x18( \x01(\bR\x06fenced\"\xc2\x03\n" +
+	"\x06fenced\x18( \x01(\bR\x06fenced\"\xac\x03\n" +
 	"\x0fSessionResponse\x12\x18\n" +
 	"\aleaders\x18\x01 \x03(\x05R\aleaders\x128\n" +
 	"\x18heartbeat_timeout_millis\x18\x02 \x01(\rR\x16heartbeatTimeoutMillis\x12A\n" +
 	"\x06routes\x18\x03 \x03(\v2).walbridge.v1.SessionResponse.RoutesEntryR\x06routes\x12%\n" +
 	"\x0ereport_traffic\x18\x04 \x01(\bR\rreportTraffic\x127\n" +
 	"\flocal_routes\x18\x05 \x01(\v2\x14.walbridge.v1.RoutesR\vlocalRoutes\x124\n" +
-	"\x16upload_interval_micros\x18\x06 \x01(\rR\x14uploadIntervalMicros\x121\n" +
-	"\x15max_wal_linger_millis\x18\a \x01(\rR\x12maxWalLingerMillis\x1aO\n" +
+	"\x16upload_interval_micros\x18\x06 \x01(\rR\x14uploadIntervalMicros\x1aO\n" +
 	"\vRoutesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x05R\x03key\x12*\n" +
-	"\x05value\x18\x02 \x01(\v2\x14.walbridge.v1.RoutesR\x05value:\x028\x01\"H\n" +
+	"\x05value\x18\x02 \x01(\v2\x14.walbridge.v1.RoutesR\x05value:\x028\x01J\x04\b\a\x10\bR\x15max_wal_linger_millis\"H\n" +
 	"\x0eConnectRequest\x12\x16\n" +
 	"\x06leader\x18\x01 \x01(\x05R\x06leaderJ\x04\b\x02\x10\x03J\x04\b\x03\x10\x04R\vsource_portR\x05proof\"]\n" +
 	"\x0fConnectResponse\x12\x12\n" +

@@ -18,7 +18,6 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/incarnation"
-	"github.com/walbridge/walbridge/server/relay/breaker"
 	"github.com/walbridge/walbridge/server/relay/buffer"
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 )
@@ -41,9 +40,6 @@ const (
 
 // Reasons lists every Reason, for the metrics.
 var Reasons = []Reason{BelowMinSize, StoreTimeout, StoreUnavailable, UploadTimeout, CatchUp, Excluded, BufferFull, ReadFailed, ParseError}
-
-// WALZone is the zone name in pointers to objects of the WAL upload, which are in a quorum of the buckets.
-const WALZone = ""
 
 // Objects configures object naming and rotation. Zero values select the defaults of packages pool and combine.
 type Objects struct {
@@ -82,8 +78,6 @@ type Store struct {
 	// bypass is set while responses do not wait for uploads, because none has been worth storing since lastWorthwhile.
 	bypass         bool
 	lastWorthwhile time.Time
-	walHealth      breaker.State
-	walRetryAt     time.Time
 	// writtenFor counts, by follower, the bytes that were written for it.
 	writtenFor map[int32]int
 	writing    int // writes in progress

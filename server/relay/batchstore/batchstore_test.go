@@ -3,7 +3,6 @@ package batchstore_test
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"log/slog"
 	"slices"
 	"sync"
@@ -18,7 +17,6 @@ import (
 	"github.com/walbridge/walbridge/backends/faulty"
 	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/backends/mem"
-	"github.com/walbridge/walbridge/server/combine"
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/recordbatch"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
@@ -110,11 +108,10 @@ func (f *fixture) fetch(r batchstore.Response, partitions ...[]byte) (got fetche
 	}
 	rebuilt := slices.Clone(got.Bytes)
 	for _, read := range express.Coalescing().Reads(got.Pointers) {
-		if o, stored := read.Object, make([]byte, read.Length); o.Zone != batchstore.WALZone {
-			require.NoError(f.t, f.buckets[o.Zone].ReadAt(f.t.Context(), o.ID.Name("c"), stored, read.Position))
-			require.NotNil(f.t, read.Pointers[0].Encryption)
-			require.NoError(f.t, read.Extract(rebuilt, stored))
-		}
+		o, stored := read.Object, make([]byte, read.Length)
+		require.NoError(f.t, f.buckets[o.Zone].ReadAt(f.t.Context(), o.ID.Name("c"), stored, read.Position))
+		require.NotNil(f.t, read.Pointers[0].Encryption)
+		require.NoError(f.t, read.Extract(rebuilt, stored))
 	}
 	require.True(f.t, slices.Equal(got.Bytes, rebuilt), "the stored batches differ")
 	return got
@@ -405,50 +402,3 @@ func TestBackoffWhenOnlyProbesSucceed(t *testing.T) {
 }
 
 // A topic that is also backed up is written once.
-func TestFollowersReadWALObjects(t *testing.T) {
-	withStore(t, func(t *testing.T, f *fixture) {
-		stored := combine.Result{Extent: frame.Extent{Position: 1000}, Entries: []combine.Location{{Position: 70}}}
-		for i, step := range []struct {
-			err         error
-			after, took time.Duration
-			stored      bool
-		}{{nil, 8 * ms, 8 * ms, true}, {errors.New("no quorum"), ms, ms, false}, {nil, time.Second, 81600 * time.Microsecond, false}} {
-			records := batch(int64(5 * i))
-			done := f.TrackWAL(relaytest.Sections(relaytest.Response(0, records)))
-			time.AfterFunc(step.after, func() { done(stored, step.err) })
-			f.upload(records)
-			got := f.fetch(trimmed, records)
-			require.Equal(t, step.took, got.took)
-			if !step.stored {
-				require.Equal(t, inline(batchstore.StoreTimeout, large), got.Inline)
-				continue
-			}
-			require.Equal(t, batchstore.WALZone, got.Pointers[0].Object.Zone)
-			require.EqualValues(t, 1070, got.Pointers[0].Position)
-		}
-		require.Zero(t, f.frames())
-	})
-}
-
-func TestUnsuitableWALObjectsAreNotRead(t *testing.T) {
-	withStore(t, func(t *testing.T, f *fixture) {
-		track := func(records []byte) { f.TrackWAL(relaytest.Sections(relaytest.Response(0, records))) }
-		tiny := relaytest.Batch(100, 1000)
-		track(tiny)
-		require.Equal(t, inline(batchstore.BelowMinSize, 1000), f.fetch(trimmed, tiny).Inline, "a read costs more")
-		track(batch(0))
-		require.Equal(t, inline(batchstore.CatchUp, large), f.fetch(trimmed, batch(0)).Inline, "the WAL's backlog")
-
-		for i := range int64(3) { // These writes time out.
-			require.True(t, f.SharesWAL())
-			track(batch(200 + 5*i))
-			f.fetch(trimmed, batch(200+5*i))
-		}
-		require.False(t, f.SharesWAL())
-		track(batch(300))
-		f.upload(batch(300))
-		require.Equal(t, "a", f.fetch(trimmed, batch(300)).Pointers[0].Object.Zone)
-		time.Sleep(time.Minute)
-		require.True(t, f.SharesWAL())
-	})
-}

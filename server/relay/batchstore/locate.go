@@ -204,11 +204,8 @@ func (l *lookup) advanceCursor(c *cursor, giveUp Reason) {
 func (c *cursor) addPointer(at location, length int) {
 	x := at.write.result.Extent
 	p := wire.Pointer{
-		At: c.end, Length: length, Object: wire.Object{Zone: WALZone, ID: x.Object},
+		At: c.end, Length: length, Object: wire.Object{Zone: at.write.zone.name, ID: x.Object},
 		Position: x.Position + int64(at.write.result.Entries[at.section].Position) + int64(at.offset),
-	}
-	if at.write.zone != nil {
-		p.Object.Zone = at.write.zone.name
 	}
 	if p.Encryption = at.write.encryption; p.Encryption != nil {
 		p.Batches = 1

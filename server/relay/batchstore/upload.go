@@ -21,27 +21,21 @@ import (
 // bypassDelay is how long uploads may be too small before responses stop waiting for them.
 const bypassDelay = 2 * time.Second
 
-// walCooldown is how long followers stop reading WAL objects after repeated timeouts.
-const walCooldown = time.Minute
-
 // run is consecutive batches of one partition and leader epoch.
 type run struct {
 	id        kafkaproto.PartitionID
 	bytes     []byte
 	followers []int32
-	// section is its index in the upload.
-	section int
 }
 
 // write is one frame. Store.mu guards it.
 type write struct {
 	started time.Time
 	bytes   int
-	isWAL   bool
 	// encryption is nil for an unencrypted frame. Its fields are valid once the write has succeeded.
 	encryption *wire.Encryption
 	done       bool
-	// Once done, either reason is set, or result and, except for a WAL upload, zone.
+	// Once done, either reason is set, or result and zone.
 	reason Reason
 	result combine.Result
 	zone   *zone
@@ -64,7 +58,10 @@ func (s *Store) Upload(sections []frame.Section) {
 	load := s.load(now)
 	objectSize := s.opts.Policy.ObjectSize(load)
 	worthwhile := s.isWorthStoring(now, runs, objectSize, load)
-	s.observeVerdict(now, worthwhile)
+	if worthwhile {
+		s.lastWorthwhile = now
+	}
+	s.bypass = now.Sub(s.lastWorthwhile) > bypassDelay
 	runs, total, skipped := s.dropKnown(runs)
 	zone := s.chooseZone(now, nil)
 	switch {
@@ -82,62 +79,15 @@ func (s *Store) Upload(sections []frame.Section) {
 	}
 }
 
-// TrackWAL makes the sections of a WAL upload available to followers, so that they are not written a second time. The
-// caller writes them to a quorum of buckets, and then calls done. It may reuse their bytes when TrackWAL returns.
-func (s *Store) TrackWAL(sections []frame.Section) (done func(combine.Result, error)) {
-	w, runs := &write{started: time.Now()}, s.relayedRuns(sections)
-	if len(runs) == 0 || !s.trackRuns(w, runs) { // Other uploads must not depend on the relay's lock.
-		return func(combine.Result, error) {}
-	}
-	timeout := s.expire(w)
-	return func(result combine.Result, err error) {
-		timeout.Stop()
-		s.finish(w, nil, result, err)
-	}
-}
-
-// trackRuns indexes the runs of a WAL write, and reports whether followers will read any of them.
-func (s *Store) trackRuns(w *write, runs []run) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if w.started.Before(s.walRetryAt) {
-		return false
-	}
-	defer s.notify()
-	if runs = s.receive(w.started, runs); len(runs) == 0 {
-		return false
-	}
-	u := demand(runs)
-	u.Bytes = 0 // The WAL upload pays for the write.
-	worthwhile := s.opts.Policy.IsWorthStoring(u)
-	if s.observeVerdict(w.started, worthwhile); !worthwhile {
-		s.markInline(runs, BelowMinSize)
-		return false
-	}
-	w.isWAL = true
-	for _, r := range runs {
-		s.addRun(w, r.section, r)
-	}
-	return true
-}
-
-// SharesWAL reports false during a cooldown after WAL writes were too slow. The agent must then upload all relayed
-// partitions itself.
-func (s *Store) SharesWAL() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return !time.Now().Before(s.walRetryAt)
-}
-
 // relayedRuns returns the sections of relayed topics.
 func (s *Store) relayedRuns(sections []frame.Section) (runs []run) {
-	for i, section := range sections {
+	for _, section := range sections {
 		e := section.Entry
 		id := kafkaproto.PartitionID{TopicID: [16]byte(e.GetTopicId()), Partition: e.GetPartition()}
 		if !s.opts.IsRelayed(id.TopicID) {
 			continue
 		}
-		r := run{id: id, bytes: section.Chunks[0], section: i}
+		r := run{id: id, bytes: section.Chunks[0]}
 		if len(section.Chunks) > 1 {
 			r.bytes = bytes.Join(section.Chunks, nil)
 		}
@@ -146,8 +96,8 @@ func (s *Store) relayedRuns(sections []frame.Section) (runs []run) {
 	return runs
 }
 
-// receive advances the upload positions, and returns the runs that a follower needs. It drops those behind the position,
-// such as the backlog of a WAL upload. The caller holds mu.
+// receive advances the upload positions, and returns the runs that a follower needs. It drops those behind the position.
+// The caller holds mu.
 func (s *Store) receive(now time.Time, runs []run) (needed []run) {
 	s.index.rotate(now)
 	for _, r := range runs {
@@ -166,14 +116,6 @@ func (s *Store) receive(now time.Time, runs []run) (needed []run) {
 		}
 	}
 	return needed
-}
-
-// observeVerdict updates bypass after the cost policy has assessed an upload. The caller holds mu.
-func (s *Store) observeVerdict(now time.Time, worthwhile bool) {
-	if worthwhile {
-		s.lastWorthwhile = now
-	}
-	s.bypass = now.Sub(s.lastWorthwhile) > bypassDelay
 }
 
 // demand returns the bytes of the runs, and one read for each of their followers.
@@ -379,13 +321,6 @@ func (s *Store) finish(w *write, z *zone, result combine.Result, err error) {
 		w.reason = StoreTimeout
 	} else {
 		s.writeLatency, s.objects = s.writeLatency.Observe(now.Sub(w.started)), s.objects.Add(now, 1)
-	}
-	if w.isWAL && err == nil {
-		s.walHealth = s.walHealth.RecordSuccess()
-	} else if w.isWAL {
-		if s.walHealth = s.walHealth.RecordFailure(now); s.walHealth.IsOpen() {
-			s.walHealth, s.walRetryAt = s.walHealth.Reset(now), now.Add(walCooldown)
-		}
 	}
 	s.notify()
 }

@@ -150,18 +150,6 @@ func (p Policy) WholeInterval() time.Duration {
 // MaxLag returns the highest follower lag, as Kafka measures it, that a healthy relay causes.
 func (p Policy) MaxLag() time.Duration { return p.WholeInterval() + p.Target + 2*p.Timeout(0) }
 
-// MaxWALLinger returns the longest linger time at which followers can read the WAL upload's objects instead of the
-// relay's own. It is zero if the daemon's linger time is longer, or so short that the reads would cost more than the
-// relay's own requests.
-func (p Policy) MaxWALLinger(linger time.Duration) time.Duration {
-	const followers, minLinger = 2, 2 * time.Millisecond
-	walReads := p.Prices.Dollars(cost.Usage{cost.Reads: followers}) / max(linger, minLinger).Seconds()
-	if linger > p.Target/2 || walReads > p.requestCost(Load{Followers: followers})/p.Target.Seconds() {
-		return 0
-	}
-	return p.Target / 2
-}
-
 // Upload describes the batches of one upload interval.
 type Upload struct {
 	// Bytes is their size, and Fetched the sum of the bytes that each cross-AZ follower fetches.

@@ -101,13 +101,6 @@ func TestMinRate(t *testing.T) {
 	assert.True(t, math.IsInf(azure.MinRate(Load{Followers: 2}), 1))
 }
 
-func TestMaxWALLinger(t *testing.T) {
-	assert.Equal(t, 12500*time.Microsecond, express.MaxWALLinger(10*ms))
-	assert.Zero(t, express.MaxWALLinger(20*ms), "too slow")
-	assert.Zero(t, standard.MaxWALLinger(10*ms), "too many reads")
-	assert.Equal(t, 125*ms, standard.MaxWALLinger(50*ms))
-}
-
 func TestHedgeBudget(t *testing.T) {
 	var b HedgeBudget
 	hedged := 0

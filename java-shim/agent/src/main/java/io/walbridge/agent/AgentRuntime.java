@@ -124,7 +124,7 @@ final class AgentRuntime {
     private void startRelay() {
         try {
             String target = Relay.daemonTarget(broker.config());
-            RelayUpload relayUpload = new RelayUpload(broker, upload, target);
+            RelayUpload relayUpload = new RelayUpload(broker, target);
             cleanups.push(relayUpload::close);
             BrokerIdentity identity = BrokerIdentity.newBuilder().setClusterId(broker.clusterId())
                     .setBrokerId(broker.id()).setRack(broker.rack()).build();

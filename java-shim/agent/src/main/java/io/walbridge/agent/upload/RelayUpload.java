@@ -25,7 +25,6 @@ import java.util.Map;
 import java.util.Set;
 import java.util.TreeMap;
 import java.util.concurrent.locks.LockSupport;
-import java.util.function.Function;
 import java.util.function.Supplier;
 import java.util.stream.Collectors;
 
@@ -50,13 +49,11 @@ public final class RelayUpload implements AutoCloseable {
 
     private final Broker broker;
     private final Supplier<RemoteWalStorageManager> newStorage;
-    private final Function<Duration, Map<TopicIdPartition, Long>> walEnds;
     private final DirtyPartitions dirtyPartitions = new DirtyPartitions();
     private final LogThrottle throttle = new LogThrottle(Duration.ofSeconds(30));
     private final WorkerLoop loop = new WorkerLoop(this::runOnce, throttle);
     private volatile Set<Uuid> topics = Set.of();
     private volatile Duration interval = Duration.ZERO;
-    private volatile Duration maxWalLinger = Duration.ZERO;
     private boolean started;
 
     // The remaining fields belong to the thread.
@@ -68,12 +65,10 @@ public final class RelayUpload implements AutoCloseable {
     private long lagCheckedAt = System.nanoTime();
     /** The log end offsets at that time. */
     private Map<TopicIdPartition, Long> logEnds = Map.of();
-    /** The partitions whose followers read the objects of the WAL upload. */
-    private Set<TopicIdPartition> inWal = Set.of();
 
     /** Starts no thread until a topic is relayed. */
-    public RelayUpload(Broker broker, UploadController wal, String daemonTarget) {
-        this(broker, wal::walEnds, () -> {
+    public RelayUpload(Broker broker, String daemonTarget) {
+        this(broker, () -> {
             RemoteWalStorageManager storage = GrpcRemoteWalStorageManager.forRelay();
             storage.configure(Map.of(GrpcRemoteWalStorageManagerConfig.TARGET, daemonTarget,
                     GrpcRemoteWalStorageManagerConfig.COPY_TIMEOUT_MS, COPY_TIMEOUT.toMillis(),
@@ -84,18 +79,14 @@ public final class RelayUpload implements AutoCloseable {
         });
     }
 
-    /** @param walEnds see {@link UploadController#walEnds} */
-    RelayUpload(Broker broker, Function<Duration, Map<TopicIdPartition, Long>> walEnds,
-            Supplier<RemoteWalStorageManager> newStorage) {
+    RelayUpload(Broker broker, Supplier<RemoteWalStorageManager> newStorage) {
         this.broker = broker;
-        this.walEnds = walEnds;
         this.newStorage = newStorage;
     }
 
     /** Applies the daemon's routes and upload interval. Does not block. */
     public void update(SessionResponse response) {
         interval = Duration.ofNanos(1000L * response.getUploadIntervalMicros());
-        maxWalLinger = Duration.ofMillis(response.getMaxWalLingerMillis());
         if (response.hasLocalRoutes()) {
             topics = response.getLocalRoutes().getTopicsList().stream()
                     .map(topic -> ProtoMapping.uuid(topic.getTopicId())).collect(Collectors.toSet());
@@ -182,7 +173,7 @@ public final class RelayUpload implements AutoCloseable {
             lagCheckedAt = now;
             checkLag(leaders);
         }
-        leaders.removeIf(leader -> inWal.contains(leader.id()) || !leader.isReplicated());
+        leaders.removeIf(leader -> !leader.isReplicated());
         uploads.entrySet().removeIf(entry -> {
             boolean obsolete = !leaders.contains(entry.getKey());
             if (obsolete) {
@@ -197,19 +188,14 @@ public final class RelayUpload implements AutoCloseable {
 
     /** Skips lagging uploads to the log end, and determines the partitions whose WAL upload is up to date. */
     private void checkLag(Set<LeaderPartition> leaders) {
-        Map<TopicIdPartition, Long> durable = walEnds.apply(maxWalLinger);
         Map<TopicIdPartition, Long> previous = logEnds;
         logEnds = new HashMap<>();
-        inWal = new HashSet<>();
         for (LeaderPartition leader : leaders) {
             long end = leader.logEndOffset();
             logEnds.put(leader.id(), end);
             Long due = previous.get(leader.id());
             if (due == null) {
                 continue;
-            }
-            if (durable.getOrDefault(leader.id(), -1L) >= due) {
-                inWal.add(leader.id());
             }
             WalPartition upload = uploads.get(leader);
             if (upload != null && upload.next() < due) {

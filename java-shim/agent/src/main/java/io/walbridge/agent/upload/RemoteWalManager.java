@@ -11,7 +11,6 @@ import io.walbridge.agent.worker.WorkerLoop;
 import io.walbridge.proto.v1.BlockedPartition;
 import io.walbridge.proto.v1.RetentionPins;
 import io.walbridge.shim.GrpcRemoteWalStorageManager;
-import org.apache.kafka.common.TopicIdPartition;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
 import org.slf4j.Logger;
@@ -57,7 +56,6 @@ final class RemoteWalManager {
     private final Recovery recovery;
     private final Checkpointer checkpointer;
     private final MemoryBudget buffered;
-    private final Duration linger;
     private final ExecutorService readers;
     private final ExecutorService recoveryPool;
     private final WorkerLoop scanner;
@@ -94,7 +92,7 @@ final class RemoteWalManager {
         buffered = new MemoryBudget(config.getLong(RemoteWalManagerConfig.BUFFER_BYTES));
         readers = Executors.newFixedThreadPool(config.getInt(RemoteWalManagerConfig.THREADS),
                 threadFactory("walbridge-wal-task-"));
-        linger = Duration.ofMillis(config.getLong(RemoteWalManagerConfig.LINGER_MS));
+        Duration linger = Duration.ofMillis(config.getLong(RemoteWalManagerConfig.LINGER_MS));
         scanner = new WorkerLoop(new PartitionScanner(partitions, dirtyPartitions, queue, buffered,
                 config.getBoolean(RemoteWalManagerConfig.COPY_FROM_FILES), maxBacklog, linger, readers, metrics,
                 throttle), throttle);
@@ -259,15 +257,6 @@ final class RemoteWalManager {
 
     Map<String, Long> getWalEnds() {
         return activeUploads().collect(Collectors.toMap(RemoteWalManager::name, WalPartition::walEnd));
-    }
-
-    /**
-     * Returns the offset up to which each partition is durable in the daemon's buckets. The result is empty with another
-     * storage manager, or if appends linger for longer than maxLinger.
-     */
-    Map<TopicIdPartition, Long> walEnds(Duration maxLinger) {
-        return !(storage instanceof GrpcRemoteWalStorageManager) || linger.compareTo(maxLinger) > 0 ? Map.of()
-                : activeUploads().collect(Collectors.toMap(upload -> upload.leader().id(), WalPartition::walEnd));
     }
 
     long walEnd(String topic, int partition) {

@@ -5,7 +5,6 @@ import io.walbridge.agent.checkpoint.UploadPositions;
 import io.walbridge.agent.kafka.AckEvents;
 import io.walbridge.agent.kafka.Broker;
 import org.apache.kafka.common.Reconfigurable;
-import org.apache.kafka.common.TopicIdPartition;
 import org.apache.kafka.common.config.ConfigException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
 import org.slf4j.Logger;
@@ -90,12 +89,6 @@ public final class UploadController implements RemoteWalManagerMXBean, Reconfigu
         if (!executor.awaitTermination(flush.plus(STOP_TIMEOUT).plus(STOP_TIMEOUT).toMillis(), TimeUnit.MILLISECONDS)) {
             LOG.warn("Timed out waiting for the WAL upload to stop; continuing the broker's shutdown");
         }
-    }
-
-    /** See {@link RemoteWalManager#walEnds}. The result is empty while the upload is disabled. */
-    Map<TopicIdPartition, Long> walEnds(Duration maxLinger) {
-        RemoteWalManager running = manager;
-        return running == null ? Map.of() : running.walEnds(maxLinger);
     }
 
     @Override

@@ -10,18 +10,15 @@ import io.walbridge.proto.v1.RelayedTopic;
 import io.walbridge.proto.v1.Routes;
 import io.walbridge.proto.v1.SessionResponse;
 import io.walbridge.shim.ProtoMapping;
-import org.apache.kafka.common.TopicIdPartition;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 
-import java.util.Map;
 import java.util.concurrent.atomic.AtomicInteger;
 
 class RelayUploadTest extends UploadTest {
     private final FakePartition partition = broker.create("t", 0);
-    private volatile Map<TopicIdPartition, Long> walEnds = Map.of();
-    private final RelayUpload upload = new RelayUpload(broker, maxLinger -> walEnds, () -> storage);
+    private final RelayUpload upload = new RelayUpload(broker, () -> storage);
 
     @BeforeEach
     void relay() {
@@ -85,15 +82,6 @@ class RelayUploadTest extends UploadTest {
         storage.rejected = segment -> failures.incrementAndGet() == 1;
         partition.append(random, 100);
         await(() -> failures.get() > 0);
-        assertUploadsNextBatch();
-    }
-
-    @Test
-    void leavesAPartitionToTheWalUploadWhileThatIsUpToDate() {
-        walEnds = Map.of(partition.id(), partition.end());
-        await(() -> !partition.hasListener());
-        partition.append(random, 100);
-        await(partition::hasListener);
         assertUploadsNextBatch();
     }
 }

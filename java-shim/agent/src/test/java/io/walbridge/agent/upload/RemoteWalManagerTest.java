@@ -39,12 +39,6 @@ class RemoteWalManagerTest extends UploadTest {
     }
 
     @Test
-    void relayDoesNotDependOnAnotherStorageManager() {
-        uploaded(5);
-        assertEquals(Map.of(), manager.walEnds(Duration.ofSeconds(1)));
-    }
-
-    @Test
     void uploadsOnlySelectedLeaderPartitions() {
         FakePartition other = broker.create("other", 0);
         other.lead(1);
