@@ -34,12 +34,6 @@ zones:
 #   allow_users: []              # names or numbers; if neither list is set, the file mode alone decides
 #   allow_groups: []
 
-# Only if listen is tcp://host:port, and then required except on loopback. The relay uses the broker's keystore.
-# tls:
-#   certificate: /etc/walbridge/daemon.pem
-#   key: /etc/walbridge/daemon.key
-#   ca: /etc/walbridge/brokers.pem
-
 # limits:
 #   inflight_bytes: 128MiB       # all in-flight upload requests
 #   copy_bytes: 32MiB            # one upload request; at least the largest max.message.bytes

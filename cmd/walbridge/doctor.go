@@ -85,7 +85,7 @@ Exit codes: 0 no problems (warnings are allowed), 1 problems found, 2 invalid co
 	flags.StringVar(&o.AgentJar, "agent", agentJar, "path of the agent jar")
 	flags.DurationVar(&o.timeout, "timeout", time.Minute, "timeout for the whole command; 10m by default with --measure")
 	o.config.addFlags(cmd)
-	addDaemonFlags(cmd, &o.Daemon, "")
+	addTargetFlag(cmd, &o.Daemon, "")
 	flags.Lookup("target").Usage += " (default: listen in --config)"
 	o.output.addFlag(cmd)
 	return cmd

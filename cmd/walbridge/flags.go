@@ -30,18 +30,12 @@ func hideDefaults(cmd *cobra.Command, names ...string) {
 	}
 }
 
-// addDaemonFlags adds the flags for connecting to a daemon. The TLS flags are named as in grpcurl.
-func addDaemonFlags(cmd *cobra.Command, c *daemonclient.Options, target string) {
-	flags := cmd.Flags()
-	flags.StringVar(&c.Target, "target", target, "daemon address: unix:///path or tcp://host:port")
-	flags.StringVar(&c.CA, "cacert", "",
-		"PEM file of the CA that signed the daemon's certificate (default: system CAs)")
-	flags.StringVar(&c.Cert, "cert", "", "PEM file of the client certificate for mTLS, signed by tls.ca")
-	flags.StringVar(&c.Key, "key", "", "PEM file of the client's private key")
+func addTargetFlag(cmd *cobra.Command, target *daemonclient.Target, defaultValue string) {
+	cmd.Flags().StringVar((*string)(target), "target", defaultValue, "the daemon's socket: unix:///path")
 }
 
-func dialDaemon(o daemonclient.Options) (*grpc.ClientConn, error) {
-	conn, err := o.Dial()
+func dialDaemon(target daemonclient.Target) (*grpc.ClientConn, error) {
+	conn, err := target.Dial()
 	if err != nil {
 		return nil, exitError{exitUsage, err}
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 type gcOptions struct {
-	daemon  daemonclient.Options
+	daemon  daemonclient.Target
 	dryRun  bool
 	output  outputFormat
 	timeout time.Duration
@@ -39,7 +39,7 @@ To delete data regardless of its retention, use purge.`,
 	}
 	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "list the windows without deleting objects")
 	cmd.Flags().DurationVar(&o.timeout, "timeout", time.Hour, "timeout for the whole command")
-	addDaemonFlags(cmd, &o.daemon, defaultTarget)
+	addTargetFlag(cmd, &o.daemon, defaultTarget)
 	o.output.addFlag(cmd)
 	return cmd
 }

@@ -77,7 +77,7 @@ func identifyFromDaemon(ctx context.Context, c *config.Config) error {
 	if c.HasIdentity() {
 		return nil
 	}
-	daemon := daemonclient.Options{Target: c.Listen}
+	daemon := daemonclient.Target(c.Listen)
 	conn, err := daemon.Dial()
 	if err != nil {
 		return err

@@ -90,9 +90,8 @@ func TestUsage(t *testing.T) {
 		{"inspect ftp://x/y", exitUsage, "must be azblob, file"},
 		{"inspect file:///nonexistent", exitFailed, "/nonexistent"},
 		{"inspect --output xml file:///tmp", exitUsage, "text or json"},
-		{"status --target /run/w.sock", exitUsage, "must be unix:///path or tcp://host:port"},
-		{"status --target tcp://localhost", exitUsage, "tcp://host:port"},
-		{"status --target http://localhost:1/", exitUsage, "tcp://host:port"},
+		{"status --target /run/w.sock", exitUsage, "must be unix:///path"},
+		{"status --target tcp://localhost:9476", exitUsage, "must be unix:///path"},
 		{"status --target unix:///" + strings.Repeat("x", 107), exitUsage, "at most 107 bytes, this one has 108"},
 		{"status --target unix:///none --timeout 1m", exitFailed, "the daemon is not running: no socket at /none"},
 	} {

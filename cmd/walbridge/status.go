@@ -24,7 +24,7 @@ import (
 const watchInterval = 2 * time.Second
 
 type statusOptions struct {
-	daemon         daemonclient.Options
+	daemon         daemonclient.Target
 	output         outputFormat
 	cluster, watch bool
 	timeout        time.Duration
@@ -44,8 +44,7 @@ traffic to and from this broker, or all traffic with --cluster. The daemon queri
 
 Exit code 1 means that the relay is enabled but failing, or that the daemon is unreachable or degraded.`,
 		Example: `  walbridge status --cluster --watch
-  walbridge status --output json
-  walbridge status --target tcp://broker-1:9476 --cacert ca.pem --cert me.pem --key me.key`,
+  walbridge status --output json`,
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.watch {
@@ -54,7 +53,7 @@ Exit code 1 means that the relay is enabled but failing, or that the daemon is u
 			return o.run(cmd.Context(), cmd.OutOrStdout())
 		},
 	}
-	addDaemonFlags(cmd, &o.daemon, defaultTarget)
+	addTargetFlag(cmd, &o.daemon, defaultTarget)
 	o.output.addFlag(cmd)
 	cmd.Flags().BoolVar(&o.cluster, "cluster", false, "show the traffic between all brokers")
 	cmd.Flags().BoolVar(&o.watch, "watch", false, "refresh every 2 seconds until interrupted")

@@ -3,24 +3,20 @@
 package daemon_test
 
 import (
-	"crypto/tls"
 	"fmt"
+	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/peer"
 
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/socketdir"
-	"github.com/walbridge/walbridge/integration/harness/testca"
-	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
 // nobody is the uid and gid of an unprivileged user.
@@ -75,66 +71,18 @@ func TestProfilesAreOnlyOnAdminSocket(t *testing.T) {
 	require.Equal(t, http.StatusNotFound, httpStatus(t, http.DefaultClient, "http://"+address+"/debug/pprof/"))
 }
 
-func TestMutualTLS(t *testing.T) {
+// The daemon authorizes its clients by their peer credentials, which a TCP socket does not have.
+func TestInheritedTCPSocketIsRejected(t *testing.T) {
 	t.Parallel()
-	dir, address := t.TempDir(), freeAddress(t)
-	serverCA, oldCA, newCA := testca.New(t), testca.New(t), testca.New(t)
-	oldClient, newClient := oldCA.Issue(t, "broker"), newCA.Issue(t, "broker")
-	installCertificates := func(commonName string, clientCA *testca.CA) {
-		server := serverCA.Issue(t, commonName, "127.0.0.1")
-		writeFile(t, dir+"/server.pem", server.CertPEM)
-		writeFile(t, dir+"/server.key", server.KeyPEM)
-		writeFile(t, dir+"/ca.pem", clientCA.CertPEM)
-	}
-	// connect makes an RPC and returns the common name of the server's certificate, or "rejected".
-	connect := func(t *testing.T, client ...tls.Certificate) string {
-		conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(credentials.NewTLS(&tls.Config{
-			RootCAs: serverCA.Pool(), Certificates: client, MinVersion: tls.VersionTLS13,
-		})))
-		require.NoError(t, err)
-		defer conn.Close()
-		var server peer.Peer
-		_, err = walbridgev1.NewWalServiceClient(conn).
-			GetStatus(t.Context(), &walbridgev1.GetStatusRequest{}, grpc.Peer(&server))
-		if err != nil {
-			t.Log(err)
-			return "rejected"
-		}
-		return server.AuthInfo.(credentials.TLSInfo).State.PeerCertificates[0].Subject.CommonName
-	}
-	installCertificates("old", oldCA)
-	d := newDaemon(t, fmt.Sprintf("tls: {certificate: %[1]s/server.pem, key: %[1]s/server.key, ca: %[1]s/ca.pem}", dir))
-	editConfig(t, d, d.Target(), "tcp://"+address)
-	require.NoError(t, d.Launch())
-	awaitLog(t, d, "msg=serving")
-
-	t.Run("client authentication", func(t *testing.T) {
-		require.Equal(t, "rejected", connect(t))
-		require.Equal(t, "rejected", connect(t, newClient.TLS))
-		require.Equal(t, "old", connect(t, oldClient.TLS))
-	})
-	t.Run("CLI flags", func(t *testing.T) {
-		ca := "--cacert=" + writeFile(t, dir+"/server-ca.pem", serverCA.CertPEM)
-		cert := "--cert=" + writeFile(t, dir+"/client.pem", oldClient.CertPEM)
-		key := "--key=" + writeFile(t, dir+"/client.key", oldClient.KeyPEM)
-		status := statusCommand("tcp://" + address)
-		status.with(ca, cert, key).expect(t, 0, "broker 1 of cluster cluster")
-		status.expect(t, 1, "--cacert, --cert and --key")
-		status.with(ca).expect(t, 1, "pass --cert and --key")
-		status.with(cert, key).expect(t, 1, "certificate") // The system roots do not include the test CA.
-		status.with(ca, cert).expect(t, 2, "--cert and --key must be set together")
-		status.with("--cacert", dir+"/client.key").expect(t, 2, "contains no certificate")
-		doctorCommand(d).with(ca, cert, key).
-			expect(t, 0, "responded in", "warning  certificates", "expires in", "renew the certificate")
-		doctorCommand(d).expect(t, 0, "warning  daemon: not checked", "--cacert, --cert and --key")
-	})
-	t.Run("rotation", func(t *testing.T) {
-		installCertificates("new", newCA)
-		require.Equal(t, "rejected", connect(t, oldClient.TLS))
-		require.Equal(t, "new", connect(t, newClient.TLS))
-
-		writeFile(t, dir+"/server.key", "not a key")
-		require.Equal(t, "new", connect(t, newClient.TLS))
-		awaitLog(t, d, "keeping the current certificate", "tls.key")
-	})
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer l.Close()
+	socket, err := l.(*net.TCPListener).File()
+	require.NoError(t, err)
+	defer socket.Close()
+	cmd := exec.CommandContext(fixture.Deadline(t, time.Minute), "sh", "-c", `LISTEN_PID=$$ LISTEN_FDS=1 exec "$@"`, "sh", daemonBinary(t))
+	cmd.Args, cmd.ExtraFiles = append(cmd.Args, serveCommand(newDaemon(t, ""))...), []*os.File{socket}
+	out, _ := cmd.CombinedOutput()
+	require.Equal(t, 2, cmd.ProcessState.ExitCode(), "%s", out)
+	require.Contains(t, string(out), "set ListenStream= in walbridge.socket to the path of a Unix socket")
 }

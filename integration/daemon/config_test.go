@@ -27,7 +27,7 @@ func TestInvalidConfig(t *testing.T) {
 		{"quorum too large", "quorum: 4", []string{":5:9", "quorum", `"4"`, "at most all"}},
 		{"duplicate bucket", `  - {name: b, url: "file:///srv/a"}`, []string{":5:", "zones[1].url", "no other zone"}},
 		{"unknown URL parameter", `  - {name: b, url: "s3://bucket?regoin=x"}`, []string{":5:", "zones[1].url", "regoin"}},
-		{"public TCP without TLS", "listen: tcp://0.0.0.0:9476", []string{":5:9", "loopback", "tls.certificate"}},
+		{"TCP listener", "listen: tcp://0.0.0.0:9476", []string{":5:9", "unix:///absolute/path"}},
 		{"retention too short", "retention: 30s", []string{":5:12", "retention", `"30s"`, "1m or more"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

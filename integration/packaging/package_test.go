@@ -105,8 +105,8 @@ func TestExampleConfigErrors(t *testing.T) {
 		{"section commented out", []string{"#   linger: 10ms", "  linger: 5ms"}, []string{"section", "such as combine:"}},
 		{"duplicate bucket", []string{"/zone-b", "/zone-a"}, []string{"zones[1].url", "zone-a", "no other zone"}},
 		{"quorum too large", []string{"# quorum: 2", "quorum: 4"}, []string{"quorum", `"4"`, "at most all"}},
-		{"public TCP without TLS", []string{"\n# listen: ", "\nlisten: tcp://0.0.0.0:9476 # "},
-			[]string{"listen", "0.0.0.0", "loopback", "tls.key"}},
+		{"TCP listener", []string{"\n# listen: ", "\nlisten: tcp://0.0.0.0:9476 # "},
+			[]string{"listen", "0.0.0.0", "unix:///absolute/path"}},
 		{"retention too short", []string{"# retention: 1h", "retention: 30s"}, []string{"retention", `"30s"`, "1m or more"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

@@ -21,7 +21,6 @@ type Config struct {
 	Retention     Duration `yaml:"retention"`
 	Archive       string   `yaml:"archive"`
 	Socket        Socket   `yaml:"socket"`
-	TLS           TLS      `yaml:"tls"`
 	Limits        Limits   `yaml:"limits"`
 	Combine       Combine  `yaml:"combine"`
 	Pool          Pool     `yaml:"pool"`
@@ -61,16 +60,6 @@ type Socket struct {
 	AllowUsers  []string `yaml:"allow_users"`
 	AllowGroups []string `yaml:"allow_groups"`
 }
-
-// TLS holds the paths of the PEM files for mTLS.
-type TLS struct {
-	Certificate string `yaml:"certificate"`
-	Key         string `yaml:"key"`
-	CA          string `yaml:"ca"`
-}
-
-// Enabled reports whether TLS is configured.
-func (t TLS) Enabled() bool { return t != TLS{} }
 
 // Limits bounds the daemon's memory and connections.
 type Limits struct {

@@ -68,9 +68,7 @@ func TestOnlyZonesAreRequired(t *testing.T) {
 	c.Zones = c.Zones[:1]
 	require.Equal(t, "us-east-1a", c.ZoneOf("us-east-1b"))
 
-	for _, more := range []string{`relay: {listen: ""}`, "cluster_id: c\nbroker_id: 0\nlisten: tcp://127.0.0.1:1"} {
-		require.Empty(t, mustParse(t, zones+more).Relay.Listen, more)
-	}
+	require.Empty(t, mustParse(t, zones+`relay: {listen: ""}`).Relay.Listen)
 }
 
 func TestEnvironmentOverrides(t *testing.T) {
@@ -144,8 +142,6 @@ func TestParseErrors(t *testing.T) {
 		{"duplicate key", add("broker_id: 2"), []string{"w.yaml:3:1", "broker_id"}},
 		{"negative broker", replace("broker_id: 1", "broker_id: -2"),
 			[]string{"w.yaml:2:12", "broker_id", "0 or more"}},
-		{"TCP without an identity", replace("broker_id: 1\nlisten: unix:///tmp/w.sock", "listen: tcp://127.0.0.1:1"),
-			[]string{"w.yaml:2:9", "unless cluster_id and broker_id are set"}},
 		{"path traversal in cluster ID", replace("5L6g3nShT-eMCtK--X86sw", "../../etc"),
 			[]string{"w.yaml:1:13", "cluster_id", "../../etc"}},
 		{"bad unit", replace("copy_bytes: 8MiB", "copy_bytes: 8MB"),
@@ -179,11 +175,7 @@ func TestParseErrors(t *testing.T) {
 			[]string{"w.yaml:3:15", "admin_listen", "at most 107 bytes, this one has 108"}},
 		{"invalid list item", add("socket:\n  allow_users:\n    - kafka\n    - {a: b}"),
 			[]string{"w.yaml:6:", "socket.allow_users", "a list of user names"}},
-		{"listen off loopback", replace("unix:///tmp/w.sock", "tcp://0.0.0.0:1"), []string{"w.yaml:3:9", "loopback"}},
-		{"listen without a port", replace("unix:///tmp/w.sock", "tcp://127.0.0.1"),
-			[]string{"w.yaml:3:9", "tcp://host:port"}},
-		{"incomplete TLS", replace("unix:///tmp/w.sock", "tcp://0.0.0.0:1\ntls: {certificate: c.pem, key: k.pem}"),
-			[]string{"tls.ca is missing", "together"}},
+		{"listen on TCP", replace("unix:///tmp/w.sock", "tcp://127.0.0.1:1"), []string{"w.yaml:3:9", "unix:///absolute/path"}},
 		{"world-writable socket", add("socket: {mode: 0666}"), []string{"w.yaml:3:16", "0666", "others"}},
 		{"socket mode in letters", add("socket: {mode: rw}"), []string{"w.yaml:3:16", "octal"}},
 		{"admin over TCP", add("admin_listen: tcp://127.0.0.1:1"), []string{"w.yaml:3:15", "unix:"}},

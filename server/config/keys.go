@@ -32,9 +32,8 @@ var Keys = []Key{
 	{Path: "broker_id", Env: envBrokerID, Valid: "the broker's node.id, 0 or more",
 		Doc: "Restricts the daemon to this `node.id`. Default: that of the first broker whose agent connects. If " +
 			"`cluster_id` is set as well, the daemon starts without the agent, and so also needs `local_zone`."},
-	{Path: "listen", Default: "unix:///run/walbridge/walbridge.sock", Valid: "unix:///absolute/path or tcp://host:port",
-		Doc: "The gRPC address for the agent and the CLI. TCP requires `cluster_id`, `broker_id` and, except on " +
-			"loopback, `tls`. Ignored with systemd socket activation."},
+	{Path: "listen", Default: "unix:///run/walbridge/walbridge.sock", Valid: "unix:///absolute/path",
+		Doc: "The gRPC socket for the agent and the CLI. Ignored with systemd socket activation."},
 	{Path: "metrics_listen", Valid: "host:port such as 127.0.0.1:9477, or empty to disable",
 		Doc: "The HTTP address for Prometheus metrics (/metrics) and the liveness probe (/livez). It has no " +
 			"authentication."},
@@ -72,12 +71,6 @@ var Keys = []Key{
 	{Path: "socket.allow_groups", Default: "[]", Valid: "a list of group names or numbers", Reload: true,
 		Doc: "Primary groups that may connect, in addition to `socket.allow_users`."},
 
-	{Path: "tls.certificate", Valid: "a PEM file",
-		Doc: "The certificate chain for mTLS on a TCP `listen` address. The three files are reread for each " +
-			"connection. The relay uses the broker's keystore instead."},
-	{Path: "tls.key", Valid: "a PEM file", Doc: "The certificate's private key."},
-	{Path: "tls.ca", Valid: "a PEM file", Doc: "The CA certificates that verify clients."},
-
 	{Path: "limits.inflight_bytes", Default: "128MiB", Valid: "at least limits.copy_bytes",
 		Doc: "The maximum total size of in-flight upload requests. At the limit, a new request is rejected, or " +
 			"evicts a partially received request of the connection that uses the most memory."},
@@ -88,8 +81,7 @@ var Keys = []Key{
 		Doc: "The memory limit, per bucket, for writes that are still in progress after the quorum has acknowledged " +
 			"them."},
 	{Path: "limits.connections", Default: "32", Valid: "2 to 1024",
-		Doc: "The maximum number of connections to `listen`. A single Unix user or TCP host may use at most half of " +
-			"them."},
+		Doc: "The maximum number of connections to `listen`. A single user may use at most half of them."},
 
 	{Path: "combine.linger", Default: "10ms", Valid: "0s to 1s",
 		Doc: "The maximum time that uploaded records wait to be batched into a frame, including their wait in the " +
@@ -115,8 +107,8 @@ var Keys = []Key{
 
 	{Path: "relay.listen", Default: "tcp://:9478", Valid: `tcp://host:port, the same port on every broker's host, or ""`,
 		Doc: "The address for peer daemons. The port must be reachable from all broker hosts. No records are relayed " +
-			"until the broker property `walbridge.relay.enable` is true. An empty value, the default if `listen` is " +
-			"TCP, closes the port and excludes this broker from the relay."},
+			"until the broker property `walbridge.relay.enable` is true. An empty value closes the port and " +
+			"excludes this broker from the relay."},
 	{Path: "relay.latency_target", Valid: "10ms to 500ms, or 0 for the default",
 		Doc: "The median latency that the relay may add to replication: by default 25ms with zonal buckets and 250ms " +
 			"with regional ones. It determines the upload interval, the object size and the timeouts. A higher " +

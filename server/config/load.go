@@ -40,9 +40,6 @@ func Parse(path string, b []byte, environ []string, checkZone func(zoneURL strin
 	if err != nil {
 		return nil, err
 	}
-	if _, _, isSet := v.position("$.relay.listen"); !isSet && !isUnixSocket(c.Listen) {
-		c.Relay.Listen = ""
-	}
 	if err = c.applyEnvironment(environ); err != nil {
 		v.errs = append(v.errs, keyError{error: err})
 	}

@@ -16,7 +16,7 @@ The daemon reads one YAML file, by default /etc/walbridge/walbridge.yaml. Unknow
 values are errors. Sizes are integers with the unit B, KiB, MiB or GiB. Durations use ms, s, m or h.
 To validate a file without starting the daemon, run ` + "`walbridge config check FILE`" + `.
 
-SIGHUP (` + "`systemctl reload walbridge`" + `) applies the keys marked *Reloadable* and rereads the TLS files. Other
+SIGHUP (` + "`systemctl reload walbridge`" + `) applies the keys marked *Reloadable*. Other
 changes are logged and require a restart. If the file is invalid, the daemon keeps its current configuration.
 `)
 	section := "-"

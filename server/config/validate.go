@@ -127,26 +127,8 @@ func overlap(a, b string) bool {
 }
 
 func (v *validator) checkListeners(c *Config) {
-	u, err := url.Parse(c.Listen)
-	switch {
-	case isUnixSocket(c.Listen):
-		v.checkSocketPath("$.listen", c.Listen)
-		v.require(!c.TLS.Enabled(), "$.tls.certificate", c.TLS.Certificate,
-			"omitted: a unix socket needs no TLS, and the relay uses the broker's keystore")
-	case err == nil && u.Scheme == "tcp":
-		v.require(hasPort(u.Host), "$.listen", c.Listen)
-		v.require(c.TLS.Enabled() || isLoopback(u.Host), "$.listen", c.Listen,
-			"a loopback address such as tcp://127.0.0.1:9476, unless tls.certificate, tls.key and tls.ca are set")
-		v.require(c.HasIdentity(), "$.listen", c.Listen, "a unix socket, unless cluster_id and broker_id are set")
-	default:
-		v.require(false, "$.listen", c.Listen)
-	}
-	if c.TLS.Enabled() {
-		const all = "a PEM file: set certificate, key and ca together"
-		v.require(c.TLS.Certificate != "", "$.tls.certificate", "", all)
-		v.require(c.TLS.Key != "", "$.tls.key", "", all)
-		v.require(c.TLS.CA != "", "$.tls.ca", "", all)
-	}
+	v.require(isUnixSocket(c.Listen), "$.listen", c.Listen)
+	v.checkSocketPath("$.listen", c.Listen)
 	v.require(c.Socket.Mode&^0o770 == 0 && c.Socket.Mode&0o600 == 0o600, "$.socket.mode", c.Socket.Mode)
 	v.require(c.MetricsListen == "" || hasPort(c.MetricsListen), "$.metrics_listen", c.MetricsListen)
 	v.require(c.AdminListen == "" || isUnixSocket(c.AdminListen), "$.admin_listen", c.AdminListen)
@@ -189,8 +171,6 @@ func (v *validator) checkRelay(c *Config) {
 	u, err := url.Parse(r.Listen)
 	v.require(r.Listen == "" || err == nil && u.Scheme == "tcp" && u.Path == "" && isPortNumber(u.Port()),
 		"$.relay.listen", r.Listen)
-	v.require(r.Listen == "" || isUnixSocket(c.Listen), "$.relay.listen", r.Listen,
-		"omitted unless listen is a unix socket: the relay identifies the broker by its peer credentials")
 	target := time.Duration(r.LatencyTarget)
 	v.require(target == 0 || target >= 10*time.Millisecond && target <= 500*time.Millisecond,
 		"$.relay.latency_target", r.LatencyTarget)
@@ -232,12 +212,6 @@ func isPortNumber(port string) bool {
 func hasPort(addr string) bool {
 	_, p, err := net.SplitHostPort(addr)
 	return err == nil && p != ""
-}
-
-func isLoopback(addr string) bool {
-	host, _, err := net.SplitHostPort(addr)
-	ip := net.ParseIP(host)
-	return err == nil && hasPort(addr) && (host == "localhost" || ip != nil && ip.IsLoopback())
 }
 
 // require records an error for the key at the YAML path unless ok. valid overrides the key's Valid hint. Errors that

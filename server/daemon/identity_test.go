@@ -117,15 +117,6 @@ func TestRackChangeRestartsTheDaemon(t *testing.T) {
 	require.ErrorContains(t, r.awaitExit(), "broker.rack has changed")
 }
 
-// Any local user can connect to a loopback port that systemd passes to the daemon.
-func TestIdentityIsNotLearnedOverTCP(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	r := launch(t, l, withIdentity("", -1, ""))
-	wantError(t, r.openSession(asBroker(t, cluster, broker, "")), codes.FailedPrecondition, "IDENTITY")
-	require.Empty(t, r.status(t).GetClusterId())
-}
-
 func TestRelayPortInUse(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)

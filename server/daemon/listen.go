@@ -52,20 +52,17 @@ func openListener(c *config.Config) (net.Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listen: %w", err)
 	}
-	if u.Scheme == "tcp" {
-		l, err := net.Listen("tcp", u.Host)
-		if err != nil {
-			return nil, fmt.Errorf("listen: %w", err)
-		}
-		return l, nil
-	}
 	return listenUnix(u.Path, uint32(c.Socket.Mode), gid)
 }
 
-// checkInheritedSocket rejects a socket file that contradicts the configured group (-1: any) or mode. Changing the file
-// instead would be too late: clients connect before the daemon starts.
+// checkInheritedSocket rejects a network socket, and a socket file that contradicts the configured group (-1: any) or
+// mode. Changing the file instead would be too late: clients connect before the daemon starts.
 func checkInheritedSocket(addr net.Addr, want config.Socket, gid int) error {
-	if addr.Network() != "unix" || !filepath.IsAbs(addr.String()) {
+	if addr.Network() != "unix" {
+		return fmt.Errorf("%w: systemd passed the %s socket %s: set ListenStream= in walbridge.socket to the path of a Unix socket",
+			ErrConfig, addr.Network(), addr)
+	}
+	if !filepath.IsAbs(addr.String()) {
 		return nil
 	}
 	var got unix.Stat_t

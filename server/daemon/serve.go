@@ -19,11 +19,9 @@ import (
 	"github.com/walbridge/walbridge/server/daemon/socketauth"
 	"github.com/walbridge/walbridge/server/daemon/tracing"
 	"github.com/walbridge/walbridge/server/relay/cost"
-	"github.com/walbridge/walbridge/server/relay/peerauth"
 )
 
-// ErrConfig is wrapped by startup errors that require a configuration change, such as an unknown user or an
-// unreadable certificate.
+// ErrConfig is wrapped by startup errors that require a configuration change, such as an unknown user.
 var ErrConfig = errors.New("invalid configuration")
 
 // Environment holds the dependencies that the binary supplies to [Serve]. All fields are required.
@@ -41,7 +39,7 @@ type Environment struct {
 	ReloadConfig func() (*config.Config, error)
 }
 
-// Serve sets up the process and calls [Run]. It configures logging, the Go garbage collector, listeners, TLS, metrics,
+// Serve sets up the process and calls [Run]. It configures logging, the Go garbage collector, listeners, metrics,
 // tracing, SIGHUP handling and systemd notifications.
 func Serve(ctx context.Context, c *config.Config, env Environment) error {
 	logger, level := newLogger(c.Log)
@@ -66,14 +64,6 @@ func Serve(ctx context.Context, c *config.Config, env Environment) error {
 		return fmt.Errorf("%w: %w", ErrConfig, err)
 	}
 	var options []grpc.ServerOption
-	if c.TLS.Enabled() {
-		certs, loadErr := loadCertificates(c.TLS, logger)
-		if loadErr != nil {
-			return fmt.Errorf("%w: %w", ErrConfig, loadErr)
-		}
-		options = append(options, grpc.Creds(certs.credentials()))
-		registry.MustRegister(peerauth.NewExpiryGauge(certs.leaf)) // A TCP listener excludes the relay.
-	}
 	var tracer *tracing.Tracer
 	if c.Tracing.Endpoint != "" {
 		tracer, err = tracing.New(ctx, tracing.Options{

@@ -2,7 +2,6 @@ package daemon_test
 
 import (
 	"bytes"
-	"net"
 	"slices"
 	"testing"
 
@@ -133,16 +132,4 @@ func TestCopyRejectsInvalidSources(t *testing.T) {
 	status, err := r.client.GetStatus(ctx, &walbridgev1.GetStatusRequest{})
 	require.NoError(t, err)
 	require.EqualValues(t, 2, status.GetUploadsFailed(), "an unreadable file must not trigger WalbridgeUploadFailures")
-}
-
-// A client on another host would refer to that host's files.
-func TestCopyFromFilesRequiresUnixSocket(t *testing.T) {
-	ctx := t.Context()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	r := startOn(t, l, nil)
-	h := header(batches())
-	h.Sources = []*walbridgev1.Source{writeSegment(t, 0, batches())}
-	_, err = r.copySections(ctx, h, 700)
-	wantError(t, err, codes.FailedPrecondition, "SOURCE")
 }

@@ -10,7 +10,6 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/peer"
 	"google.golang.org/protobuf/proto"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
@@ -156,9 +155,6 @@ func (s *Service) acceptBroker(ctx context.Context, value string) error {
 		return fmt.Errorf("%w: broker id %d: must be 0 or more", errInvalid, caller.BrokerID)
 	}
 	if current := s.identity.current.Load(); !current.isKnown() && current.compare(caller) == (mismatchKind{}) {
-		if p, ok := peer.FromContext(ctx); !ok || p.LocalAddr.Network() != "unix" {
-			return fmt.Errorf("%w: cluster_id and broker_id must be configured for calls over TCP", errIdentity)
-		}
 		if s.identity.current.CompareAndSwap(current, caller) {
 			close(s.identity.known)
 		}

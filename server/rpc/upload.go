@@ -13,7 +13,6 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/mem"
-	"google.golang.org/grpc/peer"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/frame"
@@ -217,9 +216,6 @@ func (s *Service) loadSections(ctx context.Context, h *walbridgev1.CopyHeader, b
 		if from.GetPath() == "" {
 			continue
 		}
-		if !isLocalClient(ctx) {
-			return nil, fmt.Errorf("%w: the client is not on a unix socket", segment.ErrSource)
-		}
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
@@ -231,12 +227,6 @@ func (s *Service) loadSections(ctx context.Context, h *walbridgev1.CopyHeader, b
 		sections[i].Chunks, buf = [][]byte{bytes}, buf[len(bytes):]
 	}
 	return sections, nil
-}
-
-// isLocalClient reports whether the client is on this host, and so sees the same files.
-func isLocalClient(ctx context.Context) bool {
-	p, ok := peer.FromContext(ctx)
-	return ok && p.Addr.Network() == "unix"
 }
 
 // receiveNext returns the next request.

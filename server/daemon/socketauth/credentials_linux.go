@@ -23,5 +23,5 @@ func unixPeer(c *net.UnixConn) (Peer, error) {
 	if credErr != nil {
 		return Peer{}, fmt.Errorf("%w: %w", errNoCredentials, credErr)
 	}
-	return Peer{Name: fmt.Sprintf("uid %d", cred.Uid), UID: cred.Uid, GID: cred.Gid, PID: cred.Pid, Local: true}, nil
+	return Peer{Name: fmt.Sprintf("uid %d", cred.Uid), UID: cred.Uid, GID: cred.Gid, PID: cred.Pid}, nil
 }

@@ -16,7 +16,7 @@ import (
 )
 
 func TestPermits(t *testing.T) {
-	kafka := Peer{UID: 1000, GID: 200, Local: true}
+	kafka := Peer{UID: 1000, GID: 200}
 	for _, tc := range []struct {
 		name  string
 		allow Allow
@@ -27,9 +27,8 @@ func TestPermits(t *testing.T) {
 		{"listed user", Allow{UIDs: []uint32{7, 1000}}, kafka, true},
 		{"listed group", Allow{UIDs: []uint32{7}, GIDs: []uint32{200}}, kafka, true},
 		{"neither", Allow{UIDs: []uint32{200}, GIDs: []uint32{1000}}, kafka, false},
-		{"root", Allow{UIDs: []uint32{7}}, Peer{UID: 0, Local: true}, true},
-		{"the daemon's user", Allow{UIDs: []uint32{7}}, Peer{UID: 50, Local: true}, true},
-		{"TCP client", Allow{UIDs: []uint32{7}}, Peer{Name: "10.0.0.1"}, true},
+		{"root", Allow{UIDs: []uint32{7}}, Peer{UID: 0}, true},
+		{"the daemon's user", Allow{UIDs: []uint32{7}}, Peer{UID: 50}, true},
 	} {
 		require.Equal(t, tc.want, tc.allow.permits(tc.peer, 50), tc.name)
 	}
@@ -99,5 +98,4 @@ func TestPeerIsThisProcess(t *testing.T) {
 	require.NoError(t, err)
 	require.EqualValues(t, os.Getpid(), p.PID)
 	require.EqualValues(t, os.Getuid(), p.UID)
-	require.True(t, p.Local)
 }

@@ -3,19 +3,17 @@ package socketauth
 
 import (
 	"errors"
-	"fmt"
 	"net"
 	"slices"
 )
 
 // Peer is the other end of a connection.
 type Peer struct {
-	// Name identifies the peer, also in logs: "uid 1000", or a host's address.
+	// Name identifies the peer, also in logs: "uid 1000".
 	Name string
-	// UID, GID and PID are those of the process on a unix socket, if Local is set.
+	// UID, GID and PID are those of the process.
 	UID, GID uint32
 	PID      int32
-	Local    bool
 }
 
 // Allow lists the users and groups that may connect to a unix socket. The zero value allows all.
@@ -26,7 +24,7 @@ type Allow struct {
 // permits reports whether p may connect. Root and the daemon's own user (self) are always allowed,
 // because they could bypass the check.
 func (a Allow) permits(p Peer, self uint32) bool {
-	if !p.Local || len(a.UIDs)+len(a.GIDs) == 0 || p.UID == 0 || p.UID == self {
+	if len(a.UIDs)+len(a.GIDs) == 0 || p.UID == 0 || p.UID == self {
 		return true
 	}
 	return slices.Contains(a.UIDs, p.UID) || slices.Contains(a.GIDs, p.GID)
@@ -39,9 +37,5 @@ func identify(c net.Conn) (Peer, error) {
 	if u, ok := c.(*net.UnixConn); ok {
 		return unixPeer(u)
 	}
-	host, _, err := net.SplitHostPort(c.RemoteAddr().String())
-	if err != nil {
-		return Peer{}, fmt.Errorf("peer %v: %w", c.RemoteAddr(), err)
-	}
-	return Peer{Name: host}, nil
+	return Peer{}, errNoCredentials
 }

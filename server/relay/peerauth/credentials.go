@@ -130,7 +130,7 @@ func (c *Credentials) Certificate() *x509.Certificate {
 func NewExpiryGauge(current func() *x509.Certificate) prometheus.Collector {
 	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "walbridge_certificate_expiry_timestamp_seconds",
-		Help: "Unix time at which the certificate in use expires: the broker's, or tls.certificate. 0 without one.",
+		Help: "Unix time at which the broker's certificate expires, or 0 without one.",
 	}, func() float64 {
 		if leaf := current(); leaf != nil {
 			return float64(leaf.NotAfter.Unix())

@@ -1,30 +1,20 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
-	"net"
-	"net/url"
-	"strings"
 	"time"
 
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/daemonclient"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
 // checkDaemon checks the running daemon and returns its status, or nil if it is unreachable.
 func (ck *checker) checkDaemon(ctx context.Context) *walbridgev1.GetStatusResponse {
-	c := ck.Daemon
-	if c.Target == "" {
-		c.Target = localTarget(ck.config.Listen)
-	}
-	// With a Unix socket, the TLS settings apply only to the relay.
-	if ck.config.TLS.Enabled() && !c.UsesTLS() && !strings.HasPrefix(c.Target, "unix:") {
-		ck.warn("daemon", "pass --cacert, --cert and --key, with a certificate signed by tls.ca",
-			"not checked: %s requires a client certificate", ck.config.Listen)
-		return nil
-	}
+	c := cmp.Or(ck.Daemon, daemonclient.Target(ck.config.Listen))
 	conn, err := c.Dial()
 	if err != nil {
-		ck.fail("daemon", "correct --target, --cacert, --cert or --key", "%v", err)
+		ck.fail("daemon", "correct --target", "%v", err)
 		return nil
 	}
 	defer conn.Close()
@@ -74,16 +64,4 @@ func statusAfterStartup(
 			return s, time.Since(start), err
 		}
 	}
-}
-
-// localTarget returns the address of a listener for clients on the same host.
-func localTarget(listen string) string {
-	u, err := url.Parse(listen)
-	if err != nil || u.Scheme != "tcp" {
-		return listen
-	}
-	if ip := net.ParseIP(u.Hostname()); u.Hostname() == "" || ip != nil && ip.IsUnspecified() {
-		return "tcp://" + net.JoinHostPort("localhost", u.Port())
-	}
-	return listen
 }

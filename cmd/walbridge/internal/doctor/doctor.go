@@ -17,7 +17,7 @@ type Options struct {
 	// AgentJar is the path of the installed agent.
 	AgentJar string
 	// Daemon is the daemon to query. Its target defaults to the configured listen address.
-	Daemon daemonclient.Options
+	Daemon daemonclient.Target
 }
 
 // Run performs all checks on a validated configuration. It writes small objects under <cluster>/doctor/ in each bucket.

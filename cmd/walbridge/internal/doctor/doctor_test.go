@@ -133,10 +133,8 @@ func TestAgentReport(t *testing.T) {
 	}
 }
 
-func TestUnixSocketNeedsNoClientCertificate(t *testing.T) {
-	ck := checker{config: &config.Config{
-		Listen: "unix:///nonexistent", TLS: config.TLS{Certificate: "a.pem", Key: "a.key", CA: "ca.pem"},
-	}}
+func TestStoppedDaemon(t *testing.T) {
+	ck := checker{config: &config.Config{Listen: "unix:///nonexistent"}}
 	ck.checkDaemon(t.Context())
 	require.Len(t, ck.findings, 1)
 	require.Contains(t, ck.findings[0].Detail, "the daemon is not running")

@@ -39,7 +39,7 @@ func (ck *checker) checkHost() {
 	}
 }
 
-// checkAccess checks the socket, its users and groups, and the TLS files.
+// checkAccess checks the socket and its users and groups.
 func (ck *checker) checkAccess() {
 	if _, err := daemon.ResolveAllowList(ck.config.Socket); err != nil {
 		ck.fail("socket", "create the user or group, or correct the name", "%v", err)
@@ -49,11 +49,8 @@ func (ck *checker) checkAccess() {
 			ck.fail("socket", "create the group, or correct socket.group", "%v", err)
 		}
 	}
-	if ck.config.TLS.Enabled() {
-		ck.checkCertificates()
-	}
 	u, err := url.Parse(ck.config.Listen)
-	if err != nil || u.Scheme != "unix" {
+	if err != nil {
 		return
 	}
 	switch info, err := os.Stat(u.Path); {
@@ -75,15 +72,6 @@ func (ck *checker) checkAccess() {
 
 // expiryWarning is the remaining validity below which a certificate causes a warning.
 const expiryWarning = 14 * 24 * time.Hour
-
-func (ck *checker) checkCertificates() {
-	tlsConfig, err := daemon.LoadTLS(ck.config.TLS)
-	if err != nil {
-		ck.fail("certificates", "use matching PEM files that the daemon's user can read", "%v", err)
-		return
-	}
-	ck.checkExpiry(ck.config.TLS.Certificate, tlsConfig.Certificates[0].Leaf.NotAfter, "renew the certificate")
-}
 
 func (ck *checker) checkExpiry(name string, end time.Time, remedy string) {
 	switch left := time.Until(end).Round(time.Minute); {

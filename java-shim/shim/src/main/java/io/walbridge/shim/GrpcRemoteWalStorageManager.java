@@ -35,7 +35,7 @@ import java.util.function.Consumer;
  * <p>The custom metadata of a copy is its extent, at most 64 bytes. A retried copy gets a new extent, and both remain
  * readable.
  *
- * <p>Over a Unix socket, FileRecords with segment metadata are passed as file ranges that the daemon reads itself. If
+ * <p>FileRecords with segment metadata are passed as file ranges that the daemon reads itself. If
  * that fails, a second call sends the bytes, as for MemoryRecords.
  */
 public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManager {
@@ -161,9 +161,6 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
 
     /** Returns the sections' file locations, or an empty list if all bytes must be sent. */
     private List<Source> sources(List<Section> sections) {
-        if (!client.isLocal()) {
-            return List.of();
-        }
         List<Source> sources = sections.stream().map(Section::source).toList();
         return sources.stream().allMatch(source -> source.getPath().isEmpty()) ? List.of() : sources;
     }

@@ -36,9 +36,9 @@ public final class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
     public static final ConfigDef DEFINITION = new ConfigDef()
             .define(TARGET, Type.STRING, DEFAULT_TARGET,
                     ConfigDef.LambdaValidator.with(GrpcRemoteWalStorageManagerConfig::checkTarget,
-                            () -> Target.FORMS),
+                            () -> Target.FORM),
                     Importance.HIGH,
-                    "The daemon's `listen` address: " + Target.FORMS + ". The connection is not encrypted.")
+                    "The daemon's `listen` address: " + Target.FORM + ".")
             .define(COPY_TIMEOUT_MS, Type.LONG, 10_000L, ConfigDef.Range.between(1, 3_600_000), Importance.MEDIUM,
                     "The timeout of an upload request, from its first byte to the acknowledgement by a quorum of "
                             + "buckets.")

@@ -45,7 +45,7 @@ public class RelayClient implements AutoCloseable {
     }
 
     public boolean socketExists() {
-        return target.isUnix() && Files.exists(Path.of(target.path()));
+        return Files.exists(Path.of(target.path()));
     }
 
     /** Opens the Session stream of relay.proto. {@code responses} runs on gRPC's event loop and must not block. */

@@ -13,7 +13,6 @@ import io.grpc.netty.shaded.io.netty.channel.ChannelOption;
 import io.grpc.netty.shaded.io.netty.channel.EventLoopGroup;
 import io.grpc.netty.shaded.io.netty.channel.MultiThreadIoEventLoopGroup;
 import io.grpc.netty.shaded.io.netty.channel.nio.NioIoHandler;
-import io.grpc.netty.shaded.io.netty.channel.socket.nio.NioSocketChannel;
 import io.grpc.netty.shaded.io.netty.util.concurrent.DefaultThreadFactory;
 import io.grpc.netty.shaded.io.netty.util.internal.logging.InternalLoggerFactory;
 import io.grpc.netty.shaded.io.netty.util.internal.logging.JdkLoggerFactory;
@@ -53,28 +52,22 @@ final class WalChannel extends Channel implements AutoCloseable {
 
     /**
      * @param broker is sent with every call
-     * @param trusted the users that may serve a Unix socket
+     * @param trusted the users that may serve the socket
      */
     WalChannel(Target target, BrokerIdentity broker, Predicate<UserPrincipal> trusted, int maxMessageBytes,
             String threadName) {
         thread = new MultiThreadIoEventLoopGroup(1, new DefaultThreadFactory(threadName, true),
                 NioIoHandler.newFactory());
-        NettyChannelBuilder builder;
-        if (target.isUnix()) {
-            builder = NettyChannelBuilder.forAddress(UnixDomainSocketAddress.of(target.path()))
-                    .channelFactory(() -> DaemonUserCheck.newChannel(trusted), UnixDomainSocketAddress.class)
-                    // gRPC sets this by default, and Netty warns that Unix sockets do not support it.
-                    .withOption(ChannelOption.SO_KEEPALIVE, null)
-                    // Fits a typical upload request in one write. Linux caps it at net.core.wmem_max.
-                    .withOption(ChannelOption.SO_SNDBUF, SEND_BUFFER_BYTES)
-                    // A path is not a valid :authority.
-                    .overrideAuthority("localhost");
-        } else {
-            builder = NettyChannelBuilder.forTarget(target.dns()).channelType(NioSocketChannel.class);
-        }
         Metadata headers = new Metadata();
         headers.put(BROKER, broker.toByteArray());
-        channel = builder
+        channel = NettyChannelBuilder.forAddress(UnixDomainSocketAddress.of(target.path()))
+                .channelFactory(() -> DaemonUserCheck.newChannel(trusted), UnixDomainSocketAddress.class)
+                // gRPC sets this by default, and Netty warns that Unix sockets do not support it.
+                .withOption(ChannelOption.SO_KEEPALIVE, null)
+                // Fits a typical upload request in one write. Linux caps it at net.core.wmem_max.
+                .withOption(ChannelOption.SO_SNDBUF, SEND_BUFFER_BYTES)
+                // A path is not a valid :authority.
+                .overrideAuthority("localhost")
                 .intercept(MetadataUtils.newAttachHeadersInterceptor(headers))
                 .eventLoopGroup(thread)
                 .usePlaintext()

@@ -55,7 +55,6 @@ public final class WalClient implements AutoCloseable {
     private final String daemon;
     private final WalChannel channel;
     private final GrpcRemoteWalStorageManagerConfig config;
-    private final boolean local;
     private final AtomicLong sourceErrorLoggedAt = new AtomicLong(System.nanoTime() - SOURCE_LOG_PERIOD.toNanos());
 
     /** Connects lazily. Every call identifies the broker in {@code config} to the daemon. */
@@ -68,7 +67,6 @@ public final class WalClient implements AutoCloseable {
         daemon = "daemon at " + config.target();
         channel = new WalChannel(config.target(), config.broker(), user -> true, config.maxMessageBytes(), threadName);
         this.config = config;
-        local = config.target().isUnix();
     }
 
     /**
@@ -131,11 +129,6 @@ public final class WalClient implements AutoCloseable {
             LOG.warn("The {} cannot read a log segment of this broker; sending the records over the socket instead, "
                     + "which uses more broker CPU: {}", daemon, error.getStatus().getDescription());
         }
-    }
-
-    /** Whether the daemon runs on this host and so may read segment files. */
-    boolean isLocal() {
-        return local;
     }
 
     /** Whether the daemon reads the section with this index itself. */

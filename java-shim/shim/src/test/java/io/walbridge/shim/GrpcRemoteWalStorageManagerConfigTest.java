@@ -30,23 +30,14 @@ class GrpcRemoteWalStorageManagerConfigTest {
     }
 
     @ParameterizedTest
-    @CsvSource({
-        "unix:/run/w.sock, /run/w.sock,",
-        "unix:///run/w.sock, /run/w.sock,",
-        "tcp://127.0.0.1:9476, , dns:///127.0.0.1:9476",
-        "dns:///localhost:7070, , dns:///localhost:7070",
-        "dns:///10.0.0.1:7070, , dns:///10.0.0.1:7070",
-        "dns:///[::1]:7070, , dns:///[::1]:7070",
-    })
-    void targets(String target, String path, String dns) {
-        assertEquals(new Target(path, dns), config(Map.of("target", target)).target());
+    @ValueSource(strings = {"unix:/run/w.sock", "unix:///run/w.sock"})
+    void targets(String target) {
+        assertEquals(new Target("/run/w.sock"), config(Map.of("target", target)).target());
     }
 
     @ParameterizedTest
     @ValueSource(strings = {"", "walbridge.sock", "/run/w.sock", "unix:", "unix:w.sock", "unix://host/w.sock", "unix:/",
-        "unix:////run/w.sock", "dns:///", "tcp:///host:1", "dns:///host", "dns:///host:0", "dns:///host:70000",
-                "dns:///host:1/x",
-        "dns:///user@host:1", "dns:///a b:1", "http://host:80", "host:7070",
+        "unix:////run/w.sock", "tcp://127.0.0.1:9476", "dns:///host:1", "http://host:80", "host:7070",
         "unix:///0123456789012345678901234567890123456789012345678901234567890123456789012345678901234567890123456789"
                 + "01234567"})
     void invalidTargets(String target) {

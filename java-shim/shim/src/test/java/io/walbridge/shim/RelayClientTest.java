@@ -101,7 +101,6 @@ class RelayClientTest {
     @Test
     void detectsAMissingSocket() {
         assertFalse(new RelayClient("unix://" + dir.resolve("none"), BROKER, "").socketExists());
-        assertFalse(new RelayClient("dns:///localhost:9477", BROKER, "").socketExists());
         assertThrows(IllegalArgumentException.class, () -> new RelayClient("localhost", BROKER, ""));
     }
 
