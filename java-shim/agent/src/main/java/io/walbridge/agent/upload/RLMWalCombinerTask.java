@@ -18,9 +18,9 @@ import java.util.concurrent.ThreadLocalRandom;
  * KIP-1176's RLMWalCombinerTask: uploads the queued sections as one combined log segment. Several run in parallel. They
  * do not linger; the scanner and the daemon do.
  *
- * <p>A failed request is split in half and retried, so that one rejected section cannot block the others. A single
- * section that keeps failing is abandoned and later re-read from the log. The backoffs are short enough to resume
- * within two seconds of an outage's end.
+ * <p>If the upload is {@link UploadPolicy#isDurable durable}, a failed request is split in half and retried, so that
+ * one rejected section cannot block the others. A single section that keeps failing is abandoned and later re-read from
+ * the log. The backoffs are short enough to resume within two seconds of an outage's end.
  */
 final class RLMWalCombinerTask implements WorkerLoop.Step {
     private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(100), Duration.ofMillis(500));
@@ -36,6 +36,7 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
     private final UploadMetrics metrics;
     private final UploadFailureLog log;
     private final int maxBytes;
+    private final boolean isDurable;
     /** The pending requests. They are kept in a field so that an exception cannot lose a section. */
     private final Deque<List<WalSection>> batches = new ArrayDeque<>();
     /** The failed attempts of the first batch. */
@@ -43,7 +44,8 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
     private int consecutiveFailures;
 
     RLMWalCombinerTask(SectionQueue queue, SectionUploader uploader, MemoryBudget buffered,
-            DirtyPartitions dirtyPartitions, UploadMetrics metrics, UploadFailureLog log, int maxBytes) {
+            DirtyPartitions dirtyPartitions, UploadMetrics metrics, UploadFailureLog log, int maxBytes,
+            boolean isDurable) {
         this.queue = queue;
         this.uploader = uploader;
         this.buffered = buffered;
@@ -51,6 +53,7 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
         this.metrics = metrics;
         this.log = log;
         this.maxBytes = maxBytes;
+        this.isDurable = isDurable;
     }
 
     /** Makes one attempt to upload the next batch. Interruptible. */
@@ -60,6 +63,10 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
             nextBatch();
         }
         List<WalSection> batch = batches.peek();
+        if (!isDurable) {
+            sendOnce(batch);
+            return;
+        }
         try {
             List<StoredSection> stored = uploader.upload(batch);
             stored.forEach(one -> one.section().partition().stored(one.section(), one.metadata()));
@@ -77,6 +84,19 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
         consecutiveFailures = 0;
         complete(batch);
         log.stored(batch);
+    }
+
+    private void sendOnce(List<WalSection> batch) throws InterruptedException {
+        try {
+            uploader.offer(batch);
+        } catch (RemoteStorageException e) {
+            if (Thread.interrupted()) {
+                throw new InterruptedException();
+            }
+            log.dropped(e);
+        } finally {
+            complete(batch);
+        }
     }
 
     /**

@@ -20,8 +20,6 @@ import java.util.List;
  * thread must never be interrupted, because that would close the broker's segment file channel.
  */
 final class RLMWalTask implements Runnable {
-    /** The WAL upload's size of one read, which is also the approximate number of bytes queued together. */
-    static final int READ_BYTES = 1024 * 1024;
     private static final Duration ERROR_BACKOFF = Duration.ofSeconds(1);
 
     private static final Logger LOG = LoggerFactory.getLogger(RLMWalTask.class);
@@ -52,12 +50,11 @@ final class RLMWalTask implements Runnable {
     }
 
     /**
-     * Queues the records that can be passed as file ranges, without reading them. If this returns false, the caller
-     * must run or cancel the task.
+     * Adds the records that can be passed as file ranges, without reading them, and returns whether those are all. The
+     * caller must then run the task, or enqueue and cancel it.
      */
-    boolean enqueueFileRanges() {
+    boolean addFileRanges() {
         partitions.removeIf(this::addFileRange);
-        enqueue();
         return partitions.isEmpty();
     }
 
@@ -168,8 +165,8 @@ final class RLMWalTask implements Runnable {
         section.partition().sectionRead(section);
     }
 
-    /** Sections that do not fit into the queue are re-read later. */
-    private void enqueue() {
+    /** Queues the sections so far. Those that do not fit into the queue are re-read later. */
+    void enqueue() {
         int queued = queue.offer(sections);
         for (WalSection section : sections.subList(queued, sections.size())) {
             section.partition().sectionTaken();

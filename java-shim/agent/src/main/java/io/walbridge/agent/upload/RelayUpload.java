@@ -2,69 +2,55 @@
 package io.walbridge.agent.upload;
 
 import io.walbridge.agent.kafka.Broker;
-import io.walbridge.agent.kafka.LeaderPartition;
 import io.walbridge.agent.worker.LogThrottle;
-import io.walbridge.agent.worker.WorkerLoop;
+import io.walbridge.agent.worker.Threads;
 import io.walbridge.proto.v1.SessionResponse;
 import io.walbridge.shim.GrpcRemoteWalStorageManager;
 import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
 import io.walbridge.shim.ProtoMapping;
-import org.apache.kafka.common.TopicIdPartition;
 import org.apache.kafka.common.Uuid;
-import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 import java.time.Duration;
-import java.util.ArrayList;
-import java.util.HashMap;
-import java.util.HashSet;
-import java.util.List;
 import java.util.Map;
 import java.util.Set;
-import java.util.TreeMap;
-import java.util.concurrent.locks.LockSupport;
+import java.util.concurrent.Executor;
 import java.util.function.Supplier;
 import java.util.stream.Collectors;
 
 /**
- * Uploads the batches of relayed partitions as they are appended, so that they are in a bucket before followers fetch
- * them (ADR 24). It starts at the log end and never retries, because the daemon sends missing batches inline. Its thread
- * accesses logs and must never be interrupted.
+ * Runs an {@link UploadEngine} with the {@link RelayPolicy}, so that the batches of relayed partitions are in a bucket
+ * before followers fetch them. No method blocks.
  */
 public final class RelayUpload implements AutoCloseable {
-    /** The maximum bytes of one partition per upload. */
-    private static final int SECTION_BYTES = 8 << 20;
-    private static final int REQUEST_BYTES = 16 << 20;
-    private static final int MAX_SECTIONS = 10_000;
+    private static final int MAX_PARTITIONS = 10_000;
+    /**
+     * One task without readers makes each scan one request, and so one bucket write. There is one combiner, because the
+     * daemon drops batches that arrive out of order.
+     */
+    private static final UploadEngine.Limits LIMITS =
+            new UploadEngine.Limits(0, 1, MAX_PARTITIONS, 8 << 20, 16 << 20, MAX_PARTITIONS, 32 << 20, true);
     private static final Duration COPY_TIMEOUT = Duration.ofSeconds(1);
-    /** An upload that is further behind the log end than this is of no use to in-sync followers. */
-    private static final Duration MAX_LAG = Duration.ofMillis(500);
-    /** How often leadership is checked while there are no appends. */
-    private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
-    private static final Duration IDLE_INTERVAL = Duration.ofMinutes(1);
+    private static final Duration STOP_TIMEOUT = Duration.ofSeconds(5);
+    private static final Duration LOG_PERIOD = Duration.ofSeconds(30);
 
     private static final Logger LOG = LoggerFactory.getLogger(RelayUpload.class);
 
     private final Broker broker;
     private final Supplier<RemoteWalStorageManager> newStorage;
     private final DirtyPartitions dirtyPartitions = new DirtyPartitions();
-    private final LogThrottle throttle = new LogThrottle(Duration.ofSeconds(30));
-    private final WorkerLoop loop = new WorkerLoop(this::runOnce, throttle);
-    private volatile Set<Uuid> topics = Set.of();
-    private volatile Duration interval = Duration.ZERO;
-    private boolean started;
-
-    // The remaining fields belong to the thread.
-    private final UploadMetrics metrics = new UploadMetrics();
-    private final Map<LeaderPartition, WalPartition> uploads = new HashMap<>();
+    private final RelayPolicy policy;
+    private final LogThrottle throttle = new LogThrottle(LOG_PERIOD);
+    /** Starts and stops the engine, in order. */
+    private final Executor control =
+            Threads.onDemand(1, Threads.factory("walbridge-relay-upload-", RelayUpload.class.getClassLoader()));
+    private volatile boolean hasTopics;
+    /** Null unless the engine is running. Only {@link #control} changes it and the remaining fields. */
+    private volatile UploadEngine engine;
     private RemoteWalStorageManager storage;
-    private Set<Uuid> seenTopics = Set.of();
-    private long seenVersion = -1;
-    private long lagCheckedAt = System.nanoTime();
-    /** The log end offsets at that time. */
-    private Map<TopicIdPartition, Long> logEnds = Map.of();
+    private boolean closed;
 
     /** Starts no thread until a topic is relayed. */
     public RelayUpload(Broker broker, String daemonTarget) {
@@ -82,133 +68,63 @@ public final class RelayUpload implements AutoCloseable {
     RelayUpload(Broker broker, Supplier<RemoteWalStorageManager> newStorage) {
         this.broker = broker;
         this.newStorage = newStorage;
+        policy = new RelayPolicy(broker, dirtyPartitions);
     }
 
-    /** Applies the daemon's routes and upload interval. Does not block. */
+    /** Applies the daemon's routes and upload interval. */
     public void update(SessionResponse response) {
-        interval = Duration.ofNanos(1000L * response.getUploadIntervalMicros());
+        policy.setInterval(Duration.ofNanos(1000L * response.getUploadIntervalMicros()));
         if (response.hasLocalRoutes()) {
-            topics = response.getLocalRoutes().getTopicsList().stream()
+            Set<Uuid> topics = response.getLocalRoutes().getTopicsList().stream()
                     .map(topic -> ProtoMapping.uuid(topic.getTopicId())).collect(Collectors.toSet());
-            startIfNeeded();
-            dirtyPartitions.wake();
+            policy.setTopics(topics);
+            hasTopics = !topics.isEmpty();
+        }
+        if (hasTopics && engine == null) {
+            control.execute(this::start);
         }
     }
 
-    private synchronized void startIfNeeded() {
-        if (!started && !topics.isEmpty()) {
-            Thread thread = new Thread(this::run, "walbridge-relay-upload");
-            thread.setDaemon(true);
-            thread.start();
-            started = true;
-        }
-    }
-
-    /** Stops the upload asynchronously and permanently. */
+    /** Stops the upload permanently. */
     @Override
     public void close() {
-        loop.stop();
-        dirtyPartitions.wake();
+        control.execute(() -> {
+            closed = true;
+            stop();
+        });
     }
 
-    private void run() {
-        loop.run();
-        uploads.values().forEach(WalPartition::stop);
-        if (storage != null) {
-            StorageManagerLoader.close(storage);
-        }
-    }
-
-    private void runOnce() {
-        if (storage == null) {
-            storage = newStorage.get();
-        }
-        refresh(System.nanoTime());
-        long start = System.nanoTime();
-        List<WalPartition> appended = new ArrayList<>();
-        long since = dirtyPartitions.drainTo(appended);
-        appended.removeIf(partition -> !partition.hasUnread() || !partition.leader().isStillLeader());
-        if (appended.isEmpty()) {
-            dirtyPartitions.await(seenTopics.isEmpty() ? IDLE_INTERVAL : POLL_INTERVAL);
+    /** After a failure, the daemon's next response causes another attempt. */
+    private void start() {
+        if (closed || engine != null) {
             return;
-        }
-        upload(appended, since);
-        appended.stream().filter(WalPartition::hasUnread).forEach(WalPartition::markDirty);
-        for (long left; (left = start + interval.toNanos() - System.nanoTime()) > 0; ) {
-            LockSupport.parkNanos(this, left);
-        }
-    }
-
-    private void upload(List<WalPartition> appended, long since) {
-        SectionQueue queue = new SectionQueue(MAX_SECTIONS);
-        // Deleted records are not a WAL gap here.
-        appended.forEach(partition -> partition.skipTo(partition.leader().firstRequiredOffset()));
-        RLMWalTask task = new RLMWalTask(appended, since, SECTION_BYTES, queue, new MemoryBudget(2L * REQUEST_BYTES),
-                metrics, throttle);
-        if (!task.enqueueFileRanges()) {
-            task.run();
         }
         try {
-            for (List<WalSection> sections; !(sections = queue.poll(REQUEST_BYTES)).isEmpty(); ) {
-                new SectionUploader(broker, storage).offer(sections);
-            }
-        } catch (RemoteStorageException e) {
-            if (throttle.allows(RemoteStorageException.class)) {
-                LOG.warn("Cannot upload the records of relayed partitions; followers receive them across AZs: {}",
-                        e.getMessage());
-            }
+            storage = newStorage.get();
+            engine = new UploadEngine("walbridge-relay-", policy, LIMITS, dirtyPartitions, broker, storage,
+                    new UploadMetrics(), throttle);
+            engine.start();
+        } catch (RuntimeException | Error e) {
+            stop();
+            new UploadFailureLog(throttle).dropped(e);
         }
     }
 
-    /** Starts and stops uploads to match the routes, the leadership and the WAL upload. */
-    private void refresh(long now) {
-        Set<Uuid> relayed = topics;
-        long version = broker.leadershipVersion();
-        boolean checkLag = now - lagCheckedAt >= MAX_LAG.toNanos();
-        if (relayed == seenTopics && version == seenVersion && !checkLag) {
-            return;
-        }
-        Set<LeaderPartition> leaders = new HashSet<>(broker.leaderPartitions(relayed));
-        if (checkLag) {
-            lagCheckedAt = now;
-            checkLag(leaders);
-        }
-        leaders.removeIf(leader -> !leader.isReplicated());
-        uploads.entrySet().removeIf(entry -> {
-            boolean obsolete = !leaders.contains(entry.getKey());
-            if (obsolete) {
-                entry.getValue().stop();
+    private void stop() {
+        try {
+            if (engine != null) {
+                engine.stop();
+                engine.join(System.nanoTime() + STOP_TIMEOUT.toNanos());
             }
-            return obsolete;
-        });
-        leaders.forEach(leader -> uploads.computeIfAbsent(leader, this::begin));
-        seenTopics = relayed;
-        seenVersion = version;
-    }
-
-    /** Skips lagging uploads to the log end, and determines the partitions whose WAL upload is up to date. */
-    private void checkLag(Set<LeaderPartition> leaders) {
-        Map<TopicIdPartition, Long> previous = logEnds;
-        logEnds = new HashMap<>();
-        for (LeaderPartition leader : leaders) {
-            long end = leader.logEndOffset();
-            logEnds.put(leader.id(), end);
-            Long due = previous.get(leader.id());
-            if (due == null) {
-                continue;
-            }
-            WalPartition upload = uploads.get(leader);
-            if (upload != null && upload.next() < due) {
-                upload.skipTo(end);
+        } catch (InterruptedException e) {
+            LOG.debug("Interrupted while stopping the relay's upload", e);
+        } finally {
+            engine = null;
+            policy.stopUploads();
+            if (storage != null) {
+                StorageManagerLoader.close(storage);
+                storage = null;
             }
         }
-    }
-
-    private WalPartition begin(LeaderPartition leader) {
-        long start = leader.logEndOffset();
-        WalPartition upload = new WalPartition(leader, true, new TreeMap<>(Map.of(leader.leaderEpoch(), start)),
-                dirtyPartitions, start, null, null);
-        upload.begin();
-        return upload;
     }
 }

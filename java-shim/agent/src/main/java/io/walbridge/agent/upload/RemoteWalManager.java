@@ -7,6 +7,7 @@ import io.walbridge.agent.checkpoint.UploadPosition;
 import io.walbridge.agent.checkpoint.UploadPositions;
 import io.walbridge.agent.kafka.Broker;
 import io.walbridge.agent.worker.LogThrottle;
+import io.walbridge.agent.worker.Threads;
 import io.walbridge.agent.worker.WorkerLoop;
 import io.walbridge.proto.v1.BlockedPartition;
 import io.walbridge.proto.v1.RetentionPins;
@@ -17,29 +18,23 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 import java.time.Duration;
-import java.util.ArrayList;
-import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.Executor;
 import java.util.concurrent.ExecutorService;
-import java.util.concurrent.Executors;
-import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.ThreadFactory;
-import java.util.concurrent.ThreadPoolExecutor;
-import java.util.concurrent.TimeUnit;
-import java.util.concurrent.atomic.AtomicInteger;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
 /**
- * Uploads this broker's leader partitions to the WAL: the scanner finds dirty partitions, RLMWalTasks read them, and
- * RLMWalCombinerTasks upload the sections. Any backlog stays in the logs. Only flush and close block their callers.
+ * Uploads this broker's leader partitions to the WAL. It runs an {@link UploadEngine} with the {@link WalPolicy}, and
+ * adds checkpoints, recovery and status reports. Only flush and close block their callers.
  */
 final class RemoteWalManager {
     private static final Duration LOG_PERIOD = Duration.ofSeconds(30);
     private static final int RESUME_THREADS = 4;
+    private static final int TASK_PARTITIONS = 128;
     private static final Duration POLL = Duration.ofMillis(5);
 
     private static final Logger LOG = LoggerFactory.getLogger(RemoteWalManager.class);
@@ -55,15 +50,12 @@ final class RemoteWalManager {
     private final CheckpointVerifier verifier;
     private final Recovery recovery;
     private final Checkpointer checkpointer;
-    private final MemoryBudget buffered;
-    private final ExecutorService readers;
+    private final UploadEngine engine;
     private final ExecutorService recoveryPool;
-    private final WorkerLoop scanner;
-    private final Thread scannerThread;
     private final Thread checkpointThread;
-    /** The combiners and the reporter, which call the storage manager and may be interrupted. */
-    private final List<WorkerLoop> callers = new ArrayList<>();
-    private final List<Thread> callerThreads = new ArrayList<>();
+    /** Sends the status to the daemon, and may be interrupted. Both are null with another storage manager. */
+    private WorkerLoop reporter;
+    private Thread reporterThread;
 
     /**
      * The metrics, positions and pins outlive this manager, so that a later one can resume.
@@ -76,10 +68,9 @@ final class RemoteWalManager {
         this.metrics = metrics;
         this.stoppedUploads = stoppedUploads;
         this.pins = pins;
-        SectionQueue queue = new SectionQueue(config.getInt(RemoteWalManagerConfig.COMBINER_QUEUE));
         LogThrottle throttle = new LogThrottle(LOG_PERIOD);
         this.broker = broker;
-        recoveryPool = onDemand(RESUME_THREADS, threadFactory("walbridge-resume-"));
+        recoveryPool = Threads.onDemand(RESUME_THREADS, threadFactory("walbridge-resume-"));
         verifier = new CheckpointVerifier(storage, recoveryPool, throttle);
         Recovery.Store store =
                 storage instanceof GrpcRemoteWalStorageManager daemon ? daemon::readTails : Recovery.UNSUPPORTED;
@@ -89,25 +80,24 @@ final class RemoteWalManager {
                 pins, recovery, newAckExecutor(throttle), maxBacklog);
         checkpointer = new Checkpointer(broker.logDirectories(), this::uploadPositions, throttle);
         checkpointThread = threadFactory("walbridge-checkpoint-").newThread(checkpointer);
-        buffered = new MemoryBudget(config.getLong(RemoteWalManagerConfig.BUFFER_BYTES));
-        readers = Executors.newFixedThreadPool(config.getInt(RemoteWalManagerConfig.THREADS),
-                threadFactory("walbridge-wal-task-"));
         Duration linger = Duration.ofMillis(config.getLong(RemoteWalManagerConfig.LINGER_MS));
-        scanner = new WorkerLoop(new PartitionScanner(partitions, dirtyPartitions, queue, buffered,
-                config.getBoolean(RemoteWalManagerConfig.COPY_FROM_FILES), maxBacklog, linger, readers, metrics,
-                throttle), throttle);
-        scannerThread = threadFactory("walbridge-scanner-").newThread(scanner);
-        SectionUploader uploader = new SectionUploader(broker, storage);
-        UploadFailureLog log = new UploadFailureLog(throttle);
-        ThreadFactory combinerFactory = threadFactory("walbridge-combiner-");
-        for (int i = 0; i < config.getInt(RemoteWalManagerConfig.COMBINER_THREADS); i++) {
-            addCaller(new RLMWalCombinerTask(queue, uploader, buffered, dirtyPartitions, metrics, log,
-                    config.getInt(RemoteWalManagerConfig.COMBINER_MAX_BYTES)), combinerFactory, throttle);
-        }
+        UploadPolicy policy = new WalPolicy(partitions, dirtyPartitions, maxBacklog, linger, metrics, throttle);
+        engine = new UploadEngine("walbridge-", policy, limits(config), dirtyPartitions, broker, storage, metrics,
+                throttle);
         if (storage instanceof GrpcRemoteWalStorageManager daemon) {
-            addCaller(new AgentReporter(daemon::report, broker, this, metrics), threadFactory("walbridge-report-"),
-                    throttle);
+            reporter = new WorkerLoop(new AgentReporter(daemon::report, broker, this, metrics), throttle);
+            reporterThread = threadFactory("walbridge-report-").newThread(reporter);
         }
+    }
+
+    private static UploadEngine.Limits limits(RemoteWalManagerConfig config) {
+        return new UploadEngine.Limits(config.getInt(RemoteWalManagerConfig.THREADS),
+                config.getInt(RemoteWalManagerConfig.COMBINER_THREADS), TASK_PARTITIONS,
+                RemoteWalManagerConfig.READ_BYTES,
+                config.getInt(RemoteWalManagerConfig.COMBINER_MAX_BYTES),
+                config.getInt(RemoteWalManagerConfig.COMBINER_QUEUE),
+                config.getLong(RemoteWalManagerConfig.BUFFER_BYTES),
+                config.getBoolean(RemoteWalManagerConfig.COPY_FROM_FILES));
     }
 
     private void onRecovered() {
@@ -117,7 +107,7 @@ final class RemoteWalManager {
 
     /** Returns the executor for high watermark updates, whose thread is never interrupted. */
     private Executor newAckExecutor(LogThrottle throttle) {
-        Executor thread = onDemand(1, threadFactory("walbridge-acks-"));
+        Executor thread = Threads.onDemand(1, threadFactory("walbridge-acks-"));
         return task -> thread.execute(() -> {
             try {
                 task.run();
@@ -129,19 +119,14 @@ final class RemoteWalManager {
         });
     }
 
-    private void addCaller(WorkerLoop.Step step, ThreadFactory factory, LogThrottle throttle) {
-        WorkerLoop caller = new WorkerLoop(step, throttle);
-        callers.add(caller);
-        callerThreads.add(factory.newThread(caller));
-    }
-
     /** Starts the threads. If this throws, the caller must call {@link #close}. */
     void start() {
         checkpointer.load(verifier);
         broker.onLeadershipChange(onLeadershipChange);
-        callerThreads.forEach(Thread::start);
-        dirtyPartitions.wake(); // The first scan must not wait for an event.
-        scannerThread.start();
+        if (reporter != null) {
+            reporterThread.start();
+        }
+        engine.start();
         checkpointThread.start();
     }
 
@@ -167,28 +152,28 @@ final class RemoteWalManager {
 
     private void stop(Duration timeout) throws InterruptedException {
         long deadline = System.nanoTime() + timeout.toNanos();
-        callers.forEach(WorkerLoop::stop);
-        scanner.stop();
+        engine.stop();
         broker.removeOnLeadershipChange(onLeadershipChange);
-        dirtyPartitions.wake();
-        callerThreads.forEach(Thread::interrupt);
+        if (reporter != null) {
+            reporter.stop();
+            reporterThread.interrupt();
+        }
         // Use a separate thread, because closing the storage manager may block indefinitely.
         Thread end = threadFactory("walbridge-end-").newThread(() -> shutDown(deadline));
         end.start();
-        join(end, deadline);
+        Threads.join(end, deadline);
     }
 
     private void shutDown(long deadline) {
         try {
-            join(scannerThread, deadline);
-            readers.shutdown(); // Not shutdownNow: an interrupt would close a segment's file channel.
+            engine.join(deadline);
             recoveryPool.shutdown();
-            for (Thread caller : callerThreads) {
-                join(caller, deadline);
+            if (reporter != null) {
+                Threads.join(reporterThread, deadline);
             }
             partitions.stop();
             checkpointer.stop();
-            join(checkpointThread, deadline);
+            Threads.join(checkpointThread, deadline);
         } catch (InterruptedException e) {
             LOG.debug("Interrupted while stopping the upload", e);
         } finally {
@@ -213,10 +198,6 @@ final class RemoteWalManager {
                 .flatMap(positions -> positions);
     }
 
-    private static void join(Thread thread, long deadlineNanos) throws InterruptedException {
-        thread.join(Math.max(1, TimeUnit.NANOSECONDS.toMillis(deadlineNanos - System.nanoTime())));
-    }
-
     /** Waits until the records appended so far are uploaded, unless uploads are failing. */
     void flush(Duration timeout) throws InterruptedException {
         long deadline = System.nanoTime() + timeout.toNanos();
@@ -234,7 +215,7 @@ final class RemoteWalManager {
 
     /** The getters are documented in {@link RemoteWalManagerMXBean}. */
     long getBufferedBytes() {
-        return buffered.held();
+        return engine.bufferedBytes();
     }
 
     int getPartitions() {
@@ -282,23 +263,8 @@ final class RemoteWalManager {
         return partitions.current().stream().filter(partition -> partition.leader().isStillLeader());
     }
 
-    /** Returns a pool whose idle threads exit. */
-    private static ExecutorService onDemand(int maxThreads, ThreadFactory factory) {
-        ThreadPoolExecutor executor =
-                new ThreadPoolExecutor(maxThreads, maxThreads, 1, TimeUnit.SECONDS, new LinkedBlockingQueue<>(),
-                        factory);
-        executor.allowCoreThreadTimeOut(true);
-        return executor;
-    }
-
     /** Creates daemon threads with the storage manager's context class loader. */
     private ThreadFactory threadFactory(String prefix) {
-        AtomicInteger number = new AtomicInteger();
-        return task -> {
-            Thread thread = new Thread(task, prefix + number.getAndIncrement());
-            thread.setDaemon(true);
-            thread.setContextClassLoader(storage.getClass().getClassLoader());
-            return thread;
-        };
+        return Threads.factory(prefix, storage.getClass().getClassLoader());
     }
 }

@@ -30,6 +30,9 @@ public final class RemoteWalManagerConfig extends AbstractConfig {
     static final String LINGER_MS = "walbridge.upload.linger.ms";
     static final String SHUTDOWN_TIMEOUT_MS = "walbridge.upload.shutdown.timeout.ms";
 
+    /** The size of one read of a log. */
+    static final int READ_BYTES = 1 << 20;
+
     public static final ConfigDef DEFINITION = new ConfigDef()
             .define(ENABLE, Type.BOOLEAN, false, Importance.HIGH,
                     "Whether this broker uploads active log segments to the WAL.")
@@ -61,7 +64,7 @@ public final class RemoteWalManagerConfig extends AbstractConfig {
                     "The maximum number of sections queued for upload.")
             .define(COMBINER_MAX_BYTES, Type.INT, 4 * 1024 * 1024, Range.atLeast(1), Importance.MEDIUM,
                     "The maximum size of an upload request. A larger section is uploaded on its own.")
-            .define(BUFFER_BYTES, Type.LONG, 64L * 1024 * 1024, Range.atLeast(4L * RLMWalTask.READ_BYTES),
+            .define(BUFFER_BYTES, Type.LONG, 64L * 1024 * 1024, Range.atLeast(4L * READ_BYTES),
                     Importance.MEDIUM, "The memory for records that were read from the logs but are not yet uploaded. "
                             + "Reading pauses when it is full.")
             .define(MAX_BACKLOG_BYTES, Type.LONG, 1024L * 1024 * 1024, Range.atLeast(0), Importance.MEDIUM,

@@ -58,11 +58,6 @@ final class SectionQueue {
         }
     }
 
-    /** Like {@link #take}, but returns an empty list instead of blocking. */
-    synchronized List<WalSection> poll(int maxBytes) {
-        return first(maxBytes);
-    }
-
     private int waiting() {
         return replicated.size() + unreplicated.size();
     }

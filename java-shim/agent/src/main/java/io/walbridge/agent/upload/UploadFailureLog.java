@@ -32,6 +32,14 @@ final class UploadFailureLog {
         }
     }
 
+    /** Logs the failure of an upload that is not retried. */
+    void dropped(Throwable failure) {
+        if (throttle.allows(UploadFailureLog.class)) {
+            LOG.warn("Cannot upload the records of relayed partitions; followers receive them across AZs: {}",
+                    failure.toString());
+        }
+    }
+
     void stored(List<WalSection> sections) {
         WalPartition failed = failing.get();
         if (failed != null && (!failed.leader().isStillLeader() || contains(sections, failed))

@@ -35,6 +35,7 @@ public final class FakeBroker implements Broker {
     public volatile boolean started = true;
     public volatile boolean uploading;
     public volatile Backpressure backpressure = Backpressure.NONE;
+    public volatile Runnable beforeLeadershipVersion = () -> {};
     public volatile long freeBytes = Long.MAX_VALUE;
 
     public FakePartition create(String topic, int partition) {
@@ -66,6 +67,7 @@ public final class FakeBroker implements Broker {
 
     @Override
     public long leadershipVersion() {
+        beforeLeadershipVersion.run();
         return leadershipVersion.get();
     }
 

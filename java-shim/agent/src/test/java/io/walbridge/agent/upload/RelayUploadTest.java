@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.upload;
 
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
@@ -14,7 +15,13 @@ import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Set;
+import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.stream.IntStream;
 
 class RelayUploadTest extends UploadTest {
     private final FakePartition partition = broker.create("t", 0);
@@ -25,8 +32,7 @@ class RelayUploadTest extends UploadTest {
         partition.lead(1);
         partition.replicate();
         partition.append(random, 100);
-        route(Routes.newBuilder()
-                .addTopics(RelayedTopic.newBuilder().setTopicId(ProtoMapping.bytes(partition.id().topicId()))));
+        route(List.of(partition));
         await(partition::hasListener);
     }
 
@@ -37,7 +43,10 @@ class RelayUploadTest extends UploadTest {
         assertFalse(partition.hasListener());
     }
 
-    private void route(Routes.Builder routes) {
+    private void route(List<FakePartition> relayed) {
+        Routes.Builder routes = Routes.newBuilder();
+        relayed.forEach(each -> routes.addTopics(
+                RelayedTopic.newBuilder().setTopicId(ProtoMapping.bytes(each.id().topicId()))));
         upload.update(SessionResponse.newBuilder().setLocalRoutes(routes).setUploadIntervalMicros(1000).build());
     }
 
@@ -61,7 +70,7 @@ class RelayUploadTest extends UploadTest {
         assertTrue(storage.fromFiles.get() > 0);
         assertFalse(direct.hasListener());
 
-        route(Routes.newBuilder());
+        route(List.of());
         await(() -> !partition.hasListener());
     }
 
@@ -83,5 +92,47 @@ class RelayUploadTest extends UploadTest {
         partition.append(random, 100);
         await(() -> failures.get() > 0);
         assertUploadsNextBatch();
+    }
+
+    /** Each request costs a bucket write. */
+    @Test
+    void sendsOneRequestPerScan() throws InterruptedException {
+        List<FakePartition> many = IntStream.range(0, 300).mapToObj(i -> broker.create("t" + i, 0)).toList();
+        many.forEach(FakePartition::replicate);
+        many.forEach(each -> each.lead(1));
+        route(many);
+        await(() -> many.stream().allMatch(FakePartition::hasListener));
+        CountDownLatch scanning = new CountDownLatch(1);
+        CountDownLatch appended = new CountDownLatch(1);
+        broker.beforeLeadershipVersion = () -> {
+            scanning.countDown();
+            assertDoesNotThrow(() -> appended.await());
+        };
+        scanning.await();
+        many.forEach(each -> each.append(random, 100));
+        appended.countDown();
+        await(() -> storage.stored.size() == many.size());
+        assertEquals(1, storage.stored.stream().map(each -> each.metadata().combinedSegmentId()).distinct().count());
+    }
+
+    @Test
+    void skipsABacklogThatOutlastsALagCheck() {
+        FakePartition lagging = broker.create("lagging", 0);
+        lagging.lead(1);
+        lagging.replicate();
+        DirtyPartitions dirty = new DirtyPartitions();
+        RelayPolicy policy = new RelayPolicy(broker, dirty);
+        policy.setTopics(Set.of(lagging.id().topicId()));
+        long start = System.nanoTime();
+        policy.refresh(start);
+        List<WalPartition> uploads = new ArrayList<>();
+        dirty.drainTo(uploads);
+
+        lagging.append(random, 100);
+        policy.refresh(start + Duration.ofSeconds(1).toNanos());
+        assertEquals(0, uploads.get(0).next());
+        lagging.append(random, 100);
+        policy.refresh(start + Duration.ofSeconds(2).toNanos());
+        assertEquals(lagging.end(), uploads.get(0).next());
     }
 }

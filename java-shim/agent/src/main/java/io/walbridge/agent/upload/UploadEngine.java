@@ -1,0 +1,106 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.upload;
+
+import io.walbridge.agent.kafka.Broker;
+import io.walbridge.agent.worker.LogThrottle;
+import io.walbridge.agent.worker.Threads;
+import io.walbridge.agent.worker.WorkerLoop;
+import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
+
+import java.util.ArrayList;
+import java.util.List;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
+import java.util.concurrent.ThreadFactory;
+
+/**
+ * Uploads leader partitions as they are appended: the scanner finds dirty partitions, RLMWalTasks locate or read their
+ * new batches, and RLMWalCombinerTasks pass those to the storage manager. Any backlog stays in the logs.
+ *
+ * <p>The WAL upload and the relay each have an engine, so that a stalled quorum cannot delay followers.
+ */
+final class UploadEngine {
+    /**
+     * The sizes of an engine.
+     *
+     * @param readers the threads that read logs, or 0 if the scanner reads them
+     * @param combiners the threads that call the storage manager; with one, requests are in offset order
+     * @param taskPartitions the maximum partitions per task, whose sections share an upload request if they fit
+     * @param readBytes the maximum bytes of one partition per task, and the approximate bytes that are queued together
+     * @param requestBytes the maximum bytes of an upload request with several sections
+     * @param queuedSections the capacity of the queue for the combiners
+     * @param bufferBytes the maximum bytes of records in memory
+     * @param fromFiles whether to pass records as file ranges where possible, instead of reading them
+     */
+    record Limits(int readers, int combiners, int taskPartitions, int readBytes, int requestBytes, int queuedSections,
+            long bufferBytes, boolean fromFiles) {}
+
+    private final DirtyPartitions dirtyPartitions;
+    private final MemoryBudget memoryBudget;
+    /** Null if the scanner reads the logs. */
+    private final ExecutorService readers;
+    private final List<WorkerLoop> loops = new ArrayList<>();
+    private final Thread scanner;
+    private final List<Thread> combiners = new ArrayList<>();
+
+    /**
+     * @param name the prefix of the threads' names
+     * @param dirtyPartitions the instance with which the policy creates its {@link WalPartition}s
+     * @param storage already configured; the caller closes it
+     */
+    UploadEngine(String name, UploadPolicy policy, Limits limits, DirtyPartitions dirtyPartitions, Broker broker,
+            RemoteWalStorageManager storage, UploadMetrics metrics, LogThrottle throttle) {
+        this.dirtyPartitions = dirtyPartitions;
+        ClassLoader loader = storage.getClass().getClassLoader();
+        SectionQueue queue = new SectionQueue(limits.queuedSections());
+        memoryBudget = new MemoryBudget(limits.bufferBytes());
+        readers = limits.readers() == 0 ? null
+                : Executors.newFixedThreadPool(limits.readers(), Threads.factory(name + "wal-task-", loader));
+        scanner = newThread(Threads.factory(name + "scanner-", loader),
+                new PartitionScanner(policy, limits, dirtyPartitions, queue, memoryBudget, readers, metrics, throttle),
+                throttle);
+        SectionUploader uploader = new SectionUploader(broker, storage);
+        UploadFailureLog log = new UploadFailureLog(throttle);
+        ThreadFactory factory = Threads.factory(name + "combiner-", loader);
+        for (int i = 0; i < limits.combiners(); i++) {
+            combiners.add(newThread(factory, new RLMWalCombinerTask(queue, uploader, memoryBudget, dirtyPartitions,
+                    metrics, log, limits.requestBytes(), policy.isDurable()), throttle));
+        }
+    }
+
+    private Thread newThread(ThreadFactory factory, WorkerLoop.Step step, LogThrottle throttle) {
+        WorkerLoop loop = new WorkerLoop(step, throttle);
+        loops.add(loop);
+        return factory.newThread(loop);
+    }
+
+    /** Starts the threads. If this throws, the caller must still call {@link #stop}. */
+    void start() {
+        combiners.forEach(Thread::start);
+        dirtyPartitions.wake(); // The first scan must not wait for an event.
+        scanner.start();
+    }
+
+    /** Stops the threads asynchronously and permanently. Threads that access logs are not interrupted. */
+    void stop() {
+        loops.forEach(WorkerLoop::stop);
+        dirtyPartitions.wake();
+        combiners.forEach(Thread::interrupt);
+    }
+
+    /** After {@link #stop}, waits for the threads until a deadline in {@link System#nanoTime} units. */
+    void join(long deadlineNanos) throws InterruptedException {
+        Threads.join(scanner, deadlineNanos);
+        if (readers != null) {
+            readers.shutdown(); // Not shutdownNow: an interrupt would close a segment's file channel.
+        }
+        for (Thread combiner : combiners) {
+            Threads.join(combiner, deadlineNanos);
+        }
+    }
+
+    /** The bytes of records in memory. */
+    long bufferedBytes() {
+        return memoryBudget.held();
+    }
+}
