@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -39,25 +40,45 @@ func renameClass(from, to string) renamer {
 
 // kafkaLibs returns a copy of a Kafka version's libs directory with the renaming applied to the core jar.
 func (r renamer) kafkaLibs(t *testing.T, version string) string {
+	return rewriteLibs(t, version, "kafka/Kafka.class", func(name string, content []byte) (string, []byte) {
+		if class, isClass := strings.CutSuffix(name, ".class"); isClass {
+			return r(class) + ".class", r.apply(t, content)
+		}
+		return name, content
+	})
+}
+
+// rewriter returns the new name and content of a file in a jar. A file with nil content is omitted.
+type rewriter func(name string, content []byte) (string, []byte)
+
+// rewriteLibs returns a copy of a Kafka version's libs directory, in which the jars that contain a file are rewritten.
+func rewriteLibs(t *testing.T, version, file string, rewrite rewriter) string {
 	from, err := artifact.KafkaLibs(version)
 	require.NoError(t, err)
 	jars, err := os.ReadDir(from)
 	require.NoError(t, err)
-	to, coreJars := t.TempDir(), 0
+	to, matches := t.TempDir(), 0
 	for _, jar := range jars {
 		path := filepath.Join(from, jar.Name())
-		if strings.HasPrefix(jar.Name(), "kafka_") {
-			coreJars++
-			path = rewriteJar(t, path, func(name string, class []byte) (string, []byte) { return r(name), r.apply(t, class) })
+		if containsFile(t, path, file) {
+			matches++
+			path = rewriteJar(t, path, rewrite)
 		}
 		require.NoError(t, os.Symlink(path, filepath.Join(to, jar.Name())))
 	}
-	require.Equal(t, 1, coreJars, "core jars in %s", from)
+	require.Positive(t, matches, "jars with %s in %s", file, from)
 	return to
 }
 
-// rewriteJar copies a jar, passes each class through rewrite, and returns the copy's path. A nil class is omitted.
-func rewriteJar(t *testing.T, path string, rewrite func(name string, class []byte) (string, []byte)) string {
+func containsFile(t *testing.T, jar, file string) bool {
+	in, err := zip.OpenReader(jar)
+	require.NoError(t, err)
+	defer in.Close()
+	return slices.ContainsFunc(in.File, func(f *zip.File) bool { return f.Name == file })
+}
+
+// rewriteJar copies a jar, passes each file through rewrite, and returns the copy's path.
+func rewriteJar(t *testing.T, path string, rewrite rewriter) string {
 	in, err := zip.OpenReader(path)
 	require.NoError(t, err)
 	defer in.Close()
@@ -67,23 +88,18 @@ func rewriteJar(t *testing.T, path string, rewrite func(name string, class []byt
 		if entry.FileInfo().IsDir() {
 			continue
 		}
-		name, isClass := strings.CutSuffix(entry.Name, ".class")
-		if !isClass {
-			require.NoError(t, out.Copy(entry))
-			continue
-		}
 		original, err := fs.ReadFile(in, entry.Name)
 		require.NoError(t, err)
-		name, class := rewrite(name, original)
-		changed = changed || !bytes.Equal(class, original)
-		if class != nil {
-			w, err := out.CreateHeader(&zip.FileHeader{Name: name + ".class"})
+		name, content := rewrite(entry.Name, original)
+		changed = changed || !bytes.Equal(content, original)
+		if content != nil {
+			w, err := out.CreateHeader(&zip.FileHeader{Name: name})
 			require.NoError(t, err)
-			_, err = w.Write(class)
+			_, err = w.Write(content)
 			require.NoError(t, err)
 		}
 	}
-	require.True(t, changed, "no class in %s was changed", path)
+	require.True(t, changed, "no file in %s was changed", path)
 	require.NoError(t, out.Close())
 	copied := filepath.Join(t.TempDir(), filepath.Base(path))
 	require.NoError(t, os.WriteFile(copied, jar.Bytes(), 0o644))

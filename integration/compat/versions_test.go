@@ -83,6 +83,49 @@ func TestUnsupportedKafka(t *testing.T) {
 	}
 }
 
+// TestUntestedKafka simulates a future Kafka whose hooks all match, by changing only its version.
+func TestUntestedKafka(t *testing.T) {
+	const version, override = "9.9.0", "walbridge.untested.kafka.enable"
+	libs := relabeledLibs(t, version)
+	t.Run("default", func(t *testing.T) {
+		n := startWithRecords(t, kafka.Config{Version: kafka.Newest, Libs: libs}, agentOption(t))
+		n.awaitUnsupported(t, "relay", "produce pipelining", "durable acks")
+		require.NoError(t, upload.AwaitEnd(t.Context(), n.zone.Daemon, n.Admin(), allPartitions))
+		require.Contains(t, strings.Join(n.agentLog(t), "\n"), "The relay is disabled: Kafka "+version+" is untested")
+	})
+	start := func(t *testing.T, isOverridden string) (log string, err error) {
+		c, err := kafka.New(t.Context(), kafka.Config{
+			Dir: t.TempDir(), Libs: libs, Options: []string{agentOption(t), "-XX:TieredStopAtLevel=1"},
+			Properties: map[string]string{"walbridge.durable.acks.enable": "true", override: isOverridden},
+		})
+		require.NoError(t, err)
+		t.Cleanup(c.Close)
+		err = c.Start(t.Context())
+		return fixture.ReadFile(t, c.Brokers[0].LogFile()), err
+	}
+	t.Run("durable_acks", func(t *testing.T) {
+		log, err := start(t, "false")
+		require.ErrorContains(t, err, "exit status 1")
+		require.Regexp(t, "Durable acks are not supported; halting the broker.* is untested.* "+override+"=true", log)
+	})
+	t.Run("override", func(t *testing.T) {
+		log, err := start(t, "true")
+		require.NoError(t, err)
+		require.NotContains(t, log, "is untested")
+	})
+}
+
+// relabeledLibs returns the jars of the newest Kafka with another version number.
+func relabeledLibs(t *testing.T, version string) string {
+	const file = "kafka/kafka-version.properties"
+	return rewriteLibs(t, kafka.Newest, file, func(name string, content []byte) (string, []byte) {
+		if name == file {
+			content = []byte("version=" + version)
+		}
+		return name, content
+	})
+}
+
 // awaitUnsupported waits until the daemon's status lists exactly these unsupported features.
 func (n node) awaitUnsupported(t *testing.T, want ...string) {
 	fixture.Eventually(t, "the status lists the unsupported features", func(ctx context.Context) error {

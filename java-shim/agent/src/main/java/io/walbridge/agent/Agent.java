@@ -24,7 +24,7 @@ public final class Agent {
     public static void premain(String arguments, Instrumentation jvm) {
         if (isBroker(System.getProperty(COMMAND, "")) && INSTALLED.compareAndSet(false, true)) {
             try {
-                AgentLifecycle.install(jvm);
+                AgentLifecycle.install(jvm, System.getProperty(COMMAND));
             } catch (Throwable e) {
                 // An exception from premain would terminate the JVM.
                 reportDisabled(e);
@@ -52,31 +52,47 @@ public final class Agent {
         }
     }
 
+    /** Like BrokerEvents.hasDurableAcks, for when that hook does not run. */
+    static boolean mayHaveDurableAcks(String command) {
+        // A controller that shares the brokers' configuration acknowledges no records.
+        return !isOnlyController(command) && mayBeEnabled(command, DURABLE_ACKS, "durable.acks.enable");
+    }
+
+    /** Whether the node has no broker role. An unknown value counts as false. */
+    static boolean isOnlyController(String command) {
+        return readProperties(command, new Properties()).getProperty("process.roles", "").trim().equals("controller");
+    }
+
     /**
-     * Like BrokerEvents.hasDurableAcks, for when that hook does not run. An unknown value counts as true: that of a
-     * config provider, or of a file that cannot be read again.
+     * Whether a boolean property may be true, before Kafka has parsed its configuration. An unknown value counts as
+     * true: that of a config provider, or of a file that cannot be read again.
      *
      * @param command {@code kafka.Kafka server.properties [--override property=value]...}
+     * @param suffix the end of key; all properties with it count
      */
-    static boolean mayHaveDurableAcks(String command) {
+    static boolean mayBeEnabled(String command, String key, String suffix) {
+        Properties ifUnreadable = new Properties();
+        ifUnreadable.setProperty(key, "unknown");
+        Properties properties = readProperties(command, ifUnreadable);
+        for (String name : properties.stringPropertyNames()) {
+            if (name.endsWith(suffix) && !properties.getProperty(name).trim().equalsIgnoreCase("false")) {
+                return true;
+            }
+        }
+        return false;
+    }
+
+    private static Properties readProperties(String command, Properties ifUnreadable) {
         String[] parts = command.substring(command.indexOf(' ') + 1).split(" --override[ =]");
         Properties properties = new Properties();
         if (!tryLoad(new File(parts[0]), properties)) {
-            properties.setProperty(DURABLE_ACKS, "unknown");
+            properties.putAll(ifUnreadable);
         }
         for (int i = 1; i < parts.length; i++) {
             String[] override = parts[i].split("=", 2);
             properties.setProperty(override[0], override.length > 1 ? override[1] : "");
         }
-        if (properties.getProperty("process.roles", "").trim().equals("controller")) {
-            return false; // A controller that shares the brokers' configuration acknowledges no records.
-        }
-        for (String key : properties.stringPropertyNames()) {
-            if (key.endsWith("durable.acks.enable") && !properties.getProperty(key).trim().equalsIgnoreCase("false")) {
-                return true;
-            }
-        }
-        return false;
+        return properties;
     }
 
     /** Reads only a regular file. Reading a pipe would block, or consume the configuration before Kafka reads it. */

@@ -3,6 +3,7 @@ package io.walbridge.agent;
 
 import io.walbridge.agent.kafka.BrokerLifecycle;
 import io.walbridge.agent.kafka.KafkaTransformer;
+import io.walbridge.agent.kafka.KafkaVersion;
 import io.walbridge.agent.upload.UploadController;
 import org.slf4j.LoggerFactory;
 
@@ -23,8 +24,17 @@ final class AgentLifecycle implements BrokerLifecycle {
 
     private CompletableFuture<Optional<AgentRuntime>> started;
 
-    static void install(Instrumentation jvm) {
-        jvm.addTransformer(new KafkaTransformer(new AgentLifecycle()));
+    /** @param command the broker's command line */
+    static void install(Instrumentation jvm, String command) {
+        jvm.addTransformer(new KafkaTransformer(new AgentLifecycle(), selectHooks(command, KafkaVersion.get())));
+    }
+
+    /** Returns the hooks of the features that this node can enable without a restart. */
+    static KafkaTransformer.Selection selectHooks(String command, String kafkaVersion) {
+        boolean isAllowed = KafkaVersion.isTested(kafkaVersion)
+                || Agent.mayBeEnabled(command, KafkaVersion.ALLOW_UNTESTED, KafkaVersion.ALLOW_UNTESTED);
+        return new KafkaTransformer.Selection(isAllowed && !Agent.isOnlyController(command),
+                isAllowed && Agent.mayHaveDurableAcks(command));
     }
 
     /** Starts the agent asynchronously. */

@@ -102,7 +102,7 @@ final class AgentRuntime {
         if (shippedByKafka()) {
             return Feature.all("Kafka " + KafkaVersion.get() + " ships its own KIP-1176 classes");
         }
-        return Feature.unsupported(replicaManager.getClass().getClassLoader());
+        return Feature.unsupported(replicaManager.getClass().getClassLoader(), BrokerEvents.properties(arguments));
     }
 
     private static <T> T find(Object[] arguments, Class<T> type) {

@@ -5,6 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import io.walbridge.agent.kafka.KafkaTransformer;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
@@ -33,6 +34,23 @@ class AgentTest {
             throws IOException {
         Path file = Files.writeString(dir.resolve("my server.properties"), line);
         assertEquals(want, Agent.mayHaveDurableAcks("kafka.Kafka " + file + overrides));
+    }
+
+    @ParameterizedTest
+    @CsvSource({
+        "4.4.0, node.id=1, true, false",
+        "4.4.0, walbridge.relay.enable=false, true, false",
+        "4.4.0, walbridge.durable.acks.enable=true, true, true",
+        "4.4.0, process.roles=controller;walbridge.durable.acks.enable=true, false, false",
+        "4.5.0, walbridge.durable.acks.enable=true, false, false",
+        "4.5.0, walbridge.untested.kafka.enable=true, true, false",
+        "4.5.0, walbridge.untested.kafka.enable=${env:A};walbridge.durable.acks.enable=${env:B}, true, true",
+    })
+    void weavesOnlyFeaturesThatCanBeEnabled(String version, String lines, boolean relay, boolean durableAcks,
+            @TempDir Path dir) throws IOException {
+        Path file = Files.writeString(dir.resolve("server.properties"), lines.replace(';', '\n'));
+        assertEquals(new KafkaTransformer.Selection(relay, durableAcks),
+                AgentLifecycle.selectHooks("kafka.Kafka " + file, version));
     }
 
     /** Like a pipe that Kafka has read, /dev/null is empty and not a regular file. */

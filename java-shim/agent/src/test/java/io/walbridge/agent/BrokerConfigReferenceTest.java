@@ -4,6 +4,7 @@ package io.walbridge.agent;
 import static org.junit.jupiter.api.Assertions.assertIterableEquals;
 
 import io.walbridge.agent.kafka.FetcherEvents;
+import io.walbridge.agent.kafka.KafkaVersion;
 import io.walbridge.agent.relay.RelayConfig;
 import io.walbridge.agent.selector.ZoneReplicaSelector;
 import io.walbridge.agent.upload.RemoteWalManagerConfig;
@@ -53,6 +54,11 @@ class BrokerConfigReferenceTest {
             Requires a broker restart.
 
             %s
+            ## Untested Kafka versions
+
+            `%s=true` in `server.properties` allows all features on an [untested
+            version](kafka-versions.md#untested-versions). It requires a broker restart.
+
             ## Fetch from follower
 
             Requires `replica.selector.class=%s` and a broker restart.
@@ -69,7 +75,7 @@ class BrokerConfigReferenceTest {
         String page = TEMPLATE.formatted(table("", RelayConfig.DEFINITION),
                 table("", RemoteWalManagerConfig.DEFINITION),
                 table("rwsm.config.", GrpcRemoteWalStorageManagerConfig.DEFINITION),
-                table("", DaemonProcess.DEFINITION), ZoneReplicaSelector.class.getName(),
+                table("", DaemonProcess.DEFINITION), KafkaVersion.ALLOW_UNTESTED, ZoneReplicaSelector.class.getName(),
                 table("", ZoneReplicaSelector.DEFINITION), table("", topic));
         if (Boolean.getBoolean("update")) {
             Files.writeString(PAGE, page);

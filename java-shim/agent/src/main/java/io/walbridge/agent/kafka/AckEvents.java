@@ -5,6 +5,8 @@ import org.apache.kafka.common.errors.NotLeaderOrFollowerException;
 
 import java.time.Duration;
 import java.util.List;
+import java.util.Map;
+import java.util.Optional;
 import java.util.concurrent.locks.LockSupport;
 import java.util.regex.Pattern;
 import java.util.stream.Collectors;
@@ -121,12 +123,18 @@ public final class AckEvents {
         }
     }
 
-    /** Enables durable acks. Called when the ReplicaManager is created, before the broker leads any partition. */
-    static void enable(Object replicaManager) throws HookMismatchException {
+    /**
+     * Enables durable acks, or returns why they are not supported. Called when the ReplicaManager is created, before
+     * the broker leads any partition.
+     */
+    static Optional<String> enable(Object replicaManager, Map<String, ?> properties) throws HookMismatchException {
         ClassLoader loader = replicaManager.getClass().getClassLoader();
         KafkaHooks hooks = new KafkaHooks(loader);
-        Feature.DURABLE_ACKS.check(hooks, loader);
-        acks = new DurableAcks(hooks, replicaManager, new BrokerMetadata(hooks, replicaManager));
+        Optional<String> reason = Feature.DURABLE_ACKS.unsupportedReason(hooks, loader, properties);
+        if (reason.isEmpty()) {
+            acks = new DurableAcks(hooks, replicaManager, new BrokerMetadata(hooks, replicaManager));
+        }
+        return reason;
     }
 
     /** Returns null if durable acks are disabled. */

@@ -5,8 +5,10 @@ import org.apache.kafka.common.config.AbstractConfig;
 import org.slf4j.LoggerFactory;
 
 import java.util.Arrays;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.atomic.AtomicReference;
@@ -30,7 +32,7 @@ public final class BrokerEvents {
 
     /** Called after the ReplicaManager's constructor, with its arguments. */
     public static synchronized void created(Object replicaManager, Object[] arguments) {
-        if (hasDurableAcks(arguments)) {
+        if (hasDurableAcks(properties(arguments))) {
             enableDurableAcks(replicaManager, arguments);
         }
         if (!disabled) {
@@ -43,8 +45,11 @@ public final class BrokerEvents {
         String reason = ZOOKEEPER;
         try {
             if (!usesZooKeeper(arguments)) {
-                AckEvents.enable(replicaManager);
-                return;
+                Optional<String> unsupported = AckEvents.enable(replicaManager, properties(arguments));
+                if (unsupported.isEmpty()) {
+                    return;
+                }
+                reason = unsupported.get();
             }
         } catch (HookMismatchException e) {
             reason = e.describe();
@@ -66,10 +71,17 @@ public final class BrokerEvents {
                 ((AbstractConfig) config).values().get("process.roles") instanceof List<?> roles && roles.isEmpty());
     }
 
+    /** Returns the broker's properties from the ReplicaManager's constructor arguments. */
+    public static Map<String, ?> properties(Object[] arguments) {
+        Map<String, Object> properties = new HashMap<>();
+        Arrays.stream(arguments).filter(AbstractConfig.class::isInstance)
+                .forEach(config -> properties.putAll(((AbstractConfig) config).originals()));
+        return properties;
+    }
+
     /** An invalid value or a wrong prefix counts as true, so that a mistake does not silently disable durable acks. */
-    static boolean hasDurableAcks(Object[] arguments) {
-        return Arrays.stream(arguments).filter(AbstractConfig.class::isInstance)
-                .flatMap(config -> ((AbstractConfig) config).originals().entrySet().stream())
+    static boolean hasDurableAcks(Map<String, ?> properties) {
+        return properties.entrySet().stream()
                 .filter(entry -> entry.getKey().endsWith("durable.acks.enable")).map(entry -> entry.getValue())
                 .anyMatch(value -> value != null && !value.toString().trim().equalsIgnoreCase("false"));
     }

@@ -3,6 +3,7 @@ package io.walbridge.agent.kafka;
 
 import java.util.EnumMap;
 import java.util.Map;
+import java.util.Optional;
 
 /** The features that depend on {@link KafkaHooks}. Fetch from follower needs only Kafka's public plugin API. */
 public enum Feature {
@@ -17,8 +18,12 @@ public enum Feature {
         this.title = title;
     }
 
-    /** Returns the features whose hooks do not match the Kafka of this class loader, with the reasons. */
-    public static Map<Feature, String> unsupported(ClassLoader loader) {
+    /**
+     * Returns the features that must not run on the Kafka of this class loader, with the reasons.
+     *
+     * @param properties the broker's configuration at startup
+     */
+    public static Map<Feature, String> unsupported(ClassLoader loader, Map<String, ?> properties) {
         KafkaHooks hooks;
         try {
             hooks = new KafkaHooks(loader);
@@ -27,15 +32,46 @@ public enum Feature {
         }
         Map<Feature, String> reasons = new EnumMap<>(Feature.class);
         for (Feature feature : values()) {
-            try {
-                feature.check(hooks, loader);
-            } catch (HookMismatchException e) {
-                reasons.put(feature, e.describe());
-            } catch (LinkageError e) {
-                reasons.put(feature, "the agent failed with " + e);
-            }
+            feature.unsupportedReason(hooks, loader, properties).ifPresent(reason -> reasons.put(feature, reason));
         }
         return reasons;
+    }
+
+    /** Returns why this feature must not run, or empty if it may. */
+    Optional<String> unsupportedReason(KafkaHooks hooks, ClassLoader loader, Map<String, ?> properties) {
+        Optional<String> refusal = refusal(KafkaVersion.get(), KafkaTransformer.selection(), properties);
+        if (refusal.isPresent()) {
+            return refusal;
+        }
+        try {
+            check(hooks, loader);
+            return Optional.empty();
+        } catch (HookMismatchException e) {
+            return Optional.of(e.describe());
+        } catch (LinkageError e) {
+            return Optional.of("the agent failed with " + e);
+        }
+    }
+
+    /**
+     * Returns why this feature must not run even if its hooks match. The WAL upload only observes the broker, so it is
+     * never refused.
+     */
+    Optional<String> refusal(String version, KafkaTransformer.Selection woven, Map<String, ?> properties) {
+        if (this == WAL_UPLOAD) {
+            return Optional.empty();
+        }
+        Object override = properties.get(KafkaVersion.ALLOW_UNTESTED);
+        if (!KafkaVersion.isTested(version) && !Boolean.parseBoolean(String.valueOf(override).trim())) {
+            return Optional.of("Kafka " + version + " is untested; the tested versions are "
+                    + String.join(", ", KafkaVersion.TESTED) + ". Upgrade Walbridge, or restart the broker with "
+                    + KafkaVersion.ALLOW_UNTESTED + "=true" + (override == null ? "" : " instead of " + override));
+        }
+        // The agent selects the hooks before Kafka parses its configuration, and may have read other values.
+        boolean lacksHooks = this == DURABLE_ACKS
+                ? !woven.durableAcks() && BrokerEvents.hasDurableAcks(properties) : !woven.relay();
+        return lacksHooks ? Optional.of("the properties file did not allow this feature when the JVM started, so its "
+                + "hooks are not installed; restart the broker") : Optional.empty();
     }
 
     /** Returns all features with the same reason. */
@@ -52,7 +88,7 @@ public enum Feature {
      *
      * @throws HookMismatchException naming the first hook that is not as expected
      */
-    void check(KafkaHooks hooks, ClassLoader loader) throws HookMismatchException {
+    private void check(KafkaHooks hooks, ClassLoader loader) throws HookMismatchException {
         boolean broken = switch (this) {
             case RELAY -> {
                 hooks.relayOnly.check();

@@ -276,6 +276,9 @@ final class KafkaHooks extends HookResolver {
 
     /** The hooks for the relay. */
     static final class ForRelay extends HookResolver {
+        /** Kafka defines the settings of topics. Controllers and the WAL upload need this hook too. */
+        static final WovenMethod TOPIC_CONFIG =
+                new WovenMethod("org.apache.kafka.storage.internals.log.LogConfig", "<clinit>", Advices.Defined.class);
         static final List<WovenMethod> WOVEN = List.of(
                 // A replica fetcher connects. Loopback connections to the daemon skip TLS.
                 new WovenMethod("org.apache.kafka.common.network.Selector", "doConnect", Advices.Connecting.class),
@@ -291,8 +294,7 @@ final class KafkaHooks extends HookResolver {
                         Advices.BuildingFetch.class),
                 // A leader appends a produce request's records.
                 new WovenMethod("kafka.cluster.Partition", "appendRecordsToLeader", Advices.Producing.class),
-                // Kafka defines the settings of topics.
-                new WovenMethod("org.apache.kafka.storage.internals.log.LogConfig", "<clinit>", Advices.Defined.class));
+                TOPIC_CONFIG);
 
         // The inter-broker listener.
         private final Class<?> kafkaConfig = type("kafka.server.KafkaConfig");

@@ -15,11 +15,26 @@ import java.util.List;
 public final class KafkaTransformer implements ClassFileTransformer {
     private static final String MAIN = "kafka.Kafka";
 
+    /**
+     * The optional hooks to apply. Those of the WAL upload and of the topic configuration are always applied.
+     *
+     * @param relay also selects those of produce pipelining
+     */
+    public record Selection(boolean relay, boolean durableAcks) {}
+
+    /** Without a transformer, as in tests, no feature is refused for its selection. */
+    private static volatile Selection selection = new Selection(true, true);
+
     private final BrokerLifecycle lifecycle;
     private volatile boolean off;
 
-    public KafkaTransformer(BrokerLifecycle lifecycle) {
+    public KafkaTransformer(BrokerLifecycle lifecycle, Selection hooks) {
         this.lifecycle = lifecycle;
+        selection = hooks;
+    }
+
+    static Selection selection() {
+        return selection;
     }
 
     @Override
@@ -60,7 +75,8 @@ public final class KafkaTransformer implements ClassFileTransformer {
     }
 
     private static byte[] weaveForRelay(ClassLoader loader, String name, byte[] classFile) {
-        List<WovenMethod> methods = of(name, KafkaHooks.ForRelay.WOVEN);
+        List<WovenMethod> methods =
+                of(name, selection.relay() ? KafkaHooks.ForRelay.WOVEN : List.of(KafkaHooks.ForRelay.TOPIC_CONFIG));
         try {
             // This also loads FetcherEvents early. Inside the advice, a failure to load it would be suppressed.
             return methods.isEmpty() || FetcherEvents.isBroken() ? null
@@ -74,7 +90,7 @@ public final class KafkaTransformer implements ClassFileTransformer {
     }
 
     private static byte[] weaveForAcks(ClassLoader loader, String name, byte[] classFile) {
-        List<WovenMethod> methods = of(name, KafkaHooks.ForAcks.WOVEN);
+        List<WovenMethod> methods = of(name, selection.durableAcks() ? KafkaHooks.ForAcks.WOVEN : List.of());
         try {
             return methods.isEmpty() || AckEvents.isBroken() ? null
                     : Weaver.weave(loader, name, classFile, methods);
@@ -90,7 +106,7 @@ public final class KafkaTransformer implements ClassFileTransformer {
     }
 
     private static byte[] weaveForPipelining(ClassLoader loader, String name, byte[] classFile) {
-        List<WovenMethod> methods = of(name, KafkaHooks.ForPipelining.WOVEN);
+        List<WovenMethod> methods = of(name, selection.relay() ? KafkaHooks.ForPipelining.WOVEN : List.of());
         try {
             return methods.isEmpty() || PipelineEvents.isBroken() ? null
                     : Weaver.weave(loader, name, classFile, methods);

@@ -248,10 +248,10 @@ class HighWatermarkTest {
 
     @Test
     void anInvalidValueDoesNotDisableDurableAcks() {
-        assertTrue(BrokerEvents.hasDurableAcks(new Object[] {config(AckEvents.ENABLE, "yes")}));
-        assertTrue(BrokerEvents.hasDurableAcks(new Object[] {config("remote.log.wal.durable.acks.enable", "true")}));
-        assertFalse(BrokerEvents.hasDurableAcks(new Object[] {config(AckEvents.ENABLE, " False ")}));
-        assertFalse(BrokerEvents.hasDurableAcks(new Object[] {config}));
+        assertTrue(BrokerEvents.hasDurableAcks(Map.of(AckEvents.ENABLE, "yes")));
+        assertTrue(BrokerEvents.hasDurableAcks(Map.of("remote.log.wal.durable.acks.enable", "true")));
+        assertFalse(BrokerEvents.hasDurableAcks(Map.of(AckEvents.ENABLE, " False ")));
+        assertFalse(BrokerEvents.hasDurableAcks(BrokerEvents.properties(new Object[] {config})));
     }
 
     private void acknowledge() throws Throwable {

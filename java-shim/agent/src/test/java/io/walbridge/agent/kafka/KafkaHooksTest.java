@@ -42,7 +42,7 @@ class KafkaHooksTest {
         Map<String, Map<Feature, String>> reasons = new HashMap<>();
         for (StockKafka kafka : StockKafka.cached()) {
             try (var loader = kafka.loader()) {
-                Map<Feature, String> unsupported = Feature.unsupported(loader);
+                Map<Feature, String> unsupported = Feature.unsupported(loader, Map.of());
                 reasons.put(kafka.version(), unsupported);
                 // Fetch from follower has no hooks. LinkageTest checks it on every version.
                 table.add("| " + kafka.version() + " | yes | " + Stream.of(Feature.values())
@@ -64,7 +64,7 @@ class KafkaHooksTest {
     })
     void mismatchDisablesOnlyTheFeaturesThatNeedTheHook(String type, String member, String want) throws IOException {
         try (var loader = StockKafka.cached().get(0).loaderWithout(type, member)) {
-            Map<Feature, String> unsupported = Feature.unsupported(loader);
+            Map<Feature, String> unsupported = Feature.unsupported(loader, Map.of());
             assertEquals(want, unsupported.keySet().stream().map(Feature::name).collect(joining(" ")));
             unsupported.values().forEach(reason -> assertTrue(reason.contains(type + "." + member), reason));
         }
