@@ -112,6 +112,7 @@ func TestUntestedKafka(t *testing.T) {
 		log, err := start(t, "true")
 		require.NoError(t, err)
 		require.NotContains(t, log, "is untested")
+		require.Contains(t, log, "Running on the untested Kafka "+version)
 	})
 }
 

@@ -102,7 +102,12 @@ final class AgentRuntime {
         if (shippedByKafka()) {
             return Feature.all("Kafka " + KafkaVersion.get() + " ships its own KIP-1176 classes");
         }
-        return Feature.unsupported(replicaManager.getClass().getClassLoader(), BrokerEvents.properties(arguments));
+        Map<String, ?> properties = BrokerEvents.properties(arguments);
+        if (!KafkaVersion.isTested(KafkaVersion.get()) && KafkaVersion.allowsUntested(properties)) {
+            LOG.warn("Running on the untested Kafka {}, because {} is true", KafkaVersion.get(),
+                    KafkaVersion.ALLOW_UNTESTED);
+        }
+        return Feature.unsupported(replicaManager.getClass().getClassLoader(), properties);
     }
 
     private static <T> T find(Object[] arguments, Class<T> type) {

@@ -62,10 +62,11 @@ public enum Feature {
             return Optional.empty();
         }
         Object override = properties.get(KafkaVersion.ALLOW_UNTESTED);
-        if (!KafkaVersion.isTested(version) && !Boolean.parseBoolean(String.valueOf(override).trim())) {
+        if (!KafkaVersion.isTested(version) && !KafkaVersion.allowsUntested(properties)) {
             return Optional.of("Kafka " + version + " is untested; the tested versions are "
-                    + String.join(", ", KafkaVersion.TESTED) + ". Upgrade Walbridge, or restart the broker with "
-                    + KafkaVersion.ALLOW_UNTESTED + "=true" + (override == null ? "" : " instead of " + override));
+                    + String.join(", ", KafkaVersion.TESTED) + ". Upgrade Walbridge, or set "
+                    + KafkaVersion.ALLOW_UNTESTED + "=true" + (override == null ? "" : " instead of " + override)
+                    + " in server.properties and restart the broker");
         }
         // The agent selects the hooks before Kafka parses its configuration, and may have read other values.
         boolean lacksHooks = this == DURABLE_ACKS

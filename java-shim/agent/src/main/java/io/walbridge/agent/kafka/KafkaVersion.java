@@ -4,6 +4,7 @@ package io.walbridge.agent.kafka;
 import java.io.IOException;
 import java.io.InputStream;
 import java.util.List;
+import java.util.Map;
 import java.util.Properties;
 
 /**
@@ -25,6 +26,11 @@ public final class KafkaVersion {
     public static boolean isTested(String version) {
         String[] parts = version.split("\\.");
         return parts.length > 2 && TESTED.contains(parts[0] + "." + parts[1]);
+    }
+
+    /** Whether the broker's properties set {@link #ALLOW_UNTESTED}. An invalid value counts as false. */
+    public static boolean allowsUntested(Map<String, ?> properties) {
+        return Boolean.parseBoolean(String.valueOf(properties.get(ALLOW_UNTESTED)).trim());
     }
 
     /** Reads the version from Kafka's jar, because AppInfoParser moved in Kafka 4.4. */
