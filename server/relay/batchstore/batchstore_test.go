@@ -400,5 +400,3 @@ func TestBackoffWhenOnlyProbesSucceed(t *testing.T) {
 		require.LessOrEqual(t, timeouts, 25)
 	})
 }
-
-// A topic that is also backed up is written once.
