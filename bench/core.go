@@ -101,7 +101,7 @@ func dial(t *trial, socket net.Addr) walbridgev1.WalServiceClient {
 
 func startDaemon(t *trial) net.Addr {
 	c := config.Default()
-	c.ClusterID, c.BrokerID, c.Quorum, c.Relay.Listen = clusterID, brokerID, 2, ""
+	c.ClusterID, c.BrokerID, c.Quorum = clusterID, brokerID, 2
 	c.Combine.Linger, c.Combine.MaxFramesPerObject = 0, 1
 	l, isReady := listen(t), make(chan bool, 1)
 	o := daemon.Options{

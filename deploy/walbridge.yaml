@@ -56,10 +56,8 @@ zones:
 
 # Followers replicate through object storage if brokers are in different racks and walbridge.relay.enable is true.
 # relay:
-#   listen: tcp://:9478          # for other brokers' daemons; same port on every host; "" closes it
 #   latency_target: 25ms         # added median latency; by default 25ms for zonal buckets, 250ms for regional ones
-#   encryption: true             # of relayed batches in the buckets; needs no keys
-#   buffer_size: 128MiB          # buffered Fetch responses
+#   buffer_size: 128MiB          # bucket writes and reads in progress
 #   prices: /etc/walbridge/prices.yaml  # price overrides; optional
 
 # timeouts:

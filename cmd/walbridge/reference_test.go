@@ -57,7 +57,6 @@ func metricsReference(t *testing.T) string {
 	path, _, _ := zonesWithObject(t)
 	c, err := loadConfig(path)
 	require.NoError(t, err)
-	c.Relay.Listen = "tcp://127.0.0.1:0"
 	env := daemonEnvironment(path)
 	t.Run("start and stop", func(t *testing.T) { // Some components register their metrics asynchronously.
 		startDaemon(t, c.Listen, func(ctx context.Context) error { return daemon.Serve(ctx, c, env) })

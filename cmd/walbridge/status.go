@@ -16,6 +16,7 @@ import (
 	"golang.org/x/term"
 	"google.golang.org/protobuf/encoding/protojson"
 
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/agentclient"
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/daemonclient"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/relay/health"
@@ -25,6 +26,7 @@ const watchInterval = 2 * time.Second
 
 type statusOptions struct {
 	daemon         daemonclient.Target
+	kafka          kafkaFlags
 	output         outputFormat
 	cluster, watch bool
 	timeout        time.Duration
@@ -39,14 +41,19 @@ func statusCommand() *cobra.Command {
 list the traffic between brokers and the topics that stay direct, with reasons and remedies. They are
 followed by the daemon's buckets, uploads and counters since it started.
 
-The figures come from the bytes that replica fetchers received in the last 10 seconds. They cover the
-traffic to and from this broker, or all traffic with --cluster. The daemon queries its peers for them.
+The figures come from the Fetch responses of the last 10 seconds. They cover the partitions that this
+broker leads. With --cluster, they cover all brokers instead, whose agents are asked over Kafka's own
+protocol; that needs Describe on the cluster, and no local daemon.
 
 Exit code 1 means that the relay is enabled but failing, or that the daemon is unreachable or degraded.`,
-		Example: `  walbridge status --cluster --watch
+		Example: `  walbridge status --watch
+  walbridge status --cluster --bootstrap-server broker-1:9092
   walbridge status --output json`,
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if o.cluster != (o.kafka.bootstrap != "") {
+				return usageErrorf("--cluster and --bootstrap-server must be used together")
+			}
 			if o.watch {
 				return watch(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr(), o.run)
 			}
@@ -54,6 +61,7 @@ Exit code 1 means that the relay is enabled but failing, or that the daemon is u
 		},
 	}
 	addTargetFlag(cmd, &o.daemon, defaultTarget)
+	o.kafka.addFlags(cmd)
 	o.output.addFlag(cmd)
 	cmd.Flags().BoolVar(&o.cluster, "cluster", false, "show the traffic between all brokers")
 	cmd.Flags().BoolVar(&o.watch, "watch", false, "refresh every 2 seconds until interrupted")
@@ -65,20 +73,13 @@ Exit code 1 means that the relay is enabled but failing, or that the daemon is u
 func (o *statusOptions) run(ctx context.Context, w io.Writer) error {
 	ctx, cancel := context.WithTimeout(ctx, o.timeout)
 	defer cancel()
-	conn, err := dialDaemon(o.daemon)
+	query := o.queryDaemon
+	if o.cluster {
+		query = o.queryCluster
+	}
+	status, err := query(ctx)
 	if err != nil {
 		return err
-	}
-	defer conn.Close()
-	request := &walbridgev1.GetStatusRequest{
-		Topics: o.output == "json", Scope: walbridgev1.RelayScope_RELAY_SCOPE_BROKER,
-	}
-	if o.cluster {
-		request.Scope = walbridgev1.RelayScope_RELAY_SCOPE_CLUSTER
-	}
-	status, err := walbridgev1.NewWalServiceClient(conn).GetStatus(ctx, request)
-	if err != nil {
-		return o.daemon.Explain(err)
 	}
 	if err := o.print(w, status); err != nil {
 		return err
@@ -87,6 +88,43 @@ func (o *statusOptions) run(ctx context.Context, w io.Writer) error {
 		return errors.New(verdict(status))
 	}
 	return nil
+}
+
+func (o *statusOptions) queryDaemon(ctx context.Context) (*walbridgev1.GetStatusResponse, error) {
+	conn, err := dialDaemon(o.daemon)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	request := &walbridgev1.GetStatusRequest{Topics: o.output == "json"}
+	status, err := walbridgev1.NewWalServiceClient(conn).GetStatus(ctx, request)
+	if err != nil {
+		return nil, o.daemon.Explain(err)
+	}
+	return status, nil
+}
+
+// queryCluster returns a status that has only the relay's health.
+func (o *statusOptions) queryCluster(ctx context.Context) (*walbridgev1.GetStatusResponse, error) {
+	client, err := o.kafka.newClient()
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+	reports, err := agentclient.Reports(ctx, client)
+	if err != nil {
+		return nil, fmt.Errorf("cluster at %s: %w", o.kafka.bootstrap, err)
+	}
+	relay := &walbridgev1.RelayStatus{Health: health.Merge(reports)}
+	for _, r := range reports {
+		if r.Status == nil {
+			continue
+		}
+		if relay.AgentConnected = true; r.Status.GetSavings().DollarsPerHour == nil {
+			relay.Savings = r.Status.GetSavings() // It explains why there is no total.
+		}
+	}
+	return &walbridgev1.GetStatusResponse{BrokerId: -1, Relay: relay, Healthy: len(relay.Health.GetProblems()) == 0}, nil
 }
 
 // watch repeats a report until ctx is done, and continues after errors other than usage errors. On a terminal, each
@@ -174,8 +212,6 @@ func verdict(s *walbridgev1.GetStatusResponse) string {
 		return strings.Join(append([]string{health.Describe(h)}, faults...), "; ")
 	case len(faults) > 0:
 		return "DEGRADED: " + strings.Join(faults, "; ")
-	case s.GetRelay() == nil:
-		return "disabled: relay.listen is empty"
 	default:
 		return health.Describe(h)
 	}
@@ -193,6 +229,9 @@ func (o *statusOptions) print(w io.Writer, s *walbridgev1.GetStatusResponse) err
 	v.addFields()
 	v.add("verdict", "%s", verdict(s))
 	v.addHealth(s.GetRelay(), o.cluster)
+	if o.cluster {
+		return v.print(w)
+	}
 	v.addFields()
 	v.add("daemon", "%s, incarnation %d, up %s",
 		s.GetVersion(), s.GetIncarnation(), s.GetUptime().AsDuration().Round(time.Second))

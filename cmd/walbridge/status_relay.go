@@ -31,26 +31,21 @@ func dollars(amount float64) string {
 // addHealth adds the relay's figures and problems, and the tables of peers and direct topics.
 func (v *statusView) addHealth(r *walbridgev1.RelayStatus, wholeCluster bool) {
 	h := r.GetHealth()
-	if !r.GetAgentConnected() {
-		return
-	}
-	scope := "to and from this broker"
+	scope := "from this broker"
 	if wholeCluster {
 		scope = "in the cluster"
 	}
-	if t := h.GetTraffic(); t.GetReplicatedBytesPerSecond() == 0 && len(h.GetMissing()) > 0 {
-		v.add("avoided", "unknown: the daemons that responded measured no cross-AZ replication")
-	} else {
+	if t := h.GetTraffic(); r.GetAgentConnected() {
 		v.add("avoided", "%s of %s of cross-AZ replication %s, over the last 10 s",
 			percent(t.GetAvoidedRatio()), rate(t.GetReplicatedBytesPerSecond()), scope)
+		v.addSavings(h, r.GetSavings(), wholeCluster)
 	}
-	v.addSavings(h, r.GetSavings())
 	for _, p := range h.GetProblems() {
 		v.add("problem", "%s", health.DescribeProblem(p))
 		v.addRemedy(v.fields, 1, p.GetCause())
 	}
 	for _, id := range slices.Sorted(maps.Keys(h.GetMissing())) {
-		v.add("partial", "the fetches of broker %d are not included: %s", id, h.GetMissing()[id])
+		v.add("partial", "the partitions that broker %d leads are not included: %s", id, h.GetMissing()[id])
 	}
 
 	flows := v.addTable("LEADER\tFOLLOWER\tREPLICATED\tCROSS-AZ\tAVOIDED\tSTATE\tREASON", 2*maxListed)
@@ -87,18 +82,15 @@ func (v *statusView) addRemedy(t *table, column int, c *walbridgev1.RelayCause) 
 	}
 }
 
-func (v *statusView) addSavings(h *walbridgev1.RelayHealth, s *walbridgev1.RelaySavings) {
+func (v *statusView) addSavings(h *walbridgev1.RelayHealth, s *walbridgev1.RelaySavings, wholeCluster bool) {
 	switch {
 	case s.GetCrossAzFree():
 		v.add("net savings", "none: cross-AZ traffic is free here; set walbridge.relay.enable=false")
 	case len(s.GetUnknownPrices()) > 0:
 		v.add("net savings", "unknown: set relay.prices to a file with %s", strings.Join(s.GetUnknownPrices(), ", "))
-	case h == nil || h.DollarsPerHour == nil:
-		v.add("net savings", "%s per hour on this broker, over the last minute; another daemon lacks relay.prices",
-			dollars(s.GetDollarsPerHour()))
 	default:
-		v.add("net savings", "%s per hour in the cluster and %s on this broker, over the last minute",
-			dollars(h.GetDollarsPerHour()), dollars(s.GetDollarsPerHour()))
+		v.add("net savings", "%s per hour %s, over the last minute", dollars(h.GetDollarsPerHour()),
+			map[bool]string{true: "in the cluster", false: "on this broker"}[wholeCluster])
 	}
 }
 
@@ -107,7 +99,9 @@ func (v *statusView) addRelay(r *walbridgev1.RelayStatus) {
 	if r == nil {
 		return
 	}
-	v.add("relay", "listening on %s; %s avoided since startup", r.GetListen(), size(r.GetSavings().GetAvoidedBytes()))
+	const precision = 10 * time.Microsecond
+	v.add("relay", "%s avoided since startup; a write takes %v on average", size(r.GetSavings().GetAvoidedBytes()),
+		r.GetMeanWrite().AsDuration().Round(precision))
 	if c := r.GetRoutingConfig(); c.GetInclude()+c.GetExclude() != "" {
 		v.add("routing", "walbridge.topics.include=%s walbridge.topics.exclude=%s", c.GetInclude(), c.GetExclude())
 	}
@@ -116,8 +110,7 @@ func (v *statusView) addRelay(r *walbridgev1.RelayStatus) {
 		zones.add(z.GetName(), z.GetFrames(), size(z.GetBytes()), size(z.GetBytes()/max(z.GetFrames(), 1)),
 			z.GetReads(), size(z.GetReadBytes()))
 	}
-	const precision = 10 * time.Microsecond
-	peers := v.addTable("PEER\tAVG READ\tFAILED READS\tAVG WRITE\tSENT VIA BUCKET\tSENT INLINE", maxListed)
+	peers := v.addTable("PEER\tAVG READ\tFAILED READS\tSENT VIA BUCKET\tSENT INLINE", maxListed)
 	for _, p := range r.GetPeers() {
 		var inline []string
 		for _, reason := range slices.Sorted(maps.Keys(p.GetInlineBytes())) {
@@ -125,7 +118,7 @@ func (v *statusView) addRelay(r *walbridgev1.RelayStatus) {
 		}
 		if p.GetReads()+p.GetReadsFailed()+p.GetStoredBytes() > 0 || len(inline) > 0 {
 			peers.add(p.GetBrokerId(), p.GetMeanRead().AsDuration().Round(precision), p.GetReadsFailed(),
-				p.GetMeanWrite().AsDuration().Round(precision), size(p.GetStoredBytes()),
+				size(p.GetStoredBytes()),
 				cmp.Or(strings.Join(inline, "; "), "-"))
 		}
 	}

@@ -42,12 +42,6 @@ groups:
         labels: {severity: info}
         annotations: {summary: "Object storage costs ${{ $value | humanize }} per hour more than it saves"}
 
-      - alert: WalbridgeCertificateExpiry
-        expr: (walbridge_certificate_expiry_timestamp_seconds > 0) - time() < 7 * 86400
-        for: 15m
-        labels: {severity: warning}
-        annotations: {summary: "The certificate that {{ $labels.instance }} uses expires within a week"}
-
       - alert: WalbridgeUploadFailures
         expr: increase(walbridge_server_uploads_failed_total[5m]) > 0
         for: 10m

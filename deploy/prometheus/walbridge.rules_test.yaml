@@ -4,9 +4,6 @@ evaluation_interval: 1m
 tests:
   - interval: 1m
     input_series:
-      - {series: 'walbridge_certificate_expiry_timestamp_seconds{instance="a"}', values: '86400x120'}
-      - {series: 'walbridge_certificate_expiry_timestamp_seconds{instance="plaintext"}', values: '0x120'}
-      - {series: 'walbridge_certificate_expiry_timestamp_seconds{instance="renewed"}', values: '8640000x120'}
       - {series: 'up{job="walbridge", instance="a"}', values: '0x120'}
       - {series: 'up{job="walbridge", instance="b"}', values: '1x120'}
       - {series: 'walbridge_quorum_breaker_open{instance="a", zone="zone-a"}', values: '1x120'}
@@ -77,11 +74,6 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: a}
             exp_annotations: {summary: "a is failing WAL uploads"}
-      - alertname: WalbridgeCertificateExpiry
-        eval_time: 2h
-        exp_alerts:
-          - exp_labels: {severity: warning, instance: a}
-            exp_annotations: {summary: "The certificate that a uses expires within a week"}
       - alertname: WalbridgePartitionsBlocked
         eval_time: 2h
         exp_alerts:

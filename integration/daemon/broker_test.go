@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -26,7 +25,6 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/socketdir"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
-	"github.com/walbridge/walbridge/integration/harness/testca"
 	"github.com/walbridge/walbridge/integration/harness/upload"
 )
 
@@ -66,24 +64,21 @@ func TestBrokerDiagnostics(t *testing.T) {
 }
 
 // With walbridge.daemon.command, as used on Strimzi, the daemon is a child process of the broker. It gets its
-// identity and TLS certificate from the agent.
+// identity from the agent.
 func TestAgentSupervisesDaemon(t *testing.T) {
 	t.Parallel()
 	dir := socketdir.New(t)
 	socket := filepath.Join(dir, "w.sock")
 	config := writeFile(t, filepath.Join(dir, "walbridge.yaml"), fmt.Sprintf(`listen: unix://%s
-relay: {listen: "tcp://%s"}
 zones: [{name: zone-a, url: "file://%s"}, {name: zone-b, url: "file://%s"}]
-`, socket, freeAddress(t), filetest.Dir(t), filetest.Dir(t)))
+`, socket, filetest.Dir(t), filetest.Dir(t)))
 	agent, err := upload.AgentOption()
 	require.NoError(t, err)
-	brokers := fixture.Security{CA: testca.New(t), InlinePEM: true}.Kafka(t)
-	brokers.Options = []string{agent}
-	maps.Copy(brokers.Properties, map[string]string{
+	brokers := kafka.Config{Options: []string{agent}, Properties: map[string]string{
 		"walbridge.daemon.command": daemonBinary(t) + " serve --config " + config,
 		"walbridge.relay.enable":   "true",
 		"rwsm.config.target":       "unix://" + socket,
-	})
+	}}
 	c := fixture.Start(t, testbed.Config{Dir: dir, Zones: 1, Stock: true, Kafka: brokers})
 	broker, status := c.Zones[0].Broker.PID(), statusCommand("unix://"+socket)
 	status.await(t, 0, "broker 1 of cluster "+c.Cluster.ID, "connected for the relay")

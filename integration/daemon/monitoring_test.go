@@ -19,17 +19,16 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"google.golang.org/grpc"
 
 	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/backends/s3/s3test"
 	"github.com/walbridge/walbridge/integration/harness/chart"
 	"github.com/walbridge/walbridge/integration/harness/daemon"
+	"github.com/walbridge/walbridge/integration/harness/fakeagent"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/process"
 	"github.com/walbridge/walbridge/integration/harness/socketdir"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/relay/relaytest"
 )
 
 const alertRules = "deploy/prometheus/walbridge.rules.yaml"
@@ -101,48 +100,56 @@ func startRelayTraffic(t *testing.T) (buckets []*s3test.Server, metricsAddresses
 		urls[zone] = fmt.Sprintf("s3://%s?region=%s&endpoint=%s", bucket.Bucket(), s3test.Region, bucket.URL())
 		metricsAddresses = append(metricsAddresses, freeAddress(t))
 	}
-	start := func(broker int32, listen string) (grpc.ClientConnInterface, error) {
+	var agents []fakeagent.Agent
+	for i, zone := range zones {
+		agent := fakeagent.Agent{Cluster: "dashboard", Broker: int32(i + 1)}
 		d, err := daemon.New(t.Context(), daemon.Config{
-			Dir: socketdir.New(t), ClusterID: relaytest.ClusterID, BrokerID: int(broker), Zones: zones, URLs: urls,
-			Env: []string{"AWS_ACCESS_KEY_ID=" + s3test.AccessKey, "AWS_SECRET_ACCESS_KEY=" + s3test.SecretKey},
-			YAML: fmt.Sprintf("local_zone: %s\nmetrics_listen: %s\nrelay: {listen: \"tcp://%s\"}\n",
-				zones[broker-1], metricsAddresses[broker-1], listen),
+			Dir: socketdir.New(t), ClusterID: agent.Cluster, BrokerID: i + 1, Zones: zones, URLs: urls,
+			Env:  []string{"AWS_ACCESS_KEY_ID=" + s3test.AccessKey, "AWS_SECRET_ACCESS_KEY=" + s3test.SecretKey},
+			YAML: fmt.Sprintf("local_zone: %s\nmetrics_listen: %s\n", zone, metricsAddresses[i]),
 		})
 		require.NoError(t, err)
 		t.Cleanup(d.Close)
-		return d.Conn(), d.Start(t.Context())
+		require.NoError(t, d.Start(t.Context()))
+		agent.Conn = d.Conn()
+		agents = append(agents, agent)
 	}
-	var followers sync.WaitGroup
-	t.Cleanup(followers.Wait)
-	cluster, err := relaytest.Start(relaytest.Options{Hosts: len(zones), Daemon: start})
+	session, err := walbridgev1.NewRelayServiceClient(agents[0].Conn).Session(t.Context())
 	require.NoError(t, err)
-	t.Cleanup(cluster.Close)
-	respond := func(int32) []byte {
-		const interval, size = 25 * time.Millisecond, 100_000
-		next := time.Now().Truncate(interval).Add(interval)
-		time.Sleep(time.Until(next))
-		return relaytest.Response(0, relaytest.Batch(next.UnixMilli(), size))
-	}
-	cluster.Hosts[0].Respond.Store(&respond)
-	for _, host := range cluster.Hosts[1:] {
-		host.Metadata.Fetched = []*walbridgev1.FetchedTraffic{ // Repeated twice a second.
-			{Leader: 1, DirectResponses: 1, DirectBytes: map[string]uint64{"orders": 100_000}},
+	var running sync.WaitGroup
+	t.Cleanup(running.Wait)
+	running.Go(func() {
+		for session.RecvMsg(&walbridgev1.SessionResponse{}) == nil {
+			continue
 		}
-		require.NoError(t, host.Report())
-		followers.Go(func() {
-			for sleep(t.Context(), 100*time.Millisecond) {
-				fetcher, err := host.Connect(1)
-				if err != nil {
-					continue // The peer link is down; a real broker would fetch directly.
-				}
-				for err == nil && t.Context().Err() == nil {
-					_, err = fetcher.Fetch(host.ID)
-				}
-				_ = fetcher.Close()
-			}
+	})
+	running.Go(func() {
+		for tick := time.Tick(50 * time.Millisecond); t.Context().Err() == nil; <-tick {
+			_ = session.Send(replicate(t.Context(), agents[0], agents[1:])) // A failure leaves the panels empty.
+		}
+	})
+	return buckets, metricsAddresses
+}
+
+// replicate relays one batch, and returns the leader's report.
+func replicate(ctx context.Context, leader fakeagent.Agent, followers []fakeagent.Agent) *walbridgev1.SessionRequest {
+	const size = 200_000
+	stored, err := leader.Copy(ctx, fakeagent.Batch(size))
+	var traffic []*walbridgev1.FollowerTraffic
+	for _, f := range followers {
+		topic := &walbridgev1.ServedTopic{DirectBytes: size / 20}
+		if err != nil || stored.GetInlineReason() != "" {
+			topic.InlineBytes = map[string]uint64{stored.GetInlineReason(): size}
+		} else if _, err := f.Fetch(ctx, stored); err != nil {
+			topic.InlineBytes = map[string]uint64{"read_failed": size}
+		} else {
+			topic.StoredBytes = size
+		}
+		traffic = append(traffic, &walbridgev1.FollowerTraffic{
+			BrokerId: f.Broker, Fetchers: 1, Topics: []*walbridgev1.ServedTopic{topic},
 		})
 	}
-	return buckets, metricsAddresses
+	return leader.Report(traffic...)
 }
 
 // panelTarget is one query of a Grafana panel.

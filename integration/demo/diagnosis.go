@@ -1,13 +1,11 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
@@ -16,7 +14,7 @@ import (
 // lowSaving is the fraction of cross-AZ traffic saved below which the demo prints a diagnosis.
 const lowSaving = 0.7
 
-// diagnosis accumulates the daemons' status during the run, so that it includes transient fallbacks.
+// diagnosis accumulates the status of the leader's daemon during the run, so that it includes transient fallbacks.
 type diagnosis struct {
 	// states has each reported route and fallback. Descriptions that differ only in their numbers share a key.
 	states map[string]state
@@ -30,37 +28,32 @@ type state struct {
 
 var number = regexp.MustCompile(`\d[\d.]*`)
 
-// pollStatus attributes the elapsed time to the current status of each daemon. An unresponsive daemon is reported but
-// does not fail the demo, because followers fall back to direct replication.
+// pollStatus attributes the elapsed time to the current status of the leader's daemon. If that is unresponsive, it is
+// reported but does not fail the demo, because followers fall back to direct replication.
 func (c *cluster) pollStatus(ctx context.Context, elapsed time.Duration) {
-	for _, z := range c.bed.Zones {
-		status, err := z.Status(ctx)
-		if err != nil {
-			c.out.logf("%v", err)
-			continue
-		}
-		c.diagnosis.observe(z.Broker.ID, status.GetRelay(), elapsed)
+	status, err := c.bed.Zones[leaderID-1].Status(ctx)
+	if err != nil {
+		c.out.logf("%v", err)
+		return
 	}
+	c.diagnosis.observe(status.GetRelay(), elapsed)
 }
 
-func (d *diagnosis) observe(broker int, status *walbridgev1.RelayStatus, elapsed time.Duration) {
+func (d *diagnosis) observe(status *walbridgev1.RelayStatus, elapsed time.Duration) {
 	if d.states == nil {
 		d.states = map[string]state{}
 	}
-	add := func(description string) {
+	add := func(broker int32, description string) {
 		key := fmt.Sprint(broker, number.ReplaceAllString(description, ""))
 		d.states[key] = state{description, d.states[key].duration + elapsed}
 	}
 	for _, p := range status.GetPeers() {
-		if reason := cmp.Or(p.GetCooldownReason(), p.GetFallbackReason()); reason != "" && p.GetBrokerId() == leaderID {
-			reason, _, _ = strings.Cut(reason, "; peer error") // This suffix changes every second.
-			add(fmt.Sprintf("broker %d fetched directly (%s)", broker, reason))
+		if reason := p.GetFallbackReason(); reason != "" {
+			add(p.GetBrokerId(), fmt.Sprintf("broker %d fetched directly (%s)", p.GetBrokerId(), reason))
 		}
 	}
-	if broker == leaderID {
-		d.leader = status
-		add(d.route(bulkTopic))
-	}
+	d.leader = status
+	add(leaderID, d.route(bulkTopic))
 }
 
 // route describes the route that the leader last reported for the topic.
@@ -106,7 +99,7 @@ func (d *diagnosis) explain(after sample, bulkMBps float64) []string {
 	for _, reason := range slices.Sorted(maps.Keys(inline)) {
 		if inline[reason] > 0 {
 			lines = append(lines,
-				fmt.Sprintf("the leader's daemon sent %.1f MB inline (reason: %s)", float64(inline[reason])/1e6, reason))
+				fmt.Sprintf("the leader sent %.1f MB inline (reason: %s)", float64(inline[reason])/1e6, reason))
 		}
 	}
 	return lines

@@ -38,7 +38,6 @@ func TestImages(t *testing.T) {
 		image.addVolumes(t, "srv/a/.walbridge", "srv/b/.walbridge", "srv/c/.walbridge")
 		const config = "/etc/walbridge/walbridge.yaml"
 		require.NoError(t, os.WriteFile(image.root+config, []byte(`cluster_id: cluster
-relay: {listen: ""}
 zones: [{name: a, url: "file:///srv/a"}, {name: b, url: "file:///srv/b"}, {name: c, url: "file:///srv/c"}]
 `), 0o644))
 		p, err := process.Start(process.Spec{

@@ -24,12 +24,11 @@ import (
 
 // Upper bounds for the acks=all latency during a disruption.
 const (
-	plannedStall      = 100 * time.Millisecond // a graceful daemon restart or a route change
-	fallbackStall     = 500 * time.Millisecond // a daemon or bucket failure
-	idleFallbackStall = 600 * time.Millisecond // heartbeats are less frequent on an idle link
-	electionStall     = 2 * time.Second        // a leader change, or competing replication traffic
-	brokerLossStall   = 15 * time.Second       // the leader waits until the controller fences the broker
-	quorumLossStall   = time.Minute            // two of three controllers are down
+	plannedStall    = 100 * time.Millisecond // a graceful daemon restart or a route change
+	fallbackStall   = 500 * time.Millisecond // a daemon or bucket failure
+	electionStall   = 2 * time.Second        // a leader change, or competing replication traffic
+	brokerLossStall = 15 * time.Second       // the leader waits until the controller fences the broker
+	quorumLossStall = time.Minute            // two of three controllers are down
 )
 
 const (
@@ -57,7 +56,7 @@ func disruptions() []disruption {
 		{"leader_daemon_killed", fallbackStall, inject(leaderZone, killDaemon)},
 		{"follower_daemon_hung", fallbackStall, inject(followerZone, pauseDaemon)},
 		{"leader_daemon_hung", fallbackStall, inject(leaderZone, pauseDaemon)},
-		{"idle_leader_daemon_hung", idleFallbackStall, (*scenario).pauseIdleDaemon},
+		{"idle_leader_daemon_hung", fallbackStall, (*scenario).pauseIdleDaemon},
 		{"bucket_reads_fail", fallbackStall, inject(leaderZone, failAllBuckets(s3test.GetObject, s3test.Internal))},
 		{"bucket_reads_hang", fallbackStall, inject(leaderZone, failAllBuckets(s3test.GetObject, s3test.Hang))},
 		{"bucket_reads_corrupt", fallbackStall, inject(leaderZone, failAllBuckets(s3test.GetObject, s3test.Flipped))},
@@ -75,7 +74,7 @@ func disruptions() []disruption {
 
 		{"broker_gc_pause", time.Second + fallbackStall, (*scenario).pauseFollower},
 		{"broker_killed", brokerLossStall, (*scenario).crashFollower},
-		{"stale_fetch", brokerLossStall, (*scenario).deliverStaleFetch},
+		{"power_loss", brokerLossStall, (*scenario).losePower},
 		{"unclean_election", quorumLossStall, (*scenario).electUncleanLeader},
 	}
 	if fixture.Soak() {
@@ -221,7 +220,7 @@ func (s *scenario) restartDaemons(t *testing.T) {
 
 func (s *scenario) pauseIdleDaemon(t *testing.T) {
 	defer s.probe.Pause()()
-	time.Sleep(2 * time.Second) // The links switch to the idle heartbeat interval.
+	time.Sleep(4 * time.Second) // The daemons switch to the idle heartbeat interval.
 	s.repair = pauseDaemon(t, s.cluster, s.Zones[leaderZone])
 }
 
@@ -241,14 +240,11 @@ func (s *scenario) crashFollower(t *testing.T) {
 	s.awaitFullISR(t)
 }
 
-// deliverStaleFetch holds a Fetch request in a paused daemon while its broker loses power and restarts with a shorter
-// log. The leader must not treat the delayed request as proof that the follower has the lost records.
-func (s *scenario) deliverStaleFetch(t *testing.T) {
+// losePower restarts a follower with a shorter log, whose missing records are no longer in the leader's index.
+func (s *scenario) losePower(t *testing.T) {
 	z := s.Zones[followerZone]
-	require.NoError(t, z.Daemon.Pause())
 	z.Broker.Kill()
 	require.NoError(t, s.TruncateLogs(z, s.probe.topic, probePartitions))
 	require.NoError(t, z.Broker.Start(t.Context()))
-	require.NoError(t, z.Daemon.Resume())
 	s.awaitFullISR(t)
 }

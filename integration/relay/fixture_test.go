@@ -206,6 +206,20 @@ func (c cluster) awaitPeers(t *testing.T, z *testbed.Zone, condition string, mat
 	})
 }
 
+// awaitStored waits until every broker has read more records of every other one from a bucket.
+func (c cluster) awaitStored(t *testing.T, phase string) {
+	t.Helper()
+	for _, z := range c.Zones {
+		before := map[int32]uint64{}
+		for _, p := range relayStatus(t, z).GetPeers() {
+			before[p.GetBrokerId()] = p.GetStoredBytes()
+		}
+		c.awaitPeers(t, z, "followers read from the buckets "+phase, func(p *walbridgev1.RelayPeer) bool {
+			return p.GetStoredBytes() > before[p.GetBrokerId()]+32<<10
+		})
+	}
+}
+
 // brokerLogLines returns the lines of all brokers' logs that contain one of the messages.
 func (c cluster) brokerLogLines(t *testing.T, messages ...string) (lines []string) {
 	t.Helper()

@@ -69,7 +69,7 @@ func awaitRoute(t *testing.T, leader *testbed.Zone, topic string, relayed bool, 
 				strings.Contains(r.GetReason()+"; "+r.GetRemedy(), reason)
 		})
 		pending := slices.ContainsFunc(status.GetPeers(), func(p *walbridgev1.RelayPeer) bool {
-			return (p.GetFetchers() > 0) != relayed || p.GetFollowerCooldownReason() != ""
+			return (p.GetFetchers() > 0) != relayed || p.GetFallbackReason() != ""
 		})
 		return fixture.ErrorUnless(decided && !pending, "status: %v", status)
 	})

@@ -85,7 +85,6 @@ func TestSavingsEstimate(t *testing.T) {
 
 		saved := last.saved - first.saved
 		require.Positive(t, saved, "saved bytes")
-		assertNear(t, "bytes between daemons", last.relayLinks-first.relayLinks, last.crossAZ-first.crossAZ)
 		assertNear(t, "cross-AZ bytes without the relay",
 			(last.records-first.records)*direct.allLinks/direct.records, saved+last.allLinks-first.allLinks)
 		assertNear(t, "bytes of the topic replicated through a bucket", saved, last.stored-first.stored)
@@ -109,9 +108,9 @@ func assertNear(t *testing.T, name string, expected, reported float64) {
 type savingsSample struct {
 	at time.Time
 	// Counted by the test.
-	records, allLinks, relayLinks float64
+	records, allLinks float64
 	// Reported by `walbridge status`, summed over all daemons.
-	saved, crossAZ, stored, dollarsPerHour float64
+	saved, stored, dollarsPerHour float64
 }
 
 // sampleSavings pauses the workload, so that all counters cover the same records.
@@ -124,9 +123,6 @@ func sampleSavings(t *testing.T, w workload) (s savingsSample) {
 		savings := status.GetRelay().GetSavings()
 		s.saved += float64(savings.GetAvoidedBytes())
 		s.dollarsPerHour += savings.GetDollarsPerHour()
-		for _, peer := range status.GetRelay().GetPeers() {
-			s.crossAZ += float64(peer.GetWireBytes())
-		}
 		for _, topic := range status.GetRelay().GetTopics() {
 			if topic.GetName() == w.topic {
 				s.stored += float64(topic.GetStoredBytes())
@@ -134,7 +130,7 @@ func sampleSavings(t *testing.T, w workload) (s savingsSample) {
 		}
 	}
 	s.at, s.records = time.Now(), float64(w.Acked())
-	s.allLinks, s.relayLinks = float64(c.CrossAZBytes()), float64(c.RelayLinkBytes())
+	s.allLinks = float64(c.CrossAZBytes())
 	return s
 }
 
@@ -142,7 +138,9 @@ func sampleSavings(t *testing.T, w workload) (s savingsSample) {
 // busy host: a failing verdict due only to timeouts or a slow route change.
 func (c cluster) requireHealthy(t *testing.T, status *walbridgev1.GetStatusResponse) {
 	t.Helper()
-	hasCooldown := slices.ContainsFunc(status.GetRelay().GetPeers(), hasFallback)
+	hasCooldown := slices.ContainsFunc(status.GetRelay().GetPeers(), func(p *walbridgev1.RelayPeer) bool {
+		return strings.Contains(p.GetFallbackReason(), "cooldown")
+	})
 	if status.GetHealthy() && !hasCooldown {
 		return
 	}

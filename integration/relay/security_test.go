@@ -39,14 +39,16 @@ func TestSecurityProtocols(t *testing.T) {
 func testRelaySwitch(t *testing.T, brokers kafka.Config) {
 	brokers.Heap, brokers.Properties = "384m", withShortCooldown(brokers.Properties)
 	if fixture.KafkaVersion() == kafka.Newest {
-		brokers.Version = kafka.Mixed // The agent's TLS hooks vary by Kafka version, so also cover the oldest.
+		brokers.Version = kafka.Mixed // The agent's hooks vary by Kafka version, so also cover the oldest.
 	}
-	c := startCluster(t, testbed.Config{Zones: 2, RelayAll: true, Kafka: brokers})
+	c := startCluster(t, testbed.Config{Zones: 2, RelayAll: true, FreeRequests: true, Kafka: brokers})
 	require.NoError(t, c.CreateTopic(t.Context(), "events", 4, nil))
 	w := c.produce(t, load.SteadyConfig{Topic: "events", Partitions: 4, Producers: 4, Rate: 200, Bytes: 1000})
 	for _, enabled := range []bool{true, false, true} {
 		require.NoError(t, c.Relay(t.Context(), enabled))
-		w.awaitAcks(t, 100)
+		if w.awaitAcks(t, 100); enabled {
+			c.awaitStored(t, "with "+brokers.Protocol)
+		}
 		require.NoError(t, c.AwaitInSync(t.Context(), w.topic))
 	}
 	w.verify(t)

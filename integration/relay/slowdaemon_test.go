@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"testing"
 	"time"
 
@@ -16,11 +15,10 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
-	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
 // TestSlowDaemon lets a daemon run for 5 ms of every 100, as under a CPU limit. It still responds to heartbeats, but
-// cannot relay 20 MB/s, and relays 3 MB/s only with a long delay. Followers must fall back before the ISR shrinks.
+// cannot relay 20 MB/s, and relays 3 MB/s only with a long delay. Records must go inline or direct before the ISR shrinks.
 func TestSlowDaemon(t *testing.T) {
 	c := startCluster(t, testbed.Config{Kafka: kafka.Config{
 		Properties: map[string]string{relayKey: "true", "replica.lag.time.max.ms": "10000"},
@@ -47,19 +45,12 @@ func TestSlowDaemon(t *testing.T) {
 					slow.Daemon.Resume(), await.Sleep(ctx, 5*time.Millisecond))
 			})
 			defer unthrottle()
-			for _, z := range zones {
-				fixture.Eventually(t, z.Name+" reports the fallback", func(ctx context.Context) error {
-					status, err := z.Status(ctx)
-					peers := status.GetRelay().GetPeers()
-					return cmp.Or(err, fixture.ErrorUnless(slices.ContainsFunc(peers, hasFallback), "peers: %v", peers))
-				})
-			}
-			t.Logf("fallback reported after %v", time.Since(start))
-			fixture.Eventually(t, "the follower reports a failing relay", func(ctx context.Context) error {
-				status, err := zones[1].Status(ctx)
+			fixture.Eventually(t, "the leader reports a failing relay", func(ctx context.Context) error {
+				status, err := zones[0].Status(ctx)
 				health := status.GetRelay().GetHealth()
 				return cmp.Or(err, fixture.ErrorUnless(len(health.GetProblems()) > 0, "health: %v", health))
 			})
+			t.Logf("failure reported after %v", time.Since(start))
 			// Kafka shrinks an ISR within 1.5 times replica.lag.time.max.ms. This period also spans several retries.
 			require.NoError(t, await.Sleep(ctx, time.Until(start.Add(24*time.Second))))
 			t.Logf("highest acks=all latency on the direct topic: %v", orders.MaxLatency(start))
@@ -70,8 +61,4 @@ func TestSlowDaemon(t *testing.T) {
 		})
 	}
 	c.checkReplication(t)
-}
-
-func hasFallback(p *walbridgev1.RelayPeer) bool {
-	return p.GetCooldownReason() != "" || p.GetFollowerCooldownReason() != ""
 }

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -16,7 +15,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"google.golang.org/protobuf/encoding/protojson"
 
@@ -32,25 +30,17 @@ import (
 // TestStatusMatchesTraffic takes a loaded cluster through the misconfigurations of the field trials. After each one, it
 // compares the cross-AZ bytes that status has reported since the previous one with the packets between the hosts.
 func TestStatusMatchesTraffic(t *testing.T) {
-	const secretKey, overridesKey = "walbridge.relay.secret", "max.connections.per.ip.overrides"
-	brokers := fixture.Security{Mechanism: "PLAIN"}.Kafka(t)
-	secret := brokers.Properties[secretKey]
-	delete(brokers.Properties, secretKey)
-	brokers.Properties["walbridge.topics.exclude"] = "audit"
-	withShortCooldown(brokers.Properties)
+	brokers := kafka.Config{Properties: withShortCooldown(map[string]string{"walbridge.topics.exclude": "audit"})}
 	c := &meteredCluster{cluster: startCluster(t, testbed.Config{
 		Namespaces: true, MTU: 9001, Kafka: brokers, RelayAll: true, FreeRequests: true, // The MTU of an AWS VPC.
 	})}
-	ctx, first, second, third := t.Context(), c.Zones[0], c.Zones[1], c.Zones[2]
+	ctx, first, third := t.Context(), c.Zones[0], c.Zones[2]
 	for _, topic := range []string{"bulk", "audit"} {
 		rate := map[string]float64{"bulk": 45, "audit": 15}[topic] // 75 % can be avoided.
 		require.NoError(t, c.CreateTopic(ctx, topic, 3, nil))
 		c.workloads = append(c.workloads, c.produce(t, load.SteadyConfig{
 			Topic: topic, Partitions: 3, Producers: 3, Rate: rate, Bytes: 64 << 10, Acks: kgo.LeaderAck(),
 		}))
-	}
-	configureSecond := func(t *testing.T, key, value string) {
-		require.NoError(t, kafka.Configure(ctx, c.Admin(), []kadm.AlterConfig{setting(key, value)}, 2))
 	}
 	config := fixture.ReadFile(t, third.Daemon.ConfigFile())
 	restartThird := func(t *testing.T, config string) {
@@ -76,51 +66,35 @@ func TestStatusMatchesTraffic(t *testing.T) {
 	step("disabled", func(t *testing.T) {
 		awaitStatus(t, first, 0, "avoided 0% of", "-> set walbridge.relay.enable=true")
 	})
-	step("no shared secret", func(t *testing.T) {
-		require.NoError(t, c.SetRelay(ctx, true))
-		awaitProblem(t, first, 2, health.Authentication, "set "+secretKey)
-		c.configureBrokers(t, setting(secretKey, secret))
-		require.NoError(t, c.AwaitRelayed(ctx))
-	})
 	step("dead daemon", func(t *testing.T) {
+		require.NoError(t, c.Relay(ctx, true))
 		third.Daemon.Kill()
-		awaitProblem(t, first, 3, health.PeerUnreachable, "connection refused", "partial")
+		awaitProblem(t, first, 3, health.NoDaemon, "Connection refused")
+		cluster := c.clusterStatus(t)
+		require.False(t, cluster.GetHealthy())
+		require.Contains(t, cluster.GetRelay().GetHealth().GetMissing()[3], "Connection refused")
 		out, err := runDoctor(t, first)
 		require.ErrorContains(t, err, "exit status 1")
-		require.Contains(t, out, "-> "+health.PeerUnreachable.Remedy())
+		require.Contains(t, out, "-> "+health.NoDaemon.Remedy())
 		failing, err := first.Daemon.Metric(ctx, "walbridge_relay_failing")
 		require.NoError(t, err)
 		require.Equal(t, 1.0, failing)
-		require.Regexp(t, "relay: failing.*"+health.PeerUnreachable, fixture.ReadFile(t, first.Daemon.LogFile()))
-	})
-	step("per-IP limit", func(t *testing.T) {
-		restartThird(t, config)
-		configureSecond(t, overridesKey, second.Host().Address+":8")
-		awaitProblem(t, first, 2, health.ConnectionLimit, overridesKey)
-		configureSecond(t, overridesKey, "")
+		require.Regexp(t, "relay: failing.*"+health.NoDaemon, fixture.ReadFile(t, first.Daemon.LogFile()))
 	})
 	step("wrong broker id", func(t *testing.T) {
 		restartThird(t, strings.Replace(config, "broker_id: 3", "broker_id: 7", 1))
 		awaitStatus(t, third, 1, "DEGRADED", "broker_id is 7; correct or remove it")
-		awaitProblem(t, first, 3, health.PeerRejected, "agent may be disconnected")
+		awaitProblem(t, first, 3, health.NoDaemon, "broker_id is 7")
 	})
-	step("different secrets", func(t *testing.T) {
-		restartThird(t, regexp.MustCompile(`(listen: tcp://\S+):\d+`).ReplaceAllString(config, "$1:9"))
-		configureSecond(t, secretKey, secret+"x")
-		second.Daemon.Kill() // Established connections do not use the secret.
-		require.NoError(t, second.Daemon.Start(ctx))
-		awaitProblem(t, first, 2, health.Authentication, "the shared secrets differ")
-		configureSecond(t, secretKey, "")
-	})
-	step("closed port", func(t *testing.T) {
-		awaitProblem(t, first, 3, health.PeerUnreachable, "connection refused")
-		awaitProblem(t, third, 1, health.PeerUnreachable, "connection refused")
+	step("different zones", func(t *testing.T) {
+		restartThird(t, strings.ReplaceAll(config, "zone-a", "zone-x"))
+		awaitProblem(t, first, 3, health.ReadFailed, `zone "zone-a" is not configured`)
 	})
 	step("buckets refuse writes", func(t *testing.T) {
 		restartThird(t, config)
 		require.NoError(t, c.AwaitRelayed(ctx))
 		failWrites(s3test.Denied)
-		awaitProblem(t, first, 1, health.StoreUnavailable, "AccessDenied")
+		awaitProblem(t, first, 2, health.StoreUnavailable, "AccessDenied")
 	})
 	step("no bucket has answered since the start", func(t *testing.T) {
 		failWrites(s3test.SlowDown)
@@ -130,7 +104,7 @@ func TestStatusMatchesTraffic(t *testing.T) {
 	step("healthy", func(t *testing.T) {
 		failWrites(s3test.None)
 		fixture.Eventually(t, "75 % of the cluster's traffic is avoided", func(context.Context) error {
-			s := runStatus(t, first, "--cluster")
+			s := c.clusterStatus(t)
 			h := s.GetRelay().GetHealth()
 			if ratio := h.GetTraffic().GetAvoidedRatio(); !s.GetHealthy() || len(h.GetFlows()) != 6 || ratio < 0.7 {
 				return fmt.Errorf("status: %v", s)
@@ -149,7 +123,7 @@ func TestStatusMatchesTraffic(t *testing.T) {
 		third.Daemon.Kill()
 		resume()
 		fixture.Eventually(t, "broker 3 is fenced", func(context.Context) error {
-			h := runStatus(t, first).GetRelay().GetHealth()
+			h := c.clusterStatus(t).GetRelay().GetHealth()
 			for _, p := range h.GetProblems() {
 				require.NotContains(t, slices.Concat(p.GetLeaders(), p.GetFollowers()), int32(3), "%v", p)
 			}
@@ -162,17 +136,17 @@ func TestStatusMatchesTraffic(t *testing.T) {
 		delete(third.Broker.Properties, "broker.rack")
 		restartThird(t, config)
 		require.NoError(t, third.Broker.Start(ctx))
-		awaitProblem(t, third, 1, health.NoRack)
+		awaitProblem(t, first, 3, health.NoRack)
 		resume := c.drain(t) // AwaitInSync elects the preferred leaders.
 		require.NoError(t, c.AwaitInSync(ctx, "bulk"))
 		require.NoError(t, c.AwaitInSync(ctx, "audit"))
 		resume()
 		c.compareTraffic(t)
-		awaitProblem(t, first, 3, health.NoRack)
+		awaitProblem(t, third, 1, health.NoRack)
 	})
 }
 
-// meteredCluster compares the daemons' reports with the traffic that their hosts receive from other zones.
+// meteredCluster compares the daemons' reports with the traffic that their hosts send to other zones.
 type meteredCluster struct {
 	cluster
 	workloads []workload
@@ -181,8 +155,8 @@ type meteredCluster struct {
 }
 
 type trafficCounters struct {
-	daemonPID                      int
-	replicated, reported, received float64
+	daemonPID                  int
+	replicated, reported, sent float64
 }
 
 // drain pauses the producers until resume is called, and waits for the followers. It must precede every leader change:
@@ -225,29 +199,38 @@ func (c *meteredCluster) compareTraffic(t *testing.T) {
 			if !s.GetAgentConnected() {
 				continue
 			}
-			_, received := z.Host().Received()
-			now := trafficCounters{daemonPID: z.Daemon.PID(), received: float64(received)}
+			sent := z.Host().CrossAZSent()
+			now := trafficCounters{daemonPID: z.Daemon.PID(), sent: float64(sent)}
 			for _, f := range s.GetHealth().GetFlows() {
-				if int(f.GetFollower()) == z.Broker.ID {
-					now.replicated += float64(f.GetTraffic().GetReplicatedBytes())
-					now.reported += float64(f.GetTraffic().GetCrossAzBytes())
-				}
+				now.replicated += float64(f.GetTraffic().GetReplicatedBytes())
+				now.reported += float64(f.GetTraffic().GetCrossAzBytes())
 			}
 			if current[z] = now; c.previous[z].daemonPID == now.daemonPID {
 				sum.replicated += now.replicated - c.previous[z].replicated
 				sum.reported += now.reported - c.previous[z].reported
-				sum.received += now.received - c.previous[z].received
+				sum.sent += now.sent - c.previous[z].sent
 			}
 		}
-		return fixture.ErrorUnless(sum.received-sum.reported <= tolerance*sum.replicated, "%+v", sum)
+		return fixture.ErrorUnless(sum.sent-sum.reported <= tolerance*sum.replicated, "%+v", sum)
 	})
 	if c.previous != nil {
-		t.Logf("replicated %.1f MB; cross-AZ: reported %.1f MB, received %.1f MB; error %.1f %%", sum.replicated/1e6,
-			sum.reported/1e6, sum.received/1e6, 100*(sum.reported-sum.received)/sum.replicated)
+		t.Logf("replicated %.1f MB; cross-AZ: reported %.1f MB, sent %.1f MB; error %.1f %%", sum.replicated/1e6,
+			sum.reported/1e6, sum.sent/1e6, 100*(sum.reported-sum.sent)/sum.replicated)
 		require.Positive(t, sum.replicated)
-		require.InDelta(t, sum.received, sum.reported, tolerance*sum.replicated)
+		require.InDelta(t, sum.sent, sum.reported, tolerance*sum.replicated)
 	}
 	c.previous, c.acked = current, c.workloads[0].Acked()
+}
+
+// clusterStatus runs `walbridge status --cluster` in the first zone's network namespace.
+func (c cluster) clusterStatus(t *testing.T) (s *walbridgev1.GetStatusResponse) {
+	z := c.Zones[0]
+	require.NoError(t, z.Host().Do(func() error {
+		stdout, _ := statusCommand(t, z, "--cluster", "--bootstrap-server", z.Broker.Address(), "--output", "json")
+		s = &walbridgev1.GetStatusResponse{}
+		return protojson.Unmarshal(stdout, s)
+	}))
+	return s
 }
 
 // statusCommand runs `walbridge status` against a zone's daemon.
@@ -262,9 +245,9 @@ func statusCommand(t *testing.T, z *testbed.Zone, args ...string) (stdout []byte
 }
 
 // runStatus returns the JSON output of status, and checks that the exit code agrees with it.
-func runStatus(t *testing.T, z *testbed.Zone, args ...string) *walbridgev1.GetStatusResponse {
+func runStatus(t *testing.T, z *testbed.Zone) *walbridgev1.GetStatusResponse {
 	t.Helper()
-	stdout, exitCode := statusCommand(t, z, append(args, "--output", "json")...)
+	stdout, exitCode := statusCommand(t, z, "--output", "json")
 	s := &walbridgev1.GetStatusResponse{}
 	require.NoError(t, protojson.Unmarshal(stdout, s), "exit code %d", exitCode)
 	require.Equal(t, map[bool]int{true: 0, false: 1}[s.GetHealthy()], exitCode, "exit code of %v", s)
@@ -288,19 +271,16 @@ func awaitStatus(t *testing.T, z *testbed.Zone, wantCode int, texts ...string) (
 	return output
 }
 
-// awaitProblem waits until the fetches from a leader fail for the reason, and status prints its remedy and the texts.
-func awaitProblem(t *testing.T, z *testbed.Zone, leader int32, reason health.Reason, texts ...string) {
+// awaitProblem waits until the fetches of a follower fail for the reason, and status prints its remedy and the texts.
+func awaitProblem(t *testing.T, z *testbed.Zone, follower int32, reason health.Reason, texts ...string) {
 	t.Helper()
 	fixture.Eventually(t, fmt.Sprintf("%s reports %s", z.Name, reason), func(ctx context.Context) error {
-		s, err := z.Daemon.Client().GetStatus(ctx, &walbridgev1.GetStatusRequest{
-			Scope: walbridgev1.RelayScope_RELAY_SCOPE_BROKER,
-		})
+		s, err := z.Status(ctx)
 		for _, p := range s.GetRelay().GetHealth().GetProblems() {
-			if p.GetCause().GetReason() == string(reason) && slices.Contains(p.GetLeaders(), leader) {
+			if p.GetCause().GetReason() == string(reason) && slices.Contains(p.GetFollowers(), follower) {
 				return nil
 			}
 		}
-		time.Sleep(200 * time.Millisecond) // Each request causes cross-AZ traffic.
 		return errors.Join(err, fmt.Errorf("health: %v", s.GetRelay().GetHealth()))
 	})
 	awaitStatus(t, z, 1, append(texts, "verdict FAILING", "-> "+reason.Remedy())...)

@@ -128,45 +128,35 @@ func TestBucketIsUntrusted(t *testing.T) {
 	require.NoError(t, err, "%s", report)
 	requireRelayedKind(t, c.Buckets[0])
 
-	// runAttacks requires both followers to reject each kind of forged object.
-	runAttacks := func(t *testing.T) {
-		for name, attack := range map[string]attack{
-			"modified": func(content []byte, _ [2][]byte) []byte {
-				content = bytes.Clone(content)
-				segmenttest.CorruptPreservingCRC(content[len(content)-markedRecordBytes/2:])
-				return content
-			},
-			"replayed": func(_ []byte, earlier [2][]byte) []byte { return earlier[0] },
-			"swapped":  func(_ []byte, earlier [2][]byte) []byte { return earlier[1] },
-		} {
-			t.Run(name, func(t *testing.T) {
-				before := []float64{failures(t, followers[0]), failures(t, followers[1])}
-				attacker.set(attack)
-				defer attacker.set(nil)
-				fixture.Eventually(t, "both followers reject an object", func(context.Context) error {
-					produce(t, relayOnlyTopic)
-					for i, z := range followers {
-						if failures(t, z) == before[i] {
-							return fmt.Errorf("%s has rejected none", z.Name)
-						}
+	// Both followers must reject each kind of forged object.
+	for name, attack := range map[string]attack{
+		"modified": func(content []byte, _ [2][]byte) []byte {
+			content = bytes.Clone(content)
+			segmenttest.CorruptPreservingCRC(content[len(content)-markedRecordBytes/2:])
+			return content
+		},
+		"replayed": func(_ []byte, earlier [2][]byte) []byte { return earlier[0] },
+		"swapped":  func(_ []byte, earlier [2][]byte) []byte { return earlier[1] },
+	} {
+		t.Run(name, func(t *testing.T) {
+			before := []float64{failures(t, followers[0]), failures(t, followers[1])}
+			attacker.set(attack)
+			defer attacker.set(nil)
+			fixture.Eventually(t, "both followers reject an object", func(context.Context) error {
+				produce(t, relayOnlyTopic)
+				for i, z := range followers {
+					if failures(t, z) == before[i] {
+						return fmt.Errorf("%s has rejected none", z.Name)
 					}
-					return nil
-				})
+				}
+				return nil
 			})
-		}
+		})
 	}
-	t.Run("encrypted", runAttacks)
 
 	awaitStored(t)
 	require.True(t, attacker.canRead(backedUpTopic), "the marker of the backed-up topic must be found")
 	require.False(t, attacker.canRead(relayOnlyTopic), "an object contains the marker of the relay-only topic")
-
-	require.NoError(t, c.Zones[0].SetEncryption(false))
-	fixture.Eventually(t, "the marker is found without encryption", func(context.Context) error {
-		produce(t, relayOnlyTopic)
-		return fixture.ErrorUnless(attacker.canRead(relayOnlyTopic), "no object contains it")
-	})
-	t.Run("unencrypted", runAttacks)
 	for _, topic := range topics {
 		c.compareReplicas(t, topic)
 	}

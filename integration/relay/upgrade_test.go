@@ -14,7 +14,6 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
-	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
 // TestKafkaUpgrade upgrades a cluster under a relayed acks=all load from the oldest supported Kafka to the newest: one
@@ -31,15 +30,7 @@ func TestKafkaUpgrade(t *testing.T) {
 	})
 	awaitRelayed := func(step string) {
 		require.NoError(t, c.AwaitInSync(t.Context(), topic), step)
-		for _, z := range c.Zones {
-			before := map[int32]uint64{}
-			for _, p := range relayStatus(t, z).GetPeers() {
-				before[p.GetBrokerId()] = p.GetStoredBytes()
-			}
-			c.awaitPeers(t, z, "followers read from the buckets "+step, func(p *walbridgev1.RelayPeer) bool {
-				return p.GetStoredBytes() > before[p.GetBrokerId()]+256<<10
-			})
-		}
+		c.awaitStored(t, step)
 		w.awaitAcks(t, rate)
 		t.Logf("relayed %s; %d records acknowledged", step, w.Acked())
 	}

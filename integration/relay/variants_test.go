@@ -3,129 +3,53 @@
 package relay_test
 
 import (
-	"encoding/pem"
-	"fmt"
+	"context"
 	"maps"
-	"net"
-	"os"
-	"strings"
+	"strconv"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"golang.org/x/net/dns/dnsmessage"
-	"google.golang.org/protobuf/proto"
-	"software.sslmate.com/src/go-pkcs12"
+	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
-	"github.com/walbridge/walbridge/integration/harness/netns"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 	"github.com/walbridge/walbridge/integration/harness/testca"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
-// interBroker is the prefix of the inter-broker listener's properties. The listener for clients has another keystore.
-const interBroker = "listener.name.brokers."
-
-// TestClusterVariants runs the relay on clusters that Kafka accepts, without any TLS setting for Walbridge. As with a
-// ClusterIP service, brokers advertise an address that they do not listen on. As behind NAT or on a multi-homed host,
-// their connections come from yet another address.
+// TestClusterVariants runs the relay on clusters that Kafka accepts, without any setting for them. As behind a load
+// balancer and NAT, all brokers advertise one host, and their connections come from another one.
 func TestClusterVariants(t *testing.T) {
-	t.Run("SSL, a key format and principal per broker, CN only, slow DNS", func(t *testing.T) {
-		if !netns.Supported() { // The test binds port 53 and creates a mount namespace.
-			t.Skip(netns.ErrUnsupported)
-		}
-		ca := testca.New(t)
-		hosts := map[string]string{"b1.test": "127.0.1.2", "b2.test": "127.0.2.2", "b3.test": "127.0.3.2"}
-		resolvConf, hostsFile := startDNS(t, hosts, 40*time.Millisecond)
-		brokers := fixture.Security{CA: ca}.Kafka(t)
-		brokers.Options = []string{"-Djdk.net.hosts.file=" + hostsFile}
+	t.Run("SSL, authorizer, eight fetchers", func(t *testing.T) {
+		brokers := fixture.Security{CA: testca.New(t)}.Kafka(t)
 		maps.Copy(brokers.Properties, map[string]string{
 			"num.replica.fetchers":  "8",
 			"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-			// The controller listener is PLAINTEXT.
-			"super.users": "User:ANONYMOUS;User:CN=broker;User:CN=b1.test;User:CN=b2.test;User:CN=b3.test",
+			"super.users":           "User:ANONYMOUS;User:CN=broker", // The controller listener is PLAINTEXT.
 		})
-		certificates := map[int]testca.Certificate{}
-		c := startVariant(t, 3, brokers, func(z *testbed.Zone) error {
-			b := z.Broker
-			b.Hostname = fmt.Sprintf("b%d.test", b.ID)
-			certificates[b.ID] = ca.Issue(t, b.Hostname)
-			maps.Copy(b.Properties, keystoreFormats[b.ID-1](t, certificates[b.ID]))
-			if err := z.Daemon.Stop(t.Context()); err != nil {
-				return err
-			}
-			return z.Daemon.Launch("unshare", "--mount", "sh", "-c",
-				`mount --bind "$0" /etc/resolv.conf && exec "$@"`, resolvConf)
-		})
-		c.requireAllRelayed(t, 8)
-
-		for _, z := range c.Zones {
-			status, certificate := relayStatus(t, z), certificates[z.Broker.ID]
-			require.Equal(t, "CN="+z.Broker.Hostname, status.GetAuthentication().GetSubject())
-			encoded, err := proto.Marshal(status)
-			require.NoError(t, err)
-			output := string(encoded) + fixture.ReadFile(t, z.Daemon.LogFile()) + fixture.ReadFile(t, z.Broker.LogFile())
-			key, _ := pem.Decode(certificate.KeyPEM)
-			require.False(t, strings.Contains(output, string(key.Bytes)) || strings.Contains(output, "private_key"))
-		}
+		startVariant(t, brokers).requireAllRelayed(t, 8)
 	})
-
-	t.Run("SASL_SSL, one serverAuth certificate for another host, no endpoint identification", func(t *testing.T) {
-		ca := testca.New(t)
-		shared := ca.IssueServerOnly(t, "kafka", "elsewhere.test")
-		brokers := fixture.Security{CA: ca, Mechanism: "PLAIN"}.Kafka(t)
-		brokers.Properties["ssl.endpoint.identification.algorithm"] = ""
-		brokers.Properties[interBroker+"ssl.keystore.location"] = fixture.TempFile(t, shared.KeyPEM, shared.CertPEM)
-		startVariant(t, 2, brokers, nil).requireAllRelayed(t, 1)
+	t.Run("SASL_SSL, four connections per address", func(t *testing.T) {
+		brokers := fixture.Security{CA: testca.New(t), Mechanism: "PLAIN"}.Kafka(t)
+		// Each of two followers has a direct and a relayed fetcher.
+		brokers.Properties["max.connections.per.ip.overrides"] = testbed.NATSource + ":4"
+		startVariant(t, brokers).requireAllRelayed(t, 1)
 	})
 }
 
-// keystoreFormats write a certificate in different formats, and return the broker properties for it.
-var keystoreFormats = []func(*testing.T, testca.Certificate) map[string]string{
-	func(t *testing.T, c testca.Certificate) map[string]string {
-		key, _ := pem.Decode(c.KeyPEM)
-		secrets := fixture.TempFile(t, "password="+storePassword)
-		return map[string]string{
-			"config.providers":                    "file",
-			"config.providers.file.class":         "org.apache.kafka.common.config.provider.FileConfigProvider",
-			interBroker + "ssl.keystore.type":     "JKS",
-			interBroker + "ssl.keystore.location": writeJKS(t, c.TLS.Leaf, key.Bytes),
-			interBroker + "ssl.keystore.password": "${file:" + secrets + ":password}",
-		}
-	},
-	func(t *testing.T, c testca.Certificate) map[string]string {
-		store, err := pkcs12.Modern2023.Encode(c.TLS.PrivateKey, c.TLS.Leaf, nil, storePassword)
-		require.NoError(t, err)
-		return map[string]string{
-			interBroker + "ssl.keystore.type":     "PKCS12",
-			interBroker + "ssl.keystore.location": fixture.TempFile(t, store),
-			interBroker + "ssl.keystore.password": storePassword,
-		}
-	},
-	func(t *testing.T, c testca.Certificate) map[string]string {
-		encrypted := fixture.Run(t, "openssl", "pkcs8", "-topk8", "-v1", "PBE-SHA1-3DES",
-			"-in", fixture.TempFile(t, c.KeyPEM), "-passout", "pass:"+storePassword)
-		return map[string]string{
-			interBroker + "ssl.keystore.location": fixture.TempFile(t, []byte(encrypted), c.CertPEM),
-			interBroker + "ssl.key.password":      storePassword,
-		}
-	},
-}
-
-func startVariant(t *testing.T, zones int, brokers kafka.Config, prepare func(*testbed.Zone) error) cluster {
+func startVariant(t *testing.T, brokers kafka.Config) cluster {
 	brokers.Heap, brokers.Properties = "384m", withShortCooldown(brokers.Properties)
-	return startCluster(t, testbed.Config{
-		Zones: zones, Kafka: brokers, Prepare: prepare, SourceNAT: true, RelayAll: true, FreeRequests: true,
-	})
+	return startCluster(t, testbed.Config{Kafka: brokers, NAT: true, RelayAll: true, FreeRequests: true})
 }
 
 // requireAllRelayed enables the relay under load, and checks that all fetchers of all brokers use the buckets.
 func (c cluster) requireAllRelayed(t *testing.T, fetchers int) {
 	partitions := fetchers * len(c.Zones) // One for each fetcher of each leader.
 	require.NoError(t, c.CreateTopic(t.Context(), "events", partitions, nil))
+	require.NoError(t, c.CreateTopic(t.Context(), "direct", 3, map[string]string{topicKey: "false"}))
 	w := c.produce(t, load.SteadyConfig{Topic: "events", Partitions: partitions, Producers: 2, Rate: 50, Bytes: 4000})
 	w.awaitAcks(t, 100)
 	start := time.Now()
@@ -136,54 +60,79 @@ func (c cluster) requireAllRelayed(t *testing.T, fetchers int) {
 		})
 	}
 	fixture.WallClockBound(t, "time until all fetchers are relayed", time.Since(start), 10*time.Second)
-	for _, z := range c.Zones {
-		c.awaitPeers(t, z, "followers read from the buckets", func(p *walbridgev1.RelayPeer) bool {
-			return p.GetStoredBytes() > 0
-		})
-	}
+	c.awaitStored(t, "after enabling the relay")
 	w.verify(t)
 	require.NoError(t, w.Err())
 	c.checkReplication(t)
-	require.Empty(t, c.brokerLogLines(t, "Failed authentication"), "certificate probes must not appear as failures")
 }
 
-// startDNS serves the IPv4 addresses of hosts with a delay. It returns a resolv.conf for that server, and a hosts file
-// with the same names for the JVM, which caches them anyway.
-func startDNS(t *testing.T, hosts map[string]string, delay time.Duration) (resolvConf, hostsFile string) {
-	pid := os.Getpid() // resolv.conf has no port, so concurrent runs need different addresses.
-	ip := net.IPv4(127, 53, byte(pid>>8), byte(pid)).String()
-	server, err := net.ListenPacket("udp", ip+":53")
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = server.Close() })
-	go func() {
-		for query := make([]byte, 1500); ; {
-			n, from, readErr := server.ReadFrom(query)
-			if readErr != nil {
-				return
-			}
-			var m dnsmessage.Message
-			if m.Unpack(query[:n]) != nil || len(m.Questions) != 1 {
-				continue
-			}
-			m.Response, m.Authoritative, m.Additionals = true, true, nil
-			q := m.Questions[0]
-			a := net.ParseIP(hosts[strings.TrimSuffix(q.Name.String(), ".")])
-			if a != nil && q.Type == dnsmessage.TypeA {
-				m.Answers = []dnsmessage.Resource{{
-					Header: dnsmessage.ResourceHeader{Name: q.Name, Class: q.Class},
-					Body:   &dnsmessage.AResource{A: [4]byte(a.To4())},
-				}}
-			}
-			if response, packErr := m.Pack(); packErr == nil {
-				time.AfterFunc(delay, func() { _, _ = server.WriteTo(response, from) })
-			}
-		}
-	}()
-	self, err := os.Hostname()
-	require.NoError(t, err)
-	lines := fmt.Appendf(nil, "127.0.0.1 localhost %s\n", self)
-	for name, address := range hosts {
-		lines = fmt.Appendf(lines, "%s %s\n", address, name)
+// TestRollingInstall adds the agent to one broker after another under load, and removes it likewise, with the relay
+// enabled throughout. Brokers with and without the agent lead and follow each other meanwhile.
+func TestRollingInstall(t *testing.T) {
+	var agent []string
+	c := startCluster(t, testbed.Config{
+		RelayAll: true, FreeRequests: true,
+		Kafka: kafka.Config{Properties: map[string]string{relayKey: "true", "min.insync.replicas": "2"}},
+		Prepare: func(z *testbed.Zone) error {
+			agent, z.Broker.Options = z.Broker.Options, nil
+			return nil
+		},
+	})
+	require.NoError(t, c.CreateTopic(t.Context(), "events", 6, nil))
+	w := c.produce(t, load.SteadyConfig{Topic: "events", Partitions: 6, Producers: 2, Rate: 200, Bytes: 4000, Pipelined: true})
+	settle := func() {
+		require.NoError(t, c.AwaitInSync(t.Context(), w.topic))
+		w.awaitAcks(t, 400)
 	}
-	return fixture.TempFile(t, "nameserver "+ip+"\n"), fixture.TempFile(t, lines)
+	for _, z := range c.Zones {
+		require.NoError(t, z.Broker.Stop(t.Context()))
+		z.Broker.Options = agent
+		require.NoError(t, z.Broker.Start(t.Context()))
+		settle()
+	}
+	c.awaitStored(t, "after the installation")
+	for _, z := range c.Zones {
+		require.NoError(t, z.Uninstall(t.Context()))
+		settle()
+	}
+	w.verify(t)
+	require.NoError(t, w.Err())
+	require.Empty(t, c.brokerLogLines(t, "Offset mismatch", "Unexpected error occurred", "ERROR io.walbridge"))
+}
+
+// TestReplicationThrottle checks that quotas and metrics count relayed records at their real size. As in stock Kafka,
+// an in-sync follower that exceeds the leader's throttle leaves nothing for a new replica.
+func TestReplicationThrottle(t *testing.T) {
+	const topic, rateKey, limit = "throttled", "leader.replication.throttled.rate", 500_000
+	c := startCluster(t, testbed.Config{
+		RelayAll: true, FreeRequests: true, Kafka: kafka.Config{Properties: map[string]string{relayKey: "true"}},
+	})
+	setRate := func(rate string) {
+		require.NoError(t, kafka.Configure(t.Context(), c.Admin(), []kadm.AlterConfig{setting(rateKey, rate)}, 1))
+	}
+	setRate(strconv.Itoa(limit))
+	configs := map[string]string{"leader.replication.throttled.replicas": "*"}
+	require.NoError(t, c.CreateTopicOn(t.Context(), topic, configs, []int32{1, 2}))
+	w := c.produceBulk(t, topic, 3)
+	stored := c.countStoredBytes(t, topic)
+	awaitStored := func(bytes int) {
+		fixture.Eventually(t, "the follower reads from a bucket", func(context.Context) error {
+			return fixture.ErrorUnless(stored() >= bytes, "%d of %d bytes", stored(), bytes)
+		})
+	}
+	awaitStored(40e6) // Earlier, direct traffic has left the quota's window of 11 s.
+	require.NoError(t, c.StartReassignment(t.Context(), topic, func(int32) []int32 { return []int32{1, 2, 3} }))
+	awaitStored(60e6)
+	require.Less(t, c.replicaSize(t, 3, topic), int64(2*limit), "bytes of the new replica")
+
+	relayed := stored()
+	bytesOut, err := strconv.Atoi(fixture.Run(t, "java", "-XX:TieredStopAtLevel=1", "testdata/MeterCount.java",
+		strconv.Itoa(c.Zones[0].Broker.PID()), "kafka.server:type=BrokerTopicMetrics,name=ReplicationBytesOutPerSec"))
+	require.NoError(t, err)
+	require.GreaterOrEqual(t, bytesOut, relayed, "ReplicationBytesOutPerSec")
+
+	setRate("")
+	require.NoError(t, c.AwaitInSync(t.Context(), topic))
+	w.verify(t)
+	c.checkReplication(t)
 }

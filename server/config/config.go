@@ -89,9 +89,7 @@ type Pool struct {
 
 // Relay configures replication through object storage.
 type Relay struct {
-	Listen        string   `yaml:"listen"`
 	LatencyTarget Duration `yaml:"latency_target"`
-	Encryption    bool     `yaml:"encryption"`
 	BufferSize    Bytes    `yaml:"buffer_size"`
 	Prices        string   `yaml:"prices"`
 }

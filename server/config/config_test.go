@@ -61,14 +61,11 @@ func TestOnlyZonesAreRequired(t *testing.T) {
 `
 	c := mustParse(t, zones)
 	require.False(t, c.HasIdentity())
-	require.Equal(t, "tcp://:9478", c.Relay.Listen)
 	for rack, want := range map[string]string{"us-east-1b": "us-east-1b", "use1-az6": "us-east-1b", "az6": "", "": ""} {
 		require.Equal(t, want, c.ZoneOf(rack), rack)
 	}
 	c.Zones = c.Zones[:1]
 	require.Equal(t, "us-east-1a", c.ZoneOf("us-east-1b"))
-
-	require.Empty(t, mustParse(t, zones+`relay: {listen: ""}`).Relay.Listen)
 }
 
 func TestEnvironmentOverrides(t *testing.T) {
@@ -123,13 +120,8 @@ func TestParseErrors(t *testing.T) {
 		{"invalid archive URL", add("archive: bad://x"), []string{"w.yaml:3:10", "archive", "a bad scheme"}},
 		{"reserved zone name", replace("  - name: b", "  - name: archive"),
 			[]string{"w.yaml:7:11", "zones[1].name", "reserved for the archive"}},
-		{"invalid relay port", add("relay: {listen: \"tcp://h:99999\"}"),
-			[]string{"w.yaml:3:17", "relay.listen", "99999"}},
 		{"latency target too high", add("relay: {latency_target: 1s}"),
 			[]string{"w.yaml:3:", "relay.latency_target", "10ms to 500ms"}},
-		{"relay port conflict", add("metrics_listen: 127.0.0.1:9480\nrelay: {listen: \"tcp://h:9480\"}"),
-			[]string{"relay.listen", "metrics_listen"}},
-		{"relay URL with path", add("relay: {listen: \"tcp://h:1/x\"}"), []string{"w.yaml:3:17", "relay.listen", "/x"}},
 		{"not a number", replace("broker_id: 1", "broker_id: one"),
 			[]string{"w.yaml:2:12", "broker_id", `"one"`, "0 or more"}},
 		{"integer overflow", replace("broker_id: 1", "broker_id: 99999999999"),

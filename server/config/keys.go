@@ -105,20 +105,12 @@ var Keys = []Key{
 	{Path: "pool.max_item_age", Default: "2m", Valid: "1s or more",
 		Doc: "The age at which an unused writer is discarded."},
 
-	{Path: "relay.listen", Default: "tcp://:9478", Valid: `tcp://host:port, the same port on every broker's host, or ""`,
-		Doc: "The address for peer daemons. The port must be reachable from all broker hosts. No records are relayed " +
-			"until the broker property `walbridge.relay.enable` is true. An empty value closes the port and " +
-			"excludes this broker from the relay."},
 	{Path: "relay.latency_target", Valid: "10ms to 500ms, or 0 for the default",
 		Doc: "The median latency that the relay may add to replication: by default 25ms with zonal buckets and 250ms " +
 			"with regional ones. It determines the upload interval, the object size and the timeouts. A higher " +
 			"target costs less and saves money at lower rates. Use the same value on all hosts."},
-	{Path: "relay.encryption", Default: "true", Valid: "true or false", Reload: true,
-		Doc: "Whether this daemon encrypts the batches that it stores for the relay. If false, anyone who can read " +
-			"the buckets can read them; followers still authenticate them. The WAL upload is never encrypted."},
 	{Path: "relay.buffer_size", Default: "128MiB", Valid: "16MiB or more",
-		Doc: "The memory limit for relayed requests, responses and writes in progress, as a leader and as a " +
-			"follower. Lagging followers get at most half of it. Above it, records are sent inline."},
+		Doc: "The memory limit for the relay's writes and reads in progress. Above it, records are sent inline."},
 	{Path: "relay.prices", Valid: "a YAML file as for `walbridge savings --prices`, or empty",
 		Doc: "Price overrides for the relay's decisions and the reported savings. The relay assumes that an unknown " +
 			"price is that of AWS us-east-1."},

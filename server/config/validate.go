@@ -168,16 +168,10 @@ func (v *validator) checkCombine(c *Config) {
 
 func (v *validator) checkRelay(c *Config) {
 	r := c.Relay
-	u, err := url.Parse(r.Listen)
-	v.require(r.Listen == "" || err == nil && u.Scheme == "tcp" && u.Path == "" && isPortNumber(u.Port()),
-		"$.relay.listen", r.Listen)
 	target := time.Duration(r.LatencyTarget)
 	v.require(target == 0 || target >= 10*time.Millisecond && target <= 500*time.Millisecond,
 		"$.relay.latency_target", r.LatencyTarget)
 	v.require(r.BufferSize >= 16<<20, "$.relay.buffer_size", r.BufferSize)
-	if _, metrics, err := net.SplitHostPort(c.MetricsListen); err == nil && r.Listen != "" {
-		v.require(u == nil || u.Port() != metrics, "$.relay.listen", r.Listen, "a different port than metrics_listen")
-	}
 }
 
 func (v *validator) checkTracing(t Tracing) {

@@ -12,7 +12,6 @@ import (
 	"log/slog"
 	"net"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -47,8 +46,6 @@ type Options struct {
 	Proxies map[string]string
 	// GRPC holds additional server options, such as credentials and tracing.
 	GRPC []grpc.ServerOption
-	// RelayEncryption returns the current value of relay.encryption. Default: true.
-	RelayEncryption func() bool
 	// Storage determines the relay's policy and its reported savings.
 	Storage cost.Storage
 
@@ -71,9 +68,6 @@ type Options struct {
 func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 	defer l.Close()
 	file := opts.Config
-	if err := checkRelayPort(file); err != nil {
-		return err
-	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var watchdog components
@@ -131,23 +125,12 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 	if err != nil {
 		return err
 	}
-	var relayService rpc.Relay
-	if fetchRelay != nil {
-		relayService = fetchRelay
-		running.start(fetchRelay.Run)
-	}
+	running.start(fetchRelay.Run)
 	service.Bind(rpc.Broker{
-		Bucket: stored, Relay: relayService, LocalZone: c.LocalZone,
+		Bucket: stored, Relay: fetchRelay, LocalZone: c.LocalZone,
 		CheckRack: func(rack string) error { return checkRack(rack, file, opts, cancel) },
 	})
 	defer stopServer() // Before the components above.
-	if fetchRelay != nil {
-		defer func() {
-			drain, cancel := context.WithTimeout(context.Background(), relayDrainTimeout)
-			defer cancel()
-			fetchRelay.Drain(drain)
-		}()
-	}
 
 	repairer, err := newRepairer(opts, service.RetentionPins)
 	if err != nil {
@@ -187,14 +170,12 @@ func Run(ctx context.Context, l net.Listener, opts Options) (err error) {
 		}),
 	})
 	server.setReady()
-	if fetchRelay != nil {
-		id := frame.Identity{ClusterID: c.ClusterID, BrokerID: c.BrokerID, Incarnation: numbers[incarnation.Relayed]}
-		running.start(func(ctx context.Context) {
-			if err := fetchRelay.RunStore(ctx, id); err != nil {
-				opts.Logger.Error("relay: cannot open the buckets; sending all records inline", "err", err)
-			}
-		})
-	}
+	id := frame.Identity{ClusterID: c.ClusterID, BrokerID: c.BrokerID, Incarnation: numbers[incarnation.Relayed]}
+	running.start(func(ctx context.Context) {
+		if err := fetchRelay.RunStore(ctx, id); err != nil {
+			opts.Logger.Error("relay: cannot open the buckets; sending all records inline", "err", err)
+		}
+	})
 	<-ctx.Done()
 	return stopReason(ctx, opts.Logger)
 }
@@ -220,42 +201,32 @@ func newService(opts Options) *rpc.Service {
 	}
 	return rpc.New(rpc.Options{
 		Identity: rpc.Identity{ClusterID: c.ClusterID, BrokerID: c.BrokerID}, Version: opts.Version,
-		HasRelay: c.Relay.Listen != "", URLs: urls, Proxies: opts.Proxies,
+		URLs: urls, Proxies: opts.Proxies,
 		MaxInflightBytes: int64(c.Limits.InflightBytes), MaxCopyBytes: int64(c.Limits.CopyBytes),
 		CopyTimeout: time.Duration(c.Timeouts.Copy),
 		GRPC:        opts.GRPC, Logger: opts.Logger, Registerer: opts.Registerer,
 	})
 }
 
-// relayDrainTimeout is the time for replica fetchers to switch to direct connections at shutdown. They switch on their
-// next request, which an idle fetcher sends within 500 ms.
-const relayDrainTimeout = time.Second
-
 // timeScale is the factor of [inlinepolicy.Policy.Scaled]. It is not a setting: `make bench` links a second binary with
 // another value.
 var timeScale = "1"
 
-// newRelay returns nil if the relay is disabled.
 func newRelay(opts Options, clock incarnation.Clock) (*relay.Relay, error) {
 	c := opts.Config
-	if c.Relay.Listen == "" {
-		return nil, nil
-	}
 	factor, err := strconv.Atoi(timeScale)
 	if err != nil {
 		return nil, fmt.Errorf("time scale: %w", err)
 	}
 	return relay.New(relay.Options{
 		ClusterID: c.ClusterID, BrokerID: c.BrokerID, Zones: quorum.LocalFirst(opts.Zones, c.LocalZone),
-		Listen:      strings.TrimPrefix(c.Relay.Listen, "tcp://"),
-		BufferSize:  int64(c.Relay.BufferSize),
-		IsEncrypted: opts.RelayEncryption,
-		Policy:      inlinepolicy.New(opts.Storage, time.Duration(c.Relay.LatencyTarget), relayedLifetime(c)).Scaled(factor),
+		BufferSize: int64(c.Relay.BufferSize),
+		Policy:     inlinepolicy.New(opts.Storage, time.Duration(c.Relay.LatencyTarget), relayedLifetime(c)).Scaled(factor),
 		Objects: batchstore.Objects{
 			Clock: clock, MaxItemAge: time.Duration(c.Pool.MaxItemAge), Age: time.Duration(c.Combine.ObjectAge),
 		},
 		Prices: opts.Storage.Prices, Logger: opts.Logger, Registerer: opts.Registerer,
-	})
+	}), nil
 }
 
 // claimIncarnation claims a new incarnation. A daemon often starts before its network or file systems, so it retries

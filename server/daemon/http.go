@@ -62,7 +62,7 @@ func serveHTTP(c *config.Config, registry *prometheus.Registry, liveness http.Ha
 		if err != nil {
 			return nil, fmt.Errorf("metrics_listen: %w", err)
 		}
-		servers = append(servers, startHTTP(connlimit.Listen(l, connlimit.Options{Max: maxScrapers}), metrics, logger))
+		servers = append(servers, startHTTP(connlimit.Listen(l, maxScrapers), metrics, logger))
 	}
 	if c.AdminListen != "" {
 		u, err := url.Parse(c.AdminListen)

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"strings"
 
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/rpc"
@@ -55,16 +53,4 @@ func checkRack(rack string, file *config.Config, opts Options, restart func(erro
 	}
 	opts.Logger.Warn("the local zone differs from broker.rack; bucket requests cross zones", "err", err)
 	return err
-}
-
-// checkRelayPort fails the startup if the relay, which starts only when the identity is known, could not listen.
-func checkRelayPort(c *config.Config) error {
-	if c.Relay.Listen == "" {
-		return nil
-	}
-	l, err := net.Listen("tcp", strings.TrimPrefix(c.Relay.Listen, "tcp://"))
-	if err != nil {
-		return fmt.Errorf(`relay.listen: %w; choose another address, or "" to disable the relay`, err)
-	}
-	return l.Close()
 }

@@ -2,7 +2,6 @@ package daemon_test
 
 import (
 	"context"
-	"net"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -17,11 +16,11 @@ import (
 	"github.com/walbridge/walbridge/server/rpc"
 )
 
-// withIdentity configures the relay, the zones' names, and an identity that may be incomplete.
+// withIdentity configures the zones' names and an identity that may be incomplete.
 func withIdentity(cluster string, broker int32, localZone string) func(*daemon.Options) {
 	return func(o *daemon.Options) {
 		c := o.Config
-		c.ClusterID, c.BrokerID, c.LocalZone, c.Relay.Listen = cluster, broker, localZone, "tcp://127.0.0.1:0"
+		c.ClusterID, c.BrokerID, c.LocalZone = cluster, broker, localZone
 		c.Zones = []config.Zone{{Name: "a"}, {Name: "b"}, {Name: "c"}}
 	}
 }
@@ -115,14 +114,4 @@ func TestRackChangeRestartsTheDaemon(t *testing.T) {
 	<-r.ready
 	_ = r.openSession(asBroker(t, cluster, broker, "c")) // It races with the shutdown.
 	require.ErrorContains(t, r.awaitExit(), "broker.rack has changed")
-}
-
-func TestRelayPortInUse(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	defer l.Close()
-	r := launch(t, listenUnix(t), func(o *daemon.Options) {
-		o.Config.ClusterID, o.Config.Relay.Listen = "", "tcp://"+l.Addr().String()
-	})
-	require.ErrorContains(t, r.awaitExit(), "relay.listen: ")
 }

@@ -27,10 +27,7 @@ func limitMemory(c *config.Config) {
 	if os.Getenv("GOMEMLIMIT") != "" {
 		return
 	}
-	other := int64(160 << 20)
-	if c.Relay.Listen != "" {
-		other += int64(c.Relay.BufferSize)
-	}
+	other := 160<<20 + int64(c.Relay.BufferSize)
 	if c.Archive != "" {
 		other += compact.Memory
 	}

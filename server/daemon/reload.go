@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/signal"
 	"strings"
-	"sync/atomic"
 	"syscall"
 
 	"github.com/walbridge/walbridge/server/config"
@@ -17,11 +16,10 @@ import (
 type reloader struct {
 	load func() (*config.Config, error)
 	// running is the active configuration.
-	running    config.Config
-	level      *slog.LevelVar
-	encryption *atomic.Bool
-	listener   *socketauth.Listener
-	logger     *slog.Logger
+	running  config.Config
+	level    *slog.LevelVar
+	listener *socketauth.Listener
+	logger   *slog.Logger
 }
 
 // run reloads on every SIGHUP until ctx is done.
@@ -51,8 +49,6 @@ func (r *reloader) reload() {
 	applied, needRestart := config.Changes(&r.running, c)
 	r.running.Log.Level, r.running.Socket.AllowUsers, r.running.Socket.AllowGroups =
 		c.Log.Level, c.Socket.AllowUsers, c.Socket.AllowGroups
-	r.running.Relay.Encryption = c.Relay.Encryption
-	r.encryption.Store(c.Relay.Encryption)
 	r.level.Set(parseLevel(c.Log))
 	r.listener.SetAllow(allow)
 	r.logger.Info("reloaded", "applied", strings.Join(applied, " "), "wait_for_restart", strings.Join(needRestart, " "))

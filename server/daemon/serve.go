@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -96,11 +95,8 @@ func Serve(ctx context.Context, c *config.Config, env Environment) error {
 		}
 		return b
 	}
-	var encryption atomic.Bool
-	encryption.Store(c.Relay.Encryption)
 	reloads := &reloader{
 		load: env.ReloadConfig, running: *c, level: level, listener: l, logger: logger,
-		encryption: &encryption,
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	var background sync.WaitGroup
@@ -128,7 +124,6 @@ func Serve(ctx context.Context, c *config.Config, env Environment) error {
 			notify(logger, notifyWatchdog)
 		},
 		HeartbeatInterval: period,
-		RelayEncryption:   encryption.Load,
 	}
 	o.Proxies = map[string]string{}
 	for _, z := range c.Zones {

@@ -41,7 +41,7 @@ func TestSeparateIncarnationPerKind(t *testing.T) {
 
 // Status must report the highest incarnation even with the relay enabled, or doctor detects a second daemon.
 func TestStatusReportsLastIncarnation(t *testing.T) {
-	r := start(t, func(o *daemon.Options) { o.Config.Quorum, o.Config.Relay.Listen = 3, "tcp://127.0.0.1:0" })
+	r := start(t, func(o *daemon.Options) { o.Config.Quorum = 3 })
 	last, _, err := incarnation.Last(t.Context(), r.zones[0], cluster, broker)
 	require.NoError(t, err)
 	require.Equal(t, last, r.status(t).GetIncarnation())

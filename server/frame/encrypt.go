@@ -44,10 +44,6 @@ func (k *Key) aead() cipher.AEAD {
 	return aead
 }
 
-// Digest returns the GMAC of b (NIST SP 800-38D). A key must authenticate only one message, and must be unknown to
-// whoever can modify that message.
-func (k *Key) Digest(b []byte) []byte { return k.aead().Seal(nil, make([]byte, nonceSize), nil, b) }
-
 // EncodeEncrypted is like Encode for relayed sections, but encrypts each record batch separately with AES-GCM, so that
 // any run of batches can be read and authenticated alone. Each chunk must consist of whole batches. It sets length,
 // crc32c and encrypted in the sections' entries. Encryption is the only copy of the bytes.
@@ -142,23 +138,22 @@ type Decrypter struct {
 // NewDecrypter returns a Decrypter for a key from EncodeEncrypted.
 func NewDecrypter(key *Key) *Decrypter { return &Decrypter{aead: key.aead()} }
 
-// Decrypt authenticates consecutive encrypted batches, which start at position in the frame's data, and fills dst with
-// them. The slices must not overlap. It fails with ErrAuthentication, and the content of dst is then undefined.
-func (d *Decrypter) Decrypt(dst, src []byte, position int64) error {
-	for len(src) > 0 || len(dst) > 0 {
+// Decrypt authenticates consecutive encrypted batches, which start at position in the frame's data, and appends them to
+// dst. The slices must not overlap. It fails with ErrAuthentication.
+func (d *Decrypter) Decrypt(dst, src []byte, position int64) (_ []byte, err error) {
+	for len(src) > 0 {
 		sealed := nextEncrypted(src)
-		if sealed == nil || len(sealed)-tagSize > len(dst) {
-			return fmt.Errorf("%w: the batch at byte %d of the frame's data has an invalid length",
+		if sealed == nil {
+			return nil, fmt.Errorf("%w: the batch at byte %d of the frame's data has an invalid length",
 				ErrAuthentication, position)
 		}
 		binary.BigEndian.PutUint64(d.nonce[nonceSize-8:], uint64(position))
-		batch, err := d.aead.Open(dst[:0], d.nonce[:], sealed, nil)
-		if err != nil {
-			return fmt.Errorf("%w: the batch at byte %d of the frame's data does not match its tag",
+		if dst, err = d.aead.Open(dst, d.nonce[:], sealed, nil); err != nil {
+			return nil, fmt.Errorf("%w: the batch at byte %d of the frame's data does not match its tag",
 				ErrAuthentication, position)
 		}
-		n := len(batch) + EncryptionOverhead
-		dst, src, position = dst[len(batch):], src[n:], position+int64(n)
+		n := lengthSize + len(sealed)
+		src, position = src[n:], position+int64(n)
 	}
-	return nil
+	return dst, nil
 }

@@ -36,8 +36,8 @@ func TestAnyRunOfBatchesCanBeDecrypted(t *testing.T) {
 	stored := len(secretBatch) + EncryptionOverhead
 	for from := range 3 {
 		for to := from + 1; to <= 3; to++ {
-			got := make([]byte, (to-from)*len(secretBatch))
-			require.NoError(t, NewDecrypter(key).Decrypt(got, data[from*stored:to*stored], int64(from*stored)))
+			got, err := NewDecrypter(key).Decrypt(nil, data[from*stored:to*stored], int64(from*stored))
+			require.NoError(t, err)
 			require.Equal(t, slices.Repeat(secretBatch, to-from), got)
 		}
 	}
@@ -59,15 +59,12 @@ func TestDecryptRejectsChanges(t *testing.T) {
 	data, key := encrypt(t)
 	other, _ := encrypt(t)
 	stored := len(secretBatch) + EncryptionOverhead
-	changes := [][]byte{
-		other, slices.Concat(data[stored:], data[:stored]), data[:2*stored], data[:len(data)-1],
-		slices.Concat(data, data[:stored]), nil,
-	}
+	changes := [][]byte{other, slices.Concat(data[stored:], data[:stored]), data[:len(data)-1], slices.Concat(data, data[:stored])}
 	for _, changed := range bitFlips(data) {
 		changes = append(changes, changed)
 	}
 	for i, changed := range changes {
-		err := NewDecrypter(key).Decrypt(make([]byte, 3*len(secretBatch)), changed, 0)
+		_, err := NewDecrypter(key).Decrypt(nil, changed, 0)
 		require.ErrorIs(t, err, ErrAuthentication, "change %d", i)
 	}
 }
@@ -77,17 +74,17 @@ func TestDecryptRejectsChanges(t *testing.T) {
 func FuzzDecrypt(f *testing.F) {
 	data, key := encrypt(f)
 	stored := len(secretBatch) + EncryptionOverhead
-	f.Add([]byte{}, uint8(stored), uint8(stored), uint8(stored), uint8(len(secretBatch)))
-	f.Add([]byte{0, 0, 0, 1}, uint8(0), uint8(0), uint8(2*stored), uint8(2*len(secretBatch)))
-	f.Fuzz(func(t *testing.T, mask []byte, from, position, read, want uint8) {
+	f.Add([]byte{}, uint8(stored), uint8(stored), uint8(stored))
+	f.Add([]byte{0, 0, 0, 1}, uint8(0), uint8(0), uint8(2*stored))
+	f.Fuzz(func(t *testing.T, mask []byte, from, position, read uint8) {
 		original := data[min(int(from), len(data)):min(int(from)+int(read), len(data))]
-		src, dst := bytes.Clone(original), make([]byte, want)
+		src := bytes.Clone(original)
 		subtle.XORBytes(src, src, mask)
 		_ = checkEncrypted(src) // It must not panic.
 		batches := len(src) / stored
-		isValid := len(src)%stored == 0 && len(dst) == batches*len(secretBatch) && bytes.Equal(src, original) &&
+		isValid := len(src)%stored == 0 && bytes.Equal(src, original) &&
 			(batches == 0 || from == position && int(from)%stored == 0)
-		if err := NewDecrypter(key).Decrypt(dst, src, int64(position)); isValid {
+		if dst, err := NewDecrypter(key).Decrypt([]byte{}, src, int64(position)); isValid {
 			require.NoError(t, err)
 			require.Equal(t, slices.Repeat(secretBatch, batches), dst)
 		} else {

@@ -7,45 +7,41 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/walbridge/walbridge/server/relay/batchstore"
 	"github.com/walbridge/walbridge/server/relay/health"
 )
 
 var (
 	recordBytesDesc = prometheus.NewDesc("walbridge_relay_record_bytes_total",
-		"Record bytes sent to followers, by path (store or inline) and, if inline, by reason.",
+		"Record bytes sent to followers on the relayed route, by path (store or inline) and, if inline, by reason.",
 		[]string{"path", "reason"}, nil)
-	wireBytesDesc = prometheus.NewDesc("walbridge_relay_wire_bytes_total",
-		"Cross-AZ bytes sent to and received from a follower's daemon.", []string{"follower"}, nil)
 	latencyDesc = prometheus.NewDesc("walbridge_relay_store_seconds",
-		"Latency that object storage added to a Fetch response, by op: write or read.", []string{"op"}, nil)
+		"Latency of the relay's copies and fetches, by op: write or read.", []string{"op"}, nil)
 	readsDesc = prometheus.NewDesc("walbridge_relay_reads_total",
-		"Successful bucket reads of other leaders' batches (ok), and responses with a failed read (failed).",
+		"Successful bucket reads of other leaders' batches (ok), and fetches with a failed read (failed).",
 		[]string{"result"}, nil)
 	readAuthFailuresDesc = prometheus.NewDesc("walbridge_relay_read_authentication_failures_total",
-		"Responses that were resent inline because a bucket returned corrupt, modified or replaced records.", nil, nil)
+		"Fetches that failed because a bucket returned corrupt, modified or replaced records.", nil, nil)
 
 	failingDesc = prometheus.NewDesc("walbridge_relay_failing",
 		"1 if failures caused cross-AZ replication in three of the last ten seconds, or a routing property is invalid.",
 		nil, nil)
 	agentDesc = prometheus.NewDesc("walbridge_relay_agent_connected",
-		"1 if the broker's agent is connected. Without it, the broker's fetches are direct and not counted.", nil, nil)
+		"1 if the broker's agent is connected. Without it, replication to and from the broker is direct and not counted.", nil, nil)
 	replicatedDesc = prometheus.NewDesc("walbridge_relay_replicated_bytes_total",
-		"Record bytes that this broker fetched from a leader in another rack, on any route.", []string{"leader"}, nil)
+		"Record bytes that a follower in another rack fetched from this broker, on any route.", []string{"follower"}, nil)
 	crossAZDesc = prometheus.NewDesc("walbridge_relay_cross_az_bytes_total",
-		"Bytes that crossed AZs for this broker's replica fetches: direct records, and the traffic between the daemons.",
-		[]string{"leader"}, nil)
+		"Bytes that crossed AZs for a follower's fetches from this broker: direct and inline records, and pointers.",
+		[]string{"follower"}, nil)
 	directDesc = prometheus.NewDesc("walbridge_relay_direct_bytes_total",
-		"Record bytes that this broker fetched directly from leaders in other racks, by reason.",
+		"Record bytes that followers in other racks fetched directly from this broker, by reason.",
 		[]string{"reason"}, nil)
 )
 
 // Describe implements prometheus.Collector.
 func (s *stats) Describe(ch chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{recordBytesDesc, wireBytesDesc, latencyDesc, readsDesc} {
+	for _, desc := range []*prometheus.Desc{recordBytesDesc, latencyDesc, readsDesc, readAuthFailuresDesc} {
 		ch <- desc
 	}
-	ch <- readAuthFailuresDesc
 }
 
 // Collect implements prometheus.Collector. Counters start at zero, because rate() ignores the first value of a series.
@@ -55,25 +51,24 @@ func (s *stats) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(desc, prometheus.CounterValue, float64(n), labels...)
 	}
 	total := peerStats{inlineBytes: map[string]uint64{}}
-	for id, p := range s.snapshot() {
-		counter(wireBytesDesc, uint64(p.wireBytes), strconv.Itoa(int(id)))
-		total.storedBytes += max(p.storedBytes, p.storedPeak)
+	for _, p := range s.snapshot() {
+		total.storedBytes += p.storedBytes
 		for reason, n := range p.inlineBytes {
 			total.inlineBytes[reason] += n
 		}
 		total.reads.requests += p.reads.requests
 		total.readFailures += p.readFailures
-		total.writeLatency.merge(p.writeLatency)
 		total.readLatency.merge(p.readLatency)
 	}
-	counter(recordBytesDesc, uint64(total.storedBytes), "store", "")
-	for _, reason := range batchstore.Reasons {
+	counter(recordBytesDesc, total.storedBytes, "store", "")
+	for _, reason := range health.Inline {
 		counter(recordBytesDesc, total.inlineBytes[string(reason)], "inline", string(reason))
 	}
 	counter(readsDesc, total.reads.requests, "ok")
 	counter(readsDesc, total.readFailures, "failed")
 	counter(readAuthFailuresDesc, s.readAuthFailures.Load())
-	total.writeLatency.collect(ch, "write")
+	writes := s.writes()
+	writes.collect(ch, "write")
 	total.readLatency.collect(ch, "read")
 }
 
@@ -94,14 +89,14 @@ func (c trafficCollector) Collect(ch chan<- prometheus.Metric) {
 	ch <- prometheus.MustNewConstMetric(agentDesc, prometheus.GaugeValue, value[c.metadata.Load() != nil])
 	c.traffic.mu.Lock()
 	defer c.traffic.mu.Unlock()
-	for id, f := range c.traffic.inbound {
-		leader := strconv.Itoa(int(id))
-		ch <- prometheus.MustNewConstMetric(replicatedDesc, prometheus.CounterValue, float64(f.Replicated), leader)
-		ch <- prometheus.MustNewConstMetric(crossAZDesc, prometheus.CounterValue, float64(f.CrossAZ), leader)
+	for id, f := range c.traffic.flows {
+		follower := strconv.Itoa(int(id))
+		ch <- prometheus.MustNewConstMetric(replicatedDesc, prometheus.CounterValue, float64(f.Replicated), follower)
+		ch <- prometheus.MustNewConstMetric(crossAZDesc, prometheus.CounterValue, float64(f.CrossAZ), follower)
 	}
 	for reason := range health.Reasons() {
 		var n uint64
-		for _, f := range c.traffic.inbound {
+		for _, f := range c.traffic.flows {
 			n += f.directBytes[reason]
 		}
 		ch <- prometheus.MustNewConstMetric(directDesc, prometheus.CounterValue, float64(n), string(reason))

@@ -2,6 +2,7 @@ package relay
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -9,13 +10,34 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/relay/buffer"
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
-	"github.com/walbridge/walbridge/server/relay/wire"
+	"github.com/walbridge/walbridge/server/relay/pointer"
 )
 
-// maxParallelReads bounds the bucket reads of one response, excluding hedged ones.
+// maxParallelReads bounds the bucket reads of one fetch, excluding hedged ones.
 const maxParallelReads = 16
+
+// Read returns the record batches of the pointers, concatenated. It returns within the policy's Timeout. It fails with
+// [buffer.ErrExhausted], [frame.ErrAuthentication] or a bucket's error. The caller must free the buffer.
+func (r *Relay) Read(ctx context.Context, pointers []pointer.Pointer) (*buffer.Buffer, error) {
+	start, leader := r.markActive(), pointers[0].Object.ID.Broker
+	reads := r.opts.Policy.Coalescing().Reads(pointers)
+	records, err := r.reader.fetch(ctx, pointers, reads)
+	if err == nil {
+		r.stats.addReads(leader, reads, time.Since(start))
+		return records, nil
+	}
+	r.stats.withPeer(leader, func(p *peerStats) { p.readFailures++ })
+	if errors.Is(err, frame.ErrAuthentication) {
+		r.stats.readAuthFailures.Add(1)
+		r.opts.Logger.Warn("relay: stored records failed authentication; requesting them inline", "leader", leader, "err", err)
+	} else {
+		r.opts.Logger.Warn("relay: bucket read failed; requesting the records inline", "leader", leader, "err", err)
+	}
+	return nil, err
+}
 
 // reader reads the batches of other leaders from the buckets. It is safe for concurrent use.
 type reader struct {
@@ -23,7 +45,7 @@ type reader struct {
 	buckets map[string]backends.Bucket // by zone name
 	policy  inlinepolicy.Policy
 	stats   *stats
-	memory  *buffer.Budget // for hedged reads
+	memory  *buffer.Budget
 	// partSize is the size of the requests into which a large read is split, in bytes.
 	partSize int
 
@@ -43,59 +65,50 @@ func newReader(opts Options, stats *stats, memory *buffer.Budget) *reader {
 	return r
 }
 
-// readError is a failed read from a zone's bucket.
-type readError struct {
-	zone string
-	err  error
-}
-
-func (e *readError) Error() string { return e.err.Error() }
-func (e *readError) Unwrap() error { return e.err }
-
-// objectError returns a *readError that names the object.
-func (r *reader) objectError(object wire.Object, err error) error {
-	return &readError{object.Zone, fmt.Errorf("object %s: %w", object.ID.Name(r.cluster), err)}
-}
-
-// fill performs the reads, and copies or decrypts their batches into response. Its error is a *readError or
-// buffer.ErrExhausted.
-func (r *reader) fill(ctx context.Context, reads []wire.RangedRead, response []byte, budget *buffer.Budget) error {
-	size := 0
+// fetch performs the reads, and decrypts their batches in the order of the pointers.
+func (r *reader) fetch(ctx context.Context, pointers []pointer.Pointer, reads []pointer.RangedRead) (*buffer.Buffer, error) {
+	readBytes, size := 0, 0
 	for _, read := range reads {
-		if !read.IsVerbatim() {
-			size += read.Length
-		}
+		readBytes += read.Length
 	}
-	scratch, err := budget.Get(size)
+	scratch, err := r.memory.Get(readBytes)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer scratch.Free()
-	targets, free := make([][]byte, len(reads)), scratch.Bytes
+	targets, stored, free := make([][]byte, len(reads)), make([][]byte, len(pointers)), scratch.Bytes
 	for i, read := range reads {
-		if read.IsVerbatim() {
-			targets[i] = response[read.Pointers[0].At:][:read.Length]
-		} else {
-			targets[i], free = free[:read.Length], free[read.Length:]
+		targets[i], free = free[:read.Length], free[read.Length:]
+		for _, j := range read.Covers {
+			stored[j] = targets[i][pointers[j].Position-read.Position:][:pointers[j].Length]
+			size += pointers[j].Length
 		}
 	}
-	if err := r.readAll(ctx, reads, targets, r.policy.Timeout(len(response))); err != nil {
+	records, err := r.memory.Get(size)
+	if err != nil {
+		return nil, err
+	}
+	if err := r.readAll(ctx, reads, targets, r.policy.Timeout(readBytes)); err != nil {
 		scratch.Abandon()
-		return err
+		records.Free()
+		return nil, err
 	}
-	for i, read := range reads {
-		if read.IsVerbatim() {
-			continue
+	plain, decrypters := records.Bytes[:0], map[*pointer.Object]*frame.Decrypter{}
+	for i, p := range pointers {
+		if decrypters[p.Object] == nil {
+			decrypters[p.Object] = frame.NewDecrypter(&p.Object.Key)
 		}
-		if err := read.Extract(response, targets[i]); err != nil {
-			return r.objectError(read.Object, err)
+		if plain, err = decrypters[p.Object].Decrypt(plain, stored[i], int64(p.Position)); err != nil {
+			records.Free()
+			return nil, fmt.Errorf("zone %s: object %s: %w", p.Object.Zone, p.Object.ID.Name(r.cluster), err)
 		}
 	}
-	return nil
+	records.Bytes = plain
+	return records, nil
 }
 
 // readAll performs the reads in parallel, each into its target.
-func (r *reader) readAll(ctx context.Context, reads []wire.RangedRead, targets [][]byte, timeout time.Duration) error {
+func (r *reader) readAll(ctx context.Context, reads []pointer.RangedRead, targets [][]byte, timeout time.Duration) error {
 	ctx, cancel := backends.WithHiddenTimeout(ctx, timeout)
 	defer cancel()
 	group, ctx := errgroup.WithContext(ctx)
@@ -106,23 +119,19 @@ func (r *reader) readAll(ctx context.Context, reads []wire.RangedRead, targets [
 		for part := range parts {
 			from, to := len(p)*part/parts, len(p)*(part+1)/parts
 			request := func() error {
-				if err := r.readHedged(ctx, read.Object, p[from:to], read.Position+int64(from)); err != nil {
-					return &readError{read.Object.Zone, err}
-				}
-				return nil
+				return r.readHedged(ctx, read.Object, p[from:to], read.Object.DataPosition+int64(read.Position+from))
 			}
-			if len(reads) > 1 || parts > 1 {
-				group.Go(request)
-			} else if err := request(); err != nil { // Growing a new stack for the SDK costs a tenth of a follower's CPU.
-				return err
+			if len(reads) == 1 && parts == 1 { // Growing a new stack for the SDK costs a tenth of a follower's CPU.
+				return request()
 			}
+			group.Go(request)
 		}
 	}
 	return group.Wait()
 }
 
 // readHedged fills p. If the request is slow, it starts a second one and uses the first that succeeds.
-func (r *reader) readHedged(ctx context.Context, object wire.Object, p []byte, position int64) error {
+func (r *reader) readHedged(ctx context.Context, object *pointer.Object, p []byte, position int64) error {
 	start := time.Now()
 	r.mu.Lock()
 	r.hedges = r.hedges.Earn()
@@ -165,19 +174,22 @@ func (r *reader) spendHedge() (ok bool) {
 }
 
 // read sends one request.
-func (r *reader) read(ctx context.Context, object wire.Object, p []byte, position int64) (err error) {
+func (r *reader) read(ctx context.Context, object *pointer.Object, p []byte, position int64) (err error) {
 	defer func() {
-		if cause := recover(); cause != nil { // The recover in accept does not cover this goroutine.
-			err = fmt.Errorf("%w: %v", errPanicked, cause)
+		if cause := recover(); cause != nil { // The gRPC server's recovery does not cover this goroutine.
+			err = fmt.Errorf("panic: %v", cause)
 		}
 	}()
 	bucket := r.buckets[object.Zone]
 	if bucket == nil {
-		return fmt.Errorf("zone %q is not configured on the follower", object.Zone)
+		return fmt.Errorf("zone %q is not configured on this daemon; configure the same zones on every daemon", object.Zone)
 	}
 	r.stats.addRequest(object.Zone, len(p))
-	if err = bucket.ReadAt(ctx, object.ID.Name(r.cluster), p, position); err != nil && ctx.Err() != nil {
-		return fmt.Errorf("%w: %w", context.Cause(ctx), err)
+	if err = bucket.ReadAt(ctx, object.ID.Name(r.cluster), p, position); err == nil {
+		return nil
 	}
-	return err
+	if ctx.Err() != nil {
+		err = fmt.Errorf("%w: %w", context.Cause(ctx), err)
+	}
+	return fmt.Errorf("zone %s: %w", object.Zone, err)
 }

@@ -75,7 +75,7 @@ func (r *Relay) measureSavings(ctx context.Context) {
 func (r *Relay) sampleUsage() usageSample {
 	u := usageSample{at: time.Now()}
 	for _, p := range r.stats.snapshot() {
-		u.usage[cost.CrossZone] -= float64(p.avoidedBytes)
+		u.usage[cost.CrossZone] -= float64(p.avoidedBytes())
 	}
 	for zone := range r.reader.buckets {
 		reads := r.stats.readsFrom(zone)
@@ -98,7 +98,7 @@ func (r *Relay) sampleUsage() usageSample {
 func (r *Relay) savingsStatus(peers map[int32]peerStats) *walbridgev1.RelaySavings {
 	s := &walbridgev1.RelaySavings{}
 	for _, p := range peers {
-		s.AvoidedBytes += uint64(max(p.avoidedBytes, 0))
+		s.AvoidedBytes += p.avoidedBytes()
 	}
 	if crossAZ, ok := r.opts.Prices[cost.CrossZone]; ok && crossAZ.USD == 0 {
 		s.CrossAzFree = true

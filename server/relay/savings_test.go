@@ -29,10 +29,12 @@ func TestSavingsRateCoversLastMinute(t *testing.T) {
 
 // Topics beyond the limit are aggregated, not dropped.
 func TestTopicsAreBounded(t *testing.T) {
-	r := Relay{router: newRouter(Options{}, nil)}
+	var r Relay
 	const extra = 5
 	for i := range maxTopics + extra {
-		r.stats.topics.get([16]byte{1, byte(i), byte(i >> 8)}).fetched += 7
+		r.stats.addServed(&walbridgev1.FollowerTraffic{Topics: []*walbridgev1.ServedTopic{
+			{TopicId: []byte{1, byte(i), byte(i >> 8)}, InlineBytes: map[string]uint64{"catch_up": 7}},
+		}})
 	}
 	all := r.Topics()
 	require.Len(t, all, maxTopics+1)

@@ -3,10 +3,8 @@ package relay
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
-	"maps"
-	"net"
-	"slices"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -14,44 +12,51 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/relay/health"
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 )
 
-// agentGracePeriod is how long a heartbeat may be overdue before the agent falls back to direct fetches.
-const agentGracePeriod = 200 * time.Millisecond
+const (
+	// Heartbeats are frequent for activePeriod after a write or read has begun, which exceeds its timeout. The agent can
+	// then tell a hung daemon from a slow bucket. Otherwise they are rare, because wakeups dominate an idle daemon's CPU.
+	activeHeartbeat, idleHeartbeat = 100 * time.Millisecond, time.Second
+	activePeriod                   = 3 * time.Second
+)
 
-// Session implements walbridge.v1.RelayService.
-func (r *Relay) Session(stream walbridgev1.RelayService_SessionServer) error {
-	ctx, cancel := context.WithCancelCause(stream.Context())
+// metadata is an immutable snapshot of the agent's state. It is nil while no agent is connected.
+type metadata struct {
+	enabled       bool
+	rack          string
+	racks         map[int32]string
+	routingConfig *walbridgev1.RoutingConfig
+}
+
+// isCrossAZ reports whether the other broker is known to be in another rack, and isSameRack the opposite.
+func (md *metadata) isCrossAZ(other int32) bool {
+	return md.rack != "" && md.racks[other] != "" && md.racks[other] != md.rack
+}
+
+func (md *metadata) isSameRack(other int32) bool { return md.rack != "" && md.racks[other] == md.rack }
+
+// Session serves the stream of walbridge.v1.RelayService until it ends or ctx is done.
+func (r *Relay) Session(ctx context.Context, stream walbridgev1.RelayService_SessionServer) error {
+	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	go func() { cancel(r.receiveMetadata(stream)) }()
-	var sent map[int32]*walbridgev1.Routes
-	sentLocal := &walbridgev1.Routes{}
-	for timer := (heartbeatTimer{activity: &r.activity}); ; {
-		leaders, changed := r.links.leaders()
-		next := timer.next(time.Now())
-		response := &walbridgev1.SessionResponse{
-			Leaders:                slices.Sorted(maps.Keys(leaders)),
-			HeartbeatTimeoutMillis: uint32((next + agentGracePeriod).Milliseconds()),
-			Routes:                 maps.Clone(leaders),
-			ReportTraffic:          r.router.hasFollowers(time.Now()),
-			UploadIntervalMicros:   uint32(r.opts.Policy.Interval(r.measurements()).Microseconds()),
-		}
-		maps.DeleteFunc(response.Routes, func(leader int32, routes *walbridgev1.Routes) bool {
-			return sent[leader] == routes
-		})
-		sent = leaders
-		if local := r.router.localRoutes(time.Now()); !proto.Equal(local, sentLocal) {
-			response.LocalRoutes, sentLocal = local, local
+	go func() { cancel(r.receive(stream)) }()
+	for sent := (&walbridgev1.Routes{}); ; {
+		response, next := r.pacing(), idleHeartbeat
+		if routes := (&walbridgev1.Routes{Topics: r.router.current(time.Now()).relayed}); !proto.Equal(routes, sent) {
+			response.Routes, sent = routes, routes
 		}
 		if err := stream.Send(response); err != nil {
 			return err
 		}
+		if time.Since(time.Unix(0, r.activeAt.Load())) < activePeriod {
+			next = activeHeartbeat
+		}
 		select {
-		case <-changed:
+		case <-r.changed:
 		case <-time.After(next):
-		case <-r.drained:
-			return status.Error(codes.Unavailable, errStopping.Error())
 		case <-ctx.Done():
 			if err := context.Cause(ctx); !errors.Is(err, io.EOF) {
 				return err
@@ -61,15 +66,42 @@ func (r *Relay) Session(stream walbridgev1.RelayService_SessionServer) error {
 	}
 }
 
-// receiveMetadata applies the agent's updates until the stream ends. It then clears the metadata, so that the daemon
-// rejects new fetchers.
-func (r *Relay) receiveMetadata(stream walbridgev1.RelayService_SessionServer) error {
-	var last *clusterMetadata
-	defer func() {
-		if last != nil && r.metadata.CompareAndSwap(last, nil) {
-			r.links.notify()
-		}
-	}()
+// pacing returns the policy's current sizes and intervals.
+func (r *Relay) pacing() *walbridgev1.SessionResponse {
+	policy, reason := r.opts.Policy, health.StoreUnavailable
+	if s := r.store.Load(); s != nil {
+		reason = s.InlineReason()
+	}
+	latency, load := r.measurements()
+	return &walbridgev1.SessionResponse{
+		UploadIntervalMicros: uint32(policy.Interval(latency, load).Microseconds()),
+		ObjectBytes:          uint32(policy.ObjectSize(load)),
+		WithholdMillis:       uint32(policy.Withhold().Milliseconds()),
+		InlineReason:         string(reason),
+		FetchBytes:           uint32(policy.FetchBytes()),
+	}
+}
+
+func (r *Relay) notify() {
+	select {
+	case r.changed <- struct{}{}:
+	default: // A response is already due.
+	}
+}
+
+// markActive selects the frequent heartbeats, and returns the current time.
+func (r *Relay) markActive() time.Time {
+	now := time.Now()
+	if now.Sub(time.Unix(0, r.activeAt.Swap(now.UnixNano()))) >= activePeriod {
+		r.notify()
+	}
+	return now
+}
+
+// receive applies the agent's requests until the stream ends, and then clears the metadata.
+func (r *Relay) receive(stream walbridgev1.RelayService_SessionServer) error {
+	var md *metadata
+	defer func() { r.metadata.CompareAndSwap(md, nil) }()
 	for {
 		m, err := stream.Recv()
 		if err != nil {
@@ -80,24 +112,25 @@ func (r *Relay) receiveMetadata(stream walbridgev1.RelayService_SessionServer) e
 				"identity mismatch: agent is broker %d of cluster %q, but this daemon serves broker %d of cluster %q",
 				m.GetBrokerId(), m.GetClusterId(), r.opts.BrokerID, r.opts.ClusterID)
 		}
-		last = newClusterMetadata(m, last)
-		r.metadata.Store(last)
-		r.recordFetched(time.Now(), last, m.GetFetched())
-		if m.GetTraffic() != nil {
-			if err := r.router.update(time.Now(), last, m.GetTraffic(), r.storeState(last, m.GetTraffic())); err != nil {
-				return status.Error(codes.InvalidArgument, err.Error())
+		md = &metadata{m.GetEnabled(), m.GetRacks()[r.opts.BrokerID], m.GetRacks(), m.GetRoutingConfig()}
+		r.metadata.Store(md)
+		r.recordServed(md, m.GetFollowers())
+		if report := m.GetTraffic(); report != nil {
+			r.markNeeded()
+			if err := r.router.update(time.Now(), md, report, r.storeState(md, report)); err != nil {
+				return status.Error(codes.InvalidArgument, fmt.Sprint("traffic: ", err))
 			}
 		}
-		r.links.notify()
+		r.notify()
 	}
 }
 
 // storeState returns the inputs of the routing policy that depend on the buckets.
-func (r *Relay) storeState(md *clusterMetadata, report *walbridgev1.TrafficReport) storeState {
+func (r *Relay) storeState(md *metadata, report *walbridgev1.TrafficReport) storeState {
 	readers := map[int32]bool{}
 	for _, t := range report.GetTopics() {
 		for _, f := range t.GetFollowers() {
-			if md.checkPeer(f.GetBrokerId()) == nil {
+			if md.isCrossAZ(f.GetBrokerId()) {
 				readers[f.GetBrokerId()] = true
 			}
 		}
@@ -105,20 +138,9 @@ func (r *Relay) storeState(md *clusterMetadata, report *walbridgev1.TrafficRepor
 	policy := r.opts.Policy
 	measured, load := r.measurements()
 	return storeState{
-		hasBucket: r.hasBucket(), latency: max(policy.Target, policy.Added(measured, policy.Interval(measured, load))),
+		latency: max(policy.Target, policy.Added(measured, policy.Interval(measured, load))),
 		minRate: func(followers float64) float64 {
 			return policy.MinRate(inlinepolicy.Load{Followers: followers, Reads: float64(len(readers))})
 		},
 	}
-}
-
-// Connect implements walbridge.v1.RelayService.
-func (r *Relay) Connect(_ context.Context, m *walbridgev1.ConnectRequest) (*walbridgev1.ConnectResponse, error) {
-	if err := r.links.check(m.GetLeader()); err != nil {
-		return nil, status.Error(codes.Unavailable, err.Error())
-	}
-	id, t := r.tickets.issue(m.GetLeader())
-	return &walbridgev1.ConnectResponse{
-		Port: uint32(r.fetcherListener.Addr().(*net.TCPAddr).Port), Ticket: id[:], Proof: t.proof[:],
-	}, nil
 }

@@ -1,31 +1,33 @@
 package relay
 
 import (
+	"encoding/base64"
 	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/walbridge/walbridge/server/relay/batchstore"
-	"github.com/walbridge/walbridge/server/relay/wire"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/relay/pointer"
 )
+
+// maxTopics bounds the per-topic counters. Further topics are aggregated under an empty id.
+const maxTopics = 10_000
 
 // peerStats holds the counters for one other broker since startup.
 type peerStats struct {
 	// The peer as a follower.
-	fetchers     int               // currently connected
-	wireBytes    int64             // sent and received
-	storedBytes  int64             // record bytes sent through object storage, net of resends
-	storedPeak   int64             // the highest storedBytes before a resend; a Prometheus counter must not decrease
-	avoidedBytes int64             // response bytes saved by pointers, net of resends
-	inlineBytes  map[string]uint64 // by reason
-	writeLatency histogram
+	storedBytes, pointerBytes uint64
+	inlineBytes               map[string]uint64 // by reason
 
 	// The peer as a leader.
 	reads        readStats
-	readFailures uint64 // responses that had to be resent
+	readFailures uint64
 	readLatency  histogram
 }
+
+// avoidedBytes returns the cross-AZ bytes that pointers have saved.
+func (p peerStats) avoidedBytes() uint64 { return p.storedBytes - min(p.pointerBytes, p.storedBytes) }
 
 // readStats counts bucket reads.
 type readStats struct{ requests, bytes uint64 }
@@ -34,16 +36,22 @@ func (r readStats) plus(bytes int) readStats {
 	return readStats{r.requests + 1, r.bytes + uint64(bytes)}
 }
 
+type topicStats struct {
+	name           string
+	stored, inline uint64
+}
+
 // stats is the single source for the status, the savings estimate and the Prometheus metrics. The zero value is ready
 // for concurrent use.
 type stats struct {
-	topics topicStats
-	// readAuthFailures counts the responses whose stored batches failed authentication.
+	// readAuthFailures counts the fetches whose stored batches failed authentication.
 	readAuthFailures atomic.Uint64
 
-	mu    sync.Mutex
-	peers map[int32]*peerStats
-	zones map[string]readStats
+	mu           sync.Mutex
+	peers        map[int32]*peerStats
+	zones        map[string]readStats
+	topics       map[string]topicStats // by id
+	writeLatency histogram
 }
 
 // withPeer calls f with a broker's counters while holding mu.
@@ -51,7 +59,7 @@ func (s *stats) withPeer(broker int32, f func(*peerStats)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.peers == nil {
-		s.peers = map[int32]*peerStats{}
+		s.peers, s.topics = map[int32]*peerStats{}, map[string]topicStats{}
 	}
 	if s.peers[broker] == nil {
 		s.peers[broker] = &peerStats{inlineBytes: map[string]uint64{}}
@@ -59,47 +67,39 @@ func (s *stats) withPeer(broker int32, f func(*peerStats)) {
 	f(s.peers[broker])
 }
 
-// wireCounter returns a function that counts the bytes exchanged with a follower's daemon.
-func (s *stats) wireCounter(follower int32) func(bytes int) {
-	return func(bytes int) { s.withPeer(follower, func(p *peerStats) { p.wireBytes += int64(bytes) }) }
-}
-
-func (s *stats) addFetcher(follower int32) (remove func()) {
-	s.withPeer(follower, func(p *peerStats) { p.fetchers++ })
-	return func() { s.withPeer(follower, func(p *peerStats) { p.fetchers-- }) }
-}
-
-func (s *stats) hasFetchers(follower int32) (ok bool) {
-	s.withPeer(follower, func(p *peerStats) { ok = p.fetchers > 0 })
-	return ok
-}
-
-func (s *stats) addInline(follower int32, reason batchstore.Reason, bytes int) {
-	if bytes != 0 {
-		s.withPeer(follower, func(p *peerStats) { p.inlineBytes[string(reason)] += uint64(bytes) })
-	}
-}
-
-// addStored counts a response that was sent as pointers.
-func (s *stats) addStored(follower int32, pointers []wire.Pointer, avoided int, latency time.Duration) {
-	s.withPeer(follower, func(p *peerStats) {
-		for _, pointer := range pointers {
-			p.storedBytes += int64(pointer.Length)
+// addServed counts the records that a follower has fetched on the relayed route.
+func (s *stats) addServed(f *walbridgev1.FollowerTraffic) {
+	s.withPeer(f.GetBrokerId(), func(p *peerStats) {
+		p.pointerBytes += f.GetPointerBytes()
+		for _, t := range f.GetTopics() {
+			if t.GetStoredBytes() == 0 && len(t.GetInlineBytes()) == 0 {
+				continue
+			}
+			id, name := string(t.GetTopicId()), t.GetName()
+			if _, known := s.topics[id]; !known && len(s.topics) >= maxTopics {
+				id, name = "", ""
+			}
+			topic := topicStats{name, s.topics[id].stored + t.GetStoredBytes(), s.topics[id].inline}
+			p.storedBytes += t.GetStoredBytes()
+			for reason, bytes := range t.GetInlineBytes() {
+				p.inlineBytes[reason] += bytes
+				topic.inline += bytes
+			}
+			s.topics[id] = topic
 		}
-		p.avoidedBytes += int64(avoided)
-		p.writeLatency.observe(latency)
 	})
 }
 
-// addResend counts a response of the given size that was resent inline after it had been sent as pointers.
-func (s *stats) addResend(follower int32, reason batchstore.Reason, bytes int, partitions []batchstore.Served) {
-	stored := s.topics.moveInline(partitions)
-	s.withPeer(follower, func(p *peerStats) {
-		p.storedPeak = max(p.storedPeak, p.storedBytes)
-		p.storedBytes -= int64(stored)
-		p.avoidedBytes -= int64(bytes)
-	})
-	s.addInline(follower, reason, stored)
+func (s *stats) addWrite(latency time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.writeLatency.observe(latency)
+}
+
+func (s *stats) writes() histogram {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.writeLatency
 }
 
 // addRequest counts a billable read request, whether or not it succeeds.
@@ -112,18 +112,14 @@ func (s *stats) addRequest(zone string, bytes int) {
 	s.zones[zone] = s.zones[zone].plus(bytes)
 }
 
-// addReads counts the reads that rebuilt one response.
-func (s *stats) addReads(leader int32, reads []wire.RangedRead, latency time.Duration) {
+// addReads counts the reads of one fetch.
+func (s *stats) addReads(leader int32, reads []pointer.RangedRead, latency time.Duration) {
 	s.withPeer(leader, func(p *peerStats) {
 		p.readLatency.observe(latency)
 		for _, r := range reads {
 			p.reads = p.reads.plus(r.Length)
 		}
 	})
-}
-
-func (s *stats) addReadFailure(leader int32) {
-	s.withPeer(leader, func(p *peerStats) { p.readFailures++ })
 }
 
 func (s *stats) readsFrom(zone string) readStats {
@@ -143,4 +139,17 @@ func (s *stats) snapshot() map[int32]peerStats {
 		peers[id] = clone
 	}
 	return peers
+}
+
+// Topics returns the bytes that followers fetched from each topic on the relayed route, in unspecified order.
+func (r *Relay) Topics() (all []*walbridgev1.RelayTopic) {
+	r.stats.mu.Lock()
+	defer r.stats.mu.Unlock()
+	for id, t := range r.stats.topics {
+		all = append(all, &walbridgev1.RelayTopic{
+			TopicId: base64.RawURLEncoding.EncodeToString([]byte(id)), Name: t.name,
+			StoredBytes: t.stored, InlineBytes: t.inline,
+		})
+	}
+	return all
 }

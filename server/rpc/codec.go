@@ -11,6 +11,7 @@ import (
 	pb "google.golang.org/protobuf/proto"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/relay/buffer"
 )
 
 // rawRequest is a CopyLogSegmentDataRequest as received. Nearly all bytes that the daemon receives are in chunks.
@@ -19,12 +20,30 @@ type rawRequest struct {
 	data mem.BufferSlice
 }
 
-// codec is gRPC's protobuf codec, except that it passes a *rawRequest through.
+// codec is gRPC's protobuf codec, except that it passes a *rawRequest and the records of a relayed fetch through.
 type codec struct {
 	encoding.CodecV2
 }
 
 func newCodec() codec { return codec{encoding.GetCodecV2(proto.Name)} }
+
+// Marshal implements encoding.CodecV2.
+func (c codec) Marshal(v any) (mem.BufferSlice, error) {
+	r, ok := v.(*walbridgev1.FetchLogSegmentsResponse)
+	if !ok || len(r.Records) == 0 {
+		return c.CodecV2.Marshal(v)
+	}
+	head := protowire.AppendVarint(protowire.AppendTag(nil, recordsNumber, protowire.BytesType), uint64(len(r.Records)))
+	return mem.BufferSlice{mem.SliceBuffer(head), mem.NewBuffer(&r.Records, recycler{})}, nil
+}
+
+// recordsNumber is the field number of `records`, the only field of its message.
+var recordsNumber = (&walbridgev1.FetchLogSegmentsResponse{}).ProtoReflect().Descriptor().Fields().Get(0).Number()
+
+// recycler frees the records of a fetch once gRPC has sent them. Its Get is never called.
+type recycler struct{ mem.NopBufferPool }
+
+func (recycler) Put(records *[]byte) { buffer.Recycle(*records) }
 
 // Unmarshal implements encoding.CodecV2.
 func (c codec) Unmarshal(data mem.BufferSlice, v any) error {

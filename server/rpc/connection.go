@@ -21,8 +21,11 @@ import (
 const (
 	maxMessageBytes = 4 << 20
 	maxHeaderBytes  = 16 << 10
-	maxStreams      = 16
-	windowBytes     = 512 << 10
+	// maxStreams allows one call for each of a follower's replica fetchers, up to a large cluster.
+	maxStreams  = 256
+	windowBytes = 512 << 10
+	// writeBufferBytes lets most fetches leave in one system call.
+	writeBufferBytes = 256 << 10
 	// maxReceiving is how many messages of streams are received at once; others wait in their flow control windows.
 	maxReceiving = 4
 	// maxUnary is how many unary requests run at once; others are rejected.
@@ -71,8 +74,8 @@ func (connectionTagger) HandleConn(context.Context, stats.ConnStats)            
 
 // admit rejects a unary request, before its message is received, if its connection has too many.
 func admit(ctx context.Context, info *tap.Info) (context.Context, error) {
-	if isStreaming(info.FullMethodName) || info.FullMethodName == walbridgev1.RelayService_Connect_FullMethodName {
-		return ctx, nil // All fetchers of a broker connect at once, and a request is small.
+	if isStreaming(info.FullMethodName) || info.FullMethodName == walbridgev1.RelayService_FetchLogSegments_FullMethodName {
+		return ctx, nil // All fetchers of a broker read at once, within the relay's own memory limit.
 	}
 	c := connectionOf(ctx)
 	if c.unary.Add(1) > maxUnary {

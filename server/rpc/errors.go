@@ -13,6 +13,7 @@ import (
 	"github.com/walbridge/walbridge/server/combine"
 	"github.com/walbridge/walbridge/server/fence"
 	"github.com/walbridge/walbridge/server/frame"
+	"github.com/walbridge/walbridge/server/relay/buffer"
 	"github.com/walbridge/walbridge/server/segment"
 )
 
@@ -43,12 +44,14 @@ var statusMappings = []struct {
 	{errStopping, codes.Unavailable, "UNAVAILABLE"},
 	{errNotReady, codes.Unavailable, "UNAVAILABLE"},
 	{errFull, codes.ResourceExhausted, "FULL"},
+	{buffer.ErrExhausted, codes.ResourceExhausted, "FULL"},
 	{catalog.ErrFull, codes.ResourceExhausted, "FULL"},
 	{combine.ErrFull, codes.ResourceExhausted, "FULL"},
 	{combine.ErrClosed, codes.Unavailable, "UNAVAILABLE"},
 	{context.DeadlineExceeded, codes.DeadlineExceeded, "UNAVAILABLE"},
 	{context.Canceled, codes.Canceled, "UNAVAILABLE"},
 	{catalog.ErrNoSection, codes.InvalidArgument, "INVALID"},
+	{frame.ErrAuthentication, codes.DataLoss, "CHECKSUM"},
 	{backends.ErrChecksum, codes.DataLoss, "CHECKSUM"},
 	{backends.ErrNotFound, codes.NotFound, "NOT_FOUND"},
 	{backends.ErrRange, codes.OutOfRange, "RANGE"},

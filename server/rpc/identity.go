@@ -15,6 +15,7 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/catalog"
 	"github.com/walbridge/walbridge/server/config"
+	"github.com/walbridge/walbridge/server/relay"
 	"github.com/walbridge/walbridge/server/segment"
 )
 
@@ -37,8 +38,7 @@ func (id *Identity) isKnown() bool { return id.ClusterID != "" && id.BrokerID >=
 // Broker holds the components that depend on the identity.
 type Broker struct {
 	Bucket Bucket
-	// Relay is nil unless Options.HasRelay is set.
-	Relay Relay
+	Relay  *relay.Relay
 	// LocalZone is empty if no bucket is local.
 	LocalZone string
 	// CheckRack is called when the agent reports a new, non-empty rack. The status shows its error, but calls are still
@@ -97,7 +97,7 @@ func (s *Service) Identity() Identity { return *s.identity.current.Load() }
 // Bind starts serving the identified broker. It must be called at most once.
 func (s *Service) Bind(b Broker) {
 	id := s.Identity()
-	s.broker, s.relay.RelayServiceServer = b, b.Relay
+	s.broker = b
 	s.logs, s.fetcher = segment.NewLogs(id.ClusterID, id.BrokerID), catalog.NewFetcher(id.ClusterID, b.Bucket)
 	close(s.identity.bound)
 }

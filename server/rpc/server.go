@@ -47,21 +47,11 @@ type Bucket interface {
 	Status() quorum.Status
 }
 
-// Relay proxies the broker's replica fetchers. It is implemented by *relay.Relay.
-type Relay interface {
-	walbridgev1.RelayServiceServer
-	StatusOf(ctx context.Context, scope walbridgev1.RelayScope) *walbridgev1.RelayStatus
-	Topics() []*walbridgev1.RelayTopic
-	Upload(sections []frame.Section)
-}
-
 // Options configures a Service. Fields without a default are required.
 type Options struct {
 	// Identity is the configured identity. The first agent that calls completes it.
 	Identity Identity
 	Version  string
-	// HasRelay reports whether RelayService is served.
-	HasRelay bool
 	// URLs maps zones to their addresses, without secrets.
 	URLs map[string]string
 	// Proxies maps zones to their HTTP proxies. Default: none.
@@ -90,10 +80,11 @@ type Store struct {
 	Missing func() map[string]int
 }
 
-// Service implements walbridge.v1.WalService. It serves the status immediately, reads after Bind, and uploads after
+// Service implements walbridge.v1.WalService and RelayService. It serves the status immediately, reads after Bind, and uploads after
 // Open.
 type Service struct {
 	walbridgev1.UnimplementedWalServiceServer
+	walbridgev1.UnimplementedRelayServiceServer
 	opts       Options
 	started    time.Time
 	store      atomic.Pointer[Store]
@@ -103,7 +94,6 @@ type Service struct {
 
 	// These fields are set by Bind.
 	broker  Broker
-	relay   struct{ walbridgev1.RelayServiceServer }
 	logs    *segment.Logs
 	fetcher *catalog.Fetcher
 
@@ -176,6 +166,7 @@ func (s *Service) GRPC() (*grpc.Server, *health.Server) {
 		grpc.MaxConcurrentStreams(maxStreams),
 		grpc.InitialWindowSize(windowBytes),
 		grpc.InitialConnWindowSize(4*windowBytes),
+		grpc.WriteBufferSize(writeBufferBytes),
 		grpc.ConnectionTimeout(5*time.Second),
 		grpc.KeepaliveParams(keepalive.ServerParameters{
 			MaxConnectionIdle: idleTimeout, Time: time.Minute, Timeout: 20 * time.Second,
@@ -190,9 +181,7 @@ func (s *Service) GRPC() (*grpc.Server, *health.Server) {
 	)
 	g := grpc.NewServer(options...)
 	walbridgev1.RegisterWalServiceServer(g, s)
-	if s.opts.HasRelay {
-		walbridgev1.RegisterRelayServiceServer(g, &s.relay)
-	}
+	walbridgev1.RegisterRelayServiceServer(g, s)
 	h := health.NewServer()
 	grpc_health_v1.RegisterHealthServer(g, h)
 	reflection.Register(g)

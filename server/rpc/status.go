@@ -13,7 +13,7 @@ import (
 
 // GetStatus returns the daemon's health and counters without accessing the buckets.
 func (s *Service) GetStatus(
-	ctx context.Context, request *walbridgev1.GetStatusRequest,
+	_ context.Context, request *walbridgev1.GetStatusRequest,
 ) (*walbridgev1.GetStatusResponse, error) {
 	if !s.identity.isBound() {
 		return &walbridgev1.GetStatusResponse{
@@ -28,7 +28,6 @@ func (s *Service) GetStatus(
 		BrokerId:              s.Identity().BrokerID,
 		Started:               timestamppb.New(s.started),
 		Uptime:                durationpb.New(time.Since(s.started)),
-		Healthy:               true,
 		Quorum:                uint32(zones.Quorum),
 		InflightBytes:         uint64(s.inflight.used()),
 		MaxInflightBytes:      uint64(s.inflight.max),
@@ -37,12 +36,10 @@ func (s *Service) GetStatus(
 		Agent:                 s.agent.status(),
 	}
 	s.addRack(r)
-	if s.broker.Relay != nil {
-		r.Relay = s.broker.Relay.StatusOf(ctx, request.GetScope())
-		r.Healthy = r.Relay.GetHealth().GetVerdict() != walbridgev1.RelayVerdict_RELAY_VERDICT_FAILING
-		if request.GetTopics() {
-			r.Relay.Topics = s.broker.Relay.Topics()
-		}
+	r.Relay = s.broker.Relay.Status()
+	r.Healthy = r.Relay.GetHealth().GetVerdict() != walbridgev1.RelayVerdict_RELAY_VERDICT_FAILING
+	if request.GetTopics() {
+		r.Relay.Topics = s.broker.Relay.Topics()
 	}
 	if r.GetAgent().GetIdentityMismatch() != "" || r.GetAgent().GetBlocked() ||
 		slices.ContainsFunc(r.GetAgent().GetUnsupportedFeatures(), (*walbridgev1.UnsupportedFeature).GetEnabled) {

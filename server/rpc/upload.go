@@ -23,7 +23,7 @@ import (
 type copyStream = grpc.ClientStreamingServer[walbridgev1.CopyLogSegmentDataRequest,
 	walbridgev1.CopyLogSegmentDataResponse]
 
-// CopyLogSegmentData responds when a quorum has stored the upload durably, or at once if it is only for the relay.
+// CopyLogSegmentData responds when a quorum has stored the upload durably, or one bucket if it is for the relay.
 func (s *Service) CopyLogSegmentData(stream copyStream) error {
 	ctx, cancel := s.withUploadTimeout(stream.Context())
 	defer cancel()
@@ -69,10 +69,9 @@ func (s *Service) handleUpload(
 		return nil, r.err
 	}
 	s.inflight.markReceived(r.reserved)
-	if r.relayOnly {
-		s.broker.Relay.Upload(r.sections)
-		r.free()
-		return &walbridgev1.CopyLogSegmentDataResponse{CombinedSegmentId: r.id}, nil
+	if len(r.readers) > 0 {
+		defer r.free()
+		return s.writeRelayed(r)
 	}
 	result, err := r.store.Copier.Copy(ctx, r.sections, r.waited)
 	if err != nil {
@@ -110,15 +109,15 @@ func (s *Service) trace(ctx context.Context, x frame.Extent, entries int) {
 
 // upload is a received request or a receive error. The reservation must be released in both cases.
 type upload struct {
-	store     *Store
-	id        []byte
-	relayOnly bool
-	sections  []frame.Section
-	waited    time.Duration   // time spent at the broker
-	chunks    mem.BufferSlice // buffers of the sections that were received
-	files     *buffer.Buffer  // buffer of the sections that were read from files
-	reserved  *reservation
-	err       error
+	store    *Store
+	id       []byte
+	readers  []*walbridgev1.Readers
+	sections []frame.Section
+	waited   time.Duration   // time spent at the broker
+	chunks   mem.BufferSlice // buffers of the sections that were received
+	files    *buffer.Buffer  // buffer of the sections that were read from files
+	reserved *reservation
+	err      error
 }
 
 // free recycles the buffers of the sections.
@@ -154,7 +153,7 @@ func (s *Service) receive(stream copyStream, evict func(error)) (r upload) {
 			errFull, s.inflight.used(), s.inflight.max, size)
 		return r
 	}
-	r.id, r.relayOnly = header.GetCombinedSegmentId(), header.GetRelayOnly()
+	r.id, r.readers = header.GetCombinedSegmentId(), header.GetReaders()
 	r.waited = time.Duration(header.GetWaitedMs()) * time.Millisecond
 	if r.files, r.err = fileBuffers.Get(fileBytes(header)); r.err != nil {
 		return r
@@ -252,8 +251,8 @@ func (s *Service) checkHeader(h *walbridgev1.CopyHeader) (size int64, err error)
 	switch {
 	case len(h.GetCombinedSegmentId()) != 16:
 		return 0, fmt.Errorf("%w: combined_segment_id has %d bytes, want 16", errInvalid, len(h.GetCombinedSegmentId()))
-	case h.GetRelayOnly() && s.broker.Relay == nil:
-		return 0, fmt.Errorf("%w: relay_only is set, but the daemon's relay.listen is empty", errInvalid)
+	case len(h.GetReaders()) != 0 && len(h.GetReaders()) != len(h.GetEntries()):
+		return 0, fmt.Errorf("%w: %d lists of readers for %d entries", errInvalid, len(h.GetReaders()), len(h.GetEntries()))
 	case len(h.GetEntries()) == 0:
 		return 0, fmt.Errorf("%w: an upload needs at least one entry", errInvalid)
 	case len(h.GetSources()) != 0 && len(h.GetSources()) != len(h.GetEntries()):

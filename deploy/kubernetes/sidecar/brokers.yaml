@@ -32,7 +32,6 @@ spec:
           image: walbridge
           args: [serve, --config, /etc/walbridge/walbridge.yaml]
           ports:
-            - {name: relay, containerPort: 9478}
             - {name: daemon-metrics, containerPort: 9477}
           livenessProbe: # fails if a frame writer is stuck, but not during a bucket outage
             httpGet: {path: /livez, port: daemon-metrics}

@@ -201,9 +201,6 @@ func (d *Daemon) config() string {
 	for _, zone := range d.cfg.Zones {
 		fmt.Fprintf(&s, "  - {name: %s, url: %q}\n", zone, cmp.Or(d.cfg.URLs[zone], "file://"+d.ZoneDir(zone)))
 	}
-	if !d.cfg.Minimal && !strings.Contains(d.cfg.YAML, "relay:") {
-		s.WriteString("relay: {listen: \"\"}\n") // Daemons on one host cannot share the default port.
-	}
 	s.WriteString(d.cfg.YAML)
 	return s.String()
 }

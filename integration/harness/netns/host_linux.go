@@ -21,10 +21,10 @@ type Host struct {
 	// Address is the host's IP address.
 	Address string
 
-	zone          string
-	local, remote atomic.Int64 // bytes received
-	namespace     *os.File
-	device        *os.File
+	zone                string
+	local, remote, sent atomic.Int64 // bytes received
+	namespace           *os.File
+	device              *os.File
 }
 
 // headerBytes is the size of a virtio_net_hdr. With TCP segmentation offload the kernel passes packets of up to 64 KiB,
@@ -77,6 +77,9 @@ func (h *Host) Subnet() string {
 
 // Received returns the bytes received from the host's own zone and from other zones.
 func (h *Host) Received() (local, remote int64) { return h.local.Load(), h.remote.Load() }
+
+// CrossAZSent returns the bytes that the host has sent to other zones.
+func (h *Host) CrossAZSent() int64 { return h.sent.Load() }
 
 // onDisposableThread calls f on an OS thread that exits afterwards, so that f may change its namespace.
 func onDisposableThread(f func() error) error {

@@ -11,8 +11,8 @@ import (
 
 // Host is a stub: network namespaces require Linux.
 type Host struct {
-	Address, zone string
-	local, remote atomic.Int64
+	Address, zone       string
+	local, remote, sent atomic.Int64
 }
 
 const headerBytes = 0
@@ -36,6 +36,7 @@ func (h *Host) Listen(int) (net.Listener, error)                       { return 
 
 func (h *Host) Subnet() string                  { return "" }
 func (h *Host) Received() (local, remote int64) { return 0, 0 }
+func (h *Host) CrossAZSent() int64              { return 0 }
 
 func (h *Host) deliver([]byte) {}
 func (h *Host) close()         {}

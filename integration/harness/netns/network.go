@@ -75,6 +75,7 @@ func (n *Network) route(from *Host, p []byte) {
 		bytes := wireBytes(p)
 		n.crossed.Add(bytes)
 		to.remote.Add(bytes)
+		from.sent.Add(bytes)
 		select {
 		case n.delayed <- packet{append([]byte(nil), p...), to, time.Now().Add(n.delay)}:
 		default:

@@ -15,11 +15,13 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 )
 
+// With Config.NAT, all brokers advertise natHost, and their connections to each other come from NATSource.
+const natHost, NATSource = "127.0.9.2", "127.0.9.4"
+
 // proxies forwards and counts the traffic between loopback zones.
 type proxies struct {
-	brokerBytes atomic.Int64 // bytes between brokers
-	daemonBytes atomic.Int64 // bytes between daemons
-	sourceNAT   bool
+	bytes atomic.Int64
+	nat   bool
 	// close ends ctx, which closes all listeners and connections.
 	ctx   context.Context
 	close context.CancelFunc
@@ -28,8 +30,8 @@ type proxies struct {
 	cuts map[link]chan struct{} // closed when the link is healed
 }
 
-func newProxies(sourceNAT bool) *proxies {
-	p := &proxies{sourceNAT: sourceNAT, cuts: map[link]chan struct{}{}}
+func newProxies(nat bool) *proxies {
+	p := &proxies{nat: nat, cuts: map[link]chan struct{}{}}
 	p.ctx, p.close = context.WithCancel(context.Background())
 	return p
 }
@@ -65,24 +67,15 @@ func (p *proxies) add(network kafka.Network, port int) error {
 	return nil
 }
 
-// serve proxies one connection. A daemon connects from its zone's address, which is translated to the advertised
-// address of its broker. A broker connects from 127.0.0.1 and is identified by its client ID.
+// serve proxies one connection. Its broker is identified by its client ID.
 func (p *proxies) serve(client *net.TCPConn, host string, port int) {
 	defer p.own(client)()
-	counter := &p.brokerBytes
-	dialer := net.Dialer{}
-	from := bufio.NewReaderSize(client, 64<<10)
-	source := client.RemoteAddr().(*net.TCPAddr).IP.To4()
-	outbound := link{from: source[2], to: net.ParseIP(host).To4()[2]}
-	if outbound.from != 0 {
-		counter = &p.daemonBytes
-		dialer.LocalAddr = &net.TCPAddr{IP: net.IPv4(source[0], source[1], source[2], 2)}
-		if p.sourceNAT {
-			dialer.LocalAddr = &net.TCPAddr{IP: net.IPv4(source[0], source[1], source[2], 4)}
-		}
-	} else {
-		outbound.from = peekBrokerID(from)
+	counter, dialer := &p.bytes, net.Dialer{}
+	if p.nat {
+		dialer.LocalAddr = &net.TCPAddr{IP: net.ParseIP(NATSource)}
 	}
+	from := bufio.NewReaderSize(client, 64<<10)
+	outbound := link{from: peekBrokerID(from), to: net.ParseIP(host).To4()[2]}
 	if outbound.from == outbound.to {
 		counter = new(atomic.Int64) // Not cross-AZ.
 	}

@@ -73,5 +73,5 @@ func TestCut(t *testing.T) {
 		p.heal()
 		require.NoError(t, exchange(longTimeout), "after %v was healed", w)
 	}
-	require.Positive(t, p.brokerBytes.Load()+p.daemonBytes.Load(), "cross-AZ bytes")
+	require.Positive(t, p.bytes.Load(), "cross-AZ bytes")
 }

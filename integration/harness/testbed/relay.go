@@ -4,10 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strconv"
-	"strings"
-	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -34,27 +31,7 @@ func (t *Testbed) Relay(ctx context.Context, on bool) error {
 	return t.AwaitDirect(ctx)
 }
 
-// SetEncryption changes relay.encryption in the configuration of the zone's daemon, and starts a reload.
-func (z *Zone) SetEncryption(on bool) error {
-	const section, disabled = "\nrelay:\n", "  encryption: false\n"
-	old, err := os.ReadFile(z.Daemon.ConfigFile())
-	if err != nil {
-		return err
-	}
-	before, after, _ := strings.Cut(strings.Replace(string(old), disabled, "", 1), section)
-	if !on {
-		after = disabled + after
-	}
-	if config := before + section + after; config != string(old) {
-		if err := os.WriteFile(z.Daemon.ConfigFile(), []byte(config), 0o644); err != nil {
-			return err
-		}
-		return syscall.Kill(z.Daemon.PID(), syscall.SIGHUP)
-	}
-	return nil
-}
-
-// AwaitDirect waits until no replica fetcher is connected through a daemon.
+// AwaitDirect waits until no replica fetcher accepts pointers.
 func (t *Testbed) AwaitDirect(ctx context.Context) error {
 	return await.Until(ctx, convergenceTimeout, "all followers fetch directly", func(ctx context.Context) error {
 		return t.checkFetchers(ctx, func(fetchers uint32) bool { return fetchers == 0 })

@@ -40,12 +40,12 @@ type Config struct {
 	// Kafka configures the brokers. The testbed overrides their number, directory and networks.
 	Kafka kafka.Config
 	// Namespaces puts each zone into its own network namespace, which requires root. Otherwise the zones use loopback
-	// addresses, and proxies count the traffic between brokers and between daemons.
+	// addresses, and proxies count the traffic between brokers.
 	Namespaces bool
 	// NoProxies connects loopback zones directly. Their traffic can then be neither counted nor cut.
 	NoProxies bool
-	// SourceNAT makes the proxies connect from an address that no broker advertises. It has no effect with Namespaces.
-	SourceNAT bool
+	// NAT makes all brokers advertise one host, and connect from [NATSource]. It has no effect with Namespaces.
+	NAT bool
 	// Delay is the one-way cross-AZ latency. It requires Namespaces.
 	Delay time.Duration
 	// MTU is [netns.Network.MTU]. It requires Namespaces.
@@ -108,15 +108,13 @@ type Testbed struct {
 	proxies *proxies
 	// daemons is the configuration that all daemons share.
 	daemons daemon.Config
-	// relayPort is the port of every daemon's relay listener.
-	relayPort int
-	client    *kgo.Client
+	client  *kgo.Client
 }
 
 // Start returns once every broker has joined the cluster. The relay is initially disabled; see [Testbed.Relay].
 func Start(ctx context.Context, cfg Config) (_ *Testbed, err error) {
 	cfg.Zones = cmp.Or(cfg.Zones, 3)
-	t := &Testbed{cfg: cfg, proxies: newProxies(cfg.SourceNAT)}
+	t := &Testbed{cfg: cfg, proxies: newProxies(cfg.NAT)}
 	defer func() {
 		if err != nil {
 			t.Close()
@@ -176,11 +174,6 @@ func (t *Testbed) createZones() error {
 			return err
 		}
 	}
-	ports, err := process.FreePorts(1)
-	if err != nil {
-		return err
-	}
-	t.relayPort = ports[0]
 	for i := range t.cfg.Zones {
 		z := &Zone{Name: zoneName(i), testbed: t}
 		t.Zones = append(t.Zones, z)
@@ -188,6 +181,8 @@ func (t *Testbed) createZones() error {
 			z.network = kafka.Network{Host: fmt.Sprintf("127.0.%d.1", i+1), ProxyHost: fmt.Sprintf("127.0.%d.2", i+1)}
 			if t.cfg.NoProxies {
 				z.network.ProxyHost = z.network.Host
+			} else if t.cfg.NAT {
+				z.network.ProxyHost = natHost
 			}
 			continue
 		}
@@ -251,10 +246,8 @@ func (t *Testbed) startProxies() error {
 		return nil
 	}
 	for _, z := range t.Zones {
-		for _, port := range []int{z.Broker.InterBrokerPort(), t.relayPort} {
-			if err := t.proxies.add(z.network, port); err != nil {
-				return err
-			}
+		if err := t.proxies.add(z.network, z.Broker.InterBrokerPort()); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -276,13 +269,10 @@ func (t *Testbed) CrossAZBytes() int64 {
 	if t.network != nil {
 		return t.network.CrossAZBytes()
 	}
-	return t.proxies.brokerBytes.Load() + t.RelayLinkBytes()
+	return t.proxies.bytes.Load()
 }
 
-// RelayLinkBytes returns the part of CrossAZBytes that was exchanged between daemons. It is zero with Namespaces.
-func (t *Testbed) RelayLinkBytes() int64 { return t.proxies.daemonBytes.Load() }
-
-// Cut blocks broker and daemon traffic in one direction until Heal. Clients, controllers and buckets stay reachable. It
+// Cut blocks the traffic between two brokers in one direction until Heal. Clients, controllers and buckets stay reachable. It
 // has no effect with Namespaces.
 func (t *Testbed) Cut(from, to *Zone) { t.proxies.cut(link{byte(from.Broker.ID), byte(to.Broker.ID)}) }
 

@@ -4,10 +4,8 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"net"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 
 	"github.com/walbridge/walbridge/backends/latency"
@@ -178,11 +176,12 @@ func (z *Zone) settings() string {
 		return cfg.DaemonYAML
 	}
 	var s strings.Builder
-	listen := "tcp://" + net.JoinHostPort(z.network.Host, strconv.Itoa(z.testbed.relayPort))
 	if !z.testbed.hasRegionalBucket() {
 		fmt.Fprintf(&s, "local_zone: %s\n", z.Name)
 	}
-	fmt.Fprintf(&s, "relay:\n  listen: %s\n", listen)
+	if z.testbed.cfg.FreeRequests || len(z.testbed.cfg.Relay) > 0 {
+		s.WriteString("relay:\n")
+	}
 	if z.testbed.cfg.FreeRequests {
 		fmt.Fprintf(&s, "  prices: %s\n", z.testbed.pricesFile())
 	}

@@ -260,9 +260,10 @@ type CopyHeader struct {
 	// The sections' locations in the broker's files: one per entry, or none. The daemon reads a section that has a source
 	// itself, so the stream has neither chunks nor a checksum for it.
 	Sources []*Source `protobuf:"bytes,6,rep,name=sources,proto3" json:"sources,omitempty"`
-	// Selects the relay's durability class instead of a quorum: the daemon responds immediately, without an extent or
-	// entries, and then writes the sections to one bucket if that saves money. They cannot be fetched or restored.
-	RelayOnly     bool `protobuf:"varint,7,opt,name=relay_only,json=relayOnly,proto3" json:"relay_only,omitempty"`
+	// Selects the relay's durability class instead of a quorum: one list per entry, or none. The daemon encrypts the
+	// sections and writes them to one bucket, if that saves money. RelayService.FetchLogSegments reads them for a few
+	// minutes; they cannot be restored.
+	Readers       []*Readers `protobuf:"bytes,7,rep,name=readers,proto3" json:"readers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -339,11 +340,56 @@ func (x *CopyHeader) GetSources() []*Source {
 	return nil
 }
 
-func (x *CopyHeader) GetRelayOnly() bool {
+func (x *CopyHeader) GetReaders() []*Readers {
 	if x != nil {
-		return x.RelayOnly
+		return x.Readers
 	}
-	return false
+	return nil
+}
+
+// Readers identifies the replica fetchers in other racks that will read an entry.
+type Readers struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ids           []int32                `protobuf:"varint,1,rep,packed,name=ids,proto3" json:"ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Readers) Reset() {
+	*x = Readers{}
+	mi := &file_walbridge_v1_wal_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Readers) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Readers) ProtoMessage() {}
+
+func (x *Readers) ProtoReflect() protoreflect.Message {
+	mi := &file_walbridge_v1_wal_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Readers.ProtoReflect.Descriptor instead.
+func (*Readers) Descriptor() ([]byte, []int) {
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Readers) GetIds() []int32 {
+	if x != nil {
+		return x.Ids
+	}
+	return nil
 }
 
 // Source locates a section in a log segment file on the daemon's host. The call fails with SOURCE if the file is
@@ -360,7 +406,7 @@ type Source struct {
 
 func (x *Source) Reset() {
 	*x = Source{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[3]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -372,7 +418,7 @@ func (x *Source) String() string {
 func (*Source) ProtoMessage() {}
 
 func (x *Source) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[3]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -385,7 +431,7 @@ func (x *Source) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Source.ProtoReflect.Descriptor instead.
 func (*Source) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{3}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Source) GetPath() string {
@@ -413,7 +459,7 @@ type CopyTrailer struct {
 
 func (x *CopyTrailer) Reset() {
 	*x = CopyTrailer{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[4]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -425,7 +471,7 @@ func (x *CopyTrailer) String() string {
 func (*CopyTrailer) ProtoMessage() {}
 
 func (x *CopyTrailer) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[4]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -438,7 +484,7 @@ func (x *CopyTrailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyTrailer.ProtoReflect.Descriptor instead.
 func (*CopyTrailer) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{4}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *CopyTrailer) GetCrc32C() []uint32 {
@@ -452,17 +498,19 @@ type CopyLogSegmentDataResponse struct {
 	state             protoimpl.MessageState `protogen:"open.v1"`
 	CombinedSegmentId []byte                 `protobuf:"bytes,1,opt,name=combined_segment_id,json=combinedSegmentId,proto3" json:"combined_segment_id,omitempty"`
 	// The location of the frame with these sections: at most 64 bytes, see docs/reference/format.md. The agent decodes it only to
-	// order objects.
+	// order objects. With CopyHeader.readers, it is a RelayObject instead, which contains a key.
 	Extent []byte `protobuf:"bytes,2,opt,name=extent,proto3" json:"extent,omitempty"`
 	// One for each section, in the header's order.
-	Entries       []*EntryLocation `protobuf:"bytes,3,rep,name=entries,proto3" json:"entries,omitempty"`
+	Entries []*EntryLocation `protobuf:"bytes,3,rep,name=entries,proto3" json:"entries,omitempty"`
+	// Set instead of extent and entries if a copy with CopyHeader.readers was not stored: a RelayCause.reason.
+	InlineReason  string `protobuf:"bytes,4,opt,name=inline_reason,json=inlineReason,proto3" json:"inline_reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CopyLogSegmentDataResponse) Reset() {
 	*x = CopyLogSegmentDataResponse{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[5]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -474,7 +522,7 @@ func (x *CopyLogSegmentDataResponse) String() string {
 func (*CopyLogSegmentDataResponse) ProtoMessage() {}
 
 func (x *CopyLogSegmentDataResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[5]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -487,7 +535,7 @@ func (x *CopyLogSegmentDataResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyLogSegmentDataResponse.ProtoReflect.Descriptor instead.
 func (*CopyLogSegmentDataResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{5}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *CopyLogSegmentDataResponse) GetCombinedSegmentId() []byte {
@@ -511,6 +559,13 @@ func (x *CopyLogSegmentDataResponse) GetEntries() []*EntryLocation {
 	return nil
 }
 
+func (x *CopyLogSegmentDataResponse) GetInlineReason() string {
+	if x != nil {
+		return x.InlineReason
+	}
+	return ""
+}
+
 // EntryLocation locates an entry, in bytes from the start of its extent.
 type EntryLocation struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -522,7 +577,7 @@ type EntryLocation struct {
 
 func (x *EntryLocation) Reset() {
 	*x = EntryLocation{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[6]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -534,7 +589,7 @@ func (x *EntryLocation) String() string {
 func (*EntryLocation) ProtoMessage() {}
 
 func (x *EntryLocation) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[6]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -547,7 +602,7 @@ func (x *EntryLocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntryLocation.ProtoReflect.Descriptor instead.
 func (*EntryLocation) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{6}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *EntryLocation) GetPosition() uint32 {
@@ -585,7 +640,7 @@ type EntryRange struct {
 
 func (x *EntryRange) Reset() {
 	*x = EntryRange{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[7]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -597,7 +652,7 @@ func (x *EntryRange) String() string {
 func (*EntryRange) ProtoMessage() {}
 
 func (x *EntryRange) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[7]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -610,7 +665,7 @@ func (x *EntryRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntryRange.ProtoReflect.Descriptor instead.
 func (*EntryRange) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{7}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *EntryRange) GetEntry() *EntryLocation {
@@ -672,7 +727,7 @@ type FetchLogSegmentRequest struct {
 
 func (x *FetchLogSegmentRequest) Reset() {
 	*x = FetchLogSegmentRequest{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[8]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -684,7 +739,7 @@ func (x *FetchLogSegmentRequest) String() string {
 func (*FetchLogSegmentRequest) ProtoMessage() {}
 
 func (x *FetchLogSegmentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[8]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -697,7 +752,7 @@ func (x *FetchLogSegmentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchLogSegmentRequest.ProtoReflect.Descriptor instead.
 func (*FetchLogSegmentRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{8}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *FetchLogSegmentRequest) GetExtent() []byte {
@@ -725,7 +780,7 @@ type FetchLogSegmentResponse struct {
 
 func (x *FetchLogSegmentResponse) Reset() {
 	*x = FetchLogSegmentResponse{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[9]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -737,7 +792,7 @@ func (x *FetchLogSegmentResponse) String() string {
 func (*FetchLogSegmentResponse) ProtoMessage() {}
 
 func (x *FetchLogSegmentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[9]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -750,7 +805,7 @@ func (x *FetchLogSegmentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchLogSegmentResponse.ProtoReflect.Descriptor instead.
 func (*FetchLogSegmentResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{9}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *FetchLogSegmentResponse) GetChunk() []byte {
@@ -782,7 +837,7 @@ type ListCombinedSegmentsRequest struct {
 
 func (x *ListCombinedSegmentsRequest) Reset() {
 	*x = ListCombinedSegmentsRequest{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[10]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -794,7 +849,7 @@ func (x *ListCombinedSegmentsRequest) String() string {
 func (*ListCombinedSegmentsRequest) ProtoMessage() {}
 
 func (x *ListCombinedSegmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[10]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -807,7 +862,7 @@ func (x *ListCombinedSegmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCombinedSegmentsRequest.ProtoReflect.Descriptor instead.
 func (*ListCombinedSegmentsRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{10}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListCombinedSegmentsRequest) GetBrokerId() int32 {
@@ -847,7 +902,7 @@ type ListCombinedSegmentsResponse struct {
 
 func (x *ListCombinedSegmentsResponse) Reset() {
 	*x = ListCombinedSegmentsResponse{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[11]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -859,7 +914,7 @@ func (x *ListCombinedSegmentsResponse) String() string {
 func (*ListCombinedSegmentsResponse) ProtoMessage() {}
 
 func (x *ListCombinedSegmentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[11]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -872,7 +927,7 @@ func (x *ListCombinedSegmentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCombinedSegmentsResponse.ProtoReflect.Descriptor instead.
 func (*ListCombinedSegmentsResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{11}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListCombinedSegmentsResponse) GetObject() string {
@@ -917,7 +972,7 @@ type ReportAgentRequest struct {
 
 func (x *ReportAgentRequest) Reset() {
 	*x = ReportAgentRequest{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[12]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -929,7 +984,7 @@ func (x *ReportAgentRequest) String() string {
 func (*ReportAgentRequest) ProtoMessage() {}
 
 func (x *ReportAgentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[12]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -942,7 +997,7 @@ func (x *ReportAgentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportAgentRequest.ProtoReflect.Descriptor instead.
 func (*ReportAgentRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{12}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ReportAgentRequest) GetClusterId() string {
@@ -988,7 +1043,7 @@ type UnsupportedFeature struct {
 
 func (x *UnsupportedFeature) Reset() {
 	*x = UnsupportedFeature{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[13]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1000,7 +1055,7 @@ func (x *UnsupportedFeature) String() string {
 func (*UnsupportedFeature) ProtoMessage() {}
 
 func (x *UnsupportedFeature) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[13]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1013,7 +1068,7 @@ func (x *UnsupportedFeature) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsupportedFeature.ProtoReflect.Descriptor instead.
 func (*UnsupportedFeature) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{13}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *UnsupportedFeature) GetName() string {
@@ -1045,7 +1100,7 @@ type ReportAgentResponse struct {
 
 func (x *ReportAgentResponse) Reset() {
 	*x = ReportAgentResponse{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[14]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1057,7 +1112,7 @@ func (x *ReportAgentResponse) String() string {
 func (*ReportAgentResponse) ProtoMessage() {}
 
 func (x *ReportAgentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[14]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1070,7 +1125,7 @@ func (x *ReportAgentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportAgentResponse.ProtoReflect.Descriptor instead.
 func (*ReportAgentResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{14}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{15}
 }
 
 // AgentReport is the state of an agent and its broker.
@@ -1105,7 +1160,7 @@ type AgentReport struct {
 
 func (x *AgentReport) Reset() {
 	*x = AgentReport{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[15]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1117,7 +1172,7 @@ func (x *AgentReport) String() string {
 func (*AgentReport) ProtoMessage() {}
 
 func (x *AgentReport) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[15]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1130,7 +1185,7 @@ func (x *AgentReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentReport.ProtoReflect.Descriptor instead.
 func (*AgentReport) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{15}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *AgentReport) GetAgentVersion() string {
@@ -1235,7 +1290,7 @@ type BlockedPartition struct {
 
 func (x *BlockedPartition) Reset() {
 	*x = BlockedPartition{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[16]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1247,7 +1302,7 @@ func (x *BlockedPartition) String() string {
 func (*BlockedPartition) ProtoMessage() {}
 
 func (x *BlockedPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[16]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1260,7 +1315,7 @@ func (x *BlockedPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockedPartition.ProtoReflect.Descriptor instead.
 func (*BlockedPartition) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{16}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *BlockedPartition) GetTopic() string {
@@ -1320,7 +1375,7 @@ type RetentionPins struct {
 
 func (x *RetentionPins) Reset() {
 	*x = RetentionPins{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[17]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1332,7 +1387,7 @@ func (x *RetentionPins) String() string {
 func (*RetentionPins) ProtoMessage() {}
 
 func (x *RetentionPins) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[17]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1345,7 +1400,7 @@ func (x *RetentionPins) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetentionPins.ProtoReflect.Descriptor instead.
 func (*RetentionPins) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{17}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RetentionPins) GetPartitions() []*v1.Pin {
@@ -1381,7 +1436,7 @@ type IneligiblePartition struct {
 
 func (x *IneligiblePartition) Reset() {
 	*x = IneligiblePartition{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[18]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1393,7 +1448,7 @@ func (x *IneligiblePartition) String() string {
 func (*IneligiblePartition) ProtoMessage() {}
 
 func (x *IneligiblePartition) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[18]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1406,7 +1461,7 @@ func (x *IneligiblePartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IneligiblePartition.ProtoReflect.Descriptor instead.
 func (*IneligiblePartition) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{18}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *IneligiblePartition) GetTopic() string {
@@ -1449,7 +1504,7 @@ type AgentStatus struct {
 
 func (x *AgentStatus) Reset() {
 	*x = AgentStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[19]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1461,7 +1516,7 @@ func (x *AgentStatus) String() string {
 func (*AgentStatus) ProtoMessage() {}
 
 func (x *AgentStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[19]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1474,7 +1529,7 @@ func (x *AgentStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentStatus.ProtoReflect.Descriptor instead.
 func (*AgentStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{19}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *AgentStatus) GetReport() *AgentReport {
@@ -1522,7 +1577,7 @@ type RunGCRequest struct {
 
 func (x *RunGCRequest) Reset() {
 	*x = RunGCRequest{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[20]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1534,7 +1589,7 @@ func (x *RunGCRequest) String() string {
 func (*RunGCRequest) ProtoMessage() {}
 
 func (x *RunGCRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[20]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1547,7 +1602,7 @@ func (x *RunGCRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunGCRequest.ProtoReflect.Descriptor instead.
 func (*RunGCRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{20}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RunGCRequest) GetDryRun() bool {
@@ -1575,7 +1630,7 @@ type RunGCResponse struct {
 
 func (x *RunGCResponse) Reset() {
 	*x = RunGCResponse{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[21]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1587,7 +1642,7 @@ func (x *RunGCResponse) String() string {
 func (*RunGCResponse) ProtoMessage() {}
 
 func (x *RunGCResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[21]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1600,7 +1655,7 @@ func (x *RunGCResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunGCResponse.ProtoReflect.Descriptor instead.
 func (*RunGCResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{21}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RunGCResponse) GetIncarnation() uint32 {
@@ -1657,7 +1712,7 @@ type ReadTailsRequest struct {
 
 func (x *ReadTailsRequest) Reset() {
 	*x = ReadTailsRequest{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[22]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1669,7 +1724,7 @@ func (x *ReadTailsRequest) String() string {
 func (*ReadTailsRequest) ProtoMessage() {}
 
 func (x *ReadTailsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[22]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1682,7 +1737,7 @@ func (x *ReadTailsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTailsRequest.ProtoReflect.Descriptor instead.
 func (*ReadTailsRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{22}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ReadTailsRequest) GetClusterId() string {
@@ -1736,7 +1791,7 @@ type LocalLog struct {
 
 func (x *LocalLog) Reset() {
 	*x = LocalLog{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[23]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1748,7 +1803,7 @@ func (x *LocalLog) String() string {
 func (*LocalLog) ProtoMessage() {}
 
 func (x *LocalLog) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[23]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1761,7 +1816,7 @@ func (x *LocalLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalLog.ProtoReflect.Descriptor instead.
 func (*LocalLog) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{23}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *LocalLog) GetTopicId() []byte {
@@ -1859,7 +1914,7 @@ type OffsetRange struct {
 
 func (x *OffsetRange) Reset() {
 	*x = OffsetRange{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[24]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1871,7 +1926,7 @@ func (x *OffsetRange) String() string {
 func (*OffsetRange) ProtoMessage() {}
 
 func (x *OffsetRange) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[24]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1884,7 +1939,7 @@ func (x *OffsetRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsetRange.ProtoReflect.Descriptor instead.
 func (*OffsetRange) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{24}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *OffsetRange) GetFirst() int64 {
@@ -1919,7 +1974,7 @@ type UploadCheckpoint struct {
 
 func (x *UploadCheckpoint) Reset() {
 	*x = UploadCheckpoint{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[25]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1931,7 +1986,7 @@ func (x *UploadCheckpoint) String() string {
 func (*UploadCheckpoint) ProtoMessage() {}
 
 func (x *UploadCheckpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[25]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1944,7 +1999,7 @@ func (x *UploadCheckpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadCheckpoint.ProtoReflect.Descriptor instead.
 func (*UploadCheckpoint) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{25}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *UploadCheckpoint) GetLeaderEpoch() int32 {
@@ -2010,7 +2065,7 @@ type ReadTailsResponse struct {
 
 func (x *ReadTailsResponse) Reset() {
 	*x = ReadTailsResponse{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[26]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2022,7 +2077,7 @@ func (x *ReadTailsResponse) String() string {
 func (*ReadTailsResponse) ProtoMessage() {}
 
 func (x *ReadTailsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[26]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2035,7 +2090,7 @@ func (x *ReadTailsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTailsResponse.ProtoReflect.Descriptor instead.
 func (*ReadTailsResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{26}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ReadTailsResponse) GetLog() uint32 {
@@ -2111,15 +2166,14 @@ func (x *ReadTailsResponse) GetDurable() []*OffsetRange {
 type GetStatusRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Also list the topics in relay.topics.
-	Topics        bool       `protobuf:"varint,1,opt,name=topics,proto3" json:"topics,omitempty"`
-	Scope         RelayScope `protobuf:"varint,40,opt,name=scope,proto3,enum=walbridge.v1.RelayScope" json:"scope,omitempty"`
+	Topics        bool `protobuf:"varint,1,opt,name=topics,proto3" json:"topics,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[27]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2131,7 +2185,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[27]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2144,7 +2198,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{27}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GetStatusRequest) GetTopics() bool {
@@ -2152,13 +2206,6 @@ func (x *GetStatusRequest) GetTopics() bool {
 		return x.Topics
 	}
 	return false
-}
-
-func (x *GetStatusRequest) GetScope() RelayScope {
-	if x != nil {
-		return x.Scope
-	}
-	return RelayScope_RELAY_SCOPE_UNSPECIFIED
 }
 
 type GetStatusResponse struct {
@@ -2191,9 +2238,8 @@ type GetStatusResponse struct {
 	// Unset until an agent has reported or a broker has been rejected.
 	Agent *AgentStatus `protobuf:"bytes,18,opt,name=agent,proto3" json:"agent,omitempty"`
 	// The condition that blocks startup, such as unreachable buckets. Empty once the daemon is ready.
-	WaitingFor string `protobuf:"bytes,19,opt,name=waiting_for,json=waitingFor,proto3" json:"waiting_for,omitempty"`
-	// Unset if the relay is off.
-	Relay *RelayStatus `protobuf:"bytes,20,opt,name=relay,proto3" json:"relay,omitempty"`
+	WaitingFor string       `protobuf:"bytes,19,opt,name=waiting_for,json=waitingFor,proto3" json:"waiting_for,omitempty"`
+	Relay      *RelayStatus `protobuf:"bytes,20,opt,name=relay,proto3" json:"relay,omitempty"`
 	// Unset until the daemon has an incarnation.
 	Gc *GCStatus `protobuf:"bytes,21,opt,name=gc,proto3" json:"gc,omitempty"`
 	// The broker's rack as last reported by its agent, and the zone whose bucket is local. Without a local zone, the
@@ -2206,7 +2252,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[28]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2218,7 +2264,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[28]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2231,7 +2277,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{28}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GetStatusResponse) GetVersion() string {
@@ -2410,7 +2456,7 @@ type GCStatus struct {
 
 func (x *GCStatus) Reset() {
 	*x = GCStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[29]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2422,7 +2468,7 @@ func (x *GCStatus) String() string {
 func (*GCStatus) ProtoMessage() {}
 
 func (x *GCStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[29]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2435,7 +2481,7 @@ func (x *GCStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GCStatus.ProtoReflect.Descriptor instead.
 func (*GCStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{29}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *GCStatus) GetRetention() *durationpb.Duration {
@@ -2479,7 +2525,7 @@ type ArchiveStatus struct {
 
 func (x *ArchiveStatus) Reset() {
 	*x = ArchiveStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[30]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2491,7 +2537,7 @@ func (x *ArchiveStatus) String() string {
 func (*ArchiveStatus) ProtoMessage() {}
 
 func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[30]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2504,7 +2550,7 @@ func (x *ArchiveStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveStatus.ProtoReflect.Descriptor instead.
 func (*ArchiveStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{30}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ArchiveStatus) GetPendingWindows() uint32 {
@@ -2536,7 +2582,7 @@ type GCZoneStatus struct {
 
 func (x *GCZoneStatus) Reset() {
 	*x = GCZoneStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[31]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2548,7 +2594,7 @@ func (x *GCZoneStatus) String() string {
 func (*GCZoneStatus) ProtoMessage() {}
 
 func (x *GCZoneStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[31]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2561,7 +2607,7 @@ func (x *GCZoneStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GCZoneStatus.ProtoReflect.Descriptor instead.
 func (*GCZoneStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{31}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *GCZoneStatus) GetName() string {
@@ -2611,7 +2657,7 @@ type PoolStatus struct {
 
 func (x *PoolStatus) Reset() {
 	*x = PoolStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[32]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2623,7 +2669,7 @@ func (x *PoolStatus) String() string {
 func (*PoolStatus) ProtoMessage() {}
 
 func (x *PoolStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[32]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2636,7 +2682,7 @@ func (x *PoolStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PoolStatus.ProtoReflect.Descriptor instead.
 func (*PoolStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{32}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *PoolStatus) GetReady() uint32 {
@@ -2701,7 +2747,7 @@ type WriterStatus struct {
 
 func (x *WriterStatus) Reset() {
 	*x = WriterStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[33]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2713,7 +2759,7 @@ func (x *WriterStatus) String() string {
 func (*WriterStatus) ProtoMessage() {}
 
 func (x *WriterStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[33]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2726,7 +2772,7 @@ func (x *WriterStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriterStatus.ProtoReflect.Descriptor instead.
 func (*WriterStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{33}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *WriterStatus) GetWriters() uint32 {
@@ -2771,7 +2817,7 @@ type ZoneStatus struct {
 
 func (x *ZoneStatus) Reset() {
 	*x = ZoneStatus{}
-	mi := &file_walbridge_v1_wal_proto_msgTypes[34]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2783,7 +2829,7 @@ func (x *ZoneStatus) String() string {
 func (*ZoneStatus) ProtoMessage() {}
 
 func (x *ZoneStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_wal_proto_msgTypes[34]
+	mi := &file_walbridge_v1_wal_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2796,7 +2842,7 @@ func (x *ZoneStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ZoneStatus.ProtoReflect.Descriptor instead.
 func (*ZoneStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{34}
+	return file_walbridge_v1_wal_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ZoneStatus) GetName() string {
@@ -2859,7 +2905,7 @@ var File_walbridge_v1_wal_proto protoreflect.FileDescriptor
 
 const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\n" +
-	"\x16walbridge/v1/wal.proto\x12\fwalbridge.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1ewalbridge/frame/v1/frame.proto\x1a\x19walbridge/v1/health.proto\x1a\x18walbridge/v1/relay.proto\"`\n" +
+	"\x16walbridge/v1/wal.proto\x12\fwalbridge.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1ewalbridge/frame/v1/frame.proto\x1a\x18walbridge/v1/relay.proto\"`\n" +
 	"\x0eBrokerIdentity\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
@@ -2869,7 +2915,7 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\x06header\x18\x01 \x01(\v2\x18.walbridge.v1.CopyHeaderH\x00R\x06header\x12\x16\n" +
 	"\x05chunk\x18\x02 \x01(\fH\x00R\x05chunk\x125\n" +
 	"\atrailer\x18\x03 \x01(\v2\x19.walbridge.v1.CopyTrailerH\x00R\atrailerB\t\n" +
-	"\apayload\"\x99\x02\n" +
+	"\apayload\"\xab\x02\n" +
 	"\n" +
 	"CopyHeader\x12\x1d\n" +
 	"\n" +
@@ -2878,18 +2924,20 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\x13combined_segment_id\x18\x03 \x01(\fR\x11combinedSegmentId\x123\n" +
 	"\aentries\x18\x04 \x03(\v2\x19.walbridge.frame.v1.EntryR\aentries\x12\x1b\n" +
 	"\twaited_ms\x18\x05 \x01(\rR\bwaitedMs\x12.\n" +
-	"\asources\x18\x06 \x03(\v2\x14.walbridge.v1.SourceR\asources\x12\x1d\n" +
-	"\n" +
-	"relay_only\x18\a \x01(\bR\trelayOnly\"8\n" +
+	"\asources\x18\x06 \x03(\v2\x14.walbridge.v1.SourceR\asources\x12/\n" +
+	"\areaders\x18\a \x03(\v2\x15.walbridge.v1.ReadersR\areaders\"\x1b\n" +
+	"\aReaders\x12\x10\n" +
+	"\x03ids\x18\x01 \x03(\x05R\x03ids\"8\n" +
 	"\x06Source\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1a\n" +
 	"\bposition\x18\x02 \x01(\x04R\bposition\"%\n" +
 	"\vCopyTrailer\x12\x16\n" +
-	"\x06crc32c\x18\x01 \x03(\aR\x06crc32c\"\x9b\x01\n" +
+	"\x06crc32c\x18\x01 \x03(\aR\x06crc32c\"\xc5\x01\n" +
 	"\x1aCopyLogSegmentDataResponse\x12.\n" +
-	"\x13combined_segment_id\x18\x01 \x01(\fR\x11combinedSegmentId\x12\x16\n" +
-	"\x06extent\x18\x02 \x01(\fR\x06extent\x125\n" +
-	"\aentries\x18\x03 \x03(\v2\x1b.walbridge.v1.EntryLocationR\aentries\"C\n" +
+	"\x13combined_segment_id\x18\x01 \x01(\fR\x11combinedSegmentId\x12\x1b\n" +
+	"\x06extent\x18\x02 \x01(\fB\x03\x80\x01\x01R\x06extent\x125\n" +
+	"\aentries\x18\x03 \x03(\v2\x1b.walbridge.v1.EntryLocationR\aentries\x12#\n" +
+	"\rinline_reason\x18\x04 \x01(\tR\finlineReason\"C\n" +
 	"\rEntryLocation\x12\x1a\n" +
 	"\bposition\x18\x01 \x01(\rR\bposition\x12\x16\n" +
 	"\x06length\x18\x02 \x01(\rR\x06length\"\x84\x02\n" +
@@ -3025,10 +3073,9 @@ const file_walbridge_v1_wal_proto_rawDesc = "" +
 	"\tdata_loss\x183 \x01(\bR\bdataLoss\x12\x12\n" +
 	"\x04done\x184 \x01(\bR\x04done\x123\n" +
 	"\adurable\x185 \x03(\v2\x19.walbridge.v1.OffsetRangeR\adurableB\x0f\n" +
-	"\r_start_offsetJ\x04\b\x05\x10\x06R\x12durable_end_offset\"Z\n" +
+	"\r_start_offsetJ\x04\b\x05\x10\x06R\x12durable_end_offset\"*\n" +
 	"\x10GetStatusRequest\x12\x16\n" +
-	"\x06topics\x18\x01 \x01(\bR\x06topics\x12.\n" +
-	"\x05scope\x18( \x01(\x0e2\x18.walbridge.v1.RelayScopeR\x05scope\"\x98\a\n" +
+	"\x06topics\x18\x01 \x01(\bR\x06topics\"\x98\a\n" +
 	"\x11GetStatusResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x1d\n" +
 	"\n" +
@@ -3126,107 +3173,107 @@ func file_walbridge_v1_wal_proto_rawDescGZIP() []byte {
 }
 
 var file_walbridge_v1_wal_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_walbridge_v1_wal_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_walbridge_v1_wal_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_walbridge_v1_wal_proto_goTypes = []any{
 	(ZoneState)(0),                       // 0: walbridge.v1.ZoneState
 	(*BrokerIdentity)(nil),               // 1: walbridge.v1.BrokerIdentity
 	(*CopyLogSegmentDataRequest)(nil),    // 2: walbridge.v1.CopyLogSegmentDataRequest
 	(*CopyHeader)(nil),                   // 3: walbridge.v1.CopyHeader
-	(*Source)(nil),                       // 4: walbridge.v1.Source
-	(*CopyTrailer)(nil),                  // 5: walbridge.v1.CopyTrailer
-	(*CopyLogSegmentDataResponse)(nil),   // 6: walbridge.v1.CopyLogSegmentDataResponse
-	(*EntryLocation)(nil),                // 7: walbridge.v1.EntryLocation
-	(*EntryRange)(nil),                   // 8: walbridge.v1.EntryRange
-	(*FetchLogSegmentRequest)(nil),       // 9: walbridge.v1.FetchLogSegmentRequest
-	(*FetchLogSegmentResponse)(nil),      // 10: walbridge.v1.FetchLogSegmentResponse
-	(*ListCombinedSegmentsRequest)(nil),  // 11: walbridge.v1.ListCombinedSegmentsRequest
-	(*ListCombinedSegmentsResponse)(nil), // 12: walbridge.v1.ListCombinedSegmentsResponse
-	(*ReportAgentRequest)(nil),           // 13: walbridge.v1.ReportAgentRequest
-	(*UnsupportedFeature)(nil),           // 14: walbridge.v1.UnsupportedFeature
-	(*ReportAgentResponse)(nil),          // 15: walbridge.v1.ReportAgentResponse
-	(*AgentReport)(nil),                  // 16: walbridge.v1.AgentReport
-	(*BlockedPartition)(nil),             // 17: walbridge.v1.BlockedPartition
-	(*RetentionPins)(nil),                // 18: walbridge.v1.RetentionPins
-	(*IneligiblePartition)(nil),          // 19: walbridge.v1.IneligiblePartition
-	(*AgentStatus)(nil),                  // 20: walbridge.v1.AgentStatus
-	(*RunGCRequest)(nil),                 // 21: walbridge.v1.RunGCRequest
-	(*RunGCResponse)(nil),                // 22: walbridge.v1.RunGCResponse
-	(*ReadTailsRequest)(nil),             // 23: walbridge.v1.ReadTailsRequest
-	(*LocalLog)(nil),                     // 24: walbridge.v1.LocalLog
-	(*OffsetRange)(nil),                  // 25: walbridge.v1.OffsetRange
-	(*UploadCheckpoint)(nil),             // 26: walbridge.v1.UploadCheckpoint
-	(*ReadTailsResponse)(nil),            // 27: walbridge.v1.ReadTailsResponse
-	(*GetStatusRequest)(nil),             // 28: walbridge.v1.GetStatusRequest
-	(*GetStatusResponse)(nil),            // 29: walbridge.v1.GetStatusResponse
-	(*GCStatus)(nil),                     // 30: walbridge.v1.GCStatus
-	(*ArchiveStatus)(nil),                // 31: walbridge.v1.ArchiveStatus
-	(*GCZoneStatus)(nil),                 // 32: walbridge.v1.GCZoneStatus
-	(*PoolStatus)(nil),                   // 33: walbridge.v1.PoolStatus
-	(*WriterStatus)(nil),                 // 34: walbridge.v1.WriterStatus
-	(*ZoneStatus)(nil),                   // 35: walbridge.v1.ZoneStatus
-	(*v1.Entry)(nil),                     // 36: walbridge.frame.v1.Entry
-	(*v1.FrameIndex)(nil),                // 37: walbridge.frame.v1.FrameIndex
-	(*v1.Pin)(nil),                       // 38: walbridge.frame.v1.Pin
-	(*timestamppb.Timestamp)(nil),        // 39: google.protobuf.Timestamp
-	(*v1.EpochStart)(nil),                // 40: walbridge.frame.v1.EpochStart
-	(RelayScope)(0),                      // 41: walbridge.v1.RelayScope
+	(*Readers)(nil),                      // 4: walbridge.v1.Readers
+	(*Source)(nil),                       // 5: walbridge.v1.Source
+	(*CopyTrailer)(nil),                  // 6: walbridge.v1.CopyTrailer
+	(*CopyLogSegmentDataResponse)(nil),   // 7: walbridge.v1.CopyLogSegmentDataResponse
+	(*EntryLocation)(nil),                // 8: walbridge.v1.EntryLocation
+	(*EntryRange)(nil),                   // 9: walbridge.v1.EntryRange
+	(*FetchLogSegmentRequest)(nil),       // 10: walbridge.v1.FetchLogSegmentRequest
+	(*FetchLogSegmentResponse)(nil),      // 11: walbridge.v1.FetchLogSegmentResponse
+	(*ListCombinedSegmentsRequest)(nil),  // 12: walbridge.v1.ListCombinedSegmentsRequest
+	(*ListCombinedSegmentsResponse)(nil), // 13: walbridge.v1.ListCombinedSegmentsResponse
+	(*ReportAgentRequest)(nil),           // 14: walbridge.v1.ReportAgentRequest
+	(*UnsupportedFeature)(nil),           // 15: walbridge.v1.UnsupportedFeature
+	(*ReportAgentResponse)(nil),          // 16: walbridge.v1.ReportAgentResponse
+	(*AgentReport)(nil),                  // 17: walbridge.v1.AgentReport
+	(*BlockedPartition)(nil),             // 18: walbridge.v1.BlockedPartition
+	(*RetentionPins)(nil),                // 19: walbridge.v1.RetentionPins
+	(*IneligiblePartition)(nil),          // 20: walbridge.v1.IneligiblePartition
+	(*AgentStatus)(nil),                  // 21: walbridge.v1.AgentStatus
+	(*RunGCRequest)(nil),                 // 22: walbridge.v1.RunGCRequest
+	(*RunGCResponse)(nil),                // 23: walbridge.v1.RunGCResponse
+	(*ReadTailsRequest)(nil),             // 24: walbridge.v1.ReadTailsRequest
+	(*LocalLog)(nil),                     // 25: walbridge.v1.LocalLog
+	(*OffsetRange)(nil),                  // 26: walbridge.v1.OffsetRange
+	(*UploadCheckpoint)(nil),             // 27: walbridge.v1.UploadCheckpoint
+	(*ReadTailsResponse)(nil),            // 28: walbridge.v1.ReadTailsResponse
+	(*GetStatusRequest)(nil),             // 29: walbridge.v1.GetStatusRequest
+	(*GetStatusResponse)(nil),            // 30: walbridge.v1.GetStatusResponse
+	(*GCStatus)(nil),                     // 31: walbridge.v1.GCStatus
+	(*ArchiveStatus)(nil),                // 32: walbridge.v1.ArchiveStatus
+	(*GCZoneStatus)(nil),                 // 33: walbridge.v1.GCZoneStatus
+	(*PoolStatus)(nil),                   // 34: walbridge.v1.PoolStatus
+	(*WriterStatus)(nil),                 // 35: walbridge.v1.WriterStatus
+	(*ZoneStatus)(nil),                   // 36: walbridge.v1.ZoneStatus
+	(*v1.Entry)(nil),                     // 37: walbridge.frame.v1.Entry
+	(*v1.FrameIndex)(nil),                // 38: walbridge.frame.v1.FrameIndex
+	(*v1.Pin)(nil),                       // 39: walbridge.frame.v1.Pin
+	(*timestamppb.Timestamp)(nil),        // 40: google.protobuf.Timestamp
+	(*v1.EpochStart)(nil),                // 41: walbridge.frame.v1.EpochStart
 	(*durationpb.Duration)(nil),          // 42: google.protobuf.Duration
 	(*RelayStatus)(nil),                  // 43: walbridge.v1.RelayStatus
 }
 var file_walbridge_v1_wal_proto_depIdxs = []int32{
 	3,  // 0: walbridge.v1.CopyLogSegmentDataRequest.header:type_name -> walbridge.v1.CopyHeader
-	5,  // 1: walbridge.v1.CopyLogSegmentDataRequest.trailer:type_name -> walbridge.v1.CopyTrailer
-	36, // 2: walbridge.v1.CopyHeader.entries:type_name -> walbridge.frame.v1.Entry
-	4,  // 3: walbridge.v1.CopyHeader.sources:type_name -> walbridge.v1.Source
-	7,  // 4: walbridge.v1.CopyLogSegmentDataResponse.entries:type_name -> walbridge.v1.EntryLocation
-	7,  // 5: walbridge.v1.EntryRange.entry:type_name -> walbridge.v1.EntryLocation
-	8,  // 6: walbridge.v1.FetchLogSegmentRequest.range:type_name -> walbridge.v1.EntryRange
-	37, // 7: walbridge.v1.ListCombinedSegmentsResponse.index:type_name -> walbridge.frame.v1.FrameIndex
-	16, // 8: walbridge.v1.ReportAgentRequest.report:type_name -> walbridge.v1.AgentReport
-	14, // 9: walbridge.v1.ReportAgentRequest.unsupported_features:type_name -> walbridge.v1.UnsupportedFeature
-	19, // 10: walbridge.v1.AgentReport.ineligible_partitions:type_name -> walbridge.v1.IneligiblePartition
-	18, // 11: walbridge.v1.AgentReport.retention_pins:type_name -> walbridge.v1.RetentionPins
-	17, // 12: walbridge.v1.AgentReport.blocked_partitions:type_name -> walbridge.v1.BlockedPartition
-	38, // 13: walbridge.v1.RetentionPins.partitions:type_name -> walbridge.frame.v1.Pin
-	16, // 14: walbridge.v1.AgentStatus.report:type_name -> walbridge.v1.AgentReport
-	39, // 15: walbridge.v1.AgentStatus.time:type_name -> google.protobuf.Timestamp
-	14, // 16: walbridge.v1.AgentStatus.unsupported_features:type_name -> walbridge.v1.UnsupportedFeature
-	39, // 17: walbridge.v1.RunGCResponse.window:type_name -> google.protobuf.Timestamp
-	24, // 18: walbridge.v1.ReadTailsRequest.logs:type_name -> walbridge.v1.LocalLog
-	40, // 19: walbridge.v1.LocalLog.lineage:type_name -> walbridge.frame.v1.EpochStart
-	25, // 20: walbridge.v1.LocalLog.gaps:type_name -> walbridge.v1.OffsetRange
-	26, // 21: walbridge.v1.LocalLog.checkpoint:type_name -> walbridge.v1.UploadCheckpoint
-	25, // 22: walbridge.v1.ReadTailsResponse.durable:type_name -> walbridge.v1.OffsetRange
-	41, // 23: walbridge.v1.GetStatusRequest.scope:type_name -> walbridge.v1.RelayScope
-	39, // 24: walbridge.v1.GetStatusResponse.started:type_name -> google.protobuf.Timestamp
+	6,  // 1: walbridge.v1.CopyLogSegmentDataRequest.trailer:type_name -> walbridge.v1.CopyTrailer
+	37, // 2: walbridge.v1.CopyHeader.entries:type_name -> walbridge.frame.v1.Entry
+	5,  // 3: walbridge.v1.CopyHeader.sources:type_name -> walbridge.v1.Source
+	4,  // 4: walbridge.v1.CopyHeader.readers:type_name -> walbridge.v1.Readers
+	8,  // 5: walbridge.v1.CopyLogSegmentDataResponse.entries:type_name -> walbridge.v1.EntryLocation
+	8,  // 6: walbridge.v1.EntryRange.entry:type_name -> walbridge.v1.EntryLocation
+	9,  // 7: walbridge.v1.FetchLogSegmentRequest.range:type_name -> walbridge.v1.EntryRange
+	38, // 8: walbridge.v1.ListCombinedSegmentsResponse.index:type_name -> walbridge.frame.v1.FrameIndex
+	17, // 9: walbridge.v1.ReportAgentRequest.report:type_name -> walbridge.v1.AgentReport
+	15, // 10: walbridge.v1.ReportAgentRequest.unsupported_features:type_name -> walbridge.v1.UnsupportedFeature
+	20, // 11: walbridge.v1.AgentReport.ineligible_partitions:type_name -> walbridge.v1.IneligiblePartition
+	19, // 12: walbridge.v1.AgentReport.retention_pins:type_name -> walbridge.v1.RetentionPins
+	18, // 13: walbridge.v1.AgentReport.blocked_partitions:type_name -> walbridge.v1.BlockedPartition
+	39, // 14: walbridge.v1.RetentionPins.partitions:type_name -> walbridge.frame.v1.Pin
+	17, // 15: walbridge.v1.AgentStatus.report:type_name -> walbridge.v1.AgentReport
+	40, // 16: walbridge.v1.AgentStatus.time:type_name -> google.protobuf.Timestamp
+	15, // 17: walbridge.v1.AgentStatus.unsupported_features:type_name -> walbridge.v1.UnsupportedFeature
+	40, // 18: walbridge.v1.RunGCResponse.window:type_name -> google.protobuf.Timestamp
+	25, // 19: walbridge.v1.ReadTailsRequest.logs:type_name -> walbridge.v1.LocalLog
+	41, // 20: walbridge.v1.LocalLog.lineage:type_name -> walbridge.frame.v1.EpochStart
+	26, // 21: walbridge.v1.LocalLog.gaps:type_name -> walbridge.v1.OffsetRange
+	27, // 22: walbridge.v1.LocalLog.checkpoint:type_name -> walbridge.v1.UploadCheckpoint
+	26, // 23: walbridge.v1.ReadTailsResponse.durable:type_name -> walbridge.v1.OffsetRange
+	40, // 24: walbridge.v1.GetStatusResponse.started:type_name -> google.protobuf.Timestamp
 	42, // 25: walbridge.v1.GetStatusResponse.uptime:type_name -> google.protobuf.Duration
-	35, // 26: walbridge.v1.GetStatusResponse.zones:type_name -> walbridge.v1.ZoneStatus
-	33, // 27: walbridge.v1.GetStatusResponse.pool:type_name -> walbridge.v1.PoolStatus
-	34, // 28: walbridge.v1.GetStatusResponse.writers:type_name -> walbridge.v1.WriterStatus
-	20, // 29: walbridge.v1.GetStatusResponse.agent:type_name -> walbridge.v1.AgentStatus
+	36, // 26: walbridge.v1.GetStatusResponse.zones:type_name -> walbridge.v1.ZoneStatus
+	34, // 27: walbridge.v1.GetStatusResponse.pool:type_name -> walbridge.v1.PoolStatus
+	35, // 28: walbridge.v1.GetStatusResponse.writers:type_name -> walbridge.v1.WriterStatus
+	21, // 29: walbridge.v1.GetStatusResponse.agent:type_name -> walbridge.v1.AgentStatus
 	43, // 30: walbridge.v1.GetStatusResponse.relay:type_name -> walbridge.v1.RelayStatus
-	30, // 31: walbridge.v1.GetStatusResponse.gc:type_name -> walbridge.v1.GCStatus
+	31, // 31: walbridge.v1.GetStatusResponse.gc:type_name -> walbridge.v1.GCStatus
 	42, // 32: walbridge.v1.GCStatus.retention:type_name -> google.protobuf.Duration
-	32, // 33: walbridge.v1.GCStatus.zones:type_name -> walbridge.v1.GCZoneStatus
-	31, // 34: walbridge.v1.GCStatus.archive:type_name -> walbridge.v1.ArchiveStatus
-	39, // 35: walbridge.v1.GCZoneStatus.last_success:type_name -> google.protobuf.Timestamp
+	33, // 33: walbridge.v1.GCStatus.zones:type_name -> walbridge.v1.GCZoneStatus
+	32, // 34: walbridge.v1.GCStatus.archive:type_name -> walbridge.v1.ArchiveStatus
+	40, // 35: walbridge.v1.GCZoneStatus.last_success:type_name -> google.protobuf.Timestamp
 	0,  // 36: walbridge.v1.ZoneStatus.state:type_name -> walbridge.v1.ZoneState
-	39, // 37: walbridge.v1.ZoneStatus.last_error_time:type_name -> google.protobuf.Timestamp
-	39, // 38: walbridge.v1.ZoneStatus.down_since:type_name -> google.protobuf.Timestamp
+	40, // 37: walbridge.v1.ZoneStatus.last_error_time:type_name -> google.protobuf.Timestamp
+	40, // 38: walbridge.v1.ZoneStatus.down_since:type_name -> google.protobuf.Timestamp
 	2,  // 39: walbridge.v1.WalService.CopyLogSegmentData:input_type -> walbridge.v1.CopyLogSegmentDataRequest
-	9,  // 40: walbridge.v1.WalService.FetchLogSegment:input_type -> walbridge.v1.FetchLogSegmentRequest
-	11, // 41: walbridge.v1.WalService.ListCombinedSegments:input_type -> walbridge.v1.ListCombinedSegmentsRequest
-	28, // 42: walbridge.v1.WalService.GetStatus:input_type -> walbridge.v1.GetStatusRequest
-	13, // 43: walbridge.v1.WalService.ReportAgent:input_type -> walbridge.v1.ReportAgentRequest
-	23, // 44: walbridge.v1.WalService.ReadTails:input_type -> walbridge.v1.ReadTailsRequest
-	21, // 45: walbridge.v1.WalService.RunGC:input_type -> walbridge.v1.RunGCRequest
-	6,  // 46: walbridge.v1.WalService.CopyLogSegmentData:output_type -> walbridge.v1.CopyLogSegmentDataResponse
-	10, // 47: walbridge.v1.WalService.FetchLogSegment:output_type -> walbridge.v1.FetchLogSegmentResponse
-	12, // 48: walbridge.v1.WalService.ListCombinedSegments:output_type -> walbridge.v1.ListCombinedSegmentsResponse
-	29, // 49: walbridge.v1.WalService.GetStatus:output_type -> walbridge.v1.GetStatusResponse
-	15, // 50: walbridge.v1.WalService.ReportAgent:output_type -> walbridge.v1.ReportAgentResponse
-	27, // 51: walbridge.v1.WalService.ReadTails:output_type -> walbridge.v1.ReadTailsResponse
-	22, // 52: walbridge.v1.WalService.RunGC:output_type -> walbridge.v1.RunGCResponse
+	10, // 40: walbridge.v1.WalService.FetchLogSegment:input_type -> walbridge.v1.FetchLogSegmentRequest
+	12, // 41: walbridge.v1.WalService.ListCombinedSegments:input_type -> walbridge.v1.ListCombinedSegmentsRequest
+	29, // 42: walbridge.v1.WalService.GetStatus:input_type -> walbridge.v1.GetStatusRequest
+	14, // 43: walbridge.v1.WalService.ReportAgent:input_type -> walbridge.v1.ReportAgentRequest
+	24, // 44: walbridge.v1.WalService.ReadTails:input_type -> walbridge.v1.ReadTailsRequest
+	22, // 45: walbridge.v1.WalService.RunGC:input_type -> walbridge.v1.RunGCRequest
+	7,  // 46: walbridge.v1.WalService.CopyLogSegmentData:output_type -> walbridge.v1.CopyLogSegmentDataResponse
+	11, // 47: walbridge.v1.WalService.FetchLogSegment:output_type -> walbridge.v1.FetchLogSegmentResponse
+	13, // 48: walbridge.v1.WalService.ListCombinedSegments:output_type -> walbridge.v1.ListCombinedSegmentsResponse
+	30, // 49: walbridge.v1.WalService.GetStatus:output_type -> walbridge.v1.GetStatusResponse
+	16, // 50: walbridge.v1.WalService.ReportAgent:output_type -> walbridge.v1.ReportAgentResponse
+	28, // 51: walbridge.v1.WalService.ReadTails:output_type -> walbridge.v1.ReadTailsResponse
+	23, // 52: walbridge.v1.WalService.RunGC:output_type -> walbridge.v1.RunGCResponse
 	46, // [46:53] is the sub-list for method output_type
 	39, // [39:46] is the sub-list for method input_type
 	39, // [39:39] is the sub-list for extension type_name
@@ -3239,23 +3286,22 @@ func file_walbridge_v1_wal_proto_init() {
 	if File_walbridge_v1_wal_proto != nil {
 		return
 	}
-	file_walbridge_v1_health_proto_init()
 	file_walbridge_v1_relay_proto_init()
 	file_walbridge_v1_wal_proto_msgTypes[1].OneofWrappers = []any{
 		(*CopyLogSegmentDataRequest_Header)(nil),
 		(*CopyLogSegmentDataRequest_Chunk)(nil),
 		(*CopyLogSegmentDataRequest_Trailer)(nil),
 	}
-	file_walbridge_v1_wal_proto_msgTypes[10].OneofWrappers = []any{}
-	file_walbridge_v1_wal_proto_msgTypes[18].OneofWrappers = []any{}
-	file_walbridge_v1_wal_proto_msgTypes[26].OneofWrappers = []any{}
+	file_walbridge_v1_wal_proto_msgTypes[11].OneofWrappers = []any{}
+	file_walbridge_v1_wal_proto_msgTypes[19].OneofWrappers = []any{}
+	file_walbridge_v1_wal_proto_msgTypes[27].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_walbridge_v1_wal_proto_rawDesc), len(file_walbridge_v1_wal_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   35,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

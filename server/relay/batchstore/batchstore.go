@@ -1,7 +1,6 @@
-// Package batchstore writes the record batches of relayed partitions to object storage as the agent uploads them, and
-// replaces them with pointers in Fetch responses (ADR 24). Each batch is written once for all followers, and to a
-// single bucket, because Kafka's replication provides the durability. Each frame is encrypted with its own
-// key, which exists only in the index and in the pointers (ADR 26).
+// Package batchstore writes the record batches of relayed partitions to object storage (ADR 24). Each batch is written
+// once for all followers, and to a single bucket, because Kafka's replication provides the durability. Each frame is
+// encrypted with its own key, which exists only in the pointers (ADR 26).
 //
 // A slow write is hedged in another bucket. If it still fails or times out, its batches are sent inline. Repeated
 // failures open a bucket's circuit breaker until a probe is written and read back in time.
@@ -11,7 +10,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"slices"
 	"sync"
 	"time"
 
@@ -19,27 +17,9 @@ import (
 	"github.com/walbridge/walbridge/server/frame"
 	"github.com/walbridge/walbridge/server/incarnation"
 	"github.com/walbridge/walbridge/server/relay/buffer"
+	"github.com/walbridge/walbridge/server/relay/health"
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
 )
-
-// Reason explains why records are sent inline. The values appear in the status and in metric labels.
-type Reason string
-
-// The reasons for sending records inline.
-const (
-	BelowMinSize     Reason = "below_min_size"    // object storage would cost more than it saves
-	StoreTimeout     Reason = "store_timeout"     // the bucket write timed out or failed
-	StoreUnavailable Reason = "store_unavailable" // no bucket is healthy
-	UploadTimeout    Reason = "upload_timeout"    // the agent did not upload the batches in time
-	CatchUp          Reason = "catch_up"          // the batches precede the upload, or have expired from the index
-	Excluded         Reason = "excluded"          // the topic is direct, and the follower has not moved it yet
-	BufferFull       Reason = "buffer_full"       // a limit on memory or parallel writes is reached
-	ReadFailed       Reason = "read_failed"       // the follower could not read the bucket
-	ParseError       Reason = "parse_error"       // the Fetch response or a batch header could not be parsed
-)
-
-// Reasons lists every Reason, for the metrics.
-var Reasons = []Reason{BelowMinSize, StoreTimeout, StoreUnavailable, UploadTimeout, CatchUp, Excluded, BufferFull, ReadFailed, ParseError}
 
 // Objects configures object naming and rotation. Zero values select the defaults of packages pool and combine.
 type Objects struct {
@@ -55,16 +35,12 @@ type Options struct {
 	// Zones lists the buckets in order of preference. Followers must be able to read them. The caller closes them.
 	Zones  []backends.Zone
 	Policy inlinepolicy.Policy
-	// IsRelayed is the allow-list of topic ids. Batches of other topics are never stored.
-	IsRelayed func(topic [16]byte) bool
-	// IsEncrypted is called for each frame, and reports whether to encrypt it. Default: always.
-	IsEncrypted func() bool
 	// Memory bounds the bytes that are being written.
 	Memory *buffer.Budget
 	Logger *slog.Logger
 }
 
-// Store writes and locates record batches. It is safe for concurrent use.
+// Store writes record batches. It is safe for concurrent use.
 type Store struct {
 	opts   Options
 	zones  []*zone
@@ -72,16 +48,11 @@ type Store struct {
 
 	mu      sync.Mutex
 	stopped bool
-	index   index
-	// changed is closed and replaced after each upload and each completed write.
-	changed chan struct{}
-	// bypass is set while responses do not wait for uploads, because none has been worth storing since lastWorthwhile.
+	// bypass is set while followers do not wait for uploads, because none has been worth storing since lastWorthwhile.
 	bypass         bool
 	lastWorthwhile time.Time
-	// writtenFor counts, by follower, the bytes that were written for it.
-	writtenFor map[int32]int
-	writing    int // writes in progress
-	hedges     inlinepolicy.HedgeBudget
+	writing        int // writes in progress
+	hedges         inlinepolicy.HedgeBudget
 
 	writeLatency, round inlinepolicy.Median
 	// uploaded counts each byte once, and demanded once per follower.
@@ -92,7 +63,7 @@ type Store struct {
 
 // New returns a Store. Writes succeed only while Run is running.
 func New(opts Options) (*Store, error) {
-	s := &Store{opts: opts, changed: make(chan struct{}), writtenFor: map[int32]int{}}
+	s := &Store{opts: opts}
 	for _, z := range opts.Zones {
 		zone, err := newZone(z, &s.opts)
 		if err != nil {
@@ -151,19 +122,17 @@ func (s *Store) ObserveRound(d time.Duration) {
 	s.round = s.round.Observe(d)
 }
 
-// RemoveFollower stops storing batches for a follower until it fetches them again.
-func (s *Store) RemoveFollower(id int32) {
+// InlineReason returns why followers should not wait for uploads, or "" if they should.
+func (s *Store) InlineReason() health.Reason {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, p := range s.index.partitions {
-		p.followers = slices.DeleteFunc(p.followers, func(f follower) bool { return f.id == id })
+	switch {
+	case s.chooseZone(time.Now(), nil) == nil:
+		return health.StoreUnavailable
+	case s.bypass:
+		return health.BelowMinSize
 	}
-}
-
-// notify wakes the waiting responses. The caller holds mu.
-func (s *Store) notify() {
-	close(s.changed)
-	s.changed = make(chan struct{})
+	return ""
 }
 
 // chooseZone returns the first zone without recent failures, or else the first with a closed circuit breaker, or nil.
@@ -181,13 +150,11 @@ func (s *Store) chooseZone(now time.Time, avoid *zone) (best *zone) {
 	return best
 }
 
-// ReportReadFailure reports that a follower could not read the named zone's bucket. The follower may be at fault, so
-// this triggers a probe instead of counting as a failure.
-func (s *Store) ReportReadFailure(name string) {
-	for _, z := range s.zones {
-		if z.name == name {
-			z.markSuspect()
-		}
+// ReportReadFailure reports that a follower could not read recent batches. The follower may be at fault, so this triggers
+// a probe of the current bucket instead of counting as a failure.
+func (s *Store) ReportReadFailure() {
+	if z := s.chooseZone(time.Now(), nil); z != nil {
+		z.markSuspect()
 	}
 }
 

@@ -1,10 +1,9 @@
 package batchstore_test
 
 import (
+	"bytes"
 	"context"
-	"encoding/binary"
 	"log/slog"
-	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -15,16 +14,14 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
-	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/backends/mem"
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/frame"
-	"github.com/walbridge/walbridge/server/recordbatch"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
 	"github.com/walbridge/walbridge/server/relay/buffer"
 	"github.com/walbridge/walbridge/server/relay/cost"
+	"github.com/walbridge/walbridge/server/relay/health"
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
-	"github.com/walbridge/walbridge/server/relay/kafkaproto"
-	"github.com/walbridge/walbridge/server/relay/relaytest"
 	"github.com/walbridge/walbridge/server/segment/segmenttest"
 )
 
@@ -40,7 +37,6 @@ var express = inlinepolicy.New(cost.Storage{}, 0, time.Hour)
 // fixture is a Store with the default policy and the zones a and b, whose writes take writeTime.
 type fixture struct {
 	*batchstore.Store
-	t       *testing.T
 	faults  [2]*faulty.Plan
 	buckets map[string]backends.Bucket
 }
@@ -49,8 +45,7 @@ type fixture struct {
 func startStore(t *testing.T, p inlinepolicy.Policy, memory int64, zones ...backends.Zone) *batchstore.Store {
 	s, err := batchstore.New(batchstore.Options{
 		Identity: frame.Identity{ClusterID: "c", BrokerID: 1, Incarnation: 1}, Zones: zones, Policy: p,
-		Memory: buffer.NewBudget(memory), IsRelayed: func([16]byte) bool { return true },
-		Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
+		Memory: buffer.NewBudget(memory), Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 	})
 	require.NoError(t, err)
 	var running sync.WaitGroup
@@ -62,7 +57,7 @@ func startStore(t *testing.T, p inlinepolicy.Policy, memory int64, zones ...back
 
 func withStore(t *testing.T, test func(*testing.T, *fixture)) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fixture{t: t, buckets: map[string]backends.Bucket{}}
+		f := &fixture{buckets: map[string]backends.Bucket{}}
 		var zones []backends.Zone
 		for i, name := range []string{"a", "b"} {
 			f.faults[i] = faulty.NewPlan(1)
@@ -75,49 +70,31 @@ func withStore(t *testing.T, test func(*testing.T, *fixture)) {
 	})
 }
 
-func batch(base int64) []byte { return relaytest.Batch(base, large) }
-
-func (f *fixture) upload(partitions ...[]byte) {
-	response := relaytest.Response(0, partitions...)
-	f.Upload(relaytest.Sections(response))
-	clear(response) // The caller reuses its buffer.
+// sectionOf returns one batch of the given size.
+func sectionOf(size int, readers ...int32) batchstore.Section {
+	batch := segmenttest.BatchOf(make([]byte, size-segmenttest.Overhead), 100, 10, 4, 0)
+	return batchstore.Section{Readers: readers, Section: frame.Section{
+		Chunks: [][]byte{batch},
+		Entry:  &framev1.Entry{TopicId: bytes.Repeat([]byte{1}, 16), BaseOffset: 100, LastOffset: 109, Length: uint32(size)},
+	}}
 }
 
-// fetched is the outcome of a fetch.
-type fetched struct {
-	batchstore.Result
-	took    time.Duration
-	records [][]byte // of each partition that has any
+// written is the outcome of a write.
+type written struct {
+	took   time.Duration
+	zone   string
+	reason health.Reason
 }
 
-// fetch locates a response with the given records, and checks that the pointers refer to the same bytes.
-func (f *fixture) fetch(r batchstore.Response, partitions ...[]byte) (got fetched) {
-	f.t.Helper()
-	var err error
-	r.Bytes = relaytest.Response(0, partitions...)
-	r.Partitions, err = kafkaproto.ParseResponse(r.Bytes)
-	require.NoError(f.t, err)
+// write writes a batch for one follower.
+func (f *fixture) write(size int) (w written) {
 	start := time.Now()
-	got.Result, err = f.Locate(f.t.Context(), r)
-	require.NoError(f.t, err)
-	got.took = time.Since(start)
-	trimmed, err := kafkaproto.ParseResponse(got.Bytes)
-	require.NoError(f.t, err)
-	for _, p := range trimmed {
-		got.records = append(got.records, got.Bytes[p.From:p.To])
+	pointers, reason := f.Write([]batchstore.Section{sectionOf(size, 1)})
+	if w.took, w.reason = time.Since(start), reason; reason == "" {
+		w.zone = pointers[0].Object.Zone
 	}
-	rebuilt := slices.Clone(got.Bytes)
-	for _, read := range express.Coalescing().Reads(got.Pointers) {
-		o, stored := read.Object, make([]byte, read.Length)
-		require.NoError(f.t, f.buckets[o.Zone].ReadAt(f.t.Context(), o.ID.Name("c"), stored, read.Position))
-		require.NotNil(f.t, read.Pointers[0].Encryption)
-		require.NoError(f.t, read.Extract(rebuilt, stored))
-	}
-	require.True(f.t, slices.Equal(got.Bytes, rebuilt), "the stored batches differ")
-	return got
+	return w
 }
-
-var trimmed, whole = batchstore.Response{Follower: 2}, batchstore.Response{Follower: 2, Whole: true}
 
 func (f *fixture) frames() (n uint64) {
 	for _, z := range f.Status() {
@@ -126,180 +103,63 @@ func (f *fixture) frames() (n uint64) {
 	return n
 }
 
-func inline(reason batchstore.Reason, bytes int) map[batchstore.Reason]int {
-	return map[batchstore.Reason]int{reason: bytes}
+func (f *fixture) setFaults(faults faulty.Faults) {
+	for _, plan := range f.faults {
+		plan.Set(faults, faulty.Append)
+	}
 }
 
-func TestResponseIsTrimmedToStoredBatches(t *testing.T) {
+func TestSectionsShareAnEncryptedFrame(t *testing.T) {
 	withStore(t, func(t *testing.T, f *fixture) {
-		f.upload(batch(0), nil, batch(0))
-		time.Sleep(writeTime + ms)
-		f.upload(batch(5))
-		got := f.fetch(trimmed, slices.Concat(batch(0), batch(5), batch(10)), batch(0), slices.Concat(batch(0), batch(5)[:99]))
-		require.Zero(t, got.took)
-		require.False(t, got.CatchesUp)
-		require.Equal(t, [][]byte{batch(0), batch(0)}, got.records)
-		require.Len(t, got.Pointers, 2)
-		require.Empty(t, got.Inline)
-	})
-}
-
-func TestWholeResponseWaitsForUploadAndWrite(t *testing.T) {
-	withStore(t, func(t *testing.T, f *fixture) {
-		f.upload(batch(0))
-		time.AfterFunc(10*ms, func() { f.upload(slices.Concat(batch(5), batch(10))) })
-		got := f.fetch(whole, slices.Concat(batch(0), batch(5)))
-		require.Equal(t, 10*ms+writeTime, got.took)
-		require.True(t, got.CatchesUp)
-		require.Len(t, got.Pointers, 2)
-		require.False(t, f.fetch(whole, batch(5)).CatchesUp, "a response that ends at a segment boundary")
-	})
-}
-
-// A synchronous producer waits for exactly one write per record, which both followers share.
-func TestFollowersShareAWrite(t *testing.T) {
-	withStore(t, func(t *testing.T, f *fixture) {
-		for i := range int64(10) {
-			time.AfterFunc(ms, func() { f.upload(batch(5 * i)) })
-			var followers sync.WaitGroup
-			for id := range int32(2) {
-				followers.Go(func() {
-					got := f.fetch(batchstore.Response{Follower: id}, batch(5*i))
-					assert.Equal(t, ms+writeTime, got.took, "record %d", i)
-					assert.True(t, got.CatchesUp, "record %d", i)
-				})
-			}
-			followers.Wait()
+		sections := []batchstore.Section{sectionOf(large, 1, 2), sectionOf(1000, 1, 2)}
+		pointers, reason := f.Write(sections)
+		require.Empty(t, reason)
+		require.EqualValues(t, 1, f.frames())
+		for i, p := range pointers {
+			o, stored := p.Object, make([]byte, p.Length)
+			require.NoError(t, f.buckets[o.Zone].ReadAt(t.Context(), o.ID.Name("c"), stored, o.DataPosition+int64(p.Position)))
+			require.NotContains(t, string(stored), string(make([]byte, 100)))
+			plain, err := frame.NewDecrypter(&o.Key).Decrypt(nil, stored, int64(p.Position))
+			require.NoError(t, err)
+			require.Equal(t, sections[i].Chunks[0], plain)
 		}
-		require.EqualValues(t, 10, f.frames())
 	})
 }
 
-func TestStaleResponseIsFetchedAgainDuringTheWrite(t *testing.T) {
-	withStore(t, func(t *testing.T, f *fixture) {
-		both := slices.Concat(batch(0), batch(5))
-		time.AfterFunc(3*ms, func() { f.upload(both) })
-		got := f.fetch(trimmed, batch(0))
-		require.Equal(t, 3*ms, got.took)
-		require.Empty(t, got.records)
-		got = f.fetch(trimmed, both)
-		require.Equal(t, writeTime, got.took)
-		require.Equal(t, [][]byte{both}, got.records)
-	})
-}
-
-func TestTruncatedBatchIsNotServed(t *testing.T) {
-	withStore(t, func(t *testing.T, f *fixture) {
-		f.upload(slices.Concat(batch(0), batch(5)))
-		rewritten := batch(5) // The same offset, size and CRC, in a later leader epoch.
-		binary.BigEndian.PutUint32(rewritten[recordbatch.LeaderEpochAt:], 9)
-		time.AfterFunc(20*ms, func() { f.upload(rewritten) })
-		got := f.fetch(trimmed, rewritten)
-		require.Equal(t, 20*ms+writeTime, got.took)
-		require.Equal(t, [][]byte{rewritten}, got.records)
-	})
-}
-
-// A producer can choose a batch's size and CRC, but not its topic id, partition, offset or leader epoch.
-func TestBatchIsNotIdentifiedByItsCRC(t *testing.T) {
-	withStore(t, func(t *testing.T, f *fixture) {
-		colliding := batch(0)
-		segmenttest.CorruptPreservingCRC(colliding[1000:])
-		later := slices.Clone(colliding)
-		binary.BigEndian.PutUint64(later, 5)
-		f.upload(slices.Concat(batch(0), later), colliding)
-		require.Len(t, f.fetch(whole, slices.Concat(batch(0), later), colliding).Pointers, 2)
-	})
-}
-
-func TestBatchesBeforeTheUploadAreInline(t *testing.T) {
-	withStore(t, func(t *testing.T, f *fixture) {
-		f.upload(batch(5))
-		got := f.fetch(whole, slices.Concat(batch(0), batch(5)))
-		require.Equal(t, inline(batchstore.CatchUp, large), got.Inline)
-		require.Len(t, got.Pointers, 1)
-
-		time.Sleep(time.Minute) // GC may have deleted the object.
-		require.Equal(t, inline(batchstore.CatchUp, large), f.fetch(trimmed, batch(5)).Inline)
-	})
-}
-
-// If the agent's upload stops, one response waits for it, and the following ones do not.
-func TestUploadTimeout(t *testing.T) {
-	withStore(t, func(t *testing.T, f *fixture) {
-		for i, want := range []time.Duration{75 * ms, 0} {
-			got := f.fetch(trimmed, batch(int64(5*i)))
-			require.Equal(t, want, got.took)
-			require.Equal(t, inline(batchstore.UploadTimeout, large), got.Inline)
-		}
-		f.upload(slices.Concat(batch(0), batch(5)))
-		time.AfterFunc(ms, func() { f.upload(batch(10)) })
-		require.Len(t, f.fetch(trimmed, batch(10)).Pointers, 1)
-		require.EqualValues(t, 1, f.frames(), "batches that were sent inline must not be written")
-	})
-}
-
+// At a low rate, followers stop waiting for uploads. They resume after one that would have been worth storing.
 func TestLowRateIsInlineWithoutDelay(t *testing.T) {
 	withStore(t, func(t *testing.T, f *fixture) {
-		for i := range int64(10) {
-			small := relaytest.Batch(5*i, 4096)
-			time.AfterFunc(ms, func() { f.upload(small) })
-			got := f.fetch(trimmed, small)
-			require.Equal(t, inline(batchstore.BelowMinSize, 4096), got.Inline)
-			require.Equal(t, i == 0, got.took > 0, "record %d took %v", i, got.took)
-			time.Sleep(10 * ms)
-		}
-		require.Zero(t, f.frames())
-		f.upload(batch(50))
-		require.Len(t, f.fetch(trimmed, batch(50)).Pointers, 1)
-	})
-}
-
-func TestUploadsWithoutFollowersAreNotWritten(t *testing.T) {
-	withStore(t, func(t *testing.T, f *fixture) {
-		f.upload(batch(0))
-		f.fetch(trimmed, batch(0))
-		for i := range int64(100) {
+		require.Empty(t, f.write(large).reason)
+		for i := range 30 {
+			require.Equal(t, written{reason: health.BelowMinSize}, f.write(4096))
+			require.Equal(t, i >= 20, f.InlineReason() == health.BelowMinSize, "upload %d", i)
 			time.Sleep(100 * ms)
-			f.upload(batch(5 + 5*i))
 		}
-		require.LessOrEqual(t, f.frames(), uint64(22), "writes within two seconds of the last fetch")
+		require.Equal(t, health.BelowMinSize, f.write(large).reason, "the followers already have it")
+		require.Empty(t, f.InlineReason())
+		require.Empty(t, f.write(large).reason)
+		require.EqualValues(t, 2, f.frames())
 	})
 }
 
-func TestLargeUploadIsWrittenInParallel(t *testing.T) {
+func TestWritesAreBounded(t *testing.T) {
 	withStore(t, func(t *testing.T, f *fixture) {
-		f.faults[0].Set(faulty.Faults{Latency: faulty.Modeled(latency.Model{Base: writeTime, PerMB: 10 * ms})}, faulty.Append)
-		var records []byte
-		for i := range int64(24) {
-			records = append(records, relaytest.Batch(5*i, 100_000)...)
+		require.Equal(t, health.BufferFull, f.write(17<<20).reason)
+		var writes sync.WaitGroup
+		for range 32 {
+			writes.Go(func() { assert.Equal(t, written{took: writeTime, zone: "a"}, f.write(large)) })
 		}
-		f.upload(records)
-		got := f.fetch(whole, records)
-		require.InDelta(t, writeTime+4*ms, got.took, float64(ms))
-		require.Len(t, got.Pointers, 6)
-
-		tooLarge := relaytest.Batch(1000, 17<<20)
-		f.upload(tooLarge)
-		require.Equal(t, inline(batchstore.BufferFull, 17<<20), f.fetch(whole, tooLarge).Inline)
-
-		for i := range int64(33) {
-			f.upload(batch(2000 + 5*i))
-		}
-		require.Equal(t, inline(batchstore.BufferFull, large), f.fetch(whole, batch(2000+5*32)).Inline)
+		synctest.Wait()
+		require.Equal(t, health.BufferFull, f.write(large).reason)
+		writes.Wait()
 	})
 }
 
 // A write that takes most of its timeout is not canceled.
 func TestSlowWriteSucceeds(t *testing.T) {
 	withStore(t, func(t *testing.T, f *fixture) {
-		for _, plan := range f.faults {
-			plan.Set(faulty.Faults{Latency: faulty.Constant(70 * ms)}, faulty.Append)
-		}
-		f.upload(batch(0))
-		got := f.fetch(trimmed, batch(0))
-		require.Equal(t, 70*ms, got.took)
-		require.Equal(t, "a", got.Pointers[0].Object.Zone)
+		f.setFaults(faulty.Faults{Latency: faulty.Constant(70 * ms)})
+		require.Equal(t, written{took: 70 * ms, zone: "a"}, f.write(large))
 		time.Sleep(time.Second)
 		require.EqualValues(t, 2, f.frames(), "the hedged write is billed too")
 	})
@@ -309,14 +169,11 @@ func TestSlowWriteSucceeds(t *testing.T) {
 func TestMarginalWriteIsNotHedged(t *testing.T) {
 	withStore(t, func(t *testing.T, f *fixture) {
 		const uploads = 200
-		for i := range int64(uploads) {
-			f.upload(batch(5 * i))
-			f.fetch(trimmed, batch(5*i))
+		for range uploads {
+			f.write(large)
 		}
 		f.faults[0].Set(faulty.Faults{Latency: faulty.Constant(50 * ms)}, faulty.Append)
-		marginal := relaytest.Batch(5*uploads, large*2/3)
-		f.upload(marginal)
-		require.Equal(t, 50*ms, f.fetch(trimmed, marginal).took)
+		require.Equal(t, 50*ms, f.write(large*2/3).took)
 		require.EqualValues(t, uploads+1, f.frames())
 	})
 }
@@ -335,27 +192,25 @@ func TestHungWriteIsHedgedInAnotherZone(t *testing.T) {
 		} {
 			f.faults[0].Set(step.faults, faulty.Append)
 			time.Sleep(step.pause)
-			f.upload(batch(int64(5 * i)))
-			got := f.fetch(trimmed, batch(int64(5*i)))
-			require.Equal(t, step.took, got.took, "step %d", i)
-			require.Equal(t, step.zone, got.Pointers[0].Object.Zone, "step %d", i)
+			require.Equal(t, written{took: step.took, zone: step.zone}, f.write(large), "step %d", i)
 		}
 	})
 }
 
 func TestAllBucketsHung(t *testing.T) {
 	withStore(t, func(t *testing.T, f *fixture) {
-		for _, plan := range f.faults {
-			plan.Set(faulty.Faults{Hang: 1}, faulty.Append)
+		const healthy = 200
+		for range healthy {
+			f.write(large)
 		}
-		for i := range int64(10) {
-			f.upload(batch(5 * i))
-			got := f.fetch(trimmed, batch(5*i))
-			require.Empty(t, got.Pointers)
-			require.Equal(t, [][]byte{batch(5 * i)}, got.records)
-			require.Contains(t, []time.Duration{0, 81600 * time.Microsecond}, got.took)
+		f.setFaults(faulty.Faults{Hang: 1})
+		for range 10 {
+			require.Contains(t, []written{
+				{took: 81600 * time.Microsecond, reason: health.StoreTimeout}, {reason: health.StoreUnavailable},
+			}, f.write(large))
 		}
-		require.LessOrEqual(t, f.frames(), uint64(6))
+		require.Equal(t, health.StoreUnavailable, f.InlineReason())
+		require.LessOrEqual(t, f.frames(), uint64(healthy+6))
 	})
 }
 
@@ -388,11 +243,10 @@ func TestBackoffWhenOnlyProbesSucceed(t *testing.T) {
 			<-ctx.Done()
 			return ctx.Err()
 		}}
-		f := &fixture{t: t, Store: startStore(t, express, 16<<20, backends.Zone{Name: "a", Bucket: bucket})}
+		f := &fixture{Store: startStore(t, express, 16<<20, backends.Zone{Name: "a", Bucket: bucket})}
 		timeouts := 0
-		for i := range int64(500) {
-			f.upload(batch(5 * i))
-			if f.fetch(trimmed, batch(5*i)).took > 0 {
+		for range 500 {
+			if f.write(large).took > 0 {
 				timeouts++
 			}
 			time.Sleep(40 * ms)

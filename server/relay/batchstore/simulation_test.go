@@ -1,9 +1,10 @@
 package batchstore_test
 
 import (
+	"bytes"
 	"context"
-	"encoding/binary"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -12,20 +13,17 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
 	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/backends/mem"
 	"github.com/walbridge/walbridge/integration/harness/sim"
-	"github.com/walbridge/walbridge/server/recordbatch"
 	"github.com/walbridge/walbridge/server/relay/batchstore"
 	"github.com/walbridge/walbridge/server/relay/cost"
 	"github.com/walbridge/walbridge/server/relay/inlinepolicy"
-	"github.com/walbridge/walbridge/server/relay/kafkaproto"
-	"github.com/walbridge/walbridge/server/relay/relaytest"
-	"github.com/walbridge/walbridge/server/relay/wire"
+	"github.com/walbridge/walbridge/server/relay/pointer"
+	"github.com/walbridge/walbridge/server/segment/segmenttest"
 )
 
 // followersOf returns the followers of broker 0's partitions with RF=3 in three racks. Like Kafka's
@@ -137,8 +135,11 @@ type workload struct {
 	target time.Duration
 }
 
-// hedgedReads is the highest number of requests per read that the hedge budget allows.
-const hedgedReads = 1.1
+const (
+	// hedgedReads is the highest number of requests per read that the hedge budget allows.
+	hedgedReads = 1.1
+	agent       = -1
+)
 
 type simulation struct {
 	scenario
@@ -146,18 +147,28 @@ type simulation struct {
 	store    *batchstore.Store
 	policy   inlinepolicy.Policy
 	template []byte
-	start    time.Time
-	// listeners holds, by partition, the channels that an append signals.
-	listeners [][]chan struct{}
+	// readers holds the followers of each partition, and wakeups signals an append to the agent and an upload
+	// to a follower.
+	readers [][]int32
+	wakeups map[int32]chan struct{}
+	start   time.Time
 
 	mu sync.Mutex
 	// appended holds the append time of each batch, by partition.
 	appended [][]time.Time
+	// runs holds the upload results, by partition and first batch.
+	runs []map[int]run
 	// stock and relayed hold the cumulative usage.
 	stock, relayed cost.Usage
 	pointed        float64 // bytes that pointers covered
 	latencies      []time.Duration
 	maxLag         time.Duration
+}
+
+// run is the upload result of a partition's batches up to end. Its pointer has no object if they are sent inline.
+type run struct {
+	pointer.Pointer
+	end int
 }
 
 // simulate returns the finished simulation, and its cost relative to stock Kafka.
@@ -167,18 +178,22 @@ func simulate(t *testing.T, sc scenario, size workload, seed uint64) (*simulatio
 	if sc.profile == latency.Standard {
 		s.policy = inlinepolicy.New(cost.Storage{Class: cost.Regional}, size.target, time.Hour)
 	}
-	s.template = relaytest.Batch(0, size.batchBytes)
+	s.template = sectionOf(size.batchBytes).Chunks[0]
 	plan := faulty.NewPlan(seed)
 	plan.Set(faulty.Faults{Latency: faulty.Modeled(sc.profile.Put)}, faulty.Append)
 	discard := probeOnlyBucket{mem.New(mem.Options{Appends: 1}), func(context.Context) error { return nil }}
 	s.store = startStore(t, s.policy, 128<<20, backends.Zone{Name: "a", Bucket: faulty.Wrap(discard, plan)})
 
 	random := rand.New(rand.NewPCG(seed, 0))
-	assigned, byFollower := followersOf(random, sc.brokers, size.topics, 60), map[int][]int{}
-	s.appended, s.listeners = make([][]time.Time, len(assigned)), make([][]chan struct{}, len(assigned))
+	assigned, byFollower := followersOf(random, sc.brokers, size.topics, 60), map[int32][]int{}
+	slices.SortFunc(assigned, func(a, b [2]int) int { return slices.Compare(a[:], b[:]) }) // As the agent does.
+	s.appended, s.readers = make([][]time.Time, len(assigned)), make([][]int32, len(assigned))
+	s.wakeups = map[int32]chan struct{}{agent: make(chan struct{}, 1)}
 	for p, followers := range assigned {
+		s.runs = append(s.runs, map[int]run{})
 		for _, f := range followers[:sc.rf-1] {
-			byFollower[f] = append(byFollower[f], p)
+			id := int32(f)
+			byFollower[id], s.readers[p], s.wakeups[id] = append(byFollower[id], p), append(s.readers[p], id), make(chan struct{}, 1)
 		}
 	}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -186,7 +201,7 @@ func simulate(t *testing.T, sc scenario, size workload, seed uint64) (*simulatio
 	running.Go(func() { s.produce(ctx, random, time.Duration(seconds)*time.Second) })
 	running.Go(func() { s.upload(ctx) })
 	for f, partitions := range byFollower {
-		running.Go(func() { s.follow(ctx, int32(f), partitions, rand.New(rand.NewPCG(seed, uint64(f)))) })
+		running.Go(func() { s.follow(ctx, f, partitions, rand.New(rand.NewPCG(seed, uint64(f)))) })
 	}
 	stock, relayed := []float64{0}, []float64{0} // cumulative dollars, by second
 	for range seconds + 1 {                      // In the last second, the followers catch up.
@@ -235,164 +250,113 @@ func (s *simulation) produce(ctx context.Context, random *rand.Rand, d time.Dura
 		s.mu.Lock()
 		p := random.IntN(len(s.appended))
 		s.appended[p] = append(s.appended[p], time.Now())
-		for _, listener := range s.listeners[p] {
-			select {
-			case listener <- struct{}{}:
-			default:
-			}
-		}
+		s.wake(agent)
 		s.mu.Unlock()
 		time.Sleep(time.Duration(random.ExpFloat64() * float64(len(s.template)) / rate * float64(time.Second)))
 	}
 }
 
-// listen returns a function that waits for an append to the partitions.
-func (s *simulation) listen(ctx context.Context, partitions []int) (await func()) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	listener := make(chan struct{}, 1)
-	for _, p := range partitions {
-		s.listeners[p] = append(s.listeners[p], listener)
-	}
-	return func() {
-		select {
-		case <-listener:
-		case <-ctx.Done():
-		}
+func (s *simulation) wake(id int32) {
+	select {
+	case s.wakeups[id] <- struct{}{}:
+	default:
 	}
 }
 
-// read returns a Fetch response with up to limit bytes of the batches from next, or nil if there are none.
-func (s *simulation) read(partitions, next []int, limit int) []byte {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	var records [][]byte
-	for _, p := range partitions {
-		for n := next[p]; n < len(s.appended[p]) && limit > 0; n, limit = n+1, limit-len(s.template) {
-			if records == nil {
-				records = make([][]byte, len(next))
-			}
-			records[p] = append(records[p], s.template...)
-			binary.BigEndian.PutUint64(records[p][len(records[p])-len(s.template):], uint64(5*n))
-		}
+func (s *simulation) await(ctx context.Context, id int32) bool {
+	select {
+	case <-s.wakeups[id]:
+		return true
+	case <-ctx.Done():
+		return false
 	}
-	if records == nil {
-		return nil
-	}
-	return relaytest.Response(0, records...)
 }
 
-// upload models the agent.
+// upload models the leader's agent, which divides the new batches into objects of similar size.
 func (s *simulation) upload(ctx context.Context) {
-	var partitions []int
-	next := make([]int, len(s.appended))
-	for p := range next {
-		partitions = append(partitions, p)
+	var writes sync.WaitGroup
+	defer writes.Wait()
+	for next := make([]int, len(s.appended)); s.await(ctx, agent); {
+		var sections []batchstore.Section
+		queued := 0
+		s.mu.Lock()
+		for p, appended := range s.appended {
+			if count := len(appended) - next[p]; count > 0 {
+				section := sectionOf(segmenttest.Overhead, s.readers[p]...)
+				section.Chunks[0] = bytes.Repeat(s.template, count)
+				e := section.Entry
+				e.Partition, e.BaseOffset, e.LastOffset = int32(p), int64(next[p]), int64(len(appended)-1)
+				e.Length = uint32(len(section.Chunks[0]))
+				sections, queued, next[p] = append(sections, section), queued+int(e.Length), len(appended)
+			}
+		}
+		s.mu.Unlock()
+		measured, load := s.store.Measurements()
+		for len(sections) > 0 {
+			limit, count := queued/max(1, int(math.Round(float64(queued)/float64(s.policy.ObjectSize(load))))), 0
+			for taken := 0; count < len(sections) && taken < limit; count++ {
+				taken, queued = taken+int(sections[count].Entry.Length), queued-int(sections[count].Entry.Length)
+			}
+			object := sections[:count]
+			writes.Go(func() { s.write(object) })
+			sections = sections[count:]
+		}
+		time.Sleep(s.policy.Interval(measured, load))
 	}
-	for await := s.listen(ctx, partitions); ctx.Err() == nil; {
-		sections := relaytest.Sections(s.read(partitions, next, 1<<30))
-		if len(sections) == 0 {
-			await()
-			continue
+}
+
+func (s *simulation) write(sections []batchstore.Section) {
+	pointers, reason := s.store.Write(sections)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i, section := range sections {
+		r := run{end: int(section.Entry.LastOffset) + 1}
+		if reason == "" {
+			r.Pointer = pointers[i]
 		}
-		for _, section := range sections {
-			next[section.Entry.Partition] += len(section.Chunks[0]) / len(s.template)
+		s.runs[section.Entry.Partition][int(section.Entry.BaseOffset)] = r
+		for _, id := range section.Readers {
+			s.wake(id)
 		}
-		s.store.Upload(sections)
-		time.Sleep(s.policy.Interval(s.store.Measurements()))
 	}
 }
 
 // follow models a replica fetcher and its daemon. Only traffic that stock Kafka does not have counts as overhead: pointers,
 // and the requests and headers of additional fetches.
 func (s *simulation) follow(ctx context.Context, id int32, partitions []int, random *rand.Rand) {
-	const fetchTime, fetchOverhead = 3 * ms, 300
-	next, await := make([]int, len(s.appended)), s.listen(ctx, partitions)
-	replicas := make([]replica, len(next))
-	for lastWhole := time.Now(); ctx.Err() == nil; {
-		s.checkLag(partitions, next, replicas)
-		r := batchstore.Response{Follower: id, Bytes: s.read(partitions, next, max(10<<20, int(s.policy.FetchBytes())))}
-		if r.Bytes == nil {
-			await()
-			continue
-		}
-		partitions = append(partitions[1:], partitions[0]) // Kafka rotates them, too.
-		r.Partitions, _ = kafkaproto.ParseResponse(r.Bytes)
-		r.Whole = time.Since(lastWhole) >= s.policy.WholeInterval()
-		result, err := s.store.Locate(ctx, r)
-		if err != nil {
-			return
-		}
-		if result.CatchesUp {
-			lastWhole = time.Now()
-		}
+	const fetchTime, fetchOverhead, objectBytes, pointerBytes = 3 * ms, 300, 110, 32
+	for next := make([]int, len(s.appended)); s.await(ctx, id); {
 		var used cost.Usage
-		var round time.Duration
-		for _, read := range s.policy.Coalescing().Reads(result.Pointers) {
-			used[cost.Reads] += hedgedReads
-			used[cost.Read] += hedgedReads * float64(read.Length)
-			round = max(round, s.profile.Get.Sample(random, read.Length))
-		}
-		time.Sleep(round + fetchTime)
-		if round > 0 {
-			s.store.ObserveRound(round + fetchTime)
-			used[cost.CrossZone] = float64(proto.Size(wire.EncodeResponse(result.Bytes, result.Pointers)))
-		} else {
-			for _, bytes := range result.Inline {
-				used[cost.CrossZone] += float64(bytes)
+		pointers, objects, appended := []pointer.Pointer{}, map[*pointer.Object]bool{}, []time.Time{}
+		s.mu.Lock()
+		for _, p := range partitions {
+			for r, ok := s.runs[p][next[p]]; ok; r, ok = s.runs[p][next[p]] {
+				size := float64((r.end - next[p]) * len(s.template))
+				if s.stock[cost.CrossZone] += size; r.Object == nil {
+					s.relayed[cost.CrossZone] += size
+				} else {
+					pointers, objects[r.Object], s.pointed = append(pointers, r.Pointer), true, s.pointed+size
+				}
+				appended, next[p] = append(appended, s.appended[p][next[p]:r.end]...), r.end
 			}
 		}
-		if round > 0 || used[cost.CrossZone] == 0 {
-			used[cost.CrossZone] += fetchOverhead
+		var round time.Duration
+		for _, read := range s.policy.Coalescing().Reads(pointers) {
+			used[cost.Reads] += hedgedReads
+			used[cost.Read] += hedgedReads * float64(read.Length)
+			used[cost.CrossZone] = float64(fetchOverhead + objectBytes*len(objects) + pointerBytes*len(pointers))
+			round = max(round, s.profile.Get.Sample(random, read.Length))
 		}
-		s.receive(result, next, used)
-	}
-}
-
-// replica is the leader's view of a follower, as in Kafka's Replica.updateFetchStateOrThrow.
-type replica struct {
-	lastFetch, lastCaughtUp time.Time
-	lastLogEnd              int
-}
-
-// checkLag records a fetch, and the time since the follower was last caught up.
-func (s *simulation) checkLag(partitions, next []int, replicas []replica) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, p := range partitions {
-		r, end := &replicas[p], len(s.appended[p])
-		if next[p] >= end || r.lastFetch.IsZero() {
-			r.lastCaughtUp = time.Now()
-		} else if next[p] >= r.lastLogEnd {
-			// Kafka's long poll returns within 500 ms, whereas this model waits for an append.
-			polled := s.appended[p][next[p]].Add(-500 * ms)
-			r.lastCaughtUp = slices.MaxFunc([]time.Time{r.lastFetch, polled}, time.Time.Compare)
+		for item, n := range used {
+			s.relayed[item] += n
 		}
-		r.lastFetch, r.lastLogEnd = time.Now(), end
-		s.maxLag = max(s.maxLag, time.Since(r.lastCaughtUp))
-	}
-}
-
-// receive checks that a response continues the follower's logs with whole batches, and accounts for it.
-func (s *simulation) receive(result batchstore.Result, next []int, used cost.Usage) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for item, n := range used {
-		s.relayed[item] += n
-	}
-	for _, p := range result.Pointers {
-		s.pointed += float64(p.Length)
-	}
-	response := result.Bytes
-	partitions, err := kafkaproto.ParseResponse(response)
-	assert.NoError(s.t, err)
-	for _, p := range partitions {
-		assert.Zero(s.t, (p.To-p.From)%len(s.template))
-		s.stock[cost.CrossZone] += float64(p.To - p.From)
-		for _, h := range recordbatch.All(response[p.From:p.To]) {
-			assert.EqualValues(s.t, 5*next[p.Partition], h.BaseOffset)
-			s.latencies = append(s.latencies, time.Since(s.appended[p.Partition][next[p.Partition]]))
-			next[p.Partition]++
+		for _, at := range appended {
+			s.latencies = append(s.latencies, time.Since(at)+round+fetchTime)
+			s.maxLag = max(s.maxLag, time.Since(at)+round+fetchTime)
+		}
+		s.mu.Unlock()
+		if time.Sleep(round + fetchTime); round > 0 {
+			s.store.ObserveRound(round + fetchTime)
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 
 func TestSizeClass(t *testing.T) {
 	sizes := map[int]int{}
-	for n := Uncounted; n < 1<<30; n += n/50 + 1 {
+	for n := minSize; n < 1<<30; n += n/50 + 1 {
 		class, size := sizeClass(n)
 		require.True(t, n <= size && size < n+n/4, "%d is rounded to %d", n, size)
 		if known, ok := sizes[class]; ok {
@@ -20,24 +20,16 @@ func TestSizeClass(t *testing.T) {
 	}
 }
 
-func TestShareCountsAgainstBothLimits(t *testing.T) {
-	const mib = 1 << 20
-	total := NewBudget(4 * mib)
-	share := total.Share(2 * mib)
-	get := func(b *Budget, n int, want error) *Buffer {
-		buf, err := b.Get(n)
-		require.Equal(t, want, err)
-		return buf
+func TestBudgetIsReturnedOnce(t *testing.T) {
+	const size = 1 << 20
+	budget := NewBudget(size)
+	for _, release := range []func(*Buffer){(*Buffer).Free, (*Buffer).Detach, (*Buffer).Abandon} {
+		buf, err := budget.Get(size - 1)
+		require.NoError(t, err)
+		require.Len(t, buf.Bytes, size-1)
+		_, err = budget.Get(1)
+		require.ErrorIs(t, err, ErrExhausted)
+		buf.Detach()
+		release(buf)
 	}
-	first := get(share, 2*mib, nil)
-	get(share, mib, ErrExhausted)
-	second := get(total, 2*mib, nil)
-	get(total, Uncounted+1, ErrExhausted)
-	get(total, Uncounted, nil).Free()
-	first.Free()
-	third := get(total, mib, nil)
-	get(share, 2*mib, ErrExhausted)
-	second.Free()
-	third.Free()
-	require.Len(t, get(share, 2*mib-1, nil).Bytes, 2*mib-1)
 }

@@ -37,13 +37,12 @@ type Cause struct {
 
 func (c Cause) proto(bytesPerSecond float64) *walbridgev1.RelayCause {
 	return &walbridgev1.RelayCause{
-		Reason: string(c.Reason), Detail: cmp.Or(c.Detail, reasons[c.Reason].summary), Remedy: c.Reason.Remedy(),
+		Reason: string(c.Reason), Detail: cmp.Or(c.Detail, c.Reason.Summary()), Remedy: c.Reason.Remedy(),
 		BytesPerSecond: bytesPerSecond,
 	}
 }
 
-// Sample is the traffic from one leader to one follower during one Interval, as one of their daemons observed it. The
-// follower's daemon observes the totals and the direct fetches, and the leader's the records that it sends inline.
+// Sample is the traffic from one leader to one follower during one Interval.
 type Sample struct {
 	// Replicated and CrossAZ are defined by walbridge.v1.RelayTraffic.
 	Replicated, CrossAZ int64
@@ -87,7 +86,7 @@ func (s Sample) isFaulty() bool {
 	return found && float64(bytes) >= minFaultRatio*float64(bytes+s.Relayed)
 }
 
-// Flow is one daemon's observation of the replication from a leader to a follower.
+// Flow is the replication from a leader to a follower.
 type Flow struct {
 	Leader, Follower int32
 	// Replicated and CrossAZ are the totals since the daemon started.
@@ -185,8 +184,9 @@ func Assess(o Observation) *walbridgev1.RelayHealth {
 	return h
 }
 
-// DirectTopics returns the topics with the most direct traffic, once for each leader and reason.
-func DirectTopics(flows []Flow) (topics []*walbridgev1.DirectTopic) {
+// DirectTopics returns the topics with the most direct traffic. routes explain those that are direct by policy.
+func DirectTopics(flows []Flow, routes []*walbridgev1.TopicRoute) []*walbridgev1.DirectTopic {
+	topics := map[string]*walbridgev1.DirectTopic{}
 	for _, f := range flows {
 		causes, bytes := f.causes(), map[topicReason]int64{}
 		for _, s := range f.Samples {
@@ -195,13 +195,17 @@ func DirectTopics(flows []Flow) (topics []*walbridgev1.DirectTopic) {
 			}
 		}
 		for key, n := range bytes {
-			topics = append(topics, &walbridgev1.DirectTopic{
+			topics[key.topic] = mergeTopics(topics[key.topic], &walbridgev1.DirectTopic{
 				Topic: key.topic, Leader: f.Leader, BytesPerSecond: f.rate(n),
 				Cause: Cause{key.reason, causes[key.reason].detail}.proto(f.rate(n)),
 			})
 		}
 	}
-	return busiest(topics)
+	top := busiest(slices.Collect(maps.Values(topics)))
+	for _, t := range top {
+		explainPolicy(t, routes)
+	}
+	return top
 }
 
 func busiest(topics []*walbridgev1.DirectTopic) []*walbridgev1.DirectTopic {
@@ -256,27 +260,28 @@ func addRoutingError(h *walbridgev1.RelayHealth, broker int32, message string) {
 	}
 }
 
-// Report is a daemon's response to a status request.
+// Report is a broker's response to a status request.
 type Report struct {
 	// Status is nil if the request failed with Failure.
 	Status  *walbridgev1.RelayStatus
-	Failure Cause
-	// IsExpected is set with Failure if the daemon's broker is running and in scope, so that its fetches are direct.
-	IsExpected bool
+	Failure string
+	// NeedsDaemon is set with Failure if the broker has the relay enabled, but its daemon did not respond.
+	NeedsDaemon bool
 }
 
-// Merge combines the daemons' own assessments, by broker id. It covers the traffic to and from self, which must have
-// reported, or all traffic if wholeCluster is set. It does not modify the reports.
-func Merge(self int32, reports map[int32]Report, wholeCluster bool) *walbridgev1.RelayHealth {
+// Merge combines the leaders' own assessments, by broker id. It does not modify the reports.
+func Merge(reports map[int32]Report) *walbridgev1.RelayHealth {
 	h := &walbridgev1.RelayHealth{
 		Traffic: &walbridgev1.RelayTraffic{}, DollarsPerHour: proto.Float64(0), Missing: map[int32]string{},
 	}
-	inScope := func(brokers ...int32) bool { return wholeCluster || slices.Contains(brokers, self) }
-	flows, topics, enabled := map[[2]int32]*walbridgev1.RelayFlow{}, map[string]*walbridgev1.DirectTopic{}, false
-	brokers := slices.Sorted(maps.Keys(reports))
-	for _, id := range brokers {
-		s := reports[id].Status
+	topics, enabled := map[string]*walbridgev1.DirectTopic{}, false
+	for _, id := range slices.Sorted(maps.Keys(reports)) {
+		r := reports[id]
+		s := r.Status
 		if s == nil {
+			if h.Missing[id] = r.Failure; r.NeedsDaemon {
+				addProblem(h, Cause{NoDaemon, r.Failure}.proto(0), []int32{id}, nil)
+			}
 			continue
 		}
 		if savings := s.GetSavings(); savings == nil || savings.DollarsPerHour == nil {
@@ -284,54 +289,19 @@ func Merge(self int32, reports map[int32]Report, wholeCluster bool) *walbridgev1
 		} else if h.DollarsPerHour != nil {
 			*h.DollarsPerHour += savings.GetDollarsPerHour()
 		}
-		if inScope(id) {
-			enabled = enabled || s.GetEnabled()
-			addRoutingError(h, id, s.GetRoutingConfig().GetError())
-		}
-		for _, f := range s.GetHealth().GetFlows() {
-			if pair := [2]int32{f.GetLeader(), f.GetFollower()}; inScope(pair[:]...) {
-				flows[pair] = mergeFlows(flows[pair], f)
-			}
-		}
+		enabled = enabled || s.GetEnabled()
+		addRoutingError(h, id, s.GetRoutingConfig().GetError())
+		h.Flows = append(h.Flows, s.GetHealth().GetFlows()...)
 		for _, t := range s.GetHealth().GetDirectTopics() {
-			if inScope(id, t.GetLeader()) {
-				topics[t.GetTopic()] = mergeTopics(topics[t.GetTopic()], t)
-			}
+			topics[t.GetTopic()] = mergeTopics(topics[t.GetTopic()], t)
 		}
 	}
-	for _, id := range brokers {
-		if r := reports[id]; r.Status == nil {
-			cause := r.Failure.proto(0)
-			h.Missing[id] = cause.Detail
-			if f := flows[[2]int32{id, self}]; f.GetFailing() { // One fault is one problem.
-				cause = f.Cause
-			}
-			if r.IsExpected && enabled {
-				addProblem(h, cause, nil, []int32{id})
-			}
-		}
-	}
-	h.Flows, h.DirectTopics = slices.Collect(maps.Values(flows)), busiest(slices.Collect(maps.Values(topics)))
-	for _, t := range h.DirectTopics {
-		explainPolicy(t, reports[t.Leader].Status.GetRoutes())
-	}
+	h.DirectTopics = busiest(slices.Collect(maps.Values(topics)))
 	conclude(h, enabled)
+	if len(h.Problems) == 0 && len(h.Missing) == len(reports) {
+		h.Verdict = walbridgev1.RelayVerdict_RELAY_VERDICT_UNSPECIFIED
+	}
 	return h
-}
-
-// mergeFlows combines the leader's and the follower's view of a flow. The first argument may be nil.
-func mergeFlows(a, b *walbridgev1.RelayFlow) *walbridgev1.RelayFlow {
-	merged := &walbridgev1.RelayFlow{
-		Leader: b.GetLeader(), Follower: b.GetFollower(), Traffic: &walbridgev1.RelayTraffic{},
-		Failing: a.GetFailing() || b.GetFailing(), Cause: b.GetCause(),
-	}
-	add(merged.Traffic, a.GetTraffic())
-	add(merged.Traffic, b.GetTraffic())
-	isLarger := a.GetCause().GetBytesPerSecond() > b.GetCause().GetBytesPerSecond()
-	if a.GetFailing() && !b.GetFailing() || a.GetFailing() == b.GetFailing() && isLarger {
-		merged.Cause = a.GetCause()
-	}
-	return merged
 }
 
 // mergeTopics adds the rates and keeps the main cause. The first argument may be nil.
@@ -344,7 +314,7 @@ func mergeTopics(a, b *walbridgev1.DirectTopic) *walbridgev1.DirectTopic {
 	return merged
 }
 
-// explainPolicy replaces the follower's generic cause with the leader's decision. A topic that has just become relayed
+// explainPolicy replaces the generic cause with the routing decision. A topic that has just become relayed
 // still has direct traffic in the window.
 func explainPolicy(t *walbridgev1.DirectTopic, routes []*walbridgev1.TopicRoute) {
 	for _, r := range routes {

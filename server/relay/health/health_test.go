@@ -1,7 +1,6 @@
 package health
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,7 +10,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/relay/batchstore"
 )
 
 // seconds returns n samples in which a follower read stored bytes from a bucket and fetched direct bytes of "orders".
@@ -44,19 +42,18 @@ func TestVerdict(t *testing.T) {
 		{"mostly direct by policy", seconds(10, 10, 90, Policy), "WORKING 10"},
 		{"all direct by policy", seconds(10, 0, 100, Policy), "DIRECT 0"},
 		{"catching up", seconds(10, 0, 100, CatchUp), "DIRECT 0"},
-		{"fenced leader", seconds(10, 0, 100, Fenced), "DIRECT 0"},
-		{"crashed leader", then(relayed(3), seconds(2, 0, 100, PeerUnreachable), seconds(5, 0, 0, "")), "WORKING 60"},
+		{"crashed leader", then(relayed(3), seconds(2, 0, 100, NoDaemon), seconds(5, 0, 0, "")), "WORKING 60"},
 		{"one short cooldown", then(relayed(8), seconds(2, 0, 100, Slow)), "WORKING 80"},
 		{"a few timeouts", seconds(10, 91, 9, "store_timeout"), "WORKING 91"},
-		{"dead daemon", then(relayed(7), seconds(3, 0, 100, PeerUnreachable)), "FAILING 70 peer_unreachable[1] [2]"},
-		{"dead daemon, no records", seconds(3, 0, 0, PeerUnreachable), "FAILING 0 peer_unreachable[1] [2]"},
+		{"dead daemon", then(relayed(7), seconds(3, 0, 100, NoDaemon)), "FAILING 70 no_daemon[1] [2]"},
+		{"dead daemon, no records", seconds(3, 0, 0, NoDaemon), "FAILING 0 no_daemon[1] [2]"},
 		{"one of eight fetchers direct", seconds(10, 70, 10, NotMoved), "FAILING 88 not_moved[1] [2]"},
 		{"between cooldowns", then(seconds(2, 0, 100, Slow), relayed(3), seconds(2, 0, 100, Slow), relayed(3)),
 			"FAILING 60 slow[1] [2]"},
 		{"recovered", then(seconds(2, 0, 100, Slow), relayed(8)), "WORKING 80"},
 		{"the largest fault is reported",
-			then(seconds(3, 0, 1000, Policy), seconds(4, 0, 100, Unauthorized), seconds(3, 0, 100, NotMoved)),
-			"FAILING 0 unauthorized[1] [2]"},
+			then(seconds(3, 0, 1000, Policy), seconds(4, 0, 100, NoRack), seconds(3, 0, 100, NotMoved)),
+			"FAILING 0 no_rack[1] [2]"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			flows := []Flow{{Leader: 1, Follower: 2, Samples: tc.samples}}
@@ -79,70 +76,52 @@ func TestRareCausesHaveNoRemedy(t *testing.T) {
 	require.Empty(t, rare.Remedy)
 	require.Empty(t, cause(seconds(10, 98, 2, "below_min_size")).Remedy)
 	require.NotEmpty(t, cause(seconds(10, 91, 9, "store_timeout")).Remedy)
-	require.NotEmpty(t, cause(seconds(7, 100, 0, ""), seconds(3, 0, 0, PeerUnreachable)).Remedy, "the flow is failing")
+	require.NotEmpty(t, cause(seconds(7, 100, 0, ""), seconds(3, 0, 0, NoDaemon)).Remedy, "the flow is failing")
 	require.Empty(t, cause(seconds(1, 0, 100, NotMoved), seconds(9, 100, 0, "")).Remedy, "a route change")
 	require.NotEmpty(t, cause(seconds(10, 91, 9, NotMoved)).Remedy)
 	require.Nil(t, cause(seconds(10, 100, 0, "")))
 }
 
 func TestMerge(t *testing.T) {
-	report := func(flows ...Flow) Report {
+	route := &walbridgev1.TopicRoute{Topic: "orders", Reason: "is slow", Remedy: "batch"}
+	report := func(leader int32, samples []Sample) Report {
+		flows := []Flow{{Leader: leader, Follower: 3, Samples: samples}}
 		h := Assess(Observation{AgentConnected: true, Flows: flows})
-		h.DirectTopics = DirectTopics(flows)
+		h.DirectTopics = DirectTopics(flows, []*walbridgev1.TopicRoute{route})
 		return Report{Status: &walbridgev1.RelayStatus{
 			Enabled: true, Health: h, Savings: &walbridgev1.RelaySavings{DollarsPerHour: proto.Float64(1)},
 		}}
 	}
-	from := func(leader, follower int32, samples []Sample) Flow {
-		return Flow{Leader: leader, Follower: follower, Samples: samples}
-	}
-	reports := map[int32]Report{
-		1: report(),
-		2: report(from(1, 2, seconds(10, 75, 25, Policy))),
-		3: report(from(1, 3, seconds(10, 75, 25, Policy)), from(2, 3, seconds(10, 0, 100, Slow))),
-	}
-	reports[1].Status.Routes = []*walbridgev1.TopicRoute{{Topic: "orders", Reason: "is slow", Remedy: "batch"}}
-	h := Merge(1, reports, false)
+	mostlyRelayed := seconds(10, 75, 25, Policy)
+	reports := map[int32]Report{1: report(1, mostlyRelayed), 2: report(2, mostlyRelayed)}
+	h := Merge(reports)
 	require.Equal(t, "WORKING 75", summarize(h))
-	require.Equal(t, 3.0, h.GetDollarsPerHour())
+	require.Equal(t, 2.0, h.GetDollarsPerHour())
 	require.Len(t, h.DirectTopics, 1)
 	topic := h.DirectTopics[0]
 	require.Equal(t, []any{50.0, "is slow", "batch"},
 		[]any{topic.BytesPerSecond, topic.Cause.Detail, topic.Cause.Remedy})
-	require.Equal(t, "FAILING 50 slow[2] [3]", summarize(Merge(1, reports, true)))
 
-	reports[1].Status.Routes[0].Relayed = true
-	topic = Merge(1, reports, false).DirectTopics[0]
+	route.Relayed = true
+	topic = report(1, mostlyRelayed).Status.Health.DirectTopics[0]
 	require.Equal(t, "was direct until recently; now relayed", topic.Cause.Detail)
 	require.Empty(t, topic.Cause.Remedy)
 
-	var inline Sample // Only the leader observes it.
-	inline.Add(Cause{Reason: "read_failed"}, "", 10)
-	reports[1] = report(from(1, 2, slices.Repeat([]Sample{inline}, 3)))
-	require.Equal(t, "FAILING 75 read_failed[1] [2]", summarize(Merge(1, reports, false)))
+	reports[2] = report(2, seconds(10, 25, 75, Slow))
+	require.Equal(t, "FAILING 50 slow[2] [3]", summarize(Merge(reports)))
 
-	reports[1], reports[3] = report(), Report{Failure: Cause{PeerUnreachable, "refused"}}
-	h = Merge(1, reports, false)
-	require.Equal(t, "WORKING 75", summarize(h), "broker 3 has crashed")
-	require.Equal(t, map[int32]string{3: "refused"}, h.Missing)
-	reports[3] = Report{Failure: Cause{Reason: PeerUnreachable}, IsExpected: true}
-	require.Equal(t, "FAILING 75 peer_unreachable[] [3]", summarize(Merge(1, reports, false)), "its daemon has crashed")
-	reports[1].Status.Enabled = false
-	require.Equal(t, "WORKING 75", summarize(Merge(1, reports, false)), "it may have no daemon yet")
+	reports[2] = Report{Failure: "refused"}
+	h = Merge(reports)
+	require.Equal(t, "WORKING 75", summarize(h), "broker 2 has crashed")
+	require.Equal(t, map[int32]string{2: "refused"}, h.Missing)
+	reports[2] = Report{Failure: "refused", NeedsDaemon: true}
+	require.Equal(t, "FAILING 75 no_daemon[2] []", summarize(Merge(reports)), "its daemon has crashed")
+	require.Equal(t, "UNSPECIFIED 0", summarize(Merge(map[int32]Report{1: {Failure: "denied"}})))
 }
 
 func TestReasons(t *testing.T) {
 	for reason, e := range reasons {
 		require.True(t, e.summary != "" && (e.remedy != "" || !e.isFault), "%s is not explained", reason)
 	}
-	for _, inline := range []batchstore.Reason{
-		batchstore.BelowMinSize, batchstore.StoreTimeout, batchstore.StoreUnavailable, batchstore.UploadTimeout,
-		batchstore.CatchUp, batchstore.Excluded, batchstore.BufferFull, batchstore.ReadFailed, batchstore.ParseError,
-	} {
-		require.Contains(t, reasons, Reason(inline))
-	}
 	require.Equal(t, Slow, Parse("from a future release", Slow))
-	err := BrokerRejected.Wrap(fmt.Errorf("fetch: %w", Unauthorized.Errorf("denied: %w", errors.ErrUnsupported)))
-	require.Equal(t, Unauthorized, Of(err, Slow))
-	require.ErrorIs(t, err, errors.ErrUnsupported)
 }

@@ -1,44 +1,40 @@
 package health
 
 import (
-	"errors"
-	"fmt"
 	"iter"
 	"maps"
 )
 
-// Reason classifies why record bytes cross AZs. The values appear in the status and in metric labels.
-//
-// To add a cause, declare its Reason and its entry in reasons, and return [Reason.Errorf] or [Reason.Wrap] from the
-// failing check. The reason of a leader's rejection reaches the follower.
+// Reason classifies why record bytes cross AZs. The values appear in the status, in metric labels, and in the messages
+// of the agents.
 type Reason string
 
-// Reasons for direct fetches that are not faults.
+// The reasons for direct fetches.
 const (
-	Policy   Reason = "policy"
-	Disabled Reason = "disabled"
-	Fenced   Reason = "fenced"
-	CatchUp  Reason = "catch_up"
+	Policy         Reason = "policy"
+	Disabled       Reason = "disabled"
+	NoAgent        Reason = "no_agent"
+	NoDaemon       Reason = "no_daemon"
+	NoRack         Reason = "no_rack"
+	Slow           Reason = "slow"
+	NotMoved       Reason = "not_moved"
+	InvalidRouting Reason = "invalid_routing"
 )
 
-// Reasons for direct fetches that are faults.
+// The reasons for sending records inline. CatchUp and ReadFailed also cause direct fetches.
 const (
-	NoAgent          Reason = "no_agent"
-	NoRack           Reason = "no_rack"
-	IdentityMismatch Reason = "identity_mismatch"
-	ZoneMismatch     Reason = "zone_mismatch"
-	Incompatible     Reason = "incompatible"
-	Authentication   Reason = "authentication"
-	Unauthorized     Reason = "unauthorized"
-	BrokerRejected   Reason = "broker_rejected"
-	ConnectionLimit  Reason = "connection_limit"
-	PeerUnreachable  Reason = "peer_unreachable"
-	PeerRejected     Reason = "peer_rejected"
-	Slow             Reason = "slow"
-	NotMoved         Reason = "not_moved"
-	InvalidRouting   Reason = "invalid_routing"
+	BelowMinSize     Reason = "below_min_size"
+	StoreTimeout     Reason = "store_timeout"
 	StoreUnavailable Reason = "store_unavailable"
+	UploadTimeout    Reason = "upload_timeout"
+	CatchUp          Reason = "catch_up"
+	Excluded         Reason = "excluded"
+	BufferFull       Reason = "buffer_full"
+	ReadFailed       Reason = "read_failed"
 )
+
+// Inline lists the reasons for sending records inline.
+var Inline = []Reason{BelowMinSize, StoreTimeout, StoreUnavailable, UploadTimeout, CatchUp, Excluded, BufferFull, ReadFailed}
 
 type explanation struct {
 	isFault bool
@@ -46,36 +42,18 @@ type explanation struct {
 	summary, remedy string
 }
 
-// reasons also has the values of batchstore.Reason, for records that are sent inline.
 var reasons = map[Reason]explanation{
 	Policy:   {false, "direct by the leader's policy", ""},
 	Disabled: {false, "walbridge.relay.enable is false", "set walbridge.relay.enable=true on the follower"},
-	Fenced:   {false, "the broker is fenced", ""},
 	CatchUp:  {false, "the follower is catching up", "none: the partitions are relayed once it has caught up"},
-
-	"excluded": {false, "a topic is moving to the direct route", ""},
-	"below_min_size": {false, "sent inline: the uploads are too small to save money",
+	Excluded: {false, "a topic is moving to the direct route", ""},
+	BelowMinSize: {false, "sent inline: the uploads are too small to save money",
 		"raise relay.latency_target on the leader"},
 
-	NoAgent: {true, "the broker's agent is not connected",
+	NoAgent: {true, "the broker does not run the agent",
 		"start that broker with the agent; if it has one, search its log for Walbridge"},
-	NoRack: {true, "broker.rack is not set", "set broker.rack on every broker"},
-	IdentityMismatch: {true, "a daemon serves another broker or cluster",
-		"correct or remove cluster_id and broker_id in that daemon's configuration"},
-	ZoneMismatch: {true, "the daemons have different zones", "configure the same zones on every daemon"},
-	Incompatible: {true, "the brokers or daemons are incompatible",
-		"use one release of Walbridge, one inter-broker security protocol, and metadata.version 3.5 or later"},
-	Authentication: {true, "the daemons cannot authenticate each other",
-		"correct the secret or certificate that the message names; walbridge doctor checks each host"},
-	Unauthorized: {true, "the leader does not authorize its daemon",
-		"grant ClusterAction to the daemon's principal, for connections from the leader's own address"},
-	BrokerRejected: {true, "the leader rejects its daemon's connections",
-		"search the leader's log for rejected connections from its own address"},
-	ConnectionLimit: {true, "the leader has reached a connection limit",
-		"change the setting that the message names"},
-	PeerUnreachable: {true, "the peer's daemon is unreachable",
-		"start each unreachable daemon, and allow connections to its relay.listen port from all brokers"},
-	PeerRejected: {true, "the peer's daemon rejects the connection", "run walbridge doctor on the peer's host"},
+	NoDaemon: {true, "the broker cannot reach its daemon", "start that daemon, and run walbridge doctor on its host"},
+	NoRack:   {true, "broker.rack is not set", "set broker.rack on every broker"},
 	Slow: {true, "the relay is too slow",
 		"check the CPU limits and the logs of both daemons, and run walbridge doctor --measure"},
 	NotMoved: {true, "partitions of relayed topics are still fetched directly",
@@ -83,15 +61,13 @@ var reasons = map[Reason]explanation{
 	InvalidRouting: {true, "a routing property is invalid", "correct the broker property"},
 	StoreUnavailable: {true, "sent inline: no bucket accepts writes in time",
 		"run walbridge doctor on the leader's host to find the bucket error"},
-
-	"store_timeout": {true, "sent inline: bucket writes fail or time out",
+	StoreTimeout: {true, "sent inline: bucket writes fail or time out",
 		"run walbridge doctor on the leader's host; if the buckets are slow, raise relay.latency_target"},
-	"read_failed": {true, "sent inline: the follower cannot read or authenticate the stored records",
+	ReadFailed: {true, "sent inline: the follower cannot read or authenticate the stored records",
 		"run walbridge doctor on the follower's host; if its daemon logs failed authentication, audit the bucket's writers"},
-	"upload_timeout": {true, "sent inline: the leader's agent does not upload in time",
-		"check the leader's log, CPU load and GC pauses"},
-	"buffer_full": {true, "sent inline: a daemon has reached its memory limit", "raise relay.buffer_size on both"},
-	"parse_error": {true, "sent inline: the Fetch responses cannot be parsed", "upgrade Walbridge"},
+	UploadTimeout: {true, "sent inline: the leader's uploads do not complete in time",
+		"check the leader's log, CPU load and GC pauses, and its daemon's CPU limit"},
+	BufferFull: {true, "sent inline: the leader's daemon has reached its memory limit", "raise relay.buffer_size"},
 }
 
 // Reasons returns all reasons, in no particular order.
@@ -99,6 +75,12 @@ func Reasons() iter.Seq[Reason] { return maps.Keys(reasons) }
 
 // IsFault reports whether the relay should have avoided the traffic.
 func (r Reason) IsFault() bool { return reasons[r].isFault }
+
+// IsCooldown reports whether a follower that gives this reason will try the relay again by itself.
+func (r Reason) IsCooldown() bool { return r == Slow || r == ReadFailed }
+
+// Summary describes the reason in a few words.
+func (r Reason) Summary() string { return reasons[r].summary }
 
 // Remedy returns the operator's next step, or "" if there is none.
 func (r Reason) Remedy() string { return reasons[r].remedy }
@@ -110,31 +92,3 @@ func Parse(name string, otherwise Reason) Reason {
 	}
 	return otherwise
 }
-
-// Errorf is like [fmt.Errorf], and attaches the reason.
-func (r Reason) Errorf(format string, args ...any) error {
-	return &reasonError{fmt.Errorf(format, args...), r}
-}
-
-// Wrap attaches the reason to err, unless err is nil or already has one.
-func (r Reason) Wrap(err error) error {
-	if err == nil || Of(err, "") != "" {
-		return err
-	}
-	return &reasonError{err, r}
-}
-
-// Of returns the reason that is attached to err, or otherwise if there is none.
-func Of(err error, otherwise Reason) Reason {
-	if attached, ok := errors.AsType[*reasonError](err); ok {
-		return attached.reason
-	}
-	return otherwise
-}
-
-type reasonError struct {
-	error
-	reason Reason
-}
-
-func (e *reasonError) Unwrap() error { return e.error }

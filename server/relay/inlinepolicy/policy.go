@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/server/relay/cost"
-	"github.com/walbridge/walbridge/server/relay/wire"
+	"github.com/walbridge/walbridge/server/relay/pointer"
 )
 
 const (
@@ -111,15 +111,15 @@ func (p Policy) ObjectSize(load Load) int {
 
 // Coalescing returns the limits for combining reads: a gap must cost less than a request, and transfer quickly. Gaps also
 // cost bandwidth and CPU, so only where bytes are free may they make up most of a read.
-func (p Policy) Coalescing() wire.Coalescing {
+func (p Policy) Coalescing() pointer.Coalescing {
 	quick := p.transferBytes(p.Target / 32)
 	perByte := p.Prices.Dollars(cost.Usage{cost.Read: 1, cost.BucketCrossZone: 1})
 	if perByte == 0 {
-		return wire.Coalescing{MaxGap: int(quick), MaxWaste: 0.75}
+		return pointer.Coalescing{MaxGap: int(quick), MaxWaste: 0.75}
 	}
 	const minGap = 16 << 10 // A request also costs CPU time.
 	cheap := p.Prices.Dollars(cost.Usage{cost.Reads: 1}) / perByte
-	return wire.Coalescing{MaxGap: int(min(quick, max(cheap, minGap))), MaxWaste: 0.2}
+	return pointer.Coalescing{MaxGap: int(min(quick, max(cheap, minGap))), MaxWaste: 0.2}
 }
 
 // Timeout returns the deadline of a bucket write or read, including its hedged request. After it, records are sent
@@ -132,8 +132,8 @@ func (p Policy) HedgeDelay(median time.Duration, bytes int) time.Duration {
 	return min(max(2*cmp.Or(median, p.Target), p.Target/2)+p.transferTime(bytes), p.Timeout(bytes)/2)
 }
 
-// UploadTimeout returns how long a Fetch response waits for the agent to upload its batches.
-func (p Policy) UploadTimeout() time.Duration { return 3 * p.Target }
+// Withhold returns how long followers wait for new batches to be uploaded and written.
+func (p Policy) Withhold() time.Duration { return 3*p.Target + p.Timeout(0) }
 
 // FetchBytes returns the minimum size limit of a relayed fetch and of each of its partitions. A follower has one fetch
 // in flight, so Kafka's default of 1 MiB would limit a partition to about 45 MB/s on S3 Express.
@@ -141,16 +141,7 @@ func (p Policy) FetchBytes() int32 {
 	return int32(min(max((p.Target/p.timeScale).Seconds()*128e6, 8<<20), 32<<20))
 }
 
-// WholeInterval returns the longest time between two untrimmed responses to a fetcher. Kafka counts a follower as
-// caught up only once it has received a whole response.
-func (p Policy) WholeInterval() time.Duration {
-	return min(8*p.Target, 500*time.Millisecond*p.timeScale)
-}
-
-// MaxLag returns the highest follower lag, as Kafka measures it, that a healthy relay causes.
-func (p Policy) MaxLag() time.Duration { return p.WholeInterval() + p.Target + 2*p.Timeout(0) }
-
-// Upload describes the batches of one upload interval.
+// Upload describes the batches of one object.
 type Upload struct {
 	// Bytes is their size, and Fetched the sum of the bytes that each cross-AZ follower fetches.
 	Bytes, Fetched float64

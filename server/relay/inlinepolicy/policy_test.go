@@ -56,8 +56,7 @@ func TestScaledPolicyKeepsSizes(t *testing.T) {
 		assert.Equal(t, p.FetchBytes(), scaled.FetchBytes())
 		assert.Equal(t, factor*p.Timeout(1e6), scaled.Timeout(1e6))
 		assert.Equal(t, factor*p.HedgeDelay(7*ms, 1e6), scaled.HedgeDelay(factor*7*ms, 1e6))
-		assert.Equal(t, factor*p.UploadTimeout(), scaled.UploadTimeout())
-		assert.Equal(t, factor*p.MaxLag(), scaled.MaxLag())
+		assert.Equal(t, factor*p.Withhold(), scaled.Withhold())
 	}
 }
 

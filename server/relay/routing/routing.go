@@ -237,22 +237,3 @@ func (p Policy) routeByVolume(r Route, s Sample, acksAll bool, total float64, in
 	}
 	return r
 }
-
-// slowLimit is how long a follower may be slow before it falls back.
-const slowLimit = 3 * time.Second
-
-// Slowness detects a follower that keeps up through the relay, but with more delay than object storage explains, as
-// behind a CPU-throttled daemon. It is the time spent above the expected lag minus the time spent below, and never
-// negative.
-type Slowness time.Duration
-
-// Observe returns the slowness after an interval, and whether the follower should fall back, which resets it.
-func (s Slowness) Observe(slow bool, interval time.Duration) (next Slowness, fallBack bool) {
-	if !slow {
-		return max(0, s-Slowness(interval)), false
-	}
-	if s += Slowness(interval); s >= Slowness(slowLimit) {
-		return 0, true
-	}
-	return s, false
-}

@@ -165,19 +165,6 @@ func TestRouting(t *testing.T) {
 	})
 }
 
-func TestSlowness(t *testing.T) {
-	// Each character is one interval: '.' is normal, 's' is slow, and 'F' is slow and triggers the fallback.
-	for _, samples := range []string{"....sssssFsssssF", "sssss.....sssss", "s.s.s.s.s.s.s.s.", "sss.sssF"} {
-		var s routing.Slowness
-		for i, sample := range samples {
-			var fallBack bool
-			if s, fallBack = s.Observe(sample != '.', interval); fallBack != (sample == 'F') {
-				t.Errorf("%s: interval %d: fallBack=%t", samples, i, fallBack)
-			}
-		}
-	}
-}
-
 func TestHoldResets(t *testing.T) {
 	for quiet, want := range map[time.Duration]string{50 * time.Minute: "4m0s", 70 * time.Minute: "30s"} {
 		l := newLeader()

@@ -59,7 +59,7 @@ func statusAfterStartup(
 	defer cancel()
 	for ; ; time.Sleep(100 * time.Millisecond) {
 		start := time.Now()
-		s, err = client.GetStatus(ctx, &walbridgev1.GetStatusRequest{Scope: walbridgev1.RelayScope_RELAY_SCOPE_BROKER})
+		s, err = client.GetStatus(ctx, &walbridgev1.GetStatusRequest{})
 		if s.GetWaitingFor() == "" || s.GetBrokerId() < 0 || s.GetUptime().AsDuration() >= startupTime {
 			return s, time.Since(start), err
 		}

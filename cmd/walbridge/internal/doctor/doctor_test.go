@@ -188,22 +188,6 @@ func TestGCSRules(t *testing.T) {
 	require.Equal(t, []backends.Verdict{backends.Problem, backends.Warning, backends.Warning, backends.Warning}, got)
 }
 
-func TestAuthentication(t *testing.T) {
-	in := func(d time.Duration) *timestamppb.Timestamp { return timestamppb.New(time.Now().Add(d)) }
-	for status, want := range map[*walbridgev1.RelayAuthentication]backends.Verdict{
-		{}:                                backends.OK,
-		{SharedSecret: true}:              backends.OK,
-		{NotAfter: in(2 * expiryWarning)}: backends.OK,
-		{NotAfter: in(time.Hour)}:         backends.Warning,
-		{NotAfter: in(-time.Hour)}:        backends.Problem,
-		{Error: "no exportable key"}:      backends.Problem,
-	} {
-		var ck checker
-		ck.checkAuthentication(status)
-		require.Equal(t, want, ck.findings[0].Verdict, "%v", status)
-	}
-}
-
 // A sidecar's image does not contain the jar.
 func TestAgentVersionWithoutJar(t *testing.T) {
 	reporting := func(version string) *walbridgev1.GetStatusResponse {

@@ -2,18 +2,15 @@ package doctor
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"net/url"
 	"os"
 	"os/user"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"golang.org/x/sys/unix"
 
-	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/daemon"
 )
 
@@ -67,36 +64,6 @@ func (ck *checker) checkAccess() {
 		}
 	default:
 		ck.fail("socket", "give the daemon's user access to the directory", "%v", err)
-	}
-}
-
-// expiryWarning is the remaining validity below which a certificate causes a warning.
-const expiryWarning = 14 * 24 * time.Hour
-
-func (ck *checker) checkExpiry(name string, end time.Time, remedy string) {
-	switch left := time.Until(end).Round(time.Minute); {
-	case left <= 0:
-		ck.fail("certificates", remedy, "%s expired at %s", name, end.Format(time.RFC3339))
-	case left < expiryWarning:
-		ck.warn("certificates", remedy, "%s expires in %v, at %s", name, left, end.Format(time.RFC3339))
-	default:
-		ck.pass("certificates", "%s is valid until %s", name, end.Format(time.RFC3339))
-	}
-}
-
-// checkAuthentication reports the credentials that the running daemon has received from the agent.
-func (ck *checker) checkAuthentication(a *walbridgev1.RelayAuthentication) {
-	switch {
-	case a == nil:
-	case a.GetError() != "":
-		ck.fail("authentication", "see docs/guides/security.md", "all fetches are direct: %s", a.GetError())
-	case a.GetNotAfter() != nil:
-		ck.checkExpiry(fmt.Sprintf("the broker's certificate %q", a.GetSubject()), a.GetNotAfter().AsTime(),
-			"renew it, and make the broker load it with kafka-configs.sh or a restart")
-	case a.GetSharedSecret():
-		ck.pass("authentication", "TLS with a key derived from walbridge.relay.secret")
-	default:
-		ck.pass("authentication", "none, like the PLAINTEXT inter-broker listener")
 	}
 }
 

@@ -7,15 +7,6 @@ import (
 
 // checkRelay reports the verdict and the problems that status shows.
 func (ck *checker) checkRelay(r *walbridgev1.RelayStatus) {
-	if r == nil {
-		ck.pass("relay", "disabled: relay.listen is empty")
-		return
-	}
-	if problem := r.GetAuthentication().GetError(); problem != "" && !r.GetEnabled() {
-		ck.warn("authentication", "correct this before you enable the relay", "%s", problem)
-	} else {
-		ck.checkAuthentication(r.GetAuthentication())
-	}
 	for _, p := range r.GetHealth().GetProblems() {
 		ck.fail("relay", p.GetCause().GetRemedy(), "%s", health.DescribeProblem(p))
 	}

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/walbridge/walbridge/server/keystore"
+	"github.com/walbridge/walbridge/cmd/walbridge/internal/keystore"
 )
 
 // dialTimeout includes the TLS handshake. It is franz-go's default.

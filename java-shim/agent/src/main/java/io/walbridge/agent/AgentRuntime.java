@@ -7,9 +7,7 @@ import io.walbridge.agent.kafka.HookMismatchException;
 import io.walbridge.agent.kafka.KafkaBroker;
 import io.walbridge.agent.kafka.KafkaVersion;
 import io.walbridge.agent.relay.Relay;
-import io.walbridge.agent.upload.RelayUpload;
 import io.walbridge.agent.upload.UploadController;
-import io.walbridge.proto.v1.BrokerIdentity;
 import org.apache.kafka.common.Reconfigurable;
 import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.common.config.ConfigException;
@@ -128,12 +126,7 @@ final class AgentRuntime {
     /** A failure leaves fetches direct and does not affect the upload. */
     private void startRelay() {
         try {
-            String target = Relay.daemonTarget(broker.config());
-            RelayUpload relayUpload = new RelayUpload(broker, target);
-            cleanups.push(relayUpload::close);
-            BrokerIdentity identity = BrokerIdentity.newBuilder().setClusterId(broker.clusterId())
-                    .setBrokerId(broker.id()).setRack(broker.rack()).build();
-            Relay relay = new Relay(broker.clusterView(), identity, target, relayUpload::update);
+            Relay relay = new Relay(broker, broker.clusterView(), broker.config());
             cleanups.push(relay::close);
             register(relay, RELAY_MBEAN);
             relay.configureInitial(broker.config());

@@ -4,7 +4,6 @@ package io.walbridge.agent;
 import io.walbridge.agent.kafka.AckEvents;
 import io.walbridge.agent.kafka.Feature;
 import io.walbridge.agent.kafka.MetaProperties;
-import io.walbridge.agent.relay.Relay;
 import io.walbridge.agent.relay.RelayConfig;
 import io.walbridge.agent.upload.RemoteWalManagerConfig;
 import io.walbridge.proto.v1.ReportAgentRequest;
@@ -69,7 +68,8 @@ final class FeatureReporter {
                 .build();
         String rack = Objects.toString(properties.get("broker.rack"), "").trim();
         try (WalClient daemon = new WalClient(new GrpcRemoteWalStorageManagerConfig(Map.of(
-                GrpcRemoteWalStorageManagerConfig.TARGET, Relay.daemonTarget(properties),
+                GrpcRemoteWalStorageManagerConfig.TARGET, Objects.toString(properties.get("rwsm.config." + GrpcRemoteWalStorageManagerConfig.TARGET),
+                        GrpcRemoteWalStorageManagerConfig.DEFAULT_TARGET),
                 GrpcRemoteWalStorageManagerConfig.CLUSTER_ID, identity.getClusterId(),
                 GrpcRemoteWalStorageManagerConfig.BROKER_ID, identity.getBrokerId(),
                 GrpcRemoteWalStorageManagerConfig.BROKER_RACK, rack), false), THREAD)) {

@@ -21,7 +21,7 @@ class AgentTest {
         "walbridge.durable.acks.enable=true, '', true",
         "walbridge.durable.acks.enable=yes, '', true",
         "walbridge.durable.acks.enable=${env:ACKS}, '', true",
-        "walbridge.relay.secret=${env:SECRET}, '', false",
+        "ssl.key.password=${env:SECRET}, '', false",
         "walbridge.durable.acks.enable=true, ' --override a=\\user', true",
         "walbridge.durable.acks.enable = False, '', false",
         "'#walbridge.durable.acks.enable=true', '', false",

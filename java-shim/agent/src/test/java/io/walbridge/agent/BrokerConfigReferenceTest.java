@@ -45,8 +45,8 @@ class BrokerConfigReferenceTest {
             %s
             ## Connection to the daemon
 
-            The upload reads these when it is enabled. The relay reads only `rwsm.config.target`, at broker startup,
-            and ignores `remote.log.wal.storage.manager.impl.prefix`.
+            The upload reads these when it is enabled. The relay reads them, and the three
+            `remote.log.wal.storage.manager.*` properties, at broker startup.
 
             %s
             ## Daemon process

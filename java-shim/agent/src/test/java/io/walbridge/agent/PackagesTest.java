@@ -27,7 +27,7 @@ class PackagesTest {
             "worker", Set.of(),
             "selector", Set.of(),
             "checkpoint", Set.of("kafka", "worker"),
-            "relay", Set.of("kafka", "worker"),
+            "relay", Set.of("kafka", "upload", "worker"),
             "upload", Set.of("kafka", "worker", "checkpoint"),
             "agent", Set.of("kafka", "relay", "upload", "worker"));
 

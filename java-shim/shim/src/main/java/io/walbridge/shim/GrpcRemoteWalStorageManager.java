@@ -10,22 +10,23 @@ import io.walbridge.proto.v1.EntryRange;
 import io.walbridge.proto.v1.LocalLog;
 import io.walbridge.proto.v1.ReadTailsRequest;
 import io.walbridge.proto.v1.ReadTailsResponse;
+import io.walbridge.proto.v1.Readers;
 import io.walbridge.proto.v1.ReportAgentRequest;
 import io.walbridge.proto.v1.Source;
 import org.apache.kafka.common.record.Records;
-import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentState;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMetadata;
 import org.apache.kafka.server.log.remote.storage.RemoteWalCombinedLogSegmentMetadataUpdate;
 import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
 import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
 
+import java.io.ByteArrayInputStream;
 import java.io.InputStream;
+import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
-import java.util.Optional;
 import java.util.function.Consumer;
 
 /**
@@ -33,7 +34,8 @@ import java.util.function.Consumer;
  * errors, interrupts and memory use.
  *
  * <p>The custom metadata of a copy is its extent, at most 64 bytes. A retried copy gets a new extent, and both remain
- * readable.
+ * readable. A copy with readers is encrypted and kept for a few minutes instead; its custom metadata contains the key,
+ * and it fails with {@link CopyDeclinedException} if it is not stored.
  *
  * <p>FileRecords with segment metadata are passed as file ranges that the daemon reads itself. If
  * that fails, a second call sends the bytes, as for MemoryRecords.
@@ -48,23 +50,14 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
     private GrpcRemoteWalStorageManagerConfig config;
     private WalClient client;
     private FileReads fileReads;
-    private boolean relayOnly;
-
-    /**
-     * Returns an instance for the relay's durability class. Its copies return with the state COPY_SEGMENT_STARTED and
-     * without a location. The daemon then writes them to one bucket if that saves money; they cannot be fetched.
-     */
-    public static GrpcRemoteWalStorageManager forRelay() {
-        GrpcRemoteWalStorageManager storage = new GrpcRemoteWalStorageManager();
-        storage.relayOnly = true;
-        return storage;
-    }
+    private RelayClient relay;
 
     /** See {@link GrpcRemoteWalStorageManagerConfig}. The connection is opened lazily. */
     @Override
     public void configure(Map<String, ?> configs) {
         config = new GrpcRemoteWalStorageManagerConfig(configs);
         client = new WalClient(config);
+        relay = new RelayClient(config);
         fileReads = new FileReads();
     }
 
@@ -106,7 +99,20 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
     public InputStream fetchLogSegment(RemoteWalLogSegmentMetadata segment, int startPosition, int endPosition)
             throws RemoteStorageException {
         EntryRange range = ProtoMapping.range(segment, startPosition, endPosition);
-        return client.fetch(ByteString.copyFrom(segment.customMetadata().orElseThrow().value()), range);
+        if (!ProtoMapping.isRelayed(segment)) {
+            return client.fetch(ByteString.copyFrom(segment.customMetadata().orElseThrow().value()), range);
+        }
+        int length = ProtoMapping.length(range);
+        ByteBuffer whole = fetchLogSegments(List.of(segment));
+        return new ByteArrayInputStream(whole.array(), whole.arrayOffset() + startPosition,
+                Math.max(0, Math.min(length, whole.remaining() - startPosition)));
+    }
+
+    /** Reads the copies that have readers with one call, in which the daemon combines and hedges the bucket reads. */
+    @Override
+    public ByteBuffer fetchLogSegments(List<RemoteWalLogSegmentMetadata> segments) throws RemoteStorageException {
+        return segments.stream().allMatch(ProtoMapping::isRelayed) ? relay.fetch(ProtoMapping.fetchRequest(segments))
+                : RemoteWalStorageManager.super.fetchLogSegments(segments);
     }
 
     /**
@@ -135,6 +141,7 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
     public void close() {
         if (client != null) {
             client.close();
+            relay.close();
             fileReads.close();
         }
     }
@@ -175,13 +182,12 @@ public final class GrpcRemoteWalStorageManager implements RemoteWalStorageManage
                 .addAllEntries(entries)
                 .setWaitedMs(waitedMs(combined))
                 .addAllSources(sources)
-                .setRelayOnly(relayOnly)
+                .addAllReaders(combined.readers().stream().map(ids -> Readers.newBuilder().addAllIds(ids).build())
+                        .toList())
                 .build();
         CopyLogSegmentDataResponse response = client.copy(header, sections);
-        if (relayOnly) {
-            return new RemoteWalCombinedLogSegmentMetadataUpdate(combined.combinedSegmentId(),
-                    combined.remoteLogSegmentMetadataEntries(), Optional.empty(),
-                    RemoteLogSegmentState.COPY_SEGMENT_STARTED, combined.brokerId(), System.currentTimeMillis());
+        if (!response.getInlineReason().isEmpty()) {
+            throw new CopyDeclinedException(response.getInlineReason());
         }
         return ProtoMapping.update(combined, entries, response, System.currentTimeMillis());
     }

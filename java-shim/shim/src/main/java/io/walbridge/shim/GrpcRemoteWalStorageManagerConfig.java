@@ -26,6 +26,7 @@ public final class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
     public static final String CHUNK_BYTES = "chunk.bytes";
     public static final String MAX_MESSAGE_BYTES = "max.message.bytes";
     public static final String TRACE_SAMPLE = "trace.sample";
+    public static final String DAEMON_USER = "daemon.user";
     public static final String CLUSTER_ID = "cluster.id";
     public static final String BROKER_ID = "broker.id";
     public static final String BROKER_RACK = "broker.rack";
@@ -57,7 +58,9 @@ public final class GrpcRemoteWalStorageManagerConfig extends AbstractConfig {
             .define(BROKER_ID, Type.INT, ConfigDef.NO_DEFAULT_VALUE, ConfigDef.Range.atLeast(0),
                     Importance.HIGH, "The broker's id. The broker sets it.")
             .defineInternal(BROKER_RACK, Type.STRING, "", new ConfigDef.NonNullValidator(), Importance.HIGH,
-                    "The broker's rack. The broker sets it.");
+                    "The broker's rack. The broker sets it.")
+            .defineInternal(DAEMON_USER, Type.STRING, RelayClient.DEFAULT_DAEMON_USER, new ConfigDef.NonNullValidator(),
+                    Importance.LOW, "The value of " + RelayClient.DAEMON_USER + ". The broker sets it.");
 
     /** @throws ConfigException if a key is unknown or missing, or if values are invalid or contradict each other */
     public GrpcRemoteWalStorageManagerConfig(Map<String, ?> originals) {

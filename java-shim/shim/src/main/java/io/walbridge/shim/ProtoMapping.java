@@ -7,6 +7,7 @@ import io.walbridge.proto.frame.v1.EpochStart;
 import io.walbridge.proto.v1.CopyLogSegmentDataResponse;
 import io.walbridge.proto.v1.EntryLocation;
 import io.walbridge.proto.v1.EntryRange;
+import io.walbridge.proto.v1.FetchLogSegmentsRequest;
 import org.apache.kafka.common.TopicIdPartition;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentId;
@@ -20,7 +21,9 @@ import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
 
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 
 /** Converts between the KIP's metadata classes and protobuf messages. */
@@ -28,6 +31,9 @@ public final class ProtoMapping {
 
     /** The maximum extent size in bytes; see docs/reference/format.md. */
     private static final int MAX_EXTENT = 64;
+
+    /** Precedes a RelayObject in custom metadata. An extent starts with its version instead, which is positive. */
+    private static final ByteString RELAYED = ByteString.copyFrom(new byte[] {0});
 
     private ProtoMapping() {
     }
@@ -104,8 +110,10 @@ public final class ProtoMapping {
                                                             long eventTimestampMs) throws RemoteStorageException {
         String operation = "copy of " + copied.combinedSegmentId();
         int extent = response.getExtent().size();
+        boolean isRelayed = !copied.readers().isEmpty();
         if (!response.getCombinedSegmentId().equals(bytes(copied.combinedSegmentId()))
-                || response.getEntriesCount() != entries.size() || extent == 0 || extent > MAX_EXTENT) {
+                || response.getEntriesCount() != entries.size() || extent == 0
+                || extent > MAX_EXTENT && !isRelayed) {
             throw new RemoteStorageException(operation + ": the response does not match the request: it has "
                     + response.getEntriesCount()
                     + " entries and an extent of " + extent + " bytes");
@@ -113,7 +121,8 @@ public final class ProtoMapping {
         List<RemoteLogSegmentMetadataEntry> locations = new ArrayList<>(entries.size());
         for (int i = 0; i < entries.size(); i++) {
             EntryLocation location = response.getEntries(i);
-            if (location.getLength() != entries.get(i).getLength()) {
+            int overhead = location.getLength() - entries.get(i).getLength(); // Of encryption.
+            if (isRelayed ? overhead < 0 : overhead != 0) {
                 throw new RemoteStorageException(operation + ": the daemon stored "
                         + Integer.toUnsignedLong(location.getLength()) + " bytes of section " + i + ", not "
                         + entries.get(i).getLength());
@@ -123,9 +132,30 @@ public final class ProtoMapping {
                     copied.remoteLogSegmentMetadataEntries().get(i).remoteLogSegmentId(),
                     start, start + location.getLength() - 1));
         }
+        ByteString custom = isRelayed ? RELAYED.concat(response.getExtent()) : response.getExtent();
         return new RemoteWalCombinedLogSegmentMetadataUpdate(copied.combinedSegmentId(), locations,
-                Optional.of(new CustomMetadata(response.getExtent().toByteArray())),
+                Optional.of(new CustomMetadata(custom.toByteArray())),
                 RemoteLogSegmentState.COPY_SEGMENT_FINISHED, copied.brokerId(), eventTimestampMs);
+    }
+
+    /** Whether the segment was copied with readers. */
+    static boolean isRelayed(RemoteWalLogSegmentMetadata segment) {
+        return segment.customMetadata().map(CustomMetadata::value)
+                .filter(custom -> custom.length > 0 && custom[0] == RELAYED.byteAt(0)).isPresent();
+    }
+
+    /** Builds the request for segments that are all {@link #isRelayed}. */
+    static FetchLogSegmentsRequest fetchRequest(List<RemoteWalLogSegmentMetadata> segments)
+            throws RemoteStorageException {
+        FetchLogSegmentsRequest.Builder request = FetchLogSegmentsRequest.newBuilder();
+        Map<CustomMetadata, Integer> objects = new HashMap<>();
+        for (RemoteWalLogSegmentMetadata segment : segments) {
+            int object = objects.computeIfAbsent(segment.customMetadata().orElseThrow(), custom -> request
+                    .addObjects(ByteString.copyFrom(custom.value()).substring(RELAYED.size())).getObjectsCount() - 1);
+            request.addEntriesBuilder().setObject(object).setPosition(unsigned(segment.startFilePosition(), segment))
+                    .setLength(unsigned(segment.endFilePosition() - segment.startFilePosition() + 1, segment));
+        }
+        return request.build();
     }
 
     /** Encodes an id as 16 big-endian bytes. */

@@ -1,47 +1,62 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.shim;
 
+import com.google.protobuf.CodedInputStream;
+import io.grpc.MethodDescriptor;
+import io.grpc.StatusException;
 import io.grpc.stub.StreamObserver;
-import io.walbridge.proto.v1.BrokerIdentity;
-import io.walbridge.proto.v1.ConnectRequest;
-import io.walbridge.proto.v1.ConnectResponse;
+import io.walbridge.proto.v1.FetchLogSegmentsRequest;
+import io.walbridge.proto.v1.GetStatusRequest;
+import io.walbridge.proto.v1.GetStatusResponse;
 import io.walbridge.proto.v1.RelayServiceGrpc;
 import io.walbridge.proto.v1.SessionRequest;
 import io.walbridge.proto.v1.SessionResponse;
+import io.walbridge.proto.v1.WalServiceGrpc;
+import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 
+import java.io.IOException;
+import java.io.InputStream;
+import java.io.UncheckedIOException;
+import java.nio.ByteBuffer;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.attribute.UserPrincipal;
 import java.time.Duration;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Predicate;
 
-/** A client for the daemon's RelayService, which is only served on the Unix socket. Connects lazily. Thread-safe. */
-public class RelayClient implements AutoCloseable {
+/**
+ * A client for the daemon's RelayService. Followers append the records that it returns, so only root, this process's
+ * user and the daemon's user may serve the socket. Connects lazily. Thread-safe.
+ */
+public final class RelayClient implements AutoCloseable {
 
     /** The broker property with the daemon's user. */
     public static final String DAEMON_USER = "walbridge.daemon.user";
     public static final String DEFAULT_DAEMON_USER = "walbridge";
 
-    private static final int MAX_MESSAGE_BYTES = 1 << 20;
+    /** The limit of FetchLogSegmentsResponse, with its header. */
+    private static final int MAX_MESSAGE_BYTES = 257 << 20;
+    private static final MethodDescriptor<FetchLogSegmentsRequest, ByteBuffer> FETCH =
+            RelayServiceGrpc.getFetchLogSegmentsMethod()
+                    .toBuilder(RelayServiceGrpc.getFetchLogSegmentsMethod().getRequestMarshaller(), new RecordsParser())
+                    .build();
 
+    private final GrpcRemoteWalStorageManagerConfig config;
     private final Target target;
-    private final BrokerIdentity broker;
     private final Predicate<UserPrincipal> trusted;
     private volatile WalChannel channel;
 
-    /**
-     * @param daemonUser the name or uid of the only user, besides root and this process's, that may serve the socket
-     * @throws IllegalArgumentException if {@code target} is invalid
-     */
-    public RelayClient(String target, BrokerIdentity broker, String daemonUser) {
-        this(target, broker, peer -> DaemonUserCheck.isTrusted(peer, daemonUser));
+    public RelayClient(GrpcRemoteWalStorageManagerConfig config) {
+        this(config, peer ->
+                DaemonUserCheck.isTrusted(peer, config.getString(GrpcRemoteWalStorageManagerConfig.DAEMON_USER)));
     }
 
-    RelayClient(String target, BrokerIdentity broker, Predicate<UserPrincipal> trusted) {
+    RelayClient(GrpcRemoteWalStorageManagerConfig config, Predicate<UserPrincipal> trusted) {
+        this.config = config;
         this.trusted = trusted;
-        this.target = Target.parse(target);
-        this.broker = broker;
+        target = config.target();
     }
 
     public boolean socketExists() {
@@ -53,15 +68,37 @@ public class RelayClient implements AutoCloseable {
         return RelayServiceGrpc.newStub(channel()).session(responses);
     }
 
-    /**
-     * Requests a ticket for a fetcher's connection to the daemon.
-     *
-     * @throws io.grpc.StatusRuntimeException if the peer link to the leader is down or the call times out
-     */
-    public ConnectResponse connect(int leader, Duration timeout) {
-        return RelayServiceGrpc.newBlockingStub(channel())
-                .withDeadlineAfter(timeout.toNanos(), TimeUnit.NANOSECONDS)
-                .connect(ConnectRequest.newBuilder().setLeader(leader).build());
+    /** Returns the entries' record batches, within fetch.timeout.ms. An interrupt cancels the call. */
+    ByteBuffer fetch(FetchLogSegmentsRequest request) throws RemoteStorageException {
+        try (var call = new BlockingCall<>(channel(), FETCH, config.fetchTimeout(), Trace.NONE)) {
+            call.sendAndHalfClose(request);
+            return call.awaitResponse();
+        } catch (StatusException e) {
+            throw StatusMapping.exception("fetch", e);
+        } catch (InterruptedException e) {
+            throw StatusMapping.interrupted("fetch", e);
+        }
+    }
+
+    /** Requests the daemon's status without blocking. The result completes on gRPC's event loop. */
+    public CompletableFuture<GetStatusResponse> status(Duration timeout) {
+        CompletableFuture<GetStatusResponse> result = new CompletableFuture<>();
+        WalServiceGrpc.newStub(channel()).withDeadlineAfter(timeout.toNanos(), TimeUnit.NANOSECONDS)
+                .getStatus(GetStatusRequest.getDefaultInstance(), new StreamObserver<>() {
+                    @Override
+                    public void onNext(GetStatusResponse status) {
+                        result.complete(status);
+                    }
+
+                    @Override
+                    public void onError(Throwable thrown) {
+                        result.completeExceptionally(thrown);
+                    }
+
+                    @Override
+                    public void onCompleted() {}
+                });
+        return result;
     }
 
     /** Disconnects until the next call. Lock-free, because {@link #close} may be waiting for the calling callback. */
@@ -87,8 +124,28 @@ public class RelayClient implements AutoCloseable {
 
     private synchronized WalChannel channel() {
         if (channel == null) {
-            channel = new WalChannel(target, broker, trusted, MAX_MESSAGE_BYTES, "walbridge-relay-io");
+            channel = new WalChannel(target, config.broker(), trusted, MAX_MESSAGE_BYTES, "walbridge-relay-io");
         }
         return channel;
+    }
+
+    /** Returns the only field of a FetchLogSegmentsResponse. Ordinary decoding would copy it twice more. */
+    private static final class RecordsParser implements MethodDescriptor.Marshaller<ByteBuffer> {
+        @Override
+        public ByteBuffer parse(InputStream message) {
+            try {
+                byte[] bytes = new byte[message.available()]; // gRPC's streams report their whole length.
+                CodedInputStream fields = CodedInputStream.newInstance(bytes, 0, message.readNBytes(bytes, 0, bytes.length));
+                int length = fields.readTag() == 0 ? 0 : fields.readRawVarint32();
+                return ByteBuffer.wrap(bytes, fields.getTotalBytesRead(), length).slice();
+            } catch (IOException e) {
+                throw new UncheckedIOException(e);
+            }
+        }
+
+        @Override
+        public InputStream stream(ByteBuffer records) {
+            throw new UnsupportedOperationException("a client sends no responses");
+        }
     }
 }

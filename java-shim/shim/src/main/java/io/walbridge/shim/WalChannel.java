@@ -75,6 +75,8 @@ final class WalChannel extends Channel implements AutoCloseable {
                 .directExecutor()
                 // Callers retry. Retrying here too would multiply the attempts and buffer every chunk.
                 .disableRetry()
+                // A fixed window. Tuning it would add a ping to most calls.
+                .flowControlWindow(NettyChannelBuilder.DEFAULT_FLOW_CONTROL_WINDOW)
                 .maxInboundMessageSize(maxMessageBytes)
                 .build();
     }

@@ -31,12 +31,15 @@ import io.walbridge.proto.v1.EntryLocation;
 import io.walbridge.proto.v1.EntryRange;
 import io.walbridge.proto.v1.FetchLogSegmentRequest;
 import io.walbridge.proto.v1.FetchLogSegmentResponse;
+import io.walbridge.proto.v1.FetchLogSegmentsRequest;
+import io.walbridge.proto.v1.FetchLogSegmentsResponse;
 import io.walbridge.proto.v1.GetStatusRequest;
 import io.walbridge.proto.v1.GetStatusResponse;
 import io.walbridge.proto.v1.ListCombinedSegmentsRequest;
 import io.walbridge.proto.v1.ListCombinedSegmentsResponse;
 import io.walbridge.proto.v1.ReadTailsRequest;
 import io.walbridge.proto.v1.ReadTailsResponse;
+import io.walbridge.proto.v1.RelayServiceGrpc;
 import io.walbridge.proto.v1.ReportAgentRequest;
 import io.walbridge.proto.v1.ReportAgentResponse;
 import io.walbridge.proto.v1.Source;
@@ -121,6 +124,7 @@ final class FakeDaemon implements AutoCloseable {
                 .workerEventLoopGroup(threads)
                 .withChildOption(ChannelOption.SO_KEEPALIVE, null)
                 .addService(new Service())
+                .addService(new Relay())
                 .intercept(new ServerInterceptor() {
                     @Override
                     public <Q, R> ServerCall.Listener<Q> interceptCall(ServerCall<Q, R> call, Metadata headers,
@@ -263,6 +267,17 @@ final class FakeDaemon implements AutoCloseable {
             int start = range.getEntry().getPosition() + (int) range.getStartPosition();
             long end = Math.min(range.getEndPosition(), range.getEntry().getLength() - 1);
             return stored.substring(start, range.getEntry().getPosition() + (int) end + 1);
+        }
+    }
+
+    private final class Relay extends RelayServiceGrpc.RelayServiceImplBase {
+        @Override
+        public void fetchLogSegments(FetchLogSegmentsRequest request, StreamObserver<FetchLogSegmentsResponse> out) {
+            ByteString records = request.getEntriesList().stream().map(entry -> extents
+                    .get(request.getObjects(entry.getObject())).substring(entry.getPosition()).substring(0, entry.getLength()))
+                    .reduce(ByteString.EMPTY, ByteString::concat);
+            out.onNext(FetchLogSegmentsResponse.newBuilder().setRecords(records).build());
+            out.onCompleted();
         }
     }
 

@@ -22,6 +22,7 @@ import org.junit.jupiter.api.Test;
 import java.io.ByteArrayOutputStream;
 import java.io.IOException;
 import java.io.InputStream;
+import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Arrays;
@@ -38,6 +39,19 @@ class FetchTest extends DaemonTest {
     @BeforeEach
     void store() {
         daemon.extents.put(EXTENT, ByteString.copyFrom(bytes));
+    }
+
+    @Test
+    void copiesWithReadersAreFetchedThroughTheRelay() throws Exception {
+        var segments = Fixture.segments(2);
+        var combined = Fixture.combined(segments).withReaders(List.of(List.of(1), List.of(1, 2)));
+        var stored = Fixture.copied(segments, manager.copyLogSegmentData(combined,
+                TestRecords.list(TestRecords.inMemory(bytes), TestRecords.inMemory(new byte[] {1, 2, 3})), segments));
+        assertEquals(List.of(1, 2), daemon.lastHeader.getReaders(1).getIdsList());
+        assertEquals(ByteBuffer.allocate(SIZE + 3).put(new byte[] {1, 2, 3}).put(bytes).flip(),
+                manager.fetchLogSegments(List.of(stored.get(1), stored.get(0))));
+        assertArrayEquals(new byte[] {2, 3}, fetch(stored.get(1), 1, 99));
+        assertEquals(0, manager.fetchLogSegments(List.of()).remaining());
     }
 
     @Test

@@ -9,10 +9,8 @@ import static org.junit.jupiter.api.Assertions.assertTimeoutPreemptively;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.grpc.Status;
-import io.grpc.StatusRuntimeException;
 import io.grpc.stub.ClientCallStreamObserver;
 import io.grpc.stub.StreamObserver;
-import io.walbridge.proto.v1.BrokerIdentity;
 import io.walbridge.proto.v1.SessionRequest;
 import io.walbridge.proto.v1.SessionResponse;
 import org.junit.jupiter.api.AutoClose;
@@ -30,35 +28,32 @@ import java.nio.file.FileSystems;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.concurrent.ExecutionException;
 
 @Timeout(30)
 class RelayClientTest {
-
-    private static final BrokerIdentity BROKER = BrokerIdentity.getDefaultInstance();
 
     @TempDir
     Path dir;
     /** A socket that never responds. The kernel still accepts connections for a frozen process. */
     @AutoClose
     ServerSocketChannel server;
-    String target;
+    GrpcRemoteWalStorageManagerConfig config;
 
     @BeforeEach
     void listen() throws IOException {
         server = ServerSocketChannel.open(StandardProtocolFamily.UNIX);
         server.bind(UnixDomainSocketAddress.of(dir.resolve("s")));
-        target = "unix://" + dir.resolve("s");
+        config = new GrpcRemoteWalStorageManagerConfig(Fixture.settings(dir.resolve("s")));
     }
 
     @Test
     void hungDaemonBlocksNeitherConnectNorClose() throws Exception {
-        RelayClient client = new RelayClient(target, BROKER, "");
+        RelayClient client = new RelayClient(config);
         assertTrue(client.socketExists());
         var requests = (ClientCallStreamObserver<SessionRequest>) client.session(new Ignored());
         requests.onNext(SessionRequest.getDefaultInstance());
-        var timeout = assertThrows(StatusRuntimeException.class,
-                () -> client.connect(1, Duration.ofMillis(50)));
-        assertEquals(Status.Code.DEADLINE_EXCEEDED, timeout.getStatus().getCode());
+        assertEquals(Status.Code.DEADLINE_EXCEEDED, statusError(client, Duration.ofMillis(50)).getCode());
         requests.cancel("the test ends", null);
         boolean soak = "soak".equals(System.getenv("WALBRIDGE_TIER"));
         assertTimeout(Duration.ofSeconds(soak ? 3 : 30), client::close);
@@ -67,7 +62,7 @@ class RelayClientTest {
     /** A gRPC callback may call disconnect while close is waiting for that callback. */
     @Test
     void disconnectDoesNotWaitForClose() throws Exception {
-        RelayClient client = new RelayClient(target, BROKER, "");
+        RelayClient client = new RelayClient(config);
         var requests = (ClientCallStreamObserver<SessionRequest>) client.session(new Ignored());
         synchronized (client) { // The lock that close holds.
             assertTimeoutPreemptively(Duration.ofSeconds(20), client::disconnect);
@@ -78,9 +73,9 @@ class RelayClientTest {
 
     @Test
     void sendsNothingToAnUntrustedUser() throws Exception {
-        try (var client = new RelayClient(target, BROKER, user -> false)) {
-            var rejected = assertThrows(StatusRuntimeException.class, () -> client.connect(1, Duration.ofSeconds(20)));
-            assertEquals(Status.Code.UNAVAILABLE, rejected.getStatus().getCode());
+        try (var client = new RelayClient(config, user -> false)) {
+            Status rejected = statusError(client, Duration.ofSeconds(20));
+            assertEquals(Status.Code.UNAVAILABLE, rejected.getCode());
             assertTrue(rejected.getCause().getMessage().contains(RelayClient.DAEMON_USER), rejected.toString());
             try (var connection = server.accept()) {
                 assertEquals(-1, connection.read(ByteBuffer.allocate(1)));
@@ -100,8 +95,12 @@ class RelayClientTest {
 
     @Test
     void detectsAMissingSocket() {
-        assertFalse(new RelayClient("unix://" + dir.resolve("none"), BROKER, "").socketExists());
-        assertThrows(IllegalArgumentException.class, () -> new RelayClient("localhost", BROKER, ""));
+        assertFalse(new RelayClient(new GrpcRemoteWalStorageManagerConfig(Fixture.settings(dir.resolve("none"))))
+                .socketExists());
+    }
+
+    private static Status statusError(RelayClient client, Duration timeout) {
+        return Status.fromThrowable(assertThrows(ExecutionException.class, client.status(timeout)::get));
     }
 
     private static final class Ignored implements StreamObserver<SessionResponse> {

@@ -4,22 +4,14 @@ package io.walbridge.agent.kafka;
 import net.bytebuddy.asm.Advice;
 import net.bytebuddy.implementation.bytecode.assign.Assigner;
 import org.apache.kafka.clients.ClientResponse;
-import org.apache.kafka.clients.NetworkClient;
 import org.apache.kafka.common.Node;
 import org.apache.kafka.common.config.ConfigDef;
-import org.apache.kafka.common.memory.MemoryPool;
 import org.apache.kafka.common.message.BrokerRegistrationRequestData;
-import org.apache.kafka.common.network.ChannelMetadataRegistry;
 import org.apache.kafka.common.network.KafkaChannel;
 import org.apache.kafka.common.network.Selector;
-import org.apache.kafka.common.network.TransportLayer;
 import org.apache.kafka.common.protocol.Errors;
-import org.apache.kafka.common.requests.AbstractRequest;
+import org.apache.kafka.common.requests.FetchRequest;
 
-import java.io.IOException;
-import java.net.InetSocketAddress;
-import java.nio.channels.SelectionKey;
-import java.nio.channels.SocketChannel;
 import java.util.Collection;
 import java.util.Deque;
 import java.util.Optional;
@@ -195,75 +187,77 @@ final class Advices {
         }
     }
 
-    /** For Selector.doConnect. Skips the original method if the channel was connected to the daemon. */
-    static final class Connecting {
-        @Advice.OnMethodEnter(skipOn = Advice.OnNonDefaultValue.class, suppress = Throwable.class)
-        static boolean enter(@Advice.Argument(0) SocketChannel channel,
-                             @Advice.Argument(1) InetSocketAddress address) throws IOException {
-            return FetcherEvents.tryConnect(channel, address);
-        }
-
-        @Advice.OnMethodExit
-        static void exit(@Advice.Enter boolean relayed, @Advice.Return(readOnly = false) boolean connected) {
-            connected |= relayed;
-        }
-    }
-
-    /** For SslChannelBuilder.buildChannel. Substitutes plaintext on loopback connections to the daemon. */
-    static final class Channel {
-        @Advice.OnMethodEnter(skipOn = Advice.OnNonDefaultValue.class, suppress = Throwable.class)
-        static KafkaChannel enter(@Advice.Argument(0) String id, @Advice.Argument(1) SelectionKey key,
-                                  @Advice.Argument(2) int maxReceiveSize, @Advice.Argument(3) MemoryPool memory,
-                                  @Advice.Argument(4) ChannelMetadataRegistry registry) throws IOException {
-            return FetcherEvents.plainChannel(id, key, maxReceiveSize, memory, registry);
-        }
-
-        @Advice.OnMethodExit
-        static void exit(@Advice.Enter KafkaChannel plain, @Advice.Return(readOnly = false) KafkaChannel built) {
-            if (plain != null) {
-                built = plain;
-            }
-        }
-    }
-
-    /** The same for SaslChannelBuilder.buildTransportLayer. */
-    static final class Transport {
-        @Advice.OnMethodEnter(skipOn = Advice.OnNonDefaultValue.class, suppress = Throwable.class)
-        static TransportLayer enter(@Advice.Argument(1) SelectionKey key) throws IOException {
-            return FetcherEvents.plainTransport(key);
-        }
-
-        @Advice.OnMethodExit
-        static void exit(@Advice.Enter TransportLayer plain, @Advice.Return(readOnly = false) TransportLayer built) {
-            if (plain != null) {
-                built = plain;
-            }
+    /** For FetchRequest.Builder.build. */
+    static final class FetchBuilt {
+        @Advice.OnMethodExit(suppress = Throwable.class)
+        static void exit(@Advice.Return Object request) {
+            FetcherEvents.fetchBuilt(request);
         }
     }
 
     /** For BrokerBlockingSender.sendRequest, on the fetcher's thread. */
-    static final class Sending {
+    static final class Received {
+        @Advice.OnMethodExit(suppress = Throwable.class)
+        static void exit(@Advice.Return ClientResponse response) {
+            FetcherEvents.received(response);
+        }
+    }
+
+    /** For Partition.fetchRecords, which also serves consumers. */
+    static final class ReadingForFetch {
         @Advice.OnMethodEnter(suppress = Throwable.class)
-        static void enter(@Advice.FieldValue("networkClient") NetworkClient client,
-                          @Advice.FieldValue("sourceNode") Node leader,
-                          @Advice.Argument(0) AbstractRequest.Builder<?> request) {
-            FetcherEvents.sending(client, leader, request);
+        static Object enter(@Advice.This Object partition, @Advice.Argument(0) Object params,
+                            @Advice.Argument(1) FetchRequest.PartitionData data,
+                            @Advice.Argument(value = 3, readOnly = false) int maxBytes,
+                            @Advice.Argument(value = 4, readOnly = false) boolean minOneMessage,
+                            @Advice.Argument(5) boolean isFirstRead) throws Throwable {
+            Object read = FetcherEvents.reading(partition, params, data, isFirstRead);
+            if (read != null) {
+                maxBytes = FetcherEvents.readBytes(read, maxBytes);
+                minOneMessage = minOneMessage && maxBytes > 0;
+            }
+            return read;
         }
 
         @Advice.OnMethodExit(onThrowable = Throwable.class, suppress = Throwable.class)
-        static void exit(@Advice.FieldValue("networkClient") NetworkClient client,
-                         @Advice.Argument(0) AbstractRequest.Builder<?> request,
-                         @Advice.Return(readOnly = false) ClientResponse response,
-                         @Advice.Thrown(readOnly = false) Throwable thrown) {
-            if (thrown == null) {
-                FetcherEvents.received(response);
-            } else if (client.active()) { // Otherwise Kafka is shutting the fetcher down.
-                ClientResponse instead = FetcherEvents.failed(request, thrown);
-                if (instead != null) {
-                    response = instead;
-                    thrown = null;
-                }
+        static void exit(@Advice.Enter Object read, @Advice.Return Object info) throws Throwable {
+            if (read != null) {
+                FetcherEvents.read(read, info);
             }
+        }
+    }
+
+    /** For Partition.updateFollowerFetchState. Withheld records must not count as the follower's lag. */
+    static final class TrackingFollower {
+        @Advice.OnMethodEnter(suppress = Throwable.class)
+        static void enter(@Advice.This Object partition,
+                          @Advice.Argument(value = 4, readOnly = false) long leaderEndOffset) {
+            leaderEndOffset = FetcherEvents.offeredEnd(partition, leaderEndOffset);
+        }
+    }
+
+    /** For DelayedFetch.tryComplete, which returns false if it is skipped. */
+    static final class CompletingFetch {
+        @Advice.OnMethodEnter(skipOn = Advice.OnNonDefaultValue.class, suppress = Throwable.class)
+        static boolean enter(@Advice.FieldValue("params") Object params) throws Throwable {
+            return FetcherEvents.mustWait(params);
+        }
+    }
+
+    /** For RequestChannel.sendResponse. One of its overloads has the request and the response. */
+    static final class Responding {
+        @Advice.OnMethodEnter(suppress = Throwable.class)
+        static void enter(@Advice.Argument(0) Object request,
+                          @Advice.Argument(value = 1, optional = true) Object response) throws Throwable {
+            FetcherEvents.responding(request, response);
+        }
+    }
+
+    /** For the constructor of KafkaApis. */
+    static final class ApisCreated {
+        @Advice.OnMethodExit(suppress = Throwable.class)
+        static void exit(@Advice.This Object apis) {
+            FetcherEvents.apisCreated(apis);
         }
     }
 
@@ -272,14 +266,6 @@ final class Advices {
         @Advice.OnMethodEnter(suppress = Throwable.class)
         static void enter() {
             FetcherEvents.betweenFetches();
-        }
-    }
-
-    /** For FetchRequest.Builder.forReplica. */
-    static final class BuildingFetch {
-        @Advice.OnMethodEnter(suppress = Throwable.class)
-        static void enter(@Advice.Argument(value = 3, readOnly = false) int maxWaitMs) {
-            maxWaitMs = FetcherEvents.maxWaitMs(maxWaitMs);
         }
     }
 

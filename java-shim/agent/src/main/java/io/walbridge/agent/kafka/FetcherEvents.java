@@ -2,73 +2,35 @@
 package io.walbridge.agent.kafka;
 
 import org.apache.kafka.clients.ClientResponse;
-import org.apache.kafka.clients.NetworkClient;
-import org.apache.kafka.common.Node;
 import org.apache.kafka.common.config.ConfigDef;
-import org.apache.kafka.common.memory.MemoryPool;
-import org.apache.kafka.common.network.ChannelMetadataRegistry;
-import org.apache.kafka.common.network.KafkaChannel;
-import org.apache.kafka.common.network.PlaintextChannelBuilder;
-import org.apache.kafka.common.network.PlaintextTransportLayer;
-import org.apache.kafka.common.network.TransportLayer;
-import org.apache.kafka.common.requests.AbstractRequest;
+import org.apache.kafka.common.requests.FetchRequest;
+import org.apache.kafka.common.requests.FetchResponse;
 
-import java.io.IOException;
-import java.net.InetSocketAddress;
-import java.nio.channels.SelectionKey;
-import java.nio.channels.SocketChannel;
-import java.util.Map;
 
 /** Entry points for the relay's advice. Public because the advice is inlined into Kafka's classes. */
 public final class FetcherEvents {
     /** Null while there is no relay. */
     private static volatile ReplicaFetchers fetchers;
     private static volatile LeaderTraffic traffic;
+    private static volatile FetchPath path;
+    private static volatile Object kafkaApis;
     private static volatile boolean broken;
 
     private FetcherEvents() {}
 
-    /** Called before any outbound connection. Returns true if it connected the channel to the daemon instead. */
-    public static boolean tryConnect(SocketChannel channel, InetSocketAddress address) throws IOException {
-        ReplicaFetchers current = fetchers;
-        return current != null && current.connect(channel, address);
-    }
-
-    /** Returns a plaintext channel for a loopback connection to the daemon, or null to keep TLS. */
-    public static KafkaChannel plainChannel(String id, SelectionKey key, int maxReceiveSize, MemoryPool memory,
-                                            ChannelMetadataRegistry registry) throws IOException {
-        if (!isDaemonConnection(key)) {
-            return null;
-        }
-        try (PlaintextChannelBuilder plain = new PlaintextChannelBuilder(null)) {
-            plain.configure(Map.of());
-            return plain.buildChannel(id, key, maxReceiveSize, memory, registry);
-        }
-    }
-
-    /** Like {@link #plainChannel}, for SASL_SSL. */
-    public static TransportLayer plainTransport(SelectionKey key) throws IOException {
-        return isDaemonConnection(key) ? new PlaintextTransportLayer(key) : null;
-    }
-
-    private static boolean isDaemonConnection(SelectionKey key) throws IOException {
-        ReplicaFetchers current = fetchers;
-        return current != null && current.isDaemonConnection((SocketChannel) key.channel());
-    }
-
-    /** A replica fetcher is about to send a request. */
-    public static void sending(NetworkClient client, Node leader, AbstractRequest.Builder<?> request) {
+    /** A Fetch request has been built, and is about to be sent. */
+    public static void fetchBuilt(Object request) {
         ReplicaFetchers current = fetchers;
         if (current != null) {
-            current.beforeSend(client, leader, request);
+            current.beforeFetch((FetchRequest) request);
         }
     }
 
     /** A replica fetcher has received a response. */
     public static void received(ClientResponse response) {
         ReplicaFetchers current = fetchers;
-        if (current != null) {
-            current.afterResponse(response);
+        if (current != null && response.responseBody() instanceof FetchResponse fetch) {
+            current.afterFetch(fetch.data());
         }
     }
 
@@ -80,10 +42,43 @@ public final class FetcherEvents {
         }
     }
 
-    /** Returns the maximum wait for the Fetch request that this thread is building. */
-    public static int maxWaitMs(int configuredMs) {
-        ReplicaFetchers current = fetchers;
-        return current == null ? configuredMs : current.maxWaitMs(configuredMs);
+    /** A fetch is about to read a partition. Returns the argument of the next two methods, or null to skip them. */
+    public static Object reading(Object partition, Object params, FetchRequest.PartitionData data, boolean isFirstRead)
+            throws Throwable {
+        FetchPath current = path;
+        return current == null ? null : current.beforeRead(partition, params, data, isFirstRead);
+    }
+
+    public static int readBytes(Object read, int maxBytes) {
+        return ((FetchPath.Read) read).offer().readBytes(maxBytes);
+    }
+
+    public static void read(Object read, Object info) throws Throwable {
+        ((FetchPath.Read) read).path().afterRead((FetchPath.Read) read, info);
+    }
+
+    /** Returns the offset that the follower of the current read must reach to count as caught up. */
+    public static long offeredEnd(Object partition, long logEndOffset) {
+        FetchPath current = path;
+        return current == null ? logEndOffset : current.offeredEnd(partition, logEndOffset);
+    }
+
+    /** Whether a delayed fetch must keep waiting. */
+    public static boolean mustWait(Object params) throws Throwable {
+        FetchPath current = path;
+        return current != null && current.mustWait(params);
+    }
+
+    /** The broker is about to serialize a response, which may be null. */
+    public static void responding(Object request, Object response) throws Throwable {
+        FetchPath current = path;
+        if (current != null) {
+            current.beforeResponse(kafkaApis, request, response);
+        }
+    }
+
+    public static void apisCreated(Object apis) {
+        kafkaApis = apis;
     }
 
     /** A leader is about to append records. */
@@ -92,12 +87,6 @@ public final class FetcherEvents {
         if (current != null) {
             current.record(partition, records, requiredAcks);
         }
-    }
-
-    /** See {@link ReplicaFetchers#afterFailure}. */
-    public static ClientResponse failed(AbstractRequest.Builder<?> request, Throwable thrown) {
-        ReplicaFetchers current = fetchers;
-        return current == null ? null : current.afterFailure(request, thrown);
     }
 
     /** Registers the KIP's topic configuration, which Kafka would otherwise reject or drop as unknown. */
@@ -112,7 +101,7 @@ public final class FetcherEvents {
     /** Records that a class could not be instrumented. Running with only some hooks is unsafe. */
     static void markBroken() {
         broken = true;
-        fetchers = null;
+        disable();
     }
 
     static boolean isBroken() {
@@ -120,9 +109,10 @@ public final class FetcherEvents {
     }
 
     /** Activates the hooks, or returns false if instrumentation failed. All hooked classes must be loaded. */
-    public static boolean enable(ReplicaFetchers replicaFetchers, LeaderTraffic leaderTraffic) {
+    public static boolean enable(ReplicaFetchers replicaFetchers, FetchPath fetchPath, LeaderTraffic leaderTraffic) {
         if (!broken) {
             fetchers = replicaFetchers;
+            path = fetchPath;
             traffic = leaderTraffic;
         }
         return !broken;
@@ -130,6 +120,7 @@ public final class FetcherEvents {
 
     public static void disable() {
         fetchers = null;
+        path = null;
         traffic = null;
     }
 }

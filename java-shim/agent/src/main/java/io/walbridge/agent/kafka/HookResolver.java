@@ -92,6 +92,11 @@ class HookResolver {
         return type("org.apache.kafka.common.record.internal." + name, "org.apache.kafka.common.record." + name);
     }
 
+    /** Finds a class of the request channel. Kafka 4.4 moved them. */
+    final Class<?> networkType(String name) throws HookMismatchException {
+        return type("kafka.network.RequestChannel$" + name, "org.apache.kafka.network." + name);
+    }
+
     /** Checks that the methods exist. This loads, and therefore instruments, their classes. */
     final void woven(List<WovenMethod> methods) throws HookMismatchException {
         for (WovenMethod woven : methods) {

@@ -76,7 +76,7 @@ public final class KafkaBroker implements Broker {
     /** Requires {@link Feature#RELAY}. */
     public ClusterView clusterView() throws HookMismatchException {
         KafkaHooks.ForRelay relay = new KafkaHooks.ForRelay(replicaManager.getClass().getClassLoader());
-        return new ClusterView(hooks, relay, replicaManager, clusterId, id);
+        return new ClusterView(hooks, relay, replicaManager);
     }
 
     @Override

@@ -110,7 +110,7 @@ final class KafkaHooks extends HookResolver {
     final MethodHandle registrations = uploadOnly.method(clusterImage, "brokers", Map.class);
     final MethodHandle registration = uploadOnly.method(clusterImage, "broker", brokerRegistration, int.class);
     final MethodHandle registrationEpoch = uploadOnly.method(brokerRegistration, "epoch", long.class);
-    final MethodHandle isFenced = method(brokerRegistration, "fenced", boolean.class);
+    final MethodHandle isFenced = uploadOnly.method(brokerRegistration, "fenced", boolean.class);
     final MethodHandle supportedFeatures = uploadOnly.method(brokerRegistration, "supportedFeatures", Map.class);
     final MethodHandle hasOnlineDir = acksOnly.method(brokerRegistration, "hasOnlineDir", boolean.class, Uuid.class);
 
@@ -123,6 +123,7 @@ final class KafkaHooks extends HookResolver {
     final MethodHandle leaderLogIfLocal = method(partition, "leaderLogIfLocal", option);
     final MethodHandle logDirectoryId = method(partition, "logDirectoryId", option);
     final MethodHandle remoteReplicas = method(partition, "remoteReplicas", iterable);
+    final MethodHandle completeDelayedRequests = relayOnly.method(partition, "tryCompleteDelayedRequests", void.class);
     final MethodHandle inSyncReplicaIds = uploadOnly.method(partition, "inSyncReplicaIds", iterable);
 
     // The log. The order matters: Kafka 4.0 already has the new class, but with only static methods.
@@ -133,7 +134,7 @@ final class KafkaHooks extends HookResolver {
     final MethodHandle logConfig = method(unifiedLog, "config", AbstractConfig.class);
     final MethodHandle logStartOffset = method(unifiedLog, "logStartOffset", long.class);
     final MethodHandle logEndOffset = method(unifiedLog, "logEndOffset", long.class);
-    final MethodHandle highWatermark = uploadOnly.method(unifiedLog, "highWatermark", long.class);
+    final MethodHandle highWatermark = method(unifiedLog, "highWatermark", long.class);
     final MethodHandle remoteLogEnabled = method(unifiedLog, "remoteLogEnabled", boolean.class);
     final MethodHandle localLogStartOffset = method(unifiedLog, "localLogStartOffset", long.class);
     final MethodHandle highestOffsetInRemoteStorage = method(unifiedLog, "highestOffsetInRemoteStorage", long.class);
@@ -280,49 +281,54 @@ final class KafkaHooks extends HookResolver {
         static final WovenMethod TOPIC_CONFIG =
                 new WovenMethod("org.apache.kafka.storage.internals.log.LogConfig", "<clinit>", Advices.Defined.class);
         static final List<WovenMethod> WOVEN = List.of(
-                // A replica fetcher connects. Loopback connections to the daemon skip TLS.
-                new WovenMethod("org.apache.kafka.common.network.Selector", "doConnect", Advices.Connecting.class),
-                new WovenMethod("org.apache.kafka.common.network.SslChannelBuilder", "buildChannel",
-                        Advices.Channel.class),
-                new WovenMethod("org.apache.kafka.common.network.SaslChannelBuilder", "buildTransportLayer",
-                        Advices.Transport.class),
-                // It sends a request, which may fail.
-                new WovenMethod("kafka.server.BrokerBlockingSender", "sendRequest", Advices.Sending.class),
-                // It is between two fetches, and then builds the next one.
+                // A replica fetcher is between two fetches, builds a request, and receives the response.
                 new WovenMethod("kafka.server.ReplicaFetcherThread", "doWork", Advices.BetweenFetches.class),
-                new WovenMethod("org.apache.kafka.common.requests.FetchRequest$Builder", "forReplica",
-                        Advices.BuildingFetch.class),
+                new WovenMethod("org.apache.kafka.common.requests.FetchRequest$Builder", "build",
+                        Advices.FetchBuilt.class),
+                new WovenMethod("kafka.server.BrokerBlockingSender", "sendRequest", Advices.Received.class),
+                // A leader reads for a fetch, tracks the follower, lets the fetch wait, and responds.
+                new WovenMethod("kafka.cluster.Partition", "fetchRecords", Advices.ReadingForFetch.class),
+                new WovenMethod("kafka.cluster.Partition", "updateFollowerFetchState", Advices.TrackingFollower.class),
+                new WovenMethod("kafka.server.DelayedFetch", "tryComplete", Advices.CompletingFetch.class),
+                new WovenMethod("kafka.network.RequestChannel", "sendResponse", Advices.Responding.class),
+                new WovenMethod("kafka.server.KafkaApis", "<init>", Advices.ApisCreated.class),
                 // A leader appends a produce request's records.
                 new WovenMethod("kafka.cluster.Partition", "appendRecordsToLeader", Advices.Producing.class),
                 TOPIC_CONFIG);
 
-        // The inter-broker listener.
-        private final Class<?> kafkaConfig = type("kafka.server.KafkaConfig");
-        private final Class<?> listener = type("org.apache.kafka.common.network.ListenerName");
-        final MethodHandle listenerName = method(kafkaConfig, "interBrokerListenerName", listener);
-        final MethodHandle listenerValue = method(listener, "value", String.class);
-        final MethodHandle securityProtocol = method(kafkaConfig, "interBrokerSecurityProtocol", Enum.class);
+        // A fetch on the leader. The class of its parameters moved in 4.0.
+        private final Class<?> params = type("org.apache.kafka.server.storage.log.FetchParams",
+                "org.apache.kafka.storage.internals.log.FetchParams");
+        final MethodHandle fetchReplicaId = getter(params, "replicaId", int.class);
+        final MethodHandle fetchMaxBytes = getter(params, "maxBytes", int.class);
+        final MethodHandle fetchClient = getter(params, "clientMetadata", Optional.class);
+        final MethodHandle fetchedData =
+                getter(type("org.apache.kafka.storage.internals.log.LogReadInfo"), "fetchedData", Object.class);
+        private final Class<?> fetched = type("org.apache.kafka.common.message.FetchResponseData$PartitionData");
+        final MethodHandle getRecords = method(fetched, "records", recordType("BaseRecords"));
+        final MethodHandle setRecords = method(fetched, "setRecords", Object.class, recordType("BaseRecords"));
+
+        // A request and its authorization. Both classes moved in 4.4.
+        private final Class<?> request = networkType("Request");
+        private final Class<?> auth = type("kafka.server.AuthHelper", "org.apache.kafka.server.AuthHelper");
+        private final Class<?> requestContext = type("org.apache.kafka.common.requests.RequestContext");
+        final MethodHandle context = method(request, "context", requestContext);
+        final MethodHandle bodyAndSize =
+                getter(request, "bodyAndSize", type("org.apache.kafka.common.requests.RequestAndSize"));
+        final MethodHandle authHelper = method(type("kafka.server.KafkaApis"), "authHelper", auth);
+        final MethodHandle authorize = method(auth, "authorize", boolean.class, requestContext,
+                type("org.apache.kafka.common.acl.AclOperation"), type("org.apache.kafka.common.resource.ResourceType"),
+                String.class, boolean.class, boolean.class, int.class);
 
         // The cluster's metadata: its brokers and topics.
         private final Class<?> clusterImage = type("org.apache.kafka.image.ClusterImage");
         private final Class<?> registration = type("org.apache.kafka.metadata.BrokerRegistration");
         private final Class<?> topicImage = type("org.apache.kafka.image.TopicImage");
         final MethodHandle brokers = method(clusterImage, "brokers", Map.class);
-        final MethodHandle node = method(registration, "node", Optional.class, String.class);
+        final MethodHandle rack = method(registration, "rack", Optional.class);
         final MethodHandle topicId = method(topicImage, "id", Uuid.class);
         final MethodHandle topicName = method(topicImage, "name", String.class);
         final MethodHandle topicPartitions = method(topicImage, "partitions", Map.class);
-
-        // The keystore and truststore of a listener.
-        final MethodHandle reconfigurables =
-                getter(type("kafka.server.DynamicBrokerConfig"), "reconfigurables", List.class);
-        private final Class<?> ssl = type("org.apache.kafka.common.security.ssl.SslFactory");
-        final MethodHandle sslFactory =
-                getter(type("org.apache.kafka.common.network.SslChannelBuilder"), "sslFactory", ssl);
-        final MethodHandle saslSslFactory =
-                getter(type("org.apache.kafka.common.network.SaslChannelBuilder"), "sslFactory", ssl);
-        final MethodHandle sslMode = getter(ssl, "connectionMode", Enum.class);
-        final MethodHandle sslConfig = getter(ssl, "sslEngineFactoryConfig", Map.class);
 
         // Scala's collections.
         private final Class<?> converters = type("scala.jdk.javaapi.CollectionConverters");
@@ -374,6 +380,13 @@ final class KafkaHooks extends HookResolver {
         ForRelay(ClassLoader loader) throws HookMismatchException {
             super(loader);
             woven(WOVEN);
+            // The advice accesses these parameters by position.
+            Class<?> partition = type("kafka.cluster.Partition");
+            method(partition, "fetchRecords", Object.class, params,
+                    type("org.apache.kafka.common.requests.FetchRequest$PartitionData"), long.class, int.class, boolean.class, boolean.class);
+            method(partition, "updateFollowerFetchState", void.class, replica,
+                    type("org.apache.kafka.storage.internals.log.LogOffsetMetadata"), long.class, long.class,
+                    long.class, long.class);
         }
     }
 
@@ -416,10 +429,6 @@ final class KafkaHooks extends HookResolver {
             woven(WOVEN);
             Class<?> topic = type("org.apache.kafka.common.message.ProduceRequestData$TopicProduceData");
             topicId = declares(topic, "topicId") ? method(topic, "topicId", Uuid.class) : null;
-        }
-
-        private Class<?> networkType(String name) throws HookMismatchException {
-            return type("kafka.network.RequestChannel$" + name, "org.apache.kafka.network." + name);
         }
     }
 }

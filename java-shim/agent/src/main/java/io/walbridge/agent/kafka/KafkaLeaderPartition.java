@@ -327,6 +327,15 @@ final class KafkaLeaderPartition implements LeaderPartition {
     }
 
     @Override
+    public void completeDelayedRequests() {
+        try {
+            hooks.completeDelayedRequests.invokeExact(partition);
+        } catch (Throwable e) {
+            throw HookCallException.rethrow(e);
+        }
+    }
+
+    @Override
     public void onAppend(Runnable listener) {
         BrokerEvents.onAppend(partition, listener);
     }

@@ -112,6 +112,9 @@ public interface LeaderPartition {
     /** Starts the current leader epoch at the log end offset, unless it has records. */
     void beginEpoch();
 
+    /** Lets the delayed fetches of the partition complete, on this thread. */
+    void completeDelayedRequests();
+
     /** Adds an append listener, which runs on the appending thread. */
     void onAppend(Runnable listener);
 

@@ -126,8 +126,6 @@ public final class LeaderTraffic {
                     : now - (long) relay.lastCaughtUpMs.invokeExact(state);
             if (lagMs > maxLag.toMillis()) {
                 follower.addLaggingPartitions(name.partition());
-            } else {
-                follower.setLagMillis((int) Math.max(follower.getLagMillis(), lagMs));
             }
         }
     }

@@ -81,6 +81,15 @@ public final class RecordBatches {
         return runs;
     }
 
+    /** Returns the size of the leading batches whose offsets are all below the given one. */
+    public static int bytesBefore(ByteBuffer bytes, long offset) {
+        ByteBuffer rest = bytes.duplicate();
+        for (ByteBuffer batch = first(rest); batch != null && describe(batch).lastOffset < offset; batch = first(rest)) {
+            rest.position(rest.position() + batch.remaining());
+        }
+        return rest.position() - bytes.position();
+    }
+
     private static Run describe(ByteBuffer batch) {
         long baseOffset = batch.getLong(0);
         return new Run(batch, batch.getInt(LEADER_EPOCH), baseOffset, baseOffset + batch.getInt(LAST_OFFSET_DELTA),

@@ -1,40 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.kafka;
 
-import org.apache.kafka.clients.ClientResponse;
-import org.apache.kafka.clients.NetworkClient;
-import org.apache.kafka.common.Node;
-import org.apache.kafka.common.requests.AbstractRequest;
+import org.apache.kafka.common.message.FetchResponseData;
+import org.apache.kafka.common.requests.FetchRequest;
 
-import java.io.IOException;
-import java.net.InetSocketAddress;
-import java.nio.channels.SocketChannel;
-
-/** Intercepts the connections and requests of replica fetchers. Each method runs on the affected thread. */
+/** The follower's side of the relay: intercepts the replica fetchers. Each method runs on the affected thread. */
 public interface ReplicaFetchers {
-    /**
-     * Connects the channel to the daemon if this thread's fetches are relayed.
-     *
-     * @return false if Kafka should connect it to the leader
-     * @throws IOException if connecting to the daemon fails, which closes the channel
-     */
-    boolean connect(SocketChannel channel, InetSocketAddress leader) throws IOException;
-
-    /** Whether this is a loopback connection to the daemon. It is plaintext; daemons use TLS between hosts. */
-    boolean isDaemonConnection(SocketChannel channel) throws IOException;
-
     /** This thread has no request in flight and holds no lock. The call may block briefly. */
     void betweenFetches();
 
-    /** Returns the maximum wait for this thread's next Fetch request. */
-    int maxWaitMs(int configuredMs);
+    /** This thread, which may not be a replica fetcher, is about to send the request. May be called twice. */
+    void beforeFetch(FetchRequest request);
 
-    /** This thread's request has succeeded. */
-    void afterResponse(ClientResponse response);
-
-    /** This thread is about to send a request. */
-    void beforeSend(NetworkClient client, Node leader, AbstractRequest.Builder<?> request);
-
-    /** Called after a failed request. Returns a substitute response, or null to propagate the failure. */
-    ClientResponse afterFailure(AbstractRequest.Builder<?> request, Throwable thrown);
+    /** This thread has received the response, and Kafka has not processed it yet. The call may block. */
+    void afterFetch(FetchResponseData response);
 }

@@ -10,7 +10,7 @@ import java.time.Duration;
  * A period after a relay failure during which all fetches from one leader are direct. Its length follows a backoff
  * that resets after a minute without failures. Timestamps are System.nanoTime values.
  */
-record Cooldown(String cause, int failures, Duration length, long endsAt) {
+record Cooldown(String reason, String cause, int failures, Duration length, long endsAt) {
     private static final Duration RESET_AFTER = Duration.ofMinutes(1);
 
     /**
@@ -18,14 +18,14 @@ record Cooldown(String cause, int failures, Duration length, long endsAt) {
      *
      * @param previous null before the first failure
      */
-    static Cooldown after(Cooldown previous, Backoff backoff, String cause, long now) {
+    static Cooldown after(Cooldown previous, Backoff backoff, String reason, String cause, long now) {
         if (previous != null && previous.isActive(now)) {
             return previous;
         }
         boolean reset = previous == null || now - previous.endsAt >= RESET_AFTER.toNanos();
         int failures = reset ? 1 : previous.failures + 1;
         Duration length = backoff.delay(failures);
-        return new Cooldown(cause, failures, length, now + length.toNanos());
+        return new Cooldown(reason, cause, failures, length, now + length.toNanos());
     }
 
     boolean isActive(long now) {

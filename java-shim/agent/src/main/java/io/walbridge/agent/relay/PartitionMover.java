@@ -103,7 +103,7 @@ final class PartitionMover implements WorkerLoop.Step {
             Set<Integer> lagging = topics.get(partition.topic());
             boolean lags = lagging != null && lagging.contains(partition.partition());
             if (lags && source.isRelayed()) {
-                routing.fallBack(source.leader(), "partition " + partition + " is lagging");
+                routing.fallBack(source.leader(), Reasons.SLOW, "partition " + partition + " is lagging");
             }
             return source.isRelayed() != (lagging != null && !lags && atHighWatermark);
         };

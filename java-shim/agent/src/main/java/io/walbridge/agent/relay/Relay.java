@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.relay;
 
+import io.walbridge.agent.kafka.Broker;
 import io.walbridge.agent.kafka.ClusterView;
+import io.walbridge.agent.kafka.FetchPath;
 import io.walbridge.agent.kafka.FetcherEvents;
 import io.walbridge.agent.kafka.LeaderTraffic;
 import io.walbridge.agent.kafka.ProducePipelining;
+import io.walbridge.agent.upload.RelayUpload;
 import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.agent.worker.WorkerLoop;
-import io.walbridge.proto.v1.BrokerIdentity;
-import io.walbridge.proto.v1.SessionResponse;
-import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
-import io.walbridge.shim.RelayClient;
+import io.walbridge.proto.v1.SessionRequest;
 import org.apache.kafka.common.Reconfigurable;
 import org.apache.kafka.common.config.ConfigException;
 import org.slf4j.Logger;
@@ -19,84 +19,70 @@ import org.slf4j.LoggerFactory;
 import java.time.Duration;
 import java.util.HashMap;
 import java.util.Map;
-import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.Semaphore;
-import java.util.function.Consumer;
 
 /**
- * The broker's side of the relay. As a leader it reports traffic to the daemon, which routes the topics. As a follower
- * it moves relayed partitions to separate fetcher threads and connects those to the daemon. Its configuration is
- * dynamic and independent of the WAL upload.
+ * The broker's side of the relay (ADR 11). As a leader it uploads the relayed topics, and answers their followers with
+ * pointers. As a follower it moves relayed partitions to separate fetcher threads, and reads the pointers through the
+ * storage manager. Its configuration is dynamic and independent of the WAL upload.
  */
 public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
-    private static final String TARGET = "rwsm.config." + GrpcRemoteWalStorageManagerConfig.TARGET;
-
     private static final Duration LOG_PERIOD = Duration.ofSeconds(30);
     private static final Duration STOP_TIMEOUT = Duration.ofSeconds(1);
 
     private static final Logger LOG = LoggerFactory.getLogger(Relay.class);
 
-    private final RelayClient daemon;
-    private final Semaphore sessionWakeup = new Semaphore(0);
+    private final Semaphore routerWakeup = new Semaphore(0);
     private final Semaphore moverWakeup = new Semaphore(0);
-    private final RoutingTable routing = new RoutingTable(this::wake, System::nanoTime);
+    private final Storage storage;
+    private final UploadIndex index;
+    private final RelayUpload upload;
     private final TrafficReporter reporter;
     private final ProducePipelining pipelining;
-    private final FetcherConnections fetchers;
-    private final DaemonSession session;
+    private final RoutingTable routing;
+    private final SegmentReader reader;
+    private final LocalFetchers fetchers;
     private final Map<Thread, WorkerLoop> workers = new HashMap<>();
-    private volatile String secret = "";
     private boolean reconfigured;
 
     /**
      * Starts the relay's threads. All fetches are direct until it is configured.
      *
-     * @param upload receives the daemon's responses, which control the upload of relayed partitions
-     * @throws ConfigException if the daemon's address is invalid
+     * @param properties the broker's configuration at startup
+     * @throws ConfigException if a property of the storage manager is invalid
      */
-    public Relay(ClusterView view, BrokerIdentity broker, String target, Consumer<SessionResponse> upload) {
-        try {
-            daemon = new RelayClient(target, broker, Objects.toString(
-                    view.config().originals().get(RelayClient.DAEMON_USER), RelayClient.DEFAULT_DAEMON_USER).trim());
-        } catch (IllegalArgumentException e) {
-            throw new ConfigException(TARGET, target, e.getMessage());
-        }
-        Duration progressTimeout = progressTimeout(view.config().getLong("replica.lag.time.max.ms"),
-                view.config().getInt("replica.fetch.wait.max.ms"));
+    public Relay(Broker broker, ClusterView view, Map<String, ?> properties) {
+        storage = RelayUpload.newDaemonClient(broker, properties)
+                .<Storage>map(daemon -> new DaemonSession(daemon, this::wake)).orElseGet(ThirdPartyStorage::new);
+        Duration maxLag = Duration.ofMillis(view.config().getLong("replica.lag.time.max.ms"));
+        Duration progressTimeout = progressTimeout(maxLag.toMillis(), view.config().getInt("replica.fetch.wait.max.ms"));
+
+        index = new UploadIndex(storage, progressTimeout, System::nanoTime);
+        upload = new RelayUpload(broker, properties, index);
+        Followers followers = new Followers(index, progressTimeout, maxLag, System::nanoTime);
+        FetchPath path = view.newFetchPath(followers, storage::status);
         LeaderTraffic traffic = view.newLeaderTraffic();
-        PartitionMover mover = new PartitionMover(view.newFetcherPool(), routing, moverWakeup);
         pipelining = view.newProducePipelining();
         reporter = new TrafficReporter(traffic, pipelining, progressTimeout);
-        fetchers = new FetcherConnections(daemon, routing, view.hasSasl(), progressTimeout,
-                FetcherConnections.CONNECT_TIMEOUT_MS,
-                sessionWakeup::release, mover::pauseForHandoff, System::nanoTime);
-        session = new DaemonSession(daemon,
-                enabled -> view.snapshot(enabled).toBuilder().setRoutingConfig(reporter.routingConfig())
-                        .setCredentials(view.credentials(secret)).build(),
-                reporter::poll, view::topicName, upload.andThen(this::applyLocalRoutes), routing, fetchers,
-                sessionWakeup, System::nanoTime);
-        if (FetcherEvents.enable(fetchers, traffic)) {
-            // Separate threads: the mover waits for the fetchers' locks, and the session must be able to unblock them.
-            start("walbridge-relay", session);
+        SessionRequest self = SessionRequest.newBuilder().setClusterId(broker.clusterId()).setBrokerId(broker.id()).build();
+        Router router = new Router(self, view, storage, upload, followers, reporter, pipelining::setRoutes,
+                this::isEnabled, routerWakeup);
+
+        routing = new RoutingTable(router::failure, this::wake, System::nanoTime);
+        PartitionMover mover = new PartitionMover(view.newFetcherPool(), routing, moverWakeup);
+        reader = new SegmentReader(upload::storage, storage);
+        fetchers = new LocalFetchers(routing, storage, reader, view::topicName, path::setRecords, mover::pauseForHandoff);
+        if (FetcherEvents.enable(fetchers, path, traffic)) {
+            start("walbridge-relay", router);
+            start("walbridge-relay-index", index);
             start("walbridge-relay-mover", mover);
         }
     }
 
-    /** Returns the daemon's address from the broker's properties. */
-    public static String daemonTarget(Map<String, ?> properties) {
-        return Objects.toString(properties.get(TARGET), GrpcRemoteWalStorageManagerConfig.DEFAULT_TARGET);
-    }
-
-    private void applyLocalRoutes(SessionResponse response) {
-        if (response.hasLocalRoutes()) {
-            pipelining.setRoutes(response.getLocalRoutes());
-        }
-    }
-
     /**
-     * Returns how long a relayed partition may lag, or a relayed fetch may take, before the follower falls back: the
-     * long poll plus a fifth of the remaining ISR timeout, but at most 2 s more. It is 2.5 s with Kafka's defaults.
+     * Returns how long a relayed partition may lag before the follower falls back: the long poll
+     * plus a fifth of the remaining ISR timeout, but at most 2 s more. It is 2.5 s with Kafka's defaults.
      */
     static Duration progressTimeout(long maxLagMs, int fetchWaitMs) {
         return Duration.ofMillis(fetchWaitMs + Math.min(2000, (maxLagMs - fetchWaitMs) / 5));
@@ -111,7 +97,7 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
     }
 
     private void wake() {
-        sessionWakeup.release();
+        routerWakeup.release();
         moverWakeup.release();
     }
 
@@ -142,7 +128,6 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
 
     private void apply(Map<String, ?> properties) {
         reporter.configure(properties);
-        applyIfValid(() -> secret = RelayConfig.secret(properties));
         applyIfValid(() -> routing.setEnabled(RelayConfig.isEnabled(properties)));
         applyIfValid(() -> routing.setCooldown(RelayConfig.cooldown(properties)));
         applyIfValid(() -> pipelining.setEnabled(RelayConfig.isPipeliningEnabled(properties)));
@@ -157,13 +142,14 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
         }
     }
 
-    /** Stops the threads and the session. Relayed connections stay open until their fetchers exit. */
+    /** Stops the threads and the upload. Remaining fetches are served as by stock Kafka. */
     @Override
     public void close() {
         FetcherEvents.disable();
         pipelining.setEnabled(false);
         workers.values().forEach(WorkerLoop::stop);
         wake();
+        index.wake();
         try {
             for (Thread thread : workers.keySet()) {
                 thread.join(STOP_TIMEOUT.toMillis());
@@ -171,8 +157,9 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
         }
-        session.close();
-        daemon.close();
+        reader.close();
+        upload.close();
+        storage.close();
     }
 
     @Override
@@ -181,28 +168,13 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
     }
 
     @Override
-    public Set<Integer> getRelayedLeaders() {
-        return fetchers.relayedLeaders();
+    public long getFetchedBytes() {
+        return fetchers.fetchedBytes.sum();
     }
 
     @Override
-    public long getRelayedConnections() {
-        return fetchers.relayedConnections.get();
-    }
-
-    @Override
-    public long getRejectedConnections() {
-        return fetchers.rejectedConnections.get();
-    }
-
-    @Override
-    public long getImmediateRetries() {
-        return fetchers.immediateRetries.get();
-    }
-
-    @Override
-    public long getAbortedConnections() {
-        return fetchers.abortedConnections.get();
+    public long getFailedFetches() {
+        return fetchers.failedFetches.sum();
     }
 
     @Override

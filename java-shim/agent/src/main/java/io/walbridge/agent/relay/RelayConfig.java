@@ -8,7 +8,6 @@ import org.apache.kafka.common.config.ConfigDef.Importance;
 import org.apache.kafka.common.config.ConfigDef.Range;
 import org.apache.kafka.common.config.ConfigDef.Type;
 import org.apache.kafka.common.config.ConfigException;
-import org.apache.kafka.common.config.types.Password;
 
 import java.time.Duration;
 import java.util.List;
@@ -22,13 +21,13 @@ public final class RelayConfig {
     public static final String ENABLE = "walbridge.relay.enable";
     static final String AUTO_ROUTING = "walbridge.relay.auto.routing.enable";
     public static final String PIPELINING = "walbridge.relay.produce.pipelining.enable";
-    static final String SECRET = "walbridge.relay.secret";
     static final String COOLDOWN_MS = "walbridge.relay.cooldown.ms";
     static final String COOLDOWN_MAX_MS = "walbridge.relay.cooldown.max.ms";
 
     public static final ConfigDef DEFINITION = new ConfigDef()
             .define(ENABLE, Type.BOOLEAN, false, Importance.HIGH,
-                    "Whether this broker's replica fetches may go through the daemon. Independent of the WAL upload.")
+                    "Whether this broker's replica fetchers may read records from object storage. "
+                            + "Independent of the WAL upload.")
             .define(AUTO_ROUTING, Type.BOOLEAN, true, Importance.MEDIUM,
                     "Whether topics without an explicit setting are relayed when their throughput is high and their "
                             + "producers use `acks=0` or `acks=1`, or `acks=all` with produce pipelining and enough "
@@ -41,13 +40,10 @@ public final class RelayConfig {
             .define(PIPELINING, Type.BOOLEAN, true, Importance.MEDIUM,
                     "Whether the broker reads a connection's next request while an `acks=all` request to a relayed "
                             + "topic waits for replication. Automatic routing of `acks=all` topics requires it.")
-            .define(SECRET, Type.PASSWORD, null, Importance.MEDIUM,
-                    "Authenticates the daemons to each other: the output of `openssl rand -base64 32`, identical on "
-                            + "all brokers. Required if the inter-broker listener uses SASL_PLAINTEXT, optional with "
-                            + "PLAINTEXT, and ignored with TLS.")
             .define(COOLDOWN_MS, Type.INT, 1_000, Range.atLeast(1), Importance.LOW,
-                    "How long fetches from a leader stay direct after a relay failure. The cooldown doubles with each "
-                            + "further failure and resets after one minute without failures.")
+                    "How long fetches from a leader stay direct after three failed reads in a row, or a lagging "
+                            + "partition. The cooldown doubles with each further failure and resets after one minute "
+                            + "without failures.")
             .define(COOLDOWN_MAX_MS, Type.INT, 60_000, Range.atLeast(1), Importance.LOW,
                     "The maximum cooldown. It also caps `" + COOLDOWN_MS + "`.");
 
@@ -63,11 +59,6 @@ public final class RelayConfig {
 
     static boolean isPipeliningEnabled(Map<String, ?> properties) {
         return (Boolean) parse(properties, PIPELINING);
-    }
-
-    /** Returns an empty string if it is unset. */
-    static String secret(Map<String, ?> properties) {
-        return parse(properties, SECRET) instanceof Password secret ? secret.value() : "";
     }
 
     static Backoff cooldown(Map<String, ?> properties) {

@@ -1,27 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.relay;
 
-import java.util.Set;
-
 /** The relay's metrics, registered as {@code walbridge:type=Relay}. */
 public interface RelayMXBean {
-    /** Whether fetches may go through the daemon: walbridge.relay.enable. */
+    /** Whether this broker's replica fetchers may accept pointers: walbridge.relay.enable. */
     boolean isEnabled();
 
-    /** The leaders whose fetches go through the daemon now. */
-    Set<Integer> getRelayedLeaders();
+    /** Record bytes that they have read from the storage manager since the broker started. */
+    long getFetchedBytes();
 
-    /** Connections routed to the daemon since the broker started. */
-    long getRelayedConnections();
-
-    /** Connections that went directly to the leader because the daemon rejected them or timed out. */
-    long getRejectedConnections();
-
-    /** Failed relayed fetches that were retried without replica.fetch.backoff.ms. */
-    long getImmediateRetries();
-
-    /** Connections aborted because the daemon missed its heartbeat or a fetch was overdue. */
-    long getAbortedConnections();
+    /** Fetch responses whose pointers they could not read, so that the records were fetched again, inline. */
+    long getFailedFetches();
 
     /** Client requests that were read while an earlier request of their connection was pending. */
     long getPipelinedRequests();

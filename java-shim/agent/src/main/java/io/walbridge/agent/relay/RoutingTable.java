@@ -2,33 +2,45 @@
 package io.walbridge.agent.relay;
 
 import io.walbridge.agent.worker.Backoff;
+import io.walbridge.proto.v1.FollowerState;
 import io.walbridge.proto.v1.RelayedTopic;
-import io.walbridge.proto.v1.SessionResponse;
+import io.walbridge.proto.v1.Routes;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
-import java.util.HashMap;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.LongSupplier;
+import java.util.function.Supplier;
 import java.util.stream.Collectors;
 
-/** The follower's routing state: the reachable leaders, their relayed topics, and cooldowns. Thread-safe. */
+/** The follower's routing state: the relayed topics of each leader, and cooldowns. Thread-safe. */
 final class RoutingTable {
+    /** Limits the detail in a FollowerState, which is part of every request. */
+    private static final int MAX_DETAIL = 300;
+    private static final FollowerState DISABLED = FollowerState.newBuilder().setReason(Reasons.DISABLED).build();
+    private static final Leader UNKNOWN = new Leader(Map.of(), 0);
+
     private static final Logger LOG = LoggerFactory.getLogger(RoutingTable.class);
 
     private final LongSupplier nanoClock;
+    private final Supplier<String> storageFailure;
     private final Runnable onChange;
-    private final Map<Integer, Map<String, Set<Integer>>> routes = new ConcurrentHashMap<>();
+    private final Map<Integer, Leader> leaders = new ConcurrentHashMap<>();
     private final Map<Integer, Cooldown> cooldowns = new ConcurrentHashMap<>();
     private volatile Backoff backoff = RelayConfig.cooldown(Map.of());
     private volatile boolean enabled;
-    private volatile Set<Integer> leaders = Set.of();
-    private volatile String unreachableReason = "the daemon has not responded yet";
 
-    /** @param onChange called after each change, except the end of a cooldown; must not block */
-    RoutingTable(Runnable onChange, LongSupplier nanoClock) {
+    /** @param topics the relayed topics, each with its lagging partitions */
+    private record Leader(Map<String, Set<Integer>> topics, long version) {}
+
+    /**
+     * @param storageFailure returns why the storage manager cannot serve fetches, or null
+     * @param onChange called after each change, except the end of a cooldown; must not block
+     */
+    RoutingTable(Supplier<String> storageFailure, Runnable onChange, LongSupplier nanoClock) {
+        this.storageFailure = storageFailure;
         this.nanoClock = nanoClock;
         this.onChange = onChange;
     }
@@ -47,71 +59,49 @@ final class RoutingTable {
         backoff = cooldown;
     }
 
-    /** Applies a message from the daemon, which lists all reachable leaders but only the routes that have changed. */
-    void update(SessionResponse response) {
-        Set<Integer> reachable = Set.copyOf(response.getLeadersList());
-        unreachableReason = "the daemon has no healthy peer link to the leader";
-        if (reachable.equals(leaders) && response.getRoutesCount() == 0) {
-            return;
-        }
-        response.getRoutesMap().forEach((leader, changed) -> routes.put(leader, changed.getTopicsList().stream()
-                .collect(Collectors.toMap(RelayedTopic::getName,
-                        topic -> Set.copyOf(topic.getLaggingPartitionsList())))));
-        routes.keySet().retainAll(reachable);
-        leaders = reachable;
-        response.getRoutesMap().forEach((leader, changed) -> {
-            if (!changed.getFallback().isEmpty()) {
-                fallBack(leader, changed.getFallback());
-            }
-        });
-        onChange.run();
-    }
-
-    /** Marks all leaders as unreachable until the next {@link #update}. */
-    void close(String reason) {
-        unreachableReason = reason;
-        if (!leaders.isEmpty()) {
-            leaders = Set.of();
+    /** Applies the routes in a leader's response. */
+    void update(int leader, Routes routes, long version) {
+        if (version != version(leader)) {
+            leaders.put(leader, new Leader(routes.getTopicsList().stream().collect(Collectors.toMap(
+                    RelayedTopic::getName, topic -> Set.copyOf(topic.getLaggingPartitionsList()))), version));
             onChange.run();
         }
     }
 
+    long version(int leader) {
+        return leaders.getOrDefault(leader, UNKNOWN).version;
+    }
+
     /** Starts a cooldown for the leader, unless one is active. */
-    synchronized void fallBack(int leader, String cause) {
-        Cooldown next = Cooldown.after(cooldowns.get(leader), backoff, cause, nanoClock.getAsLong());
+    synchronized void fallBack(int leader, String reason, String cause) {
+        Cooldown next = Cooldown.after(cooldowns.get(leader), backoff, reason, cause, nanoClock.getAsLong());
         if (cooldowns.put(leader, next) != next) {
             LOG.warn("Falling back to direct fetches from broker {} for {} s: {}", leader, next.seconds(), cause);
             onChange.run();
         }
     }
 
-    /** Describes the active cooldowns, by leader. */
-    Map<Integer, String> fallbacks() {
-        Map<Integer, String> active = new HashMap<>();
-        cooldowns.forEach((leader, cooldown) -> {
-            if (cooldown.isActive(nanoClock.getAsLong())) {
-                active.put(leader, cooldown.describe());
-            }
-        });
-        return active;
-    }
-
-    /** Whether fetches from the leader may use the daemon. */
-    boolean isOpen(int leader) {
-        Cooldown cooldown = cooldowns.get(leader);
-        return enabled && leaders.contains(leader) && (cooldown == null || !cooldown.isActive(nanoClock.getAsLong()));
-    }
-
-    /** Returns the leader's relayed topics, each with its lagging partitions. Empty unless the path is open. */
-    Map<String, Set<Integer>> relayedTopics(int leader) {
-        return isOpen(leader) ? routes.getOrDefault(leader, Map.of()) : Map.of();
-    }
-
-    /** Explains why no fetcher of the leader uses the daemon. */
-    String directReason(int leader) {
+    /** Returns why all fetches from the leader are direct, or the default instance. */
+    FollowerState state(int leader) {
         if (!enabled) {
-            return RelayConfig.ENABLE + " is not true";
+            return DISABLED;
         }
-        return isOpen(leader) ? "no partition is relayed" : fallbacks().getOrDefault(leader, unreachableReason);
+        String failure = storageFailure.get();
+        if (failure != null) {
+            return state(Reasons.NO_DAEMON, failure);
+        }
+        Cooldown cooldown = cooldowns.get(leader);
+        return cooldown != null && cooldown.isActive(nanoClock.getAsLong())
+                ? state(cooldown.reason(), cooldown.describe()) : FollowerState.getDefaultInstance();
+    }
+
+    private static FollowerState state(String reason, String detail) {
+        return FollowerState.newBuilder().setReason(reason)
+                .setDetail(detail.substring(0, Math.min(detail.length(), MAX_DETAIL))).build();
+    }
+
+    /** Returns the topics to fetch from the leader through the relay, each with its lagging partitions. */
+    Map<String, Set<Integer>> relayedTopics(int leader) {
+        return state(leader).getReason().isEmpty() ? leaders.getOrDefault(leader, UNKNOWN).topics : Map.of();
     }
 }

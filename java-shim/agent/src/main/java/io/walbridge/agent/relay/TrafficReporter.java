@@ -61,20 +61,16 @@ final class TrafficReporter {
         return config.display;
     }
 
-    /** Returns a report if the daemon requests reports and one is due. For one thread. */
-    Optional<TrafficReport> poll(boolean requested) {
+    /** Returns the traffic since the previous call if it is needed, and otherwise stops measuring. For one thread. */
+    Optional<TrafficReport> sample(boolean isNeeded) {
         long now = System.nanoTime();
-        if (!requested) {
+        Duration elapsed = Duration.ofNanos(now - reportedAt);
+        reportedAt = now;
+        if (!isNeeded) {
             traffic.stop();
             pipelining.stopMeasuring();
-            reportedAt = now - INTERVAL.toNanos();
             return Optional.empty();
         }
-        Duration elapsed = Duration.ofNanos(now - reportedAt);
-        if (elapsed.compareTo(INTERVAL) < 0) {
-            return Optional.empty();
-        }
-        reportedAt = now;
         Config current = config;
         TrafficReport.Builder report = TrafficReport.newBuilder().setIntervalMillis((int) elapsed.toMillis())
                 .setAutoRouting(current.auto)

@@ -73,6 +73,7 @@ final class PartitionScanner implements WorkerLoop.Step {
                 readable.add(partition);
             }
         }
+        policy.arrange(readable);
         for (int from = 0; from < readable.size(); from += limits.taskPartitions()) {
             List<WalPartition> group =
                     readable.subList(from, Math.min(from + limits.taskPartitions(), readable.size()));

@@ -18,7 +18,7 @@ import java.util.concurrent.ThreadLocalRandom;
  * KIP-1176's RLMWalCombinerTask: uploads the queued sections as one combined log segment. Several run in parallel. They
  * do not linger; the scanner and the daemon do.
  *
- * <p>If the upload is {@link UploadPolicy#isDurable durable}, a failed request is split in half and retried, so that
+ * <p>Unless the policy uploads {@link UploadPolicy#uploadOnce once}, a failed request is split in half and retried, so that
  * one rejected section cannot block the others. A single section that keeps failing is abandoned and later re-read from
  * the log. The backoffs are short enough to resume within two seconds of an outage's end.
  */
@@ -36,7 +36,7 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
     private final UploadMetrics metrics;
     private final UploadFailureLog log;
     private final int maxBytes;
-    private final boolean isDurable;
+    private final UploadPolicy policy;
     /** The pending requests. They are kept in a field so that an exception cannot lose a section. */
     private final Deque<List<WalSection>> batches = new ArrayDeque<>();
     /** The failed attempts of the first batch. */
@@ -45,7 +45,7 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
 
     RLMWalCombinerTask(SectionQueue queue, SectionUploader uploader, MemoryBudget buffered,
             DirtyPartitions dirtyPartitions, UploadMetrics metrics, UploadFailureLog log, int maxBytes,
-            boolean isDurable) {
+            UploadPolicy policy) {
         this.queue = queue;
         this.uploader = uploader;
         this.buffered = buffered;
@@ -53,7 +53,7 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
         this.metrics = metrics;
         this.log = log;
         this.maxBytes = maxBytes;
-        this.isDurable = isDurable;
+        this.policy = policy;
     }
 
     /** Makes one attempt to upload the next batch. Interruptible. */
@@ -63,8 +63,7 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
             nextBatch();
         }
         List<WalSection> batch = batches.peek();
-        if (!isDurable) {
-            sendOnce(batch);
+        if (uploadOnce(batch)) {
             return;
         }
         try {
@@ -86,16 +85,15 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
         log.stored(batch);
     }
 
-    private void sendOnce(List<WalSection> batch) throws InterruptedException {
+    private boolean uploadOnce(List<WalSection> batch) throws InterruptedException {
+        boolean isDone = true; // Also after an exception.
         try {
-            uploader.offer(batch);
-        } catch (RemoteStorageException e) {
-            if (Thread.interrupted()) {
-                throw new InterruptedException();
-            }
-            log.dropped(e);
+            isDone = policy.uploadOnce(batch, uploader);
+            return isDone;
         } finally {
-            complete(batch);
+            if (isDone) {
+                complete(batch);
+            }
         }
     }
 
@@ -110,7 +108,7 @@ final class RLMWalCombinerTask implements WorkerLoop.Step {
     }
 
     private void nextBatch() throws InterruptedException {
-        List<WalSection> batch = queue.take(maxBytes);
+        List<WalSection> batch = queue.take(queued -> Math.min(maxBytes, policy.requestBytes(queued)));
         batches.add(batch);
         attempts = 0;
         batch.forEach(section -> section.partition().sectionTaken());

@@ -3,12 +3,21 @@ package io.walbridge.agent.upload;
 
 import io.walbridge.agent.kafka.Broker;
 import io.walbridge.agent.kafka.LeaderPartition;
+import io.walbridge.agent.upload.RelayIndex.Result;
+import io.walbridge.shim.CopyDeclinedException;
 import org.apache.kafka.common.Uuid;
+import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
+import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
 
 import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.Collection;
+import java.util.Comparator;
 import java.util.HashMap;
 import java.util.HashSet;
+import java.util.IdentityHashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.TreeMap;
@@ -28,9 +37,10 @@ final class RelayPolicy implements UploadPolicy {
 
     private final Broker broker;
     private final DirtyPartitions dirtyPartitions;
+    private final RelayIndex index;
+    private final UploadFailureLog log;
     private final Map<LeaderPartition, WalPartition> uploads = new ConcurrentHashMap<>();
     private volatile Set<Uuid> topics = Set.of();
-    private volatile Duration interval = Duration.ZERO;
 
     // The remaining fields belong to the scanner's thread.
     private Set<Uuid> seenTopics = Set.of();
@@ -38,7 +48,9 @@ final class RelayPolicy implements UploadPolicy {
     private long lagCheckedAt = System.nanoTime();
     private Map<WalPartition, Long> logEndAtLastCheck = Map.of();
 
-    RelayPolicy(Broker broker, DirtyPartitions dirtyPartitions) {
+    RelayPolicy(Broker broker, DirtyPartitions dirtyPartitions, RelayIndex index, UploadFailureLog log) {
+        this.index = index;
+        this.log = log;
         this.broker = broker;
         this.dirtyPartitions = dirtyPartitions;
     }
@@ -49,15 +61,14 @@ final class RelayPolicy implements UploadPolicy {
         dirtyPartitions.wake();
     }
 
-    /** Sets the minimum time from one upload to the next. */
-    void setInterval(Duration minimum) {
-        interval = minimum;
-    }
-
     /** Removes the append listeners, once the engine has stopped. */
     void stopUploads() {
-        uploads.values().forEach(WalPartition::stop);
-        uploads.clear();
+        uploads.keySet().forEach(this::end);
+    }
+
+    private void end(LeaderPartition leader) {
+        uploads.remove(leader).stop();
+        index.end(leader);
     }
 
     @Override
@@ -70,8 +81,7 @@ final class RelayPolicy implements UploadPolicy {
         }
         Set<LeaderPartition> leaders = new HashSet<>(broker.leaderPartitions(relayed));
         leaders.removeIf(leader -> !leader.isReplicated());
-        uploads.keySet().stream().filter(leader -> !leaders.contains(leader)).toList()
-                .forEach(obsolete -> uploads.remove(obsolete).stop());
+        uploads.keySet().stream().filter(leader -> !leaders.contains(leader)).toList().forEach(this::end);
         leaders.forEach(leader -> uploads.computeIfAbsent(leader, this::begin));
         seenTopics = relayed;
         seenVersion = version;
@@ -85,6 +95,7 @@ final class RelayPolicy implements UploadPolicy {
         long start = leader.logEndOffset();
         WalPartition upload = new WalPartition(leader, true, new TreeMap<>(Map.of(leader.leaderEpoch(), start)),
                 dirtyPartitions, start, null, null);
+        index.begin(leader, start);
         upload.begin();
         return upload;
     }
@@ -108,10 +119,10 @@ final class RelayPolicy implements UploadPolicy {
                 .forEach(partition -> partition.skipTo(partition.leader().firstRequiredOffset()));
     }
 
-    /** Waits for the whole interval, because the daemon responds at once and each upload costs a bucket write. */
+    /** Waits for the whole interval, because each upload costs a bucket write. */
     @Override
     public void linger(long scanStartNanos) {
-        for (long left; (left = scanStartNanos + interval.toNanos() - System.nanoTime()) > 0; ) {
+        for (long left; (left = scanStartNanos + index.interval().toNanos() - System.nanoTime()) > 0; ) {
             LockSupport.parkNanos(this, left);
         }
     }
@@ -121,8 +132,53 @@ final class RelayPolicy implements UploadPolicy {
         return seenTopics.isEmpty() ? IDLE_INTERVAL : POLL_INTERVAL;
     }
 
+    /** Sorts by readers, so that each follower of a large cluster reads a few ranges of a few objects. */
     @Override
-    public boolean isDurable() {
-        return false;
+    public void arrange(List<WalPartition> readable) {
+        Map<WalPartition, int[]> readers = new HashMap<>();
+        readable.forEach(partition -> readers.put(partition,
+                index.readers(partition.leader(), Long.MAX_VALUE).stream().mapToInt(id -> id).toArray()));
+        readable.sort(Comparator.comparing(readers::get, Arrays::compare));
+    }
+
+    /** Divides a large upload into objects of similar size, which are written in parallel. */
+    @Override
+    public long requestBytes(long queuedBytes) {
+        return queuedBytes / Math.max(1, Math.round((double) queuedBytes / index.objectBytes()));
+    }
+
+    @Override
+    public boolean uploadOnce(List<WalSection> sections, SectionUploader uploader) throws InterruptedException {
+        Map<WalSection, List<Integer>> readers = new IdentityHashMap<>();
+        List<WalSection> needed = new ArrayList<>();
+        List<Result> results = new ArrayList<>();
+        for (WalSection section : sections) {
+            List<Integer> ids = index.readers(section.partition().leader(), section.to());
+            if (ids.isEmpty()) {
+                results.add(result(section, null, null));
+            } else {
+                needed.add(section);
+                readers.put(section, ids);
+            }
+        }
+        try {
+            uploader.upload(needed, readers).forEach(one -> results.add(result(one.section(), one.metadata(), null)));
+        } catch (CopyDeclinedException e) {
+            needed.forEach(section -> results.add(result(section, null, e.reason())));
+        } catch (RemoteStorageException | RuntimeException | Error e) {
+            if (Thread.interrupted()) {
+                throw new InterruptedException();
+            }
+            needed.forEach(section -> results.add(result(section, null, "store_timeout")));
+            log.dropped(e);
+        } finally {
+            index.publish(results);
+        }
+        return true;
+    }
+
+    private static Result result(WalSection section, RemoteWalLogSegmentMetadata segment, String inlineReason) {
+        return new Result(section.partition().leader(), section.from(), section.to(), section.sizeInBytes(), segment,
+                inlineReason);
     }
 }

@@ -3,37 +3,35 @@ package io.walbridge.agent.upload;
 
 import io.walbridge.agent.kafka.Broker;
 import io.walbridge.agent.worker.LogThrottle;
-import io.walbridge.agent.worker.Threads;
-import io.walbridge.proto.v1.SessionResponse;
 import io.walbridge.shim.GrpcRemoteWalStorageManager;
 import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
-import io.walbridge.shim.ProtoMapping;
+import io.walbridge.shim.RelayClient;
 import org.apache.kafka.common.Uuid;
+import org.apache.kafka.common.config.ConfigException;
+import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 import java.time.Duration;
+import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
+import java.util.Objects;
+import java.util.Optional;
 import java.util.Set;
-import java.util.concurrent.Executor;
 import java.util.function.Supplier;
-import java.util.stream.Collectors;
 
 /**
- * Runs an {@link UploadEngine} with the {@link RelayPolicy}, so that the batches of relayed partitions are in a bucket
- * before followers fetch them. No method blocks.
+ * Owns the relay's instance of the storage manager, and runs an {@link UploadEngine} with the {@link RelayPolicy}. It
+ * starts neither until it is needed. Only {@link #storage} is thread-safe.
  */
 public final class RelayUpload implements AutoCloseable {
     private static final int MAX_PARTITIONS = 10_000;
-    /**
-     * One task without readers makes each scan one request, and so one bucket write. There is one combiner, because the
-     * daemon drops batches that arrive out of order.
-     */
+    /** One task without readers queues a whole scan at once. Each combiner waits for one bucket write. */
     private static final UploadEngine.Limits LIMITS =
-            new UploadEngine.Limits(0, 1, MAX_PARTITIONS, 8 << 20, 16 << 20, MAX_PARTITIONS, 32 << 20, true);
-    private static final Duration COPY_TIMEOUT = Duration.ofSeconds(1);
-    private static final Duration STOP_TIMEOUT = Duration.ofSeconds(5);
+            new UploadEngine.Limits(0, 32, MAX_PARTITIONS, 8 << 20, 16 << 20, MAX_PARTITIONS, 32 << 20, true);
+    private static final Duration STOP_TIMEOUT = Duration.ofSeconds(1);
     private static final Duration LOG_PERIOD = Duration.ofSeconds(30);
 
     private static final Logger LOG = LoggerFactory.getLogger(RelayUpload.class);
@@ -41,89 +39,99 @@ public final class RelayUpload implements AutoCloseable {
     private final Broker broker;
     private final Supplier<RemoteWalStorageManager> newStorage;
     private final DirtyPartitions dirtyPartitions = new DirtyPartitions();
-    private final RelayPolicy policy;
     private final LogThrottle throttle = new LogThrottle(LOG_PERIOD);
-    /** Starts and stops the engine, in order. */
-    private final Executor control =
-            Threads.onDemand(1, Threads.factory("walbridge-relay-upload-", RelayUpload.class.getClassLoader()));
-    private volatile boolean hasTopics;
-    /** Null unless the engine is running. Only {@link #control} changes it and the remaining fields. */
-    private volatile UploadEngine engine;
-    private RemoteWalStorageManager storage;
-    private boolean closed;
+    private final RelayPolicy policy;
+    private volatile RemoteWalStorageManager storage;
+    private UploadEngine engine;
 
-    /** Starts no thread until a topic is relayed. */
-    public RelayUpload(Broker broker, String daemonTarget) {
-        this(broker, () -> {
-            RemoteWalStorageManager storage = GrpcRemoteWalStorageManager.forRelay();
-            storage.configure(Map.of(GrpcRemoteWalStorageManagerConfig.TARGET, daemonTarget,
-                    GrpcRemoteWalStorageManagerConfig.COPY_TIMEOUT_MS, COPY_TIMEOUT.toMillis(),
-                    GrpcRemoteWalStorageManagerConfig.CLUSTER_ID, broker.clusterId(),
-                    GrpcRemoteWalStorageManagerConfig.BROKER_ID, broker.id(),
-                    GrpcRemoteWalStorageManagerConfig.BROKER_RACK, broker.rack()));
-            return storage;
-        });
+    /** @param properties the broker's configuration at startup */
+    public RelayUpload(Broker broker, Map<String, ?> properties, RelayIndex index) {
+        this(broker, () -> StorageManagerLoader.create(storageConfig(properties), broker), index);
     }
 
-    RelayUpload(Broker broker, Supplier<RemoteWalStorageManager> newStorage) {
+    RelayUpload(Broker broker, Supplier<RemoteWalStorageManager> newStorage, RelayIndex index) {
         this.broker = broker;
         this.newStorage = newStorage;
-        policy = new RelayPolicy(broker, dirtyPartitions);
+        policy = new RelayPolicy(broker, dirtyPartitions, index, new UploadFailureLog(throttle));
     }
 
-    /** Applies the daemon's routes and upload interval. */
-    public void update(SessionResponse response) {
-        policy.setInterval(Duration.ofNanos(1000L * response.getUploadIntervalMicros()));
-        if (response.hasLocalRoutes()) {
-            Set<Uuid> topics = response.getLocalRoutes().getTopicsList().stream()
-                    .map(topic -> ProtoMapping.uuid(topic.getTopicId())).collect(Collectors.toSet());
-            policy.setTopics(topics);
-            hasTopics = !topics.isEmpty();
+    /**
+     * Returns a client of the daemon, or empty if another storage manager is configured.
+     *
+     * @throws ConfigException if the storage manager's properties are invalid
+     */
+    public static Optional<RelayClient> newDaemonClient(Broker broker, Map<String, ?> properties) {
+        RemoteWalManagerConfig config = storageConfig(properties);
+        return usesDaemon(config) ? Optional.of(new RelayClient(
+                new GrpcRemoteWalStorageManagerConfig(StorageManagerLoader.properties(config, broker), false)))
+                : Optional.empty();
+    }
+
+    private static boolean usesDaemon(RemoteWalManagerConfig config) {
+        return config.getString(RemoteWalManagerConfig.CLASS_NAME).equals(GrpcRemoteWalStorageManager.class.getName());
+    }
+
+    /** Keeps only the storage manager's properties, so that an invalid one of the WAL upload cannot stop the relay. */
+    private static RemoteWalManagerConfig storageConfig(Map<String, ?> properties) {
+        String prefix = Objects.toString(properties.get(RemoteWalManagerConfig.IMPL_PREFIX),
+                RemoteWalManagerConfig.DEFAULT_IMPL_PREFIX).trim();
+        Set<String> keys = Set.of(RemoteWalManagerConfig.CLASS_NAME, RemoteWalManagerConfig.CLASS_PATH,
+                RemoteWalManagerConfig.IMPL_PREFIX);
+        Map<String, Object> own = new HashMap<>(properties);
+        own.keySet().removeIf(key -> !keys.contains(key) && !key.startsWith(prefix));
+        if (usesDaemon(new RemoteWalManagerConfig(own)) && properties.containsKey(RelayClient.DAEMON_USER)) {
+            own.put(prefix + GrpcRemoteWalStorageManagerConfig.DAEMON_USER, properties.get(RelayClient.DAEMON_USER));
         }
-        if (hasTopics && engine == null) {
-            control.execute(this::start);
+        return new RemoteWalManagerConfig(own);
+    }
+
+    /**
+     * Creates the storage manager, unless it exists.
+     *
+     * @throws ConfigException if the class cannot be instantiated or rejects its configuration
+     */
+    public void open() {
+        if (storage != null) {
+            return;
+        }
+        RemoteWalStorageManager created = newStorage.get();
+        try {
+            created.fetchLogSegments(List.of()); // Otherwise the first relayed fetch would wait for class loading.
+        } catch (RemoteStorageException | RuntimeException e) {
+            LOG.debug("The warm-up call of the storage manager failed", e);
+        }
+        storage = created;
+    }
+
+    /** Returns null before {@link #open}. */
+    public RemoteWalStorageManager storage() {
+        return storage;
+    }
+
+    /** Sets the ids of the relayed topics. Unless there are none, {@link #open} must have succeeded. */
+    public void setTopics(Set<Uuid> topics) {
+        policy.setTopics(topics);
+        if (engine == null && !topics.isEmpty()) {
+            engine = new UploadEngine("walbridge-relay-", policy, LIMITS, dirtyPartitions, broker, storage,
+                    new UploadMetrics(), throttle);
+            engine.start();
         }
     }
 
     /** Stops the upload permanently. */
     @Override
     public void close() {
-        control.execute(() -> {
-            closed = true;
-            stop();
-        });
-    }
-
-    /** After a failure, the daemon's next response causes another attempt. */
-    private void start() {
-        if (closed || engine != null) {
-            return;
-        }
-        try {
-            storage = newStorage.get();
-            engine = new UploadEngine("walbridge-relay-", policy, LIMITS, dirtyPartitions, broker, storage,
-                    new UploadMetrics(), throttle);
-            engine.start();
-        } catch (RuntimeException | Error e) {
-            stop();
-            new UploadFailureLog(throttle).dropped(e);
-        }
-    }
-
-    private void stop() {
         try {
             if (engine != null) {
                 engine.stop();
                 engine.join(System.nanoTime() + STOP_TIMEOUT.toNanos());
             }
         } catch (InterruptedException e) {
-            LOG.debug("Interrupted while stopping the relay's upload", e);
+            Thread.currentThread().interrupt();
         } finally {
-            engine = null;
             policy.stopUploads();
             if (storage != null) {
                 StorageManagerLoader.close(storage);
-                storage = null;
             }
         }
     }

@@ -19,6 +19,7 @@ public final class RemoteWalManagerConfig extends AbstractConfig {
     static final String CLASS_NAME = "remote.log.wal.storage.manager.class.name";
     static final String CLASS_PATH = "remote.log.wal.storage.manager.class.path";
     static final String IMPL_PREFIX = "remote.log.wal.storage.manager.impl.prefix";
+    static final String DEFAULT_IMPL_PREFIX = "rwsm.config.";
     static final String TOPICS = AckEvents.TOPICS;
     static final String THREADS = "remote.wal.log.manager.thread.pool.size";
     static final String COMBINER_THREADS = "remote.wal.log.manager.combiner.thread.pool.size";
@@ -50,11 +51,12 @@ public final class RemoteWalManagerConfig extends AbstractConfig {
                             + "`<topic>-<partition>:<topic ID>:<leader epoch>`. `walbridge status` prints the entry.")
             .define(CLASS_NAME, Type.STRING, "io.walbridge.shim.GrpcRemoteWalStorageManager",
                     new ConfigDef.NonEmptyString(), Importance.MEDIUM, "The RemoteWalStorageManager implementation. "
+                            + "The relay reads this and the storage manager's other properties only at startup. "
                             + "Durable acks require the default, because no other can recover logs.")
             .define(CLASS_PATH, Type.STRING, "", Importance.MEDIUM,
                     "The class path of the storage manager: jars, directories and wildcards, as for `java -cp`. Leave "
                             + "it empty if the class is in the agent's jar or on the broker's class path.")
-            .define(IMPL_PREFIX, Type.STRING, "rwsm.config.", new ConfigDef.NonEmptyString(), Importance.MEDIUM,
+            .define(IMPL_PREFIX, Type.STRING, DEFAULT_IMPL_PREFIX, new ConfigDef.NonEmptyString(), Importance.MEDIUM,
                     "Properties with this prefix are passed to the storage manager, with the prefix removed.")
             .define(THREADS, Type.INT, 2, Range.between(1, 64), Importance.MEDIUM,
                     "The number of threads that read logs (RLMWalTask).")

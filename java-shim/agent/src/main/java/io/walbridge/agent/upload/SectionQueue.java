@@ -7,6 +7,7 @@ import java.util.Deque;
 import java.util.List;
 import java.util.Queue;
 import java.util.concurrent.locks.LockSupport;
+import java.util.function.LongUnaryOperator;
 
 /**
  * A bounded queue of sections for the combiners. One offer wakes one combiner. Replicated and RF=1 sections are never
@@ -23,6 +24,7 @@ final class SectionQueue {
 
     /** Sections that are queued or being uploaded. */
     private int inFlight;
+    private long queuedBytes;
 
     SectionQueue(int max) {
         this.max = max;
@@ -33,6 +35,7 @@ final class SectionQueue {
         int fit = Math.min(sections.size(), max - waiting());
         for (WalSection section : sections.subList(0, fit)) {
             (section.partition().replicated() ? replicated : unreplicated).add(section);
+            queuedBytes += section.sizeInBytes();
         }
         inFlight += fit;
         if (fit > 0) {
@@ -41,13 +44,17 @@ final class SectionQueue {
         return fit;
     }
 
-    /** Blocks until sections are queued and takes up to maxBytes of them, but at least one. */
-    List<WalSection> take(int maxBytes) throws InterruptedException {
+    /**
+     * Blocks until sections are queued, and takes at least one.
+     *
+     * @param maxBytes returns how many bytes to take, given those of all queued sections
+     */
+    List<WalSection> take(LongUnaryOperator maxBytes) throws InterruptedException {
         while (true) {
             synchronized (this) {
                 idle.remove(Thread.currentThread()); // Still listed after a spurious wakeup.
                 if (waiting() > 0) {
-                    return first(maxBytes);
+                    return first(maxBytes.applyAsLong(queuedBytes));
                 }
                 if (Thread.interrupted()) {
                     throw new InterruptedException();
@@ -62,7 +69,7 @@ final class SectionQueue {
         return replicated.size() + unreplicated.size();
     }
 
-    private List<WalSection> first(int maxBytes) {
+    private List<WalSection> first(long maxBytes) {
         // Alternate, so that neither kind starves.
         lastReplicated = unreplicated.isEmpty() || !lastReplicated && !replicated.isEmpty();
         Queue<WalSection> waiting = lastReplicated ? replicated : unreplicated;
@@ -74,6 +81,7 @@ final class SectionQueue {
             taken.add(waiting.poll());
             bytes += next.sizeInBytes();
         }
+        queuedBytes -= bytes;
         if (waiting() > 0) {
             LockSupport.unpark(idle.pollLast()); // The offer woke only this thread.
         }

@@ -17,6 +17,7 @@ import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
 
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Map;
 import java.util.NavigableMap;
 import java.util.TreeMap;
 
@@ -37,7 +38,13 @@ final class SectionUploader {
      * @return the sections that are now durable
      */
     List<StoredSection> upload(List<WalSection> sections) throws RemoteStorageException {
-        Request request = request(sections);
+        return upload(sections, Map.of());
+    }
+
+    /** @param readers for a copy of the relay, those of every section; see the combined segment's metadata */
+    List<StoredSection> upload(List<WalSection> sections, Map<WalSection, List<Integer>> readers)
+            throws RemoteStorageException {
+        Request request = request(sections, readers);
         if (request == null) {
             return List.of();
         }
@@ -52,14 +59,6 @@ final class SectionUploader {
         return stored;
     }
 
-    /** Like {@link #upload}, for a storage manager that does not report whether the sections are stored. */
-    void offer(List<WalSection> sections) throws RemoteStorageException {
-        Request request = request(sections);
-        if (request != null) {
-            request.send(storage);
-        }
-    }
-
     private record Request(RemoteWalCombinedLogSegmentMetadata combined, List<WalSection> sections,
             List<RemoteWalLogSegmentMetadata> segments, List<?> records) {
         RemoteWalCombinedLogSegmentMetadataUpdate send(RemoteWalStorageManager storage) throws RemoteStorageException {
@@ -68,7 +67,7 @@ final class SectionUploader {
     }
 
     /** Returns null if this broker no longer leads any of the partitions. */
-    private Request request(List<WalSection> sections) {
+    private Request request(List<WalSection> sections, Map<WalSection, List<Integer>> readers) {
         Uuid combinedSegmentId = Uuid.randomUuid();
         long now = System.currentTimeMillis();
         long since = now;
@@ -95,7 +94,8 @@ final class SectionUploader {
         }
         boolean replicated = included.get(0).partition().replicated();
         return new Request(
-                new RemoteWalCombinedLogSegmentMetadata(combinedSegmentId, entries, broker.id(), since, replicated),
+                new RemoteWalCombinedLogSegmentMetadata(combinedSegmentId, entries, broker.id(), since, replicated)
+                        .withReaders(readers.isEmpty() ? List.of() : included.stream().map(readers::get).toList()),
                 included, segments, records);
     }
 
@@ -127,7 +127,7 @@ final class SectionUploader {
         return whole;
     }
 
-    /** Checks that the response has exactly the requested ids and lengths. */
+    /** Checks that the response has the requested ids and lengths. Encryption may lengthen a copy of the relay. */
     private static void check(RemoteWalCombinedLogSegmentMetadata combined, List<WalSection> included,
                               RemoteWalCombinedLogSegmentMetadataUpdate update) throws RemoteStorageException {
         List<RemoteLogSegmentMetadataEntry> locations =
@@ -137,8 +137,9 @@ final class SectionUploader {
         for (int i = 0; matches && i < locations.size(); i++) {
             RemoteLogSegmentMetadataEntry location = locations.get(i);
             RemoteLogSegmentId requested = combined.remoteLogSegmentMetadataEntries().get(i).remoteLogSegmentId();
+            long overhead = location.endFilePosition() - location.startFilePosition() + 1 - included.get(i).sizeInBytes();
             matches = location.remoteLogSegmentId().equals(requested)
-                    && location.endFilePosition() - location.startFilePosition() + 1 == included.get(i).sizeInBytes();
+                    && (combined.readers().isEmpty() ? overhead == 0 : overhead >= 0);
         }
         if (!matches) {
             throw new RemoteStorageException("The storage manager's response does not match the upload request: "

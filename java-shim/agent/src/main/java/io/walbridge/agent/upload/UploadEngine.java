@@ -24,7 +24,7 @@ final class UploadEngine {
      * The sizes of an engine.
      *
      * @param readers the threads that read logs, or 0 if the scanner reads them
-     * @param combiners the threads that call the storage manager; with one, requests are in offset order
+     * @param combiners the threads that call the storage manager
      * @param taskPartitions the maximum partitions per task, whose sections share an upload request if they fit
      * @param readBytes the maximum bytes of one partition per task, and the approximate bytes that are queued together
      * @param requestBytes the maximum bytes of an upload request with several sections
@@ -64,7 +64,7 @@ final class UploadEngine {
         ThreadFactory factory = Threads.factory(name + "combiner-", loader);
         for (int i = 0; i < limits.combiners(); i++) {
             combiners.add(newThread(factory, new RLMWalCombinerTask(queue, uploader, memoryBudget, dirtyPartitions,
-                    metrics, log, limits.requestBytes(), policy.isDurable()), throttle));
+                    metrics, log, limits.requestBytes(), policy), throttle));
         }
     }
 

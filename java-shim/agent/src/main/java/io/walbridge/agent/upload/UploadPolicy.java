@@ -3,10 +3,11 @@ package io.walbridge.agent.upload;
 
 import java.time.Duration;
 import java.util.Collection;
+import java.util.List;
 
 /**
- * The decisions in which the WAL upload and the relay differ. An {@link UploadEngine} does the rest. All methods but
- * {@link #isDurable} run on its scanner thread.
+ * The decisions in which the WAL upload and the relay differ. An {@link UploadEngine} does the rest. The last two methods
+ * run on its combiner threads, and the others on its scanner thread.
  */
 interface UploadPolicy {
     /** Starts and stops the uploads of partitions. Called before each scan, with {@link System#nanoTime}. */
@@ -21,9 +22,19 @@ interface UploadPolicy {
     /** Returns the longest time between two scans without appends. */
     Duration idleInterval();
 
+    /** Orders the partitions that a scan is about to read, and so their sections. */
+    default void arrange(List<WalPartition> readable) {}
+
+    /** Returns the preferred size of the next request, given the size of all queued sections. */
+    default long requestBytes(long queuedBytes) {
+        return queuedBytes;
+    }
+
     /**
-     * Whether a section counts only once the storage manager has confirmed it, and is retried until then. Otherwise it
-     * is sent once, and the response is ignored.
+     * Lets the policy make a single attempt to upload the sections. If it returns false instead, the engine retries
+     * them until the storage manager has confirmed them.
      */
-    boolean isDurable();
+    default boolean uploadOnce(List<WalSection> sections, SectionUploader uploader) throws InterruptedException {
+        return false;
+    }
 }

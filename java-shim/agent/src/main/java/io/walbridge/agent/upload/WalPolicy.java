@@ -78,11 +78,6 @@ final class WalPolicy implements UploadPolicy {
         return IDLE_INTERVAL;
     }
 
-    @Override
-    public boolean isDurable() {
-        return true;
-    }
-
     /** Makes replicated partitions skip to their log end if the backlog is too large. RF=1 partitions never skip. */
     private void skipAhead(Collection<WalPartition> unread) {
         List<BacklogPolicy.Backlog> measured = new ArrayList<>();

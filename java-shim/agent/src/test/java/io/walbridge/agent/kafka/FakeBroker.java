@@ -475,6 +475,9 @@ public final class FakeBroker implements Broker {
         }
 
         @Override
+        public void completeDelayedRequests() {}
+
+        @Override
         public void onAppend(Runnable listener) {
             synchronized (partition) {
                 partition.onAppend = listener;

@@ -9,6 +9,7 @@ import java.io.File;
 import java.lang.module.ModuleDescriptor;
 import java.net.URL;
 import java.net.URLClassLoader;
+import java.net.URLConnection;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.Comparator;
@@ -20,6 +21,11 @@ import java.util.stream.Stream;
 public record StockKafka(String version, Path libs) {
     private static final Path CACHE = Path.of("..", "..", ".cache", "kafka");
     private static final Path POMS = Path.of("..", "..", "integration", "harness", "kafka");
+
+    static {
+        // Otherwise closing a loader would close the jars from which the loaders of parallel tests read resources.
+        URLConnection.setDefaultUseCaches("jar", false);
+    }
 
     /** Returns the supported versions, newest first. Fails if one is not installed. */
     public static List<StockKafka> cached() {

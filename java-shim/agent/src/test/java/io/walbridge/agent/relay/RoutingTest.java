@@ -11,7 +11,6 @@ import io.walbridge.agent.kafka.FetcherPool.FetcherThread;
 import io.walbridge.agent.worker.Backoff;
 import io.walbridge.proto.v1.RelayedTopic;
 import io.walbridge.proto.v1.Routes;
-import io.walbridge.proto.v1.SessionResponse;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.config.ConfigException;
 import org.junit.jupiter.api.BeforeEach;
@@ -26,13 +25,14 @@ class RoutingTest {
     private static final FetcherThread DIRECT = new FetcherThread(null, 2, 0);
     private static final FetcherThread RELAYED = new FetcherThread(null, 2, -1);
 
-    private final RoutingTable routing = new RoutingTable(() -> { }, () -> 0);
+    private String storageFailure;
+    private final RoutingTable routing = new RoutingTable(() -> storageFailure, () -> { }, () -> 0);
 
     @BeforeEach
     void receiveRoutes() {
         routing.setEnabled(true);
-        routing.update(SessionResponse.newBuilder().addLeaders(2).putRoutes(2, Routes.newBuilder()
-                .addTopics(RelayedTopic.newBuilder().setName("bulk").addLaggingPartitions(1)).build()).build());
+        routing.update(2, Routes.newBuilder()
+                .addTopics(RelayedTopic.newBuilder().setName("bulk").addLaggingPartitions(1)).build(), 7);
     }
 
     @Test
@@ -44,22 +44,22 @@ class RoutingTest {
         assertFalse(moves(RELAYED, "bulk", 0, true));
         assertTrue(moves(RELAYED, "bulk", 0, false));
         assertTrue(moves(RELAYED, "other", 0, true));
-        assertEquals(Map.of(), routing.fallbacks());
+        assertEquals("", routing.state(2).getReason());
     }
 
     @Test
     void aLaggingRelayedPartitionMakesItsLeaderDirect() {
         assertTrue(moves(RELAYED, "bulk", 1, true));
-        assertEquals(Map.of(2, "fallback with a 1 s cooldown: partition bulk-1 is lagging"), routing.fallbacks());
+        assertEquals("fallback with a 1 s cooldown: partition bulk-1 is lagging", routing.state(2).getDetail());
         assertTrue(moves(RELAYED, "bulk", 0, true));
     }
 
-    /** The daemon does not resend unchanged routes. */
+    /** The leader does not resend unchanged routes. */
     @Test
     void routesSurviveAMissedHeartbeat() {
-        routing.close("test");
+        storageFailure = "test";
         assertTrue(moves(RELAYED, "bulk", 0, true));
-        routing.update(SessionResponse.newBuilder().addLeaders(2).build());
+        storageFailure = null;
         assertTrue(moves(DIRECT, "bulk", 0, true));
     }
 
@@ -69,20 +69,21 @@ class RoutingTest {
         Backoff backoff = RelayConfig.cooldown(Map.of());
         Cooldown cooldown = null;
         for (int seconds : new int[] {1, 2, 4, 8, 16, 32, 60, 60}) {
-            cooldown = Cooldown.after(cooldown, backoff, "test", now);
+            cooldown = Cooldown.after(cooldown, backoff, Reasons.SLOW, "test", now);
             now += seconds * SECOND;
-            assertSame(cooldown, Cooldown.after(cooldown, backoff, "another fetcher", now - 1));
+            assertSame(cooldown, Cooldown.after(cooldown, backoff, Reasons.SLOW, "another fetcher", now - 1));
             assertFalse(cooldown.isActive(now));
             now += 60 * SECOND - 1;
         }
-        assertEquals(1, Cooldown.after(cooldown, backoff, "test", now + 1).length().toSeconds());
+        assertEquals(1, Cooldown.after(cooldown, backoff, Reasons.SLOW, "test", now + 1).length().toSeconds());
     }
 
     @Test
     void cooldownIsConfigurable() {
         Backoff backoff =
                 RelayConfig.cooldown(Map.of(RelayConfig.COOLDOWN_MS, "250", RelayConfig.COOLDOWN_MAX_MS, "600"));
-        assertEquals("fallback with a 0.25 s cooldown: test", Cooldown.after(null, backoff, "test", 0).describe());
+        assertEquals("fallback with a 0.25 s cooldown: test",
+                Cooldown.after(null, backoff, Reasons.SLOW, "test", 0).describe());
         assertEquals(500, backoff.delay(2).toMillis());
         assertEquals(600, backoff.delay(Integer.MAX_VALUE).toMillis());
     }

@@ -4,34 +4,71 @@ package io.walbridge.agent.upload;
 import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.agent.kafka.FakeBroker.FakePartition;
-import io.walbridge.proto.v1.RelayedTopic;
-import io.walbridge.proto.v1.Routes;
-import io.walbridge.proto.v1.SessionResponse;
-import io.walbridge.shim.ProtoMapping;
+import io.walbridge.agent.kafka.LeaderPartition;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Set;
+import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.stream.Collectors;
 import java.util.stream.IntStream;
 
 class RelayUploadTest extends UploadTest {
     private final FakePartition partition = broker.create("t", 0);
-    private final RelayUpload upload = new RelayUpload(broker, () -> storage);
+    private final FakeIndex index = new FakeIndex();
+    private final RelayUpload upload = new RelayUpload(broker, () -> storage, index);
+
+    private static final class FakeIndex implements RelayIndex {
+        final BlockingQueue<Result> results = new LinkedBlockingQueue<>();
+        volatile List<Integer> readers = List.of(1, 2);
+        volatile int objectBytes = 1 << 20;
+
+        @Override
+        public Duration interval() {
+            return Duration.ofMillis(1);
+        }
+
+        @Override
+        public int objectBytes() {
+            return objectBytes;
+        }
+
+        @Override
+        public void begin(LeaderPartition leader, long start) {}
+
+        @Override
+        public void end(LeaderPartition leader) {}
+
+        @Override
+        public List<Integer> readers(LeaderPartition leader, long to) {
+            return readers;
+        }
+
+        @Override
+        public void publish(List<Result> published) {
+            results.addAll(published);
+        }
+    }
 
     @BeforeEach
     void relay() {
         partition.lead(1);
         partition.replicate();
         partition.append(random, 100);
+        upload.open();
         route(List.of(partition));
         await(partition::hasListener);
     }
@@ -44,10 +81,7 @@ class RelayUploadTest extends UploadTest {
     }
 
     private void route(List<FakePartition> relayed) {
-        Routes.Builder routes = Routes.newBuilder();
-        relayed.forEach(each -> routes.addTopics(
-                RelayedTopic.newBuilder().setTopicId(ProtoMapping.bytes(each.id().topicId()))));
-        upload.update(SessionResponse.newBuilder().setLocalRoutes(routes).setUploadIntervalMicros(1000).build());
+        upload.setTopics(relayed.stream().map(each -> each.id().topicId()).collect(Collectors.toSet()));
     }
 
     /** Appends a batch, and checks that the next upload has exactly that batch. */
@@ -86,17 +120,27 @@ class RelayUploadTest extends UploadTest {
     }
 
     @Test
-    void doesNotRetry() {
+    void doesNotRetry() throws InterruptedException {
         AtomicInteger failures = new AtomicInteger();
         storage.rejected = segment -> failures.incrementAndGet() == 1;
         partition.append(random, 100);
-        await(() -> failures.get() > 0);
+        assertEquals("store_timeout", index.results.take().inlineReason());
         assertUploadsNextBatch();
     }
 
-    /** Each request costs a bucket write. */
     @Test
-    void sendsOneRequestPerScan() throws InterruptedException {
+    void doesNotStoreWhatNobodyReads() throws InterruptedException {
+        index.readers = List.of();
+        partition.append(random, 100);
+        assertNull(index.results.take().segment());
+        assertTrue(storage.stored.isEmpty());
+    }
+
+    /** Each request costs a bucket write. A scan has about 33 kB. */
+    @ParameterizedTest
+    @CsvSource({"1000000, 1", "11000, 3"})
+    void dividesAScanIntoObjects(int objectBytes, int objects) throws InterruptedException {
+        index.objectBytes = objectBytes;
         List<FakePartition> many = IntStream.range(0, 300).mapToObj(i -> broker.create("t" + i, 0)).toList();
         many.forEach(FakePartition::replicate);
         many.forEach(each -> each.lead(1));
@@ -112,7 +156,8 @@ class RelayUploadTest extends UploadTest {
         many.forEach(each -> each.append(random, 100));
         appended.countDown();
         await(() -> storage.stored.size() == many.size());
-        assertEquals(1, storage.stored.stream().map(each -> each.metadata().combinedSegmentId()).distinct().count());
+        assertEquals(objects,
+                storage.stored.stream().map(each -> each.metadata().combinedSegmentId()).distinct().count());
     }
 
     @Test
@@ -121,7 +166,7 @@ class RelayUploadTest extends UploadTest {
         lagging.lead(1);
         lagging.replicate();
         DirtyPartitions dirty = new DirtyPartitions();
-        RelayPolicy policy = new RelayPolicy(broker, dirty);
+        RelayPolicy policy = new RelayPolicy(broker, dirty, index, null);
         policy.setTopics(Set.of(lagging.id().topicId()));
         long start = System.nanoTime();
         policy.refresh(start);

@@ -25,10 +25,10 @@ class SectionQueueTest {
     void batchesUpToMaxBytes() throws Exception {
         List<WalSection> sections = List.of(section(400), section(400), section(400), section(2000), section(1));
         assertEquals(5, queue.offer(sections));
-        assertEquals(sections.subList(0, 2), queue.take(1000));
-        assertEquals(sections.subList(2, 3), queue.take(1000));
-        assertEquals(sections.subList(3, 4), queue.take(1000), "a single section may exceed the limit");
-        assertEquals(sections.subList(4, 5), queue.take(1000));
+        assertEquals(sections.subList(0, 2), queue.take(queued -> 1000));
+        assertEquals(sections.subList(2, 3), queue.take(queued -> 1000));
+        assertEquals(sections.subList(3, 4), queue.take(queued -> 1000), "a single section may exceed the limit");
+        assertEquals(sections.subList(4, 5), queue.take(queued -> 1000));
     }
 
     @Test
@@ -40,14 +40,14 @@ class SectionQueueTest {
         assertEquals(3, small.offer(sections));
         assertFalse(small.hasCapacity());
         assertEquals(0, small.offer(sections));
-        assertEquals(sections.subList(0, 3), small.take(1000));
+        assertEquals(sections.subList(0, 3), small.take(queued -> 1000));
         assertTrue(small.hasCapacity());
     }
 
     /** An offer wakes only one combiner. */
     @Test
     void remainingSectionsWakeAnotherCombiner() throws Exception {
-        var takes = Stream.generate(() -> new FutureTask<>(() -> queue.take(1000))).limit(3).toList();
+        var takes = Stream.generate(() -> new FutureTask<>(() -> queue.take(queued -> 1000))).limit(3).toList();
         takes.forEach(take -> new Thread(take).start());
         assertEquals(3, queue.offer(List.of(section(900), section(900), section(900))));
         for (var take : takes) {
@@ -57,13 +57,13 @@ class SectionQueueTest {
 
     @Test
     void staysUsableAfterAnInterrupt() throws Exception {
-        var take = new FutureTask<>(() -> assertThrows(InterruptedException.class, () -> queue.take(1000)));
+        var take = new FutureTask<>(() -> assertThrows(InterruptedException.class, () -> queue.take(queued -> 1000)));
         Thread waiting = new Thread(take);
         waiting.start();
         waiting.interrupt();
         take.get();
         assertEquals(1, queue.offer(List.of(section(1))));
-        assertEquals(1, queue.take(1000).size());
+        assertEquals(1, queue.take(queued -> 1000).size());
     }
 
     @Test
@@ -74,7 +74,7 @@ class SectionQueueTest {
                 replicated[2]));
         List<List<WalSection>> taken = new ArrayList<>();
         for (int i = 0; i < 4; i++) {
-            taken.add(queue.take(1000));
+            taken.add(queue.take(queued -> 1000));
         }
         assertEquals(List.of(List.of(replicated[0], replicated[1]), List.of(unreplicated[0], unreplicated[1]),
                 List.of(replicated[2]), List.of(unreplicated[2])), taken);

@@ -18,6 +18,7 @@ public class RemoteWalCombinedLogSegmentMetadata extends RemoteLogMetadata {
 
     private final Fields fields;
     private final boolean replicated;
+    private final List<List<Integer>> readers;
 
     /**
      * Creates an instance with the given metadata of a combined log segment of RF=1 partitions.
@@ -41,9 +42,14 @@ public class RemoteWalCombinedLogSegmentMetadata extends RemoteLogMetadata {
     }
 
     private RemoteWalCombinedLogSegmentMetadata(Fields fields, boolean replicated) {
+        this(fields, replicated, List.of());
+    }
+
+    private RemoteWalCombinedLogSegmentMetadata(Fields fields, boolean replicated, List<List<Integer>> readers) {
         super(fields.brokerId(), fields.eventTimestampMs());
         this.fields = fields;
         this.replicated = replicated;
+        this.readers = List.copyOf(readers);
     }
 
     /**
@@ -110,6 +116,19 @@ public class RemoteWalCombinedLogSegmentMetadata extends RemoteLogMetadata {
         return replicated;
     }
 
+    /**
+     * @return for each entry, ids of the replica fetchers that will read it; or an empty list if the copy is a backup.
+     *         A copy with readers is fetched within seconds, and need not be durable. Not in the KIP.
+     */
+    public List<List<Integer>> readers() {
+        return readers;
+    }
+
+    /** @return a copy of this instance with the given {@link #readers()}. */
+    public RemoteWalCombinedLogSegmentMetadata withReaders(List<List<Integer>> readers) {
+        return new RemoteWalCombinedLogSegmentMetadata(fields, replicated, readers);
+    }
+
     /** A combined log segment belongs to many partitions. Returns that of the first entry. */
     @Override
     public TopicIdPartition topicIdPartition() {
@@ -128,18 +147,18 @@ public class RemoteWalCombinedLogSegmentMetadata extends RemoteLogMetadata {
         if (!combinedSegmentId().equals(rwclsmUpdate.combinedSegmentId())) {
             throw new IllegalArgumentException("Given rwclsmUpdate does not have this instance's combinedSegmentId.");
         }
-        return new RemoteWalCombinedLogSegmentMetadata(rwclsmUpdate.fields, replicated);
+        return new RemoteWalCombinedLogSegmentMetadata(rwclsmUpdate.fields, replicated, readers);
     }
 
     @Override
     public boolean equals(Object o) {
         return o instanceof RemoteWalCombinedLogSegmentMetadata that && getClass() == o.getClass()
-                && fields.equals(that.fields) && replicated == that.replicated;
+                && fields.equals(that.fields) && replicated == that.replicated && readers.equals(that.readers);
     }
 
     @Override
     public int hashCode() {
-        return Objects.hash(fields, replicated);
+        return Objects.hash(fields, replicated, readers);
     }
 
     @Override

@@ -5,7 +5,9 @@ import org.apache.kafka.common.Configurable;
 import org.apache.kafka.common.record.Records;
 
 import java.io.Closeable;
+import java.io.IOException;
 import java.io.InputStream;
+import java.nio.ByteBuffer;
 import java.util.List;
 
 /**
@@ -76,4 +78,28 @@ public interface RemoteWalStorageManager extends Configurable, Closeable {
     InputStream fetchLogSegment(RemoteWalLogSegmentMetadata remoteLogSegmentMetadata,
                                 int startPosition,
                                 int endPosition) throws RemoteStorageException;
+
+    /**
+     * Returns the data of whole log segments, concatenated. A follower calls it once for each Fetch response. By
+     * default it calls {@link #fetchLogSegment} for each segment; an implementation can override it to combine or
+     * parallelize the reads. Not in the KIP.
+     *
+     * @param segments metadata about the remote log segments, which may be empty.
+     * @return a writable buffer, which the caller owns.
+     * @throws RemoteStorageException if there are any errors while fetching one of the segments.
+     */
+    default ByteBuffer fetchLogSegments(List<RemoteWalLogSegmentMetadata> segments) throws RemoteStorageException {
+        long total = segments.stream().mapToLong(each -> each.endFilePosition() - each.startFilePosition() + 1).sum();
+        byte[] data = new byte[Math.toIntExact(total)];
+        int size = 0;
+        for (RemoteWalLogSegmentMetadata segment : segments) {
+            int length = (int) (segment.endFilePosition() - segment.startFilePosition() + 1);
+            try (InputStream stream = fetchLogSegment(segment, 0, length - 1)) {
+                size += stream.readNBytes(data, size, length);
+            } catch (IOException e) {
+                throw new RemoteStorageException("fetch of " + segment.remoteLogSegmentId() + ": " + e, e);
+            }
+        }
+        return ByteBuffer.wrap(data, 0, size);
+    }
 }

@@ -1,0 +1,193 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.relay;
+
+import io.walbridge.agent.kafka.FollowerFetches;
+import io.walbridge.agent.relay.PartitionIndex.Plan;
+import io.walbridge.agent.relay.PartitionIndex.Run;
+import io.walbridge.proto.v1.FetchRequestTag;
+import io.walbridge.proto.v1.FetchResponseTag;
+import io.walbridge.proto.v1.FollowerTraffic;
+import io.walbridge.proto.v1.Routes;
+import org.apache.kafka.common.Uuid;
+
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ThreadLocalRandom;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.BooleanSupplier;
+import java.util.function.Function;
+import java.util.function.LongSupplier;
+
+/** Serves the followers of this broker's partitions: sends them routes and pointers, and counts their traffic. */
+final class Followers implements FollowerFetches {
+    /** How long a follower is reported after its last fetch. */
+    private static final Duration REPORT_TTL = Duration.ofSeconds(5);
+    private static final VersionedRoutes NO_ROUTES = new VersionedRoutes(Routes.getDefaultInstance(), 0);
+
+    private final UploadIndex index;
+    private final long readerTimeoutNanos;
+    private final long maxLagNanos;
+    private final LongSupplier nanoClock;
+    private final AtomicInteger fetcherIds = new AtomicInteger();
+    private final Map<Integer, Follower> followers = new ConcurrentHashMap<>();
+    private volatile Map<Integer, VersionedRoutes> routes = Map.of();
+
+    private record VersionedRoutes(Routes routes, long version) {}
+
+    /** @param fetchers by client id */
+    private record Follower(FollowerMeter meter, Map<String, Fetcher> fetchers) {}
+
+    private record PlannedRead(Fetcher fetcher, Plan plan, long offset) implements Offer {
+        @Override
+        public int readBytes(int maxBytes) {
+            return plan.readBytes(maxBytes);
+        }
+
+        @Override
+        public long endOffset(long logEndOffset) {
+            return Math.min(plan.endOffset(), logEndOffset);
+        }
+
+        @Override
+        public void read(Object records) {
+            fetcher.offer(records, new Fetcher.Read(plan, offset));
+        }
+    }
+
+    /**
+     * @param readerTimeout how long a fetcher counts as relayed after its last request
+     * @param maxLag how long a follower may stay in the ISR without fetching; its topics stay relayed that long
+     */
+    Followers(UploadIndex index, Duration readerTimeout, Duration maxLag, LongSupplier nanoClock) {
+        maxLagNanos = maxLag.toNanos();
+        this.index = index;
+        this.nanoClock = nanoClock;
+        readerTimeoutNanos = readerTimeout.toNanos();
+    }
+
+    /** Sets the routes of each follower. The others have none. For one thread. */
+    void setRoutes(Map<Integer, Routes> byFollower) {
+        Map<Integer, VersionedRoutes> next = new HashMap<>();
+        byFollower.forEach((id, wanted) -> {
+            VersionedRoutes current = routes.getOrDefault(id, NO_ROUTES);
+            next.put(id, current.routes.equals(wanted) ? current
+                    : new VersionedRoutes(wanted, ThreadLocalRandom.current().nextLong() | 1));
+        });
+        routes = next;
+    }
+
+    /** Whether a follower with the relay enabled has fetched recently. */
+    boolean anyEnabled() {
+        return followers.values().stream().anyMatch(follower -> follower.meter.isEnabled());
+    }
+
+    /** Returns the traffic since the previous call, and forgets the followers that have stopped fetching. */
+    List<FollowerTraffic> drain(Function<Uuid, String> topicNames) {
+        long now = nanoClock.getAsLong();
+        List<FollowerTraffic> all = new ArrayList<>();
+        followers.forEach((id, follower) -> {
+            long fetchers = follower.fetchers.values().stream()
+                    .filter(fetcher -> fetcher.acceptsPointers(now - readerTimeoutNanos)).count();
+            if (follower.meter.isSeenSince(now - REPORT_TTL.toNanos())) {
+                all.add(follower.meter.drain(topicNames).setBrokerId(id).setFetchers((int) fetchers).build());
+            } else if (fetchers == 0 && !follower.meter.isSeenSince(now - maxLagNanos)) {
+                followers.remove(id);
+            }
+        });
+        return all;
+    }
+
+    private Follower follower(FetcherId id) {
+        return followers.computeIfAbsent(id.follower(),
+                any -> new Follower(new FollowerMeter(), new ConcurrentHashMap<>()));
+    }
+
+    @Override
+    public Offer offer(FetcherId id, Object request, boolean isFirstRead, int responseBytes, Position position,
+            BooleanSupplier isReadable) {
+        Follower follower = follower(id);
+        Fetcher fetcher =
+                follower.fetchers.computeIfAbsent(id.clientId(), any -> new Fetcher(fetcherIds.incrementAndGet()));
+        if (!fetcher.isServing(request)) {
+            if (!isFirstRead) {
+                return null; // The fetcher has abandoned this request.
+            }
+            long now = nanoClock.getAsLong();
+            fetcher.begin(request, now);
+            follower.meter.confirm(fetcher, true, now);
+        }
+        Plan plan = index.plan(id.follower(), fetcher, position, responseBytes);
+        if (plan == null) {
+            fetcher.watch(isReadable);
+            return null;
+        }
+        if (plan.inlineReason() != null || !plan.runs().isEmpty()) {
+            fetcher.wake(); // It may still wait, for replica.fetch.min.bytes or a throttle.
+        }
+        return new PlannedRead(fetcher, plan, position.offset());
+    }
+
+    @Override
+    public boolean mustWait(FetcherId id, Object request) {
+        Fetcher fetcher = follower(id).fetchers.get(id.clientId());
+        return fetcher != null && fetcher.isServing(request) && !fetcher.isReady() && index.inlineReason() == null;
+    }
+
+    @Override
+    public FetchResponseTag respond(FetcherId id, FetchRequestTag tag, boolean isMarked, List<Served> partitions) {
+        long now = nanoClock.getAsLong();
+        Follower follower = follower(id);
+        follower.meter.seen(tag == null ? null : tag.getState(), now);
+        Fetcher fetcher = follower.fetchers.get(id.clientId());
+        FetchResponseTag.Builder reply = FetchResponseTag.newBuilder();
+        if (fetcher != null && tag != null && isMarked) {
+            addPointers(reply, follower.meter, fetcher, partitions, now);
+        } else {
+            boolean readFailed = tag != null && tag.getReadFailed();
+            if (fetcher != null) {
+                fetcher.begin(null, now);
+                follower.meter.confirm(fetcher, !readFailed, now);
+            }
+            for (Served partition : partitions) {
+                if (readFailed) {
+                    follower.meter.addInline(partition.topicId(), Reasons.READ_FAILED, partition.bytes());
+                } else {
+                    follower.meter.addDirect(partition.topicId(), partition.bytes());
+                }
+            }
+        }
+        if (tag == null) {
+            return null;
+        }
+        VersionedRoutes current = routes.getOrDefault(id.follower(), NO_ROUTES);
+        if (current.version != tag.getRoutesVersion()) {
+            reply.setRoutes(current.routes).setRoutesVersion(current.version);
+        }
+        return reply.build();
+    }
+
+    private static void addPointers(FetchResponseTag.Builder reply, FollowerMeter meter, Fetcher fetcher,
+            List<Served> partitions, long now) {
+        Pointers pointers = new Pointers(reply);
+        Map<Uuid, Long> stored = new HashMap<>();
+        for (Served partition : partitions) {
+            Fetcher.Read read = fetcher.take(partition.records());
+            List<Run> runs = read == null ? List.of() : read.plan().stored(partition.bytes());
+            if (runs.isEmpty()) {
+                meter.addInline(partition.topicId(), read == null ? Reasons.EXCLUDED : read.plan().inlineReason(),
+                        partition.bytes());
+            }
+            for (Run run : runs) {
+                pointers.add(partition.index(), run, read.offset());
+                stored.merge(partition.topicId(), (long) run.size(), Long::sum);
+            }
+        }
+        if (!stored.isEmpty()) {
+            meter.addPointers(fetcher, stored, reply.build().getSerializedSize(), now);
+        }
+    }
+}

@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.upload;
+
+import io.walbridge.agent.kafka.LeaderPartition;
+import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
+
+import java.time.Duration;
+import java.util.List;
+
+/** Paces the relay's upload and receives its results. No method may block. */
+public interface RelayIndex {
+    /**
+     * The outcome for the offsets from {@code from} to {@code to}, exclusive.
+     *
+     * @param size the bytes of their record batches
+     * @param segment null unless they are stored
+     * @param inlineReason why they are not stored: a RelayCause.reason, or null if they had no {@link #readers}
+     */
+    record Result(LeaderPartition leader, long from, long to, int size, RemoteWalLogSegmentMetadata segment,
+            String inlineReason) {}
+
+    /** The minimum time from one upload to the next. */
+    Duration interval();
+
+    /** The preferred size of one copy. */
+    int objectBytes();
+
+    /** The upload of a partition starts at this offset. */
+    void begin(LeaderPartition leader, long start);
+
+    void end(LeaderPartition leader);
+
+    /** Returns ascending ids of the replica fetchers that wait for a section that ends at this offset. */
+    List<Integer> readers(LeaderPartition leader, long to);
+
+    /** Receives the results of one copy. */
+    void publish(List<Result> results);
+}

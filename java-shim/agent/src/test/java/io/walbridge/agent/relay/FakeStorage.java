@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.relay;
+
+import io.walbridge.proto.v1.AgentResponse;
+import io.walbridge.proto.v1.Routes;
+import io.walbridge.proto.v1.SessionRequest;
+import io.walbridge.proto.v1.SessionResponse;
+
+import java.time.Duration;
+import java.util.function.LongSupplier;
+
+/** Withholds records for 150 ms, like the daemon with zonal buckets. */
+final class FakeStorage implements Storage {
+    final SessionResponse.Builder pacing = SessionResponse.newBuilder().setWithholdMillis(150);
+    LongSupplier heartbeat = System::nanoTime;
+    String failure;
+
+    @Override
+    public void report(SessionRequest state) {}
+
+    @Override
+    public Routes routes() {
+        return Routes.getDefaultInstance();
+    }
+
+    @Override
+    public SessionResponse pacing() {
+        return pacing.build();
+    }
+
+    @Override
+    public Duration fetchTimeout() {
+        return Duration.ofMillis(500);
+    }
+
+    @Override
+    public String failure() {
+        return failure;
+    }
+
+    @Override
+    public long lastHeartbeat() {
+        return heartbeat.getAsLong();
+    }
+
+    @Override
+    public void markSilent() {
+        failure = "silent";
+    }
+
+    @Override
+    public AgentResponse status() {
+        return AgentResponse.getDefaultInstance();
+    }
+
+    @Override
+    public void close() {}
+}

@@ -1,0 +1,293 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.relay;
+
+import static org.junit.jupiter.api.Assertions.assertArrayEquals;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNull;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import io.walbridge.agent.kafka.FakeBroker;
+import io.walbridge.agent.kafka.FakeBroker.Batch;
+import io.walbridge.agent.kafka.FakeBroker.FakePartition;
+import io.walbridge.agent.kafka.FollowerFetches.FetcherId;
+import io.walbridge.agent.kafka.FollowerFetches.Offer;
+import io.walbridge.agent.kafka.FollowerFetches.Position;
+import io.walbridge.agent.kafka.FollowerFetches.Served;
+import io.walbridge.agent.upload.RelayIndex.Result;
+import io.walbridge.proto.v1.FetchRequestTag;
+import io.walbridge.proto.v1.FetchResponseTag;
+import io.walbridge.proto.v1.FollowerState;
+import io.walbridge.proto.v1.ServedTopic;
+import org.apache.kafka.common.Uuid;
+import org.apache.kafka.common.errors.CorruptRecordException;
+import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentId;
+import org.apache.kafka.server.log.remote.storage.RemoteLogSegmentState;
+import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.RepeatedTest;
+import org.junit.jupiter.api.RepetitionInfo;
+import org.junit.jupiter.api.Test;
+
+import java.io.ByteArrayOutputStream;
+import java.nio.ByteBuffer;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Random;
+
+/** A leader and one follower of one partition, in virtual time. The test stands in for Kafka and for the upload. */
+class FollowersTest {
+    private static final FetcherId FETCHER = new FetcherId(2, "fetcher");
+    private static final FetchRequestTag TAG = FetchRequestTag.getDefaultInstance();
+    private static final int MAX_BYTES = 1000;
+
+    private final Random random = new Random(1);
+    private final FakePartition partition = new FakeBroker().create("t", 0);
+    private final FakeStorage storage = new FakeStorage();
+    private final Map<RemoteLogSegmentId, byte[]> objects = new HashMap<>();
+    private final ByteArrayOutputStream replica = new ByteArrayOutputStream();
+    private long now;
+    private final UploadIndex index = new UploadIndex(storage, Duration.ofMillis(2500), () -> now);
+    private final Followers followers = new Followers(index, Duration.ofMillis(2500), Duration.ofSeconds(30), () -> now);
+    private int uploaded;
+    private Object request;
+
+    @BeforeEach
+    void lead() {
+        storage.heartbeat = () -> now;
+        partition.lead(1);
+        partition.replicate();
+        partition.requiresDurableAcks = true; // This holds back the high watermark, as the follower would.
+        index.begin(partition.leader(), 0);
+    }
+
+    private void sleep(int millis) {
+        for (int i = 0; i < millis; i++, now += 1_000_000) {
+            index.process();
+        }
+    }
+
+    private static byte[] concat(List<Batch> batches) {
+        ByteArrayOutputStream bytes = new ByteArrayOutputStream();
+        batches.forEach(batch -> bytes.writeBytes(batch.bytes()));
+        return bytes.toByteArray();
+    }
+
+    /** Returns the result of uploading the new batches. They are stored unless there is an inline reason. */
+    private Result copy(String inlineReason) {
+        List<Batch> batches = partition.batches().subList(uploaded, partition.batches().size());
+        uploaded += batches.size();
+        byte[] bytes = concat(batches);
+        long from = batches.get(0).baseOffset();
+        var id = new RemoteLogSegmentId(partition.id(), new Uuid(uploaded, 7));
+        objects.put(id, bytes);
+        var segment = new RemoteWalLogSegmentMetadata(id, from, partition.end() - 1, -1, 1, -1, -1, 1, Map.of(1, from), -1,
+                Uuid.ZERO_UUID, -1, Optional.empty(), RemoteLogSegmentState.COPY_SEGMENT_FINISHED,
+                Optional.of(new Uuid(uploaded, 4)), 0, bytes.length - 1);
+        return new Result(partition.leader(), from, partition.end(), bytes.length, inlineReason == null ? segment : null,
+                inlineReason);
+    }
+
+    private void publish(Result result) {
+        index.publish(List.of(result));
+        index.process();
+    }
+
+    private void appendAndStore() {
+        partition.append(random, 100);
+        publish(copy(null));
+    }
+
+    /** Returns the leader's batches that the follower lacks. */
+    private List<Batch> missing() {
+        List<Batch> batches = partition.batches();
+        int count = 0;
+        for (int size = 0; size < replica.size(); count++) {
+            size += batches.get(count).bytes().length;
+        }
+        return batches.subList(count, batches.size());
+    }
+
+    private Offer offer(int leaderEpoch) {
+        long offset = missing().isEmpty() ? partition.end() : missing().get(0).baseOffset();
+        request = new Object();
+        return followers.offer(FETCHER, request, true, MAX_BYTES,
+                new Position(partition.id().topicId(), 0, leaderEpoch, offset), () -> !missing().isEmpty());
+    }
+
+    private FetchResponseTag respond(FetchRequestTag tag, boolean isMarked, Object records, int bytes) {
+        return followers.respond(FETCHER, tag, isMarked,
+                bytes == 0 ? List.of() : List.of(new Served(partition.id().topicId(), 0, records, bytes)));
+    }
+
+    private ByteBuffer resolve(FetchResponseTag tag) {
+        ByteArrayOutputStream fetched = new ByteArrayOutputStream();
+        Pointers.segments(tag, List.of(partition.id()), 1)
+                .forEach(segment -> fetched.writeBytes(objects.get(segment.remoteLogSegmentId())));
+        return Pointers.split(tag, ByteBuffer.wrap(fetched.toByteArray())).get(0);
+    }
+
+    /** Fetches once, and returns "withheld", "inline" or "stored". */
+    private String fetch() {
+        Offer offer = offer(1);
+        int limit = offer.readBytes(MAX_BYTES);
+        List<Batch> read = new ArrayList<>();
+        for (Batch batch : missing()) {
+            if ((limit -= batch.bytes().length) >= 0) {
+                read.add(batch);
+            }
+        }
+        offer.read(read);
+        FetchResponseTag tag = respond(TAG, true, read, concat(read).length);
+        if (tag.getPointersCount() == 0) {
+            replica.writeBytes(concat(read));
+            return read.isEmpty() ? "withheld" : "inline";
+        }
+        ByteBuffer records = resolve(tag);
+        replica.write(records.array(), records.arrayOffset() + records.position(), records.remaining());
+        return "stored";
+    }
+
+    private ServedTopic served() {
+        return followers.drain(id -> "t").get(0).getTopics(0);
+    }
+
+    @Test
+    void withholdsRecordsUntilTheyAreStored() {
+        partition.append(random, 100);
+        assertEquals(0, offer(1).endOffset(partition.end()), "the follower has all that it can have");
+        assertTrue(followers.mustWait(FETCHER, request));
+        assertEquals(List.of(1), index.readers(partition.leader(), partition.end()));
+        publish(copy(null));
+        assertFalse(followers.mustWait(FETCHER, request));
+        assertEquals("stored", fetch());
+        assertEquals("withheld", fetch());
+        assertEquals(replica.size(), served().getStoredBytes());
+    }
+
+    @Test
+    void timesOutAndBacksOff() {
+        for (int backoffMs : new int[] {100, 200, 400}) {
+            partition.append(random, 100);
+            sleep(150);
+            assertEquals("withheld", fetch());
+            while (index.inlineReason() == null) {
+                sleep(1);
+            }
+            assertFalse(followers.mustWait(FETCHER, request));
+            assertEquals("inline", fetch());
+            publish(copy(null));
+            sleep(backoffMs - 2);
+            assertEquals(Reasons.UPLOAD_TIMEOUT, index.inlineReason());
+            sleep(1);
+            assertNull(index.inlineReason());
+        }
+        assertEquals(Map.of(Reasons.UPLOAD_TIMEOUT, (long) replica.size()), served().getInlineBytesMap());
+    }
+
+    @Test
+    void withholdsNothingWhileCopiesAreDeclined() {
+        partition.append(random, 100);
+        assertEquals("withheld", fetch());
+        storage.pacing.setInlineReason("below_min_size");
+        assertFalse(followers.mustWait(FETCHER, request));
+        assertEquals("inline", fetch());
+    }
+
+    @Test
+    void neverServesStalePointers() {
+        appendAndStore();
+        assertNull(offer(2), "another leader epoch");
+        now += PartitionIndex.TTL.toNanos() + 1;
+        assertEquals("inline", fetch());
+        appendAndStore();
+        index.end(partition.leader());
+        assertNull(offer(1));
+    }
+
+    @Test
+    void replacesOnlyTheRecordsThatAMarkedRequestHasRead() {
+        appendAndStore();
+        int size = concat(missing()).length;
+        Object records = new Object();
+        offer(1).read(records);
+        assertEquals(0, respond(TAG, true, new Object(), size).getPointersCount());
+        assertEquals(0, respond(TAG, false, records, size).getPointersCount());
+        offer(1).read(records);
+        assertNull(respond(null, true, records, size));
+        assertEquals(List.of(), index.readers(partition.leader(), Long.MAX_VALUE));
+    }
+
+    @Test
+    void aFailedReadIsNotCountedAsStored() {
+        appendAndStore();
+        int size = concat(missing()).length;
+        offer(1).read(this);
+        assertEquals(1, respond(TAG, true, this, size).getPointersCount());
+        respond(TAG.toBuilder().setReadFailed(true).build(), false, this, size);
+        ServedTopic served = served();
+        assertEquals(0, served.getStoredBytes());
+        assertEquals(Map.of(Reasons.READ_FAILED, (long) size), served.getInlineBytesMap());
+    }
+
+    @Test
+    void aPausedFollowerKeepsItsRoutesWhileItMayBeInSync() {
+        FetchRequestTag enabled = TAG.toBuilder().setState(FollowerState.getDefaultInstance()).build();
+        respond(enabled, false, null, 0);
+        for (int seconds = 1; seconds < 40; seconds++) {
+            now += 1_000_000_000;
+            assertEquals(seconds < 5 ? 1 : 0, followers.drain(id -> "t").size());
+            assertEquals(seconds < 30, followers.anyEnabled());
+        }
+    }
+
+    @Test
+    void theFollowerRejectsOtherBatches() {
+        appendAndStore();
+        offer(1).read(this);
+        FetchResponseTag tag = respond(TAG, true, this, concat(missing()).length);
+        byte[] stored = objects.values().iterator().next();
+        for (int position : new int[] {7, 11, 15, 26}) { // The base offset, length, leader epoch and last offset.
+            stored[position]++;
+            assertThrows(CorruptRecordException.class, () -> resolve(tag), "byte " + position);
+            stored[position]--;
+        }
+        objects.replaceAll((id, bytes) -> new byte[0]);
+        assertThrows(CorruptRecordException.class, () -> resolve(tag));
+    }
+
+    /** Copies finish late, out of order, or never, so that inline records end in the middle of stored runs. */
+    @RepeatedTest(20)
+    void theReplicaIsIdenticalAndNeverWaitsLong(RepetitionInfo repetition) {
+        random.setSeed(repetition.getCurrentRepetition());
+        List<Result> copying = new ArrayList<>();
+        for (int step = 0; step < 1000; step++) {
+            switch (random.nextInt(7)) {
+                case 0, 1 -> partition.append(random, 400);
+                case 2 -> {
+                    if (uploaded < partition.batches().size()) {
+                        copying.add(copy(random.nextInt(10) == 0 ? "store_timeout" : null));
+                    }
+                }
+                case 3 -> {
+                    if (!copying.isEmpty()) {
+                        publish(copying.remove(random.nextInt(copying.size())));
+                    }
+                }
+                case 4 -> sleep(random.nextInt(20));
+                default -> fetch();
+            }
+        }
+        sleep(200);
+        while (!missing().isEmpty()) {
+            assertFalse(fetch().equals("withheld"));
+        }
+        assertArrayEquals(concat(partition.batches()), replica.toByteArray());
+        assertTrue(served().getStoredBytes() > 0);
+    }
+}

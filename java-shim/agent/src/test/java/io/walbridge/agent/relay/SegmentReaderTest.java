@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: Apache-2.0
+package io.walbridge.agent.relay;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+
+import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
+
+import java.lang.reflect.Proxy;
+import java.util.List;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.TimeoutException;
+
+@Timeout(30)
+class SegmentReaderTest {
+    @ParameterizedTest
+    @CsvSource({"true, the fetch took more than 500 ms,", "false, the daemon missed its heartbeat, silent"})
+    void interruptsAHungFetch(boolean hasHeartbeats, String message, String failure) throws InterruptedException {
+        CountDownLatch interrupted = new CountDownLatch(1);
+        var hung = (RemoteWalStorageManager) Proxy.newProxyInstance(getClass().getClassLoader(),
+                new Class<?>[] {RemoteWalStorageManager.class}, (proxy, method, arguments) -> {
+                    assertThrows(InterruptedException.class, new CountDownLatch(1)::await);
+                    interrupted.countDown();
+                    return null;
+                });
+        FakeStorage storage = new FakeStorage();
+        storage.heartbeat = hasHeartbeats ? System::nanoTime : () -> 0;
+        try (SegmentReader reader = new SegmentReader(() -> hung, storage)) {
+            assertEquals(message, assertThrows(TimeoutException.class, () -> reader.read(List.of())).getMessage());
+            assertEquals(failure, storage.failure);
+            interrupted.await();
+        }
+    }
+}

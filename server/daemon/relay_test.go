@@ -1,0 +1,163 @@
+package daemon_test
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/test/bufconn"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/walbridge/walbridge/backends/faulty"
+	"github.com/walbridge/walbridge/integration/harness/fakeagent"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+)
+
+type sessionResponse = walbridgev1.SessionResponse
+
+// relayFixture is a daemon in virtual time that relays a topic to broker 2, and reads its own objects.
+type relayFixture struct {
+	*testDaemon
+	fakeagent.Agent
+	session walbridgev1.RelayService_SessionClient
+}
+
+func withRelay(t *testing.T, test func(*testing.T, relayFixture)) {
+	synctest.Test(t, func(t *testing.T) {
+		f := relayFixture{testDaemon: startOn(t, bufconn.Listen(1<<20), nil)}
+		f.Agent = fakeagent.Agent{Conn: f.conn, Cluster: cluster, Broker: broker}
+		var err error
+		f.session, err = walbridgev1.NewRelayServiceClient(f.conn).Session(t.Context())
+		require.NoError(t, err)
+		require.NoError(t, f.session.Send(f.Report(&walbridgev1.FollowerTraffic{BrokerId: 2})))
+		synctest.Wait()
+		test(t, f)
+	})
+}
+
+func (f relayFixture) store(t *testing.T, batches ...[]byte) *copyResponse {
+	t.Helper()
+	stored, err := f.Copy(t.Context(), batches...)
+	require.NoError(t, err)
+	require.Empty(t, stored.GetInlineReason())
+	return stored
+}
+
+// awaitResponse returns the first response that matches.
+func (f relayFixture) awaitResponse(t *testing.T, matches func(*sessionResponse) bool) *sessionResponse {
+	t.Helper()
+	for deadline := time.Now().Add(time.Minute); ; require.True(t, time.Now().Before(deadline)) {
+		response, err := f.session.Recv()
+		require.NoError(t, err)
+		if matches(response) {
+			return response
+		}
+	}
+}
+
+func TestRelayRoundTrip(t *testing.T) {
+	withRelay(t, func(t *testing.T, f relayFixture) {
+		batches := [][]byte{fakeagent.Batch(300_000), fakeagent.Batch(100)}
+		stored := f.store(t, batches...)
+		slices.Reverse(stored.Entries)
+		slices.Reverse(batches)
+		got, err := f.Fetch(t.Context(), stored)
+		require.NoError(t, err)
+		require.True(t, bytes.Equal(slices.Concat(batches...), got))
+		require.Equal(t, 1, f.plans[0].Count(faulty.Read)-f.plans[1].Count(faulty.Read), "adjacent entries share a read")
+
+		small, err := f.Copy(t.Context(), fakeagent.Batch(100))
+		require.NoError(t, err)
+		require.Equal(t, "below_min_size", small.GetInlineReason())
+	})
+}
+
+func TestRelayRejectsBadFetches(t *testing.T) {
+	withRelay(t, func(t *testing.T, f relayFixture) {
+		stored := f.store(t, fakeagent.Batch(300_000))
+		for name, tc := range map[string]struct {
+			change func(*copyResponse)
+			code   codes.Code
+		}{
+			"another key":      {func(r *copyResponse) { r.Extent[len(r.Extent)-1]++ }, codes.DataLoss},
+			"truncated entry":  {func(r *copyResponse) { r.Entries[0].Length-- }, codes.DataLoss},
+			"truncated object": {func(r *copyResponse) { r.Extent = r.Extent[:9] }, codes.InvalidArgument},
+			"empty entry":      {func(r *copyResponse) { r.Entries[0].Length = 0 }, codes.InvalidArgument},
+			"huge entry":       {func(r *copyResponse) { r.Entries[0].Length = 1 << 31 }, codes.InvalidArgument},
+			"above the buffer": {func(r *copyResponse) { r.Entries[0].Length = 250 << 20 }, codes.ResourceExhausted},
+		} {
+			changed := proto.CloneOf(stored)
+			tc.change(changed)
+			_, err := f.Fetch(t.Context(), changed)
+			require.Equal(t, tc.code, status.Code(err), "%s: %v", name, err)
+		}
+		f.plans[0].Set(faulty.Faults{Corrupt: 1}, faulty.Read)
+		_, err := f.Fetch(t.Context(), stored)
+		wantError(t, err, codes.DataLoss, "CHECKSUM")
+		require.ErrorContains(t, err, "zone a: object ")
+	})
+}
+
+func TestRelayReadIsHedgedAndTimesOut(t *testing.T) {
+	withRelay(t, func(t *testing.T, f relayFixture) {
+		stored := f.store(t, fakeagent.Batch(300_000))
+		f.plans[0].Set(faulty.Faults{Hang: 1}, faulty.Read)
+		start := time.Now()
+		_, err := f.Fetch(t.Context(), stored)
+		require.Error(t, err)
+		require.Less(t, time.Since(start), 500*time.Millisecond)
+
+		time.AfterFunc(time.Millisecond, func() { f.plans[0].Set(faulty.Faults{}, faulty.Read) })
+		_, err = f.Fetch(t.Context(), stored)
+		require.NoError(t, err, "the second request succeeds")
+	})
+}
+
+func TestRelaySession(t *testing.T) {
+	withRelay(t, func(t *testing.T, f relayFixture) {
+		hasRoutes := func(r *sessionResponse) bool { return r.Routes != nil }
+		require.Equal(t, fakeagent.Topic, f.awaitResponse(t, hasRoutes).GetRoutes().GetTopics()[0].GetName())
+		require.Empty(t, f.awaitResponse(t, hasRoutes).GetRoutes().GetTopics(), "the traffic report has expired")
+
+		for range 50 {
+			f.store(t, fakeagent.Batch(300_000))
+		}
+		for _, plan := range f.plans {
+			plan.Outage(faulty.Faults{Fail: 1})
+		}
+		for range 10 {
+			_, err := f.Copy(t.Context(), fakeagent.Batch(300_000))
+			require.NoError(t, err)
+		}
+		f.awaitResponse(t, func(r *sessionResponse) bool { return r.InlineReason == "store_unavailable" })
+
+		require.NoError(t, f.session.Send(fakeagent.Agent{Cluster: cluster, Broker: broker + 1}.Report()))
+		_, err := receiveAll(f.session, nil)
+		require.Equal(t, codes.FailedPrecondition, status.Code(err), err)
+	})
+}
+
+func TestRelayAttributesTraffic(t *testing.T) {
+	withRelay(t, func(t *testing.T, f relayFixture) {
+		for want, state := range map[string]*walbridgev1.FollowerState{
+			"not_moved": {}, "no_agent": nil, "no_daemon": {Reason: "no_daemon"}, "slow": {Reason: "from a future release"},
+		} {
+			for range 12 {
+				report := f.Report(&walbridgev1.FollowerTraffic{
+					BrokerId: 2, Topics: []*walbridgev1.ServedTopic{{StoredBytes: 3000, DirectBytes: 1000}},
+				})
+				report.Followers[0].State = state
+				require.NoError(t, f.session.Send(report))
+				time.Sleep(time.Second)
+			}
+			health := f.status(t).GetRelay().GetHealth()
+			require.InDelta(t, 0.75, health.GetTraffic().GetAvoidedRatio(), 1e-9)
+			require.Equal(t, want, health.GetProblems()[0].GetCause().GetReason())
+		}
+	})
+}
