@@ -91,21 +91,20 @@ func TestPointersNeverReachClients(t *testing.T) {
 	fixture.Eventually(t, "the topic is relayed", func(context.Context) error {
 		return fixture.ErrorUnless(stored() > 0, "%v", relayStatus(t, c.Zones[0]))
 	})
-	// connect returns a client, and fails the test if it receives a pointer, unless that is expected.
-	connect := func(t *testing.T, user, password string, expectsPointers bool, opts ...kgo.Opt) *kgo.Client {
+	// connect returns a client, and a function that checks whether it has received a pointer.
+	connect := func(t *testing.T, user, password string, expectsPointers bool, opts ...kgo.Opt) (*kgo.Client, func()) {
 		var tap wiretap
 		client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(c.Testbed.Cluster.Addresses()...), kgo.Dialer(tap.dial),
 			kgo.SASL(plain.Auth{User: user, Pass: password}.AsMechanism()))...)
 		require.NoError(t, err)
 		before := stored()
-		t.Cleanup(func() {
+		return client, func() {
 			client.Close()
 			assert.Equal(t, expectsPointers, tap.found.Load(), "the client has received a pointer")
 			fixture.Eventually(t, "the topic was relayed meanwhile", func(context.Context) error {
 				return fixture.ErrorUnless(stored() > before, "%v", relayStatus(t, c.Zones[0]))
 			})
-		})
-		return client
+		}
 	}
 
 	consumers := map[string]kgo.Opt{
@@ -116,8 +115,9 @@ func TestPointersNeverReachClients(t *testing.T) {
 	}
 	for name, opt := range consumers {
 		t.Run("consumer "+name, func(t *testing.T) {
-			client := connect(t, reader, "secret", false, opt, kgo.ConsumeTopics(topic),
+			client, check := connect(t, reader, "secret", false, opt, kgo.ConsumeTopics(topic),
 				kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()))
+			defer check()
 			for n, ctx := 0, fixture.Deadline(t, time.Minute); n < 200; {
 				fetches := client.PollFetches(ctx)
 				require.NoError(t, fetches.Err())
@@ -138,7 +138,9 @@ func TestPointersNeverReachClients(t *testing.T) {
 		{"replica with ClusterAction", fixture.User, fixture.Password, 3, nil, true}, // It proves that the wiretap works.
 	} {
 		t.Run("forged "+tc.name, func(t *testing.T) {
-			leader := connect(t, tc.user, tc.password, tc.hasPointers).Broker(1)
+			client, check := connect(t, tc.user, tc.password, tc.hasPointers)
+			defer check()
+			leader := client.Broker(1)
 			for range 30 {
 				response, err := c.forgeFetch(t, topic, tc.replica).RequestWith(t.Context(), leader)
 				require.NoError(t, err)

@@ -38,6 +38,7 @@ func TestSlowDaemon(t *testing.T) {
 			}
 			bulk, orders := c.produceBulk(t, tc.name+"-bulk", tc.mbPerSecond), c.produceAcksAll(t, tc.name+"-orders")
 			awaitRoute(t, zones[0], bulk.topic, true, topicKey)
+			awaitStatus(t, zones[0], 0, "verdict working")
 
 			slow, start := zones[tc.slowReplica], time.Now()
 			unthrottle := repeat(t, func(int) error {

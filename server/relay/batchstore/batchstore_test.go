@@ -210,7 +210,7 @@ func TestAllBucketsHung(t *testing.T) {
 			}, f.write(large))
 		}
 		require.Equal(t, health.StoreUnavailable, f.InlineReason())
-		require.LessOrEqual(t, f.frames(), uint64(healthy+6))
+		require.LessOrEqual(t, f.frames(), uint64(healthy+8), "three failures open a breaker; a fourth write may have begun")
 	})
 }
 

@@ -9,6 +9,7 @@ import io.walbridge.proto.v1.AgentResponse;
 import io.walbridge.proto.v1.FetchRequestTag;
 import io.walbridge.proto.v1.FetchResponseTag;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.acl.AclOperation;
 import org.apache.kafka.common.message.FetchResponseData;
 import org.apache.kafka.common.replica.ClientMetadata;
@@ -137,6 +138,9 @@ public final class FetchPath {
         List<FetchResponseData.PartitionData> partitions = new ArrayList<>();
         List<Served> served = new ArrayList<>();
         for (var topic : response.responses()) {
+            if (topic.topicId().equals(Uuid.METADATA_TOPIC_ID)) {
+                return; // This node is also a controller, and the request is from a Raft client.
+            }
             for (var partition : topic.partitions()) {
                 int bytes = FetchResponse.recordsSize(partition);
                 if (bytes > 0) {

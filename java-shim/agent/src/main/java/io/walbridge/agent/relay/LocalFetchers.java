@@ -2,6 +2,7 @@
 package io.walbridge.agent.relay;
 
 import com.google.protobuf.InvalidProtocolBufferException;
+import io.grpc.Status;
 import io.walbridge.agent.kafka.FetchPath;
 import io.walbridge.agent.kafka.FetcherPool.FetcherThread;
 import io.walbridge.agent.kafka.FollowerFetches;
@@ -23,6 +24,7 @@ import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeoutException;
@@ -169,8 +171,8 @@ final class LocalFetchers implements ReplicaFetchers {
         LOG.debug("Cannot read the stored records of broker {}", state.fetcher.leader(), cause);
         if (storage.failure() == null && ++state.failures >= MAX_FAILURES) {
             state.failures = 0;
-            routing.fallBack(state.fetcher.leader(), Reasons.READ_FAILED,
-                    "cannot read the stored records: " + cause.getMessage());
+            String message = Objects.toString(Status.fromThrowable(cause).getDescription(), cause.getMessage());
+            routing.fallBack(state.fetcher.leader(), Reasons.READ_FAILED, "cannot read the stored records: " + message);
         }
     }
 }
