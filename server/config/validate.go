@@ -9,7 +9,6 @@ import (
 	"path"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -195,12 +194,6 @@ func (v *validator) checkSocketPath(at, addr string) {
 	path := strings.TrimPrefix(addr, "unix://")
 	v.require(len(path) <= MaxSocketPath, at, addr,
 		fmt.Sprintf("shorter: a socket's path has at most %d bytes, this one has %d", MaxSocketPath, len(path)))
-}
-
-// isPortNumber reports whether port is a valid port number.
-func isPortNumber(port string) bool {
-	_, err := strconv.ParseUint(port, 10, 16)
-	return err == nil
 }
 
 func hasPort(addr string) bool {

@@ -47,17 +47,9 @@ func (ca *CA) Pool() *x509.CertPool {
 
 // Issue returns a certificate for server and client authentication. Each host is a DNS name or an IP address.
 func (ca *CA) Issue(t require.TestingT, commonName string, hosts ...string) Certificate {
-	return ca.issue(t, commonName, hosts, x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth)
-}
-
-// IssueServerOnly is like Issue, but the certificate does not allow client authentication.
-func (ca *CA) IssueServerOnly(t require.TestingT, commonName string, hosts ...string) Certificate {
-	return ca.issue(t, commonName, hosts, x509.ExtKeyUsageServerAuth)
-}
-
-func (ca *CA) issue(t require.TestingT, commonName string, hosts []string, usages ...x509.ExtKeyUsage) Certificate {
 	template := &x509.Certificate{
-		Subject: pkix.Name{CommonName: commonName}, KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: usages,
+		Subject: pkix.Name{CommonName: commonName}, KeyUsage: x509.KeyUsageDigitalSignature,
+		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
 	for _, host := range hosts {
 		if ip := net.ParseIP(host); ip != nil {

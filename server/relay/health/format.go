@@ -21,7 +21,7 @@ func Describe(h *walbridgev1.RelayHealth) string {
 	case walbridgev1.RelayVerdict_RELAY_VERDICT_DISABLED:
 		return "disabled: walbridge.relay.enable is false"
 	}
-	return "unknown: the broker is stopped, or its agent and its daemon are not connected"
+	return "unknown: no broker's agent is connected to a daemon"
 }
 
 // DescribeProblem returns the affected brokers and the cause, such as "leader 1, followers 2, 3: …".

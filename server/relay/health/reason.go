@@ -52,7 +52,8 @@ var reasons = map[Reason]explanation{
 
 	NoAgent: {true, "the broker does not run the agent",
 		"start that broker with the agent; if it has one, search its log for Walbridge"},
-	NoDaemon: {true, "the broker cannot reach its daemon", "start that daemon, and run walbridge doctor on its host"},
+	NoDaemon: {true, "the broker cannot reach its daemon, or cannot create its storage manager",
+		"run walbridge doctor on that host; start or restart its daemon, or correct the broker property in the message"},
 	NoRack:   {true, "broker.rack is not set", "set broker.rack on every broker"},
 	Slow: {true, "the relay is too slow",
 		"check the CPU limits and the logs of both daemons, and run walbridge doctor --measure"},

@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"software.sslmate.com/src/go-pkcs12"
 
-	"github.com/walbridge/walbridge/integration/harness/testca"
 	"github.com/walbridge/walbridge/cmd/walbridge/internal/keystore"
+	"github.com/walbridge/walbridge/integration/harness/testca"
 )
 
 // TestClientProperties in integration/compat also covers this package, with stores that the JDK wrote.

@@ -61,13 +61,13 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
         index = new UploadIndex(storage, progressTimeout, System::nanoTime);
         upload = new RelayUpload(broker, properties, index);
         Followers followers = new Followers(index, progressTimeout, maxLag, System::nanoTime);
-        FetchPath path = view.newFetchPath(followers, storage::status);
         LeaderTraffic traffic = view.newLeaderTraffic();
         pipelining = view.newProducePipelining();
         reporter = new TrafficReporter(traffic, pipelining, progressTimeout);
         SessionRequest self = SessionRequest.newBuilder().setClusterId(broker.clusterId()).setBrokerId(broker.id()).build();
         Router router = new Router(self, view, storage, upload, followers, reporter, pipelining::setRoutes,
                 this::isEnabled, routerWakeup);
+        FetchPath path = view.newFetchPath(followers, router::status);
 
         routing = new RoutingTable(router::failure, this::wake, System::nanoTime);
         PartitionMover mover = new PartitionMover(view.newFetcherPool(), routing, moverWakeup);

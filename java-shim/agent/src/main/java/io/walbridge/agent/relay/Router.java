@@ -5,6 +5,7 @@ import com.google.protobuf.ByteString;
 import io.walbridge.agent.kafka.ClusterView;
 import io.walbridge.agent.upload.RelayUpload;
 import io.walbridge.agent.worker.WorkerLoop;
+import io.walbridge.proto.v1.AgentResponse;
 import io.walbridge.proto.v1.RelayedTopic;
 import io.walbridge.proto.v1.Routes;
 import io.walbridge.proto.v1.SessionRequest;
@@ -73,6 +74,13 @@ final class Router implements WorkerLoop.Step {
     String failure() {
         String failure = openFailure;
         return failure != null ? failure : storage.failure();
+    }
+
+    /** Returns the response to {@code walbridge status --cluster}. Thread-safe. */
+    AgentResponse status() {
+        String failure = openFailure;
+        return failure == null || !isEnabled.getAsBoolean() ? storage.status()
+                : AgentResponse.newBuilder().setNeedsDaemon(true).setError(failure).build();
     }
 
     @Override

@@ -107,7 +107,8 @@ final class RLMWalTask implements Runnable {
             LOG.debug("Offset {} is no longer in the log of {}", partition.next(), partition, e);
         } catch (IOException | RuntimeException | Error e) {
             partition.backOff(ERROR_BACKOFF);
-            if (throttle.allows(partition.leader().id())) {
+            // A former leader's log may be truncated during the read.
+            if (partition.leader().isStillLeader() && throttle.allows(partition.leader().id())) {
                 LOG.warn("Cannot read {} from offset {} for the upload; retrying", partition, partition.next(), e);
             }
         } finally {
