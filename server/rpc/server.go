@@ -80,8 +80,8 @@ type Store struct {
 	Missing func() map[string]int
 }
 
-// Service implements walbridge.v1.WalService and RelayService. It serves the status immediately, reads after Bind, and uploads after
-// Open.
+// Service implements walbridge.v1.WalService and RelayService. It serves the status immediately, reads after Bind, and
+// uploads after Open.
 type Service struct {
 	walbridgev1.UnimplementedWalServiceServer
 	walbridgev1.UnimplementedRelayServiceServer
