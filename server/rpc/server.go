@@ -166,6 +166,7 @@ func (s *Service) GRPC() (*grpc.Server, *health.Server) {
 		grpc.MaxConcurrentStreams(maxStreams),
 		grpc.InitialWindowSize(windowBytes),
 		grpc.InitialConnWindowSize(4*windowBytes),
+		grpc.NumStreamWorkers(4), // Growing a new stack for each call took a fifth of a follower's CPU time.
 		grpc.WriteBufferSize(writeBufferBytes),
 		grpc.ConnectionTimeout(5*time.Second),
 		grpc.KeepaliveParams(keepalive.ServerParameters{
