@@ -54,7 +54,7 @@ var reasons = map[Reason]explanation{
 		"start that broker with the agent; if it has one, search its log for Walbridge"},
 	NoDaemon: {true, "the broker cannot reach its daemon, or cannot create its storage manager",
 		"run walbridge doctor on that host; start or restart its daemon, or correct the broker property in the message"},
-	NoRack:   {true, "broker.rack is not set", "set broker.rack on every broker"},
+	NoRack: {true, "broker.rack is not set", "set broker.rack on every broker"},
 	Slow: {true, "the relay is too slow",
 		"check the CPU limits and the logs of both daemons, and run walbridge doctor --measure"},
 	NotMoved: {true, "partitions of relayed topics are still fetched directly",
