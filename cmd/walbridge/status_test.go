@@ -50,21 +50,21 @@ func TestPrintStatus(t *testing.T) {
 			flows {leader: 2 follower: 1 failing: true cause {reason: "a" detail: "refused" remedy: "start it"}}
 			direct_topics {topic: "orders" bytes_per_second: 4e6
 			cause {reason: "policy" detail: "slow" remedy: "batch"}}}}`, []string{
-			"verdict FAILING", "avoided 49% of 8.00 MB/s", "net savings $0.38 per hour in the cluster and -$0.02 on",
+			"verdict FAILING", "avoided 49% of 8.00 MB/s", "net savings $0.38 per hour on this broker",
 			"problem leader 2, follower 1: refused -> start it partial",
-			"the fetches of broker 2 are not included: refused L",
+			"the partitions that broker 2 leads are not included: refused L",
 			"2 1 0.00 MB/s 0.00 MB/s 0% FAILING refused 1 3 4.00 MB/s 0.00 MB/s 99% ok -",
 			"orders 4.00 MB/s slow -> batch daemon",
 		}},
-		{"no follower reports", `relay {agent_connected: true health {missing {key: 2 value: "refused"}}}`,
-			[]string{"avoided unknown"}},
+		{"no broker reports", `relay {health {missing {key: 2 value: "refused"}}}`,
+			[]string{"verdict unknown: no broker's agent is connected to a daemon partial"}},
 		{"counters", `relay {routing_config {exclude: "*-pii"} savings {avoided_bytes: 52428800}
 			routes {topic: "clicks" relayed: true reason: "high volume" bytes_per_second: 20e6}
 			zones {name: "a" frames: 3 bytes: 307200 reads: 7 read_bytes: 20971520}
 			peers {broker_id: 3 stored_bytes: 52428800 reads_failed: 7
 			inline_bytes [{key: "store_timeout" value: 20480}, {key: "below_min_size" value: 100}]}}`, []string{
 			"verdict unknown", "walbridge.topics.exclude=*-pii", "clicks 20.00 MB/s high volume", "50.0 MiB avoided",
-			"a 3 300.0 KiB 100.0 KiB 7 20.0 MiB", "3 0s 7 0s 50.0 MiB below_min_size 100 bytes; store_timeout 20.0 KiB",
+			"a 3 300.0 KiB 100.0 KiB 7 20.0 MiB", "3 0s 7 50.0 MiB below_min_size 100 bytes; store_timeout 20.0 KiB",
 		}},
 		{"unknown prices", `relay {agent_connected: true savings {unknown_prices: ["write_1000", "read_gb"]}}`,
 			[]string{"set relay.prices to a file with write_1000, read_gb"}},
