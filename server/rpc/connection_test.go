@@ -19,6 +19,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends/quorum"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/relay"
 )
 
 // blockingBucket blocks Status until unblock is closed.
@@ -39,7 +40,7 @@ func TestUnaryRequestsAreBoundedByConnection(t *testing.T) {
 	s := New(Options{
 		Identity: Identity{ClusterID: "c"}, Logger: slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry(),
 	})
-	s.Bind(Broker{Bucket: zones})
+	s.Bind(Broker{Bucket: zones, Relay: new(relay.Relay)})
 	g, _ := s.GRPC()
 	l, err := net.Listen("unix", filepath.Join(t.TempDir(), "s"))
 	require.NoError(t, err)
