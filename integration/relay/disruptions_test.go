@@ -182,7 +182,35 @@ func (s *scenario) awaitBucketTraffic(t *testing.T) {
 	})
 }
 
-// countStoredBytes returns a counter of the topic's bytes that broker 1 replicates through a bucket from now on.
+// measureStoredBytes is like countStoredBytes, but the counter includes all traffic between the two calls and no other.
+func (s *scenario) measureStoredBytes(t *testing.T, topic string) func() int {
+	s.awaitTrafficReports(t)
+	storedBytes := s.countStoredBytes(t, topic)
+	return func() int {
+		s.awaitTrafficReports(t)
+		return storedBytes()
+	}
+}
+
+// awaitTrafficReports waits until broker 1's daemon has counted all traffic so far. Each report of the agent adds the
+// probe's bytes, and the first one may have been under way already.
+func (s *scenario) awaitTrafficReports(t *testing.T) {
+	total := func() (bytes uint64) {
+		for _, counters := range relayStatus(t, s.Zones[leaderZone]).GetTopics() {
+			bytes += counters.GetStoredBytes() + counters.GetInlineBytes()
+		}
+		return bytes
+	}
+	for range 2 {
+		before := total()
+		fixture.Eventually(t, "the agent reports traffic", func(context.Context) error {
+			return fixture.ErrorUnless(total() > before, "still %d bytes", before)
+		})
+	}
+}
+
+// countStoredBytes returns a counter of the topic's bytes that broker 1 replicates through a bucket. It starts at zero,
+// and lags by up to half a second, the interval of the agent's reports.
 func (c cluster) countStoredBytes(t *testing.T, topic string) func() int {
 	var id kadm.TopicID
 	fixture.Eventually(t, "the metadata contains "+topic, func(ctx context.Context) error {

@@ -59,7 +59,7 @@ func (s *scenario) reassignReplicas(t *testing.T) {
 	history := s.fillTopic(t, records, load.SteadyConfig{Topic: "history", Bytes: size}, nil)
 	s.reassign(t, history.topic, 1, 2)
 	s.reassign(t, s.probe.topic, 1, 2)
-	storedBytes := s.countStoredBytes(t, history.topic)
+	storedBytes := s.measureStoredBytes(t, history.topic)
 	s.reassign(t, history.topic, 1, 2, 3)
 	s.reassign(t, s.probe.topic, 1, 2, 3)
 	assert.LessOrEqual(t, storedBytes(), records*size/10, "catch-up bytes replicated through a bucket")
@@ -86,7 +86,7 @@ func (s *scenario) excludeTopic(t *testing.T) {
 	for _, enabled := range []bool{false, true} {
 		s.configureTopic(t, w.topic, topicKey, strconv.FormatBool(enabled))
 		fixture.Eventually(t, fmt.Sprintf("%s=%t takes effect", topicKey, enabled), func(context.Context) error {
-			storedBytes := s.countStoredBytes(t, w.topic)
+			storedBytes := s.measureStoredBytes(t, w.topic)
 			w.send(t, 30)
 			n := storedBytes()
 			return fixture.ErrorUnless((n > 0) == enabled, "%d bytes were replicated through a bucket", n)
