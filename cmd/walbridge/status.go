@@ -38,8 +38,9 @@ func statusCommand() *cobra.Command {
 		Use:   "status",
 		Short: "Show whether the relay works, and what it saves",
 		Long: `Show the verdict, the share of cross-AZ replication that the relay avoids, and the net savings. Tables
-list the traffic between brokers and the topics that stay direct, with reasons and remedies. They are
-followed by the daemon's buckets, uploads and counters since it started.
+list the traffic between brokers, the topics that stay direct with their cost and the command that
+selects them, and the settings that latency-bound producers need. They are followed by the daemon's
+buckets, uploads and counters since it started.
 
 The figures come from the Fetch responses of the last 10 seconds. They cover the partitions that this
 broker leads. With --cluster, they cover all brokers instead, whose agents are asked over Kafka's own
@@ -229,6 +230,7 @@ func (o *statusOptions) print(w io.Writer, s *walbridgev1.GetStatusResponse) err
 	v.addFields()
 	v.add("verdict", "%s", verdict(s))
 	v.addHealth(s.GetRelay(), o.cluster)
+	v.addActions(s.GetRelay().GetHealth(), o.kafka)
 	if o.cluster {
 		return v.print(w)
 	}

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -13,8 +14,8 @@ import (
 	"github.com/walbridge/walbridge/server/relay/health"
 )
 
-// maxDirectTopics limits the table of direct topics in text output.
-const maxDirectTopics = 10
+// maxRows limits the tables of direct topics and producers in text output.
+const maxRows = 10
 
 func rate(bytesPerSecond float64) string { return fmt.Sprintf("%.2f MB/s", bytesPerSecond/1e6) }
 
@@ -28,7 +29,7 @@ func dollars(amount float64) string {
 	return fmt.Sprintf("$%.2f", math.Abs(amount))
 }
 
-// addHealth adds the relay's figures and problems, and the tables of peers and direct topics.
+// addHealth adds the relay's figures and problems, and the table of peers.
 func (v *statusView) addHealth(r *walbridgev1.RelayStatus, wholeCluster bool) {
 	h := r.GetHealth()
 	scope := "from this broker"
@@ -59,15 +60,44 @@ func (v *statusView) addHealth(r *walbridgev1.RelayStatus, wholeCluster bool) {
 			}
 		}
 	}
-	topics := v.addTable("DIRECT TOPIC\tCROSS-AZ\tREASON", 0)
+}
+
+// addActions adds the direct topics, the commands that select them, and the producers without headroom.
+func (v *statusView) addActions(h *walbridgev1.RelayHealth, kafka kafkaFlags) {
+	topics := v.addTable("DIRECT TOPIC\tCROSS-AZ\tPER MONTH\tREASON", 0)
+	producers := v.addTable("LATENCY-BOUND PRODUCER\tTOPICS\tRATE\tREMEDY", maxRows)
+	commands := v.addTable("TO SELECT\tRUN", 0)
 	for i, t := range h.GetDirectTopics() {
-		if i == maxDirectTopics {
+		if i == maxRows {
 			topics.footer = "and more; see --output json"
 			break
 		}
-		topics.add(t.GetTopic(), rate(t.GetBytesPerSecond()), t.GetCause().GetDetail())
-		v.addRemedy(topics, 2, t.GetCause())
+		price := "unknown"
+		if t.DollarsPerMonth != nil {
+			price = dollars(t.GetDollarsPerMonth())
+		}
+		topics.add(t.GetTopic(), rate(t.GetBytesPerSecond()), price, t.GetCause().GetDetail())
+		v.addRemedy(topics, 3, t.GetCause())
+		if t.GetInclude() != "" {
+			commands.add(t.GetTopic(), selectCommand(kafka, t.GetInclude()))
+		}
 	}
+	if len(commands.rows) > 1 {
+		commands.footer = "each command sets the whole list; run status again before the next one"
+	}
+	for _, p := range h.GetProducers() {
+		producers.add(strconv.Quote(p.GetClientId()), strings.Join(p.GetTopics(), ","), rate(p.GetBytesPerSecond()), p.GetRemedy())
+	}
+}
+
+// selectCommand returns the shell command that sets walbridge.topics.include for the cluster.
+func selectCommand(kafka kafkaFlags, include string) string {
+	quote := func(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
+	command := "kafka-configs.sh --bootstrap-server " + cmp.Or(kafka.bootstrap, `"$BOOTSTRAP_SERVER"`)
+	if kafka.properties != "" {
+		command += " --command-config " + quote(kafka.properties)
+	}
+	return command + " --alter --entity-type brokers --entity-default --add-config " + quote("walbridge.topics.include="+include)
 }
 
 // addRemedy adds a row with the remedy in the given column, unless the same cause has been explained above.

@@ -54,8 +54,14 @@ func TestPrintStatus(t *testing.T) {
 			"problem leader 2, follower 1: refused -> start it partial",
 			"the partitions that broker 2 leads are not included: refused L",
 			"2 1 0.00 MB/s 0.00 MB/s 0% FAILING refused 1 3 4.00 MB/s 0.00 MB/s 99% ok -",
-			"orders 4.00 MB/s slow -> batch daemon",
+			"orders 4.00 MB/s unknown slow -> batch daemon",
 		}},
+		{"actions", `relay {agent_connected: true health {
+			direct_topics {topic: "orders" bytes_per_second: 4e6 dollars_per_month: 210.2 include: "[it's,orders]"}
+			producers {client_id: "app" topics: ["orders", "audit"] bytes_per_second: 2e6 remedy: "set batch.size=65536"}}}`,
+			[]string{"orders 4.00 MB/s $210.20", `"app" orders,audit 2.00 MB/s set batch.size=65536`,
+				`orders kafka-configs.sh --bootstrap-server "$BOOTSTRAP_SERVER" --alter --entity-type brokers ` +
+					`--entity-default --add-config 'walbridge.topics.include=[it'\''s,orders]'`}},
 		{"no broker reports", `relay {health {missing {key: 2 value: "refused"}}}`,
 			[]string{"verdict unknown: no broker's agent is connected to a daemon partial"}},
 		{"counters", `relay {routing_config {exclude: "*-pii"} savings {avoided_bytes: 52428800}

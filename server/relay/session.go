@@ -73,8 +73,10 @@ func (r *Relay) pacing() *walbridgev1.SessionResponse {
 		reason = s.InlineReason()
 	}
 	latency, load := r.measurements()
+	interval := policy.Interval(latency, load)
 	return &walbridgev1.SessionResponse{
-		UploadIntervalMicros: uint32(policy.Interval(latency, load).Microseconds()),
+		UploadIntervalMicros: uint32(interval.Microseconds()),
+		LatencyMicros:        uint32(max(policy.Target, policy.Added(latency, interval)).Microseconds()),
 		ObjectBytes:          uint32(policy.ObjectSize(load)),
 		WithholdMillis:       uint32(policy.Withhold().Milliseconds()),
 		InlineReason:         string(reason),
@@ -117,7 +119,7 @@ func (r *Relay) receive(stream walbridgev1.RelayService_SessionServer) error {
 		r.recordServed(md, m.GetFollowers())
 		if report := m.GetTraffic(); report != nil {
 			r.markNeeded()
-			if err := r.router.update(time.Now(), md, report, r.storeState(md, report)); err != nil {
+			if err := r.router.update(time.Now(), md, report, r.minRate(md, report)); err != nil {
 				return status.Error(codes.InvalidArgument, fmt.Sprint("traffic: ", err))
 			}
 		}
@@ -125,8 +127,8 @@ func (r *Relay) receive(stream walbridgev1.RelayService_SessionServer) error {
 	}
 }
 
-// storeState returns the inputs of the routing policy that depend on the buckets.
-func (r *Relay) storeState(md *metadata, report *walbridgev1.TrafficReport) storeState {
+// minRate returns the routing policy's MinRate for the followers in a report.
+func (r *Relay) minRate(md *metadata, report *walbridgev1.TrafficReport) func(followers float64) float64 {
 	readers := map[int32]bool{}
 	for _, t := range report.GetTopics() {
 		for _, f := range t.GetFollowers() {
@@ -135,12 +137,7 @@ func (r *Relay) storeState(md *metadata, report *walbridgev1.TrafficReport) stor
 			}
 		}
 	}
-	policy := r.opts.Policy
-	measured, load := r.measurements()
-	return storeState{
-		latency: max(policy.Target, policy.Added(measured, policy.Interval(measured, load))),
-		minRate: func(followers float64) float64 {
-			return policy.MinRate(inlinepolicy.Load{Followers: followers, Reads: float64(len(readers))})
-		},
+	return func(followers float64) float64 {
+		return r.opts.Policy.MinRate(inlinepolicy.Load{Followers: followers, Reads: float64(len(readers))})
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/relay/cost"
 	"github.com/walbridge/walbridge/server/relay/health"
 )
 
@@ -20,7 +21,7 @@ func (r *Relay) Status() *walbridgev1.RelayStatus {
 	s.Savings = r.savingsStatus(peers)
 	o := r.observe()
 	s.AgentConnected, s.Enabled, s.Health = o.AgentConnected, o.Enabled, health.Assess(o)
-	s.Health.DirectTopics, s.Health.DollarsPerHour = health.DirectTopics(o.Flows, s.Routes), s.Savings.DollarsPerHour
+	s.Health.DollarsPerHour, s.Health.Producers = s.Savings.DollarsPerHour, r.router.producers(time.Now())
 	md := r.metadata.Load()
 	if md != nil {
 		s.RoutingConfig = md.routingConfig
@@ -28,6 +29,12 @@ func (r *Relay) Status() *walbridgev1.RelayStatus {
 			if _, known := peers[id]; !known && id != r.opts.BrokerID {
 				peers[id] = peerStats{}
 			}
+		}
+	}
+	s.Health.DirectTopics = health.DirectTopics(o.Flows, s.Routes, s.RoutingConfig.GetInclude())
+	if _, isKnown := r.opts.Prices[cost.CrossZone]; isKnown {
+		for _, t := range s.Health.DirectTopics {
+			t.DollarsPerMonth = new(r.opts.Prices.Dollars(cost.Usage{cost.CrossZone: t.BytesPerSecond * month.Seconds()}))
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(peers)) {

@@ -130,10 +130,10 @@ func (f *flow) directCause(t *walbridgev1.ServedTopic, table *routingTable) heal
 	// Internal topics are never relayed, and a cooldown affects only the topics that are.
 	case f.blocked.Reason != "" && !strings.HasPrefix(t.GetName(), "__") && (isRelayed || !f.blocked.Reason.IsCooldown()):
 		return f.blocked
-	case !isRelayed:
-		return health.Cause{Reason: health.Policy}
 	case table.lagging[laggingKey{id, f.Follower}]:
 		return health.Cause{Reason: health.CatchUp}
+	case !isRelayed || table.topics[id].DirectPartitions > 0:
+		return health.Cause{Reason: health.Policy}
 	}
 	return health.Cause{Reason: health.NotMoved}
 }

@@ -431,10 +431,8 @@ type TrafficReport struct {
 	AutoRouting bool `protobuf:"varint,2,opt,name=auto_routing,json=autoRouting,proto3" json:"auto_routing,omitempty"`
 	// Includes idle topics. A topic that is not listed is direct.
 	Topics []*TopicTraffic `protobuf:"bytes,3,rep,name=topics,proto3" json:"topics,omitempty"`
-	// Whether produce pipelining is active and `producers` is valid.
-	Pipelining bool `protobuf:"varint,4,opt,name=pipelining,proto3" json:"pipelining,omitempty"`
-	// The connections that have written to `topics` with acks=all within the last minute. At most 4,096.
-	Producers     []*ProducerTraffic `protobuf:"bytes,5,rep,name=producers,proto3" json:"producers,omitempty"`
+	// The 100 busiest connections without headroom.
+	Producers     []*Producer `protobuf:"bytes,5,rep,name=producers,proto3" json:"producers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -490,187 +488,11 @@ func (x *TrafficReport) GetTopics() []*TopicTraffic {
 	return nil
 }
 
-func (x *TrafficReport) GetPipelining() bool {
-	if x != nil {
-		return x.Pipelining
-	}
-	return false
-}
-
-func (x *TrafficReport) GetProducers() []*ProducerTraffic {
+func (x *TrafficReport) GetProducers() []*Producer {
 	if x != nil {
 		return x.Producers
 	}
 	return nil
-}
-
-// ProducerTraffic describes the acks=all requests of one client connection (ADR 25). A request is in flight from when
-// the broker reads it until it has sent the response.
-type ProducerTraffic struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Identifies the connection across reports.
-	Id uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	// Untrusted, and truncated to 64 characters.
-	ClientId string `protobuf:"bytes,2,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// Indexes into TrafficReport.topics.
-	Topics []uint32 `protobuf:"varint,3,rep,packed,name=topics,proto3" json:"topics,omitempty"`
-	// During the interval: requests, their record bytes, and an upper bound of those bytes for any one partition.
-	Requests          uint32 `protobuf:"varint,4,opt,name=requests,proto3" json:"requests,omitempty"`
-	Bytes             uint64 `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	MaxPartitionBytes uint64 `protobuf:"varint,6,opt,name=max_partition_bytes,json=maxPartitionBytes,proto3" json:"max_partition_bytes,omitempty"`
-	// During the interval: the time with a request in flight, and the sum of all requests' times in flight.
-	BusyMicros    uint64 `protobuf:"varint,7,opt,name=busy_micros,json=busyMicros,proto3" json:"busy_micros,omitempty"`
-	RequestMicros uint64 `protobuf:"varint,8,opt,name=request_micros,json=requestMicros,proto3" json:"request_micros,omitempty"`
-	// During the interval: the requests that arrived while no other was in flight.
-	BusyPeriods uint32 `protobuf:"varint,15,opt,name=busy_periods,json=busyPeriods,proto3" json:"busy_periods,omitempty"`
-	// The most requests in flight so far. At least 2 if one has arrived before the response to the previous one.
-	MaxInFlight uint32 `protobuf:"varint,9,opt,name=max_in_flight,json=maxInFlight,proto3" json:"max_in_flight,omitempty"`
-	// The most record bytes for one partition in one request so far.
-	MaxBatchBytes uint32 `protobuf:"varint,10,opt,name=max_batch_bytes,json=maxBatchBytes,proto3" json:"max_batch_bytes,omitempty"`
-	// Whether any request so far had records for several partitions.
-	MultiPartition bool `protobuf:"varint,11,opt,name=multi_partition,json=multiPartition,proto3" json:"multi_partition,omitempty"`
-	Transactional  bool `protobuf:"varint,12,opt,name=transactional,proto3" json:"transactional,omitempty"`
-	// Whether a quota has suspended pipelining.
-	Throttled bool `protobuf:"varint,13,opt,name=throttled,proto3" json:"throttled,omitempty"`
-	// Set in the last report of a closed connection.
-	Closed        bool `protobuf:"varint,14,opt,name=closed,proto3" json:"closed,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ProducerTraffic) Reset() {
-	*x = ProducerTraffic{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[5]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ProducerTraffic) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ProducerTraffic) ProtoMessage() {}
-
-func (x *ProducerTraffic) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[5]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ProducerTraffic.ProtoReflect.Descriptor instead.
-func (*ProducerTraffic) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{5}
-}
-
-func (x *ProducerTraffic) GetId() uint64 {
-	if x != nil {
-		return x.Id
-	}
-	return 0
-}
-
-func (x *ProducerTraffic) GetClientId() string {
-	if x != nil {
-		return x.ClientId
-	}
-	return ""
-}
-
-func (x *ProducerTraffic) GetTopics() []uint32 {
-	if x != nil {
-		return x.Topics
-	}
-	return nil
-}
-
-func (x *ProducerTraffic) GetRequests() uint32 {
-	if x != nil {
-		return x.Requests
-	}
-	return 0
-}
-
-func (x *ProducerTraffic) GetBytes() uint64 {
-	if x != nil {
-		return x.Bytes
-	}
-	return 0
-}
-
-func (x *ProducerTraffic) GetMaxPartitionBytes() uint64 {
-	if x != nil {
-		return x.MaxPartitionBytes
-	}
-	return 0
-}
-
-func (x *ProducerTraffic) GetBusyMicros() uint64 {
-	if x != nil {
-		return x.BusyMicros
-	}
-	return 0
-}
-
-func (x *ProducerTraffic) GetRequestMicros() uint64 {
-	if x != nil {
-		return x.RequestMicros
-	}
-	return 0
-}
-
-func (x *ProducerTraffic) GetBusyPeriods() uint32 {
-	if x != nil {
-		return x.BusyPeriods
-	}
-	return 0
-}
-
-func (x *ProducerTraffic) GetMaxInFlight() uint32 {
-	if x != nil {
-		return x.MaxInFlight
-	}
-	return 0
-}
-
-func (x *ProducerTraffic) GetMaxBatchBytes() uint32 {
-	if x != nil {
-		return x.MaxBatchBytes
-	}
-	return 0
-}
-
-func (x *ProducerTraffic) GetMultiPartition() bool {
-	if x != nil {
-		return x.MultiPartition
-	}
-	return false
-}
-
-func (x *ProducerTraffic) GetTransactional() bool {
-	if x != nil {
-		return x.Transactional
-	}
-	return false
-}
-
-func (x *ProducerTraffic) GetThrottled() bool {
-	if x != nil {
-		return x.Throttled
-	}
-	return false
-}
-
-func (x *ProducerTraffic) GetClosed() bool {
-	if x != nil {
-		return x.Closed
-	}
-	return false
 }
 
 type TopicTraffic struct {
@@ -679,24 +501,22 @@ type TopicTraffic struct {
 	TopicId []byte    `protobuf:"bytes,1,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
 	Name    string    `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Rule    TopicRule `protobuf:"varint,3,opt,name=rule,proto3,enum=walbridge.v1.TopicRule" json:"rule,omitempty"`
-	// Bytes of record batches produced during the interval.
-	Bytes uint64 `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	// Whether any of them were produced with acks=all.
-	AcksAll   bool             `protobuf:"varint,5,opt,name=acks_all,json=acksAll,proto3" json:"acks_all,omitempty"`
+	// Bytes of record batches produced during the interval, except to the direct partitions below.
+	Bytes     uint64           `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	Followers []*TopicFollower `protobuf:"bytes,6,rep,name=followers,proto3" json:"followers,omitempty"`
-	// Whether `producers` omits one of this topic's, because the agent has reached a limit.
-	UnmeasuredProducers bool `protobuf:"varint,7,opt,name=unmeasured_producers,json=unmeasuredProducers,proto3" json:"unmeasured_producers,omitempty"`
 	// The number of replicated partitions that this broker leads.
 	Partitions uint32 `protobuf:"varint,8,opt,name=partitions,proto3" json:"partitions,omitempty"`
-	// The number of the topic's partitions on all brokers, or 0 if the agent does not report it.
-	TotalPartitions uint32 `protobuf:"varint,9,opt,name=total_partitions,json=totalPartitions,proto3" json:"total_partitions,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Those that are direct even if the topic is relayed (ADR 25): because latency-bound producers write to them
+	// frequently, and because the metadata predicts a leader change.
+	LatencyBoundPartitions []int32 `protobuf:"varint,5,rep,packed,name=latency_bound_partitions,json=latencyBoundPartitions,proto3" json:"latency_bound_partitions,omitempty"`
+	LeaderChangePartitions []int32 `protobuf:"varint,7,rep,packed,name=leader_change_partitions,json=leaderChangePartitions,proto3" json:"leader_change_partitions,omitempty"`
+	unknownFields          protoimpl.UnknownFields
+	sizeCache              protoimpl.SizeCache
 }
 
 func (x *TopicTraffic) Reset() {
 	*x = TopicTraffic{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[6]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -708,7 +528,7 @@ func (x *TopicTraffic) String() string {
 func (*TopicTraffic) ProtoMessage() {}
 
 func (x *TopicTraffic) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[6]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -721,7 +541,7 @@ func (x *TopicTraffic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicTraffic.ProtoReflect.Descriptor instead.
 func (*TopicTraffic) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{6}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *TopicTraffic) GetTopicId() []byte {
@@ -752,25 +572,11 @@ func (x *TopicTraffic) GetBytes() uint64 {
 	return 0
 }
 
-func (x *TopicTraffic) GetAcksAll() bool {
-	if x != nil {
-		return x.AcksAll
-	}
-	return false
-}
-
 func (x *TopicTraffic) GetFollowers() []*TopicFollower {
 	if x != nil {
 		return x.Followers
 	}
 	return nil
-}
-
-func (x *TopicTraffic) GetUnmeasuredProducers() bool {
-	if x != nil {
-		return x.UnmeasuredProducers
-	}
-	return false
 }
 
 func (x *TopicTraffic) GetPartitions() uint32 {
@@ -780,11 +586,18 @@ func (x *TopicTraffic) GetPartitions() uint32 {
 	return 0
 }
 
-func (x *TopicTraffic) GetTotalPartitions() uint32 {
+func (x *TopicTraffic) GetLatencyBoundPartitions() []int32 {
 	if x != nil {
-		return x.TotalPartitions
+		return x.LatencyBoundPartitions
 	}
-	return 0
+	return nil
+}
+
+func (x *TopicTraffic) GetLeaderChangePartitions() []int32 {
+	if x != nil {
+		return x.LeaderChangePartitions
+	}
+	return nil
 }
 
 type TopicFollower struct {
@@ -800,7 +613,7 @@ type TopicFollower struct {
 
 func (x *TopicFollower) Reset() {
 	*x = TopicFollower{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[7]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -812,7 +625,7 @@ func (x *TopicFollower) String() string {
 func (*TopicFollower) ProtoMessage() {}
 
 func (x *TopicFollower) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[7]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -825,7 +638,7 @@ func (x *TopicFollower) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicFollower.ProtoReflect.Descriptor instead.
 func (*TopicFollower) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{7}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *TopicFollower) GetBrokerId() int32 {
@@ -861,14 +674,16 @@ type SessionResponse struct {
 	// If set, copies are currently declined for this RelayCause.reason, and nothing is withheld.
 	InlineReason string `protobuf:"bytes,5,opt,name=inline_reason,json=inlineReason,proto3" json:"inline_reason,omitempty"`
 	// The minimum size limit of this broker's relayed fetches.
-	FetchBytes    uint32 `protobuf:"varint,6,opt,name=fetch_bytes,json=fetchBytes,proto3" json:"fetch_bytes,omitempty"`
+	FetchBytes uint32 `protobuf:"varint,6,opt,name=fetch_bytes,json=fetchBytes,proto3" json:"fetch_bytes,omitempty"`
+	// The expected median latency of an acks=all request to a relayed topic.
+	LatencyMicros uint32 `protobuf:"varint,7,opt,name=latency_micros,json=latencyMicros,proto3" json:"latency_micros,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SessionResponse) Reset() {
 	*x = SessionResponse{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[8]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -880,7 +695,7 @@ func (x *SessionResponse) String() string {
 func (*SessionResponse) ProtoMessage() {}
 
 func (x *SessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[8]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -893,7 +708,7 @@ func (x *SessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionResponse.ProtoReflect.Descriptor instead.
 func (*SessionResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{8}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *SessionResponse) GetRoutes() *Routes {
@@ -938,6 +753,13 @@ func (x *SessionResponse) GetFetchBytes() uint32 {
 	return 0
 }
 
+func (x *SessionResponse) GetLatencyMicros() uint32 {
+	if x != nil {
+		return x.LatencyMicros
+	}
+	return 0
+}
+
 // Routes lists relayed topics. All others are direct.
 type Routes struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -948,7 +770,7 @@ type Routes struct {
 
 func (x *Routes) Reset() {
 	*x = Routes{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[9]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -960,7 +782,7 @@ func (x *Routes) String() string {
 func (*Routes) ProtoMessage() {}
 
 func (x *Routes) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[9]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -973,7 +795,7 @@ func (x *Routes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Routes.ProtoReflect.Descriptor instead.
 func (*Routes) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{9}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Routes) GetTopics() []*RelayedTopic {
@@ -989,14 +811,16 @@ type RelayedTopic struct {
 	// These partitions are direct until the follower has caught up. Set only in FetchResponseTag.
 	LaggingPartitions []int32 `protobuf:"varint,2,rep,packed,name=lagging_partitions,json=laggingPartitions,proto3" json:"lagging_partitions,omitempty"`
 	// 16 bytes. Set only in SessionResponse.
-	TopicId       []byte `protobuf:"bytes,3,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	TopicId []byte `protobuf:"bytes,3,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
+	// These partitions are direct by the decision of the leader's agent. Set only in FetchResponseTag.
+	DirectPartitions []int32 `protobuf:"varint,4,rep,packed,name=direct_partitions,json=directPartitions,proto3" json:"direct_partitions,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *RelayedTopic) Reset() {
 	*x = RelayedTopic{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[10]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1008,7 +832,7 @@ func (x *RelayedTopic) String() string {
 func (*RelayedTopic) ProtoMessage() {}
 
 func (x *RelayedTopic) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[10]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1021,7 +845,7 @@ func (x *RelayedTopic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayedTopic.ProtoReflect.Descriptor instead.
 func (*RelayedTopic) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{10}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RelayedTopic) GetName() string {
@@ -1045,6 +869,13 @@ func (x *RelayedTopic) GetTopicId() []byte {
 	return nil
 }
 
+func (x *RelayedTopic) GetDirectPartitions() []int32 {
+	if x != nil {
+		return x.DirectPartitions
+	}
+	return nil
+}
+
 type FetchLogSegmentsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Encoded RelayObjects, as returned in CopyLogSegmentDataResponse.extent.
@@ -1056,7 +887,7 @@ type FetchLogSegmentsRequest struct {
 
 func (x *FetchLogSegmentsRequest) Reset() {
 	*x = FetchLogSegmentsRequest{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[11]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1068,7 +899,7 @@ func (x *FetchLogSegmentsRequest) String() string {
 func (*FetchLogSegmentsRequest) ProtoMessage() {}
 
 func (x *FetchLogSegmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[11]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1081,7 +912,7 @@ func (x *FetchLogSegmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchLogSegmentsRequest.ProtoReflect.Descriptor instead.
 func (*FetchLogSegmentsRequest) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{11}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *FetchLogSegmentsRequest) GetObjects() [][]byte {
@@ -1111,7 +942,7 @@ type StoredEntry struct {
 
 func (x *StoredEntry) Reset() {
 	*x = StoredEntry{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[12]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1123,7 +954,7 @@ func (x *StoredEntry) String() string {
 func (*StoredEntry) ProtoMessage() {}
 
 func (x *StoredEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[12]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1136,7 +967,7 @@ func (x *StoredEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredEntry.ProtoReflect.Descriptor instead.
 func (*StoredEntry) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{12}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *StoredEntry) GetObject() uint32 {
@@ -1170,7 +1001,7 @@ type FetchLogSegmentsResponse struct {
 
 func (x *FetchLogSegmentsResponse) Reset() {
 	*x = FetchLogSegmentsResponse{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[13]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1182,7 +1013,7 @@ func (x *FetchLogSegmentsResponse) String() string {
 func (*FetchLogSegmentsResponse) ProtoMessage() {}
 
 func (x *FetchLogSegmentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[13]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1195,7 +1026,7 @@ func (x *FetchLogSegmentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchLogSegmentsResponse.ProtoReflect.Descriptor instead.
 func (*FetchLogSegmentsResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{13}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *FetchLogSegmentsResponse) GetRecords() []byte {
@@ -1223,7 +1054,7 @@ type RelayObject struct {
 
 func (x *RelayObject) Reset() {
 	*x = RelayObject{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[14]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1235,7 +1066,7 @@ func (x *RelayObject) String() string {
 func (*RelayObject) ProtoMessage() {}
 
 func (x *RelayObject) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[14]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1248,7 +1079,7 @@ func (x *RelayObject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayObject.ProtoReflect.Descriptor instead.
 func (*RelayObject) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{14}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RelayObject) GetZone() string {
@@ -1308,7 +1139,7 @@ type FetchRequestTag struct {
 
 func (x *FetchRequestTag) Reset() {
 	*x = FetchRequestTag{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[15]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1320,7 +1151,7 @@ func (x *FetchRequestTag) String() string {
 func (*FetchRequestTag) ProtoMessage() {}
 
 func (x *FetchRequestTag) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[15]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1333,7 +1164,7 @@ func (x *FetchRequestTag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchRequestTag.ProtoReflect.Descriptor instead.
 func (*FetchRequestTag) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{15}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *FetchRequestTag) GetState() *FollowerState {
@@ -1369,7 +1200,7 @@ type FollowerState struct {
 
 func (x *FollowerState) Reset() {
 	*x = FollowerState{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[16]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1381,7 +1212,7 @@ func (x *FollowerState) String() string {
 func (*FollowerState) ProtoMessage() {}
 
 func (x *FollowerState) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[16]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1394,7 +1225,7 @@ func (x *FollowerState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowerState.ProtoReflect.Descriptor instead.
 func (*FollowerState) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{16}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *FollowerState) GetReason() string {
@@ -1426,7 +1257,7 @@ type FetchResponseTag struct {
 
 func (x *FetchResponseTag) Reset() {
 	*x = FetchResponseTag{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[17]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1438,7 +1269,7 @@ func (x *FetchResponseTag) String() string {
 func (*FetchResponseTag) ProtoMessage() {}
 
 func (x *FetchResponseTag) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[17]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1451,7 +1282,7 @@ func (x *FetchResponseTag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchResponseTag.ProtoReflect.Descriptor instead.
 func (*FetchResponseTag) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{17}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *FetchResponseTag) GetRoutes() *Routes {
@@ -1494,7 +1325,7 @@ type CombinedSegment struct {
 
 func (x *CombinedSegment) Reset() {
 	*x = CombinedSegment{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[18]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1506,7 +1337,7 @@ func (x *CombinedSegment) String() string {
 func (*CombinedSegment) ProtoMessage() {}
 
 func (x *CombinedSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[18]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1519,7 +1350,7 @@ func (x *CombinedSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CombinedSegment.ProtoReflect.Descriptor instead.
 func (*CombinedSegment) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{18}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CombinedSegment) GetId() []byte {
@@ -1560,7 +1391,7 @@ type Pointer struct {
 
 func (x *Pointer) Reset() {
 	*x = Pointer{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[19]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1572,7 +1403,7 @@ func (x *Pointer) String() string {
 func (*Pointer) ProtoMessage() {}
 
 func (x *Pointer) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[19]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1585,7 +1416,7 @@ func (x *Pointer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pointer.ProtoReflect.Descriptor instead.
 func (*Pointer) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{19}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Pointer) GetPartition() uint32 {
@@ -1677,7 +1508,7 @@ type AgentResponse struct {
 
 func (x *AgentResponse) Reset() {
 	*x = AgentResponse{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[20]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1689,7 +1520,7 @@ func (x *AgentResponse) String() string {
 func (*AgentResponse) ProtoMessage() {}
 
 func (x *AgentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[20]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1702,7 +1533,7 @@ func (x *AgentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentResponse.ProtoReflect.Descriptor instead.
 func (*AgentResponse) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{20}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *AgentResponse) GetDenied() bool {
@@ -1767,7 +1598,7 @@ type RelayStatus struct {
 
 func (x *RelayStatus) Reset() {
 	*x = RelayStatus{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[21]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1779,7 +1610,7 @@ func (x *RelayStatus) String() string {
 func (*RelayStatus) ProtoMessage() {}
 
 func (x *RelayStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[21]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1792,7 +1623,7 @@ func (x *RelayStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayStatus.ProtoReflect.Descriptor instead.
 func (*RelayStatus) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{21}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RelayStatus) GetPeers() []*RelayPeer {
@@ -1871,17 +1702,21 @@ type TopicRoute struct {
 	Topic   string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	Relayed bool                   `protobuf:"varint,2,opt,name=relayed,proto3" json:"relayed,omitempty"`
 	Reason  string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
-	// The produce rate on this broker, averaged over a few seconds.
+	// The produce rate on this broker, averaged over a few seconds. It excludes direct_partitions.
 	BytesPerSecond float64 `protobuf:"fixed64,4,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
 	// How to have a direct topic relayed. Empty if no action is needed.
-	Remedy        string `protobuf:"bytes,40,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	Remedy string `protobuf:"bytes,40,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	// The number of partitions that are direct even if the topic is relayed. `reason` then explains them.
+	DirectPartitions uint32 `protobuf:"varint,5,opt,name=direct_partitions,json=directPartitions,proto3" json:"direct_partitions,omitempty"`
+	// Whether adding the topic to walbridge.topics.include would relay more of it.
+	Selectable    bool `protobuf:"varint,6,opt,name=selectable,proto3" json:"selectable,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TopicRoute) Reset() {
 	*x = TopicRoute{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[22]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1893,7 +1728,7 @@ func (x *TopicRoute) String() string {
 func (*TopicRoute) ProtoMessage() {}
 
 func (x *TopicRoute) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[22]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1906,7 +1741,7 @@ func (x *TopicRoute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicRoute.ProtoReflect.Descriptor instead.
 func (*TopicRoute) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{22}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *TopicRoute) GetTopic() string {
@@ -1944,6 +1779,20 @@ func (x *TopicRoute) GetRemedy() string {
 	return ""
 }
 
+func (x *TopicRoute) GetDirectPartitions() uint32 {
+	if x != nil {
+		return x.DirectPartitions
+	}
+	return 0
+}
+
+func (x *TopicRoute) GetSelectable() bool {
+	if x != nil {
+		return x.Selectable
+	}
+	return false
+}
+
 // RelaySavings covers the partitions that this broker leads. The sum over all daemons is the cluster's total.
 type RelaySavings struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1961,7 +1810,7 @@ type RelaySavings struct {
 
 func (x *RelaySavings) Reset() {
 	*x = RelaySavings{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[23]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1973,7 +1822,7 @@ func (x *RelaySavings) String() string {
 func (*RelaySavings) ProtoMessage() {}
 
 func (x *RelaySavings) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[23]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1986,7 +1835,7 @@ func (x *RelaySavings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelaySavings.ProtoReflect.Descriptor instead.
 func (*RelaySavings) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{23}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RelaySavings) GetAvoidedBytes() uint64 {
@@ -2032,7 +1881,7 @@ type RelayTopic struct {
 
 func (x *RelayTopic) Reset() {
 	*x = RelayTopic{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[24]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2044,7 +1893,7 @@ func (x *RelayTopic) String() string {
 func (*RelayTopic) ProtoMessage() {}
 
 func (x *RelayTopic) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[24]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2057,7 +1906,7 @@ func (x *RelayTopic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayTopic.ProtoReflect.Descriptor instead.
 func (*RelayTopic) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{24}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RelayTopic) GetTopicId() string {
@@ -2111,7 +1960,7 @@ type RelayPeer struct {
 
 func (x *RelayPeer) Reset() {
 	*x = RelayPeer{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[25]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2123,7 +1972,7 @@ func (x *RelayPeer) String() string {
 func (*RelayPeer) ProtoMessage() {}
 
 func (x *RelayPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[25]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2136,7 +1985,7 @@ func (x *RelayPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayPeer.ProtoReflect.Descriptor instead.
 func (*RelayPeer) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{25}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RelayPeer) GetBrokerId() int32 {
@@ -2228,7 +2077,7 @@ type RelayZone struct {
 
 func (x *RelayZone) Reset() {
 	*x = RelayZone{}
-	mi := &file_walbridge_v1_relay_proto_msgTypes[26]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2240,7 +2089,7 @@ func (x *RelayZone) String() string {
 func (*RelayZone) ProtoMessage() {}
 
 func (x *RelayZone) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_relay_proto_msgTypes[26]
+	mi := &file_walbridge_v1_relay_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2253,7 +2102,7 @@ func (x *RelayZone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayZone.ProtoReflect.Descriptor instead.
 func (*RelayZone) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{26}
+	return file_walbridge_v1_relay_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RelayZone) GetName() string {
@@ -2342,51 +2191,29 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\rRoutingConfig\x12\x18\n" +
 	"\ainclude\x18\x01 \x01(\tR\ainclude\x12\x18\n" +
 	"\aexclude\x18\x02 \x01(\tR\aexclude\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\tR\x05error\"\xec\x01\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\"\xc5\x01\n" +
 	"\rTrafficReport\x12'\n" +
 	"\x0finterval_millis\x18\x01 \x01(\rR\x0eintervalMillis\x12!\n" +
 	"\fauto_routing\x18\x02 \x01(\bR\vautoRouting\x122\n" +
-	"\x06topics\x18\x03 \x03(\v2\x1a.walbridge.v1.TopicTrafficR\x06topics\x12\x1e\n" +
-	"\n" +
-	"pipelining\x18\x04 \x01(\bR\n" +
-	"pipelining\x12;\n" +
-	"\tproducers\x18\x05 \x03(\v2\x1d.walbridge.v1.ProducerTrafficR\tproducers\"\xf4\x03\n" +
-	"\x0fProducerTraffic\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1b\n" +
-	"\tclient_id\x18\x02 \x01(\tR\bclientId\x12\x16\n" +
-	"\x06topics\x18\x03 \x03(\rR\x06topics\x12\x1a\n" +
-	"\brequests\x18\x04 \x01(\rR\brequests\x12\x14\n" +
-	"\x05bytes\x18\x05 \x01(\x04R\x05bytes\x12.\n" +
-	"\x13max_partition_bytes\x18\x06 \x01(\x04R\x11maxPartitionBytes\x12\x1f\n" +
-	"\vbusy_micros\x18\a \x01(\x04R\n" +
-	"busyMicros\x12%\n" +
-	"\x0erequest_micros\x18\b \x01(\x04R\rrequestMicros\x12!\n" +
-	"\fbusy_periods\x18\x0f \x01(\rR\vbusyPeriods\x12\"\n" +
-	"\rmax_in_flight\x18\t \x01(\rR\vmaxInFlight\x12&\n" +
-	"\x0fmax_batch_bytes\x18\n" +
-	" \x01(\rR\rmaxBatchBytes\x12'\n" +
-	"\x0fmulti_partition\x18\v \x01(\bR\x0emultiPartition\x12$\n" +
-	"\rtransactional\x18\f \x01(\bR\rtransactional\x12\x1c\n" +
-	"\tthrottled\x18\r \x01(\bR\tthrottled\x12\x16\n" +
-	"\x06closed\x18\x0e \x01(\bR\x06closed\"\xd4\x02\n" +
+	"\x06topics\x18\x03 \x03(\v2\x1a.walbridge.v1.TopicTrafficR\x06topics\x124\n" +
+	"\tproducers\x18\x05 \x03(\v2\x16.walbridge.v1.ProducerR\tproducers\"\xcf\x02\n" +
 	"\fTopicTraffic\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12+\n" +
 	"\x04rule\x18\x03 \x01(\x0e2\x17.walbridge.v1.TopicRuleR\x04rule\x12\x14\n" +
-	"\x05bytes\x18\x04 \x01(\x04R\x05bytes\x12\x19\n" +
-	"\backs_all\x18\x05 \x01(\bR\aacksAll\x129\n" +
-	"\tfollowers\x18\x06 \x03(\v2\x1b.walbridge.v1.TopicFollowerR\tfollowers\x121\n" +
-	"\x14unmeasured_producers\x18\a \x01(\bR\x13unmeasuredProducers\x12\x1e\n" +
+	"\x05bytes\x18\x04 \x01(\x04R\x05bytes\x129\n" +
+	"\tfollowers\x18\x06 \x03(\v2\x1b.walbridge.v1.TopicFollowerR\tfollowers\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\b \x01(\rR\n" +
-	"partitions\x12)\n" +
-	"\x10total_partitions\x18\t \x01(\rR\x0ftotalPartitions\"{\n" +
+	"partitions\x128\n" +
+	"\x18latency_bound_partitions\x18\x05 \x03(\x05R\x16latencyBoundPartitions\x128\n" +
+	"\x18leader_change_partitions\x18\a \x03(\x05R\x16leaderChangePartitions\"{\n" +
 	"\rTopicFollower\x12\x1b\n" +
 	"\tbroker_id\x18\x01 \x01(\x05R\bbrokerId\x12-\n" +
 	"\x12lagging_partitions\x18\x02 \x03(\x05R\x11laggingPartitions\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\x04 \x01(\rR\n" +
-	"partitions\"\x87\x02\n" +
+	"partitions\"\xae\x02\n" +
 	"\x0fSessionResponse\x12,\n" +
 	"\x06routes\x18\x01 \x01(\v2\x14.walbridge.v1.RoutesR\x06routes\x124\n" +
 	"\x16upload_interval_micros\x18\x02 \x01(\rR\x14uploadIntervalMicros\x12!\n" +
@@ -2394,13 +2221,15 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\x0fwithhold_millis\x18\x04 \x01(\rR\x0ewithholdMillis\x12#\n" +
 	"\rinline_reason\x18\x05 \x01(\tR\finlineReason\x12\x1f\n" +
 	"\vfetch_bytes\x18\x06 \x01(\rR\n" +
-	"fetchBytes\"<\n" +
+	"fetchBytes\x12%\n" +
+	"\x0elatency_micros\x18\a \x01(\rR\rlatencyMicros\"<\n" +
 	"\x06Routes\x122\n" +
-	"\x06topics\x18\x01 \x03(\v2\x1a.walbridge.v1.RelayedTopicR\x06topics\"l\n" +
+	"\x06topics\x18\x01 \x03(\v2\x1a.walbridge.v1.RelayedTopicR\x06topics\"\x99\x01\n" +
 	"\fRelayedTopic\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12-\n" +
 	"\x12lagging_partitions\x18\x02 \x03(\x05R\x11laggingPartitions\x12\x19\n" +
-	"\btopic_id\x18\x03 \x01(\fR\atopicId\"m\n" +
+	"\btopic_id\x18\x03 \x01(\fR\atopicId\x12+\n" +
+	"\x11direct_partitions\x18\x04 \x03(\x05R\x10directPartitions\"m\n" +
 	"\x17FetchLogSegmentsRequest\x12\x1d\n" +
 	"\aobjects\x18\x01 \x03(\fB\x03\x80\x01\x01R\aobjects\x123\n" +
 	"\aentries\x18\x02 \x03(\v2\x19.walbridge.v1.StoredEntryR\aentries\"Y\n" +
@@ -2465,14 +2294,18 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\aenabled\x18\n" +
 	" \x01(\bR\aenabled\x128\n" +
 	"\n" +
-	"mean_write\x18\v \x01(\v2\x19.google.protobuf.DurationR\tmeanWrite\"\x96\x01\n" +
+	"mean_write\x18\v \x01(\v2\x19.google.protobuf.DurationR\tmeanWrite\"\xe3\x01\n" +
 	"\n" +
 	"TopicRoute\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x18\n" +
 	"\arelayed\x18\x02 \x01(\bR\arelayed\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12(\n" +
 	"\x10bytes_per_second\x18\x04 \x01(\x01R\x0ebytesPerSecond\x12\x16\n" +
-	"\x06remedy\x18( \x01(\tR\x06remedy\"\xd8\x01\n" +
+	"\x06remedy\x18( \x01(\tR\x06remedy\x12+\n" +
+	"\x11direct_partitions\x18\x05 \x01(\rR\x10directPartitions\x12\x1e\n" +
+	"\n" +
+	"selectable\x18\x06 \x01(\bR\n" +
+	"selectable\"\xd8\x01\n" +
 	"\fRelaySavings\x12#\n" +
 	"\ravoided_bytes\x18\x01 \x01(\x04R\favoidedBytes\x12-\n" +
 	"\x10dollars_per_hour\x18\x03 \x01(\x01H\x00R\x0edollarsPerHour\x88\x01\x01\x12%\n" +
@@ -2536,7 +2369,7 @@ func file_walbridge_v1_relay_proto_rawDescGZIP() []byte {
 }
 
 var file_walbridge_v1_relay_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_walbridge_v1_relay_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_walbridge_v1_relay_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_walbridge_v1_relay_proto_goTypes = []any{
 	(TopicRule)(0),                   // 0: walbridge.v1.TopicRule
 	(*SessionRequest)(nil),           // 1: walbridge.v1.SessionRequest
@@ -2544,70 +2377,70 @@ var file_walbridge_v1_relay_proto_goTypes = []any{
 	(*ServedTopic)(nil),              // 3: walbridge.v1.ServedTopic
 	(*RoutingConfig)(nil),            // 4: walbridge.v1.RoutingConfig
 	(*TrafficReport)(nil),            // 5: walbridge.v1.TrafficReport
-	(*ProducerTraffic)(nil),          // 6: walbridge.v1.ProducerTraffic
-	(*TopicTraffic)(nil),             // 7: walbridge.v1.TopicTraffic
-	(*TopicFollower)(nil),            // 8: walbridge.v1.TopicFollower
-	(*SessionResponse)(nil),          // 9: walbridge.v1.SessionResponse
-	(*Routes)(nil),                   // 10: walbridge.v1.Routes
-	(*RelayedTopic)(nil),             // 11: walbridge.v1.RelayedTopic
-	(*FetchLogSegmentsRequest)(nil),  // 12: walbridge.v1.FetchLogSegmentsRequest
-	(*StoredEntry)(nil),              // 13: walbridge.v1.StoredEntry
-	(*FetchLogSegmentsResponse)(nil), // 14: walbridge.v1.FetchLogSegmentsResponse
-	(*RelayObject)(nil),              // 15: walbridge.v1.RelayObject
-	(*FetchRequestTag)(nil),          // 16: walbridge.v1.FetchRequestTag
-	(*FollowerState)(nil),            // 17: walbridge.v1.FollowerState
-	(*FetchResponseTag)(nil),         // 18: walbridge.v1.FetchResponseTag
-	(*CombinedSegment)(nil),          // 19: walbridge.v1.CombinedSegment
-	(*Pointer)(nil),                  // 20: walbridge.v1.Pointer
-	(*AgentResponse)(nil),            // 21: walbridge.v1.AgentResponse
-	(*RelayStatus)(nil),              // 22: walbridge.v1.RelayStatus
-	(*TopicRoute)(nil),               // 23: walbridge.v1.TopicRoute
-	(*RelaySavings)(nil),             // 24: walbridge.v1.RelaySavings
-	(*RelayTopic)(nil),               // 25: walbridge.v1.RelayTopic
-	(*RelayPeer)(nil),                // 26: walbridge.v1.RelayPeer
-	(*RelayZone)(nil),                // 27: walbridge.v1.RelayZone
-	nil,                              // 28: walbridge.v1.SessionRequest.RacksEntry
-	nil,                              // 29: walbridge.v1.ServedTopic.InlineBytesEntry
-	nil,                              // 30: walbridge.v1.RelayPeer.InlineBytesEntry
+	(*TopicTraffic)(nil),             // 6: walbridge.v1.TopicTraffic
+	(*TopicFollower)(nil),            // 7: walbridge.v1.TopicFollower
+	(*SessionResponse)(nil),          // 8: walbridge.v1.SessionResponse
+	(*Routes)(nil),                   // 9: walbridge.v1.Routes
+	(*RelayedTopic)(nil),             // 10: walbridge.v1.RelayedTopic
+	(*FetchLogSegmentsRequest)(nil),  // 11: walbridge.v1.FetchLogSegmentsRequest
+	(*StoredEntry)(nil),              // 12: walbridge.v1.StoredEntry
+	(*FetchLogSegmentsResponse)(nil), // 13: walbridge.v1.FetchLogSegmentsResponse
+	(*RelayObject)(nil),              // 14: walbridge.v1.RelayObject
+	(*FetchRequestTag)(nil),          // 15: walbridge.v1.FetchRequestTag
+	(*FollowerState)(nil),            // 16: walbridge.v1.FollowerState
+	(*FetchResponseTag)(nil),         // 17: walbridge.v1.FetchResponseTag
+	(*CombinedSegment)(nil),          // 18: walbridge.v1.CombinedSegment
+	(*Pointer)(nil),                  // 19: walbridge.v1.Pointer
+	(*AgentResponse)(nil),            // 20: walbridge.v1.AgentResponse
+	(*RelayStatus)(nil),              // 21: walbridge.v1.RelayStatus
+	(*TopicRoute)(nil),               // 22: walbridge.v1.TopicRoute
+	(*RelaySavings)(nil),             // 23: walbridge.v1.RelaySavings
+	(*RelayTopic)(nil),               // 24: walbridge.v1.RelayTopic
+	(*RelayPeer)(nil),                // 25: walbridge.v1.RelayPeer
+	(*RelayZone)(nil),                // 26: walbridge.v1.RelayZone
+	nil,                              // 27: walbridge.v1.SessionRequest.RacksEntry
+	nil,                              // 28: walbridge.v1.ServedTopic.InlineBytesEntry
+	nil,                              // 29: walbridge.v1.RelayPeer.InlineBytesEntry
+	(*Producer)(nil),                 // 30: walbridge.v1.Producer
 	(*RelayHealth)(nil),              // 31: walbridge.v1.RelayHealth
 	(*durationpb.Duration)(nil),      // 32: google.protobuf.Duration
 	(*timestamppb.Timestamp)(nil),    // 33: google.protobuf.Timestamp
 }
 var file_walbridge_v1_relay_proto_depIdxs = []int32{
-	28, // 0: walbridge.v1.SessionRequest.racks:type_name -> walbridge.v1.SessionRequest.RacksEntry
+	27, // 0: walbridge.v1.SessionRequest.racks:type_name -> walbridge.v1.SessionRequest.RacksEntry
 	5,  // 1: walbridge.v1.SessionRequest.traffic:type_name -> walbridge.v1.TrafficReport
 	4,  // 2: walbridge.v1.SessionRequest.routing_config:type_name -> walbridge.v1.RoutingConfig
 	2,  // 3: walbridge.v1.SessionRequest.followers:type_name -> walbridge.v1.FollowerTraffic
-	17, // 4: walbridge.v1.FollowerTraffic.state:type_name -> walbridge.v1.FollowerState
+	16, // 4: walbridge.v1.FollowerTraffic.state:type_name -> walbridge.v1.FollowerState
 	3,  // 5: walbridge.v1.FollowerTraffic.topics:type_name -> walbridge.v1.ServedTopic
-	29, // 6: walbridge.v1.ServedTopic.inline_bytes:type_name -> walbridge.v1.ServedTopic.InlineBytesEntry
-	7,  // 7: walbridge.v1.TrafficReport.topics:type_name -> walbridge.v1.TopicTraffic
-	6,  // 8: walbridge.v1.TrafficReport.producers:type_name -> walbridge.v1.ProducerTraffic
+	28, // 6: walbridge.v1.ServedTopic.inline_bytes:type_name -> walbridge.v1.ServedTopic.InlineBytesEntry
+	6,  // 7: walbridge.v1.TrafficReport.topics:type_name -> walbridge.v1.TopicTraffic
+	30, // 8: walbridge.v1.TrafficReport.producers:type_name -> walbridge.v1.Producer
 	0,  // 9: walbridge.v1.TopicTraffic.rule:type_name -> walbridge.v1.TopicRule
-	8,  // 10: walbridge.v1.TopicTraffic.followers:type_name -> walbridge.v1.TopicFollower
-	10, // 11: walbridge.v1.SessionResponse.routes:type_name -> walbridge.v1.Routes
-	11, // 12: walbridge.v1.Routes.topics:type_name -> walbridge.v1.RelayedTopic
-	13, // 13: walbridge.v1.FetchLogSegmentsRequest.entries:type_name -> walbridge.v1.StoredEntry
-	17, // 14: walbridge.v1.FetchRequestTag.state:type_name -> walbridge.v1.FollowerState
-	10, // 15: walbridge.v1.FetchResponseTag.routes:type_name -> walbridge.v1.Routes
-	19, // 16: walbridge.v1.FetchResponseTag.combined_segments:type_name -> walbridge.v1.CombinedSegment
-	20, // 17: walbridge.v1.FetchResponseTag.pointers:type_name -> walbridge.v1.Pointer
-	22, // 18: walbridge.v1.AgentResponse.status:type_name -> walbridge.v1.RelayStatus
-	26, // 19: walbridge.v1.RelayStatus.peers:type_name -> walbridge.v1.RelayPeer
-	27, // 20: walbridge.v1.RelayStatus.zones:type_name -> walbridge.v1.RelayZone
-	24, // 21: walbridge.v1.RelayStatus.savings:type_name -> walbridge.v1.RelaySavings
-	25, // 22: walbridge.v1.RelayStatus.topics:type_name -> walbridge.v1.RelayTopic
-	23, // 23: walbridge.v1.RelayStatus.routes:type_name -> walbridge.v1.TopicRoute
+	7,  // 10: walbridge.v1.TopicTraffic.followers:type_name -> walbridge.v1.TopicFollower
+	9,  // 11: walbridge.v1.SessionResponse.routes:type_name -> walbridge.v1.Routes
+	10, // 12: walbridge.v1.Routes.topics:type_name -> walbridge.v1.RelayedTopic
+	12, // 13: walbridge.v1.FetchLogSegmentsRequest.entries:type_name -> walbridge.v1.StoredEntry
+	16, // 14: walbridge.v1.FetchRequestTag.state:type_name -> walbridge.v1.FollowerState
+	9,  // 15: walbridge.v1.FetchResponseTag.routes:type_name -> walbridge.v1.Routes
+	18, // 16: walbridge.v1.FetchResponseTag.combined_segments:type_name -> walbridge.v1.CombinedSegment
+	19, // 17: walbridge.v1.FetchResponseTag.pointers:type_name -> walbridge.v1.Pointer
+	21, // 18: walbridge.v1.AgentResponse.status:type_name -> walbridge.v1.RelayStatus
+	25, // 19: walbridge.v1.RelayStatus.peers:type_name -> walbridge.v1.RelayPeer
+	26, // 20: walbridge.v1.RelayStatus.zones:type_name -> walbridge.v1.RelayZone
+	23, // 21: walbridge.v1.RelayStatus.savings:type_name -> walbridge.v1.RelaySavings
+	24, // 22: walbridge.v1.RelayStatus.topics:type_name -> walbridge.v1.RelayTopic
+	22, // 23: walbridge.v1.RelayStatus.routes:type_name -> walbridge.v1.TopicRoute
 	4,  // 24: walbridge.v1.RelayStatus.routing_config:type_name -> walbridge.v1.RoutingConfig
 	31, // 25: walbridge.v1.RelayStatus.health:type_name -> walbridge.v1.RelayHealth
 	32, // 26: walbridge.v1.RelayStatus.mean_write:type_name -> google.protobuf.Duration
-	30, // 27: walbridge.v1.RelayPeer.inline_bytes:type_name -> walbridge.v1.RelayPeer.InlineBytesEntry
+	29, // 27: walbridge.v1.RelayPeer.inline_bytes:type_name -> walbridge.v1.RelayPeer.InlineBytesEntry
 	32, // 28: walbridge.v1.RelayPeer.mean_read:type_name -> google.protobuf.Duration
 	33, // 29: walbridge.v1.RelayZone.since:type_name -> google.protobuf.Timestamp
 	1,  // 30: walbridge.v1.RelayService.Session:input_type -> walbridge.v1.SessionRequest
-	12, // 31: walbridge.v1.RelayService.FetchLogSegments:input_type -> walbridge.v1.FetchLogSegmentsRequest
-	9,  // 32: walbridge.v1.RelayService.Session:output_type -> walbridge.v1.SessionResponse
-	14, // 33: walbridge.v1.RelayService.FetchLogSegments:output_type -> walbridge.v1.FetchLogSegmentsResponse
+	11, // 31: walbridge.v1.RelayService.FetchLogSegments:input_type -> walbridge.v1.FetchLogSegmentsRequest
+	8,  // 32: walbridge.v1.RelayService.Session:output_type -> walbridge.v1.SessionResponse
+	13, // 33: walbridge.v1.RelayService.FetchLogSegments:output_type -> walbridge.v1.FetchLogSegmentsResponse
 	32, // [32:34] is the sub-list for method output_type
 	30, // [30:32] is the sub-list for method input_type
 	30, // [30:30] is the sub-list for extension type_name
@@ -2621,15 +2454,15 @@ func file_walbridge_v1_relay_proto_init() {
 		return
 	}
 	file_walbridge_v1_health_proto_init()
-	file_walbridge_v1_relay_proto_msgTypes[18].OneofWrappers = []any{}
-	file_walbridge_v1_relay_proto_msgTypes[23].OneofWrappers = []any{}
+	file_walbridge_v1_relay_proto_msgTypes[17].OneofWrappers = []any{}
+	file_walbridge_v1_relay_proto_msgTypes[22].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_walbridge_v1_relay_proto_rawDesc), len(file_walbridge_v1_relay_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   30,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

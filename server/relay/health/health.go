@@ -5,7 +5,9 @@ package health
 import (
 	"cmp"
 	"maps"
+	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -26,7 +28,8 @@ const (
 	minorCauseRatio = 0.05
 	// minAvoidedRatio exceeds the measurement error of a relay that sends everything inline.
 	minAvoidedRatio = 0.01
-	maxTopics       = 100
+	// maxListed limits the direct topics and the producers.
+	maxListed = 100
 )
 
 // Cause explains cross-AZ records. Detail defaults to a description of Reason.
@@ -184,8 +187,9 @@ func Assess(o Observation) *walbridgev1.RelayHealth {
 	return h
 }
 
-// DirectTopics returns the topics with the most direct traffic. routes explain those that are direct by policy.
-func DirectTopics(flows []Flow, routes []*walbridgev1.TopicRoute) []*walbridgev1.DirectTopic {
+// DirectTopics returns the topics with the most direct traffic. routes explain those that are direct by policy, and
+// include is the value of walbridge.topics.include. It omits the prices.
+func DirectTopics(flows []Flow, routes []*walbridgev1.TopicRoute, include string) []*walbridgev1.DirectTopic {
 	topics := map[string]*walbridgev1.DirectTopic{}
 	for _, f := range flows {
 		causes, bytes := f.causes(), map[topicReason]int64{}
@@ -203,7 +207,7 @@ func DirectTopics(flows []Flow, routes []*walbridgev1.TopicRoute) []*walbridgev1
 	}
 	top := busiest(slices.Collect(maps.Values(topics)))
 	for _, t := range top {
-		explainPolicy(t, routes)
+		explainPolicy(t, routes, include)
 	}
 	return top
 }
@@ -213,7 +217,7 @@ func busiest(topics []*walbridgev1.DirectTopic) []*walbridgev1.DirectTopic {
 		return cmp.Or(cmp.Compare(b.BytesPerSecond, a.BytesPerSecond), cmp.Compare(a.Topic, b.Topic),
 			cmp.Compare(a.Leader, b.Leader))
 	})
-	return topics[:min(len(topics), maxTopics)]
+	return topics[:min(len(topics), maxListed)]
 }
 
 // conclude sorts and sums the flows, adds their problems, and sets the verdict.
@@ -292,11 +296,16 @@ func Merge(reports map[int32]Report) *walbridgev1.RelayHealth {
 		enabled = enabled || s.GetEnabled()
 		addRoutingError(h, id, s.GetRoutingConfig().GetError())
 		h.Flows = append(h.Flows, s.GetHealth().GetFlows()...)
+		h.Producers = append(h.Producers, s.GetHealth().GetProducers()...)
 		for _, t := range s.GetHealth().GetDirectTopics() {
 			topics[t.GetTopic()] = mergeTopics(topics[t.GetTopic()], t)
 		}
 	}
 	h.DirectTopics = busiest(slices.Collect(maps.Values(topics)))
+	slices.SortStableFunc(h.Producers, func(a, b *walbridgev1.Producer) int {
+		return cmp.Compare(b.BytesPerSecond, a.BytesPerSecond)
+	})
+	h.Producers = h.Producers[:min(len(h.Producers), maxListed)]
 	conclude(h, enabled)
 	if len(h.Problems) == 0 && len(h.Missing) == len(reports) {
 		h.Verdict = walbridgev1.RelayVerdict_RELAY_VERDICT_UNSPECIFIED
@@ -308,22 +317,40 @@ func Merge(reports map[int32]Report) *walbridgev1.RelayHealth {
 func mergeTopics(a, b *walbridgev1.DirectTopic) *walbridgev1.DirectTopic {
 	merged := proto.CloneOf(b)
 	merged.BytesPerSecond += a.GetBytesPerSecond()
+	if merged.DollarsPerMonth != nil {
+		*merged.DollarsPerMonth += a.GetDollarsPerMonth()
+	}
 	if a.GetCause().GetBytesPerSecond() > b.GetCause().GetBytesPerSecond() {
-		merged.Cause, merged.Leader = a.GetCause(), a.GetLeader()
+		merged.Cause, merged.Leader, merged.Include = a.GetCause(), a.GetLeader(), a.GetInclude()
 	}
 	return merged
 }
 
 // explainPolicy replaces the generic cause with the routing decision. A topic that has just become relayed
 // still has direct traffic in the window.
-func explainPolicy(t *walbridgev1.DirectTopic, routes []*walbridgev1.TopicRoute) {
+func explainPolicy(t *walbridgev1.DirectTopic, routes []*walbridgev1.TopicRoute, include string) {
 	for _, r := range routes {
 		switch {
 		case r.GetTopic() != t.Topic || t.GetCause().GetReason() != string(Policy):
-		case r.GetRelayed():
+		case r.GetRelayed() && r.GetDirectPartitions() == 0:
 			t.Cause.Detail, t.Cause.Remedy = "was direct until recently; now relayed", ""
 		default:
 			t.Cause.Detail, t.Cause.Remedy = r.GetReason(), r.GetRemedy()
+			if r.GetSelectable() {
+				t.Include = appendPattern(include, regexp.QuoteMeta(t.Topic))
+			}
 		}
 	}
 }
+
+// appendPattern adds a pattern to a list, and returns it in the brackets that kafka-configs.sh needs. Kafka removes
+// them, but a list in server.properties may have them too.
+func appendPattern(list, pattern string) string {
+	if list = strings.TrimSpace(list); bracketed.MatchString(list) {
+		list = list[1 : len(list)-1]
+	}
+	return "[" + strings.TrimPrefix(list+","+pattern, ",") + "]"
+}
+
+// bracketed matches a list in brackets, which may contain character classes.
+var bracketed = regexp.MustCompile(`^\[([^][]|\[[^][]*])*]$`)

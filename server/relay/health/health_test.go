@@ -83,11 +83,13 @@ func TestRareCausesHaveNoRemedy(t *testing.T) {
 }
 
 func TestMerge(t *testing.T) {
-	route := &walbridgev1.TopicRoute{Topic: "orders", Reason: "is slow", Remedy: "batch"}
+	route := &walbridgev1.TopicRoute{Topic: "orders", Reason: "is slow", Remedy: "batch", Selectable: true}
 	report := func(leader int32, samples []Sample) Report {
 		flows := []Flow{{Leader: leader, Follower: 3, Samples: samples}}
 		h := Assess(Observation{AgentConnected: true, Flows: flows})
-		h.DirectTopics = DirectTopics(flows, []*walbridgev1.TopicRoute{route})
+		h.DirectTopics = DirectTopics(flows, []*walbridgev1.TopicRoute{route}, "logs-.*")
+		h.DirectTopics[0].DollarsPerMonth = proto.Float64(10)
+		h.Producers = []*walbridgev1.Producer{{BytesPerSecond: float64(leader)}}
 		return Report{Status: &walbridgev1.RelayStatus{
 			Enabled: true, Health: h, Savings: &walbridgev1.RelaySavings{DollarsPerHour: proto.Float64(1)},
 		}}
@@ -99,8 +101,9 @@ func TestMerge(t *testing.T) {
 	require.Equal(t, 2.0, h.GetDollarsPerHour())
 	require.Len(t, h.DirectTopics, 1)
 	topic := h.DirectTopics[0]
-	require.Equal(t, []any{50.0, "is slow", "batch"},
-		[]any{topic.BytesPerSecond, topic.Cause.Detail, topic.Cause.Remedy})
+	require.Equal(t, []any{50.0, 20.0, "is slow", "batch", "[logs-.*,orders]"},
+		[]any{topic.BytesPerSecond, topic.GetDollarsPerMonth(), topic.Cause.Detail, topic.Cause.Remedy, topic.Include})
+	require.Equal(t, 2.0, h.Producers[0].BytesPerSecond)
 
 	route.Relayed = true
 	topic = report(1, mostlyRelayed).Status.Health.DirectTopics[0]
@@ -124,4 +127,12 @@ func TestReasons(t *testing.T) {
 		require.True(t, e.summary != "" && (e.remedy != "" || !e.isFault), "%s is not explained", reason)
 	}
 	require.Equal(t, Slow, Parse("from a future release", Slow))
+}
+
+func TestAppendPattern(t *testing.T) {
+	for list, want := range map[string]string{
+		"": "[x]", "[]": "[x]", "a,b": "[a,b,x]", " [a,b[0-9]] ": "[a,b[0-9],x]", "[ab]-[cd]": "[[ab]-[cd],x]",
+	} {
+		require.Equal(t, want, appendPattern(list, "x"))
+	}
 }

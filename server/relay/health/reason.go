@@ -21,20 +21,23 @@ const (
 	InvalidRouting Reason = "invalid_routing"
 )
 
-// The reasons for sending records inline. CatchUp and ReadFailed also cause direct fetches.
+// The reasons for sending records inline. CatchUp and ReadFailed also cause direct fetches, and Policy also applies
+// while a partition moves to the direct route.
 const (
 	BelowMinSize     Reason = "below_min_size"
 	StoreTimeout     Reason = "store_timeout"
 	StoreUnavailable Reason = "store_unavailable"
 	UploadTimeout    Reason = "upload_timeout"
 	CatchUp          Reason = "catch_up"
-	Excluded         Reason = "excluded"
+	Protected        Reason = "protected"
 	BufferFull       Reason = "buffer_full"
 	ReadFailed       Reason = "read_failed"
 )
 
 // Inline lists the reasons for sending records inline.
-var Inline = []Reason{BelowMinSize, StoreTimeout, StoreUnavailable, UploadTimeout, CatchUp, Excluded, BufferFull, ReadFailed}
+var Inline = []Reason{
+	BelowMinSize, StoreTimeout, StoreUnavailable, UploadTimeout, CatchUp, Protected, BufferFull, ReadFailed, Policy,
+}
 
 type explanation struct {
 	isFault bool
@@ -46,7 +49,8 @@ var reasons = map[Reason]explanation{
 	Policy:   {false, "direct by the leader's policy", ""},
 	Disabled: {false, "walbridge.relay.enable is false", "set walbridge.relay.enable=true on the follower"},
 	CatchUp:  {false, "the follower is catching up", "none: the partitions are relayed once it has caught up"},
-	Excluded: {false, "a topic is moving to the direct route", ""},
+	Protected: {false, "sent inline: a latency-bound or new producer waits for these records",
+		"tune the latency-bound producers, and select their topics"},
 	BelowMinSize: {false, "sent inline: the uploads are too small to save money",
 		"raise relay.latency_target on the leader"},
 

@@ -16,18 +16,17 @@ const interval = 500 * time.Millisecond
 
 // leader feeds samples to the policy and counts the route changes of the first topic.
 type leader struct {
-	policy    routing.Policy
-	state     routing.State
-	producers []routing.Producer
-	changes   int
+	policy  routing.Policy
+	routes  map[routing.TopicID]routing.Route
+	changes int
 }
 
 func newLeader() *leader {
 	minRate := func(followers float64) float64 { return 12.8e6 / followers }
-	return &leader{policy: routing.Policy{Auto: true, MinRate: minRate, Latency: 25 * time.Millisecond}}
+	return &leader{policy: routing.Policy{Auto: true, MinRate: minRate}}
 }
 
-func (l *leader) route() routing.Route { return l.state.Routes[routing.TopicID{}] }
+func (l *leader) route() routing.Route { return l.routes[routing.TopicID{}] }
 
 // run repeats the samples for a duration and returns the first topic's route.
 func (l *leader) run(d time.Duration, topics ...routing.Sample) routing.Route {
@@ -37,7 +36,7 @@ func (l *leader) run(d time.Duration, topics ...routing.Sample) routing.Route {
 	}
 	for range d / interval {
 		before := l.route().Relayed
-		if l.state = l.policy.Decide(l.state, samples, l.producers, interval); l.route().Relayed != before {
+		if l.routes = l.policy.Decide(l.routes, samples, interval); l.route().Relayed != before {
 			l.changes++
 		}
 	}
@@ -51,9 +50,9 @@ func acks1(mbPerSecond float64) routing.Sample {
 	}
 }
 
-func acksAll(mbPerSecond float64) routing.Sample {
-	s := acks1(mbPerSecond)
-	s.AcksAll = true
+// direct adds three partitions, of which the agent keeps some direct.
+func direct(latencyBound, leaderChanges int, producer *string, s routing.Sample) routing.Sample {
+	s.Partitions, s.LatencyBound, s.LeaderChanges, s.Producer = 3, latencyBound, leaderChanges, producer
 	return s
 }
 
@@ -68,16 +67,23 @@ func with(rule string, s routing.Sample) routing.Sample {
 }
 
 func TestRemedy(t *testing.T) {
-	remedy := func(s routing.Sample) string { return newLeader().run(time.Minute, s).Remedy }
-	require.Contains(t, remedy(acks1(1)), "relay.latency_target", "below the broker's minimum rate")
-	require.NotContains(t, remedy(acks1(0.05)), "relay.latency_target", "below the topic's minimum rate, which is fixed")
-	require.NotContains(t, remedy(with("INCLUDED", routing.Sample{})), "include", "no follower in another rack")
-	require.NotContains(t, remedy(with("UNSPECIFIED", acks1(20))), "include", "invalid configuration")
+	route := func(s routing.Sample) routing.Route { return newLeader().run(time.Minute, s) }
+	require.Contains(t, route(acks1(1)).Remedy, "relay.latency_target", "below the broker's minimum rate")
+	require.NotContains(t, route(acks1(0.05)).Remedy, "relay.latency_target", "below the topic's minimum rate, which is fixed")
+	for _, s := range []routing.Sample{acks1(1), acks1(0.05), direct(1, 0, nil, acks1(20))} {
+		require.True(t, route(s).Selectable, "%+v", s)
+	}
+	for _, s := range []routing.Sample{
+		acks1(20), with("NONE", routing.Sample{}), with("UNSPECIFIED", acks1(20)), with("EXCLUDED", acks1(20)),
+		direct(0, 1, nil, acks1(20)),
+	} {
+		require.False(t, route(s).Selectable, "%+v", s)
+	}
 }
 
 func expect(t *testing.T, got routing.Route, relayed bool, reason string) {
 	t.Helper()
-	if got.Relayed && got.Remedy != "" {
+	if got.Relayed && got.DirectPartitions == 0 && got.Remedy != "" {
 		t.Errorf("got %+v, want no remedy for a relayed topic", got)
 	}
 	if got.Relayed != relayed || !strings.Contains(got.Reason+"; "+got.Remedy, reason) {
@@ -91,15 +97,18 @@ func TestRouting(t *testing.T) {
 		relayed      bool
 		reason       string
 	}{
-		"bulk":                    {acks1(20), acksAll(20), true, "high volume"},
-		"acks=all":                {acksAll(20), acks1(20), false, "acks=all"},
+		"bulk":                    {acks1(20), acks1(0), true, "high volume"},
+		"latency-bound":           {direct(3, 0, new("app"), acks1(0)), acks1(20), false, `3 of 3 partitions are direct: producer "app"`},
+		"partly latency-bound":    {direct(1, 0, nil, acks1(20)), acks1(0), true, "1 of 3 partitions are direct: acks=all"},
+		"leader change":           {direct(0, 2, nil, with("INCLUDED", acks1(1))), acks1(0), true, "2 of 3 partitions are direct: a leader"},
+		"excluded, leader change": {direct(0, 2, nil, with("EXCLUDED", acks1(0))), acks1(0), false, "exclude"},
 		"topics share objects":    {acks1(4), acks1(4), true, "high volume"},
-		"opted-in topics count":   {acks1(1), with("INCLUDED", acksAll(20)), true, "high volume"},
-		"direct topics do not":    {acks1(4), acksAll(20), false, "total 4.00 MB/s, below 6.40"},
+		"opted-in topics count":   {acks1(1), with("INCLUDED", acks1(20)), true, "high volume"},
+		"direct topics do not":    {acks1(4), with("EXCLUDED", acks1(20)), false, "total 4.00 MB/s, below 6.40"},
 		"RF=2 needs more volume":  {rf2(acks1(8)), acks1(0), false, "total 8.00 MB/s, below 12.80"},
 		"RF=2 and RF=3 add up":    {rf2(acks1(8)), acks1(3), true, "high volume"},
 		"small next to bulk":      {acks1(0.05), acks1(20), false, "below 0.1 MB/s"},
-		"enabled":                 {with("TOPIC_ENABLED", acksAll(0.01)), acks1(0), true, "enable=true"},
+		"enabled":                 {with("TOPIC_ENABLED", acks1(0.01)), acks1(0), true, "enable=true"},
 		"included":                {with("INCLUDED", acks1(0)), acks1(0), true, "include"},
 		"disabled":                {with("TOPIC_DISABLED", acks1(20)), acks1(0), false, "enable=false"},
 		"excluded":                {with("EXCLUDED", acks1(20)), acks1(0), false, "exclude"},
@@ -126,26 +135,9 @@ func TestRouting(t *testing.T) {
 		expect(t, l.run(interval, acks1(20)), false, "auto.routing.enable=false")
 		expect(t, l.run(interval, with("TOPIC_ENABLED", acks1(20))), true, "")
 	})
-	t.Run("acks=all applies with the next report", func(t *testing.T) {
-		l := newLeader()
-		expect(t, l.run(2*time.Second, acks1(20)), false, "if this lasts 3s")
-		expect(t, l.run(2*time.Second, acks1(20)), true, "")
-		expect(t, l.run(interval, acksAll(20)), false, "acks=all")
-		expect(t, l.run(29*time.Second, acks1(20)), false, "acks=all")
-		expect(t, l.run(4*time.Second, acks1(20)), true, "")
-	})
-	t.Run("a periodic acks=all producer stops the flapping", func(t *testing.T) {
-		l := newLeader()
-		for range 100 {
-			l.run(interval, acksAll(20))
-			l.run(5*time.Minute, acks1(20))
-		}
-		if l.changes != 8 { // Holds of 30 s to 4 minutes expire; the next one does not.
-			t.Errorf("%d route changes, want 8", l.changes)
-		}
-	})
 	t.Run("hysteresis", func(t *testing.T) {
 		l := newLeader()
+		expect(t, l.run(2*time.Second, acks1(20)), false, "if this lasts 3s")
 		for range 20 {
 			l.run(time.Minute, acks1(7))
 			l.run(5*time.Second, acks1(0))
@@ -159,19 +151,8 @@ func TestRouting(t *testing.T) {
 	t.Run("an unreported topic is forgotten", func(t *testing.T) {
 		l := newLeader()
 		l.run(time.Minute, acks1(20))
-		if l.run(interval); len(l.state.Routes) != 0 {
-			t.Errorf("routes: %v", l.state.Routes)
+		if l.run(interval); len(l.routes) != 0 {
+			t.Errorf("routes: %v", l.routes)
 		}
 	})
-}
-
-func TestHoldResets(t *testing.T) {
-	for quiet, want := range map[time.Duration]string{50 * time.Minute: "4m0s", 70 * time.Minute: "30s"} {
-		l := newLeader()
-		for range 4 {
-			require.True(t, l.run(quiet, acks1(20)).Relayed)
-			l.run(interval, acksAll(20))
-		}
-		expect(t, l.run(interval, acks1(20)), false, "within the last "+want)
-	}
 }

@@ -40,6 +40,8 @@ final class AgentRuntime {
     private final UploadController upload;
     /** Run in reverse order of registration. */
     private final Deque<Cleanup> cleanups = new ArrayDeque<>();
+    /** Null unless the relay has started. */
+    private Relay relay;
 
     private interface Cleanup {
         void run() throws JMException;
@@ -126,7 +128,7 @@ final class AgentRuntime {
     /** A failure leaves fetches direct and does not affect the upload. */
     private void startRelay() {
         try {
-            Relay relay = new Relay(broker, broker.clusterView(), broker.config());
+            relay = new Relay(broker, broker.clusterView(), broker.config());
             cleanups.push(relay::close);
             register(relay, RELAY_MBEAN);
             relay.configureInitial(broker.config());
@@ -146,9 +148,12 @@ final class AgentRuntime {
         cleanups.push(() -> ManagementFactory.getPlatformMBeanServer().unregisterMBean(name));
     }
 
-    /** See {@link UploadController#flush}. */
+    /** Prepares a controlled shutdown. See {@link Relay#drain} and {@link UploadController#flush}. */
     void flush() {
         try {
+            if (relay != null) {
+                relay.drain();
+            }
             upload.flush();
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();

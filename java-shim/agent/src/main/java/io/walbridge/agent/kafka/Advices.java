@@ -270,11 +270,25 @@ final class Advices {
     }
 
     /** For Partition.appendRecordsToLeader. */
-    static final class Producing {
-        @Advice.OnMethodEnter(suppress = Throwable.class)
-        static void enter(@Advice.This Object partition, @Advice.Argument(0) Object records,
-                          @Advice.Argument(2) int requiredAcks) throws Throwable {
-            FetcherEvents.producing(partition, records, requiredAcks);
+    static final class Produced {
+        @Advice.OnMethodExit(suppress = Throwable.class)
+        static void exit(@Advice.This Object partition, @Advice.Argument(0) Object records,
+                         @Advice.Argument(2) int requiredAcks) throws Throwable {
+            FetcherEvents.produced(partition, records, requiredAcks);
+        }
+    }
+
+    /**
+     * For PartitionFetchState.delay. From Kafka 4.1, a truncation restarts the partition's expired backoff, which delays
+     * acks=all requests by another second after a leader change. The relay makes such truncations common.
+     */
+    static final class CopyingBackoff {
+        @Advice.OnMethodExit(suppress = Throwable.class)
+        static void exit(@Advice.FieldValue("dueMs") Optional<Long> dueMs,
+                         @Advice.Return(readOnly = false) Optional<Long> delay) {
+            if (dueMs.isPresent() && dueMs.get() <= System.currentTimeMillis()) {
+                delay = Optional.empty();
+            }
         }
     }
 

@@ -5,9 +5,11 @@ import io.walbridge.proto.v1.AgentResponse;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.config.AbstractConfig;
 
+import java.time.Duration;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.Optional;
+import java.util.function.ObjIntConsumer;
 import java.util.function.Supplier;
 
 /** The relay's view of the broker and of the cluster metadata. Thread-safe. */
@@ -31,8 +33,11 @@ public final class ClusterView {
         return new FetcherPool(relay, replicaManager);
     }
 
-    public LeaderTraffic newLeaderTraffic() {
-        return new LeaderTraffic(hooks, relay, replicaManager);
+    /** @param release called on the appending thread with the topic id and partition of each protected append */
+    public LeaderTraffic newLeaderTraffic(int brokerId, ProducePipelining pipelining, ObjIntConsumer<Uuid> release) {
+        // The controller elects preferred leaders at this interval.
+        Duration imbalanceCheck = Duration.ofSeconds(config().getLong("leader.imbalance.check.interval.seconds"));
+        return new LeaderTraffic(hooks, relay, replicaManager, brokerId, pipelining, imbalanceCheck.plusMinutes(1), release);
     }
 
     public ProducePipelining newProducePipelining() {

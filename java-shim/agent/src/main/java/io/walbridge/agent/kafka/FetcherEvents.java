@@ -6,7 +6,6 @@ import org.apache.kafka.common.config.ConfigDef;
 import org.apache.kafka.common.requests.FetchRequest;
 import org.apache.kafka.common.requests.FetchResponse;
 
-
 /** Entry points for the relay's advice. Public because the advice is inlined into Kafka's classes. */
 public final class FetcherEvents {
     /** Null while there is no relay. */
@@ -81,8 +80,8 @@ public final class FetcherEvents {
         kafkaApis = apis;
     }
 
-    /** A leader is about to append records. */
-    public static void producing(Object partition, Object records, int requiredAcks) throws Throwable {
+    /** A leader has appended records. */
+    public static void produced(Object partition, Object records, int requiredAcks) throws Throwable {
         LeaderTraffic current = traffic;
         if (current != null) {
             current.record(partition, records, requiredAcks);

@@ -280,6 +280,9 @@ final class KafkaHooks extends HookResolver {
         /** Kafka defines the settings of topics. Controllers and the WAL upload need this hook too. */
         static final WovenMethod TOPIC_CONFIG =
                 new WovenMethod("org.apache.kafka.storage.internals.log.LogConfig", "<clinit>", Advices.Defined.class);
+        /** A replica fetcher copies the backoff of a partition. The class exists from Kafka 4.1. */
+        static final WovenMethod BACKOFF =
+                new WovenMethod("org.apache.kafka.server.PartitionFetchState", "delay", Advices.CopyingBackoff.class);
         static final List<WovenMethod> WOVEN = List.of(
                 // A replica fetcher is between two fetches, builds a request, and receives the response.
                 new WovenMethod("kafka.server.ReplicaFetcherThread", "doWork", Advices.BetweenFetches.class),
@@ -292,9 +295,9 @@ final class KafkaHooks extends HookResolver {
                 new WovenMethod("kafka.server.DelayedFetch", "tryComplete", Advices.CompletingFetch.class),
                 new WovenMethod("kafka.network.RequestChannel", "sendResponse", Advices.Responding.class),
                 new WovenMethod("kafka.server.KafkaApis", "<init>", Advices.ApisCreated.class),
-                // A leader appends a produce request's records.
-                new WovenMethod("kafka.cluster.Partition", "appendRecordsToLeader", Advices.Producing.class),
-                TOPIC_CONFIG);
+                // A leader has appended a produce request's records.
+                new WovenMethod("kafka.cluster.Partition", "appendRecordsToLeader", Advices.Produced.class),
+                TOPIC_CONFIG, BACKOFF);
 
         // A fetch on the leader. The class of its parameters moved in 4.0.
         private final Class<?> params = type("org.apache.kafka.server.storage.log.FetchParams",
@@ -329,6 +332,11 @@ final class KafkaHooks extends HookResolver {
         final MethodHandle topicId = method(topicImage, "id", Uuid.class);
         final MethodHandle topicName = method(topicImage, "name", String.class);
         final MethodHandle topicPartitions = method(topicImage, "partitions", Map.class);
+        private final Class<?> assignment = type("org.apache.kafka.metadata.PartitionRegistration");
+        final MethodHandle assignedLeader = getter(assignment, "leader", int.class);
+        final MethodHandle assignedReplicas = getter(assignment, "replicas", int[].class);
+        final MethodHandle assignedIsr = getter(assignment, "isr", int[].class);
+        final MethodHandle removingReplicas = getter(assignment, "removingReplicas", int[].class);
 
         // Scala's collections.
         private final Class<?> converters = type("scala.jdk.javaapi.CollectionConverters");
@@ -379,7 +387,7 @@ final class KafkaHooks extends HookResolver {
         /** @throws HookMismatchException naming the first hook that is not as expected */
         ForRelay(ClassLoader loader) throws HookMismatchException {
             super(loader);
-            woven(WOVEN);
+            woven(WOVEN.stream().filter(method -> method != BACKOFF).toList());
             // The advice accesses these parameters by position.
             Class<?> partition = type("kafka.cluster.Partition");
             method(partition, "fetchRecords", Object.class, params,
@@ -416,10 +424,9 @@ final class KafkaHooks extends HookResolver {
                 getter(request, "bodyAndSize", type("org.apache.kafka.common.requests.RequestAndSize"));
         final MethodHandle completedReceives =
                 getter(type("org.apache.kafka.common.network.Selector"), "completedReceives", Map.class);
-        final MethodHandle partitionRecords =
-                method(type("org.apache.kafka.common.message.ProduceRequestData$PartitionProduceData"), "records",
-                        recordType("BaseRecords"));
-        final MethodHandle recordsSize = method(recordType("BaseRecords"), "sizeInBytes", int.class);
+        /** Holds the request of a handler thread, also while it appends a transaction's records after verifying it. */
+        final MethodHandle currentRequest = getter(type("kafka.server.KafkaRequestHandler$"),
+                "kafka$server$KafkaRequestHandler$$threadCurrentRequest", ThreadLocal.class);
         /** Null before Kafka 4.1. */
         final MethodHandle topicId;
 

@@ -2,8 +2,6 @@
 package io.walbridge.agent.kafka;
 
 import io.walbridge.agent.kafka.PipelinedConnection.Kind;
-import org.apache.kafka.common.message.ProduceRequestData.PartitionProduceData;
-import org.apache.kafka.common.message.ProduceRequestData.TopicProduceData;
 import org.apache.kafka.common.network.KafkaChannel;
 import org.apache.kafka.common.network.KafkaChannel.ChannelMuteEvent;
 import org.apache.kafka.common.network.NetworkReceive;
@@ -32,14 +30,12 @@ import java.util.function.Predicate;
 /**
  * Applies the decisions of {@link PipelinedConnection} to the connections of one network thread, which Kafka calls a
  * processor. A connection is tracked from a relayed produce request until it is idle. Only {@link #appended} may be
- * called from other threads. It also feeds the thread's {@link ProducerMeter}, whose failures never reach Kafka.
+ * called from other threads. It also feeds the {@link ProducerMeter}.
  */
 final class ProcessorPipeline {
     /** Above this number of incomplete requests, further ones are not pipelined. It bounds the produce purgatory. */
     private static final int MAX_REQUESTS = 4096;
     private static final Duration SWEEP_INTERVAL = Duration.ofSeconds(1);
-    /** Kafka's limit. Longer names are not retained, because a client could exhaust the heap with them. */
-    private static final int MAX_TOPIC_LENGTH = 249;
 
     private final ProducePipelining pipelining;
     private final KafkaHooks.ForPipelining hooks;
@@ -50,7 +46,7 @@ final class ProcessorPipeline {
     private final Queue<RequestContext> appended = new ConcurrentLinkedQueue<>();
     /** Tracked requests without a response, including those of closed connections. */
     private final Set<RequestContext> incomplete = new HashSet<>();
-    private final ProducerMeter meter = new ProducerMeter(System::nanoTime);
+    private final ProducerMeter meter;
     private final Predicate<String> hasUnreadBytes = this::hasUnreadBytes;
     private long sweptAt = System.nanoTime();
 
@@ -59,7 +55,7 @@ final class ProcessorPipeline {
         this.hooks = pipelining.hooks;
         this.selector = selector;
         this.responseQueue = responseQueue;
-        pipelining.meters.add(meter);
+        meter = pipelining.meter;
     }
 
     /** Kafka is about to queue the request for a handler, and then to mute its connection. */
@@ -86,45 +82,10 @@ final class ProcessorPipeline {
     }
 
     private void measureRequest(RequestContext context, AbstractRequest request) {
-        if (!pipelining.isMeasuring()) {
-            return;
-        }
-        try {
-            if (!(request instanceof ProduceRequest produce) || produce.acks() != -1) {
-                meter.receivedOther(context.connectionId);
-                return;
-            }
+        if (pipelining.isMeasuring() && request instanceof ProduceRequest produce && produce.acks() == -1) {
             meter.received(context.connectionId, context.clientId(), produce.transactionalId() != null);
-            for (TopicProduceData topic : produce.data().topicData()) {
-                Object key = pipelining.key(topic);
-                for (PartitionProduceData partition : topic.partitionData()) {
-                    Object records = (Object) hooks.partitionRecords.invokeExact((Object) partition);
-                    if (records != null && topic.name().length() <= MAX_TOPIC_LENGTH) {
-                        int bytes = (int) hooks.recordsSize.invokeExact(records);
-                        meter.batch(context.connectionId, key, partition.index(), bytes);
-                    }
-                }
-            }
-        } catch (Throwable e) {
-            pipelining.measurementFailed(e);
-        }
-    }
-
-    /** @param event null if a response is about to be sent */
-    private void measureResponse(String id, ChannelMuteEvent event) {
-        if (!pipelining.isMeasuring()) {
-            return;
-        }
-        try {
-            if (event == null) {
-                meter.responding(id, hasUnreadBytes);
-            } else if (event == ChannelMuteEvent.RESPONSE_SENT) {
-                meter.responseSent(id);
-            } else if (event == ChannelMuteEvent.THROTTLE_STARTED || event == ChannelMuteEvent.THROTTLE_ENDED) {
-                meter.throttled(id);
-            }
-        } catch (Throwable e) {
-            pipelining.measurementFailed(e);
+        } else {
+            meter.receivedOther(context.connectionId);
         }
     }
 
@@ -133,7 +94,7 @@ final class ProcessorPipeline {
         try {
             return channel != null && (channel.hasBytesBuffered()
                     || ((SocketChannel) channel.selectionKey().channel()).socket().getInputStream().available() > 0);
-        } catch (IOException e) {
+        } catch (IOException | RuntimeException e) {
             return false; // The connection is closing.
         }
     }
@@ -160,7 +121,7 @@ final class ProcessorPipeline {
             sweptAt = now;
             connections.entrySet().removeIf(e -> e.getValue().isIdle(now, pipelining.isEnabled())
                     || releaseIfClosed(e.getKey(), e.getValue()));
-            meter.markClosed(this::exists); // The advice suppresses exceptions.
+            meter.removeClosed(this::exists);
         }
     }
 
@@ -188,7 +149,7 @@ final class ProcessorPipeline {
             return false;
         }
         RequestContext context = pipelining.context((Object) hooks.requestOf.invokeExact(response));
-        measureResponse(context.connectionId, null);
+        meter.responding(context.connectionId, hasUnreadBytes);
         incomplete.remove(context);
         if (pipelining.appending.remove(context) != null) { // The handler responded before it returned, or never ran.
             appended(context);
@@ -199,7 +160,11 @@ final class ProcessorPipeline {
 
     /** Returns false if the connection is not tracked, so that Kafka handles the event. */
     boolean handleMuteEvent(String id, ChannelMuteEvent event) {
-        measureResponse(id, event);
+        if (event == ChannelMuteEvent.RESPONSE_SENT) {
+            meter.responseSent(id);
+        } else if (event == ChannelMuteEvent.THROTTLE_STARTED || event == ChannelMuteEvent.THROTTLE_ENDED) {
+            meter.throttled(id);
+        }
         PipelinedConnection connection = connections.get(id);
         if (connection == null) {
             return false;

@@ -2,10 +2,9 @@
 package io.walbridge.agent.kafka;
 
 import io.walbridge.agent.kafka.PipelinedConnection.Kind;
+import io.walbridge.proto.v1.Producer;
 import io.walbridge.proto.v1.RelayedTopic;
 import io.walbridge.proto.v1.Routes;
-import io.walbridge.proto.v1.TopicTraffic;
-import io.walbridge.proto.v1.TrafficReport;
 import io.walbridge.shim.ProtoMapping;
 import org.apache.kafka.common.message.ProduceRequestData.TopicProduceData;
 import org.apache.kafka.common.requests.AbstractRequest;
@@ -14,14 +13,12 @@ import org.apache.kafka.common.requests.RequestContext;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
-import java.util.HashMap;
+import java.time.Duration;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.CopyOnWriteArrayList;
-import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.LongAdder;
 
 /**
@@ -34,13 +31,11 @@ public final class ProducePipelining {
     /** The pipelined requests that a handler has yet to append. */
     final Map<RequestContext, ProcessorPipeline> appending = new ConcurrentHashMap<>();
     final LongAdder pipelinedRequests = new LongAdder();
-    /** One for each network thread. */
-    final List<ProducerMeter> meters = new CopyOnWriteArrayList<>();
+    final ProducerMeter meter = new ProducerMeter(System::nanoTime);
     /** Resolved when pipelining is first enabled. */
     volatile KafkaHooks.ForPipelining hooks;
 
     private final ClassLoader loader;
-    private final AtomicBoolean measurementFailed = new AtomicBoolean();
     private volatile boolean enabled;
     private volatile boolean measuring;
     /** Names and Uuids: Produce identifies topics by ID from version 13, in Kafka 4.1. */
@@ -82,45 +77,43 @@ public final class ProducePipelining {
     }
 
     /**
-     * Adds the acks=all producers' traffic since the previous call to a report that already has its topics. Does
-     * nothing while pipelining is disabled. The first call activates the hooks, so they never run on a broker without
-     * relayed followers. For one thread.
+     * Updates the verdicts on the acks=all producers, and returns the busiest ones without headroom. While pipelining is
+     * disabled, none has headroom and none is returned. The first call activates the hooks, so they never run on a
+     * broker without relayed followers. For one thread.
      */
-    public void sampleProducers(TrafficReport.Builder report) {
-        if (!enabled || !PipelineEvents.activate(this) || measurementFailed.get()) {
+    public List<Producer> sampleProducers(Duration relayLatency) {
+        if (!enabled || !PipelineEvents.activate(this)) {
             stopMeasuring();
-            return;
-        }
-        if (!measuring) {
-            meters.forEach(ProducerMeter::clear);
+        } else if (measuring) {
+            return meter.sample(relayLatency);
+        } else {
+            meter.clear();
             measuring = true;
         }
-        Map<Object, Integer> indexes = new HashMap<>();
-        for (int i = 0; i < report.getTopicsCount(); i++) {
-            TopicTraffic topic = report.getTopics(i);
-            indexes.put(topic.getName(), i);
-            indexes.put(ProtoMapping.uuid(topic.getTopicId()), i);
-        }
-        meters.forEach(meter -> meter.sample(report, indexes));
-        report.setPipelining(true);
+        return List.of();
     }
 
     /** Stops measuring until the next {@link #sampleProducers}. */
     public void stopMeasuring() {
         measuring = false;
-        meters.forEach(ProducerMeter::clear);
+        meter.clear();
     }
 
     boolean isMeasuring() {
         return measuring;
     }
 
-    /** Stops measuring until the broker restarts, which makes automatically routed acks=all topics direct. */
-    void measurementFailed(Throwable cause) {
-        measuring = false;
-        if (!measurementFailed.getAndSet(true)) {
-            LOG.error("Cannot measure producers; acks=all topics are not relayed automatically", cause);
+    /**
+     * Counts a batch that this thread has appended with acks=all, and returns whether its producer has headroom. A
+     * transaction marker has no measured producer.
+     */
+    boolean measureAppend(ProducerMeter.Topic topic, int partition, int bytes) throws Throwable {
+        Object request = measuring ? ((ThreadLocal<?>) (Object) hooks.currentRequest.invokeExact()).get() : null;
+        if (request == null) {
+            return false;
         }
+        RequestContext context = context(request);
+        return meter.appended(context.connectionId, context.correlationId(), topic, partition, bytes);
     }
 
     boolean isEnabled() {
@@ -142,7 +135,7 @@ public final class ProducePipelining {
     }
 
     /** Returns the topic's name or Uuid, whichever the request has. */
-    Object key(TopicProduceData topic) throws Throwable {
+    private Object key(TopicProduceData topic) throws Throwable {
         if (topic.name().isEmpty() && hooks.topicId != null) {
             return (Object) hooks.topicId.invokeExact((Object) topic);
         }

@@ -1,89 +1,113 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.kafka;
 
-import io.walbridge.proto.v1.ProducerTraffic;
-import io.walbridge.proto.v1.TrafficReport;
+import io.walbridge.proto.v1.Producer;
 
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.Arrays;
-import java.util.HashMap;
-import java.util.HashSet;
+import java.util.Comparator;
+import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
-import java.util.concurrent.TimeUnit;
-import java.util.concurrent.atomic.AtomicLong;
+import java.util.TreeSet;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Consumer;
 import java.util.function.LongSupplier;
 import java.util.function.Predicate;
 
 /**
- * Measures the acks=all producers of one network thread, by connection (ADR 25). Topics are identified by name or by
- * Uuid. Thread-safe; only that thread and the traffic reporter contend for the lock.
+ * Decides which client connections have headroom: their acks=all requests keep their rate at the relay's latency
+ * (ADR 25). Only appended records count, so a client without authorization has no effect. Thread-safe.
  */
 final class ProducerMeter {
-    /** Beyond these limits, topics are reported as unmeasured, which keeps them direct. */
-    static final int MAX_CONNECTIONS = 1024;
-    static final int MAX_TOPICS_PER_CONNECTION = 64;
-    static final int MAX_REPORTED = 4096;
-    /** A topic is reported for this long after its last request. A connection expires with its last topic. */
-    static final Duration EXPIRY = Duration.ofMinutes(1);
-
-    private static final int MAX_UNMEASURED_TOPICS = 4096;
-    private static final int MAX_CLIENT_ID_LENGTH = 64;
+    /** A connection is latency-bound from this fraction of what it may have in flight. */
+    static final double MAX_LOAD = 0.5;
+    /** A client that overlaps requests is assumed to have the Java client's defaults, for each partition. */
+    private static final int WINDOW = 5;
+    private static final int BATCH_BYTES = 16 << 10;
+    /**
+     * One that never has may wait for several leaders in turn. Assuming more of them would protect asynchronous clients
+     * that are too slow ever to overlap.
+     */
+    private static final int MAX_LEADERS = 3;
+    /** The first interval with requests is incomplete. A verdict needs two more. */
+    private static final int MIN_INTERVALS = 3;
+    /** The weight of the latest interval in the moving averages. Idle intervals do not count. */
+    private static final double WEIGHT = 0.3;
     /** Partitions share this many counters. As many batches of 16 KiB fill Kafka's default max.request.size. */
     private static final int PARTITION_COUNTERS = 64;
-    private static final AtomicLong IDS = new AtomicLong();
+
+    // The limits of a report.
+    private static final Duration MAX_IDLE = Duration.ofSeconds(10);
+    private static final int MAX_PRODUCERS = 100;
+    private static final int MAX_TOPICS = 16;
+    private static final int MAX_CLIENT_ID_LENGTH = 64;
 
     private final LongSupplier clock;
-    private final Map<String, Connection> connections = new HashMap<>();
-    private final Set<Object> unmeasuredTopics = new HashSet<>();
-    /** Boxed once per report, so that requests do not allocate. */
-    private Long sampledAt;
+    /** The open connections that have sent an acks=all request, by id. */
+    private final Map<String, Connection> connections = new ConcurrentHashMap<>();
+    private long sampledAt;
 
+    /**
+     * What the meter needs to know about a topic.
+     *
+     * @param share the fraction of its partitions that this broker leads
+     */
+    record Topic(String name, boolean isAutomatic, double share) {}
+
+    /** Guarded by its own monitor. */
     private static final class Connection {
-        final long id = IDS.incrementAndGet();
-        /** The value of {@link #sampledAt} at each topic's last request. */
-        final Map<Object, Long> topics = new HashMap<>();
+        final Thread networkThread = Thread.currentThread();
+        final Producer.Builder producer = Producer.newBuilder();
+        final Set<String> topics = new TreeSet<>();
         final long[] partitionBytes = new long[PARTITION_COUNTERS];
-        String clientId;
-        long advancedAt;
-        long throttledUntil;
-        long busyNanos;
-        long requestNanos;
-        int requests;
-        int busyPeriods;
-        int inFlight;
-        int maxInFlight;
-        int batches;
-        int maxBatchBytes;
-        boolean multiPartition;
-        boolean transactional;
+        boolean hasHeadroom;
+        boolean hasOverlapped;
         boolean hadUnreadBytes;
-        boolean unmeasured;
-        boolean closed;
+        long throttledUntil;
+        long appendedAt;
+        int correlationId;
+        int intervals;
+        int requests;
+        int inFlight;
+        /** The time that requests have spent in flight during this interval, up to advancedAt. */
+        long requestNanos;
+        long advancedAt;
+        double meanInFlight;
+        double share;
 
         void advance(long now) {
-            busyNanos += inFlight > 0 ? now - advancedAt : 0;
             requestNanos += inFlight * (now - advancedAt);
             advancedAt = now;
         }
 
-        /** Returns the measurements, and starts the next interval. */
-        ProducerTraffic.Builder sample(long now) {
+        void endInterval(double seconds, Duration relayLatency, long now) {
             advance(now);
-            ProducerTraffic.Builder traffic = ProducerTraffic.newBuilder().setId(id).setClientId(clientId)
-                    .setRequests(requests).setBytes(Arrays.stream(partitionBytes).sum())
-                    .setMaxPartitionBytes(Arrays.stream(partitionBytes).max().orElseThrow())
-                    .setBusyMicros(TimeUnit.NANOSECONDS.toMicros(busyNanos))
-                    .setRequestMicros(TimeUnit.NANOSECONDS.toMicros(requestNanos)).setBusyPeriods(busyPeriods)
-                    .setMaxInFlight(maxInFlight).setMaxBatchBytes(maxBatchBytes).setMultiPartition(multiPartition)
-                    .setTransactional(transactional).setThrottled(now - throttledUntil < 0).setClosed(closed);
-            Arrays.fill(partitionBytes, 0);
-            busyNanos = 0;
+            if (requests > 0) {
+                double weight = Math.max(WEIGHT, 1.0 / Math.max(1, intervals++));
+                Producer.Builder p = producer;
+                p.setRequestsPerSecond(average(p.getRequestsPerSecond(), requests / seconds, weight));
+                p.setBytesPerSecond(average(p.getBytesPerSecond(), Arrays.stream(partitionBytes).sum() / seconds, weight));
+                p.setPartitionBytesPerSecond(average(p.getPartitionBytesPerSecond(),
+                        Arrays.stream(partitionBytes).max().orElseThrow() / seconds, weight));
+                meanInFlight = average(meanInFlight, requestNanos / 1e9 / seconds, weight);
+                p.setLatencySeconds(Math.max(meanInFlight / p.getRequestsPerSecond(), relayLatency.toNanos() / 1e9));
+                p.setThrottled(now - throttledUntil < 0);
+                boolean isPipelined = !p.getTransactional() && !p.getThrottled();
+                p.setWindow(!isPipelined ? 1 : hasOverlapped ? WINDOW : Math.max(share, 1.0 / MAX_LEADERS));
+                p.setLoad(load(p.build()));
+                hasHeadroom = intervals >= MIN_INTERVALS && !p.getTransactional() && p.getLoad() < MAX_LOAD;
+                Arrays.fill(partitionBytes, 0);
+                requests = 0;
+            }
             requestNanos = 0;
-            requests = 0;
-            busyPeriods = 0;
-            return traffic;
+        }
+
+        boolean needsAttention(long now) {
+            return intervals >= MIN_INTERVALS && now - appendedAt < MAX_IDLE.toNanos()
+                    && (producer.getLoad() >= MAX_LOAD || producer.getTransactional() && producer.getProtected());
         }
     }
 
@@ -93,60 +117,64 @@ final class ProducerMeter {
         sampledAt = clock.getAsLong();
     }
 
-    /** An acks=all request was read. The caller then passes each of its batches to {@link #batch}. */
-    synchronized void received(String connectionId, String clientId, boolean transactional) {
+    private static double average(double mean, double sample, double weight) {
+        return mean + weight * (sample - mean);
+    }
+
+    /**
+     * Returns the fraction of its capacity that a connection needs: by Little's law, its rate times the latency, divided
+     * by what it may have in flight. A full window makes batches grow, unless the client waits for each response.
+     */
+    static double load(Producer p) {
+        double requests = p.getWindow() <= 1 ? p.getRequestsPerSecond()
+                : p.getPartitionBytesPerSecond() / Math.max(p.getMaxBatchBytes(), BATCH_BYTES);
+        double pipeline = Math.max(p.getRequestsPerSecond() / PipelinedConnection.MAX_REQUESTS,
+                p.getBytesPerSecond() / PipelinedConnection.MAX_BYTES);
+        return p.getLatencySeconds() * Math.max(requests / p.getWindow(), pipeline);
+    }
+
+    /** The connection's network thread has read an acks=all request. */
+    void received(String connectionId, String clientId, boolean transactional) {
         long now = clock.getAsLong();
-        Connection connection = connections.get(connectionId);
-        if (connection == null) {
-            if (connections.size() >= MAX_CONNECTIONS) {
-                return;
-            }
-            connection = new Connection();
+        Connection connection = connections.computeIfAbsent(connectionId, any -> {
+            Connection created = new Connection();
             String name = Objects.requireNonNullElse(clientId, "");
-            connection.clientId = name.substring(0, Math.min(name.length(), MAX_CLIENT_ID_LENGTH));
-            connection.throttledUntil = now;
-            connections.put(connectionId, connection);
+            created.producer.setClientId(name.substring(0, Math.min(name.length(), MAX_CLIENT_ID_LENGTH)));
+            created.throttledUntil = now;
+            return created;
+        });
+        synchronized (connection) {
+            connection.advance(now);
+            connection.hasOverlapped |= ++connection.inFlight > 1 || connection.hadUnreadBytes;
+            connection.producer.setTransactional(transactional);
         }
-        connection.advance(now);
-        connection.requests++;
-        if (connection.inFlight++ == 0) {
-            connection.busyPeriods++;
-        }
-        int seenInFlight = Math.max(connection.inFlight, connection.hadUnreadBytes ? 2 : 1);
-        connection.maxInFlight = Math.max(connection.maxInFlight, seenInFlight);
-        connection.transactional |= transactional;
-        connection.batches = 0;
     }
 
-    /** Counts the records for one partition of the connection's last request. */
-    synchronized void batch(String connectionId, Object topic, int partition, int bytes) {
+    /** It has read any other request. */
+    void receivedOther(String connectionId) {
+        update(connectionId, connection -> connection.hadUnreadBytes = false);
+    }
+
+    /** Counts a batch of a request, and returns whether the connection has headroom. */
+    boolean appended(String connectionId, int correlationId, Topic topic, int partition, int bytes) {
         Connection connection = connections.get(connectionId);
         if (connection == null) {
-            addUnmeasured(topic);
-            return;
+            return false;
         }
-        if (connection.topics.size() < MAX_TOPICS_PER_CONNECTION || connection.topics.containsKey(topic)) {
-            connection.topics.put(topic, sampledAt);
-        } else {
-            connection.unmeasured = true;
-            addUnmeasured(topic);
-        }
-        connection.partitionBytes[Math.floorMod(topic.hashCode() + partition, PARTITION_COUNTERS)] += bytes;
-        connection.maxBatchBytes = Math.max(connection.maxBatchBytes, bytes);
-        connection.multiPartition |= ++connection.batches > 1;
-    }
-
-    private void addUnmeasured(Object topic) {
-        if (unmeasuredTopics.size() < MAX_UNMEASURED_TOPICS) {
-            unmeasuredTopics.add(topic);
-        }
-    }
-
-    /** Any other request was read. */
-    synchronized void receivedOther(String connectionId) {
-        Connection connection = connections.get(connectionId);
-        if (connection != null) {
-            connection.hadUnreadBytes = false;
+        synchronized (connection) {
+            if (connection.requests == 0 || connection.correlationId != correlationId) {
+                connection.requests++;
+                connection.correlationId = correlationId;
+                connection.appendedAt = clock.getAsLong();
+            }
+            connection.partitionBytes[Math.floorMod(topic.name.hashCode() + partition, PARTITION_COUNTERS)] += bytes;
+            Producer.Builder producer = connection.producer;
+            producer.setMaxBatchBytes(Math.max(producer.getMaxBatchBytes(), bytes)).setProtected(topic.isAutomatic);
+            connection.share = topic.share;
+            if (connection.topics.size() < MAX_TOPICS) {
+                connection.topics.add(topic.name);
+            }
+            return connection.hasHeadroom;
         }
     }
 
@@ -154,65 +182,59 @@ final class ProducerMeter {
      * A response is about to be sent. Without pipelining the broker reads one request at a time, so unread bytes are
      * the only evidence that a client has several in flight.
      */
-    synchronized void responding(String connectionId, Predicate<String> hasUnreadBytes) {
-        Connection connection = connections.get(connectionId);
-        if (connection != null && connection.inFlight == 1 && connection.maxInFlight == 1) {
-            connection.hadUnreadBytes = hasUnreadBytes.test(connectionId);
-        }
+    void responding(String connectionId, Predicate<String> hasUnreadBytes) {
+        update(connectionId, c -> c.hadUnreadBytes = !c.hasOverlapped && c.inFlight == 1 && hasUnreadBytes.test(connectionId));
     }
 
     /** A response of any type was sent. Only a connection's last pending request can be an unmeasured one. */
-    synchronized void responseSent(String connectionId) {
-        Connection connection = connections.get(connectionId);
-        if (connection != null && connection.inFlight > 0) {
+    void responseSent(String connectionId) {
+        update(connectionId, connection -> {
             connection.advance(clock.getAsLong());
-            connection.inFlight--;
-        }
+            connection.inFlight = Math.max(0, connection.inFlight - 1);
+        });
     }
 
     /** Throttling has started or ended. */
-    synchronized void throttled(String connectionId) {
+    void throttled(String connectionId) {
+        update(connectionId, c -> c.throttledUntil = clock.getAsLong() + PipelinedConnection.THROTTLE_COOLDOWN.toNanos());
+    }
+
+    private void update(String connectionId, Consumer<Connection> change) {
         Connection connection = connections.get(connectionId);
         if (connection != null) {
-            connection.throttledUntil = clock.getAsLong() + PipelinedConnection.THROTTLE_COOLDOWN.toNanos();
+            synchronized (connection) {
+                change.accept(connection);
+            }
         }
     }
 
-    /** Marks the connections that no longer exist. They are reported once more. */
-    synchronized void markClosed(Predicate<String> exists) {
-        connections.forEach((id, connection) -> connection.closed |= !exists.test(id));
+    /** Forgets the closed connections of the calling network thread, and those of threads that have ended. */
+    void removeClosed(Predicate<String> exists) {
+        connections.entrySet().removeIf(entry -> entry.getValue().networkThread == Thread.currentThread()
+                ? !exists.test(entry.getKey()) : !entry.getValue().networkThread.isAlive());
     }
 
-    synchronized void clear() {
+    /** Forgets all connections, and starts an interval. For the thread that calls {@link #sample}. */
+    void clear() {
         connections.clear();
-        unmeasuredTopics.clear();
         sampledAt = clock.getAsLong();
     }
 
-    /**
-     * Adds the traffic since the previous call to the report.
-     *
-     * @param indexes the position of each topic in the report, by name and by Uuid
-     */
-    synchronized void sample(TrafficReport.Builder report, Map<Object, Integer> indexes) {
+    /** Ends the interval, updates the verdicts, and returns the busiest connections without headroom. For one thread. */
+    List<Producer> sample(Duration relayLatency) {
         long now = clock.getAsLong();
+        double seconds = Math.max(now - sampledAt, 1) / 1e9;
         sampledAt = now;
-        Set<Object> unmeasured = new HashSet<>(
-                unmeasuredTopics.size() < MAX_UNMEASURED_TOPICS ? unmeasuredTopics : indexes.keySet());
-        unmeasuredTopics.clear();
+        List<Producer> producers = new ArrayList<>();
         for (Connection connection : connections.values()) {
-            connection.topics.values().removeIf(writtenAt -> now - writtenAt > EXPIRY.toNanos());
-            ProducerTraffic.Builder traffic = connection.sample(now);
-            connection.topics.keySet().stream().map(indexes::get).filter(Objects::nonNull).forEach(traffic::addTopics);
-            if (connection.unmeasured || report.getProducersCount() >= MAX_REPORTED) {
-                unmeasured.addAll(connection.topics.keySet());
-            } else if (traffic.getTopicsCount() > 0) {
-                report.addProducers(traffic);
+            synchronized (connection) {
+                connection.endInterval(seconds, relayLatency, clock.getAsLong());
+                if (connection.needsAttention(now)) {
+                    producers.add(connection.producer.clone().addAllTopics(connection.topics).build());
+                }
             }
-            connection.unmeasured &= connection.topics.size() >= MAX_TOPICS_PER_CONNECTION;
         }
-        connections.values().removeIf(connection -> connection.closed || connection.topics.isEmpty());
-        unmeasured.stream().map(indexes::get).filter(Objects::nonNull)
-                .forEach(index -> report.getTopicsBuilder(index).setUnmeasuredProducers(true));
+        return producers.stream().sorted(Comparator.comparing(Producer::getBytesPerSecond).reversed())
+                .limit(MAX_PRODUCERS).toList();
     }
 }

@@ -85,6 +85,13 @@ final class Followers implements FollowerFetches {
         return followers.values().stream().anyMatch(follower -> follower.meter.isEnabled());
     }
 
+    /** Whether a replica fetcher accepts pointers. */
+    boolean anyRelayed() {
+        long since = nanoClock.getAsLong() - readerTimeoutNanos;
+        return followers.values().stream().flatMap(follower -> follower.fetchers.values().stream())
+                .anyMatch(fetcher -> fetcher.acceptsPointers(since));
+    }
+
     /** Returns the traffic since the previous call, and forgets the followers that have stopped fetching. */
     List<FollowerTraffic> drain(Function<Uuid, String> topicNames) {
         long now = nanoClock.getAsLong();
@@ -178,7 +185,7 @@ final class Followers implements FollowerFetches {
             Fetcher.Read read = fetcher.take(partition.records());
             List<Run> runs = read == null ? List.of() : read.plan().stored(partition.bytes());
             if (runs.isEmpty()) {
-                meter.addInline(partition.topicId(), read == null ? Reasons.EXCLUDED : read.plan().inlineReason(),
+                meter.addInline(partition.topicId(), read == null ? Reasons.POLICY : read.plan().inlineReason(),
                         partition.bytes());
             }
             for (Run run : runs) {

@@ -73,8 +73,10 @@ final class PartitionIndex {
     private final Deque<Appended> pending = new ArrayDeque<>();
     /** Lower offsets precede the upload, or have been evicted. */
     private long start;
-    /** Lower offsets are no longer withheld: each has a run, or has timed out. */
+    /** Lower offsets are no longer withheld: each has a run, has timed out, or is protected. */
     private long released;
+    /** A latency-bound producer waits for the offsets below this one. They are sent inline even if they are stored. */
+    private long protectedEnd;
 
     PartitionIndex(long start) {
         this.start = start;
@@ -85,6 +87,12 @@ final class PartitionIndex {
     synchronized boolean add(Run run) {
         runs.put(run.from, run);
         return isAwaited(run.to);
+    }
+
+    /** Sends the offsets below this one inline. */
+    synchronized void protect(long end) {
+        protectedEnd = Math.max(protectedEnd, end);
+        released = Math.max(released, end);
     }
 
     /** Whether some offsets below this one are withheld until they are uploaded. */
@@ -102,6 +110,9 @@ final class PartitionIndex {
         Run first = find(offset);
         if (first != null && now - first.addedAt > TTL.toNanos() || first == null && offset < start) {
             return Plan.inline(Reasons.CATCH_UP);
+        }
+        if (offset < protectedEnd) {
+            return Plan.inline(Reasons.PROTECTED);
         }
         if (inlineReason != null && (first == null || !first.isStored())) {
             return Plan.inline(inlineReason);

@@ -9,7 +9,6 @@ import io.walbridge.agent.worker.WorkerLoop;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
-import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Semaphore;
@@ -98,14 +97,17 @@ final class PartitionMover implements WorkerLoop.Step {
 
     /** Selects the partitions that belong on the other route. A relayed partition that lags also starts a cooldown. */
     static PartitionFilter misplaced(RoutingTable routing, FetcherThread source) {
-        Map<String, Set<Integer>> topics = routing.relayedTopics(source.leader());
+        Map<String, RoutingTable.Exceptions> topics = routing.relayedTopics(source.leader());
         return (partition, atHighWatermark) -> {
-            Set<Integer> lagging = topics.get(partition.topic());
-            boolean lags = lagging != null && lagging.contains(partition.partition());
+            RoutingTable.Exceptions exceptions = topics.get(partition.topic());
+            if (exceptions == null || exceptions.direct().contains(partition.partition())) {
+                return source.isRelayed();
+            }
+            boolean lags = exceptions.lagging().contains(partition.partition());
             if (lags && source.isRelayed()) {
                 routing.fallBack(source.leader(), Reasons.SLOW, "partition " + partition + " is lagging");
             }
-            return source.isRelayed() != (lagging != null && !lags && atHighWatermark);
+            return source.isRelayed() != (!lags && atHighWatermark);
         };
     }
 }

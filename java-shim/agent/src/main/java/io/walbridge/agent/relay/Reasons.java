@@ -8,7 +8,8 @@ final class Reasons {
     static final String SLOW = "slow";
     static final String READ_FAILED = "read_failed";
     static final String CATCH_UP = "catch_up";
-    static final String EXCLUDED = "excluded";
+    static final String POLICY = "policy";
+    static final String PROTECTED = "protected";
     static final String UPLOAD_TIMEOUT = "upload_timeout";
     static final String STORE_UNAVAILABLE = "store_unavailable";
 

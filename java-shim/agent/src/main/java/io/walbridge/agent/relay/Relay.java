@@ -5,6 +5,7 @@ import io.walbridge.agent.kafka.Broker;
 import io.walbridge.agent.kafka.ClusterView;
 import io.walbridge.agent.kafka.FetchPath;
 import io.walbridge.agent.kafka.FetcherEvents;
+import io.walbridge.agent.kafka.LeaderPartition;
 import io.walbridge.agent.kafka.LeaderTraffic;
 import io.walbridge.agent.kafka.ProducePipelining;
 import io.walbridge.agent.upload.RelayUpload;
@@ -12,6 +13,7 @@ import io.walbridge.agent.worker.LogThrottle;
 import io.walbridge.agent.worker.WorkerLoop;
 import io.walbridge.proto.v1.SessionRequest;
 import org.apache.kafka.common.Reconfigurable;
+import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.config.ConfigException;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -21,6 +23,7 @@ import java.util.HashMap;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.Semaphore;
+import java.util.function.BooleanSupplier;
 
 /**
  * The broker's side of the relay (ADR 11). As a leader it uploads the relayed topics, and answers their followers with
@@ -30,14 +33,19 @@ import java.util.concurrent.Semaphore;
 public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
     private static final Duration LOG_PERIOD = Duration.ofSeconds(30);
     private static final Duration STOP_TIMEOUT = Duration.ofSeconds(1);
+    private static final Duration DRAIN_TIMEOUT = Duration.ofSeconds(2);
+    private static final Duration DRAIN_POLL = Duration.ofMillis(10);
 
     private static final Logger LOG = LoggerFactory.getLogger(Relay.class);
 
     private final Semaphore routerWakeup = new Semaphore(0);
     private final Semaphore moverWakeup = new Semaphore(0);
+    private final Broker broker;
     private final Storage storage;
     private final UploadIndex index;
     private final RelayUpload upload;
+    private final Followers followers;
+    private final Router router;
     private final TrafficReporter reporter;
     private final ProducePipelining pipelining;
     private final RoutingTable routing;
@@ -53,6 +61,7 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
      * @throws ConfigException if a property of the storage manager is invalid
      */
     public Relay(Broker broker, ClusterView view, Map<String, ?> properties) {
+        this.broker = broker;
         storage = RelayUpload.newDaemonClient(broker, properties)
                 .<Storage>map(daemon -> new DaemonSession(daemon, this::wake)).orElseGet(ThirdPartyStorage::new);
         Duration maxLag = Duration.ofMillis(view.config().getLong("replica.lag.time.max.ms"));
@@ -60,12 +69,12 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
 
         index = new UploadIndex(storage, progressTimeout, System::nanoTime);
         upload = new RelayUpload(broker, properties, index);
-        Followers followers = new Followers(index, progressTimeout, maxLag, System::nanoTime);
-        LeaderTraffic traffic = view.newLeaderTraffic();
+        followers = new Followers(index, progressTimeout, maxLag, System::nanoTime);
         pipelining = view.newProducePipelining();
+        LeaderTraffic traffic = view.newLeaderTraffic(broker.id(), pipelining, index::release);
         reporter = new TrafficReporter(traffic, pipelining, progressTimeout);
         SessionRequest self = SessionRequest.newBuilder().setClusterId(broker.clusterId()).setBrokerId(broker.id()).build();
-        Router router = new Router(self, view, storage, upload, followers, reporter, pipelining::setRoutes,
+        router = new Router(self, view, storage, upload, followers, reporter, pipelining::setRoutes,
                 this::isEnabled, routerWakeup);
         FetchPath path = view.newFetchPath(followers, router::status);
 
@@ -140,6 +149,35 @@ public final class Relay implements RelayMXBean, Reconfigurable, AutoCloseable {
         } catch (ConfigException e) {
             LOG.error("Ignoring invalid relay configuration: {}", e.getMessage());
         }
+    }
+
+    /**
+     * Makes all leader partitions direct for good, and waits up to two seconds until their followers have caught up. The
+     * leader changes of a controlled shutdown then lose no more acks=1 records than on stock Kafka.
+     */
+    public void drain() throws InterruptedException {
+        Set<Uuid> relayed = router.withdraw();
+        if (relayed.isEmpty()) {
+            return;
+        }
+        long deadline = System.nanoTime() + DRAIN_TIMEOUT.toNanos();
+        boolean isDrained = await(() -> !followers.anyRelayed(), deadline);
+        Map<LeaderPartition, Long> logEnds = new HashMap<>();
+        broker.leaderPartitions(relayed).forEach(leader -> logEnds.put(leader, leader.logEndOffset()));
+        isDrained &= await(() -> logEnds.entrySet().stream()
+                .allMatch(end -> end.getKey().highWatermark() >= end.getValue() || !end.getKey().isStillLeader()), deadline);
+        LOG.info("The relayed topics are direct for the shutdown; their followers have {}",
+                isDrained ? "caught up" : "not caught up in time");
+    }
+
+    private static boolean await(BooleanSupplier condition, long deadline) throws InterruptedException {
+        while (!condition.getAsBoolean()) {
+            if (System.nanoTime() - deadline >= 0) {
+                return false;
+            }
+            Thread.sleep(DRAIN_POLL.toMillis());
+        }
+        return true;
     }
 
     /** Stops the threads and the upload. Remaining fetches are served as by stock Kafka. */

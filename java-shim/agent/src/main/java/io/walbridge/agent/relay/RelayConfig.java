@@ -29,9 +29,8 @@ public final class RelayConfig {
                     "Whether this broker's replica fetchers may read records from object storage. "
                             + "Independent of the WAL upload.")
             .define(AUTO_ROUTING, Type.BOOLEAN, true, Importance.MEDIUM,
-                    "Whether topics without an explicit setting are relayed when their throughput is high and their "
-                            + "producers use `acks=0` or `acks=1`, or `acks=all` with produce pipelining and enough "
-                            + "headroom.")
+                    "Whether topics without an explicit setting are relayed when their throughput is high. The "
+                            + "requests of their latency-bound producers are never delayed for an upload.")
             .define(TopicRules.INCLUDE, Type.LIST, List.of(), Importance.MEDIUM,
                     "Topics to relay regardless of throughput and `acks`: regular expressions that match whole names.")
             .define(TopicRules.EXCLUDE, Type.LIST, List.of(), Importance.MEDIUM,
@@ -39,7 +38,8 @@ public final class RelayConfig {
                             + "expressions that match whole names. Overrides the include list.")
             .define(PIPELINING, Type.BOOLEAN, true, Importance.MEDIUM,
                     "Whether the broker reads a connection's next request while an `acks=all` request to a relayed "
-                            + "topic waits for replication. Automatic routing of `acks=all` topics requires it.")
+                            + "topic waits for replication. Without it, every `acks=all` producer counts as "
+                            + "latency-bound.")
             .define(COOLDOWN_MS, Type.INT, 1_000, Range.atLeast(1), Importance.LOW,
                     "How long fetches from a leader stay direct after three failed reads in a row, or a lagging "
                             + "partition. The cooldown doubles with each further failure and resets after one minute "

@@ -13,6 +13,7 @@ import io.walbridge.proto.v1.TopicFollower;
 import io.walbridge.proto.v1.TopicTraffic;
 import io.walbridge.proto.v1.TrafficReport;
 import io.walbridge.shim.ProtoMapping;
+import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.config.ConfigException;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -46,10 +47,11 @@ final class Router implements WorkerLoop.Step {
     private final BooleanSupplier isEnabled;
     private final Semaphore wakeup;
     private volatile String openFailure = "the storage manager is not created yet";
+    private volatile boolean isWithdrawn;
     private long reportAt = System.nanoTime();
     private long openAt = reportAt;
     private SessionRequest state = SessionRequest.getDefaultInstance();
-    private Routes applied = Routes.getDefaultInstance();
+    private volatile Routes applied = Routes.getDefaultInstance();
     private String loggedFailure;
 
     /**
@@ -83,6 +85,15 @@ final class Router implements WorkerLoop.Step {
                 : AgentResponse.newBuilder().setNeedsDaemon(true).setError(failure).build();
     }
 
+    /** Makes all topics direct for good, and returns the ids of those that were relayed. Thread-safe. */
+    Set<Uuid> withdraw() {
+        Set<Uuid> relayed = applied.getTopicsList().stream().map(topic -> ProtoMapping.uuid(topic.getTopicId()))
+                .collect(Collectors.toSet());
+        isWithdrawn = true;
+        wakeup.release();
+        return relayed;
+    }
+
     @Override
     public void runOnce() throws InterruptedException {
         wakeup.tryAcquire(reportAt - System.nanoTime(), TimeUnit.NANOSECONDS);
@@ -97,7 +108,8 @@ final class Router implements WorkerLoop.Step {
             logFailure(isEnabled.getAsBoolean() && state.getRacksCount() > 0 ? failure() : null);
             report(hasFollowers);
         }
-        apply(state.hasTraffic() && openFailure == null ? storage.routes() : Routes.getDefaultInstance());
+        boolean canRelay = state.hasTraffic() && openFailure == null && !isWithdrawn;
+        apply(canRelay ? withDirectPartitions(storage.routes(), state.getTraffic()) : Routes.getDefaultInstance());
     }
 
     private void open() {
@@ -128,15 +140,29 @@ final class Router implements WorkerLoop.Step {
         }
         SessionRequest.Builder next = identity.toBuilder().setEnabled(isEnabled.getAsBoolean()).putAllRacks(racks)
                 .setRoutingConfig(reporter.routingConfig()).addAllFollowers(followers.drain(view::topicName));
-        reporter.sample(hasFollowers).ifPresent(next::setTraffic);
+        reporter.sample(hasFollowers, Duration.ofNanos(1000L * storage.pacing().getLatencyMicros()))
+                .ifPresent(next::setTraffic);
         state = next.build();
         storage.report(state);
     }
 
+    /** Adds the partitions that the report lists as direct. */
+    static Routes withDirectPartitions(Routes relayed, TrafficReport traffic) {
+        Map<ByteString, TopicTraffic> byId = new HashMap<>();
+        traffic.getTopicsList().forEach(topic -> byId.put(topic.getTopicId(), topic));
+        Routes.Builder routes = relayed.toBuilder();
+        for (RelayedTopic.Builder route : routes.getTopicsBuilderList()) {
+            TopicTraffic topic = byId.getOrDefault(route.getTopicId(), TopicTraffic.getDefaultInstance());
+            route.addAllDirectPartitions(topic.getLatencyBoundPartitionsList())
+                    .addAllDirectPartitions(topic.getLeaderChangePartitionsList());
+        }
+        return routes.build();
+    }
+
     private void apply(Routes relayed) {
         if (!relayed.equals(applied)) {
-            upload.setTopics(relayed.getTopicsList().stream().map(topic -> ProtoMapping.uuid(topic.getTopicId()))
-                    .collect(Collectors.toSet()));
+            upload.setTopics(relayed.getTopicsList().stream().collect(Collectors.toMap(
+                    topic -> ProtoMapping.uuid(topic.getTopicId()), topic -> Set.copyOf(topic.getDirectPartitionsList()))));
             onRoutes.accept(relayed);
             applied = relayed;
         }
@@ -145,18 +171,20 @@ final class Router implements WorkerLoop.Step {
 
     /** Returns the routes of the followers in other racks. */
     static Map<Integer, Routes> byFollower(Routes relayed, TrafficReport traffic, Map<Integer, String> racks, int self) {
-        Set<ByteString> ids = relayed.getTopicsList().stream().map(RelayedTopic::getTopicId).collect(Collectors.toSet());
+        Map<ByteString, RelayedTopic> byId = new HashMap<>();
+        relayed.getTopicsList().forEach(topic -> byId.put(topic.getTopicId(), topic));
         String ownRack = racks.getOrDefault(self, "");
         Map<Integer, Routes.Builder> routes = new HashMap<>();
         for (TopicTraffic topic : traffic.getTopicsList()) {
-            if (ownRack.isEmpty() || !ids.contains(topic.getTopicId())) {
+            if (ownRack.isEmpty() || !byId.containsKey(topic.getTopicId())) {
                 continue;
             }
             for (TopicFollower follower : topic.getFollowersList()) {
                 String rack = racks.getOrDefault(follower.getBrokerId(), "");
                 if (!rack.isEmpty() && !rack.equals(ownRack)) {
                     routes.computeIfAbsent(follower.getBrokerId(), any -> Routes.newBuilder()).addTopicsBuilder()
-                            .setName(topic.getName()).addAllLaggingPartitions(follower.getLaggingPartitionsList());
+                            .setName(topic.getName()).addAllLaggingPartitions(follower.getLaggingPartitionsList())
+                            .addAllDirectPartitions(byId.get(topic.getTopicId()).getDirectPartitionsList());
                 }
             }
         }

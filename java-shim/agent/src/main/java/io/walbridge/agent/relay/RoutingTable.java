@@ -32,8 +32,14 @@ final class RoutingTable {
     private volatile Backoff backoff = RelayConfig.cooldown(Map.of());
     private volatile boolean enabled;
 
-    /** @param topics the relayed topics, each with its lagging partitions */
-    private record Leader(Map<String, Set<Integer>> topics, long version) {}
+    /** The partitions of a relayed topic that are fetched directly. See the fields of RelayedTopic. */
+    record Exceptions(Set<Integer> direct, Set<Integer> lagging) {
+        Exceptions(RelayedTopic topic) {
+            this(Set.copyOf(topic.getDirectPartitionsList()), Set.copyOf(topic.getLaggingPartitionsList()));
+        }
+    }
+
+    private record Leader(Map<String, Exceptions> topics, long version) {}
 
     /**
      * @param storageFailure returns why the storage manager cannot serve fetches, or null
@@ -62,8 +68,8 @@ final class RoutingTable {
     /** Applies the routes in a leader's response. */
     void update(int leader, Routes routes, long version) {
         if (version != version(leader)) {
-            leaders.put(leader, new Leader(routes.getTopicsList().stream().collect(Collectors.toMap(
-                    RelayedTopic::getName, topic -> Set.copyOf(topic.getLaggingPartitionsList()))), version));
+            leaders.put(leader, new Leader(routes.getTopicsList().stream()
+                    .collect(Collectors.toMap(RelayedTopic::getName, Exceptions::new)), version));
             onChange.run();
         }
     }
@@ -100,8 +106,8 @@ final class RoutingTable {
                 .setDetail(detail.substring(0, Math.min(detail.length(), MAX_DETAIL))).build();
     }
 
-    /** Returns the topics to fetch from the leader through the relay, each with its lagging partitions. */
-    Map<String, Set<Integer>> relayedTopics(int leader) {
+    /** Returns the topics to fetch from the leader through the relay. */
+    Map<String, Exceptions> relayedTopics(int leader) {
         return state(leader).getReason().isEmpty() ? leaders.getOrDefault(leader, UNKNOWN).topics : Map.of();
     }
 }

@@ -62,7 +62,7 @@ final class TrafficReporter {
     }
 
     /** Returns the traffic since the previous call if it is needed, and otherwise stops measuring. For one thread. */
-    Optional<TrafficReport> sample(boolean isNeeded) {
+    Optional<TrafficReport> sample(boolean isNeeded, Duration relayLatency) {
         long now = System.nanoTime();
         Duration elapsed = Duration.ofNanos(now - reportedAt);
         reportedAt = now;
@@ -72,10 +72,8 @@ final class TrafficReporter {
             return Optional.empty();
         }
         Config current = config;
-        TrafficReport.Builder report = TrafficReport.newBuilder().setIntervalMillis((int) elapsed.toMillis())
-                .setAutoRouting(current.auto)
-                .addAllTopics(traffic.sample(current::resolve, maxLag));
-        pipelining.sampleProducers(report); // After the topics, so that it includes the producer of every append.
-        return Optional.of(report.build());
+        return Optional.of(TrafficReport.newBuilder().setIntervalMillis((int) elapsed.toMillis())
+                .setAutoRouting(current.auto).addAllTopics(traffic.sample(current::resolve, maxLag))
+                .addAllProducers(pipelining.sampleProducers(relayLatency)).build());
     }
 }

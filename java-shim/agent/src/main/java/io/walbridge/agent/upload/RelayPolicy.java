@@ -40,10 +40,10 @@ final class RelayPolicy implements UploadPolicy {
     private final RelayIndex index;
     private final UploadFailureLog log;
     private final Map<LeaderPartition, WalPartition> uploads = new ConcurrentHashMap<>();
-    private volatile Set<Uuid> topics = Set.of();
+    private volatile Map<Uuid, Set<Integer>> topics = Map.of();
 
     // The remaining fields belong to the scanner's thread.
-    private Set<Uuid> seenTopics = Set.of();
+    private Map<Uuid, Set<Integer>> seenTopics = Map.of();
     private long seenVersion = -1;
     private long lagCheckedAt = System.nanoTime();
     private Map<WalPartition, Long> logEndAtLastCheck = Map.of();
@@ -55,8 +55,8 @@ final class RelayPolicy implements UploadPolicy {
         this.dirtyPartitions = dirtyPartitions;
     }
 
-    /** Sets the ids of the relayed topics. Does not block. */
-    void setTopics(Set<Uuid> relayed) {
+    /** See {@link RelayUpload#setTopics}. Does not block. */
+    void setTopics(Map<Uuid, Set<Integer>> relayed) {
         topics = relayed;
         dirtyPartitions.wake();
     }
@@ -73,14 +73,15 @@ final class RelayPolicy implements UploadPolicy {
 
     @Override
     public void refresh(long now) {
-        Set<Uuid> relayed = topics;
+        Map<Uuid, Set<Integer>> relayed = topics;
         long version = broker.leadershipVersion();
         boolean isCheckDue = now - lagCheckedAt >= MAX_LAG.toNanos();
         if (relayed == seenTopics && version == seenVersion && !isCheckDue) {
             return;
         }
-        Set<LeaderPartition> leaders = new HashSet<>(broker.leaderPartitions(relayed));
-        leaders.removeIf(leader -> !leader.isReplicated());
+        Set<LeaderPartition> leaders = new HashSet<>(broker.leaderPartitions(relayed.keySet()));
+        leaders.removeIf(leader -> !leader.isReplicated()
+                || relayed.get(leader.id().topicId()).contains(leader.id().partition()));
         uploads.keySet().stream().filter(leader -> !leaders.contains(leader)).toList().forEach(this::end);
         leaders.forEach(leader -> uploads.computeIfAbsent(leader, this::begin));
         seenTopics = relayed;

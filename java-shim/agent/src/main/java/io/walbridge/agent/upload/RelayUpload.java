@@ -108,8 +108,12 @@ public final class RelayUpload implements AutoCloseable {
         return storage;
     }
 
-    /** Sets the ids of the relayed topics. Unless there are none, {@link #open} must have succeeded. */
-    public void setTopics(Set<Uuid> topics) {
+    /**
+     * Sets the relayed topics. Unless there are none, {@link #open} must have succeeded.
+     *
+     * @param topics the direct partitions of each, by topic id
+     */
+    public void setTopics(Map<Uuid, Set<Integer>> topics) {
         policy.setTopics(topics);
         if (engine == null && !topics.isEmpty()) {
             engine = new UploadEngine("walbridge-relay-", policy, LIMITS, dirtyPartitions, broker, storage,

@@ -78,7 +78,8 @@ class KafkaHooksTest {
             try (var loader = kafka.loader()) {
                 for (WovenMethod method : Stream.of(KafkaHooks.WOVEN, KafkaHooks.ForRelay.WOVEN,
                         KafkaHooks.ForPipelining.WOVEN).flatMap(List::stream).toList()) {
-                    assertTrue(canBeWoven(loader, method), method.toString());
+                    boolean exists = method != KafkaHooks.ForRelay.BACKOFF || !kafka.version().matches("(3|4\\.0)\\..*");
+                    assertEquals(exists, canBeWoven(loader, method), method.toString());
                 }
                 assertEquals(kafka.version().matches("(3\\.9|4\\.[012])\\..*") ? 10 : 11,
                         KafkaHooks.ForAcks.WOVEN.stream().filter(method -> canBeWoven(loader, method)).count(),
@@ -91,7 +92,8 @@ class KafkaHooksTest {
         try (InputStream stock = loader.getResourceAsStream(method.type().replace('.', '/') + ".class")) {
             return stock != null
                     && new String(Weaver.weave(loader, method.type(), stock.readAllBytes(), List.of(method)),
-                    StandardCharsets.ISO_8859_1).contains("io/walbridge/agent");
+                    StandardCharsets.ISO_8859_1)
+                    .contains(method == KafkaHooks.ForRelay.BACKOFF ? "currentTimeMillis" : "io/walbridge/agent");
         } catch (IOException e) {
             throw new UncheckedIOException(e);
         }

@@ -5,133 +5,132 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.walbridge.proto.v1.ProducerTraffic;
-import io.walbridge.proto.v1.TopicTraffic;
-import io.walbridge.proto.v1.TrafficReport;
+import io.walbridge.proto.v1.Producer;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 
 import java.time.Duration;
 import java.util.List;
-import java.util.Map;
 
+/** One connection in virtual time, with a relay latency of 30 ms. */
 class ProducerMeterTest {
+    private static final long INTERVAL = Duration.ofMillis(500).toNanos();
+
     private long now = -123_456_789;
     private final ProducerMeter meter = new ProducerMeter(() -> now);
+    private int correlationId;
+    private boolean isTransactional;
+    private boolean isAutomatic = true;
+    private double share = 1;
+    private boolean hasUnreadBytes;
+    private List<Producer> reported;
 
-    private void sleep(long millis) {
-        now += Duration.ofMillis(millis).toNanos();
-    }
-
-    private void produce(String connection, String topic, int... bytesByPartition) {
-        meter.received(connection, "app", false);
-        for (int partition = 0; partition < bytesByPartition.length; partition++) {
-            meter.batch(connection, topic, partition, bytesByPartition[partition]);
+    /** Sends requests for some intervals, each with a latency of 1 ms. Returns the last one's headroom. */
+    private boolean run(int intervals, int requestsPerSecond, int partitions, int batchBytes) {
+        boolean hasHeadroom = false;
+        for (int i = 0; i < intervals; i++) {
+            long end = now + INTERVAL;
+            for (int request = 0; request < requestsPerSecond / 2; request++) {
+                meter.received("c", "app", isTransactional);
+                correlationId++;
+                for (int partition = 0; partition < partitions; partition++) {
+                    hasHeadroom = meter.appended("c", correlationId, new ProducerMeter.Topic("t", isAutomatic, share),
+                            partition, batchBytes);
+                }
+                now += Math.min(1_000_000, INTERVAL * 2 / requestsPerSecond);
+                meter.responding("c", id -> hasUnreadBytes);
+                meter.responseSent("c");
+            }
+            now = end;
+            reported = meter.sample(Duration.ofMillis(30));
         }
+        return hasHeadroom;
     }
 
-    private TrafficReport.Builder sample(TrafficReport.Builder report) {
-        report.addTopics(TopicTraffic.newBuilder()).addTopics(TopicTraffic.newBuilder());
-        meter.sample(report, Map.of("a", 0, "b", 1));
-        return report;
+    @ParameterizedTest
+    @CsvSource({
+        "a slow synchronous producer,                   false,   10,  1,    100, true",
+        "a synchronous producer at full speed,          false,   90,  1,    100, false",
+        "Connect with default batches,                  false,   60,  4,  16000, false",
+        "Connect with large batches and linger.ms,      false,    8,  4, 250000, true",
+        "an asynchronous producer of small records,     true,   200,  1,   1000, true",
+        "1 MB/s for each of 12 partitions,              true,    64, 12,  16000, true",
+        "3 MB/s for one partition,                      true,   190,  1,  16000, false",
+        "the same with batch.size=262144,               true,    30,  1, 100000, true",
+        "more requests than the pipeline holds,         true,  1200,  1,    100, false",
+        "more bytes than the pipeline holds,            true,    20, 16, 250000, false",
+    })
+    void load(String name, boolean overlaps, int requestsPerSecond, int partitions, int batchBytes, boolean hasHeadroom) {
+        hasUnreadBytes = overlaps;
+        assertEquals(hasHeadroom, run(10, requestsPerSecond, partitions, batchBytes), reported.toString());
+        assertEquals(hasHeadroom ? 0 : 1, reported.size());
     }
 
-    private TrafficReport.Builder sample() {
-        return sample(TrafficReport.newBuilder());
-    }
-
-    private static List<Boolean> unmeasured(TrafficReport.Builder report) {
-        return report.getTopicsList().stream().map(TopicTraffic::getUnmeasuredProducers).toList();
+    /** It sends 33 requests per second in total. */
+    @Test
+    void aSynchronousProducerIsFoundAfterTheRelayHasSlowedIt() {
+        share = 1.0 / 3;
+        assertTrue(run(10, 2, 1, 100));
+        assertFalse(run(4, 11, 1, 100));
+        share = 1.0 / 90;
+        assertTrue(run(10, 4, 1, 100), "a slow producer on a large cluster");
     }
 
     @Test
-    void splitsOverlappingRequestsBetweenIntervals() {
-        produce("c", "b", 100, 300);
-        sleep(10);
-        produce("c", "b", 250);
-        sleep(20);
-        meter.responseSent("c");
-        sleep(5);
-        ProducerTraffic first = sample().getProducers(0);
-        ProducerTraffic.Builder expected = ProducerTraffic.newBuilder().setId(first.getId()).setClientId("app")
-                .addTopics(1).setMaxInFlight(2).setMaxBatchBytes(300).setMultiPartition(true);
-        assertEquals(expected.clone().setRequests(2).setBytes(650).setMaxPartitionBytes(350).setBusyMicros(35_000)
-                .setRequestMicros(55_000).setBusyPeriods(1).build(), first);
-
-        sleep(7);
-        meter.responseSent("c");
-        meter.receivedOther("c");
-        sleep(100);
-        meter.responseSent("c");
-        assertEquals(expected.setBusyMicros(7000).setRequestMicros(7000).build(), sample().getProducers(0));
+    void aNewConnectionIsProtectedButNotReported() {
+        assertFalse(run(3, 2, 1, 100));
+        assertEquals(List.of(), reported);
+        assertTrue(run(1, 2, 1, 100));
+        meter.removeClosed(id -> false);
+        assertFalse(run(1, 2, 1, 100));
     }
 
     @Test
-    void unreadBytesCountOnlyIfTheyAreAProduceRequest() {
-        produce("c", "a", 1);
-        meter.responding("c", id -> true);
-        meter.responseSent("c");
-        meter.receivedOther("c");
-        meter.responding("c", id -> true);
-        meter.responseSent("c");
-        produce("c", "a", 1);
-        assertEquals(1, sample().getProducers(0).getMaxInFlight());
-
-        meter.responding("c", id -> true);
-        meter.responseSent("c");
-        produce("c", "a", 1);
-        assertEquals(2, sample().getProducers(0).getMaxInFlight());
+    void aVerdictOutlastsAPauseAndFollowsTheRate() {
+        assertFalse(run(4, 200, 1, 100));
+        run(120, 0, 1, 100);
+        assertEquals(List.of(), reported);
+        assertFalse(run(1, 200, 1, 100));
+        assertTrue(run(10, 2, 1, 100));
+        assertFalse(run(2, 200, 1, 100));
     }
 
     @Test
-    void throttlingTopicsAndConnectionsExpire() {
-        produce("c", "a", 1);
+    void aTransactionalProducerNeverHasHeadroom() {
+        isTransactional = true;
+        assertFalse(run(10, 2, 1, 100));
+        assertEquals(List.of("t"), reported.get(0).getTopicsList());
+        isAutomatic = false;
+        run(1, 2, 1, 100);
+        assertEquals(List.of(), reported, "it keeps its rate on a selected topic");
+    }
+
+    @Test
+    void throttlingSuspendsPipelining() {
+        hasUnreadBytes = true;
+        assertTrue(run(5, 100, 1, 100));
         meter.throttled("c");
-        sleep(40_000);
-        assertTrue(sample().getProducers(0).getThrottled());
-        produce("c", "b", 1);
-        sleep(40_000);
-        ProducerTraffic producer = sample().getProducers(0);
-        assertFalse(producer.getThrottled());
-        assertEquals(List.of(1), producer.getTopicsList());
-        sleep(40_000);
-        assertEquals(0, sample().getProducersCount());
+        assertFalse(run(2, 100, 1, 100));
+        assertTrue(reported.get(0).getThrottled());
+        assertTrue(run(120, 100, 1, 100));
     }
 
     @Test
-    void closedConnectionIsReportedOnce() {
-        meter.received("c", "x".repeat(1000), true);
-        meter.batch("c", "a", -1, 1);
-        meter.markClosed(id -> false);
-        ProducerTraffic producer = sample().getProducers(0);
-        assertTrue(producer.getClosed() && producer.getTransactional());
-        assertEquals("x".repeat(64), producer.getClientId());
-        assertEquals(0, sample().getProducersCount());
+    void anotherRequestIsNoEvidenceOfOverlap() {
+        for (int i = 0; i < 100; i++) {
+            meter.received("c", "app", false);
+            meter.responding("c", id -> true);
+            meter.responseSent("c");
+            meter.receivedOther("c");
+        }
+        assertFalse(run(10, 100, 1, 100));
     }
 
     @Test
-    void tooManyConnectionsLeaveTheirTopicsUnmeasured() {
-        for (int i = 0; i < ProducerMeter.MAX_CONNECTIONS; i++) {
-            produce("c" + i, "a", 1);
-        }
-        produce("surplus", "b", 1);
-        assertEquals(List.of(false, true), unmeasured(sample()));
-
-        TrafficReport.Builder full = TrafficReport.newBuilder();
-        while (full.getProducersCount() < ProducerMeter.MAX_REPORTED - 1) {
-            full.addProducers(ProducerTraffic.getDefaultInstance());
-        }
-        assertEquals(List.of(true, false), unmeasured(sample(full)));
-        assertEquals(ProducerMeter.MAX_REPORTED, full.getProducersCount());
-    }
-
-    @Test
-    void tooManyTopicsLeaveAllTopicsOfTheConnectionUnmeasured() {
-        produce("c", "a", 1);
-        for (int i = 1; i < ProducerMeter.MAX_TOPICS_PER_CONNECTION; i++) {
-            produce("c", "unknown" + i, 1);
-        }
-        assertEquals(List.of(false, false), unmeasured(sample()));
-        produce("c", "b", 1);
-        assertEquals(List.of(true, true), unmeasured(sample()));
+    void rejectedRequestsAreNotMeasured() {
+        isTransactional = true;
+        run(10, 500, 0, 0);
+        assertEquals(List.of(), reported);
     }
 }

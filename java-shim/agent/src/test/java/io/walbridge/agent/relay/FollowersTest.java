@@ -39,6 +39,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Random;
+import java.util.Set;
 
 /** A leader and one follower of one partition, in virtual time. The test stands in for Kafka and for the upload. */
 class FollowersTest {
@@ -171,6 +172,23 @@ class FollowersTest {
     }
 
     @Test
+    void neverWithholdsAProtectedAppend() {
+        appendAndStore();
+        assertEquals("stored", fetch());
+        assertEquals("withheld", fetch());
+        partition.append(random, 100);
+        index.release(partition.id().topicId(), 0);
+        assertFalse(followers.mustWait(FETCHER, request));
+        assertEquals(List.of(), index.readers(partition.leader(), partition.end()), "it is not uploaded");
+        assertEquals("inline", fetch());
+        publish(copy("none"));
+        sleep(1000);
+        appendAndStore();
+        assertEquals("stored", fetch());
+        assertEquals(Set.of(Reasons.PROTECTED), served().getInlineBytesMap().keySet());
+    }
+
+    @Test
     void timesOutAndBacksOff() {
         for (int backoffMs : new int[] {100, 200, 400}) {
             partition.append(random, 100);
@@ -267,7 +285,7 @@ class FollowersTest {
         random.setSeed(repetition.getCurrentRepetition());
         List<Result> copying = new ArrayList<>();
         for (int step = 0; step < 1000; step++) {
-            switch (random.nextInt(7)) {
+            switch (random.nextInt(8)) {
                 case 0, 1 -> partition.append(random, 400);
                 case 2 -> {
                     if (uploaded < partition.batches().size()) {
@@ -280,6 +298,11 @@ class FollowersTest {
                     }
                 }
                 case 4 -> sleep(random.nextInt(20));
+                case 5 -> {
+                    if (random.nextInt(10) == 0) {
+                        index.release(partition.id().topicId(), 0);
+                    }
+                }
                 default -> fetch();
             }
         }

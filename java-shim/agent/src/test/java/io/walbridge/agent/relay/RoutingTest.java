@@ -18,7 +18,7 @@ import org.junit.jupiter.api.Test;
 
 import java.util.Map;
 
-/** The follower's routing decisions. Leader 2 relays the topic "bulk", whose partition 1 lags. */
+/** The follower's routing decisions. Leader 2 relays the topic "bulk", whose partition 1 lags and 2 is direct. */
 class RoutingTest {
     private static final long MS = 1_000_000;
     private static final long SECOND = 1000 * MS;
@@ -32,7 +32,8 @@ class RoutingTest {
     void receiveRoutes() {
         routing.setEnabled(true);
         routing.update(2, Routes.newBuilder()
-                .addTopics(RelayedTopic.newBuilder().setName("bulk").addLaggingPartitions(1)).build(), 7);
+                .addTopics(RelayedTopic.newBuilder().setName("bulk").addLaggingPartitions(1).addLaggingPartitions(2)
+                        .addDirectPartitions(2)).build(), 7);
     }
 
     @Test
@@ -44,6 +45,8 @@ class RoutingTest {
         assertFalse(moves(RELAYED, "bulk", 0, true));
         assertTrue(moves(RELAYED, "bulk", 0, false));
         assertTrue(moves(RELAYED, "other", 0, true));
+        assertFalse(moves(DIRECT, "bulk", 2, true));
+        assertTrue(moves(RELAYED, "bulk", 2, true));
         assertEquals("", routing.state(2).getReason());
     }
 

@@ -18,6 +18,7 @@ import org.junit.jupiter.params.provider.CsvSource;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.CountDownLatch;
@@ -81,7 +82,8 @@ class RelayUploadTest extends UploadTest {
     }
 
     private void route(List<FakePartition> relayed) {
-        upload.setTopics(relayed.stream().map(each -> each.id().topicId()).collect(Collectors.toSet()));
+        upload.setTopics(relayed.stream().map(each -> each.id().topicId()).distinct()
+                .collect(Collectors.toMap(id -> id, id -> Set.of())));
     }
 
     /** Appends a batch, and checks that the next upload has exactly that batch. */
@@ -92,6 +94,14 @@ class RelayUploadTest extends UploadTest {
         await(() -> !storage.stored.isEmpty());
         assertEquals(start, storage.stored.peek().metadata().startOffset());
         assertEquals(partition.end() - 1, storage.stored.peek().metadata().endOffset());
+    }
+
+    @Test
+    void stopsUploadingADirectPartition() {
+        route(List.of(partition));
+        await(partition::hasListener);
+        upload.setTopics(Map.of(partition.id().topicId(), Set.of(partition.id().partition())));
+        await(() -> !partition.hasListener());
     }
 
     @Test
@@ -167,7 +177,7 @@ class RelayUploadTest extends UploadTest {
         lagging.replicate();
         DirtyPartitions dirty = new DirtyPartitions();
         RelayPolicy policy = new RelayPolicy(broker, dirty, index, null);
-        policy.setTopics(Set.of(lagging.id().topicId()));
+        policy.setTopics(Map.of(lagging.id().topicId(), Set.of()));
         long start = System.nanoTime();
         policy.refresh(start);
         List<WalPartition> uploads = new ArrayList<>();
