@@ -96,7 +96,7 @@ ifneq ($(PLATFORM_TEST),)
 else
 	@$(MAKE) -s build agent
 	@$(HARNESS)/kafka/install
-	@$(if $(call selected,relay),$(HARNESS)/librdkafka/install)
+	@$(if $(call selected,relay),$(HARNESS)/librdkafka/install && $(HARNESS)/frameworks/install)
 	@$(if $(call selected,daemon),tools/need prometheus promtool systemd-analyze)
 	@$(if $(call selected,daemon packaging),tools/need curl dpkg-deb && $(MAKE) -s tools)
 	@$(if $(call selected,packaging),$(MAKE) -s package-tools)
@@ -109,7 +109,7 @@ ifeq ($(WALBRIDGE_RUN),)
 	@$(if $(call selected,packaging),tools/stage tools-module env -C tools ./gotest tools ./...)
 	@$(if $(call selected,compat),tools/stage java tools/mvn -ntp -Pintegration -pl shim -am verify)
 endif
-	@tools/stage integration tools/gotest integration -tags integration -p 1 -timeout 40m $(PACKAGES)
+	@tools/stage integration tools/gotest integration -tags integration -p 1 -timeout 50m $(PACKAGES)
 
 test-soak: export WALBRIDGE_TIER := soak
 test-soak: $(if $(call selected,backends),$(BIN)/fake-gcs-server) ## run full simulations, chaos, all versions, wall-clock bounds and fuzzing [RUN=regex] [MINUTES=60] [SEED=1]

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -32,6 +33,7 @@ var chaosLoads = []load.SteadyConfig{
 	{Topic: "large", Partitions: 3, Producers: 2, Rate: 50, Bytes: 10_000, Burst: 10, Sticky: true, Pipelined: true},
 	{Topic: "transactions", Partitions: 3, Producers: 2, Rate: 90, Bytes: 1000, Burst: 3, Transactional: true},
 	{Topic: "java", Partitions: 3, Rate: 200, Bytes: 1000, Pipelined: true},
+	{Topic: "acks-1", Partitions: 3, Rate: 50, Bytes: 1000, Pipelined: true, Acks: kgo.LeaderAck(), MayReorder: true},
 	// librdkafka sends one request per partition and burst. Without bursts, it needs pipelining to sustain this rate.
 	{
 		Topic: "librdkafka", Partitions: 6, Rate: 200, Bytes: 1000, Burst: 24, Pipelined: true,
@@ -73,8 +75,8 @@ var relayFaults = map[string]fault{
 }
 
 // TestChaos injects random pairs of faults during route changes, under load from franz-go, Java and librdkafka. Every
-// acknowledged record must be at its offset, idempotent producers' records must not be duplicated or reordered, and
-// transactions must be atomic. The relay and all producers must resume after each round of faults. Produce pipelining
+// record acknowledged with acks=all must be at its offset, idempotent producers' records must not be duplicated or
+// reordered, and transactions must be atomic. See [schedule.verify] for the other producers. The relay and all producers must resume after each round of faults. Produce pipelining
 // is disabled in the second step of each round.
 func TestChaos(t *testing.T) {
 	plan := schedule{Rand: rand.New(rand.NewPCG(sim.Seed(t), 0))}
@@ -103,14 +105,14 @@ func TestChaos(t *testing.T) {
 	defer func() { // Data loss is also the first thing to check after a failed round.
 		for _, w := range workloads {
 			t.Logf("%s: %d records acknowledged; produce error: %v", w.topic, w.Acked(), w.Err())
-			w.verify(t)
+			plan.verify(t, w)
 		}
 	}()
 
 	began := time.Now()
 	for round := 0; round == 0 || fixture.Soak() && time.Since(began) < fixture.SoakDuration(t); round++ {
-		for step := range byTier(3, 4) {
-			c.configureBrokers(t, setting(pipeliningKey, strconv.FormatBool(step != 1)))
+		for i := range byTier(3, 4) {
+			c.configureBrokers(t, setting(pipeliningKey, strconv.FormatBool(i != 1)))
 			start := time.Now()
 			restoreRoutes := plan.toggleRoutes(t, c)
 			plan.runStep(t, c)
@@ -119,6 +121,7 @@ func TestChaos(t *testing.T) {
 				require.NoError(t, c.AwaitInSync(t.Context(), w.topic))
 				t.Logf("highest latency of %s: %v", w.topic, w.MaxLatency(start).Round(time.Millisecond))
 			}
+			plan.steps[len(plan.steps)-1].inSync = time.Now()
 			restoreRoutes()
 			require.NoError(t, c.ExitErr())
 		}
@@ -134,6 +137,38 @@ func TestChaos(t *testing.T) {
 type schedule struct {
 	*rand.Rand
 	kafkaDeck, relayDeck []string
+	steps                []step
+}
+
+// step holds the times of a Kafka fault, and of the return to full ISRs and preferred leaders.
+type step struct{ injected, inSync time.Time }
+
+// verify checks a topic's records and replicas. Only the leader changes of a step may duplicate records, or lose those
+// with acks=1.
+func (s *schedule) verify(t *testing.T, w workload) {
+	const (
+		// A step has two leader changes per partition. Each can duplicate a full pipeline of librdkafka's requests.
+		maxDuplicates = 2 * 64 * 4
+		// An acks=1 record can be lost if a follower lacks it. A relayed follower falls back if it lags by 1.4 s.
+		maxLostAge = 3 * time.Second
+	)
+	w.stop(t)
+	anomalies, err := w.Audit(fixture.Deadline(t, 5*time.Minute))
+	require.NoError(t, err)
+	t.Logf("%s: %d records lost and %d duplicated in %d steps", w.topic, len(anomalies.Lost), anomalies.Duplicates, len(s.steps))
+	assert.LessOrEqual(t, anomalies.Duplicates, maxDuplicates*len(s.steps), "duplicates of %s", w.topic)
+	if w.topic != "acks-1" {
+		w.verify(t)
+		return
+	}
+	w.cluster.compareReplicas(t, w.topic)
+	var oldest time.Duration
+	for _, lost := range anomalies.Lost {
+		i := slices.IndexFunc(s.steps, func(s step) bool { return s.inSync.IsZero() || s.inSync.After(lost.Acked) })
+		require.GreaterOrEqual(t, i, 0, "a record was lost after the last step: %v", anomalies)
+		oldest = max(oldest, s.steps[i].injected.Sub(lost.Acked))
+	}
+	fixture.WallClockBound(t, "age of the oldest lost record at its fault", oldest, maxLostAge)
 }
 
 func (s *schedule) draw(deck *[]string, faults map[string]fault) string {
@@ -161,6 +196,9 @@ func (s *schedule) runStep(t *testing.T, c cluster) {
 		delay := 50*time.Millisecond + time.Duration(x*x*float64(maxDelays[position]))
 		z := c.Zones[zones[i]]
 		t.Logf("%s: %s in %s, waiting %v", time.Now().Format(time.TimeOnly), names[i], z.Name, delay)
+		if i == 0 {
+			s.steps = append(s.steps, step{injected: time.Now()})
+		}
 		repairs = append(repairs, faults[i](t, c, z))
 		time.Sleep(delay)
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -131,7 +132,7 @@ func (c cluster) startFranzGo(t *testing.T, z *testbed.Zone, topic string) *cons
 }
 
 // clientProgram returns the command that runs a Java or Python program from testdata on a topic.
-func (c cluster) clientProgram(t *testing.T, name, file, topic string) *process.Spec {
+func (c cluster) clientProgram(t *testing.T, name, file, topic string, settings ...string) *process.Spec {
 	spec := &process.Spec{Name: name, Log: filepath.Join(c.Dir, name+".log")}
 	if filepath.Ext(file) == ".java" {
 		libs, err := artifact.KafkaLibs(c.Zones[1].Broker.Version)
@@ -142,10 +143,11 @@ func (c cluster) clientProgram(t *testing.T, name, file, topic string) *process.
 		require.NoError(t, err)
 		spec.Path = python
 	}
-	brokers := strings.Join(c.Testbed.Cluster.Addresses(), ",")
-	spec.Args = append(spec.Args, filepath.Join("testdata", file), brokers, topic)
+	spec.Args = slices.Concat(spec.Args, []string{filepath.Join("testdata", file), c.bootstrapServers(), topic}, settings)
 	return spec
 }
+
+func (c cluster) bootstrapServers() string { return strings.Join(c.Testbed.Cluster.Addresses(), ",") }
 
 func (c cluster) startProgram(t *testing.T, library, file string, z *testbed.Zone, topic string) *consumer {
 	co := c.newConsumer(t, library, z)

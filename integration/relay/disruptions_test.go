@@ -184,29 +184,25 @@ func (s *scenario) awaitBucketTraffic(t *testing.T) {
 
 // measureStoredBytes is like countStoredBytes, but the counter includes all traffic between the two calls and no other.
 func (s *scenario) measureStoredBytes(t *testing.T, topic string) func() int {
-	s.awaitTrafficReports(t)
 	storedBytes := s.countStoredBytes(t, topic)
-	return func() int {
-		s.awaitTrafficReports(t)
+	total := func() int {
+		s.awaitTrafficReport(t) // This one may have been under way already.
+		s.awaitTrafficReport(t)
 		return storedBytes()
 	}
+	initial := total()
+	return func() int { return total() - initial }
 }
 
-// awaitTrafficReports waits until broker 1's daemon has counted all traffic so far. Each report of the agent adds the
-// probe's bytes, and the first one may have been under way already.
-func (s *scenario) awaitTrafficReports(t *testing.T) {
-	total := func() (bytes uint64) {
-		for _, counters := range relayStatus(t, s.Zones[leaderZone]).GetTopics() {
-			bytes += counters.GetStoredBytes() + counters.GetInlineBytes()
-		}
-		return bytes
+// awaitTrafficReport waits until broker 1's daemon has received its agent's next report. One of its topics must be busy.
+func (c cluster) awaitTrafficReport(t *testing.T) {
+	total := func() uint64 {
+		return relayStatus(t, c.Zones[leaderZone]).GetHealth().GetTraffic().GetReplicatedBytes()
 	}
-	for range 2 {
-		before := total()
-		fixture.Eventually(t, "the agent reports traffic", func(context.Context) error {
-			return fixture.ErrorUnless(total() > before, "still %d bytes", before)
-		})
-	}
+	before := total()
+	fixture.Eventually(t, "the agent reports traffic", func(context.Context) error {
+		return fixture.ErrorUnless(total() > before, "still %d bytes", before)
+	})
 }
 
 // countStoredBytes returns a counter of the topic's bytes that broker 1 replicates through a bucket. It starts at zero,

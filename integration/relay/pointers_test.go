@@ -63,19 +63,26 @@ func (c *tappedConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// authorizingBrokers enables the relay, SASL and ACLs. The user of the harness is a super user, and reader has no ACLs yet.
+func authorizingBrokers(t *testing.T) kafka.Config {
+	brokers := fixture.Security{Mechanism: "PLAIN"}.Kafka(t)
+	const jaas = "listener.name.sasl_plaintext.plain.sasl.jaas.config"
+	maps.Copy(brokers.Properties, map[string]string{
+		jaas:                    strings.Replace(brokers.Properties[jaas], ";", ` user_`+reader+`="secret";`, 1),
+		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+		"super.users":           "User:" + fixture.User + ";User:ANONYMOUS", // The controller listener is PLAINTEXT.
+		relayKey:                "true",
+	})
+	return brokers
+}
+
 // TestPointersNeverReachClients runs clients at the log end of a relayed topic, where a follower's fetch completes
 // theirs. Broker 1 leads it, broker 2 is a relayed follower, and broker 3 lacks the agent.
 func TestPointersNeverReachClients(t *testing.T) {
 	const topic = "events"
-	brokers := fixture.Security{Mechanism: "PLAIN"}.Kafka(t)
-	const jaas = "listener.name.sasl_plaintext.plain.sasl.jaas.config"
-	maps.Copy(brokers.Properties, map[string]string{
-		jaas:                     strings.Replace(brokers.Properties[jaas], ";", ` user_`+reader+`="secret";`, 1),
-		"authorizer.class.name":  "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-		"super.users":            "User:" + fixture.User + ";User:ANONYMOUS", // The controller listener is PLAINTEXT.
-		"replica.selector.class": "org.apache.kafka.common.replica.RackAwareReplicaSelector",
-		"share.coordinator.state.topic.num.partitions": "1", relayKey: "true",
-	})
+	brokers := authorizingBrokers(t)
+	brokers.Properties["replica.selector.class"] = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
+	brokers.Properties["share.coordinator.state.topic.num.partitions"] = "1"
 	c := startCluster(t, testbed.Config{Kafka: brokers, RelayAll: true, FreeRequests: true, Prepare: func(z *testbed.Zone) error {
 		if z.Broker.ID == 3 {
 			z.Broker.Options = nil

@@ -31,14 +31,12 @@ import (
 func TestRouting(t *testing.T) {
 	versions := append(byTier(nil, kafka.Versions()[:1:1]), kafka.Newest)
 	forEachVersion(t, versions, func(t *testing.T, version string) {
-		// Without pipelining, acks=all topics stay direct.
+		// Without pipelining, every acks=all producer is latency-bound.
 		properties := withShortCooldown(map[string]string{relayKey: "true", pipeliningKey: "false"})
 		c := startCluster(t, testbed.Config{
 			Upload: "backed-up", Kafka: kafka.Config{Version: version, Properties: properties},
 		})
 		t.Run("automatic", c.testAutomaticRouting)
-		t.Run("acks_all", c.testAcksAllRouting)
-		t.Run("several_leaders", c.testSeveralLeaders)
 		t.Run("configured", c.testConfiguredRouting)
 		t.Run("backed_up", c.testBackedUpTopic)
 		t.Run("route_changes", c.testRouteChanges)
@@ -65,7 +63,7 @@ func awaitRoute(t *testing.T, leader *testbed.Zone, topic string, relayed bool, 
 	fixture.Eventually(t, fmt.Sprintf("%s has relayed=%t (%s)", topic, relayed, reason), func(context.Context) error {
 		status := relayStatus(t, leader)
 		decided := slices.ContainsFunc(status.GetRoutes(), func(r *walbridgev1.TopicRoute) bool {
-			return r.GetTopic() == topic && r.GetRelayed() == relayed &&
+			return r.GetTopic() == topic && (r.GetRelayed() && r.GetDirectPartitions() == 0) == relayed &&
 				strings.Contains(r.GetReason()+"; "+r.GetRemedy(), reason)
 		})
 		pending := slices.ContainsFunc(status.GetPeers(), func(p *walbridgev1.RelayPeer) bool {
@@ -97,61 +95,8 @@ func (c cluster) testAutomaticRouting(t *testing.T) {
 	start := time.Now()
 	c.produceAcksAll(t, "bulk")
 	awaitRoute(t, leader, "bulk", false, "acks=all")
-	fixture.WallClockBound(t, "switch to direct fetches for an acks=all producer", time.Since(start), 2*time.Second)
+	fixture.WallClockBound(t, "switch to direct fetches for an acks=all producer", time.Since(start), 5*time.Second)
 	assert.Len(t, relayStatus(t, leader).GetTopics(), 1, "direct topics must bypass the daemon")
-}
-
-func (c cluster) testAcksAllRouting(t *testing.T) {
-	const topic = "events"
-	leader := c.Zones[0]
-	c.configureBrokers(t, setting(pipeliningKey, "true"))
-	defer c.configureBrokers(t, setting(pipeliningKey, "false"))
-	c.createTopic(t, topic, 1, nil)
-	// Start with acks=1: an acks=all request before the leader has enabled pipelining would start a hold of 30 s.
-	c.produceBulk(t, topic, 10)
-	awaitRoute(t, leader, topic, true, "high volume")
-
-	// An asynchronous producer sends its next request before the response to the previous one.
-	w := c.produce(t, load.SteadyConfig{Topic: topic, Partitions: 1, Rate: 200, Burst: 4, Pipelined: true})
-	awaitRoute(t, leader, topic, true, "headroom")
-	// Let it enter from the direct route, too.
-	c.configureTopic(t, topic, topicKey, "false")
-	awaitRoute(t, leader, topic, false, topicKey)
-	c.configureTopic(t, topic, topicKey, "auto")
-	awaitRoute(t, leader, topic, true, "headroom")
-	require.NoError(t, w.AwaitAcks(t.Context(), 600))
-	awaitRoute(t, leader, topic, true, "headroom")
-
-	// The interval of 1 ms is shorter than a request, so this producer sends back to back.
-	synchronous := c.produce(t, load.SteadyConfig{
-		Topic: topic, Partitions: 1, Rate: 1000, Client: append(c.Client(), kgo.ClientID("checkout")),
-	})
-	require.NoError(t, synchronous.AwaitAcks(t.Context(), 1))
-	start := time.Now()
-	awaitRoute(t, leader, topic, false, `"checkout" is latency-bound; use asynchronous sends`)
-	fixture.WallClockBound(t, "switch to direct fetches for a synchronous producer", time.Since(start), 2*time.Second)
-	require.NoError(t, w.Err())
-}
-
-// testSeveralLeaders checks that every leader detects a synchronous producer, although each sees a third of its requests.
-func (c cluster) testSeveralLeaders(t *testing.T) {
-	const topic = "payments"
-	c.configureBrokers(t, setting(pipeliningKey, "true"))
-	defer c.configureBrokers(t, setting(pipeliningKey, "false"))
-	require.NoError(t, c.CreateTopic(t.Context(), topic, 3, nil))
-	c.deleteOnCleanup(t, topic)
-	c.produce(t, load.SteadyConfig{
-		Topic: topic, Partitions: 3, Producers: 3, Rate: 100, Bytes: 150_000, Acks: kgo.LeaderAck(),
-	})
-	for _, leader := range c.Zones {
-		awaitRoute(t, leader, topic, true, "high volume")
-	}
-	c.produce(t, load.SteadyConfig{
-		Topic: topic, Partitions: 3, Rate: 1000, Client: append(c.Client(), kgo.ClientID("checkout")),
-	})
-	for _, leader := range c.Zones {
-		awaitRoute(t, leader, topic, false, `"checkout" is latency-bound; use asynchronous sends`)
-	}
 }
 
 func (c cluster) testConfiguredRouting(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// Metric returns the value of one of the daemon's metrics that have no labels.
+// Metric returns the value of one of the daemon's time series. The name includes any labels, as exported.
 func (d *Daemon) Metric(ctx context.Context, name string) (float64, error) {
 	client := http.Client{Transport: &http.Transport{
 		DisableKeepAlives: true,

@@ -126,7 +126,7 @@ func (c *checker) finish() (n Anomalies, err error) {
 			}
 			if r.outcome == acked && r.copies == 0 {
 				n.Lost = append(n.Lost, Lost{r.partition, r.offset, r.completed})
-			} else if r.outcome == acked && !r.foundAtOffset {
+			} else if r.outcome == acked && !r.foundAtOffset && c.cfg.Acks != kgo.LeaderAck() { // An earlier attempt may survive.
 				c.report(r.partition, r.offset, "record moved from its acknowledged offset")
 			}
 			previous := records[max(0, i-1)]

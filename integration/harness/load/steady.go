@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -31,6 +32,8 @@ type SteadyConfig struct {
 	Bytes int
 	// Burst is the number of records that a producer sends at once. Default 1.
 	Burst int
+	// Poisson sends the bursts at random times, like independent users, instead of at a fixed interval.
+	Poisson bool
 	// Sticky sends all records of a burst to the same partition.
 	Sticky bool
 	// Pipelined sends a burst without waiting for the previous one. Otherwise a stall lowers the rate.
@@ -44,8 +47,11 @@ type SteadyConfig struct {
 	// MayReorder accepts any order, as after the retries of a non-idempotent client with several requests in flight.
 	MayReorder bool
 	// Program, if set, sends the records instead of franz-go. It reads lines of "ID PARTITION HEX-VALUE" from standard
-	// input, and prints "ID OFFSET" or "ID ERROR" for each. It does not support Acks or Transactional.
+	// input, and prints "ID OFFSET" or "ID ERROR" for each. A value starts with its producer's number, in 8 bytes. The
+	// program must apply Acks itself, and does not support Transactional.
 	Program *process.Spec
+	// Produce, if set, replaces [kgo.Client.Produce], with the same limits.
+	Produce func(context.Context, *kgo.Record, func(*kgo.Record, error))
 }
 
 // Steady is a verifying producer. It produces numbered records at a constant rate, continues after errors, and tracks
@@ -98,6 +104,7 @@ func StartSteady(cfg SteadyConfig) (*Steady, error) {
 			s.Close()
 			return nil, err
 		}
+		s.cfg.Produce = s.program.produce
 	}
 	for id := range cfg.Producers {
 		p := &steadyProducer{id: id}
@@ -161,7 +168,11 @@ func (s *Steady) run(ctx, sending context.Context, p *steadyProducer) {
 		} else {
 			finish()
 		}
-		if due = due.Add(interval); time.Until(due) < -interval {
+		next := interval
+		if s.cfg.Poisson {
+			next = time.Duration(rand.ExpFloat64() * float64(interval))
+		}
+		if due = due.Add(next); time.Until(due) < -interval {
 			due = time.Now()
 		}
 	}
@@ -188,8 +199,8 @@ func (s *Steady) send(ctx context.Context, p *steadyProducer, n int) (wait func(
 		return func() error { return err }
 	}
 	produce := p.client.Produce
-	if s.program != nil {
-		produce = s.program.produce
+	if s.cfg.Produce != nil {
+		produce = s.cfg.Produce
 	}
 	errs := make(chan error, n)
 	for i, r := range records {

@@ -5,22 +5,31 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
 
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
+import java.nio.ByteBuffer;
+import java.util.HashMap;
 import java.util.HexFormat;
+import java.util.List;
 import java.util.Map;
 
-/** Produces with default settings: Produce.java BROKERS TOPIC. See load.SteadyConfig.Program for the protocol. */
+/**
+ * Produces with default settings, except for the given ones: Produce.java BROKERS TOPIC [KEY=VALUE...]. See
+ * load.SteadyConfig.Program for the protocol.
+ */
 class Produce {
     public static void main(String[] args) {
         var results = System.out;
         System.setOut(System.err); // Log4j writes to standard output by default.
         System.setProperty("log4j2.level", "WARN");
+        Map<String, Object> config = new HashMap<>(Map.of("bootstrap.servers", args[0]));
+        List.of(args).subList(2, args.length).forEach(each -> config.put(each.split("=")[0], each.split("=", 2)[1]));
         var bytes = new ByteArraySerializer();
-        var producer = new KafkaProducer<>(Map.<String, Object>of("bootstrap.servers", args[0]), bytes, bytes);
+        Map<Long, KafkaProducer<byte[], byte[]>> producers = new HashMap<>();
         new BufferedReader(new InputStreamReader(System.in)).lines().forEach(line -> {
             String[] fields = line.split(" ");
             byte[] value = HexFormat.of().parseHex(fields[2]);
-            producer.send(new ProducerRecord<>(args[1], Integer.valueOf(fields[1]), null, value),
-                    (ack, error) -> results.println(fields[0] + " " + (error == null ? ack.offset() : error)));
+            producers.computeIfAbsent(ByteBuffer.wrap(value).getLong(), id -> new KafkaProducer<>(config, bytes, bytes))
+                    .send(new ProducerRecord<>(args[1], Integer.valueOf(fields[1]), null, value),
+                            (ack, error) -> results.println(fields[0] + " " + (error == null ? ack.offset() : error)));
         });
     }
 }

@@ -1,4 +1,7 @@
-"""Produces with default settings: produce.py BROKERS TOPIC. See load.SteadyConfig.Program for the protocol."""
+"""Produces with default settings, except for the given ones: produce.py BROKERS TOPIC [KEY=VALUE...].
+
+See load.SteadyConfig.Program for the protocol.
+"""
 import sys
 from functools import partial
 from threading import Thread
@@ -15,8 +18,8 @@ def poll():
         producer.poll(1)
 
 
-brokers, topic = sys.argv[1:]
-producer = Producer({"bootstrap.servers": brokers})
+brokers, topic, *settings = sys.argv[1:]
+producer = Producer({"bootstrap.servers": brokers} | dict(each.split("=", 1) for each in settings))
 Thread(target=poll, daemon=True).start()
 for line in sys.stdin:
     record_id, partition, value = line.split()

@@ -1,0 +1,135 @@
+//go:build integration
+
+package relay_test
+
+import (
+	"context"
+	"crypto/sha256"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/walbridge/walbridge/integration/harness/artifact"
+	"github.com/walbridge/walbridge/integration/harness/fixture"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
+	"github.com/walbridge/walbridge/integration/harness/load"
+	"github.com/walbridge/walbridge/integration/harness/process"
+	"github.com/walbridge/walbridge/integration/harness/testbed"
+)
+
+// copyJob copies the topic with its name to "copy." plus that name. That topic is selected if the name ends in "tuned".
+type copyJob struct {
+	name     string
+	settings []string
+}
+
+// TestFrameworks runs MirrorMaker 2 on a Connect worker, and Kafka Streams, with their defaults under automatic routing,
+// and with the settings of docs/guides/producers.md on selected topics.
+func TestFrameworks(t *testing.T) {
+	dir, err := artifact.Install(t.Context(), "frameworks")
+	require.NoError(t, err)
+	c := startCluster(t, testbed.Config{NoProxies: true, Kafka: kafka.Config{
+		Properties: map[string]string{relayKey: "true", "walbridge.topics.include": `copy.*tuned`},
+	}})
+	c.startBulk(t, "bulk", 4)
+	const exactlyOnce = "processing.guarantee=exactly_once_v2"
+	for _, framework := range []struct {
+		name    string
+		command func(*testing.T, []copyJob) []string
+		jobs    []copyJob
+	}{
+		{"connect", c.connectCommand, []copyJob{
+			{"mirror", nil},
+			{"mirror-tuned", []string{"producer.override.batch.size=262144"}},
+		}},
+		{"streams", c.streamsCommand, []copyJob{
+			{"exactly-once", []string{exactlyOnce}},
+			{"exactly-once-tuned", []string{exactlyOnce, "producer.batch.size=262144", "commit.interval.ms=1000"}},
+			{"at-least-once-tuned", []string{"producer.batch.size=262144"}},
+		}},
+	} {
+		t.Run(framework.name, func(t *testing.T) {
+			for _, job := range framework.jobs {
+				c.createTopic(t, job.name, 1, nil)
+				c.createTopic(t, "copy."+job.name, 1, nil)
+			}
+			jvm := []string{"-Xmx512m", "-XX:TieredStopAtLevel=1", "-Dlog4j2.level=WARN", "-cp", filepath.Join(dir, "libs", "*")}
+			p, err := process.Start(process.Spec{
+				Name: framework.name, Log: filepath.Join(c.Dir, framework.name+".log"),
+				Path: "java", Args: append(jvm, framework.command(t, framework.jobs)...),
+			})
+			require.NoError(t, err)
+			defer p.Kill()
+			for _, job := range framework.jobs {
+				t.Run(job.name, func(t *testing.T) { c.testCopyJob(t, job.name, p) })
+			}
+		})
+	}
+	c.checkReplication(t)
+}
+
+func (c cluster) connectCommand(t *testing.T, jobs []copyJob) []string {
+	const bytes = "org.apache.kafka.connect.converters.ByteArrayConverter"
+	properties := func(lines ...string) string { return fixture.TempFile(t, strings.Join(lines, "\n")) }
+	args := []string{"org.apache.kafka.connect.cli.ConnectStandalone", properties(
+		"bootstrap.servers="+c.bootstrapServers(), "key.converter="+bytes, "value.converter="+bytes,
+		"offset.storage.file.filename="+filepath.Join(c.Dir, "connect.offsets"), "listeners=http://127.0.0.1:0",
+		"plugin.discovery=service_load",
+	)}
+	for _, job := range jobs {
+		args = append(args, properties(slices.Concat([]string{
+			"name=" + job.name, "topics=" + job.name, "connector.class=org.apache.kafka.connect.mirror.MirrorSourceConnector",
+			"source.cluster.alias=copy", "source.cluster.bootstrap.servers=" + c.bootstrapServers(),
+			"target.cluster.bootstrap.servers=" + c.bootstrapServers(),
+		}, job.settings)...))
+	}
+	return args
+}
+
+func (c cluster) streamsCommand(_ *testing.T, jobs []copyJob) []string {
+	args := []string{"testdata/Copy.java", c.bootstrapServers(), filepath.Join(c.Dir, "streams")}
+	for _, job := range jobs {
+		args = append(args, strings.Join(append([]string{job.name}, job.settings...), ","))
+	}
+	return args
+}
+
+// testCopyJob offers 0.6 MB/s, which is more than one default batch per round trip through a bucket.
+func (c cluster) testCopyJob(t *testing.T, topic string, job *process.Process) {
+	const rate = 300
+	output := "copy." + topic
+	input := c.produce(t, load.SteadyConfig{Topic: topic, Partitions: 1, Rate: rate, Bytes: 2000, Burst: 10, Acks: kgo.LeaderAck()})
+	awaitCopy := func(maxLag int) (copied [][sha256.Size]byte) {
+		require.NoError(t, job.Await(fixture.Deadline(t, 2*time.Minute), "the job keeps up", func(context.Context) error {
+			time.Sleep(500 * time.Millisecond)
+			produced := input.Acked()
+			copied = c.readCommitted(t, output)
+			return fixture.ErrorUnless(len(copied) > 0 && len(copied) >= produced-maxLag, "%d of %d records", len(copied), produced)
+		}))
+		return copied
+	}
+	awaitCopy(rate)
+	share := c.measureShare(t, output)
+	input.awaitAcks(t, 10*rate)
+	if got := share(); strings.HasSuffix(topic, "tuned") {
+		assert.GreaterOrEqual(t, got, minShare)
+	}
+	awaitCopy(rate)
+	input.stop(t)
+	assert.True(t, slices.Equal(awaitCopy(0), c.readCommitted(t, topic)), "the output has each record once, in order")
+}
+
+// readCommitted returns the hashes of the committed values of a topic with one partition.
+func (c cluster) readCommitted(t *testing.T, topic string) (hashes [][sha256.Size]byte) {
+	client := append(c.Client(), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	require.NoError(t, load.Read(fixture.Deadline(t, time.Minute), client, load.Partitions(1, topic), func(r *kgo.Record) {
+		hashes = append(hashes, sha256.Sum256(r.Value))
+	}))
+	return hashes
+}
