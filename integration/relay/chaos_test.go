@@ -126,6 +126,7 @@ func TestChaos(t *testing.T) {
 			require.NoError(t, c.ExitErr())
 		}
 		c.awaitRelayRecovery(t)
+		plan.steps[len(plan.steps)-1].inSync = time.Now()
 		recovered := time.Now()
 		awaitProducers()
 		// The bound is below the clients' delivery timeouts, which would end a stall by failing its records.
@@ -279,7 +280,12 @@ func (c cluster) awaitRelayRecovery(t *testing.T) {
 		return replicated, stored, statuses
 	}
 	start := time.Now()
-	fixture.Eventually(t, "the relay recovers", func(context.Context) error {
+	fixture.Eventually(t, "the relay recovers", func(ctx context.Context) error {
+		for _, cfg := range chaosLoads { // An election may still be pending, which keeps its partition direct.
+			if err := c.AwaitInSync(ctx, cfg.Topic); err != nil {
+				return err
+			}
+		}
 		replicatedBefore, storedBefore, _ := sample()
 		time.Sleep(5 * time.Second)
 		replicated, stored, statuses := sample()

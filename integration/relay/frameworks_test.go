@@ -116,9 +116,9 @@ func (c cluster) testCopyJob(t *testing.T, topic string, job *process.Process) {
 	}
 	awaitCopy(rate)
 	share := c.measureShare(t, output)
-	input.awaitAcks(t, 10*rate)
+	input.awaitAcks(t, byTier(10, 20)*rate)
 	if got := share(); strings.HasSuffix(topic, "tuned") {
-		assert.GreaterOrEqual(t, got, minShare)
+		assert.GreaterOrEqual(t, got, minShare())
 	}
 	awaitCopy(rate)
 	input.stop(t)

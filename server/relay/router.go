@@ -67,7 +67,8 @@ func (r *router) update(now time.Time, md *metadata, report *walbridgev1.Traffic
 			return fmt.Errorf("topic %s: id of %d bytes, want 16", t.GetName(), n)
 		}
 		samples[routing.TopicID(t.GetTopicId())] = routing.Sample{
-			Rule: t.GetRule(), Bytes: t.GetBytes(), Followers: crossAZFollowers(md, t),
+			Rule: t.GetRule(), Bytes: t.GetBytes(), EligibleBytes: t.GetEligibleBytes(),
+			Followers:  crossAZFollowers(md, t),
 			Partitions: int(t.GetPartitions()), Producer: producers[t.GetName()],
 			LatencyBound: len(t.GetLatencyBoundPartitions()), LeaderChanges: len(t.GetLeaderChangePartitions()),
 		}

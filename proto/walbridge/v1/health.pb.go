@@ -492,7 +492,8 @@ type DirectTopic struct {
 	Leader int32       `protobuf:"varint,4,opt,name=leader,proto3" json:"leader,omitempty"`
 	// The price of this traffic. Unset if it is unknown.
 	DollarsPerMonth *float64 `protobuf:"fixed64,5,opt,name=dollars_per_month,json=dollarsPerMonth,proto3,oneof" json:"dollars_per_month,omitempty"`
-	// The value of walbridge.topics.include that also selects this topic. Empty if that would not relay it.
+	// The value of walbridge.topics.include that also selects this topic. Empty if that would not relay it, or if
+	// kafka-configs.sh cannot set the value.
 	Include       string `protobuf:"bytes,6,opt,name=include,proto3" json:"include,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -432,7 +432,7 @@ type TrafficReport struct {
 	// Includes idle topics. A topic that is not listed is direct.
 	Topics []*TopicTraffic `protobuf:"bytes,3,rep,name=topics,proto3" json:"topics,omitempty"`
 	// The 100 busiest connections without headroom.
-	Producers     []*Producer `protobuf:"bytes,5,rep,name=producers,proto3" json:"producers,omitempty"`
+	Producers     []*Producer `protobuf:"bytes,6,rep,name=producers,proto3" json:"producers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -501,15 +501,16 @@ type TopicTraffic struct {
 	TopicId []byte    `protobuf:"bytes,1,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
 	Name    string    `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Rule    TopicRule `protobuf:"varint,3,opt,name=rule,proto3,enum=walbridge.v1.TopicRule" json:"rule,omitempty"`
-	// Bytes of record batches produced during the interval, except to the direct partitions below.
-	Bytes     uint64           `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	Followers []*TopicFollower `protobuf:"bytes,6,rep,name=followers,proto3" json:"followers,omitempty"`
+	// Bytes of record batches produced during the interval, and those that did not go to the direct partitions below.
+	Bytes         uint64           `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	EligibleBytes uint64           `protobuf:"varint,10,opt,name=eligible_bytes,json=eligibleBytes,proto3" json:"eligible_bytes,omitempty"`
+	Followers     []*TopicFollower `protobuf:"bytes,6,rep,name=followers,proto3" json:"followers,omitempty"`
 	// The number of replicated partitions that this broker leads.
 	Partitions uint32 `protobuf:"varint,8,opt,name=partitions,proto3" json:"partitions,omitempty"`
 	// Those that are direct even if the topic is relayed (ADR 25): because latency-bound producers write to them
 	// frequently, and because the metadata predicts a leader change.
-	LatencyBoundPartitions []int32 `protobuf:"varint,5,rep,packed,name=latency_bound_partitions,json=latencyBoundPartitions,proto3" json:"latency_bound_partitions,omitempty"`
-	LeaderChangePartitions []int32 `protobuf:"varint,7,rep,packed,name=leader_change_partitions,json=leaderChangePartitions,proto3" json:"leader_change_partitions,omitempty"`
+	LatencyBoundPartitions []int32 `protobuf:"varint,11,rep,packed,name=latency_bound_partitions,json=latencyBoundPartitions,proto3" json:"latency_bound_partitions,omitempty"`
+	LeaderChangePartitions []int32 `protobuf:"varint,12,rep,packed,name=leader_change_partitions,json=leaderChangePartitions,proto3" json:"leader_change_partitions,omitempty"`
 	unknownFields          protoimpl.UnknownFields
 	sizeCache              protoimpl.SizeCache
 }
@@ -568,6 +569,13 @@ func (x *TopicTraffic) GetRule() TopicRule {
 func (x *TopicTraffic) GetBytes() uint64 {
 	if x != nil {
 		return x.Bytes
+	}
+	return 0
+}
+
+func (x *TopicTraffic) GetEligibleBytes() uint64 {
+	if x != nil {
+		return x.EligibleBytes
 	}
 	return 0
 }
@@ -1702,7 +1710,7 @@ type TopicRoute struct {
 	Topic   string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	Relayed bool                   `protobuf:"varint,2,opt,name=relayed,proto3" json:"relayed,omitempty"`
 	Reason  string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
-	// The produce rate on this broker, averaged over a few seconds. It excludes direct_partitions.
+	// The produce rate on this broker, averaged over a few seconds.
 	BytesPerSecond float64 `protobuf:"fixed64,4,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
 	// How to have a direct topic relayed. Empty if no action is needed.
 	Remedy string `protobuf:"bytes,40,opt,name=remedy,proto3" json:"remedy,omitempty"`
@@ -2196,18 +2204,20 @@ const file_walbridge_v1_relay_proto_rawDesc = "" +
 	"\x0finterval_millis\x18\x01 \x01(\rR\x0eintervalMillis\x12!\n" +
 	"\fauto_routing\x18\x02 \x01(\bR\vautoRouting\x122\n" +
 	"\x06topics\x18\x03 \x03(\v2\x1a.walbridge.v1.TopicTrafficR\x06topics\x124\n" +
-	"\tproducers\x18\x05 \x03(\v2\x16.walbridge.v1.ProducerR\tproducers\"\xcf\x02\n" +
+	"\tproducers\x18\x06 \x03(\v2\x16.walbridge.v1.ProducerR\tproducers\"\xf6\x02\n" +
 	"\fTopicTraffic\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12+\n" +
 	"\x04rule\x18\x03 \x01(\x0e2\x17.walbridge.v1.TopicRuleR\x04rule\x12\x14\n" +
-	"\x05bytes\x18\x04 \x01(\x04R\x05bytes\x129\n" +
+	"\x05bytes\x18\x04 \x01(\x04R\x05bytes\x12%\n" +
+	"\x0eeligible_bytes\x18\n" +
+	" \x01(\x04R\religibleBytes\x129\n" +
 	"\tfollowers\x18\x06 \x03(\v2\x1b.walbridge.v1.TopicFollowerR\tfollowers\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\b \x01(\rR\n" +
 	"partitions\x128\n" +
-	"\x18latency_bound_partitions\x18\x05 \x03(\x05R\x16latencyBoundPartitions\x128\n" +
-	"\x18leader_change_partitions\x18\a \x03(\x05R\x16leaderChangePartitions\"{\n" +
+	"\x18latency_bound_partitions\x18\v \x03(\x05R\x16latencyBoundPartitions\x128\n" +
+	"\x18leader_change_partitions\x18\f \x03(\x05R\x16leaderChangePartitions\"{\n" +
 	"\rTopicFollower\x12\x1b\n" +
 	"\tbroker_id\x18\x01 \x01(\x05R\bbrokerId\x12-\n" +
 	"\x12lagging_partitions\x18\x02 \x03(\x05R\x11laggingPartitions\x12\x1e\n" +

@@ -278,7 +278,7 @@ func Merge(reports map[int32]Report) *walbridgev1.RelayHealth {
 	h := &walbridgev1.RelayHealth{
 		Traffic: &walbridgev1.RelayTraffic{}, DollarsPerHour: proto.Float64(0), Missing: map[int32]string{},
 	}
-	topics, enabled := map[string]*walbridgev1.DirectTopic{}, false
+	topics, includes, enabled := map[string]*walbridgev1.DirectTopic{}, map[string]bool{}, false
 	for _, id := range slices.Sorted(maps.Keys(reports)) {
 		r := reports[id]
 		s := r.Status
@@ -293,6 +293,7 @@ func Merge(reports map[int32]Report) *walbridgev1.RelayHealth {
 		} else if h.DollarsPerHour != nil {
 			*h.DollarsPerHour += savings.GetDollarsPerHour()
 		}
+		includes[s.GetRoutingConfig().GetInclude()] = true
 		enabled = enabled || s.GetEnabled()
 		addRoutingError(h, id, s.GetRoutingConfig().GetError())
 		h.Flows = append(h.Flows, s.GetHealth().GetFlows()...)
@@ -302,6 +303,11 @@ func Merge(reports map[int32]Report) *walbridgev1.RelayHealth {
 		}
 	}
 	h.DirectTopics = busiest(slices.Collect(maps.Values(topics)))
+	for _, t := range h.DirectTopics {
+		if len(includes) > 1 { // A broker overrides the cluster's value.
+			t.Include = ""
+		}
+	}
 	slices.SortStableFunc(h.Producers, func(a, b *walbridgev1.Producer) int {
 		return cmp.Compare(b.BytesPerSecond, a.BytesPerSecond)
 	})
@@ -343,14 +349,14 @@ func explainPolicy(t *walbridgev1.DirectTopic, routes []*walbridgev1.TopicRoute,
 	}
 }
 
-// appendPattern adds a pattern to a list, and returns it in the brackets that kafka-configs.sh needs. Kafka removes
-// them, but a list in server.properties may have them too.
+// appendPattern adds a pattern to a list, and returns it in the brackets that kafka-configs.sh needs. It returns "" if the
+// list has a character class, because that tool removes all brackets.
 func appendPattern(list, pattern string) string {
-	if list = strings.TrimSpace(list); bracketed.MatchString(list) {
+	if list = strings.TrimSpace(list); strings.HasPrefix(list, "[") && strings.HasSuffix(list, "]") {
 		list = list[1 : len(list)-1]
+	}
+	if strings.ContainsAny(list, "[]") {
+		return ""
 	}
 	return "[" + strings.TrimPrefix(list+","+pattern, ",") + "]"
 }
-
-// bracketed matches a list in brackets, which may contain character classes.
-var bracketed = regexp.MustCompile(`^\[([^][]|\[[^][]*])*]$`)

@@ -105,6 +105,9 @@ func TestMerge(t *testing.T) {
 		[]any{topic.BytesPerSecond, topic.GetDollarsPerMonth(), topic.Cause.Detail, topic.Cause.Remedy, topic.Include})
 	require.Equal(t, 2.0, h.Producers[0].BytesPerSecond)
 
+	reports[2].Status.RoutingConfig = &walbridgev1.RoutingConfig{Include: "override"}
+	require.Empty(t, Merge(reports).DirectTopics[0].Include)
+
 	route.Relayed = true
 	topic = report(1, mostlyRelayed).Status.Health.DirectTopics[0]
 	require.Equal(t, "was direct until recently; now relayed", topic.Cause.Detail)
@@ -131,7 +134,7 @@ func TestReasons(t *testing.T) {
 
 func TestAppendPattern(t *testing.T) {
 	for list, want := range map[string]string{
-		"": "[x]", "[]": "[x]", "a,b": "[a,b,x]", " [a,b[0-9]] ": "[a,b[0-9],x]", "[ab]-[cd]": "[[ab]-[cd],x]",
+		"": "[x]", "[]": "[x]", "a,b": "[a,b,x]", " [a,b] ": "[a,b,x]", "b[0-9]": "", "[ab]-[cd]": "",
 	} {
 		require.Equal(t, want, appendPattern(list, "x"))
 	}

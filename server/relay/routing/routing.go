@@ -39,8 +39,8 @@ type TopicID = [16]byte
 // Sample is a topic's traffic on this leader during one interval.
 type Sample struct {
 	Rule walbridgev1.TopicRule
-	// Bytes excludes the partitions that the agent keeps direct.
-	Bytes uint64
+	// Bytes were produced. EligibleBytes excludes the partitions that the agent keeps direct.
+	Bytes, EligibleBytes uint64
 	// Followers is the mean number of followers in other racks per partition.
 	Followers float64
 	// Partitions counts the topic's partitions on this leader. LatencyBound and LeaderChanges count those that the agent
@@ -65,8 +65,8 @@ type Route struct {
 	Explanation
 	// DirectPartitions is the number of partitions that are direct even if the topic is relayed.
 	DirectPartitions int
-	// Rate is the moving average of Sample.Bytes, in bytes per second.
-	Rate float64
+	// Rate and eligibleRate are the moving averages of the sampled bytes, per second.
+	Rate, eligibleRate float64
 
 	// pending is how long the volume has favored the other route.
 	pending time.Duration
@@ -82,6 +82,7 @@ func (p Policy) Decide(previous map[TopicID]Route, samples map[TopicID]Sample, i
 	for id, s := range samples {
 		r := previous[id]
 		r.Rate += weight * (float64(s.Bytes)/interval.Seconds() - r.Rate)
+		r.eligibleRate += weight * (float64(s.EligibleBytes)/interval.Seconds() - r.eligibleRate)
 		r.DirectPartitions = 0
 		relayed, fixed := p.fixedRoute(s)
 		if fixed.Reason == "" {
@@ -89,8 +90,8 @@ func (p Policy) Decide(previous map[TopicID]Route, samples map[TopicID]Sample, i
 		} else if r.Relayed, r.Explanation, r.pending = relayed, fixed, 0; relayed {
 			r = r.withDirectPartitions(s)
 		}
-		if relayed && r.Rate > 0 || fixed.Reason == "" && r.Rate >= r.threshold()*minTopicRate {
-			total += r.Rate / p.MinRate(s.Followers)
+		if relayed && r.eligibleRate > 0 || fixed.Reason == "" && r.eligibleRate >= r.threshold()*minTopicRate {
+			total += r.eligibleRate / p.MinRate(s.Followers)
 		}
 		routes[id] = r
 	}
@@ -139,7 +140,7 @@ func (r Route) threshold() float64 {
 func (p Policy) routeByVolume(r Route, s Sample, total float64, interval time.Duration) Route {
 	worthwhile, delay := false, leaveDelay
 	switch need, minRate := r.threshold(), p.MinRate(s.Followers); {
-	case r.Rate < need*minTopicRate:
+	case r.eligibleRate < need*minTopicRate:
 		r.Explanation = Explanation{fmt.Sprintf("low volume: below %.2g MB/s", need*minTopicRate/1e6), selectTopic, true}
 	case total < need:
 		r.Explanation = Explanation{
@@ -150,7 +151,7 @@ func (p Policy) routeByVolume(r Route, s Sample, total float64, interval time.Du
 	default:
 		worthwhile, delay, r.Explanation = true, enterDelay, Explanation{Reason: "high volume"}
 	}
-	if r.Relayed || s.Bytes > 0 { // The average outlasts a burst.
+	if r.Relayed || s.EligibleBytes > 0 { // The average outlasts a burst.
 		r.pending += interval
 	}
 	if worthwhile == r.Relayed || r.pending >= delay {
@@ -161,17 +162,17 @@ func (p Policy) routeByVolume(r Route, s Sample, total float64, interval time.Du
 	return r
 }
 
-// withDirectPartitions explains the partitions that the agent keeps direct, if there are any.
+// withDirectPartitions explains the partitions that the agent keeps direct, unless the topic would be direct anyway.
 func (r Route) withDirectPartitions(s Sample) Route {
 	r.DirectPartitions = s.LatencyBound + s.LeaderChanges
 	cause := Explanation{"a leader change is expected", "none, or run the pending preferred election or reassignment", false}
 	switch {
-	case r.DirectPartitions == 0:
+	case r.DirectPartitions == 0 || !r.Relayed && r.Rate < minTopicRate:
 		return r
 	case s.LatencyBound >= s.LeaderChanges && s.Producer != nil:
 		cause = Explanation{fmt.Sprintf("producer %.64q is latency-bound", *s.Producer), "tune the producer, and select the topic", true}
 	case s.LatencyBound >= s.LeaderChanges:
-		cause = Explanation{"acks=all producers have new connections, or produce pipelining is disabled", selectTopic, true}
+		cause = Explanation{"acks=all producers are new or were latency-bound, or pipelining is disabled", selectTopic, true}
 	}
 	r.Explanation = cause
 	r.Reason = fmt.Sprintf("%d of %d partitions are direct: %s", r.DirectPartitions, s.Partitions, cause.Reason)

@@ -44,15 +44,14 @@ func (l *leader) run(d time.Duration, topics ...routing.Sample) routing.Route {
 }
 
 func acks1(mbPerSecond float64) routing.Sample {
-	return routing.Sample{
-		Rule:  walbridgev1.TopicRule_TOPIC_RULE_NONE,
-		Bytes: uint64(mbPerSecond * 1e6 * interval.Seconds()), Followers: 2,
-	}
+	bytes := uint64(mbPerSecond * 1e6 * interval.Seconds())
+	return routing.Sample{Rule: walbridgev1.TopicRule_TOPIC_RULE_NONE, Bytes: bytes, EligibleBytes: bytes, Followers: 2}
 }
 
 // direct adds three partitions, of which the agent keeps some direct.
 func direct(latencyBound, leaderChanges int, producer *string, s routing.Sample) routing.Sample {
 	s.Partitions, s.LatencyBound, s.LeaderChanges, s.Producer = 3, latencyBound, leaderChanges, producer
+	s.EligibleBytes = s.Bytes * uint64(3-latencyBound-leaderChanges) / 3
 	return s
 }
 
@@ -98,7 +97,8 @@ func TestRouting(t *testing.T) {
 		reason       string
 	}{
 		"bulk":                    {acks1(20), acks1(0), true, "high volume"},
-		"latency-bound":           {direct(3, 0, new("app"), acks1(0)), acks1(20), false, `3 of 3 partitions are direct: producer "app"`},
+		"latency-bound":           {direct(3, 0, new("app"), acks1(20)), acks1(20), false, `3 of 3 partitions are direct: producer "app"`},
+		"small, latency-bound":    {direct(3, 0, new("app"), acks1(0.01)), acks1(20), false, "below 0.1 MB/s"},
 		"partly latency-bound":    {direct(1, 0, nil, acks1(20)), acks1(0), true, "1 of 3 partitions are direct: acks=all"},
 		"leader change":           {direct(0, 2, nil, with("INCLUDED", acks1(1))), acks1(0), true, "2 of 3 partitions are direct: a leader"},
 		"excluded, leader change": {direct(0, 2, nil, with("EXCLUDED", acks1(0))), acks1(0), false, "exclude"},

@@ -161,6 +161,7 @@ public final class LeaderTraffic {
                 ? new ProducerMeter.Topic(name.topic(), isAutomatic, topic.share) : null;
         long now = System.nanoTime();
         long bytes = counter.bytes.getAndSet(0);
+        traffic.setBytes(traffic.getBytes() + bytes);
         Object registration = topic.assignments.get(name.partition());
         boolean isLatencyBound = counter.route.isLatencyBound(counter.hasProtectedAppends.getAndSet(false), now);
         if (registration != null && counter.route.expectsLeaderChange(assignment(registration), maxImbalance, now)) {
@@ -168,7 +169,7 @@ public final class LeaderTraffic {
         } else if (isLatencyBound && isAutomatic) {
             traffic.addLatencyBoundPartitions(name.partition());
         } else {
-            traffic.setBytes(traffic.getBytes() + bytes);
+            traffic.setEligibleBytes(traffic.getEligibleBytes() + bytes);
         }
     }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.kafka;
 
+import io.walbridge.proto.v1.Producer;
 import org.apache.kafka.common.network.KafkaChannel.ChannelMuteEvent;
 import org.apache.kafka.common.network.Selector;
 
@@ -83,6 +84,7 @@ public final class PipelineEvents {
         // Load these classes now. On a network thread, loading would fail if the jar has been overwritten by then.
         List.of(ProcessorPipeline.class, PipelinedConnection.class, ProducerMeter.class)
                 .forEach(Class::getNestMembers);
+        Producer.newBuilder().setClientId("").build();
         return !broken;
     }
 

@@ -34,7 +34,7 @@ final class ProducerMeter {
     private static final int MAX_LEADERS = 3;
     /** The first interval with requests is incomplete. A verdict needs two more. */
     private static final int MIN_INTERVALS = 3;
-    /** The weight of the latest interval in the moving averages. Idle intervals do not count. */
+    /** The weight of the latest interval in the moving averages. Idle ones do not count, so a pause changes no verdict. */
     private static final double WEIGHT = 0.3;
     /** Partitions share this many counters. As many batches of 16 KiB fill Kafka's default max.request.size. */
     private static final int PARTITION_COUNTERS = 64;
@@ -67,7 +67,8 @@ final class ProducerMeter {
         boolean hasOverlapped;
         boolean hadUnreadBytes;
         long throttledUntil;
-        long appendedAt;
+        /** The end of its last interval with requests. */
+        long activeAt;
         int correlationId;
         int intervals;
         int requests;
@@ -83,9 +84,12 @@ final class ProducerMeter {
             advancedAt = now;
         }
 
-        void endInterval(double seconds, Duration relayLatency, long now) {
+        void endInterval(long start, Duration relayLatency, long now) {
             advance(now);
             if (requests > 0) {
+                // A single request says only that the rate is below one per interval.
+                double seconds = Math.max(1, now - (requests == 1 && intervals > 0 ? activeAt : start)) / 1e9;
+                activeAt = now;
                 double weight = Math.max(WEIGHT, 1.0 / Math.max(1, intervals++));
                 Producer.Builder p = producer;
                 p.setRequestsPerSecond(average(p.getRequestsPerSecond(), requests / seconds, weight));
@@ -106,7 +110,7 @@ final class ProducerMeter {
         }
 
         boolean needsAttention(long now) {
-            return intervals >= MIN_INTERVALS && now - appendedAt < MAX_IDLE.toNanos()
+            return intervals >= MIN_INTERVALS && now - activeAt < MAX_IDLE.toNanos()
                     && (producer.getLoad() >= MAX_LOAD || producer.getTransactional() && producer.getProtected());
         }
     }
@@ -165,7 +169,6 @@ final class ProducerMeter {
             if (connection.requests == 0 || connection.correlationId != correlationId) {
                 connection.requests++;
                 connection.correlationId = correlationId;
-                connection.appendedAt = clock.getAsLong();
             }
             connection.partitionBytes[Math.floorMod(topic.name.hashCode() + partition, PARTITION_COUNTERS)] += bytes;
             Producer.Builder producer = connection.producer;
@@ -222,14 +225,13 @@ final class ProducerMeter {
 
     /** Ends the interval, updates the verdicts, and returns the busiest connections without headroom. For one thread. */
     List<Producer> sample(Duration relayLatency) {
-        long now = clock.getAsLong();
-        double seconds = Math.max(now - sampledAt, 1) / 1e9;
-        sampledAt = now;
+        long start = sampledAt;
+        sampledAt = clock.getAsLong();
         List<Producer> producers = new ArrayList<>();
         for (Connection connection : connections.values()) {
             synchronized (connection) {
-                connection.endInterval(seconds, relayLatency, clock.getAsLong());
-                if (connection.needsAttention(now)) {
+                connection.endInterval(start, relayLatency, clock.getAsLong());
+                if (connection.needsAttention(sampledAt)) {
                     producers.add(connection.producer.clone().addAllTopics(connection.topics).build());
                 }
             }

@@ -142,6 +142,9 @@ final class Router implements WorkerLoop.Step {
                 .setRoutingConfig(reporter.routingConfig()).addAllFollowers(followers.drain(view::topicName));
         reporter.sample(hasFollowers, Duration.ofNanos(1000L * storage.pacing().getLatencyMicros()))
                 .ifPresent(next::setTraffic);
+        if (isWithdrawn) {
+            next.getTrafficBuilder().clearTopics(); // Otherwise the daemon would report the direct fetches as a fault.
+        }
         state = next.build();
         storage.report(state);
     }

@@ -23,6 +23,7 @@ class ProducerMeterTest {
     private boolean isTransactional;
     private boolean isAutomatic = true;
     private double share = 1;
+    private Duration relayLatency = Duration.ofMillis(30);
     private boolean hasUnreadBytes;
     private List<Producer> reported;
 
@@ -43,7 +44,7 @@ class ProducerMeterTest {
                 meter.responseSent("c");
             }
             now = end;
-            reported = meter.sample(Duration.ofMillis(30));
+            reported = meter.sample(relayLatency);
         }
         return hasHeadroom;
     }
@@ -75,6 +76,16 @@ class ProducerMeterTest {
         assertFalse(run(4, 11, 1, 100));
         share = 1.0 / 90;
         assertTrue(run(10, 4, 1, 100), "a slow producer on a large cluster");
+    }
+
+    @Test
+    void aRareProducerHasHeadroomWithARegionalBucket() {
+        share = 1.0 / 3;
+        relayLatency = Duration.ofMillis(250);
+        for (int request = 0; request < 10; request++) {
+            assertEquals(request >= 3, run(1, 2, 1, 100));
+            run(9, 0, 1, 100);
+        }
     }
 
     @Test
