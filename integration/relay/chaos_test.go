@@ -153,16 +153,13 @@ func (s *schedule) verify(t *testing.T, w workload) {
 		// An acks=1 record can be lost if a follower lacks it. A relayed follower falls back if it lags by 1.4 s.
 		maxLostAge = 3 * time.Second
 	)
-	w.stop(t)
-	anomalies, err := w.Audit(fixture.Deadline(t, 5*time.Minute))
-	require.NoError(t, err)
+	anomalies := w.audit(t)
 	t.Logf("%s: %d records lost and %d duplicated in %d steps", w.topic, len(anomalies.Lost), anomalies.Duplicates, len(s.steps))
 	assert.LessOrEqual(t, anomalies.Duplicates, maxDuplicates*len(s.steps), "duplicates of %s", w.topic)
 	if w.topic != "acks-1" {
 		w.verify(t)
 		return
 	}
-	w.cluster.compareReplicas(t, w.topic)
 	var oldest time.Duration
 	for _, lost := range anomalies.Lost {
 		i := slices.IndexFunc(s.steps, func(s step) bool { return s.inSync.IsZero() || s.inSync.After(lost.Acked) })

@@ -123,14 +123,29 @@ func (w workload) awaitAcks(t *testing.T, n int) {
 // awaitHighWatermark waits until the acknowledged records are replicated, and returns the sum of the high watermarks.
 func (w workload) awaitHighWatermark(t *testing.T) (records int64) {
 	t.Helper()
-	acked := int64(w.Acked())
+	acked := w.EndOffsets()
 	fixture.Eventually(t, w.topic+" is replicated", func(ctx context.Context) error {
 		ends, err := w.cluster.Admin().ListEndOffsets(ctx, w.topic)
 		records = 0
 		ends.Each(func(end kadm.ListedOffset) { records += end.Offset })
-		return cmp.Or(err, fixture.ErrorUnless(records >= acked, "%d of %d records are replicated", records, acked))
+		for partition, want := range acked {
+			got := ends[w.topic][partition].Offset
+			err = cmp.Or(err, fixture.ErrorUnless(got >= want, "partition %d is replicated up to %d of %d", partition, got, want))
+		}
+		return err
 	})
 	return records
+}
+
+// audit stops producing, and returns the lost and duplicated records. Unlike verify, it accepts losses with acks=1.
+func (w workload) audit(t *testing.T) load.Anomalies {
+	t.Helper()
+	w.stop(t)
+	w.cluster.compareReplicas(t, w.topic)
+	w.awaitHighWatermark(t)
+	anomalies, err := w.Audit(fixture.Deadline(t, 5*time.Minute))
+	require.NoError(t, err)
+	return anomalies
 }
 
 // stop stops producing and waits for the records in flight.

@@ -78,14 +78,8 @@ func (c cluster) changeLeaders(t *testing.T, isRelayed bool) changeCost {
 	if isRelayed {
 		assert.Len(t, c.brokerLogLines(t, "The relayed topics are direct for the shutdown"), shutdowns)
 	}
-	audit := func(w workload) load.Anomalies {
-		w.stop(t)
-		anomalies, err := w.Audit(fixture.Deadline(t, time.Minute))
-		require.NoError(t, err)
-		return anomalies
-	}
 	n := float64(elections + shutdowns)
-	cost := changeCost{float64(len(audit(l.acksOne).Lost)) / n, float64(audit(l.nonIdempotent).Duplicates) / n, l.stalls}
+	cost := changeCost{float64(len(l.acksOne.audit(t).Lost)) / n, float64(l.nonIdempotent.audit(t).Duplicates) / n, l.stalls}
 	t.Logf("%d elections and %d shutdowns: %+v", elections, shutdowns, cost)
 	l.nonIdempotent.verify(t)
 	l.idempotent.verify(t)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -70,6 +71,7 @@ type Steady struct {
 	history [][]sentRecord // indexed by producer and sequence number
 	pending map[*kgo.Record]time.Time
 	acks    []Ack
+	ends    map[int32]int64
 	failed  int
 	lastErr error
 }
@@ -96,7 +98,7 @@ func StartSteady(cfg SteadyConfig) (*Steady, error) {
 	sending, stop := context.WithCancel(ctx)
 	s := &Steady{
 		cfg: cfg, payloads: newPayloads(cfg.Bytes), stop: stop, abort: abort,
-		history: make([][]sentRecord, cfg.Producers), pending: map[*kgo.Record]time.Time{},
+		history: make([][]sentRecord, cfg.Producers), pending: map[*kgo.Record]time.Time{}, ends: map[int32]int64{},
 	}
 	if cfg.Program != nil {
 		var err error
@@ -267,6 +269,7 @@ func (s *Steady) complete(producer, sequence int, r *kgo.Record, result outcome,
 	sent.outcome, sent.offset, sent.completed = result, r.Offset, now
 	if result == acked {
 		s.acks = append(s.acks, Ack{At: now, Latency: now.Sub(s.pending[r])})
+		s.ends[r.Partition] = r.Offset + 1
 		s.payloads.recycle(r.Value)
 	}
 	if err != nil {
@@ -295,6 +298,13 @@ func (s *Steady) Acked() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.acks)
+}
+
+// EndOffsets returns the offset after each partition's most recently acknowledged record.
+func (s *Steady) EndOffsets() map[int32]int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return maps.Clone(s.ends)
 }
 
 // AwaitAcks waits up to two minutes for n more acknowledged records.
