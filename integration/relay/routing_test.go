@@ -78,7 +78,7 @@ func (c cluster) testAutomaticRouting(t *testing.T) {
 	c.createTopic(t, "bulk", 1, nil)
 	c.createTopic(t, "orders", 1, nil)
 	c.produceAcksAll(t, "orders")
-	awaitRoute(t, leader, "orders", false, "acks=all")
+	awaitRoute(t, leader, "orders", false, "low volume")
 	c.produceBulk(t, "bulk", 10)
 	awaitRoute(t, leader, "bulk", true, "high volume")
 
@@ -113,7 +113,7 @@ func (c cluster) testConfiguredRouting(t *testing.T) {
 		{"False", "logs-.*", "", false, topicKey + "=false"},
 		{"auto", "logs-.*", ".*-pii", false, "exclude"},
 		{"TRUE", "", ".*-pii", true, topicKey + "=true"},
-		{"", "", "", false, "acks=all"},
+		{"", "", "", false, "low volume"},
 	} {
 		c.configureTopic(t, topic, topicKey, step.value)
 		c.configureBrokers(t,
