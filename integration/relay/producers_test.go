@@ -52,11 +52,12 @@ func findRoute(status *walbridgev1.RelayStatus, topic string) *walbridgev1.Topic
 func (c cluster) awaitFullyRelayed(t *testing.T, topics ...string) {
 	t.Helper()
 	for _, topic := range topics {
-		stored := c.countStoredBytes(t, topic)
+		start, stored := time.Now(), c.countStoredBytes(t, topic)
 		fixture.Eventually(t, topic+" is relayed", func(context.Context) error {
 			route := findRoute(relayStatus(t, c.Zones[0]), topic)
 			return fixture.ErrorUnless(route.GetRelayed() && route.GetDirectPartitions() == 0 && stored() > 0, "route: %v", route)
 		})
+		t.Logf("%s is relayed after another %v", topic, time.Since(start).Round(time.Second))
 	}
 }
 
